@@ -10,9 +10,9 @@ import { getCheckPageName } from './page.ts';
 interface PacketPathProps {
   readonly lab: Lab;
   /** If set, only the hops that this check verifies are explained. */
-  readonly only?: string | undefined;
+  readonly checkId?: string | undefined;
   /** Whether to explain each hop below the diagram. */
-  readonly explained?: boolean;
+  readonly showHops?: boolean;
 }
 
 /** Renders the topology diagram used in reports, followed by the hop descriptions of `lab explain`. */
@@ -20,29 +20,29 @@ export function renderPacketPath(props: PacketPathProps): string {
   return render(<PacketPathView {...props} />);
 }
 
-function PacketPathView({ lab, only: checkId, explained: showHops = true }: PacketPathProps) {
+function PacketPathView({ lab, checkId, showHops = true }: PacketPathProps) {
   const traces = [
     ...lab.services.flatMap((s) => buildServiceWalkthroughs(lab, s)),
     ...lab.snat.map((rule) => buildSnatWalkthrough(lab, rule)),
   ];
   return (
     <div class="walked">
-      <TopologyDiagram picture={buildDiagram(lab)} name={lab.name} />
-      {showHops && traces.map((trace) => <Hops walk={trace} only={checkId} />)}
+      <TopologyDiagram diagram={buildDiagram(lab)} name={lab.name} />
+      {showHops && traces.map((trace) => <Hops trace={trace} checkId={checkId} />)}
     </div>
   );
 }
 
 /** Embeds the diagram data so that client.tsx can hydrate it. */
-function TopologyDiagram({ picture: diagram, name }: { picture: Diagram; name: string }) {
+function TopologyDiagram({ diagram, name }: { diagram: Diagram; name: string }) {
   return (
     <div class="drawing" data-name={name} data-picture={JSON.stringify(diagram)}>
-      <Topology picture={diagram} name={name} chosen={diagram.ways.length > 0 ? 0 : undefined} />
+      <Topology diagram={diagram} name={name} initialPath={diagram.paths.length > 0 ? 0 : undefined} />
     </div>
   );
 }
 
-function Hops({ walk: trace, only: checkId }: { walk: PacketWalkthrough; only: string | undefined }) {
+function Hops({ trace, checkId }: { trace: PacketWalkthrough; checkId: string | undefined }) {
   const legs = trace.legs.filter((leg) => checkId === undefined || leg.checks.some((p) => p.id === checkId));
   if (legs.length === 0) return null;
   return (
@@ -55,7 +55,7 @@ function Hops({ walk: trace, only: checkId }: { walk: PacketWalkthrough; only: s
             <p>
               <strong>{leg.name}</strong> {leg.action}
             </p>
-            {leg.hops.map(({ from, to, segment, packet, why: reason }) => (
+            {leg.hops.map(({ from, to, segment, packet, reason }) => (
               <p class="hop">
                 {from.node} → {to.node} on {segment}: <code>{`${packet.src} → ${packet.dst}`}</code>
                 {packet.outer && (

@@ -6,20 +6,20 @@ import { escapeHtml, getCheckPageName, type ManualPage } from './page.ts';
 import { renderPacketPath } from './Way.tsx';
 
 interface CheckUsage {
-  readonly promises: readonly string[];
+  readonly expectations: readonly string[];
   readonly labs: readonly string[];
 }
 
 /** Returns every check used in the catalogue, with its expectation in each lab. */
 function collectCheckUsage(): ReadonlyMap<string, CheckUsage> {
-  const usageById = new Map<string, { promises: string[]; labs: string[] }>();
+  const usageById = new Map<string, { expectations: string[]; labs: string[] }>();
   for (const [name, lab] of catalogue)
     for (const { id, expected: promised } of lab.scenario.flatMap((step) => declareStepChecks(lab, step))) {
-      const entry = usageById.get(id) ?? { promises: [], labs: [] };
+      const entry = usageById.get(id) ?? { expectations: [], labs: [] };
       usageById.set(id, entry);
       if (entry.labs.at(-1) !== name) {
         entry.labs.push(name);
-        entry.promises.push(promised);
+        entry.expectations.push(promised);
       }
     }
   return new Map([...usageById].sort(([a], [b]) => a.localeCompare(b)));
@@ -40,20 +40,20 @@ function findNegativeTests(): ReadonlyMap<string, readonly string[]> {
 /** Builds a page per check: what it expects, which hops it inspects, and what makes it fail. */
 export function buildCheckPages(): readonly ManualPage[] {
   const negativeTests = findNegativeTests();
-  return [...collectCheckUsage()].map(([id, { promises: expectations, labs }]) => {
+  return [...collectCheckUsage()].map(([id, { expectations, labs }]) => {
     const lab = catalogue.get(labs[0] ?? '');
     const defects = negativeTests.get(id) ?? [];
     return {
       name: getCheckPageName(id),
       title: id,
-      part: 'Checks' as const,
+      section: 'Checks' as const,
       body: [
         `<p>Expected result in ${labs[0]}: ${escapeHtml(expectations[0] ?? '')}.</p>`,
         defects.length > 0
           ? `<h2>What makes it fail</h2><p>The lvslab test suite verifies that this check detects the following defects:</p><ul>${defects.map((f) => `<li>${escapeHtml(f)}</li>`).join('')}</ul>`
           : '',
         '<h2>Packet path</h2>',
-        lab ? renderPacketPath({ lab, only: id }) : '',
+        lab ? renderPacketPath({ lab, checkId: id }) : '',
         '<h2>Labs</h2>',
         renderLabLinks(labs),
       ].join('\n'),

@@ -16,8 +16,8 @@ const MAX_SEARCH_RESULTS = 12;
 
 for (const container of document.querySelectorAll<HTMLElement>('.drawing')) {
   const diagram = JSON.parse(container.dataset['picture'] ?? '') as Diagram;
-  const initialPath = diagram.ways.length > 0 ? 0 : undefined;
-  hydrate(<Topology picture={diagram} name={container.dataset['name'] ?? ''} chosen={initialPath} />, container);
+  const initialPath = diagram.paths.length > 0 ? 0 : undefined;
+  hydrate(<Topology diagram={diagram} name={container.dataset['name'] ?? ''} initialPath={initialPath} />, container);
 }
 
 const input = document.querySelector<HTMLInputElement>('input[type=search]');

@@ -18,7 +18,7 @@ export function buildDocumentPages(): readonly ManualPage[] {
   return documents.map(({ name, title, about, labs }) => ({
     name: `document-${name}`,
     title,
-    part: 'Documents',
+    section: 'Documents',
     body: [
       `<p>${escapeHtml(about)}</p>`,
       ...Object.entries(labs).map(([lab, originalCommands]) => renderSection(lab, originalCommands)),
@@ -36,7 +36,7 @@ function renderSection(name: string, originalCommands: string): string {
   const file = readFileSync(`labs/${name}/lab.yaml`, 'utf8').replace(/^#.*\n/, '');
   return `<h2 id="${name}">${name}</h2>
 <p>${escapeHtml(lab.source)}</p>
-${renderPacketPath({ lab, explained: false })}
+${renderPacketPath({ lab, showHops: false })}
 <div class="beside">
 <section><h3>The document</h3><pre><code>${escapeHtml(originalCommands)}</code></pre></section>
 <section><h3>The lab file</h3><pre><code>${escapeHtml(file)}</code></pre></section>

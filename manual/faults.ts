@@ -35,7 +35,7 @@ export function buildFaultPages(): readonly ManualPage[] {
     return {
       name: `fault-${kind}`,
       title: kind,
-      part: 'Faults' as const,
+      section: 'Faults' as const,
       body: [
         `<p>${escapeHtml(toSentence(definition.summary))}</p>`,
         `<p>Syntax: <code>${escapeHtml(formatFaultSyntax(kind))}</code></p>`,
@@ -65,9 +65,11 @@ function renderExample(kind: FaultKind, definition: FaultDefinition, names: read
     const vrrp = lab.vrrp.find((v) => v.members.some((m) => m.node === node));
     const isRealServer = lab.nodes.find((n) => n.name === node)?.kind === 'realserver';
     const effects = [
-      ...(vrrp ? [`adverts of ${node} ${ADVERT_EFFECTS[definition.adverts(fault.value, vrrp, lab)]}`] : []),
-      ...(isRealServer ? [`${node} as a real server ${SERVING_EFFECTS[definition.serving(fault.value)]}`] : []),
-      ...(definition.spares === undefined ? [] : [`no request may be lost, because ${definition.spares}`]),
+      ...(vrrp ? [`adverts of ${node} ${ADVERT_EFFECTS[definition.advertEffect(fault.value, vrrp, lab)]}`] : []),
+      ...(isRealServer ? [`${node} as a real server ${SERVING_EFFECTS[definition.serverEffect(fault.value)]}`] : []),
+      ...(definition.losslessReason === undefined
+        ? []
+        : [`no request may be lost, because ${definition.losslessReason}`]),
     ];
     const expectations = declareStepChecks(lab, buildMeasurementStep(lab, { fault: text, runs: 1, flows: 1 })).filter(
       (p) => !p.id.startsWith('table.'), // table checks run in every step
@@ -97,6 +99,6 @@ function listCandidateTargets({ nodes, services }: Lab): readonly string[] {
     ...names.map((n) => `${n}=10%`),
     ...names.map((n) => `${n}=100ms`),
     ...names.map((n) => `${n}=1mbit`),
-    ...services.flatMap((s) => s.reals.map((r) => `${r.node}=${s.vip}`)),
+    ...services.flatMap((s) => s.realServers.map((r) => `${r.node}=${s.vip}`)),
   ];
 }

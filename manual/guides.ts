@@ -5,7 +5,7 @@ import anchor from 'markdown-it-anchor';
 import type { ManualPage } from './page.ts';
 
 /** The Markdown files included in the manual, in navigation order. */
-const GUIDES: Readonly<Record<string, ManualPage['part']>> = {
+const GUIDES: Readonly<Record<string, ManualPage['section']>> = {
   'docs/tutorial.md': 'Start',
   'README.md': 'Start',
   'docs/writing.md': 'Guides',
@@ -38,12 +38,7 @@ export function buildGuidePages(): readonly ManualPage[] {
   return Object.entries(GUIDES).map(([path, section]) => {
     const text = readFileSync(path, 'utf8');
     const [, title = path] = /^# (.+)$/m.exec(text) ?? [];
-    return {
-      name: toPageName(path),
-      title,
-      part: section,
-      body: renderManualMarkdown(text.replace(/^# .+\n/m, ''), path),
-    };
+    return { name: toPageName(path), title, section, body: renderManualMarkdown(text.replace(/^# .+\n/m, ''), path) };
   });
 }
 

@@ -13,7 +13,7 @@ export function buildCataloguePages(): readonly ManualPage[] {
     return {
       name: `lab-${name}`,
       title: name,
-      part: 'Labs',
+      section: 'Labs',
       body: `${introduction}\n<h2>How packets travel</h2>\n${renderPacketPath({ lab })}`,
     };
   });

@@ -32,10 +32,10 @@ const pages = [
 /** Lists all sections and expands the current one. */
 function renderNavigation(currentPage: ManualPage): string {
   const sections = MANUAL_SECTIONS.map((section) => {
-    const sectionPages = pages.filter((page) => page.part === section);
+    const sectionPages = pages.filter((page) => page.section === section);
     const renderLink = ({ name, title }: ManualPage) =>
       `<li><a href="${name}.html"${name === currentPage.name ? ' aria-current="page"' : ''}>${escapeHtml(title)}</a></li>`;
-    const submenu = section === currentPage.part ? `<ul>${sectionPages.map(renderLink).join('')}</ul>` : '';
+    const submenu = section === currentPage.section ? `<ul>${sectionPages.map(renderLink).join('')}</ul>` : '';
     return `<li><a class="part" href="${sectionPages[0]?.name}.html">${section}</a>${submenu}</li>`;
   });
   return `<ul>${sections.join('\n')}</ul>`;
@@ -81,7 +81,7 @@ if (first) writeFileSync(join(OUTPUT_DIR, 'index.html'), renderPage(first));
 for (const image of readdirSync('docs').filter((file) => file.endsWith('.png')))
   copyFileSync(join('docs', image), join(OUTPUT_DIR, image));
 const index = new MiniSearch<SearchDocument>(SEARCH_OPTIONS);
-index.addAll(pages.map((page) => ({ id: page.name, title: page.title, part: page.part, text: extractText(page) })));
+index.addAll(pages.map((page) => ({ id: page.name, title: page.title, part: page.section, text: extractText(page) })));
 // Write the index as a script because file:// pages cannot fetch other files.
 writeFileSync(join(OUTPUT_DIR, 'index.js'), `window.manual=${JSON.stringify(JSON.stringify(index))};\n`);
 process.stdout.write(`${pages.length} pages: ${OUTPUT_DIR}/index.html\n`);

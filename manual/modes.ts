@@ -21,7 +21,7 @@ export function buildModePages(): readonly ManualPage[] {
   return (Object.keys(DESCRIPTIONS) as LabTemplate['mode'][]).map((mode) => ({
     name: `mode-${mode}`,
     title: mode,
-    part: 'Forwarding modes',
+    section: 'Forwarding modes',
     body: [
       `<p>${DESCRIPTIONS[mode]}</p>`,
       ...ARMS.flatMap(([arm, title, description]) => {
@@ -36,7 +36,7 @@ export function buildModePages(): readonly ManualPage[] {
         filterCatalogue((lab) =>
           mode === 'snat'
             ? lab.snat.length > 0
-            : lab.services.some((s) => s.mode === mode || s.reals.some((r) => r.mode === mode)),
+            : lab.services.some((s) => s.mode === mode || s.realServers.some((r) => r.mode === mode)),
         ),
       ),
     ].join('\n'),

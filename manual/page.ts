@@ -17,7 +17,7 @@ export interface ManualPage {
   /** File name without `.html`. */
   readonly name: string;
   readonly title: string;
-  readonly part: (typeof MANUAL_SECTIONS)[number];
+  readonly section: (typeof MANUAL_SECTIONS)[number];
   /** The HTML below the title. */
   readonly body: string;
 }

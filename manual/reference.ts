@@ -7,18 +7,18 @@ import { escapeHtml, type ManualPage } from './page.ts';
 /** Builds the CLI reference from the command definitions. */
 export function buildCommandReference(): ManualPage {
   const sections = cliCommands.flatMap((entry) =>
-    'verbs' in entry ? renderGroup(entry) : [renderCommand(entry.name, entry)],
+    'commands' in entry ? renderGroup(entry) : [renderCommand(entry.name, entry)],
   );
-  return { name: 'commands', title: 'Commands', part: 'Reference', body: sections.join('\n') };
+  return { name: 'commands', title: 'Commands', section: 'Reference', body: sections.join('\n') };
 }
 
-function renderGroup({ name, verbs: subcommands }: CommandGroup): readonly string[] {
+function renderGroup({ name, commands: subcommands }: CommandGroup): readonly string[] {
   return subcommands.map((command) => renderCommand(`${name} ${command.name}`, command));
 }
 
 function renderCommand(name: string, command: CliCommand): string {
   const rows = [
-    ...Object.values(command.arguments).map((a) => [a.form, a.help]),
+    ...Object.values(command.arguments).map((a) => [a.syntax, a.help]),
     ...Object.values(command.flags).map(({ option }) => [option.flags, option.description]),
   ];
   return [
@@ -77,5 +77,5 @@ export function buildLibraryReference(): ManualPage {
     '<p>Each reason has its own typed details, a message and a hint.</p>',
     `<p>${reasons.map((reason) => `<code>${reason}</code>`).join(', ')}</p>`,
   ];
-  return { name: 'api', title: 'Library', part: 'Reference', body: [...body, ...reasonsSection].join('\n') };
+  return { name: 'api', title: 'Library', section: 'Reference', body: [...body, ...reasonsSection].join('\n') };
 }

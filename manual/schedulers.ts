@@ -33,7 +33,7 @@ export function buildSchedulerPages(): readonly ManualPage[] {
       services: baseLab.services.map((s) => ({
         ...s,
         scheduler,
-        reals: s.reals.map((r, i) => ({ ...r, weight: 2 - i })),
+        realServers: s.realServers.map((r, i) => ({ ...r, weight: 2 - i })),
       })),
     };
     const expectation =
@@ -45,7 +45,7 @@ export function buildSchedulerPages(): readonly ManualPage[] {
     return {
       name: `scheduler-${scheduler}`,
       title: scheduler,
-      part: 'Schedulers' as const,
+      section: 'Schedulers' as const,
       body: [
         `<p>${DESCRIPTIONS[scheduler]}</p>`,
         verification,

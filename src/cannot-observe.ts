@@ -3,7 +3,7 @@ import { Failure } from './failure.ts';
 /** An observation or action in the lab failed. A check that depends on it is inconclusive. */
 export class ObservationError extends Failure<'not-observed'> {
   constructor(message: string, hint?: string) {
-    super('not-observed', { what: message, hint });
+    super('not-observed', { message, hint });
   }
 }
 

@@ -19,7 +19,7 @@ function registerCommand(parent: Command, definition: CliCommand): void {
     .command(definition.name)
     .description(definition.summary)
     .passThroughOptions(definition.passThrough);
-  for (const { form: syntax, help } of Object.values(definition.arguments)) command.argument(syntax, help);
+  for (const { syntax, help } of Object.values(definition.arguments)) command.argument(syntax, help);
   for (const { option, required } of Object.values(definition.flags))
     command.addOption(required ? option.makeOptionMandatory() : option);
   addDeprecatedFlags(command);
@@ -71,7 +71,7 @@ function createProgram(): Command {
     if ('run' in entry) registerCommand(lab, entry);
     else {
       const group = lab.command(entry.name).description(entry.summary);
-      for (const definition of entry.verbs) registerCommand(group, definition);
+      for (const definition of entry.commands) registerCommand(group, definition);
     }
   }
   return lab;

@@ -11,22 +11,22 @@ import { ensureFolder } from './own-file.ts';
 export const SETTINGS = {
   registry: {
     env: 'LAB_REGISTRY',
-    means: 'registry to pull missing images from: HOST[:PORT][/FOLDER]',
+    description: 'registry to pull missing images from: HOST[:PORT][/FOLDER]',
     path: 'never',
   },
-  pushed: { env: 'LAB_PUSHED', means: 'file that records the digests of pushed images', path: 'always' },
+  pushed: { env: 'LAB_PUSHED', description: 'file that records the digests of pushed images', path: 'always' },
   dpvs: {
     env: 'LAB_DPVS',
-    means: 'custom DPVS build: its bin folder, or a container image',
+    description: 'custom DPVS build: its bin folder, or a container image',
     path: 'if like one',
   },
-  keepalived: { env: 'LAB_KEEPALIVED', means: 'custom keepalived build', path: 'always' },
+  keepalived: { env: 'LAB_KEEPALIVED', description: 'custom keepalived build', path: 'always' },
   qemu: {
     env: 'LAB_QEMU',
-    means: 'kernel for QEMU nodes: 5.10, 6.1, 6.12, or a folder with a custom kernel',
+    description: 'kernel for QEMU nodes: 5.10, 6.1, 6.12, or a folder with a custom kernel',
     path: 'if like one',
   },
-  frr: { env: 'LAB_FRR', means: 'folder with a custom FRR build', path: 'always' },
+  frr: { env: 'LAB_FRR', description: 'folder with a custom FRR build', path: 'always' },
 } as const;
 
 export type SettingName = keyof typeof SETTINGS;
@@ -52,20 +52,20 @@ export function readSettings(): Settings {
     text = readFileSync(file, 'utf8');
   } catch (error) {
     if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return {};
-    throw new Failure('config-file', { file, why: (error as Error).message });
+    throw new Failure('config-file', { file, reason: (error as Error).message });
   }
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch (error) {
-    throw new Failure('config-file', { file, why: (error as Error).message });
+    throw new Failure('config-file', { file, reason: (error as Error).message });
   }
   if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw new Failure('config-file', { file, why: 'expected a JSON object' });
+    throw new Failure('config-file', { file, reason: 'expected a JSON object' });
   for (const [name, setting] of Object.entries(value)) {
     if (!(SETTING_NAMES as string[]).includes(name))
-      throw new Failure('config-file', { file, why: `unknown setting "${name}"` });
-    if (typeof setting !== 'string') throw new Failure('config-file', { file, why: `${name} must be a string` });
+      throw new Failure('config-file', { file, reason: `unknown setting "${name}"` });
+    if (typeof setting !== 'string') throw new Failure('config-file', { file, reason: `${name} must be a string` });
   }
   return value as Settings;
 }
@@ -83,7 +83,7 @@ export function writeSettings(settings: Settings): void {
     writeFileSync(tempFile, `${JSON.stringify(settings, null, 2)}\n`, { mode: 0o600 });
     renameSync(tempFile, file);
   } catch (error) {
-    throw new Failure('config-file', { file, why: (error as Error).message });
+    throw new Failure('config-file', { file, reason: (error as Error).message });
   }
 }
 

@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
 export interface PollUntilOptions {
-  readonly within: number;
-  readonly every: number;
+  readonly timeoutMs: number;
+  readonly intervalMs: number;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -14,13 +14,13 @@ export async function pollUntil<T>(
   poll: () => T | undefined | Promise<T | undefined>,
   options: PollUntilOptions,
 ): Promise<T | undefined> {
-  const deadlineMs = performance.now() + options.within;
+  const deadlineMs = performance.now() + options.timeoutMs;
   for (;;) {
     options.signal?.throwIfAborted();
     const value = await poll();
     if (value !== undefined) return value;
     const remainingMs = deadlineMs - performance.now();
     if (remainingMs <= 0) return undefined;
-    await delay(Math.min(options.every, remainingMs), undefined, options.signal ? { signal: options.signal } : {});
+    await delay(Math.min(options.intervalMs, remainingMs), undefined, options.signal ? { signal: options.signal } : {});
   }
 }

@@ -13,15 +13,15 @@ const STORE_HINTS: readonly (readonly [RegExp, string])[] = [
 
 /** Failure messages for distributed jobs. */
 export const JOB_FAILURE_MESSAGES = {
-  'no-job': (facts: { why: string }) =>
+  'no-job': (facts: { reason: string }) =>
     usageError(
-      `LAB_JOB is not a valid job: ${facts.why}`,
+      `LAB_JOB is not a valid job: ${facts.reason}`,
       'set it to the output of `lab test --all --on array`, or to the path of a file with that output',
     ),
-  'no-such-work': (facts: { given: string; works: readonly string[] }) =>
+  'no-such-work': (facts: { given: string; taskTypes: readonly string[] }) =>
     usageError(
-      `unknown task type "${facts.given}"${didYouMean(facts.given, facts.works)}`,
-      `task types: ${facts.works.join(', ')}`,
+      `unknown task type "${facts.given}"${didYouMean(facts.given, facts.taskTypes)}`,
+      `task types: ${facts.taskTypes.join(', ')}`,
     ),
   'no-task-index': (facts: { names: readonly string[] }) =>
     usageError(
@@ -58,13 +58,13 @@ export const JOB_FAILURE_MESSAGES = {
       `the object store rejected ${facts.address}: ${facts.code}`,
       STORE_HINTS.find(([codes]) => codes.test(facts.code))?.[1],
     ),
-  'store-silent': (facts: { at: string; why: string }) =>
+  'store-silent': (facts: { endpoint: string; reason: string }) =>
     environmentError(
-      `the object store at ${facts.at} did not respond: ${facts.why}`,
+      `the object store at ${facts.endpoint} did not respond: ${facts.reason}`,
       'check AWS_ENDPOINT_URL; it must be reachable from every machine that runs labs',
     ),
-  'captures-folder': (facts: { why: string }) =>
-    environmentError(`cannot use the capture folder: ${facts.why}`, 'check LAB_CAPTURES'),
+  'captures-folder': (facts: { reason: string }) =>
+    environmentError(`cannot use the capture folder: ${facts.reason}`, 'check LAB_CAPTURES'),
   'kubernetes-needs-registry': () =>
     usageError(
       'pods pull their images from a registry, but none is configured',
@@ -75,38 +75,38 @@ export const JOB_FAILURE_MESSAGES = {
       `pods need ${facts.image}, but there is no record that it was pushed to ${facts.registry}`,
       'run `lab images build --all`, then `lab images push`',
     ),
-  'no-kubectl': (facts: { said: string }) =>
+  'no-kubectl': (facts: { output: string }) =>
     environmentError(
-      `cannot run \`kubectl\`: ${facts.said}`,
+      `cannot run \`kubectl\`: ${facts.output}`,
       'install kubectl, which is used to reach the cluster; `--dry-run` works without it',
     ),
-  'no-cluster': (facts: { said: string }) =>
+  'no-cluster': (facts: { output: string }) =>
     environmentError(
-      `\`kubectl\` cannot reach the cluster: ${facts.said}`,
+      `\`kubectl\` cannot reach the cluster: ${facts.output}`,
       'check the current context with `kubectl config get-contexts`',
     ),
-  'cluster-forbids': (facts: { said: string }) =>
+  'cluster-forbids': (facts: { output: string }) =>
     environmentError(
-      `the cluster denied the request: ${facts.said}`,
+      `the cluster denied the request: ${facts.output}`,
       'check your permissions with `kubectl auth can-i --list`',
     ),
-  'cluster-refuses': (facts: { said: string }) =>
+  'cluster-refuses': (facts: { output: string }) =>
     environmentError(
-      `the cluster rejected the job, so nothing was started: ${facts.said}`,
+      `the cluster rejected the job, so nothing was started: ${facts.output}`,
       "each pod runs its own container engine and must be privileged; `--engine socket` uses the host's engine instead",
     ),
   'job-gone': (facts: { job: string }) =>
     environmentError(`job ${facts.job} was removed from the cluster while it was running`),
-  'flag-does-not-fit': (facts: { flag: string; place: string; fits: readonly string[] }) =>
+  'flag-does-not-fit': (facts: { flag: string; target: string; validTargets: readonly string[] }) =>
     usageError(
-      `${facts.flag} has no effect ${facts.place === '' ? 'without --on' : `with ${facts.place}`}`,
-      `remove it, or use it with ${facts.fits.join(' or ')}`,
+      `${facts.flag} has no effect ${facts.target === '' ? 'without --on' : `with ${facts.target}`}`,
+      `remove it, or use it with ${facts.validTargets.join(' or ')}`,
     ),
   'attach-alone': () =>
     usageError('--attach follows an existing job and cannot be combined with lab names or --on array'),
-  'no-such-job': (facts: { job: string; place: string }) =>
+  'no-such-job': (facts: { job: string; target: string }) =>
     usageError(
-      `the ${facts.place} has no job ${facts.job}`,
+      `the ${facts.target} has no job ${facts.job}`,
       'a job is removed once its results have been reported or it is cancelled',
     ),
   'no-swarm': () =>
@@ -124,9 +124,9 @@ export const JOB_FAILURE_MESSAGES = {
       `no ready swarm node has the ${facts.cpus} CPUs and ${facts.memoryMb} MB that a task requires`,
       'check the nodes with `docker node ls`',
     ),
-  'machines-lack': (facts: { troubles: readonly string[]; image: string }) =>
+  'machines-lack': (facts: { problems: readonly string[]; image: string }) =>
     environmentError(
-      `some machines cannot run tasks, so nothing was started\n${facts.troubles.join('\n')}`,
+      `some machines cannot run tasks, so nothing was started\n${facts.problems.join('\n')}`,
       `set LAB_REGISTRY and run \`lab images push\`, or copy ${facts.image} and the other images to each machine with \`lab images save\` and \`load\`; to exclude a machine, run \`docker node update --availability drain NODE\``,
     ),
 } satisfies Record<string, (facts: never) => FailureDescription>;

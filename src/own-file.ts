@@ -18,7 +18,7 @@ export function prepareOutputPath(path: string): string {
  */
 export function toFileAccessFailure({ code, syscall, path, message }: NodeJS.ErrnoException): Failure | undefined {
   if (code === undefined || syscall === undefined || typeof path !== 'string') return undefined;
-  return new Failure('no-access', { path, said: message.replace(/^[A-Z]+: /, '').replace(/, [^,]*$/, '') });
+  return new Failure('no-access', { path, output: message.replace(/^[A-Z]+: /, '').replace(/, [^,]*$/, '') });
 }
 
 /**

@@ -15,7 +15,7 @@ export interface CliRunOptions {
   readonly input?: string | Buffer;
   readonly env?: Readonly<Record<string, string>>;
   /** The process is killed after this time, and its exit code is then null. */
-  readonly deadline?: number;
+  readonly timeoutMs?: number;
 }
 
 const CLI_PATH = resolve('bin/lab');
@@ -30,7 +30,7 @@ export function spawnLab(
     cwd: options.cwd ?? process.cwd(),
     env: { ...process.env, NO_COLOR: '1', ...options.env },
     stdio: ['pipe', 'pipe', 'pipe'],
-    ...(options.deadline === undefined ? {} : { timeout: options.deadline, killSignal: 'SIGKILL' }),
+    ...(options.timeoutMs === undefined ? {} : { timeout: options.timeoutMs, killSignal: 'SIGKILL' }),
   });
   let stdout = '';
   let stderr = '';

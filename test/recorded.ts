@@ -41,7 +41,7 @@ export function buildReplayableChecks(
   return [
     ...buildModeChecks(lab, service, traffic),
     buildReachabilityCheck(lab, service, traffic),
-    ...buildNetworkErrorChecks(lab, service.name, { traffic, again }),
+    ...buildNetworkErrorChecks(lab, service.name, { traffic, sendAgain: again }),
     ...buildRoundRobinChecks(lab, service, traffic),
   ];
 }
@@ -86,7 +86,7 @@ export function saveRecording(report: string, labFile: string, serviceName: stri
 /** The original verdicts of a recorded contract, and a function that evaluates it again. */
 export interface RecordedContract {
   readonly verdicts: Verdicts;
-  readonly judge: () => Promise<Verdicts>;
+  readonly replay: () => Promise<Verdicts>;
 }
 
 /** Reads a recorded contract. Throws if its lab file is no longer valid. */
@@ -103,14 +103,14 @@ export function loadRecording(name: string): RecordedContract {
   const service = getService(lab, saved.service);
   const packets = lab.segments
     .flatMap(({ name: segment }) => readRecordedPackets(folder, segment))
-    .sort((a, b) => a.at - b.at);
+    .sort((a, b) => a.timeUs - b.timeUs);
   const batches = readdirSync(folder)
     .filter((f) => f.startsWith('traffic-'))
-    .map((f) => ({ f, stretch: batchSchema.parse(JSON.parse(readFileSync(join(folder, f), 'utf8'))) }))
-    .sort((a, b) => a.stretch.from - b.stretch.from)
-    .map(({ f, stretch: batch }): Traffic => {
+    .map((f) => ({ f, batch: batchSchema.parse(JSON.parse(readFileSync(join(folder, f), 'utf8'))) }))
+    .sort((a, b) => a.batch.from - b.batch.from)
+    .map(({ f, batch }): Traffic => {
       const file = f.replace('traffic-', 'requests-').replace('.json', '.txt');
-      const batchPackets = packets.filter((p) => p.at >= batch.from && p.at <= batch.to);
+      const batchPackets = packets.filter((p) => p.timeUs >= batch.from && p.timeUs <= batch.to);
       return {
         ...buildTraffic(lab, service, batch, {
           output: readFileSync(join(folder, file), 'utf8'),
@@ -124,20 +124,20 @@ export function loadRecording(name: string): RecordedContract {
   const traffic = mergeTraffic(first, rest);
   const testbed = {
     lab,
-    nameOfMac: (mac: string) => describeMacOwner(lab, mac),
-    wire: { newest: 0 },
-    stalls: { since: () => Promise.resolve(undefined) },
+    describeMac: (mac: string) => describeMacOwner(lab, mac),
+    capture: { latestTimeUs: 0 },
+    stalls: { describeWorstSince: () => Promise.resolve(undefined) },
   } as unknown as Testbed;
   const ids = verdicts.map((v) => v.id);
   return {
     verdicts,
-    judge: async () => {
+    replay: async () => {
       const checks = buildReplayableChecks(lab, getService(lab, saved.service), () => Promise.resolve(traffic));
       return Promise.all(
         checks
           .filter((c) => ids.includes(c.id))
           .map(async (c) => {
-            const { ok, seen: actual } = await c.look(testbed);
+            const { ok, actual } = await c.observe(testbed);
             return { id: c.id, verdict: ok ? ('passed' as const) : ('failed' as const), actual };
           }),
       );

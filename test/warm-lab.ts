@@ -19,10 +19,7 @@ function getWorker(): ChildProcess {
   return child;
 }
 
-async function callWorker(
-  args: readonly string[],
-  { cwd, env, deadline: timeoutMs }: CliRunOptions,
-): Promise<CliResult> {
+async function callWorker(args: readonly string[], { cwd, env, timeoutMs }: CliRunOptions): Promise<CliResult> {
   const child = getWorker();
   const controller = new AbortController();
   const timer = timeoutMs === undefined ? undefined : setTimeout(() => child.kill('SIGKILL'), timeoutMs);

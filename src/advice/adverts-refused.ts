@@ -5,7 +5,8 @@ import type { LintFinding, LintRule, LintSubject } from './rule.ts';
 export const advertsRejectedRule: LintRule = {
   id: 'adverts-rejected',
   title: "directors that reject each other's adverts",
-  why: "keepalived accepts adverts only from a director with the same virtual_router_id, version and (in version 2) auth_pass, and only if all directors use unicast or all use the same multicast group (vrrp_check_packet in keepalived's vrrp.c). Otherwise each director assumes it is alone, becomes master and claims the addresses.",
+  reason:
+    "keepalived accepts adverts only from a director with the same virtual_router_id, version and (in version 2) auth_pass, and only if all directors use unicast or all use the same multicast group (vrrp_check_packet in keepalived's vrrp.c). Otherwise each director assumes it is alone, becomes master and claims the addresses.",
   instead:
     "Use the same settings on every director of an instance, and list the other directors' addresses in unicast_peer.",
   find: (subject) =>
@@ -22,12 +23,12 @@ export const advertsRejectedRule: LintRule = {
 
 /** Finds the first setting that must match between two directors but does not. */
 function findSettingMismatch(name: string, best: ElectionCandidate, other: ElectionCandidate): LintFinding | undefined {
-  for (const [i, { what: label, value, secret, at: location }] of other.claims.entries()) {
-    const expected = best.claims[i]?.value;
+  for (const [i, { label, value, secret, location }] of other.advertSettings.entries()) {
+    const expected = best.advertSettings[i]?.value;
     if (value === expected) continue;
     const values = secret ? '' : ` (${value}, not ${expected})`;
     return {
-      at: location,
+      location,
       message: `${other.node} has a different ${label} in ${name} than ${best.node}${values}: they reject each other's adverts, and both become master`,
     };
   }
@@ -51,7 +52,7 @@ function findMissingUnicastPeer(
     if (from.peers.length === 0 || !addressesAreKnown || from.peers.some((p) => getNodeAddresses(receiver).includes(p)))
       continue;
     return {
-      at: from.at.peers,
+      location: from.locations.peers,
       message: `${from.node} sends ${name} adverts to ${from.peers.join(' and ')}, not to an address of ${to.node}: ${to.node} receives none and also becomes master`,
     };
   }

@@ -24,23 +24,23 @@ export interface LintWarning extends Diagnostic {
  */
 export function lintLab({ lab, source, folder }: LabFile): readonly LintWarning[] {
   const confs = readCustomConfigs(lab, folder);
-  const subject = { lab, confs: confs.directors, refused: confs.refused };
+  const subject = { lab, configs: confs.directors, rejectedKeywords: confs.rejectedKeywords };
   const redactor = collectLabSecrets(lab);
-  return LINT_RULE_IDS.filter((id) => lab.advice?.[id] === undefined).flatMap((id) => {
-    const { why: reason, instead, find } = lintRules[id];
+  return LINT_RULE_IDS.filter((id) => lab.lintSuppressions?.[id] === undefined).flatMap((id) => {
+    const { reason, instead, find } = lintRules[id];
     const off = `lint_ignore: { ${id}: "the reason" }`;
-    const warnings = find(subject).flatMap(({ at: location, message }) => {
+    const warnings = find(subject).flatMap(({ location, message }) => {
       const isInLabFile = 'path' in location;
       const diagnostic = isInLabFile
-        ? source.at(location.path, message, location.where)
+        ? source.createDiagnostic(location.path, message, location.anchor)
         : createLineDiagnostic(confs, location.place, message);
       const lines = isInLabFile ? source.lines : getConfigLines(confs, location.place.file);
-      return isSuppressedInline(lines, diagnostic.place?.line ?? 0, id)
+      return isSuppressedInline(lines, diagnostic.location?.line ?? 0, id)
         ? []
         : [{ ...redactDiagnostic(diagnostic, redactor), id, reason, fix: instead, suppression: off }];
     });
     // Members of a virtual_server_group share source lines, so remove duplicates.
-    const toKey = ({ file, place: location, message }: LintWarning) =>
+    const toKey = ({ file, location, message }: LintWarning) =>
       `${file}:${location?.line}:${location?.column} ${message}`;
     return warnings.filter((a, i) => warnings.findIndex((b) => toKey(a) === toKey(b)) === i);
   });
@@ -58,7 +58,7 @@ function isSuppressedInline(lines: readonly string[], line: number, id: LintRule
 function getConfigLines({ files }: CustomConfigs, file: string): readonly string[] {
   return (
     files
-      .find((f) => f.local === file)
+      .find((f) => f.localPath === file)
       ?.bytes.toString('utf8')
       .split(/\r?\n/) ?? []
   );
@@ -71,7 +71,7 @@ function createLineDiagnostic(confs: CustomConfigs, { file, line }: ConfigLocati
   return {
     file: toDisplayPath(file),
     message,
-    place: { line, column: indent + 1, length: Math.max(1, text.length - indent) },
+    location: { line, column: indent + 1, length: Math.max(1, text.length - indent) },
     source: text,
   };
 }
@@ -82,7 +82,7 @@ export function findDeprecations({ lab, source, folder }: LabFile): readonly Dia
   return [
     ...source.deprecations,
     ...findDeprecatedComments(source.file, source.lines),
-    ...confs.files.flatMap(({ local: localPath }) =>
+    ...confs.files.flatMap(({ localPath }) =>
       findDeprecatedComments(toDisplayPath(localPath), getConfigLines(confs, localPath)),
     ),
   ];
@@ -102,7 +102,7 @@ function findDeprecatedComments(file: string, lines: readonly string[]): readonl
         {
           file,
           message: describeDeprecation(oldName, newName),
-          place: { line: i + 1, column, length: oldName.length },
+          location: { line: i + 1, column, length: oldName.length },
         },
       ];
     });

@@ -13,7 +13,8 @@ import type { LintFinding, LintRule, LintSubject } from './rule.ts';
 export const configMismatchRule: LintRule = {
   id: 'config-mismatch',
   title: 'keepalived.conf does not match the lab file',
-  why: 'A director with a custom keepalived.conf runs the services and instances defined there, but contracts verify them against the lab file and fail on any difference. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
+  reason:
+    'A director with a custom keepalived.conf runs the services and instances defined there, but contracts verify them against the lab file and fail on any difference. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
   instead: "Keep the lab file and every director's keepalived.conf consistent.",
   find: (subject) => {
     const elections = getVrrpElections(subject);
@@ -22,9 +23,9 @@ export const configMismatchRule: LintRule = {
       ...elections.flatMap(compareAddresses),
       ...elections.flatMap(({ name, candidates }) =>
         candidates
-          .filter((c) => c.lacks.length > 0)
-          .map(({ node, lacks: missingKeywords, at: locations }) => ({
-            at: locations.instance,
+          .filter((c) => c.missingKeywords.length > 0)
+          .map(({ node, missingKeywords, locations }) => ({
+            location: locations.instance,
             message: `${name} on ${node}: it is missing ${missingKeywords.join(' and ')}`,
           })),
       ),
@@ -42,8 +43,8 @@ function compareInstance({ name, vrrp, candidates: [best] }: VrrpElection): read
   if (!best || !member) return [];
   const expected = buildCandidateFromLab(vrrp, member);
   const expectedMasters = getPreferredMasters(vrrp).map((m) => m.node);
-  const mismatches = best.claims.flatMap(({ what: label, value, secret, at: location }, i) => {
-    const expectedValue = expected.claims[i]?.value;
+  const mismatches = best.advertSettings.flatMap(({ label, value, secret, location }, i) => {
+    const expectedValue = expected.advertSettings[i]?.value;
     if (value === expectedValue) return [];
     return [
       {
@@ -62,35 +63,35 @@ function compareInstance({ name, vrrp, candidates: [best] }: VrrpElection): read
       ? []
       : [
           {
-            at: best.at.priority,
+            at: best.locations.priority,
             text: `it has the highest priority, but the lab file gives that to ${expectedMasters.join(' and ')}`,
           },
         ]),
-    ...(best.advert === expected.advert
+    ...(best.advertIntervalMs === expected.advertIntervalMs
       ? []
       : [
           {
-            at: best.at.advert,
-            text: `the advert interval is ${formatMs(best.advert)}, but ${formatMs(expected.advert)} in the lab file`,
+            at: best.locations.advert,
+            text: `the advert interval is ${formatMs(best.advertIntervalMs)}, but ${formatMs(expected.advertIntervalMs)} in the lab file`,
           },
         ]),
     ...(preempts === expected.preempt
       ? []
       : [
           {
-            at: best.at.preempt,
+            at: best.locations.preempt,
             text: preempts
               ? 'preemption is enabled, but the lab file disables it'
               : 'preemption is disabled, but the lab file enables it',
           },
         ]),
-  ].map(({ at, text }) => ({ at, message: `${name} on ${best.node}: ${text}` }));
+  ].map(({ at, text }) => ({ location: at, message: `${name} on ${best.node}: ${text}` }));
 }
 
 /** Finds virtual addresses that appear only in keepalived.conf or only in the lab file. */
 function compareAddresses({ name, vrrp, candidates }: VrrpElection): readonly LintFinding[] {
   const expected = vrrp.addresses.map((a) => a.address);
-  return candidates.flatMap(({ node, addresses, at: locations }) => {
+  return candidates.flatMap(({ node, addresses, locations }) => {
     const extra = [...new Set(addresses)].filter((a) => !expected.includes(a));
     const missing = expected.filter((a) => !addresses.includes(a));
     const text = [
@@ -99,34 +100,40 @@ function compareAddresses({ name, vrrp, candidates }: VrrpElection): readonly Li
         ? [`it manages ${extra.join(' and ')}, which the lab file does not list for this instance`]
         : []),
     ].join('; ');
-    return text === '' ? [] : [{ at: locations.addresses, message: `${name} on ${node}: ${text}` }];
+    return text === '' ? [] : [{ location: locations.addresses, message: `${name} on ${node}: ${text}` }];
   });
 }
 
 /** Finds directors with a longer startup delay than the lab file declares. A contract would then find no master. */
-function compareStartupDelay({ lab, confs: configs }: LintSubject): readonly LintFinding[] {
+function compareStartupDelay({ lab, configs }: LintSubject): readonly LintFinding[] {
   // All instances share the same startup delay.
   const [vrrp] = lab.vrrp;
   return [...configs].flatMap(([node, { instances }]) => {
     const [configured] = instances;
-    if (!vrrp || !configured || configured.startupDelay <= vrrp.startupDelay) return [];
-    const description = `${node} waits ${formatMs(configured.startupDelay)} after startup (vrrp_startup_delay)`;
+    if (!vrrp || !configured || configured.startupDelayMs <= vrrp.startupDelayMs) return [];
+    const description = `${node} waits ${formatMs(configured.startupDelayMs)} after startup (vrrp_startup_delay)`;
     return [
       {
-        at: { place: configured.place },
-        message: `${description}; set startup: ${formatLabDuration(configured.startupDelay)}`,
+        location: { place: configured.location },
+        message: `${description}; set startup: ${formatLabDuration(configured.startupDelayMs)}`,
       },
     ];
   });
 }
 
-function compareServices({ lab, confs: configs }: LintSubject): readonly LintFinding[] {
+function compareServices({ lab, configs }: LintSubject): readonly LintFinding[] {
   return [...configs].flatMap(([node, { services }]) =>
     lab.services.flatMap((service) => {
       const configured = services.find((s) => matchesLabService(s, service));
-      const differences = configured && !configured.beyond ? describeServiceDifferences(configured, service) : [];
+      const differences =
+        configured && !configured.importBlocker ? describeServiceDifferences(configured, service) : [];
       return configured && differences.length > 0
-        ? [{ at: { place: configured.place }, message: `${service.name} on ${node}: ${differences.join('; ')}` }]
+        ? [
+            {
+              location: { place: configured.location },
+              message: `${service.name} on ${node}: ${differences.join('; ')}`,
+            },
+          ]
         : [];
     }),
   );
@@ -138,11 +145,11 @@ function describeServiceDifferences(configured: VirtualServerConfig, service: Se
   // Real server ports matter only if the director rewrites ports.
   const byPort = service.entry === undefined && modes[service.mode].mapsPorts;
   const toKey = (address: string, port: number) => (byPort ? formatEndpoint(address, port) : address);
-  const actual = new Map(configured.reals.map((r) => [toKey(r.address.text, r.port), r]));
-  const expected = new Map(service.reals.map((r) => [toKey(r.address, r.port), r]));
+  const actual = new Map(configured.realServers.map((r) => [toKey(r.address.text, r.port), r]));
+  const expected = new Map(service.realServers.map((r) => [toKey(r.address, r.port), r]));
   const extra = [...actual.keys()].filter((key) => !expected.has(key));
   const missing = [...expected.keys()].filter((key) => !actual.has(key));
-  const persistenceTimeouts = [configured.persistence, persistence].map((p) => (p ? formatMs(p.time) : 'none'));
+  const persistenceTimeouts = [configured.persistence, persistence].map((p) => (p ? formatMs(p.timeoutMs) : 'none'));
   return [
     ...(missing.length > 0 ? [`it is missing real server ${missing.join(' and ')}`] : []),
     ...(extra.length > 0 ? [`it has real server ${extra.join(' and ')}, which the lab file does not list`] : []),
@@ -157,7 +164,7 @@ function describeServiceDifferences(configured: VirtualServerConfig, service: Se
       : [`its persistence is ${persistenceTimeouts[0]}, not ${persistenceTimeouts[1]}`]),
     // Lab files do support connection thresholds.
     ...configured.unsupported
-      .filter(({ at: statement }) => !statement.words[0]?.endsWith('threshold'))
+      .filter(({ statement }) => !statement.tokens[0]?.endsWith('threshold'))
       .map(({ text }) => text),
   ];
 }
@@ -174,7 +181,7 @@ function compareHealthOptions(
     ['omega', omega, configured.omega],
     ['quorum_up', quorum?.up, configured.quorum?.up],
     ['quorum_down', quorum?.down, configured.quorum?.down],
-    ['inhibit_on_failure', health.inhibit, configured.reals.every((r) => r.inhibit)],
+    ['inhibit_on_failure', health.inhibit, configured.realServers.every((r) => r.inhibit)],
     [`sorry_server ${sorry?.address}`, sorry, configured.sorry?.address.text === sorry?.address],
   ];
   const missing = settings.flatMap(([keyword, expected, actual]) => (expected && !actual ? [keyword] : []));
@@ -197,13 +204,13 @@ function compareFlags(configured: VirtualServerConfig, service: Service): readon
 }
 
 /** Reports a configuration whose first checks start later than the lab file declares. */
-function compareWarmup(
-  { reals: realServers, every: intervalMs }: VirtualServerConfig,
-  { health }: Service,
-): readonly string[] {
+function compareWarmup({ realServers, intervalMs }: VirtualServerConfig, { health }: Service): readonly string[] {
   if (!health) return [];
-  const warmupMs = Math.max(0, ...realServers.flatMap((r) => r.checkers.map((c) => c.warmup ?? c.every ?? intervalMs)));
-  if (warmupMs <= Math.max(health.every, health.warmup ?? 0)) return [];
+  const warmupMs = Math.max(
+    0,
+    ...realServers.flatMap((r) => r.checkers.map((c) => c.warmupMs ?? c.intervalMs ?? intervalMs)),
+  );
+  if (warmupMs <= Math.max(health.intervalMs, health.warmupMs ?? 0)) return [];
   return [
     `its first checks are delayed by up to ${formatMs(warmupMs)} (warmup); set warmup: ${formatLabDuration(warmupMs)} under health`,
   ];
@@ -211,13 +218,13 @@ function compareWarmup(
 
 /** Reports a configuration that detects a failed real server later than the lab file declares, or never. */
 function compareDetectionTime(
-  { reals: realServers, every: intervalMs }: VirtualServerConfig,
+  { realServers, intervalMs }: VirtualServerConfig,
   { health }: Service,
 ): readonly string[] {
   if (!health) return [];
   const expectedMs = getSilentServerBudget(health).ms;
   const detectionTimesMs = realServers.map(({ checkers }) =>
-    Math.min(...checkers.map((c) => getSilentServerBudget({ ...c, every: c.every ?? intervalMs }).ms)),
+    Math.min(...checkers.map((c) => getSilentServerBudget({ ...c, intervalMs: c.intervalMs ?? intervalMs }).ms)),
   );
   const slowestMs = Math.max(0, ...detectionTimesMs);
   if (slowestMs <= expectedMs) return [];

@@ -13,7 +13,7 @@ export interface CustomConfigs {
   readonly directors: ReadonlyMap<string, DirectorConfig>;
   readonly files: readonly LoadedConfigFile[];
   /** Keywords that keepalived would not accept. */
-  readonly refused: ImportNotes['refused'];
+  readonly rejectedKeywords: ImportNotes['rejectedKeywords'];
 }
 
 /**
@@ -22,25 +22,26 @@ export interface CustomConfigs {
  */
 export function readCustomConfigs(lab: Lab, folder: string): CustomConfigs {
   const files: LoadedConfigFile[] = [];
-  const rejectedKeywords: ImportNotes['refused'][number][] = [];
+  const rejectedKeywords: ImportNotes['rejectedKeywords'][number][] = [];
   const read = (node: LabNode, keepalived: UserFile | undefined): DirectorConfig | undefined => {
     const nodeFiles = createNodeFileSource({ ...node, ...(keepalived ? { keepalived } : {}) }, folder);
     const [main] = keepalived ? nodeFiles.find('/etc/keepalived/keepalived.conf') : [];
     if (!main) return undefined;
     const notes = new ImportNotes();
     // Without a config-id, keepalived uses the host name.
-    const conf = preprocessConfigFrom(nodeFiles, main.local, node.name, notes);
+    const conf = preprocessConfigFrom(nodeFiles, main.localPath, node.name, notes);
     const director = readDirectorConfig(conf, { host: node.name, marks: [] }, notes);
     files.push(...conf.files);
-    rejectedKeywords.push(...notes.refused);
+    rejectedKeywords.push(...notes.rejectedKeywords);
     return director;
   };
   const directors = lab.nodes.flatMap((node) => {
     const conf = read(node, node.keepalived);
     return conf ? [[node.name, conf] as const] : [];
   });
-  for (const step of lab.scenario) if (step.kind === 'fault') read(getNode(lab, step.fault.node), step.fault.brings);
-  return { directors: new Map(directors), files, refused: rejectedKeywords };
+  for (const step of lab.scenario)
+    if (step.kind === 'fault') read(getNode(lab, step.fault.node), step.fault.configFile);
+  return { directors: new Map(directors), files, rejectedKeywords };
 }
 
 /** Returns whether a virtual_server corresponds to a lab service. Firewall-mark services never match. */

@@ -6,19 +6,19 @@ import { type LintLocation, type LintSubject, locateKey, locateValue } from './r
 
 /** A tracked script or interface that changes a director's priority. */
 export interface WeightedTrack {
-  readonly what: string;
+  readonly label: string;
   /** How much lower the priority is when it fails. */
-  readonly drop: number;
-  readonly at: LintLocation;
+  readonly priorityDrop: number;
+  readonly location: LintLocation;
 }
 
 /** A setting that must match between directors for them to accept each other's adverts. */
 export interface AdvertSetting {
-  readonly what: string;
+  readonly label: string;
   readonly value: string;
   /** Whether the value must be kept out of messages. */
   readonly secret?: true;
-  readonly at: LintLocation;
+  readonly location: LintLocation;
 }
 
 /** A director's VRRP settings, from its custom keepalived.conf or else from the lab file. */
@@ -26,22 +26,24 @@ export interface ElectionCandidate {
   readonly node: string;
   /** The effective priority while all tracked items are healthy. */
   readonly priority: number;
-  readonly advert: number;
+  readonly advertIntervalMs: number;
   readonly version: 2 | 3;
   readonly preempt: boolean;
   /** Whether its configuration starts it as master. */
   readonly startsAsMaster: boolean;
-  readonly weighed: readonly WeightedTrack[];
+  readonly weightedTracks: readonly WeightedTrack[];
   /** Listed in the same order for every director. */
-  readonly claims: readonly AdvertSetting[];
+  readonly advertSettings: readonly AdvertSetting[];
   /** The virtual addresses. */
   readonly addresses: readonly string[];
   /** keepalived.conf keywords that the lab file implies but this director's configuration omits. */
-  readonly lacks: readonly string[];
+  readonly missingKeywords: readonly string[];
   /** Unicast peer addresses. Empty for multicast. */
   readonly peers: readonly string[];
   /** Where each setting is defined. */
-  readonly at: Readonly<Record<'instance' | 'priority' | 'advert' | 'preempt' | 'peers' | 'addresses', LintLocation>>;
+  readonly locations: Readonly<
+    Record<'instance' | 'priority' | 'advert' | 'preempt' | 'peers' | 'addresses', LintLocation>
+  >;
 }
 
 /** The directors of an instance, the highest priority first. */
@@ -52,7 +54,7 @@ export interface VrrpElection {
 }
 
 /** Returns one election per VRRP instance. */
-export function getVrrpElections({ lab, confs: configs }: LintSubject): readonly VrrpElection[] {
+export function getVrrpElections({ lab, configs }: LintSubject): readonly VrrpElection[] {
   return lab.vrrp.map((vrrp) => ({
     name: vrrp.name,
     vrrp,
@@ -66,7 +68,10 @@ export function getVrrpElections({ lab, confs: configs }: LintSubject): readonly
         const isSameRouter = (i: VrrpInstanceConfig) => i.id === vrrp.id && i.vips[0]?.address.family === family;
         const instance = [...sameName, ...onDevice].find(isSameRouter) ?? sameName[0];
         return conf && instance
-          ? { ...buildCandidateFromConfig(member.node, instance, conf), lacks: findMissingKeywords(instance, vrrp) }
+          ? {
+              ...buildCandidateFromConfig(member.node, instance, conf),
+              missingKeywords: findMissingKeywords(instance, vrrp),
+            }
           : buildCandidateFromLab(vrrp, member);
       })
       .sort((a, b) => b.priority - a.priority),
@@ -75,27 +80,29 @@ export function getVrrpElections({ lab, confs: configs }: LintSubject): readonly
 
 /** Builds a candidate from the lab file alone. */
 export function buildCandidateFromLab(vrrp: VrrpInstance, { node, priority }: VrrpMember): ElectionCandidate {
-  const { name, advert: advertIntervalMs, version, preempt, track } = vrrp;
+  const { name, advertIntervalMs, version, preempt, track } = vrrp;
   const path = ['vrrp', name];
   const addresses = vrrp.addresses.map((a) => a.address);
   return {
     node,
     priority,
-    advert: advertIntervalMs,
+    advertIntervalMs,
     version,
     preempt,
     startsAsMaster: false,
-    weighed: track.flatMap((t, i) =>
+    weightedTracks: track.flatMap((t, i) =>
       t.weight === 0
         ? []
-        : [{ what: describeTrack(t), drop: Math.abs(t.weight), at: locateValue(...path, 'track', i) }],
+        : [{ label: describeTrack(t), priorityDrop: Math.abs(t.weight), location: locateValue(...path, 'track', i) }],
     ),
-    claims: getAdvertSettings({ ...vrrp, family: getAddressFamily(addresses[0] ?? '') }, () => locateKey(...path)),
+    advertSettings: getAdvertSettings({ ...vrrp, family: getAddressFamily(addresses[0] ?? '') }, () =>
+      locateKey(...path),
+    ),
     addresses,
-    lacks: [],
+    missingKeywords: [],
     // Generated configurations always list the correct peers.
     peers: [],
-    at: {
+    locations: {
       instance: locateKey(...path),
       peers: locateKey(...path, 'unicast'),
       addresses: locateKey(...path, 'addresses'),
@@ -123,14 +130,19 @@ function getAdvertSettings(
   // A custom group applies only to IPv4 (vrrp_mcast_group4).
   const group = family === 6 ? 'ff02::12' : (settings.group ?? '224.0.0.18');
   return [
-    { what: 'virtual_router_id', value: String(id), at: locate('virtual_router_id') },
-    { what: 'version', value: String(version), at: locate('version') },
+    { label: 'virtual_router_id', value: String(id), location: locate('virtual_router_id') },
+    { label: 'version', value: String(version), location: locate('version') },
     // Only version 2 adverts carry a password.
-    { what: 'auth_pass', value: version === 2 ? (password ?? '') : '', secret: true, at: locate('authentication') },
     {
-      what: 'advert destination',
+      label: 'auth_pass',
+      value: version === 2 ? (password ?? '') : '',
+      secret: true,
+      location: locate('authentication'),
+    },
+    {
+      label: 'advert destination',
       value: unicast ? 'unicast' : `multicast to ${group}`,
-      at: locate('unicast_peer'),
+      location: locate('unicast_peer'),
     },
   ];
 }
@@ -141,11 +153,11 @@ function findMissingKeywords(instance: VrrpInstanceConfig, vrrp: VrrpInstance): 
     ['use_vmac', vrrp.vmac, instance.vmac],
     ['lvs_sync_daemon', vrrp.syncDaemon, instance.syncDaemon],
     ['a vrrp_sync_group', vrrp.sync, instance.sync],
-    ['preempt_delay', vrrp.preemptDelay > 0, instance.preemptDelay > 0],
+    ['preempt_delay', vrrp.preemptDelayMs > 0, instance.preemptDelayMs > 0],
     ['track_script', vrrp.track.some((t) => 'script' in t), instance.tracked.some((t) => t.kind === 'script')],
     ['track_interface', vrrp.track.some((t) => 'segment' in t), instance.tracked.some((t) => t.kind === 'device')],
-    ['promote_secondaries', vrrp.promote, instance.promote],
-    ['garp_master_refresh', vrrp.refresh > 0, instance.refresh > 0],
+    ['promote_secondaries', vrrp.promoteSecondaries, instance.promote],
+    ['garp_master_refresh', vrrp.garpRefreshMs > 0, instance.garpRefreshMs > 0],
   ];
   return options.flatMap(([keyword, expected, actual]) => (expected && !actual ? [keyword] : []));
 }
@@ -154,8 +166,10 @@ function buildCandidateFromConfig(
   node: string,
   instance: VrrpInstanceConfig,
   { scripts }: DirectorConfig,
-): Omit<ElectionCandidate, 'lacks'> {
-  const locate = (keyword: string): LintLocation => ({ place: instance.places.get(keyword) ?? instance.place });
+): Omit<ElectionCandidate, 'missingKeywords'> {
+  const locate = (keyword: string): LintLocation => ({
+    place: instance.keywordLocations.get(keyword) ?? instance.location,
+  });
   const family = instance.vips[0]?.address.family ?? 4;
   // keepalived automatically uses version 3 for IPv6.
   const version = family === 6 ? 3 : (instance.version ?? 2);
@@ -168,23 +182,23 @@ function buildCandidateFromConfig(
       instance.priority === VRRP_OWNER_PRIORITY
         ? VRRP_OWNER_PRIORITY
         : Math.min(instance.priority + positiveWeights, VRRP_OWNER_PRIORITY - 1),
-    advert: instance.advert,
+    advertIntervalMs: instance.advertIntervalMs,
     version,
     preempt: instance.preempt,
-    startsAsMaster: instance.master,
-    weighed: instance.tracked.flatMap((tracked) => {
-      const { kind, name, place: location } = tracked;
+    startsAsMaster: instance.startsAsMaster,
+    weightedTracks: instance.tracked.flatMap((tracked) => {
+      const { kind, name, location } = tracked;
       // A positive weight applies while healthy, so a failure lowers the priority by the same amount
       // (keepalived.conf(5)).
       const priorityDrop = Math.abs(getWeight(tracked));
       const label = kind === 'script' ? `script "${name}"` : `interface "${name}"`;
-      return priorityDrop === 0 ? [] : [{ what: label, drop: priorityDrop, at: { place: location } }];
+      return priorityDrop === 0 ? [] : [{ label, priorityDrop, location: { place: location } }];
     }),
-    claims: getAdvertSettings({ ...instance, version, family, unicast: instance.peers.length > 0 }, locate),
+    advertSettings: getAdvertSettings({ ...instance, version, family, unicast: instance.peers.length > 0 }, locate),
     addresses: instance.vips.map((v) => v.address.text),
     peers: instance.peers.map(({ address }) => address.text),
-    at: {
-      instance: { place: instance.place },
+    locations: {
+      instance: { place: instance.location },
       priority: locate('priority'),
       advert: locate('advert_int'),
       preempt: locate('nopreempt'),

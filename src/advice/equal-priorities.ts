@@ -4,11 +4,12 @@ import type { LintRule } from './rule.ts';
 export const equalPrioritiesRule: LintRule = {
   id: 'equal-priorities',
   title: 'directors with equal priorities',
-  why: 'A backup preempts a running master only if its priority is higher. With equal priorities, the first master keeps the role; the higher address breaks the tie only between two masters (RFC 5798 §6.4.3). Backups with equal priorities take over simultaneously, and both announce the addresses.',
+  reason:
+    'A backup preempts a running master only if its priority is higher. With equal priorities, the first master keeps the role; the higher address breaks the tie only between two masters (RFC 5798 §6.4.3). Backups with equal priorities take over simultaneously, and both announce the addresses.',
   instead: 'Give each director a different priority, unless it does not matter which one is master.',
   find: (subject) =>
     getVrrpElections(subject).flatMap(({ name, candidates }) =>
-      candidates.flatMap(({ node, priority, at: locations }, i) => {
+      candidates.flatMap(({ node, priority, locations }, i) => {
         const previous = candidates[i - 1];
         if (previous?.priority !== priority) return [];
         const consequence =
@@ -17,7 +18,7 @@ export const equalPrioritiesRule: LintRule = {
             : 'both take over at the same time';
         return [
           {
-            at: locations.priority,
+            location: locations.priority,
             message: `${previous.node} and ${node} have priority ${priority} in ${name}: ${consequence}`,
           },
         ];

@@ -7,7 +7,8 @@ const MIN_CONCURRENT_CONNECTIONS = 32;
 export const fewConnectionsRule: LintRule = {
   id: 'ovf-low-weights',
   title: 'ovf weights that allow only a few connections',
-  why: 'With ovf, the weight is the number of active connections above which traffic overflows to the next real server. When all servers exceed their weight, the kernel rejects new connections with "no destination available" (ip_vs_ovf.c).',
+  reason:
+    'With ovf, the weight is the number of active connections above which traffic overflows to the next real server. When all servers exceed their weight, the kernel rejects new connections with "no destination available" (ip_vs_ovf.c).',
   instead: 'Set each weight to the number of connections that the real server can handle, or use wlc.',
   find: ({ lab }) =>
     lab.services
@@ -17,7 +18,7 @@ export const fewConnectionsRule: LintRule = {
         if (capacity >= MIN_CONCURRENT_CONNECTIONS) return [];
         return [
           {
-            at: locateKey('services', s.name, 'reals'),
+            location: locateKey('services', s.name, 'reals'),
             message: `with ovf, the weights of ${s.name} allow only ${capacity} concurrent connections; further clients get no response`,
           },
         ];

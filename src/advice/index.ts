@@ -71,7 +71,7 @@ export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
 /** Generates the Markdown reference of all lint rules. */
 export function renderLintReference(): string {
   const sections = LINT_RULE_IDS.map((id) => {
-    const { title, why: reason, instead } = lintRules[id];
+    const { title, reason, instead } = lintRules[id];
     return `## ${id}\n\n${title.charAt(0).toUpperCase()}${title.slice(1)}.\n\n${reason}\n\n**Fix:** ${instead}\n`;
   });
   return `# Advice

@@ -30,7 +30,8 @@ function findUnroutedClients(lab: Lab): readonly { readonly node: string; readon
 export const noRouteRule: LintRule = {
   id: 'no-route',
   title: 'a node without a route',
-  why: 'A node drops packets whose destination matches neither a connected subnet nor a route. A /32 address does not create a connected subnet.',
+  reason:
+    'A node drops packets whose destination matches neither a connected subnet nor a route. A /32 address does not create a connected subnet.',
   instead: "Use the segment's prefix length for the address, or add a route.",
   find: ({ lab }) => {
     const unrouted = lab.services
@@ -41,6 +42,6 @@ export const noRouteRule: LintRule = {
     );
     return missingRoutes
       .filter(({ node }, i) => missingRoutes.findIndex((other) => other.node === node) === i)
-      .map(({ node, to }) => ({ at: locateKey('nodes', node), message: `${node} has no route to ${to}` }));
+      .map(({ node, to }) => ({ location: locateKey('nodes', node), message: `${node} has no route to ${to}` }));
   },
 };

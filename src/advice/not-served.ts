@@ -8,12 +8,13 @@ import { type LintFinding, type LintRule, locateValue } from './rule.ts';
 export const notServedRule: LintRule = {
   id: 'not-served',
   title: 'a port or a page that nothing serves',
-  why: "The built-in servers listen on service ports and on the ports in a node's `serve` list; `app: banner` requires a custom server. Connections to any other port are refused, so a health check on that port removes every real server and the service stops responding. The built-in web servers return status 200 for every path, so a check that expects another status, such as a redirect, also fails.",
+  reason:
+    "The built-in servers listen on service ports and on the ports in a node's `serve` list; `app: banner` requires a custom server. Connections to any other port are refused, so a health check on that port removes every real server and the service stops responding. The built-in web servers return status 200 for every path, so a check that expects another status, such as a redirect, also fails.",
   instead:
     "Add the port to the node's `serve` list, or start a server in its `setup` script. Expect status 200, or provide custom pages with an nginx.conf in `files`.",
   find: ({ lab }) =>
     lab.services.flatMap((service) => {
-      const stockServers = service.reals.filter((realServer) => runsOnlyBuiltInServers(lab, realServer));
+      const stockServers = service.realServers.filter((realServer) => runsOnlyBuiltInServers(lab, realServer));
       return [
         ...findUnservedCheckPort(lab, service, stockServers),
         ...findStatusMismatch(lab, service, stockServers),
@@ -41,7 +42,7 @@ function findUnservedCheckPort(
   if (notListening.length === 0) return [];
   return [
     {
-      at: locateValue('services', name, 'health', 'port'),
+      location: locateValue('services', name, 'health', 'port'),
       message: `nothing serves port ${port} on ${notListening.map(getRealServerName).join(' and ')}, so the health check removes ${notListening.length === 1 ? 'it' : 'them'}`,
     },
   ];
@@ -61,7 +62,7 @@ function findStatusMismatch(
   if (!mismatchedPage || withoutFiles.length === 0) return [];
   return [
     {
-      at: locateValue('services', name, 'health', probe.kind),
+      location: locateValue('services', name, 'health', probe.kind),
       message: `${mismatchedPage.path} returns status 200, not ${mismatchedPage.status}, on ${withoutFiles.map(getRealServerName).join(' and ')}, so the health check removes ${withoutFiles.length === 1 ? 'it' : 'them'}`,
     },
   ];
@@ -73,7 +74,7 @@ function listensOn(lab: Lab, { node }: RealServer, port: number): boolean {
     lab.services.some(
       (s) =>
         getServiceApp(s).program !== undefined &&
-        s.reals.some((r) => r.node === node && getRealServerPorts(s, r).includes(port)),
+        s.realServers.some((r) => r.node === node && getRealServerPorts(s, r).includes(port)),
     )
   );
 }
@@ -83,7 +84,7 @@ function findUnstartedServer(service: Service, stockServers: readonly RealServer
   if (getServiceApp(service).program !== undefined || stockServers.length === 0) return [];
   return [
     {
-      at: locateValue('services', service.name, 'app'),
+      location: locateValue('services', service.name, 'app'),
       message: `${service.app} requires a custom server, but nothing starts one on ${stockServers.map(getRealServerName).join(' and ')}; remove \`app\` to use the built-in server`,
     },
   ];

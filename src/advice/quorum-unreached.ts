@@ -5,12 +5,13 @@ import type { LintRule } from './rule.ts';
 export const quorumUnreachableRule: LintRule = {
   id: 'quorum-unreachable',
   title: 'a quorum that real servers cannot reach',
-  why: 'keepalived adds real servers to the table once the total weight of the healthy ones reaches `quorum` plus `hysteresis` (keepalived.conf(5)). If all servers together weigh less, only the sorry server ever responds, if there is one. *Evidence:* with two servers of weight 1, `quorum 2` and `hysteresis 1`, keepalived 2.3.3 lists only the sorry server.',
+  reason:
+    'keepalived adds real servers to the table once the total weight of the healthy ones reaches `quorum` plus `hysteresis` (keepalived.conf(5)). If all servers together weigh less, only the sorry server ever responds, if there is one. *Evidence:* with two servers of weight 1, `quorum 2` and `hysteresis 1`, keepalived 2.3.3 lists only the sorry server.',
   instead: 'Keep quorum plus hysteresis at or below the total weight of the real servers.',
-  find: ({ confs: configs }) =>
+  find: ({ configs }) =>
     [...configs].flatMap(([node, { services }]) =>
       services.flatMap((service) => {
-        const { vip, port, hysteresis, reals: realServers } = service;
+        const { vip, port, hysteresis, realServers } = service;
         const totalWeight = realServers.reduce((sum, r) => sum + r.weight, 0);
         const requiredWeight = getRequiredWeight(service, totalWeight);
         // A script may set other weights.
@@ -18,7 +19,7 @@ export const quorumUnreachableRule: LintRule = {
           return [];
         return [
           {
-            at: { place: hysteresis.place },
+            location: { place: hysteresis.location },
             message: `${formatEndpoint(vip.text, port)} on ${node} needs a weight of ${requiredWeight} to gain quorum, but its real servers add up to ${totalWeight}`,
           },
         ];

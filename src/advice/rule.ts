@@ -9,19 +9,19 @@ import type { LintRuleId } from '../model/words.ts';
 export interface LintSubject {
   readonly lab: Lab;
   /** The parsed custom keepalived.conf of each director that has one. */
-  readonly confs: ReadonlyMap<string, DirectorConfig>;
+  readonly configs: ReadonlyMap<string, DirectorConfig>;
   /** Keywords in those files that keepalived would not accept. */
-  readonly refused: ImportNotes['refused'];
+  readonly rejectedKeywords: ImportNotes['rejectedKeywords'];
 }
 
 /** Where a finding is: in the lab file, or on a line of a keepalived.conf. */
 export type LintLocation =
-  | { readonly path: YamlPath; readonly where: 'key' | 'value' }
+  | { readonly path: YamlPath; readonly anchor: 'key' | 'value' }
   | { readonly place: ConfigLocation };
 
 /** One violation of a lint rule. */
 export interface LintFinding {
-  readonly at: LintLocation;
+  readonly location: LintLocation;
   /** Describes the problem in this lab and its consequence. */
   readonly message: string;
 }
@@ -32,7 +32,7 @@ export interface LintRule {
   /** A short heading. */
   readonly title: string;
   /** Why the problem matters, with a source. */
-  readonly why: string;
+  readonly reason: string;
   /** What to do instead. */
   readonly instead: string;
   find(subject: LintSubject): readonly LintFinding[];
@@ -40,10 +40,10 @@ export interface LintRule {
 
 /** Returns the location of a key in the lab file. */
 export function locateKey(...path: YamlPath): LintLocation {
-  return { path, where: 'key' };
+  return { path, anchor: 'key' };
 }
 
 /** Returns the location of a value in the lab file. */
 export function locateValue(...path: YamlPath): LintLocation {
-  return { path, where: 'value' };
+  return { path, anchor: 'value' };
 }

@@ -9,22 +9,23 @@ import { type LintLocation, type LintRule, type LintSubject, locateKey } from '.
 export const slowHealthRule: LintRule = {
   id: 'slow-health',
   title: 'a health check slower than the failover',
-  why: 'An unresponsive real server stays in the table for the check interval, plus the retries and the timeout of each attempt. If that exceeds the VRRP failover time, losing one server disrupts its clients for longer than losing a director.',
+  reason:
+    'An unresponsive real server stays in the table for the check interval, plus the retries and the timeout of each attempt. If that exceeds the VRRP failover time, losing one server disrupts its clients for longer than losing a director.',
   instead:
     'Use a shorter interval, a shorter timeout or fewer retries, or accept the delay if servers rarely stop responding.',
-  find: ({ lab, confs: configs }) =>
+  find: ({ lab, configs }) =>
     lab.services.flatMap((service) => {
       const vrrp = findVrrpInstanceByAddress(lab, service.vip);
       const [, next] = vrrp?.members ?? [];
       if (!vrrp || !next) return [];
       const failoverMs = masterDownIntervalMs(vrrp, next.priority);
-      return getCheckTimers(service, configs).flatMap(({ at: location, times: timers }) => {
+      return getCheckTimers(service, configs).flatMap(({ location, timers }) => {
         const detection = getSilentServerBudget(timers);
         if (detection.ms <= failoverMs) return [];
         return [
           {
-            at: location,
-            message: `${service.name} takes up to ${formatMs(detection.ms)} to detect an unresponsive real server (${detection.words}), while a failover takes ${formatMs(failoverMs)} (${describeMasterDownInterval(vrrp, next.priority)})`,
+            location,
+            message: `${service.name} takes up to ${formatMs(detection.ms)} to detect an unresponsive real server (${detection.description}), while a failover takes ${formatMs(failoverMs)} (${describeMasterDownInterval(vrrp, next.priority)})`,
           },
         ];
       });
@@ -36,16 +37,21 @@ export const slowHealthRule: LintRule = {
  */
 function getCheckTimers(
   { name, health, vip, port, protocol }: Service,
-  configs: LintSubject['confs'],
-): readonly { readonly at: LintLocation; readonly times: HealthTimers }[] {
+  configs: LintSubject['configs'],
+): readonly { readonly location: LintLocation; readonly timers: HealthTimers }[] {
   // A UDP check never detects an unresponsive server; see `undetectedFailureRule`.
   if (health?.probe.kind === 'udp') return [];
-  if (health) return [{ at: locateKey('services', name, 'health'), times: health }];
+  if (health) return [{ location: locateKey('services', name, 'health'), timers: health }];
   return [...configs.values()].flatMap(({ services }) => {
     const configured = services.find((s) => s.vip.text === vip && s.port === port && s.protocol === protocol);
-    const [first] = configured?.reals.flatMap((r) => r.checkers) ?? [];
+    const [first] = configured?.realServers.flatMap((r) => r.checkers) ?? [];
     return configured && first
-      ? [{ at: { place: first.at.place }, times: { ...first, every: first.every ?? configured.every } }]
+      ? [
+          {
+            location: { place: first.statement.location },
+            timers: { ...first, intervalMs: first.intervalMs ?? configured.intervalMs },
+          },
+        ]
       : [];
   });
 }

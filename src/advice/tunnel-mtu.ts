@@ -17,7 +17,8 @@ function getPathMtu(lab: Lab, hops: PathLeg['hops']): number {
 export const tunnelMtuRule: LintRule = {
   id: 'tunnel-mtu',
   title: 'an IPv6 tunnel with a smaller MTU beyond the director',
-  why: 'A director tells clients the packet size that fits its own link after encapsulation. If a later link has a smaller MTU, a router notifies the director, but over IPv6 the kernel does not relay that to the client (ip_vs_in_icmp_v6 in ip_vs_core.c does not handle tunnels). Small requests work and large ones hang.',
+  reason:
+    'A director tells clients the packet size that fits its own link after encapsulation. If a later link has a smaller MTU, a router notifies the director, but over IPv6 the kernel does not relay that to the client (ip_vs_in_icmp_v6 in ip_vs_core.c does not handle tunnels). Small requests work and large ones hang.',
   instead: "Set the MTU of the director's segment to the smallest MTU on the path to its real servers.",
   find: ({ lab }) =>
     lab.services
@@ -40,13 +41,13 @@ export const tunnelMtuRule: LintRule = {
         if (!blocked) return [];
         return [
           {
-            at: locateKey('services', service.name),
-            message: `the path to ${blocked.real.node} has a smaller MTU than the director's segment: large requests to ${service.name} will hang`,
+            location: locateKey('services', service.name),
+            message: `the path to ${blocked.realServer.node} has a smaller MTU than the director's segment: large requests to ${service.name} will hang`,
           },
         ];
       }),
 };
 
 function isTunnelled({ mode }: Pick<Service, 'mode'>): boolean {
-  return modes[mode].wire.outer !== 'none';
+  return modes[mode].forwardingPath.outer !== 'none';
 }

@@ -12,13 +12,14 @@ function canAdoptConnections(director: LabNode, service: Service): boolean {
   if (director.setup !== undefined || director.keepalived !== undefined || director.manual) return true;
   // IPVS schedules any unknown datagram, but by default only SYN packets for TCP.
   const schedulesMidFlow = service.protocol === 'udp' || isIpvsSysctlEnabled(director, 'sloppy_tcp');
-  return schedulesMidFlow && (DETERMINISTIC_SCHEDULERS.includes(service.scheduler) || service.reals.length === 1);
+  return schedulesMidFlow && (DETERMINISTIC_SCHEDULERS.includes(service.scheduler) || service.realServers.length === 1);
 }
 
 export const unsyncedRule: LintRule = {
   id: 'unsynced',
   title: 'connections that are not synchronized between directors',
-  why: 'A director knows only the connections it scheduled. Unless the sync daemon replicates them (ipvsadm(8), --start-daemon), the new master resets established connections after a failover, and persistent clients may reach a different real server. Without the daemon, connections survive only with a hashing scheduler and `net.ipv4.vs.sloppy_tcp: 1` (ipvs-sysctl.rst).',
+  reason:
+    'A director knows only the connections it scheduled. Unless the sync daemon replicates them (ipvsadm(8), --start-daemon), the new master resets established connections after a failover, and persistent clients may reach a different real server. Without the daemon, connections survive only with a hashing scheduler and `net.ipv4.vs.sloppy_tcp: 1` (ipvs-sysctl.rst).',
   instead:
     'Set `syncdaemon: true` on the VRRP instance (supported by IPVS but not DPVS), or expect connections to break.',
   find: ({ lab }) =>
@@ -28,7 +29,7 @@ export const unsyncedRule: LintRule = {
           if (step.kind !== 'fault') return [];
           const service = lab.services.find((s) => s.name === step.service);
           const expectationKey =
-            step.flow === 'survives' ? 'flow' : step.sticks && service?.persistence ? 'sticky' : undefined;
+            step.flow === 'survives' ? 'flow' : step.expectsSameServer && service?.persistence ? 'sticky' : undefined;
           if (!service || expectationKey === undefined) return [];
           const successors = predictFailovers(lab, step.fault)
             .filter((m) => m.vrrp.addresses.some((a) => a.address === service.vip))
@@ -39,7 +40,7 @@ export const unsyncedRule: LintRule = {
             expectationKey === 'flow' ? 'established connections survive' : 'clients keep their real servers after';
           return [
             {
-              at: locateKey('scenario', i, 'fault', expectationKey),
+              location: locateKey('scenario', i, 'fault', expectationKey),
               message: `${expectation} ${step.fault.text} only if connection state is replicated to ${successors.map((d) => d.name).join(' and ')}, but no sync daemon runs`,
             },
           ];

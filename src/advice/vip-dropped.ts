@@ -6,16 +6,17 @@ const OWNER_PRIORITY = 255;
 export const vipDroppedRule: LintRule = {
   id: 'vip-dropped',
   title: 'a VIP whose packets keepalived drops',
-  why: 'With `vrrp_strict` or `no_accept`, the master installs nftables or iptables rules that drop packets to the virtual addresses. It does not respond to pings or clients, and forwards nothing (keepalived.conf(5), accept). *Evidence:* in a contract on a kernel with netfilter, no request gets a response.',
+  reason:
+    'With `vrrp_strict` or `no_accept`, the master installs nftables or iptables rules that drop packets to the virtual addresses. It does not respond to pings or clients, and forwards nothing (keepalived.conf(5), accept). *Evidence:* in a contract on a kernel with netfilter, no request gets a response.',
   instead: 'Remove vrrp_strict, or add accept to the instance.',
-  find: ({ confs: configs }) =>
+  find: ({ configs }) =>
     [...configs].flatMap(([node, { instances }]) =>
-      instances.flatMap(({ name, drops: noAcceptLocation, priority }) =>
+      instances.flatMap(({ name, noAcceptLocation, priority }) =>
         noAcceptLocation === undefined || priority === OWNER_PRIORITY
           ? []
           : [
               {
-                at: { place: noAcceptLocation },
+                location: { place: noAcceptLocation },
                 message: `${node} drops packets to the addresses of ${name} while it is master`,
               },
             ],

@@ -20,7 +20,7 @@ import { type LintFinding, type LintRule, locateKey, locateValue } from './rule.
 /** The path from a real server to a client's source address, on which a director must translate replies. */
 interface ReturnPath {
   readonly service: Service;
-  readonly real: LabNode;
+  readonly realServer: LabNode;
   readonly client: string;
   readonly to: string;
 }
@@ -32,14 +32,12 @@ function getNatReturnPaths(lab: Lab): readonly ReturnPath[] {
     if (!requiresDirectorAsGateway(forwardingPath)) return [];
     // A single director translates its own replies.
     const hasSingleDirector = getDirectors(lab).length === 1;
-    const servers = service.reals
+    const servers = service.realServers
       .map((r) => getNode(lab, r.node))
       .filter((n) => !(hasSingleDirector && n.kind === 'director') && !n.manual && n.setup === undefined);
     return getServiceClients(lab, service).flatMap((client) => {
       const to = getClientSourceAddress(client, service);
-      return to === undefined
-        ? []
-        : servers.map((realServer) => ({ service, real: realServer, client: client.name, to }));
+      return to === undefined ? [] : servers.map((realServer) => ({ service, realServer, client: client.name, to }));
     });
   });
 }
@@ -58,18 +56,19 @@ function hasSpecificGatewayRoute(node: LabNode, to: string): boolean {
 export const natClientSegmentRule: LintRule = {
   id: 'nat-client-segment',
   title: "NAT with real servers on the client's segment",
-  why: "A NAT director can translate only the replies that pass through it. A real server on the client's subnet replies directly, from an address that the client never contacted, so the connection is reset.",
+  reason:
+    "A NAT director can translate only the replies that pass through it. A real server on the client's subnet replies directly, from an address that the client never contacted, so the connection is reset.",
   instead: 'Put the real servers on a separate subnet behind the director, or use Full-NAT or `masquerade`.',
   find: ({ lab }) =>
     dedupeByNode(
       getNatReturnPaths(lab)
         .filter(
-          ({ real: realServer, to }) =>
+          ({ realServer, to }) =>
             findSubnetLink(realServer, to) !== undefined && !hasSpecificGatewayRoute(realServer, to),
         )
-        .map(({ service, real: realServer, client, to }) => ({
+        .map(({ service, realServer, client, to }) => ({
           node: realServer.name,
-          at: locateKey('nodes', realServer.name),
+          location: locateKey('nodes', realServer.name),
           message: `${realServer.name} is on the subnet of ${client} (${to}) and replies directly, bypassing the director that must translate replies for ${service.name} (NAT)`,
         })),
     ),
@@ -78,26 +77,29 @@ export const natClientSegmentRule: LintRule = {
 export const routeAroundRule: LintRule = {
   id: 'asymmetric-route',
   title: 'a default route that bypasses the director',
-  why: "A NAT director can translate only the replies that pass through it. If a real server has no route to the client through the director, its replies keep the real server's address and the client discards them. The same problem occurs when routers spread connections over several directors (`ospf`, `bgp`), or when VRRP moves the VIP but not the gateway address.",
+  reason:
+    "A NAT director can translate only the replies that pass through it. If a real server has no route to the client through the director, its replies keep the real server's address and the client discards them. The same problem occurs when routers spread connections over several directors (`ospf`, `bgp`), or when VRRP moves the VIP but not the gateway address.",
   instead:
     "Use the director, or a VRRP address that fails over with it, as the real servers' gateway. Behind ECMP routers, use Full-NAT or `masquerade`.",
   find: ({ lab }) =>
     dedupeByNode([
       ...getNatReturnPaths(lab)
         .filter(
-          ({ real: realServer, to }) =>
+          ({ realServer, to }) =>
             findSubnetLink(realServer, to) === undefined && findDirectorsOnPath(lab, realServer, to).length === 0,
         )
-        .map(({ service, real: realServer, client, to }) => {
+        .map(({ service, realServer, client, to }) => {
           const route = findRoute(realServer, to);
           const key = route?.to === 'default' || route === undefined ? getDefaultRouteKey(to) : route.to;
           return {
             node: realServer.name,
-            at: route ? locateValue('nodes', realServer.name, 'routes', key) : locateKey('nodes', realServer.name),
+            location: route
+              ? locateValue('nodes', realServer.name, 'routes', key)
+              : locateKey('nodes', realServer.name),
             message: `${realServer.name} ${route ? `routes traffic for ${client} (${to}) via ${route.via ?? route.dev ?? 'a blackhole'}` : `has no route to ${client} (${to})`}: replies for ${service.name} (NAT) do not pass through the director that must translate them`,
           };
         }),
-      ...getNatReturnPaths(lab).flatMap(({ service, real: realServer, to }) => {
+      ...getNatReturnPaths(lab).flatMap(({ service, realServer, to }) => {
         const onPath = findDirectorsOnPath(lab, realServer, to);
         const members = findRoutingDomain(lab, service.name)?.members ?? [];
         // Routers pick a director per connection, but all replies go through one director, even with a VRRP gateway.
@@ -113,7 +115,7 @@ export const routeAroundRule: LintRule = {
         return [
           {
             node: realServer.name,
-            at: locateKey('nodes', realServer.name),
+            location: locateKey('nodes', realServer.name),
             message: `${realServer.name} replies through one director (${onPath.join(' or ')}), ${consequence}`,
           },
         ];
@@ -142,16 +144,17 @@ function findMissingSysctls(lab: Lab, director: LabNode, family: 4 | 6): readonl
 export const replyDroppedRule: LintRule = {
   id: 'reply-dropped',
   title: 'replies from the VIP routed through the director that has it',
-  why: 'In DR and TUN modes, a real server replies from the VIP. If its gateway is the director, IP forwarding must be enabled there explicitly. Because the director also has the VIP, it drops such IPv4 packets as martians unless `accept_local` is set (ip-sysctl).',
+  reason:
+    'In DR and TUN modes, a real server replies from the VIP. If its gateway is the director, IP forwarding must be enabled there explicitly. Because the director also has the VIP, it drops such IPv4 packets as martians unless `accept_local` is set (ip-sysctl).',
   instead:
     "Use a router as the real servers' gateway. Alternatively, set `net.ipv4.ip_forward: 1`, `net.ipv4.conf.INTERFACE.accept_local: 1` and `net.ipv4.conf.all.rp_filter: 0` on the director, or `net.ipv6.conf.all.forwarding: 1` for IPv6.",
   find: ({ lab }) =>
     dedupeByNode(
       lab.services
         .flatMap(splitServiceByMode)
-        .filter((s) => getForwardingPath(s).reply === 'others')
+        .filter((s) => getForwardingPath(s).replySender === 'others')
         .flatMap((service) =>
-          service.reals.flatMap(({ node }) =>
+          service.realServers.flatMap(({ node }) =>
             findReturnPathDirectors(lab, service, node)
               .filter((name) => name !== node)
               .flatMap((name) => {
@@ -162,7 +165,7 @@ export const replyDroppedRule: LintRule = {
                   : [
                       {
                         node,
-                        at: locateKey('nodes', node),
+                        location: locateKey('nodes', node),
                         message: `${description}, which also has that address and drops the packets without ${missing.join(' and ')}`,
                       },
                     ];

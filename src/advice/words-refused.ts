@@ -4,15 +4,16 @@ import type { LintRule } from './rule.ts';
 /** Creates a `find` function for the keywords that keepalived rejects for a given reason. */
 function createKeywordFinder(reason: KeywordRejection): LintRule['find'] {
   return (subject) =>
-    subject.refused
-      .filter((r) => r.why === reason)
-      .map(({ place: location, text }) => ({ at: { place: location }, message: text }));
+    subject.rejectedKeywords
+      .filter((r) => r.reason === reason)
+      .map(({ location, text }) => ({ location: { place: location }, message: text }));
 }
 
 export const secondKeywordRule: LintRule = {
   id: 'multiple-keywords',
   title: 'two keywords on one line of keepalived.conf',
-  why: 'Each line holds one keyword and its values, and a brace starts a new line. keepalived treats a second keyword as extra values and silently ignores it: `TCP_CHECK { connect_timeout 1 connect_port 80 }` does not set a port. *Evidence:* keepalived 2.3.3 lists the check with the port of the real server.',
+  reason:
+    'Each line holds one keyword and its values, and a brace starts a new line. keepalived treats a second keyword as extra values and silently ignores it: `TCP_CHECK { connect_timeout 1 connect_port 80 }` does not set a port. *Evidence:* keepalived 2.3.3 lists the check with the port of the real server.',
   instead: 'Put each keyword on a separate line.',
   find: createKeywordFinder('second'),
 };
@@ -20,7 +21,8 @@ export const secondKeywordRule: LintRule = {
 export const unknownKeywordRule: LintRule = {
   id: 'unknown-keyword',
   title: 'a keyword that is not valid in its block',
-  why: 'keepalived accepts each keyword only in certain blocks, and skips an unknown block entirely. Its configuration test then fails, and the director does not start. An unknown scheduler or forwarding method falls back to the default, and both are case-sensitive: `rr` must be lower case and `DR` upper case (check_parser.c).',
+  reason:
+    'keepalived accepts each keyword only in certain blocks, and skips an unknown block entirely. Its configuration test then fails, and the director does not start. An unknown scheduler or forwarding method falls back to the default, and both are case-sensitive: `rr` must be lower case and `DR` upper case (check_parser.c).',
   instead: 'Use the keyword as documented for this block in keepalived.conf(5).',
   find: createKeywordFinder('unknown'),
 };

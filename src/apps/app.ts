@@ -10,11 +10,11 @@ export type PortKind = ServedProtocol | AppWord;
 /** A port that a server listens on. */
 export interface ServerPort {
   readonly port: number;
-  readonly word: PortKind;
+  readonly portKind: PortKind;
   /**
    * The destination addresses of service traffic. Empty for a port from the `serve` list, which accepts any address.
    */
-  readonly at: readonly string[];
+  readonly addresses: readonly string[];
 }
 
 /**
@@ -22,8 +22,8 @@ export interface ServerPort {
  * message.
  */
 export type PortLimit =
-  | { readonly most: number; readonly words: readonly PortKind[]; readonly called: string }
-  | { readonly alone: PortKind; readonly called: string };
+  | { readonly max: number; readonly portKinds: readonly PortKind[]; readonly label: string }
+  | { readonly alone: PortKind; readonly label: string };
 
 /** Server software that listens on a node's service ports and the ports in its `serve` list. */
 export interface ServerDefinition {
@@ -34,18 +34,18 @@ export interface ServerDefinition {
   /** Adds the server to a node's image. Absent if the image already includes it. */
   image?(parent: Image): Image;
   /** Builds the node configuration for serving one or more ports. */
-  part(node: LabNode, ports: readonly ServerPort[]): NodeConfig;
-  readonly bounds: readonly PortLimit[];
+  buildConfig(node: LabNode, ports: readonly ServerPort[]): NodeConfig;
+  readonly portLimits: readonly PortLimit[];
   /** Set for servers that are slow to start listening. */
-  readonly startMs?: number;
+  readonly startTimeoutMs?: number;
 }
 
 /** How the client tools talk to an app: by HTTP request, DNS query or datagram, or by just reading its banner. */
 export interface AppClientOptions {
   /** Arguments for `ask` (images/node/src/request/request.c). */
-  readonly ask: readonly string[];
+  readonly requestArgs: readonly string[];
   /** Mode argument for `probe` (images/node/src/probe/probe.c). */
-  readonly probe:
+  readonly probeMode:
     | 'http'
     | 'https'
     | 'any-http'
@@ -63,34 +63,34 @@ export interface AppClientOptions {
 /** An application behind a service: its server, and how clients use it. */
 export interface AppDefinition extends ServerDefinition {
   /** Set if the app shares its server with another app or port kind. */
-  readonly by?: ServerDefinition;
+  readonly sharedServer?: ServerDefinition;
   /** The scheme of its URL (default http). */
   readonly scheme?: string;
   /** The kind of port that it uses on real servers. */
-  readonly word: PortKind;
-  readonly asked: AppClientOptions;
+  readonly portKind: PortKind;
+  readonly client: AppClientOptions;
   /** Interval between new connections during an outage measurement, for servers that cannot handle 40 per second. */
-  readonly pace?: number;
+  readonly probeIntervalMs?: number;
   /** The server never responds. A request succeeds when the capture shows that a real server received it. */
   readonly oneWay?: true;
   /** Whether a response identifies the real server that sent it. */
-  readonly namesServer: boolean;
+  readonly identifiesServer: boolean;
   /** Whether its clients close the connection before they have read everything: a reset from the client is expected. */
-  readonly cutShort: boolean;
+  readonly clientClosesEarly: boolean;
   /**
    * Returns a client command that prints one response as a user would see it, retrying until it succeeds. Defaults to
    * the `ask` tool.
    */
-  show?(service: Service): readonly string[];
+  buildDemoCommand?(service: Service): readonly string[];
   /** Size of the `/big` response, if there is one. It spans many packets to exercise the path MTU. */
-  readonly big?: number;
+  readonly largeResponseBytes?: number;
   /** Returns how many of `flows` connections can be held open and queried repeatedly. */
-  held(flows: number): number;
+  countPersistentFlows(flows: number): number;
   /**
    * Returns a command that keeps connections open and reports responses in `probe` format, for protocols that `probe`
    * does not support.
    */
-  hold?(service: Service): readonly string[];
+  buildPersistentCommand?(service: Service): readonly string[];
 }
 
 /** Builds the node configuration that runs one of lvslab's built-in servers. */

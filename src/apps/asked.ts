@@ -12,12 +12,12 @@ export function findSeparateHealthProgram(
   service: Service,
   nodeName: string,
 ): string | undefined {
-  const realServer = service.reals.find((r) => r.node === nodeName);
+  const realServer = service.realServers.find((r) => r.node === nodeName);
   if (!service.health || !realServer) return undefined;
   const port = getHealthCheckPort(service.health, realServer);
   if (port === realServer.port) return undefined;
   const listed = lab.nodes.find((n) => n.name === nodeName)?.serve.find((s) => s.port === port);
-  const otherService = lab.services.find((s) => s.reals.some((r) => r.node === nodeName && r.port === port));
+  const otherService = lab.services.find((s) => s.realServers.some((r) => r.node === nodeName && r.port === port));
   const program = listed
     ? serversByProtocol[listed.protocol].program
     : otherService && getServiceApp(otherService).program;

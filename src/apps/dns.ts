@@ -8,12 +8,12 @@ const PROGRAM = 'dnsmasq';
  * real one has; names in .invalid do not exist (RFC 2606). It tells its own name as the text of server.lab, by which clients know
  * who answered (images/node/src/common/dns.h).
  */
-const server: Omit<AppDefinition, 'asked'> = {
+const server: Omit<AppDefinition, 'client'> = {
   transports: ['udp', 'tcp'],
-  word: 'dns',
+  portKind: 'dns',
   scheme: 'dns',
   program: PROGRAM,
-  part(node, [first]) {
+  buildConfig(node, [first]) {
     const port = first?.port ?? 0;
     const args = [
       ...[`--port=${port}`, '--no-resolv', '--no-hosts'],
@@ -33,17 +33,25 @@ const server: Omit<AppDefinition, 'asked'> = {
       },
     };
   },
-  bounds: [{ alone: 'dns', called: 'one name server' }],
-  namesServer: true,
-  cutShort: false,
-  held: () => 0,
+  portLimits: [{ alone: 'dns', label: 'one name server' }],
+  identifiesServer: true,
+  clientClosesEarly: false,
+  countPersistentFlows: () => 0,
 };
 
 /**
  * DNS over TCP. dnsmasq forks for each connection, so at the default probe rate a slow machine would never clear a
  * backlog.
  */
-export const dnsApp: AppDefinition = { ...server, asked: { ask: ['-d'], probe: 'dns-tcp' }, pace: 100 };
+export const dnsApp: AppDefinition = {
+  ...server,
+  client: { requestArgs: ['-d'], probeMode: 'dns-tcp' },
+  probeIntervalMs: 100,
+};
 
 /** The same server, queried over UDP. */
-export const dnsOverUdpApp: AppDefinition = { ...server, by: dnsApp, asked: { ask: ['-u', '-d'], probe: 'dns-udp' } };
+export const dnsOverUdpApp: AppDefinition = {
+  ...server,
+  sharedServer: dnsApp,
+  client: { requestArgs: ['-u', '-d'], probeMode: 'dns-udp' },
+};

@@ -7,14 +7,14 @@ const MAX_PORTS = 64;
 /** A built-in UDP server that responds with the same information as the HTTP app. */
 export const echoApp: AppDefinition & { readonly program: string } = {
   transports: ['udp'],
-  word: 'udp',
+  portKind: 'udp',
   program: PROGRAM,
-  part: (node, ports) =>
+  buildConfig: (node, ports) =>
     buildBuiltInServerConfig(echoApp, ['answer', node.name, ...ports.map(({ port }) => String(port))], ports),
-  bounds: [{ most: MAX_PORTS, words: ['udp'], called: 'UDP' }],
-  asked: { ask: ['-u'], probe: 'udp' },
-  namesServer: true,
-  cutShort: false,
+  portLimits: [{ max: MAX_PORTS, portKinds: ['udp'], label: 'UDP' }],
+  client: { requestArgs: ['-u'], probeMode: 'udp' },
+  identifiesServer: true,
+  clientClosesEarly: false,
   // UDP has no connections to keep open.
-  held: () => 0,
+  countPersistentFlows: () => 0,
 };

@@ -1,7 +1,7 @@
 import type { AppClientOptions, AppDefinition } from './app.ts';
 
 /** Probe modes for servers that may not have the URL paths of the built-in ones. */
-const LENIENT_PROBE_MODES: Readonly<Partial<Record<AppClientOptions['probe'], AppClientOptions['probe']>>> = {
+const LENIENT_PROBE_MODES: Readonly<Partial<Record<AppClientOptions['probeMode'], AppClientOptions['probeMode']>>> = {
   http: 'any-http',
   https: 'any-https',
   websocket: 'any-http',
@@ -14,15 +14,15 @@ const LENIENT_PROBE_MODES: Readonly<Partial<Record<AppClientOptions['probe'], Ap
  * receiver. Built-in real servers of the same service are unchanged.
  */
 export function adaptForCustomServer(builtIn: AppDefinition): AppDefinition {
-  const { show: _show, big: _big, hold: _hold, ...app } = builtIn;
-  const probeMode = LENIENT_PROBE_MODES[app.asked.probe];
-  const client = probeMode ? { ask: [...app.asked.ask, '-a'], probe: probeMode } : app.asked;
+  const { buildDemoCommand: _show, largeResponseBytes: _big, buildPersistentCommand: _hold, ...app } = builtIn;
+  const probeMode = LENIENT_PROBE_MODES[app.client.probeMode];
+  const client = probeMode ? { requestArgs: [...app.client.requestArgs, '-a'], probeMode } : app.client;
   return {
     ...app,
-    by: builtIn.by ?? builtIn,
-    asked: client,
-    namesServer: app.oneWay === true,
-    cutShort: true,
-    held: () => 0,
+    sharedServer: builtIn.sharedServer ?? builtIn,
+    client,
+    identifiesServer: app.oneWay === true,
+    clientClosesEarly: true,
+    countPersistentFlows: () => 0,
   };
 }

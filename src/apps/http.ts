@@ -16,10 +16,10 @@ const LARGE_RESPONSE_BYTES = 60_000;
  */
 export const httpApp: AppDefinition = {
   transports: ['tcp'],
-  word: 'tcp',
+  portKind: 'tcp',
   program: PROGRAM,
-  part(node, ports) {
-    const getPorts = (kind: string) => ports.filter((p) => p.word === kind).map((p) => p.port);
+  buildConfig(node, ports) {
+    const getPorts = (kind: string) => ports.filter((p) => p.portKind === kind).map((p) => p.port);
     const [tcp, tls] = [getPorts('tcp'), getPorts('tls')];
     return {
       ...EMPTY_NODE_CONFIG,
@@ -40,24 +40,24 @@ export const httpApp: AppDefinition = {
       },
     };
   },
-  bounds: [{ most: MAX_PORTS, words: ['tcp', 'tls'], called: 'TCP' }],
-  asked: { ask: [], probe: 'http' },
-  namesServer: true,
-  cutShort: false,
-  show: ({ vip, port }) =>
+  portLimits: [{ max: MAX_PORTS, portKinds: ['tcp', 'tls'], label: 'TCP' }],
+  client: { requestArgs: [], probeMode: 'http' },
+  identifiesServer: true,
+  clientClosesEarly: false,
+  buildDemoCommand: ({ vip, port }) =>
     shellCommand('until curl -s -g -m 1 "$1"; do sleep 0.05; done', `http://${formatEndpoint(vip, port)}`),
-  big: LARGE_RESPONSE_BYTES,
-  held: (flows) => flows,
+  largeResponseBytes: LARGE_RESPONSE_BYTES,
+  countPersistentFlows: (flows) => flows,
 };
 
 /** The same server with TLS and HTTP/2. Clients do not verify its certificate. */
 export const httpsApp: AppDefinition = {
   ...httpApp,
-  by: httpApp,
+  sharedServer: httpApp,
   scheme: 'https',
-  word: 'tls',
-  asked: { ask: ['-e'], probe: 'https' },
-  show: ({ vip, port }) =>
+  portKind: 'tls',
+  client: { requestArgs: ['-e'], probeMode: 'https' },
+  buildDemoCommand: ({ vip, port }) =>
     shellCommand('until curl -s -k -g -m 1 "$1"; do sleep 0.05; done', `https://${formatEndpoint(vip, port)}`),
 };
 

@@ -37,7 +37,7 @@ export const serversByProtocol: Readonly<Record<ServedProtocol, ServerDefinition
 
 /** Returns the server that implements an app. */
 export function getAppServer(app: AppDefinition): ServerDefinition {
-  return app.by ?? app;
+  return app.sharedServer ?? app;
 }
 
 export const serverDefinitions: readonly ServerDefinition[] = [
@@ -53,8 +53,8 @@ export const serverDefinitions: readonly ServerDefinition[] = [
 export function getServiceApp({
   app,
   protocol,
-  foreign: isCustom,
-}: Pick<Service, 'app' | 'protocol' | 'foreign'>): AppDefinition {
+  usesCustomContainers: isCustom,
+}: Pick<Service, 'app' | 'protocol' | 'usesCustomContainers'>): AppDefinition {
   const builtIn = (protocol === 'tcp' ? undefined : APPS_BY_TRANSPORT[protocol][app]) ?? APPS_BY_NAME[app];
   return isCustom ? adaptForCustomServer(builtIn) : builtIn;
 }

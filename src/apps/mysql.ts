@@ -8,10 +8,10 @@ const PROGRAM = 'mariadbd';
 /** A MariaDB server that identifies itself as @@report_host; its account is `lab`, without a password. */
 export const mysqlApp: AppDefinition = {
   transports: ['tcp'],
-  word: 'mysql',
+  portKind: 'mysql',
   program: PROGRAM,
-  image: (parent) => ({ name: 'mariadb', on: parent, labels: { [LABEL.software]: '/lab/versions' } }),
-  part(node, [first]) {
+  image: (parent) => ({ name: 'mariadb', parent, labels: { [LABEL.software]: '/lab/versions' } }),
+  buildConfig(node, [first]) {
     const port = first?.port ?? 0;
     return {
       ...EMPTY_NODE_CONFIG,
@@ -26,13 +26,13 @@ export const mysqlApp: AppDefinition = {
       },
     };
   },
-  bounds: [{ alone: 'mysql', called: 'one database, on one port' }],
-  startMs: 30_000,
+  portLimits: [{ alone: 'mysql', label: 'one database, on one port' }],
+  startTimeoutMs: 30_000,
   // On a new connection, only the banner is read.
-  asked: { ask: ['-l'], probe: 'banner' },
-  namesServer: false,
-  cutShort: true,
+  client: { requestArgs: ['-l'], probeMode: 'banner' },
+  identifiesServer: false,
+  clientClosesEarly: true,
   // A single MariaDB client session.
-  held: () => 1,
-  hold: ({ vip, port }) => scriptCommand('hold-mysql', vip, String(port)),
+  countPersistentFlows: () => 1,
+  buildPersistentCommand: ({ vip, port }) => scriptCommand('hold-mysql', vip, String(port)),
 };

@@ -13,16 +13,16 @@ type BuiltInHttpApp = AppDefinition & { readonly program: string };
 export function defineBuiltInHttpApp(
   portKind: PortKind,
   label: string,
-  probeMode: AppClientOptions['probe'],
+  probeMode: AppClientOptions['probeMode'],
 ): BuiltInHttpApp {
   const app: BuiltInHttpApp = {
     ...httpApp,
-    word: portKind,
+    portKind,
     program: portKind,
-    part: (node, ports) =>
+    buildConfig: (node, ports) =>
       buildBuiltInServerConfig(app, ['toa', node.name, ...ports.map(({ port }) => String(port))], ports),
-    bounds: [{ most: MAX_PORTS, words: [portKind], called: label }],
-    asked: { ask: [], probe: probeMode },
+    portLimits: [{ max: MAX_PORTS, portKinds: [portKind], label }],
+    client: { requestArgs: [], probeMode },
   };
   return app;
 }

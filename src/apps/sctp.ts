@@ -9,19 +9,19 @@ export const sctpApp: AppDefinition & { readonly program: string } = {
   ...defineBuiltInHttpApp('sctp', 'SCTP', 'sctp'),
   transports: ['sctp'],
   scheme: 'sctp',
-  part: (node, ports) =>
+  buildConfig: (node, ports) =>
     buildBuiltInServerConfig(
       sctpApp,
       [
         'toa',
         '-s',
         node.name,
-        ...ports.flatMap(({ port, at: addresses }) =>
+        ...ports.flatMap(({ port, addresses }) =>
           addresses.length === 0 ? [`${port}`] : addresses.map((a) => `${port}@${a}`),
         ),
       ],
       ports,
     ),
-  asked: { ask: ['-p'], probe: 'sctp' },
-  show: ({ vip, port }) => ['request', '-p', '-g', '/', vip, String(port)],
+  client: { requestArgs: ['-p'], probeMode: 'sctp' },
+  buildDemoCommand: ({ vip, port }) => ['request', '-p', '-g', '/', vip, String(port)],
 };

@@ -4,11 +4,11 @@ import { echoApp } from './echo.ts';
 /** Syslog over UDP (RFC 5424, RFC 5426). The server never responds. */
 export const syslogApp: AppDefinition & { readonly program: string } = {
   ...echoApp,
-  word: 'syslog',
+  portKind: 'syslog',
   program: 'syslog',
-  part: (node, ports) =>
+  buildConfig: (node, ports) =>
     buildBuiltInServerConfig(syslogApp, ['answer', '-w', node.name, ...ports.map(({ port }) => String(port))], ports),
-  bounds: echoApp.bounds.map((limit) => ({ ...limit, words: ['syslog'], called: 'syslog' })),
-  asked: { ask: ['-u', '-w'], probe: 'syslog' },
+  portLimits: echoApp.portLimits.map((limit) => ({ ...limit, portKinds: ['syslog'], label: 'syslog' })),
+  client: { requestArgs: ['-u', '-w'], probeMode: 'syslog' },
   oneWay: true,
 };

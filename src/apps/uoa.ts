@@ -6,9 +6,9 @@ const PROGRAM = 'uoa';
 /** The UDP counterpart of `toaApp`: the echo server with UOA support. Its ports count towards the TOA limit. */
 export const uoaApp: AppDefinition & { readonly program: string } = {
   ...echoApp,
-  word: 'toa',
+  portKind: 'toa',
   program: PROGRAM,
-  part: (node, ports) =>
+  buildConfig: (node, ports) =>
     buildBuiltInServerConfig(uoaApp, ['answer', '-u', node.name, ...ports.map(({ port }) => String(port))], ports),
-  bounds: [],
+  portLimits: [],
 };

@@ -46,7 +46,7 @@ function maxElectionMs(vrrp: VrrpInstance): number {
  * election (vrrp_startup_delay), and a late starter waits before preempting (preempt_delay).
  */
 function maxStartupElectionMs(vrrp: VrrpInstance): number {
-  return 2 * maxElectionMs(vrrp) + vrrp.startupDelay + vrrp.preemptDelay;
+  return 2 * maxElectionMs(vrrp) + vrrp.startupDelayMs + vrrp.preemptDelayMs;
 }
 
 /** Returns how much capture history the VRRP checks need. */
@@ -56,12 +56,16 @@ export function advertLookbackMs(lab: Lab): number {
 
 /** Returns the members that sent adverts in the last `windowMs`, most recent first. */
 function findRecentSenders(testbed: Testbed, vrrp: VrrpInstance, windowMs: number): readonly AdvertSender[] {
-  return findAdvertSenders(testbed.lab, vrrp, testbed.wire.since(testbed.wire.newest - windowMs * 1000));
+  return findAdvertSenders(
+    testbed.lab,
+    vrrp,
+    testbed.capture.packetsSince(testbed.capture.latestTimeUs - windowMs * 1000),
+  );
 }
 
 /** Returns how long a director counts as master after its last advert. */
 function advertLifetimeMs(vrrp: VrrpInstance): number {
-  return 1.5 * vrrp.advert + SCHEDULING_MARGIN_MS;
+  return 1.5 * vrrp.advertIntervalMs + SCHEDULING_MARGIN_MS;
 }
 
 /**
@@ -70,13 +74,15 @@ function advertLifetimeMs(vrrp: VrrpInstance): number {
  */
 function findCurrentSenders(testbed: Testbed, vrrp: VrrpInstance): readonly AdvertSender[] {
   const advertisers = findRecentSenders(testbed, vrrp, advertLifetimeMs(vrrp));
-  const windowUs = (1.5 * vrrp.advert + JITTER_MS) * 1000;
-  return advertisers.filter((s) => s.newest.at >= (advertisers[0]?.newest.at ?? 0) - windowUs);
+  const windowUs = (1.5 * vrrp.advertIntervalMs + JITTER_MS) * 1000;
+  return advertisers.filter((s) => s.newest.timeUs >= (advertisers[0]?.newest.timeUs ?? 0) - windowUs);
 }
 
 /** Returns the time span of the captured packets. */
 export function captureDurationMs(testbed: Testbed): number {
-  return (testbed.wire.newest - (testbed.wire.since(0)[0]?.at ?? testbed.wire.newest)) / 1000;
+  return (
+    (testbed.capture.latestTimeUs - (testbed.capture.packetsSince(0)[0]?.timeUs ?? testbed.capture.latestTimeUs)) / 1000
+  );
 }
 
 /**
@@ -124,7 +130,7 @@ export async function waitForSoleMaster(testbed: Testbed, vrrp: VrrpInstance, no
     vrrp.members.map((m) => m.node),
   );
   const poll = () => (isSettled() ? true : undefined);
-  await pollUntil(poll, { within: maxStartupElectionMs(vrrp), every: 20, signal: testbed.signal });
+  await pollUntil(poll, { timeoutMs: maxStartupElectionMs(vrrp), intervalMs: 20, signal: testbed.signal });
 }
 
 /**
@@ -150,10 +156,10 @@ export function buildVrrpMasterCheck(vrrp: VrrpInstance): CheckSpec {
   return {
     id: 'vrrp.master',
     subject: vrrp.name,
-    promise: describeExpectedMaster(vrrp),
-    within: maxStartupElectionMs(vrrp),
-    every: 50,
-    look: async (testbed) => {
+    expected: describeExpectedMaster(vrrp),
+    timeoutMs: maxStartupElectionMs(vrrp),
+    intervalMs: 50,
+    observe: async (testbed) => {
       const advertisers = findRecentSenders(testbed, vrrp, maxElectionMs(vrrp));
       const describeSender = (sender: AdvertSender) => {
         const expectedPriority = getExpectedPriorityIfWrong(testbed.lab, vrrp, sender);
@@ -162,7 +168,7 @@ export function buildVrrpMasterCheck(vrrp: VrrpInstance): CheckSpec {
       const foreignAdverts = findForeignAdverts(
         testbed.lab,
         vrrp,
-        testbed.wire.since(testbed.wire.newest - maxElectionMs(vrrp) * 1000),
+        testbed.capture.packetsSince(testbed.capture.latestTimeUs - maxElectionMs(vrrp) * 1000),
       );
       const senderList = advertisers.map(describeSender).join(' and ') || 'none';
       const foreign = foreignAdverts
@@ -175,12 +181,12 @@ export function buildVrrpMasterCheck(vrrp: VrrpInstance): CheckSpec {
           prioritiesMatch &&
           foreignAdverts.length === 0 &&
           captureDurationMs(testbed) >= maxElectionMs(vrrp),
-        seen: `${senderList} in the last ${formatMs(maxElectionMs(vrrp))}${foreign}`,
+        actual: `${senderList} in the last ${formatMs(maxElectionMs(vrrp))}${foreign}`,
         evidence: getVrrpEvidence(vrrp),
         frames: selectEvidenceFrames([...advertisers.map((s) => s.newest), ...foreignAdverts], [...foreignAdverts]),
       };
     },
-    why: (testbed) => diagnoseElection(testbed, getVrrpMemberNames(vrrp)),
+    diagnose: (testbed) => diagnoseElection(testbed, getVrrpMemberNames(vrrp)),
   };
 }
 
@@ -191,7 +197,7 @@ export function getVrrpMemberNames({ members }: VrrpInstance): readonly string[]
 /** Searches the directors' keepalived logs and firewall counters for the cause of a wrong or missing master. */
 export async function diagnoseElection(testbed: Testbed, nodes: readonly string[]): Promise<string | undefined> {
   const reasonsByNode = nodes.map(async (node) => {
-    const log = await testbed.logOf(node, { timestamps: false });
+    const log = await testbed.readLog(node, { timestamps: false });
     const problems = [findFailingTrackScripts(log), findFaultStateMessages(log), findAdvertRejection(log) ?? []].flat();
     // A firewall that blocks VRRP makes every director a master.
     return [
@@ -209,21 +215,21 @@ export function buildVrrpIdCheck(lab: Lab, vrrp: VrrpInstance): CheckSpec {
   return {
     id: 'vrrp.id',
     subject: vrrp.name,
-    promise: `all adverts on ${vrrp.segment} use virtual router ID ${[...ids].join(' or ')} for ${formatMs(maxElectionMs(vrrp))}`,
-    within: 2 * maxElectionMs(vrrp),
-    every: 50,
-    look: async (testbed) => {
-      const adverts = testbed.wire
-        .since(0)
+    expected: `all adverts on ${vrrp.segment} use virtual router ID ${[...ids].join(' or ')} for ${formatMs(maxElectionMs(vrrp))}`,
+    timeoutMs: 2 * maxElectionMs(vrrp),
+    intervalMs: 50,
+    observe: async (testbed) => {
+      const adverts = testbed.capture
+        .packetsSince(0)
         .filter((p): p is VrrpPacket => p.kind === 'vrrp' && p.segment === vrrp.segment && p.priority > 0);
       const getSenderName = (p: VrrpPacket) =>
-        lab.nodes.find((n) => hasAddress(n, p.src))?.name ?? testbed.nameOfMac(p.srcMac);
+        lab.nodes.find((n) => hasAddress(n, p.src))?.name ?? testbed.describeMac(p.srcMac);
       const advertisers = [...new Set(adverts.map((p) => `${getSenderName(p)} uses ID ${p.id}`))];
       const foreignAdverts = adverts.filter((p) => !ids.has(p.id));
       return {
         ok: advertisers.length > 0 && foreignAdverts.length === 0 && captureDurationMs(testbed) >= maxElectionMs(vrrp),
         final: foreignAdverts.length > 0,
-        seen: advertisers.join(', ') || 'no adverts',
+        actual: advertisers.join(', ') || 'no adverts',
         evidence: getVrrpEvidence(vrrp),
         frames: selectEvidenceFrames(adverts.slice(-2), foreignAdverts),
       };
@@ -243,22 +249,26 @@ export function buildVrrpAdvertsCheck(vrrp: VrrpInstance): CheckSpec {
   // Unicast adverts may go to a member's link-local address, which is not in the lab file.
   const describeDestination = ({ dst }: VrrpPacket) =>
     describeSpecialAddress(requireDefined(parseAddress(dst), dst)) ? dst : 'unicast peers';
-  const expectedSettings = describeAdvertSettings(vrrp.version, vrrp.advert, vrrp.unicast ? 'unicast peers' : group);
+  const expectedSettings = describeAdvertSettings(
+    vrrp.version,
+    vrrp.advertIntervalMs,
+    vrrp.unicast ? 'unicast peers' : group,
+  );
   return {
     id: 'vrrp.adverts',
     subject: vrrp.name,
-    promise: `adverts for ${vrrp.name} are sent as ${expectedSettings}`,
-    within: 2 * maxElectionMs(vrrp),
-    every: 50,
-    look: (testbed) => {
+    expected: `adverts for ${vrrp.name} are sent as ${expectedSettings}`,
+    timeoutMs: 2 * maxElectionMs(vrrp),
+    intervalMs: 50,
+    observe: (testbed) => {
       const advertisers = findRecentSenders(testbed, vrrp, maxElectionMs(vrrp)).map(({ node, newest }) => {
-        const settings = describeAdvertSettings(newest.version, newest.interval, describeDestination(newest));
-        return { newest, isRight: settings === expectedSettings, words: `${node.name}: ${settings}` };
+        const settings = describeAdvertSettings(newest.version, newest.intervalMs, describeDestination(newest));
+        return { newest, matches: settings === expectedSettings, description: `${node.name}: ${settings}` };
       });
-      const wrong = advertisers.filter((h) => !h.isRight).map((h) => h.newest);
+      const wrong = advertisers.filter((h) => !h.matches).map((h) => h.newest);
       return Promise.resolve({
         ok: advertisers.length > 0 && wrong.length === 0,
-        seen: advertisers.map((h) => h.words).join('; ') || 'no adverts',
+        actual: advertisers.map((h) => h.description).join('; ') || 'no adverts',
         evidence: getVrrpEvidence(vrrp),
         frames: selectEvidenceFrames(
           advertisers.map((h) => h.newest),
@@ -270,12 +280,12 @@ export function buildVrrpAdvertsCheck(vrrp: VrrpInstance): CheckSpec {
 }
 
 /** Observes whether exactly these directors are sending adverts: one master, or two in a split brain. */
-export function createMastersObserver(vrrp: VrrpInstance, nodes: readonly string[]): CheckSpec['look'] {
+export function createMastersObserver(vrrp: VrrpInstance, nodes: readonly string[]): CheckSpec['observe'] {
   return async (testbed) => {
     const advertisers = getCurrentMasters(testbed, vrrp);
     return {
       ok: advertisers.length === nodes.length && nodes.every((n) => advertisers.includes(n)),
-      seen: `${vrrp.name}: ${advertisers.join(' and ') || 'none'} in the last ${formatMs(advertLifetimeMs(vrrp))}`,
+      actual: `${vrrp.name}: ${advertisers.join(' and ') || 'none'} in the last ${formatMs(advertLifetimeMs(vrrp))}`,
       evidence: getVrrpEvidence(vrrp),
     };
   };
@@ -284,8 +294,8 @@ export function createMastersObserver(vrrp: VrrpInstance, nodes: readonly string
 /** A period in which a director sent adverts, in microseconds. */
 export interface MasterInterval {
   readonly node: string;
-  readonly from: number;
-  readonly to: number;
+  readonly startUs: number;
+  readonly endUs: number;
 }
 
 /** Returns the intervals in which each director was master, sorted by start time. */
@@ -303,15 +313,16 @@ export function findMasterIntervals(
         continue;
       if (p.priority === 0) continue;
       // A gap of more than 2.5 advert intervals starts a new master interval.
-      if (current && p.at - current.to <= vrrp.advert * 2500) current = { ...current, to: p.at };
+      if (current && p.timeUs - current.endUs <= vrrp.advertIntervalMs * 2500)
+        current = { ...current, endUs: p.timeUs };
       else {
         if (current) intervals.push(current);
-        current = { node: name, from: p.at, to: p.at };
+        current = { node: name, startUs: p.timeUs, endUs: p.timeUs };
       }
     }
     if (current) intervals.push(current);
   }
-  return intervals.sort((a, b) => a.from - b.from);
+  return intervals.sort((a, b) => a.startUs - b.startUs);
 }
 
 /** Returns for how many milliseconds more than one director sent adverts. */
@@ -319,7 +330,7 @@ export function splitBrainDurationMs(intervals: readonly MasterInterval[]): numb
   let overlapUs = 0;
   for (const [i, a] of intervals.entries())
     for (const b of intervals.slice(i + 1))
-      if (a.node !== b.node) overlapUs += Math.max(0, Math.min(a.to, b.to) - Math.max(a.from, b.from));
+      if (a.node !== b.node) overlapUs += Math.max(0, Math.min(a.endUs, b.endUs) - Math.max(a.startUs, b.startUs));
   return overlapUs / 1000;
 }
 

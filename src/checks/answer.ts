@@ -80,7 +80,10 @@ function startupTimeoutSeconds(lab: Lab, service: Service): number {
   const domain = findRoutingDomain(lab, service.name);
   const announcementMs = domain ? getAdjacencyBudget(domain).ms : 0;
   return Math.ceil(
-    (electionMs + announcementMs + SCHEDULING_MARGIN_MS + (getServiceApp(service).startMs ?? RESPONSE_TIMEOUT_MS)) /
+    (electionMs +
+      announcementMs +
+      SCHEDULING_MARGIN_MS +
+      (getServiceApp(service).startTimeoutMs ?? RESPONSE_TIMEOUT_MS)) /
       1000,
   );
 }
@@ -88,10 +91,10 @@ function startupTimeoutSeconds(lab: Lab, service: Service): number {
 /** Builds a command that polls a service until it responds. `timeout` stops it even if this process exits. */
 function buildPollCommand(lab: Lab, service: Service): readonly string[] {
   const loop =
-    getServiceApp(service).show?.(service) ??
+    getServiceApp(service).buildDemoCommand?.(service) ??
     shellCommand(
       `until "$@" | grep '"status":200'; do sleep 0.05; done`,
-      ...buildRequestCommand(service, { count: 1, timeout: 1000 }),
+      ...buildRequestCommand(service, { count: 1, timeoutMs: 1000 }),
     );
   return ['timeout', String(startupTimeoutSeconds(lab, service)), ...loop];
 }

@@ -23,19 +23,21 @@ export async function withServersExcluded<T>(
   work: () => Promise<T>,
 ): Promise<T> {
   const changes = await Promise.all(
-    testbed.carriers(service).map(async ({ name }) => {
-      const match = findTableEntry(await testbed.control(name).servers(), service);
+    testbed.getActiveDirectors(service).map(async ({ name }) => {
+      const match = findTableEntry(await testbed.getAdmin(name).readServers(), service);
       return realServers.map((requested) => {
-        const realServer = match?.service.reals.find((r) => getRealServerName(r) === getRealServerName(requested));
+        const realServer = match?.service.realServers.find(
+          (r) => getRealServerName(r) === getRealServerName(requested),
+        );
         const row = match && realServer && findRealServerRow(match.entry, realServer);
         if (!row) throw new ObservationError(`${getRealServerName(requested)} is not in the table of ${name}`);
-        return { director: name, service: match.service, real: realServer, weight: row.weight };
+        return { director: name, service: match.service, realServer, weight: row.weight };
       });
     }),
   );
   const removed = exclusion === 'removed';
-  const operations = changes.flat().map(({ director, service: tableService, real: realServer, weight }) => {
-    const admin = testbed.control(director);
+  const operations = changes.flat().map(({ director, service: tableService, realServer, weight }) => {
+    const admin = testbed.getAdmin(director);
     return {
       director,
       command: removed ? admin.removeServer(tableService, realServer) : admin.setWeight(tableService, realServer, 0),
@@ -48,7 +50,7 @@ export async function withServersExcluded<T>(
       ),
     };
   });
-  return testbed.changes.during(
+  return testbed.changes.withChanges(
     operations.map((e) => e.change),
     async (executor) => {
       for (const { director, command } of operations) await executor.run(director, command);

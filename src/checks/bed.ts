@@ -37,34 +37,34 @@ const CACHE_TTL_FACTOR = 10;
 
 /** A pending or completed read of a director's table. */
 interface CachedTable {
-  readonly at: number;
+  readonly requestedAtMs: number;
   readonly table: Promise<ServiceTable>;
   /** Undefined while the read is pending. */
-  took?: number;
+  readDurationMs?: number;
 }
 
 /** A running lab under test: its nodes, its packet capture and its evidence folder. */
 export class Testbed extends LabExecutor {
-  readonly wire: PacketCapture;
+  readonly capture: PacketCapture;
   readonly evidence: Evidence;
   readonly stalls: StallMonitor;
   readonly #tables = new Map<string, CachedTable>();
-  readonly #right = new Map<string, { readonly until: number; readonly seen: Observation }>();
+  readonly #passedObservations = new Map<string, { readonly expiresAtMs: number; readonly observation: Observation }>();
   /**
    * When the current sequence of contract steps began (`performance.now()`). Contracts do not change the lab. Infinity
    * during any other step.
    */
-  #calm = Number.POSITIVE_INFINITY;
+  #unchangedSinceMs = Number.POSITIVE_INFINITY;
 
   constructor(
     engine: Engine,
     running: RunningLab,
-    { wire: capture, evidence }: { readonly wire: PacketCapture; readonly evidence: Evidence },
+    { capture, evidence }: { readonly capture: PacketCapture; readonly evidence: Evidence },
     signal: AbortSignal,
     options?: LabExecutorOptions,
   ) {
     super(engine, running, signal, options);
-    this.wire = capture;
+    this.capture = capture;
     this.evidence = evidence;
     this.stalls = new StallMonitor(this, evidence);
   }
@@ -74,8 +74,8 @@ export class Testbed extends LabExecutor {
    * @throws ObservationError if the capture cannot keep up.
    */
   async packetsSince(sinceUs: number): Promise<readonly Packet[]> {
-    await this.newestPacket();
-    return this.wire.since(sinceUs);
+    await this.flushCapture();
+    return this.capture.packetsSince(sinceUs);
   }
 
   /**
@@ -83,36 +83,41 @@ export class Testbed extends LabExecutor {
    * Returns the timestamp of the latest packet in microseconds.
    * @throws ObservationError if the capture cannot keep up.
    */
-  async newestPacket(): Promise<number> {
-    const problem = await this.wire.catchUp(this.engine, this.running.fabric.id, this.signal);
+  async flushCapture(): Promise<number> {
+    const problem = await this.capture.catchUp(this.engine, this.running.fabric.id, this.signal);
     if (problem !== undefined) throw new ObservationError(problem);
-    return this.wire.newest;
+    return this.capture.latestTimeUs;
   }
 
   /** Returns the admin interface of a director's load balancer. */
-  control(director: string): BalancerAdmin {
+  getAdmin(director: string): BalancerAdmin {
     const node = getNode(this.lab, director);
-    return getDriver(node).control((command) => this.run(director, command), node);
+    return getDriver(node).createAdmin((command) => this.run(director, command), node);
   }
 
   /** Marks the start of a step. Any step other than a contract may change the lab and so invalidates cached results. */
-  begins(isContract: boolean): void {
-    if (!isContract) this.#right.clear();
-    this.#calm = isContract ? Math.min(this.#calm, performance.now()) : Number.POSITIVE_INFINITY;
+  beginStep(isContract: boolean): void {
+    if (!isContract) this.#passedObservations.clear();
+    this.#unchangedSinceMs = isContract
+      ? Math.min(this.#unchangedSinceMs, performance.now())
+      : Number.POSITIVE_INFINITY;
   }
 
   /**
    * Makes an observation that is the same for every service. Consecutive contracts briefly share a passing result,
    * which saves time in labs with hundreds of services.
    */
-  async shared(cacheKey: string, observe: () => Promise<Observation>): Promise<Observation> {
-    const cached = this.#right.get(cacheKey);
+  async observeCached(cacheKey: string, observe: () => Promise<Observation>): Promise<Observation> {
+    const cached = this.#passedObservations.get(cacheKey);
     const startMs = performance.now();
-    if (cached && startMs < cached.until) return cached.seen;
+    if (cached && startMs < cached.expiresAtMs) return cached.observation;
     const observation = await observe();
     const nowMs = performance.now();
-    if (observation.ok && this.#calm <= startMs)
-      this.#right.set(cacheKey, { until: nowMs + CACHE_TTL_FACTOR * (nowMs - startMs), seen: observation });
+    if (observation.ok && this.#unchangedSinceMs <= startMs)
+      this.#passedObservations.set(cacheKey, {
+        expiresAtMs: nowMs + CACHE_TTL_FACTOR * (nowMs - startMs),
+        observation,
+      });
     return observation;
   }
 
@@ -121,15 +126,18 @@ export class Testbed extends LabExecutor {
    * be reused.
    * @throws ObservationError if the table cannot be read.
    */
-  async table(director: string, { shared = false }: { readonly shared?: boolean } = {}): Promise<ServiceTable> {
+  async readTable(director: string, { shared = false }: { readonly shared?: boolean } = {}): Promise<ServiceTable> {
     const cached = this.#tables.get(director);
     const nowMs = performance.now();
-    const ttlMs = shared && cached && cached.at >= this.#calm ? CACHE_TTL_FACTOR * (cached.took ?? 0) : 0;
-    if (cached && nowMs - cached.at < Math.max(TABLE_CACHE_TTL_MS, ttlMs)) return cached.table;
-    const entry: CachedTable = { at: nowMs, table: this.control(director).table() };
+    const ttlMs =
+      shared && cached && cached.requestedAtMs >= this.#unchangedSinceMs
+        ? CACHE_TTL_FACTOR * (cached.readDurationMs ?? 0)
+        : 0;
+    if (cached && nowMs - cached.requestedAtMs < Math.max(TABLE_CACHE_TTL_MS, ttlMs)) return cached.table;
+    const entry: CachedTable = { requestedAtMs: nowMs, table: this.getAdmin(director).readTable() };
     this.#tables.set(director, entry);
     const written = entry.table.then((table) => {
-      entry.took = performance.now() - nowMs;
+      entry.readDurationMs = performance.now() - nowMs;
       this.evidence.write(`table-${director}.json`, toPrintableJson(table, 2));
     });
     written.catch(() => undefined); // reported to the code that awaits the table
@@ -137,17 +145,17 @@ export class Testbed extends LabExecutor {
   }
 
   /** Returns a node's log, optionally with the engine's timestamp on each line. */
-  async logOf(node: string, { timestamps }: { readonly timestamps: boolean }): Promise<string> {
-    return readContainerLog(this.engine, this.containerOf(node), { timestamps });
+  async readLog(node: string, { timestamps }: { readonly timestamps: boolean }): Promise<string> {
+    return readContainerLog(this.engine, this.getContainerId(node), { timestamps });
   }
 
-  async linesSince(node: string, sinceUs: number): Promise<readonly string[]> {
-    const lines = (await this.logOf(node, { timestamps: true })).split(/\r?\n/).map((line) => line.split(' '));
+  async readLogLinesSince(node: string, sinceUs: number): Promise<readonly string[]> {
+    const lines = (await this.readLog(node, { timestamps: true })).split(/\r?\n/).map((line) => line.split(' '));
     return lines.flatMap(([time = '', ...tokens]) => (1000 * Date.parse(time) >= sinceUs ? [tokens.join(' ')] : []));
   }
 
   /** Returns the link on which a director holds a service's VIP. */
-  vipLink(director: LabNode, service: Service): Link {
+  getVipLink(director: LabNode, service: Service): Link {
     const member = findVrrpInstanceByAddress(this.lab, service.vip)?.members.find((m) => m.node === director.name);
     const device = member && getVrrpAddressDevice(director, member, service.vip);
     const link = getLinks(director).find((l) => l.name === device) ?? findDirectLink(director, service.vip);
@@ -162,9 +170,9 @@ export class Testbed extends LabExecutor {
   /**
    * Returns the active director of a service: the master of its VRRP instance; the only director if there is no VRRP.
    */
-  inCharge(service: Service): LabNode {
+  getActiveDirector(service: Service): LabNode {
     const vrrp = findVrrpInstanceByAddress(this.lab, service.vip);
-    if (vrrp) return this.masterOf(vrrp);
+    if (vrrp) return this.getMaster(vrrp);
     return requireDefined(
       this.lab.nodes.find((n) => n.kind === 'director'),
       'director',
@@ -172,23 +180,27 @@ export class Testbed extends LabExecutor {
   }
 
   /** Returns the director that is sending adverts, or the expected master if none is. */
-  masterOf(vrrp: VrrpInstance): LabNode {
+  getMaster(vrrp: VrrpInstance): LabNode {
     // A silent master is not replaced until the master down interval expires.
     const masterDownMs = Math.min(...vrrp.members.map((m) => masterDownIntervalMs(vrrp, m.priority)));
-    const [newest] = findAdvertSenders(this.lab, vrrp, this.wire.since(this.wire.newest - masterDownMs * 1000));
+    const [newest] = findAdvertSenders(
+      this.lab,
+      vrrp,
+      this.capture.packetsSince(this.capture.latestTimeUs - masterDownMs * 1000),
+    );
     return newest ? newest.node : getNode(this.lab, requireDefined(vrrp.members[0], 'member').node);
   }
 
   /**
    * Returns the directors that currently serve a service: the active director, or all that announce a route to its VIP.
    */
-  carriers(service: Service): readonly LabNode[] {
+  getActiveDirectors(service: Service): readonly LabNode[] {
     const domain = findRoutingDomain(this.lab, service.name);
-    return domain ? domain.members.map((m) => getNode(this.lab, m)) : [this.inCharge(service)];
+    return domain ? domain.members.map((m) => getNode(this.lab, m)) : [this.getActiveDirector(service)];
   }
 
   /** Returns a readable name for the owner of a MAC address. */
-  nameOfMac(mac: string): string {
+  describeMac(mac: string): string {
     return describeMacOwner(this.lab, mac);
   }
 }

@@ -6,7 +6,7 @@ import type { Testbed } from './bed.ts';
 import type { Observation } from './observation.ts';
 import type { StallCriteria } from './stalls.ts';
 
-export function toCheckExpectation({ id, subject, promise: expected }: CheckSpec): CheckExpectation {
+export function toCheckExpectation({ id, subject, expected }: CheckSpec): CheckExpectation {
   return { id, subject, expected };
 }
 
@@ -14,20 +14,20 @@ export function toCheckExpectation({ id, subject, promise: expected }: CheckSpec
 export interface CheckSpec {
   readonly id: string;
   readonly subject: string;
-  readonly promise: string;
+  readonly expected: string;
   /** Time allowed for the expectation to be met. */
-  readonly within: number;
-  readonly every: number;
+  readonly timeoutMs: number;
+  readonly intervalMs: number;
   /**
    * Set if each observation shows the current state. A stall shorter than `timeoutMs` then cannot explain a failure
    * that persists for another `timeoutMs`.
    */
-  readonly lasting?: boolean;
+  readonly reflectsCurrentState?: boolean;
   /** Restricts which stalls can explain a failure, by length and start time. */
-  readonly excusable?: StallCriteria;
-  look(testbed: Testbed): Promise<Observation>;
+  readonly stallCriteria?: StallCriteria;
+  observe(testbed: Testbed): Promise<Observation>;
   /** Looks for the cause of a failure, for example in logs. */
-  why?(testbed: Testbed): Promise<string | undefined>;
+  diagnose?(testbed: Testbed): Promise<string | undefined>;
 }
 
 /** Polls a check until it has a verdict. Throws only on abort or an internal error. */
@@ -38,8 +38,8 @@ export async function runCheck(spec: CheckSpec, testbed: Testbed, step: string):
     subject: spec.subject,
     step,
     verdict,
-    expected: spec.promise,
-    actual: observation.seen,
+    expected: spec.expected,
+    actual: observation.actual,
     evidence: observation.evidence ?? [],
     ms: performance.now() - startMs,
     ...(observation.figures ? { metrics: observation.figures } : {}),
@@ -54,8 +54,8 @@ export async function runCheck(spec: CheckSpec, testbed: Testbed, step: string):
     try {
       // On a busy machine the timer can fire before packets that arrived in time are read, so flush before the last
       // poll.
-      if (spec.within > 0 && elapsedMs >= spec.within) await testbed.newestPacket();
-      latest = await spec.look(testbed);
+      if (spec.timeoutMs > 0 && elapsedMs >= spec.timeoutMs) await testbed.flushCapture();
+      latest = await spec.observe(testbed);
       if (latest.ok) return buildResult('passed', latest);
     } catch (error) {
       if (!(error instanceof ObservationError)) throw error;
@@ -63,17 +63,20 @@ export async function runCheck(spec: CheckSpec, testbed: Testbed, step: string):
     }
     // Observing takes time, so only a poll that started at or after the deadline proves a failure.
     if (latest?.stall !== undefined)
-      return buildResult('inconclusive', { ...latest, seen: `${latest.seen}; ${latest.stall}` });
-    if (latest && (elapsedMs >= spec.within || latest.final)) {
-      const reason = await spec.why?.(testbed);
-      return buildResult('failed', reason === undefined ? latest : { ...latest, seen: `${latest.seen}; ${reason}` });
+      return buildResult('inconclusive', { ...latest, actual: `${latest.actual}; ${latest.stall}` });
+    if (latest && (elapsedMs >= spec.timeoutMs || latest.final)) {
+      const reason = await spec.diagnose?.(testbed);
+      return buildResult(
+        'failed',
+        reason === undefined ? latest : { ...latest, actual: `${latest.actual}; ${reason}` },
+      );
     }
-    if (elapsedMs >= spec.within)
+    if (elapsedMs >= spec.timeoutMs)
       return buildResult('inconclusive', {
-        seen: `could not be checked: ${observationError.message}`,
+        actual: `could not be checked: ${observationError.message}`,
         stall: observationError instanceof MissedObservationError ? observationError.message : undefined,
       });
-    const remainingMs = spec.within - (performance.now() - startMs);
-    await delay(Math.max(0, Math.min(spec.every, remainingMs)), undefined, { signal: testbed.signal });
+    const remainingMs = spec.timeoutMs - (performance.now() - startMs);
+    await delay(Math.max(0, Math.min(spec.intervalMs, remainingMs)), undefined, { signal: testbed.signal });
   }
 }

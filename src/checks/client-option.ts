@@ -11,9 +11,9 @@ import { defineTrafficCheck, getPcapEvidence } from './path.ts';
 import { findServerArrivals, REQUESTS_PER_BATCH, type Traffic, type TransportPacket } from './traffic.ts';
 
 /** Message fragments for each option. */
-const OPTION_LABELS: Readonly<Record<ClientOption, { name: string; whose: string; where: string }>> = {
-  toa: { name: 'TOA', whose: 'connection', where: 'in the handshake ACK or the first data segment' },
-  uoa: { name: 'UOA', whose: 'UDP flow', where: 'in the first datagram' },
+const OPTION_LABELS: Readonly<Record<ClientOption, { name: string; flowNoun: string; position: string }>> = {
+  toa: { name: 'TOA', flowNoun: 'connection', position: 'in the handshake ACK or the first data segment' },
+  uoa: { name: 'UOA', flowNoun: 'UDP flow', position: 'in the first datagram' },
 };
 
 /** Returns the option that all directors of a lab write for a service, if they agree on one. */
@@ -28,7 +28,7 @@ interface ArrivedConnection {
   readonly to: string;
   readonly node: string;
   /** The client endpoints found in its options. */
-  readonly named: readonly string[];
+  readonly reportedClients: readonly string[];
   /** The packet that carries the option, or should have. */
   readonly packet: TransportPacket;
 }
@@ -40,12 +40,14 @@ function getConnectionKey(p: TransportPacket): string {
 
 /** Returns the connections that reached the real servers, with the client option each one carried. */
 function findArrivedConnections(lab: Lab, service: Service, batch: Traffic): readonly ArrivedConnection[] {
-  const inOrder = [...batch.packets].sort((a, b) => a.at - b.at);
+  const inOrder = [...batch.packets].sort((a, b) => a.timeUs - b.timeUs);
   const firstPackets = new Map<string, TransportPacket>();
   for (const p of findServerArrivals(lab, service, inOrder))
     if (!firstPackets.has(getConnectionKey(p))) firstPackets.set(getConnectionKey(p), p);
   return [...firstPackets.values()].map((first) => {
-    const node = service.reals.map((r) => getNode(lab, r.node)).find((n) => getNodeMacs(n).includes(first.dstMac));
+    const node = service.realServers
+      .map((r) => getNode(lab, r.node))
+      .find((n) => getNodeMacs(n).includes(first.dstMac));
     const macs = node ? getNodeMacs(node) : [];
     const candidates =
       first.kind === 'tcp'
@@ -58,7 +60,7 @@ function findArrivedConnections(lab: Lab, service: Service, batch: Traffic): rea
       from: formatEndpoint(first.src, first.srcPort),
       to: formatEndpoint(first.dst, first.dstPort),
       node: node?.name ?? first.dstMac,
-      named: [...new Set(optionValues.map((c) => formatEndpoint(c.address, c.port)))],
+      reportedClients: [...new Set(optionValues.map((c) => formatEndpoint(c.address, c.port)))],
       packet:
         candidates.find((p) => (p.kind === 'tcp' && p.toa) || (p.kind === 'udp' && p.uoa)) ?? candidates[0] ?? first,
     };
@@ -73,7 +75,7 @@ function followsSyn(syn: TcpPacket, p: Packet): boolean {
   return (
     p.kind === 'tcp' &&
     !p.syn &&
-    p.at >= syn.at &&
+    p.timeUs >= syn.timeUs &&
     p.seq === (syn.seq + 1) % 2 ** 32 &&
     formatEndpoint(p.src, p.srcPort) === formatEndpoint(syn.src, syn.srcPort) &&
     formatEndpoint(p.dst, p.dstPort) === formatEndpoint(syn.dst, syn.dstPort)
@@ -91,7 +93,7 @@ export function buildClientOptionCheck(
   getTraffic: () => Promise<Traffic>,
   option: ClientOption,
 ): CheckSpec {
-  const { name, whose: flowNoun, where: position } = OPTION_LABELS[option];
+  const { name, flowNoun, position } = OPTION_LABELS[option];
   return defineTrafficCheck(
     `${service.mode}.${option}`,
     service,
@@ -101,30 +103,33 @@ export function buildClientOptionCheck(
       const getClientEndpoint = (r: Traffic['requests'][number]) => formatEndpoint(r.source, r.port);
       const connections = findArrivedConnections(lab, service, batch);
       const getPossibleClients = (a: ArrivedConnection) => {
-        const matching = batch.requests.filter((r) => r.seenClient === a.from && r.asked === a.to);
+        const matching = batch.requests.filter((r) => r.peerEndpoint === a.from && r.serverEndpoint === a.to);
         return (matching.length > 0 ? matching : batch.requests).map(getClientEndpoint);
       };
-      const countOccurrences = (client: string) => connections.filter((a) => a.named.includes(client)).length;
-      const missing = connections.filter((a) => a.named.length === 0);
+      const countOccurrences = (client: string) => connections.filter((a) => a.reportedClients.includes(client)).length;
+      const missing = connections.filter((a) => a.reportedClients.length === 0);
       const wrong = connections.filter((a) => {
         const expected = getPossibleClients(a);
-        return a.named.some((c) => !expected.includes(c) || countOccurrences(c) > 1) || a.named.length > 1;
+        return (
+          a.reportedClients.some((c) => !expected.includes(c) || countOccurrences(c) > 1) ||
+          a.reportedClients.length > 1
+        );
       });
-      const decoded = batch.requests.filter((r) => r.namedClient !== '');
-      const misread = decoded.filter((r) => r.namedClient !== getClientEndpoint(r));
+      const decoded = batch.requests.filter((r) => r.optionClient !== '');
+      const misread = decoded.filter((r) => r.optionClient !== getClientEndpoint(r));
       const correctCount = connections.length - missing.length - wrong.length;
       return {
         ok: connections.length > 0 && correctCount === connections.length && misread.length === 0,
-        seen: [
+        actual: [
           `${correctCount} of ${connections.length} identify the correct client`,
           ...describeProblems('option missing', missing, (a) => `${a.from} at ${a.node}`),
-          ...describeProblems('wrong client', wrong, (a) => `${a.from} at ${a.node} (${a.named.join(', ')})`),
+          ...describeProblems('wrong client', wrong, (a) => `${a.from} at ${a.node} (${a.reportedClients.join(', ')})`),
           ...(decoded.length > 0
             ? [
                 `decoded correctly by the real server in ${decoded.length - misread.length} of ${decoded.length} responses`,
               ]
             : []),
-          ...describeProblems('misread', misread, (r) => `${getClientEndpoint(r)} by ${r.server} (${r.namedClient})`),
+          ...describeProblems('misread', misread, (r) => `${getClientEndpoint(r)} by ${r.server} (${r.optionClient})`),
         ].join('; '),
         evidence: [
           ...getPcapEvidence(findServerArrivals(lab, service, batch.packets), lab, service),

@@ -37,10 +37,10 @@ export function buildClientsChecks(lab: Lab, service: Service): readonly CheckSp
     {
       id: 'service.clients',
       subject: service.name,
-      promise: `the service responds to every request from ${others.join(' and ')} as well as ${first.name}`,
-      within: RESPONSE_TIMEOUT_MS,
-      every: 100,
-      look: async (testbed) => {
+      expected: `the service responds to every request from ${others.join(' and ')} as well as ${first.name}`,
+      timeoutMs: RESPONSE_TIMEOUT_MS,
+      intervalMs: 100,
+      observe: async (testbed) => {
         const results = await Promise.all(
           others.map(async (name) => {
             const count = Math.min(2 * getSchedulableServers(service).length, MAX_REQUESTS_PER_CLIENT);
@@ -50,14 +50,11 @@ export function buildClientsChecks(lab: Lab, service: Service): readonly CheckSp
             );
             return {
               ok: getRespondingServers(requests).length === count,
-              words: describeResponses(requests, `requests from ${name}`),
+              description: describeResponses(requests, `requests from ${name}`),
             };
           }),
         );
-        return {
-          ok: results.every(({ ok }) => ok),
-          seen: results.map(({ words: description }) => description).join(', '),
-        };
+        return { ok: results.every(({ ok }) => ok), actual: results.map(({ description }) => description).join(', ') };
       },
     },
   ];

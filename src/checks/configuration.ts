@@ -22,18 +22,18 @@ export function buildConfigurationChecks(lab: Lab, subject: string): readonly Ch
     {
       id: 'configuration.clean',
       subject,
-      promise: `keepalived loads ${nodes.map((n) => `${n.keepalived?.path} on ${n.name}`).join(' and ')} without warnings`,
-      within: STARTUP_LOG_TIMEOUT_MS,
-      every: 250,
-      look: (testbed) =>
-        testbed.shared('configurations', async () => {
+      expected: `keepalived loads ${nodes.map((n) => `${n.keepalived?.path} on ${n.name}`).join(' and ')} without warnings`,
+      timeoutMs: STARTUP_LOG_TIMEOUT_MS,
+      intervalMs: 250,
+      observe: (testbed) =>
+        testbed.observeCached('configurations', async () => {
           startMs ??= performance.now();
           const logs = await Promise.all(nodes.map((n) => readStartupWarnings(testbed, n)));
           const complaints = logs.flatMap((t) => t.complaints);
           const timedOut = performance.now() - startMs >= STARTUP_LOG_TIMEOUT_MS;
           return {
             ok: complaints.length === 0 && (timedOut || logs.every((t) => t.started)),
-            seen: complaints.join('; ') || 'no warnings',
+            actual: complaints.join('; ') || 'no warnings',
             evidence: nodes.map((n) => `keepalived-${n.name}.txt`),
             final: complaints.length > 0 && logs.every((t) => t.started),
           };
@@ -47,8 +47,8 @@ async function readStartupWarnings(
   testbed: Testbed,
   node: LabNode,
 ): Promise<{ complaints: readonly string[]; started: boolean }> {
-  const log = await testbed.logOf(node.name, { timestamps: false });
-  const { complaints: warnings, started } = parseKeepalivedStartup(restoreSourcePaths(node, log));
+  const log = await testbed.readLog(node.name, { timestamps: false });
+  const { warnings, started } = parseKeepalivedStartup(restoreSourcePaths(node, log));
   testbed.evidence.write(`keepalived-${node.name}.txt`, `${warnings.join('\n') || 'no warnings'}\n`);
   return { complaints: warnings.map((warning) => `${node.name}: ${warning}`), started };
 }

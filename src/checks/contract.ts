@@ -60,33 +60,33 @@ export function buildNeighbourChecks(lab: Lab, service: Service): readonly Check
 /** Sends batches of requests to a service. */
 export interface TrafficSender {
   /** Sends a batch that reaches every real server. */
-  readonly toEvery: () => Promise<Traffic>;
+  readonly sendToAllServers: () => Promise<Traffic>;
   /** Sends another default batch. */
-  readonly again: () => Promise<Traffic>;
+  readonly sendAgain: () => Promise<Traffic>;
   /** Sends `count` more requests. */
-  readonly more: (count: number) => Promise<Traffic>;
+  readonly sendMore: (count: number) => Promise<Traffic>;
   /** Timestamp of the last packet captured before the first request. */
-  readonly from: number;
+  readonly startUs: number;
 }
 
 /** Builds the checks that share one batch of requests and the packets captured during it. */
 export function buildTrafficChecks(lab: Lab, service: Service, sender: TrafficSender): readonly CheckSpec[] {
   let cachedTraffic: Promise<Traffic> | undefined;
   const traffic = () => {
-    cachedTraffic ??= sender.toEvery();
+    cachedTraffic ??= sender.sendToAllServers();
     return cachedTraffic;
   };
   const domain = findRoutingDomain(lab, service.name);
   return [
     ...buildModeChecks(lab, service, traffic),
     buildReachabilityCheck(lab, service, traffic),
-    ...buildNetworkErrorChecks(lab, service.name, { traffic, again: sender.again, from: sender.from }),
+    ...buildNetworkErrorChecks(lab, service.name, { traffic, sendAgain: sender.sendAgain, startUs: sender.startUs }),
     ...getServiceVrrpInstances(lab, service).flatMap((vrrp) => [
       buildVrrpMasterCheck(vrrp),
       buildVrrpIdCheck(lab, vrrp),
       buildVrrpAdvertsCheck(vrrp),
     ]),
-    ...(domain ? [buildEcmpCheck(lab, domain, service.name, traffic, sender.more)] : []),
+    ...(domain ? [buildEcmpCheck(lab, domain, service.name, traffic, sender.sendMore)] : []),
     ...buildRoundRobinChecks(lab, service, traffic),
     ...buildHealthTrafficChecks(lab, service),
   ];

@@ -28,14 +28,14 @@ const CONNECTION_COUNT = 4;
 export function buildTableEntryChecks(lab: Lab, service: Service): readonly CheckSpec[] {
   const balancers = getDirectors(lab);
   const isAmbiguous = service.entry !== undefined || !balancers.every(isFullyGenerated);
-  const countable = !service.ops && balancers.every((d) => getDriver(d).wideEntries);
+  const countable = !service.ops && balancers.every((d) => getDriver(d).supportsMultiPortEntries);
   return [...(isAmbiguous && countable ? [buildEntryCheck(service)] : []), ...buildPortAffinityChecks(lab, service)];
 }
 
 /** Returns how many connections each entry of a table has. */
 function countConnectionsByEntry({ services }: ServiceTable): ReadonlyMap<string, number> {
   const countConnections = (s: TableService) =>
-    s.reals.reduce((sum, r) => sum + r.activeConnections + r.inactiveConnections, 0);
+    s.realServers.reduce((sum, r) => sum + r.activeConnections + r.inactiveConnections, 0);
   return new Map(services.map((s) => [formatTableEntryKey(s), countConnections(s)]));
 }
 
@@ -48,12 +48,12 @@ function buildEntryCheck(service: Service): CheckSpec {
   return {
     id: 'table.match',
     subject: service.name,
-    promise: `connections to ${describeServiceEndpoints(service)} match table entry ${expectedEntry}${service.entry ? '' : ', a wildcard-port entry for the VIP, or a firewall mark entry'}`,
-    within: 2000,
-    every: 250,
-    look: async (testbed) => {
-      const names = testbed.carriers(service).map((d) => d.name);
-      const readTables = () => Promise.all(names.map((n) => testbed.control(n).servers()));
+    expected: `connections to ${describeServiceEndpoints(service)} match table entry ${expectedEntry}${service.entry ? '' : ', a wildcard-port entry for the VIP, or a firewall mark entry'}`,
+    timeoutMs: 2000,
+    intervalMs: 250,
+    observe: async (testbed) => {
+      const names = testbed.getActiveDirectors(service).map((d) => d.name);
+      const readTables = () => Promise.all(names.map((n) => testbed.getAdmin(n).readServers()));
       const before = await readTables();
       let after = before;
       await withOpenConnections(testbed, service, async () => {
@@ -73,7 +73,7 @@ function buildEntryCheck(service: Service): CheckSpec {
         [...connectionCounts].map(([entry, n]) => `${n} matched ${entry}`).join(', ') || 'none matched an entry';
       return {
         ok: matchedEntry !== undefined,
-        seen: `of ${CONNECTION_COUNT} connections, ${summary} on ${names.join(' and ')}${matchedEntry === undefined ? diagnoseUnmatched(testbed, service, candidates) : describeEntryScope(service, matchedEntry)}`,
+        actual: `of ${CONNECTION_COUNT} connections, ${summary} on ${names.join(' and ')}${matchedEntry === undefined ? diagnoseUnmatched(testbed, service, candidates) : describeEntryScope(service, matchedEntry)}`,
       };
     },
   };
@@ -92,8 +92,8 @@ export function findMatchedEntry(
 
 /** Opens connections (or sends datagrams) and runs `whileOpen` while the director is tracking them. */
 async function withOpenConnections(testbed: Testbed, service: Service, whileOpen: () => Promise<void>): Promise<void> {
-  const options = { count: CONNECTION_COUNT, timeout: 500 };
-  if (service.protocol !== 'udp' && getServiceApp(service).held(CONNECTION_COUNT) >= CONNECTION_COUNT)
+  const options = { count: CONNECTION_COUNT, timeoutMs: 500 };
+  if (service.protocol !== 'udp' && getServiceApp(service).countPersistentFlows(CONNECTION_COUNT) >= CONNECTION_COUNT)
     await holdConnections(testbed, service, options, whileOpen);
   else {
     await sendRequests(testbed, service, options);
@@ -123,25 +123,25 @@ function diagnoseUnmatched({ lab }: Testbed, { entry }: Service, candidates: Rea
 /** Returns the check that a client's connections to all ports of an entry go to one real server. */
 function buildPortAffinityChecks(lab: Lab, service: Service): readonly CheckSpec[] {
   const targets = getEntryTargets(lab, service);
-  if (!service.persistence || targets.length < 2 || !targets.every((t) => getServiceApp(t.service).namesServer))
+  if (!service.persistence || targets.length < 2 || !targets.every((t) => getServiceApp(t.service).identifiesServer))
     return [];
   return [
     {
       id: 'service.affinity',
       subject: service.name,
-      promise: `connections from one client to ${targets.map((t) => describeServiceEndpoints({ ...t.service, port: t.port })).join(' and ')} go to the same real server`,
-      within: 0,
-      every: 0,
-      look: async (testbed) => {
+      expected: `connections from one client to ${targets.map((t) => describeServiceEndpoints({ ...t.service, port: t.port })).join(' and ')} go to the same real server`,
+      timeoutMs: 0,
+      intervalMs: 0,
+      observe: async (testbed) => {
         const batches: (readonly RequestResult[])[] = [];
         for (const { service: target, port } of targets)
-          batches.push(await sendRequests(testbed, target, { to: port, count: CONNECTION_COUNT }));
+          batches.push(await sendRequests(testbed, target, { port, count: CONNECTION_COUNT }));
         const responders = batches.map(getRespondingServers);
         if (responders.some((s) => s.length === 0))
           throw new ObservationError(`${service.name} did not respond on all of its ports`);
         return {
           ok: new Set(responders.flat()).size === 1,
-          seen: targets.map(({ port }, i) => `port ${port}: ${formatTally(responders[i] ?? [])}`).join('; '),
+          actual: targets.map(({ port }, i) => `port ${port}: ${formatTally(responders[i] ?? [])}`).join('; '),
         };
       },
     },
@@ -151,6 +151,6 @@ function buildPortAffinityChecks(lab: Lab, service: Service): readonly CheckSpec
 /** Returns the ports that share a table entry, each with the service used to send requests to it. */
 function getEntryTargets(lab: Lab, service: Service): readonly { readonly service: Service; readonly port: number }[] {
   const { entry, ...plain } = service;
-  if (entry?.kind === 'ports') return entry.asked.map((port) => ({ service: plain, port }));
+  if (entry?.kind === 'ports') return entry.requestPorts.map((port) => ({ service: plain, port }));
   return getServicesWithSameMark(lab.services, service).map((s) => ({ service: s, port: s.port }));
 }

@@ -2,7 +2,7 @@ import type { FrameRef } from '../events.ts';
 import type { Packet } from '../net/packet.ts';
 
 /** Where a packet is in a report's captures. */
-type FrameLocation = Pick<Packet, 'segment' | 'at'>;
+type FrameLocation = Pick<Packet, 'segment' | 'timeUs'>;
 
 /** Enough frames to show a pattern while staying readable. */
 const MAX_FRAMES = 16;
@@ -15,6 +15,6 @@ export function selectEvidenceFrames(
   const bad = new Set(wrong);
   const selected = [...bad, ...observed.filter((p) => !bad.has(p))].slice(0, MAX_FRAMES);
   return selected
-    .map((p) => ({ segment: p.segment, timeUs: p.at, ...(bad.has(p) ? { unexpected: true as const } : {}) }))
+    .map((p) => ({ segment: p.segment, timeUs: p.timeUs, ...(bad.has(p) ? { unexpected: true as const } : {}) }))
     .sort((a, b) => a.timeUs - b.timeUs);
 }

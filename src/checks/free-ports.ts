@@ -13,22 +13,25 @@ export function buildLipPortsCheck(service: Service): CheckSpec {
   return {
     id: `${service.mode}.ports`,
     subject: service.name,
-    promise: `${REQUESTS_PER_BATCH} concurrent connections to ${formatEndpoint(service.vip, service.port)} each get a free LIP port`,
-    within: 0,
-    every: 0,
-    look: async (testbed) => {
-      const names = testbed.carriers(service).map((d) => d.name);
+    expected: `${REQUESTS_PER_BATCH} concurrent connections to ${formatEndpoint(service.vip, service.port)} each get a free LIP port`,
+    timeoutMs: 0,
+    intervalMs: 0,
+    observe: async (testbed) => {
+      const names = testbed.getActiveDirectors(service).map((d) => d.name);
       const countPortFailures = async () =>
-        (await Promise.all(names.map((n) => testbed.control(n).portsRefused()))).reduce((sum, n) => sum + n, 0);
+        (await Promise.all(names.map((n) => testbed.getAdmin(n).countPortAllocationFailures()))).reduce(
+          (sum, n) => sum + n,
+          0,
+        );
       const before = await countPortFailures();
-      const requests = await holdConnections(testbed, service, { timeout: 300 });
+      const requests = await holdConnections(testbed, service, { timeoutMs: 300 });
       const dropped = (await countPortFailures()) - before;
       const succeeded = requests.filter((r) => r.status === 200).length;
       if (succeeded === 0 && dropped === 0)
         throw new ObservationError(`${service.name} did not respond to any connection`);
       return {
         ok: dropped === 0,
-        seen: `${names.join(' and ')}: ${dropped} connections found no free port, ${succeeded} of ${REQUESTS_PER_BATCH} succeeded`,
+        actual: `${names.join(' and ')}: ${dropped} connections found no free port, ${succeeded} of ${REQUESTS_PER_BATCH} succeeded`,
       };
     },
   };

@@ -67,13 +67,19 @@ function connectionsToExceedLimit(service: Service): number {
 /** Waits until a service's connection entries have expired. Closed connections count towards a limit until then. */
 async function waitForConnectionExpiry(testbed: Testbed, service: Service): Promise<void> {
   const lingerMs = maxConnectionLingerMs(testbed.lab, service);
-  const expiryDelayMs = Math.max(...getLabDrivers(testbed.lab).map((d) => d.forgetsLate(lingerMs)));
+  const expiryDelayMs = Math.max(...getLabDrivers(testbed.lab).map((d) => d.maxExpiryDelayMs(lingerMs)));
   const poll = async () => {
-    const tables = await Promise.all(testbed.carriers(service).map((d) => testbed.control(d.name).servers()));
-    const rows = tables.flatMap((table) => findTableEntry(table, service)?.entry.reals ?? []);
+    const tables = await Promise.all(
+      testbed.getActiveDirectors(service).map((d) => testbed.getAdmin(d.name).readServers()),
+    );
+    const rows = tables.flatMap((table) => findTableEntry(table, service)?.entry.realServers ?? []);
     return rows.every((r) => r.activeConnections + r.inactiveConnections === 0) || undefined;
   };
-  const pollOptions = { within: lingerMs + expiryDelayMs + CLOSE_TIMEOUT_MS, every: 250, signal: testbed.signal };
+  const pollOptions = {
+    timeoutMs: lingerMs + expiryDelayMs + CLOSE_TIMEOUT_MS,
+    intervalMs: 250,
+    signal: testbed.signal,
+  };
   if (!(await pollUntil(poll, pollOptions)))
     throw new ObservationError('closed connections did not expire on the directors');
 }
@@ -98,10 +104,10 @@ function buildLimitChecks(lab: Lab, service: Service): readonly CheckSpec[] {
     {
       id: 'scheduler.limit',
       subject: service.name,
-      promise: `of ${count} concurrent connections, ${limitedServers.map((r) => `${getRealServerName(r)} gets at most ${r.limit.upper}`).join(' and ')}; ${rest}`,
-      within: 0,
-      every: 0,
-      look: async (testbed) => {
+      expected: `of ${count} concurrent connections, ${limitedServers.map((r) => `${getRealServerName(r)} gets at most ${r.limit.upper}`).join(' and ')}; ${rest}`,
+      timeoutMs: 0,
+      intervalMs: 0,
+      observe: async (testbed) => {
         await waitForConnectionExpiry(testbed, service);
         const responders = getRespondingServers(await holdConnections(testbed, service, { count }));
         await waitForConnectionExpiry(testbed, service);
@@ -110,7 +116,7 @@ function buildLimitChecks(lab: Lab, service: Service): readonly CheckSpec[] {
         return {
           ok:
             limitedServers.every((r) => countConnections(r) <= r.limit.upper) && allSucceeded === unlimited.length > 0,
-          seen: `${formatTally(responders)}${allSucceeded ? '' : '; then no response'}`,
+          actual: `${formatTally(responders)}${allSucceeded ? '' : '; then no response'}`,
         };
       },
     },
@@ -138,7 +144,7 @@ async function observeDrainFallback(testbed: Testbed, service: Service, clients:
   const others = before.size - affected.length;
   return {
     ok: affected.length > 0 && lost === 0 && unmoved.length === others && ![...after.values()].flat().includes(name),
-    seen: `${formatTally(names)}; with ${name} drained, ${affected.length - lost} of its ${affected.length} clients got a response, and ${unmoved.length} of ${others} other clients kept their server`,
+    actual: `${formatTally(names)}; with ${name} drained, ${affected.length - lost} of its ${affected.length} clients got a response, and ${unmoved.length} of ${others} other clients kept their server`,
   };
 }
 
@@ -155,16 +161,16 @@ function buildFallbackChecks(lab: Lab, service: Service): readonly CheckSpec[] {
     {
       id: 'scheduler.fallback',
       subject: service.name,
-      promise: `${describeEachClient(clients)} still gets a response when its real server is drained; clients of other servers do not move`,
-      within: 0,
-      every: 0,
-      look: (testbed) => observeDrainFallback(testbed, service, clients),
+      expected: `${describeEachClient(clients)} still gets a response when its real server is drained; clients of other servers do not move`,
+      timeoutMs: 0,
+      intervalMs: 0,
+      observe: (testbed) => observeDrainFallback(testbed, service, clients),
     },
   ];
 }
 
 /** Builds the connection limit and scheduler fallback checks. */
 export function buildOverloadChecks(lab: Lab, service: Service): readonly CheckSpec[] {
-  if (!getServiceApp(service).namesServer || service.protocol !== 'tcp') return [];
+  if (!getServiceApp(service).identifiesServer || service.protocol !== 'tcp') return [];
   return [...buildLimitChecks(lab, service), ...buildFallbackChecks(lab, service)];
 }

@@ -28,7 +28,7 @@ export const MH_CLIENTS = 128;
 const MAX_HASH_SAMPLES = 200;
 
 /** Returns the share of clients that each real server gets under a hash that follows the weights. */
-function weightedShares({ reals: realServers }: Service): readonly number[] {
+function weightedShares({ realServers }: Service): readonly number[] {
   const total = realServers.reduce((sum, r) => sum + r.weight, 0);
   return realServers.map((r) => r.weight / total);
 }
@@ -46,7 +46,7 @@ export function hashSampleSize(service: Service): number {
 /** Returns the real servers that are practically certain to get at least one of `n` clients. */
 function getExpectedServers(service: Service, n: number): readonly RealServer[] {
   const shares = getShares(service);
-  return service.reals.filter((r, i) => r.weight > 0 && (1 - (shares[i] ?? 0)) ** n <= FALSE_FAILURE_PROBABILITY);
+  return service.realServers.filter((r, i) => r.weight > 0 && (1 - (shares[i] ?? 0)) ** n <= FALSE_FAILURE_PROBABILITY);
 }
 
 function formatServerNames(realServers: readonly RealServer[]): string {
@@ -55,16 +55,16 @@ function formatServerNames(realServers: readonly RealServer[]): string {
 
 /** For schedulers that also hash the source port: one client's connections spread over all servers. */
 export const portHashCheck: IsolatedCheck = {
-  promise: (s) =>
+  describeExpected: (s) =>
     `the hash includes the source port: ${hashSampleSize(s)} connections from one client are spread over ${formatServerNames(getExpectedServers(s, hashSampleSize(s)))}`,
-  look: async (testbed, service) => {
+  observe: async (testbed, service) => {
     const count = hashSampleSize(service);
     const responders = getRespondingServers(await sendRequests(testbed, service, { count }));
     return {
       ok:
         responders.length === count &&
         getExpectedServers(service, count).every((r) => responders.includes(getRealServerName(r))),
-      seen: formatTally(responders),
+      actual: formatTally(responders),
     };
   },
 };
@@ -76,12 +76,12 @@ function getClientCount(lab: Lab, service: Service): number {
 
 /** A scheduler that hashes the client's address: a client always gets the same server, and every server gets clients. */
 export const sourceHashCheck: IsolatedCheck = {
-  promise: (s, lab) => {
+  describeExpected: (s, lab) => {
     const n = getClientCount(lab, s);
     const names = formatServerNames(getExpectedServers(s, n));
     return `${describeEachClient(n)} always reaches the same server${names === '' ? '' : `, and clients are spread over ${names}`}`;
   },
-  look: async (testbed, service) => {
+  observe: async (testbed, service) => {
     const n = getClientCount(testbed.lab, service);
     const requests = await sendFromClients(testbed, service, n, 2);
     const lost = requests.filter((r) => r.status !== 200).length;
@@ -93,19 +93,19 @@ export const sourceHashCheck: IsolatedCheck = {
         lost === 0 &&
         unstableClients === 0 &&
         getExpectedServers(service, n).every((r) => first.includes(getRealServerName(r))),
-      seen: `${formatTally(first)}; ${unstableClients} clients were sent to two servers${lost === 0 ? '' : `; ${lost} requests got no response`}`,
+      actual: `${formatTally(first)}; ${unstableClients} clients were sent to two servers${lost === 0 ? '' : `; ${lost} requests got no response`}`,
     };
   },
 };
 
 export const destinationHashCheck: IsolatedCheck = {
-  promise: (s) =>
+  describeExpected: (s) =>
     `the destination address selects the server: ${REQUESTS_PER_BATCH} connections to ${formatEndpoint(s.vip, s.port)} all go to the same one`,
-  look: async (testbed, service) => {
+  observe: async (testbed, service) => {
     const responders = getRespondingServers(await sendRequests(testbed, service, {}));
     return {
       ok: responders.length === REQUESTS_PER_BATCH && new Set(responders).size === 1,
-      seen: formatTally(responders),
+      actual: formatTally(responders),
     };
   },
 };
@@ -118,20 +118,20 @@ function pickServerToRemove(service: Service): RealServer | undefined {
 
 /** Maglev hashing: a client keeps its server even when another server is removed. */
 export const maglevHashCheck: IsolatedCheck = {
-  promise: (s, lab) => {
+  describeExpected: (s, lab) => {
     const removed = pickServerToRemove(s);
     const affinityText = `${describeEachClient(countAvailableClients(lab, s, MH_CLIENTS))} keeps its server`;
     return removed === undefined
       ? affinityText
       : `${affinityText}; removing ${getRealServerName(removed)} moves its clients and at most ${Math.round(MH_REMAP_PROBABILITY * 100)}% of the others (plus a statistical margin)`;
   },
-  look: async (testbed, service) => {
+  observe: async (testbed, service) => {
     const clients = countAvailableClients(testbed.lab, service, MH_CLIENTS);
     const before = await mapClientsToServers(testbed, service, clients, 2);
     const unstableClients = [...before.values()].filter((s) => new Set(s).size !== 1).length;
     const summary = `${formatTally([...before.values()].map((s) => s[0] ?? ''))}; ${unstableClients} changed servers`;
     const removed = pickServerToRemove(service);
-    if (removed === undefined) return { ok: unstableClients === 0, seen: summary };
+    if (removed === undefined) return { ok: unstableClients === 0, actual: summary };
     const after = await withServersExcluded(testbed, service, [removed], 'removed', () =>
       mapClientsToServers(testbed, service, clients, 1),
     );
@@ -145,7 +145,7 @@ export const maglevHashCheck: IsolatedCheck = {
         (displaced > 0 || !getExpectedServers(service, clients).includes(removed)) &&
         moved <= maxMoved &&
         ![...after.values()].flat().includes(getRealServerName(removed)),
-      seen: `${summary}; removing ${getRealServerName(removed)} moved its ${displaced} clients and ${moved} of ${others.length} others (limit ${maxMoved})`,
+      actual: `${summary}; removing ${getRealServerName(removed)} moved its ${displaced} clients and ${moved} of ${others.length} others (limit ${maxMoved})`,
     };
   },
 };

@@ -8,23 +8,19 @@ import type { Packet, TcpPacket } from '../net/packet.ts';
 /** How to recognize a type of health check in a capture. */
 export interface HealthCheckSignature {
   /** Describes the action and its targets, such as `connect to 10.0.0.2:80`. */
-  readonly words: (realServers: readonly RealServer[]) => string;
+  readonly describe: (realServers: readonly RealServer[]) => string;
   /** Wireshark display filter. */
   readonly filter: string;
   /** One matcher for each request that the health check makes. */
-  readonly asks: readonly ((p: Packet, realServer: RealServer) => boolean)[];
+  readonly matchers: readonly ((p: Packet, realServer: RealServer) => boolean)[];
   /** The health check passes without a response. */
-  readonly silent?: true;
+  readonly responseOptional?: true;
   /** Describes the request in a packet. Omitted if the content is irrelevant. */
-  readonly said?: (p: Packet) => string;
+  readonly describePacket?: (p: Packet) => string;
 }
 
 /** Returns whether a packet is one of the health check's requests to a real server. */
-export function matchesHealthCheck(
-  { asks: matchers }: HealthCheckSignature,
-  p: Packet,
-  realServer: RealServer,
-): boolean {
+export function matchesHealthCheck({ matchers }: HealthCheckSignature, p: Packet, realServer: RealServer): boolean {
   return matchers.some((matches) => matches(p, realServer));
 }
 
@@ -43,34 +39,39 @@ export function getHealthCheckSignature(health: HealthCheck): HealthCheckSignatu
       return undefined;
     case 'tcp':
     case 'ssl':
-      return { words: describeAction('connect to'), filter: 'tcp.flags.syn == 1', asks: [isSyn] };
+      return { describe: describeAction('connect to'), filter: 'tcp.flags.syn == 1', matchers: [isSyn] };
     case 'http':
       return {
-        words: describeAction(`request ${probe.pages.map(describePage).join(' and ')} from`),
+        describe: describeAction(`request ${probe.pages.map(describePage).join(' and ')} from`),
         filter: 'http.request',
-        asks: probe.pages.map(
+        matchers: probe.pages.map(
           (page) => (p, realServer) =>
             p.kind === 'tcp' &&
             p.dstPort === port(realServer) &&
             parseHttpRequest(p) !== undefined &&
             requestsPage(page, p),
         ),
-        said: (p) => (p.kind === 'tcp' ? describeHttpRequest(p) : ''),
+        describePacket: (p) => (p.kind === 'tcp' ? describeHttpRequest(p) : ''),
       };
     case 'dns':
       return {
-        words: describeAction(`query ${probe.name} ${probe.type} at`),
+        describe: describeAction(`query ${probe.name} ${probe.type} at`),
         filter: 'dns.flags.response == 0',
-        asks: [(p, realServer) => isDatagram(p, realServer) && parseDnsQuestion(p) === formatDnsQuestion(probe)],
-        said: (p) => parseDnsQuestion(p) ?? 'no query',
+        matchers: [(p, realServer) => isDatagram(p, realServer) && parseDnsQuestion(p) === formatDnsQuestion(probe)],
+        describePacket: (p) => parseDnsQuestion(p) ?? 'no query',
       };
     case 'udp':
-      return { words: describeAction('send a datagram to'), filter: 'udp', asks: [isDatagram], silent: true };
+      return {
+        describe: describeAction('send a datagram to'),
+        filter: 'udp',
+        matchers: [isDatagram],
+        responseOptional: true,
+      };
     case 'ping':
       return {
-        words: (realServers) => `ping ${realServers.map((r) => r.address).join(' and ')}`,
+        describe: (realServers) => `ping ${realServers.map((r) => r.address).join(' and ')}`,
         filter: 'icmp.type == 8 || icmpv6.type == 128',
-        asks: [(p) => p.kind === 'icmp' && p.type === (p.family === 4 ? 8 : 128)],
+        matchers: [(p) => p.kind === 'icmp' && p.type === (p.family === 4 ? 8 : 128)],
       };
   }
 }

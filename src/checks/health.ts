@@ -33,13 +33,13 @@ function countCheckedPages({ probe }: HealthCheck): number {
  * check/check_http.c.
  */
 export function getServerRecoveryBudget(health: HealthCheck): Budget {
-  const { every: intervalMs, pause } = health;
+  const { intervalMs, retryDelayMs: pause } = health;
   const pages = countCheckedPages(health);
   const retryDelayMs = pages > 0 && pause > intervalMs ? pause : 0;
   const intervals = retryDelayMs > 0 ? pages : pages + 1;
   return {
     ms: retryDelayMs + intervals * intervalMs,
-    words: `${retryDelayMs > 0 ? `retry delay ${formatMs(retryDelayMs)} + ` : ''}${intervals > 1 ? `${intervals} × ` : ''}interval ${formatMs(intervalMs)}`,
+    description: `${retryDelayMs > 0 ? `retry delay ${formatMs(retryDelayMs)} + ` : ''}${intervals > 1 ? `${intervals} × ` : ''}interval ${formatMs(intervalMs)}`,
   };
 }
 
@@ -53,7 +53,7 @@ export function maxServerRecoveryMs(health: HealthCheck): number {
  * progress, plus the normal recovery time.
  */
 export function maxRecoveryAfterPartitionMs(health: HealthCheck): number {
-  return health.timeout + health.pause + maxServerRecoveryMs(health);
+  return health.timeoutMs + health.retryDelayMs + maxServerRecoveryMs(health);
 }
 
 /**
@@ -61,9 +61,9 @@ export function maxRecoveryAfterPartitionMs(health: HealthCheck): number {
  * keepalived's check/check_api.c).
  */
 export function extraWarmupMs({
-  every: intervalMs,
-  warmup: warmupMs = intervalMs,
-}: Pick<HealthCheck, 'every' | 'warmup'>): number {
+  intervalMs,
+  warmupMs = intervalMs,
+}: Pick<HealthCheck, 'intervalMs' | 'warmupMs'>): number {
   return Math.max(0, warmupMs - intervalMs);
 }
 
@@ -94,9 +94,9 @@ export function buildHealthTrafficChecks(lab: Lab, service: Service): readonly C
   if (!health || !signature) return [];
   // A director's health check of itself never appears in the capture.
   const pairs = getDirectors(lab).flatMap((director) =>
-    service.reals
+    service.realServers
       .filter((realServer) => realServer.node !== director.name)
-      .map((realServer) => ({ director, real: realServer })),
+      .map((realServer) => ({ director, realServer })),
   );
   if (pairs.length === 0) return [];
   const vrrp = service.suspends && findVrrpInstanceByAddress(lab, service.vip);
@@ -109,18 +109,18 @@ export function buildHealthTrafficChecks(lab: Lab, service: Service): readonly C
     {
       id: 'health.check',
       subject: service.name,
-      promise: `health checks on ${checkerNames} ${signature.words(service.reals)} using the director's own address rather than a LIP${signature.silent ? '' : ', and get responses'}`,
-      within:
+      expected: `health checks on ${checkerNames} ${signature.describe(service.realServers)} using the director's own address rather than a LIP${signature.responseOptional ? '' : ', and get responses'}`,
+      timeoutMs:
         extraWarmupMs(health) +
         maxServerRemovalMs(health) +
-        (signature.asks.length - 1) * health.every +
+        (signature.matchers.length - 1) * health.intervalMs +
         SCHEDULING_MARGIN_MS,
-      every: 100,
-      look: async (testbed) => {
-        const packets = testbed.wire.since(0);
+      intervalMs: 100,
+      observe: async (testbed) => {
+        const packets = testbed.capture.packetsSince(0);
         const checkers = getHealthCheckingDirectors(testbed, service);
-        const lastIntervalStartUs = testbed.wire.newest - health.every * 1000;
-        const results = pairs.map(({ director, real: realServer }) => {
+        const lastIntervalStartUs = testbed.capture.latestTimeUs - health.intervalMs * 1000;
+        const results = pairs.map(({ director, realServer }) => {
           const addresses = getEgressLinkOrFirst(director, realServer.address).addresses.map((a) => a.address);
           // Tunnelled packets leave through the underlying interface.
           const macs = getNodeMacs(director);
@@ -132,26 +132,26 @@ export function buildHealthTrafficChecks(lab: Lab, service: Service): readonly C
               macs.includes(p.srcMac) &&
               matchesHealthCheck(signature, p, realServer),
           );
-          const requestsByMatcher = signature.asks.map((matches) => requests.filter((p) => matches(p, realServer)));
+          const requestsByMatcher = signature.matchers.map((matches) => requests.filter((p) => matches(p, realServer)));
           const gotResponses =
-            signature.silent ||
+            signature.responseOptional ||
             requestsByMatcher.every((matching) =>
               matching.some((p) => packets.some((reply) => isResponseTo(reply, p))),
             );
           const isSuspended = !checkers.includes(director);
-          const checksWhileSuspended = isSuspended && requests.some((p) => p.at > lastIntervalStartUs);
+          const checksWhileSuspended = isSuspended && requests.some((p) => p.timeUs > lastIntervalStartUs);
           const allSent = requestsByMatcher.every((matching) => matching.length > 0);
           return {
             director,
-            real: realServer,
-            asked: allSent,
+            realServer,
+            wasChecked: allSent,
             ok: isSuspended ? !checksWhileSuspended : allSent && gotResponses,
           };
         });
         const failures = results.filter(({ ok }) => !ok);
         const problems = failures
-          .filter(({ asked: wasChecked }) => wasChecked)
-          .map(({ director, real: realServer }) =>
+          .filter(({ wasChecked }) => wasChecked)
+          .map(({ director, realServer }) =>
             checkers.includes(director)
               ? `${realServer.node} did not respond to ${director.name}`
               : `${director.name} checks ${realServer.node} although it does not have the VIP`,
@@ -164,9 +164,10 @@ export function buildHealthTrafficChecks(lab: Lab, service: Service): readonly C
           getOtherCheckTargets(testbed.lab, service),
         );
         return {
-          ok: failures.length === 0 && checkers.length > 0 && (!vrrp || captureDurationMs(testbed) >= health.every),
+          ok:
+            failures.length === 0 && checkers.length > 0 && (!vrrp || captureDurationMs(testbed) >= health.intervalMs),
           // If nothing was found, the checks may be going to another service's port. Pings have no port.
-          seen: [
+          actual: [
             formatTally(
               descriptions.length > 0 || health.probe.kind === 'ping'
                 ? descriptions
@@ -183,7 +184,7 @@ export function buildHealthTrafficChecks(lab: Lab, service: Service): readonly C
 
 /** Returns whether `reply` is a response to `request`. A TCP reset does not count. */
 function isResponseTo(reply: Packet, request: Packet): boolean {
-  if (!('dst' in reply) || !('dst' in request) || reply.at < request.at) return false;
+  if (!('dst' in reply) || !('dst' in request) || reply.timeUs < request.timeUs) return false;
   if (reply.src !== request.dst || reply.dst !== request.src || reply.kind !== request.kind) return false;
   if (!('srcPort' in reply) || !('srcPort' in request)) return true;
   return reply.srcPort === request.dstPort && reply.dstPort === request.srcPort && !(reply.kind === 'tcp' && reply.rst);
@@ -195,7 +196,7 @@ function getOtherCheckTargets({ services }: Lab, service: Service): ReadonlySet<
     services
       .filter((s) => s !== service)
       .flatMap((s) =>
-        s.reals.map((r) => formatEndpoint(r.address, s.health ? getHealthCheckPort(s.health, r) : r.port)),
+        s.realServers.map((r) => formatEndpoint(r.address, s.health ? getHealthCheckPort(s.health, r) : r.port)),
       ),
   );
 }
@@ -211,7 +212,7 @@ function describeDirectorRequests(
   signature: HealthCheckSignature,
   ignoredTargets: ReadonlySet<string>,
 ): readonly string[] {
-  const { health, reals: realServers } = service;
+  const { health, realServers } = service;
   const directorAddresses = new Set([
     ...getDirectors(testbed.lab).flatMap(getNodeAddresses),
     ...testbed.lab.services.map((s) => s.vip),
@@ -221,13 +222,13 @@ function describeDirectorRequests(
     if (!('dst' in p) || !directorAddresses.has(p.src) || !macs.has(p.srcMac)) return [];
     const realServer = realServers.find((r) => r.address === p.dst);
     if (!realServer) return [];
-    const from = `${testbed.nameOfMac(p.srcMac)} (${p.src}) to`;
+    const from = `${testbed.describeMac(p.srcMac)} (${p.src}) to`;
     if (p.kind === 'icmp') return matchesHealthCheck(signature, p, realServer) ? [`${from} ${p.dst}`] : [];
     if (p.kind !== 'tcp' && p.kind !== 'udp') return [];
     const target = formatEndpoint(p.dst, p.dstPort);
     if (health && p.dstPort !== getHealthCheckPort(health, realServer))
       return ignoredTargets.has(target) || (p.kind === 'tcp' && (!p.syn || p.ack)) ? [] : [`${from} ${target}`];
-    const detail = signature.said?.(p);
+    const detail = signature.describePacket?.(p);
     if (detail === '' || (detail === undefined && !matchesHealthCheck(signature, p, realServer))) return [];
     return [`${from} ${target}${detail === undefined ? '' : `, ${detail}`}`];
   });

@@ -35,8 +35,8 @@ export async function holdConnections(
     exited = true;
   });
   const allOpen = await pollUntil(() => (output.includes('{"held":true}') || exited ? true : undefined), {
-    within: OPEN_TIMEOUT_MS,
-    every: 5,
+    timeoutMs: OPEN_TIMEOUT_MS,
+    intervalMs: 5,
     signal: testbed.signal,
   });
   try {

@@ -20,7 +20,7 @@ export async function detectStarvedKeepalived(
   minDelayMs: number,
 ): Promise<string | undefined> {
   for (const { name } of getDirectors(testbed.lab)) {
-    const delayMs = maxKeepalivedTimerDelayMs(await testbed.linesSince(name, sinceUs));
+    const delayMs = maxKeepalivedTimerDelayMs(await testbed.readLogLinesSince(name, sinceUs));
     if (
       delayMs > 0 &&
       delayMs >= minDelayMs &&

@@ -11,7 +11,7 @@ import { findMasqueradedEndpoints, isSentByDirector, isServiceRequest, type Tran
  * forwarded connection must serve it. Balancing it again could send it back and create a loop.
  */
 export function buildLocalNodeChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly CheckSpec[] {
-  const servingDirectors = getDirectors(lab).filter((d) => service.reals.some((r) => r.node === d.name));
+  const servingDirectors = getDirectors(lab).filter((d) => service.realServers.some((r) => r.node === d.name));
   if (servingDirectors.length === 0) return [];
   const names = servingDirectors.map((d) => d.name).join(' and ');
   return [
@@ -32,7 +32,7 @@ export function buildLocalNodeChecks(lab: Lab, service: Service, traffic: GetTra
         );
         const hopsByClient = new Map<string, string[]>();
         for (const p of forwarded) {
-          const hop = `${testbed.nameOfMac(p.srcMac)} to ${testbed.nameOfMac(p.dstMac)}`;
+          const hop = `${testbed.describeMac(p.srcMac)} to ${testbed.describeMac(p.dstMac)}`;
           hopsByClient.set(getSourceEndpoint(p), [...(hopsByClient.get(getSourceEndpoint(p)) ?? []), hop]);
         }
         const active = batch.directors.map((d) => d.name);
@@ -51,7 +51,7 @@ export function buildLocalNodeChecks(lab: Lab, service: Service, traffic: GetTra
         const first = rebalanced[0];
         return {
           ok: rebalanced.length === 0 && bounced.length === 0 && hopsByClient.size + servedLocally.length > 0,
-          seen: [
+          actual: [
             `${hopsByClient.size - rebalanced.length} forwarded once`,
             `${servedLocally.length} served locally by ${[...new Set(servedLocally.map((k) => k.node))].join(' and ') || 'a director'}`,
             ...(first

@@ -30,7 +30,7 @@ export async function withExtraClientAddresses<T>(
   if (sources.length === 0) return work(sources);
   const args = [String(prefix), device.name, family === 6 ? 'nodad' : '', ...sources];
   const description = `${sources.length} extra addresses on ${client.name}, starting at ${sources[0]}`;
-  return testbed.changes.during(
+  return testbed.changes.withChanges(
     [createCommandChange(description, client.name, shellCommand(REMOVE_ADDRESSES_SCRIPT, ...args))],
     (executor) => executor.run(client.name, shellCommand(ADD_ADDRESSES_SCRIPT, ...args)),
     () => work(sources),
@@ -63,12 +63,12 @@ export async function mapClientsToServers(
   ...args: Parameters<typeof sendFromClients>
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const [testbed, , clients, requestsPerClient] = args;
-  const startUs = testbed.wire.newest;
+  const startUs = testbed.capture.latestTimeUs;
   const requests = await sendFromClients(...args);
   const succeeded = requests.filter((r) => r.status === 200);
   if (succeeded.length < clients * requestsPerClient) {
     const message = `only ${succeeded.length} of ${clients * requestsPerClient} connections succeeded`;
-    const stall = await testbed.stalls.since(startUs, { atOnce: REQUEST_TIMEOUT_MS / 2 });
+    const stall = await testbed.stalls.describeWorstSince(startUs, { minSingleStallMs: REQUEST_TIMEOUT_MS / 2 });
     throw stall === undefined ? new ObservationError(message) : new MissedObservationError(`${message}; ${stall}`);
   }
   return groupServersBySource(succeeded);

@@ -30,12 +30,12 @@ export function buildModeChecks(lab: Lab, service: Service, traffic: () => Promi
     buildResponseCheck(service, traffic),
     ...parts.flatMap((part) => {
       if (parts.length === 1) return buildForwardingChecks(lab, part, traffic);
-      const names = part.reals.map((r) => r.node);
+      const names = part.realServers.map((r) => r.node);
       return buildForwardingChecks(lab, part, async () =>
         filterTrafficByServers(lab, service, await traffic(), names),
       ).map((check) => ({
         ...check,
-        promise: `${names.join(', ')}: ${check.promise}`,
+        expected: `${names.join(', ')}: ${check.expected}`,
       }));
     }),
     ...buildLocalNodeChecks(lab, service, traffic),
@@ -53,15 +53,17 @@ function buildForwardingChecks(lab: Lab, service: Service, traffic: () => Promis
   const option = getClientOption(lab, service);
   return [
     buildSourceAddressCheck(lab, service, traffic, {
-      promise: `real servers see ${describeArrival(service, path)}`,
+      expected: `real servers see ${describeArrival(service, path)}`,
       sources: addressGetters[path.source],
-      called: SOURCE_LABELS[path.source],
+      sourceLabel: SOURCE_LABELS[path.source],
       target: path.target,
       outer: path.outer,
     }),
     ...(option === undefined ? [] : [buildClientOptionCheck(lab, service, traffic, option)]),
     ...(path.outer === 'none' ? [] : [buildTunnelTtlCheck(lab, service, traffic)]),
-    ...(getServiceApp(service).oneWay ? [] : buildReturnPathChecks(lab, service, traffic, addressGetters[path.back])),
+    ...(getServiceApp(service).oneWay
+      ? []
+      : buildReturnPathChecks(lab, service, traffic, addressGetters[path.replyTo])),
   ];
 }
 
@@ -72,12 +74,12 @@ function buildReturnPathChecks(
   traffic: () => Promise<Traffic>,
   to: (t: Traffic) => readonly string[],
 ): readonly CheckSpec[] {
-  const { reply: replySender, back: replyTo } = getForwardingPath(service);
+  const { replySender, replyTo } = getForwardingPath(service);
   const expected = `real servers reply ${REPLY_DESTINATIONS[replyTo]} through the active director`;
   return [
     ...(replySender === 'others'
       ? buildDirectReturnChecks(lab, service, traffic)
-      : [buildReturnCheck(lab, service, traffic, { promise: expected, to })]),
+      : [buildReturnCheck(lab, service, traffic, { expected, to })]),
     buildClientReplyCheck(lab, service, traffic, replySender),
   ];
 }
@@ -89,7 +91,7 @@ const SOURCE_LABELS: Readonly<Record<ForwardingPath['source'], string>> = {
   director: 'addresses',
 };
 
-const REPLY_DESTINATIONS: Readonly<Record<ForwardingPath['back'], string>> = {
+const REPLY_DESTINATIONS: Readonly<Record<ForwardingPath['replyTo'], string>> = {
   client: 'to the client',
   lip: 'to the LIP',
   director: 'to the masquerading address',
@@ -120,10 +122,10 @@ export function buildModeNeighbourChecks(lab: Lab, service: Service): readonly C
 /** Returns the checks of a mode that need their own traffic; each runs alone. */
 export function buildIsolatedModeChecks(lab: Lab, service: Service): readonly CheckSpec[] {
   return splitServiceByMode(service).flatMap((part) => {
-    const { wire: forwardingPath, needsLips } = modes[part.mode];
-    const supportsLargePayloads = getServiceApp(part).big !== undefined;
+    const { forwardingPath, needsLips } = modes[part.mode];
+    const supportsLargePayloads = getServiceApp(part).largeResponseBytes !== undefined;
     // Locally served connections bypass the tunnel, so its MTU does not apply.
-    const hasLocalServer = part.reals.some((r) => getNode(lab, r.node).kind === 'director');
+    const hasLocalServer = part.realServers.some((r) => getNode(lab, r.node).kind === 'director');
     const checks = [
       ...(needsLips ? [buildLipPortsCheck(part)] : []),
       ...(supportsLargePayloads && !hasLocalServer && forwardingPath.outer !== 'none'
@@ -133,11 +135,12 @@ export function buildIsolatedModeChecks(lab: Lab, service: Service): readonly Ch
       // Runs last, when every sender has learned the path MTU.
       ...(supportsLargePayloads ? [buildLargeTransferCheck(lab, part)] : []),
     ];
-    const others = service.reals.filter((r) => !part.reals.includes(r) && r.weight > 0);
+    const others = service.realServers.filter((r) => !part.realServers.includes(r) && r.weight > 0);
     if (others.length === 0) return checks;
     return checks.map((check) => ({
       ...check,
-      look: (testbed: Testbed) => withServersExcluded(testbed, service, others, 'removed', () => check.look(testbed)),
+      observe: (testbed: Testbed) =>
+        withServersExcluded(testbed, service, others, 'removed', () => check.observe(testbed)),
     }));
   });
 }

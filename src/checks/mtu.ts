@@ -28,15 +28,15 @@ export function isTooBig(p: Packet): p is TooBigPacket {
  * forward it to the real server that sent the packet, or that server never reduces its packet size.
  */
 export function buildPathMtuCheck(lab: Lab, service: Service): CheckSpec {
-  const payloadBytes = getServiceApp(service).big ?? 0;
+  const payloadBytes = getServiceApp(service).largeResponseBytes ?? 0;
   return {
     id: 'path.mtu',
     subject: service.name,
-    promise: `${payloadBytes}-byte POSTs and responses arrive intact; packets use the full path MTU and never exceed a link's MTU; ICMP "too big" messages for ${service.vip} reach the real server that sent the packet`,
-    within: 0,
-    every: 0,
-    look: async (testbed) => {
-      const startUs = await testbed.newestPacket();
+    expected: `${payloadBytes}-byte POSTs and responses arrive intact; packets use the full path MTU and never exceed a link's MTU; ICMP "too big" messages for ${service.vip} reach the real server that sent the packet`,
+    timeoutMs: 0,
+    intervalMs: 0,
+    observe: async (testbed) => {
+      const startUs = await testbed.flushCapture();
       const transfer = await sendLargeRequests(testbed, service, payloadBytes);
       const packets = await testbed.packetsSince(startUs + 1);
       if (packets.length === 0) throw new ObservationError('no packets were captured');
@@ -46,7 +46,12 @@ export function buildPathMtuCheck(lab: Lab, service: Service): CheckSpec {
       const ok = isTransferIntact(transfer) && sizeResult.ok && icmpResult.ok && oversized.length === 0;
       return {
         ok,
-        seen: [...transfer.parts.map((p) => p.words), sizeResult.words, icmpResult.words, ...oversized].join('; '),
+        actual: [
+          ...transfer.parts.map((p) => p.description),
+          sizeResult.description,
+          icmpResult.description,
+          ...oversized,
+        ].join('; '),
         evidence: lab.segments.map((s) => `${s.name}.pcap (icmp.type == 3 || icmpv6.type == 2 || tcp.len > 0)`),
       };
     },
@@ -59,7 +64,7 @@ export function buildPathMtuCheck(lab: Lab, service: Service): CheckSpec {
  */
 function evaluateLargestPacket(testbed: Testbed, service: Service, packets: readonly Packet[]): PartialObservation {
   const { lab } = testbed;
-  const servers = [service.vip, ...service.reals.map((r) => r.address)];
+  const servers = [service.vip, ...service.realServers.map((r) => r.address)];
   const hasData = (p: Packet) => (p.kind === 'tcp' ? p.payload.length > 0 : p.kind === 'sctp' && p.chunk === 'data');
   const responses = packets.filter((p): p is TransportPacket => hasData(p) && 'src' in p && servers.includes(p.src));
   const crossed = [...new Set(responses.map((p) => p.segment))];
@@ -82,7 +87,7 @@ function evaluateLargestPacket(testbed: Testbed, service: Service, packets: read
   const scripted = lab.nodes.some((n) => n.setup !== undefined || n.manual);
   return {
     ok: scripted || (largest <= pathMtu && largest > Math.min(pathMtu, ...tunnelMtus) - MTU_TOLERANCE_BYTES),
-    words: `the largest packet to the client was ${largest} bytes (path MTU ${Number.isFinite(pathMtu) ? pathMtu : 'unknown'})`,
+    description: `the largest packet to the client was ${largest} bytes (path MTU ${Number.isFinite(pathMtu) ? pathMtu : 'unknown'})`,
   };
 }
 
@@ -102,18 +107,18 @@ function evaluateTooBigForwarding(testbed: Testbed, service: Service, packets: r
   const sent = findServerDepartures(lab, service, packets);
   const tooBig = packets.filter(isTooBig).filter((p) => p.dst === service.vip && directorMacs.has(p.dstMac));
   const results = tooBig.map((p) => {
-    const { about: quotedPacket } = p;
+    const { quotedPacket } = p;
     // In NAT modes the original packet had different addresses, so accept any real server.
     const sender =
-      quotedPacket && modes[service.mode].wire.target === 'vip'
+      quotedPacket && modes[service.mode].forwardingPath.target === 'vip'
         ? sent.find((s) => s.dst === quotedPacket.dst && s.dstPort === quotedPacket.dstPort)?.srcMac
         : undefined;
-    const candidates = service.reals
+    const candidates = service.realServers
       .map((r) => getNode(lab, r.node))
       .filter((n) => sender === undefined || getNodeMacs(n).includes(sender));
     const reached = candidates.find((n) =>
       packets.some(
-        (q) => isTooBig(q) && q.at >= p.at && directorMacs.has(q.srcMac) && getNodeMacs(n).includes(q.dstMac),
+        (q) => isTooBig(q) && q.timeUs >= p.timeUs && directorMacs.has(q.srcMac) && getNodeMacs(n).includes(q.dstMac),
       ),
     );
     const message = `ICMP "too big" (MTU ${p.mtu}) from ${p.src}`;
@@ -123,7 +128,7 @@ function evaluateTooBigForwarding(testbed: Testbed, service: Service, packets: r
   });
   return {
     ok: results.every((w) => w.ok),
-    words:
+    description:
       results.length === 0 ? `no ICMP "too big" was sent to ${service.vip}` : formatTally(results.map((w) => w.words)),
   };
 }

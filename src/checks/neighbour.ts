@@ -27,7 +27,7 @@ const QUERY_COUNT = 3;
 /** The MAC addresses that replied for an IP address, and their reply frames. */
 interface NeighbourReplies {
   readonly macs: readonly string[];
-  readonly frames: readonly { readonly segment: string; readonly at: number; readonly mac: string }[];
+  readonly frames: readonly { readonly segment: string; readonly timeUs: number; readonly mac: string }[];
 }
 
 /** Resolves addresses from a node using ARP or NDP, and returns the captured replies for each. */
@@ -37,7 +37,7 @@ export async function queryNeighbours(
   addresses: readonly string[],
   queryCount = QUERY_COUNT,
 ): Promise<ReadonlyMap<string, NeighbourReplies>> {
-  const startUs = await testbed.newestPacket();
+  const startUs = await testbed.flushCapture();
   const pairs = addresses.flatMap((address) => [address, getEgressLinkOrFirst(querier, address).name]);
   await testbed.run(querier.name, scriptCommand('probe-neighbours', String(queryCount), ...pairs));
   const querierMacs = new Set(getNodeMacs(querier));
@@ -52,7 +52,7 @@ export async function queryNeighbours(
     const { macs, frames } = replies.get(reply.address) ?? NO_REPLIES;
     replies.set(reply.address, {
       macs: macs.includes(reply.mac) ? macs : [...macs, reply.mac],
-      frames: [...frames, { segment: p.segment, at: p.at, mac: reply.mac }],
+      frames: [...frames, { segment: p.segment, timeUs: p.timeUs, mac: reply.mac }],
     });
   }
   return replies;
@@ -68,7 +68,7 @@ function getNeighbourEvidence(segments: readonly string[], address: string): rea
 
 /** Checks that real servers can resolve each LIP to its director. Otherwise their replies cannot be delivered. */
 export function buildLipOwnerCheck(lab: Lab, service: Service): CheckSpec {
-  const realServers = service.reals.map((r) => getNode(lab, r.node));
+  const realServers = service.realServers.map((r) => getNode(lab, r.node));
   const expected = getDirectors(lab).flatMap((d) =>
     getServiceLips(d, service).flatMap(({ address: lip }) => {
       const from = realServers.find((r) => findSubnetLink(r, lip));
@@ -78,10 +78,10 @@ export function buildLipOwnerCheck(lab: Lab, service: Service): CheckSpec {
   return {
     id: `${service.mode}.lip`,
     subject: service.name,
-    promise: `each LIP resolves to its own director: ${expected.map((e) => `${e.lip} on ${e.director.name}`).join(', ')}`,
-    within: 3000,
-    every: 100,
-    look: async (testbed) => {
+    expected: `each LIP resolves to its own director: ${expected.map((e) => `${e.lip} on ${e.director.name}`).join(', ')}`,
+    timeoutMs: 3000,
+    intervalMs: 100,
+    observe: async (testbed) => {
       const results = await Promise.all(
         expected.map(async (e) => ({
           ...e,
@@ -96,8 +96,8 @@ export function buildLipOwnerCheck(lab: Lab, service: Service): CheckSpec {
           results.flatMap((e) => e.frames),
           results.flatMap((e) => e.frames.filter((f) => !isOwnerMac(e, f.mac))),
         ),
-        seen: results
-          .map((e) => `${e.lip}: ${e.macs.map((m) => testbed.nameOfMac(m)).join(' and ') || 'no reply'}`)
+        actual: results
+          .map((e) => `${e.lip}: ${e.macs.map((m) => testbed.describeMac(m)).join(' and ') || 'no reply'}`)
           .join(', '),
         evidence: getNeighbourEvidence(
           results.map((e) => testbed.segmentTowards(e.from, e.lip)),
@@ -113,7 +113,7 @@ export function buildLipOwnerCheck(lab: Lab, service: Service): CheckSpec {
  * possible.
  */
 function findQueryNode(lab: Lab, service: Service): LabNode | undefined {
-  const holders = new Set([...getDirectors(lab).map((d) => d.name), ...service.reals.map((r) => r.node)]);
+  const holders = new Set([...getDirectors(lab).map((d) => d.name), ...service.realServers.map((r) => r.node)]);
   const neighbours = lab.nodes.filter((n) => !holders.has(n.name) && findSubnetLink(n, service.vip) !== undefined);
   return neighbours.find((n) => n.kind === 'client') ?? neighbours[0];
 }
@@ -123,7 +123,7 @@ function findQueryNode(lab: Lab, service: Service): LabNode | undefined {
  * determines which, but a custom configuration may use either.
  */
 function getAllowedVipMacs(testbed: Testbed, service: Service, director: LabNode): readonly string[] {
-  const interfaceMac = testbed.vipLink(director, service).mac;
+  const interfaceMac = testbed.getVipLink(director, service).mac;
   const vrrp = findVrrpInstanceByAddress(testbed.lab, service.vip);
   const member = vrrp?.members.find((m) => m.node === director.name);
   if (!vrrp || !member) return [interfaceMac];
@@ -140,13 +140,13 @@ export function buildVipOwnerCheck(lab: Lab, service: Service): CheckSpec {
   return {
     id: 'vip.arp',
     subject: service.name,
-    promise: `only the active director replies to ${getResolutionProtocol(service.vip)} for ${service.vip}`,
-    within: 2000,
-    every: 100,
-    look: async (testbed) => {
+    expected: `only the active director replies to ${getResolutionProtocol(service.vip)} for ${service.vip}`,
+    timeoutMs: 2000,
+    intervalMs: 100,
+    observe: async (testbed) => {
       if (!querier)
         throw new ObservationError(`the segment of ${service.vip} has no node other than directors and real servers`);
-      const director = testbed.inCharge(service);
+      const director = testbed.getActiveDirector(service);
       const allowedMacs = getAllowedVipMacs(testbed, service, director);
       const { macs, frames } = (await queryNeighbours(testbed, querier, [service.vip])).get(service.vip) ?? NO_REPLIES;
       return {
@@ -155,7 +155,7 @@ export function buildVipOwnerCheck(lab: Lab, service: Service): CheckSpec {
           frames,
           frames.filter((f) => !allowedMacs.includes(f.mac)),
         ),
-        seen: `${macs.map((m) => testbed.nameOfMac(m)).join(' and ') || 'no node'} replied; the active director is ${director.name}`,
+        actual: `${macs.map((m) => testbed.describeMac(m)).join(' and ') || 'no node'} replied; the active director is ${director.name}`,
         evidence: getNeighbourEvidence([testbed.segmentTowards(querier, service.vip)], service.vip),
       };
     },

@@ -48,13 +48,13 @@ export function buildNodeStateCheck(lab: Lab, subject: string): CheckSpec {
   return {
     id: 'nodes.config',
     subject,
-    promise: `links, addresses, routes, sysctls, programs and configuration files match the lab file on ${nodes.map((n) => n.name).join(', ') || '0 nodes'}${customized.length > 0 ? `; skipped ${customized.join(', ')} (configured by a custom script)` : ''}`,
-    within: SETTLE_TIMEOUT_MS,
-    every: 250,
-    look: (testbed) =>
-      testbed.shared(`nodes ${nodes.map((n) => n.name).join()}`, async () => {
+    expected: `links, addresses, routes, sysctls, programs and configuration files match the lab file on ${nodes.map((n) => n.name).join(', ') || '0 nodes'}${customized.length > 0 ? `; skipped ${customized.join(', ')} (configured by a custom script)` : ''}`,
+    timeoutMs: SETTLE_TIMEOUT_MS,
+    intervalMs: 250,
+    observe: (testbed) =>
+      testbed.observeCached(`nodes ${nodes.map((n) => n.name).join()}`, async () => {
         const problems = (await Promise.all(nodes.map((n) => findDifferences(testbed, n)))).flat();
-        return { ok: problems.length === 0, seen: problems.join('; ') || `all ${nodes.length} nodes match` };
+        return { ok: problems.length === 0, actual: problems.join('; ') || `all ${nodes.length} nodes match` };
       }),
   };
 }
@@ -79,7 +79,7 @@ async function findDifferences(testbed: Testbed, node: LabNode): Promise<readonl
     throw new ObservationError(`could not read the state of ${node.name}`);
   const states = JSON.parse(links) as LinkState[];
   const problems = [
-    ...(kernelStack.cards || kernelStack.addresses ? node.interfaces : []).flatMap((i) =>
+    ...(kernelStack.interfaces || kernelStack.addresses ? node.interfaces : []).flatMap((i) =>
       describeInterfaceProblems(node, i, states),
     ),
     ...(kernelStack.devices ? node.devices.flatMap((d) => describeDeviceProblems(d, states)) : []),
@@ -93,7 +93,7 @@ async function findDifferences(testbed: Testbed, node: LabNode): Promise<readonl
     ),
     ...findForeignAddresses(testbed.lab, node, states),
     ...(kernelStack.addresses ? node.routes.flatMap((r, i) => describeRouteProblems(r, rest[i] ?? '')) : []),
-    ...(node.kind === 'director' ? await testbed.control(node.name).differences(testbed.lab) : []),
+    ...(node.kind === 'director' ? await testbed.getAdmin(node.name).findDifferences(testbed.lab) : []),
     ...programs.split('\n').flatMap(describeProgramProblems),
     ...sysctls.flatMap(([name, value], i) => {
       const actual = (rest[node.routes.length + i] ?? '').trim().replaceAll(/\s+/g, ' ');

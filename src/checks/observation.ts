@@ -3,7 +3,7 @@ import type { FrameRef } from '../events.ts';
 /** The outcome of one poll of a check. */
 export interface Observation {
   readonly ok: boolean;
-  readonly seen: string;
+  readonly actual: string;
   readonly evidence?: readonly string[];
   readonly figures?: Readonly<Record<string, number>>;
   /** The frames that determined the outcome; see `selectEvidenceFrames`. */

@@ -12,14 +12,14 @@ const ROUND_ROBIN_SCHEDULERS: readonly Service['scheduler'][] = ['rr', 'wrr'];
  * server. Only round-robin schedulers make the difference visible.
  */
 export function buildOnePacketChecks(service: Service): readonly CheckSpec[] {
-  const { reals: realServers, scheduler, ops, persistence } = service;
+  const { realServers, scheduler, ops, persistence } = service;
   const weightedServers = realServers.filter((r) => r.weight > 0);
   if (
     !ops ||
     persistence ||
     weightedServers.length < 2 ||
     !ROUND_ROBIN_SCHEDULERS.includes(scheduler) ||
-    !getServiceApp(service).namesServer
+    !getServiceApp(service).identifiesServer
   )
     return [];
   const cycleLength =
@@ -29,14 +29,14 @@ export function buildOnePacketChecks(service: Service): readonly CheckSpec[] {
     {
       id: 'scheduler.ops',
       subject: service.name,
-      promise: `${count} datagrams from one client port are scheduled individually and spread over ${weightedServers.map(getRealServerName).join(', ')}`,
-      within: 0,
-      every: 0,
-      look: async (testbed) => {
+      expected: `${count} datagrams from one client port are scheduled individually and spread over ${weightedServers.map(getRealServerName).join(', ')}`,
+      timeoutMs: 0,
+      intervalMs: 0,
+      observe: async (testbed) => {
         const responders = getRespondingServers(await sendRequests(testbed, service, { count, onePort: true }));
         return {
           ok: responders.length === count && weightedServers.every((r) => responders.includes(getRealServerName(r))),
-          seen: formatTally(responders),
+          actual: formatTally(responders),
         };
       },
     },

@@ -31,10 +31,10 @@ export function defineTrafficCheck(
   return {
     id,
     subject: service.name,
-    promise: expected,
-    within: 0,
-    every: 0,
-    look: async (testbed) => evaluate(testbed, await traffic()),
+    expected,
+    timeoutMs: 0,
+    intervalMs: 0,
+    observe: async (testbed) => evaluate(testbed, await traffic()),
   };
 }
 
@@ -49,8 +49,8 @@ const UNSPECIFIED_ADDRESSES: readonly string[] = ['0.0.0.0', '::'];
 
 /** Checks that every request gets a response from one of the service's real servers. */
 export function buildResponseCheck(service: Service, traffic: GetTraffic): CheckSpec {
-  const names = service.reals.map(getRealServerName);
-  const { namesServer: identifiesServer, oneWay } = getServiceApp(service);
+  const names = service.realServers.map(getRealServerName);
+  const { identifiesServer, oneWay } = getServiceApp(service);
   const expected = `${REQUESTS_PER_BATCH} ${service.protocol === 'udp' ? 'datagrams' : 'connections'} to ${describeServiceEndpoints(service)} (more if needed to reach every real server) ${oneWay ? 'are received by' : 'are served by'} ${names.join(' and ')}`;
   const check = defineTrafficCheck('service.responds', service, expected, traffic, (_testbed, batch) => {
     const succeeded = batch.requests.filter((r) => r.status === 200 && (!identifiesServer || names.includes(r.server)));
@@ -61,12 +61,12 @@ export function buildResponseCheck(service: Service, traffic: GetTraffic): Check
         return oneWay ? 'lost' : 'no response';
       });
     return {
-      ok: batch.stretches[0].requests.length === REQUESTS_PER_BATCH && failures.length === 0,
-      seen: `${succeeded.length} ${oneWay ? 'received' : 'succeeded'} (${identifiesServer ? formatTally(succeeded.map((r) => r.server)) : 'banner only'})${failures.length > 0 ? `, ${formatTally(failures)}` : ''}`,
+      ok: batch.batches[0].requests.length === REQUESTS_PER_BATCH && failures.length === 0,
+      actual: `${succeeded.length} ${oneWay ? 'received' : 'succeeded'} (${identifiesServer ? formatTally(succeeded.map((r) => r.server)) : 'banner only'})${failures.length > 0 ? `, ${formatTally(failures)}` : ''}`,
       evidence: batch.evidence,
     };
   });
-  return { ...check, why: async (testbed) => diagnoseLostRequests(testbed, service, await traffic()) };
+  return { ...check, diagnose: async (testbed) => diagnoseLostRequests(testbed, service, await traffic()) };
 }
 
 /** Inspects the nodes to explain why requests got no response. */
@@ -95,11 +95,11 @@ function buildPortFilter(service: Service): string {
 
 /** What packets must look like when they reach a real server. */
 export interface ArrivalExpectation {
-  readonly promise: string;
+  readonly expected: string;
   /** The allowed source addresses. */
   readonly sources: (batch: Traffic) => readonly string[];
   /** What to call those addresses in messages. */
-  readonly called: string;
+  readonly sourceLabel: string;
   /** Whether its destination is the real server or still the VIP. */
   readonly target: ForwardingPath['target'];
   readonly outer: ForwardingPath['outer'];
@@ -112,20 +112,20 @@ export function buildSourceAddressCheck(
   traffic: GetTraffic,
   rule: ArrivalExpectation,
 ): CheckSpec {
-  return defineTrafficCheck(`${service.mode}.source`, service, rule.promise, traffic, (testbed, batch) => {
+  return defineTrafficCheck(`${service.mode}.source`, service, rule.expected, traffic, (testbed, batch) => {
     const sources = rule.sources(batch);
     const arrived = findServerArrivals(lab, service, batch.packets);
     const ports = getRequestPorts(service);
     const hasExpectedDestination = (p: TransportPacket) =>
       rule.target === 'vip'
         ? p.dst === service.vip && ports.includes(p.dstPort)
-        : service.reals.some((r) => r.address === p.dst && getRealServerPorts(service, r).includes(p.dstPort));
+        : service.realServers.some((r) => r.address === p.dst && getRealServerPorts(service, r).includes(p.dstPort));
     const hasExpectedEncapsulation = (p: TransportPacket) =>
       rule.outer === 'none'
         ? p.outer === undefined
         : p.outer?.kind === rule.outer &&
           (p.outer.checksum === true) === (service.tunnel?.checksum === true) &&
-          service.reals.some((r) => r.address === p.outer?.dst);
+          service.realServers.some((r) => r.address === p.outer?.dst);
     const wrong = arrived.filter(
       (p) =>
         !sources.includes(p.src) ||
@@ -135,22 +135,20 @@ export function buildSourceAddressCheck(
     );
     const local = findLocalConnections(lab, service, batch);
     // Connections that a director serves locally are not translated.
-    const wrongLocal = local.filter(({ opening: firstPacket }) => !batch.sources.includes(firstPacket.src));
-    const untranslated = new Set(local.map(({ opening: firstPacket }) => getSourceEndpoint(firstPacket)));
+    const wrongLocal = local.filter(({ firstPacket }) => !batch.sources.includes(firstPacket.src));
+    const untranslated = new Set(local.map(({ firstPacket }) => getSourceEndpoint(firstPacket)));
     const descriptions = [
       ...arrived.map(
         (p) =>
-          `${p.src} to ${p.dst}${p.outer ? ` inside ${p.outer.kind}${p.outer.checksum ? ' with a checksum' : ''} ${p.outer.src} to ${p.outer.dst}` : ''} from ${testbed.nameOfMac(p.srcMac)}`,
+          `${p.src} to ${p.dst}${p.outer ? ` inside ${p.outer.kind}${p.outer.checksum ? ' with a checksum' : ''} ${p.outer.src} to ${p.outer.dst}` : ''} from ${testbed.describeMac(p.srcMac)}`,
       ),
-      ...local.map(
-        ({ opening: firstPacket, node }) => `${firstPacket.src} to ${firstPacket.dst} served locally by ${node}`,
-      ),
+      ...local.map(({ firstPacket, node }) => `${firstPacket.src} to ${firstPacket.dst} served locally by ${node}`),
     ];
     const wrongReportedSources = batch.requests.filter(
       (r) =>
-        r.seenClient !== '' &&
-        !untranslated.has(r.seenClient) &&
-        !sources.some((a) => r.seenClient.startsWith(`${a}:`) || r.seenClient.startsWith(`[${a}]:`)),
+        r.peerEndpoint !== '' &&
+        !untranslated.has(r.peerEndpoint) &&
+        !sources.some((a) => r.peerEndpoint.startsWith(`${a}:`) || r.peerEndpoint.startsWith(`[${a}]:`)),
     );
     const missed = findUnreachedServers(lab, service, batch).map(getRealServerName);
     return {
@@ -159,11 +157,11 @@ export function buildSourceAddressCheck(
         wrong.length + wrongLocal.length === 0 &&
         wrongReportedSources.length === 0 &&
         missed.length === 0,
-      seen: `${formatTally(descriptions)}${missed.map((n) => `, no request reached ${n}`).join('')}; ${rule.called}${rule.called !== 'client' ? ` of ${batch.directors.map((d) => d.name).join(' and ')}` : ''}: ${sources.join(', ') || 'none'}`,
+      actual: `${formatTally(descriptions)}${missed.map((n) => `, no request reached ${n}`).join('')}; ${rule.sourceLabel}${rule.sourceLabel !== 'client' ? ` of ${batch.directors.map((d) => d.name).join(' and ')}` : ''}: ${sources.join(', ') || 'none'}`,
       evidence: [...getPcapEvidence(arrived, lab, service), ...batch.evidence],
       frames: selectEvidenceFrames(
-        [...arrived, ...local.map((k) => k.opening)],
-        [...wrong, ...wrongLocal.map((k) => k.opening)],
+        [...arrived, ...local.map((k) => k.firstPacket)],
+        [...wrong, ...wrongLocal.map((k) => k.firstPacket)],
       ),
     };
   });
@@ -174,7 +172,7 @@ export function findSilentServers(
   lab: Lab,
   service: Service,
   batch: Traffic,
-  { reals: realServers, sent }: { readonly reals: readonly RealServer[]; readonly sent: readonly TransportPacket[] },
+  { realServers, sent }: { readonly realServers: readonly RealServer[]; readonly sent: readonly TransportPacket[] },
 ): readonly string[] {
   return realServers
     .filter((r) => {

@@ -24,7 +24,7 @@ const MAX_LINES_SHOWN = 3;
  * tied to its service. Ignores spacing, blank lines, counters and link-local addresses.
  */
 export function normalizeOutputLines(output: string): readonly string[] {
-  const ancestors: { indent: number; line: string; counts: boolean }[] = [];
+  const ancestors: { indent: number; line: string; isRelevant: boolean }[] = [];
   return output.split(/\r?\n/).flatMap((raw) => {
     const trimmed = raw.trim();
     if (trimmed === '') return [];
@@ -36,9 +36,9 @@ export function normalizeOutputLines(output: string): readonly string[] {
     );
     if (normalized === '') return [];
     const parent = ancestors.at(-1);
-    const isRelevant = (parent?.counts ?? true) && !LINK_LOCAL.test(normalized);
+    const isRelevant = (parent?.isRelevant ?? true) && !LINK_LOCAL.test(normalized);
     const line = parent ? `${parent.line}${PARENT_SEPARATOR}${normalized}` : normalized;
-    ancestors.push({ indent, line, counts: isRelevant });
+    ancestors.push({ indent, line, isRelevant });
     return isRelevant ? [line] : [];
   });
 }
@@ -69,8 +69,8 @@ export function subtractLines(lines: readonly string[], others: readonly string[
 
 /** The difference between two outputs, ignoring line order. */
 export interface OutputDiff {
-  readonly same: boolean;
-  readonly words: string;
+  readonly matches: boolean;
+  readonly summary: string;
   /** All lines, with `-` for missing and `+` for unexpected ones. */
   readonly diff: string;
 }
@@ -85,8 +85,8 @@ export function diffOutputLines(expected: readonly string[], actual: readonly st
     ...(unexpected.length > 0 ? [`not in the document: ${summarizeLines(unexpected)}`] : []),
   ];
   return {
-    same: parts.length === 0,
-    words: parts.length === 0 ? `${pluralize(actual.length, 'line')}, all matching the document` : parts.join('; '),
+    matches: parts.length === 0,
+    summary: parts.length === 0 ? `${pluralize(actual.length, 'line')}, all matching the document` : parts.join('; '),
     diff: [
       ...common.map((l) => `  ${l}`),
       ...missing.map((l) => `- ${l}`),

@@ -45,12 +45,12 @@ interface CapturedBatch {
 interface BatchSource {
   readonly traffic: () => Promise<CapturedBatch>;
   /** Sends another batch. */
-  readonly again: () => Promise<CapturedBatch>;
+  readonly sendAgain: () => Promise<CapturedBatch>;
   /**
    * Redirects are counted from this time rather than from the start of the batch. Linux backs off (20 ms, 40 ms, 80 ms,
    * ...) and stops after nine, so earlier requests may have used them all up (ip_rt_send_redirect in net/ipv4/route.c).
    */
-  readonly from?: number;
+  readonly startUs?: number;
 }
 
 /**
@@ -64,18 +64,18 @@ interface BatchSource {
 export function buildNetworkErrorChecks(
   lab: Lab,
   subject: string,
-  { traffic, again: sendAgain, from: redirectsSinceUs }: BatchSource,
+  { traffic, sendAgain, startUs: redirectsSinceUs }: BatchSource,
 ): readonly CheckSpec[] {
-  const common = { subject, within: 0, every: 0 };
+  const common = { subject, timeoutMs: 0, intervalMs: 0 };
   const overSctp = lab.services.some((s) => s.name === subject && s.protocol === 'sctp');
   const evidence = (filter: string) => lab.segments.map((s) => `${s.name}.pcap (${filter})`);
   return [
     {
       ...common,
       id: 'traffic.errors',
-      promise:
+      expected:
         'no ICMP errors, redirects or resets on any segment during the test (except IPv6 redirects, resets that end a health check or banner probe, and resets after both sides have closed)',
-      look: async (testbed) => {
+      observe: async (testbed) => {
         const { packets } = await traffic();
         const earlier =
           redirectsSinceUs === undefined
@@ -84,7 +84,10 @@ export function buildNetworkErrorChecks(
         const errors = findErrorPackets(testbed, subject, [...earlier, ...packets]);
         return {
           ok: errors.length === 0 && packets.length > 0,
-          seen: errors.length > 0 ? formatTally(errors.flatMap((e) => e.words)) : `none in ${packets.length} packets`,
+          actual:
+            errors.length > 0
+              ? formatTally(errors.flatMap((e) => e.descriptions))
+              : `none in ${packets.length} packets`,
           evidence: evidence(
             `icmp.type in {3, 4, 5, 11, 12} || icmpv6.type < 5 || ${overSctp ? 'sctp.chunk_type == 6' : 'tcp.flags.reset == 1'}`,
           ),
@@ -98,23 +101,25 @@ export function buildNetworkErrorChecks(
     {
       ...common,
       id: 'traffic.retransmissions',
-      promise: `no ${overSctp ? 'SCTP' : 'TCP'} retransmissions in at least one of ${BATCH_ATTEMPTS} request batches (ignoring health checks)`,
-      look: async (testbed) => {
+      expected: `no ${overSctp ? 'SCTP' : 'TCP'} retransmissions in at least one of ${BATCH_ATTEMPTS} request batches (ignoring health checks)`,
+      observe: async (testbed) => {
         const minStallMs = RETRANSMIT_STALL_MS[overSctp ? 'sctp' : 'tcp'];
         const tallies: string[] = [];
         let attempts = 0;
         let stalled: string | undefined;
         for (let batchNumber = 1; ; batchNumber++) {
-          const batchStartUs = testbed.wire.newest; // taken before the first request, so that a stall at the start counts
+          const batchStartUs = testbed.capture.latestTimeUs; // taken before the first request, so that a stall at the start counts
           const { packets, requests } = await (batchNumber === 1 ? traffic() : sendAgain());
           const retransmissions = findRetransmissions(packets.filter((p) => !isDirectorTraffic(lab, p)));
           const descriptions = retransmissions.map(
             ({ packet: p }) =>
-              `${describeEndpoints(p)} retransmitted by ${testbed.nameOfMac(p.srcMac)} on ${p.segment}`,
+              `${describeEndpoints(p)} retransmitted by ${testbed.describeMac(p.srcMac)} on ${p.segment}`,
           );
           const ok = descriptions.length === 0 && packets.length > 0;
           tallies.push(descriptions.length > 0 ? formatTally(descriptions) : `none in ${packets.length} packets`);
-          const stall = ok ? undefined : await testbed.stalls.since(batchStartUs, { least: minStallMs });
+          const stall = ok
+            ? undefined
+            : await testbed.stalls.describeWorstSince(batchStartUs, { minTotalMs: minStallMs });
           const explainedByStall =
             stall !== undefined && retransmissions.every((t) => isExplainedByStall(testbed, t, minStallMs));
           if (explainedByStall) stalled = stall;
@@ -124,7 +129,7 @@ export function buildNetworkErrorChecks(
           if (!ok && !hasLostRequests && attempts < BATCH_ATTEMPTS && batchNumber < MAX_BATCHES) continue;
           return {
             ok,
-            seen: tallies.join('; then '),
+            actual: tallies.join('; then '),
             evidence: evidence(`${overSctp ? 'sctp' : 'tcp.analysis'}.retransmission`),
             frames: selectEvidenceFrames(
               [],
@@ -147,7 +152,7 @@ function findEarlierRedirects(all: readonly Packet[], batch: readonly Packet[]):
 
 interface ErrorPacket {
   readonly packet: Packet;
-  readonly words: readonly string[];
+  readonly descriptions: readonly string[];
 }
 
 /**
@@ -158,10 +163,10 @@ function findErrorPackets(testbed: Testbed, subject: string, packets: readonly P
   const { lab } = testbed;
   const finSendersByConnection = new Map<string, Set<string>>();
   // A round-robin bond spreads one connection over several links.
-  const inOrder = [...packets].sort((a, b) => a.at - b.at);
+  const inOrder = [...packets].sort((a, b) => a.timeUs - b.timeUs);
   return inOrder.flatMap((p) => {
     const toErrors = (descriptions: readonly string[]) =>
-      descriptions.length > 0 ? [{ packet: p, words: descriptions }] : [];
+      descriptions.length > 0 ? [{ packet: p, descriptions }] : [];
     if (p.kind === 'icmp') return isPathMtuDiscovery(lab, subject, p) ? [] : toErrors(describeIcmpError(testbed, p));
     if (p.kind === 'sctp') return p.chunk === 'abort' ? toErrors(describeUnexpectedReset(testbed, lab, p)) : [];
     if (p.kind !== 'tcp') return [];
@@ -199,7 +204,7 @@ function getConnectionKey(p: TransportPacket): string {
  * when it forwards the message.
  */
 function isPathMtuDiscovery(lab: Lab, subject: string, p: IcmpPacket): boolean {
-  if (!isTooBig(p) || (p.about && p.about.length <= p.mtu)) return false;
+  if (!isTooBig(p) || (p.quotedPacket && p.quotedPacket.length <= p.mtu)) return false;
   const sender = lab.nodes.find((n) => hasAddress(n, p.src));
   if (!sender) return false;
   const hasMatchingLink = getLinks(sender).some((l) => l.mtu === p.mtu);
@@ -211,7 +216,7 @@ function describeIcmpError(testbed: Testbed, p: IcmpPacket): readonly string[] {
   const errorName = ICMP_ERROR_NAMES[p.family][p.type];
   if (errorName === undefined || (p.family === 6 && errorName === 'redirect')) return [];
   return [
-    `ICMP ${errorName}${p.mtu === undefined ? '' : ` (MTU ${p.mtu})`} from ${testbed.nameOfMac(p.srcMac)} (${p.src}) to ${p.dst}`,
+    `ICMP ${errorName}${p.mtu === undefined ? '' : ` (MTU ${p.mtu})`} from ${testbed.describeMac(p.srcMac)} (${p.src}) to ${p.dst}`,
   ];
 }
 
@@ -220,8 +225,8 @@ function describeUnexpectedReset(testbed: Testbed, lab: Lab, p: TransportPacket)
   // An SCTP server aborts the association if the client closes it with data unread.
   const isHealthCheck = directorAddresses.includes(p.src) || (p.kind === 'sctp' && directorAddresses.includes(p.dst));
   const isBannerProbe =
-    lab.services.some((s) => getServiceApp(s).cutShort && p.dstPort === s.port) && p.srcPort !== p.dstPort;
-  return isHealthCheck || isBannerProbe ? [] : [`reset from ${testbed.nameOfMac(p.srcMac)}: ${describeEndpoints(p)}`];
+    lab.services.some((s) => getServiceApp(s).clientClosesEarly && p.dstPort === s.port) && p.srcPort !== p.dstPort;
+  return isHealthCheck || isBannerProbe ? [] : [`reset from ${testbed.describeMac(p.srcMac)}: ${describeEndpoints(p)}`];
 }
 
 function describeEndpoints(p: TransportPacket): string {
@@ -238,19 +243,18 @@ function getSequenceKey(p: TransportPacket): string | undefined {
 /** A retransmitted packet and the time of its previous transmission. */
 interface Retransmission {
   readonly packet: TransportPacket;
-  readonly before: number;
+  readonly previousUs: number;
 }
 
 /**
  * Returns whether stalls explain a retransmission. They must total `minStallMs`, or half the gap for an early
  * retransmission (tail loss probe, RFC 8985).
  */
-function isExplainedByStall(
-  testbed: Testbed,
-  { packet, before: previousUs }: Retransmission,
-  minStallMs: number,
-): boolean {
-  return testbed.stalls.during(previousUs, packet.at) >= Math.min(1000 * minStallMs, (packet.at - previousUs) / 2);
+function isExplainedByStall(testbed: Testbed, { packet, previousUs }: Retransmission, minStallMs: number): boolean {
+  return (
+    testbed.stalls.totalStalledUs(previousUs, packet.timeUs) >=
+    Math.min(1000 * minStallMs, (packet.timeUs - previousUs) / 2)
+  );
 }
 
 /**
@@ -268,7 +272,7 @@ function findRetransmissions(packets: readonly Packet[]): readonly Retransmissio
     const outerAddresses = outer && [outer.src, outer.dst];
     const key = JSON.stringify([segment, vlan, srcMac, dstMac, outerAddresses, describeEndpoints(p), sequenceKey]);
     const previousUs = lastSentUs.get(key);
-    lastSentUs.set(key, p.at);
-    return previousUs === undefined ? [] : [{ packet: p, before: previousUs }];
+    lastSentUs.set(key, p.timeUs);
+    return previousUs === undefined ? [] : [{ packet: p, previousUs }];
   });
 }

@@ -52,7 +52,13 @@ export async function sendToEveryServer(testbed: Testbed, service: Service, name
   const extraBatches: Traffic[] = [];
   for (const to of getRequestPorts(service).filter((port) => port !== service.port))
     extraBatches.push(
-      await sendBatch(testbed, service, `${name}-port-${to}`, { to, count: EXTRA_PORT_REQUESTS }, `on port ${to}`),
+      await sendBatch(
+        testbed,
+        service,
+        `${name}-port-${to}`,
+        { port: to, count: EXTRA_PORT_REQUESTS },
+        `on port ${to}`,
+      ),
     );
   const findMissing = () => {
     const all = mergeTraffic(first, extraBatches);
@@ -79,15 +85,15 @@ async function sendToSoleServer(
   realServer: RealServer,
   name: string,
 ): Promise<Traffic | undefined> {
-  const names = testbed.carriers(service).map((d) => d.name);
-  const tables = await Promise.all(names.map((n) => testbed.control(n).servers()));
+  const names = testbed.getActiveDirectors(service).map((d) => d.name);
+  const tables = await Promise.all(names.map((n) => testbed.getAdmin(n).readServers()));
   const isInAllTables = (r: RealServer) =>
     tables.every((t) => {
       const found = findTableEntry(t, service);
       return found !== undefined && findRealServerRow(found.entry, r) !== undefined;
     });
   if (!isInAllTables(realServer)) return undefined;
-  const others = service.reals.filter((r) => r !== realServer && r.weight > 0 && isInAllTables(r));
+  const others = service.realServers.filter((r) => r !== realServer && r.weight > 0 && isInAllTables(r));
   const description = `with only ${getRealServerName(realServer)} in the table on ${names.join(' and ')}`;
   return withServersExcluded(testbed, service, others, 'removed', () =>
     sendBatch(
@@ -103,26 +109,26 @@ async function sendToSoleServer(
 /** Checks that every real server with a non-zero weight serves connections, and that those with weight 0 get none. */
 export function buildReachabilityCheck(lab: Lab, service: Service, traffic: () => Promise<Traffic>): CheckSpec {
   const names = getSchedulableServers(service).map(getRealServerName);
-  const idle = service.reals.filter((r) => r.weight === 0);
-  const sorry = service.reals.some((r) => r.node === service.sorry?.node) ? undefined : service.sorry;
+  const idle = service.realServers.filter((r) => r.weight === 0);
+  const sorry = service.realServers.some((r) => r.node === service.sorry?.node) ? undefined : service.sorry;
   return {
     id: 'service.servers',
     subject: service.name,
-    promise: [
+    expected: [
       `connections reach ${names.join(' and ') || 'no real server'}`,
       ...idle.map((r) => `${getRealServerName(r)} has weight 0 and gets none`),
       ...(sorry ? [`sorry server ${sorry.node} gets none while the service has quorum`] : []),
     ].join('; '),
-    within: 0,
-    every: 0,
-    look: async () => {
+    timeoutMs: 0,
+    intervalMs: 0,
+    observe: async () => {
       const result = await traffic();
       const missing = findUnreachedServers(lab, service, result);
       const wrong = idle.filter((r) => wasServerReached(lab, service, result, r));
       return {
         ok: missing.length === 0 && wrong.length === 0 && allSucceeded(result),
-        seen: [
-          ...result.stretches.map((s) => `${s.words}: ${describeBatch(service, s)}`),
+        actual: [
+          ...result.batches.map((s) => `${s.description}: ${describeBatch(service, s)}`),
           ...missing.map((r) => `no request reached ${getRealServerName(r)}`),
           ...wrong.map((r) => `${getRealServerName(r)} received connections`),
         ].join('; '),
@@ -135,5 +141,5 @@ export function buildReachabilityCheck(lab: Lab, service: Service, traffic: () =
 /** Describes which servers responded. A server that only sends a banner does not identify itself. */
 function describeBatch(service: Service, { requests }: RequestBatch): string {
   const responders = getRespondingServers(requests);
-  return `${getServiceApp(service).namesServer ? formatTally(responders) : `${responders.length} succeeded`} out of ${requests.length}`;
+  return `${getServiceApp(service).identifiesServer ? formatTally(responders) : `${responders.length} succeeded`} out of ${requests.length}`;
 }

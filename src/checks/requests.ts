@@ -19,13 +19,13 @@ export interface RequestResult {
   /** The real server named in the response, or an empty string. */
   readonly server: string;
   /** The remote and local endpoints of the connection, as the real server saw them. */
-  readonly seenClient: string;
-  readonly asked: string;
+  readonly peerEndpoint: string;
+  readonly serverEndpoint: string;
   /**
    * The client endpoint that the real server read from TOA or UOA: `none` if the option was absent, empty if the server
    * does not read it.
    */
-  readonly namedClient: string;
+  readonly optionClient: string;
 }
 
 const REQUEST_SCHEMA = z.strictObject({
@@ -47,12 +47,16 @@ const RESPONSE_BODY_SCHEMA = z
 export function parseServiceRequests(service: Service, output: string): readonly RequestResult[] {
   return parseRequests(output).map((r) => ({
     ...r,
-    server: getServerNameByPort(service, r.server, Number(r.asked.slice(r.asked.lastIndexOf(':') + 1))),
+    server: getServerNameByPort(
+      service,
+      r.server,
+      Number(r.serverEndpoint.slice(r.serverEndpoint.lastIndexOf(':') + 1)),
+    ),
   }));
 }
 
 /** Returns the name of the real server at a node and port. */
-export function getServerNameByPort({ reals: realServers }: Service, node: string, port: number): string {
+export function getServerNameByPort({ realServers }: Service, node: string, port: number): string {
   return realServers.find((r) => r.node === node && r.port === port)?.name ?? node;
 }
 
@@ -70,6 +74,6 @@ export function parseRequests(output: string): RequestResult[] {
       toa = '',
       uoa = toa,
     } = parseJsonWithSchema(RESPONSE_BODY_SCHEMA, answer) ?? {};
-    return [{ ...rest, server, seenClient: client, asked, namedClient: uoa }];
+    return [{ ...rest, server, peerEndpoint: client, serverEndpoint: asked, optionClient: uoa }];
   });
 }

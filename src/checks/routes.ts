@@ -98,14 +98,14 @@ export function getAdjacencyBudget(domain: RoutingDomain): Budget {
     const connectMs = BGP_CONNECT_RETRY_SECONDS * 1000;
     return {
       ms: 2 * (BGP_START_MS + connectMs),
-      words: `2 × (BGP start ${formatMs(BGP_START_MS)} + connect ${formatMs(connectMs)})`,
+      description: `2 × (BGP start ${formatMs(BGP_START_MS)} + connect ${formatMs(connectMs)})`,
     };
   }
-  const [helloMs, retransmitMs] = [domain.hello, ospfRetransmitIntervalMs(domain)];
-  const electsDesignatedRouter = domain.shared.length > 0;
+  const [helloMs, retransmitMs] = [domain.helloIntervalMs, ospfRetransmitIntervalMs(domain)];
+  const electsDesignatedRouter = domain.multiAccessSegments.length > 0;
   return {
-    ms: 2 * helloMs + 2 * retransmitMs + (electsDesignatedRouter ? domain.dead : 0),
-    words: `2 × hello ${formatMs(helloMs)} + 2 × retransmission ${formatMs(retransmitMs)}${electsDesignatedRouter ? ` + dead interval ${formatMs(domain.dead)} for the designated router election` : ''}`,
+    ms: 2 * helloMs + 2 * retransmitMs + (electsDesignatedRouter ? domain.deadIntervalMs : 0),
+    description: `2 × hello ${formatMs(helloMs)} + 2 × retransmission ${formatMs(retransmitMs)}${electsDesignatedRouter ? ` + dead interval ${formatMs(domain.deadIntervalMs)} for the designated router election` : ''}`,
   };
 }
 
@@ -115,8 +115,8 @@ export function getAdjacencyBudget(domain: RoutingDomain): Budget {
  */
 export function getPropagationBudget(domain: RoutingDomain): Budget {
   return isBgp(domain)
-    ? { ms: 0, words: 'immediate BGP update' }
-    : { ms: 2 * domain.throttle, words: `LSA and SPF throttle 2 × ${formatMs(domain.throttle)}` };
+    ? { ms: 0, description: 'immediate BGP update' }
+    : { ms: 2 * domain.throttleMs, description: `LSA and SPF throttle 2 × ${formatMs(domain.throttleMs)}` };
 }
 
 /** Returns the protocol name that prefixes check IDs. */
@@ -127,8 +127,8 @@ export function getRoutingProtocol(domain: RoutingDomain): 'ospf' | 'bgp' {
 /** Returns how long a neighbour that falls silent counts as alive. */
 export function getNeighbourTimeoutBudget(domain: RoutingDomain): Budget {
   return isBgp(domain)
-    ? { ms: domain.hold, words: `hold time ${formatMs(domain.hold)}` }
-    : { ms: domain.dead, words: `dead interval ${formatMs(domain.dead)}` };
+    ? { ms: domain.holdTimeMs, description: `hold time ${formatMs(domain.holdTimeMs)}` }
+    : { ms: domain.deadIntervalMs, description: `dead interval ${formatMs(domain.deadIntervalMs)}` };
 }
 
 /**
@@ -154,10 +154,10 @@ export function buildNextHopsCheck(
   return {
     id,
     subject: domain.name,
-    promise: `${domain.routers.join(' and ')} ${domain.routers.length > 1 ? 'route' : 'routes'} ${vips.join(' and ')} to ${members.join(' and ') || 'no director'} within ${formatMs(budget.ms)} (${budget.words}), margin ${formatMs(SCHEDULING_MARGIN_MS)}`,
-    within: timeoutMs + (domain.bfd ? bfdRecoveryMs(domain.bfd) : 0),
-    every: 50,
-    look: async (testbed) => {
+    expected: `${domain.routers.join(' and ')} ${domain.routers.length > 1 ? 'route' : 'routes'} ${vips.join(' and ')} to ${members.join(' and ') || 'no director'} within ${formatMs(budget.ms)} (${budget.description}), margin ${formatMs(SCHEDULING_MARGIN_MS)}`,
+    timeoutMs: timeoutMs + (domain.bfd ? bfdRecoveryMs(domain.bfd) : 0),
+    intervalMs: 50,
+    observe: async (testbed) => {
       const timedOut = performance.now() - startMs >= timeoutMs;
       const routes = await Promise.all(
         domain.routers.flatMap((router) =>
@@ -172,7 +172,7 @@ export function buildNextHopsCheck(
       return {
         ok: routesMatch && up.every((u) => members.every((m) => u.includes(m))),
         final: timedOut && !routesMatch,
-        seen: `${routes.map((s) => `${s.router}: ${s.vip} to ${s.to || 'none'}`).join('; ')}${up.map((u) => `, BFD with ${[...u].sort().join(', ') || 'none'}`).join('')}, after ${formatMs(elapsedMs)}`,
+        actual: `${routes.map((s) => `${s.router}: ${s.vip} to ${s.to || 'none'}`).join('; ')}${up.map((u) => `, BFD with ${[...u].sort().join(', ') || 'none'}`).join('')}, after ${formatMs(elapsedMs)}`,
         figures: { convergenceMs: elapsedMs },
       };
     },
@@ -216,22 +216,22 @@ async function readUpdateDelayMs(testbed: Testbed, node: string, domain: Routing
  */
 export function buildRoutingTimerChecks(lab: Lab, domain: RoutingDomain): readonly CheckSpec[] {
   const nodes = filterNodesWithLabTimers(lab, [...domain.members, ...domain.routers]);
-  const maxDelayMs = isBgp(domain) ? 0 : domain.throttle;
+  const maxDelayMs = isBgp(domain) ? 0 : domain.throttleMs;
   if (nodes.length === 0) return [];
   return [
     {
       id: `${getRoutingProtocol(domain)}.pace`,
       subject: domain.name,
-      promise: `${nodes.join(' and ')} ${isBgp(domain) ? 'send BGP updates immediately' : `announce changes and recalculate routes within ${formatMs(maxDelayMs)}`}`,
-      within: 0,
-      every: 0,
-      look: async (testbed) => {
+      expected: `${nodes.join(' and ')} ${isBgp(domain) ? 'send BGP updates immediately' : `announce changes and recalculate routes within ${formatMs(maxDelayMs)}`}`,
+      timeoutMs: 0,
+      intervalMs: 0,
+      observe: async (testbed) => {
         const results = await Promise.all(
           nodes.map(async (node) => ({ node, ms: await readUpdateDelayMs(testbed, node, domain) })),
         );
         return {
           ok: results.every(({ ms }) => ms <= maxDelayMs),
-          seen: results.map((e) => `${e.node}: ${formatMs(e.ms)}`).join('; '),
+          actual: results.map((e) => `${e.node}: ${formatMs(e.ms)}`).join('; '),
         };
       },
     },
@@ -243,29 +243,30 @@ export function buildBfdChecks(lab: Lab, domain: RoutingDomain): readonly CheckS
   const { bfd, routers } = domain;
   const members = filterNodesWithLabTimers(lab, domain.members);
   if (!bfd || members.length === 0) return [];
-  const expectedTimers = `interval ${formatMs(bfd.every)}, multiplier ${bfd.misses}`;
+  const expectedTimers = `interval ${formatMs(bfd.intervalMs)}, multiplier ${bfd.misses}`;
   return [
     {
       id: `${getRoutingProtocol(domain)}.bfd`,
       subject: domain.name,
-      promise: `BFD on ${routers.join(' and ')} monitors ${members.join(' and ')} with the configured timers: ${expectedTimers}`,
-      within: getAdjacencyBudget(domain).ms + bfdRecoveryMs(bfd) + SCHEDULING_MARGIN_MS,
-      every: 100,
-      look: async (testbed) => {
+      expected: `BFD on ${routers.join(' and ')} monitors ${members.join(' and ')} with the configured timers: ${expectedTimers}`,
+      timeoutMs: getAdjacencyBudget(domain).ms + bfdRecoveryMs(bfd) + SCHEDULING_MARGIN_MS,
+      intervalMs: 100,
+      observe: async (testbed) => {
         const results = await Promise.all(
           routers.map(async (router) =>
             (await readBfdSessions(testbed, router, domain)).map((session) => ({
               member: findNodeByAddress(testbed.lab, session.peer)?.name ?? session.peer,
-              seen: `interval ${formatMs(negotiatedIntervalMs(session))}, multiplier ${session['remote-detect-multiplier']}`,
+              timers: `interval ${formatMs(negotiatedIntervalMs(session))}, multiplier ${session['remote-detect-multiplier']}`,
             })),
           ),
         );
         const ok = results.every((sessions) =>
-          members.every((m) => sessions.some((s) => s.member === m && s.seen === expectedTimers)),
+          members.every((m) => sessions.some((s) => s.member === m && s.timers === expectedTimers)),
         );
         return {
           ok,
-          seen: results.flatMap((sessions) => sessions.map((s) => `${s.member}: ${s.seen}`)).join('; ') || 'no session',
+          actual:
+            results.flatMap((sessions) => sessions.map((s) => `${s.member}: ${s.timers}`)).join('; ') || 'no session',
         };
       },
     },
@@ -278,11 +279,11 @@ export function buildBfdChecks(lab: Lab, domain: RoutingDomain): readonly CheckS
  */
 export async function waitForRoutes(testbed: Testbed, domain: RoutingDomain): Promise<void> {
   const timeoutMs = 2 * (getAdjacencyBudget(domain).ms + getPropagationBudget(domain).ms) + SCHEDULING_MARGIN_MS;
-  const { look: observe } = buildNextHopsCheck('', testbed.lab, domain, domain.members, { ms: timeoutMs, words: '' });
+  const { observe } = buildNextHopsCheck('', testbed.lab, domain, domain.members, { ms: timeoutMs, description: '' });
   const { bfd, members, routers } = domain;
   const isBfdReady = async () =>
     !bfd ||
-    (await Promise.all(routers.map((router) => readUpBfdPeers(testbed, router, domain, bfd.every)))).every((up) =>
+    (await Promise.all(routers.map((router) => readUpBfdPeers(testbed, router, domain, bfd.intervalMs)))).every((up) =>
       members.every((m) => up.includes(m)),
     );
   const poll = async () => {
@@ -293,7 +294,7 @@ export async function waitForRoutes(testbed: Testbed, domain: RoutingDomain): Pr
       throw error;
     }
   };
-  await pollUntil(poll, { within: timeoutMs, every: 50, signal: testbed.signal });
+  await pollUntil(poll, { timeoutMs, intervalMs: 50, signal: testbed.signal });
 }
 
 /**
@@ -310,22 +311,22 @@ export function buildEcmpCheck(
   return {
     id: `${getRoutingProtocol(domain)}.spread`,
     subject: service,
-    promise: `connections are spread over ${domain.members.join(' and ')}`,
-    within: 0,
-    every: 0,
-    look: async (testbed) => {
+    expected: `connections are spread over ${domain.members.join(' and ')}`,
+    timeoutMs: 0,
+    intervalMs: 0,
+    observe: async (testbed) => {
       const batches = [await traffic()];
       const target = getService(lab, service);
       const getForwarders = () =>
         batches.flatMap((t) => [
-          ...findServerArrivals(lab, target, t.packets).map((packet) => testbed.nameOfMac(packet.srcMac)),
+          ...findServerArrivals(lab, target, t.packets).map((packet) => testbed.describeMac(packet.srcMac)),
           ...findLocalConnections(lab, target, t).map(({ node }) => node),
         ]);
       const reachedAll = () => domain.members.every((m) => getForwarders().includes(getNode(lab, m).name));
       // A stalled director may have briefly lost its route since the routes were checked.
       if (!reachedAll()) await waitForRoutes(testbed, domain);
       if (!reachedAll()) batches.push(await sendMore(minSamplesToReachAll(domain.members.map(() => 1))));
-      return { ok: reachedAll(), seen: formatTally(getForwarders()), evidence: batches.flatMap((t) => t.evidence) };
+      return { ok: reachedAll(), actual: formatTally(getForwarders()), evidence: batches.flatMap((t) => t.evidence) };
     },
   };
 }

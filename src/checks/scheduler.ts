@@ -36,7 +36,7 @@ export function buildRoundRobinChecks(
   service: Service,
   traffic: () => Promise<Traffic>,
 ): readonly CheckSpec[] {
-  const { namesServer: identifiesServer, oneWay } = getServiceApp(service);
+  const { identifiesServer, oneWay } = getServiceApp(service);
   if (service.scheduler !== 'rr' || service.persistence || !identifiesServer) return [];
   const names = getSchedulableServers(service).map(getRealServerName).join(', ');
   const tolerance = getTolerance(lab);
@@ -51,7 +51,7 @@ export function buildRoundRobinChecks(
         : `${names} ${getSchedulableServers(service).length === 1 ? 'gets every connection' : 'get connections in rotation'}, with at most ${TOLERANCE} out of order`,
       traffic,
       (testbed, batch) => {
-        const order = getRespondingServers(batch.stretches[0].requests);
+        const order = getRespondingServers(batch.batches[0].requests);
         const reachedAll = getSchedulableServers(service).every((r) => order.includes(getRealServerName(r)));
         // One-way datagrams are sent back to back and can be reordered before they reach the director.
         const measureDeviation = compareTotals ? measureImbalance : countRotationBreaks;
@@ -63,7 +63,7 @@ export function buildRoundRobinChecks(
         );
         return {
           ok: reachedAll && worst <= tolerance,
-          seen: `${formatTally(order)}, ${compareTotals ? `largest difference ${worst}` : `${worst} out of order`}`,
+          actual: `${formatTally(order)}, ${compareTotals ? `largest difference ${worst}` : `${worst} out of order`}`,
           evidence: batch.evidence,
         };
       },
@@ -73,16 +73,16 @@ export function buildRoundRobinChecks(
 
 /** Groups the responding servers by the director that forwarded each connection. */
 function groupServersByDirector(testbed: Testbed, service: Service, batch: Traffic): readonly (readonly string[])[] {
-  const { requests } = batch.stretches[0];
+  const { requests } = batch.batches[0];
   if (batch.directors.length === 1) return [getRespondingServers(requests)];
   const directorByClient = new Map(
     findServerArrivals(testbed.lab, service, batch.packets).map((p) => [
       formatEndpoint(p.src, p.srcPort),
-      testbed.nameOfMac(p.srcMac),
+      testbed.describeMac(p.srcMac),
     ]),
   );
   // A DNS server does not report the client's address.
-  const getClientEndpoint = (r: RequestResult) => r.seenClient || formatEndpoint(r.source, r.port);
+  const getClientEndpoint = (r: RequestResult) => r.peerEndpoint || formatEndpoint(r.source, r.port);
   return batch.directors.map((d) =>
     getRespondingServers(requests.filter((r) => directorByClient.get(getClientEndpoint(r)) === d.name)),
   );
@@ -117,9 +117,9 @@ export function buildIsolatedSchedulerChecks(lab: Lab, service: Service): readon
   if (
     !check ||
     service.persistence ||
-    !getServiceApp(service).namesServer ||
+    !getServiceApp(service).identifiesServer ||
     service.protocol === 'udp' ||
-    service.reals.length < 2
+    service.realServers.length < 2
   )
     return [];
   // With weights such as 10000 and 9999, a cycle would take too long.
@@ -134,10 +134,10 @@ export function buildIsolatedSchedulerChecks(lab: Lab, service: Service): readon
     {
       id: `scheduler.${service.scheduler}`,
       subject: service.name,
-      promise: check.promise(service, lab),
-      within: 0,
-      every: 0,
-      look: (testbed) => check.look(testbed, service),
+      expected: check.describeExpected(service, lab),
+      timeoutMs: 0,
+      intervalMs: 0,
+      observe: (testbed) => check.observe(testbed, service),
     },
   ];
 }
@@ -161,10 +161,10 @@ function predictDistribution(
   n: number,
   cost: (active: number, weight: number) => number,
 ): Map<string, number> {
-  const active = new Map(service.reals.map((r) => [getRealServerName(r), 0]));
+  const active = new Map(service.realServers.map((r) => [getRealServerName(r), 0]));
   for (let i = 0; i < n; i++) {
     let best: { node: string; cost: number } | undefined;
-    for (const r of service.reals) {
+    for (const r of service.realServers) {
       const serverCost =
         r.weight === 0 ? Number.POSITIVE_INFINITY : cost(active.get(getRealServerName(r)) ?? 0, r.weight);
       if (!best || serverCost < best.cost) best = { node: getRealServerName(r), cost: serverCost };
@@ -177,11 +177,11 @@ function predictDistribution(
 /** Checks that open connections are distributed as a cost function predicts, allowing for ties. */
 function defineLeastCostCheck(policy: string, cost: (active: number, weight: number) => number): IsolatedCheck {
   const getConnectionCount = (service: Service) =>
-    ROUNDS * service.reals.reduce((sum, r) => sum + Math.max(1, Math.min(r.weight, 8)), 0);
+    ROUNDS * service.realServers.reduce((sum, r) => sum + Math.max(1, Math.min(r.weight, 8)), 0);
   return {
-    promise: (s, lab) =>
+    describeExpected: (s, lab) =>
       `${getConnectionCount(s)} concurrent connections are distributed by ${policy}: ${[...predictDistribution(s, getConnectionCount(s), cost)].map(([node, n]) => `${node} ${n}`).join(', ')}, each ±${getTolerance(lab)}`,
-    look: async (testbed, service) => {
+    observe: async (testbed, service) => {
       const n = getConnectionCount(service);
       const responders = await holdAndListServers(testbed, service, n);
       const predicted = predictDistribution(service, n, cost);
@@ -191,7 +191,7 @@ function defineLeastCostCheck(policy: string, cost: (active: number, weight: num
           [...predicted].every(
             ([node, w]) => Math.abs(countOccurrences(responders, node) - w) <= getTolerance(testbed.lab),
           ),
-        seen: formatTally(responders),
+        actual: formatTally(responders),
       };
     },
   };
@@ -206,7 +206,7 @@ function connectionsToOverload(service: Service): number {
  * Counts connections sent to a server that was over its weight while another was under half of its own (is_overloaded
  * in the kernel's ip_vs_lblc.c).
  */
-function countOverloadedChoices({ reals: realServers }: Service, responders: readonly string[]): number {
+function countOverloadedChoices({ realServers }: Service, responders: readonly string[]): number {
   const active = (index: number, realServer: RealServer) =>
     countOccurrences(responders.slice(0, index), getRealServerName(realServer));
   return responders.filter((name, i) => {
@@ -217,18 +217,19 @@ function countOverloadedChoices({ reals: realServers }: Service, responders: rea
 
 /** Locality: one destination stays with one server until that server has more connections than its weight. */
 const localityCheck: IsolatedCheck = {
-  promise: (s) => `connections to ${s.vip} go to one server until they exceed its weight, then spill over to another`,
-  look: async (testbed, service) => {
+  describeExpected: (s) =>
+    `connections to ${s.vip} go to one server until they exceed its weight, then spill over to another`,
+  observe: async (testbed, service) => {
     const responders = await holdAndListServers(testbed, service, connectionsToOverload(service));
     const [first = ''] = responders;
     const firstSwitch = responders.findIndex((s) => s !== first);
     const initialCount = firstSwitch < 0 ? responders.length : firstSwitch;
-    const { weight = 0 } = service.reals.find((r) => getRealServerName(r) === first) ?? {};
+    const { weight = 0 } = service.realServers.find((r) => getRealServerName(r) === first) ?? {};
     return {
       ok:
         initialCount ===
         (getSchedulableServers(service).length > 1 ? Math.min(weight + 1, responders.length) : responders.length),
-      seen: `${initialCount} to ${first} (weight ${weight}), then ${formatTally(responders.slice(initialCount))}`,
+      actual: `${initialCount} to ${first} (weight ${weight}), then ${formatTally(responders.slice(initialCount))}`,
     };
   },
 };
@@ -237,13 +238,14 @@ const localityCheck: IsolatedCheck = {
  * Locality with replication: the kernel may already have several servers for a destination, and caches them for a day.
  */
 const replicatedLocalityCheck: IsolatedCheck = {
-  promise: (s) => `a server for ${s.vip} with more connections than its weight gets no new ones while another is idle`,
-  look: async (testbed, service) => {
+  describeExpected: (s) =>
+    `a server for ${s.vip} with more connections than its weight gets no new ones while another is idle`,
+  observe: async (testbed, service) => {
     const responders = await holdAndListServers(testbed, service, connectionsToOverload(service));
     const wrong = countOverloadedChoices(service, responders);
     return {
       ok: wrong === 0,
-      seen: `${formatTally(responders)}; ${wrong} went to an overloaded server while another was idle`,
+      actual: `${formatTally(responders)}; ${wrong} went to an overloaded server while another was idle`,
     };
   },
 };
@@ -258,7 +260,7 @@ function findHighestWeighted(realServers: readonly RealServer[]): readonly strin
 }
 
 /** Returns the candidates for the scheduler's first and second choice. */
-function getPreferredServers({ reals: realServers }: Service): readonly [readonly string[], readonly string[]] {
+function getPreferredServers({ realServers }: Service): readonly [readonly string[], readonly string[]] {
   const first = findHighestWeighted(realServers);
   return [
     first,
@@ -267,18 +269,18 @@ function getPreferredServers({ reals: realServers }: Service): readonly [readonl
 }
 
 const failoverCheck: IsolatedCheck = {
-  promise: (s) => {
+  describeExpected: (s) => {
     const [first, second] = getPreferredServers(s).map((names) => names.join(' or ') || 'no server');
     return `all connections go to ${first} (highest weight), and to ${second} when it is drained`;
   },
-  look: async (testbed, service) => {
+  observe: async (testbed, service) => {
     const [first, second] = getPreferredServers(service);
     const before = getRespondingServers(await sendRequests(testbed, service, {}));
     const [chosen = ''] = before;
     const after = await withServersExcluded(
       testbed,
       service,
-      service.reals.filter((r) => getRealServerName(r) === chosen),
+      service.realServers.filter((r) => getRealServerName(r) === chosen),
       'drained',
       async () => getRespondingServers(await sendRequests(testbed, service, {})),
     );
@@ -287,19 +289,19 @@ const failoverCheck: IsolatedCheck = {
       responders.every((s) => s === responders[0] && names.includes(s));
     return {
       ok: allWentToOneOf(before, first) && allWentToOneOf(after, second) && !after.includes(chosen),
-      seen: `${formatTally(before)}; without ${chosen || 'it'}: ${formatTally(after)}`,
+      actual: `${formatTally(before)}; without ${chosen || 'it'}: ${formatTally(after)}`,
     };
   },
 };
 
 const overflowCheck: IsolatedCheck = {
-  promise: (s) => {
+  describeExpected: (s) => {
     const [first, second] = getPreferredServers(s).map((names) => names.join(' or ') || 'no server');
     return maxWeight(s) > MAX_HELD_CONNECTIONS
       ? `${MAX_HELD_CONNECTIONS} concurrent connections go to ${first}, which has the highest weight and spare capacity`
       : `concurrent connections go to ${first} until they exceed its weight (${maxWeight(s)}), then to ${second}`;
   },
-  look: async (testbed, service) => {
+  observe: async (testbed, service) => {
     const [first, second] = getPreferredServers(service);
     const canOverflow = maxWeight(service) <= MAX_HELD_CONNECTIONS;
     const responders = await holdAndListServers(
@@ -315,19 +317,19 @@ const overflowCheck: IsolatedCheck = {
         full.every((s) => s === chosen) &&
         next.length === (canOverflow ? Math.min(1, second.length) : 0) &&
         next.every((s) => s !== chosen && second.includes(s)),
-      seen: `${formatTally(full)}, then ${formatTally(next)}`,
+      actual: `${formatTally(full)}, then ${formatTally(next)}`,
     };
   },
 };
 
-function maxWeight({ reals: realServers }: Service): number {
+function maxWeight({ realServers }: Service): number {
   return Math.max(...realServers.map((r) => r.weight));
 }
 
 const weightedRoundRobinCheck: IsolatedCheck = {
-  promise: (s, lab) =>
+  describeExpected: (s, lab) =>
     `connections are distributed by weight over ${ROUNDS} cycles: ${[...getConnectionsPerRound(s)].map(([node, n]) => `${node} ${ROUNDS * n}`).join(', ')}, each ±${getTolerance(lab)}`,
-  look: async (testbed, service) => {
+  observe: async (testbed, service) => {
     const shares = getConnectionsPerRound(service);
     const n = ROUNDS * getRoundLength(service);
     const responders = getRespondingServers(await sendRequests(testbed, service, { count: n }));
@@ -337,17 +339,17 @@ const weightedRoundRobinCheck: IsolatedCheck = {
         [...shares].every(
           ([node, share]) => Math.abs(countOccurrences(responders, node) - ROUNDS * share) <= getTolerance(testbed.lab),
         ),
-      seen: formatTally(responders),
+      actual: formatTally(responders),
     };
   },
 };
 
 const neverQueueCheck: IsolatedCheck = {
-  promise: (s) =>
+  describeExpected: (s) =>
     `idle servers are used first: ${getSchedulableServers(s).length} concurrent connections go to ${getSchedulableServers(s).length} different servers`,
-  look: async (testbed, service) => {
+  observe: async (testbed, service) => {
     const responders = await holdAndListServers(testbed, service, getSchedulableServers(service).length);
-    return { ok: new Set(responders).size === getSchedulableServers(service).length, seen: responders.join(', ') };
+    return { ok: new Set(responders).size === getSchedulableServers(service).length, actual: responders.join(', ') };
   },
 };
 

@@ -39,7 +39,7 @@ export function isFrameFromMember(
   if (getNodeMacs(node).includes(packet.srcMac)) return true;
   if (!getVirtualMacs(vrrp).includes(packet.srcMac)) return false;
   const adverts = packets.filter((a): a is VrrpPacket => isAdvertForInstance(vrrp, a) && a.priority > 0);
-  const nearest = adverts.findLast((a) => a.at <= packet.at) ?? adverts.find((a) => a.at > packet.at);
+  const nearest = adverts.findLast((a) => a.timeUs <= packet.timeUs) ?? adverts.find((a) => a.timeUs > packet.timeUs);
   return nearest !== undefined && isAdvertSentBy(vrrp, node, nearest);
 }
 
@@ -55,10 +55,10 @@ export function findAdvertSenders(lab: Lab, vrrp: VrrpInstance, packets: readonl
   return vrrp.members
     .flatMap((m): AdvertSender[] => {
       const node = getNode(lab, m.node);
-      const [advert] = newest.filter((p) => isAdvertSentBy(vrrp, node, p)).sort((a, b) => b.at - a.at);
+      const [advert] = newest.filter((p) => isAdvertSentBy(vrrp, node, p)).sort((a, b) => b.timeUs - a.timeUs);
       return advert ? [{ node, newest: advert }] : [];
     })
-    .sort((a, b) => b.newest.at - a.newest.at);
+    .sort((a, b) => b.newest.timeUs - a.newest.timeUs);
 }
 
 /**

@@ -22,7 +22,7 @@ export function getSourceEndpoint(p: Pick<TransportPacket, 'src' | 'srcPort'>): 
 
 /** A connection that a director served itself, as one of the real servers. */
 export interface LocalConnection {
-  readonly opening: TransportPacket;
+  readonly firstPacket: TransportPacket;
   readonly node: string;
 }
 
@@ -35,7 +35,7 @@ export function findLocalConnections(
   service: Service,
   { packets, directors }: ObservedTraffic,
 ): readonly LocalConnection[] {
-  const servingDirectors = directors.filter((d) => service.reals.some((r) => r.node === d.name));
+  const servingDirectors = directors.filter((d) => service.realServers.some((r) => r.node === d.name));
   // Masquerading changes the source address and port.
   const getKey = service.masquerades ? correlationKey : getSourceEndpoint;
   return servingDirectors.flatMap((d) => {
@@ -54,7 +54,7 @@ export function findLocalConnections(
         .filter((p): p is TransportPacket => startsFlow(service, p) && outboundMacs.includes(p.srcMac))
         .map(getKey),
     );
-    return received.filter((p) => !forwarded.has(getKey(p))).map((opening) => ({ opening, node: d.name }));
+    return received.filter((p) => !forwarded.has(getKey(p))).map((opening) => ({ firstPacket: opening, node: d.name }));
   });
 }
 
@@ -64,10 +64,10 @@ export function mapConnectionsToServers(
   service: Service,
   traffic: ObservedTraffic,
 ): ReadonlyMap<string, string> {
-  const nodes = service.reals.map((r) => getNode(lab, r.node));
+  const nodes = service.realServers.map((r) => getNode(lab, r.node));
   return new Map([
     ...findLocalConnections(lab, service, traffic).map(
-      ({ opening: firstPacket, node }) => [getSourceEndpoint(firstPacket), node] as const,
+      ({ firstPacket, node }) => [getSourceEndpoint(firstPacket), node] as const,
     ),
     ...findServerArrivals(lab, service, traffic.packets).flatMap((p) => {
       const node = nodes.find((n) => getNodeMacs(n).includes(p.dstMac));
@@ -93,7 +93,7 @@ export function wasServerReached(
 
 /** Returns the real servers that must get connections and got none. */
 export function findUnreachedServers(lab: Lab, service: Service, traffic: ObservedTraffic): readonly RealServer[] {
-  return service.reals.filter((r) => r.weight > 0 && !wasServerReached(lab, service, traffic, r));
+  return service.realServers.filter((r) => r.weight > 0 && !wasServerReached(lab, service, traffic, r));
 }
 
 /**
@@ -102,7 +102,7 @@ export function findUnreachedServers(lab: Lab, service: Service, traffic: Observ
  */
 export function findServerReplies(lab: Lab, service: Service, traffic: ObservedTraffic): readonly TransportPacket[] {
   const all = findServerDepartures(lab, service, traffic.packets);
-  const servingDirectors = service.reals.map((r) => getNode(lab, r.node)).filter((n) => n.kind === 'director');
+  const servingDirectors = service.realServers.map((r) => getNode(lab, r.node)).filter((n) => n.kind === 'director');
   if (servingDirectors.length === 0) return all;
   const reached = mapConnectionsToServers(lab, service, traffic);
   return all.filter((p) => {

@@ -19,9 +19,9 @@ const PING_TIMEOUT_MS = 1000;
 
 /** The results of requests from the inside host to the outside host, with the packets captured meanwhile. */
 export interface SnatTraffic {
-  readonly since: number;
-  readonly answers: Readonly<Partial<Record<SnatProtocol, readonly RequestResult[]>>>;
-  readonly pings: number;
+  readonly startUs: number;
+  readonly responses: Readonly<Partial<Record<SnatProtocol, readonly RequestResult[]>>>;
+  readonly pingReplies: number;
   readonly packets: readonly Packet[];
   readonly inside: LabNode;
   readonly insideAddress: string;
@@ -46,7 +46,7 @@ export async function sendSnatTraffic(testbed: Testbed, rule: SnatRule, name: st
     getNodeAddresses(outside).find((a) => getAddressFamily(a) === family && isInNetwork(a, rule.destination)),
     `address of ${outside.name}`,
   );
-  const startUs = await testbed.newestPacket();
+  const startUs = await testbed.flushCapture();
   const responses: Partial<Record<SnatProtocol, readonly RequestResult[]>> = {};
   let transcript = '';
   let pings = 0;
@@ -76,9 +76,9 @@ export async function sendSnatTraffic(testbed: Testbed, rule: SnatRule, name: st
   }
   const evidence = [testbed.evidence.write(`exchange-${name}.txt`, transcript)];
   return {
-    since: startUs,
-    answers: responses,
-    pings,
+    startUs,
+    responses,
+    pingReplies: pings,
     packets: await testbed.packetsSince(startUs + 1),
     inside,
     insideAddress,
@@ -93,7 +93,7 @@ function isInNetwork(address: string, network: string | undefined): boolean {
   return subnet === undefined || (parsed !== undefined && subnetContains(subnet, parsed));
 }
 
-type SnatObservation = Pick<Observation, 'ok' | 'seen' | 'frames' | 'stall'>;
+type SnatObservation = Pick<Observation, 'ok' | 'actual' | 'frames' | 'stall'>;
 
 /**
  * Builds the checks for an SNAT rule: each protocol gets responses, and the outside host sees the translated address.
@@ -110,10 +110,10 @@ export function buildSnatChecks(
   ): CheckSpec => ({
     id,
     subject: rule.name,
-    promise: expected,
-    within: 0,
-    every: 0,
-    look: async (testbed) => {
+    expected,
+    timeoutMs: 0,
+    intervalMs: 0,
+    observe: async (testbed) => {
       const traffic = await getTraffic();
       return {
         ...(await evaluate(traffic, testbed)),
@@ -128,13 +128,13 @@ export function buildSnatChecks(
       async (traffic, testbed) => {
         const succeeded =
           protocol === 'icmp'
-            ? traffic.pings
-            : (traffic.answers[protocol] ?? []).filter((r) => r.status === 200).length;
+            ? traffic.pingReplies
+            : (traffic.responses[protocol] ?? []).filter((r) => r.status === 200).length;
         const stall =
           succeeded === REQUESTS_PER_PROTOCOL
             ? undefined
-            : await testbed.stalls.since(traffic.since, { atOnce: PING_TIMEOUT_MS / 2 });
-        return { ok: succeeded === REQUESTS_PER_PROTOCOL, seen: `${succeeded} succeeded`, stall };
+            : await testbed.stalls.describeWorstSince(traffic.startUs, { minSingleStallMs: PING_TIMEOUT_MS / 2 });
+        return { ok: succeeded === REQUESTS_PER_PROTOCOL, actual: `${succeeded} succeeded`, stall };
       },
     ),
   );
@@ -158,7 +158,7 @@ export function buildSnatChecks(
           [...outbound, ...inTunnel],
           outbound.filter((p) => !directorMacs.includes(p.dstMac)),
         ),
-        seen: `${formatTally(outbound.map((p) => `to ${testbed.nameOfMac(p.dstMac)}`))}${inTunnel.length > 0 ? `, ${inTunnel.length} through the tunnel` : ''}`,
+        actual: `${formatTally(outbound.map((p) => `to ${testbed.describeMac(p.dstMac)}`))}${inTunnel.length > 0 ? `, ${inTunnel.length} through the tunnel` : ''}`,
       };
     }),
     defineCheck(
@@ -171,8 +171,8 @@ export function buildSnatChecks(
             p.dst === traffic.outsideAddress &&
             getNodeMacs(traffic.outside).includes(p.dstMac),
         ) as readonly RequestPacket[];
-        const clients = Object.values(traffic.answers).flatMap((list) =>
-          list.map((r) => r.seenClient).filter((c) => c !== ''),
+        const clients = Object.values(traffic.responses).flatMap((list) =>
+          list.map((r) => r.peerEndpoint).filter((c) => c !== ''),
         );
         const untranslated = clients.filter((c) => !c.startsWith(`${to}:`) && !c.startsWith(`[${to}]:`));
         return {
@@ -181,7 +181,7 @@ export function buildSnatChecks(
             outbound,
             outbound.filter((p) => p.src !== to),
           ),
-          seen: `${formatTally(outbound.map((p) => p.src))} in the capture${untranslated.length > 0 ? `, ${untranslated.join(', ')} reported by ${rule.outside}` : ''}`,
+          actual: `${formatTally(outbound.map((p) => p.src))} in the capture${untranslated.length > 0 ? `, ${untranslated.join(', ')} reported by ${rule.outside}` : ''}`,
         };
       },
     ),
@@ -205,7 +205,7 @@ export function buildSnatChecks(
         return {
           ok: toDirector.length > 0 && toInside.length > 0,
           frames: selectEvidenceFrames([...toDirector, ...toInside]),
-          seen: `${toDirector.length} packets to ${to}, ${toInside.length} forwarded to ${traffic.inside.name} (${formatTally(replies.map((p) => `to ${p.dst} via ${testbed.nameOfMac(p.dstMac)}`))})`,
+          actual: `${toDirector.length} packets to ${to}, ${toInside.length} forwarded to ${traffic.inside.name} (${formatTally(replies.map((p) => `to ${p.dst} via ${testbed.describeMac(p.dstMac)}`))})`,
         };
       },
     ),

@@ -33,6 +33,6 @@ async function waitForDirector(
     wasStarting ||= readyLine === undefined;
     return readyLine === undefined ? undefined : 1000 * Date.parse(log[readyLine]?.[0] ?? '');
   };
-  const readyUs = await pollUntil(poll, { within: START_TIMEOUT_MS, every: 100, signal });
+  const readyUs = await pollUntil(poll, { timeoutMs: START_TIMEOUT_MS, intervalMs: 100, signal });
   return wasStarting ? readyUs : undefined;
 }

@@ -29,7 +29,7 @@ const MAX_ENTRIES_SHOWN = 5;
  */
 function findResolvedEntry(table: ServiceTable, service: Service): TableService | undefined {
   const found = findTableEntry(table, service);
-  return found && { ...found.entry, reals: getRowsWithEffectivePorts(found) };
+  return found && { ...found.entry, realServers: getRowsWithEffectivePorts(found) };
 }
 
 /** Reads a real server's weight on each running director. The weight is `none` if the server is not in the table. */
@@ -39,12 +39,13 @@ export async function readServerWeights(
   node: string,
   candidates: readonly LabNode[] = getDirectors(testbed.lab),
 ): Promise<readonly { readonly director: string; readonly weight: number | 'none' }[]> {
-  const server = service.reals.find((r) => getRealServerName(r) === node) ?? service.reals.find((r) => r.node === node);
+  const server =
+    service.realServers.find((r) => getRealServerName(r) === node) ?? service.realServers.find((r) => r.node === node);
   return Promise.all(
     candidates
       .filter((d) => testbed.running.nodes.get(d.name)?.running)
       .map(async (d) => {
-        const realServers = findResolvedEntry(await testbed.control(d.name).servers(), service)?.reals ?? [];
+        const realServers = findResolvedEntry(await testbed.getAdmin(d.name).readServers(), service)?.realServers ?? [];
         const entry = realServers.find((r) => r.address === server?.address && r.port === server.port);
         return { director: d.name, weight: entry?.weight ?? 'none' };
       }),
@@ -54,13 +55,13 @@ export async function readServerWeights(
 /** A property of a service in a director's table. Expected and actual values are compared as strings. */
 interface TableProperty {
   readonly id: string;
-  readonly what: string;
+  readonly label: string;
   /** The value is a list, so extra and missing items are reported individually. */
-  readonly listed?: boolean;
-  readonly wanted: (director: LabNode) => string;
-  readonly of: (entry: TableService, table: ServiceTable) => string;
+  readonly isList?: boolean;
+  readonly getExpected: (director: LabNode) => string;
+  readonly getActual: (entry: TableService, table: ServiceTable) => string;
   /** Selects the directors to check. Defaults to all. */
-  readonly judged?: (testbed: Testbed) => readonly LabNode[];
+  readonly selectDirectors?: (testbed: Testbed) => readonly LabNode[];
   /** Returns extra details to include in the result. */
   readonly notes?: (table: ServiceTable, director: string) => readonly string[];
 }
@@ -68,70 +69,77 @@ interface TableProperty {
 /** Returns all properties that a director's table shows of a service. */
 function getTableProperties(lab: Lab, service: Service): readonly TableProperty[] {
   const listExpected = (describe: (r: RealServer) => string) => () =>
-    formatSorted(service.reals.map((r) => describe(r)));
+    formatSorted(service.realServers.map((r) => describe(r)));
   const listActual = (describe: (r: TableRealServer) => string) => (entry: TableService) =>
-    formatSorted(entry.reals.map((r) => describe(r)));
+    formatSorted(entry.realServers.map((r) => describe(r)));
   const formatServer = (r: { address: string; port: number }) => formatEndpoint(r.address, r.port);
   // A director without the VIP has a stale list of real servers, or an empty one with `alpha`.
   const suspended = service.suspends
-    ? { judged: (testbed: Testbed) => getHealthCheckingDirectors(testbed, service) }
+    ? { selectDirectors: (testbed: Testbed) => getHealthCheckingDirectors(testbed, service) }
     : {};
   const properties: readonly TableProperty[] = [
     {
       id: 'table.servers',
-      what: 'real servers',
-      listed: true,
-      wanted: listExpected(formatServer),
-      of: listActual(formatServer),
+      label: 'real servers',
+      isList: true,
+      getExpected: listExpected(formatServer),
+      getActual: listActual(formatServer),
       ...suspended,
     },
     {
       ...suspended,
       id: 'table.weight',
-      what: 'weights',
-      wanted: listExpected((r) => `${formatServer(r)} ${r.weight}`),
-      of: listActual((r) => `${formatServer(r)} ${r.weight}`),
+      label: 'weights',
+      getExpected: listExpected((r) => `${formatServer(r)} ${r.weight}`),
+      getActual: listActual((r) => `${formatServer(r)} ${r.weight}`),
     },
     {
       ...suspended,
       id: 'table.forward',
-      what: 'forwarding method',
-      wanted: (d) =>
+      label: 'forwarding method',
+      getExpected: (d) =>
         formatSorted(
-          service.reals.map(
+          service.realServers.map(
             (r) =>
-              `${formatServer(r)} ${getDriver(d).shows({ ...service, mode: getForwardingMode(service, r) }).forward}`,
+              `${formatServer(r)} ${getDriver(d).getExpectedEntry({ ...service, mode: getForwardingMode(service, r) }).forward}`,
           ),
         ),
-      of: listActual((r) => `${formatServer(r)} ${r.forward}`),
+      getActual: listActual((r) => `${formatServer(r)} ${r.forward}`),
     },
     {
       ...suspended,
       id: 'table.limits',
-      what: 'connection limits',
-      wanted: listExpected(
+      label: 'connection limits',
+      getExpected: listExpected(
         (r) => `${formatServer(r)} ${describeLimits({ upper: r.limit?.upper ?? 0, lower: r.limit?.lower ?? 0 })}`,
       ),
-      of: listActual((r) => `${formatServer(r)} ${describeLimits(r)}`),
+      getActual: listActual((r) => `${formatServer(r)} ${describeLimits(r)}`),
     },
-    { id: 'table.scheduler', what: 'scheduler', wanted: () => service.scheduler, of: (entry) => entry.scheduler },
+    {
+      id: 'table.scheduler',
+      label: 'scheduler',
+      getExpected: () => service.scheduler,
+      getActual: (entry) => entry.scheduler,
+    },
     {
       id: 'table.flags',
-      what: 'flags',
-      wanted: (d) => describeFlags(getDriver(d).shows(service)),
-      of: describeFlags,
+      label: 'flags',
+      getExpected: (d) => describeFlags(getDriver(d).getExpectedEntry(service)),
+      getActual: describeFlags,
     },
     {
       id: 'table.persistence',
-      what: 'persistence',
-      wanted: () => describePersistence(service, service.persistence),
-      of: ({ persistence, mask }) =>
+      label: 'persistence',
+      getExpected: () => describePersistence(service, service.persistence),
+      getActual: ({ persistence, mask }) =>
         describePersistence(
           service,
-          persistence === undefined ? undefined : { time: persistence * 1000, mask: mask ?? hostPrefixLength(service) },
+          persistence === undefined
+            ? undefined
+            : { timeoutMs: persistence * 1000, mask: mask ?? hostPrefixLength(service) },
         ),
     },
-    ...(getDirectors(lab).every((d) => getDriver(d).tellsTimeouts) ? [getTimeoutProperty(lab)] : []),
+    ...(getDirectors(lab).every((d) => getDriver(d).reportsTimeouts) ? [getTimeoutProperty(lab)] : []),
   ];
   return service.suspends === 'table' ? properties.map((property) => ({ ...property, ...suspended })) : properties;
 }
@@ -139,9 +147,9 @@ function getTableProperties(lab: Lab, service: Service): readonly TableProperty[
 function getTimeoutProperty(lab: Lab): TableProperty {
   return {
     id: 'table.timeouts',
-    what: 'connection timeouts',
-    wanted: (d) => describeTimeouts(getEffectiveTimeouts(lab, getDriver(d))),
-    of: (_, { timeouts }) => (timeouts ? describeTimeouts(timeouts) : 'unknown'),
+    label: 'connection timeouts',
+    getExpected: (d) => describeTimeouts(getEffectiveTimeouts(lab, getDriver(d))),
+    getActual: (_, { timeouts }) => (timeouts ? describeTimeouts(timeouts) : 'unknown'),
   };
 }
 
@@ -183,7 +191,7 @@ function hostPrefixLength({ vip }: Service): number {
 function describePersistence(service: Service, persistence: Persistence | undefined): string {
   if (!persistence) return 'none';
   const scope = persistence.mask === hostPrefixLength(service) ? '' : ` per /${persistence.mask} client network`;
-  return `${Math.ceil(persistence.time / 1000)} s${scope}`;
+  return `${Math.ceil(persistence.timeoutMs / 1000)} s${scope}`;
 }
 
 function describeTimeouts({ tcp, fin, udp }: TableTimeouts): string {
@@ -210,14 +218,7 @@ function buildPropertyCheck(
   subject: string,
   nodes: readonly LabNode[],
   timeoutMs: number,
-  {
-    id,
-    what: label,
-    wanted: getExpected,
-    listed: isList,
-    judged: selectDirectors,
-    notes = () => [],
-  }: Omit<TableProperty, 'of'>,
+  { id, label, getExpected, isList, selectDirectors, notes = () => [] }: Omit<TableProperty, 'getActual'>,
   getActual: (table: ServiceTable) => string,
 ): CheckSpec {
   const names = nodes.map((n) => n.name);
@@ -232,7 +233,7 @@ function buildPropertyCheck(
     const shown = actual.map((value) => value || 'none');
     return {
       ok: checked.length > 0 && nodes.every((n, i) => actual[i] === getExpected(n) || !checked.includes(n)),
-      seen: [
+      actual: [
         allEqual(shown) ? `${shown[0]} on ${names.join(' and ')}` : formatPerDirector(names, shown),
         ...details,
       ].join('; '),
@@ -242,12 +243,15 @@ function buildPropertyCheck(
   return {
     id,
     subject,
-    promise: `${label} on ${allEqual(expected) ? `${names.join(' and ')}: ${expected[0]}` : formatPerDirector(names, expected)}${selectDirectors ? '; directors without the VIP may differ' : ''}`,
-    within: timeoutMs,
-    every: 250,
-    look: async (testbed) => {
-      const cached = evaluate(testbed, await Promise.all(names.map((name) => testbed.table(name, { shared: true }))));
-      return cached.ok ? cached : evaluate(testbed, await Promise.all(names.map((name) => testbed.table(name))));
+    expected: `${label} on ${allEqual(expected) ? `${names.join(' and ')}: ${expected[0]}` : formatPerDirector(names, expected)}${selectDirectors ? '; directors without the VIP may differ' : ''}`,
+    timeoutMs,
+    intervalMs: 250,
+    observe: async (testbed) => {
+      const cached = evaluate(
+        testbed,
+        await Promise.all(names.map((name) => testbed.readTable(name, { shared: true }))),
+      );
+      return cached.ok ? cached : evaluate(testbed, await Promise.all(names.map((name) => testbed.readTable(name))));
     },
   };
 }
@@ -262,7 +266,7 @@ export function buildTableChecks(lab: Lab, service: Service, timeoutMs: number):
     ...getTableProperties(lab, service).map((property) =>
       buildPropertyCheck(service.name, getDirectors(lab), timeoutMs, property, (table) => {
         const entry = findResolvedEntry(table, service);
-        return entry ? property.of(entry, table) : describeMissingEntry(table);
+        return entry ? property.getActual(entry, table) : describeMissingEntry(table);
       }),
     ),
     buildServiceListCheck(lab, service.name, getDirectors(lab), timeoutMs),
@@ -289,7 +293,7 @@ function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNod
   const masterOnly = lab.services.filter((s) => s.suspends === 'table');
   // Services that exist only on the master are covered by their own table checks.
   const optional = [...findServicesAddedLater(lab, subject), ...masterOnly];
-  const { untested: untestedServices = [] } = lab;
+  const { untestedServices = [] } = lab;
   const ignored = [
     ...(untestedServices.length === 0 ? [] : [`untested: ${untestedServices.join(', ')}`]),
     ...(masterOnly.length === 0 ? [] : [`master-only: ${masterOnly.map((s) => s.name).join(', ')}`]),
@@ -306,8 +310,8 @@ function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNod
     ]);
   // A custom configuration may match a service with a wildcard-port or firewall mark entry.
   const createEntryMatcher = (table: ServiceTable) => {
-    const matches = lab.services.map((service) => ({ own: service, entry: findTableEntry(table, service)?.entry }));
-    return (entry: TableService) => describeEntries(matches.filter((t) => t.entry === entry).map((t) => t.own));
+    const matches = lab.services.map((service) => ({ service, entry: findTableEntry(table, service)?.entry }));
+    return (entry: TableService) => describeEntries(matches.filter((t) => t.entry === entry).map((t) => t.service));
   };
   const getActual = (table: ServiceTable) => {
     const getMatchedServices = createEntryMatcher(table);
@@ -326,16 +330,19 @@ function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNod
     subject,
     nodes,
     timeoutMs,
-    { id: 'table.services', what: label, listed: true, wanted: getExpected, notes },
+    { id: 'table.services', label, isList: true, getExpected, notes },
     getActual,
   );
-  return { ...check, look: (testbed) => testbed.shared(`${check.id} ${check.promise}`, () => check.look(testbed)) };
+  return {
+    ...check,
+    observe: (testbed) => testbed.observeCached(`${check.id} ${check.expected}`, () => check.observe(testbed)),
+  };
 }
 
 /** Returns the match expressions that represent an SNAT rule in a director's table. */
 function getSnatMatchExpressions(director: LabNode, rule: SnatRule): readonly string[] {
   return getDriver(director)
-    .showsSnat(director, rule)
+    .getExpectedSnatEntries(director, rule)
     .map((s) => s.address);
 }
 
@@ -345,11 +352,13 @@ function getSnatMatchExpressions(director: LabNode, rule: SnatRule): readonly st
  */
 export function buildSnatTableChecks(lab: Lab, rule: SnatRule, timeoutMs: number): readonly CheckSpec[] {
   const director = getNode(lab, rule.director);
-  const shown = getDriver(director).showsSnat(director, rule);
+  const shown = getDriver(director).getExpectedSnatEntries(director, rule);
   if (shown.length === 0) return [];
-  const describe = (s: Pick<TableService, 'address' | 'scheduler'> & { readonly reals: ExpectedSnatEntry['reals'] }) =>
-    `${s.address} ${s.scheduler} → ${formatSorted(s.reals.map((r) => `${formatEndpoint(r.address, r.port)} ${r.forward} ${r.weight}`)) || 'no address'}`;
-  const property = { id: 'table.snat', what: 'SNAT services', wanted: () => formatSorted(shown.map(describe)) };
+  const describe = (
+    s: Pick<TableService, 'address' | 'scheduler'> & { readonly realServers: ExpectedSnatEntry['realServers'] },
+  ) =>
+    `${s.address} ${s.scheduler} → ${formatSorted(s.realServers.map((r) => `${formatEndpoint(r.address, r.port)} ${r.forward} ${r.weight}`)) || 'no address'}`;
+  const property = { id: 'table.snat', label: 'SNAT services', getExpected: () => formatSorted(shown.map(describe)) };
   const addresses = shown.map((s) => s.address);
   const getActual = ({ services }: ServiceTable) =>
     formatSorted(services.filter((s) => addresses.includes(s.address)).map(describe)) || ABSENT;

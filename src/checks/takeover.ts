@@ -29,8 +29,8 @@ const MIN_REPORTED_DELAY_US = 250_000;
 
 /** The candidates for new master, and the directors that must then be silent. */
 type ExpectedTakeover = Pick<VrrpFailover, 'vrrp' | 'to' | 'from'> & {
-  readonly or?: readonly LabNode[];
-  readonly also?: readonly LabNode[];
+  readonly alternatives?: readonly LabNode[];
+  readonly otherRivals?: readonly LabNode[];
 };
 
 /**
@@ -41,31 +41,33 @@ type ExpectedTakeover = Pick<VrrpFailover, 'vrrp' | 'to' | 'from'> & {
  */
 export function buildTakeoverCheck(
   id: string,
-  { vrrp, to, or: alternatives = [], from: oldMaster, also: otherRivals = [] }: ExpectedTakeover,
-  { at: startUs, done: endUs }: ChangeWindow,
+  { vrrp, to, alternatives = [], from: oldMaster, otherRivals = [] }: ExpectedTakeover,
+  { startUs, endUs }: ChangeWindow,
   budget: Budget,
   {
-    silences: silencesOldMaster = false,
-    notBefore: minDelayMs = 0,
-  }: { readonly silences?: boolean; readonly notBefore?: number } = {},
+    silencesOldMaster = false,
+    minDelayMs = 0,
+  }: { readonly silencesOldMaster?: boolean; readonly minDelayMs?: number } = {},
 ): CheckSpec {
   const marginMs = SCHEDULING_MARGIN_MS;
-  const requiredSilenceMs = 1.5 * vrrp.advert;
-  const successors = getPossibleSuccessors({ to, or: alternatives });
+  const requiredSilenceMs = 1.5 * vrrp.advertIntervalMs;
+  const successors = getPossibleSuccessors({ to, alternatives });
   return {
     id,
     subject: vrrp.name,
-    promise: `${formatAlternatives(successors)} becomes the only master within ${formatMs(budget.ms)} (${budget.words}), margin ${formatMs(marginMs)}`,
-    within: budget.ms + 2 * marginMs + requiredSilenceMs,
-    every: 20,
-    lasting: true,
-    why: (testbed) =>
+    expected: `${formatAlternatives(successors)} becomes the only master within ${formatMs(budget.ms)} (${budget.description}), margin ${formatMs(marginMs)}`,
+    timeoutMs: budget.ms + 2 * marginMs + requiredSilenceMs,
+    intervalMs: 20,
+    reflectsCurrentState: true,
+    diagnose: (testbed) =>
       diagnoseElection(
         testbed,
         successors.map((n) => n.name),
       ),
-    look: async (testbed) => {
-      const vrrpPackets = testbed.wire.since(startUs + 1).filter((p): p is VrrpPacket => isAdvertForInstance(vrrp, p));
+    observe: async (testbed) => {
+      const vrrpPackets = testbed.capture
+        .packetsSince(startUs + 1)
+        .filter((p): p is VrrpPacket => isAdvertForInstance(vrrp, p));
       const adverts = vrrpPackets.filter((p) => p.priority > 0);
       const sentByAny = (nodes: readonly LabNode[]) => (p: VrrpPacket) => nodes.some((n) => isAdvertSentBy(vrrp, n, p));
       const newest = adverts.findLast(sentByAny(successors));
@@ -73,29 +75,33 @@ export function buildTakeoverCheck(
       const isFromRival = sentByAny([oldMaster, ...otherRivals, ...successors.filter((n) => n !== master)]);
       const firstAdvert = adverts.find(sentByAny(successors));
       const evidence = [`${vrrp.segment}.pcap (vrrp)`];
-      if (!firstAdvert) return { ok: false, seen: `no adverts from ${formatAlternatives(successors)}`, evidence };
+      if (!firstAdvert) return { ok: false, actual: `no adverts from ${formatAlternatives(successors)}`, evidence };
       const lastOldAdvert = silencesOldMaster
-        ? vrrpPackets.findLast((p) => sentByAny([oldMaster])(p) && p.at < firstAdvert.at)
+        ? vrrpPackets.findLast((p) => sentByAny([oldMaster])(p) && p.timeUs < firstAdvert.timeUs)
         : undefined;
-      const effectiveUs = Math.max(startUs, Math.min(endUs, lastOldAdvert?.at ?? startUs));
-      const takeoverMs = (firstAdvert.at - effectiveUs) / 1000;
-      const lastRivalAdvert = adverts.findLast((p) => isFromRival(p) && p.at > firstAdvert.at + ALLOWED_OVERLAP_US);
-      const overlapMs = lastRivalAdvert ? (lastRivalAdvert.at - firstAdvert.at) / 1000 : 0;
+      const effectiveUs = Math.max(startUs, Math.min(endUs, lastOldAdvert?.timeUs ?? startUs));
+      const takeoverMs = (firstAdvert.timeUs - effectiveUs) / 1000;
+      const lastRivalAdvert = adverts.findLast(
+        (p) => isFromRival(p) && p.timeUs > firstAdvert.timeUs + ALLOWED_OVERLAP_US,
+      );
+      const overlapMs = lastRivalAdvert ? (lastRivalAdvert.timeUs - firstAdvert.timeUs) / 1000 : 0;
       const tooSlow = takeoverMs > budget.ms + marginMs;
-      const isAmbiguous = tooSlow && overlapMs <= marginMs && (firstAdvert.at - endUs) / 1000 <= budget.ms + marginMs;
+      const isAmbiguous =
+        tooSlow && overlapMs <= marginMs && (firstAdvert.timeUs - endUs) / 1000 <= budget.ms + marginMs;
       const tooLate = tooSlow || overlapMs > marginMs;
-      const tooEarly = (firstAdvert.at - startUs) / 1000 < minDelayMs;
+      const tooEarly = (firstAdvert.timeUs - startUs) / 1000 < minDelayMs;
       const delayNote =
         effectiveUs - startUs > MIN_REPORTED_DELAY_US
           ? ` (the fault took ${formatMs((effectiveUs - startUs) / 1000)} to silence ${oldMaster.name})`
           : '';
       const getSenderName = (p: VrrpPacket) =>
         [oldMaster, ...otherRivals, ...successors].find((n) => isAdvertSentBy(vrrp, n, p))?.name;
-      const rivalsSilent = !lastRivalAdvert || (testbed.wire.newest - lastRivalAdvert.at) / 1000 >= requiredSilenceMs;
+      const rivalsSilent =
+        !lastRivalAdvert || (testbed.capture.latestTimeUs - lastRivalAdvert.timeUs) / 1000 >= requiredSilenceMs;
       return {
         ok: !tooLate && !tooEarly && rivalsSilent,
         final: tooLate || tooEarly,
-        seen: `first advert from ${master.name} after ${formatMs(takeoverMs)}${delayNote}${lastRivalAdvert ? `, and ${getSenderName(lastRivalAdvert)} was still sending ${formatMs(overlapMs)} later` : ''}${tooEarly ? `: it should have waited ${formatMs(minDelayMs)}` : ''}`,
+        actual: `first advert from ${master.name} after ${formatMs(takeoverMs)}${delayNote}${lastRivalAdvert ? `, and ${getSenderName(lastRivalAdvert)} was still sending ${formatMs(overlapMs)} later` : ''}${tooEarly ? `: it should have waited ${formatMs(minDelayMs)}` : ''}`,
         evidence,
         stall: isAmbiguous
           ? `the change took up to ${formatMs((endUs - effectiveUs) / 1000)} to take effect on this machine`
@@ -118,45 +124,41 @@ function formatAlternatives(nodes: readonly LabNode[]): string {
  * Checks that the new master stays master after the old one recovers. Once ready, the old master must stay silent for a
  * full election period. If it still considers itself master, it may send adverts until it receives one.
  */
-export function buildNoPreemptionCheck(
-  id: string,
-  move: VrrpFailover,
-  { at: startUs, done: endUs }: ChangeWindow,
-): CheckSpec {
+export function buildNoPreemptionCheck(id: string, move: VrrpFailover, { startUs, endUs }: ChangeWindow): CheckSpec {
   const { vrrp, from } = move;
   const successors = getPossibleSuccessors(move);
-  const startupDelayMs = move.starts ? vrrp.startupDelay : 0;
+  const startupDelayMs = move.restarts ? vrrp.startupDelayMs : 0;
   const observationMs =
     startupDelayMs + masterDownIntervalMs(vrrp, getVrrpMember(vrrp, from.name).priority) + SCHEDULING_MARGIN_MS;
   return {
     id,
     subject: vrrp.name,
-    promise: `${formatAlternatives(successors)} stays master for ${formatMs(observationMs)} after ${from.name} recovers (${describeElectionTie(vrrp)})`,
-    within: observationMs + SCHEDULING_MARGIN_MS,
-    every: 50,
+    expected: `${formatAlternatives(successors)} stays master for ${formatMs(observationMs)} after ${from.name} recovers (${describeElectionTie(vrrp)})`,
+    timeoutMs: observationMs + SCHEDULING_MARGIN_MS,
+    intervalMs: 50,
     // An advert is due after one interval and times out after three, so it takes a stall of at least two.
-    excusable: { from: startUs, least: 2 * vrrp.advert },
-    look: async (testbed) => {
-      const adverts = testbed.wire
-        .since(startUs + 1)
+    stallCriteria: { sinceUs: startUs, minTotalMs: 2 * vrrp.advertIntervalMs },
+    observe: async (testbed) => {
+      const adverts = testbed.capture
+        .packetsSince(startUs + 1)
         .filter((p): p is VrrpPacket => isAdvertForInstance(vrrp, p) && p.priority > 0);
       const oldMasterAdverts = adverts.filter((p) => isAdvertSentBy(vrrp, from, p));
       const successorAdvert = adverts.find(
-        (p) => p.at > (oldMasterAdverts[0]?.at ?? 0) && !oldMasterAdverts.includes(p),
+        (p) => p.timeUs > (oldMasterAdverts[0]?.timeUs ?? 0) && !oldMasterAdverts.includes(p),
       );
       const preemptingAdvert = oldMasterAdverts.find(
-        (p) => !move.yields || (successorAdvert && p.at > successorAdvert.at + SCHEDULING_MARGIN_MS * 1000),
+        (p) => !move.yields || (successorAdvert && p.timeUs > successorAdvert.timeUs + SCHEDULING_MARGIN_MS * 1000),
       );
       const latestSuccessorAdvert = adverts.findLast((p) => successors.some((n) => isAdvertSentBy(vrrp, n, p)));
-      const duration = formatMs(Math.max(0, (testbed.wire.newest - endUs) / 1000));
+      const duration = formatMs(Math.max(0, (testbed.capture.latestTimeUs - endUs) / 1000));
       return {
         ok:
           preemptingAdvert === undefined &&
           latestSuccessorAdvert !== undefined &&
-          testbed.wire.newest - endUs >= observationMs * 1000,
+          testbed.capture.latestTimeUs - endUs >= observationMs * 1000,
         final: preemptingAdvert !== undefined,
-        seen: preemptingAdvert
-          ? `${from.name} sent an advert after ${formatMs((preemptingAdvert.at - startUs) / 1000)}`
+        actual: preemptingAdvert
+          ? `${from.name} sent an advert after ${formatMs((preemptingAdvert.timeUs - startUs) / 1000)}`
           : `${
               successors
                 .filter((n) => latestSuccessorAdvert && isAdvertSentBy(vrrp, n, latestSuccessorAdvert))
@@ -171,7 +173,7 @@ export function buildNoPreemptionCheck(
 
 /** A gratuitous ARP or unsolicited neighbour advertisement. The timestamp is in microseconds. */
 interface AddressAnnouncement {
-  readonly at: number;
+  readonly timeUs: number;
   readonly segment: string;
   readonly address: string;
 }
@@ -194,7 +196,7 @@ export function findAddressAnnouncements(
     if (p.kind !== 'arp' && p.kind !== 'neighbour') continue;
     const isAnnouncement = p.kind === 'arp' ? p.sender === p.target : p.op === 'advertisement';
     if (isAnnouncement && isInstanceAddress(p) && isFrameFromMember(vrrp, node, p, packets))
-      announced.push({ at: p.at, segment: p.segment, address: p.target });
+      announced.push({ timeUs: p.timeUs, segment: p.segment, address: p.target });
   }
   return announced;
 }
@@ -212,10 +214,10 @@ export function hasAnnouncementRace(
   const announced = findAddressAnnouncements(vrrp, preferred, packets);
   return findAddressAnnouncements(vrrp, yielding, packets).some((stale) => {
     const sameAddress = announced.filter((a) => a.address === stale.address);
-    const correction = sameAddress.find((a) => a.at > stale.at);
+    const correction = sameAddress.find((a) => a.timeUs > stale.timeUs);
     return (
-      sameAddress.some((a) => a.at < stale.at) &&
-      !(correction && correction.at - stale.at <= SCHEDULING_MARGIN_MS * 1000)
+      sameAddress.some((a) => a.timeUs < stale.timeUs) &&
+      !(correction && correction.timeUs - stale.timeUs <= SCHEDULING_MARGIN_MS * 1000)
     );
   });
 }
@@ -242,8 +244,8 @@ export function describeStaleNeighbour(lab: Lab, vrrp: VrrpInstance, packets: re
 
 /** Announcements after `sinceUs` count, and their delay is measured from `originUs`. */
 export interface AnnouncementWindow {
-  readonly since: number;
-  readonly from?: number;
+  readonly sinceUs: number;
+  readonly originUs?: number;
 }
 
 /**
@@ -254,7 +256,7 @@ export function buildAnnouncementCheck(
   id: string,
   vrrp: VrrpInstance,
   masters: readonly LabNode[],
-  { since: sinceUs, from: originUs = sinceUs }: AnnouncementWindow,
+  { sinceUs, originUs = sinceUs }: AnnouncementWindow,
   budget: Budget,
 ): CheckSpec {
   const addresses = vrrp.addresses.map((a) => a.address);
@@ -263,12 +265,12 @@ export function buildAnnouncementCheck(
   return {
     id,
     subject: vrrp.name,
-    promise: `${formatAlternatives(masters)} announces ${addresses.join(' and ')} by ${method}`,
-    within: budget.ms + SCHEDULING_MARGIN_MS,
-    every: 20,
-    lasting: true,
-    look: async (testbed) => {
-      const packets = testbed.wire.since(sinceUs + 1);
+    expected: `${formatAlternatives(masters)} announces ${addresses.join(' and ')} by ${method}`,
+    timeoutMs: budget.ms + SCHEDULING_MARGIN_MS,
+    intervalMs: 20,
+    reflectsCurrentState: true,
+    observe: async (testbed) => {
+      const packets = testbed.capture.packetsSince(sinceUs + 1);
       const findMissing = (announced: readonly AddressAnnouncement[]) =>
         addresses.filter((a) => !announced.some((t) => t.address === a));
       const perMaster = masters.map((master) => findAddressAnnouncements(vrrp, master, packets));
@@ -277,8 +279,8 @@ export function buildAnnouncementCheck(
       const [first] = announced;
       return {
         ok: missing.length === 0,
-        seen: first
-          ? `${pluralize(announced.length, 'time')}, first after ${formatMs(Math.max(0, first.at - originUs) / 1000)}${missing.length > 0 ? `; none for ${missing.join(', ')}` : ''}`
+        actual: first
+          ? `${pluralize(announced.length, 'time')}, first after ${formatMs(Math.max(0, first.timeUs - originUs) / 1000)}${missing.length > 0 ? `; none for ${missing.join(', ')}` : ''}`
           : 'none',
         frames: selectEvidenceFrames(announced),
         evidence: [

@@ -20,7 +20,7 @@ import { getServerNameByPort, parseServiceRequests, type RequestResult } from '.
 /** Requests sent sequentially under the same conditions. */
 export interface RequestBatch {
   /** Describes the conditions. */
-  readonly words: string;
+  readonly description: string;
   readonly requests: readonly RequestResult[];
 }
 
@@ -28,7 +28,7 @@ export interface RequestBatch {
 export interface Traffic {
   /** The requests of all batches. The first batch uses the client's own address and unmodified tables. */
   readonly requests: readonly RequestResult[];
-  readonly stretches: readonly [RequestBatch, ...RequestBatch[]];
+  readonly batches: readonly [RequestBatch, ...RequestBatch[]];
   readonly packets: readonly Packet[];
   /** The active directors at the time: one, unless all announce the VIP. */
   readonly directors: readonly LabNode[];
@@ -51,31 +51,31 @@ export interface RequestOptions {
   /** Source addresses to rotate through. */
   readonly sources?: readonly string[];
   /** Destination port. Defaults to the service's port. */
-  readonly to?: number;
+  readonly port?: number;
   /** Path of an HTTP request. */
   readonly path?: string;
-  readonly post?: number;
+  readonly postBytes?: number;
   /** Keep every connection open until stdin ends. */
   readonly hold?: boolean;
   /** Send all datagrams from one source port instead of a new port each time. */
   readonly onePort?: boolean;
   /** Per-request timeout. */
-  readonly timeout?: number;
+  readonly timeoutMs?: number;
 }
 
 /** Builds the command line for the test client (images/node/src/ask.c). */
 export function buildRequestCommand(service: Service, options: RequestOptions): readonly string[] {
   return [
     'request',
-    ...getServiceApp(service).asked.ask,
+    ...getServiceApp(service).client.requestArgs,
     ...(options.hold ? ['-k'] : []),
     ...(options.onePort ? ['-o'] : []),
-    ...['-n', String(options.count ?? REQUESTS_PER_BATCH), '-t', String(options.timeout ?? REQUEST_TIMEOUT_MS)],
+    ...['-n', String(options.count ?? REQUESTS_PER_BATCH), '-t', String(options.timeoutMs ?? REQUEST_TIMEOUT_MS)],
     ...(options.sources ?? []).flatMap((s) => ['-s', s]),
     ...(options.path === undefined ? [] : ['-g', options.path]),
-    ...(options.post === undefined ? [] : ['-b', String(options.post)]),
+    ...(options.postBytes === undefined ? [] : ['-b', String(options.postBytes)]),
     service.vip,
-    String(options.to ?? service.port),
+    String(options.port ?? service.port),
   ];
 }
 
@@ -88,7 +88,7 @@ export async function sendRequests(
   service: Service,
   options: RequestOptions,
 ): Promise<readonly RequestResult[]> {
-  const { oneWay, namesServer: identifiesServer } = getServiceApp(service);
+  const { oneWay, identifiesServer } = getServiceApp(service);
   if (!oneWay && identifiesServer)
     return parseServiceRequests(
       service,
@@ -104,8 +104,8 @@ async function sendAndCapture(
   testbed: Testbed,
   service: Service,
   options: RequestOptions,
-): Promise<{ readonly from: number; readonly output: string; readonly packets: readonly Packet[] }> {
-  const startUs = (await testbed.newestPacket()) + 1;
+): Promise<{ readonly startUs: number; readonly output: string; readonly packets: readonly Packet[] }> {
+  const startUs = (await testbed.flushCapture()) + 1;
   const output = await testbed.run(getPrimaryClient(testbed.lab, service).name, buildRequestCommand(service, options));
   let packets = await testbed.packetsSince(startUs);
   const pollArrivals = async () => {
@@ -114,8 +114,8 @@ async function sendAndCapture(
     return undefined;
   };
   if (getServiceApp(service).oneWay)
-    await pollUntil(pollArrivals, { within: REQUEST_TIMEOUT_MS, every: 50, signal: testbed.signal });
-  return { from: startUs, output, packets };
+    await pollUntil(pollArrivals, { timeoutMs: REQUEST_TIMEOUT_MS, intervalMs: 50, signal: testbed.signal });
+  return { startUs, output, packets };
 }
 
 /** Sends a batch of sequential requests, captures its packets and saves the results as evidence. */
@@ -126,13 +126,13 @@ export async function sendBatch(
   options: RequestOptions = {},
   description = 'directly',
 ): Promise<Traffic> {
-  const { from: startUs, output, packets } = await sendAndCapture(testbed, service, options);
+  const { startUs, output, packets } = await sendAndCapture(testbed, service, options);
   const file = testbed.evidence.write(`requests-${name}.txt`, output);
   const metadata = {
     words: description,
     from: startUs,
-    to: testbed.wire.newest,
-    directors: testbed.carriers(service).map((d) => d.name),
+    to: testbed.capture.latestTimeUs,
+    directors: testbed.getActiveDirectors(service).map((d) => d.name),
   };
   const metadataFile = testbed.evidence.write(`traffic-${name}.json`, `${JSON.stringify(metadata)}\n`);
   return { ...buildTraffic(testbed.lab, service, metadata, { output, packets }), evidence: [file, metadataFile] };
@@ -172,7 +172,7 @@ export function buildTraffic(
   const requests = resolveRequests(lab, service, output, packets);
   return {
     requests,
-    stretches: [{ words, requests }],
+    batches: [{ description: words, requests }],
     packets: dropEarlierConnections(packets),
     directors: directors.map((name) => getNode(lab, name)),
     client: getPrimaryClient(lab, service),
@@ -185,7 +185,7 @@ export function mergeTraffic(first: Traffic, others: readonly Traffic[]): Traffi
   return {
     ...first,
     requests: all.flatMap((t) => t.requests),
-    stretches: [first.stretches[0], ...others.flatMap((t) => t.stretches)],
+    batches: [first.batches[0], ...others.flatMap((t) => t.batches)],
     packets: all.flatMap((t) => t.packets),
     sources: [...new Set(all.flatMap((t) => t.sources))],
     evidence: all.flatMap((t) => t.evidence),
@@ -202,7 +202,7 @@ function filterByProtocol(service: Service, packets: readonly Packet[]): readonl
 }
 
 function getServicePorts(service: Service): readonly number[] {
-  return [...getRequestPorts(service), ...service.reals.flatMap((r) => getRealServerPorts(service, r))];
+  return [...getRequestPorts(service), ...service.realServers.flatMap((r) => getRealServerPorts(service, r))];
 }
 
 /** Returns the directors' own addresses, from which they send health checks. */
@@ -240,7 +240,7 @@ export function findMasqueradedEndpoints(lab: Lab, service: Service, packets: re
 
 /** Returns the real server with this MAC address on the packet's segment. */
 function findServerByMac(lab: Lab, service: Service, p: Packet, mac: string): LabNode | undefined {
-  return service.reals
+  return service.realServers
     .map((r) => getNode(lab, r.node))
     .find((n) => getNodeMacs(n).includes(mac) && n.interfaces.some((i) => i.segment === p.segment));
 }
@@ -255,7 +255,7 @@ export function isServiceRequest(service: Service, p: Packet): p is TransportPac
   return (
     startsFlow(service, p) &&
     getServicePorts(service).includes(p.dstPort) &&
-    [service.vip, ...service.reals.map((r) => r.address)].includes(p.dst)
+    [service.vip, ...service.realServers.map((r) => r.address)].includes(p.dst)
   );
 }
 
@@ -299,7 +299,7 @@ export function findServerDepartures(
 ): readonly TransportPacket[] {
   const directorAddresses = getDirectorAddresses(lab);
   const masqueraded = findMasqueradedEndpoints(lab, service, packets);
-  const sources = [service.vip, ...service.reals.map((r) => r.address)];
+  const sources = [service.vip, ...service.realServers.map((r) => r.address)];
   return filterByProtocol(service, packets).filter(
     (p) =>
       findServerByMac(lab, service, p, p.srcMac) !== undefined &&
@@ -315,7 +315,7 @@ export function findClientReplies(
   client: LabNode,
   packets: readonly Packet[],
 ): readonly TransportPacket[] {
-  const sources = [service.vip, ...service.reals.map((r) => r.address)];
+  const sources = [service.vip, ...service.realServers.map((r) => r.address)];
   const macs = getNodeMacs(client);
   return filterByProtocol(service, packets).filter(
     (p) =>
@@ -346,7 +346,8 @@ export function findReceivedDatagrams(
   service: Service,
   packets: readonly Packet[],
 ): ReadonlyMap<string, Packet> {
-  if (service.foreign) return new Map(findServerArrivals(lab, service, packets).map((p) => [correlationKey(p), p]));
+  if (service.usesCustomContainers)
+    return new Map(findServerArrivals(lab, service, packets).map((p) => [correlationKey(p), p]));
   return new Map(packets.flatMap((p) => (p.kind === 'receipt' ? [[p.payload.toString('base64'), p] as const] : [])));
 }
 
@@ -360,13 +361,13 @@ function resolveRequests(
   const requests = parseServiceRequests(service, output);
   if (!getServiceApp(service).oneWay) return requests;
   const delivered = findReceivedDatagrams(lab, service, packets);
-  return matchArrivals(lab, service, requests, packets).map(({ request, at: arrival }) =>
+  return matchArrivals(lab, service, requests, packets).map(({ request, arrival }) =>
     arrival && delivered.has(correlationKey(arrival))
       ? {
           ...request,
           server: getReceivingServer(lab, service, arrival),
-          seenClient: formatEndpoint(arrival.src, arrival.srcPort),
-          asked: formatEndpoint(arrival.dst, arrival.dstPort),
+          peerEndpoint: formatEndpoint(arrival.src, arrival.srcPort),
+          serverEndpoint: formatEndpoint(arrival.dst, arrival.dstPort),
         }
       : { ...request, status: 0 },
   );
@@ -379,7 +380,7 @@ export function identifyServersFromCapture(
   requests: readonly RequestResult[],
   packets: readonly Packet[],
 ): readonly RequestResult[] {
-  return matchArrivals(lab, service, requests, packets).map(({ request, at: arrival }) =>
+  return matchArrivals(lab, service, requests, packets).map(({ request, arrival }) =>
     arrival ? { ...request, server: getReceivingServer(lab, service, arrival) } : request,
   );
 }
@@ -394,7 +395,7 @@ function matchArrivals(
   service: Service,
   requests: readonly RequestResult[],
   packets: readonly Packet[],
-): readonly { readonly request: RequestResult; readonly at: TransportPacket | undefined }[] {
+): readonly { readonly request: RequestResult; readonly arrival: TransportPacket | undefined }[] {
   const arrived = new Map(findServerArrivals(lab, service, packets).map((p) => [correlationKey(p), p]));
   const clientMacs = getNodeMacs(getPrimaryClient(lab, service));
   const sent = packets.filter(
@@ -403,6 +404,6 @@ function matchArrivals(
   return requests.map((request) => {
     const i = sent.findIndex((p) => p.src === request.source && p.srcPort === request.port);
     const [packet] = i < 0 ? [] : sent.splice(i, 1);
-    return { request, at: packet && arrived.get(correlationKey(packet)) };
+    return { request, arrival: packet && arrived.get(correlationKey(packet)) };
   });
 }

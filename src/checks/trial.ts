@@ -5,6 +5,6 @@ import type { Observation } from './observation.ts';
 
 /** A scheduler check that sends its own traffic. */
 export interface IsolatedCheck {
-  readonly promise: (service: Service, lab: Lab) => string;
-  readonly look: (testbed: Testbed, service: Service) => Promise<Observation>;
+  readonly describeExpected: (service: Service, lab: Lab) => string;
+  readonly observe: (testbed: Testbed, service: Service) => Promise<Observation>;
 }

@@ -18,7 +18,7 @@ const TUNNEL_FILTER = `ip.proto == 4 || ip.proto == 47 || udp.port == ${GUE_PORT
 
 /** Checks the TTLs of tunnelled packets. Whether the director decrements the inner TTL depends on its driver. */
 export function buildTunnelTtlCheck(lab: Lab, service: Service, traffic: () => Promise<Traffic>): CheckSpec {
-  const decrementsTtl = getDirectors(lab).every((d) => getDriver(d).tunnelIsHop);
+  const decrementsTtl = getDirectors(lab).every((d) => getDriver(d).tunnelDecrementsTtl);
   return defineTrafficCheck(
     `${service.mode}.ttl`,
     service,
@@ -45,7 +45,7 @@ export function buildTunnelTtlCheck(lab: Lab, service: Service, traffic: () => P
           originalTtl !== undefined &&
           (arrived.length > 0 || findLocalConnections(lab, service, batch).length > 0) &&
           arrived.every(hasExpectedTtl),
-        seen: formatTally(descriptions),
+        actual: formatTally(descriptions),
         evidence: lab.segments.map((s) => `${s.name}.pcap (${TUNNEL_FILTER})`),
         frames: selectEvidenceFrames(
           [...(first ? [first] : []), ...arrived],
@@ -67,24 +67,24 @@ const LARGE_REQUEST_TIMEOUT_MS = 9000;
  * director must report to the client.
  */
 export function buildTunnelMtuCheck(lab: Lab, service: Service): CheckSpec {
-  const payloadBytes = getServiceApp(service).big ?? 0;
+  const payloadBytes = getServiceApp(service).largeResponseBytes ?? 0;
   return {
     id: `${service.mode}.mtu`,
     subject: service.name,
-    promise: `a ${payloadBytes}-byte POST and response arrive intact; the director reports the path MTU to the client, and no packet exceeds its link's MTU`,
-    within: 0,
-    every: 0,
-    look: async (testbed) => {
-      const startUs = await testbed.newestPacket();
+    expected: `a ${payloadBytes}-byte POST and response arrive intact; the director reports the path MTU to the client, and no packet exceeds its link's MTU`,
+    timeoutMs: 0,
+    intervalMs: 0,
+    observe: async (testbed) => {
+      const startUs = await testbed.flushCapture();
       const [upload] = await sendRequests(testbed, service, {
         count: 1,
-        post: payloadBytes,
-        timeout: LARGE_REQUEST_TIMEOUT_MS,
+        postBytes: payloadBytes,
+        timeoutMs: LARGE_REQUEST_TIMEOUT_MS,
       });
       const [download] = await sendRequests(testbed, service, {
         count: 1,
         path: '/big',
-        timeout: LARGE_REQUEST_TIMEOUT_MS,
+        timeoutMs: LARGE_REQUEST_TIMEOUT_MS,
       });
       const packets = await testbed.packetsSince(startUs + 1);
       if (packets.length === 0) throw new ObservationError('no packets were captured');
@@ -114,7 +114,7 @@ export function buildTunnelMtuCheck(lab: Lab, service: Service): CheckSpec {
       const usesFullMtu = tooLarge.length === 0 && (clientMtuFits || largest > pathMtu - 100);
       return {
         ok: intact && (icmpToClients.length > 0 || clientMtuFits || clientKnowsMtu) && usesFullMtu,
-        seen: `POST ${upload?.status === 200 && upload.unsent === 0 ? 'complete' : `stuck with ${upload?.unsent || 'all'} bytes unacknowledged`}, ${download?.bytes ?? 0}-byte response; ${icmpToClients.length > 0 ? `path MTU reported: ${[...new Set(icmpToClients.map((p) => `${p.mtu} bytes by ${p.src}`))].join(', ')}` : `no path MTU reported to the client${clientMtuFits || clientKnowsMtu ? ' (its packets already fit)' : ''}`}; the largest outer packet within the MTU was ${largest} bytes${tooLarge.length > 0 ? `; too large: ${formatTally(tooLarge.map((p) => `${p.length} on ${p.segment}`))}` : ''}`,
+        actual: `POST ${upload?.status === 200 && upload.unsent === 0 ? 'complete' : `stuck with ${upload?.unsent || 'all'} bytes unacknowledged`}, ${download?.bytes ?? 0}-byte response; ${icmpToClients.length > 0 ? `path MTU reported: ${[...new Set(icmpToClients.map((p) => `${p.mtu} bytes by ${p.src}`))].join(', ')}` : `no path MTU reported to the client${clientMtuFits || clientKnowsMtu ? ' (its packets already fit)' : ''}`}; the largest outer packet within the MTU was ${largest} bytes${tooLarge.length > 0 ? `; too large: ${formatTally(tooLarge.map((p) => `${p.length} on ${p.segment}`))}` : ''}`,
         evidence: lab.segments.map((s) => `${s.name}.pcap (${TUNNEL_FILTER} || icmp.type == 3)`),
       };
     },

@@ -38,9 +38,9 @@ function getReturnDirectors(lab: Lab, service: Service, batch: Traffic, realServ
 function partitionByGateway(
   lab: Lab,
   service: Service,
-): { behind: readonly RealServer[]; free: readonly RealServer[] } {
-  const viaDirector = service.reals.filter((r) => findReturnPathDirectors(lab, service, r.node).length > 0);
-  return { behind: viaDirector, free: service.reals.filter((r) => !viaDirector.includes(r)) };
+): { viaDirector: readonly RealServer[]; direct: readonly RealServer[] } {
+  const viaDirector = service.realServers.filter((r) => findReturnPathDirectors(lab, service, r.node).length > 0);
+  return { viaDirector, direct: service.realServers.filter((r) => !viaDirector.includes(r)) };
 }
 
 /** Returns the packets that these real servers sent. */
@@ -58,19 +58,19 @@ export function buildReturnCheck(
   lab: Lab,
   service: Service,
   traffic: GetTraffic,
-  rule: { promise: string; to: (batch: Traffic) => readonly string[] },
+  rule: { expected: string; to: (batch: Traffic) => readonly string[] },
 ): CheckSpec {
-  return defineTrafficCheck(`${service.mode}.return`, service, rule.promise, traffic, (testbed, batch) => {
+  return defineTrafficCheck(`${service.mode}.return`, service, rule.expected, traffic, (testbed, batch) => {
     const destinations = rule.to(batch);
     // An active director that is also a real server replies directly to the client.
     const activeNames = batch.directors.map((d) => d.name);
-    const realServers = service.reals.filter((r) => !activeNames.includes(r.node));
+    const realServers = service.realServers.filter((r) => !activeNames.includes(r.node));
     const observed = filterBySender(lab, realServers, findServerReplies(lab, service, batch));
     const wrong = observed.filter((p) => !destinations.includes(p.dst) || !isFrameToAny(lab, batch.directors, p));
-    const silent = findSilentServers(lab, service, batch, { reals: realServers, sent: observed });
+    const silent = findSilentServers(lab, service, batch, { realServers, sent: observed });
     return {
       ok: (observed.length > 0 || realServers.length === 0) && wrong.length === 0 && silent.length === 0,
-      seen: `${formatTally(observed.map((p) => `to ${p.dst} via ${testbed.nameOfMac(p.dstMac)}`))}${describeSilentServers(silent)}`,
+      actual: `${formatTally(observed.map((p) => `to ${p.dst} via ${testbed.describeMac(p.dstMac)}`))}${describeSilentServers(silent)}`,
       evidence: getPcapEvidence(observed, lab, service),
       frames: selectEvidenceFrames(observed, wrong),
     };
@@ -86,7 +86,7 @@ function describeSilentServers(silent: readonly string[]): string {
  * server's gateway.
  */
 export function buildDirectReturnChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly CheckSpec[] {
-  const { behind: viaDirector, free: direct } = partitionByGateway(lab, service);
+  const { viaDirector, direct } = partitionByGateway(lab, service);
   return [
     ...(direct.length > 0 ? [buildBypassCheck(lab, service, traffic, direct)] : []),
     ...(viaDirector.length > 0 ? [buildGatewayCheck(lab, service, traffic, viaDirector)] : []),
@@ -95,7 +95,8 @@ export function buildDirectReturnChecks(lab: Lab, service: Service, traffic: Get
 
 function buildBypassCheck(lab: Lab, service: Service, traffic: GetTraffic, direct: readonly RealServer[]): CheckSpec {
   const balancers = getDirectors(lab).map((d) => d.name);
-  const serverNames = direct.length < service.reals.length ? direct.map((r) => r.node).join(' and ') : 'real servers';
+  const serverNames =
+    direct.length < service.realServers.length ? direct.map((r) => r.node).join(' and ') : 'real servers';
   return defineTrafficCheck(
     `${service.mode}.bypass`,
     service,
@@ -113,12 +114,12 @@ function buildBypassCheck(lab: Lab, service: Service, traffic: GetTraffic, direc
         return directorMacs.includes(p.dstMac) && (server === undefined || direct.some((r) => r.node === server));
       });
       const descriptions = [...observed, ...throughDirector].map(
-        (p) => `${p.src} to ${p.dst} via ${testbed.nameOfMac(p.dstMac)}`,
+        (p) => `${p.src} to ${p.dst} via ${testbed.describeMac(p.dstMac)}`,
       );
-      const silent = findSilentServers(lab, service, batch, { reals: direct, sent: observed });
+      const silent = findSilentServers(lab, service, batch, { realServers: direct, sent: observed });
       return {
         ok: observed.length > 0 && wrong.length === 0 && throughDirector.length === 0 && silent.length === 0,
-        seen: `${formatTally(descriptions)}${describeSilentServers(silent)}`,
+        actual: `${formatTally(descriptions)}${describeSilentServers(silent)}`,
         evidence: getPcapEvidence(observed, lab, service),
         frames: selectEvidenceFrames([...observed, ...throughDirector], [...wrong, ...throughDirector]),
       };
@@ -154,10 +155,10 @@ function buildGatewayCheck(
           (p) => !isReply(service, batch, p) || !isFrameToAny(lab, gateways, p),
         );
       });
-      const silent = findSilentServers(lab, service, batch, { reals: viaDirector, sent: observed });
+      const silent = findSilentServers(lab, service, batch, { realServers: viaDirector, sent: observed });
       return {
         ok: observed.length > 0 && wrong.length === 0 && silent.length === 0,
-        seen: `${formatTally(observed.map((p) => `${p.src} to ${p.dst} via ${testbed.nameOfMac(p.dstMac)}`))}${describeSilentServers(silent)}`,
+        actual: `${formatTally(observed.map((p) => `${p.src} to ${p.dst} via ${testbed.describeMac(p.dstMac)}`))}${describeSilentServers(silent)}`,
         evidence: getPcapEvidence(observed, lab, service),
         frames: selectEvidenceFrames(observed, wrong),
       };
@@ -173,7 +174,7 @@ export function buildClientReplyCheck(
   lab: Lab,
   service: Service,
   traffic: GetTraffic,
-  from: ForwardingPath['reply'],
+  from: ForwardingPath['replySender'],
 ): CheckSpec {
   const id = `${service.mode}.reply`;
   const expected = `the client gets every reply from ${describeServiceEndpoints(service)}`;
@@ -184,7 +185,9 @@ export function buildClientReplyCheck(
     );
     return {
       ok: observed.length > 0 && wrong.length === 0,
-      seen: formatTally(observed.map((p) => `${formatEndpoint(p.src, p.srcPort)} from ${testbed.nameOfMac(p.srcMac)}`)),
+      actual: formatTally(
+        observed.map((p) => `${formatEndpoint(p.src, p.srcPort)} from ${testbed.describeMac(p.srcMac)}`),
+      ),
       evidence: getPcapEvidence(observed, lab, service),
       frames: selectEvidenceFrames(observed, wrong),
     };
@@ -207,14 +210,16 @@ export function buildClientReplyCheck(
         return !getDirectors(lab).some((d) => d.name !== server && getNodeMacs(d).includes(p.srcMac));
       });
       const lost = await describeDroppedReplies(testbed, service, batch);
-      return { ...verdict, ok: verdict.ok && lost.length === 0, seen: [verdict.seen, ...lost].join('; ') };
+      return { ...verdict, ok: verdict.ok && lost.length === 0, actual: [verdict.actual, ...lost].join('; ') };
     },
   );
 }
 
 function describeExpectedSender(lab: Lab, service: Service): string {
-  const { behind: viaDirector, free: direct } = partitionByGateway(lab, service);
-  const servingDirectors = service.reals.filter((r) => getNode(lab, r.node).kind === 'director').map((r) => r.node);
+  const { viaDirector, direct } = partitionByGateway(lab, service);
+  const servingDirectors = service.realServers
+    .filter((r) => getNode(lab, r.node).kind === 'director')
+    .map((r) => r.node);
   if (direct.length === 0) return "sent by the real server's gateway director";
   const exceptions = [
     ...(servingDirectors.length > 0 ? ['as a real server itself'] : []),
@@ -228,7 +233,7 @@ async function describeDroppedReplies(testbed: Testbed, service: Service, batch:
   const { lab } = testbed;
   const reached = findClientReplies(service, batch.client, batch.packets).map((p) => formatEndpoint(p.dst, p.dstPort));
   const descriptions: string[] = [];
-  for (const realServer of partitionByGateway(lab, service).behind) {
+  for (const realServer of partitionByGateway(lab, service).viaDirector) {
     const sent = filterBySender(lab, [realServer], findServerReplies(lab, service, batch));
     for (const director of getReturnDirectors(lab, service, batch, realServer.node)) {
       const delivered = sent.filter((p) => getNodeMacs(director, lab).includes(p.dstMac));

@@ -19,23 +19,23 @@ const ROUNDS = 4;
  * of five.
  */
 export function buildLargeTransferCheck(lab: Lab, service: Service): CheckSpec {
-  const payloadBytes = getServiceApp(service).big ?? 0;
+  const payloadBytes = getServiceApp(service).largeResponseBytes ?? 0;
   const inOrder = !canReorderPackets(lab);
   return {
     id: 'service.integrity',
     subject: service.name,
-    promise: `${payloadBytes}-byte POSTs and responses arrive intact${inOrder ? `, with packet loss in at most one of ${ROUNDS} rounds` : ''}`,
-    within: 0,
-    every: 0,
-    look: async (testbed) => {
+    expected: `${payloadBytes}-byte POSTs and responses arrive intact${inOrder ? `, with packet loss in at most one of ${ROUNDS} rounds` : ''}`,
+    timeoutMs: 0,
+    intervalMs: 0,
+    observe: async (testbed) => {
       const rounds: LargeTransfer[] = [];
       const countLossyRounds = () => rounds.filter((r) => inOrder && r.lost > 0).length;
       do rounds.push(await sendLargeRequests(testbed, service, payloadBytes));
       while (rounds.every(isTransferIntact) && countLossyRounds() === 1 && rounds.length < ROUNDS);
       return {
         ok: rounds.every(isTransferIntact) && countLossyRounds() < 2,
-        seen: rounds
-          .map((r) => [...r.parts.map((p) => p.words), ...(inOrder ? [describeLoss(r)] : [])].join('; '))
+        actual: rounds
+          .map((r) => [...r.parts.map((p) => p.description), ...(inOrder ? [describeLoss(r)] : [])].join('; '))
           .join('; then '),
       };
     },
@@ -69,10 +69,10 @@ export async function sendLargeRequests(
   service: Service,
   payloadBytes: number,
 ): Promise<LargeTransfer> {
-  const count = Math.min(4 * service.reals.length, MAX_LARGE_REQUESTS);
-  const startUs = await testbed.newestPacket();
+  const count = Math.min(4 * service.realServers.length, MAX_LARGE_REQUESTS);
+  const startUs = await testbed.flushCapture();
   const downloads = await sendRequests(testbed, service, { count, path: '/big' });
-  const uploads = await sendRequests(testbed, service, { count, post: payloadBytes });
+  const uploads = await sendRequests(testbed, service, { count, postBytes: payloadBytes });
   const suspectPorts = [...downloads, ...uploads].filter((r) => r.lost).map((r) => r.port);
   const packets = suspectPorts.length === 0 ? [] : await testbed.packetsSince(startUs + 1);
   const client = getPrimaryClient(testbed.lab, service);
@@ -94,13 +94,13 @@ export async function sendLargeRequests(
 
 /** Returns the shortest time between a client's opening packet and the reply. */
 function minRoundTripUs(client: LabNode, packets: readonly Packet[], arrived: readonly TransportPacket[]): number {
-  const firstReplyUsByPort = new Map([...arrived].reverse().map((p) => [p.dstPort, p.at]));
+  const firstReplyUsByPort = new Map([...arrived].reverse().map((p) => [p.dstPort, p.timeUs]));
   const opening = packets.filter(
     (p): p is TransportPacket => opensConnection(p) && getNodeMacs(client).includes(p.srcMac),
   );
   const timesUs = opening.flatMap((p) => {
     const replyUs = firstReplyUsByPort.get(p.srcPort) ?? 0;
-    return replyUs < p.at ? [] : [replyUs - p.at];
+    return replyUs < p.timeUs ? [] : [replyUs - p.timeUs];
   });
   return Math.min(...timesUs);
 }
@@ -115,16 +115,16 @@ export function wasOnlyReordered(arrived: readonly TransportPacket[], port: numb
   const precedes = (p: TcpPacket, other: TcpPacket) => ((p.seq - other.seq) | 0) < 0;
   for (const [i, late] of received.entries()) {
     const overtaking = received.slice(0, i).find((p) => precedes(late, p));
-    if (overtaking) return late.at - overtaking.at < roundTripUs / 2;
+    if (overtaking) return late.timeUs - overtaking.timeUs < roundTripUs / 2;
   }
   return false;
 }
 
 export interface PartialObservation {
   readonly ok: boolean;
-  readonly words: string;
+  readonly description: string;
 }
 
 function evaluateIntactCount(label: string, count: number, intact: number): PartialObservation {
-  return { ok: intact === count, words: `${intact} of ${count} ${label} intact` };
+  return { ok: intact === count, description: `${intact} of ${count} ${label} intact` };
 }

@@ -30,7 +30,7 @@ export interface BisectOptions extends LabOptions {
 /** The `git bisect` verdict on a commit, with the reason. */
 interface CommitResult {
   readonly verdict: 'good' | 'bad' | 'skip';
-  readonly why: string;
+  readonly reason: string;
 }
 
 /** The lab that tests each commit, and the user's build command with its repository. */
@@ -60,9 +60,9 @@ export async function runBisect(argument: string, command: readonly string[], fl
     const images = new Set<string>();
     const verdicts = new Map<string, CommitResult['verdict']>();
     const testCurrentCommit = async () => {
-      const { verdict, why: reason } = await testCommit(session, job, images);
+      const { verdict, reason } = await testCommit(session, job, images);
       if (session.signal.aborted) throw INTERRUPTED;
-      verdicts.set(repository.id('HEAD'), verdict);
+      verdicts.set(repository.resolveCommit('HEAD'), verdict);
       print(`${verdict.padEnd(4)}  ${escapeToSingleLine(repository.describe('HEAD'))}: ${reason}`);
       return verdict;
     };
@@ -71,9 +71,9 @@ export async function runBisect(argument: string, command: readonly string[], fl
       let outcome = parseBisectOutcome(gitOutput);
       for (; !outcome; outcome = parseBisectOutcome(gitOutput)) {
         if (session.signal.aborted) throw INTERRUPTED;
-        gitOutput = repository.say(await testCurrentCommit());
+        gitOutput = repository.mark(await testCurrentCommit());
       }
-      return await reportFirstBadCommit(repository, outcome.first, options, verdicts, testCurrentCommit);
+      return await reportFirstBadCommit(repository, outcome.firstBad, options, verdicts, testCurrentCommit);
     } finally {
       if (session.signal.aborted) print(formatResumeHint(verdicts, options));
       repository.reset();
@@ -95,8 +95,8 @@ export function truncateScenario(lab: Lab, check: string): Lab {
   throw new Failure('no-such-check', {
     lab: lab.name,
     check,
-    near: findClosestMatch(check, available),
-    there: available,
+    suggestion: findClosestMatch(check, available),
+    available,
   });
 }
 
@@ -127,7 +127,7 @@ async function reportFirstBadCommit(
     ...([...verdicts.values()].includes('good') ? [] : [['good', good] as const]),
   ];
   for (const [expected, revision] of untestedEndpoints) {
-    repository.visit(revision);
+    repository.checkout(revision);
     const actual = await testCurrentCommit();
     if (actual === expected) continue;
     const description = actual === 'skip' ? 'cannot be evaluated' : actual === 'good' ? 'passes' : 'fails';
@@ -145,24 +145,16 @@ async function testCommit(
   images: Set<string>,
 ): Promise<CommitResult> {
   const buildError = await build(folder, command, session.signal);
-  if (buildError !== undefined) return { verdict: 'skip', why: buildError };
+  if (buildError !== undefined) return { verdict: 'skip', reason: buildError };
   applyBuildOverrides(options);
   const found = await findLab(session, argument, options);
   const lab = truncateScenario(found.lab, options.check);
-  const { runs: alreadyRunning } = found;
+  const { alreadyRunning } = found;
   if (alreadyRunning) throw new Failure('bisected-lab-runs', { lab: lab.name });
   for (const tag of getCustomImageTags(lab)) if (!(await session.engine.hasImage(tag))) images.add(tag);
   const report = mkdtempSync(join(tmpdir(), 'lvslab-bisect-'));
   try {
-    const run = {
-      lab,
-      argument,
-      runs: alreadyRunning,
-      report,
-      keep: false,
-      bail: false,
-      bootDeadline: options.timeout,
-    };
+    const run = { lab, argument, alreadyRunning, report, keep: false, bail: false, bootTimeoutMs: options.timeout };
     const tested = await testUntilConclusive(
       session.engine,
       run,
@@ -185,17 +177,20 @@ export function classifyCommit(
 ): CommitResult {
   const errorSummary = escapeToSingleLine((error ?? '').split('\n')[0] ?? '');
   if (check === STARTUP_CHECK) {
-    if (error === undefined) return { verdict: 'good', why: 'the lab started' };
-    return { verdict: ending === 'failed' ? 'bad' : 'skip', why: errorSummary };
+    if (error === undefined) return { verdict: 'good', reason: 'the lab started' };
+    return { verdict: ending === 'failed' ? 'bad' : 'skip', reason: errorSummary };
   }
   const checkResults = results.filter((r) => r.id === check);
   const failed = checkResults.find((r) => r.verdict === 'failed');
-  if (failed) return { verdict: 'bad', why: `${failed.subject}: ${escapeToSingleLine(failed.actual)}` };
+  if (failed) return { verdict: 'bad', reason: `${failed.subject}: ${escapeToSingleLine(failed.actual)}` };
   const undecided = checkResults.find((r) => r.verdict !== 'passed');
   if (undecided)
-    return { verdict: 'skip', why: `${check} is ${undecided.verdict}: ${escapeToSingleLine(undecided.actual)}` };
-  if (checkResults.length > 0) return { verdict: 'good', why: `${check} passed` };
-  return { verdict: 'skip', why: `the test did not reach ${check}${errorSummary === '' ? '' : `: ${errorSummary}`}` };
+    return { verdict: 'skip', reason: `${check} is ${undecided.verdict}: ${escapeToSingleLine(undecided.actual)}` };
+  if (checkResults.length > 0) return { verdict: 'good', reason: `${check} passed` };
+  return {
+    verdict: 'skip',
+    reason: `the test did not reach ${check}${errorSummary === '' ? '' : `: ${errorSummary}`}`,
+  };
 }
 
 /** Runs the user's build command with its output on stderr. Returns an error message if the build fails. */

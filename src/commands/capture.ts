@@ -32,12 +32,12 @@ export async function runCapture(
         ? undefined
         : createWriteStream(write, { fd: openRestricted(write, 'w', PRIVATE_MODES.file) });
     const writeFailure = new Promise<never>((_, reject) => {
-      file?.once('error', (error) => reject(new Failure('no-access', { path: write ?? '', said: error.message })));
+      file?.once('error', (error) => reject(new Failure('no-access', { path: write ?? '', output: error.message })));
     });
     const captured = execAttached(engine, container, argv, {
       tty: false,
-      errorsTo: createSanitizedStream('stderr'),
-      ...(file ? { to: file } : write === undefined ? { to: createSanitizedStream('stdout') } : {}),
+      stderr: createSanitizedStream('stderr'),
+      ...(file ? { stdout: file } : write === undefined ? { stdout: createSanitizedStream('stdout') } : {}),
     });
     const code = await Promise.race([captured, writeFailure]);
     if (file) await new Promise((done) => file.end(done));
@@ -56,5 +56,5 @@ async function validateFilter(engine: Engine, container: string, argv: readonly 
   const { code, stderr } = await engine.exec(container, [...argv.slice(0, argsStart), '-d', ...argv.slice(argsStart)]);
   if (code === 0) return;
   const message = stderr.split('\n').findLast((line) => line.startsWith('tcpdump: ')) ?? stderr;
-  throw new Failure('capture-refused', { said: message.replace('tcpdump: ', '').trim() });
+  throw new Failure('capture-refused', { output: message.replace('tcpdump: ', '').trim() });
 }

@@ -21,7 +21,7 @@ import { Probe } from '../scenario/probe.ts';
  */
 export async function runCompare(before: string, after: string, options: { readonly json?: boolean }): Promise<number> {
   const [beforeReports, afterReports] = [readReports(before), readReports(after)];
-  const comparison = compareReports(beforeReports, afterReports, Probe.everyMs);
+  const comparison = compareReports(beforeReports, afterReports, Probe.defaultIntervalMs);
   if (options.json) printJson({ before: getLabNames(beforeReports), after: getLabNames(afterReports), ...comparison });
   else print(formatComparison([before, beforeReports], [after, afterReports], comparison));
   return comparison.changes.some((c) => c.direction === 'worse') ? EXIT_CODES.failed : EXIT_CODES.ok;

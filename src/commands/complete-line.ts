@@ -14,10 +14,10 @@ export type CompletionTarget =
   /** A value to look up in a lab or the file system. `prefix` precedes it in the same word, as in `--fault=`. */
   | {
       readonly kind: 'thing';
-      readonly thing: CompletionSource;
+      readonly source: CompletionSource;
       /** The positional arguments typed so far. */
-      readonly given: readonly string[];
-      readonly before: string;
+      readonly positionals: readonly string[];
+      readonly prefix: string;
     };
 
 const NOTHING: CompletionTarget = { kind: 'words', words: [] };
@@ -37,8 +37,8 @@ export function findCompletionTarget(
   if (!found) return NOTHING;
   if ('run' in found) return findTargetInCommand(found, rest);
   const [second = '', ...more] = rest;
-  if (more.length === 0) return { kind: 'words', words: found.verbs.map(toCandidate) };
-  const command = found.verbs.find((v) => v.name === second);
+  if (more.length === 0) return { kind: 'words', words: found.commands.map(toCandidate) };
+  const command = found.commands.find((v) => v.name === second);
   return command ? findTargetInCommand(command, more) : NOTHING;
 }
 
@@ -50,57 +50,65 @@ function toCandidate({ name, summary }: CliCommand | CommandGroup): CompletionCa
 
 /** Parser state after the words that precede the cursor. */
 interface ParseState {
-  readonly given: string[];
+  readonly positionals: string[];
   readonly flags: Set<Flag<unknown>>;
   /** The flag that expects a value next. A variadic flag may also be followed by another flag. */
-  open: Flag<unknown> | undefined;
+  pendingFlag: Flag<unknown> | undefined;
   /** Whether all remaining words are positional. */
-  plain: boolean;
+  onlyPositionals: boolean;
   /** A second `--` is a positional argument. */
-  ended: boolean;
+  sawDoubleDash: boolean;
 }
 
 function findTargetInCommand(command: CliCommand, words: readonly string[]): CompletionTarget {
   const flags = Object.values(command.flags);
-  const state: ParseState = { given: [], flags: new Set(), open: undefined, plain: false, ended: false };
+  const state: ParseState = {
+    positionals: [],
+    flags: new Set(),
+    pendingFlag: undefined,
+    onlyPositionals: false,
+    sawDoubleDash: false,
+  };
   for (const word of words.slice(0, -1)) consumeWord(command, flags, state, word);
   const last = words.at(-1) ?? '';
-  const isVariadic = state.open?.option.variadic === true;
-  if (state.open && !(isVariadic && last.startsWith('-'))) return getFlagValueTarget(state.open, state.given, '');
-  if (!state.plain && last.startsWith('-')) {
+  const isVariadic = state.pendingFlag?.option.variadic === true;
+  if (state.pendingFlag && !(isVariadic && last.startsWith('-')))
+    return getFlagValueTarget(state.pendingFlag, state.positionals, '');
+  if (!state.onlyPositionals && last.startsWith('-')) {
     const [name, value] = last.split('=', 2);
     const flag = value === undefined ? undefined : flags.find((f) => f.option.long === name);
-    if (flag && takesValue(flag)) return getFlagValueTarget(flag, state.given, `${name}=`);
+    if (flag && takesValue(flag)) return getFlagValueTarget(flag, state.positionals, `${name}=`);
     return { kind: 'words', words: [...getUnusedFlags(flags, state.flags), ...HELP] };
   }
   const declared: readonly Argument<unknown>[] = Object.values(command.arguments);
-  const next = declared[state.given.length] ?? (declared.at(-1)?.form.includes('...') ? declared.at(-1) : undefined);
+  const next =
+    declared[state.positionals.length] ?? (declared.at(-1)?.syntax.includes('...') ? declared.at(-1) : undefined);
   if (!next) return { kind: 'words', words: getUnusedFlags(flags, state.flags) };
-  return { kind: 'thing', thing: next.completes, given: state.given, before: '' };
+  return { kind: 'thing', source: next.completes, positionals: state.positionals, prefix: '' };
 }
 
 function consumeWord(command: CliCommand, flags: readonly Flag<unknown>[], state: ParseState, word: string): void {
-  if (state.open && !word.startsWith('-')) {
-    if (!state.open.option.variadic) state.open = undefined;
+  if (state.pendingFlag && !word.startsWith('-')) {
+    if (!state.pendingFlag.option.variadic) state.pendingFlag = undefined;
     return;
   }
-  state.open = undefined;
-  if (word === '--' && !state.ended) {
-    state.ended = true;
-    state.plain = true;
+  state.pendingFlag = undefined;
+  if (word === '--' && !state.sawDoubleDash) {
+    state.sawDoubleDash = true;
+    state.onlyPositionals = true;
     return;
   }
-  if (state.plain || !word.startsWith('-') || word === '-') {
-    state.given.push(word);
+  if (state.onlyPositionals || !word.startsWith('-') || word === '-') {
+    state.positionals.push(word);
     // The remaining words are passed through to the command in the node.
-    if (command.passThrough) state.plain = true;
+    if (command.passThrough) state.onlyPositionals = true;
     return;
   }
   const [name, value] = word.split('=', 2);
   const flag = flags.find(({ option }) => option.long === name || option.short === name);
   if (!flag) return;
   state.flags.add(flag);
-  if (takesValue(flag) && value === undefined) state.open = flag;
+  if (takesValue(flag) && value === undefined) state.pendingFlag = flag;
 }
 
 function takesValue({ option }: Flag<unknown>): boolean {
@@ -123,5 +131,5 @@ function getFlagValueTarget(
 ): CompletionTarget {
   if (option.argChoices)
     return { kind: 'words', words: option.argChoices.map((word) => ({ word: `${prefix}${word}`, help: '' })) };
-  return { kind: 'thing', thing: completes, given: positionals, before: prefix };
+  return { kind: 'thing', source: completes, positionals, prefix };
 }

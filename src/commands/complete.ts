@@ -16,8 +16,8 @@ const SHELL_SAFE_WORD = /^[\w./:@+=%,-]+$/;
 export async function runComplete(words: readonly string[]): Promise<number> {
   const target = findCompletionTarget(words, cliCommands);
   const typed = words.at(-1) ?? '';
-  const { how: mode, candidates } = await getCompletions(target, typed).catch(() => ({
-    how: 'words' as CompletionMode,
+  const { mode, candidates } = await getCompletions(target, typed).catch(() => ({
+    mode: 'words' as CompletionMode,
     candidates: [],
   }));
   const matches = candidates.filter(({ word }) => word.startsWith(typed) && SHELL_SAFE_WORD.test(word));
@@ -27,26 +27,27 @@ export async function runComplete(words: readonly string[]): Promise<number> {
 }
 
 interface Completions {
-  readonly how: CompletionMode;
+  readonly mode: CompletionMode;
   readonly candidates: readonly CompletionCandidate[];
 }
 
 async function getCompletions(target: CompletionTarget, typed: string): Promise<Completions> {
-  if (target.kind === 'words') return { how: 'words', candidates: target.words };
-  const { thing: source, given: positionals, before: prefix } = target;
+  if (target.kind === 'words') return { mode: 'words', candidates: target.words };
+  const { source, positionals, prefix } = target;
   const value = typed.slice(prefix.length);
-  if (source === 'file' || source === 'folder') return { how: source === 'file' ? 'files' : 'folders', candidates: [] };
+  if (source === 'file' || source === 'folder')
+    return { mode: source === 'file' ? 'files' : 'folders', candidates: [] };
   const candidates = await lookUpCandidates(target, value);
   const isPath = (source === 'lab' || source === 'lab or running lab') && /[./]/.test(value);
   const unused = candidates.filter(({ word }) => !positionals.includes(word));
   return {
-    how: isPath ? 'files' : unused.some(({ word }) => word.endsWith(':')) ? 'parts' : 'words',
+    mode: isPath ? 'files' : unused.some(({ word }) => word.endsWith(':')) ? 'parts' : 'words',
     candidates: unused.map(({ word, help }) => ({ word: `${prefix}${word}`, help })),
   };
 }
 
 async function lookUpCandidates(
-  { thing: source, given: positionals }: CompletionTarget & { kind: 'thing' },
+  { source, positionals }: CompletionTarget & { kind: 'thing' },
   typed: string,
 ): Promise<readonly CompletionCandidate[]> {
   if (source === 'nothing') return [];

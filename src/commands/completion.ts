@@ -17,14 +17,14 @@ const END_MARKER = '# lab completion: end';
 interface InstallPaths {
   readonly script: string;
   /** The startup file that sources the script. fish does not need one. */
-  readonly loader?: string;
+  readonly rcFile?: string;
 }
 
 function getInstallPaths(shell: CompletionShell): InstallPaths {
   const home = homedir();
   const data = join(process.env['XDG_DATA_HOME'] ?? join(home, '.local', 'share'), 'lvslab');
-  if (shell === 'bash') return { script: join(data, 'lab.bash'), loader: join(home, '.bashrc') };
-  if (shell === 'zsh') return { script: join(data, 'lab.zsh'), loader: join(process.env['ZDOTDIR'] ?? home, '.zshrc') };
+  if (shell === 'bash') return { script: join(data, 'lab.bash'), rcFile: join(home, '.bashrc') };
+  if (shell === 'zsh') return { script: join(data, 'lab.zsh'), rcFile: join(process.env['ZDOTDIR'] ?? home, '.zshrc') };
   const config = process.env['XDG_CONFIG_HOME'] ?? join(home, '.config');
   return { script: join(config, 'fish', 'completions', 'lab.fish') };
 }
@@ -37,7 +37,7 @@ export async function installCompletion(options: {
   const loginShell = basename(process.env['SHELL'] ?? '');
   const shell = options.shell ?? SHELLS.find((s) => s === loginShell);
   if (!shell) throw new Failure('unknown-shell', { shell: loginShell, shells: SHELLS });
-  const { script, loader: rcFile } = getInstallPaths(shell);
+  const { script, rcFile } = getInstallPaths(shell);
   const lines = options.uninstall ? remove(script, rcFile) : add(shell, script, rcFile);
   print(lines.join('\n'));
   return EXIT_CODES.ok;

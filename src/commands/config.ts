@@ -33,7 +33,7 @@ export async function runConfigList({ json }: { readonly json?: boolean }): Prom
     print(
       formatColumns([
         ['SETTING', 'VALUE', 'SOURCE', 'DESCRIPTION'],
-        ...rows.map((r) => [r.name, r.value ?? '', r.from ?? '', `${r.means} ($${r.env})`]),
+        ...rows.map((r) => [r.name, r.value ?? '', r.from ?? '', `${r.description} ($${r.env})`]),
       ]),
     );
   return EXIT_CODES.ok;
@@ -51,9 +51,9 @@ export async function runConfigGet(input: string): Promise<number> {
 /** Returns why a custom build or kernel is unusable, or undefined if it is usable or can only be checked later. */
 function validateSetting(name: SettingName, value: string): string | undefined {
   const checks: Partial<Record<SettingName, () => string | undefined>> = {
-    keepalived: () => drivers[DEFAULT_DRIVER].missing(),
+    keepalived: () => drivers[DEFAULT_DRIVER].checkBuild(),
     frr: validateCustomFrr,
-    qemu: () => kernels[CUSTOMIZABLE_KERNEL].missing?.(),
+    qemu: () => kernels[CUSTOMIZABLE_KERNEL].validateCustomBuild?.(),
   };
   // The setting for a driver's custom build is named after the driver.
   const driver = DRIVERS.find((d) => d === name);
@@ -61,7 +61,7 @@ function validateSetting(name: SettingName, value: string): string | undefined {
   const previous = process.env[env];
   process.env[env] = value;
   try {
-    return driver ? drivers[driver].missing() : checks[name]?.();
+    return driver ? drivers[driver].checkBuild() : checks[name]?.();
   } finally {
     if (previous === undefined) delete process.env[env];
     else process.env[env] = previous;
@@ -78,7 +78,7 @@ export async function runConfigSet(input: string, value: string): Promise<number
     path === 'always' || (path === 'if like one' && /^\.{0,2}\//.test(value)) ? resolve(value) : value;
   const isOverridden = getEffectiveSettings().some((s) => s.name === name && s.from === env);
   const reason = validateSetting(name, storedValue);
-  if (reason !== undefined) throw new Failure('bad-setting', { name, why: reason });
+  if (reason !== undefined) throw new Failure('bad-setting', { name, reason });
   writeSettings({ ...readSettings(), [name]: storedValue });
   const overrideNote = isOverridden ? `; currently overridden by $${env}` : '';
   print(`${name} set to ${storedValue} (${getSettingsPath()})${overrideNote}`);

@@ -19,7 +19,7 @@ export async function runDocs(word: string | undefined): Promise<number> {
   const page = PAGE_PREFIXES.map((prefix) => `${prefix}${name}`).find((candidate) => pages.includes(candidate));
   if (word !== undefined && page === undefined) {
     const topics = pages.map((candidate) => candidate.replace(/^(mode|scheduler|fault|check|lab|document)-/, ''));
-    throw new Failure('no-docs-page', { word, words: topics });
+    throw new Failure('no-docs-page', { page: word, pages: topics });
   }
   return openPage(join(SITE_DIR, `${page}.html`));
 }

@@ -27,7 +27,7 @@ export async function runLabDoctor(argument: string, options: LabOptions & { jso
     const engineError = await probeContainerCreation(engine);
     if (engineError) throw engineError;
     const chosen = await explainKernels(engine, lab, (image) => ensure([image]));
-    return [...chosen].map(([node, { kernel, why: reason }]) => ({ node, kernel, reason }));
+    return [...chosen].map(([node, { kernel, reason }]) => ({ node, kernel, reason }));
   });
   if (options.json) printJson(rows);
   else print(formatColumns([['NODE', 'KERNEL', 'WHY'], ...rows.map((r) => [r.node, r.kernel, r.reason])]));
@@ -47,16 +47,16 @@ export async function runDoctor(options: { json?: boolean; refresh?: boolean; dp
     const names = engineError ? [] : (Object.keys(kernels) as KernelName[]);
     const choices = [];
     for (const [driver, name] of Object.values(drivers).flatMap((d) => names.map((n) => [d, n] as const))) {
-      if (kernels[name].own && !driver.ownKernels) continue;
-      const missing = driver.missing() ?? kernels[name].missing?.();
+      if (kernels[name].isGuest && !driver.supportsGuestKernels) continue;
+      const missing = driver.checkBuild() ?? kernels[name].validateCustomBuild?.();
       choices.push({
         name,
         driver: driver.name,
         ...(missing !== undefined
-          ? { usable: false, version: '', why: missing }
+          ? { usable: false, version: '', reason: missing }
           : (await engine.hasImage(getImageTag(getImageWithKernel(name, driver))))
-            ? await probeKernel(engine, name, driver, { again: options.refresh ?? false })
-            : { usable: false, version: '', why: 'not probed: its image is not built (`lab images build --all`)' }),
+            ? await probeKernel(engine, name, driver, { skipCache: options.refresh ?? false })
+            : { usable: false, version: '', reason: 'not probed: its image is not built (`lab images build --all`)' }),
       });
     }
     const disk = statfsSync(tmpdir());
@@ -64,10 +64,10 @@ export async function runDoctor(options: { json?: boolean; refresh?: boolean; dp
       refused: engineError,
       engine: info,
       images,
-      umlPackage: (await engine.image(getImageTag(NODE_IMAGE)))?.labels[LABEL.uml],
+      umlPackage: (await engine.inspectImage(getImageTag(NODE_IMAGE)))?.labels[LABEL.uml],
       kernels: choices,
       builds: Object.values(drivers).flatMap((d) =>
-        d.broughtFrom ? [{ driver: d.name, from: d.broughtFrom(), missing: d.missing() }] : [],
+        d.describeBuild ? [{ driver: d.name, from: d.describeBuild(), missing: d.checkBuild() }] : [],
       ),
       auto: choices.find((k) => k.usable && k.driver === DEFAULT_DRIVER)?.name,
       settings: getEffectiveSettings(),
@@ -92,7 +92,7 @@ export async function runDoctor(options: { json?: boolean; refresh?: boolean; dp
           .filter(hasDriverBuild)
           .map((k) => [
             `kernel ${k.name}${k.driver === DEFAULT_DRIVER ? '' : ` with ${k.driver}`}`,
-            `${k.usable ? 'usable' : 'not usable'}${k.version && k.usable ? ` (${k.version})` : ''}: ${k.why}`,
+            `${k.usable ? 'usable' : 'not usable'}${k.version && k.usable ? ` (${k.version})` : ''}: ${k.reason}`,
           ]),
         ...diagnosis.builds.map((b) => [`${b.driver} build`, b.missing === undefined ? b.from : `none: ${b.missing}`]),
         [

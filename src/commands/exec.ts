@@ -18,7 +18,7 @@ export async function runExec(name: string, node: string, command: readonly stri
   try {
     const running = await requireRunningLab(engine, name);
     const container = await requireNodeContainer(running, node);
-    if (!container.running) throw new Failure('node-ended', { lab: name, node, up: formatUpCommand(running) });
+    if (!container.running) throw new Failure('node-ended', { lab: name, node, upCommand: formatUpCommand(running) });
     const tty = process.stdin.isTTY === true && process.stdout.isTTY === true;
     const argv = command[0] === '--' ? command.slice(1) : command;
     return await execAttached(engine, container.id, ['nodectl', 'exec', '--', ...argv], { tty });
@@ -35,7 +35,7 @@ export async function execAttached(
   engine: Engine,
   container: string,
   argv: readonly string[],
-  options: { tty: boolean; to?: Writable; errorsTo?: Writable },
+  options: { tty: boolean; stdout?: Writable; stderr?: Writable },
 ): Promise<number> {
   exitOnClosedStdout();
   const child = await startSignalableExec(engine, container, argv, {
@@ -46,8 +46,8 @@ export async function execAttached(
   try {
     process.stdin.pipe(child.stdin);
     await Promise.all([
-      forward(child.stdout, options.to ?? process.stdout),
-      forward(child.stderr, options.errorsTo ?? process.stderr),
+      forward(child.stdout, options.stdout ?? process.stdout),
+      forward(child.stderr, options.stderr ?? process.stderr),
     ]);
     return await child.exit;
   } finally {

@@ -27,7 +27,7 @@ function selectWalkthroughs(lab: Lab, serviceName: string | undefined): readonly
   if (services.length + rules.length === 0)
     throw new Failure('nothing-to-explain', {
       lab: lab.name,
-      wanted: serviceName,
+      requested: serviceName,
       names: [...lab.services, ...lab.snat].map((item) => item.name),
     });
   return [

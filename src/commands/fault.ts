@@ -35,7 +35,7 @@ export async function runFault(name: string | undefined, text: string | undefine
     }
     const fault = parseFaultOrThrow(executor.lab, text);
     const injectedAtUs = await injectPersistentFault(executor, fault);
-    print(`${new Date(injectedAtUs / 1000).toISOString()} ${faultDefinitions[fault.kind].words(fault)[0]}`);
+    print(`${new Date(injectedAtUs / 1000).toISOString()} ${faultDefinitions[fault.kind].describe(fault)[0]}`);
     return 0;
   });
 }
@@ -46,7 +46,7 @@ export async function runHeal(name: string, text: string | undefined, bootTimeou
     const executor = new LabExecutor(engine, await requireRunningLab(engine, name), signal);
     const fault = text === undefined ? undefined : parseFaultOrThrow(executor.lab, text);
     await healAll(executor, fault, bootTimeoutMs, (healed) => {
-      const timestamp = healed.at === undefined ? '' : `${new Date(healed.at / 1000).toISOString()} `;
+      const timestamp = healed.timeUs === undefined ? '' : `${new Date(healed.timeUs / 1000).toISOString()} `;
       print(`${timestamp}${healed.text}`);
     });
     return 0;

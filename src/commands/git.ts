@@ -9,7 +9,7 @@ export class GitRepository {
   constructor(folder: string) {
     this.folder = folder;
     const { status, stdout, stderr, error } = this.#git(['status', '--porcelain', '--untracked-files=no']);
-    if (error || status !== 0) throw new Failure('no-repository', { folder, said: error?.message ?? stderr.trim() });
+    if (error || status !== 0) throw new Failure('no-repository', { folder, output: error?.message ?? stderr.trim() });
     if (stdout !== '') throw new Failure('repository-changed', { folder, files: stdout.trimEnd().split('\n') });
     if (this.#git(['bisect', 'log']).status === 0) throw new Failure('repository-bisected', { folder });
   }
@@ -23,7 +23,7 @@ export class GitRepository {
   }
 
   /** Marks the current commit; git then checks out the next one. */
-  say(verdict: 'good' | 'bad' | 'skip'): string {
+  mark(verdict: 'good' | 'bad' | 'skip'): string {
     this.#clean();
     return this.#bisect(verdict);
   }
@@ -34,13 +34,13 @@ export class GitRepository {
     this.#bisect('reset');
   }
 
-  visit(revision: string): void {
+  checkout(revision: string): void {
     this.#clean();
     this.#git(['checkout', '--quiet', '--detach', revision]);
   }
 
   /** Returns the full commit hash of a revision. */
-  id(revision: string): string {
+  resolveCommit(revision: string): string {
     return this.#git(['rev-parse', `${revision}^{commit}`]).stdout.trim();
   }
 
@@ -61,7 +61,7 @@ export class GitRepository {
     const { status, stdout, stderr } = this.#git(['bisect', ...args]);
     // git exits with 2 when only skipped commits are left.
     if (status !== 0 && !stdout.includes(ONLY_SKIPPED))
-      throw new Failure('not-bisected', { folder: this.folder, said: `${stderr}${stdout}`.trim() });
+      throw new Failure('not-bisected', { folder: this.folder, output: `${stderr}${stdout}`.trim() });
     return stdout;
   }
 
@@ -79,8 +79,8 @@ const ONLY_SKIPPED = "There are only 'skip'ped commits left to test";
  * Parses `git bisect` output. Returns undefined while the bisection continues; `firstBad` is undefined if only skipped
  * commits remain.
  */
-export function parseBisectOutcome(output: string): { readonly first: string | undefined } | undefined {
+export function parseBisectOutcome(output: string): { readonly firstBad: string | undefined } | undefined {
   const [, first] = /^([0-9a-f]{40}) is the first bad commit/m.exec(output) ?? [];
-  if (first !== undefined) return { first };
-  return output.includes(ONLY_SKIPPED) ? { first: undefined } : undefined;
+  if (first !== undefined) return { firstBad: first };
+  return output.includes(ONLY_SKIPPED) ? { firstBad: undefined } : undefined;
 }

@@ -36,7 +36,7 @@ async function runTimed(work: (engine: Engine, log: (text: string) => void) => P
 /** @throws Failure if no registry is configured. */
 function requireRegistry(command: string, option: string | undefined): string {
   const registry = resolveRegistry(option);
-  if (registry === undefined) throw new Failure('no-registry', { verb: command });
+  if (registry === undefined) throw new Failure('no-registry', { command });
   return registry;
 }
 
@@ -145,7 +145,7 @@ export function runImagesPrune(): Promise<number> {
     const { removed, kept } = await pruneImages(engine, tags);
     const stageBytes = await pruneStages(engine);
     for (const { tag, bytes } of removed) log(`${tag} removed, ${formatMegabytes(bytes)}`);
-    for (const { tag, why: reason } of kept) log(`${tag} not removed: ${reason}`);
+    for (const { tag, reason } of kept) log(`${tag} not removed: ${reason}`);
     if (stageBytes > 0) log(`intermediate build stages removed, ${formatMegabytes(stageBytes)}`);
     const bytes = removed.reduce((sum, image) => sum + image.bytes, stageBytes);
     return `${pluralize(removed.length, 'image')} removed, ${formatMegabytes(bytes)} including shared layers`;

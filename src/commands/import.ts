@@ -50,8 +50,7 @@ export async function runImport(
   if (guesses.length > 0) print(`\nassumptions (${guesses.length}); review them in the lab file:`);
   for (const { line, text } of guesses) print(`  ${file}:${line} ${text}`);
   if (lost.length > 0) print('\nnot imported or not checked:');
-  for (const { place: location, text } of lost)
-    print(`  ${location ? `${formatConfigLocation(location)} ` : ''}${text}`);
+  for (const { location, text } of lost) print(`  ${location ? `${formatConfigLocation(location)} ` : ''}${text}`);
   const loaded = readLabFile(file);
   const warnings = loaded.ok ? lintLab(loaded.value) : [];
   if (warnings.length > 0) print(`\n${formatLintWarnings(warnings)}`);

@@ -7,21 +7,21 @@ export const initCommand = defineCommand({
   summary: 'Create a lab from a template',
   arguments: { name: requiredArgument('<name>', 'Name of the new lab') },
   flags: {
-    mode: choiceFlag('--mode <mode>', 'Forwarding mode', TEMPLATE_MODES).standard(DEFAULT_MODE),
+    mode: choiceFlag('--mode <mode>', 'Forwarding mode', TEMPLATE_MODES).withDefault(DEFAULT_MODE),
     arm: choiceFlag(
       '--arm <arm>',
       'Topology: one-arm (a single segment) or two-arm (director between two segments)',
       TEMPLATE_ARMS,
-    ).standard('two'),
-    family: choiceFlag('--family <family>', 'IP version', TEMPLATE_FAMILIES).standard('4'),
-    protocol: choiceFlag('--protocol <protocol>', 'Transport protocol of the services', TEMPLATE_PROTOCOLS).standard(
+    ).withDefault('two'),
+    family: choiceFlag('--family <family>', 'IP version', TEMPLATE_FAMILIES).withDefault('4'),
+    protocol: choiceFlag('--protocol <protocol>', 'Transport protocol of the services', TEMPLATE_PROTOCOLS).withDefault(
       'tcp',
     ),
     ha: choiceFlag(
       '--ha <ha>',
       'High availability: a single director, or two that share the VIP',
       TEMPLATE_HA,
-    ).standard('none'),
+    ).withDefault('none'),
     dir: stringFlag('--dir <dir>', 'Output folder (default: labs/NAME)', 'folder'),
   },
   examples: [

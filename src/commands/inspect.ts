@@ -60,7 +60,7 @@ export async function runInspect(name: string, options: { json?: boolean }): Pro
   const { refused, ...view } = await withSession({ quiet: true }, async ({ engine, signal }) => {
     const running = await inspectDeployment(engine, name);
     if (running.containers.length === 0) await requireRunningLab(engine, name); // throws an error that lists the running labs
-    const { by: holder, unfinished, refused } = await peekIfAllowed(engine, running);
+    const { holder, unfinished, refused } = await peekIfAllowed(engine, running);
     const usableLab =
       running.lab && running.fabric?.running && !refused
         ? { ...running, lab: running.lab, fabric: running.fabric }
@@ -183,20 +183,20 @@ async function detectVrrpMasters(
   );
   try {
     const adverts = (v: VrrpInstance) =>
-      capture.since(0).filter((p): p is VrrpPacket => isAdvertForInstance(v, p) && p.priority > 0);
+      capture.packetsSince(0).filter((p): p is VrrpPacket => isAdvertForInstance(v, p) && p.priority > 0);
     const hasRepeatedSender = (v: VrrpInstance) => {
       const sources = adverts(v).map((p) => p.srcMac);
       return sources.some((mac, i) => sources.indexOf(mac) !== i);
     };
-    const timeoutMs = 2 * Math.max(...lab.vrrp.map((v) => v.advert)) + ADVERT_MARGIN_MS;
+    const timeoutMs = 2 * Math.max(...lab.vrrp.map((v) => v.advertIntervalMs)) + ADVERT_MARGIN_MS;
     await pollUntil(() => (lab.vrrp.every(hasRepeatedSender) ? true : undefined), {
-      within: timeoutMs,
-      every: 20,
+      timeoutMs,
+      intervalMs: 20,
       signal,
     });
     return lab.vrrp.map((vrrp) => ({
       vrrp,
-      masters: findAdvertSenders(lab, vrrp, capture.since(0)).map((s) => ({
+      masters: findAdvertSenders(lab, vrrp, capture.packetsSince(0)).map((s) => ({
         node: s.node.name,
         priority: s.newest.priority,
       })),
@@ -236,21 +236,21 @@ async function inspectRunningNode(
   const run = async (command: readonly string[]) => {
     const argv = ['nodectl', 'exec', '--tether', '--', ...command];
     return (
-      await engine.exec(container.id, argv, { within: COMMAND_TIMEOUT_MS }).catch((error: unknown) => {
+      await engine.exec(container.id, argv, { timeoutMs: COMMAND_TIMEOUT_MS }).catch((error: unknown) => {
         if (!(error instanceof CommandLimitError)) throw error;
-        unreadable.push(`\`${command.join(' ')}\` ${error.what}`);
+        unreadable.push(`\`${command.join(' ')}\` ${error.violation}`);
         return { stdout: '' };
       })
     ).stdout;
   };
   const isDirector = lab !== undefined && getDirectors(lab).includes(node);
-  const admin = isDirector ? getDriver(node).control(run, node) : undefined;
+  const admin = isDirector ? getDriver(node).createAdmin(run, node) : undefined;
   const [assigned, programText, memory, instances, serviceTable] = await Promise.all([
-    tryRead(admin ? admin.addressesHeld() : run(SHOW_ADDRESSES_COMMAND).then(parseIpAddrOutput), unreadable),
+    tryRead(admin ? admin.listAddresses() : run(SHOW_ADDRESSES_COMMAND).then(parseIpAddrOutput), unreadable),
     run(['svc', 'status']),
-    engine.memory(container.id),
+    engine.getMemoryBytes(container.id),
     vrrpStates,
-    admin && tryRead(admin.table(), unreadable),
+    admin && tryRead(admin.readTable(), unreadable),
   ]);
   const addresses = assigned ?? [];
   const isMasterFor = (s: Service) => {
@@ -306,7 +306,7 @@ function formatServiceTable(serviceTable: ServiceTable): string {
         'connections',
         'per second',
       ],
-      ...s.reals.map((r) => [
+      ...s.realServers.map((r) => [
         `  -> ${formatEndpoint(r.address, r.port)}`,
         r.forward,
         `weight ${r.weight}`,

@@ -11,7 +11,7 @@ export async function runLs(options: { json?: boolean }): Promise<number> {
     lab: r.lab?.lab ?? '',
     state: describeDeploymentState(r),
     nodes: r.lab?.nodes.map((n) => n.name) ?? [...r.nodes.keys()],
-    since: new Date((r.fabric?.created ?? r.containers[0]?.created ?? 0) * 1000).toISOString(),
+    since: new Date((r.fabric?.createdAtSeconds ?? r.containers[0]?.createdAtSeconds ?? 0) * 1000).toISOString(),
   }));
   if (options.json) printJson(rows);
   else if (rows.length === 0) print('no lab is running');

@@ -5,15 +5,15 @@ import { DRIVERS, KERNELS, STOCK_KERNELS } from '../model/words.ts';
 
 /** The values that an axis accepts. */
 interface AxisValues {
-  readonly are: string;
-  allow(value: string): boolean;
+  readonly description: string;
+  accepts(value: string): boolean;
 }
 
 const oneOf = (choices: readonly string[]) => ({
-  are: `one of ${choices.join(', ')}`,
-  allow: (v: string) => choices.includes(v),
+  description: `one of ${choices.join(', ')}`,
+  accepts: (v: string) => choices.includes(v),
 });
-const anyValue = (description: string): AxisValues => ({ are: description, allow: () => true });
+const anyValue = (description: string): AxisValues => ({ description, accepts: () => true });
 
 /** The options that `--matrix` can vary. */
 const AXES = {
@@ -44,7 +44,7 @@ export interface MatrixCell {
   /** 1-based; used in the names of the cell's lab instances. */
   readonly number: number;
   /** For example `qemu=6.1 keepalived=./mine`. */
-  readonly words: string;
+  readonly label: string;
   readonly options: Pick<LabOptions, 'kernel' | 'driver' | 'qemu' | 'keepalived' | 'frr'>;
 }
 
@@ -54,7 +54,7 @@ export function parseAxis(text: string): MatrixAxis | string {
   if (!(Object.keys(AXES) as string[]).includes(name))
     return `expected AXIS=VALUE,VALUE, such as qemu=5.10,6.1, where AXIS is one of ${Object.keys(AXES).join(', ')}`;
   const axis = name as AxisName;
-  const { are: description, allow: accepts }: AxisValues = AXES[axis];
+  const { description, accepts }: AxisValues = AXES[axis];
   const values = [...new Set((valueList ?? '').split(','))];
   return values.every((v) => v !== '' && accepts(v))
     ? { name: axis, values }
@@ -86,7 +86,7 @@ export function expandMatrix(
       options[CUSTOMIZABLE_KERNEL] !== undefined && (options['kernel'] ?? baseOptions.kernel) === undefined;
     return {
       number: i + 1,
-      words: pairs.map(([name, value]) => `${name}=${value}`).join(' '),
+      label: pairs.map(([name, value]) => `${name}=${value}`).join(' '),
       options: { ...options, ...(impliesQemu ? { kernel: CUSTOMIZABLE_KERNEL } : {}) },
     };
   });

@@ -25,18 +25,18 @@ export async function runMeasure(argument: string, options: MeasureOptions): Pro
   applyBuildOverrides(options);
   return withSession(options.json ? { quiet: true } : {}, async (session) => {
     const { engine, emit, signal } = session;
-    const { lab, runs: alreadyRunning } = await findLab(session, argument, options);
+    const { lab, alreadyRunning } = await findLab(session, argument, options);
     const step = buildMeasurementStep(lab, options);
     const { report, failure } = await testLab(
       engine,
       {
         lab: { ...lab, scenario: [step] },
         argument,
-        runs: alreadyRunning,
+        alreadyRunning,
         report: options.report,
         bail: false,
         keep: options.keep ?? false,
-        bootDeadline: options.timeout,
+        bootTimeoutMs: options.timeout,
       },
       emit,
       signal,
@@ -83,7 +83,7 @@ function formatMeasurement(
   return [
     `${summary.lab}, ${summary.fault}, ${pluralize(runs, 'run')}, as observed by ${observers} of ${summary.service}`,
     formatColumns([['', 'min', 'median', 'p95', 'max', 'budget'], ...rows]),
-    `each ± ${formatMs(summary.uncertaintyMs)} (a connection every ${Probe.everyMs} ms, plus the longest delay of the probe itself)`,
+    `each ± ${formatMs(summary.uncertaintyMs)} (a connection every ${Probe.defaultIntervalMs} ms, plus the longest delay of the probe itself)`,
     ...(outage ? ['', 'outage', ...formatHistogram(outage.distribution)] : []),
   ].join('\n');
 }

@@ -59,10 +59,10 @@ export async function testRemotely(
   if (target === 'kubernetes') return testOnKubernetes(job, { room: resources, captures }, options);
   return followJob(options, async ({ engine, signal }, note) => {
     const { swarm } = engine;
-    await swarm.mustManage();
+    await swarm.assertManager();
     await ensureImages(engine, [CLI_IMAGE], note);
     const run = new SwarmRun(swarm, job, note, captures);
-    const nodes = await run.look(signal);
+    const nodes = await run.preflight(signal);
     const parallelism = Math.min(options.jobs || Number.POSITIVE_INFINITY, countTaskSlots(nodes, resources));
     if (parallelism === 0) throw new Failure('no-room', resources);
     await run.start(parallelism, resources);
@@ -93,8 +93,8 @@ async function testOnKubernetes(
   const manifest = buildIndexedJob(job, {
     image,
     engine: options.engine ?? 'sidecar',
-    room: resources,
-    atOnce: parallelism,
+    resources,
+    concurrency: parallelism,
     captures,
   });
   const attachHint = `attach with \`lab test --on kubernetes --attach ${job.id}\``;
@@ -132,7 +132,7 @@ async function withCluster(work: (cluster: KubernetesClient) => Promise<number>)
 export async function attachToJob(id: string, options: TestCommandOptions): Promise<number> {
   assertEmptyFolder(options.report);
   const requireJob = <T>(run: T | undefined): T => {
-    if (run === undefined) throw new Failure('no-such-job', { job: id, place: options.on ?? 'swarm' });
+    if (run === undefined) throw new Failure('no-such-job', { job: id, target: options.on ?? 'swarm' });
     return run;
   };
   if (options.on === 'kubernetes')
@@ -140,7 +140,7 @@ export async function attachToJob(id: string, options: TestCommandOptions): Prom
       followJob(options, async (_, note) => requireJob(await KubernetesRun.attach(cluster, id, note))),
     );
   return followJob(options, async ({ engine: { swarm } }, note) => {
-    await swarm.mustManage();
+    await swarm.assertManager();
     return requireJob(await SwarmRun.attach(swarm, id, note));
   });
 }
@@ -161,7 +161,7 @@ async function followJob(
   start: (session: CommandSession, note: (text: string) => void) => Promise<StartedJob>,
 ): Promise<number> {
   const github = createAnnotator(options);
-  const displayOptions = options.json ? { quiet: true } : ({ to: 'stdout', verbose: options.verbose } as const);
+  const displayOptions = options.json ? { quiet: true } : ({ stream: 'stdout', verbose: options.verbose } as const);
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-job-'));
   try {
     return await withSession(displayOptions, async (session) => {
@@ -177,17 +177,17 @@ async function followJob(
         missingReasons = await run.follow(collector, signal);
       } catch (error) {
         note(`job ${job.id} is cancelled; its tasks are removing their labs`);
-        for (const problem of await removeJob({ run, job }, { brokenOff: true })) note(problem);
+        for (const problem of await removeJob({ run, job }, { aborted: true })) note(problem);
         throw error;
       }
-      for (const problem of await removeJob({ run, job }, { brokenOff: false })) note(problem);
+      for (const problem of await removeJob({ run, job }, { aborted: false })) note(problem);
       const missing = [...missingReasons].map(([task, reason]) =>
         createPlaceholderReport(job.tasks[task]?.name ?? '', reason),
       );
       return reportJobResults(
-        { kept: [...collector.settled.values()], missing, notes: collector.notes },
+        { stored: [...collector.completed.values()], missing, notes: collector.notes },
         { ...options, matrix: job.tasks.some((t) => t.cell !== undefined) },
-        { session, ms: performance.now() - startMs, github },
+        { session, elapsedMs: performance.now() - startMs, github },
       );
     });
   } finally {
@@ -196,10 +196,7 @@ async function followJob(
 }
 
 /** Removes a job. Returns error messages instead of throwing, so that the results survive an unreachable scheduler. */
-async function removeJob(
-  { run, job }: StartedJob,
-  options: { readonly brokenOff: boolean },
-): Promise<readonly string[]> {
+async function removeJob({ run, job }: StartedJob, options: { readonly aborted: boolean }): Promise<readonly string[]> {
   try {
     return await run.end(options);
   } catch (error) {
@@ -213,14 +210,18 @@ function reportJobResults(
   options: Pick<TestCommandOptions, 'report' | 'json' | 'summary'> & { readonly matrix: boolean },
   {
     session,
-    ms: elapsedMs,
+    elapsedMs,
     github,
-  }: { readonly session: CommandSession; readonly ms: number; readonly github: ReturnType<typeof createAnnotator> },
+  }: {
+    readonly session: CommandSession;
+    readonly elapsedMs: number;
+    readonly github: ReturnType<typeof createAnnotator>;
+  },
 ): number {
   const { emit, signal } = session;
   const reports =
     options.report === undefined
-      ? [...merged.kept.map((k) => k.report), ...merged.missing]
+      ? [...merged.stored.map((k) => k.report), ...merged.missing]
       : writeMergedFolder(options.report, merged);
   const notes = [...merged.notes];
   const problem = options.matrix ? undefined : saveLastRuns(resolve(), toLastRuns(groupReportsByLab(reports)));
@@ -256,7 +257,7 @@ function buildJob(labs: readonly TestTarget[], options: TestCommandOptions): Fle
         ...omitUndefined(cell?.options ?? {}),
       };
       const lab = name ?? loadLab(argument, overrides).name;
-      const identity = cell ? { name: `${lab}-${cell.number}`, cell: cell.words } : { name: lab };
+      const identity = cell ? { name: `${lab}-${cell.number}`, cell: cell.label } : { name: lab };
       return { argument, ...identity, ...overrides };
     }),
   );

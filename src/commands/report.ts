@@ -27,7 +27,7 @@ export async function runReportMerge(
   if (nonFile !== undefined)
     throw new Failure('no-report', {
       path: nonFile,
-      why: 'not a file; task output files cannot be mixed with report folders',
+      reason: 'not a file; task output files cannot be mixed with report folders',
     });
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-outputs-'));
   try {
@@ -52,7 +52,7 @@ function writeMergedReport(merged: MergedReports, out: string, summary: string |
 export async function runReportOpen(folder: string): Promise<number> {
   const page = join(resolve(folder), 'report.html');
   if (!statSync(folder, { throwIfNoEntry: false })?.isDirectory())
-    throw new Failure('no-report', { path: folder, why: 'no such folder' });
+    throw new Failure('no-report', { path: folder, reason: 'no such folder' });
   if (!statSync(page, { throwIfNoEntry: false })?.isFile()) throw new Failure('no-page', { folder });
   return openPage(page);
 }

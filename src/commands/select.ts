@@ -42,24 +42,24 @@ export function selectTestTargets(
   targets: readonly TestTarget[],
   selection: TestSelection,
   failed: readonly LastRun[] | undefined,
-): { readonly wanted: readonly TestTarget[]; readonly divided?: ShardManifest } {
+): { readonly targets: readonly TestTarget[]; readonly sharding?: ShardManifest } {
   const { grep, shard } = selection;
   if (grep) warnDeprecatedInPattern(grep);
   if (selection.durations !== undefined && !shard && selection.on === undefined)
     throw new Failure('durations-without-shard', {});
-  if (!grep && !shard && !failed) return { wanted: targets };
-  const candidates = targets.map((w) => ({ w, ...resolveTarget(w) }));
+  if (!grep && !shard && !failed) return { targets };
+  const candidates = targets.map((w) => ({ target: w, ...resolveTarget(w) }));
   const matching = candidates
     .filter(({ name }) => !failed || failed.some((run) => run.lab === name))
     .filter(({ lab }) => !grep || !lab || grepLab(lab, grep));
   if (grep && matching.length === 0 && candidates.length > 0)
     throw new Failure('nothing-matches', { pattern: grep.source, labs: candidates.length });
-  if (!shard) return { wanted: matching.map(({ w: target }) => target) };
+  if (!shard) return { targets: matching.map(({ target }) => target) };
   const allNames = matching.map(({ name }) => name).sort();
   const labs = splitIntoShards(allNames, shard.of, loadLabDurations(selection.durations))[shard.index - 1] ?? [];
   return {
-    wanted: matching.filter(({ name }) => labs.includes(name)).map(({ w: target }) => target),
-    divided: { shard, labs, all: allNames },
+    targets: matching.filter(({ name }) => labs.includes(name)).map(({ target }) => target),
+    sharding: { shard, labs, all: allNames },
   };
 }
 

@@ -22,18 +22,18 @@ export const INTERRUPTED = new Failure('interrupted', {});
  * Later signals are ignored, because an incomplete cleanup is worse than a slow one.
  */
 export async function withSession<T>(
-  options: { quiet?: boolean; to?: OutputChannel; verbose?: boolean | undefined },
+  options: { quiet?: boolean; stream?: OutputChannel; verbose?: boolean | undefined },
   work: (session: CommandSession) => Promise<T>,
 ): Promise<T> {
   const engine = createDockerEngine();
-  const display: Display = options.quiet ? silentDisplay : openDisplay(options.to ?? 'stderr', options);
+  const display: Display = options.quiet ? silentDisplay : openDisplay(options.stream ?? 'stderr', options);
   const controller = new AbortController();
   setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
   const interrupt = () => controller.abort(INTERRUPTED);
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
   for (const s of signals) process.on(s, interrupt);
   try {
-    for (const driver of Object.values(drivers)) await driver.look?.(engine);
+    for (const driver of Object.values(drivers)) await driver.inspectBuild?.(engine);
     return await work({ engine, emit: display.emit, signal: controller.signal });
   } catch (error) {
     // Report any error after an interrupt as "interrupted". An existing interruption error is kept: it lists what could

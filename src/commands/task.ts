@@ -35,7 +35,7 @@ type SendMessage = (message: TaskMessage) => void;
 /** `lab task`: runs one task of a job and prints its messages as JSON lines. */
 export async function runTaskCommand(action = 'run'): Promise<number> {
   const work = resolveDeprecatedName('taskAction', action);
-  if (!ACTIONS.includes(work)) throw new Failure('no-such-work', { given: work, works: ACTIONS });
+  if (!ACTIONS.includes(work)) throw new Failure('no-such-work', { given: work, taskTypes: ACTIONS });
   const job = readJob();
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-task-'));
   try {
@@ -53,13 +53,13 @@ export async function runTaskCommand(action = 'run'): Promise<number> {
 
 function readJob(): FleetJob {
   const value = process.env['LAB_JOB'] ?? '';
-  if (value === '') throw new Failure('no-job', { why: 'it is not set' });
+  if (value === '') throw new Failure('no-job', { reason: 'it is not set' });
   if (/^(gz:|\s*\{)/.test(value)) return parseJob(value);
   let text: string;
   try {
     text = readFileSync(value, 'utf8');
   } catch (error) {
-    throw new Failure('no-job', { why: (error as Error).message });
+    throw new Failure('no-job', { reason: (error as Error).message });
   }
   return parseJob(text);
 }
@@ -83,7 +83,7 @@ async function withErrorReporting(send: SendMessage, work: () => Promise<number>
   try {
     return await work();
   } catch (error) {
-    send({ type: 'unable', why: error instanceof Error ? error.message : String(error) });
+    send({ type: 'unable', reason: error instanceof Error ? error.message : String(error) });
     throw error;
   }
 }
@@ -102,7 +102,7 @@ async function runTask(
   return withErrorReporting(send, () =>
     withSession({ quiet: true }, async (session) => {
       const report = join(folder, task.name);
-      const attempt = { wanted: task, name: buildTaskLabName(job.id, task, attemptId), report };
+      const attempt = { task, name: buildTaskLabName(job.id, task, attemptId), report };
       const { report: result, failure } = await testTaskLab(session, job, attempt, send);
       if (session.signal.aborted) throw new Failure('interrupted', {});
       for (const { name, bytes } of collectReportAttachments(report, result))
@@ -113,7 +113,7 @@ async function runTask(
         type: 'end',
         report: result,
         ...(failure instanceof UnsupportedLabError ? { cannot: true } : {}),
-        ...(upload?.refused ? { unkept: upload.text } : {}),
+        ...(upload?.failed ? { unkept: upload.text } : {}),
       });
       return EXIT_CODES.ok;
     }),
@@ -121,7 +121,7 @@ async function runTask(
 }
 
 interface TaskAttempt {
-  readonly wanted: FleetTask;
+  readonly task: FleetTask;
   /** The name under which the lab runs. */
   readonly name: string;
   readonly report: string;
@@ -134,7 +134,7 @@ async function testTaskLab(
   attempt: TaskAttempt,
   send: SendMessage,
 ): Promise<TestOutcome> {
-  const { argument, name: originalName, cell, ...options } = attempt.wanted;
+  const { argument, name: originalName, cell, ...options } = attempt.task;
   const { timeout, retries = 0, bail = false, grep } = job.how;
   applyBuildOverrides(options);
   const emit = (event: Event) =>
@@ -144,13 +144,13 @@ async function testTaskLab(
       event: 'lab' in event && event.lab === attempt.name ? { ...event, lab: originalName } : event,
     });
   const note = (text: string) => emit({ type: 'note', text });
-  const { lab, runs: alreadyRunning } = await resolveLabToTest(
+  const { lab, alreadyRunning } = await resolveLabToTest(
     { engine, emit, signal },
     { ...options, argument, name: attempt.name, timeout },
     grep === undefined ? { timeout } : { timeout, grep: new RegExp(grep, 'i') },
   );
   await ensureImages(engine, getPrerequisiteImages(lab), note);
-  const run = { lab, runs: alreadyRunning, argument, report: attempt.report, keep: false, bail, bootDeadline: timeout };
+  const run = { lab, alreadyRunning, argument, report: attempt.report, keep: false, bail, bootTimeoutMs: timeout };
   const result = await testUntilConclusive(engine, run, retries, emit, signal);
   return { ...result, report: { ...result.report, lab: originalName, ...(cell === undefined ? {} : { cell }) } };
 }
@@ -165,7 +165,7 @@ async function prepareOrCleanUp(job: FleetJob, isPreparing: boolean): Promise<nu
       const silent = () => undefined;
       const activeJobs = (process.env['LAB_ALIVE'] ?? '').split(',');
       for (const { name, containers } of await listDeployments(engine)) {
-        const ageMs = Date.now() - 1000 * Math.max(...containers.map((c) => c.created));
+        const ageMs = Date.now() - 1000 * Math.max(...containers.map((c) => c.createdAtSeconds));
         if (isPreparing ? isOrphanedJobLab(name, ageMs, activeJobs) : parseJobIdFromLabName(name) === job.id)
           await takeDown(engine, name, silent);
       }

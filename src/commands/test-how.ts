@@ -61,10 +61,10 @@ export function getRepeatPolicy({ repeat, untilFailure, retries }: TestCommandOp
 export function createStopCondition({ failFast }: TestCommandOptions): StopCondition {
   let failed = false;
   return {
-    ended: (result) => {
+    onRunEnd: (result) => {
       failed ||= hasRunFailed(result);
     },
-    enough: () => failed && (failFast ?? false),
+    shouldStop: () => failed && (failFast ?? false),
   };
 }
 
@@ -73,7 +73,7 @@ export async function resolveLabToTest(
   session: CommandSession,
   target: TestTarget,
   { grep }: TestCommandOptions,
-): Promise<{ lab: Lab; runs: boolean }> {
+): Promise<{ lab: Lab; alreadyRunning: boolean }> {
   const found = await findLab(session, target.argument, { ...target, printWarnings: true });
   const lab = grep ? grepLab(found.lab, grep) : found.lab;
   if (!lab) throw new Failure('nothing-matches', { pattern: grep?.source ?? '', labs: 1 });
@@ -96,26 +96,27 @@ export async function findLab(
   { engine, emit, signal }: CommandSession,
   argument: string,
   options: LabOptions & { readonly timeout: number; readonly printWarnings?: boolean },
-): Promise<{ lab: Lab; runs: boolean }> {
+): Promise<{ lab: Lab; alreadyRunning: boolean }> {
   const name = options.name ?? (isLabPath(argument) ? loadLab(argument, options).name : argument);
-  const {
-    running,
-    unfinished,
-    hold: lock,
-  } = await acquireLabLock(engine, name, { emit, signal, within: options.timeout });
+  const { running, unfinished, lock } = await acquireLabLock(engine, name, {
+    emit,
+    signal,
+    timeoutMs: options.timeout,
+  });
   lock?.release();
-  if (!running.lab || !running.fabric?.running) return { lab: loadLab(argument, options, options), runs: false };
+  if (!running.lab || !running.fabric?.running)
+    return { lab: loadLab(argument, options, options), alreadyRunning: false };
   const stoppedNodes = running.lab.nodes
     .filter((n) => !running.nodes.get(n.name)?.running || unfinished.includes(n.name))
     .map((n) => n.name);
-  if (unfinished === 'all') return { lab: loadLab(argument, options, options), runs: false };
+  if (unfinished === 'all') return { lab: loadLab(argument, options, options), alreadyRunning: false };
   if (stoppedNodes.length > 0)
-    throw new Failure('nodes-not-running', { lab: name, nodes: stoppedNodes, up: formatUpCommand(running) });
+    throw new Failure('nodes-not-running', { lab: name, nodes: stoppedNodes, upCommand: formatUpCommand(running) });
   const ignoredFlags = STARTUP_FLAGS.filter(([key]) => options[key] !== undefined).map(([, flag]) => flag);
   if (ignoredFlags.length > 0)
     emit({
       type: 'note',
       text: `${name} is already running, ignoring ${ignoredFlags.join(' and ')}; run \`lab down ${name}\` first, or start a copy with --name`,
     });
-  return { lab: running.lab, runs: true };
+  return { lab: running.lab, alreadyRunning: true };
 }

@@ -30,10 +30,10 @@ export async function testMultipleLabs(
   const startMs = performance.now();
   const context: BatchContext = {
     options,
-    shard: sharding ? `shard ${sharding.shard.index} of ${sharding.shard.of}: ` : '',
+    shardPrefix: sharding ? `shard ${sharding.shard.index} of ${sharding.shard.of}: ` : '',
     stop: createStopCondition(options),
   };
-  const { tested: results, missed: untested } = options.matrix
+  const { results, untested } = options.matrix
     ? await testMatrix(session, targets, options.matrix, context)
     : await testAll(session, targets, context);
   const reports = results.map((t) => t.report);
@@ -53,14 +53,14 @@ export async function testMultipleLabs(
 interface BatchContext {
   readonly options: TestCommandOptions;
   /** For example `shard 2 of 8: `; empty without sharding. */
-  readonly shard: string;
+  readonly shardPrefix: string;
   readonly stop: StopCondition;
 }
 
 /** The results, and the names of labs that did not run because testing stopped early. */
 interface BatchResult {
-  readonly tested: readonly TestOutcome[];
-  readonly missed: readonly string[];
+  readonly results: readonly TestOutcome[];
+  readonly untested: readonly string[];
 }
 
 /**
@@ -76,13 +76,13 @@ async function testMatrix(
   const cells = expandMatrix(matrix, context.options);
   const originalQemu = process.env['LAB_QEMU'];
   const batches: BatchResult[] = [];
-  for (const { number, words: label, options } of cells) {
+  for (const { number, label, options } of cells) {
     const copies = targets.map((target) => {
       const { name: _, ...copy } = { ...target, ...options };
       return { ...copy, cell: label, name: `${loadLab(target.argument, target).name}-${number}` };
     });
-    if (session.signal.aborted || context.stop.enough()) {
-      batches.push({ tested: [], missed: copies.map(({ name }) => name) });
+    if (session.signal.aborted || context.stop.shouldStop()) {
+      batches.push({ results: [], untested: copies.map(({ name }) => name) });
       continue;
     }
     session.emit({ type: 'note', text: `${number} of ${cells.length}: ${label}` });
@@ -92,14 +92,14 @@ async function testMatrix(
     applyBuildOverrides(options);
     batches.push(await testAll(session, copies, context));
   }
-  return { tested: batches.flatMap((a) => a.tested), missed: batches.flatMap((a) => a.missed) };
+  return { results: batches.flatMap((a) => a.results), untested: batches.flatMap((a) => a.untested) };
 }
 
 /** A lab with its overrides applied, and the error if it cannot run with its matrix cell. */
 interface ResolvedTarget {
   readonly lab: Lab;
-  readonly runs: boolean;
-  cannot?: Failure | undefined;
+  readonly alreadyRunning: boolean;
+  skipReason?: Failure | undefined;
 }
 
 /** Resolves a target. If the lab is invalid only with this matrix cell, returns the error instead of throwing it. */
@@ -113,7 +113,7 @@ async function resolveMatrixTarget(
   } catch (error) {
     if (target.cell === undefined || !(error instanceof Failure) || error.reason !== 'invalid-lab-file') throw error;
     const { kernel: _, driver: __, ...baseTarget } = target;
-    return { ...(await resolveLabToTest(session, baseTarget, options)), cannot: error };
+    return { ...(await resolveLabToTest(session, baseTarget, options)), skipReason: error };
   }
 }
 
@@ -138,7 +138,7 @@ async function prepareImages(
 async function testAll(
   session: CommandSession,
   targets: readonly TestTarget[],
-  { options, shard: shardPrefix, stop }: BatchContext,
+  { options, shardPrefix, stop }: BatchContext,
 ): Promise<BatchResult> {
   const { engine, emit, signal } = session;
   const runs = await Promise.all(
@@ -150,9 +150,9 @@ async function testAll(
   );
   const duplicates = runs.filter((r, i) => runs.findIndex((o) => o.lab.name === r.lab.name) !== i);
   if (duplicates[0]) throw new Failure('lab-named-twice', { lab: duplicates[0].lab.name });
-  for (const run of runs) run.cannot ??= await prepareImages(session, run);
+  for (const run of runs) run.skipReason ??= await prepareImages(session, run);
   const capacity = await measureCapacity(engine, options.jobs);
-  emit({ type: 'note', text: `${shardPrefix}${pluralize(runs.length, 'lab')}, ${capacity.words}` });
+  emit({ type: 'note', text: `${shardPrefix}${pluralize(runs.length, 'lab')}, ${capacity.description}` });
   const resultsByLab = await runWithinCapacity(
     [...runs].sort(
       (a, b) => b.lab.scenario.length + b.lab.services.length - a.lab.scenario.length - a.lab.services.length,
@@ -164,11 +164,11 @@ async function testAll(
         engine,
         {
           ...run,
-          alone,
+          waitUntilAlone: alone,
           report: options.report === undefined ? undefined : prepareOutputPath(join(options.report, run.lab.name)),
           keep: options.keep ?? false,
           bail: options.bail ?? false,
-          bootDeadline: options.timeout,
+          bootTimeoutMs: options.timeout,
         },
         getRepeatPolicy(options),
         createBriefEmitter(emit),
@@ -178,7 +178,7 @@ async function testAll(
   );
   const allResults = resultsByLab.flat();
   const missed = runs.map(({ lab }) => lab.name).filter((name) => !allResults.some((t) => t.report.lab === name));
-  return { tested: allResults, missed };
+  return { results: allResults, untested: missed };
 }
 
 /** Filters a lab's events for multi-lab output. Failures are buffered and emitted after the lab's summary. */

@@ -48,7 +48,7 @@ export async function runTest(args: readonly string[], options: TestCommandOptio
       ? expandDrivers(argument, rest)
       : [{ ...rest, argument, ...(driver === undefined ? {} : { driver }) }],
   );
-  const { wanted: targets, divided: sharding } = selectTestTargets(requested, options, failed);
+  const { targets, sharding } = selectTestTargets(requested, options, failed);
   if (options.on && targets.length > 0) return (await import('./on.ts')).testRemotely(options.on, targets, options);
   if (sharding && options.report !== undefined) writeShardManifest(options.report, sharding);
   if (targets.length === 0) return reportNothingToTest(options, sharding);
@@ -56,7 +56,7 @@ export async function runTest(args: readonly string[], options: TestCommandOptio
   applyBuildOverrides(options);
   const github = createAnnotator(options);
   const isSingleLab = firstTarget && labArguments.length === 1 && driver !== 'both' && !sharding && !options.matrix;
-  const displayOptions = options.json ? { quiet: true } : ({ to: 'stdout', verbose: options.verbose } as const);
+  const displayOptions = options.json ? { quiet: true } : ({ stream: 'stdout', verbose: options.verbose } as const);
   return withSession(displayOptions, async (session) => {
     const results = isSingleLab
       ? await testSingleLab(session, firstTarget, options)
@@ -87,8 +87,8 @@ function validateFlagsForMode(options: TestCommandOptions): void {
     if (options[flag] !== undefined && !validModes.includes(mode))
       throw new Failure('flag-does-not-fit', {
         flag: toFlagName(flag),
-        place: mode,
-        fits: validModes.filter((f) => f !== ''),
+        target: mode,
+        validTargets: validModes.filter((f) => f !== ''),
       });
   }
 }
@@ -138,7 +138,7 @@ async function testSingleLab(
       report: options.report,
       keep: options.keep ?? false,
       bail: options.bail ?? false,
-      bootDeadline: options.timeout,
+      bootTimeoutMs: options.timeout,
     },
     getRepeatPolicy(options),
     emit,

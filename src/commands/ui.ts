@@ -23,8 +23,8 @@ export async function runUi(labs: readonly string[], { port, open, probe }: UiOp
     const hub = new UiHub({ engine, signal, probe, files, load: loadLab });
     try {
       const server = await startUiServer(hub, readFileSync(join(PACKAGE_ROOT, 'dist', 'live.html'), 'utf8'), port ?? 0);
-      print(server.address);
-      if (open && isTerminal('stdout')) await openSecretUrl(server.address);
+      print(server.url);
+      if (open && isTerminal('stdout')) await openSecretUrl(server.url);
       await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
       await server.close();
     } finally {

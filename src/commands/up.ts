@@ -18,7 +18,7 @@ export interface UpCommandOptions extends LabOptions {
 export async function runUp(argument: string, options: UpCommandOptions): Promise<number> {
   const lab = loadLab(argument, options, { printWarnings: true });
   await withSession({}, async ({ engine, emit, signal }) => {
-    const upOptions = { emit, signal, recreate: options.recreate ?? false, bootDeadline: options.timeout };
+    const upOptions = { emit, signal, recreate: options.recreate ?? false, bootTimeoutMs: options.timeout };
     if (options.dryRun) {
       const plan = await planUp(engine, lab, upOptions);
       print(plan.length === 0 ? 'nothing to do' : formatPlan(plan));

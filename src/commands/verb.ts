@@ -24,7 +24,7 @@ export class Flag<T> {
   readonly required: boolean;
   readonly completes: CompletionSource;
   /** For type inference only; never set at run time. */
-  declare readonly gives: T;
+  declare readonly valueType: T;
 
   constructor(
     option: Option,
@@ -39,7 +39,7 @@ export class Flag<T> {
   }
 
   /** Returns the flag with a default value, shown in the help as `label`. */
-  standard(value: Exclude<T, undefined>, label?: string): Flag<Exclude<T, undefined>> {
+  withDefault(value: Exclude<T, undefined>, label?: string): Flag<Exclude<T, undefined>> {
     return new Flag(this.option.default(value, label), this);
   }
 }
@@ -165,7 +165,7 @@ export const commonFlags = {
       'folder',
     ),
   timeout: () =>
-    durationFlag('--timeout <time>', 'Time to wait for nodes to start (at least 5m for QEMU nodes)').standard(
+    durationFlag('--timeout <time>', 'Time to wait for nodes to start (at least 5m for QEMU nodes)').withDefault(
       60_000,
       '60s',
     ),
@@ -200,13 +200,13 @@ export const commonFlags = {
 
 /** A positional argument. `T` is the type of its parsed value. */
 export class Argument<T> {
-  readonly form: string;
+  readonly syntax: string;
   readonly help: string;
   readonly completes: CompletionSource;
-  declare readonly gives: T;
+  declare readonly valueType: T;
 
   constructor(syntax: string, help: string, completes: CompletionSource = 'nothing') {
-    this.form = syntax;
+    this.syntax = syntax;
     this.help = help;
     this.completes = completes;
   }
@@ -239,9 +239,11 @@ type Flags = Readonly<Record<string, Flag<unknown>>>;
 type Arguments = Readonly<Record<string, Argument<unknown>>>;
 
 /** The values passed to a command. Those that can be undefined become optional properties. */
-type ParsedValues<T extends Readonly<Record<string, { readonly gives: unknown }>>> = {
-  readonly [K in keyof T as undefined extends T[K]['gives'] ? never : K]: T[K]['gives'];
-} & { readonly [K in keyof T as undefined extends T[K]['gives'] ? K : never]?: Exclude<T[K]['gives'], undefined> };
+type ParsedValues<T extends Readonly<Record<string, { readonly valueType: unknown }>>> = {
+  readonly [K in keyof T as undefined extends T[K]['valueType'] ? never : K]: T[K]['valueType'];
+} & {
+  readonly [K in keyof T as undefined extends T[K]['valueType'] ? K : never]?: Exclude<T[K]['valueType'], undefined>;
+};
 
 /** A `lab` subcommand. */
 export interface CliCommand {

@@ -30,7 +30,7 @@ import type { CliCommand } from './verb.ts';
 export interface CommandGroup {
   readonly name: string;
   readonly summary: string;
-  readonly verbs: readonly CliCommand[];
+  readonly commands: readonly CliCommand[];
 }
 
 /** All commands, in the order shown by `--help`. */
@@ -54,7 +54,7 @@ export const cliCommands: readonly (CliCommand | CommandGroup)[] = [
   measureCommand,
   compareCommand,
   bisectCommand,
-  { name: 'report', summary: 'Manage test reports', verbs: [report.reportMergeCommand, report.reportOpenCommand] },
+  { name: 'report', summary: 'Manage test reports', commands: [report.reportMergeCommand, report.reportOpenCommand] },
   validateCommand,
   initCommand,
   importCommand,
@@ -64,13 +64,13 @@ export const cliCommands: readonly (CliCommand | CommandGroup)[] = [
   {
     name: 'config',
     summary: 'Manage settings',
-    verbs: [config.configListCommand, config.configGetCommand, config.configSetCommand, config.configUnsetCommand],
+    commands: [config.configListCommand, config.configGetCommand, config.configSetCommand, config.configUnsetCommand],
   },
-  { name: 'completion', summary: 'Set up shell completion for bash, zsh or fish', verbs: completionCommands },
+  { name: 'completion', summary: 'Set up shell completion for bash, zsh or fish', commands: completionCommands },
   {
     name: 'images',
     summary: 'Manage node images',
-    verbs: [
+    commands: [
       images.imagesListCommand,
       images.imagesBuildCommand,
       images.imagesPushCommand,

@@ -38,7 +38,7 @@ export async function runWatch(name: string, { probe }: { readonly probe: boolea
         redraw(renderWatchScreen(state, graph, timeline, log.slice(-MAX_VISIBLE_EVENTS)), colorize);
     };
     const restoreScreen = isFullScreen ? enterAlternateScreen() : undefined;
-    const watcher = new LabWatcher(engine, name, { probe, tell: onMessage });
+    const watcher = new LabWatcher(engine, name, { probe, send: onMessage });
     await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
     restoreScreen?.();
     await watcher.stop();
@@ -46,7 +46,7 @@ export async function runWatch(name: string, { probe }: { readonly probe: boolea
   });
 }
 
-function formatLogEntry({ at: timeMs, text }: LogEntry): string {
+function formatLogEntry({ timeMs, text }: LogEntry): string {
   return `${formatClock(timeMs)} ${text}`;
 }
 
@@ -66,16 +66,7 @@ export function renderWatchScreen(
   timeline: Timeline | undefined,
   log: readonly LogEntry[],
 ): string {
-  const {
-    name,
-    up: status,
-    trouble: problem,
-    nodes,
-    masters,
-    active: activeChanges,
-    tables,
-    probe: probeStatus,
-  } = state;
+  const { name, status, problem, nodes, masters, activeChanges, tables, probeStatus } = state;
   const down = nodes.filter((n) => n.state !== 'running');
   return [
     `${name}  ${status}, ${nodes.length - down.length} of ${pluralize(nodes.length, 'node')} running`,
@@ -98,7 +89,7 @@ function renderTopology(state: LiveState, { columns, rows }: Graph): string {
   const badges = buildNodeBadges(state);
   return renderTopologyDiagram({
     columns: columns.map((c) => ({ ...c, kind: badges[c.name]?.text ?? c.kind })),
-    rows: rows.map((r) => ({ ...r, ends: r.ends.map((end) => end && []) })),
+    rows: rows.map((r) => ({ ...r, cells: r.cells.map((end) => end && []) })),
   });
 }
 
@@ -106,7 +97,7 @@ function renderServiceTable({ node, services }: LiveState['tables'][number]): st
   return formatColumns(
     services.flatMap((s) => [
       [`${node}: ${s.name}`, s.scheduler, '', 'active', 'inactive', 'per second'],
-      ...s.reals.map((r) => [
+      ...s.realServers.map((r) => [
         `  -> ${r.node}`,
         r.forward,
         `weight ${r.weight}`,

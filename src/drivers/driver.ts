@@ -36,15 +36,15 @@ export interface UnsupportedServiceFeature {
     | 'tunnel'
     | 'limit';
   /** Set if the key belongs to a real server rather than to the service. */
-  readonly real?: string;
-  readonly why: string;
+  readonly realServer?: string;
+  readonly reason: string;
 }
 
 /** A lab setting that a driver does not support. */
 export interface UnsupportedLabSetting {
   /** The key path in the lab file. */
   readonly path: readonly (string | number)[];
-  readonly why: string;
+  readonly reason: string;
 }
 
 /** The subset of a lab that determines how a director is configured. */
@@ -63,7 +63,7 @@ export interface ExpectedSnatEntry {
   /** The match expression (`TableService.address`). */
   readonly address: string;
   readonly scheduler: string;
-  readonly reals: readonly Pick<TableRealServer, 'address' | 'port' | 'forward' | 'weight'>[];
+  readonly realServers: readonly Pick<TableRealServer, 'address' | 'port' | 'forward' | 'weight'>[];
 }
 
 /** A command that prints a director's table on every change and once per second. Each table ends with an empty line. */
@@ -73,7 +73,7 @@ export interface TableWatchCommand {
    * Parses one table.
    * @throws ObservationError if the output is malformed.
    */
-  read(text: string): ServiceTable;
+  parse(text: string): ServiceTable;
 }
 
 /**
@@ -83,11 +83,11 @@ export interface TableWatchCommand {
  */
 export interface BalancerAdmin {
   /** Returns the complete table. */
-  table(): Promise<ServiceTable>;
+  readTable(): Promise<ServiceTable>;
   /** Returns only services, real servers and weights. Runs a single command, so it is suitable for polling. */
-  servers(): Promise<ServiceTable>;
+  readServers(): Promise<ServiceTable>;
   /** The command that prints the table in the format of `ipvsadm --save`, a line for each service and real server. */
-  readonly save: readonly string[];
+  readonly saveCommand: readonly string[];
   /** Returns the command that sets the weight of a real server in the table. */
   setWeight(service: Service, realServer: RealServer, weight: number): readonly string[];
   /** Returns the command that removes a real server from the table. */
@@ -102,20 +102,20 @@ export interface BalancerAdmin {
   /**
    * Returns all connection entries: local ones, those synchronised from another director, and persistence templates.
    */
-  connections(): Promise<readonly TableConnection[]>;
+  listConnections(): Promise<readonly TableConnection[]>;
   /** Returns persistence templates: a client, or a network of clients, and the real server to which it is assigned. */
-  templates(): Promise<readonly TableConnection[]>;
+  listTemplates(): Promise<readonly TableConnection[]>;
   /** Returns the director's current addresses, including VIPs and LIPs but not link-local addresses. */
-  addressesHeld(): Promise<readonly AssignedAddress[]>;
+  listAddresses(): Promise<readonly AssignedAddress[]>;
   /**
    * Describes how the network state managed by the load balancer differs from the lab, such as missing addresses and
    * routes or addresses of other nodes.
    */
-  differences(lab: Lab): Promise<readonly string[]>;
+  findDifferences(lab: Lab): Promise<readonly string[]>;
   /** Describes the load balancer's version and how it runs, for reports. */
-  about(): Promise<string>;
+  describe(): Promise<string>;
   /** Returns how many connections have failed to allocate a LIP port so far. */
-  portsRefused(): Promise<number>;
+  countPortAllocationFailures(): Promise<number>;
 }
 
 /** The user-space program that forwards a director's traffic. */
@@ -125,9 +125,9 @@ export interface DataPlane {
    * How long keepalived and OSPF take to detect that the program has died or hung, with a breakdown. Absent if their
    * own packets pass through it, because they then go silent immediately.
    */
-  readonly noticed?: { readonly ms: number; readonly words: string };
+  readonly detection?: { readonly ms: number; readonly description: string };
   /** How long the director takes to return to service after the program restarts. */
-  readonly returns: { readonly ms: number; readonly words: string };
+  readonly recovery: { readonly ms: number; readonly description: string };
 }
 
 /** An additional host requirement of one director, and the probe that tests for it. */
@@ -135,13 +135,13 @@ export interface DirectorRequirement {
   readonly name: string;
   /** Device files required on the engine host. */
   readonly devices: readonly string[];
-  readonly trial: CapabilityProbe;
+  readonly capabilityProbe: CapabilityProbe;
 }
 
 /** The parts of a director's network that are configured in the kernel, as on any other node. */
 export interface KernelNetworkScope {
   /** If false, links can only be configured after the load balancer has created them. */
-  readonly cards: boolean;
+  readonly interfaces: boolean;
   /** Link addresses and routes. */
   readonly addresses: boolean;
   /** Bonds, VLANs, bridges and tunnels. */
@@ -159,25 +159,25 @@ export interface Driver {
   readonly schedulers: readonly Scheduler[];
   readonly protocols: readonly Protocol[];
   /** Whether one table entry can match several ports, using port 0 or a firewall mark. */
-  readonly wideEntries: boolean;
+  readonly supportsMultiPortEntries: boolean;
   /** The error to report if a VIP and its real servers differ in address family. Undefined if that is supported. */
-  readonly oneFamily: string | undefined;
+  readonly mixedFamilyError: string | undefined;
   /** Returns unsupported features and conflicts with other services that the lists above do not cover. */
-  refuses(service: Service, services: readonly Service[]): readonly UnsupportedServiceFeature[];
+  validateService(service: Service, services: readonly Service[]): readonly UnsupportedServiceFeature[];
   /** Returns the lab settings that are not supported on this director. */
-  refusesOf(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[];
+  validateDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[];
 
   /** Returns an error message if a user-supplied build is missing. Does not run the build. */
-  missing(builds?: CustomBuilds): string | undefined;
+  checkBuild(builds?: CustomBuilds): string | undefined;
   /** Looks up a user-supplied build on the engine. Call this before `checkBuild` and `image`. */
-  look?(engine: ImageInspector): Promise<void>;
+  inspectBuild?(engine: ImageInspector): Promise<void>;
   /** Describes where the user-supplied build comes from. */
-  broughtFrom?(): string;
+  describeBuild?(): string;
   /**
    * The bundled keepalived, if its syntax differs from Debian's: a display name and the prefixes of the statements that
    * only it accepts.
    */
-  readonly ownKeepalived?: { readonly name: string; readonly statements: readonly string[] };
+  readonly keepalivedFork?: { readonly name: string; readonly statements: readonly string[] };
   /** The base image for the user's build, if it differs from the standard node image. */
   readonly runtime?: Image;
   /** Returns the image of a director's container. */
@@ -188,20 +188,20 @@ export interface Driver {
    */
   readonly ports?: Readonly<Record<PortBackend, (index: number) => string>>;
   /** Maximum worker threads per director. Undefined if the driver has no workers. */
-  readonly mostWorkers?: number;
+  readonly maxWorkers?: number;
   /**
    * Returns whether a flow is rescheduled as soon as its real server is removed from the table. Otherwise its packets
    * are dropped until the connection entry expires.
    */
-  movesFlows(node: LabNode): boolean;
+  reschedulesFlows(node: LabNode): boolean;
   /** Returns whether persistent clients are still sent to a real server with weight 0. */
-  keepsDrained(node: LabNode): boolean;
+  persistsToDrainedServers(node: LabNode): boolean;
   /** Whether a director can run on a guest kernel instead of the host kernel. */
-  readonly ownKernels: boolean;
+  readonly supportsGuestKernels: boolean;
   /** Container requirements, including memory, in addition to those of the kernel. */
   readonly needs: Pick<ContainerRequirements, 'capabilities' | 'devices' | 'tmpfs' | 'memoryMb'>;
   /** Returns any additional requirement of this particular director. */
-  extra(node: LabNode): DirectorRequirement | undefined;
+  getExtraRequirement(node: LabNode): DirectorRequirement | undefined;
   /**
    * Returns the program whose failure takes the director out of VRRP and OSPF. Undefined if the kernel forwards the
    * traffic.
@@ -210,45 +210,45 @@ export interface Driver {
   /** Whether OSPF learns the VIPs from interface addresses or from kernel routes. */
   readonly announces: AnnouncementSource;
   /** Returns the parts of the director's network that the kernel manages. The load balancer manages the rest. */
-  stack(lab: Lab, node: LabNode): KernelNetworkScope;
+  getKernelScope(lab: Lab, node: LabNode): KernelNetworkScope;
   /**
    * Returns the director's files, addresses, filters and programs. For a `manual` director, returns only the
    * prerequisites.
    */
-  director(lab: Lab, node: LabNode): NodeConfig;
+  configureDirector(lab: Lab, node: LabNode): NodeConfig;
 
   /** Explains a startup failure and its fix, given the node's output. Returns undefined if the cause is unknown. */
-  explains(output: string): string | undefined;
+  explainStartFailure(output: string): string | undefined;
 
   /** Tests whether the load balancer works on a given kernel. */
-  readonly trial: CapabilityProbe;
+  readonly capabilityProbe: CapabilityProbe;
 
   /** Connection timeouts in seconds, used when the lab sets none. */
-  readonly timeouts: TableTimeouts;
+  readonly defaultTimeouts: TableTimeouts;
   /** Whether the timeouts can be read from a running director. */
-  readonly tellsTimeouts: boolean;
+  readonly reportsTimeouts: boolean;
   /**
    * Returns how long a closed connection stays in the table and keeps its persistence template alive. `timeouts` is in
    * seconds.
    */
-  lingers(service: Service, timeouts: TableTimeouts): number;
+  connectionLingerMs(service: Service, timeouts: TableTimeouts): number;
   /** How much longer a template lives if a connection still references it when it expires. */
-  readonly keepsHeldTemplates: number;
+  readonly templateExtensionMs: number;
   /** Whether the director decrements the inner TTL when it encapsulates a packet. */
-  readonly tunnelIsHop: boolean;
+  readonly tunnelDecrementsTtl: boolean;
   /** Returns how long a connection or template may outlive its timeout. */
-  forgetsLate(timeoutMs: number): number;
+  maxExpiryDelayMs(timeoutMs: number): number;
   /**
    * Returns the option that Full-NAT uses to pass the client address to real servers. Undefined if there is none or the
    * mode preserves the address.
    */
   clientOption(service: Service): ClientOption | undefined;
   /** Returns how a correctly configured service appears in the table. */
-  shows(service: Service): ExpectedTableEntry;
+  getExpectedEntry(service: Service): ExpectedTableEntry;
   /** Returns the table entries for an SNAT rule. Empty if SNAT is implemented outside the table. */
-  showsSnat(node: LabNode, rule: SnatRule): readonly ExpectedSnatEntry[];
+  getExpectedSnatEntries(node: LabNode, rule: SnatRule): readonly ExpectedSnatEntry[];
   /** Streams table changes. If absent, the table must be polled. */
-  readonly followed?: TableWatchCommand;
+  readonly tableWatch?: TableWatchCommand;
   /** Creates the admin interface for a running director. `run` executes commands on that director. */
-  control(run: RunInNode, node: LabNode): BalancerAdmin;
+  createAdmin(run: RunInNode, node: LabNode): BalancerAdmin;
 }

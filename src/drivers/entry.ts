@@ -32,7 +32,7 @@ export function parseTableEntryKey(text: string): TableEntryKey | undefined {
 }
 
 /** Returns the port that a real server has in a director's table. */
-export function getListedPort({ port, listed: tablePort }: RealServer): number {
+export function getListedPort({ port, tablePort }: RealServer): number {
   return tablePort ?? port;
 }
 
@@ -73,15 +73,15 @@ export function findCandidateEntries(table: ServiceTable, service: Service): rea
 
 /** Replaces 127.0.0.1 or ::1 with the director's address if the director is itself a real server. */
 function resolveLoopbackServer(entry: TableService, service: Service, director: string | undefined): TableService {
-  const localServer = service.reals.find((r) => r.node === director);
+  const localServer = service.realServers.find((r) => r.node === director);
   const isLoopbackRow = ({ address }: TableRealServer) => {
     const parsed = parseAddress(address);
     return parsed !== undefined && isLoopback(parsed);
   };
-  if (!localServer || !entry.reals.some(isLoopbackRow)) return entry;
+  if (!localServer || !entry.realServers.some(isLoopbackRow)) return entry;
   return {
     ...entry,
-    reals: entry.reals.map((row) =>
+    realServers: entry.realServers.map((row) =>
       isLoopbackRow(row) ? { ...row, address: localServer.address, loopback: row.address } : row,
     ),
   };
@@ -95,12 +95,9 @@ function findWildcardPortEntries(table: ServiceTable, { vip, protocol }: Service
  * Finds fwmark entries that share real servers with a service, ranked by the number shared and then by matching
  * scheduler.
  */
-function findFwmarkEntries(
-  table: ServiceTable,
-  { vip, reals: realServers, scheduler }: Service,
-): readonly TableService[] {
+function findFwmarkEntries(table: ServiceTable, { vip, realServers, scheduler }: Service): readonly TableService[] {
   const countSharedServers = (s: TableService) =>
-    s.reals.filter((t) => realServers.some((r) => r.address === t.address)).length;
+    s.realServers.filter((t) => realServers.some((r) => r.address === t.address)).length;
   const similarity = (s: TableService) => 2 * countSharedServers(s) + (s.scheduler === scheduler ? 1 : 0);
   return table.services
     .filter((s) => s.protocol === 'fwm' && (s.family ?? 4) === getAddressFamily(vip) && countSharedServers(s) > 0)
@@ -113,16 +110,16 @@ function alignWithEntry(service: Service, entry: TableService): Service {
     entry.protocol === 'fwm'
       ? { entry: { kind: 'mark', mark: Number(entry.address) } }
       : entry.port === 0
-        ? { entry: configuredEntry ?? { kind: 'ports', asked: [service.port] } }
+        ? { entry: configuredEntry ?? { kind: 'ports', requestPorts: [service.port] } }
         : {};
-  const realServers = service.reals.map((realServer) => {
+  const realServers = service.realServers.map((realServer) => {
     const row = findRealServerRow(entry, realServer);
     if (row === undefined) return realServer;
     const mode = getActualMode(row);
     const address = row.loopback ?? realServer.address;
-    return { ...realServer, address, listed: row.port, ...(mode === undefined ? {} : { mode }) };
+    return { ...realServer, address, tablePort: row.port, ...(mode === undefined ? {} : { mode }) };
   });
-  return { ...rest, ...entryOverride, reals: realServers };
+  return { ...rest, ...entryOverride, realServers };
 }
 
 /**
@@ -136,7 +133,9 @@ function preservesDestinationPort({ protocol, port, persistence }: TableService,
 
 /** Finds a real server's row in a table entry. */
 export function findRealServerRow(entry: TableService, realServer: RealServer): TableRealServer | undefined {
-  const rows = entry.reals.filter((row) => row.address === realServer.address || row.loopback === realServer.address);
+  const rows = entry.realServers.filter(
+    (row) => row.address === realServer.address || row.loopback === realServer.address,
+  );
   return (
     rows.find((row) => row.port === getListedPort(realServer)) ??
     rows.find((row) => preservesDestinationPort(entry, row) || row.port === realServer.port)
@@ -145,8 +144,8 @@ export function findRealServerRow(entry: TableService, realServer: RealServer): 
 
 /** Returns the entry's rows with the ports that the real servers actually listen on. */
 export function getRowsWithEffectivePorts({ entry, service }: TableEntryMatch): readonly TableRealServer[] {
-  return entry.reals.map((row) => {
-    const realServer = service.reals.find((r) => findRealServerRow(entry, r) === row);
+  return entry.realServers.map((row) => {
+    const realServer = service.realServers.find((r) => findRealServerRow(entry, r) === row);
     return realServer ? { ...row, port: realServer.port } : row;
   });
 }

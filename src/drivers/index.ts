@@ -25,7 +25,7 @@ export function getDriver(node: LabNode): Driver {
  * them.
  */
 export function requiredHugePagesMb(node: LabNode): number | undefined {
-  return node.driver ? getDriver(node).extra(node)?.trial.hugeMb : undefined;
+  return node.driver ? getDriver(node).getExtraRequirement(node)?.capabilityProbe.hugeMb : undefined;
 }
 
 /** Returns the drivers of a lab's directors, without duplicates. */
@@ -35,7 +35,7 @@ export function getLabDrivers(lab: Pick<Lab, 'nodes'>): readonly Driver[] {
 
 /** Returns the node image and the director image of each driver whose build is available. */
 export function listAvailableImages(candidates: readonly Driver[] = Object.values(drivers)): readonly Image[] {
-  return [NODE_IMAGE, ...candidates.filter((d) => d.missing() === undefined).map((d) => d.image())];
+  return [NODE_IMAGE, ...candidates.filter((d) => d.checkBuild() === undefined).map((d) => d.image())];
 }
 
 /** Returns the images of the server applications that need one, built on `base`. */

@@ -29,8 +29,8 @@ export function splitEndpoint(text: string): { address: string; port: number } {
 }
 
 interface Row {
-  readonly service: { readonly protocol: string; readonly words: readonly string[] } | undefined;
-  readonly real: readonly string[] | undefined;
+  readonly service: { readonly protocol: string; readonly tokens: readonly string[] } | undefined;
+  readonly realServer: readonly string[] | undefined;
 }
 
 /** Reads the rows of any ipvsadm list: a service's line starts with its protocol, a real server's with an arrow. */
@@ -39,8 +39,8 @@ function parseRows(output: string): Row[] {
     const tokens = line.trim().split(/\s+/);
     const [first = '', ...rest] = tokens;
     if (['TCP', 'UDP', 'SCTP', 'FWM', 'MATCH'].includes(first))
-      return [{ service: { protocol: first.toLowerCase(), words: rest }, real: undefined }];
-    if (first === '->' && /:\d+$/.test(rest[0] ?? '')) return [{ service: undefined, real: rest }];
+      return [{ service: { protocol: first.toLowerCase(), tokens: rest }, realServer: undefined }];
+    if (first === '->' && /:\d+$/.test(rest[0] ?? '')) return [{ service: undefined, realServer: rest }];
     return [];
   });
 }
@@ -50,22 +50,22 @@ function parseRows(output: string): Row[] {
  * @throws ObservationError if an endpoint or number is malformed.
  */
 export function parseIpvsadmTable(output: string): ServiceTable {
-  const services: (TableService & { reals: TableRealServer[] })[] = [];
-  for (const { service, real: realServer } of parseRows(output)) {
+  const services: (TableService & { realServers: TableRealServer[] })[] = [];
+  for (const { service, realServer } of parseRows(output)) {
     if (service) {
-      const [endpointText = '', scheduler = '', ...tokens] = service.words.filter((w) => w !== 'IPv6');
+      const [endpointText = '', scheduler = '', ...tokens] = service.tokens.filter((w) => w !== 'IPv6');
       services.push({
         protocol: service.protocol,
         // DPVS match services (SNAT) have an expression instead of an address and port.
         ...(service.protocol === 'match' ? { address: endpointText, port: 0 } : splitEndpoint(endpointText)),
-        ...(service.protocol === 'fwm' ? { family: service.words.includes('IPv6') ? 6 : 4 } : {}),
+        ...(service.protocol === 'fwm' ? { family: service.tokens.includes('IPv6') ? 6 : 4 } : {}),
         scheduler,
         ...parseFlags(tokens),
-        reals: [],
+        realServers: [],
       });
     } else if (realServer) {
       const [endpointText = '', forward = '', weight, active, inactive] = realServer;
-      services.at(-1)?.reals.push({
+      services.at(-1)?.realServers.push({
         ...splitEndpoint(endpointText),
         forward,
         weight: parseInteger(weight),
@@ -107,7 +107,7 @@ export function parseTimeouts(output: string): TableTimeouts | undefined {
  */
 export function parseRealServerRows<T>(output: string, parseRow: (tokens: readonly string[]) => T): readonly T[][] {
   const services: T[][] = [];
-  for (const { service, real: realServer } of parseRows(output)) {
+  for (const { service, realServer } of parseRows(output)) {
     if (service) services.push([]);
     if (realServer) services.at(-1)?.push(parseRow(realServer.slice(1)));
   }
@@ -147,12 +147,12 @@ export function mergeTableDetails(
     ...rest,
     services: services.map((service, serviceIndex) => ({
       ...service,
-      reals: service.reals.map((realServer, serverIndex) =>
+      realServers: service.realServers.map((realServer, serverIndex) =>
         Object.assign(
           {},
           realServer,
           ...lists.map((list) =>
-            list[serviceIndex]?.length === service.reals.length ? list[serviceIndex]?.[serverIndex] : {},
+            list[serviceIndex]?.length === service.realServers.length ? list[serviceIndex]?.[serverIndex] : {},
           ),
         ),
       ),

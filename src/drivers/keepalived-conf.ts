@@ -59,10 +59,10 @@ function buildVrrpBlock(lab: Lab, node: LabNode, instance: VrrpInstance, dialect
   // master keeps the role, so no director may start as MASTER.
   const [preferred, tiedMember] = getPreferredMasters(instance);
   const startsAsMaster =
-    preferred?.node === node.name && !tiedMember && instance.preempt && instance.preemptDelay === 0;
+    preferred?.node === node.name && !tiedMember && instance.preempt && instance.preemptDelayMs === 0;
   const formatWeight = (w: number) => (w === 0 ? '' : ` weight ${w}`);
   const scripts = [
-    ...dialect.tracks(node),
+    ...dialect.trackedScripts(node),
     ...instance.track.flatMap((t, i) => ('script' in t ? [getTrackScriptName(instance, i)] : [])),
   ];
   const interfaces = instance.track.flatMap((t) =>
@@ -91,12 +91,12 @@ function buildVrrpBlock(lab: Lab, node: LabNode, instance: VrrpInstance, dialect
       `virtual_router_id ${instance.id}`,
       ...(instance.version === 3 ? ['version 3'] : []),
       ...buildVirtualDeviceLines(instance, member),
-      ...(instance.promote ? ['promote_secondaries'] : []),
-      `priority ${member.configured}`,
-      `advert_int ${formatKeepalivedSeconds(instance.advert)}`,
+      ...(instance.promoteSecondaries ? ['promote_secondaries'] : []),
+      `priority ${member.configuredPriority}`,
+      `advert_int ${formatKeepalivedSeconds(instance.advertIntervalMs)}`,
       ...(instance.preempt ? [] : ['nopreempt']),
-      ...(instance.preemptDelay > 0 ? [`preempt_delay ${formatKeepalivedSeconds(instance.preemptDelay)}`] : []),
-      ...(instance.refresh > 0 ? [`garp_master_refresh ${formatKeepalivedSeconds(instance.refresh)}`] : []),
+      ...(instance.preemptDelayMs > 0 ? [`preempt_delay ${formatKeepalivedSeconds(instance.preemptDelayMs)}`] : []),
+      ...(instance.garpRefreshMs > 0 ? [`garp_master_refresh ${formatKeepalivedSeconds(instance.garpRefreshMs)}`] : []),
       ...(password === undefined
         ? []
         : [['authentication', ['auth_type PASS', `auth_pass ${password}`]] as ConfigBlock]),
@@ -130,7 +130,7 @@ function buildScriptBlocks(instance: VrrpInstance): ConfigBlock[] {
             `vrrp_script ${getTrackScriptName(instance, i)}`,
             [
               `script ${quoteScriptPath(buildTrackScript(instance, i, t.script))}`,
-              `interval ${formatKeepalivedSeconds(t.every)}`,
+              `interval ${formatKeepalivedSeconds(t.intervalMs)}`,
               ...(t.rise === 1 ? [] : [`rise ${t.rise}`]),
               ...(t.fall === 1 ? [] : [`fall ${t.fall}`]),
               ...(t.weight === 0 ? [] : [`weight ${t.weight}`]),
@@ -169,7 +169,7 @@ function listAllScripts(
 }
 
 function runsScripts(lab: Lab, node: LabNode, dialect: KeepalivedDialect, scope: KeepalivedScope): boolean {
-  return listAllScripts(lab, node, dialect, scope).length + dialect.tracks(node).length > 0;
+  return listAllScripts(lab, node, dialect, scope).length + dialect.trackedScripts(node).length > 0;
 }
 
 /** Renders a director's keepalived.conf(5) with its VRRP instances and the services in `scope`. */
@@ -181,7 +181,7 @@ export function renderKeepalivedConf(
 ): string {
   const instances = getNodeVrrpInstances(lab, node);
   const group = instances.find((v) => v.group !== undefined)?.group;
-  const startupDelayMs = Math.max(0, ...instances.map((v) => v.startupDelay));
+  const startupDelayMs = Math.max(0, ...instances.map((v) => v.startupDelayMs));
   return renderConfigBlocks([
     [
       'global_defs',

@@ -12,7 +12,7 @@ export interface KeepalivedDialect {
   /** Returns the blocks that precede the VRRP instances. */
   blocks(lab: Lab, node: LabNode): readonly ConfigBlock[];
   /** Returns the names of scripts in those blocks that every VRRP instance tracks. */
-  tracks(node: LabNode): readonly string[];
+  trackedScripts(node: LabNode): readonly string[];
   /** Returns the interface lines of a `vrrp_instance`. */
   interface(node: LabNode, device: string): readonly string[];
   /** Formats a floating address. Without a device, it goes on the instance's virtual device. */

@@ -61,7 +61,7 @@ export function listKeepalivedScripts(
         return command === undefined ? [] : [buildQuorumScript(s, transition, command)];
       }),
       ...(probe?.kind === 'misc'
-        ? s.reals.map((realServer) => buildHealthCheckScript(s, realServer, probe.script))
+        ? s.realServers.map((realServer) => buildHealthCheckScript(s, realServer, probe.script))
         : []),
     ];
   });

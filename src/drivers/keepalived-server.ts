@@ -53,7 +53,7 @@ export function buildVirtualServerBlocks(
   const block: ConfigBlock = [
     `virtual_server ${head}`,
     [
-      ...(health ? [`delay_loop ${formatKeepalivedSeconds(health.every)}`] : []),
+      ...(health ? [`delay_loop ${formatKeepalivedSeconds(health.intervalMs)}`] : []),
       ...dialect.balancing(lab, node, service),
       // A firewall mark can match any protocol.
       ...(service.entry?.kind === 'mark' ? [] : [`protocol ${service.protocol.toUpperCase()}`]),
@@ -61,7 +61,7 @@ export function buildVirtualServerBlocks(
       ...buildQuorumLines(service, (transition, command) => buildQuorumScript(service, transition, command)),
       ...(service.suspends === 'checks' ? ['ha_suspend'] : []),
       ...(sorry ? [`sorry_server ${sorry.address} ${service.entry ? 0 : sorry.port}`] : []),
-      ...service.reals.map(
+      ...service.realServers.map(
         (realServer): ConfigBlock => [
           `real_server ${realServer.address} ${getListedPort(realServer)}`,
           [
@@ -85,7 +85,7 @@ export function buildSnatBlock(server: SnatServer): ConfigBlock {
   return [
     `virtual_server match ${rule.name}-${protocol}`,
     [
-      ...(health ? [`delay_loop ${formatKeepalivedSeconds(health.every)}`] : []),
+      ...(health ? [`delay_loop ${formatKeepalivedSeconds(health.intervalMs)}`] : []),
       ...lines,
       ...buildQuorumLines(rule, (transition, command) => buildSnatScript(server, transition, command)),
       [
@@ -107,11 +107,11 @@ function buildCheckerLines(service: Service, health: HealthCheck, realServer: Re
   const { probe } = health;
   const common = buildRetryLines(health);
   const connectOptions = [
-    `connect_timeout ${formatKeepalivedSeconds(health.timeout)}`,
+    `connect_timeout ${formatKeepalivedSeconds(health.timeoutMs)}`,
     `connect_port ${getHealthCheckPort(health, realServer)}`,
     ...common,
   ];
-  const pingOptions = [`connect_timeout ${formatKeepalivedSeconds(health.timeout)}`, ...common];
+  const pingOptions = [`connect_timeout ${formatKeepalivedSeconds(health.timeoutMs)}`, ...common];
   const buildChecker = (): ConfigBlock => {
     switch (probe.kind) {
       case 'tcp':
@@ -161,7 +161,7 @@ function buildCheckerLines(service: Service, health: HealthCheck, realServer: Re
   return [...buildInhibitLines(health), buildChecker()];
 }
 
-function buildRetryLines({ retry, pause: retryDelayMs, warmup: warmupMs }: HealthCheck): readonly string[] {
+function buildRetryLines({ retry, retryDelayMs, warmupMs }: HealthCheck): readonly string[] {
   return [
     `retry ${retry}`,
     `delay_before_retry ${formatKeepalivedSeconds(retryDelayMs)}`,
@@ -178,11 +178,11 @@ function buildMiscCheckBlock(
   check: KeepalivedScript,
   extraLines: readonly string[] = [],
 ): ConfigBlock {
-  const path = [`misc_path ${quoteScriptPath(check)}`, `misc_timeout ${formatKeepalivedSeconds(health.timeout)}`];
+  const path = [`misc_path ${quoteScriptPath(check)}`, `misc_timeout ${formatKeepalivedSeconds(health.timeoutMs)}`];
   return ['MISC_CHECK', [...path, ...buildRetryLines(health), ...extraLines]];
 }
 
-function buildPersistenceLines({ time: timeoutMs, mask }: Persistence, family: 4 | 6): string[] {
+function buildPersistenceLines({ timeoutMs, mask }: Persistence, family: 4 | 6): string[] {
   const addressBits = family === 4 ? 32 : 128;
   return [
     `persistence_timeout ${Math.ceil(timeoutMs / 1000)}`,

@@ -3,7 +3,7 @@ import type { Service } from '../model/service.ts';
 /** What keepalived logged about its configuration at startup. */
 export interface KeepalivedStartup {
   /** Distinct warnings, verbatim, including the file and line where keepalived reports them. */
-  readonly complaints: readonly string[];
+  readonly warnings: readonly string[];
   /** Whether "Startup complete" was logged, so no more warnings will follow. keepalived 2.0 never logs it. */
   readonly started: boolean;
 }
@@ -73,7 +73,7 @@ export function parseKeepalivedStartup(log: string): KeepalivedStartup {
   const warnings = relevant.filter(
     (line) => CONFIG_WARNINGS.some((c) => c.test(line)) && !HARMLESS_WARNINGS.some((h) => h.test(line)),
   );
-  return { complaints: [...new Set(warnings)], started: end >= 0 };
+  return { warnings: [...new Set(warnings)], started: end >= 0 };
 }
 
 /** Shows that VRRP is running. keepalived 2.0 logs only the state transition. */
@@ -107,7 +107,7 @@ export function isTableChangeLine(line: string): boolean {
 
 /** The addition or removal of a real server by a health check. */
 export interface TableChange {
-  readonly serves: boolean;
+  readonly inService: boolean;
   readonly address: string;
   readonly port: number;
   readonly vip: string;
@@ -118,7 +118,13 @@ export interface TableChange {
 export function parseTableChange(line: string): TableChange | undefined {
   const [, action = '', address = '', port, vip = '', vipPort] = REAL_SERVER_CHANGE.exec(line) ?? [];
   if (action === '') return undefined;
-  return { serves: action === 'Add' || action === 'Enabl', address, port: Number(port), vip, vipPort: Number(vipPort) };
+  return {
+    inService: action === 'Add' || action === 'Enabl',
+    address,
+    port: Number(port),
+    vip,
+    vipPort: Number(vipPort),
+  };
 }
 
 /** Logged when a track script's exit code changes (vrrp_script_child_thread in vrrp/vrrp_scheduler.c). */

@@ -10,14 +10,19 @@ export interface ForwardingMethod {
   readonly column: string;
   /** The short ipvsadm(8) option. */
   readonly option: string;
-  readonly long: string;
+  readonly longOption: string;
 }
 
-const MASQUERADING: ForwardingMethod = { keepalived: 'NAT', column: 'Masq', option: '-m', long: '--masquerading' };
-const GATEWAYING: ForwardingMethod = { keepalived: 'DR', column: 'Route', option: '-g', long: '--gatewaying' };
-const TUNNELLING: ForwardingMethod = { keepalived: 'TUN', column: 'Tunnel', option: '-i', long: '--ipip' };
+const MASQUERADING: ForwardingMethod = {
+  keepalived: 'NAT',
+  column: 'Masq',
+  option: '-m',
+  longOption: '--masquerading',
+};
+const GATEWAYING: ForwardingMethod = { keepalived: 'DR', column: 'Route', option: '-g', longOption: '--gatewaying' };
+const TUNNELLING: ForwardingMethod = { keepalived: 'TUN', column: 'Tunnel', option: '-i', longOption: '--ipip' };
 /** DPVS only (see its `ipvsadm --help`). */
-const FULL_NAT: ForwardingMethod = { keepalived: 'FNAT', column: 'FullNat', option: '-b', long: '--fullnat' };
+const FULL_NAT: ForwardingMethod = { keepalived: 'FNAT', column: 'FullNat', option: '-b', longOption: '--fullnat' };
 
 /** Returns the method that implements a forwarding path. */
 export function getForwardingMethod({ source, target, outer }: ForwardingPath): ForwardingMethod {
@@ -27,5 +32,5 @@ export function getForwardingMethod({ source, target, outer }: ForwardingPath): 
 
 /** Looks up a mode by any tool's name for its forwarding method. */
 export function findModeByMethodName(name: string): Mode | undefined {
-  return MODES.find((mode) => Object.values(getForwardingMethod(modes[mode].wire)).includes(name));
+  return MODES.find((mode) => Object.values(getForwardingMethod(modes[mode].forwardingPath)).includes(name));
 }

@@ -29,7 +29,7 @@ export interface TableService {
   readonly mask?: number;
   /** Any other flags that the admin tool prints, such as `(sh-port)`, `ops` or `pe sip`. */
   readonly flags: readonly string[];
-  readonly reals: readonly TableRealServer[];
+  readonly realServers: readonly TableRealServer[];
 }
 
 export interface TableRealServer {

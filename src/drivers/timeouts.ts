@@ -6,12 +6,15 @@ import type { TableTimeouts } from './service-table.ts';
 
 /** Returns the lab's connection timeouts rounded up to seconds, or the driver's defaults. */
 export function getEffectiveTimeouts({ timeouts }: Pick<Lab, 'timeouts'>, driver: Driver): TableTimeouts {
-  if (!timeouts) return driver.timeouts;
-  const { tcp: tcpMs, fin: finMs, udp: udpMs } = timeouts;
+  if (!timeouts) return driver.defaultTimeouts;
+  const { tcpMs, finMs, udpMs } = timeouts;
   return { tcp: Math.ceil(tcpMs / 1000), fin: Math.ceil(finMs / 1000), udp: Math.ceil(udpMs / 1000) };
 }
 
 /** Returns the longest time that any director keeps a service's closed connections. */
 export function maxConnectionLingerMs(lab: Lab, service: Service): number {
-  return Math.max(0, ...getLabDrivers(lab).map((driver) => driver.lingers(service, getEffectiveTimeouts(lab, driver))));
+  return Math.max(
+    0,
+    ...getLabDrivers(lab).map((driver) => driver.connectionLingerMs(service, getEffectiveTimeouts(lab, driver))),
+  );
 }

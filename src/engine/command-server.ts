@@ -12,10 +12,10 @@ export interface CommandHandle {
 }
 
 interface RunningCommand {
-  readonly words: readonly string[];
+  readonly argv: readonly string[];
   readonly stdout: PassThrough;
   readonly stderr: PassThrough;
-  readonly end: (code: number | Promise<number>) => void;
+  readonly resolveExit: (code: number | Promise<number>) => void;
 }
 
 /** Types of frames, see images/node/src/nodectl/frames.h. */
@@ -58,8 +58,8 @@ export function fitsInFrame(command: readonly string[]): boolean {
 export class CommandServer {
   readonly #stream: ExecStream;
   readonly #running = new Map<number, RunningCommand>();
-  #idle: NodeJS.Timeout | undefined;
-  #last = 0;
+  #idleTimer: NodeJS.Timeout | undefined;
+  #lastCommandId = 0;
   #closed = false;
   /** Resolves to false if the container's image has no command server or has replaced it with another program. */
   readonly ready: Promise<boolean>;
@@ -67,7 +67,7 @@ export class CommandServer {
   constructor(stream: ExecStream) {
     this.#stream = stream;
     stream.stdin.on('error', () => undefined); // handled when the stream exits
-    this.#rest();
+    this.#startIdleTimer();
     this.ready = new Promise((resolve) => {
       const helloTimer = setTimeout(() => {
         this.#close();
@@ -90,7 +90,7 @@ export class CommandServer {
             clearTimeout(helloTimer);
             resolve(true);
           }
-          this.#take(
+          this.#handleFrame(
             buffer[0],
             buffer.readUInt32BE(HEADER_BYTES),
             buffer.subarray(HEADER_BYTES + COMMAND_ID_BYTES, HEADER_BYTES + length),
@@ -101,7 +101,7 @@ export class CommandServer {
       const finish = (code: Promise<number>) => {
         clearTimeout(helloTimer);
         resolve(false);
-        this.#over(code);
+        this.#handleServerExit(code);
       };
       stream.stdout.on('data', read);
       stream.stderr.resume();
@@ -111,24 +111,24 @@ export class CommandServer {
   }
 
   /** Whether the server still accepts commands. */
-  get open(): boolean {
+  get isOpen(): boolean {
     return !this.#closed;
   }
 
   /** The argv of each running command. */
   get commands(): readonly (readonly string[])[] {
-    return [...this.#running.values()].map((r) => r.words);
+    return [...this.#running.values()].map((r) => r.argv);
   }
 
   run(argv: readonly string[]): CommandHandle {
-    const commandId = ++this.#last;
+    const commandId = ++this.#lastCommandId;
     const stdout = new PassThrough();
     const stderr = new PassThrough();
     const exit = new Promise<number>((resolve) => {
-      this.#running.set(commandId, { words: argv, stdout, stderr, end: resolve });
+      this.#running.set(commandId, { argv, stdout, stderr, resolveExit: resolve });
     });
     exit.catch(() => undefined); // reported to the code that awaits it
-    clearTimeout(this.#idle);
+    clearTimeout(this.#idleTimer);
     this.#stream.stdin.write(encodeFrame(FRAME.run, commandId, encodeRequest(argv)));
     const release = () => {
       if (this.#running.has(commandId)) this.#stream.stdin.write(encodeFrame(FRAME.stdin, commandId, Buffer.alloc(0)));
@@ -136,25 +136,25 @@ export class CommandServer {
     return { stdout, stderr, exit, release };
   }
 
-  #take(type: number | undefined, commandId: number, payload: Buffer): void {
+  #handleFrame(type: number | undefined, commandId: number, payload: Buffer): void {
     const running = this.#running.get(commandId);
     if (!running) return;
     if (type === FRAME.stdout) running.stdout.write(payload);
     else if (type === FRAME.stderr) running.stderr.write(payload);
-    else if (type === FRAME.exit) this.#end(commandId, running, payload[0] ?? EXIT_KILLED);
+    else if (type === FRAME.exit) this.#finishCommand(commandId, running, payload[0] ?? EXIT_KILLED);
   }
 
-  #end(commandId: number, running: RunningCommand, code: number | Promise<number>): void {
+  #finishCommand(commandId: number, running: RunningCommand, code: number | Promise<number>): void {
     this.#running.delete(commandId);
     running.stdout.end();
     running.stderr.end();
-    running.end(code);
-    if (this.#running.size === 0 && !this.#closed) this.#rest();
+    running.resolveExit(code);
+    if (this.#running.size === 0 && !this.#closed) this.#startIdleTimer();
   }
 
   /** Closes the server unless another command arrives in time. */
-  #rest(): void {
-    this.#idle = setTimeout(() => this.#close(), IDLE_TIMEOUT_MS).unref();
+  #startIdleTimer(): void {
+    this.#idleTimer = setTimeout(() => this.#close(), IDLE_TIMEOUT_MS).unref();
   }
 
   /** Stops accepting commands and terminates the running ones. */
@@ -164,11 +164,11 @@ export class CommandServer {
   }
 
   /** Finishes all running commands with the server's exit code. */
-  #over(exit: Promise<number>): void {
+  #handleServerExit(exit: Promise<number>): void {
     this.#closed = true;
-    clearTimeout(this.#idle);
+    clearTimeout(this.#idleTimer);
     const code = exit.then((exitCode) => exitCode || EXIT_KILLED);
     code.catch(() => undefined); // reported to the callers that await a command
-    for (const [commandId, running] of this.#running) this.#end(commandId, running, code);
+    for (const [commandId, running] of this.#running) this.#finishCommand(commandId, running, code);
   }
 }

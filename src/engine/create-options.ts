@@ -25,7 +25,7 @@ const MAX_PROCESSES = 1024;
 export interface EngineTraits {
   readonly podman: boolean;
   /** Docker's userns-remap is enabled, so a container has no privileges in another container's network namespace. */
-  readonly remaps: boolean;
+  readonly remapsUsers: boolean;
   /** The host confines containers with AppArmor, as Debian and Ubuntu do. */
   readonly apparmor: boolean;
   /** The OCI runtime to use instead of the engine's default. */
@@ -35,14 +35,11 @@ export interface EngineTraits {
 /**
  * Builds a least-privilege container creation request, to confine a compromised container to its own network and files.
  */
-export function buildCreateOptions(
-  spec: ContainerSpec,
-  { podman, remaps: remapsUsers, apparmor, runtime }: EngineTraits,
-) {
+export function buildCreateOptions(spec: ContainerSpec, { podman, remapsUsers, apparmor, runtime }: EngineTraits) {
   const { needs } = spec;
   // The fabric configures other containers' networks, so it stays in the host user namespace. There it does not own its
   // files or its shared folder, hence DAC_OVERRIDE.
-  const useHostUserns = remapsUsers && spec.shares !== undefined;
+  const useHostUserns = remapsUsers && spec.sharedVolume !== undefined;
   const memoryBytes = needs.memoryMb * 1024 * 1024;
   return {
     ...(spec.name === '' ? {} : { name: spec.name }),
@@ -52,7 +49,7 @@ export function buildCreateOptions(
     ...(spec.network === undefined ? { Hostname: spec.hostname, NetworkDisabled: true } : {}),
     Cmd: [...spec.command],
     Labels: { ...spec.labels },
-    ...(spec.shares === undefined ? {} : { Volumes: { [spec.shares]: {} } }),
+    ...(spec.sharedVolume === undefined ? {} : { Volumes: { [spec.sharedVolume]: {} } }),
     HostConfig: {
       ...(runtime === undefined ? {} : { Runtime: runtime }),
       NetworkMode: spec.network === undefined ? 'none' : `container:${spec.network}`,
@@ -66,7 +63,7 @@ export function buildCreateOptions(
       PidsLimit: MAX_PROCESSES,
       Memory: memoryBytes,
       MemorySwap: memoryBytes,
-      ...(spec.looksInto === undefined ? {} : { VolumesFrom: [`${spec.looksInto}:ro`] }),
+      ...(spec.volumesFrom === undefined ? {} : { VolumesFrom: [`${spec.volumesFrom}:ro`] }),
       Devices: needs.devices.map((d) => ({ PathOnHost: d, PathInContainer: d, CgroupPermissions: 'rwm' })),
       Tmpfs: { ...needs.tmpfs },
       ...(!podman && needs.writableNetSysctls ? { ReadonlyPaths: READ_ONLY_PATHS } : {}),

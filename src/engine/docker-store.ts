@@ -30,21 +30,23 @@ export class DockerStore implements ImageStore {
   }
 
   async list(
-    query: { readonly reference: string } | { readonly unnamedWith: string },
+    query: { readonly reference: string } | { readonly danglingWithLabel: string },
   ): Promise<readonly StoredImage[]> {
     const filters =
-      'reference' in query ? { reference: [query.reference] } : { dangling: ['true'], label: [query.unnamedWith] };
+      'reference' in query
+        ? { reference: [query.reference] }
+        : { dangling: ['true'], label: [query.danglingWithLabel] };
     const images = await this.#call(() => this.#docker.listImages({ filters }));
     return images.map((i) => ({
       id: i.Id,
       tags: (i.RepoTags ?? []).filter((tag) => tag !== '<none>:<none>'),
       bytes: i.Size,
-      created: i.Created,
+      createdAtSeconds: i.Created,
       labels: i.Labels ?? {},
     }));
   }
 
-  async used(): Promise<ReadonlySet<string>> {
+  async listUsedIds(): Promise<ReadonlySet<string>> {
     const containers = await this.#call(() => this.#docker.listContainers({ all: true }));
     return new Set(containers.map((c) => c.ImageID));
   }
@@ -64,7 +66,7 @@ export class DockerStore implements ImageStore {
     }
   }
 
-  async held(reference: string): Promise<string | undefined> {
+  async getRemoteDigest(reference: string): Promise<string | undefined> {
     try {
       const { Descriptor } = await this.#call(() =>
         this.#docker.getImage(reference).distribution({ ...getRegistryCredentials(reference) }),
@@ -78,7 +80,7 @@ export class DockerStore implements ImageStore {
 
   async pull(reference: string, onBytes?: TransferProgressCallback): Promise<void> {
     const stream = await this.#call(() => this.#docker.pull(reference, { ...getRegistryCredentials(reference) }));
-    await this.#follow(stream, createProgressTracker('Downloading', onBytes));
+    await this.#followProgress(stream, createProgressTracker('Downloading', onBytes));
   }
 
   async push(reference: string, onBytes?: TransferProgressCallback): Promise<string> {
@@ -88,7 +90,7 @@ export class DockerStore implements ImageStore {
     );
     const trackProgress = createProgressTracker('Pushing', onBytes);
     let digest: string | undefined;
-    await this.#follow(stream, (event) => {
+    await this.#followProgress(stream, (event) => {
       trackProgress(event);
       digest = event.aux?.Digest ?? digest;
     });
@@ -103,7 +105,7 @@ export class DockerStore implements ImageStore {
   }
 
   async load(tar: Readable): Promise<void> {
-    await this.#follow(await this.#call(() => this.#docker.loadImage(tar as unknown as NodeJS.ReadableStream)));
+    await this.#followProgress(await this.#call(() => this.#docker.loadImage(tar as unknown as NodeJS.ReadableStream)));
   }
 
   async importImage(tar: Readable, tag: string): Promise<void> {
@@ -111,7 +113,7 @@ export class DockerStore implements ImageStore {
     const stream = await this.#call(() =>
       this.#docker.importImage(tar as unknown as NodeJS.ReadableStream, { fromSrc: '-', repo, tag: version }),
     );
-    await this.#follow(stream);
+    await this.#followProgress(stream);
   }
 
   async build(
@@ -135,7 +137,7 @@ export class DockerStore implements ImageStore {
         buildargs: { ...proxies, ...buildArgs },
       }),
     );
-    await this.#follow(stream, ({ stream: text }) => {
+    await this.#followProgress(stream, ({ stream: text }) => {
       // The engine colours the stderr of build steps.
       const lines = stripVTControlCharacters(text ?? '').split('\n');
       for (const line of lines) if (line.trim() !== '') onLine(line);
@@ -143,11 +145,14 @@ export class DockerStore implements ImageStore {
   }
 
   /** Consumes a progress stream and throws any error it reports. */
-  async #follow(stream: NodeJS.ReadableStream, onEvent: (event: Progress) => void = () => undefined): Promise<void> {
+  async #followProgress(
+    stream: NodeJS.ReadableStream,
+    onEvent: (event: Progress) => void = () => undefined,
+  ): Promise<void> {
     await new Promise<void>((resolve, rejectPromise) => {
       const reject = (error: Error) =>
         rejectPromise(
-          DISK_FULL_PATTERN.test(error.message) ? new Failure('disk-full', { said: error.message.trim() }) : error,
+          DISK_FULL_PATTERN.test(error.message) ? new Failure('disk-full', { output: error.message.trim() }) : error,
         );
       this.#docker.modem.followProgress(
         stream,

@@ -45,13 +45,13 @@ export function createDockerEngine(): Engine {
     const tunnel = address.startsWith('ssh://') ? new SshTunnel(address) : undefined;
     return new DockerEngine(new Docker(buildClientOptions(endpoint, tunnel)), address, tunnel);
   } catch (error) {
-    throw new Failure('invalid-docker-host', { why: (error as Error).message });
+    throw new Failure('invalid-docker-host', { reason: (error as Error).message });
   }
 }
 
 /** Builds the dockerode options. Returns undefined if dockerode finds the engine by itself, as with DOCKER_HOST. */
 function buildClientOptions(
-  { address, keys: tlsFolder }: EngineEndpoint,
+  { address, tlsFolder }: EngineEndpoint,
   tunnel: SshTunnel | undefined,
 ): DockerOptions | undefined {
   if (tunnel) return { socketPath: tunnel.socket, protocol: 'http', host: undefined } as unknown as DockerOptions;
@@ -90,7 +90,7 @@ class DockerEngine implements Engine {
   readonly #owners = new Map<string, ContainerOwner>();
   readonly #execs: ExecRunner;
   readonly #tunnel: SshTunnel | undefined;
-  #dialect: EngineTraits | undefined;
+  #traits: EngineTraits | undefined;
   readonly store: DockerStore;
   readonly swarm: Swarm;
   readonly address: string;
@@ -122,7 +122,7 @@ class DockerEngine implements Engine {
     }
   }
 
-  #own(id: string, labels: Readonly<Record<string, string>>): void {
+  #recordOwner(id: string, labels: Readonly<Record<string, string>>): void {
     const lab = labels[LABEL.lab];
     if (lab !== undefined) this.#owners.set(id, { lab, node: labels[LABEL.node] || undefined });
   }
@@ -149,35 +149,35 @@ class DockerEngine implements Engine {
 
   async list(label: string): Promise<readonly Container[]> {
     const containers = await this.#call(() => this.#docker.listContainers({ all: true, filters: { label: [label] } }));
-    for (const c of containers) this.#own(c.Id, c.Labels);
+    for (const c of containers) this.#recordOwner(c.Id, c.Labels);
     return containers.map((c) => ({
       id: c.Id,
       name: (c.Names[0] ?? '').replace(/^\//, ''),
       labels: c.Labels,
       ...toContainerState(c.State),
-      created: c.Created,
+      createdAtSeconds: c.Created,
     }));
   }
 
   /** Creates a container with options adapted to the connected engine. */
   async #create(spec: ContainerSpec): Promise<Docker.Container> {
-    this.#dialect ??= await this.#call(async () => {
+    this.#traits ??= await this.#call(async () => {
       const [version, info] = await Promise.all([this.#docker.version(), this.#docker.info()]);
       const security = (info.SecurityOptions ?? []) as readonly string[];
       return {
         podman: isPodman(version),
-        remaps: security.includes('name=userns'),
+        remapsUsers: security.includes('name=userns'),
         apparmor: security.includes('name=apparmor'),
         runtime: findFasterRuntime(info, this.address),
       };
     });
-    const options = buildCreateOptions(spec, this.#dialect);
+    const options = buildCreateOptions(spec, this.#traits);
     return this.#call(() => this.#docker.createContainer(options));
   }
 
   async create(spec: ContainerSpec): Promise<string> {
     const container = await this.#create(spec);
-    this.#own(container.id, spec.labels);
+    this.#recordOwner(container.id, spec.labels);
     return container.id;
   }
 
@@ -191,14 +191,14 @@ class DockerEngine implements Engine {
     });
   }
 
-  async ended(id: string, signal: AbortSignal): Promise<void> {
+  async waitForExit(id: string, signal: AbortSignal): Promise<void> {
     await this.#call(() => this.#docker.getContainer(id).wait({ abortSignal: signal }), id).catch((error: unknown) => {
       signal.throwIfAborted();
       if (!hasHttpStatus(error, 404)) throw error;
     });
   }
 
-  async follow(label: string, onEvent: (event: ContainerEvent) => void, signal: AbortSignal): Promise<void> {
+  async watchEvents(label: string, onEvent: (event: ContainerEvent) => void, signal: AbortSignal): Promise<void> {
     const event = ['start', 'die', 'destroy', 'pause', 'unpause', 'exec_start', 'exec_die'];
     const filters = { type: ['container' as const], label: [label], event };
     const events = await this.#call(() => this.#docker.getEvents({ filters, abortSignal: signal }));
@@ -206,7 +206,7 @@ class DockerEngine implements Engine {
       const event = parseJsonWithSchema(EVENT_SCHEMA, line);
       if (!event) return;
       const { Action: action, Actor: actor } = event;
-      onEvent({ id: actor.ID, what: classifyAction(action) });
+      onEvent({ id: actor.ID, kind: classifyAction(action) });
     });
     await finished(events);
   }
@@ -242,18 +242,18 @@ class DockerEngine implements Engine {
     }, id);
   }
 
-  async runs(id: string): Promise<boolean> {
+  async isRunning(id: string): Promise<boolean> {
     return (await this.#call(() => this.#docker.getContainer(id).inspect(), id)).State.Running;
   }
 
-  async memory(id: string): Promise<number> {
+  async getMemoryBytes(id: string): Promise<number> {
     const stats = await this.#call(() => this.#docker.getContainer(id).stats({ stream: false, 'one-shot': true }), id);
     const { usage = 0, stats: parts } = stats.memory_stats as { usage?: number; stats?: Record<string, number> };
     return usage - (parts?.['total_inactive_file'] ?? parts?.['inactive_file'] ?? 0);
   }
 
-  commands(id: string): Promise<readonly (readonly string[])[]> {
-    return this.#execs.commands(id);
+  listCommands(id: string): Promise<readonly (readonly string[])[]> {
+    return this.#execs.listCommands(id);
   }
 
   exec(id: string, command: readonly string[], options: ExecOptions = {}): Promise<ExecResult> {
@@ -311,10 +311,10 @@ class DockerEngine implements Engine {
   }
 
   async hasImage(tag: string): Promise<boolean> {
-    return (await this.image(tag)) !== undefined;
+    return (await this.inspectImage(tag)) !== undefined;
   }
 
-  async image(reference: string): Promise<ImageDetails | undefined> {
+  async inspectImage(reference: string): Promise<ImageDetails | undefined> {
     return this.#call(() => this.#docker.getImage(reference).inspect()).then(
       ({ Id: id, Size: bytes, Config: config, Architecture: arch }) => ({
         id,

@@ -14,9 +14,9 @@ export interface ContainerSpec {
   readonly needs: ContainerRequirements;
   readonly command: readonly string[];
   /** Path of a volume that other containers can mount. */
-  readonly shares?: string;
+  readonly sharedVolume?: string;
   /** ID of a container whose volume is mounted read-only at the same path. */
-  readonly looksInto?: string;
+  readonly volumesFrom?: string;
 }
 
 /** A container in the engine's list. */
@@ -28,7 +28,7 @@ export interface Container {
   readonly state: 'created' | 'running' | 'ended' | 'going';
   readonly running: boolean;
   /** Unix time. */
-  readonly created: number;
+  readonly createdAtSeconds: number;
 }
 
 /** The lane (see `ExecOptions.lane`) for commands that do not modify the lab. */
@@ -41,7 +41,7 @@ export interface ExecOptions {
   /** Called for each complete line of stdout. */
   readonly onLine?: (line: string) => void;
   /** Abandons the command with a CommandLimitError after this time. Defaults to no timeout. */
-  readonly within?: number;
+  readonly timeoutMs?: number;
   /**
    * Name of the command server to run the command on. Commands in the same lane share one server per container, and the
    * name appears in `listCommands`. If omitted, the command gets its own engine exec, which costs about 100 ms of CPU
@@ -77,7 +77,7 @@ export interface ExecStream {
 /** A container state change, or the start or exit of a command in the container. */
 export interface ContainerEvent {
   readonly id: string;
-  readonly what: 'ended' | 'command' | 'other';
+  readonly kind: 'ended' | 'command' | 'other';
 }
 
 export interface EngineInfo {
@@ -98,11 +98,11 @@ export interface EngineInfo {
 /** Thrown when a command exceeds its output limit or timeout. */
 export class CommandLimitError extends Failure<'overrun'> {
   /** A verb phrase that follows the command in a message, such as "timed out after 5 s". */
-  readonly what: string;
+  readonly violation: string;
 
   constructor(what: string) {
-    super('overrun', { what });
-    this.what = what;
+    super('overrun', { violation: what });
+    this.violation = what;
   }
 }
 
@@ -119,24 +119,24 @@ export interface Engine extends ImageInspector {
   /** Kills a container without removing it. Does nothing if it has already exited. */
   kill(id: string): Promise<void>;
   /** Waits until a container exits or is removed. Throws when aborted. */
-  ended(id: string, signal: AbortSignal): Promise<void>;
+  waitForExit(id: string, signal: AbortSignal): Promise<void>;
   /** Removes a container, running or not, and waits until it is gone; no error if it is gone already. */
   remove(id: string): Promise<void>;
   /**
    * Reports when a container with the label starts, exits, is removed, paused or unpaused, and when a command starts or
    * exits in it. Resolves when the engine closes the event stream. Throws when aborted.
    */
-  follow(label: string, onEvent: (event: ContainerEvent) => void, signal: AbortSignal): Promise<void>;
+  watchEvents(label: string, onEvent: (event: ContainerEvent) => void, signal: AbortSignal): Promise<void>;
   pause(id: string): Promise<void>;
   unpause(id: string): Promise<void>;
   /** Limits a container to a fraction of one CPU (0.05 is 5%). 0 removes the limit. */
   limitCpu(id: string, share: number): Promise<void>;
   /** Returns whether a container is running. A paused container counts as running. */
-  runs(id: string): Promise<boolean>;
+  isRunning(id: string): Promise<boolean>;
   /** Returns the container's memory usage, excluding reclaimable page cache. */
-  memory(id: string): Promise<number>;
+  getMemoryBytes(id: string): Promise<number>;
   /** Returns the argv of every exec running in a container, or an empty list if the container no longer exists. */
-  commands(id: string): Promise<readonly (readonly string[])[]>;
+  listCommands(id: string): Promise<readonly (readonly string[])[]>;
   exec(id: string, command: readonly string[], options?: ExecOptions): Promise<ExecResult>;
   execStream(id: string, command: readonly string[], options?: StreamOptions): Promise<ExecStream>;
   /** Streams the container's log. With `follow`, the stream stays open until the container exits. */

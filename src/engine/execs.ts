@@ -22,7 +22,7 @@ interface ServerEntry {
   /** PID of the container's init process, used to detect a restart. */
   readonly pid: number;
   /** ID of the engine exec that runs the server. */
-  readonly exec: string;
+  readonly execId: string;
 }
 
 /** Implements the exec methods of `Engine`. */
@@ -41,16 +41,16 @@ export class ExecRunner {
     setMaxListeners(0, closing); // each command listens to it
   }
 
-  async commands(id: string): Promise<readonly (readonly string[])[]> {
-    const details = await this.#unlessGone(() => this.#docker.getContainer(id).inspect());
+  async listCommands(id: string): Promise<readonly (readonly string[])[]> {
+    const details = await this.#callIfExists(() => this.#docker.getContainer(id).inspect());
     const ids = (details as { ExecIDs?: readonly string[] | null } | undefined)?.ExecIDs ?? [];
     const pendingServers = [...this.#servers].flatMap(([key, entry]) => (key.startsWith(`${id} `) ? [entry] : []));
     const ownServers = (await Promise.allSettled(pendingServers)).flatMap((s) =>
       s.status === 'fulfilled' ? [s.value] : [],
     );
-    const otherExecIds = ids.filter((e) => !ownServers.some((o) => o.exec === e));
+    const otherExecIds = ids.filter((e) => !ownServers.some((o) => o.execId === e));
     const otherExecs = await Promise.all(
-      otherExecIds.map((e) => this.#unlessGone(() => this.#docker.getExec(e).inspect())),
+      otherExecIds.map((e) => this.#callIfExists(() => this.#docker.getExec(e).inspect())),
     );
     return [
       ...ownServers.flatMap((o) => o.server.commands),
@@ -61,7 +61,7 @@ export class ExecRunner {
   }
 
   async exec(id: string, command: readonly string[], options: ExecOptions): Promise<ExecResult> {
-    const { within: timeoutMs } = options;
+    const { timeoutMs } = options;
     if (timeoutMs === undefined) return this.#exec(id, command, options);
     const timeout = new AbortController();
     const timer = setTimeout(
@@ -116,7 +116,7 @@ export class ExecRunner {
   }
 
   /** Returns a ready command server, or undefined if the container is not running or its image has none. */
-  async #server(id: string, lane: string): Promise<CommandServer | undefined> {
+  async #getServer(id: string, lane: string): Promise<CommandServer | undefined> {
     // The engine rejects an exec in a paused or exited container, whereas a command server would just hang.
     const { State } = await this.#call(() => this.#docker.getContainer(id).inspect(), id);
     if (!State.Running || State.Paused) return undefined;
@@ -125,24 +125,24 @@ export class ExecRunner {
       const { server, pid } = await cached;
       // Do not retry a failed server until the container restarts, because every attempt is slow.
       if (pid === State.Pid && !(await server.ready)) return undefined;
-      if (pid === State.Pid && server.open) return server;
+      if (pid === State.Pid && server.isOpen) return server;
       if (this.#servers.get(key) === cached) this.#servers.delete(key);
     }
-    const starting = this.#serve(id, lane, State.Pid);
+    const starting = this.#startServer(id, lane, State.Pid);
     this.#servers.set(key, starting);
     starting.catch(() => this.#servers.delete(key));
     const { server } = await starting;
     return (await server.ready) ? server : undefined;
   }
 
-  async #serve(id: string, lane: string, pid: number): Promise<ServerEntry> {
+  async #startServer(id: string, lane: string, pid: number): Promise<ServerEntry> {
     const exec = await this.#create(id, ['nodectl', 'serve', lane], {});
-    return { server: new CommandServer(await this.#attach(id, exec, false)), pid, exec: exec.id };
+    return { server: new CommandServer(await this.#attach(id, exec, false)), pid, execId: exec.id };
   }
 
   async stream(id: string, command: readonly string[], options: StreamOptions = {}): Promise<ExecStream> {
     const { lane } = options;
-    const server = lane !== undefined && fitsInFrame(command) ? await this.#server(id, lane) : undefined;
+    const server = lane !== undefined && fitsInFrame(command) ? await this.#getServer(id, lane) : undefined;
     if (server) {
       trace(id, command);
       return toExecStream(server.run(command));
@@ -201,7 +201,7 @@ export class ExecRunner {
   }
 
   /** Like `#call`, but returns undefined on HTTP 404. */
-  async #unlessGone<T>(work: () => Promise<T>): Promise<T | undefined> {
+  async #callIfExists<T>(work: () => Promise<T>): Promise<T | undefined> {
     return this.#call(work).catch((error: unknown) => {
       if (hasHttpStatus(error, 404)) return undefined;
       throw error;

@@ -33,9 +33,13 @@ const ENGINE_OUTPUT_LINE = /^(Removing intermediate container| ---> |Step \d)/;
 /** Builds an image and removes its intermediate stages. The parent image must already exist. */
 export async function buildImage(engine: Engine, image: Image, log: LineLogger, logDetail: LineLogger): Promise<void> {
   const tag = getImageTag(image);
-  const base = image.on ? getImageTag(image.on) : BASE_TAG;
+  const base = image.parent ? getImageTag(image.parent) : BASE_TAG;
   log(`building image ${tag}`);
-  const labels = { [LABEL.digest]: tag, [LABEL.on]: base, ...(isCustomImage(image) ? { [LABEL.own]: 'yes' } : {}) };
+  const labels = {
+    [LABEL.digest]: tag,
+    [LABEL.parent]: base,
+    ...(isCustomImage(image) ? { [LABEL.custom]: 'yes' } : {}),
+  };
   const buildId = randomUUID();
   const buildArgs = { BASE: base, BUILD: buildId, ...image.arguments };
   let lastLine = '';
@@ -50,11 +54,11 @@ export async function buildImage(engine: Engine, image: Image, log: LineLogger, 
     if (image.labels)
       await applyLabels(engine, tag, { ...labels, ...(await readLabelFiles(engine, tag, image.labels)) });
   } catch (error) {
-    if (diskFullMessage !== undefined) throw new Failure('disk-full', { said: diskFullMessage });
+    if (diskFullMessage !== undefined) throw new Failure('disk-full', { output: diskFullMessage });
     if (error instanceof Failure && ['disk-full', 'engine-forbids'].includes(error.reason)) throw error;
     // The engine only reports which command failed. The cause is in that command's last line of output.
     const output = `${lastLine}\n${(error as Error).message.trim()}`.trim();
-    throw new Failure('image-not-built', { image: tag, said: output, own: image.brings !== undefined });
+    throw new Failure('image-not-built', { image: tag, output, isCustom: image.customFiles !== undefined });
   } finally {
     await removeStages(engine, `${LABEL.build}=${buildId}`);
   }
@@ -63,7 +67,7 @@ export async function buildImage(engine: Engine, image: Image, log: LineLogger, 
 /** Removes leftover build stages that have the label. Returns the number of bytes freed. */
 export async function removeStages(engine: Engine, stageLabel: string): Promise<number> {
   let bytes = 0;
-  for (const stage of await engine.store.list({ unnamedWith: stageLabel }))
+  for (const stage of await engine.store.list({ danglingWithLabel: stageLabel }))
     if (await engine.store.remove(stage.id)) bytes += stage.bytes;
   return bytes;
 }
@@ -148,5 +152,5 @@ async function runMmdebstrap(tar: string, arch: string, logDetail: (line: string
   if (code === undefined) {
     throw new Failure('no-base-image', {});
   }
-  if (code !== 0) throw new Failure('base-image-not-built', { said: String(lastLine) });
+  if (code !== 0) throw new Failure('base-image-not-built', { output: String(lastLine) });
 }

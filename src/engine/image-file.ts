@@ -31,7 +31,7 @@ export async function saveImages(engine: Engine, tags: readonly string[], file: 
  */
 export async function loadImages(engine: Engine, tags: readonly string[], file: string): Promise<readonly string[]> {
   const digestLabels = await readDigestLabels(file).catch((error: unknown) => {
-    throw new Failure('image-file', { file, why: (error as Error).message });
+    throw new Failure('image-file', { file, reason: (error as Error).message });
   });
   const mismatch = [...digestLabels].find(
     ([tag, digestLabel]) => !tags.includes(tag) || (tag !== BASE_TAG && digestLabel !== tag),
@@ -41,9 +41,9 @@ export async function loadImages(engine: Engine, tags: readonly string[], file: 
     const reason = tags.includes(tag)
       ? `image ${tag} does not match its tag: label ${LABEL.digest} is ${digestLabel ?? 'missing'}`
       : `it contains ${tag}, which does not belong to this version of lvslab; expected ${tags.join(', ')}`;
-    throw new Failure('image-file', { file, why: reason });
+    throw new Failure('image-file', { file, reason });
   }
-  if (digestLabels.size === 0) throw new Failure('image-file', { file, why: 'it contains no images' });
+  if (digestLabels.size === 0) throw new Failure('image-file', { file, reason: 'it contains no images' });
   await engine.store.load(createReadStream(file));
   return [...digestLabels.keys()];
 }

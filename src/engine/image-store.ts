@@ -14,7 +14,7 @@ export interface StoredImage {
   readonly tags: readonly string[];
   readonly bytes: number;
   /** Unix time. */
-  readonly created: number;
+  readonly createdAtSeconds: number;
   readonly labels: Readonly<Record<string, string>>;
 }
 
@@ -24,9 +24,9 @@ export type TransferProgressCallback = (done: number, total: number) => void;
 /** Manages the engine's images. */
 export interface ImageStore {
   /** Lists images that match a reference (`lvslab/*`), or dangling images that have a label. */
-  list(query: { readonly reference: string } | { readonly unnamedWith: string }): Promise<readonly StoredImage[]>;
+  list(query: { readonly reference: string } | { readonly danglingWithLabel: string }): Promise<readonly StoredImage[]>;
   /** Returns IDs of the images from which containers were created, running or not. */
-  used(): Promise<ReadonlySet<string>>;
+  listUsedIds(): Promise<ReadonlySet<string>>;
   /** Adds a tag to an image. */
   tag(reference: string, tag: string): Promise<void>;
   /**
@@ -35,7 +35,7 @@ export interface ImageStore {
    */
   remove(reference: string): Promise<boolean>;
   /** Looks up the digest of an image in its registry. Returns undefined if it is not found. */
-  held(reference: string): Promise<string | undefined>;
+  getRemoteDigest(reference: string): Promise<string | undefined>;
   /** Pulls an image by its name, or by its digest (`name@sha256:...`), which the engine then verifies. */
   pull(reference: string, onBytes?: TransferProgressCallback): Promise<void>;
   /** Pushes an image and returns its registry digest. */

@@ -11,18 +11,18 @@ export const BASE_TAG = 'lvslab/base:trixie';
 export interface Image {
   readonly name: string;
   /** Defaults to the base image. */
-  readonly on?: Image;
+  readonly parent?: Image;
   /**
    * User-supplied files to add to the build context under `brought/`: a folder, a single file (renamed to the image
    * name), or a map from file name to path. They are uploaded with the build, so the engine can be remote.
    */
-  readonly brings?: string | Readonly<Record<string, string>>;
+  readonly customFiles?: string | Readonly<Record<string, string>>;
   /** Values for the Dockerfile's `ARG`s other than BASE. They affect the image tag. */
   readonly arguments?: Readonly<Record<string, string>>;
   /** Project files and folders to add to the build context under `held/`. */
-  readonly holds?: readonly string[];
+  readonly projectFiles?: readonly string[];
   /** Set if the image contains user-supplied programs from a source other than `customFiles`. */
-  readonly own?: true;
+  readonly isCustom?: true;
   /** Labels known only after the build. Maps each label to the file in the image that holds its value. */
   readonly labels?: Readonly<Record<string, string>>;
 }
@@ -42,7 +42,7 @@ export const NODE_IMAGE: Image = {
  */
 export const CLI_IMAGE: Image = {
   name: 'lab',
-  holds: ['bin', 'dist', 'images', 'labs', 'package.json', 'lab.schema.json', 'LICENSE'],
+  projectFiles: ['bin', 'dist', 'images', 'labs', 'package.json', 'lab.schema.json', 'LICENSE'],
 };
 
 /**
@@ -50,14 +50,18 @@ export const CLI_IMAGE: Image = {
  * top of them.
  */
 export function insertBelowCustomFiles(image: Image, createLayer: (parent: Image) => Image): Image {
-  return image.brings !== undefined && image.on
-    ? { ...image, on: insertBelowCustomFiles(image.on, createLayer) }
+  return image.customFiles !== undefined && image.parent
+    ? { ...image, parent: insertBelowCustomFiles(image.parent, createLayer) }
     : createLayer(image);
 }
 
 /** Returns whether an image contains user-supplied programs and therefore must not be shared. */
 export function isCustomImage(image: Image): boolean {
-  return image.brings !== undefined || image.own === true || (image.on !== undefined && isCustomImage(image.on));
+  return (
+    image.customFiles !== undefined ||
+    image.isCustom === true ||
+    (image.parent !== undefined && isCustomImage(image.parent))
+  );
 }
 
 /** Lists all files of the build context, with their names in the context and their local paths. */
@@ -70,9 +74,7 @@ export function listBuildFiles(image: Image): readonly { readonly name: string; 
 }
 
 /** Lists the project files in an image's build context. */
-function listProjectFiles({
-  holds: projectFiles = [],
-}: Image): readonly { readonly name: string; readonly path: string }[] {
+function listProjectFiles({ projectFiles = [] }: Image): readonly { readonly name: string; readonly path: string }[] {
   return projectFiles
     .flatMap((projectPath) => {
       const stats = statSync(join(PACKAGE_ROOT, projectPath), { throwIfNoEntry: false });
@@ -129,7 +131,7 @@ function readImageFiles(image: Image): readonly (readonly [string, Buffer])[] {
 export function getImageTag(image: Image): string {
   const hash = createHash('sha256');
   const add = (name: string, content: string | Buffer) => hash.update(name).update('\0').update(content).update('\0');
-  if (image.on) add('on', getImageTag(image.on));
+  if (image.parent) add('on', getImageTag(image.parent));
   for (const [file, content] of readImageFiles(image)) add(file, content);
   for (const { path, name } of listCustomFiles(image)) {
     const { size, mtimeMs, mode } = statSync(path);
@@ -141,10 +143,7 @@ export function getImageTag(image: Image): string {
 }
 
 /** Lists the user-supplied files in an image's build context. */
-function listCustomFiles({
-  name,
-  brings: customFiles,
-}: Image): readonly { readonly name: string; readonly path: string }[] {
+function listCustomFiles({ name, customFiles }: Image): readonly { readonly name: string; readonly path: string }[] {
   if (customFiles === undefined) return [];
   if (typeof customFiles !== 'string')
     return Object.entries(customFiles).map(([file, path]) => ({ name: `brought/${file}`, path }));
@@ -157,7 +156,7 @@ function listCustomFiles({
 
 /** Returns an image preceded by its ancestors. */
 function withAncestors(image: Image): readonly Image[] {
-  return [...(image.on ? withAncestors(image.on) : []), image];
+  return [...(image.parent ? withAncestors(image.parent) : []), image];
 }
 
 /** Returns the images and their ancestors without duplicates, parents first. */

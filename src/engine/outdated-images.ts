@@ -6,7 +6,7 @@ import type { StoredImage } from './image-store.ts';
 export interface PruneResult {
   readonly removed: readonly { readonly tag: string; readonly bytes: number }[];
   /** Outdated images that could not be removed. */
-  readonly kept: readonly { readonly tag: string; readonly why: string }[];
+  readonly kept: readonly { readonly tag: string; readonly reason: string }[];
 }
 
 /** Returns whether an image belongs to this version of lvslab, or is a custom image based on one that does. */
@@ -16,8 +16,8 @@ export function isCurrentImage(
   images: readonly StoredImage[],
 ): boolean {
   if (image.tags.some((tag) => currentTags.has(tag))) return true;
-  if (image.labels[LABEL.own] === undefined) return false;
-  const parentTag = image.labels[LABEL.on] ?? '';
+  if (image.labels[LABEL.custom] === undefined) return false;
+  const parentTag = image.labels[LABEL.parent] ?? '';
   const parent = images.find((other) => other.tags.includes(parentTag));
   return currentTags.has(parentTag) || (parent !== undefined && isCurrentImage(parent, currentTags, images));
 }
@@ -29,16 +29,16 @@ export function isCurrentImage(
 export async function pruneImages(engine: Engine, tags: readonly string[]): Promise<PruneResult> {
   const currentTags = new Set(tags);
   const images = await engine.store.list({ reference: 'lvslab/*' });
-  const used = await engine.store.used();
+  const used = await engine.store.listUsedIds();
   const removed: { tag: string; bytes: number }[] = [];
-  const kept: { tag: string; why: string }[] = [];
+  const kept: { tag: string; reason: string }[] = [];
   // Newest first, so that children are removed before their parents.
-  for (const image of [...images].sort((a, b) => b.created - a.created)) {
+  for (const image of [...images].sort((a, b) => b.createdAtSeconds - a.createdAtSeconds)) {
     const tag = image.labels[LABEL.digest] ?? '';
     if (!image.tags.includes(tag) || isCurrentImage(image, currentTags, images)) continue;
-    if (used.has(image.id)) kept.push({ tag, why: 'in use by a container' });
+    if (used.has(image.id)) kept.push({ tag, reason: 'in use by a container' });
     else if (await engine.store.remove(tag)) removed.push({ tag, bytes: image.bytes });
-    else kept.push({ tag, why: 'required by another image or container' });
+    else kept.push({ tag, reason: 'required by another image or container' });
   }
   return { removed, kept };
 }

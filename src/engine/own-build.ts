@@ -7,7 +7,7 @@ import type { Image } from './images.ts';
 /** A user-specified value. `origin` starts a sentence that the value completes, such as "the lab file specifies". */
 export interface ProgramOverride {
   readonly value: string;
-  readonly by: string;
+  readonly origin: string;
 }
 
 /**
@@ -21,13 +21,13 @@ export function resolveProgramOverride(
 ): ProgramOverride | undefined {
   const value = process.env[variable];
   if (value === '') return undefined;
-  if (value !== undefined) return { value, by: `${variable} or ${flag} specifies` };
-  return labFileValue === undefined ? undefined : { value: labFileValue, by: 'the lab file specifies' };
+  if (value !== undefined) return { value, origin: `${variable} or ${flag} specifies` };
+  return labFileValue === undefined ? undefined : { value: labFileValue, origin: 'the lab file specifies' };
 }
 
 /** A replacement for a bundled program: the absolute path of a custom build, or a Debian package version. */
 export interface CustomBuild extends ProgramOverride {
-  readonly version: boolean;
+  readonly isVersion: boolean;
 }
 
 /** Resolves the override for keepalived or FRR. See `resolveProgramOverride`. */
@@ -38,8 +38,8 @@ export function resolveCustomBuild(
   const override = resolveProgramOverride(`LAB_${program.toUpperCase()}`, `--${program}`, builds?.[program]);
   if (!override) return undefined;
   return PROGRAM_VERSION_PATTERN.test(override.value)
-    ? { ...override, version: true }
-    : { ...override, value: resolve(override.value), version: false };
+    ? { ...override, isVersion: true }
+    : { ...override, value: resolve(override.value), isVersion: false };
 }
 
 /** Applies a lab's overrides to an image's `NAME VERSION` lines. */
@@ -53,7 +53,7 @@ export function applyCustomVersions(software: readonly string[], builds: CustomB
 
 /** Defines an image that installs a given version of a program from a Debian release. */
 export function createDebianImage(parent: Image, program: 'keepalived' | 'frr', version: string): Image {
-  return { name: 'debian', on: parent, arguments: { PROGRAM: program, VERSION: version } };
+  return { name: 'debian', parent, arguments: { PROGRAM: program, VERSION: version } };
 }
 
 /** Returns whether a path is a file or a folder, following symlinks, or undefined if it is neither. */

@@ -26,7 +26,7 @@ export async function ensureImages(
     if (await engine.hasImage(tag)) return;
     if (sourceRegistry !== undefined && !isCustomImage(image) && (await tryPull(engine, tag, sourceRegistry, log)))
       return;
-    if (!image.on && !(await engine.hasImage(BASE_TAG))) {
+    if (!image.parent && !(await engine.hasImage(BASE_TAG))) {
       const pulled = sourceRegistry !== undefined && (await tryPull(engine, BASE_TAG, sourceRegistry, log));
       if (!pulled) await buildBaseImage(engine, log, detail);
     }

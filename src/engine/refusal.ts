@@ -27,10 +27,10 @@ export function toEngineError(status: number, text: string, owner?: ContainerOwn
   const message = detail.trim() || kind.trim() || 'no reason given';
   const state = owner && inferContainerState(status, message);
   if (owner && state) return new EngineError(status, `container-${state}`, { owner });
-  if (DISK_FULL_PATTERN.test(message)) return new EngineError(status, 'disk-full', { said: message });
+  if (DISK_FULL_PATTERN.test(message)) return new EngineError(status, 'disk-full', { output: message });
   // A proxy that guards the engine socket responds with an HTML page.
-  if (status === 403) return new EngineError(status, 'engine-forbids', { said: stripHtmlTags(message), owner });
-  return new EngineError(status, 'engine-refuses', { status, said: message, owner });
+  if (status === 403) return new EngineError(status, 'engine-forbids', { output: stripHtmlTags(message), owner });
+  return new EngineError(status, 'engine-refuses', { status, output: message, owner });
 }
 
 const stripHtmlTags = (text: string) =>

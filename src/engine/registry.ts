@@ -39,7 +39,7 @@ export function readPushedDigests(): Readonly<Record<string, string>> {
     text = readFileSync(file, 'utf8');
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {};
-    throw new Failure('no-image-record', { file, why: (error as Error).message });
+    throw new Failure('no-image-record', { file, reason: (error as Error).message });
   }
   try {
     const digests = JSON.parse(text) as Readonly<Record<string, string>>;
@@ -47,7 +47,7 @@ export function readPushedDigests(): Readonly<Record<string, string>> {
   } catch {
     // Reported below.
   }
-  throw new Failure('no-image-record', { file, why: 'expected a map of tags to digests (sha256:...)' });
+  throw new Failure('no-image-record', { file, reason: 'expected a map of tags to digests (sha256:...)' });
 }
 
 /** Records the digest of a pushed image, replacing any earlier entry for the same repository and architecture. */
@@ -95,7 +95,7 @@ export async function pushImage(engine: Engine, tag: string, registry: string, l
     savePushedDigest(name, digest);
     log(`pushed ${remoteReference}, ${digest}`);
   } catch (error) {
-    throw new Failure('image-not-pushed', { image: remoteReference, said: (error as Error).message.trim() });
+    throw new Failure('image-not-pushed', { image: remoteReference, output: (error as Error).message.trim() });
   } finally {
     await engine.store.remove(remoteReference);
   }
@@ -118,13 +118,12 @@ export async function pullImage(
     return `${getDigestFilePath()} has no digest for ${name}, so the image cannot be verified`;
   let remoteDigest: string | undefined;
   try {
-    remoteDigest = await engine.store.held(`${registry}/${name}`);
+    remoteDigest = await engine.store.getRemoteDigest(`${registry}/${name}`);
   } catch (error) {
     return `the registry did not respond: ${(error as Error).message.trim()}`;
   }
   if (remoteDigest === undefined) return 'image not found in the registry';
-  const createRejection = (reason: string) =>
-    new Failure('image-refused', { image: `${registry}/${name}`, why: reason });
+  const createRejection = (reason: string) => new Failure('image-refused', { image: `${registry}/${name}`, reason });
   if (remoteDigest !== expectedDigest)
     throw createRejection(`its digest is ${remoteDigest}, but ${getDigestFilePath()} expects ${expectedDigest}`);
   const remoteReference = `${registry}/${getRepository(tag)}@${expectedDigest}`;
@@ -135,7 +134,7 @@ export async function pullImage(
     return `the download failed: ${(error as Error).message.trim()}`;
   }
   try {
-    const [image, { arch }] = [await engine.image(remoteReference), await engine.info()];
+    const [image, { arch }] = [await engine.inspectImage(remoteReference), await engine.info()];
     if (image?.arch !== arch) return `the image is for ${image?.arch}, but the engine runs on ${arch}`;
     const digestLabel = image.labels[LABEL.digest];
     if (tag !== BASE_TAG && digestLabel !== tag)

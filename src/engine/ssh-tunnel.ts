@@ -62,8 +62,8 @@ export class SshTunnel {
     });
     child.stdin.on('error', () => undefined); // handled by the `close` listener
     const isConnected = await pollUntil(() => (hasExited || existsSync(this.socket) ? !hasExited : undefined), {
-      within: CONNECT_TIMEOUT_MS,
-      every: 20,
+      timeoutMs: CONNECT_TIMEOUT_MS,
+      intervalMs: 20,
     });
     if (isConnected) {
       child.unref();
@@ -72,7 +72,7 @@ export class SshTunnel {
       return;
     }
     child.kill();
-    throw new Failure('no-ssh', { address: href, said: stderr.trim().split('\n').at(-1) || 'ssh failed to connect' });
+    throw new Failure('no-ssh', { address: href, output: stderr.trim().split('\n').at(-1) || 'ssh failed to connect' });
   }
 
   close(): void {

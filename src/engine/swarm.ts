@@ -30,13 +30,13 @@ export interface JobSpec {
   readonly env: Readonly<Record<string, string>>;
   readonly labels: Readonly<Record<string, string>>;
   /** If omitted, one task runs on each node. */
-  readonly tasks?: { readonly all: number; readonly atOnce: number };
+  readonly tasks?: { readonly total: number; readonly maxConcurrent: number };
   /** Resources reserved for each task. */
-  readonly reserves?: { readonly cpus: number; readonly memoryMb: number };
+  readonly reservations?: { readonly cpus: number; readonly memoryMb: number };
   /** Name of a node-local volume for packet captures. */
   readonly volume?: string | undefined;
   readonly secret?: SwarmSecret | undefined;
-  readonly without: readonly string[];
+  readonly excludedNodeIds: readonly string[];
 }
 
 /** A task as the scheduler sees it. */
@@ -48,9 +48,9 @@ export interface SwarmTask {
   readonly node: string | undefined;
   readonly state: string;
   /** Whether the task is in a terminal state. */
-  readonly over: boolean;
+  readonly isFinished: boolean;
   /** The engine's explanation of the state. May be empty. */
-  readonly why: string;
+  readonly reason: string;
 }
 
 /** An existing Swarm job. */
@@ -113,7 +113,7 @@ export class Swarm {
   }
 
   /** @throws Failure if the engine is not a manager of an active swarm. */
-  async mustManage(): Promise<void> {
+  async assertManager(): Promise<void> {
     const { Swarm: swarm } = (await this.#call(() => this.#docker.info())) as {
       Swarm?: { LocalNodeState?: string; ControlAvailable?: boolean };
     };
@@ -121,7 +121,7 @@ export class Swarm {
     if (!swarm.ControlAvailable) throw new Failure('no-swarm-manager', {});
   }
 
-  async nodes(): Promise<readonly SwarmNode[]> {
+  async listNodes(): Promise<readonly SwarmNode[]> {
     const items = (await this.#call(() => this.#docker.listNodes())) as readonly ApiNode[];
     return items.map(({ ID, Description, Spec, Status }) => ({
       id: ID,
@@ -139,7 +139,7 @@ export class Swarm {
       { Type: 'bind', Source: SOCKET, Target: SOCKET },
       ...(spec.volume === undefined ? [] : [{ Type: 'volume', Source: spec.volume, Target: CAPTURES_MOUNT_PATH }]),
     ];
-    const { reserves: reservations, tasks } = spec;
+    const { reservations, tasks } = spec;
     const service = {
       Name: spec.name,
       Labels: { ...spec.labels },
@@ -164,10 +164,12 @@ export class Swarm {
             }
           : {}),
         RestartPolicy: { Condition: 'none' },
-        Placement: { Constraints: spec.without.map((id) => `node.id!=${id}`) },
+        Placement: { Constraints: spec.excludedNodeIds.map((id) => `node.id!=${id}`) },
         LogDriver: { Name: 'json-file' },
       },
-      Mode: tasks ? { ReplicatedJob: { MaxConcurrent: tasks.atOnce, TotalCompletions: tasks.all } } : { GlobalJob: {} },
+      Mode: tasks
+        ? { ReplicatedJob: { MaxConcurrent: tasks.maxConcurrent, TotalCompletions: tasks.total } }
+        : { GlobalJob: {} },
     };
     // The dockerode typings predate Swarm jobs.
     const create = service as unknown as Docker.CreateServiceOptions;
@@ -189,11 +191,11 @@ export class Swarm {
 
   /** Removes an unused secret. Does nothing if it no longer exists. */
   async removeSecret({ id }: SwarmSecret): Promise<void> {
-    await this.#gone(() => this.#docker.getSecret(id).remove());
+    await this.#ignoreNotFound(() => this.#docker.getSecret(id).remove());
   }
 
   /** Returns the services with a label, the oldest first. */
-  async jobs(label: string): Promise<readonly SwarmJob[]> {
+  async listJobs(label: string): Promise<readonly SwarmJob[]> {
     const items = (await this.#call(() =>
       this.#docker.listServices({ filters: { label: [label] } }),
     )) as unknown as readonly ApiService[];
@@ -214,7 +216,7 @@ export class Swarm {
   }
 
   /** Returns the tasks of services, those of services that were removed included. */
-  async tasks(services: readonly string[]): Promise<readonly SwarmTask[]> {
+  async listTasks(services: readonly string[]): Promise<readonly SwarmTask[]> {
     const items = (await this.#call(() => this.#docker.listTasks())) as unknown as readonly ApiTask[];
     return items
       .filter((t) => services.includes(t.ServiceID))
@@ -224,13 +226,13 @@ export class Swarm {
         slot: Slot ?? 0,
         node: NodeID || undefined,
         state: Status.State,
-        over: TERMINAL_STATES.includes(Status.State),
-        why: (Status.Err ?? '') || (TERMINAL_STATES.includes(Status.State) ? '' : (Status.Message ?? '')),
+        isFinished: TERMINAL_STATES.includes(Status.State),
+        reason: (Status.Err ?? '') || (TERMINAL_STATES.includes(Status.State) ? '' : (Status.Message ?? '')),
       }));
   }
 
   /** Streams the stdout of a service's tasks from the beginning, until the stream ends or is aborted. */
-  async follow(service: string, onLine: (line: string) => void, signal: AbortSignal): Promise<void> {
+  async followLogs(service: string, onLine: (line: string) => void, signal: AbortSignal): Promise<void> {
     const stream = (await this.#call(() =>
       this.#docker.getService(service).logs({ stdout: true, stderr: false, follow: true, timestamps: false }),
     )) as unknown as Readable;
@@ -251,10 +253,10 @@ export class Swarm {
 
   /** Removes a service, which stops its tasks. Does nothing if it no longer exists. */
   async remove(service: string): Promise<void> {
-    await this.#gone(() => this.#docker.getService(service).remove());
+    await this.#ignoreNotFound(() => this.#docker.getService(service).remove());
   }
 
-  async #gone(remove: () => Promise<unknown>): Promise<void> {
+  async #ignoreNotFound(remove: () => Promise<unknown>): Promise<void> {
     await this.#call(remove).catch((error: unknown) => {
       if (!hasHttpStatus(error, 404)) throw error;
     });

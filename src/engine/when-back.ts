@@ -22,7 +22,7 @@ export async function retryWhileEngineDown(
           return undefined;
         },
       ),
-    { within: timeoutMs, every: 500 },
+    { timeoutMs, intervalMs: 500 },
   );
   if (!done) throw lastError;
 }

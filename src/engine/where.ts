@@ -9,7 +9,7 @@ export interface EngineEndpoint {
   /** Such as unix:///var/run/docker.sock, tcp://HOST:PORT or ssh://USER@HOST; undefined: the default socket. */
   readonly address: string | undefined;
   /** Not set for DOCKER_HOST, where DOCKER_CERT_PATH applies instead. */
-  readonly keys?: string;
+  readonly tlsFolder?: string;
 }
 
 /** The fields used from a context's meta.json (docker context export). */
@@ -32,9 +32,9 @@ export function resolveEngineEndpoint(env: NodeJS.ProcessEnv): EngineEndpoint {
   const address = tryReadJson<ContextMetadata>(join(folder, 'contexts', 'meta', id, 'meta.json'))?.Endpoints?.docker
     ?.Host;
   if (!address)
-    throw new Failure('no-context', { name, by: envContext ? 'DOCKER_CONTEXT' : join(folder, 'config.json') });
+    throw new Failure('no-context', { name, source: envContext ? 'DOCKER_CONTEXT' : join(folder, 'config.json') });
   const tlsFolder = join(folder, 'contexts', 'tls', id, 'docker');
-  return { address, ...(existsSync(tlsFolder) ? { keys: tlsFolder } : {}) };
+  return { address, ...(existsSync(tlsFolder) ? { tlsFolder } : {}) };
 }
 
 function tryReadJson<T>(file: string): T | undefined {

@@ -35,15 +35,15 @@ export class PacketCapture {
   readonly #captures: ExecStream[] = [];
   readonly #segments: string[] = [];
   /** The highest marker frame ID captured on each segment. */
-  readonly #newestMark = new Map<string, number>();
-  #marks = 0;
-  #flooded = false;
+  readonly #latestMarker = new Map<string, number>();
+  #markersSent = 0;
+  #overflowed = false;
   #ended = false;
-  #lost = 0;
-  readonly #most: number;
+  #droppedCount = 0;
+  readonly #maxPackets: number;
 
   constructor(maxPackets: number) {
-    this.#most = maxPackets;
+    this.#maxPackets = maxPackets;
   }
 
   /** Whether any tcpdump process has exited, in which case later packets are missing. */
@@ -52,13 +52,13 @@ export class PacketCapture {
   }
 
   /** Returns the buffered packets captured at or after `timeUs`, in time order. */
-  since(timeUs: number): readonly Packet[] {
+  packetsSince(timeUs: number): readonly Packet[] {
     const parts = [...this.#packets.values()].map((packets) => packets.slice(findFirstIndexAt(packets, timeUs)));
     return parts.reduce(mergeByTime, []);
   }
 
   /** Drops older packets from memory. They remain in the saved pcap data. */
-  forget(beforeUs: number): void {
+  discardBefore(beforeUs: number): void {
     for (const [segment, packets] of this.#packets)
       this.#packets.set(segment, packets.slice(findFirstIndexAt(packets, beforeUs)));
     this.#count = [...this.#packets.values()].reduce((sum, packets) => sum + packets.length, 0);
@@ -74,28 +74,28 @@ export class PacketCapture {
     signal?: AbortSignal,
     timeoutMs = CAPTURE_TIMEOUT_MS,
   ): Promise<string | undefined> {
-    const markerId = ++this.#marks;
+    const markerId = ++this.#markersSent;
     const { code, stderr } = await engine.exec(fabric, ['nodectl', 'mark', String(markerId), ...this.#segments], {
       signal,
       lane: READ_ONLY_LANE,
     });
     if (code !== 0) return `cannot send a marker frame on the segments: ${stderr.trim()}`;
-    const laggingSegments = () => this.#segments.filter((s) => (this.#newestMark.get(s) ?? 0) < markerId);
-    const poll = () => (this.#flooded || laggingSegments().length === 0 ? true : undefined);
-    await pollUntil(poll, { within: timeoutMs, every: 5, signal });
-    if (this.#flooded)
-      return `packet capture stopped after ${this.#most} packets; does the lab have a forwarding loop?`;
+    const laggingSegments = () => this.#segments.filter((s) => (this.#latestMarker.get(s) ?? 0) < markerId);
+    const poll = () => (this.#overflowed || laggingSegments().length === 0 ? true : undefined);
+    await pollUntil(poll, { timeoutMs, intervalMs: 5, signal });
+    if (this.#overflowed)
+      return `packet capture stopped after ${this.#maxPackets} packets; does the lab have a forwarding loop?`;
     if (laggingSegments().length > 0)
       return `packet capture on ${laggingSegments().join(' and ')} cannot keep up; does the lab have a forwarding loop?`;
     return undefined;
   }
 
   /** The timestamp of the latest frame, or 0 if there is none. */
-  get newest(): number {
-    return Math.max(0, ...[...this.#packets.values()].map((packets) => packets.at(-1)?.at ?? 0));
+  get latestTimeUs(): number {
+    return Math.max(0, ...[...this.#packets.values()].map((packets) => packets.at(-1)?.timeUs ?? 0));
   }
 
-  async capture(
+  async startSegment(
     engine: Engine,
     fabric: string,
     segment: string,
@@ -123,7 +123,7 @@ export class PacketCapture {
     const reader = new PcapReader();
     let output = '';
     tcpdump.stdout.on('data', (chunk: Buffer) => {
-      if (this.#flooded) return;
+      if (this.#overflowed) return;
       let frames: readonly Frame[];
       try {
         frames = reader.push(chunk);
@@ -146,23 +146,23 @@ export class PacketCapture {
       // tcpdump's final summary.
       const dropped = /(\d+) packets? dropped by kernel/.exec(output);
       if (!dropped) return;
-      this.#lost += Number(dropped[1]);
+      this.#droppedCount += Number(dropped[1]);
       output = '';
     });
     const isListening = () => output.includes('listening on');
     await pollUntil(() => (isListening() || hasExited ? true : undefined), {
-      within: CAPTURE_TIMEOUT_MS,
-      every: 5,
+      timeoutMs: CAPTURE_TIMEOUT_MS,
+      intervalMs: 5,
       signal,
     });
-    if (!isListening()) throw new Failure('no-capture', { segment, said: output.trim() });
+    if (!isListening()) throw new Failure('no-capture', { segment, output: output.trim() });
   }
 
   #add(packet: Packet): void {
     if (packet.kind === 'mark')
-      this.#newestMark.set(packet.segment, Math.max(packet.number, this.#newestMark.get(packet.segment) ?? 0));
-    if (++this.#count > this.#most) {
-      this.#flooded = true;
+      this.#latestMarker.set(packet.segment, Math.max(packet.number, this.#latestMarker.get(packet.segment) ?? 0));
+    if (++this.#count > this.#maxPackets) {
+      this.#overflowed = true;
       for (const capture of this.#captures) capture.stdin.end();
       return;
     }
@@ -182,10 +182,10 @@ export class PacketCapture {
       allExited = true;
     });
     await pollUntil(() => (allExited || labRemoved?.aborted ? true : undefined), {
-      within: CAPTURE_TIMEOUT_MS,
-      every: 5,
+      timeoutMs: CAPTURE_TIMEOUT_MS,
+      intervalMs: 5,
     });
-    return this.#lost;
+    return this.#droppedCount;
   }
 }
 
@@ -195,7 +195,7 @@ function mergeByTime(packets: Packet[], others: Packet[]): Packet[] {
   const result: Packet[] = [];
   let next = 0;
   for (const packet of packets) {
-    for (let other = others[next]; other && other.at < packet.at; other = others[++next]) result.push(other);
+    for (let other = others[next]; other && other.timeUs < packet.timeUs; other = others[++next]) result.push(other);
     result.push(packet);
   }
   return result.concat(others.slice(next));
@@ -207,7 +207,7 @@ function findFirstIndexAt(packets: readonly Packet[], timeUs: number): number {
   let high = packets.length;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if ((packets[middle]?.at ?? 0) < timeUs) low = middle + 1;
+    if ((packets[middle]?.timeUs ?? 0) < timeUs) low = middle + 1;
     else high = middle;
   }
   return low;
@@ -216,11 +216,11 @@ function findFirstIndexAt(packets: readonly Packet[], timeUs: number): number {
 export interface PacketCaptureOptions {
   readonly signal?: AbortSignal;
   /** Aborted when the lab is removed. */
-  readonly gone?: AbortSignal;
+  readonly labRemoved?: AbortSignal;
   /** A pcap-filter(7) expression as arguments. Marker frames are only captured without a filter. */
   readonly filter?: readonly string[];
   /** Capturing stops when more packets than this are buffered. */
-  readonly most?: number;
+  readonly maxPackets?: number;
 }
 
 /** Returns whether a fabric command is an unfiltered capture, as started by tests and measurements. */
@@ -239,10 +239,10 @@ export async function startPacketCapture(
   sink: PcapSink,
   options: PacketCaptureOptions = {},
 ): Promise<PacketCapture> {
-  const capture = new PacketCapture(options.most ?? MAX_BUFFERED_PACKETS);
-  const results = await Promise.allSettled(segments.map((s) => capture.capture(engine, fabric, s, sink, options)));
+  const capture = new PacketCapture(options.maxPackets ?? MAX_BUFFERED_PACKETS);
+  const results = await Promise.allSettled(segments.map((s) => capture.startSegment(engine, fabric, s, sink, options)));
   const failed = results.find((b) => b.status === 'rejected');
   if (!failed) return capture;
-  await capture.close(options.gone);
+  await capture.close(options.labRemoved);
   throw failed.reason;
 }

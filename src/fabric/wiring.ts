@@ -76,13 +76,13 @@ export const LINKS_SEPARATOR = '-- links';
 export async function buildWiringInput(
   lab: Lab,
   targets: readonly WiringTarget[],
-  options: { readonly bridges: boolean; readonly deadlineMs: number },
+  options: { readonly bridges: boolean; readonly timeoutMs: number },
 ): Promise<Buffer> {
   const batch = Buffer.from(buildLinkBatch(lab, targets, options));
   const tars = await Promise.all(targets.map((t) => packFiles(t.files)));
   const ports = targets.flatMap(({ node }) => node.interfaces.map((_, i) => getFabricPortName(node.name, i)));
   const lines = [
-    [options.deadlineMs, targets.length, ports.length, batch.length].join(' '),
+    [options.timeoutMs, targets.length, ports.length, batch.length].join(' '),
     ...targets.map(({ node, token }, i) => [node.name, token, tars[i]?.length].join(' ')),
     ...ports,
   ];

@@ -17,8 +17,8 @@ export function getTargetedDataPlane(lab: Lab, fault: Fault): DataPlane | undefi
  * Returns how long the targeted director takes to detect a restored link, if its data plane ports are monitored.
  * Returns undefined if it sees the carrier immediately.
  */
-export function getLinkUpDetection(lab: Lab, fault: Fault): DataPlane['noticed'] {
-  return getNodeDataPlane(lab, fault)?.noticed;
+export function getLinkUpDetection(lab: Lab, fault: Fault): DataPlane['detection'] {
+  return getNodeDataPlane(lab, fault)?.detection;
 }
 
 function getNodeDataPlane(lab: Lab, fault: Fault): DataPlane | undefined {

@@ -37,16 +37,16 @@ export function validateFaultProgram(lab: Lab, { kind, node: name, program }: Fa
  */
 export function parseFaultOrThrow(lab: Lab, text: string): Fault {
   const parsed = parseFault(text, lab);
-  if (!parsed.ok) throw new Failure('invalid-fault', { mistake: parsed.error });
+  if (!parsed.ok) throw new Failure('invalid-fault', { diagnostic: parsed.error });
   const diagnostic = validateFaultProgram(lab, parsed.value);
-  if (diagnostic !== undefined) throw new Failure('invalid-fault', { mistake: diagnostic });
+  if (diagnostic !== undefined) throw new Failure('invalid-fault', { diagnostic });
   return parsed.value;
 }
 
 /** Lists every valid fault of one kind by generating candidates and filtering them through the parser. */
 export function listFaultsOfKind(lab: Lab, kind: FaultKind): readonly string[] {
   const { amount } = faultDefinitions[kind];
-  const vips = amount && amount.standard === undefined ? [...new Set(lab.services.map((s) => s.vip))] : [];
+  const vips = amount && amount.defaultValue === undefined ? [...new Set(lab.services.map((s) => s.vip))] : [];
   return lab.nodes
     .flatMap((node) => listTargets(lab, node))
     .flatMap((target) => [`${kind}:${target}`, ...vips.map((vip) => `${kind}:${target}=${vip}`)])

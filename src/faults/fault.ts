@@ -22,10 +22,10 @@ export interface FaultParameter {
   /** A description of valid values, for users. */
   readonly expects: string;
   /** The default value; without one, the value is required. */
-  readonly standard?: string;
+  readonly defaultValue?: string;
   /** The placeholder shown in usage text. Defaults to AMOUNT. */
-  readonly called?: string;
-  readonly fits: (text: string) => boolean;
+  readonly placeholder?: string;
+  readonly isValid: (text: string) => boolean;
 }
 
 /**
@@ -51,13 +51,13 @@ export type TimestampUs = number;
 
 /** The interval within which a change took effect. On a busy machine, a command can take seconds to complete. */
 export interface ChangeWindow {
-  readonly at: TimestampUs;
-  readonly done: TimestampUs;
+  readonly startUs: TimestampUs;
+  readonly endUs: TimestampUs;
 }
 
 /** A kind of fault: its syntax, and how to inject, verify and heal it. */
 export interface FaultDefinition {
-  readonly aim: FaultTargetKind;
+  readonly targetKind: FaultTargetKind;
   readonly amount?: FaultParameter;
   /** Restricts the fault to these programs on directors. By default it can target any program on any node. */
   readonly programs?: readonly string[];
@@ -66,26 +66,26 @@ export interface FaultDefinition {
   /**
    * Describes the injection and the recovery as clauses that can follow "when": "lb1 is killed", "lb1 is restarted".
    */
-  readonly words: (fault: Fault) => readonly [injected: string, healed: string];
+  readonly describe: (fault: Fault) => readonly [injected: string, healed: string];
   /** Returns the netem arguments, for faults that shape a node's outgoing traffic. */
   readonly netem?: (amount: string) => string;
   /** Returns its effect on the adverts that its node sends. */
-  readonly adverts: (fault: Fault, vrrp: VrrpInstance, lab: Lab) => AdvertEffect;
+  readonly advertEffect: (fault: Fault, vrrp: VrrpInstance, lab: Lab) => AdvertEffect;
   /** Whether the peer on a point-to-point link also loses carrier. */
-  readonly darkens?: true;
+  readonly dropsPeerCarrier?: true;
   /** Returns its effect on an OSPF domain in which its node announces VIPs. */
-  readonly routing: (fault: Fault, domain: RoutingDomain, lab: Lab) => RoutingEffect;
+  readonly routingEffect: (fault: Fault, domain: RoutingDomain, lab: Lab) => RoutingEffect;
   /** Returns its effect on its node as a real server. */
-  readonly serving: (fault: Fault) => ServerEffect;
+  readonly serverEffect: (fault: Fault) => ServerEffect;
   /** If set, injecting or healing the fault must not lose any request, for this reason. */
-  readonly spares?: string;
+  readonly losslessReason?: string;
   /** Whether injecting the fault on a backup director leaves it a backup, so that clients are unaffected. */
-  readonly sparesBackup: boolean;
+  readonly isHarmlessOnBackup: boolean;
   /**
    * Whether the preferred director may send no gratuitous ARP after the fault is healed. The interim master yields on
    * its first advert, so it may never learn that there was another master.
    */
-  readonly returnsUnaware: (fault: Fault, lab: Lab) => boolean;
+  readonly maySkipGarpOnRecovery: (fault: Fault, lab: Lab) => boolean;
   /**
    * Whether a master still considers itself master when the fault is healed, because it kept running and detected
    * nothing.
@@ -95,11 +95,11 @@ export interface FaultDefinition {
    * The effect on the node as a whole. `ends` also clears the node's other faults. A stall caused by the fault is
    * intentional and does not indicate an overloaded host.
    */
-  readonly node: (fault: Fault) => 'runs' | 'stalls' | 'ends';
+  readonly nodeEffect: (fault: Fault) => 'runs' | 'stalls' | 'ends';
 }
 
 /** An active fault and the definition of its kind. */
 export interface FaultWithDefinition {
   readonly fault: Fault;
-  readonly story: FaultDefinition;
+  readonly definition: FaultDefinition;
 }

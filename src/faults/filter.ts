@@ -17,25 +17,25 @@ export async function addServerFilter(
 ): Promise<TimestampUs> {
   const ports = [
     ...new Set(
-      findServerMemberships(executor.lab, node).flatMap(({ service, real: realServer }) =>
+      findServerMemberships(executor.lab, node).flatMap(({ service, realServer }) =>
         getRealServerPorts(service, realServer).map(String),
       ),
     ),
   ];
   const applyWith = (tool: 'nft' | 'tc') =>
-    executor.tryTimed(node, scriptCommand('filter', tool, getFilterName(kind), action, ...ports));
+    executor.tryRunTimed(node, scriptCommand('filter', tool, getFilterName(kind), action, ...ports));
   const nft = await applyWith('nft');
-  if (nft.code === 0) return nft.at;
+  if (nft.code === 0) return nft.startedAtUs;
   const tc = await applyWith('tc');
   if (tc.code !== 0)
     throw new ObservationError(
       `${text} requires nftables or traffic control, but the kernel of ${node} supports neither (nft: ${firstLine(nft.stderr)}; tc: ${firstLine(tc.stderr)})`,
     );
-  return tc.at;
+  return tc.startedAtUs;
 }
 
 export async function removeServerFilter(executor: LabExecutor, { kind, node }: Fault): Promise<TimestampUs> {
-  return (await executor.timed(node, scriptCommand('filter', 'remove', getFilterName(kind)))).at;
+  return (await executor.runTimed(node, scriptCommand('filter', 'remove', getFilterName(kind)))).startedAtUs;
 }
 
 function getFilterName(kind: FaultKind): string {

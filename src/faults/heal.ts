@@ -13,7 +13,7 @@ const PENDING_COMMAND_TIMEOUT_MS = 20_000;
 /** A progress message from `healAll`. `timeUs` is on the engine's wall clock. */
 export interface HealProgress {
   readonly text: string;
-  readonly at?: number;
+  readonly timeUs?: number;
 }
 
 /** Returns whether there may be something to heal: an injected fault, or a node or program that exited on its own. */
@@ -35,7 +35,7 @@ export async function healAll(
 ): Promise<void> {
   const { signal } = executor;
   // A change that a killed process had started must not take effect after it is undone.
-  await executor.changesEnded(PENDING_COMMAND_TIMEOUT_MS);
+  await executor.waitForChangeCommands(PENDING_COMMAND_TIMEOUT_MS);
   if (requested && !(await isActive(executor, requested))) {
     report({ text: `${requested.text} is not active` });
     return;
@@ -47,10 +47,10 @@ export async function healAll(
   const tryUndo = async (change: JournalEntry): Promise<string | undefined> => {
     const parsed = 'fault' in change ? parseFault(change.fault, executor.lab) : undefined;
     const text = parsed?.ok
-      ? faultDefinitions[parsed.value.kind].words(parsed.value)[1]
+      ? faultDefinitions[parsed.value.kind].describe(parsed.value)[1]
       : `undone: ${describeJournalEntry(change)}`;
     try {
-      report({ text, at: await undoJournalEntry(executor, change, bootTimeoutMs) });
+      report({ text, timeUs: await undoJournalEntry(executor, change, bootTimeoutMs) });
       const exitMessage = parsed?.ok ? await describeExitAfterRestart(executor, parsed.value) : undefined;
       if (exitMessage !== undefined) report({ text: exitMessage });
       return undefined;
@@ -67,8 +67,8 @@ export async function healAll(
   const remaining: string[] = [];
   for (const change of failed) remaining.push(...[(await tryUndo(change)) ?? []].flat());
   // The other active faults of the node are injected again after its restart.
-  if (requested && remaining.length === 0 && faultDefinitions[requested.kind].node(requested) === 'ends')
+  if (requested && remaining.length === 0 && faultDefinitions[requested.kind].nodeEffect(requested) === 'ends')
     for (const other of await reinjectFaults(executor, requested.node))
-      report({ text: `still active: ${faultDefinitions[other.kind].words(other)[0]}` });
+      report({ text: `still active: ${faultDefinitions[other.kind].describe(other)[0]}` });
   if (remaining.length > 0) throw createUndoFailure(executor.running.name, remaining);
 }

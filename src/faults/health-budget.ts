@@ -13,23 +13,25 @@ import { formatMs } from '../net/duration.ts';
  */
 export function pinsClientsToDeadServers(lab: Lab, { health, persistence }: Service): boolean {
   return (
-    health?.inhibit === true && persistence !== undefined && getDirectors(lab).some((d) => getDriver(d).keepsDrained(d))
+    health?.inhibit === true &&
+    persistence !== undefined &&
+    getDirectors(lab).some((d) => getDriver(d).persistsToDrainedServers(d))
   );
 }
 
 /** Returns how long a health check may take to remove a server that refuses connections. */
 export function getRefusingServerBudget(health: HealthTimers): Budget {
-  const description = `interval ${formatMs(health.every)} + ${pluralize(health.retry, 'retry')} × ${formatMs(health.pause)}`;
-  return { ms: maxServerRemovalMs(health), words: description };
+  const description = `interval ${formatMs(health.intervalMs)} + ${pluralize(health.retry, 'retry')} × ${formatMs(health.retryDelayMs)}`;
+  return { ms: maxServerRemovalMs(health), description };
 }
 
 /** Returns how long a health check may take to remove an unresponsive server. */
 export function getSilentServerBudget(health: HealthTimers): Budget {
-  const { ms, words: description } = getRefusingServerBudget(health);
+  const { ms, description } = getRefusingServerBudget(health);
   const attempts = health.retry + 1;
   return {
-    ms: ms + attempts * health.timeout,
-    words: `${description} + ${pluralize(attempts, 'timeout')} × ${formatMs(health.timeout)}`,
+    ms: ms + attempts * health.timeoutMs,
+    description: `${description} + ${pluralize(attempts, 'timeout')} × ${formatMs(health.timeoutMs)}`,
   };
 }
 
@@ -38,5 +40,5 @@ export function getSilentServerBudget(health: HealthTimers): Budget {
  * connections immediately, so the connect timeout does not apply.
  */
 export function maxServerRemovalMs(health: HealthTimers): number {
-  return health.every + health.retry * health.pause;
+  return health.intervalMs + health.retry * health.retryDelayMs;
 }

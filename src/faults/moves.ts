@@ -22,32 +22,32 @@ export interface VrrpFailover {
   readonly from: LabNode;
   readonly to: LabNode;
   /** Other directors that may take over instead, because their priority or timer is about the same. */
-  readonly or: readonly LabNode[];
+  readonly alternatives: readonly LabNode[];
   /** Whether the original master takes over again after the fault is healed. */
-  readonly returns: boolean;
+  readonly failsBack: boolean;
   /** Whether the original master still sends adverts after the fault is healed, until it hears a preferred master. */
   readonly yields: boolean;
   /** Whether the original master's keepalived restarts when the fault is healed. */
-  readonly starts: boolean;
+  readonly restarts: boolean;
   /** The master sends a priority 0 advert, so the backups do not wait for the master down interval. */
   readonly resigned: boolean;
   /** Set if the fault targets the master's data plane, whose failure the master must detect itself. */
   readonly dataPlane?: DataPlane;
   /** How long the master takes to detect the restored link. Absent if detection is immediate or no link was cut. */
-  readonly cable?: DataPlane['noticed'];
+  readonly linkUpDetection?: DataPlane['detection'];
 }
 
 /**
  * Returns whether a director still considers itself master when the fault is healed, because it was merely unreachable.
  */
 function isStillMaster(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
-  const { adverts: advertEffect, staysMaster } = faultDefinitions[fault.kind];
+  const { advertEffect, staysMaster } = faultDefinitions[fault.kind];
   return advertEffect(fault, vrrp, lab) !== 'resign' && staysMaster(fault, lab);
 }
 
 /** Returns whether healing the fault restarts keepalived. */
 export function restartsKeepalived(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
-  const exits = fault.program !== undefined || faultDefinitions[fault.kind].node(fault) === 'ends';
+  const exits = fault.program !== undefined || faultDefinitions[fault.kind].nodeEffect(fault) === 'ends';
   return exits && !isStillMaster(lab, fault, vrrp);
 }
 
@@ -59,7 +59,7 @@ const TIMER_JITTER_MS = 100;
  * preemption is off and their skew times (RFC 5798 §6.1) are close enough to race.
  */
 function mayWinElection(
-  { preempt, version, advert: advertIntervalMs }: VrrpInstance,
+  { preempt, version, advertIntervalMs }: VrrpInstance,
   best: VrrpMember,
   other: VrrpMember,
 ): boolean {
@@ -71,9 +71,9 @@ function mayWinElection(
  * Returns whether a director leaves an instance because it is the peer on a point-to-point link that the fault cuts.
  */
 function losesCarrierAsPeer(lab: Lab, fault: Fault, vrrp: VrrpInstance, other: string): boolean {
-  if (!faultDefinitions[fault.kind].darkens || !getNode(lab, other).carrier) return false;
+  if (!faultDefinitions[fault.kind].dropsPeerCarrier || !getNode(lab, other).carrier) return false;
   const segments = fault.segments.filter((s) => isPointToPoint(lab, s, [fault.node, other]));
-  return segments.length > 0 && faultDefinitions[fault.kind].adverts({ ...fault, segments }, vrrp, lab) === 'stop';
+  return segments.length > 0 && faultDefinitions[fault.kind].advertEffect({ ...fault, segments }, vrrp, lab) === 'stop';
 }
 
 /**
@@ -86,10 +86,10 @@ export function predictFailovers(lab: Lab, fault: Fault): readonly VrrpFailover[
     const candidates = vrrp.members.filter((m) => m !== best && !losesCarrierAsPeer(lab, fault, vrrp, m.node));
     const [successor] = candidates;
     if (!best || !successor) return [];
-    const adverts = faultDefinitions[fault.kind].adverts(fault, vrrp, lab);
+    const adverts = faultDefinitions[fault.kind].advertEffect(fault, vrrp, lab);
     if (adverts !== 'stop' && adverts !== 'resign') return [];
     const dataPlane = getTargetedDataPlane(lab, fault);
-    const linkUpDetection = faultDefinitions[fault.kind].darkens ? getLinkUpDetection(lab, fault) : undefined;
+    const linkUpDetection = faultDefinitions[fault.kind].dropsPeerCarrier ? getLinkUpDetection(lab, fault) : undefined;
     // A restarted director begins as a backup and only preempts a lower priority. Between two masters, the higher
     // priority wins, then the higher address (RFC 5798 §6.4.3).
     const remainsMaster = isStillMaster(lab, fault, vrrp);
@@ -99,16 +99,16 @@ export function predictFailovers(lab: Lab, fault: Fault): readonly VrrpFailover[
     return [
       {
         ...(dataPlane ? { dataPlane } : {}),
-        ...(linkUpDetection ? { cable: linkUpDetection } : {}),
+        ...(linkUpDetection ? { linkUpDetection } : {}),
         vrrp,
         from: getNode(lab, best.node),
         to: getNode(lab, successor.node),
-        or: candidates
+        alternatives: candidates
           .filter((m) => m !== successor && mayWinElection(vrrp, successor, m))
           .map((m) => getNode(lab, m.node)),
-        returns: failsBack,
+        failsBack,
         yields: remainsMaster && !failsBack,
-        starts: restartsKeepalived(lab, fault, vrrp),
+        restarts: restartsKeepalived(lab, fault, vrrp),
         resigned: adverts === 'resign',
       },
     ];
@@ -123,21 +123,21 @@ export function findMasterlessInstances(lab: Lab, fault: Fault): readonly VrrpIn
   return lab.vrrp.filter(
     (vrrp) =>
       vrrp.members.every((m) => m.node === fault.node || losesCarrierAsPeer(lab, fault, vrrp, m.node)) &&
-      ['stop', 'resign'].includes(faultDefinitions[fault.kind].adverts(fault, vrrp, lab)),
+      ['stop', 'resign'].includes(faultDefinitions[fault.kind].advertEffect(fault, vrrp, lab)),
   );
 }
 
 /** Returns the directors that may take over an instance. */
 export function getPossibleSuccessors({
   to,
-  or: alternatives = [],
-}: Pick<VrrpFailover, 'to'> & Partial<Pick<VrrpFailover, 'or'>>): readonly LabNode[] {
+  alternatives = [],
+}: Pick<VrrpFailover, 'to'> & Partial<Pick<VrrpFailover, 'alternatives'>>): readonly LabNode[] {
   return [to, ...alternatives];
 }
 
 /** Returns the instances that end up with two masters because the fault blocks adverts between them. */
 export function findSplitBrainInstances(lab: Lab, fault: Fault): readonly VrrpInstance[] {
-  return lab.vrrp.filter((vrrp) => faultDefinitions[fault.kind].adverts(fault, vrrp, lab) === 'split');
+  return lab.vrrp.filter((vrrp) => faultDefinitions[fault.kind].advertEffect(fault, vrrp, lab) === 'split');
 }
 
 /** A director that stops announcing a VIP because of a fault. */
@@ -147,7 +147,7 @@ export interface Withdrawal {
   /** The neighbours are notified; otherwise they must notice the silence. */
   readonly notified: boolean;
   /** Whether BFD detects the failure or is notified of it. False if the routing daemon is merely suspended. */
-  readonly seenByBfd: boolean;
+  readonly detectedByBfd: boolean;
   /** Set if the fault targets the director's data plane, whose failure the director must detect itself. */
   readonly dataPlane?: DataPlane;
   /** The services whose VIPs the director removes because they lose quorum, if any. */
@@ -161,10 +161,10 @@ export interface Withdrawal {
  */
 function findServicesLosingQuorum(lab: Lab, fault: Fault, domain: RoutingDomain): readonly Service[] {
   const definition = faultDefinitions[fault.kind];
-  if (definition.aim !== 'wires' || definition.serving(fault) !== 'silent') return [];
+  if (definition.targetKind !== 'wires' || definition.serverEffect(fault) !== 'silent') return [];
   const node = getNode(lab, fault.node);
   const services = domain.services.map((s) => getService(lab, s));
-  const isLost = ({ vip, reals: realServers, health, quorum }: Service) =>
+  const isLost = ({ vip, realServers, health, quorum }: Service) =>
     health !== undefined &&
     quorum?.down?.includes(vip) === true &&
     realServers.every((r) => fault.segments.includes(findInterfaceTo(node, r.address)?.segment ?? ''));
@@ -181,10 +181,10 @@ function findInterfaceTo(node: LabNode, address: string): Interface | undefined 
 export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[] {
   return getRoutingDomains(lab).flatMap((domain): Withdrawal[] => {
     if (!domain.members.includes(fault.node)) return [];
-    const routing = faultDefinitions[fault.kind].routing(fault, domain, lab);
+    const routing = faultDefinitions[fault.kind].routingEffect(fault, domain, lab);
     if (routing === 'stays') {
       const quorum = findServicesLosingQuorum(lab, fault, domain);
-      return quorum.length === 0 ? [] : [{ domain, from: fault.node, notified: true, seenByBfd: true, quorum }];
+      return quorum.length === 0 ? [] : [{ domain, from: fault.node, notified: true, detectedByBfd: true, quorum }];
     }
     const dataPlane = getTargetedDataPlane(lab, fault);
     return [
@@ -193,7 +193,7 @@ export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[
         domain,
         from: fault.node,
         notified: routing === 'notified',
-        seenByBfd: routing !== 'silent beside BFD',
+        detectedByBfd: routing !== 'silent beside BFD',
       },
     ];
   });

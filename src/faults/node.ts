@@ -32,20 +32,22 @@ export async function runEngineFault<T>(node: string, work: () => Promise<T>): P
  * because the engine's kill call was observed to take effect 250 ms late.
  */
 export async function killNode(executor: LabExecutor, node: string): Promise<TimestampUs> {
-  const container = executor.containerOf(node);
-  if (!(await executor.engine.runs(container))) throw new ObservationError(`${node} is not running`);
-  const beforeUs = await executor.now();
+  const container = executor.getContainerId(node);
+  if (!(await executor.engine.isRunning(container))) throw new ObservationError(`${node} is not running`);
+  const beforeUs = await executor.nowUs();
   await disconnectUserContainer(executor, node);
   const command = shellCommand('date +%s%6N; kill -s TERM 1');
-  const { stdout } = await executor.engine.exec(container, executor.marked(command), { signal: executor.signal });
+  const { stdout } = await executor.engine.exec(container, executor.addChangeMarker(command), {
+    signal: executor.signal,
+  });
   const waitForExit = () =>
-    pollUntil(async () => ((await executor.engine.runs(container)) ? undefined : true), {
-      within: EXIT_TIMEOUT_MS,
-      every: 20,
+    pollUntil(async () => ((await executor.engine.isRunning(container)) ? undefined : true), {
+      timeoutMs: EXIT_TIMEOUT_MS,
+      intervalMs: 20,
       signal: executor.signal,
     });
   if (await waitForExit()) return Number(stdout.trim()) || beforeUs;
-  const timeUs = await executor.now();
+  const timeUs = await executor.nowUs();
   await executor.engine.kill(container);
   if (!(await waitForExit())) throw new ObservationError(`${node} is still running after being killed`);
   return timeUs;
@@ -64,7 +66,8 @@ async function disconnectUserContainer(executor: LabExecutor, name: string): Pro
 export async function stopNode(executor: LabExecutor, node: string): Promise<TimestampUs> {
   const programs = (await executor.run(node, ['svc', 'status'])).split('\n').flatMap((l) => l.split(' ')[0] || []);
   const timestampsUs: TimestampUs[] = [];
-  for (const program of programs) timestampsUs.push((await executor.tryTimed(node, ['svc', 'stop', program])).at);
+  for (const program of programs)
+    timestampsUs.push((await executor.tryRunTimed(node, ['svc', 'stop', program])).startedAtUs);
   timestampsUs.push(await killNode(executor, node));
   return Math.min(...timestampsUs);
 }
@@ -72,25 +75,18 @@ export async function stopNode(executor: LabExecutor, node: string): Promise<Tim
 /** Restarts and reconnects the nodes that have exited. Returns the time at which they are ready. */
 export async function restartExitedNodes(executor: LabExecutor, bootTimeoutMs: number): Promise<TimestampUs> {
   const options = { emit: () => undefined, signal: executor.signal };
-  const {
-    running,
-    unfinished,
-    hold: lock,
-  } = await acquireLabLock(executor.engine, executor.running.name, {
+  const { running, unfinished, lock } = await acquireLabLock(executor.engine, executor.running.name, {
     ...options,
-    within: bootTimeoutMs,
+    timeoutMs: bootTimeoutMs,
   });
   try {
     const kernels = getRunningKernels(running);
     const plan = reconcile(executor.lab, kernels, running, { unfinished });
     await lock?.begin(getStartedNodes(plan));
-    await new PlanRunner(executor.engine, executor.lab, kernels, running, {
-      ...options,
-      bootDeadline: bootTimeoutMs,
-    }).run(plan);
-    await lock?.done();
+    await new PlanRunner(executor.engine, executor.lab, kernels, running, { ...options, bootTimeoutMs }).run(plan);
+    await lock?.commit();
   } finally {
     lock?.release();
   }
-  return executor.now();
+  return executor.nowUs();
 }

@@ -20,14 +20,14 @@ const TARGET_SYNTAX: Readonly<Record<FaultTargetKind, string>> = {
 
 /** Returns the syntax of a kind of fault: `cut:NODE or NODE@SEGMENT`. */
 export function formatFaultSyntax(kind: FaultKind): string {
-  const { aim: targetKind, amount } = faultDefinitions[kind];
+  const { targetKind, amount } = faultDefinitions[kind];
   return `${kind}:${TARGET_SYNTAX[targetKind].replaceAll(' or ', `${formatAmountSyntax(amount)} or ${kind}:`)}${formatAmountSyntax(amount)}`;
 }
 
 function formatAmountSyntax(amount: FaultDefinition['amount']): string {
   if (amount === undefined) return '';
-  if (amount.standard === undefined) return `=${amount.called ?? 'AMOUNT'}`;
-  return `[=${amount.standard}]`;
+  if (amount.defaultValue === undefined) return `=${amount.placeholder ?? 'AMOUNT'}`;
+  return `[=${amount.defaultValue}]`;
 }
 
 const FAULT_PATTERN = /^([a-z]+):([a-z0-9-]+)(?:\+([a-z0-9-]+))?(?:\/([\w.-]+))?(?:@([a-z0-9-]+))?(?:=(\S+))?$/;
@@ -66,7 +66,7 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
     announcer: !has.program && !has.segment && !has.other,
     'server or announcer': !has.program && !has.segment && !has.other,
   };
-  if (!matchesTarget[definition.aim]) return fail(`invalid ${faultKind} fault "${text}"; ${usageHint}`);
+  if (!matchesTarget[definition.targetKind]) return fail(`invalid ${faultKind} fault "${text}"; ${usageHint}`);
   const { programs } = definition;
   if (programs && (node.kind !== 'director' || !programs.includes(program ?? '')))
     return fail(
@@ -76,25 +76,29 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
   if (segment !== undefined && !nodeSegments.includes(segment))
     return fail(`"${name}" has no interface on segment "${segment}"${didYouMean(segment, nodeSegments)}`);
   const announces = getAnnouncingDomains(lab, name).length > 0;
-  if (definition.aim === 'announcer' && !announces) return fail(`"${name}" does not announce any VIP over OSPF or BGP`);
-  const serves = services.some((s) => s.reals.some((r) => r.node === name));
-  if ((definition.aim === 'server' && !serves) || (definition.aim === 'server or announcer' && !serves && !announces))
+  if (definition.targetKind === 'announcer' && !announces)
+    return fail(`"${name}" does not announce any VIP over OSPF or BGP`);
+  const serves = services.some((s) => s.realServers.some((r) => r.node === name));
+  if (
+    (definition.targetKind === 'server' && !serves) ||
+    (definition.targetKind === 'server or announcer' && !serves && !announces)
+  )
     return fail(`"${name}" is not a real server of any service`);
   if (amount !== undefined && !definition.amount) return fail(`${faultKind} does not take a value; ${usageHint}`);
-  const effectiveAmount = amount ?? definition.amount?.standard;
-  if (definition.amount && (effectiveAmount === undefined || !definition.amount.fits(effectiveAmount)))
+  const effectiveAmount = amount ?? definition.amount?.defaultValue;
+  if (definition.amount && (effectiveAmount === undefined || !definition.amount.isValid(effectiveAmount)))
     return fail(`${faultKind} needs ${definition.amount.expects} after "="; ${usageHint}`);
   const targetSegments = segment === undefined ? nodeSegments : [segment];
   const fault: Fault = {
     text,
     kind: faultKind,
     node: name,
-    segments: definition.aim === 'wires' ? targetSegments : [],
+    segments: definition.targetKind === 'wires' ? targetSegments : [],
     ...(other === undefined ? {} : { other }),
     ...(program === undefined ? {} : { program }),
     ...(effectiveAmount === undefined ? {} : { amount: effectiveAmount }),
   };
-  if (node.container !== undefined && (program !== undefined || definition.node(fault) === 'stalls'))
+  if (node.container !== undefined && (program !== undefined || definition.nodeEffect(fault) === 'stalls'))
     return fail(
       `${faultKind} cannot affect the programs of "${name}" because it is your own container; act on the container directly`,
     );

@@ -21,13 +21,13 @@ export function createStopFault(node: string, program: string): Fault {
 export function getProgramAdvertEffect(
   lab: Lab,
   fault: Fault,
-  effect: { readonly own: AdvertEffect; readonly dataPlane: AdvertEffect },
+  effect: { readonly direct: AdvertEffect; readonly dataPlane: AdvertEffect },
 ): AdvertEffect {
   const { program: name } = fault;
-  if (name === undefined || name === KEEPALIVED || name === KERNEL_PROGRAM) return effect.own;
+  if (name === undefined || name === KEEPALIVED || name === KERNEL_PROGRAM) return effect.direct;
   const dataPlane = getTargetedDataPlane(lab, fault);
   if (!dataPlane) return 'go on';
-  return dataPlane.noticed ? effect.dataPlane : 'stop';
+  return dataPlane.detection ? effect.dataPlane : 'stop';
 }
 
 export function describeFaultTarget({ node, program: name }: Fault): string {
@@ -53,7 +53,7 @@ export function getProgramRoutingEffect(
 ): RoutingEffect {
   if (targetsEntireNode(fault)) return 'silent';
   const dataPlane = getTargetedDataPlane(lab, fault);
-  if (dataPlane) return dataPlane.noticed ? 'notified' : 'silent';
+  if (dataPlane) return dataPlane.detection ? 'notified' : 'silent';
   const daemon = getRoutingDaemon(domain);
   if (fault.program !== daemon) return fault.program === 'zebra' && !isBgp(domain) ? daemonEffect : 'stays';
   // When bgpd exits, the kernel closes its connections.

@@ -17,15 +17,16 @@ function locateProgram(
   name: string,
 ): [run: (command: readonly string[]) => Promise<TimedExecResult>, processName: string] {
   return name === KERNEL_PROGRAM
-    ? [(command) => executor.timedOutside(node, command), requireKernelProcess(executor, node)]
-    : [(command) => executor.timed(node, command), name];
+    ? [(command) => executor.runTimedInContainer(node, command), requireKernelProcess(executor, node)]
+    : [(command) => executor.runTimed(node, command), name];
 }
 
 /** Sends SIGCONT to all processes of a program. */
 export async function resumeProgram(executor: LabExecutor, { node, program: name = '' }: Fault): Promise<TimestampUs> {
-  if (name === KERNEL_PROGRAM && findKernelProcess(executor, node) === undefined) return executor.now();
+  if (name === KERNEL_PROGRAM && findKernelProcess(executor, node) === undefined) return executor.nowUs();
   const [run, processName] = locateProgram(executor, node, name);
-  return (await run(shellCommand('pids=$(pidof $1 || true); [ -z "$pids" ] || kill -s CONT $pids', processName))).at;
+  return (await run(shellCommand('pids=$(pidof $1 || true); [ -z "$pids" ] || kill -s CONT $pids', processName)))
+    .startedAtUs;
 }
 
 function createNoGuestKernelError(node: string): ObservationError {
@@ -33,7 +34,7 @@ function createNoGuestKernelError(node: string): ObservationError {
 }
 
 function findKernelProcess(executor: LabExecutor, node: string): string | undefined {
-  return kernels[getRunningKernels(executor.running).get(node) ?? HOST_KERNEL].process;
+  return kernels[getRunningKernels(executor.running).get(node) ?? HOST_KERNEL].processName;
 }
 
 /**
@@ -62,7 +63,7 @@ export async function signalProgram(
   const [run, processName] = locateProgram(executor, node, name);
   if (name === KERNEL_PROGRAM && (await run(shellCommand('pidof $1 || true', processName))).stdout.trim() === '')
     throw createNoGuestKernelError(node);
-  const { at: startedAtUs } = await run(shellCommand(SIGNAL_SCRIPT, signal, processName));
+  const { startedAtUs } = await run(shellCommand(SIGNAL_SCRIPT, signal, processName));
   const statesCommand = shellCommand(
     `for p in $(pidof $1 || true); do sed -n 's/^State:\\t\\(.\\).*/\\1/p' /proc/$p/status 2>/dev/null || true; done`,
     processName,
@@ -77,7 +78,7 @@ export async function signalProgram(
         ? true
         : undefined;
     },
-    { within: SIGNAL_TIMEOUT_MS, every: 20, signal: executor.signal },
+    { timeoutMs: SIGNAL_TIMEOUT_MS, intervalMs: 20, signal: executor.signal },
   );
   if (!reachedState) throw new ObservationError(`${name} on ${node} did not react to SIG${signal}`);
   return startedAtUs;
@@ -99,7 +100,7 @@ export async function restartFaultTarget(
 ): Promise<TimestampUs> {
   if (targetsEntireNode(fault)) return restartExitedNodes(executor, bootTimeoutMs);
   const start = scriptCommand('restart-program', fault.program ?? '');
-  const { at: startedAtUs, code, stderr } = await executor.tryTimed(fault.node, start);
+  const { startedAtUs, code, stderr } = await executor.tryRunTimed(fault.node, start);
   if (code !== 0 && !stderr.includes(EARLY_EXIT_MESSAGE))
     throw new ObservationError(`cannot start ${describeFaultTarget(fault)}: ${stderr.trim()}`);
   return startedAtUs;

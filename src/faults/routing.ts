@@ -13,7 +13,7 @@ export async function configureFrr(
   lines: readonly string[],
 ): Promise<TimestampUs> {
   const args = ['configure terminal', ...lines].flatMap((line) => ['-c', line]);
-  return (await executor.timed(node, ['vtysh', ...args])).at;
+  return (await executor.runTimed(node, ['vtysh', ...args])).startedAtUs;
 }
 
 function getNodeAnnouncements(lab: Lab, name: string): readonly VipAnnouncement[] {
@@ -23,10 +23,7 @@ function getNodeAnnouncements(lab: Lab, name: string): readonly VipAnnouncement[
 
 /** Builds the FRR commands that announce a director's VIPs, or withdraw them if `prefix` is `no `. */
 export function buildVipCommands(lab: Lab, node: string, prefix: string): string[] {
-  return getNodeAnnouncements(lab, node).flatMap(({ within: parentBlocks, line }) => [
-    ...parentBlocks,
-    `${prefix}${line}`,
-  ]);
+  return getNodeAnnouncements(lab, node).flatMap(({ parentBlocks, line }) => [...parentBlocks, `${prefix}${line}`]);
 }
 
 /** Builds the FRR commands that make a director's routes the least preferred, or restore their usual preference. */

@@ -9,9 +9,9 @@ import type { LabExecutor } from '../plan/hand.ts';
 import type { TimestampUs } from './fault.ts';
 
 /** Returns each service in which a node is a real server, with its entry there. */
-export function findServerMemberships(lab: Lab, node: string): readonly { service: Service; real: RealServer }[] {
+export function findServerMemberships(lab: Lab, node: string): readonly { service: Service; realServer: RealServer }[] {
   return lab.services.flatMap((service) =>
-    service.reals.filter((r) => r.node === node).map((realServer) => ({ service, real: realServer })),
+    service.realServers.filter((r) => r.node === node).map((realServer) => ({ service, realServer })),
   );
 }
 
@@ -24,19 +24,20 @@ export async function updateServerWeight(
   const balancers = getDirectors(executor.lab).filter((d) => executor.running.nodes.get(d.name)?.running);
   const timestampsUs = await Promise.all(
     balancers.map(async (director) => {
-      const admin = getDriver(director).control((command) => executor.run(director.name, command), director);
+      const admin = getDriver(director).createAdmin((command) => executor.run(director.name, command), director);
       const directorTimesUs: TimestampUs[] = [];
-      const table = await admin.table();
+      const table = await admin.readTable();
       for (const membership of findServerMemberships(executor.lab, node)) {
         const service = findTableEntry(table, membership.service)?.service ?? membership.service;
         const realServer =
-          service.reals.find((r) => getRealServerName(r) === getRealServerName(membership.real)) ?? membership.real;
-        directorTimesUs.push((await executor.timed(director.name, command(admin, service, realServer))).at);
+          service.realServers.find((r) => getRealServerName(r) === getRealServerName(membership.realServer)) ??
+          membership.realServer;
+        directorTimesUs.push((await executor.runTimed(director.name, command(admin, service, realServer))).startedAtUs);
       }
       return directorTimesUs;
     }),
   );
-  return timestampsUs.flat().length > 0 ? Math.min(...timestampsUs.flat()) : executor.now();
+  return timestampsUs.flat().length > 0 ? Math.min(...timestampsUs.flat()) : executor.nowUs();
 }
 
 /** Returns the programs that serve on a real server. */

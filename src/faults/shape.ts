@@ -17,7 +17,7 @@ export function buildNetemArgs(activeFaults: readonly FaultWithDefinition[], nod
   const linkFaults = activeFaults.filter(({ fault }) => fault.node === node && fault.segments.includes(segment));
   const args = FAULT_KINDS.flatMap((kind) => {
     const newest = linkFaults.findLast(({ fault }) => fault.kind === kind);
-    return newest?.story.netem?.(newest.fault.amount ?? '') ?? [];
+    return newest?.definition.netem?.(newest.fault.amount ?? '') ?? [];
   });
   return args.length > 0 ? `netem limit 10000 ${args.join(' ')}` : '';
 }
@@ -28,7 +28,7 @@ async function applyShaping(
   { node: name, segments }: Fault,
   activeFaults: readonly FaultWithDefinition[],
 ): Promise<TimestampUs> {
-  const timeUs = await executor.now();
+  const timeUs = await executor.nowUs();
   const node = getNode(executor.lab, name);
   for (const iface of node.interfaces.filter((i) => segments.includes(i.segment))) {
     const netem = buildNetemArgs(activeFaults, name, iface.segment);
@@ -56,6 +56,6 @@ async function shapeInNode(executor: LabExecutor, node: string, { name }: Interf
 /** Injects and heals the faults that are implemented with netem. */
 export const netemInjector: FaultInjector = {
   inject: (executor, fault, active) =>
-    applyShaping(executor, fault, [...active, { fault, story: faultDefinitions[fault.kind] }]),
+    applyShaping(executor, fault, [...active, { fault, definition: faultDefinitions[fault.kind] }]),
   heal: applyShaping,
 };

@@ -12,7 +12,7 @@ import { parseFault } from './parse.ts';
  * @throws ObservationError if it has no effect.
  */
 export async function injectFault(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
-  return executor.changes.make([toUndoableChange(fault, UNDO_TIMEOUT_MS)], (changeExecutor, others) =>
+  return executor.changes.apply([toUndoableChange(fault, UNDO_TIMEOUT_MS)], (changeExecutor, others) =>
     faultInjectors[fault.kind].inject(changeExecutor, fault, withDefinitions(parseJournalFaults(executor, others))),
   );
 }
@@ -26,7 +26,7 @@ export async function healFault(executor: LabExecutor, fault: Fault, bootTimeout
 /** Awaits a change and returns the interval within which it took effect. */
 export async function measureChangeWindow(executor: LabExecutor, change: Promise<TimestampUs>): Promise<ChangeWindow> {
   const timeUs = await change;
-  return { at: timeUs, done: Math.max(timeUs, await executor.now()) };
+  return { startUs: timeUs, endUs: Math.max(timeUs, await executor.nowUs()) };
 }
 
 /**
@@ -43,7 +43,8 @@ export async function undoJournalEntry(
     if (!fault) throw new ObservationError(`unknown fault "${change.fault}" in the journal`);
     return healFault(executor, fault, bootTimeoutMs);
   }
-  const undo = async (undoExecutor: LabExecutor) => (await undoExecutor.timed(change.node, change.command)).at;
+  const undo = async (undoExecutor: LabExecutor) =>
+    (await undoExecutor.runTimed(change.node, change.command)).startedAtUs;
   const [timeUs = 0] = await executor.changes.undo([{ change, undo }]);
   return timeUs;
 }
@@ -79,5 +80,5 @@ function parseJournalFaults(executor: LabExecutor, changes: readonly JournalEntr
 }
 
 function withDefinitions(activeFaults: readonly Fault[]): readonly FaultWithDefinition[] {
-  return activeFaults.map((fault) => ({ fault, story: faultDefinitions[fault.kind] }));
+  return activeFaults.map((fault) => ({ fault, definition: faultDefinitions[fault.kind] }));
 }

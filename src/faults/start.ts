@@ -11,10 +11,10 @@ import { healFault, listActiveFaults, reinjectFaults } from './standing.ts';
 export async function startLab(engine: Engine, lab: Lab, options: DeployOptions): Promise<LabUpResult> {
   const up = await bringUp(engine, lab, options);
   if (up.outcome !== 'completed') return up;
-  const executor = new LabExecutor(engine, up.running, options.signal ?? AbortSignal.timeout(options.bootDeadline));
+  const executor = new LabExecutor(engine, up.running, options.signal ?? AbortSignal.timeout(options.bootTimeoutMs));
   for (const fault of await listActiveFaults(executor)) {
-    if (faultDefinitions[fault.kind].node(fault) !== 'ends') continue;
-    await healFault(executor, fault, options.bootDeadline);
+    if (faultDefinitions[fault.kind].nodeEffect(fault) !== 'ends') continue;
+    await healFault(executor, fault, options.bootTimeoutMs);
     await reinjectFaults(executor, fault.node);
   }
   return up;

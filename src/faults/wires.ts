@@ -24,18 +24,21 @@ export async function setLinkState(
   const state = targetState === 'cut' ? 'down' : 'up';
   const endpoints = executor.lab.nodes.flatMap((n) =>
     n.interfaces.flatMap((iface, i) =>
-      segments.includes(iface.segment) ? [{ node: n, card: iface, port: getFabricPortName(n.name, i) }] : [],
+      segments.includes(iface.segment) ? [{ node: n, iface, port: getFabricPortName(n.name, i) }] : [],
     ),
   );
   const nodeEndpoints = endpoints.filter((e) => e.node.name === node);
   const ports = nodeEndpoints.map((e) => e.port);
-  const { at: startedAtUs } = await executor.timedInFabric(shellCommand(SET_PORTS_SCRIPT, state, ...ports));
+  const { startedAtUs } = await executor.runTimedInFabric(shellCommand(SET_PORTS_SCRIPT, state, ...ports));
   // On a point-to-point link the peer loses carrier too. On a shared segment, only this port goes down.
   const affectedEndpoints = endpoints.filter(
-    (e) => e.node.name === node || endpoints.filter((o) => o.card.segment === e.card.segment).length === 2,
+    (e) => e.node.name === node || endpoints.filter((o) => o.iface.segment === e.iface.segment).length === 2,
   );
   const carrierChanges = await Promise.all(
-    affectedEndpoints.map(async (e) => ({ end: e, at: await setGuestCarrier(executor, e.node.name, e.card, state) })),
+    affectedEndpoints.map(async (e) => ({
+      endpoint: e,
+      timeUs: await setGuestCarrier(executor, e.node.name, e.iface, state),
+    })),
   );
   const output = await executor.runInFabric(['cat', ...ports.map((port) => `/sys/class/net/${port}/flags`)]);
   const portsUp = output
@@ -45,7 +48,7 @@ export async function setLinkState(
   if (portsUp.some((u) => u !== (targetState === 'mended')))
     throw new ObservationError(`failed to set the links of ${node} ${state}`);
   // A link is not restored until the guest has carrier, even if the fabric port is up.
-  const timesUs = nodeEndpoints.map((e) => carrierChanges.find((p) => p.end === e)?.at ?? startedAtUs);
+  const timesUs = nodeEndpoints.map((e) => carrierChanges.find((p) => p.endpoint === e)?.timeUs ?? startedAtUs);
   return targetState === 'mended' ? Math.min(...timesUs) : startedAtUs;
 }
 
@@ -57,9 +60,11 @@ async function setGuestCarrier(
   state: 'up' | 'down',
 ): Promise<TimestampUs | undefined> {
   const node = getNode(executor.lab, name);
-  if (!getNetworkStack(executor.lab, node).cards) return undefined;
-  const device = kernels[getRunningKernels(executor.running).get(name) ?? HOST_KERNEL].carrier(node, iface);
-  return device === undefined ? undefined : (await executor.timed(name, ['ip', 'link', 'set', device, state])).at;
+  if (!getNetworkStack(executor.lab, node).interfaces) return undefined;
+  const device = kernels[getRunningKernels(executor.running).get(name) ?? HOST_KERNEL].getCarrierDevice(node, iface);
+  return device === undefined
+    ? undefined
+    : (await executor.runTimed(name, ['ip', 'link', 'set', device, state])).startedAtUs;
 }
 
 /** Returns the fabric's ports of a node on segments. */
@@ -86,7 +91,7 @@ export async function addBridgeRules(
     `delete table bridge ${table}`,
     `table bridge ${table} { chain forward { type filter hook forward priority 0; ${lines.join('; ')}; }; }`,
   ].join('\n');
-  const { at: startedAtUs } = await executor.timedInFabric(shellCommand('printf %s "$1" | nft -f -', nft));
+  const { startedAtUs } = await executor.runTimedInFabric(shellCommand('printf %s "$1" | nft -f -', nft));
   const output = await executor.runInFabric(['nft', 'list', 'table', 'bridge', table]);
   if ((output.match(/counter/g) ?? []).length !== lines.length)
     throw new ObservationError(`the nftables rules for ${fault.text} are missing from the fabric`);
@@ -96,8 +101,8 @@ export async function addBridgeRules(
 /** Removes a fault's nftables rules, if any, and returns the time of removal. */
 export async function removeBridgeRules(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
   return (
-    await executor.timedInFabric(
+    await executor.runTimedInFabric(
       shellCommand('nft delete table bridge $1 2>/dev/null || true', getFaultTableName(fault)),
     )
-  ).at;
+  ).startedAtUs;
 }

@@ -29,12 +29,12 @@ const SAVE_TIMEOUT_MS = 300_000;
 /** A destination for full packet captures. */
 export interface CaptureDestination {
   /** Describes where a lab's captures are saved. */
-  readonly of: (lab: string) => string;
+  readonly describe: (lab: string) => string;
   /**
    * Saves one file.
    * @throws Failure if it cannot be saved.
    */
-  readonly keep: (folder: string, name: string, lab: string, signal: AbortSignal) => Promise<void>;
+  readonly save: (folder: string, name: string, lab: string, signal: AbortSignal) => Promise<void>;
 }
 
 /**
@@ -47,26 +47,26 @@ export function getCaptureDestination(taskEnv: EnvironmentVariables, machine: st
   const env = file ? (JSON.parse(readFileSync(file, 'utf8')) as EnvironmentVariables) : taskEnv;
   const target = env['LAB_CAPTURES'];
   if (!target) return undefined;
-  const store = S3Store.named(target, env);
+  const store = S3Store.fromUri(target, env);
   if (store)
     return {
-      of: (lab) => store.addressOf(lab),
-      keep: (folder, name, lab, signal) => store.put(join(folder, name), [lab, name], signal),
+      describe: (lab) => store.getUri(lab),
+      save: (folder, name, lab, signal) => store.put(join(folder, name), [lab, name], signal),
     };
   const volume = env['LAB_VOLUME'];
   return {
-    of: (lab) => {
+    describe: (lab) => {
       const path = join(target, lab);
       return volume
         ? `${relative(CAPTURES_MOUNT_PATH, path)} in volume ${volume} on ${machine}`
         : `${path} on ${machine}`;
     },
-    keep: async (folder, name, lab) => {
+    save: async (folder, name, lab) => {
       try {
         mkdirSync(join(target, lab), { recursive: true });
         copyRestricted(join(folder, name), join(target, lab, name));
       } catch (error) {
-        throw new Failure('captures-folder', { why: (error as Error).message });
+        throw new Failure('captures-folder', { reason: (error as Error).message });
       }
     },
   };
@@ -75,7 +75,7 @@ export function getCaptureDestination(taskEnv: EnvironmentVariables, machine: st
 /** The outcome of saving a lab's captures, with a message for the user. */
 export interface CaptureSaveResult {
   readonly text: string;
-  readonly refused: boolean;
+  readonly failed: boolean;
 }
 
 /**
@@ -93,11 +93,11 @@ export async function saveFullCaptures(
   if (names.length === 0) return undefined;
   const deadline = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
   try {
-    for (const name of names) await destination.keep(folder, name, lab, deadline);
-    return { text: `full captures of ${lab}: ${destination.of(lab)}`, refused: false };
+    for (const name of names) await destination.save(folder, name, lab, deadline);
+    return { text: `full captures of ${lab}: ${destination.describe(lab)}`, failed: false };
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
     const hint = error.hint === undefined ? '' : `; ${error.hint}`;
-    return { text: `could not save the full captures of ${lab}: ${error.message}${hint}`, refused: true };
+    return { text: `could not save the full captures of ${lab}: ${error.message}${hint}`, failed: true };
   }
 }

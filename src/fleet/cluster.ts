@@ -37,8 +37,8 @@ export function toClusterFailure(error: unknown): unknown {
   const { status, message: detail } = error;
   // The proxy returns 502 when the cluster does not respond.
   return status === 0 || status >= 500
-    ? new Failure('no-cluster', { said: detail })
-    : new Failure('cluster-forbids', { said: detail });
+    ? new Failure('no-cluster', { output: detail })
+    : new Failure('cluster-forbids', { output: detail });
 }
 
 /**
@@ -48,13 +48,13 @@ export function toClusterFailure(error: unknown): unknown {
 export class KubernetesClient {
   readonly #folder = mkdtempSync(join(tmpdir(), 'lvslab-kubectl-'));
   readonly #socket = join(this.#folder, 'api.sock');
-  readonly #remove = () => rmSync(this.#folder, { recursive: true, force: true });
+  readonly #removeTempFolder = () => rmSync(this.#folder, { recursive: true, force: true });
   readonly #proxy: ChildProcess;
   readonly #namespace: string;
 
   private constructor(namespace: string) {
     this.#namespace = namespace;
-    process.once('exit', this.#remove);
+    process.once('exit', this.#removeTempFolder);
     this.#proxy = spawn('sh', ['-c', PROXY_SCRIPT, 'sh', this.#socket], { stdio: 'pipe', detached: true });
   }
 
@@ -65,32 +65,32 @@ export class KubernetesClient {
   static async open(): Promise<KubernetesClient> {
     const view = ['config', 'view', '--minify', '--output', 'jsonpath={..namespace}'];
     const { error, stdout } = spawnSync('kubectl', view, { encoding: 'utf8' });
-    if (error) throw new Failure('no-kubectl', { said: error.message });
+    if (error) throw new Failure('no-kubectl', { output: error.message });
     const cluster = new KubernetesClient(stdout.trim() || 'default');
     try {
-      await cluster.#listens();
-      await cluster.#ask('GET', '/version');
+      await cluster.#waitForProxy();
+      await cluster.#requestJson('GET', '/version');
       return cluster;
     } catch (failure) {
       cluster.close();
-      throw new Failure('no-cluster', { said: (failure as Error).message });
+      throw new Failure('no-cluster', { output: (failure as Error).message });
     }
   }
 
   /** Lists the objects in the namespace that match a label selector. */
   async list<T>(kind: ResourceKind, label: string): Promise<readonly T[]> {
     const query = `?labelSelector=${encodeURIComponent(label)}`;
-    return (await this.#ask<{ readonly items: readonly T[] }>('GET', `${this.#path(kind)}${query}`)).items;
+    return (await this.#requestJson<{ readonly items: readonly T[] }>('GET', `${this.#path(kind)}${query}`)).items;
   }
 
   /**
    * Returns the names of the schedulable nodes with these labels. Undefined if the user is not allowed to list nodes.
    */
-  async machines(labels: Readonly<Record<string, string>> = {}): Promise<readonly string[] | undefined> {
+  async listSchedulableNodes(labels: Readonly<Record<string, string>> = {}): Promise<readonly string[] | undefined> {
     const selector = Object.entries(labels).map((pair) => pair.join('='));
     const path = `/api/v1/nodes?labelSelector=${encodeURIComponent(selector.join(','))}`;
     try {
-      const { items } = await this.#ask<{ readonly items: readonly Required<INode>[] }>('GET', path);
+      const { items } = await this.#requestJson<{ readonly items: readonly Required<INode>[] }>('GET', path);
       // Control plane nodes are Ready but tainted.
       const isSchedulable = ({ spec: { unschedulable, taints = [] }, status }: Required<INode>) =>
         !unschedulable &&
@@ -104,21 +104,22 @@ export class KubernetesClient {
   }
 
   /** Creates an object and returns its UID. */
-  async create(kind: ResourceKind, object: object, options: { readonly try?: boolean } = {}): Promise<string> {
-    const path = `${this.#path(kind)}${options.try ? '?dryRun=All' : ''}`;
-    return (await this.#ask<{ readonly metadata: { readonly uid: string } }>('POST', path, object)).metadata.uid;
+  async create(kind: ResourceKind, object: object, options: { readonly dryRun?: boolean } = {}): Promise<string> {
+    const path = `${this.#path(kind)}${options.dryRun ? '?dryRun=All' : ''}`;
+    return (await this.#requestJson<{ readonly metadata: { readonly uid: string } }>('POST', path, object)).metadata
+      .uid;
   }
 
   /** Deletes an object and its pods. A missing object is not an error. */
   async remove(kind: ResourceKind, name: string): Promise<void> {
     const deleteOptions = { ...{ apiVersion: 'v1', kind: 'DeleteOptions' }, propagationPolicy: 'Background' };
-    await this.#ask('DELETE', `${this.#path(kind)}/${name}`, deleteOptions).catch((error: unknown) => {
+    await this.#requestJson('DELETE', `${this.#path(kind)}/${name}`, deleteOptions).catch((error: unknown) => {
       if (!(error instanceof KubernetesApiError && error.status === 404)) throw error;
     });
   }
 
   /** Streams a container's log from the beginning until it ends. */
-  async follow(pod: string, container: string, onLine: (line: string) => void, signal: AbortSignal): Promise<void> {
+  async followLogs(pod: string, container: string, onLine: (line: string) => void, signal: AbortSignal): Promise<void> {
     const path = `${this.#path('pods')}/${pod}/log?follow=true&container=${container}`;
     const response = await this.#send('GET', path, undefined, signal);
     for await (const line of createInterface({ input: response, crlfDelay: Number.POSITIVE_INFINITY })) onLine(line);
@@ -126,11 +127,11 @@ export class KubernetesClient {
 
   close(): void {
     this.#proxy.stdin?.end();
-    process.off('exit', this.#remove);
-    this.#remove();
+    process.off('exit', this.#removeTempFolder);
+    this.#removeTempFolder();
   }
 
-  async #listens(): Promise<void> {
+  async #waitForProxy(): Promise<void> {
     const { stdout, stderr } = this.#proxy;
     if (!stdout || !stderr) throw new Error('kubectl has no output');
     const errorOutput = text(stderr);
@@ -151,7 +152,7 @@ export class KubernetesClient {
    * Sends a request and parses the response.
    * @throws KubernetesApiError on any failure, including a timeout.
    */
-  async #ask<T>(method: string, path: string, body?: object): Promise<T> {
+  async #requestJson<T>(method: string, path: string, body?: object): Promise<T> {
     try {
       return JSON.parse(await text(await this.#send(method, path, body, AbortSignal.timeout(REQUEST_TIMEOUT_MS)))) as T;
     } catch (error) {

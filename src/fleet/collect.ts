@@ -15,7 +15,7 @@ import {
 
 /** Everything received so far from one attempt at a task. */
 interface Attempt {
-  readonly from: TaskAttemptId;
+  readonly sender: TaskAttemptId;
   machine: string;
   readonly events: { readonly at: string; readonly event: Event }[];
   readonly files: Map<string, string>;
@@ -40,12 +40,12 @@ const LAB_NAME = /^[a-z][a-z0-9-]{0,60}$/;
 export class TaskResultCollector {
   readonly #reader = new TaskMessageReader();
   readonly #folder: string;
-  readonly #onSettled: (completed: CompletedTask) => void;
-  readonly #tries = new Map<string, Attempt>();
-  readonly #settled = new Map<number, CompletedTask>();
+  readonly #onCompleted: (completed: CompletedTask) => void;
+  readonly #attempts = new Map<string, Attempt>();
+  readonly #completed = new Map<number, CompletedTask>();
   readonly #notes: string[] = [];
-  readonly #unable = new Map<number, string>();
-  readonly #refusals = new Map<number, { readonly one: Attempt; readonly report: Report }[]>();
+  readonly #errors = new Map<number, string>();
+  readonly #rejections = new Map<number, { readonly attempt: Attempt; readonly report: Report }[]>();
   #job: string | undefined;
   #names: readonly string[] = [];
 
@@ -53,15 +53,15 @@ export class TaskResultCollector {
   constructor(folder: string, job?: string, onCompleted: (completed: CompletedTask) => void = () => undefined) {
     this.#folder = folder;
     this.#job = job;
-    this.#onSettled = onCompleted;
+    this.#onCompleted = onCompleted;
   }
 
   /** Processes an output line and returns the task it completes, if any. Lines from other jobs are ignored. */
-  line(text: string): CompletedTask | undefined {
+  addLine(text: string): CompletedTask | undefined {
     const received = this.#reader.read(text);
     if (!received) return undefined;
-    this.#job ??= received.from.job;
-    return received.from.job === this.#job ? this.#hear(received) : undefined;
+    this.#job ??= received.sender.job;
+    return received.sender.job === this.#job ? this.#handleMessage(received) : undefined;
   }
 
   /** The ID of the job being collected. */
@@ -76,34 +76,32 @@ export class TaskResultCollector {
 
   /** The indexes of all tasks that were listed or have produced output. */
   get tasks(): readonly number[] {
-    const reported = [...this.#tries.values()].map(({ from: sender }) => sender.task);
+    const reported = [...this.#attempts.values()].map(({ sender }) => sender.task);
     return [...new Set([...this.#names.keys(), ...reported])].sort((a, b) => a - b);
   }
 
   /** The tasks that have a verdict, by number. */
-  get settled(): ReadonlyMap<number, CompletedTask> {
-    return this.#settled;
+  get completed(): ReadonlyMap<number, CompletedTask> {
+    return this.#completed;
   }
 
   /** The latest error from each task that could not run. */
-  get unable(): ReadonlyMap<number, string> {
-    return this.#unable;
+  get errors(): ReadonlyMap<number, string> {
+    return this.#errors;
   }
 
   /** Maps each machine that cannot run a task to the reason. Empty once the task has a verdict. */
-  refusals(task: number): ReadonlyMap<string, string> {
-    const rejections = this.#settled.has(task) ? [] : (this.#refusals.get(task) ?? []);
-    return new Map(
-      rejections.map(({ one: attempt, report }) => [attempt.machine, report.error ?? 'it cannot run there']),
-    );
+  getRejections(task: number): ReadonlyMap<string, string> {
+    const rejections = this.#completed.has(task) ? [] : (this.#rejections.get(task) ?? []);
+    return new Map(rejections.map(({ attempt, report }) => [attempt.machine, report.error ?? 'it cannot run there']));
   }
 
   /** Marks a task that no machine can run as skipped, with each machine's reason. */
   skip(task: number): CompletedTask | undefined {
-    const last = this.#refusals.get(task)?.at(-1);
-    if (!last || this.#settled.has(task)) return undefined;
-    const error = [...this.refusals(task)].map(([machine, reason]) => `${machine}: ${reason}`).join('\n');
-    return this.#settle(last.one, { ...last.report, error });
+    const last = this.#rejections.get(task)?.at(-1);
+    if (!last || this.#completed.has(task)) return undefined;
+    const error = [...this.getRejections(task)].map(([machine, reason]) => `${machine}: ${reason}`).join('\n');
+    return this.#complete(last.attempt, { ...last.report, error });
   }
 
   /** Messages about duplicate runs and captures that could not be saved. */
@@ -111,10 +109,10 @@ export class TaskResultCollector {
     return this.#notes;
   }
 
-  #hear({ from: sender, message }: ReceivedTaskMessage): CompletedTask | undefined {
+  #handleMessage({ sender, message }: ReceivedTaskMessage): CompletedTask | undefined {
     const key = `${sender.task} ${sender.try}`;
-    const attempt = this.#tries.get(key) ?? { from: sender, machine: '', events: [], files: new Map<string, string>() };
-    this.#tries.set(key, attempt);
+    const attempt = this.#attempts.get(key) ?? { sender, machine: '', events: [], files: new Map<string, string>() };
+    this.#attempts.set(key, attempt);
     switch (message.type) {
       case 'begin':
         attempt.machine = message.machine;
@@ -127,21 +125,24 @@ export class TaskResultCollector {
         if (SAFE_FILE_NAME.test(message.name)) attempt.files.set(message.name, message.gz);
         return undefined;
       case 'unable':
-        this.#unable.set(sender.task, message.why);
+        this.#errors.set(sender.task, message.reason);
         return undefined;
       case 'end':
-        return this.#end(attempt, message);
+        return this.#handleEnd(attempt, message);
       default:
         return undefined;
     }
   }
 
-  #end(attempt: Attempt, { report, cannot, unkept }: Extract<TaskMessage, { type: 'end' }>): CompletedTask | undefined {
-    const { task } = attempt.from;
+  #handleEnd(
+    attempt: Attempt,
+    { report, cannot, unkept }: Extract<TaskMessage, { type: 'end' }>,
+  ): CompletedTask | undefined {
+    const { task } = attempt.sender;
     if (!LAB_NAME.test(report.lab)) return undefined;
-    const previous = this.#settled.get(task);
+    const previous = this.#completed.get(task);
     if (cannot) {
-      this.#refusals.set(task, [...(this.#refusals.get(task) ?? []), { one: attempt, report }]);
+      this.#rejections.set(task, [...(this.#rejections.get(task) ?? []), { attempt, report }]);
       return undefined;
     }
     if (previous) {
@@ -151,13 +152,13 @@ export class TaskResultCollector {
       return undefined;
     }
     if (unkept !== undefined) this.#notes.push(unkept);
-    return this.#settle(attempt, report);
+    return this.#complete(attempt, report);
   }
 
-  #settle(attempt: Attempt, report: Report): CompletedTask {
+  #complete(attempt: Attempt, report: Report): CompletedTask {
     const folder = join(this.#folder, report.lab);
-    this.#write(folder, attempt, report);
-    const { task } = attempt.from;
+    this.#writeReport(folder, attempt, report);
+    const { task } = attempt.sender;
     const completed = {
       task,
       report,
@@ -165,13 +166,13 @@ export class TaskResultCollector {
       machine: attempt.machine,
       events: attempt.events.map(({ event }) => event),
     };
-    this.#settled.set(task, completed);
-    this.#onSettled(completed);
+    this.#completed.set(task, completed);
+    this.#onCompleted(completed);
     return completed;
   }
 
   /** Writes the folder of a report as `lab test --report` does. */
-  #write(folder: string, attempt: Attempt, report: Report): void {
+  #writeReport(folder: string, attempt: Attempt, report: Report): void {
     mkdirSync(folder, { recursive: true });
     for (const [name, gz] of attempt.files) writeFileSync(join(folder, name), unpackFile(gz));
     const events = attempt.events.map(({ at, event }) => `${toPrintableJson({ at, ...event })}\n`);

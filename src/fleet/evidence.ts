@@ -38,5 +38,5 @@ function getReferencedFrameTimesUs(report: Report, segment: string): ReadonlySet
 /** Returns a pcap containing only the frames with these timestamps. */
 export function filterCaptureByTime(capture: Buffer, timesUs: ReadonlySet<number>): Buffer {
   if (capture.length === 0) return capture;
-  return encodePcap(new PcapReader().push(capture).filter(({ at: timeUs }) => timesUs.has(timeUs)));
+  return encodePcap(new PcapReader().push(capture).filter(({ timeUs }) => timesUs.has(timeUs)));
 }

@@ -103,12 +103,12 @@ export function parseJob(text: string): FleetJob {
       : text;
     value = JSON.parse(json);
   } catch (error) {
-    throw new Failure('no-job', { why: (error as Error).message });
+    throw new Failure('no-job', { reason: (error as Error).message });
   }
   const parsed = jobSchema.safeParse(value);
   if (parsed.success) return parsed.data;
   const [issue] = parsed.error.issues;
-  throw new Failure('no-job', { why: `${issue?.path.join('.') || 'its content'}: ${issue?.message ?? 'unknown'}` });
+  throw new Failure('no-job', { reason: `${issue?.path.join('.') || 'its content'}: ${issue?.message ?? 'unknown'}` });
 }
 
 /** Variables in which schedulers pass a zero-based task index, in order of precedence. */

@@ -15,9 +15,9 @@ export interface KubernetesJobOptions {
   readonly image: PushedImage;
   readonly engine: KubernetesEngineMode;
   /** Resources reserved for each task. */
-  readonly room: TaskResources;
+  readonly resources: TaskResources;
   /** Maximum number of concurrent tasks. */
-  readonly atOnce: number;
+  readonly concurrency: number;
   /** Where full captures are saved. `volume` names a PersistentVolumeClaim, and `store` is passed in a Secret. */
   readonly captures?: CaptureStorageOptions;
 }
@@ -68,7 +68,7 @@ export function buildIndexedJob(job: FleetJob, options: KubernetesJobOptions): I
   return buildJobManifest(
     `lvslab-${job.id}`,
     job.id,
-    { count: job.tasks.length, atOnce: options.atOnce },
+    { count: job.tasks.length, concurrency: options.concurrency },
     buildPodSpec(job, options),
   );
 }
@@ -78,7 +78,7 @@ export function buildIndexedJob(job: FleetJob, options: KubernetesJobOptions): I
  */
 export function buildReassignedJob(
   initialJob: IndexedJob,
-  { tasks, without: excludedMachines }: TaskReassignment,
+  { tasks, excludedMachines }: TaskReassignment,
   sequence: number,
 ): IndexedJob {
   const { spec } = initialJob.spec.template;
@@ -91,7 +91,7 @@ export function buildReassignedJob(
   return buildJobManifest(
     `${initialJob.metadata.name}-${sequence}`,
     id,
-    { count: tasks.length, atOnce: initialJob.spec.parallelism },
+    { count: tasks.length, concurrency: initialJob.spec.parallelism },
     {
       ...withEnv(spec, TASKS_ENV_VAR, tasks.join(',')),
       affinity: {
@@ -161,7 +161,7 @@ interface IndexedPod extends IPod {
 function buildJobManifest(
   name: string,
   id: string,
-  { count, atOnce: concurrency }: { readonly count: number; readonly atOnce: number },
+  { count, concurrency }: { readonly count: number; readonly concurrency: number },
   spec: PodSpec,
 ): IndexedJob {
   const labels = { 'app.kubernetes.io/name': 'lvslab', [KUBERNETES_JOB_LABEL]: id };
@@ -186,7 +186,7 @@ function withEnv(spec: PodSpec, name: string, value: string): PodSpec {
 
 function buildPodSpec(
   job: FleetJob,
-  { image: { image, arch }, engine, room: resources, captures = {} }: KubernetesJobOptions,
+  { image: { image, arch }, engine, resources, captures = {} }: KubernetesJobOptions,
 ): PodSpec {
   const requests = { cpu: `${Math.round(resources.cpus * 1000)}m`, memory: `${resources.memoryMb}Mi` };
   // Resources are requested for the sidecar, which runs the lab. With the host engine, the task requests them on the

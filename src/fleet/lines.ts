@@ -19,7 +19,7 @@ export type TaskMessage =
    */
   | { readonly type: 'end'; readonly report: Report; readonly cannot?: true; readonly unkept?: string }
   /** The final message of a task that could not run. */
-  | { readonly type: 'unable'; readonly why: string }
+  | { readonly type: 'unable'; readonly reason: string }
   /** The result of a machine's preflight check. */
   | { readonly type: 'machine'; readonly machine: string; readonly version: string; readonly lacks: readonly string[] };
 
@@ -42,7 +42,7 @@ export interface TaskAttemptId {
 }
 
 export interface ReceivedTaskMessage {
-  readonly from: TaskAttemptId;
+  readonly sender: TaskAttemptId;
   readonly message: TaskMessage;
 }
 
@@ -84,26 +84,26 @@ const MAX_PARTS = 20_000;
  * delivered once. Unrelated lines are ignored.
  */
 export class TaskMessageReader {
-  readonly #open = new Map<string, { readonly parts: string[]; left: number }>();
-  readonly #given = new Set<string>();
+  readonly #pending = new Map<string, { readonly parts: string[]; remaining: number }>();
+  readonly #delivered = new Set<string>();
 
   /** Returns the message that a line completes, if it completes one. */
   read(text: string): ReceivedTaskMessage | undefined {
     const line = parseEnvelope(text);
     if (!line) return undefined;
     const key = `${line.job} ${line.task} ${line.try} ${line.seq}`;
-    if (this.#given.has(key)) return undefined;
-    const pending = this.#open.get(key) ?? { parts: [], left: line.of };
-    this.#open.set(key, pending);
-    if (pending.parts[line.part] === undefined) pending.left--;
+    if (this.#delivered.has(key)) return undefined;
+    const pending = this.#pending.get(key) ?? { parts: [], remaining: line.of };
+    this.#pending.set(key, pending);
+    if (pending.parts[line.part] === undefined) pending.remaining--;
     pending.parts[line.part] = line.text;
-    if (pending.left > 0) return undefined;
-    this.#open.delete(key);
-    this.#given.add(key);
+    if (pending.remaining > 0) return undefined;
+    this.#pending.delete(key);
+    this.#delivered.add(key);
     try {
       const message = upgradeMessage(JSON.parse(pending.parts.join('')) as TaskMessage);
       if (!messageSchema.safeParse(message).success) return undefined;
-      return { from: { job: line.job, task: line.task, try: line.try }, message };
+      return { sender: { job: line.job, task: line.task, try: line.try }, message };
     } catch {
       return undefined;
     }

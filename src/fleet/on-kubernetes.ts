@@ -37,14 +37,14 @@ import {
 
 /** Intervals and timeouts for following a job. */
 export interface KubernetesTimings {
-  readonly poll: number;
+  readonly pollIntervalMs: number;
   /** How long to wait for a finished pod's last output, and before reporting that a pod is blocked. */
-  readonly settle: number;
+  readonly settleMs: number;
   /** How long a pod may wait for a dependency, such as its image. */
-  readonly part: number;
+  readonly startupTimeoutMs: number;
 }
 
-const DEFAULT_TIMINGS: KubernetesTimings = { poll: 1000, settle: 5000, part: 120_000 };
+const DEFAULT_TIMINGS: KubernetesTimings = { pollIntervalMs: 1000, settleMs: 5000, startupTimeoutMs: 120_000 };
 /** Time allowed for cancelled tasks to tear down their labs. */
 const CANCEL_TIMEOUT_MS = 120_000;
 
@@ -61,30 +61,30 @@ interface FollowContext {
   readonly collector: TaskResultCollector;
   readonly signal: AbortSignal;
   /** Tasks that will never have a verdict, with the reason. */
-  readonly given: Map<number, string>;
+  readonly abandoned: Map<number, string>;
 }
 
 /** A job on a Kubernetes cluster. */
 export class KubernetesRun implements FleetRun {
   readonly #cluster: KubernetesClient;
   readonly #job: FleetJob;
-  readonly #note: (text: string) => void;
+  readonly #log: (text: string) => void;
   readonly #label: string;
-  readonly #patience: KubernetesTimings;
-  readonly #first: IndexedJob;
+  readonly #timings: KubernetesTimings;
+  readonly #initialJob: IndexedJob;
   /** Active and finished log readers, by pod name. */
-  readonly #reading = new Map<string, Promise<void>>();
+  readonly #logReaders = new Map<string, Promise<void>>();
   /** When each pod was first observed as finished or blocked. */
-  readonly #since = new Map<string, number>();
+  readonly #stateSinceMs = new Map<string, number>();
   /** Pods that will have no verdict. */
-  readonly #over = new Set<string>();
+  readonly #failedPods = new Set<string>();
   /** Why a task's latest attempt failed, while the cluster may still retry it. */
-  readonly #retried = new Map<number, string>();
+  readonly #retryReasons = new Map<number, string>();
   /** Tasks that a machine rejected and that have not been reassigned yet. */
-  readonly #refused = new Set<number>();
-  readonly #said = new Set<string>();
+  readonly #rejectedTasks = new Set<number>();
+  readonly #loggedMessages = new Set<string>();
   /** Whether a task ended without a verdict, and may have left its lab. */
-  #lost = false;
+  #hasLostTask = false;
 
   constructor(
     cluster: KubernetesClient,
@@ -93,11 +93,11 @@ export class KubernetesRun implements FleetRun {
     log: (text: string) => void,
     timings = DEFAULT_TIMINGS,
   ) {
-    this.#patience = timings;
+    this.#timings = timings;
     this.#cluster = cluster;
     this.#job = job;
-    this.#first = initialJob;
-    this.#note = log;
+    this.#initialJob = initialJob;
+    this.#log = log;
     this.#label = `${KUBERNETES_JOB_LABEL}=${job.id}`;
   }
 
@@ -108,24 +108,24 @@ export class KubernetesRun implements FleetRun {
   async start(store?: Readonly<Record<string, string>>): Promise<void> {
     try {
       // Dry-run a pod first, because the cluster reports a Job's rejected pods only as events.
-      await this.#cluster.create('pods', buildSamplePod(this.#first), { try: true }).catch((error: unknown) => {
+      await this.#cluster.create('pods', buildSamplePod(this.#initialJob), { dryRun: true }).catch((error: unknown) => {
         if (!(error instanceof KubernetesApiError && /cannot create resource "pods"/.test(error.message))) throw error;
       });
-      const uid = await this.#cluster.create('jobs', this.#first);
-      if (store) await this.#keepStore(uid, store);
+      const uid = await this.#cluster.create('jobs', this.#initialJob);
+      if (store) await this.#createStoreSecret(uid, store);
     } catch (error) {
       if (error instanceof KubernetesApiError && error.status > 0)
-        throw new Failure('cluster-refuses', { said: error.message });
+        throw new Failure('cluster-refuses', { output: error.message });
       throw error;
     }
   }
 
   /** Creates the Secret that the pods need in order to start. */
-  async #keepStore(uid: string, store: Readonly<Record<string, string>>): Promise<void> {
+  async #createStoreSecret(uid: string, store: Readonly<Record<string, string>>): Promise<void> {
     try {
-      await this.#cluster.create('secrets', buildStoreSecret(this.#first, uid, store));
+      await this.#cluster.create('secrets', buildStoreSecret(this.#initialJob, uid, store));
     } catch (error) {
-      await this.#cluster.remove('jobs', this.#first.metadata.name);
+      await this.#cluster.remove('jobs', this.#initialJob.metadata.name);
       throw error;
     }
   }
@@ -150,204 +150,219 @@ export class KubernetesRun implements FleetRun {
     const context = {
       collector,
       signal: AbortSignal.any([signal, stop.signal]),
-      given: new Map<number, string>(),
+      abandoned: new Map<number, string>(),
     };
     let lastResponseMs = performance.now();
     try {
       while (!this.#job.tasks.every((_, task) => this.#isDone(task, context))) {
         try {
-          await this.#look(context);
+          await this.#poll(context);
           lastResponseMs = performance.now();
         } catch (error) {
           if (error instanceof Failure || performance.now() - lastResponseMs > SCHEDULER_TIMEOUT_MS) throw error;
         }
-        await delay(this.#patience.poll, undefined, { signal }).catch(() => undefined);
+        await delay(this.#timings.pollIntervalMs, undefined, { signal }).catch(() => undefined);
         signal.throwIfAborted();
       }
-      return omitCompletedTasks(context.given, collector);
+      return omitCompletedTasks(context.abandoned, collector);
     } finally {
       stop.abort();
-      await Promise.all(this.#reading.values());
+      await Promise.all(this.#logReaders.values());
     }
   }
 
-  #isDone(task: number, { collector, given: abandoned }: FollowContext): boolean {
-    return collector.settled.has(task) || abandoned.has(task);
+  #isDone(task: number, { collector, abandoned }: FollowContext): boolean {
+    return collector.completed.has(task) || abandoned.has(task);
   }
 
   /** Maps an Indexed Job's indexes to tasks, with undefined for tasks reassigned to a later Job. */
-  #tasksOf(job: IndexedJob, jobs: readonly IndexedJob[]): readonly (number | undefined)[] {
+  #getCurrentTasks(job: IndexedJob, jobs: readonly IndexedJob[]): readonly (number | undefined)[] {
     const listTasks = (indexedJob: IndexedJob) => getIndexedJobTasks(indexedJob, this.#job.tasks.length);
     const getSequence = ({ metadata: { name } }: IndexedJob) =>
-      Number(name.slice(this.#first.metadata.name.length + 1) || 1);
+      Number(name.slice(this.#initialJob.metadata.name.length + 1) || 1);
     const moved = new Set(jobs.filter((other) => getSequence(other) > getSequence(job)).flatMap(listTasks));
     return listTasks(job).map((task) => (moved.has(task) ? undefined : task));
   }
 
   /** Polls once, starting log readers for new pods and handling tasks that ended without a verdict. */
-  async #look(context: FollowContext): Promise<void> {
+  async #poll(context: FollowContext): Promise<void> {
     const jobs = await this.#cluster.list<JobWithStatus>('jobs', this.#label);
     if (jobs.length === 0) throw new Failure('job-gone', { job: this.#job.id });
     const pods = await this.#cluster.list<Pod>('pods', this.#label);
     for (const pod of pods) {
       const { name } = pod.metadata;
-      if (hasTaskStarted(pod) && !this.#reading.has(name)) this.#reading.set(name, this.#read(pod, context));
+      if (hasTaskStarted(pod) && !this.#logReaders.has(name)) this.#logReaders.set(name, this.#readLogs(pod, context));
     }
     for (const job of jobs) {
-      const tasks = this.#tasksOf(job, jobs);
+      const tasks = this.#getCurrentTasks(job, jobs);
       const failed = parseJobIndexes(job.status?.failedIndexes);
       const jobPods = pods.filter((p) => p.metadata.labels[`${BATCH_LABEL_PREFIX}/job-name`] === job.metadata.name);
       for (const pod of jobPods)
-        this.#judge(pod, tasks[getCompletionIndex(pod)], { isLast: failed.has(getCompletionIndex(pod)) }, context);
+        this.#evaluatePod(
+          pod,
+          tasks[getCompletionIndex(pod)],
+          { isLast: failed.has(getCompletionIndex(pod)) },
+          context,
+        );
       for (const index of failed) {
         const attempts = jobPods.filter((p) => getCompletionIndex(p) === index);
         this.#giveUp(tasks[index], attempts, context);
       }
     }
-    if (this.#refused.size > 0) await this.#elsewhere(jobs.length, context);
+    if (this.#rejectedTasks.size > 0) await this.#reassignRejected(jobs.length, context);
   }
 
   /** Detects a pod that will not produce a verdict. `isLast` means that the cluster will not retry its index. */
-  #judge(pod: Pod, task: number | undefined, { isLast }: { readonly isLast: boolean }, context: FollowContext): void {
+  #evaluatePod(
+    pod: Pod,
+    task: number | undefined,
+    { isLast }: { readonly isLast: boolean },
+    context: FollowContext,
+  ): void {
     const { name } = pod.metadata;
-    if (task === undefined || this.#isDone(task, context) || this.#over.has(name)) return;
+    if (task === undefined || this.#isDone(task, context) || this.#failedPods.has(name)) return;
     const reason =
-      this.#trouble(pod) ?? (this.#isDrained(pod) ? context.collector.unable.get(task) || NO_VERDICT : undefined);
+      this.#findPodFailure(pod) ??
+      (this.#isDrained(pod) ? context.collector.errors.get(task) || NO_VERDICT : undefined);
     if (reason === undefined) return;
-    this.#over.add(name);
+    this.#failedPods.add(name);
     const willRetry = pod.status.phase !== 'Succeeded' && isPodFinished(pod) && !isLast;
-    if (context.collector.refusals(task).has(getPodNodeName(pod))) this.#refused.add(task);
-    else this.#lose(task, `${getPodNodeName(pod)}: ${reason}`, { again: willRetry }, context);
+    if (context.collector.getRejections(task).has(getPodNodeName(pod))) this.#rejectedTasks.add(task);
+    else this.#recordFailedAttempt(task, `${getPodNodeName(pod)}: ${reason}`, { willRetry }, context);
   }
 
   /** Reports an attempt without a verdict, and abandons the task unless it will be retried. */
-  #lose(
+  #recordFailedAttempt(
     task: number,
     reason: string,
-    { again: willRetry }: { readonly again: boolean },
-    { given: abandoned }: FollowContext,
+    { willRetry }: { readonly willRetry: boolean },
+    { abandoned }: FollowContext,
   ): void {
     const name = this.#job.tasks[task]?.name ?? '';
-    this.#lost = true;
-    this.#note(willRetry ? `retrying ${name}: ${reason}` : `${name} has no verdict: ${reason}`);
-    if (willRetry) this.#retried.set(task, reason);
+    this.#hasLostTask = true;
+    this.#log(willRetry ? `retrying ${name}: ${reason}` : `${name} has no verdict: ${reason}`);
+    if (willRetry) this.#retryReasons.set(task, reason);
     else abandoned.set(task, reason);
   }
 
   /** Stops waiting for a retry. The cluster may mark an index as failed some time after its last pod finishes. */
   #giveUp(task: number | undefined, pods: readonly Pod[], context: FollowContext): void {
-    if (task === undefined || this.#isDone(task, context) || pods.some((p) => !this.#over.has(p.metadata.name))) return;
-    const reason = this.#retried.get(task);
-    if (reason !== undefined) this.#lose(task, reason, { again: false }, context);
+    if (task === undefined || this.#isDone(task, context) || pods.some((p) => !this.#failedPods.has(p.metadata.name)))
+      return;
+    const reason = this.#retryReasons.get(task);
+    if (reason !== undefined) this.#recordFailedAttempt(task, reason, { willRetry: false }, context);
   }
 
   /** Returns why a pod was terminated or cannot start. Undefined while it may still produce a verdict. */
-  #trouble(pod: Pod): string | undefined {
+  #findPodFailure(pod: Pod): string | undefined {
     if (isPodFinished(pod)) return this.#isDrained(pod) ? getPodTerminationReason(pod) : undefined;
     const blocker = getPodBlocker(pod);
-    if (blocker && 'scheduling' in blocker) this.#noteOnce(`a task is pending: ${blocker.room}`);
+    if (blocker && 'scheduling' in blocker) this.#logOnce(`a task is pending: ${blocker.room}`);
     if (!blocker || 'scheduling' in blocker) {
-      this.#since.delete(pod.metadata.name);
+      this.#stateSinceMs.delete(pod.metadata.name);
       return undefined;
     }
-    const waitedMs = this.#for(pod);
-    if (waitedMs > this.#patience.settle) this.#noteOnce(`${getPodNodeName(pod)}: ${blocker.part}`);
-    return waitedMs > this.#patience.part ? blocker.part : undefined;
+    const waitedMs = this.#timeInStateMs(pod);
+    if (waitedMs > this.#timings.settleMs) this.#logOnce(`${getPodNodeName(pod)}: ${blocker.part}`);
+    return waitedMs > this.#timings.startupTimeoutMs ? blocker.part : undefined;
   }
 
   /** Returns whether a pod has finished and its remaining output has had time to arrive. */
   #isDrained(pod: Pod): boolean {
-    return isPodFinished(pod) && this.#for(pod) > this.#patience.settle;
+    return isPodFinished(pod) && this.#timeInStateMs(pod) > this.#timings.settleMs;
   }
 
-  #for({ metadata: { name } }: Pod): number {
-    const sinceMs = this.#since.get(name) ?? performance.now();
-    this.#since.set(name, sinceMs);
+  #timeInStateMs({ metadata: { name } }: Pod): number {
+    const sinceMs = this.#stateSinceMs.get(name) ?? performance.now();
+    this.#stateSinceMs.set(name, sinceMs);
     return performance.now() - sinceMs;
   }
 
-  #noteOnce(text: string): void {
-    if (this.#said.has(text)) return;
-    this.#said.add(text);
-    this.#note(text);
+  #logOnce(text: string): void {
+    if (this.#loggedMessages.has(text)) return;
+    this.#loggedMessages.add(text);
+    this.#log(text);
   }
 
   /** Streams a pod's log, reconnecting on errors. The collector ignores repeated lines. */
-  async #read(pod: Pod, { collector, signal }: FollowContext): Promise<void> {
+  async #readLogs(pod: Pod, { collector, signal }: FollowContext): Promise<void> {
     const { name } = pod.metadata;
     let hasVerdict = false;
     const onLine = (line: string) => {
-      this.#since.delete(name); // more may follow
-      hasVerdict = collector.line(line) !== undefined || hasVerdict;
+      this.#stateSinceMs.delete(name); // more may follow
+      hasVerdict = collector.addLine(line) !== undefined || hasVerdict;
     };
     while (!signal.aborted) {
       try {
-        await this.#cluster.follow(name, TASK_CONTAINER, onLine, signal);
+        await this.#cluster.followLogs(name, TASK_CONTAINER, onLine, signal);
         // If the node drops the connection, the stream ends as if it were complete. Let the next poll reopen it.
-        if (!hasVerdict && !isPodFinished(pod)) this.#reading.delete(name);
+        if (!hasVerdict && !isPodFinished(pod)) this.#logReaders.delete(name);
         return;
       } catch (error) {
         if (error instanceof KubernetesApiError && error.status === 404) return; // the pod is gone
-        if (error instanceof KubernetesApiError) this.#noteOnce(`cannot read the logs of ${name}: ${error.message}`);
+        if (error instanceof KubernetesApiError) this.#logOnce(`cannot read the logs of ${name}: ${error.message}`);
       }
-      await delay(this.#patience.poll, undefined, { signal }).catch(() => undefined);
+      await delay(this.#timings.pollIntervalMs, undefined, { signal }).catch(() => undefined);
     }
   }
 
   /** Reassigns tasks to machines that have not rejected them, and skips those with no machine left. */
-  async #elsewhere(jobCount: number, { collector }: FollowContext): Promise<void> {
-    const machines = await this.#cluster.machines(this.#first.spec.template.spec.nodeSelector);
-    const moved = planReassignments([...this.#refused], collector, machines ?? []);
-    this.#refused.clear();
+  async #reassignRejected(jobCount: number, { collector }: FollowContext): Promise<void> {
+    const machines = await this.#cluster.listSchedulableNodes(this.#initialJob.spec.template.spec.nodeSelector);
+    const moved = planReassignments([...this.#rejectedTasks], collector, machines ?? []);
+    this.#rejectedTasks.clear();
     for (const [i, group] of moved.entries()) {
       try {
-        await this.#cluster.create('jobs', buildReassignedJob(this.#first, group, jobCount + 1 + i));
+        await this.#cluster.create('jobs', buildReassignedJob(this.#initialJob, group, jobCount + 1 + i));
         for (const task of group.tasks)
-          this.#note(describeReassignment(this.#job.tasks[task]?.name ?? '', collector.refusals(task)));
+          this.#log(describeReassignment(this.#job.tasks[task]?.name ?? '', collector.getRejections(task)));
       } catch (error) {
-        this.#note(`cannot reschedule on another machine: ${(error as Error).message}`);
+        this.#log(`cannot reschedule on another machine: ${(error as Error).message}`);
         for (const task of group.tasks) collector.skip(task);
       }
     }
   }
 
-  async end({ brokenOff: aborted }: { readonly brokenOff: boolean }): Promise<readonly string[]> {
+  async end({ aborted }: { readonly aborted: boolean }): Promise<readonly string[]> {
     const pods = await this.#cluster.list<Pod>('pods', this.#label);
     const machines = [...new Set(pods.flatMap((p) => p.spec.nodeName ?? []))];
     for (const { metadata } of await this.#cluster.list<JobWithStatus>('jobs', this.#label))
       await this.#cluster.remove('jobs', metadata.name);
-    const problems = await this.#gone();
-    const mayHaveLeftovers = aborted || this.#lost;
-    return mayHaveLeftovers && usesHostEngine(this.#first) ? [...problems, ...(await this.#sweep(machines))] : problems;
+    const problems = await this.#waitForPodDeletion();
+    const mayHaveLeftovers = aborted || this.#hasLostTask;
+    return mayHaveLeftovers && usesHostEngine(this.#initialJob)
+      ? [...problems, ...(await this.#cleanUpMachines(machines))]
+      : problems;
   }
 
   /**
    * Waits until the job's pods are deleted, except on unreachable machines. Returns a message for each remaining pod.
    */
-  async #gone(): Promise<readonly string[]> {
+  async #waitForPodDeletion(): Promise<readonly string[]> {
     const listRemaining = async () =>
       (await this.#cluster.list<Pod>('pods', this.#label)).filter((p) => !isPodStranded(p, Date.now()));
     const allDeleted = async () => ((await listRemaining()).length === 0 ? true : undefined);
-    if (await pollUntil(allDeleted, { within: CANCEL_TIMEOUT_MS, every: this.#patience.poll })) return [];
+    if (await pollUntil(allDeleted, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: this.#timings.pollIntervalMs }))
+      return [];
     return (await listRemaining()).map(
       (p) => `${getPodNodeName(p)}: pod ${p.metadata.name} is still running after ${formatMs(CANCEL_TIMEOUT_MS)}`,
     );
   }
 
   /** Removes the job's leftover labs from each machine's engine and returns any problems. */
-  async #sweep(machines: readonly string[]): Promise<readonly string[]> {
-    const cleanups = machines.map((machine, i) => ({ machine, pod: buildCleanupPod(this.#first, machine, i) }));
+  async #cleanUpMachines(machines: readonly string[]): Promise<readonly string[]> {
+    const cleanups = machines.map((machine, i) => ({ machine, pod: buildCleanupPod(this.#initialJob, machine, i) }));
     for (const { pod } of cleanups) await this.#cluster.create('pods', pod);
     const running = async () => (await this.#cluster.list<Pod>('pods', this.#label)).filter((p) => !isPodFinished(p));
     const done = async () => ((await running()).length === 0 ? true : undefined);
-    await pollUntil(done, { within: CANCEL_TIMEOUT_MS, every: this.#patience.poll });
+    await pollUntil(done, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: this.#timings.pollIntervalMs });
     const failedPods = (await this.#cluster.list<Pod>('pods', this.#label)).filter(
       (p) => p.status.phase !== 'Succeeded',
     );
     for (const { pod } of cleanups) await this.#cluster.remove('pods', pod.metadata.name);
     return [
       ...failedPods.map((p) => `${getPodNodeName(p)}: labs of the job may be left: \`lab task cleanup\` failed there`),
-      ...(await this.#gone()),
+      ...(await this.#waitForPodDeletion()),
     ];
   }
 }

@@ -57,23 +57,23 @@ interface SwarmState {
 export class SwarmRun implements FleetRun {
   readonly #swarm: Swarm;
   readonly #job: FleetJob;
-  readonly #note: Logger;
+  readonly #log: Logger;
   readonly #captures: CaptureStorageOptions;
   /** The object store settings and credentials. Only tasks that run labs receive them. */
   #secret: SwarmSecret | undefined;
   /** Maps each service, oldest first, to its tasks by slot. */
   readonly #services = new Map<string, readonly number[]>();
-  readonly #tries = new Map<number, number>();
+  readonly #attemptCounts = new Map<number, number>();
   /** When each task was first observed to have finished without a verdict. */
-  readonly #overSince = new Map<string, number>();
+  readonly #finishedAtMs = new Map<string, number>();
   readonly #lost = new Set<string>();
-  #atOnce = 1;
-  #room: TaskResources = { cpus: 1, memoryMb: 1024 };
+  #concurrency = 1;
+  #resources: TaskResources = { cpus: 1, memoryMb: 1024 };
 
   constructor(swarm: Swarm, job: FleetJob, log: Logger, captures: CaptureStorageOptions = {}) {
     this.#swarm = swarm;
     this.#job = job;
-    this.#note = log;
+    this.#log = log;
     this.#captures = captures;
   }
 
@@ -82,9 +82,11 @@ export class SwarmRun implements FleetRun {
     return findTaskImage(this.#job)?.image ?? getImageTag(CLI_IMAGE);
   }
 
-  #spec(
+  #buildSpec(
     action: string,
-    overrides: Pick<JobSpec, 'tasks' | 'reserves' | 'without' | 'volume' | 'secret'> & { env?: Record<string, string> },
+    overrides: Pick<JobSpec, 'tasks' | 'reservations' | 'excludedNodeIds' | 'volume' | 'secret'> & {
+      env?: Record<string, string>;
+    },
   ): JobSpec {
     return {
       name: `lvslab-${this.#job.id}-${action}`,
@@ -105,30 +107,30 @@ export class SwarmRun implements FleetRun {
    * Checks that every machine has the required images, and removes labs left by finished jobs.
    * @throws Failure if any machine cannot run tasks.
    */
-  async look(signal: AbortSignal): Promise<readonly SwarmNode[]> {
-    const ready = (await this.#swarm.nodes()).filter((n) => n.ready);
-    const activeJobs = [...new Set((await this.#swarm.jobs(JOB_LABEL)).map((j) => j.labels[JOB_LABEL] ?? ''))];
-    const problems = await this.#onEach('preflight', { LAB_ALIVE: activeJobs.join(',') }, ready, signal);
-    if (problems.length > 0) throw new Failure('machines-lack', { troubles: problems, image: this.#image });
+  async preflight(signal: AbortSignal): Promise<readonly SwarmNode[]> {
+    const ready = (await this.#swarm.listNodes()).filter((n) => n.ready);
+    const activeJobs = [...new Set((await this.#swarm.listJobs(JOB_LABEL)).map((j) => j.labels[JOB_LABEL] ?? ''))];
+    const problems = await this.#runOnEachNode('preflight', { LAB_ALIVE: activeJobs.join(',') }, ready, signal);
+    if (problems.length > 0) throw new Failure('machines-lack', { problems, image: this.#image });
     return ready;
   }
 
   /** Runs an action once on each machine and returns a message for each problem. */
-  async #onEach(
+  async #runOnEachNode(
     action: 'preflight' | 'cleanup',
     env: Record<string, string>,
     nodes: readonly SwarmNode[],
     signal: AbortSignal,
   ): Promise<readonly string[]> {
-    const service = await this.#swarm.create(this.#spec(action, { without: [], env }));
+    const service = await this.#swarm.create(this.#buildSpec(action, { excludedNodeIds: [], env }));
     const responses = new Map<string, Extract<TaskMessage, { type: 'machine' | 'unable' }>>();
     const reader = new TaskMessageReader();
     const stop = new AbortController();
     const readerSignal = AbortSignal.any([signal, stop.signal]);
-    const reading = this.#reread(service, readerSignal, (line) => {
+    const reading = this.#readLogs(service, readerSignal, (line) => {
       const received = reader.read(line);
       if (received?.message.type === 'machine') responses.set(received.message.machine, received.message);
-      if (received?.message.type === 'unable') responses.set(received.from.try, received.message);
+      if (received?.message.type === 'unable') responses.set(received.sender.try, received.message);
     });
     let tasks: readonly SwarmTask[] | undefined;
     let busy: readonly string[] = [];
@@ -136,11 +138,11 @@ export class SwarmRun implements FleetRun {
       tasks = await pollUntil(
         async () => {
           signal.throwIfAborted();
-          const all = await this.#swarm.tasks([service]);
+          const all = await this.#swarm.listTasks([service]);
           const done = nodes.every((n) => responses.has(n.name) || all.some((t) => t.node === n.id && hasFailed(t)));
           return done ? all : undefined;
         },
-        { within: PREFLIGHT_TIMEOUT_MS, every: POLL_MS },
+        { timeoutMs: PREFLIGHT_TIMEOUT_MS, intervalMs: POLL_MS },
       );
     } finally {
       stop.abort();
@@ -151,37 +153,37 @@ export class SwarmRun implements FleetRun {
       const received = responses.get(name);
       if (received?.type === 'machine')
         return received.lacks.length > 0 ? [`${name} is missing ${received.lacks.join(', ')}`] : [];
-      if (received?.type === 'unable') return [`${name}: ${received.why}`];
-      const reason = tasks?.find((t) => t.node === id && hasFailed(t))?.why;
+      if (received?.type === 'unable') return [`${name}: ${received.reason}`];
+      const reason = tasks?.find((t) => t.node === id && hasFailed(t))?.reason;
       return [`${name}: ${reason || 'the task produced no output'}`];
     });
     return [...problems, ...busy];
   }
 
   /** Streams a service's logs and reconnects whenever the stream ends. Lines may be repeated. */
-  async #reread(service: string, signal: AbortSignal, onLine: (line: string) => void): Promise<void> {
+  async #readLogs(service: string, signal: AbortSignal, onLine: (line: string) => void): Promise<void> {
     while (!signal.aborted) {
-      await this.#swarm.follow(service, onLine, signal).catch(() => undefined);
+      await this.#swarm.followLogs(service, onLine, signal).catch(() => undefined);
       await delay(POLL_MS, undefined, { signal }).catch(() => undefined);
     }
   }
 
   /** Submits all tasks, reserving `resources` for each. */
   async start(concurrency: number, resources: TaskResources): Promise<void> {
-    this.#atOnce = concurrency;
-    this.#room = resources;
-    await this.#give([...this.#job.tasks.keys()]);
+    this.#concurrency = concurrency;
+    this.#resources = resources;
+    await this.#submit([...this.#job.tasks.keys()]);
   }
 
-  async #give(tasks: readonly number[], excludedNodes: readonly string[] = []): Promise<void> {
-    const [concurrency, resources] = [this.#atOnce, this.#room];
+  async #submit(tasks: readonly number[], excludedNodes: readonly string[] = []): Promise<void> {
+    const [concurrency, resources] = [this.#concurrency, this.#resources];
     const sequence = this.#services.size + 1;
-    for (const task of tasks) this.#tries.set(task, (this.#tries.get(task) ?? 0) + 1);
-    const { env, ...storage } = await this.#keeping();
-    const spec = this.#spec(sequence === 1 ? 'run' : `run-${sequence}`, {
-      tasks: { all: tasks.length, atOnce: Math.max(1, Math.min(concurrency, tasks.length)) },
-      reserves: resources,
-      without: excludedNodes,
+    for (const task of tasks) this.#attemptCounts.set(task, (this.#attemptCounts.get(task) ?? 0) + 1);
+    const { env, ...storage } = await this.#prepareCaptureStorage();
+    const spec = this.#buildSpec(sequence === 1 ? 'run' : `run-${sequence}`, {
+      tasks: { total: tasks.length, maxConcurrent: Math.max(1, Math.min(concurrency, tasks.length)) },
+      reservations: resources,
+      excludedNodeIds: excludedNodes,
       ...storage,
       env: {
         ...env,
@@ -195,13 +197,13 @@ export class SwarmRun implements FleetRun {
     try {
       this.#services.set(await this.#swarm.create(spec), tasks);
     } catch (error) {
-      if (sequence === 1) await this.#forget();
+      if (sequence === 1) await this.#removeSecret();
       throw error;
     }
   }
 
   /** Returns the volume or secret, and the environment, that tasks need to save captures. */
-  async #keeping(): Promise<Pick<JobSpec, 'volume' | 'secret' | 'env'>> {
+  async #prepareCaptureStorage(): Promise<Pick<JobSpec, 'volume' | 'secret' | 'env'>> {
     const { volume, store } = this.#captures;
     const { id } = this.#job;
     if (volume !== undefined)
@@ -224,17 +226,19 @@ export class SwarmRun implements FleetRun {
           if (!reading.has(id))
             reading.set(
               id,
-              this.#reread(id, readerSignal, (line) => collector.line(line)),
+              this.#readLogs(id, readerSignal, (line) => collector.addLine(line)),
             );
         }
-        const pending = this.#job.tasks.map((_, i) => i).filter((i) => !collector.settled.has(i) && !abandoned.has(i));
+        const pending = this.#job.tasks
+          .map((_, i) => i)
+          .filter((i) => !collector.completed.has(i) && !abandoned.has(i));
         if (pending.length === 0) return omitCompletedTasks(abandoned, collector);
-        const state = await this.#seen().catch((error: unknown) => {
+        const state = await this.#fetchState().catch((error: unknown) => {
           if (performance.now() - lastResponseMs > SCHEDULER_TIMEOUT_MS) throw error;
         });
         if (state) {
           lastResponseMs = performance.now();
-          await this.#again({ ...state, open: pending }, collector, abandoned);
+          await this.#rescheduleFailed({ ...state, pending }, collector, abandoned);
         }
         await delay(POLL_MS, undefined, { signal }).catch(() => undefined);
       }
@@ -244,19 +248,22 @@ export class SwarmRun implements FleetRun {
     }
   }
 
-  async #seen(): Promise<SwarmState> {
-    const [tasks, nodes] = await Promise.all([this.#swarm.tasks([...this.#services.keys()]), this.#swarm.nodes()]);
+  async #fetchState(): Promise<SwarmState> {
+    const [tasks, nodes] = await Promise.all([
+      this.#swarm.listTasks([...this.#services.keys()]),
+      this.#swarm.listNodes(),
+    ]);
     return { tasks, nodes };
   }
 
   /** Retries tasks that ended without a verdict and reassigns those that a machine rejected. */
-  async #again(
-    { tasks, nodes, open: pending }: SwarmState & { readonly open: readonly number[] },
+  async #rescheduleFailed(
+    { tasks, nodes, pending }: SwarmState & { readonly pending: readonly number[] },
     collector: TaskResultCollector,
     abandoned: Map<number, string>,
   ): Promise<void> {
     const getNodeName = (id: string | undefined) => nodes.find((n) => n.id === id)?.name ?? 'a removed machine';
-    const lost: { readonly task: number; readonly node: string | undefined; readonly why: string }[] = [];
+    const lost: { readonly task: number; readonly node: string | undefined; readonly reason: string }[] = [];
     const rejected: number[] = [];
     for (const t of tasks) {
       const task = this.#services.get(t.service)?.[t.slot];
@@ -264,51 +271,51 @@ export class SwarmRun implements FleetRun {
       const [newest] = [...this.#services].findLast(([, all]) => all.includes(task)) ?? [];
       if (t.service !== newest) continue; // Already resubmitted by an earlier invocation.
       const down = t.node !== undefined && nodes.find((n) => n.id === t.node)?.down !== false;
-      if (!down && !t.over) continue;
-      if (collector.refusals(task).has(getNodeName(t.node))) {
+      if (!down && !t.isFinished) continue;
+      if (collector.getRejections(task).has(getNodeName(t.node))) {
         this.#lost.add(t.id);
         rejected.push(task);
         continue;
       }
-      const sinceMs = this.#overSince.get(t.id) ?? performance.now();
-      this.#overSince.set(t.id, sinceMs);
+      const sinceMs = this.#finishedAtMs.get(t.id) ?? performance.now();
+      this.#finishedAtMs.set(t.id, sinceMs);
       if (!down && performance.now() - sinceMs < DRAIN_MS) continue; // Its last output may still arrive.
       this.#lost.add(t.id);
       const reason = down
         ? 'the machine went down'
-        : t.why || collector.unable.get(task) || 'the task exited without a verdict';
-      lost.push({ task, node: t.node, why: `${getNodeName(t.node)}: ${reason}` });
+        : t.reason || collector.errors.get(task) || 'the task exited without a verdict';
+      lost.push({ task, node: t.node, reason: `${getNodeName(t.node)}: ${reason}` });
     }
-    await this.#elsewhere(rejected, collector, nodes);
+    await this.#reassignRejected(rejected, collector, nodes);
     if (lost.length === 0) return;
     const retries: number[] = [];
-    for (const { task, why: reason } of lost) {
+    for (const { task, reason } of lost) {
       const name = this.#job.tasks[task]?.name ?? '';
-      if ((this.#tries.get(task) ?? 0) >= MAX_ATTEMPTS) {
+      if ((this.#attemptCounts.get(task) ?? 0) >= MAX_ATTEMPTS) {
         abandoned.set(task, reason);
-        this.#note(`${name} has no verdict after ${MAX_ATTEMPTS} attempts: ${reason}`);
+        this.#log(`${name} has no verdict after ${MAX_ATTEMPTS} attempts: ${reason}`);
       } else {
-        this.#note(`retrying ${name}: ${reason}`);
+        this.#log(`retrying ${name}: ${reason}`);
         retries.push(task);
       }
     }
     // Avoid the machines where tasks just failed, if others are available.
     const failedNodes = [...new Set(lost.flatMap(({ node }) => node ?? []))];
     const others = nodes.filter((n) => n.ready && !failedNodes.includes(n.id));
-    if (retries.length > 0) await this.#give(retries, others.length > 0 ? failedNodes : []);
+    if (retries.length > 0) await this.#submit(retries, others.length > 0 ? failedNodes : []);
   }
 
   /** Reassigns tasks to machines that have not rejected them, and skips those with no machine left. */
-  async #elsewhere(
+  async #reassignRejected(
     rejected: readonly number[],
     collector: TaskResultCollector,
     nodes: readonly SwarmNode[],
   ): Promise<void> {
     const ready = nodes.filter((n) => n.ready).map((n) => n.name);
-    for (const { tasks, without: excludedMachines } of planReassignments(rejected, collector, ready)) {
+    for (const { tasks, excludedMachines } of planReassignments(rejected, collector, ready)) {
       for (const task of tasks)
-        this.#note(describeReassignment(this.#job.tasks[task]?.name ?? '', collector.refusals(task)));
-      await this.#give(
+        this.#log(describeReassignment(this.#job.tasks[task]?.name ?? '', collector.getRejections(task)));
+      await this.#submit(
         tasks,
         nodes.filter((n) => excludedMachines.includes(n.name)).map((n) => n.id),
       );
@@ -321,7 +328,7 @@ export class SwarmRun implements FleetRun {
     id: string,
     log: Logger,
   ): Promise<{ readonly run: SwarmRun; readonly job: FleetJob } | undefined> {
-    const services = (await swarm.jobs(`${JOB_LABEL}=${id}`)).filter((s) => s.labels[ACTION_LABEL] === 'run');
+    const services = (await swarm.listJobs(`${JOB_LABEL}=${id}`)).filter((s) => s.labels[ACTION_LABEL] === 'run');
     const [first] = services;
     if (!first) return undefined;
     const job = parseJob(first.env['LAB_JOB'] ?? '');
@@ -330,23 +337,26 @@ export class SwarmRun implements FleetRun {
     for (const { id: service, env } of services) {
       const tasks = (env['LAB_TASKS'] ?? '').split(',').map(Number);
       run.#services.set(service, tasks);
-      for (const task of tasks) run.#tries.set(task, (run.#tries.get(task) ?? 0) + 1);
+      for (const task of tasks) run.#attemptCounts.set(task, (run.#attemptCounts.get(task) ?? 0) + 1);
     }
     const [cpus = 1, memoryMb = 1024] = (first.env['LAB_ROOM'] ?? '').split(' ').map(Number);
-    run.#atOnce = Number(first.env['LAB_AT_ONCE'] ?? 1);
-    run.#room = { cpus, memoryMb };
+    run.#concurrency = Number(first.env['LAB_AT_ONCE'] ?? 1);
+    run.#resources = { cpus, memoryMb };
     return { run, job };
   }
 
   /** Waits for the tasks to tear down their labs, then removes any leftovers from every machine. */
-  async end({ brokenOff: aborted }: { readonly brokenOff: boolean }): Promise<readonly string[]> {
-    const problems = await this.#remove([...this.#services.keys()]).finally(() => this.#forget());
+  async end({ aborted }: { readonly aborted: boolean }): Promise<readonly string[]> {
+    const problems = await this.#remove([...this.#services.keys()]).finally(() => this.#removeSecret());
     if (!aborted && this.#lost.size === 0) return problems;
-    const ready = (await this.#swarm.nodes()).filter((n) => n.ready);
-    return [...problems, ...(await this.#onEach('cleanup', {}, ready, AbortSignal.timeout(PREFLIGHT_TIMEOUT_MS)))];
+    const ready = (await this.#swarm.listNodes()).filter((n) => n.ready);
+    return [
+      ...problems,
+      ...(await this.#runOnEachNode('cleanup', {}, ready, AbortSignal.timeout(PREFLIGHT_TIMEOUT_MS))),
+    ];
   }
 
-  async #forget(): Promise<void> {
+  async #removeSecret(): Promise<void> {
     if (this.#secret) await this.#swarm.removeSecret(this.#secret);
   }
 
@@ -356,13 +366,13 @@ export class SwarmRun implements FleetRun {
    */
   async #remove(services: readonly string[]): Promise<readonly string[]> {
     for (const id of services) await this.#swarm.remove(id);
-    const nodes = (await this.#swarm.nodes()).filter((n) => !n.down);
+    const nodes = (await this.#swarm.listNodes()).filter((n) => !n.down);
     const listBusyNodes = async () => {
-      const tasks = await this.#swarm.tasks(services);
-      return nodes.filter((n) => tasks.some((t) => t.node === n.id && !t.over));
+      const tasks = await this.#swarm.listTasks(services);
+      return nodes.filter((n) => tasks.some((t) => t.node === n.id && !t.isFinished));
     };
     const allStopped = async () => ((await listBusyNodes()).length === 0 ? true : undefined);
-    if (await pollUntil(allStopped, { within: CANCEL_TIMEOUT_MS, every: POLL_MS })) return [];
+    if (await pollUntil(allStopped, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: POLL_MS })) return [];
     return (await listBusyNodes()).map(
       (n) => `${n.name}: tasks are still running after ${formatMs(CANCEL_TIMEOUT_MS)}`,
     );

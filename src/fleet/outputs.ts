@@ -17,26 +17,26 @@ export async function readTaskOutputs(files: readonly string[], folder: string):
     try {
       const lines = createInterface({ input: createReadStream(file), crlfDelay: Number.POSITIVE_INFINITY });
       for await (const line of lines) {
-        collector.line(line);
+        collector.addLine(line);
         hasJobOutput ||= collector.job !== undefined && parseJobIdFromLine(line) === collector.job;
       }
     } catch (error) {
-      throw new Failure('no-report', { path: file, why: (error as Error).message });
+      throw new Failure('no-report', { path: file, reason: (error as Error).message });
     }
     if (!hasJobOutput) {
       const jobDescription = collector.job === undefined ? 'any job' : `job ${collector.job}`;
-      throw new Failure('no-report', { path: file, why: `it contains no task output from ${jobDescription}` });
+      throw new Failure('no-report', { path: file, reason: `it contains no task output from ${jobDescription}` });
     }
   }
   for (const task of collector.names.keys()) collector.skip(task);
   const missing = collector.tasks.flatMap((task) => {
-    if (collector.settled.has(task)) return [];
+    if (collector.completed.has(task)) return [];
     return [
       createPlaceholderReport(
         collector.names[task] ?? `task-${task}`,
-        collector.unable.get(task) ?? 'no output file contains a verdict for this task',
+        collector.errors.get(task) ?? 'no output file contains a verdict for this task',
       ),
     ];
   });
-  return { kept: [...collector.settled.values()], missing, notes: collector.notes };
+  return { stored: [...collector.completed.values()], missing, notes: collector.notes };
 }

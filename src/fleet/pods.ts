@@ -40,12 +40,14 @@ export function getPodTerminationReason({ metadata, status }: Pod): string | und
 }
 
 /** Returns what a pending pod is waiting for: to be scheduled, or a dependency such as its image. */
-export function getPodBlocker({ status }: Pod): { readonly room: string } | { readonly part: string } | undefined {
+export function getPodBlocker({
+  status,
+}: Pod): { readonly scheduling: string } | { readonly dependency: string } | undefined {
   const scheduled = status.conditions?.find((c) => c.type === 'PodScheduled');
-  if (scheduled?.status === 'False') return { room: scheduled.message ?? 'no node is available' };
+  if (scheduled?.status === 'False') return { scheduling: scheduled.message ?? 'no node is available' };
   const containers = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
   const dependency = containers.map((c) => c.state?.waiting?.message).find((message) => message !== undefined);
-  return dependency === undefined ? undefined : { part: dependency };
+  return dependency === undefined ? undefined : { dependency };
 }
 
 /** Parses an Indexed Job's index list, such as `1,3-5`. */

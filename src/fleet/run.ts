@@ -13,7 +13,7 @@ export interface FleetRun {
   follow(collector: TaskResultCollector, signal: AbortSignal): Promise<ReadonlyMap<number, string>>;
 
   /** Removes the job and anything that aborted tasks left behind. Returns any problems. */
-  end(options: { readonly brokenOff: boolean }): Promise<readonly string[]>;
+  end(options: { readonly aborted: boolean }): Promise<readonly string[]>;
 }
 
 /** Resources reserved for each task. */
@@ -24,7 +24,7 @@ export interface TaskResources {
 
 /** Tasks to resubmit, and the machines that cannot run them. */
 export interface TaskReassignment {
-  readonly without: readonly string[];
+  readonly excludedMachines: readonly string[];
   readonly tasks: readonly number[];
 }
 
@@ -38,10 +38,10 @@ export function planReassignments(
 ): readonly TaskReassignment[] {
   const groups = new Map<string, TaskReassignment>();
   for (const task of rejected) {
-    const excludedMachines = [...collector.refusals(task).keys()].sort();
+    const excludedMachines = [...collector.getRejections(task).keys()].sort();
     const key = excludedMachines.join(' ');
     if (machines.every((name) => excludedMachines.includes(name))) collector.skip(task);
-    else groups.set(key, { without: excludedMachines, tasks: [...(groups.get(key)?.tasks ?? []), task] });
+    else groups.set(key, { excludedMachines, tasks: [...(groups.get(key)?.tasks ?? []), task] });
   }
   return [...groups.values()];
 }
@@ -49,7 +49,7 @@ export function planReassignments(
 /** Drops the abandoned tasks whose verdict arrived late. */
 export function omitCompletedTasks(
   abandoned: ReadonlyMap<number, string>,
-  { settled: completed }: TaskResultCollector,
+  { completed }: TaskResultCollector,
 ): ReadonlyMap<number, string> {
   return new Map([...abandoned].filter(([task]) => !completed.has(task)));
 }

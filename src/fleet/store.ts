@@ -28,10 +28,10 @@ export function buildStoreEnvironment(
   job: string,
   env: EnvironmentVariables = process.env,
 ): Readonly<Record<string, string>> | undefined {
-  const store = S3Store.named(uri, env);
+  const store = S3Store.fromUri(uri, env);
   if (!store) return undefined;
   const entries = AWS_VARIABLES.flatMap((name) => (env[name] ? [[name, env[name]]] : []));
-  return { ...Object.fromEntries(entries), LAB_CAPTURES: store.addressOf(job) };
+  return { ...Object.fromEntries(entries), LAB_CAPTURES: store.getUri(job) };
 }
 
 /** A bucket and key prefix in an S3-compatible object store. */
@@ -63,7 +63,7 @@ export class S3Store {
    * Creates a store from `s3://BUCKET/PREFIX` and the AWS variables. Returns undefined if `uri` is not a URI.
    * @throws Failure if either is invalid. The message omits the values, which may contain credentials.
    */
-  static named(uri: string, env: EnvironmentVariables): S3Store | undefined {
+  static fromUri(uri: string, env: EnvironmentVariables): S3Store | undefined {
     if (!/^(s3:|\w+:\/\/)/i.test(uri)) return undefined;
     const [, bucket, prefix = ''] = S3_URI.exec(uri) ?? [];
     const folders = prefix.split('/').filter((name) => name !== '');
@@ -78,12 +78,12 @@ export class S3Store {
   }
 
   /** Returns the s3:// URI of a path under the prefix. */
-  addressOf(...names: readonly string[]): string {
+  getUri(...names: readonly string[]): string {
     return `s3://${[this.#bucket, ...this.#prefix, ...names].join('/')}`;
   }
 
   /** Returns the HTTP URL of a path under the prefix. */
-  urlOf(...names: readonly string[]): string {
+  getHttpUrl(...names: readonly string[]): string {
     return [this.#url, ...[...this.#prefix, ...names].map(encodeURIComponent)].join('/');
   }
 
@@ -92,7 +92,7 @@ export class S3Store {
    * @throws Failure if the store rejects it or is unreachable.
    */
   async put(file: string, names: readonly string[], signal: AbortSignal): Promise<void> {
-    const url = this.urlOf(...names);
+    const url = this.getHttpUrl(...names);
     const body = await openAsBlob(file);
     try {
       const response = await this.#client.fetch(url, { method: 'PUT', body, signal, redirect: 'manual' });
@@ -100,13 +100,16 @@ export class S3Store {
       const [, code] = /<Code>(\w+)<\/Code>/.exec(await response.text()) ?? [];
       if (!response.ok)
         throw new Failure('store-refuses', {
-          address: this.addressOf(...names),
+          address: this.getUri(...names),
           code: code ?? `status ${response.status}`,
         });
     } catch (error) {
       if (error instanceof Failure) throw error;
       const { message, cause } = error as Error & { readonly cause?: NodeJS.ErrnoException };
-      throw new Failure('store-silent', { at: new URL(url).origin, why: cause?.message || cause?.code || message });
+      throw new Failure('store-silent', {
+        endpoint: new URL(url).origin,
+        reason: cause?.message || cause?.code || message,
+      });
     }
   }
 }

@@ -35,11 +35,11 @@ export interface GraphRow {
   readonly segment: string;
   readonly subnets: readonly string[];
   /** The addresses of each column on the segment; undefined if the node is not on it. */
-  readonly ends: readonly (readonly string[] | undefined)[];
+  readonly cells: readonly (readonly string[] | undefined)[];
 }
 
 export interface GraphPath {
-  readonly head: string;
+  readonly title: string;
   readonly request: string;
   readonly reply: string;
 }
@@ -51,7 +51,7 @@ export function buildGraph(lab: Lab): Graph {
     rows: lab.segments.map((s) => ({
       segment: s.name,
       subnets: [...s.subnets, ...(s.mtu === undefined ? [] : [`MTU ${s.mtu}`])],
-      ends: lab.nodes.map((n) => getSegmentLabels(lab, n, s.name)),
+      cells: lab.nodes.map((n) => getSegmentLabels(lab, n, s.name)),
     })),
     paths: [
       ...lab.services.flatMap(splitServiceByMode).map((s) => describeServicePath(lab, s)),
@@ -91,7 +91,7 @@ function getNodeNotes(lab: Lab, node: LabNode): readonly string[] {
   });
   const hiddenVips = lab.services
     .flatMap(splitServiceByMode)
-    .filter((s) => s.reals.some((r) => r.node === node.name))
+    .filter((s) => s.realServers.some((r) => r.node === node.name))
     .flatMap((s) => {
       const device = getVipDevice(s);
       return device === undefined ? [] : [`VIP ${s.vip} on ${device}`];
@@ -105,18 +105,18 @@ function describeServicePath(lab: Lab, service: Service): GraphPath {
     .join(' or ');
   const { entry } = service;
   const port = entry?.kind === 'ports' ? '*' : service.port;
-  const realServers = service.reals
+  const realServers = service.realServers
     .map((r) => `${r.node} ${formatEndpoint(r.address, entry?.kind === 'ports' ? port : r.port)}`)
     .join(', ');
-  const names = service.reals.map(getRealServerName).join(', ');
+  const names = service.realServers.map(getRealServerName).join(', ');
   const client = getPrimaryClient(lab, service).name;
   const vip = `${formatEndpoint(service.vip, port)}${entry?.kind === 'mark' ? `, mark ${entry.mark}` : ''}`;
   const lips = [...new Set(getDirectors(lab).flatMap((d) => d.lips.map((l) => l.address)))].join(', ');
-  const { source, target, outer, reply: replySender } = getForwardingPath(service);
+  const { source, target, outer, replySender } = getForwardingPath(service);
   const sender = { lip: `LIP ${lips}`, director: balancers, client: 'the client' }[source];
   const destination = target === 'vip' ? `${names}, still to ${service.vip}` : `${realServers}, from ${sender}`;
   return {
-    head: `${service.name}  ${service.protocol} ${vip}  ${service.mode}, ${service.scheduler}`,
+    title: `${service.name}  ${service.protocol} ${vip}  ${service.mode}, ${service.scheduler}`,
     request: `${client} → ${balancers} → ${destination}${outer === 'none' ? '' : `, inside ${outer.toUpperCase()}`}`,
     reply:
       replySender === 'director' ? `${names} → ${balancers} → ${client}` : describeDirectReplies(lab, service, client),
@@ -128,7 +128,7 @@ function describeServicePath(lab: Lab, service: Service): GraphPath {
  */
 function describeDirectReplies(lab: Lab, service: Service, client: string): string {
   const nodesByGateway = new Map<string, string[]>();
-  for (const { node } of service.reals) {
+  for (const { node } of service.realServers) {
     const gateway = findReturnPathDirectors(lab, service, node).join(' or ');
     nodesByGateway.set(gateway, [...(nodesByGateway.get(gateway) ?? []), node]);
   }
@@ -140,7 +140,7 @@ function describeDirectReplies(lab: Lab, service: Service, client: string): stri
 
 function describeSnatPath(rule: Lab['snat'][number]): GraphPath {
   return {
-    head: `${rule.name}  ${rule.protocols.join(', ')} from ${rule.from}  snat`,
+    title: `${rule.name}  ${rule.protocols.join(', ')} from ${rule.from}  snat`,
     request: `${rule.inside} → ${rule.director} → ${rule.outside}, from ${rule.to}`,
     reply: `${rule.outside} → ${rule.director} → ${rule.inside}`,
   };

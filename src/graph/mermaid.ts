@@ -21,13 +21,13 @@ export function renderGraphMermaid(raw: Graph): string {
   for (const c of graph.columns)
     lines.push(`  node_${toIdentifier(c.name)}[${quoteLabel([c.name, c.kind, ...c.notes])}]`);
   for (const row of graph.rows)
-    row.ends.forEach((labels, i) => {
+    row.cells.forEach((labels, i) => {
       const column = graph.columns[i];
       if (!labels || !column) return;
       const label = labels.length > 0 ? `|${quoteLabel(labels)}|` : '';
       lines.push(`  segment_${toIdentifier(row.segment)} ---${label} node_${toIdentifier(column.name)}`);
     });
-  for (const p of graph.paths) lines.push(`  %% ${sanitizeComment(`${p.head}: ${p.request}; back ${p.reply}`)}`);
+  for (const p of graph.paths) lines.push(`  %% ${sanitizeComment(`${p.title}: ${p.request}; back ${p.reply}`)}`);
   return lines.join('\n');
 }
 

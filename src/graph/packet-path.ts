@@ -49,12 +49,10 @@ export function buildWalkthroughsByMode(
   lab: Lab,
   service: Service,
   expectations: readonly CheckExpectation[],
-): readonly (readonly (Omit<PacketWalkthrough, 'similarNodes'> & { readonly real: RealServer })[])[] {
+): readonly (readonly (Omit<PacketWalkthrough, 'similarNodes'> & { readonly realServer: RealServer })[])[] {
   const routing = { active: findActiveDirector(lab, service), vip: service.vip };
   return splitServiceByMode(service).map((part) =>
-    part.reals.map((realServer) =>
-      buildWalkthrough(lab, part, realServer, { standing: routing, promised: expectations }),
-    ),
+    part.realServers.map((realServer) => buildWalkthrough(lab, part, realServer, { routing, expectations })),
   );
 }
 
@@ -69,15 +67,15 @@ function findActiveDirector(lab: Lab, service: Service): LabNode | undefined {
 }
 
 interface WalkthroughContext {
-  readonly standing: RoutingState;
-  readonly promised: readonly CheckExpectation[];
+  readonly routing: RoutingState;
+  readonly expectations: readonly CheckExpectation[];
 }
 
 function buildWalkthrough(
   lab: Lab,
   service: Service,
   realServer: RealServer,
-  { standing: routing, promised: expectations }: WalkthroughContext,
+  { routing, expectations }: WalkthroughContext,
 ) {
   const forwarding = getForwardingPath(service);
   const client = getPrimaryClient(lab, service);
@@ -109,15 +107,16 @@ function buildWalkthrough(
         ...outer,
       });
   // If replies pass through the director, this leg ends there, whatever its destination address.
-  const replyDestination = sources[forwarding.back];
+  const replyDestination = sources[forwarding.replyTo];
   const fullReplyPath: TracedPath = isLocal
     ? { hops: [] }
     : tracePacket(lab, routing, server, replyDestination, { src: forwardedDestination, dst: replyDestination });
-  const replyPath = forwarding.reply === 'director' ? truncateAtNode(fullReplyPath, director.name) : fullReplyPath;
+  const replyPath =
+    forwarding.replySender === 'director' ? truncateAtNode(fullReplyPath, director.name) : fullReplyPath;
   const responsePath = tracePacket(lab, routing, director, clientAddress, { src: vip, dst: clientAddress });
   // A custom setup script or manual configuration may add other routes.
   const bypassesDirector =
-    forwarding.reply === 'director' &&
+    forwarding.replySender === 'director' &&
     !isLocal &&
     replyPath.open === undefined &&
     server.setup === undefined &&
@@ -150,9 +149,9 @@ function buildWalkthrough(
       action: bypassesDirector
         ? `${server.name} replies to ${replyDestination}, bypassing ${director.name}, so the source is not rewritten to ${vip}: ${client.name} has no connection to ${forwardedDestination} and rejects the packet`
         : describeReply(service, server, realServer, forwarding, replyDestination),
-      checks: selectChecks('.return', '.bypass', '.lip', ...(forwarding.reply === 'others' ? ['.reply'] : [])),
+      checks: selectChecks('.return', '.bypass', '.lip', ...(forwarding.replySender === 'others' ? ['.reply'] : [])),
     });
-  if (!isOneWay && !bypassesDirector && (isLocal || forwarding.reply === 'director'))
+  if (!isOneWay && !bypassesDirector && (isLocal || forwarding.replySender === 'director'))
     legs.push({
       ...pickPathFields(responsePath),
       name: 'answer',
@@ -160,7 +159,7 @@ function buildWalkthrough(
       action: isLocal ? `${director.name} responds from ${vip}` : describeReverseNat(director, vip, forwarding),
       checks: selectChecks('.reply'),
     });
-  return { title: formatTitle(service, realServer), legs, real: realServer };
+  return { title: formatTitle(service, realServer), legs, realServer };
 }
 
 function formatTitle(service: Service, realServer: RealServer): string {
@@ -212,7 +211,7 @@ function describeReply(
   service: Service,
   server: LabNode,
   realServer: RealServer,
-  { target, back: replyTo, reply: replySender }: ForwardingPath,
+  { target, replyTo, replySender }: ForwardingPath,
   to: string,
 ): string {
   const device = getVipDevice(service);
@@ -229,7 +228,7 @@ function describeReply(
   return `${action}, which belongs to the director`;
 }
 
-function describeReverseNat(director: LabNode, vip: string, { back: replyTo }: ForwardingPath): string {
+function describeReverseNat(director: LabNode, vip: string, { replyTo }: ForwardingPath): string {
   const destinationNote = replyTo === 'client' ? '' : " and the client's address as the destination";
   return `${director.name} looks up the connection and restores ${vip} as the source${destinationNote}`;
 }

@@ -41,7 +41,7 @@ export interface Hop {
   readonly bridged: readonly string[];
   readonly packet: PacketAddresses;
   /** Why this next hop is chosen. */
-  readonly why: string;
+  readonly reason: string;
 }
 
 /** The path of a packet through a lab, as far as the lab file determines it. */
@@ -81,7 +81,7 @@ export function tracePacket(
         open: `the lab file does not define how ${current.name} reaches ${to}; a setup script may add the route`,
         ...(findEgressLink(current, to) ? {} : { unrouted: { node: current.name, to } }),
       };
-    const { link, node, address, why: reason } = next;
+    const { link, node, address, reason } = next;
     if ('remote' in link) {
       const outer = { kind: link.kind, src: link.local, dst: link.remote };
       const tunnelPath = tracePacket(lab, { active: undefined, vip: undefined }, current, link.remote, {
@@ -90,7 +90,7 @@ export function tracePacket(
       });
       hops.push(
         ...tunnelPath.hops.map((hop, i) =>
-          i === 0 ? { ...hop, why: `${reason}, through ${link.name}; ${hop.why}` } : hop,
+          i === 0 ? { ...hop, reason: `${reason}, through ${link.name}; ${hop.reason}` } : hop,
         ),
       );
       if (tunnelPath.open !== undefined || tunnelPath.hops.length === 0)
@@ -107,7 +107,7 @@ export function tracePacket(
       segment,
       bridged: ingress && getLinkSegment(node, ingress) !== segment ? findBridgeNodes(lab, segment) : [],
       packet,
-      why: reason,
+      reason,
     });
     current = node;
   }
@@ -137,7 +137,7 @@ interface NextHop {
   readonly link: Link;
   /** The address that is resolved to the destination MAC. */
   readonly address: string;
-  readonly why: string;
+  readonly reason: string;
 }
 
 function findNextHop(lab: Lab, state: RoutingState, current: LabNode, to: string): NextHop | undefined {
@@ -155,12 +155,12 @@ function findNextHop(lab: Lab, state: RoutingState, current: LabNode, to: string
     'remote' in link
       ? `${node.name} is the remote end of the tunnel`
       : `${node.name} answers ${resolution} for ${address}`;
-  if (connectedLink) return { node, link, address, why: `${to} is directly connected; ${delivery}` };
+  if (connectedLink) return { node, link, address, reason: `${to} is directly connected; ${delivery}` };
   const reason =
     route?.via === undefined
       ? `the route to ${route?.to} uses ${link.name}; ${delivery}`
       : `the route to ${route.to} is via ${address}; ${delivery}`;
-  return { node, link, address, why: reason };
+  return { node, link, address, reason };
 }
 
 /** Returns the next hop to a VIP on a router that learns it through OSPF or BGP. */
@@ -188,7 +188,7 @@ function findDynamicNextHop(
   if (!('as' in domain)) protocol = domain.family === 4 ? 'OSPF' : 'OSPFv3';
   const others = domain.members.filter((m) => m !== active.name);
   const ecmpNote = others.length === 0 ? '' : `; the router picks one of ${domain.members.join(', ')} by hash`;
-  return { node: active, link, address, why: `${active.name} announces ${to} via ${protocol}${ecmpNote}` };
+  return { node: active, link, address, reason: `${active.name} announces ${to} via ${protocol}${ecmpNote}` };
 }
 
 /**

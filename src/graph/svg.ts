@@ -34,14 +34,14 @@ export function renderGraphSvg(graph: Graph): string {
     MARGIN + Math.max(...rows.flatMap((r) => [r.segment, ...r.subnets].map((t) => t.length))) * CHAR_WIDTH + 16;
   const widths = columns.map(
     (c, i) =>
-      Math.max(c.name.length, c.kind.length, ...rows.flatMap((r) => (r.ends[i] ?? []).map((t) => t.length))) *
+      Math.max(c.name.length, c.kind.length, ...rows.flatMap((r) => (r.cells[i] ?? []).map((t) => t.length))) *
         CHAR_WIDTH +
       30,
   );
   const xs = widths.map((_, i) => left + widths.slice(0, i).reduce((sum, w) => sum + w, 0));
   const footerLines = [
     ...columns.flatMap((c) => c.notes.map((n) => `${c.name}: ${n}`)),
-    ...graph.paths.flatMap((p) => [p.head, `    request  ${p.request}`, `    reply    ${p.reply}`]),
+    ...graph.paths.flatMap((p) => [p.title, `    request  ${p.request}`, `    reply    ${p.reply}`]),
   ];
   const diagramWidth = widths.reduce((sum, w) => sum + w, left);
   const width =
@@ -58,14 +58,14 @@ export function renderGraphSvg(graph: Graph): string {
     );
     parts.push(textElement(MARGIN, y - 6, row.segment, BOLD));
     parts.push(...row.subnets.map((s, k) => textElement(MARGIN, y + LINE_HEIGHT * (k + 1), s, GREY)));
-    row.ends.forEach((labels, i) => {
+    row.cells.forEach((labels, i) => {
       const x = (xs[i] ?? 0) + 14;
       if (!labels) return;
       bottoms[i] = y;
       dots.push(createXmlElement('circle', { cx: x, cy: y, r: 5, fill: '#2d3a47' }));
       parts.push(...labels.map((t, k) => textElement(x + 9, y + LINE_HEIGHT * (k + 1), t)));
     });
-    y += LINE_HEIGHT * Math.max(1, row.subnets.length, ...row.ends.map((e) => e?.length ?? 0)) + 34;
+    y += LINE_HEIGHT * Math.max(1, row.subnets.length, ...row.cells.map((e) => e?.length ?? 0)) + 34;
   }
   const nodeShapes = columns.flatMap((c, i) => {
     const left = xs[i] ?? 0;

@@ -13,7 +13,7 @@ export function renderGraphText(raw: Graph): string {
   const columnsWithNotes = graph.columns.filter((c) => c.notes.length > 0);
   if (columnsWithNotes.length > 0)
     lines.push('', ...columnsWithNotes.flatMap((c) => c.notes.map((n) => `${c.name}: ${n}`)));
-  for (const p of graph.paths) lines.push('', p.head, `  request  ${p.request}`, `  reply    ${p.reply}`);
+  for (const p of graph.paths) lines.push('', p.title, `  request  ${p.request}`, `  reply    ${p.reply}`);
   return lines.join('\n');
 }
 
@@ -24,10 +24,10 @@ export function renderTopologyDiagram({ columns, rows }: Pick<Graph, 'columns' |
     Math.max(
       stringWidth(c.name),
       stringWidth(c.kind),
-      ...rows.flatMap((r) => (r.ends[i] ?? []).map((t) => stringWidth(t) + 2)),
+      ...rows.flatMap((r) => (r.cells[i] ?? []).map((t) => stringWidth(t) + 2)),
     ),
   );
-  const lastRowIndexes = columns.map((_, i) => rows.findLastIndex((r) => r.ends[i] !== undefined));
+  const lastRowIndexes = columns.map((_, i) => rows.findLastIndex((r) => r.cells[i] !== undefined));
   const line = (head: string, cells: readonly string[], fill = ' ') =>
     `${padToWidth(head, left, fill)}${cells.map((c, i) => padToWidth(c, (widths[i] ?? 0) + GAP, fill)).join('')}`.trimEnd();
   const lines = [
@@ -46,15 +46,15 @@ export function renderTopologyDiagram({ columns, rows }: Pick<Graph, 'columns' |
   ];
   rows.forEach((row, r) => {
     const junctions = columns.map((_, i) => {
-      if (row.ends[i]) return '●';
+      if (row.cells[i]) return '●';
       return (lastRowIndexes[i] ?? -1) > r ? '┼' : '─';
     });
     lines.push(line(`${row.segment} `, junctions, '─'));
-    const height = Math.max(row.subnets.length, ...row.ends.map((e) => e?.length ?? 0), 1);
+    const height = Math.max(row.subnets.length, ...row.cells.map((e) => e?.length ?? 0), 1);
     for (let k = 0; k < height; k++) {
       const cells = columns.map((_, i) => {
         const stem = (lastRowIndexes[i] ?? -1) > r ? '│' : ' ';
-        const text = row.ends[i]?.[k];
+        const text = row.cells[i]?.[k];
         return text === undefined ? stem : `${stem} ${text}`;
       });
       lines.push(line(row.subnets[k] ?? '', cells));

@@ -68,7 +68,7 @@ function describeHops({ legs }: PacketWalkthrough): readonly string[] {
       return [
         `  ${hopNumber}  ${formatEndpoint(hop.from)} → ${formatEndpoint(hop.to)}${location}`,
         `     packet  ${formatPacket(hop.packet)}`,
-        `     why     ${hop.why}`,
+        `     why     ${hop.reason}`,
       ];
     }),
     ...(leg.open === undefined ? [] : [`     ${leg.open}`]),

@@ -25,13 +25,13 @@ export function buildServiceWalkthroughs(lab: Lab, service: Service): readonly P
     // Merge real servers whose paths use the same nodes and segments.
     const shapes = new Map<string, typeof walkthroughs>();
     for (const walkthrough of walkthroughs) {
-      const shape = JSON.stringify(walkthrough.legs.map((leg) => getLegShape(leg, walkthrough.real.node)));
+      const shape = JSON.stringify(walkthrough.legs.map((leg) => getLegShape(leg, walkthrough.realServer.node)));
       shapes.set(shape, [...(shapes.get(shape) ?? []), walkthrough]);
     }
     return [...shapes.values()].map(([first, ...rest]) => ({
       title: first?.title ?? '',
       legs: first?.legs ?? [],
-      similarNodes: rest.map(({ real: realServer }) => `${getRealServerName(realServer)} (${realServer.address})`),
+      similarNodes: rest.map(({ realServer }) => `${getRealServerName(realServer)} (${realServer.address})`),
     }));
   });
 }

@@ -8,12 +8,12 @@ export class AddressAllocator {
   readonly #used = new Set<string>();
 
   /** Marks addresses as in use. */
-  use(addresses: Iterable<Address>): void {
+  reserve(addresses: Iterable<Address>): void {
     for (const { text } of addresses) this.#used.add(text);
   }
 
   /** Allocates the highest free address in a subnet. Returns undefined if the subnet is full. */
-  free(subnet: Subnet): Address | undefined {
+  allocate(subnet: Subnet): Address | undefined {
     const { value, family } = toNetwork(subnet).address;
     const hostBits = BigInt((family === 4 ? 32 : 128) - subnet.prefix);
     if (hostBits < 2n) return undefined;

@@ -13,9 +13,9 @@ export function withOmissions(
   if (omissions.length === 0) return files;
   return {
     ...files,
-    take: (file) => {
-      const fileOmissions = omissions.filter(({ at: statement }) => statement.place.file === file.local);
-      const result = files.take(file);
+    read: (file) => {
+      const fileOmissions = omissions.filter(({ statement }) => statement.location.file === file.localPath);
+      const result = files.read(file);
       return result.ok && fileOmissions.length > 0 ? ok(commentOut(result.value, fileOmissions, notes)) : result;
     },
   };
@@ -28,32 +28,35 @@ function commentOut(bytes: Buffer, omissions: readonly Omission[], notes: Import
   /** Keyed by reason, then by line number. */
   const commentedByReason = new Map<string, Map<number, ConfigStatement>>();
   for (const omission of omissions) {
-    const { at: statement, text } = omission;
+    const { statement, text } = omission;
     const statements = [
       statement,
-      ...(omission.with ?? []).filter(({ place: location }) => location.file === statement.place.file),
+      ...(omission.related ?? []).filter(({ location }) => location.file === statement.location.file),
     ];
     const editedLine =
       statements.length === 1
-        ? commentOutAfterBrace(originalLines[statement.place.line - 1] ?? '', statement)
+        ? commentOutAfterBrace(originalLines[statement.location.line - 1] ?? '', statement)
         : undefined;
-    if (editedLine !== undefined) lines[statement.place.line - 1] = editedLine;
+    if (editedLine !== undefined) lines[statement.location.line - 1] = editedLine;
     else if (
       !statements.every((current) =>
-        occupiesEntireLines(originalLines.slice(current.place.line - 1, current.until), current),
+        occupiesEntireLines(originalLines.slice(current.location.line - 1, current.endLine), current),
       )
     )
       continue;
     else
-      for (const { place: location, until: endLine } of statements)
+      for (const { location, endLine } of statements)
         for (let i = location.line - 1; i < endLine; i++) lines[i] = `#${originalLines[i]}`;
     const byLine = commentedByReason.get(text) ?? new Map<number, ConfigStatement>();
-    commentedByReason.set(text, byLine.set(statement.place.line, statement));
+    commentedByReason.set(text, byLine.set(statement.location.line, statement));
   }
   for (const [text, byLine] of commentedByReason) {
     const [first] = byLine.values();
     const countSuffix = byLine.size === 1 ? '' : ` (and ${byLine.size - 1} more in this file)`;
-    notes.lose(first?.place, `"${first?.words.join(' ')}"${countSuffix} is commented out in the lab's copy: ${text}`);
+    notes.warn(
+      first?.location,
+      `"${first?.tokens.join(' ')}"${countSuffix} is commented out in the lab's copy: ${text}`,
+    );
   }
   return Buffer.from(lines.join('\n'), 'latin1');
 }
@@ -62,10 +65,7 @@ function commentOut(bytes: Buffer, omissions: readonly Omission[], notes: Import
  * Comments out a statement that follows an opening brace on a latin1 line, as in `authentication { // a C-style
  * comment`. Returns undefined if anything else follows the brace.
  */
-function commentOutAfterBrace(
-  line: string,
-  { words: tokens, place: location, until: endLine, block }: ConfigStatement,
-): string | undefined {
+function commentOutAfterBrace(line: string, { tokens, location, endLine, block }: ConfigStatement): string | undefined {
   const code = stripConfigComment(line);
   const start = code.lastIndexOf('{') + 1;
   if (start === 0 || block || endLine !== location.line || /["']/.test(code.slice(start))) return undefined;
@@ -76,7 +76,7 @@ function commentOutAfterBrace(
 }
 
 /** Returns whether these latin1 lines contain only the statement and its block. */
-function occupiesEntireLines(lines: readonly string[], { words }: ConfigStatement): boolean {
+function occupiesEntireLines(lines: readonly string[], { tokens: words }: ConfigStatement): boolean {
   const tokens = lines.flatMap((line) => tokenizeConfigLine(stripConfigComment(line)).tokens);
   const [first] = tokens;
   if (words[0] === '}') return tokens.length === 1;

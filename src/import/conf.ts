@@ -15,7 +15,7 @@ export interface DirectorConfig {
   /** Firewall marks of services whose addresses and ports are not known. */
   readonly marks: readonly number[];
   readonly scripts: ReadonlyMap<string, TrackScriptConfig>;
-  readonly statics: readonly ConfiguredAddress[];
+  readonly staticAddresses: readonly ConfiguredAddress[];
   /** Gateways of the routes that keepalived sets. */
   readonly gateways: readonly Address[];
   /** Local addresses of Full-NAT (DPVS). */
@@ -24,7 +24,7 @@ export interface DirectorConfig {
   /** One entry for each reference to a program. */
   readonly programs: readonly ReferencedProgram[];
   /** The keepalived fork that this configuration requires. Undefined if Debian's keepalived accepts it. */
-  readonly readBy: string | undefined;
+  readonly requiredFork: string | undefined;
 }
 
 /** A program that the configuration runs, or a process that keepalived tracks directly. */
@@ -32,11 +32,11 @@ export interface ReferencedProgram {
   /** The name or path on the original machine. Undefined if keepalived runs nothing. */
   readonly path?: string;
   /** Set if this only tests that a process exists, as with `killall -0 haproxy` or vrrp_track_process. */
-  readonly seeks?: string;
+  readonly watchedProcess?: string;
   /** The statement that runs the program. For a tracked item, this is its entire block. */
-  readonly at: ConfigStatement;
+  readonly statement: ConfigStatement;
   /** The statements that refer to the tracked item. */
-  readonly named: readonly ConfigStatement[];
+  readonly references: readonly ConfigStatement[];
 }
 
 /** An address that a configuration puts on a device. */
@@ -46,30 +46,30 @@ export interface ConfiguredAddress {
   readonly prefix: number | undefined;
   readonly dev: string | undefined;
   /** False for a deprecated IPv6 address, which the kernel does not select as a source. */
-  readonly sends: boolean;
-  readonly place: ConfigLocation;
+  readonly usableAsSource: boolean;
+  readonly location: ConfigLocation;
 }
 
 export interface VrrpInstanceConfig {
   readonly name: string;
-  readonly place: ConfigLocation;
+  readonly location: ConfigLocation;
   /** The last occurrence of each keyword. */
-  readonly places: ReadonlyMap<string, ConfigLocation>;
-  readonly master: boolean;
+  readonly keywordLocations: ReadonlyMap<string, ConfigLocation>;
+  readonly startsAsMaster: boolean;
   readonly device: string | undefined;
   readonly id: number;
   readonly priority: number;
-  readonly advert: number;
+  readonly advertIntervalMs: number;
   readonly version: 2 | 3 | undefined;
   readonly password: string | undefined;
   readonly vips: readonly ConfiguredAddress[];
   readonly source: Address | undefined;
-  readonly peers: readonly { readonly address: Address; readonly place: ConfigLocation }[];
+  readonly peers: readonly { readonly address: Address; readonly location: ConfigLocation }[];
   readonly group: string | undefined;
   readonly preempt: boolean;
-  readonly preemptDelay: number;
-  readonly startupDelay: number;
-  readonly refresh: number;
+  readonly preemptDelayMs: number;
+  readonly startupDelayMs: number;
+  readonly garpRefreshMs: number;
   readonly sync: string | undefined;
   readonly syncDaemon: boolean;
   readonly tracked: readonly TrackedItemConfig[];
@@ -79,9 +79,9 @@ export interface VrrpInstanceConfig {
   readonly ipvlan: string | undefined;
   readonly promote: boolean;
   /** The keyword that makes keepalived drop packets to the VIPs with netfilter rules, unless the priority is 255. */
-  readonly drops: ConfigLocation | undefined;
+  readonly noAcceptLocation: ConfigLocation | undefined;
   /** Set if the instance cannot be imported. */
-  readonly beyond: { readonly place: ConfigLocation; readonly text: string } | undefined;
+  readonly importBlocker: { readonly location: ConfigLocation; readonly text: string } | undefined;
 }
 
 /** A script or device that an instance tracks. */
@@ -89,21 +89,21 @@ export interface TrackedItemConfig {
   readonly kind: 'script' | 'device';
   readonly name: string;
   readonly weight: number | undefined;
-  readonly place: ConfigLocation;
+  readonly location: ConfigLocation;
 }
 
 export interface TrackScriptConfig {
   readonly command: string;
-  readonly every: number;
+  readonly intervalMs: number;
   readonly weight: number;
   readonly rise: number;
   readonly fall: number;
-  readonly place: ConfigLocation;
+  readonly location: ConfigLocation;
 }
 
 /** A virtual service: one address and port. */
 export interface VirtualServerConfig {
-  readonly place: ConfigLocation;
+  readonly location: ConfigLocation;
   readonly vip: Address;
   readonly port: number;
   /** The firewall mark, for an fwmark service. */
@@ -114,32 +114,32 @@ export interface VirtualServerConfig {
   readonly hashesPort: boolean;
   /** Whether a hash scheduler falls back to another server when the selected one is unavailable. */
   readonly fallsBack: boolean;
-  readonly persistence: { readonly time: number; readonly mask: number | undefined } | undefined;
+  readonly persistence: { readonly timeoutMs: number; readonly mask: number | undefined } | undefined;
   /** One-packet scheduling: each datagram is scheduled separately. */
   readonly ops: boolean;
-  readonly reals: readonly RealServerConfig[];
-  readonly every: number;
+  readonly realServers: readonly RealServerConfig[];
+  readonly intervalMs: number;
   readonly quorum: { readonly weight: number; readonly up?: string; readonly down?: string } | undefined;
   /** The margin above the quorum needed to gain it, and below the quorum needed to lose it. */
-  readonly hysteresis: { readonly weight: number; readonly place: ConfigLocation } | undefined;
+  readonly hysteresis: { readonly weight: number; readonly location: ConfigLocation } | undefined;
   /** With `alpha`, servers start as down. With `omega`, quorum_down also runs at shutdown. */
   readonly alpha: boolean;
   readonly omega: boolean;
   /** The ha_suspend statement, if effective. It suspends health checks on a director that does not have the VIP. */
-  readonly suspends: ConfigLocation | undefined;
-  readonly sorry: { readonly address: Address; readonly port: number; readonly place: ConfigLocation } | undefined;
+  readonly haSuspendLocation: ConfigLocation | undefined;
+  readonly sorry: { readonly address: Address; readonly port: number; readonly location: ConfigLocation } | undefined;
   /** Statements that a lab file cannot express. The service can be imported without them. */
   readonly unsupported: readonly Omission[];
   /** Set if the service cannot be imported. */
-  readonly beyond: { readonly place: ConfigLocation; readonly text: string } | undefined;
+  readonly importBlocker: { readonly location: ConfigLocation; readonly text: string } | undefined;
 }
 
 export interface RealServerConfig {
-  readonly at: ConfigStatement;
+  readonly statement: ConfigStatement;
   readonly address: Address;
   readonly port: number;
   /** The port in the `real_server` statement, which is the default port for health checks. */
-  readonly written: number | undefined;
+  readonly declaredPort: number | undefined;
   /** The server's forwarding mode, which defaults to that of the service. */
   readonly mode: Mode;
   readonly tunnel: ImportedTunnel;
@@ -161,25 +161,25 @@ export interface CheckerUrl {
 /** A health check of a real server. */
 export interface CheckerConfig {
   readonly kind: CheckerKind;
-  readonly at: ConfigStatement;
-  readonly timeout: number;
-  readonly every: number | undefined;
+  readonly statement: ConfigStatement;
+  readonly timeoutMs: number;
+  readonly intervalMs: number | undefined;
   readonly retry: number;
-  readonly pause: number;
+  readonly retryDelayMs: number;
   /** Maximum delay before the first check. Defaults to one interval. */
-  readonly warmup: number | undefined;
+  readonly warmupMs: number | undefined;
   readonly port: number | undefined;
   /** The command that is run, or the name that is looked up. */
-  readonly asks: string;
+  readonly target: string;
   /** The URLs that HTTP_GET or SSL_GET requests in order. Empty for other checks. */
   readonly pages: readonly CheckerUrl[];
   /** The record type of a DNS query. */
   readonly type: string;
   readonly dynamic: boolean;
   /** Expectations about page content that only the production servers can meet. */
-  readonly wants: readonly Omission[];
+  readonly contentRequirements: readonly Omission[];
   /** Why the check would fail against the lab's servers or cannot be expressed in a lab file. */
-  readonly beyond: string | undefined;
+  readonly importBlocker: string | undefined;
 }
 
 /** A tunnel encapsulation: undefined for plain IP-in-IP, or `unknown` if a lab file cannot express it. */

@@ -65,32 +65,36 @@ export function takeCopies(
     files[nodePath] = addCopy(nodePath, original, bytes, mode);
   };
   const keepalived = main
-    ? addCopy(join(KEEPALIVED_CONF_DIR, 'keepalived.conf'), main.local, main.bytes, getConfigMode(main.local))
+    ? addCopy(join(KEEPALIVED_CONF_DIR, 'keepalived.conf'), main.localPath, main.bytes, getConfigMode(main.localPath))
     : '';
-  for (const file of included) addNodeFile(file.there, file.local, file.bytes, getConfigMode(file.local));
+  for (const file of included)
+    addNodeFile(file.originalPath, file.localPath, file.bytes, getConfigMode(file.localPath));
   const programs = new Map<string, string | undefined>();
-  for (const { path, at: statement } of director.programs) {
+  for (const { path, statement } of director.programs) {
     if (!path?.startsWith('/') || programs.has(path)) continue;
     const localPath = [toLocalConfigPath(path, folder), join(folder, path), join(folder, basename(path))]
       .map((p) => resolve(p))
       .find((p) => (allowOutside || p.startsWith(`${folder}/`)) && existsSync(p));
     if (localPath === undefined) continue;
-    const script = readFileSafely(localPath, { within: allowOutside ? undefined : folder, most: IMPORT_LIMITS.bytes });
+    const script = readFileSafely(localPath, {
+      rootDir: allowOutside ? undefined : folder,
+      maxBytes: IMPORT_LIMITS.bytes,
+    });
     if (!script.ok) {
-      notes.lose(statement.place, `the program ${path} ${script.error}; it is not copied`);
+      notes.warn(statement.location, `the program ${path} ${script.error}; it is not copied`);
       continue;
     }
     addNodeFile(path, localPath, script.value.bytes, script.value.mode);
     programs.set(path, findWatchedProcess(script.value.bytes.toString('utf8')));
   }
   if (remainingBytes < 0)
-    notes.wrongFile(
+    notes.addFileError(
       director.file,
       `has more than ${formatFileSize(MAX_TOTAL_BYTES)} including its scripts and included files, which is the limit for lab import`,
     );
-  for (const { path, at: statement } of director.programs.filter((p) => isProgramMissing(p, new Set(programs.keys()))))
-    notes.lose(
-      statement.place,
+  for (const { path, statement } of director.programs.filter((p) => isProgramMissing(p, new Set(programs.keys()))))
+    notes.warn(
+      statement.location,
       `the program ${path} is not in the configuration's folder, so keepalived will not find it in the lab`,
     );
   return { copies: { keepalived, files }, written, programs };

@@ -12,49 +12,49 @@ import { getCommonTunnel } from './tunnels.ts';
 
 /** Finds the instances and services that cannot be imported at all, with the reason for each. */
 export function findInitialExclusions(input: ImportInput): ImportExclusions {
-  const exclusions = new Map<string, { place: GeneratedLine['place']; text: string }>();
-  for (const { name, instance } of input.shared) {
+  const exclusions = new Map<string, { location: GeneratedLine['location']; text: string }>();
+  for (const { name, instance } of input.sharedInstances) {
     const reason =
-      instance.beyond ??
-      (instance.vips.length === 0 ? { place: instance.place, text: 'it has no virtual addresses' } : undefined);
+      instance.importBlocker ??
+      (instance.vips.length === 0 ? { location: instance.location, text: 'it has no virtual addresses' } : undefined);
     if (reason)
       exclusions.set(getOriginKey({ kind: 'instance', name }), {
-        place: reason.place,
+        location: reason.location,
         text: `instance "${instance.name}" was not imported: ${reason.text}`,
       });
   }
-  const excludedInstances = input.shared.filter((s) =>
+  const excludedInstances = input.sharedInstances.filter((s) =>
     exclusions.has(getOriginKey({ kind: 'instance', name: s.name })),
   );
-  const directors = input.parties.filter((p) => !isUnconfiguredPeer(p, input.parties)).map((p) => p.director);
-  for (const { name, virtual: service } of input.services) {
+  const directors = input.directors.filter((p) => !isUnconfiguredPeer(p, input.directors)).map((p) => p.config);
+  for (const { name, config: service } of input.services) {
     const excludedOwner = excludedInstances.find((s) =>
       s.instance.vips.some((v) => v.address.text === service.vip.text),
     );
     const [unsupported] = [...service.unsupported, ...findDuplicateServers(service)];
     const reason =
-      service.beyond ??
-      (unsupported && { place: unsupported.at.place, text: unsupported.text }) ??
+      service.importBlocker ??
+      (unsupported && { location: unsupported.statement.location, text: unsupported.text }) ??
       (isLocalOnlyService(directors, service)
         ? {
-            place: service.place,
+            location: service.location,
             text: 'each director forwards it to a different single server, probably itself, but a lab requires the same real servers on all directors',
           }
         : undefined) ??
       findFailingHealthCheck(service, input.programs) ??
       (excludedOwner && {
-        place: service.place,
+        location: service.location,
         text: `its VIP belongs to instance "${excludedOwner.instance.name}", which was not imported`,
       }) ??
       (getCommonTunnel(service) === 'unknown'
         ? {
-            place: service.place,
+            location: service.location,
             text: 'a lab file supports one tunnel type per service: ipip, gre, or gue on port 6080',
           }
         : undefined);
     if (reason)
       exclusions.set(getOriginKey({ kind: 'service', name }), {
-        place: reason.place,
+        location: reason.location,
         text: `${describeVirtualServer(service)} was not imported: ${reason.text}`,
       });
   }

@@ -28,20 +28,20 @@ export function readMachineFacts(folder: string, notes: ImportNotes): readonly M
     { addresses: MachineFacts['addresses'][number][]; routes: MachineFacts['routes'][number][]; marks: FirewallMark[] }
   >();
   for (const { machine, file } of listFactFiles(folder, notes)) {
-    const result = readFileSafely(file, { within: undefined, most: IMPORT_LIMITS.bytes });
+    const result = readFileSafely(file, { rootDir: undefined, maxBytes: IMPORT_LIMITS.bytes });
     if (result.ok) notes.addInput(file, result.value.bytes.toString());
     if (!result.ok) {
-      notes.wrongFile(file, result.error);
+      notes.addFileError(file, result.error);
       continue;
     }
     const facts = machines.get(machine) ?? { addresses: [], routes: [], marks: [] };
     machines.set(machine, facts);
     const text = result.value.bytes.toString('utf8');
-    const marks = parseFirewallMarks(text, (line, reason) => notes.lose({ file, line }, reason));
+    const marks = parseFirewallMarks(text, (line, reason) => notes.warn({ file, line }, reason));
     facts.marks.push(...marks);
     const parsed = /^\s*\[/.test(text) ? parseIpJson(text) : parseIpText(text);
     if (marks.length + (parsed?.addresses.length ?? 0) + (parsed?.routes.length ?? 0) === 0)
-      notes.lose(
+      notes.warn(
         { file, line: 1 },
         'this file contains no addresses, gateway routes or destination-based firewall marks (expected the output of ip addr, ip route, iptables-save or nft list ruleset)',
       );
@@ -70,7 +70,7 @@ function listFactFiles(
       );
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    notes.wrongFile(folder, describeFolderError(code));
+    notes.addFileError(folder, describeFolderError(code));
     return [];
   }
 }

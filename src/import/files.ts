@@ -11,8 +11,8 @@ export const KEEPALIVED_CONF_DIR = '/etc/keepalived';
 
 /** A configuration file's path on this machine and on the original machine. */
 export interface ConfigFilePath {
-  readonly local: string;
-  readonly there: string;
+  readonly localPath: string;
+  readonly originalPath: string;
 }
 
 /** Provides the files that a configuration includes. */
@@ -20,9 +20,9 @@ export interface ConfigFileSource {
   /** Returns the files matching an original path, in shell order. The last component may contain wildcards. */
   find(path: string): readonly ConfigFilePath[];
   /** Reads a file. The error is phrased to follow the file name, as in "does not exist". */
-  take(file: ConfigFilePath): Result<Buffer, string>;
+  read(file: ConfigFilePath): Result<Buffer, string>;
   /** Explains why `find` matched nothing and how to fix it. */
-  missing(path: string): string;
+  describeMissing(path: string): string;
 }
 
 /** Reads from the folder of the main configuration file, or from anywhere with `allowOutside`. */
@@ -35,18 +35,18 @@ export function createDiskFileSource(
     find: (path) => {
       const hasWildcard = /[*?[{]/.test(basename(path));
       return expandGlob(toLocalConfigPath(path, folder)).map((local) => ({
-        local,
-        there: hasWildcard ? join(dirname(path), basename(local)) : path,
+        localPath: local,
+        originalPath: hasWildcard ? join(dirname(path), basename(local)) : path,
       }));
     },
-    take: ({ local: localPath }) => {
+    read: ({ localPath }) => {
       const result = readFileSafely(localPath, {
-        within: allowOutside ? undefined : folder,
-        most: IMPORT_LIMITS.bytes,
+        rootDir: allowOutside ? undefined : folder,
+        maxBytes: IMPORT_LIMITS.bytes,
       });
       return result.ok ? ok(result.value.bytes) : fail(rewordOutsideError(result.error));
     },
-    missing: (path) =>
+    describeMissing: (path) =>
       `file not found at ${toDisplayPath(toLocalConfigPath(path, folder))}; copy it there to import it`,
   };
 }
@@ -65,13 +65,13 @@ export function createNodeFileSource(
           ([originalPath]) =>
             originalPath === path || (dirname(originalPath) === dirname(path) && pattern?.test(basename(originalPath))),
         )
-        .map(([originalPath, file]) => ({ there: originalPath, local: join(folder, file.path) }));
+        .map(([originalPath, file]) => ({ originalPath, localPath: join(folder, file.path) }));
     },
-    take: ({ there: originalPath }) => {
+    read: ({ originalPath }) => {
       const file = Object.hasOwn(nodeFiles, originalPath) ? nodeFiles[originalPath] : undefined;
       return file ? ok(Buffer.from(file.base64, 'base64')) : fail('does not exist');
     },
-    missing: (path) => `the lab does not provide ${path} to the node`,
+    describeMissing: (path) => `the lab does not provide ${path} to the node`,
   };
 }
 

@@ -6,7 +6,7 @@ import type { ConfigLocation } from './source-location.ts';
 /** A service with its name in the lab. */
 export interface NamedVirtualServer {
   readonly name: string;
-  readonly virtual: VirtualServerConfig;
+  readonly config: VirtualServerConfig;
 }
 
 /** A director's files in the lab folder: its configuration, and other files keyed by their path in the node. */
@@ -19,14 +19,14 @@ export interface CopiedFiles {
 export interface ImportInput {
   readonly lab: string;
   readonly source: string;
-  readonly parties: readonly ImportedDirector[];
-  readonly shared: readonly SharedVrrpInstance[];
+  readonly directors: readonly ImportedDirector[];
+  readonly sharedInstances: readonly SharedVrrpInstance[];
   readonly services: readonly NamedVirtualServer[];
   readonly machines: readonly MachineFacts[];
   /** Original paths of the programs supplied with the configurations. */
   readonly programs: ReadonlySet<string>;
   /** Maps a program's path to the process it tests for, if any. */
-  readonly sought: ReadonlyMap<string, string>;
+  readonly watchedProcesses: ReadonlyMap<string, string>;
   readonly copies: ReadonlyMap<string, CopiedFiles>;
 }
 
@@ -41,7 +41,7 @@ export interface LineOrigin {
 export interface GeneratedLine {
   readonly text: string;
   readonly origin: LineOrigin;
-  readonly place?: ConfigLocation | undefined;
+  readonly location?: ConfigLocation | undefined;
   /** Explanations of any values on this line that were guessed. */
   readonly guesses: readonly string[];
 }
@@ -49,7 +49,7 @@ export interface GeneratedLine {
 /** The reason each excluded entry or part was left out, keyed by `getOriginKey`. */
 export type ImportExclusions = ReadonlyMap<
   string,
-  { readonly place: ConfigLocation | undefined; readonly text: string }
+  { readonly location: ConfigLocation | undefined; readonly text: string }
 >;
 
 /** Returns the key of an entry or of its part. */

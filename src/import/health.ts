@@ -33,11 +33,12 @@ export function isProgramAvailable(command: string, suppliedPrograms: ReadonlySe
 export function findFailingHealthCheck(
   service: VirtualServerConfig,
   suppliedPrograms: ReadonlySet<string>,
-): { readonly place: ConfigLocation; readonly text: string } | undefined {
-  for (const realServer of service.reals)
+): { readonly location: ConfigLocation; readonly text: string } | undefined {
+  for (const realServer of service.realServers)
     for (const check of realServer.checkers) {
-      const reason = explainCheckerFailure(check, service, realServer, suppliedPrograms) ?? check.wants[0]?.text;
-      if (reason !== undefined) return { place: check.at.place, text: reason };
+      const reason =
+        explainCheckerFailure(check, service, realServer, suppliedPrograms) ?? check.contentRequirements[0]?.text;
+      if (reason !== undefined) return { location: check.statement.location, text: reason };
     }
   return undefined;
 }
@@ -47,7 +48,7 @@ function checksServicePort(check: CheckerConfig, realServer: RealServerConfig): 
 }
 
 /** Infers the application protocol from the health checks on the service port. Returns undefined for HTTP. */
-export function inferAppFromCheckers({ protocol, reals: realServers }: VirtualServerConfig): App | undefined {
+export function inferAppFromCheckers({ protocol, realServers }: VirtualServerConfig): App | undefined {
   const kinds = realServers.flatMap((realServer) =>
     realServer.checkers.filter((c) => checksServicePort(c, realServer)).map((c) => c.kind),
   );
@@ -62,11 +63,11 @@ export function explainCheckerFailure(
   realServer: RealServerConfig,
   suppliedPrograms: ReadonlySet<string>,
 ): string | undefined {
-  if (check.beyond !== undefined) return check.beyond;
+  if (check.importBlocker !== undefined) return check.importBlocker;
   if (check.kind === 'http' && checksServicePort(check, realServer) && inferAppFromCheckers(service) !== undefined)
     return 'HTTP_GET uses a port on which another check expects TLS or DNS';
-  if (check.kind === 'misc' && !isProgramAvailable(check.asks, suppliedPrograms))
-    return `MISC_CHECK runs ${getCommandProgram(check.asks)}, which was not found next to the configuration`;
+  if (check.kind === 'misc' && !isProgramAvailable(check.target, suppliedPrograms))
+    return `MISC_CHECK runs ${getCommandProgram(check.target)}, which was not found next to the configuration`;
   return undefined;
 }
 
@@ -75,19 +76,19 @@ export function explainCheckerFailure(
  * servers. Anything else becomes a custom check with only its timing, and a warning explains why.
  */
 export function formatImportedHealth(service: VirtualServerConfig, notes: ImportNotes): string | undefined {
-  const [first, ...others] = service.reals;
-  const checks = service.reals.flatMap((r) => r.checkers);
+  const [first, ...others] = service.realServers;
+  const checks = service.realServers.flatMap((r) => r.checkers);
   const [check] = checks;
   if (!first || !check) return undefined;
   const fallBackToCustom = (reason: string) => {
-    notes.lose(
-      check.at.place,
+    notes.warn(
+      check.statement.location,
       `health check: ${reason}; only its timing was imported, and its requests are not verified`,
     );
     return formatCustomHealth(service, checks);
   };
-  if (service.reals.some((r) => r.checkers.length === 0)) return fallBackToCustom('some real servers have none');
-  if (service.reals.some((r) => r.checkers.length > 1)) return fallBackToCustom('a real server has several');
+  if (service.realServers.some((r) => r.checkers.length === 0)) return fallBackToCustom('some real servers have none');
+  if (service.realServers.some((r) => r.checkers.length > 1)) return fallBackToCustom('a real server has several');
   const text = formatChecker(check, service, first);
   if (others.some((realServer) => realServer.checkers.some((c) => formatChecker(c, service, realServer) !== text)))
     return fallBackToCustom('it differs between the real servers');
@@ -97,15 +98,15 @@ export function formatImportedHealth(service: VirtualServerConfig, notes: Import
 /** Summarizes differing checks using the slowest timings. */
 function formatCustomHealth(service: VirtualServerConfig, checks: readonly CheckerConfig[]): string {
   const maxOf = (getValue: (check: CheckerConfig) => number) => Math.max(...checks.map(getValue));
-  const inhibit = service.reals.every((r) => r.inhibit);
-  const timeout = formatLabDuration(maxOf((c) => c.timeout));
+  const inhibit = service.realServers.every((r) => r.inhibit);
+  const timeout = formatLabDuration(maxOf((c) => c.timeoutMs));
   const pages = maxOf((c) => c.pages.length);
   return `{ custom: ${pages > 1 ? `{ timeout: ${timeout}, pages: ${pages} }` : timeout}, ${formatCommonFields(
     {
-      every: maxOf((c) => c.every ?? service.every),
+      intervalMs: maxOf((c) => c.intervalMs ?? service.intervalMs),
       retry: maxOf((c) => c.retry),
-      pause: maxOf((c) => c.pause),
-      warmup: maxOf((c) => c.warmup ?? 0),
+      retryDelayMs: maxOf((c) => c.retryDelayMs),
+      warmupMs: maxOf((c) => c.warmupMs ?? 0),
     },
     { inhibit, port: undefined },
   )} }`;
@@ -140,9 +141,9 @@ function formatChecker(check: CheckerConfig, service: VirtualServerConfig, realS
     formatProbe(check, realServer),
     ...(check.kind === 'tcp' || check.kind === 'udp' || check.kind === 'ping'
       ? []
-      : [`timeout: ${formatLabDuration(check.timeout)}`]),
+      : [`timeout: ${formatLabDuration(check.timeoutMs)}`]),
     formatCommonFields(
-      { ...check, every: check.every ?? service.every, warmup: check.warmup ?? 0 },
+      { ...check, intervalMs: check.intervalMs ?? service.intervalMs, warmupMs: check.warmupMs ?? 0 },
       { inhibit: realServer.inhibit, port },
     ),
   ];
@@ -152,11 +153,11 @@ function formatChecker(check: CheckerConfig, service: VirtualServerConfig, realS
 /** Formats the fields common to all health checks, omitting defaults. */
 function formatCommonFields(
   {
-    every: intervalMs,
+    intervalMs,
     retry,
-    pause: retryDelayMs,
-    warmup: warmupMs = 0,
-  }: Pick<HealthCheck, 'every' | 'retry' | 'pause' | 'warmup'>,
+    retryDelayMs,
+    warmupMs = 0,
+  }: Pick<HealthCheck, 'intervalMs' | 'retry' | 'retryDelayMs' | 'warmupMs'>,
   { inhibit, port }: { readonly inhibit: boolean; readonly port: number | undefined },
 ): string {
   return [
@@ -174,14 +175,14 @@ function formatProbe(check: CheckerConfig, realServer: RealServerConfig): string
     case 'tcp':
     case 'udp':
     case 'ping':
-      return `${check.kind}: ${formatLabDuration(check.timeout)}`;
+      return `${check.kind}: ${formatLabDuration(check.timeoutMs)}`;
     case 'http':
     case 'ssl':
       return `${check.kind}: ${formatList(check.pages.map(formatPage))}`;
     case 'dns':
-      return `dns: { name: ${quoteYamlScalar(check.asks)}, type: ${quoteYamlScalar(check.type)} }`;
+      return `dns: { name: ${quoteYamlScalar(check.target)}, type: ${quoteYamlScalar(check.type)} }`;
     default: {
-      const command = check.asks
+      const command = check.target
         .split(/(\s+)/)
         .map((token) =>
           token
@@ -219,8 +220,8 @@ function listDirectorProcesses(directors: readonly DirectorConfig[]): readonly s
   const directorAddresses = directors.flatMap(({ instances }) =>
     instances.flatMap((i) => [...(i.source ? [i.source] : []), ...i.peers.map((p) => p.address)].map((a) => a.text)),
   );
-  const realServers = directors.flatMap((d) => d.services.flatMap((s) => s.reals));
-  const acceptsVipTraffic = directors.some((d) => d.instances.some((i) => !i.drops));
+  const realServers = directors.flatMap((d) => d.services.flatMap((s) => s.realServers));
+  const acceptsVipTraffic = directors.some((d) => d.instances.some((i) => !i.noAcceptLocation));
   const isQueriedDirectly =
     directors.length > 1 && acceptsVipTraffic && directors.every((d) => d.services.length === 0);
   const runsWebServer =
@@ -244,8 +245,12 @@ export function findUnusablePrograms(
     .flatMap((d) => d.programs)
     .map((p) => {
       const watchedProcess =
-        p.seeks ?? (p.at.words[0] === 'vrrp_script' ? watchedProcesses.get(p.path ?? '') : undefined);
-      return watchedProcess === undefined ? p : { ...p, seeks: watchedProcess };
+        p.watchedProcess ?? (p.statement.tokens[0] === 'vrrp_script' ? watchedProcesses.get(p.path ?? '') : undefined);
+      return watchedProcess === undefined ? p : { ...p, watchedProcess };
     })
-    .filter((p) => isProgramMissing(p, suppliedPrograms) || (p.seeks !== undefined && !processes.includes(p.seeks)));
+    .filter(
+      (p) =>
+        isProgramMissing(p, suppliedPrograms) ||
+        (p.watchedProcess !== undefined && !processes.includes(p.watchedProcess)),
+    );
 }

@@ -42,8 +42,8 @@ export function withRenamedHosts(files: ConfigFileSource, renames: ReadonlyMap<s
     });
   return {
     ...files,
-    take: (file) => {
-      const result = files.take(file);
+    read: (file) => {
+      const result = files.read(file);
       return result.ok ? ok(Buffer.from(renameHosts(result.value), 'latin1')) : result;
     },
   };

@@ -63,7 +63,7 @@ export function importLab(
   request: ImportRequest,
   validate: LabFileValidator,
 ): Result<ImportResult, readonly Diagnostic[]> {
-  const { notes, given: parsed } = readWithOmissions(request);
+  const { notes, parsed } = readWithOmissions(request);
   const result = buildImportedLab(request, validate, notes, parsed);
   const redactor = new Redactor().scan([...notes.inputs.values()]);
   if (!result.ok) return fail(result.error.map((diagnostic) => redactDiagnostic(diagnostic, redactor)));
@@ -84,19 +84,19 @@ function buildImportedLab(
   notes: ImportNotes,
   given: ParsedInput | undefined,
 ): Result<ImportResult, readonly Diagnostic[]> {
-  if (!given || notes.mistakes.count > 0) return fail(notes.mistakes.all());
-  const dropped = new Map(findInitialExclusions(given.given));
+  if (!given || notes.diagnostics.count > 0) return fail(notes.diagnostics.list());
+  const dropped = new Map(findInitialExclusions(given.input));
   for (let round = 0; ; round++) {
     const fresh = new ImportNotes();
-    const out = linesOf(given.given, dropped, fresh);
+    const out = linesOf(given.input, dropped, fresh);
     const { yaml, lines, guesses } = renderLines(out);
     const excess = findLimitViolation(yaml);
     if (excess)
       return failImport(request, dropped, `the lab would have ${excess.message}; import a subset of the configuration`);
     const diagnostics = check(yaml, given.written);
     if (diagnostics.length === 0) {
-      for (const { place: location, text } of [...fresh.lost(), ...dropped.values()]) notes.lose(location, text);
-      const services = given.given.services.filter((s) =>
+      for (const { location, text } of [...fresh.getWarnings(), ...dropped.values()]) notes.warn(location, text);
+      const services = given.input.services.filter((s) =>
         lines.some((l) => l?.origin.kind === 'service' && l.origin.name === s.name),
       ).length;
       return ok({
@@ -104,13 +104,13 @@ function buildImportedLab(
         inputs: [...notes.inputs.keys(), ...given.written.map((copy) => copy.original)],
         written: given.written,
         guesses,
-        lost: notes.lost(),
+        lost: notes.getWarnings(),
         services,
-        directors: given.given.parties.length,
+        directors: given.input.directors.length,
       });
     }
     const before = dropped.size;
-    for (const diagnostic of diagnostics) excludeInvalidPart(diagnostic, lines, given.given, dropped);
+    for (const diagnostic of diagnostics) excludeInvalidPart(diagnostic, lines, given.input, dropped);
     if (dropped.size === before || round === MAX_ROUNDS)
       return failImport(
         request,
@@ -127,9 +127,9 @@ function failImport(
   message: string,
 ): Result<never, readonly Diagnostic[]> {
   const notes = new ImportNotes();
-  notes.wrongFile(files[0] ?? '', message);
-  for (const { place: location, text } of exclusions.values()) if (location) notes.wrong(location, text);
-  return fail(notes.mistakes.all());
+  notes.addFileError(files[0] ?? '', message);
+  for (const { location, text } of exclusions.values()) if (location) notes.addError(location, text);
+  return fail(notes.diagnostics.list());
 }
 
 /** Excludes the part of the lab that contains an error, or the entire entry if the line is not in an optional part. */
@@ -137,15 +137,16 @@ function excludeInvalidPart(
   diagnostic: Diagnostic,
   lines: readonly (GeneratedLine | undefined)[],
   input: ImportInput,
-  exclusions: Map<string, { place: ImportWarning['place']; text: string }>,
+  exclusions: Map<string, { location: ImportWarning['location']; text: string }>,
 ): void {
-  const generated = lines[(diagnostic.place?.line ?? 0) - 1];
+  const generated = lines[(diagnostic.location?.line ?? 0) - 1];
   if (!generated || (generated.origin.kind === 'lab' && generated.origin.part === undefined)) return;
   const { kind, name } = generated.origin;
-  const service = input.services.find((s) => s.name === name)?.virtual;
-  const instance = input.shared.find((s) => s.name === name)?.instance;
+  const service = input.services.find((s) => s.name === name)?.config;
+  const instance = input.sharedInstances.find((s) => s.name === name)?.instance;
   const place =
-    generated.place ?? (kind === 'service' ? service?.place : kind === 'instance' ? instance?.place : undefined);
+    generated.location ??
+    (kind === 'service' ? service?.location : kind === 'instance' ? instance?.location : undefined);
   const describeEntry = (): string => {
     if (kind === 'service' && service) return describeVirtualServer(service);
     if (kind === 'instance') return `instance "${instance?.name ?? name}"`;
@@ -155,7 +156,7 @@ function excludeInvalidPart(
   const subject = describeEntry();
   const part = generated.origin.part?.replace(/[:].*/, '');
   exclusions.set(getOriginKey(generated.origin), {
-    place,
+    location: place,
     text: `${part === undefined ? subject : `${part} of ${subject}`} was not imported: ${diagnostic.message}`,
   });
 }
@@ -183,7 +184,7 @@ function renderLines(generated: readonly GeneratedLine[]): {
 }
 
 interface ParsedInput {
-  readonly given: ImportInput;
+  readonly input: ImportInput;
   readonly written: readonly Written[];
 }
 
@@ -193,15 +194,15 @@ interface ParsedInput {
  */
 function readWithOmissions(request: ImportRequest): {
   readonly notes: ImportNotes;
-  readonly given: ParsedInput | undefined;
+  readonly parsed: ParsedInput | undefined;
 } {
   const notes = new ImportNotes();
   const parsed = readAll({ ...request, omissions: [] }, notes);
-  const omissions = parsed ? [...findOmissions(parsed.given), ...notes.complaints] : [];
-  if (omissions.length === 0) return { notes, given: parsed };
+  const omissions = parsed ? [...findOmissions(parsed.input), ...notes.invalidStatements] : [];
+  if (omissions.length === 0) return { notes, parsed };
   const secondPassNotes = new ImportNotes();
   for (const [path, text] of notes.inputs) secondPassNotes.addInput(path, text);
-  return { notes: secondPassNotes, given: readAll({ ...request, omissions }, secondPassNotes) };
+  return { notes: secondPassNotes, parsed: readAll({ ...request, omissions }, secondPassNotes) };
 }
 
 interface ReadOptions extends ImportRequest {
@@ -216,11 +217,11 @@ function readAll(request: ReadOptions, notes: ImportNotes): ParsedInput | undefi
     const earlierHosts = new Map(
       sources.flatMap(({ host, director }) => (host ? [[host, director.host ?? host]] : [])),
     );
-    sources.push(...readDirectorsFromFile(file, { ...request, marks, earlier: earlierHosts }, notes));
+    sources.push(...readDirectorsFromFile(file, { ...request, marks, earlierHosts }, notes));
   }
-  if (notes.mistakes.count > 0) return undefined;
+  if (notes.diagnostics.count > 0) return undefined;
   // An included file is not a separate director.
-  const included = new Set(sources.flatMap((s) => s.conf?.files.slice(1).map((f) => resolve(f.local)) ?? []));
+  const included = new Set(sources.flatMap((s) => s.conf?.files.slice(1).map((f) => resolve(f.localPath)) ?? []));
   const topLevel = sources.filter((s) => !included.has(resolve(s.director.file)));
   const nonEmpty = topLevel.filter(({ director }) => hasContent(director));
   for (const { director } of topLevel) reportEmpty(director, nonEmpty.length > 0, notes);
@@ -247,24 +248,24 @@ function readAll(request: ReadOptions, notes: ImportNotes): ParsedInput | undefi
       if (process !== undefined) watchedProcesses.set(path, process);
     }
   }
-  for (const { director } of selected.filter((s) => s.director.readBy))
-    notes.lose(
+  for (const { director } of selected.filter((s) => s.director.requiredFork))
+    notes.warn(
       { file: director.file, line: 1 },
-      `this configuration requires ${director.readBy}; the lab's directors use a generated configuration instead`,
+      `this configuration requires ${director.requiredFork}; the lab's directors use a generated configuration instead`,
     );
   const shared = groupVrrpInstances(directors, notes);
-  const configs = directors.filter((p) => !isUnconfiguredPeer(p, directors)).map((p) => p.director);
+  const configs = directors.filter((p) => !isUnconfiguredPeer(p, directors)).map((p) => p.config);
   return {
     written,
-    given: {
+    input: {
       lab: request.lab,
       source: `lab import of ${request.files.map((f) => basename(f)).join(', ')}`,
-      parties: directors,
-      shared,
+      directors,
+      sharedInstances: shared,
       services: nameServices(configs, notes),
       machines,
       programs,
-      sought: watchedProcesses,
+      watchedProcesses,
       copies,
     },
   };
@@ -290,11 +291,11 @@ function readDirectorsFromFile(
     allowOutside,
     omissions,
     marks,
-    earlier: earlierHosts,
+    earlierHosts,
   }: Pick<ReadOptions, 'allowOutside' | 'omissions'> & {
     readonly marks: readonly FirewallMark[];
     /** Maps the host names from earlier files to their node names. */
-    readonly earlier: ReadonlyMap<string, string>;
+    readonly earlierHosts: ReadonlyMap<string, string>;
   },
   notes: ImportNotes,
 ): readonly DirectorSource[] {
@@ -308,29 +309,25 @@ function readDirectorsFromFile(
   if (text !== undefined && containsIpvsadmRules(text))
     return [{ host: undefined, director: readIpvsadmRules(file, text, marks, notes), conf: undefined }];
   const baseConfig = preprocessConfig(file, { allowOutside, host: undefined, omissions }, notes);
-  if (notes.mistakes.count > 0) return [];
+  if (notes.diagnostics.count > 0) return [];
   if (baseConfig.hosts.length === 0) return [toSource(baseConfig)];
   // The machines of a cluster often have copies of one file.
   const duplicateHosts = baseConfig.hosts.filter((host) => earlierHosts.has(host));
   if (duplicateHosts.length > 0)
-    notes.lose(
-      baseConfig.lines[0]?.place,
+    notes.warn(
+      baseConfig.lines[0]?.location,
       `already configured by an earlier file, so ignored here: ${duplicateHosts.join(' and ')}`,
     );
   const hosts = baseConfig.hosts.filter((host) => host !== '' && !earlierHosts.has(host));
   const renames = mapHostsToNodeNames(hosts, [...earlierHosts.values()]);
   for (const [host, name] of renames)
-    notes.lose(
-      baseConfig.lines[0]?.place,
+    notes.warn(
+      baseConfig.lines[0]?.location,
       `renamed "${host}" to "${name}" in the lab and in the copied configuration: node names are limited to 12 lower-case letters, digits and hyphens`,
     );
   return hosts.map((host) => {
     const node = renames.get(host) ?? host;
-    return toSource(
-      preprocessConfig(file, { allowOutside, host: node, omissions, called: renames }, notes),
-      host,
-      node,
-    );
+    return toSource(preprocessConfig(file, { allowOutside, host: node, omissions, renames }, notes), host, node);
   });
 }
 
@@ -342,7 +339,7 @@ function selectDirectors(sources: readonly DirectorSource[], notes: ImportNotes)
   if (sources.some((s) => s.director.instances.length > 0)) return sources;
   const [first, ...others] = sources;
   for (const { director } of others)
-    notes.lose(
+    notes.warn(
       { file: director.file, line: 1 },
       'this director was not imported: it shares no vrrp_instance with the first one; if routers distribute the VIPs, add it to the lab with `ospf:` or `bgp:`',
     );
@@ -357,14 +354,14 @@ function hasContent({ services, instances }: DirectorConfig): boolean {
 function reportEmpty(director: DirectorConfig, anyHasContent: boolean, notes: ImportNotes): void {
   if (director.services.length > 0) return;
   if (!anyHasContent) {
-    for (const { place: location, text } of notes.lost()) if (location) notes.wrong(location, text);
-    notes.wrong(
+    for (const { location, text } of notes.getWarnings()) if (location) notes.addError(location, text);
+    notes.addError(
       { file: director.file, line: 1 },
       'nothing to import: this file has no supported virtual_server or vrrp_instance',
     );
     return;
   }
-  notes.lose({ file: director.file, line: 1 }, describeMissingServices(director));
+  notes.warn({ file: director.file, line: 1 }, describeMissingServices(director));
 }
 
 function describeMissingServices(director: DirectorConfig): string {
@@ -384,18 +381,18 @@ function nameServices(directors: readonly DirectorConfig[], notes: ImportNotes):
       const key = describeVirtualServer(config);
       const existing = keys.get(key);
       if (existing) {
-        const conflict = i === 0 ? 'is already defined in this file' : describeDifference(existing.virtual, config);
+        const conflict = i === 0 ? 'is already defined in this file' : describeDifference(existing.config, config);
         if (conflict !== undefined && !isLocalOnlyService(directors, config))
-          notes.lose(
-            config.place,
-            `${key} ${conflict}; using the definition at ${basename(dirname(existing.virtual.place.file))}/${basename(existing.virtual.place.file)}:${existing.virtual.place.line}`,
+          notes.warn(
+            config.location,
+            `${key} ${conflict}; using the definition at ${basename(dirname(existing.config.location.file))}/${basename(existing.config.location.file)}:${existing.config.location.line}`,
           );
         continue;
       }
       const stem = `${config.protocol.replaceAll(/[^a-z]/g, '') || 'service'}${config.port}`;
       const count = (counts.get(stem) ?? 0) + 1;
       counts.set(stem, count);
-      const service = { name: count === 1 ? stem : `${stem}-${count}`, virtual: config };
+      const service = { name: count === 1 ? stem : `${stem}-${count}`, config };
       keys.set(key, service);
       named.push(service);
     }
@@ -403,13 +400,13 @@ function nameServices(directors: readonly DirectorConfig[], notes: ImportNotes):
 }
 
 /** Returns what differs between a service's definitions on two directors. */
-function describeDifference(a: NamedVirtualServer['virtual'], b: NamedVirtualServer['virtual']): string | undefined {
+function describeDifference(a: NamedVirtualServer['config'], b: NamedVirtualServer['config']): string | undefined {
   const realServersKey = (v: typeof a) =>
-    v.reals
+    v.realServers
       .map((r) => `${r.address.text}:${r.port} ${r.weight} ${r.mode}`)
       .sort()
       .join();
-  const persistenceKey = (v: typeof a) => `${v.persistence?.time} ${v.persistence?.mask}`;
+  const persistenceKey = (v: typeof a) => `${v.persistence?.timeoutMs} ${v.persistence?.mask}`;
   if (a.scheduler !== b.scheduler) return `has scheduler ${b.scheduler} here and ${a.scheduler} on another director`;
   if (a.mode !== b.mode) return `has mode ${b.mode} here and ${a.mode} on another director`;
   if (persistenceKey(a) !== persistenceKey(b)) return 'has different persistence settings on another director';

@@ -13,7 +13,7 @@ import type { InferredTopology } from './topology.ts';
 const STANDARD_GROUP = '224.0.0.18';
 
 /** What the lab file has beside its instances. */
-interface Read extends Pick<ImportInput, 'parties' | 'programs'> {
+interface Read extends Pick<ImportInput, 'directors' | 'programs'> {
   readonly services: readonly NamedVirtualServer[];
   readonly net: InferredTopology;
   readonly notes: ImportNotes;
@@ -25,9 +25,9 @@ export function sayInstance(sheet: Sheet, of: Read, shared: SharedVrrpInstance):
   const origin: LineOrigin = { kind: 'instance', name };
   const at = (part: string) => ({ ...origin, part });
   const [first] = members;
-  const wire = wireOfDevice(of, first?.party, instance.device);
-  sheet.say(`  # ${formatConfigLocation(instance.place)}`, origin);
-  sheet.say(`  ${name}:`, origin, { place: instance.place, guesses: members.flatMap((m) => m.guess ?? []) });
+  const wire = wireOfDevice(of, first?.director, instance.device);
+  sheet.say(`  # ${formatConfigLocation(instance.location)}`, origin);
+  sheet.say(`  ${name}:`, origin, { location: instance.location, guesses: members.flatMap((m) => m.guess ?? []) });
   sheet.say(`    on: ${wire ?? 'unknown'}`, origin);
   sheet.say(`    id: ${instance.id}`, origin);
   const [advertised] = instance.vips;
@@ -35,21 +35,21 @@ export function sayInstance(sheet: Sheet, of: Read, shared: SharedVrrpInstance):
   // Of both families, the first address decides that of the adverts, if the version is said.
   if (instance.version === 3 || (families.size > 1 && advertised?.address.family === 6))
     sheet.say('    version: 3', origin);
-  sheet.say(`    advert: ${formatLabDuration(instance.advert)}`, origin);
+  sheet.say(`    advert: ${formatLabDuration(instance.advertIntervalMs)}`, origin);
   sheet.part(
     at('password'),
     instance.password === undefined ? undefined : `    password: ${JSON.stringify(instance.password)}`,
-    instance.place,
+    instance.location,
   );
-  sheet.say(`    priorities: { ${members.map((m) => `${m.party}: ${m.priority}`).join(', ')} }`, origin);
-  const moves = of.services.filter((s) => instance.vips.some((v) => v.address.text === s.virtual.vip.text));
+  sheet.say(`    priorities: { ${members.map((m) => `${m.director}: ${m.priority}`).join(', ')} }`, origin);
+  const moves = of.services.filter((s) => instance.vips.some((v) => v.address.text === s.config.vip.text));
   const plain = instance.vips.filter(
-    (v) => v.prefix !== undefined || !moves.some((s) => s.virtual.vip.text === v.address.text),
+    (v) => v.prefix !== undefined || !moves.some((s) => s.config.vip.text === v.address.text),
   );
   const texts = plain.map((v) =>
     v.prefix === undefined ? formatYamlAddress(v.address) : quoteIfIpv6(`${v.address.text}/${v.prefix}`),
   );
-  const isFirst = (s: NamedVirtualServer) => s.virtual.vip.family === advertised?.address.family;
+  const isFirst = (s: NamedVirtualServer) => s.config.vip.family === advertised?.address.family;
   const named = [...moves.filter(isFirst), ...moves.filter((s) => !isFirst(s))].map((s) => s.name);
   sheet.say(`    addresses: [${[...named, ...new Set(texts)].join(', ')}]`, origin);
   if (instance.peers.length > 0) sheet.say('    unicast: true', origin);
@@ -57,46 +57,46 @@ export function sayInstance(sheet: Sheet, of: Read, shared: SharedVrrpInstance):
     sheet.say(`    group: ${instance.group}`, origin);
   // State MASTER and priority 255 clear nopreempt, and state MASTER preempt_delay: the best director takes the addresses back.
   const best = findHighestPriorityMember(shared);
-  if (!instance.preempt && !best?.instance.master && best?.priority !== VRRP_OWNER_PRIORITY)
+  if (!instance.preempt && !best?.instance.startsAsMaster && best?.priority !== VRRP_OWNER_PRIORITY)
     sheet.say('    preempt: false', origin);
-  else if (instance.preemptDelay > 0 && !best?.instance.master)
-    sheet.part(at('preempt'), `    preempt: ${formatLabDuration(instance.preemptDelay)}`, instance.place);
-  const startup = Math.max(...members.map((m) => m.instance.startupDelay));
-  if (startup > 0) sheet.part(at('startup'), `    startup: ${formatLabDuration(startup)}`, instance.place);
-  if (instance.refresh > 0)
-    sheet.part(at('refresh'), `    refresh: ${formatLabDuration(instance.refresh)}`, instance.place);
+  else if (instance.preemptDelayMs > 0 && !best?.instance.startsAsMaster)
+    sheet.part(at('preempt'), `    preempt: ${formatLabDuration(instance.preemptDelayMs)}`, instance.location);
+  const startup = Math.max(...members.map((m) => m.instance.startupDelayMs));
+  if (startup > 0) sheet.part(at('startup'), `    startup: ${formatLabDuration(startup)}`, instance.location);
+  if (instance.garpRefreshMs > 0)
+    sheet.part(at('refresh'), `    refresh: ${formatLabDuration(instance.garpRefreshMs)}`, instance.location);
   if (instance.sync !== undefined)
     sheet.part(
       at('sync'),
       `    sync: ${quoteYamlScalar(instance.sync.replaceAll(/[^A-Za-z0-9_-]/g, '_'))}`,
-      instance.place,
+      instance.location,
     );
-  if (instance.syncDaemon) sheet.part(at('syncdaemon'), '    syncdaemon: true', instance.place);
+  if (instance.syncDaemon) sheet.part(at('syncdaemon'), '    syncdaemon: true', instance.location);
   if (instance.vmac) sheet.say(`    vmac: ${instance.vmac === 'all' ? 'true' : 'xmit_base'}`, origin);
-  if (instance.promote) sheet.part(at('promote'), '    promote: true', instance.place);
-  const own = members.flatMap((m) => (m.instance.ipvlan === undefined ? [] : [`${m.party}: ${m.instance.ipvlan}`]));
-  if (own.length > 0) sheet.part(at('ipvlan'), `    ipvlan: { ${own.join(', ')} }`, instance.place);
+  if (instance.promote) sheet.part(at('promote'), '    promote: true', instance.location);
+  const own = members.flatMap((m) => (m.instance.ipvlan === undefined ? [] : [`${m.director}: ${m.instance.ipvlan}`]));
+  if (own.length > 0) sheet.part(at('ipvlan'), `    ipvlan: { ${own.join(', ')} }`, instance.location);
   sayTracks(sheet, of, shared);
 }
 
 function wireOfDevice({ net }: Read, director: string | undefined, device: string | undefined): string | undefined {
   const plain = (device ?? 'eth0').replace(/:.*$/, '');
-  return net.wires.find((w) => w.devices.get(director ?? '') === plain)?.name;
+  return net.segments.find((w) => w.devices.get(director ?? '') === plain)?.name;
 }
 
 function sayTracks(sheet: Sheet, of: Read, { name, instance, members }: SharedVrrpInstance): void {
-  const scripts = of.parties.find((p) => p.name === members[0]?.party)?.director.scripts;
+  const scripts = of.directors.find((p) => p.name === members[0]?.director)?.config.scripts;
   const said = instance.tracked.flatMap((t, i) => {
     const part = `track:${i}`;
     if (sheet.isDropped({ kind: 'instance', name, part })) return [];
     if (t.kind === 'device') {
-      const wire = wireOfDevice(of, members[0]?.party, t.name);
+      const wire = wireOfDevice(of, members[0]?.director, t.name);
       return wire === undefined
         ? []
-        : [{ part, place: t.place, text: `{ segment: ${wire}${formatYamlWeight(t.weight ?? 0)} }` }];
+        : [{ part, place: t.location, text: `{ segment: ${wire}${formatYamlWeight(t.weight ?? 0)} }` }];
     }
     const script = scripts?.get(t.name);
-    const lose = (reason: string) => of.notes.lose(t.place, `tracked script "${t.name}" ${reason}`);
+    const lose = (reason: string) => of.notes.warn(t.location, `tracked script "${t.name}" ${reason}`);
     if (!script) {
       lose('is not defined');
       return [];
@@ -109,11 +109,12 @@ function sayTracks(sheet: Sheet, of: Read, { name, instance, members }: SharedVr
     return [
       {
         part,
-        place: t.place,
-        text: `{ script: ${quoteYamlScalar(script.command)}, interval: ${formatLabDuration(script.every)}${times}${formatYamlWeight(t.weight ?? script.weight)} }`,
+        place: t.location,
+        text: `{ script: ${quoteYamlScalar(script.command)}, interval: ${formatLabDuration(script.intervalMs)}${times}${formatYamlWeight(t.weight ?? script.weight)} }`,
       },
     ];
   });
   if (said.length > 0) sheet.say('    track:', { kind: 'instance', name });
-  for (const { part, place, text } of said) sheet.say(`      - ${text}`, { kind: 'instance', name, part }, { place });
+  for (const { part, place, text } of said)
+    sheet.say(`      - ${text}`, { kind: 'instance', name, part }, { location: place });
 }

@@ -7,10 +7,10 @@ import type { ConfigStatement } from './syntax-tree.ts';
  * the lab file. `ignored` keywords, such as mail, logging and names, do not affect it.
  */
 interface BlockKeywords {
-  readonly carried: readonly string[];
-  readonly plain: readonly string[];
+  readonly imported: readonly string[];
+  readonly ignored: readonly string[];
   /** Keywords whose effect no check verifies. */
-  readonly unjudged: readonly string[];
+  readonly unverified: readonly string[];
 }
 
 function splitKeywords(text: string): readonly string[] {
@@ -25,14 +25,14 @@ const NOTIFY = 'notify notify_master notify_backup notify_fault notify_stop';
  */
 function buildCheckerKeywords(connects: boolean, specific: Partial<BlockKeywords>): BlockKeywords {
   return {
-    carried: [
+    imported: [
       ...splitKeywords(`retry delay_before_retry delay_loop warmup ${connects ? 'connect_port connect_timeout' : ''}`),
-      ...(specific.carried ?? []),
+      ...(specific.imported ?? []),
     ],
-    plain: ['log_all_failures', ...(specific.plain ?? [])],
-    unjudged: [
+    ignored: ['log_all_failures', ...(specific.ignored ?? [])],
+    unverified: [
       ...splitKeywords(`alpha ${connects ? 'connect_ip bindto bind_port bind_if fwmark' : ''}`),
-      ...(specific.unjudged ?? []),
+      ...(specific.unverified ?? []),
     ],
   };
 }
@@ -42,22 +42,22 @@ const HTTP_KEYWORDS = 'virtualhost http_protocol enable_sni fast_recovery';
 const CHECKERS: Readonly<Record<string, BlockKeywords>> = {
   TCP_CHECK: buildCheckerKeywords(true, {}),
   PING_CHECK: buildCheckerKeywords(true, {}),
-  HTTP_GET: buildCheckerKeywords(true, { carried: ['url', 'nb_get_retry'], plain: splitKeywords(HTTP_KEYWORDS) }),
+  HTTP_GET: buildCheckerKeywords(true, { imported: ['url', 'nb_get_retry'], ignored: splitKeywords(HTTP_KEYWORDS) }),
   SSL_GET: buildCheckerKeywords(true, {
-    carried: ['url', 'nb_get_retry'],
-    plain: splitKeywords(`${HTTP_KEYWORDS} tls_compliant`),
+    imported: ['url', 'nb_get_retry'],
+    ignored: splitKeywords(`${HTTP_KEYWORDS} tls_compliant`),
   }),
   MISC_CHECK: buildCheckerKeywords(false, {
-    carried: splitKeywords('misc_path misc_timeout misc_dynamic'),
-    plain: ['user'],
+    imported: splitKeywords('misc_path misc_timeout misc_dynamic'),
+    ignored: ['user'],
   }),
-  DNS_CHECK: buildCheckerKeywords(true, { carried: ['type', 'name'] }),
+  DNS_CHECK: buildCheckerKeywords(true, { imported: ['type', 'name'] }),
   UDP_CHECK: buildCheckerKeywords(true, {
-    unjudged: splitKeywords('payload require_reply min_reply_length max_reply_length'),
+    unverified: splitKeywords('payload require_reply min_reply_length max_reply_length'),
   }),
-  SMTP_CHECK: buildCheckerKeywords(true, { plain: ['helo_name'], unjudged: ['host'] }),
-  FILE_CHECK: { carried: [], plain: [], unjudged: ['track_file', 'weight'] },
-  BFD_CHECK: { carried: [], plain: [], unjudged: ['name', 'alpha'] },
+  SMTP_CHECK: buildCheckerKeywords(true, { ignored: ['helo_name'], unverified: ['host'] }),
+  FILE_CHECK: { imported: [], ignored: [], unverified: ['track_file', 'weight'] },
+  BFD_CHECK: { imported: [], ignored: [], unverified: ['name', 'alpha'] },
 };
 
 /** Keywords specific to DPVS's keepalived. Such a configuration is parsed but not run. */
@@ -70,19 +70,19 @@ const UNSUPPORTED_DPVS_KEYWORDS = splitKeywords(`
 const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
   ...CHECKERS,
   the_configuration: {
-    carried: splitKeywords(
+    imported: splitKeywords(
       'global_defs vrrp_instance vrrp_script vrrp_sync_group virtual_server virtual_server_group static_ipaddress',
     ),
-    plain: splitKeywords('SSL garp_group interface_up_down_delays linkbeat_interfaces child_wait_time'),
-    unjudged:
+    ignored: splitKeywords('SSL garp_group interface_up_down_delays linkbeat_interfaces child_wait_time'),
+    unverified:
       splitKeywords(`static_routes static_rules bfd_instance vrrp_track_process track_file vrrp_track_file track_group
       net_namespace net_namespace_ipvs namespace_with_ipsets use_pid_dir instance linkbeat_use_polling`),
   },
   global_defs: {
-    carried: splitKeywords(
+    imported: splitKeywords(
       'vrrp_mcast_group4 vrrp_version lvs_sync_daemon lvs_timeouts vrrp_garp_master_refresh vrrp_startup_delay default_interface',
     ),
-    plain: splitKeywords(`
+    ignored: splitKeywords(`
       notification_email notification_email_from smtp_server smtp_helo_name smtp_connect_timeout smtp_alert
       smtp_alert_vrrp smtp_alert_checker no_email_faults no_checker_emails checker_log_all_failures router_id
       process_names process_name vrrp_process_name checker_process_name lvs_process_name bfd_process_name
@@ -109,57 +109,57 @@ const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
       umask random_seed reload_check_config reload_time_file reload_repeat reload_file include_check config_save_dir
       tmp_config_directory data_use_instance json_version iproute_usr_dir iproute_etc_dir state_dump_file
       stats_dump_file json_dump_file`),
-    unjudged:
+    unverified:
       splitKeywords(`vrrp_strict vrrp_mcast_group6 dynamic_interfaces startup_script shutdown_script nftables_ipvs
       nftables_ipvs_priority nftables_ipvs_start_fwmark vrrp_down_timer_adverts disable_local_igmp
       vmac_prefix vmac_addr_prefix`),
   },
   vrrp_instance: {
-    carried: splitKeywords(`
+    imported: splitKeywords(`
       state interface virtual_router_id priority advert_int authentication virtual_ipaddress
       virtual_ipaddress_excluded unicast_src_ip mcast_src_ip unicast_peer nopreempt preempt_delay garp_master_refresh
       track_script track_interface version lvs_sync_daemon_interface use_vmac vmac_xmit_base use_ipvlan mcast_dst_ip
       promote_secondaries`),
-    plain:
+    ignored:
       splitKeywords(`${NOTIFY} notify_deleted notify_master_rx_lower_pri notify_priority_changes smtp_alert debug preempt
       garp_master_delay garp_master_repeat garp_master_refresh_repeat garp_lower_prio_delay garp_lower_prio_repeat
       garp_extra_if vmac_garp_intvl native_ipv6 dont_track_primary accept skip_check_adv_addr check_unicast_src
       owner_ignore_adverts unicast_ttl unicast_fault_no_peer old_unicast_checksum v3_checksum_as_v2 kernel_rx_buf_size
       linkbeat_use_polling timer_expired_backup thread_timer_expired`),
-    unjudged:
+    unverified:
       splitKeywords(`virtual_routes virtual_rules track_file track_process track_bfd track_src_ip no_accept strict_mode
       down_timer_adverts use_vmac_addr vrf lower_prio_no_advert higher_prio_send_advert no_virtual_ipaddress`),
   },
-  authentication: { carried: ['auth_type', 'auth_pass'], plain: [], unjudged: [] },
+  authentication: { imported: ['auth_type', 'auth_pass'], ignored: [], unverified: [] },
   vrrp_sync_group: {
-    carried: ['group'],
-    plain: splitKeywords(`${NOTIFY} notify_priority_changes smtp_alert`),
-    unjudged: splitKeywords(
+    imported: ['group'],
+    ignored: splitKeywords(`${NOTIFY} notify_priority_changes smtp_alert`),
+    unverified: splitKeywords(
       'track_interface track_script track_file track_process track_bfd global_tracking sync_group_tracking_weight',
     ),
   },
   vrrp_script: {
-    carried: splitKeywords('script interval weight rise fall'),
-    plain: ['timeout', 'user'],
-    unjudged: ['init_fail'],
+    imported: splitKeywords('script interval weight rise fall'),
+    ignored: ['timeout', 'user'],
+    unverified: ['init_fail'],
   },
   virtual_server: {
-    carried: splitKeywords(`
+    imported: splitKeywords(`
       lvs_sched lb_algo lvs_method lb_kind persistence_timeout persistence_granularity protocol delay_loop quorum
       quorum_up quorum_down persistence_engine alpha omega ha_suspend sorry_server real_server inhibit_on_failure sh-port mh-port flag-1 flag-2 flag-3 sh-fallback
       mh-fallback ops connect_timeout retry delay_before_retry warmup`),
-    plain: splitKeywords('smtp_alert snmp_name virtualhost weight'),
-    unjudged: splitKeywords('hysteresis sorry_server_inhibit sorry_server_lvs_method ip_family hashed'),
+    ignored: splitKeywords('smtp_alert snmp_name virtualhost weight'),
+    unverified: splitKeywords('hysteresis sorry_server_inhibit sorry_server_lvs_method ip_family hashed'),
   },
   real_server: {
-    carried: [
+    imported: [
       ...splitKeywords(
         'weight lvs_method inhibit_on_failure uthreshold lthreshold connect_timeout retry delay_before_retry',
       ),
       ...['delay_loop', 'warmup', ...Object.keys(CHECKERS)],
     ],
-    plain: splitKeywords('smtp_alert snmp_name virtualhost notify_up notify_down'),
-    unjudged: ['alpha'],
+    ignored: splitKeywords('smtp_alert snmp_name virtualhost notify_up notify_down'),
+    unverified: ['alpha'],
   },
 };
 
@@ -187,28 +187,31 @@ export function reportUnsupportedKeywords(
 ): void {
   const keywords = BLOCKS[block];
   if (!keywords) return;
-  const known = [...keywords.carried, ...keywords.plain, ...keywords.unjudged];
+  const known = [...keywords.imported, ...keywords.ignored, ...keywords.unverified];
   for (const statement of statements) {
-    const [keyword = ''] = statement.words;
+    const [keyword = ''] = statement.tokens;
     const extraKeyword = ONE_KEYWORD_PER_LINE.includes(block)
-      ? statement.words.slice(2).find((w) => known.includes(w))
+      ? statement.tokens.slice(2).find((w) => known.includes(w))
       : undefined;
     if (extraKeyword !== undefined)
-      notes.refuse(
+      notes.rejectKeyword(
         'second',
-        statement.place,
+        statement.location,
         `"${extraKeyword}" is on the same line as ${keyword}; keepalived reads one keyword per line and ignores it`,
       );
-    if (keywords.unjudged.includes(keyword))
-      notes.lose(statement.place, `${keyword} remains in the configuration, but the lab does not model or verify it`);
+    if (keywords.unverified.includes(keyword))
+      notes.warn(
+        statement.location,
+        `${keyword} remains in the configuration, but the lab does not model or verify it`,
+      );
     if (UNSUPPORTED_DPVS_KEYWORDS.includes(keyword))
-      notes.lose(statement.place, `${keyword} is specific to DPVS's keepalived and has no lab file equivalent`);
+      notes.warn(statement.location, `${keyword} is specific to DPVS's keepalived and has no lab file equivalent`);
     if ([...known, ...DPVS_KEYWORDS, ...UNSUPPORTED_DPVS_KEYWORDS].includes(keyword)) continue;
     const suggestion = REPLACEMENTS[block]?.[keyword] ?? findClosestMatch(keyword, known);
     const text = `unknown keyword "${keyword}" in ${block.replaceAll('_configuration', ' configuration')}${suggestion === undefined ? '' : `; did you mean "${suggestion}"?`}`;
-    notes.complaints.push({ at: statement, text });
+    notes.invalidStatements.push({ statement, text });
     // Without a close match, the keyword may belong to another keepalived version.
-    if (suggestion === undefined) notes.lose(statement.place, text);
-    else notes.refuse('unknown', statement.place, text);
+    if (suggestion === undefined) notes.warn(statement.location, text);
+    else notes.rejectKeyword('unknown', statement.location, text);
   }
 }

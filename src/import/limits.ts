@@ -17,7 +17,7 @@ export const IMPORT_LIMITS = {
   /** Addresses per range in a virtual_server_group. */
   range: 256,
   /** Real servers per configuration. A lab file allows at most 1,000 nodes. */
-  reals: 900,
+  realServers: 900,
   /** Services per lab, which is the maximum size of a lab file mapping. */
   services: 1000,
 } as const;

@@ -91,9 +91,9 @@ class Writer {
     this.#services = given.services.filter(
       (s) =>
         !this.#sheet.isDropped({ kind: 'service', name: s.name }) &&
-        !s.virtual.reals.some((r) => this.#sheet.isDropped({ kind: 'real', name: r.address.text })),
+        !s.config.realServers.some((r) => this.#sheet.isDropped({ kind: 'real', name: r.address.text })),
     );
-    this.#shared = given.shared.filter((s) => !this.#sheet.isDropped({ kind: 'instance', name: s.name }));
+    this.#shared = given.sharedInstances.filter((s) => !this.#sheet.isDropped({ kind: 'instance', name: s.name }));
     this.#held =
       this.#services.length > 0
         ? undefined
@@ -107,19 +107,19 @@ class Writer {
   lines(): readonly GeneratedLine[] {
     this.#sheet.say(`lab: ${this.#given.lab}`);
     this.#sheet.say(`source: ${JSON.stringify(this.#given.source)}`);
-    if (this.#services.some(({ virtual: v }) => v.reals.some((r) => r.address.family !== v.vip.family)))
-      this.#sheet.say(`driver: ${Object.values(drivers).find((d) => d.oneFamily === undefined)?.name}`);
+    if (this.#services.some(({ config: v }) => v.realServers.some((r) => r.address.family !== v.vip.family)))
+      this.#sheet.say(`driver: ${Object.values(drivers).find((d) => d.mixedFamilyError === undefined)?.name}`);
     this.#sheet.say('');
     this.#sheet.say('segments:');
-    for (const wire of this.#net.wires) {
+    for (const wire of this.#net.segments) {
       const subnets = wire.subnets.map(formatYamlSubnet);
       this.#sheet.say(`  ${wire.name}: ${subnets.length === 1 ? subnets[0] : `[${subnets.join(', ')}]`}`, LAB, {
         guesses: wire.guesses,
       });
     }
     this.#nodes();
-    const [first] = this.#given.parties;
-    const timeouts = first?.director.timeouts;
+    const [first] = this.#given.directors;
+    const timeouts = first?.config.timeouts;
     if (timeouts && this.#services.length > 0) {
       const { tcp, fin, udp } = timeouts;
       this.#sheet.say('');
@@ -151,7 +151,7 @@ class Writer {
     this.#sheet.say('');
     this.#sheet.say('nodes:');
     const { client, router } = this.#net;
-    const gates = router.filter((p) => p.wire === client[0]?.wire);
+    const gates = router.filter((p) => p.segment === client[0]?.segment);
     if (client.length > 0)
       this.#sheet.say(
         `  client: { kind: client, ${[formatYamlInterfaces(client), ...(gates.length > 0 ? [`routes: { ${formatDefaultRoutes(gates)} }`] : [])].join(', ')} }`,
@@ -162,7 +162,7 @@ class Writer {
       this.#sheet.say(`  gw: { kind: switch, ${formatYamlInterfaces(router)} }`, LAB, {
         guesses: describeGuessedAddresses(router, 'the router’s address'),
       });
-    for (const [i, { front, back, via }] of this.#net.inner.entries()) {
+    for (const [i, { front, back, via }] of this.#net.backendRouters.entries()) {
       const subnets = back.map((p) => formatInferredSubnet(p.subnet)).join(' and ');
       this.#sheet.say(
         `  inner${i === 0 ? '' : i + 1}: { kind: switch, ${formatYamlInterfaces([front, ...back])}, routes: { ${formatDefaultRoutes([{ address: via }])} } }`,
@@ -175,7 +175,7 @@ class Writer {
         },
       );
     }
-    for (const director of this.#given.parties) this.#director(director);
+    for (const director of this.#given.directors) this.#director(director);
     const written = new Set<InferredServer>();
     for (const [, server] of this.#net.servers) {
       if (written.has(server) || this.#net.directors.has(server.name)) continue;
@@ -188,25 +188,27 @@ class Writer {
     const { name, generated, machine } = director;
     const origin: LineOrigin = { kind: 'director', name };
     const placed = this.#net.directors.get(name) ?? [];
-    const stranger = isUnconfiguredPeer(director, this.#given.parties);
+    const stranger = isUnconfiguredPeer(director, this.#given.directors);
     const reason = stranger ? [`${name} has no configuration here: the lab generates one`] : [];
     this.#sheet.say(`  ${name}:`, origin, {
       guesses: [...reason, ...describeGuessedAddresses(placed, `${name}’s address`)],
     });
     this.#sheet.say('    kind: director', origin);
-    for (const wire of this.#net.wires) {
-      const own = placed.filter((p) => p.wire === wire);
+    for (const wire of this.#net.segments) {
+      const own = placed.filter((p) => p.segment === wire);
       if (own.length > 0) this.#sheet.say(`    ${formatYamlInterfaces(own)}`, origin);
     }
-    const named = this.#net.wires.flatMap((w) => {
+    const named = this.#net.segments.flatMap((w) => {
       const device = w.devices.get(name);
-      return device !== undefined && placed.some((p) => p.wire === w) ? [`${w.name}: ${quoteYamlScalar(device)}`] : [];
+      return device !== undefined && placed.some((p) => p.segment === w)
+        ? [`${w.name}: ${quoteYamlScalar(device)}`]
+        : [];
     });
     if (!generated && named.length > 0)
       this.#sheet.part({ ...origin, part: 'cards' }, `    interface_names: { ${named.join(', ')} }`);
     const routes = [
       ...buildDefaultRoutes(placed, this.#net.router),
-      ...this.#net.inner.flatMap(({ front, back }) =>
+      ...this.#net.backendRouters.flatMap(({ front, back }) =>
         back.map((p) => `${formatYamlRouteKey(formatInferredSubnet(p.subnet))}: ${formatYamlAddress(front.address)}`),
       ),
       ...(machine?.routes ?? [])
@@ -217,10 +219,10 @@ class Writer {
       this.#sheet.part({ ...origin, part: 'routes' }, `    routes: { ${[...new Set(routes)].join(', ')} }`);
     const lips = this.#net.lips.get(name) ?? [];
     if (lips.length > 0) this.#sheet.say(`    lips: [${lips.map(formatYamlAddress).join(', ')}]`, origin);
-    const own = this.#services.flatMap(({ virtual: config }) =>
+    const own = this.#services.flatMap(({ config }) =>
       config.sorry && isLoopback(config.sorry.address) ? sorryPorts(config) : [],
     );
-    if (this.#held?.shared.members.some((m) => m.party === name)) own.push(HELD_PORT);
+    if (this.#held?.shared.members.some((m) => m.director === name)) own.push(HELD_PORT);
     if (own.length > 0) this.#sheet.part({ ...origin, part: 'serve' }, `    serve: [${[...new Set(own)].join(', ')}]`);
     const copies = this.#given.copies.get(name);
     if (!copies || generated) return;
@@ -232,21 +234,21 @@ class Writer {
   }
 
   #server(server: InferredServer): void {
-    const [first] = server.placed;
+    const [first] = server.assignments;
     const origin: LineOrigin = { kind: 'real', name: first?.address.text ?? '' };
     const ofSorry = this.#services.filter(
-      (s) => s.virtual.sorry && server.placed.some((p) => p.address.text === s.virtual.sorry?.address.text),
+      (s) => s.config.sorry && server.assignments.some((p) => p.address.text === s.config.sorry?.address.text),
     );
     const isReal = this.#services.some((s) =>
-      s.virtual.reals.some((r) => server.placed.some((p) => p.address.text === r.address.text)),
+      s.config.realServers.some((r) => server.assignments.some((p) => p.address.text === r.address.text)),
     );
-    const serve = new Set(isReal ? this.#checked(server) : ofSorry.flatMap((s) => sorryPorts(s.virtual)));
+    const serve = new Set(isReal ? this.#checked(server) : ofSorry.flatMap((s) => sorryPorts(s.config)));
     const { routes, guess } = this.#wayBack(server);
     // A sorry server that gets packets to the VIP holds it, as real servers do.
-    const holds = isReal || ofSorry.some((s) => modes[s.virtual.mode].wire.target === 'vip');
+    const holds = isReal || ofSorry.some((s) => modes[s.config.mode].forwardingPath.target === 'vip');
     const words = [
       `kind: ${holds ? 'realserver' : 'host'}`,
-      formatYamlInterfaces(server.placed),
+      formatYamlInterfaces(server.assignments),
       ...(routes.length > 0 ? [`routes: { ${routes.join(', ')} }`] : []),
       ...(serve.size > 0 ? [`serve: [${[...serve].join(', ')}]`] : []),
     ];
@@ -255,16 +257,16 @@ class Writer {
 
   /** Returns the ports of a real server that only health checks connect to. */
   #checked(server: InferredServer): readonly string[] {
-    return this.#services.flatMap(({ virtual: config }) =>
-      config.reals
-        .filter((r) => server.placed.some((p) => p.address.text === r.address.text))
+    return this.#services.flatMap(({ config }) =>
+      config.realServers
+        .filter((r) => server.assignments.some((p) => p.address.text === r.address.text))
         .flatMap((r) => listHealthCheckPorts(config, r)),
     );
   }
 
   /** Returns the directors' addresses, those of masters first. */
   #mastersFirst(): readonly AddressAssignment[] {
-    const masters = this.#shared.flatMap((s) => findHighestPriorityMember(s)?.party ?? []);
+    const masters = this.#shared.flatMap((s) => findHighestPriorityMember(s)?.director ?? []);
     return [...new Set([...masters, ...this.#net.directors.keys()])].flatMap((d) => this.#net.directors.get(d) ?? []);
   }
 
@@ -272,20 +274,20 @@ class Writer {
   #wayBack(server: InferredServer): { readonly routes: readonly string[]; readonly guess: readonly string[] } {
     const guess: string[] = [];
     const machine = this.#given.machines.find((m) =>
-      m.addresses.some((a) => server.placed.some((p) => p.address.text === a.address.text)),
+      m.addresses.some((a) => server.assignments.some((p) => p.address.text === a.address.text)),
     );
     const routes = new Map<string, string>();
-    for (const { subnet, address } of server.placed) {
+    for (const { subnet, address } of server.assignments) {
       const key = address.family === 4 ? 'default' : '"::/0"';
       if (routes.has(key)) continue;
       const realServer = machine?.routes.find((r) => r.to === 'default' && subnetContains(subnet, r.via))?.via;
       const moved = this.#shared
         .flatMap((s) => s.instance.vips.map((v) => v.address))
         .filter((v) => subnetContains(subnet, v));
-      const plain = moved.find((v) => !this.#services.some((s) => s.virtual.vip.text === v.text)) ?? moved[0];
+      const plain = moved.find((v) => !this.#services.some((s) => s.config.vip.text === v.text)) ?? moved[0];
       const director = this.#mastersFirst().find((p) => p.subnet === subnet)?.address;
       const router = this.#net.router.find((p) => p.subnet === subnet)?.address;
-      const inner = this.#net.inner.flatMap((i) => i.back).find((p) => p.subnet === subnet)?.address;
+      const inner = this.#net.backendRouters.flatMap((i) => i.back).find((p) => p.subnet === subnet)?.address;
       const known = [...moved, ...(director ? [director] : []), ...(router ? [router] : [])].find(
         (a) => a.text === realServer?.text,
       );
@@ -293,12 +295,12 @@ class Writer {
       const used = MODES.filter((m) => server.modes.has(m));
       const lips = used.some((m) => modes[m].needsLips) ? [...this.#net.lips.values()].flat() : [];
       const nat =
-        used.some((m) => requiresDirectorAsGateway(modes[m].wire)) ||
+        used.some((m) => requiresDirectorAsGateway(modes[m].forwardingPath)) ||
         lips.some((l) => l.family === address.family && !subnetContains(subnet, l));
-      const straight = used.find((m) => modes[m].wire.reply === 'others');
+      const straight = used.find((m) => modes[m].forwardingPath.replySender === 'others');
       const chosen = known ?? (nat ? (plain ?? inner ?? director) : straight ? router : undefined);
       if (!chosen) continue;
-      if (nat && !known && !plain && !inner && this.#given.parties.length > 1) {
+      if (nat && !known && !plain && !inner && this.#given.directors.length > 1) {
         this.#bound.add(server);
         guess.push(
           `${server.name}’s gateway is a director’s own address, which does not move: no instance has an address in ${formatYamlSubnet(subnet)}`,
@@ -313,11 +315,11 @@ class Writer {
     return { routes: [...routes].map(([to, via]) => `${to}: ${via}`), guess };
   }
 
-  #service({ name, virtual: v }: NamedVirtualServer): void {
+  #service({ name, config: v }: NamedVirtualServer): void {
     const origin: LineOrigin = { kind: 'service', name };
     const at = (part: string) => ({ ...origin, part });
-    this.#sheet.say(`  # ${formatConfigLocation(v.place)}`, origin);
-    this.#sheet.say(`  ${name}:`, origin, { place: v.place });
+    this.#sheet.say(`  # ${formatConfigLocation(v.location)}`, origin);
+    this.#sheet.say(`  ${name}:`, origin, { location: v.location });
     this.#sheet.say(`    vip: ${formatYamlAddress(v.vip)}`, origin);
     this.#sheet.say(`    port: ${v.port}`, origin);
     if (v.mark !== undefined) this.#sheet.say(`    mark: ${v.mark}`, origin);
@@ -327,9 +329,9 @@ class Writer {
     const app = inferAppFromCheckers(v);
     if (app) this.#sheet.say(`    app: ${app}`, origin);
     if (v.hashesPort) this.#sheet.say('    hash: port', origin);
-    if (v.fallsBack) this.#sheet.part(at('fallback'), '    fallback: true', v.place);
+    if (v.fallsBack) this.#sheet.part(at('fallback'), '    fallback: true', v.location);
     if (v.persistence) {
-      const { time: timeoutMs, mask } = v.persistence;
+      const { timeoutMs, mask } = v.persistence;
       this.#sheet.say(
         `    persistence: ${mask === undefined ? formatLabDuration(timeoutMs) : `{ time: ${formatLabDuration(timeoutMs)}, mask: ${mask} }`}`,
         origin,
@@ -341,11 +343,11 @@ class Writer {
         `    tunnel: ${tunnel.checksum ? `{ kind: ${tunnel.kind}, checksum: true }` : tunnel.kind}`,
         origin,
       );
-    if (v.ops) this.#sheet.part(at('ops'), '    ops: true', v.place);
-    const realServers = v.reals.map((r) => {
+    if (v.ops) this.#sheet.part(at('ops'), '    ops: true', v.location);
+    const realServers = v.realServers.map((r) => {
       const server = this.#net.servers.get(r.address.text);
-      const several = (server?.placed.length ?? 0) > 1;
-      const twin = v.reals.some((o) => o !== r && this.#net.servers.get(o.address.text) === server);
+      const several = (server?.assignments.length ?? 0) > 1;
+      const twin = v.realServers.some((o) => o !== r && this.#net.servers.get(o.address.text) === server);
       const more = [
         ...(r.mode === v.mode ? [] : [`mode: ${quoteYamlScalar(r.mode)}`]),
         ...(twin || r.port === v.port ? [] : [`port: ${r.port}`]),
@@ -360,16 +362,16 @@ class Writer {
       : formatImportedHealth(v, this.#notes);
     if (!health) {
       for (const [what, place] of [
-        ['quorum', v.quorum && v.place],
-        ['alpha', v.alpha ? v.place : undefined],
-        ['ha_suspend', v.suspends],
-        ['sorry_server', v.sorry?.place],
+        ['quorum', v.quorum && v.location],
+        ['alpha', v.alpha ? v.location : undefined],
+        ['ha_suspend', v.haSuspendLocation],
+        ['sorry_server', v.sorry?.location],
       ] as const)
         if (place)
-          this.#notes.lose(place, `${what} of ${describeVirtualServer(v)}: a lab says it beside a health check only`);
+          this.#notes.warn(place, `${what} of ${describeVirtualServer(v)}: a lab says it beside a health check only`);
       return;
     }
-    this.#sheet.part(at('health'), `    health: ${health}`, v.reals[0]?.checkers[0]?.at.place);
+    this.#sheet.part(at('health'), `    health: ${health}`, v.realServers[0]?.checkers[0]?.statement.location);
     if (v.quorum) {
       const { weight, up, down } = v.quorum;
       const words = [
@@ -377,25 +379,25 @@ class Writer {
         ...(up === undefined ? [] : [`up: ${quoteYamlScalar(up)}`]),
         ...(down === undefined ? [] : [`down: ${quoteYamlScalar(down)}`]),
       ];
-      this.#sheet.part(at('quorum'), `    quorum: { ${words.join(', ')} }`, v.place);
+      this.#sheet.part(at('quorum'), `    quorum: { ${words.join(', ')} }`, v.location);
     }
-    if (v.alpha) this.#sheet.part(at('alpha'), '    alpha: true', v.place);
-    if (v.omega && v.quorum?.down !== undefined) this.#sheet.part(at('omega'), '    omega: true', v.place);
-    if (v.suspends) this.#sheet.part(at('suspend'), '    suspend: true', v.suspends);
+    if (v.alpha) this.#sheet.part(at('alpha'), '    alpha: true', v.location);
+    if (v.omega && v.quorum?.down !== undefined) this.#sheet.part(at('omega'), '    omega: true', v.location);
+    if (v.haSuspendLocation) this.#sheet.part(at('suspend'), '    suspend: true', v.haSuspendLocation);
     if (!v.sorry) return;
-    const { address, place: location } = v.sorry;
+    const { address, location } = v.sorry;
     const sorry = isLoopback(address) ? formatYamlAddress(address) : this.#net.servers.get(address.text)?.name;
     if (sorry !== undefined) this.#sheet.part(at('sorry'), `    sorry: ${sorry}`, location);
   }
 
   /** Says which services the directors' own configurations have that the lab does not. */
   #untested(): void {
-    const { services, parties: directors, copies } = this.#given;
+    const { services, directors, copies } = this.#given;
     if (copies.size === 0) return;
-    const lost = services.filter((s) => !this.#services.includes(s)).map(({ virtual: config }) => entryOf(config));
-    const marks = directors.filter((p) => copies.has(p.name)).flatMap((p) => p.director.marks.map((m) => `fwm ${m}`));
+    const lost = services.filter((s) => !this.#services.includes(s)).map(({ config }) => entryOf(config));
+    const marks = directors.filter((p) => copies.has(p.name)).flatMap((p) => p.config.marks.map((m) => `fwm ${m}`));
     const entries = [...new Set([...lost, ...marks])].filter(
-      (e) => !this.#services.some((s) => entryOf(s.virtual) === e),
+      (e) => !this.#services.some((s) => entryOf(s.config) === e),
     );
     if (entries.length === 0) return;
     this.#sheet.say('');
@@ -406,37 +408,37 @@ class Writer {
   #scenario(): void {
     const moves = (s: SharedVrrpInstance, vip: string) => s.instance.vips.some((v) => v.address.text === vip);
     const shared =
-      this.#shared.find((s) => s.members.length > 1 && this.#services.some((n) => moves(s, n.virtual.vip.text))) ??
+      this.#shared.find((s) => s.members.length > 1 && this.#services.some((n) => moves(s, n.config.vip.text))) ??
       this.#shared.find((s) => s.members.length > 1);
     if (!shared && this.#services.length > 0) return;
     const alone = this.#services.length === 0 ? this.#shared.filter((s) => !this.#isTied(s)) : [];
     if (this.#services.length + alone.length === 0 && !this.#held) return;
     this.#sheet.say('');
     this.#sheet.say('scenario:');
-    if (shared && this.#services.some((s) => s.virtual.reals.some((r) => this.#isBound(r.address))))
+    if (shared && this.#services.some((s) => s.config.realServers.some((r) => this.#isBound(r.address))))
       this.#sayFirst(shared);
     for (const { name } of this.#services) this.#sheet.say(`  - contract: ${name}`, { kind: 'service', name });
     for (const s of alone)
-      this.#sheet.say(`  - check: { master: ${findHighestPriorityMember(s)?.party}, of: ${s.name} }`, {
+      this.#sheet.say(`  - check: { master: ${findHighestPriorityMember(s)?.director}, of: ${s.name} }`, {
         kind: 'instance',
         name: s.name,
       });
-    const all = this.#services.filter((s) => shared && moves(shared, s.virtual.vip.text));
-    const moved = all.find((s) => !s.virtual.reals.some((r) => this.#isBound(r.address)));
+    const all = this.#services.filter((s) => shared && moves(shared, s.config.vip.text));
+    const moved = all.find((s) => !s.config.realServers.some((r) => this.#isBound(r.address)));
     if (shared && all.length > 0 && !moved)
-      this.#notes.lose(
-        shared.instance.place,
+      this.#notes.warn(
+        shared.instance.location,
         'what the loss of the master costs is not tested: the real servers’ gateway, which is a guess, would be lost with it',
       );
     const step = { kind: 'lab', name: 'the scenario', part: 'fault' } as const;
     if (this.#held)
       this.#sheet.say(
-        `  - fault: { inject: "kill:${findHighestPriorityMember(this.#held.shared)?.party}", vip: ${formatYamlAddress(this.#held.address)} }`,
+        `  - fault: { inject: "kill:${findHighestPriorityMember(this.#held.shared)?.director}", vip: ${formatYamlAddress(this.#held.address)} }`,
         step,
       );
     if (shared && moved)
       this.#sheet.say(
-        `  - fault: { inject: "kill:${findHighestPriorityMember(shared)?.party}", service: ${moved.name} }`,
+        `  - fault: { inject: "kill:${findHighestPriorityMember(shared)?.director}", service: ${moved.name} }`,
         step,
       );
   }
@@ -446,11 +448,11 @@ class Writer {
    */
   #sayFirst({ name, instance, members }: SharedVrrpInstance): void {
     const best = findHighestPriorityMember({ name, instance, members });
-    if (!best || best.instance.master || instance.preempt) return;
+    if (!best || best.instance.startsAsMaster || instance.preempt) return;
     const origin: LineOrigin = { kind: 'instance', name };
-    for (const { party: director } of members.filter((m) => m !== best))
+    for (const { director } of members.filter((m) => m !== best))
       this.#sheet.say(`  - run: { on: ${director}, command: "svc stop keepalived && svc start keepalived" }`, origin);
-    this.#sheet.say(`  - check: { master: ${best.party}, of: ${name} }`, origin);
+    this.#sheet.say(`  - check: { master: ${best.director}, of: ${name} }`, origin);
   }
 
   #isBound(address: Address): boolean {
@@ -461,10 +463,10 @@ class Writer {
   /** Returns whether the first master of an instance stays it, and tells that no step can name it then. */
   #isTied({ name, instance, members }: SharedVrrpInstance): boolean {
     const best = Math.max(...members.map((m) => m.priority));
-    const tied = members.filter((m) => m.priority === best).map((m) => m.party);
+    const tied = members.filter((m) => m.priority === best).map((m) => m.director);
     if (tied.length < 2) return false;
-    this.#notes.lose(
-      instance.place,
+    this.#notes.warn(
+      instance.location,
       `which director is master of "${name}" is not tested: ${tied.join(' and ')} have priority ${best}, and the first one stays it`,
     );
     return true;

@@ -39,8 +39,8 @@ export function parseFirewallMarks(
     if (mark === undefined) return [];
     const vips = splitList(to).flatMap((token) => parseHostAddress(token) ?? []);
     if (ports === undefined) return vips.map((vip) => ({ mark, vip, port: undefined, protocol }));
-    const portRanges = splitList(ports).map((token) => ({ word: token, ports: expandPortRange(token) }));
-    for (const { word: token } of portRanges.filter((n) => n.ports.length === 0))
+    const portRanges = splitList(ports).map((token) => ({ token, ports: expandPortRange(token) }));
+    for (const { token } of portRanges.filter((n) => n.ports.length === 0))
       warn(
         i + 1,
         `ports ${token} of mark ${mark} were not imported: ${/^\d/.test(token) ? describeImportLimit(IMPORT_LIMITS.range, 'ports in one range') : 'only numeric ports are supported'}`,

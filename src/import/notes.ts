@@ -4,7 +4,7 @@ import type { Omission } from './syntax-tree.ts';
 
 /** Explains a part of the configuration that the lab does not represent. */
 export interface ImportWarning {
-  readonly place: ConfigLocation | undefined;
+  readonly location: ConfigLocation | undefined;
   readonly text: string;
 }
 
@@ -21,14 +21,18 @@ export type KeywordRejection = 'second' | 'unknown';
 
 /** Collects an import's fatal errors and its warnings about what was left out. */
 export class ImportNotes {
-  readonly mistakes = new DiagnosticCollector('import');
+  readonly diagnostics = new DiagnosticCollector('import');
   /** Keywords that keepalived does not accept. */
-  readonly refused: { readonly why: KeywordRejection; readonly place: ConfigLocation; readonly text: string }[] = [];
+  readonly rejectedKeywords: {
+    readonly reason: KeywordRejection;
+    readonly location: ConfigLocation;
+    readonly text: string;
+  }[] = [];
   /** Statements that keepalived itself would warn about. */
-  readonly complaints: Omission[] = [];
+  readonly invalidStatements: Omission[] = [];
   /** The text of every file that was read, by path. */
   readonly inputs = new Map<string, string>();
-  readonly #lost = new Map<string, ImportWarning>();
+  readonly #warnings = new Map<string, ImportWarning>();
 
   /** Records a file as it was first read, before any statement was commented out. */
   addInput(path: string, text: string): void {
@@ -36,39 +40,39 @@ export class ImportNotes {
   }
 
   /** Adds an error at a specific line. */
-  wrong(location: ConfigLocation, message: string, source?: string): void {
+  addError(location: ConfigLocation, message: string, source?: string): void {
     const trimmed = source?.trimEnd();
     const indent = trimmed === undefined ? 0 : trimmed.length - trimmed.trimStart().length;
-    this.mistakes.add(() => ({
+    this.diagnostics.add(() => ({
       file: toDisplayPath(location.file),
       message,
-      place: { line: location.line, column: indent + 1, length: Math.max(1, (trimmed?.length ?? 1) - indent) },
+      location: { line: location.line, column: indent + 1, length: Math.max(1, (trimmed?.length ?? 1) - indent) },
       ...(trimmed ? { source: trimmed } : {}),
     }));
   }
 
   /** Adds an error about an entire file. */
-  wrongFile(file: string, message: string): void {
-    this.mistakes.add(() => ({ file: toDisplayPath(file), message }));
+  addFileError(file: string, message: string): void {
+    this.diagnostics.add(() => ({ file: toDisplayPath(file), message }));
   }
 
   /** Records something that was not imported. Duplicates are ignored. */
-  lose(location: ConfigLocation | undefined, text: string): void {
+  warn(location: ConfigLocation | undefined, text: string): void {
     const key = `${location ? formatConfigLocation(location) : ''} ${text}`;
-    if (!this.#lost.has(key)) this.#lost.set(key, { place: location, text });
+    if (!this.#warnings.has(key)) this.#warnings.set(key, { location, text });
   }
 
   /** Records a keyword that keepalived does not accept. */
-  refuse(reason: KeywordRejection, location: ConfigLocation, text: string): void {
-    this.lose(location, text);
-    this.refused.push({ why: reason, place: location, text });
+  rejectKeyword(reason: KeywordRejection, location: ConfigLocation, text: string): void {
+    this.warn(location, text);
+    this.rejectedKeywords.push({ reason, location, text });
   }
 
   /** Returns the warnings, sorted by file and line. */
-  lost(): readonly ImportWarning[] {
-    const files = [...new Set([...this.#lost.values()].map((l) => l.place?.file))];
-    const rank = ({ place: location }: ImportWarning) => [files.indexOf(location?.file), location?.line ?? 0] as const;
-    return [...this.#lost.values()].sort((a, b) => {
+  getWarnings(): readonly ImportWarning[] {
+    const files = [...new Set([...this.#warnings.values()].map((l) => l.location?.file))];
+    const rank = ({ location }: ImportWarning) => [files.indexOf(location?.file), location?.line ?? 0] as const;
+    return [...this.#warnings.values()].sort((a, b) => {
       const [[fileA, lineA], [fileB, lineB]] = [rank(a), rank(b)];
       return fileA - fileB || lineA - lineB;
     });

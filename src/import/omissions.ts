@@ -9,11 +9,11 @@ import type { Omission } from './syntax-tree.ts';
  * cannot pass, unsupported features and references to missing programs.
  */
 export function findOmissions({
-  parties: directors,
+  directors,
   programs,
-  sought: watchedProcesses,
-}: Pick<ImportInput, 'parties' | 'programs' | 'sought'>): readonly Omission[] {
-  const configs = directors.map((p) => p.director);
+  watchedProcesses,
+}: Pick<ImportInput, 'directors' | 'programs' | 'watchedProcesses'>): readonly Omission[] {
+  const configs = directors.map((p) => p.config);
   const services = configs.flatMap((d) => d.services);
   const unusable = findUnusablePrograms(configs, programs, watchedProcesses);
   return [
@@ -23,9 +23,9 @@ export function findOmissions({
       ...findCheckerOmissions(service, programs),
     ]),
     ...unusable
-      .filter(({ at: statement }) => statement.words[0] !== 'misc_path') // findCheckerOmissions removes the entire check.
-      .map(({ path, seeks: watchedProcess, at: statement, named: references }) => ({
-        ...{ at: statement, with: references },
+      .filter(({ statement }) => statement.tokens[0] !== 'misc_path') // findCheckerOmissions removes the entire check.
+      .map(({ path, watchedProcess, statement, references }) => ({
+        ...{ statement, related: references },
         text:
           watchedProcess === undefined
             ? `${path} was not found next to the configuration or in the node image`
@@ -47,17 +47,17 @@ export function isDuplicateServer(a: ServerEndpoint, b: ServerEndpoint): boolean
 }
 
 /** Finds the real servers that duplicate an earlier one in the same service. */
-export function findDuplicateServers({ reals: realServers }: VirtualServerConfig): readonly Omission[] {
+export function findDuplicateServers({ realServers }: VirtualServerConfig): readonly Omission[] {
   return realServers
     .filter((realServer, i) => realServers.findIndex((r) => isDuplicateServer(r, realServer)) < i)
-    .map(({ at: statement, address }) => ({ at: statement, text: `${DUPLICATE_SERVER_REASON} (${address.text})` }));
+    .map(({ statement, address }) => ({ statement, text: `${DUPLICATE_SERVER_REASON} (${address.text})` }));
 }
 
 function findCheckerOmissions(service: VirtualServerConfig, programs: ReadonlySet<string>): readonly Omission[] {
-  return service.reals.flatMap((realServer) =>
+  return service.realServers.flatMap((realServer) =>
     realServer.checkers.flatMap((check: CheckerConfig): readonly Omission[] => {
       const text = explainCheckerFailure(check, service, realServer, programs);
-      return text === undefined ? check.wants : [{ at: check.at, text }];
+      return text === undefined ? check.contentRequirements : [{ statement: check.statement, text }];
     }),
   );
 }

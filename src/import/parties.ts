@@ -9,12 +9,12 @@ import type { ImportNotes } from './notes.ts';
 export interface ImportedDirector {
   readonly name: string;
   /** A peer without a configuration shares that of the director that lists it. */
-  readonly director: DirectorConfig;
+  readonly config: DirectorConfig;
   /** Whether the lab generates this director's keepalived.conf. */
   readonly generated: boolean;
   readonly machine: MachineFacts | undefined;
   /** The director's addresses and their devices, inferred from its configuration or those of its peers. */
-  readonly own: readonly { readonly address: Address; readonly dev: string }[];
+  readonly knownAddresses: readonly { readonly address: Address; readonly dev: string }[];
 }
 
 /** A VRRP instance and its member directors. */
@@ -22,7 +22,7 @@ export interface SharedVrrpInstance {
   readonly name: string;
   readonly instance: VrrpInstanceConfig;
   readonly members: readonly {
-    readonly party: string;
+    readonly director: string;
     readonly priority: number;
     readonly instance: VrrpInstanceConfig;
     readonly guess: string | undefined;
@@ -41,7 +41,7 @@ export function findHighestPriorityMember({
  * on which the directors respond.
  */
 export function findProbeAddress({ instance, members }: SharedVrrpInstance): Address | undefined {
-  if (members.length < 2 || instance.drops) return undefined;
+  if (members.length < 2 || instance.noAcceptLocation) return undefined;
   return instance.vips.find((v) => v.dev !== 'lo' && !isLinkLocal(v.address))?.address;
 }
 
@@ -56,7 +56,7 @@ export function isLocalOnlyService(
   const serversByDirector = configs.map((d) =>
     d.services
       .filter((s) => s.vip.text === vip.text && s.port === port && s.protocol === protocol)
-      .flatMap((s) => s.reals),
+      .flatMap((s) => s.realServers),
   );
   const machines = serversByDirector.flat().map((r) => r.address.text);
   return (
@@ -106,16 +106,16 @@ export function buildImportedDirectors(
     const resolvedConfig = resolveLoopbackServers(config, addresses);
     return {
       name,
-      director: resolvedConfig,
-      generated: config.readBy !== undefined || config.file === '',
+      config: resolvedConfig,
+      generated: config.requiredFork !== undefined || config.file === '',
       machine,
-      own: knownAddresses,
+      knownAddresses,
     };
   });
   return [
     ...directors,
     ...inferUnconfiguredPeers(
-      directors.map((p) => p.director),
+      directors.map((p) => p.config),
       directors,
       unmatchedMachines,
     ),
@@ -126,16 +126,16 @@ export function buildImportedDirectors(
 function resolveLoopbackServers(config: DirectorConfig, addresses: readonly Address[]): DirectorConfig {
   const services = config.services.map((service) => {
     const localAddress = addresses.find((a) => a.family === service.vip.family);
-    if (!localAddress || !service.reals.some((r) => isLoopback(r.address))) return service;
-    const realServers = service.reals.map((r) => (isLoopback(r.address) ? { ...r, address: localAddress } : r));
-    return { ...service, reals: realServers, beyond: undefined };
+    if (!localAddress || !service.realServers.some((r) => isLoopback(r.address))) return service;
+    const realServers = service.realServers.map((r) => (isLoopback(r.address) ? { ...r, address: localAddress } : r));
+    return { ...service, realServers, importBlocker: undefined };
   });
   return { ...config, services };
 }
 
 function isServer(machine: MachineFacts, configs: readonly DirectorConfig[]): boolean {
   return configs.some((d) =>
-    d.services.some((s) => s.reals.some((r) => machine.addresses.some((a) => a.address.text === r.address.text))),
+    d.services.some((s) => s.realServers.some((r) => machine.addresses.some((a) => a.address.text === r.address.text))),
   );
 }
 
@@ -143,7 +143,10 @@ function isServer(machine: MachineFacts, configs: readonly DirectorConfig[]): bo
  * Infers a director's addresses from its source address setting, or else from the one address that all of its peers
  * list.
  */
-function inferAddresses(config: DirectorConfig, configs: readonly DirectorConfig[]): ImportedDirector['own'] {
+function inferAddresses(
+  config: DirectorConfig,
+  configs: readonly DirectorConfig[],
+): ImportedDirector['knownAddresses'] {
   return config.instances.flatMap((instance) => {
     const dev = getInstanceDevice(instance);
     if (instance.source) return [{ address: instance.source, dev }];
@@ -170,7 +173,7 @@ function inferUnconfiguredPeers(
   machines: readonly MachineFacts[],
 ): readonly ImportedDirector[] {
   const known = new Set(
-    directors.flatMap((p) => [...p.own, ...(p.machine?.addresses ?? [])].map((o) => o.address.text)),
+    directors.flatMap((p) => [...p.knownAddresses, ...(p.machine?.addresses ?? [])].map((o) => o.address.text)),
   );
   const [first] = configs;
   if (!first || configs.length > 1) return [];
@@ -187,7 +190,7 @@ function inferUnconfiguredPeers(
     );
     const name = findFreeDirectorName(taken, k + 2);
     taken.add(name);
-    return { name, director: first, generated: true, machine, own: knownAddresses };
+    return { name, config: first, generated: true, machine, knownAddresses };
   });
 }
 
@@ -198,12 +201,12 @@ export function groupVrrpInstances(
 ): readonly SharedVrrpInstance[] {
   const instances: { name: string; instance: VrrpInstanceConfig; members: SharedVrrpInstance['members'][number][] }[] =
     [];
-  for (const director of directors.filter((p) => p.director.file !== '' && !isUnconfiguredPeer(p, directors)))
-    for (const instance of director.director.instances) {
+  for (const director of directors.filter((p) => p.config.file !== '' && !isUnconfiguredPeer(p, directors)))
+    for (const instance of director.config.instances) {
       const existing = instances.find(
-        (s) => isSameInstance(s.instance, instance) && !s.members.some((m) => m.party === director.name),
+        (s) => isSameInstance(s.instance, instance) && !s.members.some((m) => m.director === director.name),
       );
-      const member = { party: director.name, priority: instance.priority, instance, guess: undefined };
+      const member = { director: director.name, priority: instance.priority, instance, guess: undefined };
       if (existing) {
         reportDifferences(existing.instance, instance, notes);
         existing.members.push(member);
@@ -212,14 +215,14 @@ export function groupVrrpInstances(
   const peers = directors.filter((p) => isUnconfiguredPeer(p, directors));
   for (const { instance, members } of instances) {
     // With nopreempt, every director starts as BACKUP.
-    const isPreferred = instance.master || !instance.preempt;
+    const isPreferred = instance.startsAsMaster || !instance.preempt;
     for (const [k, peer] of peers.entries()) {
       const step = 10 * (k + 1);
       const priority = isPreferred ? Math.max(1, instance.priority - step) : Math.min(254, instance.priority + step);
       const backupReason = instance.preempt ? 'starts as BACKUP' : 'has nopreempt';
-      const start = instance.master ? 'starts as MASTER' : backupReason;
+      const start = instance.startsAsMaster ? 'starts as MASTER' : backupReason;
       const guess = `${peer.name} has priority ${priority}: its configuration was not provided, and the imported director ${start}`;
-      members.push({ party: peer.name, priority, instance, guess });
+      members.push({ director: peer.name, priority, instance, guess });
     }
   }
   return instances;
@@ -228,7 +231,7 @@ export function groupVrrpInstances(
 /** Returns whether a director is a peer without a configuration. */
 export function isUnconfiguredPeer(director: ImportedDirector, directors: readonly ImportedDirector[]): boolean {
   return directors.some(
-    (p) => p !== director && p.director === director.director && directors.indexOf(p) < directors.indexOf(director),
+    (p) => p !== director && p.config === director.config && directors.indexOf(p) < directors.indexOf(director),
   );
 }
 
@@ -245,15 +248,15 @@ function makeUniqueName(name: string, instances: readonly { readonly name: strin
 function reportDifferences(a: VrrpInstanceConfig, b: VrrpInstanceConfig, notes: ImportNotes): void {
   const compare = (keyword: string, firstValue: unknown, secondValue: unknown) => {
     if (firstValue !== secondValue)
-      notes.lose(
-        b.place,
+      notes.warn(
+        b.location,
         `instance "${b.name}": ${keyword} differs between the directors (${String(firstValue)} and ${String(secondValue)}); using ${String(firstValue)}`,
       );
   };
-  compare('advert_int', a.advert / 1000, b.advert / 1000);
+  compare('advert_int', a.advertIntervalMs / 1000, b.advertIntervalMs / 1000);
   compare('version', a.version ?? 2, b.version ?? 2);
   if (a.password !== b.password)
-    notes.lose(b.place, `instance "${b.name}": auth_pass differs between the directors; the lab uses the first`);
+    notes.warn(b.location, `instance "${b.name}": auth_pass differs between the directors; the lab uses the first`);
   compare('nopreempt', !a.preempt, !b.preempt);
   const formatVips = (i: VrrpInstanceConfig) =>
     i.vips

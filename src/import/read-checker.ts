@@ -32,11 +32,11 @@ const DEFAULT_RETRIES: Readonly<Partial<Record<CheckerKind, number>>> = { dns: 3
 
 /** Settings that a checker inherits from its virtual or real server. */
 export interface CheckerDefaults {
-  readonly timeout: number;
+  readonly timeoutMs: number;
   readonly retry: number | undefined;
-  readonly pause: number | undefined;
-  readonly every: number;
-  readonly warmup: number | undefined;
+  readonly retryDelayMs: number | undefined;
+  readonly intervalMs: number;
+  readonly warmupMs: number | undefined;
   readonly host: string | undefined;
   /** The real server's address. */
   readonly address: string;
@@ -49,7 +49,7 @@ export function readCheckers(
   notes: ImportNotes,
 ): readonly CheckerConfig[] {
   return serverBlock.flatMap((statement): CheckerConfig[] => {
-    const [keyword = ''] = statement.words;
+    const [keyword = ''] = statement.tokens;
     const kind = KINDS[keyword];
     const unsupportedReason = UNSUPPORTED_CHECKERS[keyword];
     if (kind === undefined && unsupportedReason === undefined) return [];
@@ -76,30 +76,30 @@ function readChecker(
   unsupportedReason: string | undefined,
   notes: ImportNotes,
 ): CheckerConfig {
-  const intervalMs = readDurationArgMs(block, notes, 'delay_loop') ?? defaults.every;
+  const intervalMs = readDurationArgMs(block, notes, 'delay_loop') ?? defaults.intervalMs;
   const defaultRetryDelayMs = kind === 'dns' ? intervalMs : isWeb(kind) ? 3000 : 1000;
   const urls = findStatements(block, 'url');
   return {
     kind,
-    at: statement,
-    every: intervalMs,
-    timeout:
+    statement,
+    intervalMs,
+    timeoutMs:
       readDurationArgMs(block, notes, kind === 'misc' ? 'misc_timeout' : 'connect_timeout') ??
-      (kind === 'misc' ? intervalMs : defaults.timeout),
+      (kind === 'misc' ? intervalMs : defaults.timeoutMs),
     retry:
       readNumberArg(block, notes, 'retry', 'nb_get_retry', 'nb_sock_retry') ??
       defaults.retry ??
       DEFAULT_RETRIES[kind] ??
       1,
-    pause: readDurationArgMs(block, notes, 'delay_before_retry') ?? defaults.pause ?? defaultRetryDelayMs,
-    warmup: readDurationArgMs(block, notes, 'warmup') ?? defaults.warmup,
+    retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry') ?? defaults.retryDelayMs ?? defaultRetryDelayMs,
+    warmupMs: readDurationArgMs(block, notes, 'warmup') ?? defaults.warmupMs,
     port: readNumberArg(block, notes, 'connect_port'),
-    asks: readTarget(kind, block),
+    target: readTarget(kind, block),
     pages: isWeb(kind) ? readUrls(urls, readStringArg(block, 'virtualhost') ?? defaults.host) : [],
     type: (readStringArg(block, 'type') ?? 'SOA').toUpperCase(),
     dynamic: isKeywordEnabled(block, 'misc_dynamic'),
-    wants: urls.flatMap(({ block: url = [] }) => findContentRequirements(url)),
-    beyond: unsupportedReason ?? findImportBlocker(block, defaults.address),
+    contentRequirements: urls.flatMap(({ block: url = [] }) => findContentRequirements(url)),
+    importBlocker: unsupportedReason ?? findImportBlocker(block, defaults.address),
   };
 }
 
@@ -109,7 +109,7 @@ function isWeb(kind: CheckerKind): boolean {
 
 function readTarget(kind: CheckerKind, block: readonly ConfigStatement[]): string {
   return kind === 'misc'
-    ? (findLastStatement(block, 'misc_path')?.words.slice(1).join(' ') ?? '')
+    ? (findLastStatement(block, 'misc_path')?.tokens.slice(1).join(' ') ?? '')
     : (readStringArg(block, 'name') ?? '.');
 }
 
@@ -138,13 +138,13 @@ function findImportBlocker(block: readonly ConfigStatement[], address: string): 
  */
 function findContentRequirements(url: readonly ConfigStatement[]): readonly Omission[] {
   return url.flatMap((statement): readonly Omission[] => {
-    const [keyword = '', ...values] = statement.words;
+    const [keyword = '', ...values] = statement.tokens;
     if (keyword === 'digest')
-      return [{ at: statement, text: 'it expects the digest of a page that only the production servers have' }];
+      return [{ statement, text: 'it expects the digest of a page that only the production servers have' }];
     if (keyword.startsWith('regex'))
-      return [{ at: statement, text: 'it searches a page that only the production servers have' }];
+      return [{ statement, text: 'it searches a page that only the production servers have' }];
     if (keyword === 'status_code' && values.length > 0 && !values.some(includesOk))
-      return [{ at: statement, text: `it expects status ${values.join(' ')}, but the lab's servers return 200` }];
+      return [{ statement, text: `it expects status ${values.join(' ')}, but the lab's servers return 200` }];
     return [];
   });
 }

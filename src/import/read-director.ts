@@ -37,17 +37,17 @@ export function readDirectorConfig(
   reportUnsupportedKeywords('global_defs', globals, notes);
   // Distributions ship a sample file that sets these to 0, which keepalived no longer accepts (global_parser.c).
   for (const statement of findStatements(globals, 'vrrp_garp_interval', 'vrrp_gna_interval'))
-    if (Number(statement.words[1]) === 0)
-      notes.complaints.push({
-        at: statement,
+    if (Number(statement.tokens[1]) === 0)
+      notes.invalidStatements.push({
+        statement,
         text: 'keepalived does not accept 0 here; omitting the line disables the interval',
       });
   for (const statement of [
     ...findStatements(tree, ...NAMESPACE_KEYWORDS),
     ...findStatements(globals, ...NAMESPACE_KEYWORDS),
   ])
-    notes.complaints.push({
-      at: statement,
+    notes.invalidStatements.push({
+      statement,
       text: 'a lab node already runs in its own network namespace and has no others',
     });
   const strict = findLastStatement(globals, 'vrrp_strict');
@@ -55,14 +55,14 @@ export function readDirectorConfig(
     ({ block = [] }) => findLastStatement(block, 'authentication') || readStringArg(block, 'state') === 'MASTER',
   );
   if (strict && violatesStrictMode)
-    notes.complaints.push({
-      at: strict,
+    notes.invalidStatements.push({
+      statement: strict,
       text: 'strict mode forbids authentication and state MASTER, but an instance uses one of them',
     });
   const vrrp = readVrrpGlobals(globals, notes);
   const sync = readSyncGroups(tree, notes);
   const [file] = conf.files;
-  const timeouts = findLastStatement(globals, 'lvs_timeouts')?.words ?? [];
+  const timeouts = findLastStatement(globals, 'lvs_timeouts')?.tokens ?? [];
   const readTimeoutMs = (name: string, defaultSeconds: number) => {
     const configuredSeconds = Number(timeouts[timeouts.indexOf(name) + 1]);
     return 1000 * (timeouts.includes(name) && Number.isFinite(configuredSeconds) ? configuredSeconds : defaultSeconds);
@@ -71,18 +71,18 @@ export function readDirectorConfig(
   const services = readVirtualServers(tree, marks, notes);
   const daemon = findLastStatement(globals, 'lvs_sync_daemon');
   if (daemon && !instances.some((i) => i.syncDaemon))
-    notes.lose(
-      daemon.place,
+    notes.warn(
+      daemon.location,
       'lvs_sync_daemon was not imported: no vrrp_instance matches its interface or instance name',
     );
   return {
-    file: file?.local ?? '',
+    file: file?.localPath ?? '',
     host,
     instances,
     services,
     marks: findReferencedMarks(tree).filter((mark) => !services.some((s) => s.mark === mark)),
     scripts: readVrrpScripts(tree, notes),
-    statics: findStatements(tree, 'static_ipaddress').flatMap((s) => readAddressBlock(s.block ?? [], notes)),
+    staticAddresses: findStatements(tree, 'static_ipaddress').flatMap((s) => readAddressBlock(s.block ?? [], notes)),
     gateways: findGateways([tree, ...findStatements(tree, 'vrrp_instance').map((s) => s.block ?? [])]),
     lips: readLips(tree),
     timeouts:
@@ -90,8 +90,8 @@ export function readDirectorConfig(
         ? { tcp: readTimeoutMs('tcp', 900), fin: readTimeoutMs('tcpfin', 120), udp: readTimeoutMs('udp', 300) }
         : undefined,
     programs: findReferencedPrograms(tree),
-    readBy: Object.values(drivers)
-      .flatMap((driver) => driver.ownKeepalived ?? [])
+    requiredFork: Object.values(drivers)
+      .flatMap((driver) => driver.keepalivedFork ?? [])
       .find(({ statements }) => containsStatement(tree, statements))?.name,
   };
 }
@@ -101,7 +101,7 @@ function findGateways(blocks: readonly (readonly ConfigStatement[])[]): readonly
   return blocks
     .flatMap((block) => findStatements(block, 'static_routes', 'virtual_routes'))
     .flatMap((routes) => routes.block ?? [])
-    .flatMap(({ words: tokens }) =>
+    .flatMap(({ tokens }) =>
       tokens.flatMap((keyword, i) => {
         const next = tokens[i + 1] ?? '';
         const gateway = /^inet6?$/.test(next) ? tokens[i + 2] : next;
@@ -113,7 +113,7 @@ function findGateways(blocks: readonly (readonly ConfigStatement[])[]): readonly
 /** Returns whether any statement, at any depth, starts with one of the prefixes. */
 function containsStatement(tree: readonly ConfigStatement[], prefixes: readonly string[]): boolean {
   return tree.some(
-    ({ words: tokens, block = [] }) =>
+    ({ tokens, block = [] }) =>
       prefixes.some((b) => `${tokens.join(' ')} `.startsWith(`${b} `)) || containsStatement(block, prefixes),
   );
 }
@@ -142,20 +142,20 @@ function findReferencedPrograms(tree: readonly ConfigStatement[]): readonly Refe
   const tracks = new Map<string, ConfigStatement[]>();
   const walk = (statements: readonly ConfigStatement[], parent: ConfigStatement | undefined) => {
     for (const statement of statements) {
-      const { words: tokens, block } = statement;
+      const { tokens, block } = statement;
       const [keyword = ''] = tokens;
       const process = keyword === 'vrrp_track_process' ? readStringArg(block ?? [], 'process') : undefined;
-      if (process !== undefined) programs.push({ seeks: basename(process), at: statement, named: [] });
+      if (process !== undefined) programs.push({ watchedProcess: basename(process), statement, references: [] });
       const command = PROGRAM_KEYWORDS.test(keyword) ? tokens.slice(1).join(' ') : '';
       const path = getCommandProgram(command);
-      const script = parent?.words[0] === 'vrrp_script' ? parent : undefined;
+      const script = parent?.tokens[0] === 'vrrp_script' ? parent : undefined;
       const watchedProcess = script && findWatchedProcess(command);
       if (path !== '')
         programs.push({
           path,
-          ...(watchedProcess ? { seeks: watchedProcess } : {}),
-          at: script ?? statement,
-          named: [],
+          ...(watchedProcess ? { watchedProcess } : {}),
+          statement: script ?? statement,
+          references: [],
         });
       if (Object.values(TRACK_BLOCKS).includes(keyword))
         tracks.set(keyword, [...(tracks.get(keyword) ?? []), ...(block ?? [])]);
@@ -164,8 +164,8 @@ function findReferencedPrograms(tree: readonly ConfigStatement[]): readonly Refe
   };
   walk(tree, undefined);
   return programs.map((program) => {
-    const [keyword = '', name] = program.at.words;
-    const references = tracks.get(TRACK_BLOCKS[keyword] ?? '')?.filter((t) => t.words[0] === name);
-    return references ? { ...program, named: references } : program;
+    const [keyword = '', name] = program.statement.tokens;
+    const references = tracks.get(TRACK_BLOCKS[keyword] ?? '')?.filter((t) => t.tokens[0] === name);
+    return references ? { ...program, references } : program;
   });
 }

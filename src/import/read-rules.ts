@@ -35,14 +35,14 @@ export function tryReadConfigText(
   { allowOutside }: { readonly allowOutside: boolean },
 ): string | undefined {
   const result = readFileSafely(file, {
-    within: allowOutside ? undefined : resolveConfigFolder(file),
-    most: IMPORT_LIMITS.bytes,
+    rootDir: allowOutside ? undefined : resolveConfigFolder(file),
+    maxBytes: IMPORT_LIMITS.bytes,
   });
   return result.ok ? result.value.bytes.toString('utf8') : undefined;
 }
 
-interface PendingService extends Omit<VirtualServerConfig, 'reals' | 'mode'> {
-  readonly reals: RealServerConfig[];
+interface PendingService extends Omit<VirtualServerConfig, 'realServers' | 'mode'> {
+  readonly realServers: RealServerConfig[];
 }
 
 /** A key maps to several services if it is a firewall mark that covers several endpoints. */
@@ -76,7 +76,7 @@ export function readIpvsadmRules(
   }
   const [first, ...more] = ignoredLines;
   if (first)
-    notes.lose(
+    notes.warn(
       first.place,
       more.length === 0
         ? `ignored "${first.line.slice(0, 60)}": it does not add a service or real server`
@@ -89,13 +89,13 @@ export function readIpvsadmRules(
     // IPVS stores the method per real server, so use the first server's method for the service.
     services: [...services.values()]
       .flat()
-      .map((service) => ({ ...service, mode: service.reals[0]?.mode ?? DEFAULT_MODE })),
+      .map((service) => ({ ...service, mode: service.realServers[0]?.mode ?? DEFAULT_MODE })),
     scripts: new Map(),
-    statics: [],
+    staticAddresses: [],
     gateways: [],
     lips,
     programs: [],
-    readBy: undefined,
+    requiredFork: undefined,
   };
 }
 
@@ -113,7 +113,7 @@ function parseEndpoint(text: string): { readonly address: Address; readonly port
 /** Extracts the key that links a service to its real server rules. */
 function parseServiceKey(
   tokens: readonly string[],
-): { readonly key: string; readonly at: string; readonly protocol: string } | undefined {
+): { readonly key: string; readonly target: string; readonly protocol: string } | undefined {
   for (const [protocol, options] of [
     ['tcp', ['-t', '--tcp-service']],
     ['udp', ['-u', '--udp-service']],
@@ -121,14 +121,14 @@ function parseServiceKey(
     ['mark', ['-f', '--fwmark-service']],
   ] as const) {
     const target = getOptionValue(tokens, ...options);
-    if (target !== undefined) return { key: `${protocol} ${target}`, at: target, protocol };
+    if (target !== undefined) return { key: `${protocol} ${target}`, target, protocol };
   }
   return undefined;
 }
 
 /** Returns a service's address and port, or the endpoints that its firewall mark covers. */
 function resolveEndpoints(
-  { at: target, protocol }: NonNullable<ReturnType<typeof parseServiceKey>>,
+  { target, protocol }: NonNullable<ReturnType<typeof parseServiceKey>>,
   marks: readonly FirewallMark[],
 ): readonly Pick<PendingService, 'vip' | 'port' | 'protocol' | 'mark'>[] {
   if (protocol === 'mark') return resolveMarkedPorts(marks, Number(target), { port: undefined, protocol: undefined });
@@ -145,12 +145,12 @@ function addService(
   const serviceKey = parseServiceKey(tokens);
   const endpoints = serviceKey ? resolveEndpoints(serviceKey, marks) : [];
   if (!serviceKey || endpoints.length === 0) {
-    const markReason = marks.some((m) => m.mark === Number(serviceKey?.at))
+    const markReason = marks.some((m) => m.mark === Number(serviceKey?.target))
       ? ALL_PORTS_MARK_REASON
       : UNKNOWN_MARK_REASON;
     const reason =
       serviceKey?.protocol === 'mark' ? markReason : 'expected a numeric -t ADDRESS:PORT (use ipvsadm-save -n)';
-    notes.lose(place, `${tokens.join(' ')} was not imported: ${reason}`);
+    notes.warn(place, `${tokens.join(' ')} was not imported: ${reason}`);
     return;
   }
   const persistentIndex = tokens.findIndex((w) => w === '-p' || w === '--persistent');
@@ -160,10 +160,10 @@ function addService(
   const hasFlag = (flag: string) => flags.some((f) => f === `sh-${flag}` || f === `mh-${flag}`);
   const unsupportedFlag = flags.find((f) => !/^[sm]h-(port|fallback)$/.test(f));
   if (unsupportedFlag !== undefined)
-    notes.lose(place, `${unsupportedFlag} was not imported: lab files do not support this flag yet`);
-  if (tokens.includes('--pe')) notes.lose(place, '--pe was not imported: the lab identifies connections by address');
+    notes.warn(place, `${unsupportedFlag} was not imported: lab files do not support this flag yet`);
+  if (tokens.includes('--pe')) notes.warn(place, '--pe was not imported: the lab identifies connections by address');
   const common = {
-    place,
+    location: place,
     scheduler: getOptionValue(tokens, '-s', '--scheduler') ?? 'wlc',
     hashesPort: hasFlag('port'),
     fallsBack: hasFlag('fallback'),
@@ -171,23 +171,23 @@ function addService(
       persistentIndex < 0
         ? undefined
         : {
-            time: 1000 * (Number.isInteger(timeoutSeconds) ? timeoutSeconds : 360),
+            timeoutMs: 1000 * (Number.isInteger(timeoutSeconds) ? timeoutSeconds : 360),
             mask: mask?.value.toString(2).replaceAll('0', '').length,
           },
     ops: tokens.includes('-o') || tokens.includes('--ops'),
-    every: 0,
+    intervalMs: 0,
     quorum: undefined,
     hysteresis: undefined,
     alpha: false,
-    suspends: undefined,
+    haSuspendLocation: undefined,
     omega: false,
     sorry: undefined,
     unsupported: [],
-    beyond: undefined,
+    importBlocker: undefined,
   };
   services.set(
     serviceKey.key,
-    endpoints.map(({ vip, port, protocol, mark }) => ({ ...common, vip, port, protocol, mark, reals: [] })),
+    endpoints.map(({ vip, port, protocol, mark }) => ({ ...common, vip, port, protocol, mark, realServers: [] })),
   );
 }
 
@@ -201,7 +201,7 @@ function addRealServer(
   const matchingServices = services.get(serviceKey?.key ?? '');
   const endpoint = parseEndpoint(getOptionValue(tokens, '-r', '--real-server') ?? '');
   if (!matchingServices || !endpoint) {
-    notes.lose(
+    notes.warn(
       place,
       `${tokens.join(' ')}: ${matchingServices ? 'the real server is not an IP address' : 'its service was not imported'}`,
     );
@@ -213,11 +213,11 @@ function addRealServer(
     getOptionValue(tokens, '-y', '--l-threshold'),
   ].map((w) => Number(w ?? 0));
   const limit = toConnectionLimit(upper, lower);
-  if (upper && !limit) notes.lose(place, `-x ${upper} was not imported: ${LIMIT_TOO_LOW_REASON}`);
+  if (upper && !limit) notes.warn(place, `-x ${upper} was not imported: ${LIMIT_TOO_LOW_REASON}`);
   const realServer = {
-    at: { words: tokens, place, until: place.line },
+    statement: { tokens, location: place, endLine: place.line },
     address: endpoint.address,
-    written: endpoint.port,
+    declaredPort: endpoint.port,
     weight: Number.isInteger(weight) ? weight : 1,
     limit,
     inhibit: false,
@@ -232,11 +232,11 @@ function addRealServer(
   const getServerPort = (service: { readonly port: number }) => (endpoint.port === 0 ? service.port : endpoint.port);
   if (
     matchingServices.some((service) =>
-      service.reals.some((r) => isDuplicateServer(r, { ...realServer, port: getServerPort(service) })),
+      service.realServers.some((r) => isDuplicateServer(r, { ...realServer, port: getServerPort(service) })),
     )
   ) {
-    notes.lose(place, `${tokens.join(' ')} was not imported: ${DUPLICATE_SERVER_REASON} (${endpoint.address.text})`);
+    notes.warn(place, `${tokens.join(' ')} was not imported: ${DUPLICATE_SERVER_REASON} (${endpoint.address.text})`);
     return;
   }
-  for (const service of matchingServices) service.reals.push({ ...realServer, port: getServerPort(service) });
+  for (const service of matchingServices) service.realServers.push({ ...realServer, port: getServerPort(service) });
 }

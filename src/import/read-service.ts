@@ -66,21 +66,22 @@ export function readVirtualServers(
 ): readonly VirtualServerConfig[] {
   const sources = {
     marks,
-    groups: new Map(findStatements(tree, 'virtual_server_group').map((g) => [g.words[1] ?? '', g])),
+    groups: new Map(findStatements(tree, 'virtual_server_group').map((g) => [g.tokens[1] ?? '', g])),
   };
   const services = findStatements(tree, 'virtual_server').flatMap((statement) =>
     readVirtualServer(statement, sources, notes),
   );
   const serverAddresses = new Set<string>();
-  const firstOverLimit = services.find(({ reals: servers }) => {
+  const firstOverLimit = services.find(({ realServers: servers }) => {
     for (const { address } of servers) serverAddresses.add(address.text);
-    return serverAddresses.size > IMPORT_LIMITS.reals;
+    return serverAddresses.size > IMPORT_LIMITS.realServers;
   });
-  if (firstOverLimit) notes.wrong(firstOverLimit.place, describeImportLimit(IMPORT_LIMITS.reals, 'real servers'));
+  if (firstOverLimit)
+    notes.addError(firstOverLimit.location, describeImportLimit(IMPORT_LIMITS.realServers, 'real servers'));
   const [first] = services.slice(IMPORT_LIMITS.services);
   if (first)
-    notes.lose(
-      first.place,
+    notes.warn(
+      first.location,
       `this service and the following ones were not imported: ${describeImportLimit(IMPORT_LIMITS.services, 'services')}`,
     );
   return services.slice(0, IMPORT_LIMITS.services);
@@ -89,10 +90,10 @@ export function readVirtualServers(
 /** Returns the firewall marks used by virtual servers and their groups. */
 export function findReferencedMarks(tree: readonly ConfigStatement[]): readonly number[] {
   const groups = findStatements(tree, 'virtual_server_group').flatMap((g) =>
-    findStatements(g.block ?? [], 'fwmark').map((s) => s.words[1]),
+    findStatements(g.block ?? [], 'fwmark').map((s) => s.tokens[1]),
   );
   const directMarks = findStatements(tree, 'virtual_server').flatMap((s) =>
-    s.words[1] === 'fwmark' ? [s.words[2]] : [],
+    s.tokens[1] === 'fwmark' ? [s.tokens[2]] : [],
   );
   return [...new Set([...directMarks, ...groups].map(Number))].filter((mark) => mark > 0);
 }
@@ -102,7 +103,7 @@ function readVirtualServer(
   sources: EndpointSources,
   notes: ImportNotes,
 ): readonly VirtualServerConfig[] {
-  const { place: location, block = [] } = statement;
+  const { location, block = [] } = statement;
   const endpoints = resolveEndpoints(statement, sources, notes);
   if (endpoints.length === 0) return [];
   reportUnsupportedKeywords('virtual_server', block, notes);
@@ -111,7 +112,7 @@ function readVirtualServer(
   const persistenceStatement = findLastStatement(block, 'persistence_timeout');
   const persistenceMs =
     persistenceStatement &&
-    (persistenceStatement.words[1] === undefined
+    (persistenceStatement.tokens[1] === undefined
       ? DEFAULT_PERSISTENCE_MS
       : (readDurationArgMs([persistenceStatement], notes, 'persistence_timeout') ?? 0));
   const granularity = readStringArg(block, 'persistence_granularity');
@@ -119,19 +120,19 @@ function readVirtualServer(
   const hysteresis = findLastStatement(block, 'hysteresis');
   const protocol = readStringArg(block, 'protocol')?.toLowerCase();
   if (protocol === undefined && endpoints.some((p) => !p.marked))
-    notes.lose(
+    notes.warn(
       location,
       'this virtual_server has no protocol, so keepalived defaults to UDP; add protocol TCP if it is a TCP service',
     );
-  const [up, down] = (['quorum_up', 'quorum_down'] as const).map((w) => findLastStatement(block, w)?.words[1]);
+  const [up, down] = (['quorum_up', 'quorum_down'] as const).map((w) => findLastStatement(block, w)?.tokens[1]);
   const sorry = findLastStatement(block, 'sorry_server');
-  const sorryAddress = sorry && readAddressArg(sorry.words[1], sorry, notes);
+  const sorryAddress = sorry && readAddressArg(sorry.tokens[1], sorry, notes);
   const defaults: Omit<CheckerDefaults, 'address'> = {
-    every: readDurationArgMs(block, notes, 'delay_loop') ?? DEFAULT_DELAY_LOOP_MS,
-    timeout: readDurationArgMs(block, notes, 'connect_timeout') ?? DEFAULT_CONNECT_TIMEOUT_MS,
+    intervalMs: readDurationArgMs(block, notes, 'delay_loop') ?? DEFAULT_DELAY_LOOP_MS,
+    timeoutMs: readDurationArgMs(block, notes, 'connect_timeout') ?? DEFAULT_CONNECT_TIMEOUT_MS,
     retry: readNumberArg(block, notes, 'retry'),
-    pause: readDurationArgMs(block, notes, 'delay_before_retry'),
-    warmup: readDurationArgMs(block, notes, 'warmup'),
+    retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry'),
+    warmupMs: readDurationArgMs(block, notes, 'warmup'),
     host: readStringArg(block, 'virtualhost'),
   };
   const inhibit = isKeywordEnabled(block, 'inhibit_on_failure');
@@ -140,17 +141,17 @@ function readVirtualServer(
   );
   // net/netfilter/ipvs/ip_vs_xmit.c, ip_vs_nat_xmit: "stopping DNAT to loopback address"
   const isSorryUnreachable =
-    sorryAddress !== undefined && isLoopback(sorryAddress) && modes[mode].wire.target === 'real';
+    sorryAddress !== undefined && isLoopback(sorryAddress) && modes[mode].forwardingPath.target === 'real';
   if (sorry && isSorryUnreachable)
-    notes.lose(
-      sorry.place,
+    notes.warn(
+      sorry.location,
       `sorry_server ${sorryAddress.text}: in ${mode.toUpperCase()} mode the kernel does not forward to a loopback address, so clients get no response`,
     );
   // In modes that do not map ports, keepalived uses the service port for the sorry server.
   const preservesPort = !modes[mode].mapsPorts;
   return endpoints.map(
     ({ address, port, marked }): VirtualServerConfig => ({
-      place: location,
+      location,
       vip: address,
       port,
       mark: marked?.mark,
@@ -162,25 +163,32 @@ function readVirtualServer(
       persistence:
         persistenceMs === undefined || persistenceMs === 0
           ? undefined
-          : { time: persistenceMs, mask: granularity === undefined ? undefined : toPrefixLength(granularity) },
+          : { timeoutMs: persistenceMs, mask: granularity === undefined ? undefined : toPrefixLength(granularity) },
       ops: isKeywordEnabled(block, 'ops'),
-      reals: realServers.map((realServer) => ({ ...realServer, port: realServer.written || port })),
-      every: defaults.every,
+      realServers: realServers.map((realServer) => ({ ...realServer, port: realServer.declaredPort || port })),
+      intervalMs: defaults.intervalMs,
       quorum:
         (quorum ?? 1) > 1 || up !== undefined || down !== undefined
           ? { weight: quorum ?? 1, ...(up === undefined ? {} : { up }), ...(down === undefined ? {} : { down }) }
           : undefined,
-      hysteresis: hysteresis && { weight: readNumberArg(block, notes, 'hysteresis') ?? 0, place: hysteresis.place },
+      hysteresis: hysteresis && {
+        weight: readNumberArg(block, notes, 'hysteresis') ?? 0,
+        location: hysteresis.location,
+      },
       alpha: isKeywordEnabled(block, 'alpha'),
       omega: isKeywordEnabled(block, 'omega'),
       // ha_suspend does not apply to fwmark services (validate_check_config in check/check_data.c).
-      suspends: endpoints.some((p) => p.marked) ? undefined : findLastStatement(block, 'ha_suspend')?.place,
+      haSuspendLocation: endpoints.some((p) => p.marked) ? undefined : findLastStatement(block, 'ha_suspend')?.location,
       sorry:
         sorry && sorryAddress && !isSorryUnreachable
-          ? { address: sorryAddress, port: preservesPort ? port : Number(sorry.words[2] ?? port), place: sorry.place }
+          ? {
+              address: sorryAddress,
+              port: preservesPort ? port : Number(sorry.tokens[2] ?? port),
+              location: sorry.location,
+            }
           : undefined,
       unsupported: findUnsupportedStatements(block),
-      beyond: findImportBlocker(block, realServers),
+      importBlocker: findImportBlocker(block, realServers),
     }),
   );
 }
@@ -188,13 +196,13 @@ function readVirtualServer(
 /** Returns the scheduler that keepalived would use. It only recognizes lower-case names. */
 function readScheduler(block: readonly ConfigStatement[], notes: ImportNotes): string {
   const statement = findLastStatement(block, 'lvs_sched', 'lb_algo');
-  const name = statement?.words[1];
+  const name = statement?.tokens[1];
   if (!statement || name === undefined) return DEFAULT_SCHEDULER;
   if (name === UNSUPPORTED_SCHEDULER || SCHEDULERS.some((s) => s === name)) return name;
   const suggestion = findClosestMatch(name.toLowerCase(), SCHEDULERS);
-  notes.refuse(
+  notes.rejectKeyword(
     'unknown',
-    statement.place,
+    statement.location,
     `unknown scheduler "${name}", so keepalived uses ${DEFAULT_SCHEDULER} instead${suggestion === undefined ? '' : `; did you mean "${suggestion}"?`}`,
   );
   return DEFAULT_SCHEDULER;
@@ -203,17 +211,20 @@ function readScheduler(block: readonly ConfigStatement[], notes: ImportNotes): s
 /** Finds anything that would make the director's table differ from the imported service. */
 function findImportBlocker(
   block: readonly ConfigStatement[],
-  realServers: readonly Pick<RealServerConfig, 'address' | 'at'>[],
-): VirtualServerConfig['beyond'] {
-  const unknown = [block, ...realServers.map((r) => r.at.block ?? [])]
+  realServers: readonly Pick<RealServerConfig, 'address' | 'statement'>[],
+): VirtualServerConfig['importBlocker'] {
+  const unknown = [block, ...realServers.map((r) => r.statement.block ?? [])]
     .flatMap((b) => findLastStatement(b, ...METHOD_KEYWORDS) ?? [])
-    .find(({ words: [, method] }) => method !== undefined && !findModeByMethodName(method.toUpperCase()));
+    .find(({ tokens: [, method] }) => method !== undefined && !findModeByMethodName(method.toUpperCase()));
   if (unknown)
-    return { place: unknown.place, text: `"${unknown.words.join(' ')}" does not specify a known forwarding method` };
+    return {
+      location: unknown.location,
+      text: `"${unknown.tokens.join(' ')}" does not specify a known forwarding method`,
+    };
   const loopbackServer = realServers.find((r) => isLoopback(r.address));
   return (
     loopbackServer && {
-      place: loopbackServer.at.place,
+      location: loopbackServer.statement.location,
       text: `real_server ${loopbackServer.address.text} is the director itself, whose address is unknown; provide the output of ip addr with --facts`,
     }
   );
@@ -237,17 +248,17 @@ function findUnsupportedStatements(block: readonly ConfigStatement[]): readonly 
   });
   return [
     ...findStatements(block, 'flag-1', 'flag-2', 'flag-3').map((statement) => ({
-      at: statement,
-      text: `${statement.words[0]}: lab files do not support this flag yet`,
+      statement,
+      text: `${statement.tokens[0]}: lab files do not support this flag yet`,
     })),
     // ip_vs_sip_fill_param in the kernel's ip_vs_pe_sip.c: a datagram without a Call-ID has no real server.
     ...findStatements(block, 'persistence_engine').map((statement) => ({
-      at: statement,
-      text: `${statement.words.join(' ')}: the director would forward only SIP messages, which the lab's clients do not send`,
+      statement,
+      text: `${statement.tokens.join(' ')}: the director would forward only SIP messages, which the lab's clients do not send`,
     })),
     ...limits.map((statement) => ({
-      at: statement,
-      text: `${statement.words[0]}: ${LIMIT_TOO_LOW_REASON}`,
+      statement,
+      text: `${statement.tokens[0]}: ${LIMIT_TOO_LOW_REASON}`,
     })),
   ];
 }
@@ -269,13 +280,13 @@ function readForwardingMethod(
   notes: ImportNotes,
 ): Pick<InheritedSettings, 'mode' | 'tunnel'> | undefined {
   const statement = findLastStatement(block, ...METHOD_KEYWORDS);
-  const [, method, ...tokens] = statement?.words ?? [];
+  const [, method, ...tokens] = statement?.tokens ?? [];
   if (!statement || method === undefined) return undefined;
   const upperCase = method.toUpperCase();
   if (method !== upperCase && findModeByMethodName(upperCase))
-    notes.refuse(
+    notes.rejectKeyword(
       'unknown',
-      statement.place,
+      statement.location,
       `unknown forwarding method "${method}", so keepalived uses ${DEFAULT_MODE.toUpperCase()} instead; did you mean "${upperCase}"?`,
     );
   const valueAfter = (word: string) => (tokens.includes(word) ? tokens[tokens.indexOf(word) + 1] : undefined);
@@ -291,23 +302,23 @@ function readRealServer(
   { defaults, inhibit, mode, tunnel }: InheritedSettings,
   notes: ImportNotes,
 ): Omit<RealServerConfig, 'port'> | undefined {
-  const { words: tokens, block = [] } = statement;
+  const { tokens, block = [] } = statement;
   const address = readAddressArg(tokens[1], statement, notes);
   if (!address) return undefined;
   reportUnsupportedKeywords('real_server', block, notes);
   const checkerDefaults: CheckerDefaults = {
-    every: readDurationArgMs(block, notes, 'delay_loop') ?? defaults.every,
-    timeout: readDurationArgMs(block, notes, 'connect_timeout') ?? defaults.timeout,
+    intervalMs: readDurationArgMs(block, notes, 'delay_loop') ?? defaults.intervalMs,
+    timeoutMs: readDurationArgMs(block, notes, 'connect_timeout') ?? defaults.timeoutMs,
     retry: readNumberArg(block, notes, 'retry') ?? defaults.retry,
-    pause: readDurationArgMs(block, notes, 'delay_before_retry') ?? defaults.pause,
-    warmup: readDurationArgMs(block, notes, 'warmup') ?? defaults.warmup,
+    retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry') ?? defaults.retryDelayMs,
+    warmupMs: readDurationArgMs(block, notes, 'warmup') ?? defaults.warmupMs,
     host: readStringArg(block, 'virtualhost') ?? defaults.host,
     address: address.text,
   };
   return {
-    at: statement,
+    statement,
     address,
-    written: tokens[2] === undefined ? undefined : Number(tokens[2]),
+    declaredPort: tokens[2] === undefined ? undefined : Number(tokens[2]),
     ...(readForwardingMethod(block, notes) ?? { mode, tunnel }),
     weight: readNumberArg(block, notes, 'weight') ?? 1,
     limit: toConnectionLimit(readNumberArg(block, notes, 'uthreshold'), readNumberArg(block, notes, 'lthreshold')),
@@ -322,23 +333,23 @@ function resolveEndpoints(
   { groups, marks }: EndpointSources,
   notes: ImportNotes,
 ): readonly ServiceEndpoint[] {
-  const { words: tokens, place: location, block = [] } = statement;
+  const { tokens, location, block = [] } = statement;
   const [, first = '', second] = tokens;
   if (first === 'fwmark') return resolveMarkEndpoints(Number(second), { place: location, block }, marks, notes);
   if (first === 'match') {
-    notes.lose(location, 'virtual_server match was not imported: define it under snat in the lab file');
+    notes.warn(location, 'virtual_server match was not imported: define it under snat in the lab file');
     return [];
   }
   if (first !== 'group') return parseEndpoints([first, second], statement, notes);
   const group = groups.get(second ?? '');
   if (!group) {
-    notes.lose(location, `virtual_server_group "${second ?? ''}" is not defined; the service was not imported`);
+    notes.warn(location, `virtual_server_group "${second ?? ''}" is not defined; the service was not imported`);
     return [];
   }
   return (group.block ?? []).flatMap((s) =>
-    s.words[0] === 'fwmark'
-      ? resolveMarkEndpoints(Number(s.words[1]), { place: s.place, block }, marks, notes)
-      : parseEndpoints(s.words, s, notes),
+    s.tokens[0] === 'fwmark'
+      ? resolveMarkEndpoints(Number(s.tokens[1]), { place: s.location, block }, marks, notes)
+      : parseEndpoints(s.tokens, s, notes),
   );
 }
 
@@ -353,19 +364,19 @@ function resolveMarkEndpoints(
   const checkPorts = realServers.flatMap((realServer) =>
     (realServer.block ?? []).flatMap((check) => readStringArg(check.block ?? [], 'connect_port')),
   );
-  const port = [...realServers.map((realServer) => realServer.words[2]), ...checkPorts].map(Number).find((p) => p > 0);
+  const port = [...realServers.map((realServer) => realServer.tokens[2]), ...checkPorts].map(Number).find((p) => p > 0);
   const endpoints = resolveMarkedPorts(marks, mark, {
     port,
     protocol: readStringArg(block, 'protocol')?.toLowerCase(),
   });
   const allPortMarks = marks.filter((m) => m.mark === mark && m.port === undefined);
   if (endpoints.length === 0)
-    notes.lose(
+    notes.warn(
       place,
       `fwmark ${mark} was not imported: ${allPortMarks.length > 0 ? ALL_PORTS_MARK_REASON : UNKNOWN_MARK_REASON}`,
     );
   else if (allPortMarks.length > 0)
-    notes.lose(
+    notes.warn(
       place,
       `fwmark ${mark} covers all ports of ${allPortMarks[0]?.vip.text}; the lab uses only port ${port}`,
     );
@@ -381,12 +392,12 @@ function parseEndpoints(
   statement: ConfigStatement,
   notes: ImportNotes,
 ): readonly ServiceEndpoint[] {
-  const { place: location } = statement;
+  const { location } = statement;
   const [text = '', port = '0'] = tokens;
   const single = parseAddress(text);
   const reject = (reason: string): readonly ServiceEndpoint[] => {
-    notes.lose(location, reason);
-    notes.complaints.push({ at: statement, text: reason });
+    notes.warn(location, reason);
+    notes.invalidStatements.push({ statement, text: reason });
     return [];
   };
   if (!/^\d+$/.test(port) || Number(port) > 65535)
@@ -396,7 +407,7 @@ function parseEndpoints(
   const range = parseAddressRange(text);
   if (range === undefined) return reject(`"${text}" is not an address; the service was not imported`);
   if (range.last - range.first >= BigInt(IMPORT_LIMITS.range) || range.last < range.first) {
-    notes.lose(
+    notes.warn(
       location,
       `range ${text} was not imported: ${describeImportLimit(IMPORT_LIMITS.range, 'addresses in one range')}`,
     );

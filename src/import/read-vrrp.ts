@@ -23,8 +23,8 @@ const SYNC_DAEMON_OPTIONS = ['inst', 'id', 'maxlen', 'port', 'ttl', 'group'];
 export interface VrrpGlobals {
   readonly group: string | undefined;
   readonly version: 2 | 3 | undefined;
-  readonly refresh: number;
-  readonly startupDelay: number;
+  readonly garpRefreshMs: number;
+  readonly startupDelayMs: number;
   readonly device: string | undefined;
   /**
    * The sync daemon's interface and the instance it follows. Without an instance, it always both sends and receives.
@@ -36,18 +36,18 @@ export interface VrrpGlobals {
 
 /** Reads the VRRP settings in `global_defs`. */
 export function readVrrpGlobals(globals: readonly ConfigStatement[], notes: ImportNotes): VrrpGlobals {
-  const [, device, ...daemon] = findLastStatement(globals, 'lvs_sync_daemon')?.words ?? [];
+  const [, device, ...daemon] = findLastStatement(globals, 'lvs_sync_daemon')?.tokens ?? [];
   const instIndex = daemon.indexOf('inst');
   const positionalInstance = SYNC_DAEMON_OPTIONS.includes(daemon[0] ?? '') ? undefined : daemon[0];
   const version = readNumberArg(globals, notes, 'vrrp_version');
   return {
     group: readStringArg(globals, 'vrrp_mcast_group4'),
     version: version === 2 || version === 3 ? version : undefined,
-    refresh: readDurationArgMs(globals, notes, 'vrrp_garp_master_refresh') ?? 0,
-    startupDelay: readDurationArgMs(globals, notes, 'vrrp_startup_delay') ?? 0,
+    garpRefreshMs: readDurationArgMs(globals, notes, 'vrrp_garp_master_refresh') ?? 0,
+    startupDelayMs: readDurationArgMs(globals, notes, 'vrrp_startup_delay') ?? 0,
     device: readStringArg(globals, 'default_interface'),
     daemon: { device, instance: instIndex < 0 ? positionalInstance : daemon[instIndex + 1] },
-    strict: findLastStatement(globals, 'vrrp_strict')?.place,
+    strict: findLastStatement(globals, 'vrrp_strict')?.location,
   };
 }
 
@@ -57,21 +57,21 @@ export function readVrrpScripts(
   notes: ImportNotes,
 ): ReadonlyMap<string, TrackScriptConfig> {
   const scripts = new Map<string, TrackScriptConfig>();
-  for (const { words: tokens, place: location, block = [] } of findStatements(tree, 'vrrp_script')) {
+  for (const { tokens, location, block = [] } of findStatements(tree, 'vrrp_script')) {
     reportUnsupportedKeywords('vrrp_script', block, notes);
     const statement = findLastStatement(block, 'script');
-    const command = statement?.words.slice(1).join(' ') ?? '';
+    const command = statement?.tokens.slice(1).join(' ') ?? '';
     if (command === '') {
-      notes.lose(location, `ignored script "${tokens[1] ?? ''}": it has no command`);
+      notes.warn(location, `ignored script "${tokens[1] ?? ''}": it has no command`);
       continue;
     }
     scripts.set(tokens[1] ?? '', {
       command,
-      every: readDurationArgMs(block, notes, 'interval') ?? 1000,
+      intervalMs: readDurationArgMs(block, notes, 'interval') ?? 1000,
       weight: readNumberArg(block, notes, 'weight') ?? 0,
       rise: readNumberArg(block, notes, 'rise') ?? 1,
       fall: readNumberArg(block, notes, 'fall') ?? 1,
-      place: statement?.place ?? location,
+      location: statement?.location ?? location,
     });
   }
   return scripts;
@@ -80,11 +80,11 @@ export function readVrrpScripts(
 /** Returns the sync group of each instance, by the instance's name. */
 export function readSyncGroups(tree: readonly ConfigStatement[], notes: ImportNotes): ReadonlyMap<string, string> {
   const groups = new Map<string, string>();
-  for (const { words: tokens, block = [] } of findStatements(tree, 'vrrp_sync_group')) {
+  for (const { tokens, block = [] } of findStatements(tree, 'vrrp_sync_group')) {
     reportUnsupportedKeywords('vrrp_sync_group', block, notes);
     const members = findStatements(block, 'group').flatMap((g) => [
-      ...g.words.slice(1),
-      ...(g.block ?? []).flatMap((s) => s.words),
+      ...g.tokens.slice(1),
+      ...(g.block ?? []).flatMap((s) => s.tokens),
     ]);
     for (const member of members) groups.set(member, tokens[1] ?? '');
   }
@@ -98,12 +98,12 @@ export function readVrrpInstance(
   sync: ReadonlyMap<string, string>,
   notes: ImportNotes,
 ): VrrpInstanceConfig | undefined {
-  const { words: tokens, place: location, block = [] } = statement;
+  const { tokens, location, block = [] } = statement;
   const name = tokens[1] ?? '';
   reportUnsupportedKeywords('vrrp_instance', block, notes);
   const id = readNumberArg(block, notes, 'virtual_router_id');
   if (id === undefined) {
-    notes.lose(location, `instance "${name}" was not imported: it has no virtual_router_id`);
+    notes.warn(location, `instance "${name}" was not imported: it has no virtual_router_id`);
     return undefined;
   }
   const advertised = readAdvertisedAddresses(block, notes);
@@ -112,8 +112,8 @@ export function readVrrpInstance(
   const peers = findStatements(block, 'unicast_peer')
     .flatMap((s) => s.block ?? [])
     .flatMap((s) => {
-      const address = readAddressArg(s.words[0], s, notes);
-      return address ? [{ address, place: s.place }] : [];
+      const address = readAddressArg(s.tokens[0], s, notes);
+      return address ? [{ address, location: s.location }] : [];
     });
   const version = readNumberArg(block, notes, 'version') ?? globals.version;
   const device = readStringArg(block, 'interface') ?? vips.find((v) => v.dev !== undefined)?.dev ?? globals.device;
@@ -123,36 +123,36 @@ export function readVrrpInstance(
   const authentication = findLastStatement(block, 'authentication');
   const auth = authentication?.block ?? [];
   reportUnsupportedKeywords('authentication', auth, notes);
-  if (authentication && isIpsec(auth)) notes.complaints.push({ at: authentication, text: IPSEC_REASON });
+  if (authentication && isIpsec(auth)) notes.invalidStatements.push({ statement: authentication, text: IPSEC_REASON });
   return {
     name,
-    place: location,
-    places: new Map(block.map((s) => [s.words[0] ?? '', s.place])),
-    master: readStringArg(block, 'state') === 'MASTER',
+    location,
+    keywordLocations: new Map(block.map((s) => [s.tokens[0] ?? '', s.location])),
+    startsAsMaster: readStringArg(block, 'state') === 'MASTER',
     device,
     id,
     priority: readNumberArg(block, notes, 'priority') ?? 100,
-    advert: readAdvertIntervalMs(block, version === 3 || vips[0]?.address.family === 6, notes),
+    advertIntervalMs: readAdvertIntervalMs(block, version === 3 || vips[0]?.address.family === 6, notes),
     version: version === 2 || version === 3 ? version : undefined,
     password: readPassword(auth, notes),
     vips,
-    source: source && readAddressArg(source.words[1], source, notes),
+    source: source && readAddressArg(source.tokens[1], source, notes),
     peers,
     group: readStringArg(block, 'mcast_dst_ip') ?? globals.group,
     preempt: !isKeywordEnabled(block, 'nopreempt'),
-    preemptDelay: readDurationArgMs(block, notes, 'preempt_delay') ?? 0,
-    startupDelay: globals.startupDelay,
-    refresh: readDurationArgMs(block, notes, 'garp_master_refresh') ?? globals.refresh,
+    preemptDelayMs: readDurationArgMs(block, notes, 'preempt_delay') ?? 0,
+    startupDelayMs: globals.startupDelayMs,
+    garpRefreshMs: readDurationArgMs(block, notes, 'garp_master_refresh') ?? globals.garpRefreshMs,
     sync: sync.get(name),
     syncDaemon: usesSyncDaemon || findLastStatement(block, 'lvs_sync_daemon_interface') !== undefined,
     tracked: [...readTrackedItems(block, 'track_script', notes), ...readTrackedItems(block, 'track_interface', notes)],
     vmac: readVmac(block),
-    ipvlan: findLastStatement(block, 'use_ipvlan')?.words.flatMap(
+    ipvlan: findLastStatement(block, 'use_ipvlan')?.tokens.flatMap(
       (w) => parseSubnet(w)?.address.text ?? parseAddress(w)?.text ?? [],
     )[0],
     promote: isKeywordEnabled(block, 'promote_secondaries'),
-    drops: findNoAcceptLocation(block, globals.strict),
-    beyond: findImportBlocker(block, auth),
+    noAcceptLocation: findNoAcceptLocation(block, globals.strict),
+    importBlocker: findImportBlocker(block, auth),
   };
 }
 
@@ -161,8 +161,8 @@ function readAdvertIntervalMs(block: readonly ConfigStatement[], allowsFractions
   const configuredMs = readDurationArgMs(block, notes, 'advert_int') ?? 1000;
   const effectiveMs = allowsFractions ? configuredMs : Math.max(1000, 1000 * Math.round(configuredMs / 1000));
   if (effectiveMs !== configuredMs)
-    notes.lose(
-      findLastStatement(block, 'advert_int')?.place,
+    notes.warn(
+      findLastStatement(block, 'advert_int')?.location,
       `advert_int ${configuredMs / 1000}: VRRP version 2 only supports whole seconds, so keepalived uses ${effectiveMs / 1000}; add vrrp_version 3 for shorter intervals`,
     );
   return effectiveMs;
@@ -180,7 +180,7 @@ function readAdvertisedAddresses(block: readonly ConfigStatement[], notes: Impor
     family ??= addresses[0]?.address.family;
     if (addresses.every((h) => h.address.family === family)) return addresses;
     const text = `keepalived ignores this address because the first one is IPv${family}; move it to virtual_ipaddress_excluded`;
-    notes.complaints.push({ at: statement, text });
+    notes.invalidStatements.push({ statement, text });
     return [];
   });
 }
@@ -196,17 +196,17 @@ function readExcludedAddresses(
 ): readonly ConfiguredAddress[] {
   const statements = findStatements(block, 'virtual_ipaddress_excluded').flatMap((s) => s.block ?? []);
   const excluded = statements.flatMap((statement) =>
-    readAddressBlock([statement], notes).map((vip) => ({ at: statement, held: vip })),
+    readAddressBlock([statement], notes).map((vip) => ({ statement, vip })),
   );
-  const allAddresses = [...advertised, ...excluded.map((e) => e.held)];
-  return excluded.flatMap(({ at: statement, held: vip }) => {
+  const allAddresses = [...advertised, ...excluded.map((e) => e.vip)];
+  return excluded.flatMap(({ statement, vip }) => {
     const hasRoutableIpv6 = allAddresses.some(
       (o) => o.dev === vip.dev && o.address.family === 6 && !isLinkLocal(o.address),
     );
     if (hasRoutableIpv6 || vip.address.family !== 6 || !isLinkLocal(vip.address)) return vip;
     const text = 'a link-local address on an interface with no other IPv6 address';
-    notes.complaints.push({ at: statement, text });
-    notes.lose(statement.place, `ignored ${vip.address.text}: ${text}`);
+    notes.invalidStatements.push({ statement, text });
+    notes.warn(statement.location, `ignored ${vip.address.text}: ${text}`);
     return [];
   });
 }
@@ -217,22 +217,22 @@ function findNoAcceptLocation(
   strict: ConfigLocation | undefined,
 ): ConfigLocation | undefined {
   const noAccept = findLastStatement(block, 'no_accept');
-  if (noAccept || findLastStatement(block, 'accept')) return noAccept?.place;
+  if (noAccept || findLastStatement(block, 'accept')) return noAccept?.location;
   const mode = findLastStatement(block, 'strict_mode');
   if (!mode) return strict;
-  return isKeywordEnabled(block, 'strict_mode') ? mode.place : undefined;
+  return isKeywordEnabled(block, 'strict_mode') ? mode.location : undefined;
 }
 
 /** Finds settings that the lab cannot verify: a custom virtual MAC address or IPsec adverts. */
 function findImportBlocker(
   block: readonly ConfigStatement[],
   auth: readonly ConfigStatement[],
-): VrrpInstanceConfig['beyond'] {
+): VrrpInstanceConfig['importBlocker'] {
   const mac = findLastStatement(block, 'use_vmac');
-  if (mac?.words.some((w) => /^([0-9a-f]{2}:){4,5}[0-9a-f]{2}$/i.test(w)))
-    return { place: mac.place, text: 'lab files do not support use_vmac with a custom MAC address' };
+  if (mac?.tokens.some((w) => /^([0-9a-f]{2}:){4,5}[0-9a-f]{2}$/i.test(w)))
+    return { location: mac.location, text: 'lab files do not support use_vmac with a custom MAC address' };
   const ah = findLastStatement(auth, 'auth_type');
-  return ah && isIpsec(auth) ? { place: ah.place, text: IPSEC_REASON } : undefined;
+  return ah && isIpsec(auth) ? { location: ah.location, text: IPSEC_REASON } : undefined;
 }
 
 const IPSEC_REASON = 'auth_type AH sends adverts as IPsec packets, which the lab cannot decode';
@@ -248,21 +248,21 @@ function readVmac(block: readonly ConfigStatement[]): VrrpInstanceConfig['vmac']
 
 function readPassword(auth: readonly ConfigStatement[], notes: ImportNotes): string | undefined {
   const statement = findLastStatement(auth, 'auth_pass');
-  const password = statement?.words[1];
+  const password = statement?.tokens[1];
   if (!statement || password === undefined) return undefined;
   if (readStringArg(auth, 'auth_type') !== 'PASS') {
-    notes.lose(
-      statement.place,
+    notes.warn(
+      statement.location,
       'auth_pass: without auth_type PASS keepalived uses no password, and neither does the lab',
     );
     return undefined;
   }
   const truncated = password.slice(0, 8);
   if (truncated !== password)
-    notes.lose(statement.place, 'auth_pass: keepalived uses only the first 8 characters, and so does the lab');
+    notes.warn(statement.location, 'auth_pass: keepalived uses only the first 8 characters, and so does the lab');
   if (VRRP_PASSWORD_PATTERN.test(truncated)) return truncated;
-  notes.lose(
-    statement.place,
+  notes.warn(
+    statement.location,
     'auth_pass was not imported: it contains characters that lab file passwords do not allow',
   );
   return undefined;
@@ -276,14 +276,14 @@ function readTrackedItems(
   return findStatements(block, keyword)
     .flatMap((s) => s.block ?? [])
     .map((s): TrackedItemConfig => {
-      const weightIndex = s.words.indexOf('weight');
-      const weight = weightIndex < 0 ? undefined : Number(s.words[weightIndex + 1]);
-      if (s.words.includes('reverse')) notes.lose(s.place, 'reverse was not imported');
+      const weightIndex = s.tokens.indexOf('weight');
+      const weight = weightIndex < 0 ? undefined : Number(s.tokens[weightIndex + 1]);
+      if (s.tokens.includes('reverse')) notes.warn(s.location, 'reverse was not imported');
       return {
         kind: keyword === 'track_script' ? 'script' : 'device',
-        name: s.words[0] ?? '',
+        name: s.tokens[0] ?? '',
         weight: weight === undefined || Number.isFinite(weight) ? weight : undefined,
-        place: s.place,
+        location: s.location,
       };
     });
 }
@@ -291,6 +291,6 @@ function readTrackedItems(
 /** Reads the local addresses of Full-NAT, which only DPVS's keepalived has. */
 export function readLips(tree: readonly ConfigStatement[]): readonly Address[] {
   return findStatements(tree, 'local_address_group').flatMap((g) =>
-    (g.block ?? []).flatMap((s) => parseAddress(s.words[0] ?? '') ?? []),
+    (g.block ?? []).flatMap((s) => parseAddress(s.tokens[0] ?? '') ?? []),
   );
 }

@@ -18,7 +18,7 @@ import { stripConfigComment, trimAsciiWhitespace } from './words.ts';
 /** A non-empty line with comments removed and parameters expanded. */
 export interface ConfigLine {
   readonly text: string;
-  readonly place: ConfigLocation;
+  readonly location: ConfigLocation;
 }
 
 /** A configuration file and its contents. */
@@ -44,11 +44,11 @@ export interface PreprocessOptions {
   /** Statements to comment out. */
   readonly omissions: readonly Omission[];
   /** Maps host names in `@` conditionals to node names. Unlisted hosts are unchanged. */
-  readonly called?: ReadonlyMap<string, string>;
+  readonly renames?: ReadonlyMap<string, string>;
 }
 
 type WorkItem =
-  | { readonly text: string; readonly place: ConfigLocation }
+  | { readonly text: string; readonly location: ConfigLocation }
   | { readonly set: readonly (readonly [string, string])[] };
 
 const INCLUDE = /^include[rmwba]?\s+(\S.*)$/;
@@ -56,7 +56,7 @@ const INCLUDE = /^include[rmwba]?\s+(\S.*)$/;
 /** Reads a keepalived.conf with its includes, conditions, parameters and repetitions (keepalived.conf(5)). */
 export function preprocessConfig(
   file: string,
-  { allowOutside, host, omissions, called: renames = new Map() }: PreprocessOptions,
+  { allowOutside, host, omissions, renames = new Map() }: PreprocessOptions,
   notes: ImportNotes,
 ): PreprocessedConfig {
   const files = withRenamedHosts(createDiskFileSource(file, { allowOutside }), renames);
@@ -71,7 +71,7 @@ export function preprocessConfigFrom(
   notes: ImportNotes,
 ): PreprocessedConfig {
   const preprocessor = new Preprocessor(files, host, notes);
-  preprocessor.file({ local: localPath, there: join(KEEPALIVED_CONF_DIR, 'keepalived.conf') }, []);
+  preprocessor.readFile({ localPath, originalPath: join(KEEPALIVED_CONF_DIR, 'keepalived.conf') }, []);
   return { lines: preprocessor.lines, files: preprocessor.files, hosts: [...preprocessor.hosts] };
 }
 
@@ -83,7 +83,7 @@ class Preprocessor {
   readonly #files: ConfigFileSource;
   readonly #host: string | undefined;
   readonly #notes: ImportNotes;
-  #full = false;
+  #aborted = false;
 
   constructor(files: ConfigFileSource, host: string | undefined, notes: ImportNotes) {
     this.#files = files;
@@ -94,66 +94,76 @@ class Preprocessor {
   }
 
   /** Reads a file. `includeChain` lists the include statements that led to it. */
-  file({ local: localPath, there: originalPath }: ConfigFilePath, includeChain: readonly ConfigLocation[]): void {
+  readFile({ localPath, originalPath }: ConfigFilePath, includeChain: readonly ConfigLocation[]): void {
     const includedFrom = includeChain.at(-1);
     const reportError = (message: string) =>
       includedFrom === undefined
-        ? this.#notes.wrongFile(localPath, message)
-        : this.#notes.wrong(includedFrom, `${toDisplayPath(localPath)} ${message}`);
+        ? this.#notes.addFileError(localPath, message)
+        : this.#notes.addError(includedFrom, `${toDisplayPath(localPath)} ${message}`);
     if (this.files.length >= IMPORT_LIMITS.files) {
-      this.#stop(includedFrom, describeImportLimit(IMPORT_LIMITS.files, 'included files'));
+      this.#abort(includedFrom, describeImportLimit(IMPORT_LIMITS.files, 'included files'));
       return;
     }
-    const result = this.#files.take({ local: localPath, there: originalPath });
+    const result = this.#files.read({ localPath, originalPath });
     const text = result.ok ? decodeText(result.value) : undefined;
     if (!result.ok || text === undefined) {
       reportError(result.ok ? 'is a binary file, not a configuration' : result.error);
       return;
     }
-    this.files.push({ local: localPath, there: originalPath, bytes: result.value });
+    this.files.push({ localPath, originalPath, bytes: result.value });
     this.#notes.addInput(localPath, text);
     const parentDir = this.#variables.get('_PWD');
     this.#variables.set('_PWD', dirname(originalPath));
-    this.#text(text, localPath, originalPath, includeChain);
+    this.#processText(text, localPath, originalPath, includeChain);
     if (parentDir !== undefined) this.#variables.set('_PWD', parentDir);
   }
 
-  #stop(location: ConfigLocation | undefined, message: string): void {
-    if (!this.#full) this.#notes.wrong(location ?? { file: this.files[0]?.local ?? '', line: 1 }, message);
-    this.#full = true;
+  #abort(location: ConfigLocation | undefined, message: string): void {
+    if (!this.#aborted) this.#notes.addError(location ?? { file: this.files[0]?.localPath ?? '', line: 1 }, message);
+    this.#aborted = true;
   }
 
-  #text(text: string, localPath: string, originalPath: string, includeChain: readonly ConfigLocation[]): void {
+  #processText(text: string, localPath: string, originalPath: string, includeChain: readonly ConfigLocation[]): void {
     const raw = text.split(/\r?\n/);
-    for (let n = 0; n < raw.length && !this.#full; n++) {
+    for (let n = 0; n < raw.length && !this.#aborted; n++) {
       const location = { file: localPath, line: n + 1 };
       let line = trimAsciiWhitespace(stripConfigComment(raw[n] ?? ''));
       // A trailing backslash continues a definition on the next line.
       while (line.endsWith('\\') && n + 1 < raw.length && line.length <= IMPORT_LIMITS.line)
         line = `${line.slice(0, -1).trimEnd()}\n${trimAsciiWhitespace(stripConfigComment(raw[++n] ?? ''))}`;
       if (line.length > IMPORT_LIMITS.line)
-        this.#stop(location, describeImportLimit(IMPORT_LIMITS.line, 'characters in one line'));
-      else if (line !== '') this.#all(line, location, originalPath, includeChain);
+        this.#abort(location, describeImportLimit(IMPORT_LIMITS.line, 'characters in one line'));
+      else if (line !== '') this.#expandLine(line, location, originalPath, includeChain);
     }
   }
 
   /** Processes a line and all the lines it expands to. */
-  #all(text: string, location: ConfigLocation, originalPath: string, includeChain: readonly ConfigLocation[]): void {
-    const queue: WorkItem[] = [{ text, place: location }];
-    while (queue.length > 0 && !this.#full) {
+  #expandLine(
+    text: string,
+    location: ConfigLocation,
+    originalPath: string,
+    includeChain: readonly ConfigLocation[],
+  ): void {
+    const queue: WorkItem[] = [{ text, location }];
+    while (queue.length > 0 && !this.#aborted) {
       const item = queue.pop();
       if (item === undefined) return;
       if ('set' in item) for (const [name, value] of item.set) this.#variables.set(name, value);
       else
-        for (const next of this.#one(trimAsciiWhitespace(item.text), location, originalPath, includeChain).toReversed())
+        for (const next of this.#processLine(
+          trimAsciiWhitespace(item.text),
+          location,
+          originalPath,
+          includeChain,
+        ).toReversed())
           queue.push(next);
       if (queue.length > IMPORT_LIMITS.lines)
-        this.#stop(location, describeImportLimit(IMPORT_LIMITS.lines, 'lines after expanding repetitions'));
+        this.#abort(location, describeImportLimit(IMPORT_LIMITS.lines, 'lines after expanding repetitions'));
     }
   }
 
   /** Processes one line and returns its expansion, if any. */
-  #one(
+  #processLine(
     text: string,
     location: ConfigLocation,
     originalPath: string,
@@ -164,7 +174,7 @@ class Preprocessor {
     if (host !== undefined) {
       this.hosts.add(host);
       const applies = (host === this.#host) !== (negation === '^');
-      return applies ? [{ text: rest, place: location }] : [];
+      return applies ? [{ text: rest, location }] : [];
     }
     const definition = parseVariableDefinition(text);
     if (definition) {
@@ -173,42 +183,43 @@ class Preprocessor {
     }
     const repeated = parseRepetition(text);
     if (repeated === 'invalid') {
-      this.#notes.wrong(location, 'expected ~SEQ(NAME, FIRST, STEP, LAST) or ~LST(NAME, VALUE, VALUE)', text);
+      this.#notes.addError(location, 'expected ~SEQ(NAME, FIRST, STEP, LAST) or ~LST(NAME, VALUE, VALUE)', text);
       return [];
     }
-    if (repeated) return repeated.rounds.flatMap((set) => [{ set }, { text: repeated.rest, place: location }]);
+    if (repeated) return repeated.rounds.flatMap((set) => [{ set }, { text: repeated.rest, location }]);
     const standaloneValue = this.#variables.get(parseStandaloneVariable(text) ?? '');
     if (standaloneValue !== undefined) {
       if (standaloneValue.length > IMPORT_LIMITS.line)
-        this.#stop(location, describeImportLimit(IMPORT_LIMITS.line, 'characters in one line'));
+        this.#abort(location, describeImportLimit(IMPORT_LIMITS.line, 'characters in one line'));
       // Count every expansion as a line so that a self-referencing parameter cannot loop forever.
-      this.#count(location);
-      return standaloneValue.split('\n').map((line) => ({ text: line, place: location }));
+      this.#countLine(location);
+      return standaloneValue.split('\n').map((line) => ({ text: line, location }));
     }
     const replaced = expandConfigVariables(text, this.#variables);
     if (replaced === undefined) {
-      this.#stop(location, 'a parameter refers to itself, or the expanded line is too long');
+      this.#abort(location, 'a parameter refers to itself, or the expanded line is too long');
       return [];
     }
     if (replaced !== text && (replaced.includes('\n') || /^[@~$]/.test(replaced)))
-      return replaced.split('\n').map((line) => ({ text: line, place: location }));
+      return replaced.split('\n').map((line) => ({ text: line, location }));
     const [, pattern] = INCLUDE.exec(replaced) ?? [];
     if (pattern !== undefined)
       this.#include(pattern.replace(/^(["'])(.*)\1$/, '$2'), location, originalPath, includeChain);
     else {
-      this.#count(location, replaced.length);
-      this.lines.push({ text: replaced, place: location });
+      this.#countLine(location, replaced.length);
+      this.lines.push({ text: replaced, location });
     }
     return [];
   }
 
-  #lines = 0;
-  #characters = 0;
-  #count(location: ConfigLocation, characters = 0): void {
-    this.#characters += characters;
-    if (++this.#lines > IMPORT_LIMITS.lines) this.#stop(location, describeImportLimit(IMPORT_LIMITS.lines, 'lines'));
-    else if (this.#characters > IMPORT_LIMITS.characters)
-      this.#stop(location, describeImportLimit(IMPORT_LIMITS.characters, 'characters after expanding variables'));
+  #lineCount = 0;
+  #characterCount = 0;
+  #countLine(location: ConfigLocation, characters = 0): void {
+    this.#characterCount += characters;
+    if (++this.#lineCount > IMPORT_LIMITS.lines)
+      this.#abort(location, describeImportLimit(IMPORT_LIMITS.lines, 'lines'));
+    else if (this.#characterCount > IMPORT_LIMITS.characters)
+      this.#abort(location, describeImportLimit(IMPORT_LIMITS.characters, 'characters after expanding variables'));
   }
 
   #include(
@@ -220,23 +231,23 @@ class Preprocessor {
     const absolutePattern = isAbsolute(pattern) ? pattern : join(dirname(originalPath), pattern);
     const matches = this.#files.find(absolutePattern);
     if (matches.length === 0) {
-      this.#notes.lose(location, `include ${pattern}: ${this.#files.missing(absolutePattern)}`);
+      this.#notes.warn(location, `include ${pattern}: ${this.#files.describeMissing(absolutePattern)}`);
       return;
     }
     for (const file of matches) {
       const ancestors = [...includeChain.map((p) => p.file), location.file];
-      if (ancestors.includes(file.local)) {
-        this.#notes.wrong(
+      if (ancestors.includes(file.localPath)) {
+        this.#notes.addError(
           location,
-          `${toDisplayPath(file.local)} includes itself: ${[...ancestors, file.local].map(toDisplayPath).join(' → ')}`,
+          `${toDisplayPath(file.localPath)} includes itself: ${[...ancestors, file.localPath].map(toDisplayPath).join(' → ')}`,
         );
         return;
       }
       if (includeChain.length >= IMPORT_LIMITS.includes) {
-        this.#stop(location, describeImportLimit(IMPORT_LIMITS.includes, 'nested includes'));
+        this.#abort(location, describeImportLimit(IMPORT_LIMITS.includes, 'nested includes'));
         return;
       }
-      this.file(file, [...includeChain, location]);
+      this.readFile(file, [...includeChain, location]);
     }
   }
 }

@@ -21,12 +21,12 @@ export class Sheet {
     return this.#dropped.has(getOriginKey(origin));
   }
 
-  say(text: string, origin: LineOrigin = LAB, more: Partial<Pick<GeneratedLine, 'place' | 'guesses'>> = {}): void {
-    this.#lines.push({ text, origin, place: more.place, guesses: more.guesses ?? [] });
+  say(text: string, origin: LineOrigin = LAB, more: Partial<Pick<GeneratedLine, 'location' | 'guesses'>> = {}): void {
+    this.#lines.push({ text, origin, location: more.location, guesses: more.guesses ?? [] });
   }
 
   /** Says a part of an entry, unless the part was dropped. */
-  part(origin: LineOrigin, text: string | undefined, place?: GeneratedLine['place']): void {
-    if (text !== undefined && !this.isDropped(origin)) this.say(text, origin, { place });
+  part(origin: LineOrigin, text: string | undefined, place?: GeneratedLine['location']): void {
+    if (text !== undefined && !this.isDropped(origin)) this.say(text, origin, { location: place });
   }
 }

@@ -8,7 +8,7 @@ export function findLastStatement(
   block: readonly ConfigStatement[],
   ...keywords: readonly string[]
 ): ConfigStatement | undefined {
-  return block.findLast((s) => keywords.includes(s.words[0] ?? ''));
+  return block.findLast((s) => keywords.includes(s.tokens[0] ?? ''));
 }
 
 /** Finds all statements with one of these keywords. */
@@ -16,12 +16,12 @@ export function findStatements(
   block: readonly ConfigStatement[],
   ...keywords: readonly string[]
 ): readonly ConfigStatement[] {
-  return block.filter((s) => keywords.includes(s.words[0] ?? ''));
+  return block.filter((s) => keywords.includes(s.tokens[0] ?? ''));
 }
 
 /** Returns a keyword's first argument. */
 export function readStringArg(block: readonly ConfigStatement[], ...keywords: readonly string[]): string | undefined {
-  return findLastStatement(block, ...keywords)?.words[1];
+  return findLastStatement(block, ...keywords)?.tokens[1];
 }
 
 /** Returns a keyword's numeric argument, and warns if it is not a number. */
@@ -32,12 +32,12 @@ export function readNumberArg(
 ): number | undefined {
   const statement = findLastStatement(block, ...keywords);
   if (!statement) return undefined;
-  const [, token = ''] = statement.words;
+  const [, token = ''] = statement.tokens;
   // keepalived treats non-ASCII whitespace as part of the token.
   if (/^[\x21-\x7e]+$/.test(token) && Number.isFinite(Number(token))) return Number(token);
-  const text = `ignored "${statement.words.join(' ')}": expected a number (keepalived also warns about this)`;
-  notes.lose(statement.place, text);
-  notes.complaints.push({ at: statement, text });
+  const text = `ignored "${statement.tokens.join(' ')}": expected a number (keepalived also warns about this)`;
+  notes.warn(statement.location, text);
+  notes.invalidStatements.push({ statement, text });
   return undefined;
 }
 
@@ -54,13 +54,13 @@ export function readDurationArgMs(
 /** Returns whether a keyword is present and not followed by off, false or no. */
 export function isKeywordEnabled(block: readonly ConfigStatement[], name: string): boolean {
   const statement = findLastStatement(block, name);
-  return statement !== undefined && !['off', 'false', 'no'].includes(statement.words[1] ?? '');
+  return statement !== undefined && !['off', 'false', 'no'].includes(statement.tokens[1] ?? '');
 }
 
 /** Reads addresses with their devices: `ADDRESS[/PREFIX] [dev DEVICE] ...`, one on a line. */
 export function readAddressBlock(block: readonly ConfigStatement[], notes: ImportNotes): readonly ConfiguredAddress[] {
   return block.flatMap((statement): ConfiguredAddress[] => {
-    const { words: tokens, place: location } = statement;
+    const { tokens, location } = statement;
     const [first = ''] = tokens;
     const subnet = parseSubnet(first);
     const address = subnet?.address ?? readAddressArg(first, statement, notes);
@@ -70,7 +70,7 @@ export function readAddressBlock(block: readonly ConfigStatement[], notes: Impor
     // keepalived marks IPv6 /128 addresses as deprecated by default.
     const preferred = getOption('preferred_lft') ?? ((prefix ?? 128) === 128 ? '0' : 'forever');
     return [
-      { address, prefix, dev: getOption('dev'), sends: address.family === 4 || preferred !== '0', place: location },
+      { address, prefix, dev: getOption('dev'), usableAsSource: address.family === 4 || preferred !== '0', location },
     ];
   });
 }
@@ -86,8 +86,8 @@ export function readAddressArg(
   const address = parseAddress(token ?? '');
   if (address) return address;
   const text = `"${token ?? ''}" is not an address and was ignored (keepalived also warns about this)`;
-  notes.lose(statement.place, text);
-  notes.complaints.push({ at: statement, text });
+  notes.warn(statement.location, text);
+  notes.invalidStatements.push({ statement, text });
   return undefined;
 }
 

@@ -24,10 +24,10 @@ export function formatYamlRouteKey(to: string): string {
 
 /** Formats a node's interfaces as `SEGMENT: ADDRESS` pairs. */
 export function formatYamlInterfaces(assignments: readonly AddressAssignment[]): string {
-  const segments = [...new Set(assignments.map((p) => p.wire))];
+  const segments = [...new Set(assignments.map((p) => p.segment))];
   return segments
     .map((segment) => {
-      const addresses = assignments.filter((p) => p.wire === segment).map((p) => formatYamlAddress(p.address));
+      const addresses = assignments.filter((p) => p.segment === segment).map((p) => formatYamlAddress(p.address));
       return `${segment.name}: ${addresses.length === 1 ? addresses[0] : `[${addresses.join(', ')}]`}`;
     })
     .join(', ');
@@ -39,8 +39,8 @@ export function describeGuessedAddresses(
   subject: string,
 ): readonly string[] {
   return assignments
-    .filter((p) => p.guess)
-    .map(({ wire: segment, subnet, address, absent: isAbsentOnMachine }) =>
+    .filter((p) => p.isGuessed)
+    .map(({ segment, subnet, address, isAbsentOnMachine }) =>
       isAbsentOnMachine
         ? `${subject} in ${formatInferredSubnet(subnet)}: ip addr shows none, so the lab assigns ${address.text}; otherwise health checks would come from the VIP and get no reply in dr and tun modes`
         : `${subject} on ${segment.name} is unknown; using the free address ${address.text}`,

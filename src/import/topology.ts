@@ -18,18 +18,18 @@ import {
 
 /** A node's address on a segment. */
 export interface AddressAssignment {
-  readonly wire: InferredSegment;
+  readonly segment: InferredSegment;
   readonly subnet: Subnet;
   readonly address: Address;
-  readonly guess: boolean;
+  readonly isGuessed: boolean;
   /** Whether the machine is known to have no address in this subnet. */
-  readonly absent?: boolean;
+  readonly isAbsentOnMachine?: boolean;
 }
 
 /** A machine behind the directors: a real server or a sorry server. */
 export interface InferredServer {
   readonly name: string;
-  readonly placed: readonly AddressAssignment[];
+  readonly assignments: readonly AddressAssignment[];
   readonly modes: ReadonlySet<Mode>;
 }
 
@@ -45,10 +45,10 @@ export interface BackendRouter {
 
 /** The segments and node addresses of an imported lab. */
 export interface InferredTopology {
-  readonly wires: readonly InferredSegment[];
+  readonly segments: readonly InferredSegment[];
   readonly directors: ReadonlyMap<string, readonly AddressAssignment[]>;
   readonly router: readonly AddressAssignment[];
-  readonly inner: readonly BackendRouter[];
+  readonly backendRouters: readonly BackendRouter[];
   readonly client: readonly AddressAssignment[];
   readonly servers: ReadonlyMap<string, InferredServer>;
   readonly lips: ReadonlyMap<string, readonly Address[]>;
@@ -73,112 +73,114 @@ export function inferTopology(
 }
 
 class TopologyBuilder {
-  readonly #given: ImportInput;
+  readonly #input: ImportInput;
   readonly #services: readonly VirtualServerConfig[];
-  readonly #held: Address | undefined;
-  readonly #addresses = new AddressAllocator();
+  readonly #probeAddress: Address | undefined;
+  readonly #allocator = new AddressAllocator();
   readonly #vips: readonly Address[];
-  #wires: InferredSegment[] = [];
+  #segments: InferredSegment[] = [];
   readonly #routed = new Set<InferredSegment>();
   /** Segments behind a backend router, mapped to that router's gateway. */
-  readonly #inner = new Map<InferredSegment, Address>();
+  readonly #backendGateways = new Map<InferredSegment, Address>();
 
   constructor(input: ImportInput, services: readonly NamedVirtualServer[], probeAddress: Address | undefined) {
-    this.#given = input;
-    this.#held = probeAddress;
-    this.#services = services.map((s) => s.virtual);
+    this.#input = input;
+    this.#probeAddress = probeAddress;
+    this.#services = services.map((s) => s.config);
     this.#vips = [
-      ...input.shared.flatMap((s) => s.members.flatMap((m) => m.instance.vips.map((v) => v.address))),
-      ...input.services.map((s) => s.virtual.vip),
+      ...input.sharedInstances.flatMap((s) => s.members.flatMap((m) => m.instance.vips.map((v) => v.address))),
+      ...input.services.map((s) => s.config.vip),
     ];
   }
 
   build(): InferredTopology {
-    const { parties: directors, shared: sharedInstances, machines, services } = this.#given;
-    const serverAddresses = services.flatMap(({ virtual: v }) => [
-      ...v.reals.map((r) => r.address),
+    const { directors, sharedInstances, machines, services } = this.#input;
+    const serverAddresses = services.flatMap(({ config: v }) => [
+      ...v.realServers.map((r) => r.address),
       ...(v.sorry && !isLoopback(v.sorry.address) ? [v.sorry.address] : []),
     ]);
-    this.#addresses.use([
+    this.#allocator.reserve([
       ...[...this.#vips, ...serverAddresses],
       ...directors.flatMap((p) => [
-        ...p.own.map((o) => o.address),
-        ...p.director.lips,
-        ...p.director.statics.map((s) => s.address),
-        ...p.director.gateways,
+        ...p.knownAddresses.map((o) => o.address),
+        ...p.config.lips,
+        ...p.config.staticAddresses.map((s) => s.address),
+        ...p.config.gateways,
       ]),
       ...machines.flatMap((m) => [...m.addresses.map((a) => a.address), ...m.routes.map((r) => r.via)]),
       ...sharedInstances.flatMap((s) => s.instance.peers.map((p) => p.address)),
     ]);
     const machineAddresses = new Set(machines.flatMap((m) => m.addresses.map((a) => a.address.text)));
-    this.#wires = inferSegments(
+    this.#segments = inferSegments(
       directors,
       sharedInstances,
-      new Set(this.#vips.map((v) => v.text).filter((t) => !machineAddresses.has(t) || this.#isMoved(t))),
+      new Set(this.#vips.map((v) => v.text).filter((t) => !machineAddresses.has(t) || this.#isFloating(t))),
     );
     this.#placeVips();
     this.#placeServers();
-    for (const segment of this.#wires.filter((w) => w.subnets.length === 0)) {
-      const subnet = findUnusedSubnet(FALLBACK_SUBNETS, this.#wires);
+    for (const segment of this.#segments.filter((w) => w.subnets.length === 0)) {
+      const subnet = findUnusedSubnet(FALLBACK_SUBNETS, this.#segments);
       segment.subnets.push(subnet);
       segment.guesses.push(`${formatInferredSubnet(subnet)}: no addresses on this segment are known`);
     }
-    const directorAddresses = new Map(directors.map((p) => [p.name, this.#director(p)]));
-    const router = this.#router(directorAddresses);
-    const backendRouters = [...this.#inner].flatMap(([segment, via]) => this.#innerRouter(segment, via));
-    const { client, gate: gateway } = this.#client();
-    this.#name();
-    const servers = this.#servers(directorAddresses);
+    const directorAddresses = new Map(directors.map((p) => [p.name, this.#assignDirectorAddresses(p)]));
+    const router = this.#assignRouterAddresses(directorAddresses);
+    const backendRouters = [...this.#backendGateways].flatMap(([segment, via]) =>
+      this.#buildBackendRouter(segment, via),
+    );
+    const { client, gateway } = this.#placeClient();
+    this.#nameSegments();
+    const servers = this.#buildServers(directorAddresses);
     const others = [
       ...router,
       ...gateway,
       ...backendRouters.map((i) => i.front),
       ...client,
-      ...[...servers.values()].flatMap((s) => s.placed),
+      ...[...servers.values()].flatMap((s) => s.assignments),
     ];
-    const extraAddresses = this.#switched(new Set(others.map((p) => p.wire)));
+    const extraAddresses = this.#populateSwitchedSegments(new Set(others.map((p) => p.segment)));
     return {
-      wires: this.#wires,
+      segments: this.#segments,
       directors: directorAddresses,
       router: [...router, ...gateway, ...(router.length > 0 ? extraAddresses : [])],
-      inner: backendRouters,
+      backendRouters,
       client: [...client, ...(router.length > 0 ? [] : extraAddresses)],
       servers,
-      lips: this.#lips(directorAddresses),
+      lips: this.#assignLips(directorAddresses),
     };
   }
 
-  #isMoved(vip: string): boolean {
-    return this.#given.shared.some((s) => s.instance.vips.some((v) => v.address.text === vip));
+  #isFloating(vip: string): boolean {
+    return this.#input.sharedInstances.some((s) => s.instance.vips.some((v) => v.address.text === vip));
   }
 
   /** Puts VIPs with no known device on a new segment. Loopback VIPs, which kube-proxy creates, need no segment. */
   #placeVips(): void {
     let segment: InferredSegment | undefined;
-    for (const { vip } of this.#given.services.map((s) => s.virtual)) {
-      if (findInferredSegment(this.#wires, vip) || isLoopback(vip)) continue;
-      segment ??= this.#newWire(this.#given.parties);
+    for (const { vip } of this.#input.services.map((s) => s.config)) {
+      if (findInferredSegment(this.#segments, vip) || isLoopback(vip)) continue;
+      segment ??= this.#addSegment(this.#input.directors);
       this.#guessSubnet(segment, vip, 'the VIP');
     }
   }
 
-  #newWire(directors: readonly ImportedDirector[]): InferredSegment {
+  #addSegment(directors: readonly ImportedDirector[]): InferredSegment {
     const segment: InferredSegment = { name: '', subnets: [], guesses: [], devices: new Map() };
-    for (const director of directors) this.#join(segment, director);
-    this.#wires.push(segment);
+    for (const director of directors) this.#attachDirector(segment, director);
+    this.#segments.push(segment);
     return segment;
   }
 
   /** Connects a director to a segment using its first unused ethN name. */
-  #join(segment: InferredSegment, director: ImportedDirector): void {
-    const taken = this.#wires.flatMap((w) => w.devices.get(director.name) ?? []);
+  #attachDirector(segment: InferredSegment, director: ImportedDirector): void {
+    const taken = this.#segments.flatMap((w) => w.devices.get(director.name) ?? []);
     const free = Array.from({ length: taken.length + 1 }, (_, i) => `eth${i}`).find((n) => !taken.includes(n));
     segment.devices.set(director.name, free ?? 'eth99');
   }
 
   #guessSubnet(segment: InferredSegment, address: Address, label: string): void {
-    const fact = this.#given.machines.flatMap((m) => m.addresses).find((a) => a.address.text === address.text);
-    const known = this.#wires.flatMap((w) => w.subnets);
+    const fact = this.#input.machines.flatMap((m) => m.addresses).find((a) => a.address.text === address.text);
+    const known = this.#segments.flatMap((w) => w.subnets);
     const exact = fact && toNetwork({ address, prefix: fact.prefix });
     const subnet = exact && !known.some((s) => subnetContains(s, exact.address)) ? exact : guessSubnet(address, known);
     segment.subnets.push(subnet);
@@ -190,40 +192,42 @@ class TopologyBuilder {
   #placeServers(): void {
     for (const service of this.#services)
       for (const { address, mode } of [
-        ...service.reals,
+        ...service.realServers,
         ...(service.sorry && !isLoopback(service.sorry.address)
           ? [{ address: service.sorry.address, mode: service.mode }]
           : []),
       ]) {
-        if (findInferredSegment(this.#wires, address)) continue;
-        const isTunnelled = modes[mode].wire.outer !== 'none';
-        const emptySegment = isTunnelled ? undefined : this.#wires.find((w) => w.subnets.length === 0);
-        const via = isTunnelled || emptySegment ? undefined : this.#movedGateway(service, address, mode);
-        const segment = emptySegment ?? this.#newWire(isTunnelled || via ? [] : this.#given.parties);
+        if (findInferredSegment(this.#segments, address)) continue;
+        const isTunnelled = modes[mode].forwardingPath.outer !== 'none';
+        const emptySegment = isTunnelled ? undefined : this.#segments.find((w) => w.subnets.length === 0);
+        const via = isTunnelled || emptySegment ? undefined : this.#findFloatingGateway(service, address, mode);
+        const segment = emptySegment ?? this.#addSegment(isTunnelled || via ? [] : this.#input.directors);
         this.#guessSubnet(segment, address, 'the real server');
         if (isTunnelled) this.#routed.add(segment);
-        if (via) this.#inner.set(segment, via);
+        if (via) this.#backendGateways.set(segment, via);
       }
     // Drop the backend router if another mode needs the directors directly on the segment.
-    for (const { address, mode } of this.#services.flatMap((s) => s.reals)) {
-      const segment = findInferredSegment(this.#wires, address);
-      const { outer } = modes[mode].wire;
-      if (segment && outer === 'none' && !requiresDirectorAsGateway(modes[mode].wire)) this.#inner.delete(segment);
+    for (const { address, mode } of this.#services.flatMap((s) => s.realServers)) {
+      const segment = findInferredSegment(this.#segments, address);
+      const { outer } = modes[mode].forwardingPath;
+      if (segment && outer === 'none' && !requiresDirectorAsGateway(modes[mode].forwardingPath))
+        this.#backendGateways.delete(segment);
     }
     for (const service of this.#services) {
-      for (const { address, mode } of service.reals) {
-        const segment = findInferredSegment(this.#wires, address);
+      for (const { address, mode } of service.realServers) {
+        const segment = findInferredSegment(this.#segments, address);
         if (!segment) continue;
-        const { outer, reply: replySender } = modes[mode].wire;
+        const { outer, replySender } = modes[mode].forwardingPath;
         if (replySender === 'others') this.#routed.add(segment);
-        if (outer !== 'none' || this.#inner.has(segment)) continue;
-        for (const director of this.#given.parties)
-          if (!segment.devices.has(director.name)) this.#join(segment, director);
+        if (outer !== 'none' || this.#backendGateways.has(segment)) continue;
+        for (const director of this.#input.directors)
+          if (!segment.devices.has(director.name)) this.#attachDirector(segment, director);
       }
-      const front = findInferredSegment(this.#wires, service.vip);
+      const front = findInferredSegment(this.#segments, service.vip);
       if (!front) continue;
       this.#routed.add(front);
-      for (const director of this.#given.parties) if (!front.devices.has(director.name)) this.#join(front, director);
+      for (const director of this.#input.directors)
+        if (!front.devices.has(director.name)) this.#attachDirector(front, director);
     }
   }
 
@@ -231,77 +235,87 @@ class TopologyBuilder {
    * Returns the VIP as the return-path gateway for a NAT real server that is on no known director segment. Undefined if
    * there is only one director or the server's actual gateway is known.
    */
-  #movedGateway({ vip }: VirtualServerConfig, address: Address, mode: Mode): Address | undefined {
-    const { parties: directors, machines } = this.#given;
+  #findFloatingGateway({ vip }: VirtualServerConfig, address: Address, mode: Mode): Address | undefined {
+    const { directors, machines } = this.#input;
     const known = machines.some((m) => m.addresses.some((a) => a.address.text === address.text));
-    if (directors.length < 2 || known || !requiresDirectorAsGateway(modes[mode].wire) || vip.family !== address.family)
+    if (
+      directors.length < 2 ||
+      known ||
+      !requiresDirectorAsGateway(modes[mode].forwardingPath) ||
+      vip.family !== address.family
+    )
       return undefined;
-    return this.#isMoved(vip.text) && findInferredSegment(this.#wires, vip) ? vip : undefined;
+    return this.#isFloating(vip.text) && findInferredSegment(this.#segments, vip) ? vip : undefined;
   }
 
-  #innerRouter(segment: InferredSegment, via: Address): readonly BackendRouter[] {
+  #buildBackendRouter(segment: InferredSegment, via: Address): readonly BackendRouter[] {
     const allocate = (subnet: Subnet, target: InferredSegment): readonly AddressAssignment[] => {
-      const address = this.#addresses.free(subnet);
-      return address ? [{ wire: target, subnet, address, guess: true }] : [];
+      const address = this.#allocator.allocate(subnet);
+      return address ? [{ segment: target, subnet, address, isGuessed: true }] : [];
     };
-    const [front] = this.#place(via).flatMap((p) => allocate(p.subnet, p.wire));
+    const [front] = this.#locate(via).flatMap((p) => allocate(p.subnet, p.segment));
     const back = segment.subnets.flatMap((subnet) => allocate(subnet, segment));
     return front ? [{ front, back, via }] : [];
   }
 
-  #place(address: Address, guess = false): AddressAssignment[] {
-    const segment = findInferredSegment(this.#wires, address);
+  #locate(address: Address, guess = false): AddressAssignment[] {
+    const segment = findInferredSegment(this.#segments, address);
     const subnet = segment?.subnets.find((s) => subnetContains(s, address));
-    return segment && subnet ? [{ wire: segment, subnet, address, guess }] : [];
+    return segment && subnet ? [{ segment, subnet, address, isGuessed: guess }] : [];
   }
 
   /** Returns a director's known addresses, and allocates any others that it needs. */
-  #director(director: ImportedDirector): readonly AddressAssignment[] {
-    const statics = isUnconfiguredPeer(director, this.#given.parties) ? [] : director.director.statics;
+  #assignDirectorAddresses(director: ImportedDirector): readonly AddressAssignment[] {
+    const statics = isUnconfiguredPeer(director, this.#input.directors) ? [] : director.config.staticAddresses;
     const known = [
-      ...(director.machine?.addresses ?? []).filter((a) => !this.#isMoved(a.address.text)),
-      ...[...director.own, ...statics.map((s) => ({ address: s.address, dev: stripDeviceAlias(s.dev ?? 'eth0') }))],
+      ...(director.machine?.addresses ?? []).filter((a) => !this.#isFloating(a.address.text)),
+      ...[
+        ...director.knownAddresses,
+        ...statics.map((s) => ({ address: s.address, dev: stripDeviceAlias(s.dev ?? 'eth0') })),
+      ],
     ].map((a) => a.address);
     const assignments: AddressAssignment[] = [];
     for (const address of known)
       if (!assignments.some((p) => p.address.text === address.text))
-        assignments.push(...this.#place(address).filter((p) => p.wire.devices.has(director.name)));
-    for (const segment of this.#wires.filter((w) => w.devices.has(director.name)))
+        assignments.push(...this.#locate(address).filter((p) => p.segment.devices.has(director.name)));
+    for (const segment of this.#segments.filter((w) => w.devices.has(director.name)))
       for (const subnet of segment.subnets) {
         const { family } = subnet.address;
         if (assignments.some((p) => p.subnet === subnet)) continue;
-        const hasAddressOnSegment = assignments.some((p) => p.wire === segment && p.address.family === family);
+        const hasAddressOnSegment = assignments.some((p) => p.segment === segment && p.address.family === family);
         const hasRealServers = this.#services.some((s) =>
-          s.reals.some((r) => modes[r.mode].wire.outer === 'none' && subnetContains(subnet, r.address)),
+          s.realServers.some((r) => modes[r.mode].forwardingPath.outer === 'none' && subnetContains(subnet, r.address)),
         );
         // The director needs an address on this subnet to reach the probing client.
-        const hasProbeAddress = this.#held !== undefined && subnetContains(subnet, this.#held);
+        const hasProbeAddress = this.#probeAddress !== undefined && subnetContains(subnet, this.#probeAddress);
         if (hasAddressOnSegment && !hasRealServers && !hasProbeAddress) continue;
-        const address = this.#addresses.free(subnet);
+        const address = this.#allocator.allocate(subnet);
         const absent = director.machine?.addresses.some((a) => a.address.family === family) === true;
-        if (address) assignments.push({ wire: segment, subnet, address, guess: true, absent });
+        if (address) assignments.push({ segment, subnet, address, isGuessed: true, isAbsentOnMachine: absent });
       }
     return assignments;
   }
 
   /** Assigns addresses to the router that connects clients, directors and real servers that reply directly. */
-  #router(directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>): readonly AddressAssignment[] {
+  #assignRouterAddresses(
+    directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>,
+  ): readonly AddressAssignment[] {
     if (this.#services.length === 0) return [];
     const taken = new Set(
       [...this.#vips, ...[...directorAddresses.values()].flat().map((p) => p.address)].map((a) => a.text),
     );
-    const { machines, parties: directors } = this.#given;
+    const { machines, directors } = this.#input;
     const gateways = [
       ...machines.flatMap((m) => m.routes.map((r) => r.via)),
-      ...directors.flatMap((p) => p.director.gateways),
+      ...directors.flatMap((p) => p.config.gateways),
     ].filter((a) => !taken.has(a.text));
     const assignments: AddressAssignment[] = [];
     for (const address of gateways)
       if (!assignments.some((p) => p.address.text === address.text))
-        assignments.push(...this.#place(address).filter((p) => this.#routed.has(p.wire)));
+        assignments.push(...this.#locate(address).filter((p) => this.#routed.has(p.segment)));
     for (const segment of this.#routed) {
       const [first] = [...directorAddresses.values()].flatMap((addresses) =>
-        addresses.filter((p) => p.wire === segment),
+        addresses.filter((p) => p.segment === segment),
       );
       for (const subnet of segment.subnets) {
         if (assignments.some((p) => p.subnet === subnet)) continue;
@@ -310,19 +324,21 @@ class TopologyBuilder {
           this.#services.some(
             (s) =>
               subnetContains(subnet, s.vip) ||
-              s.reals.some((r) => !requiresDirectorAsGateway(modes[r.mode].wire) && subnetContains(subnet, r.address)),
+              s.realServers.some(
+                (r) => !requiresDirectorAsGateway(modes[r.mode].forwardingPath) && subnetContains(subnet, r.address),
+              ),
           );
-        const address = used ? this.#addresses.free(subnet) : undefined;
-        if (address) assignments.push({ wire: segment, subnet, address, guess: true });
+        const address = used ? this.#allocator.allocate(subnet) : undefined;
+        if (address) assignments.push({ segment, subnet, address, isGuessed: true });
       }
     }
     return assignments;
   }
 
   /** Places the client behind the router and returns the addresses of both on that segment. */
-  #client(): { readonly client: readonly AddressAssignment[]; readonly gate: readonly AddressAssignment[] } {
+  #placeClient(): { readonly client: readonly AddressAssignment[]; readonly gateway: readonly AddressAssignment[] } {
     const families = [...new Set(this.#services.map((s) => s.vip.family))].sort();
-    if (families.length === 0) return { client: this.#neighbour(), gate: [] };
+    if (families.length === 0) return { client: this.#placeOnLinkClient(), gateway: [] };
     const gateway: AddressAssignment[] = [];
     const segment: InferredSegment = {
       name: 'outside',
@@ -331,34 +347,34 @@ class TopologyBuilder {
       devices: new Map(),
     };
     const client = families.flatMap((family): AddressAssignment[] => {
-      const subnet = findUnusedSubnet(CLIENT_SUBNETS[family], this.#wires);
+      const subnet = findUnusedSubnet(CLIENT_SUBNETS[family], this.#segments);
       segment.subnets.push(subnet);
       const [clientAddress, gatewayAddress] = [10n, 1n].map((n) => parseAddress(formatHostAddress(subnet, n)));
-      if (gatewayAddress) gateway.push({ wire: segment, subnet, address: gatewayAddress, guess: false });
-      return clientAddress ? [{ wire: segment, subnet, address: clientAddress, guess: false }] : [];
+      if (gatewayAddress) gateway.push({ segment, subnet, address: gatewayAddress, isGuessed: false });
+      return clientAddress ? [{ segment, subnet, address: clientAddress, isGuessed: false }] : [];
     });
-    this.#wires.push(segment);
-    return { client, gate: gateway };
+    this.#segments.push(segment);
+    return { client, gateway };
   }
 
   /** Places the client on the same subnet as the probe address, where it sees which director announces it. */
-  #neighbour(): readonly AddressAssignment[] {
-    const probeAddress = this.#held;
-    const segment = probeAddress && findInferredSegment(this.#wires, probeAddress);
+  #placeOnLinkClient(): readonly AddressAssignment[] {
+    const probeAddress = this.#probeAddress;
+    const segment = probeAddress && findInferredSegment(this.#segments, probeAddress);
     const subnet = probeAddress && segment?.subnets.find((s) => subnetContains(s, probeAddress));
-    const address = subnet && this.#addresses.free(subnet);
-    return segment && subnet && address ? [{ wire: segment, subnet, address, guess: true }] : [];
+    const address = subnet && this.#allocator.allocate(subnet);
+    return segment && subnet && address ? [{ segment, subnet, address, isGuessed: true }] : [];
   }
 
   /**
    * Allocates an address for a third node on each director-only segment that cannot be a direct cable, because it
    * carries VIPs or VLANs. `populated` holds the segments that already have other nodes.
    */
-  #switched(populated: ReadonlySet<InferredSegment>): readonly AddressAssignment[] {
-    const names = this.#wires.flatMap((w) => [...w.devices.values()]);
+  #populateSwitchedSegments(populated: ReadonlySet<InferredSegment>): readonly AddressAssignment[] {
+    const names = this.#segments.flatMap((w) => [...w.devices.values()]);
     const isTrunk = (w: InferredSegment) =>
       [...w.devices.values()].some((dev) => names.some((n) => n.startsWith(`${dev}.`)));
-    return this.#wires
+    return this.#segments
       .filter(
         (w) =>
           w.devices.size > 1 &&
@@ -367,26 +383,28 @@ class TopologyBuilder {
       )
       .flatMap((segment) => {
         const [subnet] = segment.subnets;
-        const address = subnet && this.#addresses.free(subnet);
-        return address ? [{ wire: segment, subnet, address, guess: true }] : [];
+        const address = subnet && this.#allocator.allocate(subnet);
+        return address ? [{ segment, subnet, address, isGuessed: true }] : [];
       });
   }
 
-  #servers(directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>): ReadonlyMap<string, InferredServer> {
-    const servers = new Map<string, InferredServer & { modes: Set<Mode>; placed: AddressAssignment[] }>();
-    const nodes: (InferredServer & { modes: Set<Mode>; placed: AddressAssignment[] })[] = [];
+  #buildServers(
+    directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>,
+  ): ReadonlyMap<string, InferredServer> {
+    const servers = new Map<string, InferredServer & { modes: Set<Mode>; assignments: AddressAssignment[] }>();
+    const nodes: (InferredServer & { modes: Set<Mode>; assignments: AddressAssignment[] })[] = [];
     const add = (address: Address, mode: Mode, prefix: string) => {
       const hostingDirector = [...directorAddresses].find(([, assignments]) =>
         assignments.some((p) => p.address.text === address.text),
       );
-      const machine = this.#given.machines.find((m) => m.addresses.some((a) => a.address.text === address.text));
+      const machine = this.#input.machines.find((m) => m.addresses.some((a) => a.address.text === address.text));
       const sameMachine =
         machine &&
-        nodes.find((n) => n.placed.some((p) => machine.addresses.some((a) => a.address.text === p.address.text)));
+        nodes.find((n) => n.assignments.some((p) => machine.addresses.some((a) => a.address.text === p.address.text)));
       const existing = servers.get(address.text) ?? sameMachine;
       if (existing) {
-        if (!existing.placed.some((p) => p.address.text === address.text))
-          existing.placed.push(...this.#place(address));
+        if (!existing.assignments.some((p) => p.address.text === address.text))
+          existing.assignments.push(...this.#locate(address));
         existing.modes.add(mode);
         servers.set(address.text, existing);
         return;
@@ -394,42 +412,43 @@ class TopologyBuilder {
       const name = hostingDirector
         ? hostingDirector[0]
         : `${prefix}${nodes.filter((n) => n.name.startsWith(prefix)).length + 1}`;
-      const node = { name, placed: this.#place(address), modes: new Set([mode]) };
+      const node = { name, assignments: this.#locate(address), modes: new Set([mode]) };
       if (!hostingDirector) nodes.push(node);
       servers.set(address.text, node);
     };
-    for (const { reals: realServers } of this.#services)
-      for (const { address, mode } of realServers) add(address, mode, 'rs');
+    for (const { realServers } of this.#services) for (const { address, mode } of realServers) add(address, mode, 'rs');
     for (const { sorry, mode } of this.#services)
       if (sorry && !isLoopback(sorry.address) && !servers.has(sorry.address.text)) add(sorry.address, mode, 'sorry');
     return servers;
   }
 
   /** Returns each director's LIPs if a service needs them, allocating one on any subnet that has none configured. */
-  #lips(directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>): ReadonlyMap<string, readonly Address[]> {
-    const fullNatServers = this.#services.flatMap((s) => s.reals.filter((r) => modes[r.mode].needsLips));
+  #assignLips(
+    directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>,
+  ): ReadonlyMap<string, readonly Address[]> {
+    const fullNatServers = this.#services.flatMap((s) => s.realServers.filter((r) => modes[r.mode].needsLips));
     const used = new Set<string>();
     return new Map(
-      this.#given.parties.map((director) => {
-        const configuredLips = director.director.lips.filter(
+      this.#input.directors.map((director) => {
+        const configuredLips = director.config.lips.filter(
           (l) => !used.has(l.text) && directorAddresses.get(director.name)?.some((p) => subnetContains(p.subnet, l)),
         );
         for (const lip of configuredLips) used.add(lip.text);
-        const subnets = new Set(fullNatServers.flatMap((r) => this.#place(r.address).map((p) => p.subnet)));
+        const subnets = new Set(fullNatServers.flatMap((r) => this.#locate(r.address).map((p) => p.subnet)));
         const subnetsWithoutLip = [...subnets].filter((s) => !configuredLips.some((l) => subnetContains(s, l)));
         return [
           director.name,
           fullNatServers.length === 0
             ? []
-            : [...configuredLips, ...subnetsWithoutLip.flatMap((s) => this.#addresses.free(s) ?? [])],
+            : [...configuredLips, ...subnetsWithoutLip.flatMap((s) => this.#allocator.allocate(s) ?? [])],
         ];
       }),
     );
   }
 
   /** Names each segment `front` (has VIPs), `back` or `far` (has no directors). A single segment is named `lan`. */
-  #name(): void {
-    const unnamed = this.#wires.filter((w) => w.name === '');
+  #nameSegments(): void {
+    const unnamed = this.#segments.filter((w) => w.name === '');
     const isFront = (w: InferredSegment) =>
       this.#vips.some(
         (v) =>

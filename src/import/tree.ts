@@ -5,7 +5,7 @@ import type { ConfigStatement } from './syntax-tree.ts';
 import { type ConfigToken, tokenizeConfigLine } from './words.ts';
 
 interface MutableStatement extends ConfigStatement {
-  until: number;
+  endLine: number;
   block?: MutableStatement[];
 }
 
@@ -22,18 +22,17 @@ function isTemplateTag(token: ConfigToken, next: ConfigToken | undefined): boole
 export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes): readonly ConfigStatement[] {
   const top: MutableStatement[] = [];
   const openBlocks: MutableStatement[] = [];
-  for (const { text, place: location } of lines) {
-    const { tokens, open: hasUnclosedQuote } = tokenizeConfigLine(text);
-    if (hasUnclosedQuote) notes.lose(location, 'unterminated quote (keepalived also warns about this)');
+  for (const { text, location } of lines) {
+    const { tokens, hasUnclosedQuote } = tokenizeConfigLine(text);
+    if (hasUnclosedQuote) notes.warn(location, 'unterminated quote (keepalived also warns about this)');
     if (tokens.some((token, i) => isTemplateTag(token, tokens[i + 1]))) {
-      notes.wrong(location, 'this is a template, not a configuration; import the rendered file instead', text);
+      notes.addError(location, 'this is a template, not a configuration; import the rendered file instead', text);
       return [];
     }
     let pendingTokens: string[] = [];
     const currentBlock = () => openBlocks.at(-1)?.block ?? top;
     const finishStatement = () => {
-      if (pendingTokens.length > 0)
-        currentBlock().push({ words: pendingTokens, place: location, until: location.line });
+      if (pendingTokens.length > 0) currentBlock().push({ tokens: pendingTokens, location, endLine: location.line });
       pendingTokens = [];
     };
     for (const token of tokens) {
@@ -41,30 +40,30 @@ export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes
       else if (token.brace === '}') {
         finishStatement();
         const closed = openBlocks.pop();
-        if (closed) closed.until = location.line;
+        if (closed) closed.endLine = location.line;
         else {
           const text = 'unmatched }: either an earlier { is missing or this brace is extra';
-          notes.lose(location, `${text} (keepalived also warns about this)`);
-          notes.complaints.push({ at: { words: ['}'], place: location, until: location.line }, text });
+          notes.warn(location, `${text} (keepalived also warns about this)`);
+          notes.invalidStatements.push({ statement: { tokens: ['}'], location, endLine: location.line }, text });
         }
       } else {
         finishStatement();
         const owner = currentBlock().at(-1);
         if (!owner || owner.block) {
-          notes.wrong(location, 'expected a block name before {', text);
+          notes.addError(location, 'expected a block name before {', text);
           return [];
         }
         owner.block = [];
         openBlocks.push(owner);
         if (openBlocks.length > IMPORT_LIMITS.depth) {
-          notes.wrong(location, describeImportLimit(IMPORT_LIMITS.depth, 'nested blocks'), text);
+          notes.addError(location, describeImportLimit(IMPORT_LIMITS.depth, 'nested blocks'), text);
           return [];
         }
       }
     }
     finishStatement();
   }
-  for (const { words: tokens, place: location } of openBlocks)
-    notes.wrong(location, `the block "${tokens.join(' ')}" is not closed; a } is missing`, tokens.join(' '));
+  for (const { tokens, location } of openBlocks)
+    notes.addError(location, `the block "${tokens.join(' ')}" is not closed; a } is missing`, tokens.join(' '));
   return top;
 }

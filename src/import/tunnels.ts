@@ -14,7 +14,9 @@ export function parseTunnelOptions(
 }
 
 /** Returns the tunnel shared by a service's real servers, or `unknown` if they differ or it is unsupported. */
-export function getCommonTunnel({ reals: realServers }: Pick<VirtualServerConfig, 'reals'>): ImportedTunnel {
-  const [first, ...others] = realServers.filter((r) => modes[r.mode].wire.outer !== 'none').map((r) => r.tunnel);
+export function getCommonTunnel({ realServers }: Pick<VirtualServerConfig, 'realServers'>): ImportedTunnel {
+  const [first, ...others] = realServers
+    .filter((r) => modes[r.mode].forwardingPath.outer !== 'none')
+    .map((r) => r.tunnel);
   return others.every((t) => JSON.stringify(t) === JSON.stringify(first)) ? first : 'unknown';
 }

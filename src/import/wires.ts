@@ -57,10 +57,10 @@ function isHostAddress({ address, prefix }: ConfiguredAddress): boolean {
 
 /** One device of a director, and what is known of the subnets on it. */
 interface Attachment {
-  readonly party: string;
+  readonly director: string;
   readonly dev: string;
   readonly subnets: Subnet[];
-  readonly loose: { readonly address: Address; readonly what: string }[];
+  readonly hostAddresses: { readonly address: Address; readonly label: string }[];
   readonly instances: Set<string>;
 }
 
@@ -82,7 +82,7 @@ export function inferSegments(
       name: '',
       subnets: [],
       guesses: [],
-      devices: new Map(group.map((e) => [e.party, e.dev])),
+      devices: new Map(group.map((e) => [e.director, e.dev])),
     };
     for (const subnet of group.flatMap((e) => e.subnets).sort((a, b) => a.prefix - b.prefix))
       if (!segment.subnets.some((s) => subnetsOverlap(s, subnet))) segment.subnets.push(subnet);
@@ -90,7 +90,7 @@ export function inferSegments(
   }
   for (const [i, group] of groups.entries()) {
     const segment = segments[i];
-    for (const { address, what: label } of group.flatMap((e) => e.loose)) {
+    for (const { address, label } of group.flatMap((e) => e.hostAddresses)) {
       if (!segment || findInferredSegment(segments, address)) continue;
       const subnet = guessSubnet(address, known);
       segment.subnets.push(subnet);
@@ -110,10 +110,10 @@ function collectAttachments(
   const getAttachment = (dev: string): Attachment => {
     const device = stripDeviceAlias(dev);
     const attachment = attachments.get(device) ?? {
-      party: director.name,
+      director: director.name,
       dev: device,
       subnets: [],
-      loose: [],
+      hostAddresses: [],
       instances: new Set(),
     };
     attachments.set(device, attachment);
@@ -122,36 +122,38 @@ function collectAttachments(
   const addAddress = (configured: ConfiguredAddress, dev: string, label: string) => {
     // A link-local address does not identify a segment.
     if (isLinkLocal(configured.address)) getAttachment(dev);
-    else if (isHostAddress(configured)) getAttachment(dev).loose.push({ address: configured.address, what: label });
+    else if (isHostAddress(configured)) getAttachment(dev).hostAddresses.push({ address: configured.address, label });
     else getAttachment(dev).subnets.push(toNetwork({ address: configured.address, prefix: configured.prefix ?? 0 }));
   };
   for (const { address, prefix, dev } of director.machine?.addresses ?? []) {
     const isHost = prefix >= (address.family === 4 ? 31 : 127);
     if (!isHost) getAttachment(dev).subnets.push(toNetwork({ address, prefix }));
-    else if (!vips.has(address.text)) getAttachment(dev).loose.push({ address, what: 'the address' });
+    else if (!vips.has(address.text)) getAttachment(dev).hostAddresses.push({ address, label: 'the address' });
   }
   for (const { instance, members, name } of sharedInstances) {
-    const memberConfig = members.find((m) => m.party === director.name)?.instance ?? instance;
-    if (!members.some((m) => m.party === director.name)) continue;
+    const memberConfig = members.find((m) => m.director === director.name)?.instance ?? instance;
+    if (!members.some((m) => m.director === director.name)) continue;
     const dev = getInstanceDevice(memberConfig);
     getAttachment(dev).instances.add(name);
     for (const vip of memberConfig.vips) if (vip.dev !== 'lo') addAddress(vip, vip.dev ?? dev, 'the VIP');
     for (const { kind, name: tracked } of memberConfig.tracked)
       if (kind === 'device' && tracked !== 'lo') getAttachment(tracked);
-    for (const { address } of memberConfig.peers) getAttachment(dev).loose.push({ address, what: 'the peer' });
+    for (const { address } of memberConfig.peers) getAttachment(dev).hostAddresses.push({ address, label: 'the peer' });
   }
-  for (const { address, dev } of director.own) getAttachment(dev).loose.unshift({ address, what: 'the address' });
-  for (const configured of director.director.statics) addAddress(configured, configured.dev ?? 'eth0', 'the address');
+  for (const { address, dev } of director.knownAddresses)
+    getAttachment(dev).hostAddresses.unshift({ address, label: 'the address' });
+  for (const configured of director.config.staticAddresses)
+    addAddress(configured, configured.dev ?? 'eth0', 'the address');
   return [...attachments.values()];
 }
 
 function groupBySegment(attachments: readonly Attachment[]): readonly (readonly Attachment[])[] {
   const groups: Attachment[][] = [];
-  const isBlank = (e: Attachment) => e.instances.size + e.subnets.length + e.loose.length === 0;
+  const isBlank = (e: Attachment) => e.instances.size + e.subnets.length + e.hostAddresses.length === 0;
   const reaches = (a: Attachment, b: Attachment) =>
-    a.subnets.some((s) => b.loose.some((l) => subnetContains(s, l.address)));
+    a.subnets.some((s) => b.hostAddresses.some((l) => subnetContains(s, l.address)));
   const shareSegment = (a: Attachment, b: Attachment) =>
-    a.party !== b.party &&
+    a.director !== b.director &&
     ([...a.instances].some((i) => b.instances.has(i)) ||
       (a.dev === b.dev && (isBlank(a) || isBlank(b))) ||
       a.subnets.some((s) => b.subnets.some((t) => subnetsOverlap(s, t))) ||

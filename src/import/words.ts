@@ -34,7 +34,10 @@ export function stripConfigComment(line: string): string {
  * Splits a line into whitespace-separated words and braces. Quotes group text and are removed. The braces in `${NAME}`
  * do not form a block (keepalived.conf(5), Quoted strings).
  */
-export function tokenizeConfigLine(line: string): { readonly tokens: readonly ConfigToken[]; readonly open: boolean } {
+export function tokenizeConfigLine(line: string): {
+  readonly tokens: readonly ConfigToken[];
+  readonly hasUnclosedQuote: boolean;
+} {
   const tokens: ConfigToken[] = [];
   let word: string | undefined;
   let quote = '';
@@ -65,7 +68,7 @@ export function tokenizeConfigLine(line: string): { readonly tokens: readonly Co
     } else word = (word ?? '') + char;
   }
   finishWord();
-  return { tokens, open: quote !== '' };
+  return { tokens, hasUnclosedQuote: quote !== '' };
 }
 
 /** Decodes the escape sequence after a backslash and returns the number of characters consumed. */

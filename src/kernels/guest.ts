@@ -79,9 +79,9 @@ export function buildGuestFiles(
   {
     script,
     memory,
-    attached: transport,
-    given: passthrough = false,
-  }: { script: string; memory: string; attached: 'raw' | 'tap'; given?: boolean },
+    transport,
+    passthrough = false,
+  }: { script: string; memory: string; transport: 'raw' | 'tap'; passthrough?: boolean },
 ): Readonly<Record<string, string>> {
   return {
     '/lab/kernel': `${script} ${memory}\n`,
@@ -95,7 +95,7 @@ export function buildGuestFiles(
 }
 
 /** Returns the line that loads a module with its dependencies and options. */
-export function buildModprobeCommand({ name, also: companions, options }: KernelModule): string {
+export function buildModprobeCommand({ name, companions, options }: KernelModule): string {
   return companions
     ? `modprobe -a ${[name, ...companions].join(' ')}`
     : `modprobe ${name}${options === undefined ? '' : ` ${options}`}`;

@@ -4,8 +4,8 @@ import type { Kernel } from './kernel.ts';
 /** The host kernel, shared by all containers. Usable if it has or can load the required modules. */
 export const hostKernel: Kernel = {
   name: 'host',
-  own: false,
-  givesCards: false,
+  isGuest: false,
+  supportsPassthrough: false,
   needs: {
     capabilities: ['NET_ADMIN', 'NET_RAW'],
     devices: [],
@@ -13,15 +13,15 @@ export const hostKernel: Kernel = {
     writableNetSysctls: true,
     memoryMb: 512,
   },
-  takesMb: 20,
+  estimatedMemoryMb: 20,
   programs: [],
   version: async (hostVersion) => hostVersion,
   capabilities: (programs) => programs,
   // A container may not load modules, but the kernel loads them itself on first use.
-  load: (modules) => modules.flatMap((m) => m.ask ?? []),
+  buildModuleCommands: (modules) => modules.flatMap((m) => m.autoloadCommands ?? []),
   files: () => ({}),
-  cards: (node) => ({ ip: [], tc: [], offload: node.interfaces.map((i) => i.name) }),
+  buildInterfaces: (node) => ({ ip: [], tc: [], offload: node.interfaces.map((i) => i.name) }),
   // a veth whose other end is down has no carrier
-  carrier: () => undefined,
-  probe: (capabilityProbe) => scriptCommand('try-host', ...capabilityProbe.scripts),
+  getCarrierDevice: () => undefined,
+  buildProbeCommand: (capabilityProbe) => scriptCommand('try-host', ...capabilityProbe.scripts),
 };

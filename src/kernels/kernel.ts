@@ -9,7 +9,7 @@ import type { KernelModule } from '../nodes/modules.ts';
 export interface KernelAvailability {
   readonly usable: boolean;
   readonly version: string;
-  readonly why: string;
+  readonly reason: string;
 }
 
 /** The commands that create a node's interfaces, run before any other configuration. */
@@ -28,9 +28,9 @@ export interface CapabilityProbe {
   readonly modules: readonly KernelModule[];
   /** Scripts in the image to run on the kernel. Each fails if a feature is missing. */
   readonly scripts: readonly string[];
-  readonly works: string;
+  readonly successMessage: string;
   /** Tells the user what is required if the probe fails. */
-  readonly wanted: string;
+  readonly requirementHint: string;
   /** Huge page memory for a program that takes over the node's NICs. Absent if the kernel drives them. */
   readonly hugeMb?: number;
 }
@@ -39,7 +39,7 @@ export interface CapabilityProbe {
 export interface KernelProbeTarget {
   /** A unique name, used as a cache key. */
   readonly name: string;
-  readonly trial: CapabilityProbe;
+  readonly capabilityProbe: CapabilityProbe;
   /** What its containers need beyond the kernel's needs. */
   readonly needs: Pick<ContainerRequirements, 'memoryMb' | 'devices'>;
   /** The image to run the probe in. */
@@ -66,21 +66,21 @@ export interface NetemHop {
 export interface Kernel {
   readonly name: KernelName;
   /** True for a guest kernel that boots with the node, false for the shared host kernel. */
-  readonly own: boolean;
+  readonly isGuest: boolean;
   /** Adds the kernel to a node's image. Absent if no extra layer is needed. */
   image?(parent: Image, builds?: CustomBuilds): Image;
   /** Returns an error message if a user-supplied kernel is unusable. */
-  missing?(builds?: CustomBuilds): string | undefined;
+  validateCustomBuild?(builds?: CustomBuilds): string | undefined;
   /** What the container needs, whatever runs in it. */
   readonly needs: ContainerRequirements;
   /** Whether a userspace program can take over the NICs, as DPDK drivers require. */
-  readonly givesCards: boolean;
+  readonly supportsPassthrough: boolean;
   /** Host memory used per node, as measured plus a margin. */
-  readonly takesMb: number;
+  readonly estimatedMemoryMb: number;
   /** Lower bound for the boot timeout, for kernels that may run under CPU emulation. */
-  readonly leastStartMs?: number;
+  readonly minBootTimeoutMs?: number;
   /** The name of a guest kernel's process in the container. */
-  readonly process?: string;
+  readonly processName?: string;
   /** The kernel's files in the image. User files cannot replace them. */
   readonly programs: readonly string[];
   /** Device names that the kernel uses internally. */
@@ -93,20 +93,20 @@ export interface Kernel {
    */
   capabilities(programs: readonly string[]): readonly string[];
   /** Returns the commands that load kernel modules. Arguments contain no spaces. */
-  load(modules: readonly KernelModule[]): readonly string[];
+  buildModuleCommands(modules: readonly KernelModule[]): readonly string[];
   /** Returns the files needed to boot the kernel. See `CapabilityProbe` for huge pages. */
   files(node: LabNode, hugeMb?: number): Readonly<Record<string, string>>;
   /** Returns the commands that create a node's interfaces. */
-  cards(node: LabNode): InterfaceSetup;
+  buildInterfaces(node: LabNode): InterfaceSetup;
   /**
    * Returns the device to set down to remove an interface's carrier, if cutting the link in the fabric is not enough.
    */
-  carrier(node: LabNode, iface: Interface): string | undefined;
+  getCarrierDevice(node: LabNode, iface: Interface): string | undefined;
   /** Set if this kernel can serve as a netem hop. */
   readonly hop?: NetemHop;
   /**
    * Returns a command that prints the kernel version and exits with 0 if the probe succeeds. Run it in a container
    * created with `needs`.
    */
-  probe(capabilityProbe: CapabilityProbe): readonly string[];
+  buildProbeCommand(capabilityProbe: CapabilityProbe): readonly string[];
 }

@@ -4,10 +4,12 @@ import { scriptCommand } from '../shell.ts';
 import type { KernelProbeTarget } from './kernel.ts';
 
 /** The description and probe script of each kernel feature. */
-const FEATURE_PROBES: Readonly<Record<OptionalKernelFeature, { readonly words: string; readonly script: string }>> = {
-  netfilter: { words: 'iptables and nftables', script: scriptCommand('try-netfilter')[0] },
-  sctp: { words: 'SCTP', script: scriptCommand('try-sctp')[0] },
-  processes: { words: 'process events', script: scriptCommand('try-processes')[0] },
+const FEATURE_PROBES: Readonly<
+  Record<OptionalKernelFeature, { readonly description: string; readonly script: string }>
+> = {
+  netfilter: { description: 'iptables and nftables', script: scriptCommand('try-netfilter')[0] },
+  sctp: { description: 'SCTP', script: scriptCommand('try-sctp')[0] },
+  processes: { description: 'process events', script: scriptCommand('try-processes')[0] },
 };
 
 /** Combines an optional driver and a node's required features into one probe target. */
@@ -18,14 +20,19 @@ export function buildKernelProbeTarget(
 ): KernelProbeTarget {
   const features = [...new Set(needs)].sort();
   if (driver && features.length === 0) return driver;
-  const description = features.map((need) => FEATURE_PROBES[need].words).join(', ');
+  const description = features.map((need) => FEATURE_PROBES[need].description).join(', ');
   return {
     name: [...(driver ? [driver.name] : []), ...features].join('+'),
-    trial: {
-      modules: driver?.trial.modules ?? [],
-      scripts: [...(driver?.trial.scripts ?? []), ...features.map((need) => FEATURE_PROBES[need].script)],
-      works: [...(driver ? [driver.trial.works] : []), `supports ${description}`].join('; '),
-      wanted: [...(driver ? [driver.trial.wanted] : []), `a kernel with ${description} is required`].join('; '),
+    capabilityProbe: {
+      modules: driver?.capabilityProbe.modules ?? [],
+      scripts: [...(driver?.capabilityProbe.scripts ?? []), ...features.map((need) => FEATURE_PROBES[need].script)],
+      successMessage: [...(driver ? [driver.capabilityProbe.successMessage] : []), `supports ${description}`].join(
+        '; ',
+      ),
+      requirementHint: [
+        ...(driver ? [driver.capabilityProbe.requirementHint] : []),
+        `a kernel with ${description} is required`,
+      ].join('; '),
     },
     needs: driver?.needs ?? { memoryMb: 0, devices: [] },
     image: driver ? (builds) => driver.image(builds) : image,

@@ -61,14 +61,14 @@ export async function probeKernel(
   engine: Engine,
   name: KernelName,
   target: KernelProbeTarget,
-  options: { again?: boolean; builds?: CustomBuilds | undefined } = {},
+  options: { skipCache?: boolean; builds?: CustomBuilds | undefined } = {},
 ): Promise<KernelAvailability> {
-  const { trial: capabilityProbe } = target;
+  const { capabilityProbe } = target;
   const info = await engine.info();
   const image = getImageTag(getImageWithKernel(name, target, options.builds));
   const key = [info.id, info.kernel, image, name, target.name].join(' ');
   const cached = readCache()[key];
-  if (cached && !options.again) return cached;
+  if (cached && !options.skipCache) return cached;
   const kernel = kernels[name];
   const needs = {
     ...kernel.needs,
@@ -76,7 +76,7 @@ export async function probeKernel(
     devices: [...new Set([...kernel.needs.devices, ...target.needs.devices])],
   };
   const result = await engine
-    .runOnce(image, kernel.probe(capabilityProbe), needs, { 'lvslab.probe': name })
+    .runOnce(image, kernel.buildProbeCommand(capabilityProbe), needs, { 'lvslab.probe': name })
     .catch((error: unknown) => {
       if (hasHttpStatus(error, 403)) throw error; // not a kernel problem
       return { code: 1, stdout: `\n${simplifyDeviceError((error as Error).message, needs.devices)}` };
@@ -84,9 +84,9 @@ export async function probeKernel(
   const [version = '', ...rest] = result.stdout.trim().split('\n');
   const usable = result.code === 0;
   const reason = usable
-    ? [capabilityProbe.works, ...rest.slice(-1)].join(': ')
+    ? [capabilityProbe.successMessage, ...rest.slice(-1)].join(': ')
     : (rest.filter((l) => l.trim() !== '').at(-1) ?? version ?? 'the probe printed nothing');
-  const availability: KernelAvailability = { usable, version, why: reason };
+  const availability: KernelAvailability = { usable, version, reason };
   // Failures are not cached, because a missing device or module may be fixed at any time.
   if (usable) saveToCache(key, availability);
   return availability;

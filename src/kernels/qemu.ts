@@ -34,11 +34,11 @@ function getKernelOverride(builds: CustomBuilds | undefined): ProgramOverride | 
  * Returns the image options for the kernel set in LAB_QEMU or the lab file: a Debian kernel version, or a folder with
  * bzImage or vmlinux and lib/modules/NAME. The default is Debian's latest kernel.
  */
-function getCustomKernelOptions(builds?: CustomBuilds): Pick<Image, 'arguments' | 'brings'> {
+function getCustomKernelOptions(builds?: CustomBuilds): Pick<Image, 'arguments' | 'customFiles'> {
   const override = getKernelOverride(builds);
   if (!override || validateCustomKernel(builds) !== undefined) return {};
   if (KERNEL_VERSION_PATTERN.test(override.value)) return { arguments: { KERNEL: override.value } };
-  return { arguments: { KERNEL: 'brought' }, brings: resolve(override.value) };
+  return { arguments: { KERNEL: 'brought' }, customFiles: resolve(override.value) };
 }
 
 /** Returns an error message if a custom kernel is specified but unusable. */
@@ -47,20 +47,20 @@ function validateCustomKernel(builds?: CustomBuilds): string | undefined {
   if (!override || STOCK_KERNELS.includes(override.value)) return undefined;
   const stock = `a version available in Debian (${STOCK_KERNELS.join(', ')})`;
   if (KERNEL_VERSION_PATTERN.test(override.value))
-    return `${override.by} kernel ${override.value}, which is not in any known Debian release; specify ${stock}, or a folder with a custom kernel`;
+    return `${override.origin} kernel ${override.value}, which is not in any known Debian release; specify ${stock}, or a folder with a custom kernel`;
   const folder = resolve(override.value);
   const has = (name: string) => existsSync(join(folder, name));
   if ((has('bzImage') || has('vmlinux')) && has('lib/modules')) return undefined;
-  return `${override.by} ${folder}, which is missing bzImage or lib/modules; specify ${stock}, or a folder with both (make modules_install INSTALL_MOD_PATH=${folder})`;
+  return `${override.origin} ${folder}, which is missing bzImage or lib/modules; specify ${stock}, or a folder with both (make modules_install INSTALL_MOD_PATH=${folder})`;
 }
 
 /** A stock distribution kernel, run by QEMU inside the node's container. */
 export const qemuKernel: Kernel = {
   name: 'qemu',
-  own: true,
-  givesCards: true,
-  image: (parent, builds) => ({ name: 'qemu', on: parent, ...getCustomKernelOptions(builds) }),
-  missing: validateCustomKernel,
+  isGuest: true,
+  supportsPassthrough: true,
+  image: (parent, builds) => ({ name: 'qemu', parent, ...getCustomKernelOptions(builds) }),
+  validateCustomBuild: validateCustomKernel,
   needs: {
     // virtiofsd drops its groups and capabilities, and acts for the guest's users
     capabilities: ['NET_ADMIN', 'NET_RAW', 'SETGID', 'SETPCAP', 'SETUID'],
@@ -69,24 +69,24 @@ export const qemuKernel: Kernel = {
     writableNetSysctls: true,
     memoryMb: 640,
   },
-  takesMb: 250,
-  leastStartMs: BOOT_TIMEOUT_MS,
-  process: 'qemu-system',
+  estimatedMemoryMb: 250,
+  minBootTimeoutMs: BOOT_TIMEOUT_MS,
+  processName: 'qemu-system',
   programs: ['/usr/local/bin/qemu-system', '/usr/libexec/virtiofsd', '/boot/vmlinux', '/usr/local/bin/guest-init'],
   devices: GUEST_DEVICES,
   version: async (_hostVersion, probeVersion) => probeVersion(),
   capabilities: (programs) => programs.filter((c) => ['CHOWN', 'DAC_OVERRIDE', 'FOWNER'].includes(c)),
-  load: (modules) => modules.map(buildModprobeCommand),
+  buildModuleCommands: (modules) => modules.map(buildModprobeCommand),
   files: (node, hugeMb) =>
     buildGuestFiles(node, {
       script: 'qemu',
       memory: formatMemoryArg(hugeMb),
-      attached: 'tap',
-      given: hugeMb !== undefined,
+      transport: 'tap',
+      passthrough: hugeMb !== undefined,
     }),
-  cards: buildGuestInterfaces,
-  carrier: getCarrierDevice,
-  probe: ({ modules, scripts, hugeMb }) =>
+  buildInterfaces: buildGuestInterfaces,
+  getCarrierDevice,
+  buildProbeCommand: ({ modules, scripts, hugeMb }) =>
     scriptCommand(
       'try-guest',
       'qemu',

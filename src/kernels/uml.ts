@@ -45,22 +45,22 @@ function chooseTransport(node: LabNode): 'raw' | 'tap' {
 /** User-Mode Linux: a guest kernel that runs as a process in the node's container. x86-64 only. */
 export const umlKernel: Kernel = {
   name: 'uml',
-  own: true,
-  givesCards: false,
+  isGuest: true,
+  supportsPassthrough: false,
   needs: CONTAINER_REQUIREMENTS,
-  takesMb: 100,
-  process: 'linux.uml',
+  estimatedMemoryMb: 100,
+  processName: 'linux.uml',
   programs: ['/usr/bin/linux.uml', '/usr/local/bin/guest-init'],
   devices: GUEST_DEVICES,
   version: async (_hostVersion, probeVersion) => probeVersion(),
   capabilities: (programs) => programs.filter((c) => FILE_CAPABILITIES.includes(c)),
-  load: (modules) => modules.map(buildModprobeCommand),
+  buildModuleCommands: (modules) => modules.map(buildModprobeCommand),
   files: (node) =>
-    buildGuestFiles(node, { script: 'uml', memory: String(GUEST_MEMORY_MB), attached: chooseTransport(node) }),
-  cards: buildGuestInterfaces,
-  carrier: getCarrierDevice,
+    buildGuestFiles(node, { script: 'uml', memory: String(GUEST_MEMORY_MB), transport: chooseTransport(node) }),
+  buildInterfaces: buildGuestInterfaces,
+  getCarrierDevice,
   hop,
-  probe: ({ modules, scripts }) =>
+  buildProbeCommand: ({ modules, scripts }) =>
     scriptCommand(
       'try-guest',
       'uml',

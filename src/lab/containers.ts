@@ -18,7 +18,7 @@ export function withContainers(lab: Lab, containers: ContainersByNode): Lab {
     const node = lab.nodes.find((n) => n.name === name);
     if (!node) throw new Failure('no-node', { lab: lab.name, node: name, nodes: lab.nodes.map((n) => n.name) });
     const reason = getUnsupportedReason(lab, node);
-    if (reason !== undefined) throw new Failure('no-place-for-container', { lab: lab.name, node: name, why: reason });
+    if (reason !== undefined) throw new Failure('no-place-for-container', { lab: lab.name, node: name, reason });
   }
   return {
     ...lab,
@@ -27,7 +27,7 @@ export function withContainers(lab: Lab, containers: ContainersByNode): Lab {
       return container === undefined ? n : { ...renameInterfaces(n), container, kernel: HOST_KERNEL };
     }),
     services: lab.services.map((s) =>
-      s.reals.some((r) => names.includes(r.node)) ? { ...s, foreign: true as const } : s,
+      s.realServers.some((r) => names.includes(r.node)) ? { ...s, usesCustomContainers: true as const } : s,
     ),
   };
 }

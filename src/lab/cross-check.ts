@@ -33,43 +33,43 @@ export function crossCheck(
   for (const service of services) {
     const path = ['services', service.name];
     const announcers = allAnnouncers.filter((v) => v.services.includes(service.name));
-    if (directorNodes.length === 0 && !resolver.incomplete('nodes'))
-      resolver.wrong(path, `service "${service.name}" has no director; add a node of kind director`, 'key');
+    if (directorNodes.length === 0 && !resolver.isIncomplete('nodes'))
+      resolver.reportError(path, `service "${service.name}" has no director; add a node of kind director`, 'key');
     if (
       announcers.length === 0 &&
       directorNodes.length > 1 &&
-      !['vrrp', 'ospf', 'bgp'].some((section) => resolver.incomplete(section))
+      !['vrrp', 'ospf', 'bgp'].some((section) => resolver.isIncomplete(section))
     ) {
-      resolver.wrong(
+      resolver.reportError(
         [...path, 'vip'],
         `no director announces VIP ${service.vip}: the lab has ${directorNodes.length} directors, but no vrrp, ospf or bgp entry lists service "${service.name}"`,
       );
     }
     const related = { message: `service "${service.name}" is declared here`, path };
     for (const { name, message } of findDirectorsWithoutLip(service, directorNodes))
-      resolver.wrong(['nodes', name], message, 'key', related);
+      resolver.reportError(['nodes', name], message, 'key', related);
     validateServiceLips(resolver, service, directorNodes);
     if (service.health?.probe.kind === 'custom' && directorNodes.every((d) => d.keepalived === undefined))
-      resolver.wrong(
+      resolver.reportError(
         [...path, 'health', 'custom'],
         'no director has a custom keepalived.conf to define these checks; add keepalived: to a director, or use another health check',
         'key',
       );
-    for (const { real: realServer, message } of splitServiceByMode(service).flatMap((part) =>
+    for (const { realServer, message } of splitServiceByMode(service).flatMap((part) =>
       findNonAdjacentServers(part, directorNodes, nodes),
     ))
-      resolver.wrong(
+      resolver.reportError(
         [...path, ...(realServer.mode === undefined ? [] : ['reals', getRealServerName(realServer)]), 'mode'],
         message,
         'value',
         related,
       );
     for (const driver of getDriversOrDefault(nodes))
-      for (const { key, real: realServer, why: reason } of [
+      for (const { key, realServer, reason } of [
         ...findUnsupportedOptions(driver, service),
-        ...driver.refuses(service, services),
+        ...driver.validateService(service, services),
       ])
-        resolver.wrong(
+        resolver.reportError(
           [...path, ...(realServer === undefined ? [] : ['reals', realServer]), key],
           reason,
           'value',
@@ -80,18 +80,18 @@ export function crossCheck(
   validateGreChecksums(resolver, services);
   validateDriverSupport(resolver, directorNodes, { nodes, services, snat, vrrp, ospf, bgp });
   if (
-    (services.length > 0 || resolver.incomplete('services')) &&
-    !resolver.incomplete('nodes') &&
+    (services.length > 0 || resolver.isIncomplete('services')) &&
+    !resolver.isIncomplete('nodes') &&
     !nodes.some((n) => n.kind === 'client')
   )
-    resolver.wrong(['nodes'], 'the lab has no client; add a node of kind client', 'key');
+    resolver.reportError(['nodes'], 'the lab has no client; add a node of kind client', 'key');
   for (const client of nodes.filter((n) => n.kind === 'client' && n.setup === undefined && n.container === undefined))
     if (
       getNodeAddresses(client).length === 0 &&
       !resolver.isDropped(`nodes.${client.name}`) &&
       !declaresAddress(resolver, client.name)
     )
-      resolver.wrong(
+      resolver.reportError(
         ['nodes', client.name],
         `client "${client.name}" has no address, so it cannot send requests`,
         'key',
@@ -112,12 +112,12 @@ function validateGreChecksums(resolver: Resolver, services: readonly Service[]):
   const greServices = services.filter((s) => s.tunnel?.kind === 'gre');
   for (const [i, service] of greServices.entries()) {
     const findSharedServer = (other: Service) =>
-      service.reals.find((realServer) => other.reals.some((o) => o.address === realServer.address));
+      service.realServers.find((realServer) => other.realServers.some((o) => o.address === realServer.address));
     const other = greServices
       .slice(0, i)
       .find((o) => o.tunnel?.checksum !== service.tunnel?.checksum && findSharedServer(o));
     if (other)
-      resolver.wrong(
+      resolver.reportError(
         ['services', service.name, 'tunnel'],
         `${findSharedServer(other)?.node} receives GRE ${other.tunnel?.checksum ? 'with' : 'without'} a checksum for service "${other.name}" and drops packets that do not match; use the same tunnel settings for both services`,
       );
@@ -127,9 +127,9 @@ function validateGreChecksums(resolver: Resolver, services: readonly Service[]):
 /** Reports each feature that a director's driver does not support, without duplicates. */
 function validateDriverSupport(resolver: Resolver, directorNodes: readonly LabNode[], parts: DriverLabView): void {
   const reported = new Set<string>();
-  for (const { path, why: reason } of directorNodes.flatMap((node) => getDriver(node).refusesOf(parts, node))) {
+  for (const { path, reason } of directorNodes.flatMap((node) => getDriver(node).validateDirector(parts, node))) {
     const key = JSON.stringify([path, reason]);
-    if (!reported.has(key)) resolver.wrong(path, reason, 'key');
+    if (!reported.has(key)) resolver.reportError(path, reason, 'key');
     reported.add(key);
   }
 }
@@ -153,10 +153,10 @@ function findDirectorsWithoutLip(
 /** Reports service LIPs that no director has, and directors that have none of the service's LIPs. */
 function validateServiceLips(resolver: Resolver, service: Service, directorNodes: readonly LabNode[]): void {
   const { name, mode, lips } = service;
-  if (lips === undefined || resolver.incomplete('nodes')) return;
+  if (lips === undefined || resolver.isIncomplete('nodes')) return;
   const path = ['services', name, 'lips'];
   if (!modes[mode].needsLips) {
-    resolver.wrong(
+    resolver.reportError(
       path,
       `${mode} does not use LIPs; only ${describeMatchingModes((m) => m.needsLips, 'and')} does`,
       'key',
@@ -169,7 +169,7 @@ function validateServiceLips(resolver: Resolver, service: Service, directorNodes
     .filter((l) => getAddressFamily(l) === family);
   const unknown = lips.filter((lip) => !known.includes(lip));
   for (const lip of unknown)
-    resolver.wrong(
+    resolver.reportError(
       [...path, lips.indexOf(lip)],
       getAddressFamily(lip) === family
         ? `${lip} is not a LIP of any director${known.length > 0 ? `; the LIPs are ${known.join(', ')}` : ''}`
@@ -180,7 +180,7 @@ function validateServiceLips(resolver: Resolver, service: Service, directorNodes
   );
   if (unknown.length === 0)
     for (const director of directorsWithoutLip)
-      resolver.wrong(
+      resolver.reportError(
         path,
         `director "${director.name}" has none of these LIPs; list at least one LIP of each director`,
         'key',
@@ -189,12 +189,12 @@ function validateServiceLips(resolver: Resolver, service: Service, directorNodes
 
 /** Finds real servers that a director cannot reach at layer 2, if the mode requires a shared segment. */
 function findNonAdjacentServers(
-  { mode, reals: realServers }: Service,
+  { mode, realServers }: Service,
   directorNodes: readonly LabNode[],
   nodes: readonly LabNode[],
-): readonly { readonly real: RealServer; readonly message: string }[] {
+): readonly { readonly realServer: RealServer; readonly message: string }[] {
   if (!modes[mode].needsSegment) return [];
-  const alternativeModes = describeMatchingModes((m) => m.wire.target === 'vip' && !m.needsSegment, 'or');
+  const alternativeModes = describeMatchingModes((m) => m.forwardingPath.target === 'vip' && !m.needsSegment, 'or');
   const getSegments = (name: string) => nodes.find((n) => n.name === name)?.interfaces.map((i) => i.segment) ?? [];
   return realServers.flatMap((realServer) =>
     directorNodes
@@ -213,7 +213,7 @@ function findNonAdjacentServers(
             ? `shares no segment with ${realServer.node} (${realServer.address}); use ${alternativeModes}, or put both on one segment`
             : `is not on the subnet of ${realServer.node} (${realServer.address}) and would send its packets to a router; give it an address on that subnet, or a route: { ${realServer.address}/${getAddressFamily(realServer.address) === 4 ? 32 : 128}: ${shared} }`;
         return {
-          real: realServer,
+          realServer,
           message: `in ${mode} mode the director rewrites only MAC addresses, but "${d.name}" ${reason}`,
         };
       }),
@@ -224,26 +224,36 @@ function findNonAdjacentServers(
 function findUnsupportedOptions(driver: Driver, service: Service): readonly UnsupportedServiceFeature[] {
   const { name, modes: supportedModes, families, schedulers, protocols } = driver;
   const requested = [
-    { key: 'mode', word: `mode ${service.mode}`, can: supportedModes.includes(service.mode), list: supportedModes },
+    {
+      key: 'mode',
+      label: `mode ${service.mode}`,
+      isSupported: supportedModes.includes(service.mode),
+      supported: supportedModes,
+    },
     {
       key: 'vip',
-      word: `IPv${getAddressFamily(service.vip)}`,
-      can: families.includes(getAddressFamily(service.vip)),
-      list: families,
+      label: `IPv${getAddressFamily(service.vip)}`,
+      isSupported: families.includes(getAddressFamily(service.vip)),
+      supported: families,
     },
     {
       key: 'scheduler',
-      word: `scheduler ${service.scheduler}`,
-      can: schedulers.includes(service.scheduler),
-      list: schedulers,
+      label: `scheduler ${service.scheduler}`,
+      isSupported: schedulers.includes(service.scheduler),
+      supported: schedulers,
     },
-    { key: 'protocol', word: service.protocol, can: protocols.includes(service.protocol), list: protocols },
+    {
+      key: 'protocol',
+      label: service.protocol,
+      isSupported: protocols.includes(service.protocol),
+      supported: protocols,
+    },
   ] as const;
   return requested
-    .filter((a) => !a.can)
-    .map(({ key, word: label, list: supported }) => ({
+    .filter((a) => !a.isSupported)
+    .map(({ key, label, supported }) => ({
       key,
-      why: `driver ${name} does not support ${label}; it supports ${supported.join(', ')}`,
+      reason: `driver ${name} does not support ${label}; it supports ${supported.join(', ')}`,
     }));
 }
 
@@ -253,11 +263,11 @@ export function reportUnusedSettings(
   nodes: readonly LabNode[],
   services: readonly Service[],
 ): void {
-  if (resolver.raw.driver !== undefined && !resolver.incomplete('nodes') && getDirectors({ nodes }).length === 0)
-    resolver.wrong(['driver'], 'driver has no effect: the lab has no director', 'key');
-  if (resolver.incomplete('services')) return;
+  if (resolver.raw.driver !== undefined && !resolver.isIncomplete('nodes') && getDirectors({ nodes }).length === 0)
+    resolver.reportError(['driver'], 'driver has no effect: the lab has no director', 'key');
+  if (resolver.isIncomplete('services')) return;
   if (resolver.raw.timeouts && services.length === 0)
-    resolver.wrong(['timeouts'], 'timeouts have no effect: the lab has no service', 'key');
+    resolver.reportError(['timeouts'], 'timeouts have no effect: the lab has no service', 'key');
   for (const node of nodes.filter((n) => n.kind === 'director' && !n.manual))
     for (const [i, lip] of node.lips.entries())
       reportUnusedLip(resolver, ['nodes', node.name, 'lips', i], lip, services);
@@ -269,10 +279,10 @@ function reportUnusedLip(resolver: Resolver, path: YamlPath, { address }: Lip, s
   );
   const suffix = `, so LIP ${address} is never used`;
   if (lipServices.length === 0)
-    resolver.wrong(
+    resolver.reportError(
       path,
       `no service uses ${describeMatchingModes((m) => m.needsLips, 'or')} over IPv${getAddressFamily(address)}${suffix}`,
     );
   else if (!lipServices.some((s) => s.lips === undefined || s.lips.includes(address)))
-    resolver.wrong(path, `every service lists other LIPs${suffix}`);
+    resolver.reportError(path, `every service lists other LIPs${suffix}`);
 }

@@ -15,7 +15,7 @@ export interface Diagnostic {
   readonly file: string;
   readonly message: string;
   /** Absent if the error concerns the entire file (missing, binary, too large). */
-  readonly place?: SourceLocation;
+  readonly location?: SourceLocation;
   /** The source line at `place`. */
   readonly source?: string;
   /** A related location, such as "first used here". */
@@ -37,19 +37,19 @@ const MAX_EXCERPT_WIDTH = 160;
 /** Formats `file:line:column message` and the underlined source line, escaped for terminal output. */
 export function formatDiagnostic(diagnostic: Diagnostic): string {
   const [file, message] = [escapeToSingleLine(diagnostic.file), escapeToSingleLine(diagnostic.message)];
-  if (!diagnostic.place) return `${file}: ${message}`;
-  const heading = `${file}:${diagnostic.place.line}:${diagnostic.place.column} ${message}`;
+  if (!diagnostic.location) return `${file}: ${message}`;
+  const heading = `${file}:${diagnostic.location.line}:${diagnostic.location.column} ${message}`;
   const related = diagnostic.related
     ? [`    ${escapeToSingleLine(diagnostic.related.message)} (line ${diagnostic.related.line})`]
     : [];
   if (diagnostic.source === undefined) return [heading, ...related].join('\n');
-  const offset = diagnostic.place.column - 1;
+  const offset = diagnostic.location.column - 1;
   const from = Math.max(0, offset - MAX_EXCERPT_WIDTH / 2);
   const to = Math.min(diagnostic.source.length, from + MAX_EXCERPT_WIDTH);
   const [before, marked, after] = [
     escapeToSingleLine(diagnostic.source.slice(from, offset)),
-    escapeToSingleLine(diagnostic.source.slice(offset, Math.min(to, offset + diagnostic.place.length))),
-    escapeToSingleLine(diagnostic.source.slice(Math.min(to, offset + diagnostic.place.length), to)),
+    escapeToSingleLine(diagnostic.source.slice(offset, Math.min(to, offset + diagnostic.location.length))),
+    escapeToSingleLine(diagnostic.source.slice(Math.min(to, offset + diagnostic.location.length), to)),
   ];
   const underline = '~'.repeat(Math.max(1, stringWidth(marked)));
   return [
@@ -66,7 +66,7 @@ const MAX_DIAGNOSTICS = 50;
 /** Collects the errors of a file. Past the limit it only counts them, which avoids computing their locations. */
 export class DiagnosticCollector {
   readonly #file: string;
-  readonly #shown: Diagnostic[] = [];
+  readonly #diagnostics: Diagnostic[] = [];
   #count = 0;
 
   constructor(file: string) {
@@ -80,21 +80,21 @@ export class DiagnosticCollector {
   /** Adds an error. The callback runs only if the error will be shown. */
   add(createDiagnostic: () => Diagnostic): void {
     this.#count++;
-    if (this.#shown.length < MAX_DIAGNOSTICS) this.#shown.push(createDiagnostic());
+    if (this.#diagnostics.length < MAX_DIAGNOSTICS) this.#diagnostics.push(createDiagnostic());
   }
 
   /** Adds the errors of another collector. */
-  take(other: DiagnosticCollector): void {
-    for (const diagnostic of other.#shown) this.add(() => diagnostic);
-    this.#count += other.#count - other.#shown.length;
+  merge(other: DiagnosticCollector): void {
+    for (const diagnostic of other.#diagnostics) this.add(() => diagnostic);
+    this.#count += other.#count - other.#diagnostics.length;
   }
 
   /** Returns the errors in file order, followed by a count of any that were omitted. */
-  all(): readonly Diagnostic[] {
-    const omitted = this.#count - this.#shown.length;
+  list(): readonly Diagnostic[] {
+    const omitted = this.#count - this.#diagnostics.length;
     const message = `${pluralize(omitted, 'more error')} not shown`;
     return [
-      ...this.#shown.sort((a, b) => (a.place?.line ?? 0) - (b.place?.line ?? 0)),
+      ...this.#diagnostics.sort((a, b) => (a.location?.line ?? 0) - (b.location?.line ?? 0)),
       ...(omitted > 0 ? [{ file: this.#file, message }] : []),
     ];
   }

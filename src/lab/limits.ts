@@ -18,7 +18,7 @@ export const LAB_FILE_LIMITS = {
 
 /** An exceeded limit, and the offset at which a file exceeds it. */
 export interface LimitViolation {
-  readonly at: number;
+  readonly offset: number;
   readonly message: string;
 }
 
@@ -47,16 +47,13 @@ export function findLimitViolation(text: string): LimitViolation | undefined {
       if (collection.items.length > entries) entries = collection.items.length;
     }
     if (tokens > LAB_FILE_LIMITS.tokens)
-      return { at: offset, message: describeExceededLimit('YAML tokens', LAB_FILE_LIMITS.tokens) };
+      return { offset, message: describeExceededLimit('YAML tokens', LAB_FILE_LIMITS.tokens) };
     if (aliases > LAB_FILE_LIMITS.aliases)
-      return { at: offset, message: describeExceededLimit('aliases', LAB_FILE_LIMITS.aliases) };
+      return { offset, message: describeExceededLimit('aliases', LAB_FILE_LIMITS.aliases) };
     if (depth > LAB_FILE_LIMITS.depth)
-      return {
-        at: offset,
-        message: describeExceededLimit('levels of nested mappings and lists', LAB_FILE_LIMITS.depth),
-      };
+      return { offset, message: describeExceededLimit('levels of nested mappings and lists', LAB_FILE_LIMITS.depth) };
     if (entries > LAB_FILE_LIMITS.entries)
-      return { at: offset, message: describeExceededLimit('entries in one mapping or list', LAB_FILE_LIMITS.entries) };
+      return { offset, message: describeExceededLimit('entries in one mapping or list', LAB_FILE_LIMITS.entries) };
   }
   return undefined;
 }

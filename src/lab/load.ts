@@ -77,10 +77,10 @@ function reportIssue(source: LabSource, issue: Issue, diagnostics: DiagnosticCol
   const path = issue.path as YamlPath;
   const value = getValueAt(source.value, path);
   const addError = (errorPath: YamlPath, message: () => string, target: 'key' | 'value') =>
-    diagnostics.add(() => source.at(errorPath, message(), target));
+    diagnostics.add(() => source.createDiagnostic(errorPath, message(), target));
   if (issue.code === 'unrecognized_keys') {
     const known = getKnownKeys(labFileSchema, path);
-    const keys = path.length > 0 ? issue.keys : issue.keys.filter((key) => !source.unread.has(`${key}.`));
+    const keys = path.length > 0 ? issue.keys : issue.keys.filter((key) => !source.unparsedPaths.has(`${key}.`));
     for (const key of keys)
       addError(
         [...path, key],
@@ -125,7 +125,7 @@ export interface SchemaResult {
 /** Validates a parsed file against the schema. Adds all errors to `diagnostics` and returns the valid remainder. */
 export function validateSchema(source: LabSource, diagnostics: DiagnosticCollector): SchemaResult {
   const parsed = labFileSchema.safeParse(source.value);
-  if (parsed.success && source.unread.size === 0) {
+  if (parsed.success && source.unparsedPaths.size === 0) {
     reportUnknownNodeKeys(source, parsed.data.segments, diagnostics);
     return { raw: stripPrototypes(parsed.data), dropped: new Set() };
   }
@@ -135,7 +135,7 @@ export function validateSchema(source: LabSource, diagnostics: DiagnosticCollect
   for (const issue of issues) reportIssue(source, issue, diagnostics);
   reportUnknownNodeKeys(source, getValueAt(source.value, ['segments']), diagnostics);
   // Addresses cannot be validated unless all segments are known.
-  if (source.unread.has('segments.')) return { raw: undefined, dropped: new Set() };
+  if (source.unparsedPaths.has('segments.')) return { raw: undefined, dropped: new Set() };
   const { value, dropped } = removeInvalidEntries(source.value, issues, getUnparsedPaths(source));
   if ([...dropped].some((entry) => entry.startsWith('segments.'))) return { raw: undefined, dropped };
   const reparsed = labFileSchema.safeParse(value);
@@ -157,11 +157,11 @@ function isUnparsed(source: LabSource, [section, entry, key]: YamlPath): boolean
   if (section === undefined) return false;
   if (getValueAt(source.value, [section]) === undefined) return unparsedPaths.has(`${section}.`);
   if (entry === undefined) return unparsedPaths.has(`${section}.`);
-  return unparsedPaths.has(`${section}.${entry}`) && !source.read.has(`${section}.${entry}.${key}`);
+  return unparsedPaths.has(`${section}.${entry}`) && !source.keysBeforeError.has(`${section}.${entry}.${key}`);
 }
 
 /** Returns the paths that could not be parsed. Includes missing sections, which a syntax error may have swallowed. */
-function getUnparsedPaths({ unread: unparsedPaths, value }: LabSource): ReadonlySet<string> {
+function getUnparsedPaths({ unparsedPaths, value }: LabSource): ReadonlySet<string> {
   if (unparsedPaths.size === 0) return unparsedPaths;
   const missing = Object.keys(labFileSchema.shape).filter((section) => getValueAt(value, [section]) === undefined);
   return new Set([...unparsedPaths, ...missing.map((section) => `${section}.`)]);
@@ -222,13 +222,13 @@ function reportUnknownNodeKeys(source: LabSource, segments: unknown, diagnostics
   const names = segments !== null && typeof segments === 'object' ? Object.keys(segments) : [];
   const known = new Set([...names, ...NODE_KEYS]);
   const nodes = getValueAt(source.value, ['nodes']);
-  if (segments === undefined || source.unread.has('segments.')) return; // any key may be a segment
+  if (segments === undefined || source.unparsedPaths.has('segments.')) return; // any key may be a segment
   if (nodes === null || typeof nodes !== 'object') return;
   for (const [node, value] of Object.entries(nodes) as [string, unknown][]) {
     const keys = value !== null && typeof value === 'object' && !Array.isArray(value) ? Object.keys(value) : [];
     for (const key of keys.filter((k) => !known.has(k) && !isUnparsed(source, ['nodes', node, k])))
       diagnostics.add(() =>
-        source.at(
+        source.createDiagnostic(
           ['nodes', node, key],
           `"${key}" is neither a segment name nor a valid node key${didYouMean(key, known)}`,
           'key',

@@ -4,18 +4,18 @@ import { parseAddress } from '../net/cidr.ts';
 
 /** Allocates unique MAC addresses within a lab. */
 export class MacAllocator {
-  readonly #given = new Set<string>();
+  readonly #allocated = new Set<string>();
 
   /**
    * Allocates a MAC address. Where possible it is 02:00 (02:06 for IPv6) plus the last four bytes of the first IP
    * address, so 192.168.100.11 gets 02:00:c0:a8:64:0b. With no IP address, or on a collision, it is derived from
    * `seed`, which must be unique among the lab's interfaces and devices.
    */
-  give(addresses: readonly HostAddress[], seed: string): string {
+  allocate(addresses: readonly HostAddress[], seed: string): string {
     let mac = deriveFromAddress(addresses[0]);
-    for (let i = 0; mac === undefined || this.#given.has(mac); i++)
+    for (let i = 0; mac === undefined || this.#allocated.has(mac); i++)
       mac = deriveFromSeed(i === 0 ? seed : `${seed}#${i}`);
-    this.#given.add(mac);
+    this.#allocated.add(mac);
     return mac;
   }
 }

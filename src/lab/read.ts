@@ -33,7 +33,7 @@ export function findLabFile(argument: string): string {
   throw new Failure('no-such-lab', {
     name: argument,
     labs: listLabNames(),
-    ...(isFile(join(argument, 'lab.yaml')) ? { here: `./${argument}` } : {}),
+    ...(isFile(join(argument, 'lab.yaml')) ? { localPath: `./${argument}` } : {}),
   });
 }
 
@@ -74,13 +74,13 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
   const rootDir = options.allowOutside ? undefined : folder;
   const content = options.bytes
     ? ok({ bytes: options.bytes })
-    : readFileSafely(file, { within: rootDir, most: LAB_FILE_LIMITS.bytes });
+    : readFileSafely(file, { rootDir, maxBytes: LAB_FILE_LIMITS.bytes });
   if (!content.ok) return fail([{ file: displayPath, message: `the lab file ${content.error}` }]);
   const source = parseLabSource(displayPath, content.value.bytes);
   if (!source.ok) return source;
   let remainingBytes = MAX_TOTAL_USER_FILE_BYTES;
   const readReferencedFile = (path: string): Result<FileContent, string> => {
-    const result = readFileSafely(resolvePath(folder, path), { within: rootDir, most: MAX_USER_FILE_BYTES });
+    const result = readFileSafely(resolvePath(folder, path), { rootDir, maxBytes: MAX_USER_FILE_BYTES });
     if (!result.ok) return result;
     remainingBytes -= result.value.bytes.length;
     return remainingBytes < 0

@@ -22,22 +22,22 @@ export function validateAssignableAddress(
   explicitSubnet?: Subnet,
 ): void {
   const kind = describeSpecialAddress(address);
-  const labSubnet = resolver.subnetOf(address);
+  const labSubnet = resolver.findSubnet(address);
   const reservedInLab = labSubnet && describeReservedAddress(labSubnet.subnet, address);
   const reservedInExplicit = explicitSubnet && describeReservedAddress(explicitSubnet, address);
-  if (kind !== undefined) resolver.wrong(path, `${address.text} is ${kind} and cannot be assigned to a node`);
+  if (kind !== undefined) resolver.reportError(path, `${address.text} is ${kind} and cannot be assigned to a node`);
   else if (reservedInLab !== undefined)
-    resolver.wrong(
+    resolver.reportError(
       path,
       `${address.text} is ${reservedInLab} of segment "${labSubnet?.segment}" and cannot be assigned to a node`,
     );
   else if (reservedInExplicit !== undefined)
-    resolver.wrong(
+    resolver.reportError(
       path,
       `${address.text} is ${reservedInExplicit} of its /${explicitSubnet?.prefix} subnet and cannot be assigned to a node`,
     );
   if (explicitSubnet?.prefix === 0)
-    resolver.wrong(path, 'a prefix length of 0 makes every address on-link; use the prefix length of the subnet');
+    resolver.reportError(path, 'a prefix length of 0 makes every address on-link; use the prefix length of the subnet');
 }
 
 /** Resolves an address on a segment: inside one of its subnets, valid for a host, and not used by another node. */
@@ -53,15 +53,15 @@ export function resolveSegmentAddress(
   if (!address) return undefined;
   const subnets = resolver.segments.get(segment) ?? [];
   const subnet = subnets.find((s) => subnetContains(s, address));
-  resolver.claim(address, path, usage);
+  resolver.claimAddress(address, path, usage);
   validateAssignableAddress(resolver, address, path, cidr);
   if (!subnet && subnets.length > 0) {
     const known = subnets.map((s) => `${s.address.text}/${s.prefix}`).join(', ');
-    resolver.wrong(path, `${text} is outside segment "${segment}" (${known})`);
+    resolver.reportError(path, `${text} is outside segment "${segment}" (${known})`);
   }
   if (!subnet && !cidr) {
     if (subnets.length === 0)
-      resolver.wrong(path, `segment "${segment}" has no subnet; add a prefix length, such as ${text}/24`);
+      resolver.reportError(path, `segment "${segment}" has no subnet; add a prefix length, such as ${text}/24`);
     return undefined;
   }
   return { address: address.text, prefix: cidr?.prefix ?? subnet?.prefix ?? 0 };
@@ -77,12 +77,12 @@ export function resolveDeviceAddress(
   const cidr = parseSubnet(text);
   const address = cidr?.address ?? parseAddress(text);
   if (!address) return undefined;
-  resolver.claim(address, path, usage);
+  resolver.claimAddress(address, path, usage);
   validateAssignableAddress(resolver, address, path, cidr);
-  const prefix = cidr?.prefix ?? resolver.subnetOf(address)?.subnet.prefix;
+  const prefix = cidr?.prefix ?? resolver.findSubnet(address)?.subnet.prefix;
   if (prefix === undefined) {
-    if (!resolver.incomplete('segments'))
-      resolver.wrong(path, `${text} is not in any subnet of the lab; add a prefix length, such as ${text}/24`);
+    if (!resolver.isIncomplete('segments'))
+      resolver.reportError(path, `${text} is not in any subnet of the lab; add a prefix length, such as ${text}/24`);
     return undefined;
   }
   return { address: address.text, prefix };

@@ -18,9 +18,9 @@ export function toServedProtocol<P extends string>(app: App, protocol: P): Serve
 
 /** The app that each health check type expects on the real server's port. */
 const HEALTH_CHECK_APPS = [
-  { check: 'ssl', app: 'https', not: 'http', says: 'TLS' },
-  { check: 'dns', app: 'dns', not: 'http', says: 'DNS' },
-  { check: 'http', app: 'http', not: 'https', says: 'plain HTTP' },
+  { check: 'ssl', app: 'https', incompatibleApp: 'http', protocolName: 'TLS' },
+  { check: 'dns', app: 'dns', incompatibleApp: 'http', protocolName: 'DNS' },
+  { check: 'http', app: 'http', incompatibleApp: 'https', protocolName: 'plain HTTP' },
 ] as const;
 
 /**
@@ -79,25 +79,28 @@ export function validateApp(
   const path = ['services', name, 'app'];
   const { transports, oneWay } = getServiceApp({ app: raw.app, protocol });
   if (!transports.includes(protocol)) {
-    resolver.wrong(path, `${raw.app} needs ${transports[0].toUpperCase()}; the service is ${protocol.toUpperCase()}`);
+    resolver.reportError(
+      path,
+      `${raw.app} needs ${transports[0].toUpperCase()}; the service is ${protocol.toUpperCase()}`,
+    );
     return;
   }
   for (const { name: node } of nodes.filter(
     (n) => oneWay && n.kind === 'director' && includesRealServerNode(raw.reals, n.name),
   ))
-    resolver.wrong(
+    resolver.reportError(
       ['services', name, 'reals', node],
       `"${node}" is a director: locally delivered packets cannot be captured, and ${raw.app} sends no response; use another real server`,
       'key',
     );
   const { app, health } = raw;
   const conflict = HEALTH_CHECK_APPS.find(
-    (c) => c.not === app && health?.[c.check] !== undefined && health.port === undefined,
+    (c) => c.incompatibleApp === app && health?.[c.check] !== undefined && health.port === undefined,
   );
   if (conflict)
-    resolver.wrong(
+    resolver.reportError(
       path,
-      `the ${conflict.check} health check uses ${conflict.says}, but the real servers of "${name}" serve ${app} on that port; use app: ${conflict.app}, or set a separate port for the check`,
+      `the ${conflict.check} health check uses ${conflict.protocolName}, but the real servers of "${name}" serve ${app} on that port; use app: ${conflict.app}, or set a separate port for the check`,
       'value',
       { message: `${conflict.check} is set here`, path: ['services', name, 'health', conflict.check] },
     );

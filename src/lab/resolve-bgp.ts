@@ -33,7 +33,7 @@ export function resolveBgp(
   const keepaliveMs =
     raw.keepalive === undefined ? Math.max(1000, 1000 * Math.floor(holdTimeMs / 3000)) : durationToMs(raw.keepalive);
   if (keepaliveMs * 3 > holdTimeMs)
-    resolver.wrong(
+    resolver.reportError(
       [...path, raw.keepalive === undefined ? 'hold' : 'keepalive'],
       `the hold time must be at least three keepalive intervals (RFC 4271 §4.4); it is ${holdTimeMs / 1000} s`,
     );
@@ -42,7 +42,7 @@ export function resolveBgp(
   for (const node of nodes.filter((n) => [...peers.members, ...peers.routers].includes(n.name)))
     for (const iface of node.interfaces.filter((i) => raw.on.includes(i.segment)))
       if (!iface.addresses.some((a) => getAddressFamily(a.address) === family))
-        resolver.wrong(
+        resolver.reportError(
           [...path, 'on', raw.on.indexOf(iface.segment)],
           `"${node.name}" has no IPv${family} address on "${iface.segment}"; the BGP session needs one because the VIPs are IPv${family}`,
         );
@@ -52,8 +52,8 @@ export function resolveBgp(
     segments: raw.on,
     as: raw.as,
     peer: raw.peer ?? raw.as,
-    keepalive: keepaliveMs,
-    hold: holdTimeMs,
+    keepaliveMs,
+    holdTimeMs,
     ...peers,
     services: resolveAnnouncedServices(raw, services),
     ...resolveBfd(raw),
@@ -66,7 +66,7 @@ function reportDomainConflicts(resolver: Resolver, name: string, raw: RawBgp, pa
   reportSharedSegments(resolver, raw, others, path);
   for (const [other, { as, peer }] of others)
     if (as !== raw.as || (peer ?? as) !== (raw.peer ?? raw.as))
-      resolver.wrong(
+      resolver.reportError(
         [...path, 'as'],
         `domain "${other}" uses different AS numbers; a node must use the same AS in all domains`,
       );

@@ -27,12 +27,12 @@ export function resolveBuilds(resolver: Resolver, find: BuildLocator = ok): Cust
     if (name === undefined || (path[0] === 'builds' && PROGRAM_VERSION_PATTERN.test(name))) return name;
     const result = find(name, kind);
     if (result.ok) return result.value;
-    resolver.wrong([...path], `"${name}" ${result.error}`);
+    resolver.reportError([...path], `"${name}" ${result.error}`);
     return undefined;
   };
   const version = typeof kernel === 'object' ? String(kernel.qemu) : undefined;
   if (version !== undefined && KERNEL_VERSION_PATTERN.test(version) && !STOCK_KERNELS.includes(version))
-    resolver.wrong(
+    resolver.reportError(
       ['kernel', CUSTOMIZABLE_KERNEL],
       `no known Debian release ships kernel ${version}; expected ${STOCK_KERNELS.join(', ')}, or a folder`,
     );

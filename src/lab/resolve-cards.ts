@@ -14,7 +14,7 @@ interface InterfaceSpec {
   readonly segment: string;
   readonly value: unknown;
   readonly path: YamlPath;
-  readonly named: { readonly name: string; readonly path: YamlPath } | undefined;
+  readonly customName: { readonly name: string; readonly path: YamlPath } | undefined;
   /** The MTU set explicitly on the interface. */
   readonly mtu?: number | undefined;
 }
@@ -31,7 +31,7 @@ export function resolveInterfaces(
 ): Interface[] {
   const specs = collectInterfaceSpecs(resolver, node, raw);
   validateNames(resolver, node, specs, getDefaultName);
-  return specs.map(({ segment, value, path, named: customName, mtu }, i) => {
+  return specs.map(({ segment, value, path, customName, mtu }, i) => {
     const texts = value === 'none' ? [] : ([value].flat() as string[]);
     const addresses = texts.flatMap((text, n) => {
       const addressPath = Array.isArray(value) ? [...path, n] : path;
@@ -42,7 +42,7 @@ export function resolveInterfaces(
       name: customName?.name ?? getDefaultName(i),
       segment,
       addresses,
-      mac: resolver.macs.give(addresses, `${node}/${toEthName(i)}`),
+      mac: resolver.macs.allocate(addresses, `${node}/${toEthName(i)}`),
       ...(resolvedMtu === undefined ? {} : { mtu: resolvedMtu }),
     };
   });
@@ -58,11 +58,11 @@ function collectInterfaceSpecs(resolver: Resolver, node: string, raw: RawNode): 
     if (NODE_KEYS.includes(segment) || raw[segment] === undefined) continue;
     const name = raw.interface_names?.[segment];
     const customName = name === undefined ? undefined : { name, path: ['nodes', node, 'interface_names', segment] };
-    specs.push({ segment, value: raw[segment], path: ['nodes', node, segment], named: customName });
+    specs.push({ segment, value: raw[segment], path: ['nodes', node, segment], customName });
   }
   for (const [segment] of Object.entries(raw.interface_names ?? {}))
     if (!specs.some((w) => w.segment === segment) && !resolver.isDropped(`segments.${segment}`))
-      resolver.wrong(
+      resolver.reportError(
         ['nodes', node, 'interface_names', segment],
         resolver.segments.has(segment)
           ? `"${node}" has no interface on segment "${segment}"; add ${segment}: ADDRESS to the node`
@@ -77,11 +77,11 @@ function collectInterfaceSpecs(resolver: Resolver, node: string, raw: RawNode): 
         segment: iface.on,
         value: iface.address ?? 'none',
         path: [...path, 'address'],
-        named: customName,
+        customName,
         mtu: iface.mtu,
       });
     else if (!resolver.isDropped(`segments.${iface.on}`))
-      resolver.wrong(
+      resolver.reportError(
         [...path, 'on'],
         `there is no segment "${iface.on}"${didYouMean(iface.on, resolver.segments.keys())}`,
       );
@@ -96,21 +96,22 @@ function validateNames(
   specs: readonly InterfaceSpec[],
   getDefaultName: typeof toEthName,
 ): void {
-  for (const [i, { segment, named: customName }] of specs.entries()) {
+  for (const [i, { segment, customName }] of specs.entries()) {
     if (!customName) continue;
     const { name, path } = customName;
     const reservedReason = getInterfaceNameConflict(name);
-    const duplicateIndex = specs.findIndex((w, n) => n !== i && (w.named?.name ?? getDefaultName(n)) === name);
+    const duplicateIndex = specs.findIndex((w, n) => n !== i && (w.customName?.name ?? getDefaultName(n)) === name);
     const other = specs[duplicateIndex];
-    if (reservedReason !== undefined) resolver.wrong(path, `an interface cannot be named "${name}": ${reservedReason}`);
-    else if (other?.named && duplicateIndex < i)
-      resolver.wrong(path, `"${node}" already has an interface "${name}" on segment "${other.segment}"`);
-    else if (other && !other.named)
-      resolver.wrong(
+    if (reservedReason !== undefined)
+      resolver.reportError(path, `an interface cannot be named "${name}": ${reservedReason}`);
+    else if (other?.customName && duplicateIndex < i)
+      resolver.reportError(path, `"${node}" already has an interface "${name}" on segment "${other.segment}"`);
+    else if (other && !other.customName)
+      resolver.reportError(
         path,
         `"${name}" is the default name of the interface on segment "${other.segment}"; rename that interface too`,
       );
     else if (segment !== name && specs.some((w) => w.segment === name))
-      resolver.wrong(path, `"${name}" is also a segment that "${node}" is on; choose another name`);
+      resolver.reportError(path, `"${name}" is also a segment that "${node}" is on; choose another name`);
   }
 }

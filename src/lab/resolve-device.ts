@@ -23,11 +23,11 @@ export function resolveDevices(
     const path = ['nodes', node, 'devices', name];
     const reservedReason = getDeviceNameConflict(name);
     if (reservedReason !== undefined)
-      resolver.wrong(path, `a device cannot be named "${name}": ${reservedReason}`, 'key');
+      resolver.reportError(path, `a device cannot be named "${name}": ${reservedReason}`, 'key');
     if (interfaces.some((i) => i.name === name) && reservedReason === undefined)
-      resolver.wrong(path, `"${node}" already has an interface named "${name}"; choose another name`, 'key');
+      resolver.reportError(path, `"${node}" already has an interface named "${name}"; choose another name`, 'key');
     if (interfaces.some((i) => i.segment === name))
-      resolver.wrong(
+      resolver.reportError(
         path,
         `"${name}" is already the name of a segment that "${node}" is on; choose another name`,
         'key',
@@ -40,18 +40,18 @@ export function resolveDevices(
       const link =
         interfaces.find((i) => i.segment === lowerName) ??
         [...interfaces, ...resolved].find((l) => l.name === lowerName);
-      if (!link && !resolver.incomplete('segments'))
-        resolver.wrong(
+      if (!link && !resolver.isIncomplete('segments'))
+        resolver.reportError(
           [...path, 'over'],
           `node "${node}" has no interface on segment "${lowerName}" and no earlier device with that name`,
         );
       return link ?? [];
     });
-    const result = buildDevice(resolver, node, { name, raw: device, below: over, addresses });
-    if (typeof result === 'string') resolver.wrong(path, result, 'key');
+    const result = buildDevice(resolver, node, { name, raw: device, lowerLinks: over, addresses });
+    if (typeof result === 'string') resolver.reportError(path, result, 'key');
     else {
       validateStacking(resolver, result, over, resolved, path);
-      const mtu = resolveDeviceMtu(resolver, result, { raw: device.mtu, below: over }, path);
+      const mtu = resolveDeviceMtu(resolver, result, { raw: device.mtu, lowerLinks: over }, path);
       resolved.push(mtu === undefined ? result : { ...result, mtu });
     }
   }
@@ -62,7 +62,7 @@ export function resolveDevices(
 interface DeviceSpec {
   readonly name: string;
   readonly raw: RawDevice;
-  readonly below: readonly Link[];
+  readonly lowerLinks: readonly Link[];
   readonly addresses: readonly HostAddress[];
 }
 
@@ -70,10 +70,10 @@ interface DeviceSpec {
 function buildDevice(
   resolver: Resolver,
   node: string,
-  { name, raw, below: lowerLinks, addresses }: DeviceSpec,
+  { name, raw, lowerLinks, addresses }: DeviceSpec,
 ): Device | string {
   const base = { name, addresses };
-  const allocateMac = () => resolver.macs.give(addresses, `${node}/${name}`);
+  const allocateMac = () => resolver.macs.allocate(addresses, `${node}/${name}`);
   const over = lowerLinks.map((l) => l.name);
   const [first] = lowerLinks;
   if (raw.bond !== undefined)
@@ -103,11 +103,11 @@ function validateTunnelEndpoints(
   for (const end of ['local', 'remote'] as const) {
     const address = parseAddress(endpoints[end]);
     if (address?.family === 6)
-      resolver.wrong([...path, end], 'GRE and IP-in-IP tunnels need IPv4 addresses at both ends');
+      resolver.reportError([...path, end], 'GRE and IP-in-IP tunnels need IPv4 addresses at both ends');
     else if (address) validateAssignableAddress(resolver, address, [...path, end]);
   }
   if (endpoints.local === endpoints.remote)
-    resolver.wrong([...path, 'remote'], `${endpoints.remote} is the local endpoint; specify the remote one`);
+    resolver.reportError([...path, 'remote'], `${endpoints.remote} is the local endpoint; specify the remote one`);
 }
 
 /** Reports combinations of devices that the kernel rejects, or that would not work. */
@@ -125,32 +125,37 @@ function validateStacking(
       (d) => d.kind === device.kind && d.local === device.local && d.remote === device.remote,
     );
     if (duplicate)
-      resolver.wrong(path, `tunnel "${duplicate.name}" (${device.kind}) already connects the same addresses`, 'key');
+      resolver.reportError(
+        path,
+        `tunnel "${duplicate.name}" (${device.kind}) already connects the same addresses`,
+        'key',
+      );
     return;
   }
   for (const link of lowerLinks) {
     const isTunnel = 'kind' in link && (link.kind === 'gre' || link.kind === 'ipip');
     if (isTunnel)
-      resolver.wrong(
+      resolver.reportError(
         overPath,
         `"${link.name}" is a tunnel, which carries IP packets; a ${device.kind} needs Ethernet frames`,
       );
     const master = resolved.find((d) => (d.kind === 'bond' || d.kind === 'bridge') && d.over.includes(link.name));
-    if (master) resolver.wrong(overPath, `${describeLink(link)} is already part of ${master.kind} "${master.name}"`);
+    if (master)
+      resolver.reportError(overPath, `${describeLink(link)} is already part of ${master.kind} "${master.name}"`);
   }
   if (device.kind === 'vlan') {
     const duplicate = resolved.find((d) => d.kind === 'vlan' && d.id === device.id && d.over[0] === device.over[0]);
     if (duplicate)
-      resolver.wrong([...path, 'vlan'], `"${duplicate.name}" is already VLAN ${device.id} on ${device.over[0]}`);
+      resolver.reportError([...path, 'vlan'], `"${duplicate.name}" is already VLAN ${device.id} on ${device.over[0]}`);
     return;
   }
   for (const [i, link] of lowerLinks.entries()) {
-    if (lowerLinks.indexOf(link) !== i) resolver.wrong(overPath, `${describeLink(link)} is listed twice`);
+    if (lowerLinks.indexOf(link) !== i) resolver.reportError(overPath, `${describeLink(link)} is listed twice`);
     if ('kind' in link && link.kind === 'bridge' && device.kind === 'bridge')
-      resolver.wrong(overPath, `"${link.name}" is a bridge; a bridge cannot be part of another bridge`);
+      resolver.reportError(overPath, `"${link.name}" is a bridge; a bridge cannot be part of another bridge`);
     const [assigned] = link.addresses;
     if (assigned)
-      resolver.wrong(
+      resolver.reportError(
         overPath,
         `${describeLink(link)} has the address ${assigned.address}, which does not work while it is part of ${device.kind} "${name}"; move the address to "${name}"`,
       );

@@ -26,20 +26,20 @@ export function validateDomainReferences(
 ): void {
   for (const [i, segment] of raw.on.entries()) {
     if (!resolver.segments.has(segment) && !resolver.isDropped(`segments.${segment}`))
-      resolver.wrong(
+      resolver.reportError(
         [...path, 'on', i],
         `there is no segment "${segment}"${didYouMean(segment, resolver.segments.keys())}`,
       );
-    if (raw.on.indexOf(segment) !== i) resolver.wrong([...path, 'on', i], `segment "${segment}" is listed twice`);
+    if (raw.on.indexOf(segment) !== i) resolver.reportError([...path, 'on', i], `segment "${segment}" is listed twice`);
   }
   const names = services.map((s) => s.name);
   const family = getDomainFamily(raw, services);
   for (const [i, name] of raw.addresses.entries()) {
     const service = services.find((s) => s.name === name);
     if (!service && !resolver.isDropped(`services.${name}`))
-      resolver.wrong([...path, 'addresses', i], `there is no service "${name}"${didYouMean(name, names)}`);
+      resolver.reportError([...path, 'addresses', i], `there is no service "${name}"${didYouMean(name, names)}`);
     if (service && getAddressFamily(service.vip) !== family)
-      resolver.wrong(
+      resolver.reportError(
         [...path, 'addresses', i],
         `VIP ${service.vip} is IPv${getAddressFamily(service.vip)}, but the preceding VIPs are IPv${family}; use one domain per address family`,
       );
@@ -55,7 +55,7 @@ export function resolveAnnouncedServices({ addresses }: RawDomain, services: rea
 
 /** Resolves a domain's BFD settings, if any. */
 export function resolveBfd({ bfd }: RawDomain): { readonly bfd?: Bfd } {
-  return bfd ? { bfd: { every: durationToMs(bfd.interval ?? '300ms'), misses: bfd.multiplier ?? 3 } } : {};
+  return bfd ? { bfd: { intervalMs: durationToMs(bfd.interval ?? '300ms'), misses: bfd.multiplier ?? 3 } } : {};
 }
 
 /** Returns the domains declared before `name` in a section. */
@@ -86,7 +86,7 @@ export function reportSharedSegments(
     const other = others.find(
       ([, o]) => o.on.includes(segment) && isIpv6Domain(resolver, o) === isIpv6Domain(resolver, raw),
     );
-    if (other) resolver.wrong([...path, 'on', i], `segment "${segment}" already belongs to domain "${other[0]}"`);
+    if (other) resolver.reportError([...path, 'on', i], `segment "${segment}" already belongs to domain "${other[0]}"`);
   }
 }
 
@@ -100,9 +100,9 @@ export function resolveDomainPeers(
   const findAttached = (kind: LabNode['kind']) =>
     nodes.filter((n) => n.kind === kind && n.interfaces.some((i) => raw.on.includes(i.segment))).map((n) => n.name);
   const [members, routers] = [findAttached('director'), findAttached('switch')];
-  if (!resolver.incomplete('nodes') && members.length === 0)
-    resolver.wrong([...path, 'on'], 'no director is on these segments');
-  if (!resolver.incomplete('nodes') && routers.length === 0)
-    resolver.wrong([...path, 'on'], 'no router is on these segments; add a node of kind switch to them');
+  if (!resolver.isIncomplete('nodes') && members.length === 0)
+    resolver.reportError([...path, 'on'], 'no director is on these segments');
+  if (!resolver.isIncomplete('nodes') && routers.length === 0)
+    resolver.reportError([...path, 'on'], 'no router is on these segments; add a node of kind switch to them');
   return { members, routers };
 }

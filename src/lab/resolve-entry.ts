@@ -23,22 +23,22 @@ export function resolveMultiPortEntry(
   const path = ['services', name];
   if (raw.port !== 0) return raw.mark === undefined ? undefined : { kind: 'mark', mark: raw.mark };
   if (raw.mark !== undefined)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'mark'],
       'a firewall mark cannot be combined with port 0; define one service with this mark for each port',
     );
   if (raw.persistence === undefined)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'port'],
       'port 0 matches every port of the VIP, which IPVS allows only with persistence; add persistence: 60s, or specify a port',
     );
   for (const [key, realServer] of Object.entries(raw.reals))
     if (parseRealServerKey(key).port !== undefined || (typeof realServer !== 'number' && realServer.port !== undefined))
-      resolver.wrong(
+      resolver.reportError(
         [...path, 'reals', key],
         "with port 0, packets keep their destination port; remove the real server's port",
       );
-  return { kind: 'ports', asked: chooseRequestPorts(resolver, name, raw, nodes) };
+  return { kind: 'ports', requestPorts: chooseRequestPorts(resolver, name, raw, nodes) };
 }
 
 /**
@@ -60,22 +60,22 @@ function chooseRequestPorts(
     .filter(([, s]) => parseAddress(s.vip)?.text === parseAddress(raw.vip)?.text && (s.protocol ?? 'tcp') === protocol)
     .map(([, s]) => s.port);
   const servedPortLists = realServers
-    .map((n) => n.serve.filter((s) => s.protocol === app.word).map((s) => s.port))
+    .map((n) => n.serve.filter((s) => s.protocol === app.portKind).map((s) => s.port))
     .filter((ports) => ports.length > 0);
   if (servedPortLists.length > 0) {
     const common = (servedPortLists[0] ?? []).filter(
       (p) => servedPortLists.every((ports) => ports.includes(p)) && !otherVipPorts.includes(p),
     );
     if (common.length === 0)
-      resolver.wrong(
+      resolver.reportError(
         [...path, 'reals'],
-        `clients have no port to connect to: no ${app.word} port is both served by all real servers and unused by other services on ${raw.vip}`,
+        `clients have no port to connect to: no ${app.portKind} port is both served by all real servers and unused by other services on ${raw.vip}`,
         'key',
       );
     return common.length > 0 ? common : CANDIDATE_PORTS.slice(0, 1);
   }
-  if (app.program === undefined || app.bounds.some((b) => 'alone' in b))
-    resolver.wrong(
+  if (app.program === undefined || app.portLimits.some((b) => 'alone' in b))
+    resolver.reportError(
       [...path, raw.app === undefined ? 'port' : 'app'],
       `port 0 is tested on several ports, but ${raw.app} cannot listen on more than one; use http, or specify a port`,
     );
@@ -105,15 +105,15 @@ export function resolveTablePort(
     entry,
     port,
   }: { readonly raw: RawService; readonly entry: MultiPortEntry | undefined; readonly port: number | undefined },
-): Pick<RealServer, 'listed'> {
+): Pick<RealServer, 'tablePort'> {
   if (entry === undefined) return {};
-  if (entry.kind === 'ports' || port === undefined) return { listed: 0 };
+  if (entry.kind === 'ports' || port === undefined) return { tablePort: 0 };
   if (port !== raw.port && raw.persistence !== undefined)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'port'],
       `with both a mark and persistence, IPVS does not rewrite the destination port (${raw.port}); remove one of them`,
     );
-  return { listed: raw.persistence === undefined ? port : 0 };
+  return { tablePort: raw.persistence === undefined ? port : 0 };
 }
 
 /** Reports one-packet scheduling where it has no effect, or where no reply could come back. */
@@ -121,16 +121,19 @@ export function validateOnePacketScheduling(resolver: Resolver, name: string, ra
   if (!raw.ops) return;
   const path = ['services', name, 'ops'];
   if ((raw.protocol ?? 'tcp') !== 'udp')
-    resolver.wrong(path, `one-packet scheduling applies only to UDP, but service "${name}" is TCP; add protocol: udp`);
+    resolver.reportError(
+      path,
+      `one-packet scheduling applies only to UDP, but service "${name}" is TCP; add protocol: udp`,
+    );
   const usedModes = Object.values(raw.reals).map((realServer) =>
     typeof realServer === 'number' ? raw.mode : (realServer.mode ?? raw.mode),
   );
-  const mode = usedModes.find((m) => modes[m].wire.reply === 'director');
+  const mode = usedModes.find((m) => modes[m].forwardingPath.replySender === 'director');
   const sendsReplies = !getServiceApp({ app: raw.app ?? 'http', protocol: 'udp' }).oneWay;
   if (mode !== undefined && sendsReplies)
-    resolver.wrong(
+    resolver.reportError(
       path,
-      `one-packet scheduling keeps no connection entry, which ${mode} needs to translate replies; use ${describeMatchingModes((m) => m.wire.reply === 'others', 'or')}`,
+      `one-packet scheduling keeps no connection entry, which ${mode} needs to translate replies; use ${describeMatchingModes((m) => m.forwardingPath.replySender === 'others', 'or')}`,
     );
 }
 
@@ -149,7 +152,7 @@ const SHARED_MARK_KEYS = [
 
 /** Serializes the settings that end up in the table entry, for comparison. */
 function serializeSharedSettings(service: Service): Readonly<Record<(typeof SHARED_MARK_KEYS)[number], string>> {
-  const { mode, scheduler, hashesPort, persistence, ops, reals: realServers, health, quorum, sorry } = service;
+  const { mode, scheduler, hashesPort, persistence, ops, realServers, health, quorum, sorry } = service;
   const serialize = (value: unknown) => JSON.stringify(value) ?? '';
   return {
     mode,
@@ -171,9 +174,9 @@ function serializeSharedSettings(service: Service): Readonly<Record<(typeof SHAR
  */
 export function applySharedHealthPort(services: readonly Service[], service: Service): Service {
   const [first] = getServicesWithSameMark(services, service);
-  const realServer = first?.reals[0];
+  const realServer = first?.realServers[0];
   const { health } = service;
-  if (first === service || realServer?.listed !== 0 || !health || health.port !== undefined) return service;
+  if (first === service || realServer?.tablePort !== 0 || !health || health.port !== undefined) return service;
   return { ...service, health: { ...health, port: realServer.port } };
 }
 
@@ -186,7 +189,7 @@ export function validateFirewallMarks(resolver: Resolver, services: readonly Ser
     const raw = resolver.raw.services?.[service.name];
     for (const key of SHARED_MARK_KEYS)
       if (settings[key] !== firstSettings[key])
-        resolver.wrong(
+        resolver.reportError(
           ['services', service.name, ...(raw?.[key] === undefined ? [] : [key])],
           `services with mark ${service.entry.mark} share one table entry, but "${first.name}" has ${key === 'reals' ? 'different real servers' : `a different ${key} setting`}; use the same for both`,
           raw?.[key] === undefined ? 'key' : 'value',

@@ -41,8 +41,8 @@ export function resolveFiles(resolver: Resolver, node: string, raw: RawLab['node
       const parentFile = targets.find((other) => to.startsWith(`${other}/`));
       const error =
         validateTargetPath(to) ?? (parentFile === undefined ? undefined : `"${parentFile}" is a file, not a directory`);
-      if (error !== undefined) resolver.wrong(path, `invalid path ${JSON.stringify(to)}: ${error}`, 'key');
-      const file = resolver.file(from, path);
+      if (error !== undefined) resolver.reportError(path, `invalid path ${JSON.stringify(to)}: ${error}`, 'key');
+      const file = resolver.readUserFile(from, path);
       return file ? [[to, file]] : [];
     }),
   );

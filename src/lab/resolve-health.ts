@@ -21,8 +21,8 @@ export function resolveHealthMonitoring({ health, quorum, alpha, omega }: RawSer
 
 /** The targets of a health check. `totalWeight` is undefined if the check sets weights dynamically. */
 interface MonitoredTargets {
-  readonly what: string;
-  readonly whole: number | undefined;
+  readonly noun: string;
+  readonly totalWeight: number | undefined;
 }
 
 /** Reports health options that have no effect on their own, and a quorum that cannot be reached. */
@@ -30,27 +30,27 @@ export function validateHealthOptions(
   resolver: Resolver,
   raw: RawService | RawRule,
   path: YamlPath,
-  { what: noun, whole: totalWeight }: MonitoredTargets,
+  { noun, totalWeight }: MonitoredTargets,
 ): void {
   if (raw.quorum && totalWeight !== undefined && raw.quorum.weight > totalWeight)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'quorum', 'weight'],
       `the ${noun} weights add up to ${totalWeight}, so this quorum can never be reached`,
     );
   if (raw.quorum && !raw.health)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'quorum'],
       `without a health check no ${noun} is ever removed, so the quorum never changes; add health:`,
       'key',
     );
   if (raw.alpha && !raw.health)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'alpha'],
       `alpha keeps each ${noun} down until its first health check, but none is configured; add health:`,
       'key',
     );
   if (raw.omega && raw.quorum?.down === undefined)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'omega'],
       'omega runs the quorum-down command when keepalived stops, but none is configured; add quorum: { weight: 1, down: COMMAND }',
       'key',
@@ -64,12 +64,12 @@ function resolveHealthCheck(raw: RawHealth): HealthCheck {
   const customTimeout = typeof raw.custom === 'object' ? raw.custom.timeout : raw.custom;
   return {
     probe: resolveProbe(raw),
-    timeout: durationToMs(raw.tcp ?? raw.udp ?? raw.ping ?? customTimeout ?? raw.timeout ?? DEFAULT_TIMEOUT),
-    every: durationToMs(raw.interval),
+    timeoutMs: durationToMs(raw.tcp ?? raw.udp ?? raw.ping ?? customTimeout ?? raw.timeout ?? DEFAULT_TIMEOUT),
+    intervalMs: durationToMs(raw.interval),
     ...(raw.port === undefined ? {} : { port: raw.port }),
     retry: raw.retry ?? 1,
-    pause: durationToMs(raw.retry_delay ?? DEFAULT_RETRY_DELAY),
-    ...(raw.warmup === undefined ? {} : { warmup: durationToMs(raw.warmup) }),
+    retryDelayMs: durationToMs(raw.retry_delay ?? DEFAULT_RETRY_DELAY),
+    ...(raw.warmup === undefined ? {} : { warmupMs: durationToMs(raw.warmup) }),
     inhibit: raw.inhibit ?? false,
   };
 }

@@ -8,7 +8,10 @@ import type { YamlPath } from './source.ts';
 function validateIpv6Mtu(resolver: Resolver, mtu: number, addresses: readonly HostAddress[], path: YamlPath): void {
   const ipv6 = addresses.find((a) => getAddressFamily(a.address) === 6);
   if (ipv6 && mtu < MIN_IPV6_MTU)
-    resolver.wrong(path, `MTU ${mtu} is too small for ${ipv6.address}: IPv6 needs at least ${MIN_IPV6_MTU} (RFC 8200)`);
+    resolver.reportError(
+      path,
+      `MTU ${mtu} is too small for ${ipv6.address}: IPv6 needs at least ${MIN_IPV6_MTU} (RFC 8200)`,
+    );
 }
 
 /** Reports segments whose MTU is too small for their IPv6 subnet. */
@@ -40,7 +43,7 @@ export function resolveInterfaceMtu(
   if (mtu === undefined) return segmentMtu;
   const mtuPath = [...path.slice(0, -1), 'mtu'];
   if (mtu > (segmentMtu ?? DEFAULT_MTU))
-    resolver.wrong(
+    resolver.reportError(
       mtuPath,
       `segment "${segment}" has an MTU of ${segmentMtu ?? DEFAULT_MTU}; raise the segment's MTU instead`,
     );
@@ -51,20 +54,20 @@ export function resolveInterfaceMtu(
 /** A device's explicit MTU, if any, and its lower links. */
 interface RawMtu {
   readonly raw: number | undefined;
-  readonly below: readonly Link[];
+  readonly lowerLinks: readonly Link[];
 }
 
 /** Returns a device's explicit MTU, or else the smallest of its lower links. Reports an MTU that exceeds theirs. */
 export function resolveDeviceMtu(
   resolver: Resolver,
   device: Device,
-  { raw, below: lowerLinks }: RawMtu,
+  { raw, lowerLinks }: RawMtu,
   path: YamlPath,
 ): number | undefined {
   const lowest = lowerLinks.length === 0 ? undefined : Math.min(...lowerLinks.map((l) => l.mtu ?? DEFAULT_MTU));
   if (raw === undefined) return lowerLinks.some((l) => l.mtu !== undefined) ? lowest : undefined;
   if (lowest !== undefined && raw > lowest)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'mtu'],
       `the MTU of "${device.name}" cannot exceed ${lowest}, the MTU of the underlying ${lowerLinks.map((l) => `"${l.name}"`).join(' and ')}`,
     );

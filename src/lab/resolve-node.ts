@@ -27,32 +27,32 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
   const portBackends = driver && drivers[driver].ports;
   const ports = portBackends && (raw.ports ?? resolver.ports);
   const interfaces = resolveInterfaces(resolver, name, raw, ports && portBackends[ports]);
-  if (interfaces.length === 0 && !resolver.incomplete('segments')) {
+  if (interfaces.length === 0 && !resolver.isIncomplete('segments')) {
     const names = [...resolver.segments.keys()].map((s) => `"${s}"`).join(' or ');
-    resolver.wrong(path, `node "${name}" is not on any segment; give it an address on ${names || 'one'}`, 'key');
+    resolver.reportError(path, `node "${name}" is not on any segment; give it an address on ${names || 'one'}`, 'key');
   }
   const maxInterfaces = interfaces.findIndex((_, i) => getFabricPortName(name, i).length > MAX_INTERFACE_NAME_BYTES);
   if (maxInterfaces >= 0)
-    resolver.wrong(
+    resolver.reportError(
       path,
       `node "${name}" has ${interfaces.length} interfaces, but a name of this length allows only ${maxInterfaces}; shorten the name`,
       'key',
     );
   if (raw.lips && raw.kind !== 'director')
-    resolver.wrong([...path, 'lips'], `only a director has LIPs; "${name}" is a ${raw.kind}`, 'key');
+    resolver.reportError([...path, 'lips'], `only a director has LIPs; "${name}" is a ${raw.kind}`, 'key');
   if (raw.keepalived && raw.kind !== 'director')
-    resolver.wrong([...path, 'keepalived'], `keepalived runs on directors; "${name}" is a ${raw.kind}`, 'key');
+    resolver.reportError([...path, 'keepalived'], `keepalived runs on directors; "${name}" is a ${raw.kind}`, 'key');
   if (raw.keepalived && raw.manual)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'keepalived'],
       `"${name}" is manual, so lvslab does not start keepalived on it; start it in your setup script`,
       'key',
     );
   if (raw.driver !== undefined && raw.kind !== 'director')
-    resolver.wrong([...path, 'driver'], `only a director has a driver; "${name}" is a ${raw.kind}`, 'key');
+    resolver.reportError([...path, 'driver'], `only a director has a driver; "${name}" is a ${raw.kind}`, 'key');
   validateWorkers(resolver, name, raw, driver);
   if (raw.ports !== undefined && !portBackends)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'ports'],
       driver === undefined
         ? `only a director has ports; "${name}" is a ${raw.kind}`
@@ -60,8 +60,9 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
       'key',
     );
   const devices = resolveDevices(resolver, name, raw, interfaces);
-  const setup = raw.setup === undefined ? undefined : resolver.file(raw.setup, [...path, 'setup']);
-  const keepalived = raw.keepalived === undefined ? undefined : resolver.file(raw.keepalived, [...path, 'keepalived']);
+  const setup = raw.setup === undefined ? undefined : resolver.readUserFile(raw.setup, [...path, 'setup']);
+  const keepalived =
+    raw.keepalived === undefined ? undefined : resolver.readUserFile(raw.keepalived, [...path, 'keepalived']);
   const baseNode = {
     name,
     kind: raw.kind,
@@ -95,10 +96,12 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
 function validateWorkers(resolver: Resolver, name: string, raw: RawNode, driver: DriverName | undefined): void {
   if (raw.workers === undefined) return;
   const path = ['nodes', name, 'workers'];
-  const max = driver && drivers[driver].mostWorkers;
-  if (driver === undefined) resolver.wrong(path, `only a director has workers; "${name}" is a ${raw.kind}`, 'key');
-  else if (max === undefined) resolver.wrong(path, `driver ${driver} has no workers: the kernel uses every CPU`, 'key');
-  else if (raw.workers > max) resolver.wrong(path, `driver ${driver} supports at most ${max} workers in a lab`);
+  const max = driver && drivers[driver].maxWorkers;
+  if (driver === undefined)
+    resolver.reportError(path, `only a director has workers; "${name}" is a ${raw.kind}`, 'key');
+  else if (max === undefined)
+    resolver.reportError(path, `driver ${driver} has no workers: the kernel uses every CPU`, 'key');
+  else if (raw.workers > max) resolver.reportError(path, `driver ${driver} supports at most ${max} workers in a lab`);
 }
 
 /** Returns whether the lab relies on the node detecting carrier loss. */
@@ -120,12 +123,12 @@ function resolveLips(resolver: Resolver, node: LabNode, raw: RawNode): Lip[] {
     const address = parseAddress(text);
     const path = ['nodes', node.name, 'lips', i];
     if (!address) return [];
-    resolver.claim(address, path, `a LIP of director "${node.name}"`);
+    resolver.claimAddress(address, path, `a LIP of director "${node.name}"`);
     validateAssignableAddress(resolver, address, path);
     const link = findSubnetLink(node, address.text);
-    if (!link && resolver.incomplete('segments')) return [];
+    if (!link && resolver.isIncomplete('segments')) return [];
     if (!link) {
-      resolver.wrong(
+      resolver.reportError(
         path,
         `LIP ${text} is outside every segment that "${node.name}" is on; real servers cannot reply to it`,
       );
@@ -138,7 +141,7 @@ function resolveLips(resolver: Resolver, node: LabNode, raw: RawNode): Lip[] {
 /** Resolves KNI addresses, assigning each to the interface on its subnet. */
 function resolveKniAddresses(resolver: Resolver, node: LabNode, raw: RawNode): readonly KniAddress[] {
   if (raw.kni && raw.kind !== 'director')
-    resolver.wrong(
+    resolver.reportError(
       ['nodes', node.name, 'kni'],
       `only a director has KNI devices; "${node.name}" is a ${raw.kind}`,
       'key',
@@ -147,9 +150,9 @@ function resolveKniAddresses(resolver: Resolver, node: LabNode, raw: RawNode): r
     const address = parseAddress(text);
     const path = ['nodes', node.name, 'kni', i];
     if (!address) return [];
-    resolver.claim(address, path, `a KNI address of director "${node.name}"`);
+    resolver.claimAddress(address, path, `a KNI address of director "${node.name}"`);
     validateAssignableAddress(resolver, address, path);
-    if (address.family !== 4) resolver.wrong(path, `${text} is IPv6; only IPv4 KNI addresses are supported`);
+    if (address.family !== 4) resolver.reportError(path, `${text} is IPv6; only IPv4 KNI addresses are supported`);
     const matches = node.interfaces.flatMap((iface) => {
       const sameSubnet = iface.addresses.find((a) => {
         const subnet = parseSubnet(`${a.address}/${a.prefix}`);
@@ -157,8 +160,8 @@ function resolveKniAddresses(resolver: Resolver, node: LabNode, raw: RawNode): r
       });
       return sameSubnet ? [{ address: address.text, prefix: sameSubnet.prefix, interface: iface.name }] : [];
     });
-    if (matches.length === 0 && !resolver.incomplete('segments'))
-      resolver.wrong(path, `KNI address ${text} is not on the subnet of any interface of "${node.name}"`);
+    if (matches.length === 0 && !resolver.isIncomplete('segments'))
+      resolver.reportError(path, `KNI address ${text} is not on the subnet of any interface of "${node.name}"`);
     return matches.slice(0, 1);
   });
 }

@@ -34,7 +34,7 @@ export function resolveOspf(
   reportDomainConflicts(resolver, name, raw, path);
   const [helloIntervalMs, deadIntervalMs] = [durationToMs(raw.hello ?? '10s'), durationToMs(raw.dead ?? '40s')];
   if (deadIntervalMs < 2 * helloIntervalMs)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'dead'],
       `the dead interval must be at least two hello intervals (hello ${helloIntervalMs / 1000} s)`,
     );
@@ -44,11 +44,13 @@ export function resolveOspf(
     name,
     family: getDomainFamily(raw, services),
     segments: raw.on,
-    shared: raw.on.filter((s) => speakers.filter((n) => n.interfaces.some((i) => i.segment === s)).length > 2),
+    multiAccessSegments: raw.on.filter(
+      (s) => speakers.filter((n) => n.interfaces.some((i) => i.segment === s)).length > 2,
+    ),
     area: raw.area ?? '0.0.0.0',
-    hello: helloIntervalMs,
-    dead: deadIntervalMs,
-    throttle: durationToMs(raw.throttle ?? DEFAULT_THROTTLE),
+    helloIntervalMs,
+    deadIntervalMs,
+    throttleMs: durationToMs(raw.throttle ?? DEFAULT_THROTTLE),
     ...peers,
     services: resolveAnnouncedServices(raw, services),
     ...resolveBfd(raw),
@@ -61,7 +63,7 @@ function reportDomainConflicts(resolver: Resolver, name: string, raw: RawOspf, p
   reportSharedSegments(resolver, raw, others, path);
   const first = others.find(([, o]) => isIpv6Domain(resolver, o) === isIpv6Domain(resolver, raw));
   if (first && durationToMs(first[1].throttle ?? DEFAULT_THROTTLE) !== durationToMs(raw.throttle ?? DEFAULT_THROTTLE))
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'throttle'],
       `domain "${first[0]}" uses ${first[1].throttle ?? DEFAULT_THROTTLE}; a router must use the same throttle in all domains`,
       raw.throttle === undefined ? 'key' : 'value',

@@ -10,8 +10,8 @@ import type { YamlPath } from './source.ts';
 /** A listening port on a node, and where the lab file declares it. */
 interface PortClaim {
   readonly port: number;
-  readonly word: PortKind;
-  readonly on: readonly Protocol[];
+  readonly protocol: PortKind;
+  readonly transports: readonly Protocol[];
   readonly path: YamlPath;
 }
 
@@ -21,25 +21,25 @@ export function validateNodePorts(resolver: Resolver, node: LabNode, services: r
   const serveClaims = node.serve.map(
     ({ port, protocol }, i): PortClaim => ({
       port,
-      word: protocol,
-      on: serversByProtocol[protocol].transports,
+      protocol,
+      transports: serversByProtocol[protocol].transports,
       path: [...path, i],
     }),
   );
   for (const [i, claim] of serveClaims.entries()) {
-    const first = serveClaims.findIndex((c) => c.port === claim.port && c.word === claim.word);
-    if (first < i) resolver.wrong(claim.path, `${claim.port}/${claim.word} is listed twice`);
+    const first = serveClaims.findIndex((c) => c.port === claim.port && c.protocol === claim.protocol);
+    if (first < i) resolver.reportError(claim.path, `${claim.port}/${claim.protocol} is listed twice`);
   }
   const serviceClaims = services.flatMap((s) => {
     const app = getServiceApp(s);
-    return s.reals
+    return s.realServers
       .filter((realServer) => realServer.node === node.name && app.program !== undefined)
       .flatMap((realServer) =>
         getRealServerPorts(s, realServer).map(
           (port): PortClaim => ({
             port,
-            word: app.word,
-            on: [s.protocol],
+            protocol: app.portKind,
+            transports: [s.protocol],
             path: ['services', s.name, 'reals', getRealServerName(realServer)],
           }),
         ),
@@ -47,20 +47,22 @@ export function validateNodePorts(resolver: Resolver, node: LabNode, services: r
   });
   const claims = [...serviceClaims, ...serveClaims];
   reportConflicts(resolver, node.name, claims);
-  for (const limit of serverDefinitions.flatMap((server) => server.bounds))
+  for (const limit of serverDefinitions.flatMap((server) => server.portLimits))
     validatePortLimit(resolver, node.name, claims, limit);
 }
 
 function validatePortLimit(resolver: Resolver, node: string, claims: readonly PortClaim[], limit: PortLimit): void {
   if ('alone' in limit) {
-    validateSinglePort(resolver, node, claims, limit.alone, limit.called);
+    validateSinglePort(resolver, node, claims, limit.alone, limit.label);
     return;
   }
-  const ports = new Set(claims.filter((c) => limit.words.includes(c.word)).map((c) => `${c.word} ${c.port}`)).size;
-  if (ports > limit.most)
-    resolver.wrong(
+  const ports = new Set(
+    claims.filter((c) => limit.portKinds.includes(c.protocol)).map((c) => `${c.protocol} ${c.port}`),
+  ).size;
+  if (ports > limit.max)
+    resolver.reportError(
       ['nodes', node, 'serve'],
-      `"${node}" serves ${ports} ${limit.called} ports; the maximum is ${limit.most}`,
+      `"${node}" serves ${ports} ${limit.label} ports; the maximum is ${limit.max}`,
       'key',
     );
 }
@@ -69,12 +71,22 @@ function reportConflicts(resolver: Resolver, node: string, claims: readonly Port
   for (const [i, claim] of claims.entries()) {
     const other = claims
       .slice(0, i)
-      .find((c) => c.port === claim.port && c.word !== claim.word && c.on.some((t) => claim.on.includes(t)));
+      .find(
+        (c) =>
+          c.port === claim.port &&
+          c.protocol !== claim.protocol &&
+          c.transports.some((t) => claim.transports.includes(t)),
+      );
     if (other)
-      resolver.wrong(claim.path, `${claim.word} and ${other.word} both need port ${claim.port} of "${node}"`, 'value', {
-        message: `${other.word} is declared here`,
-        path: other.path,
-      });
+      resolver.reportError(
+        claim.path,
+        `${claim.protocol} and ${other.protocol} both need port ${claim.port} of "${node}"`,
+        'value',
+        {
+          message: `${other.protocol} is declared here`,
+          path: other.path,
+        },
+      );
   }
 }
 
@@ -86,11 +98,16 @@ function validateSinglePort(
   protocol: PortKind,
   description: string,
 ): void {
-  const [first, ...rest] = claims.filter((c) => c.word === protocol);
+  const [first, ...rest] = claims.filter((c) => c.protocol === protocol);
   const second = rest.find((c) => c.port !== first?.port);
   if (first && second)
-    resolver.wrong(second.path, `"${node}" can run only ${description}; it already uses port ${first.port}`, 'value', {
-      message: `${first.port} is declared here`,
-      path: first.path,
-    });
+    resolver.reportError(
+      second.path,
+      `"${node}" can run only ${description}; it already uses port ${first.port}`,
+      'value',
+      {
+        message: `${first.port} is declared here`,
+        path: first.path,
+      },
+    );
 }

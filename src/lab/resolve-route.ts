@@ -27,7 +27,7 @@ export function resolveRoutes(resolver: Resolver, node: LabNode, raw: RawLab['no
     const text = `${target.address.text}/${target.prefix}`;
     const existing = destinations.get(text);
     if (existing !== undefined)
-      resolver.wrong(path, `duplicate route to ${to}: "${existing}" is the same network`, 'key');
+      resolver.reportError(path, `duplicate route to ${to}: "${existing}" is the same network`, 'key');
     destinations.set(text, to);
     if (!validateDestination(resolver, node, to, target, path)) return [];
     const destination = to === 'default' && target.address.family === 6 ? text : to;
@@ -41,8 +41,8 @@ export function resolveRoutes(resolver: Resolver, node: LabNode, raw: RawLab['no
       node.interfaces.find((i) => i.segment === nextHop) ??
       [...node.interfaces, ...node.devices].find((l) => l.name === nextHop);
     if (device) return [{ to: destination, dev: device.name }];
-    if (!resolver.incomplete('segments'))
-      resolver.wrong(
+    if (!resolver.isIncomplete('segments'))
+      resolver.reportError(
         path,
         `expected a gateway address, a segment or device of "${node.name}", or blackhole, not "${nextHop}"`,
       );
@@ -70,15 +70,19 @@ function validateDestination(resolver: Resolver, node: LabNode, to: string, targ
     }),
   );
   if (network.address.text !== target.address.text)
-    resolver.wrong(path, `${to} has host bits set; the network is ${network.address.text}/${target.prefix}`, 'key');
+    resolver.reportError(
+      path,
+      `${to} has host bits set; the network is ${network.address.text}/${target.prefix}`,
+      'key',
+    );
   else if (connectedLink)
-    resolver.wrong(
+    resolver.reportError(
       path,
       `"${node.name}" is directly connected to ${to} on ${connectedLink.name}; this route would disconnect it`,
       'key',
     );
   else if (isLoopback(target.address))
-    resolver.wrong(path, `${to} is a loopback network, which is never routed`, 'key');
+    resolver.reportError(path, `${to} is a loopback network, which is never routed`, 'key');
   else return true;
   return false;
 }
@@ -95,18 +99,21 @@ function validateGateway(resolver: Resolver, node: LabNode, gateway: Address, ta
     .map((s) => describeReservedAddress(s, gateway))
     .find((description) => description !== undefined);
   if (gateway.family !== target.address.family)
-    resolver.wrong(
+    resolver.reportError(
       path,
       `gateway ${gateway.text} is IPv${gateway.family}, but the route is IPv${target.address.family}`,
     );
   else if (kind !== undefined)
-    resolver.wrong(path, `gateway ${gateway.text} is ${kind} and cannot be assigned to a node`);
+    resolver.reportError(path, `gateway ${gateway.text} is ${kind} and cannot be assigned to a node`);
   else if (hasAddress(node, gateway.text))
-    resolver.wrong(path, `gateway ${gateway.text} belongs to "${node.name}" itself; use the address of the next hop`);
+    resolver.reportError(
+      path,
+      `gateway ${gateway.text} belongs to "${node.name}" itself; use the address of the next hop`,
+    );
   else if (reserved !== undefined)
-    resolver.wrong(path, `gateway ${gateway.text} is ${reserved} and cannot be assigned to a node`);
-  else if (!link && !resolver.incomplete('segments'))
-    resolver.wrong(
+    resolver.reportError(path, `gateway ${gateway.text} is ${reserved} and cannot be assigned to a node`);
+  else if (!link && !resolver.isIncomplete('segments'))
+    resolver.reportError(
       path,
       `gateway ${gateway.text} is not on any subnet of "${node.name}"${isLinkLocal(gateway) ? '; if the node has several IPv6 links, add fe80::/64 to the intended segment and give the node an address in it' : ''}`,
     );

@@ -42,43 +42,48 @@ export function resolveService(resolver: Resolver, name: string, nodes: readonly
       (s.vip === raw.vip || (vip.family === 6 && parseAddress(s.vip)?.text === vip.text)),
   );
   if (duplicate) {
-    resolver.wrong([...path, 'port'], `service "${duplicate[0]}" already uses ${raw.vip} port ${raw.port}`, 'value', {
-      message: `"${duplicate[0]}" is declared here`,
-      path: ['services', duplicate[0]],
-    });
+    resolver.reportError(
+      [...path, 'port'],
+      `service "${duplicate[0]}" already uses ${raw.vip} port ${raw.port}`,
+      'value',
+      {
+        message: `"${duplicate[0]}" is declared here`,
+        path: ['services', duplicate[0]],
+      },
+    );
   }
   validateVipAvailable(resolver, raw, vip, [...path, 'vip'], nodes);
   validateAssignableAddress(resolver, vip, [...path, 'vip']);
   if (isLinkLocal(vip))
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'vip'],
       `${vip.text} is link-local, so clients cannot reach it without specifying an interface; use another VIP`,
     );
   const isRouted = nodes.some((n) => findRoute(n, vip.text) !== undefined);
-  if (!resolver.incomplete('segments') && !resolver.incomplete('nodes') && !resolver.subnetOf(vip) && !isRouted) {
-    resolver.wrong(
+  if (!resolver.isIncomplete('segments') && !resolver.isIncomplete('nodes') && !resolver.findSubnet(vip) && !isRouted) {
+    resolver.reportError(
       [...path, 'vip'],
       `${vip.text} is outside every segment, and no node has a route to it; no client can reach it`,
     );
   }
   const entry = resolveMultiPortEntry(resolver, name, raw, nodes);
-  const port = entry?.kind === 'ports' ? (entry.asked[0] ?? raw.port) : raw.port;
+  const port = entry?.kind === 'ports' ? (entry.requestPorts[0] ?? raw.port) : raw.port;
   const realServers = Object.entries(raw.reals).flatMap(
     ([key, realServer]) =>
       resolveRealServer(resolver, { service: name, raw, entry, port, key, value: realServer }, nodes) ?? [],
   );
   for (const [i, realServer] of realServers.entries())
     if (realServers.findIndex((o) => o.address === realServer.address && o.port === realServer.port) < i)
-      resolver.wrong(
+      resolver.reportError(
         [...path, 'reals', getRealServerName(realServer)],
         `${formatEndpoint(realServer.address, realServer.port)} is already a real server of this service`,
         'key',
       );
   if (Object.keys(raw.reals).length === 0)
-    resolver.wrong([...path, 'reals'], `service "${name}" has no real servers`, 'key');
+    resolver.reportError([...path, 'reals'], `service "${name}" has no real servers`, 'key');
   validateOptions(resolver, name, raw, protocol);
   if (raw.suspend === 'table' && getDirectors({ nodes }).some((d) => !d.manual && d.keepalived === undefined))
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'suspend'],
       'lvslab loads the IPVS table on every director it configures, including backups; set keepalived: or manual: true on each director',
       'key',
@@ -86,11 +91,11 @@ export function resolveService(resolver: Resolver, name: string, nodes: readonly
   validateApp(resolver, name, raw, protocol, nodes);
   validateOnePacketScheduling(resolver, name, raw);
   const app = resolveApp(raw, realServers, nodes, Object.values(resolver.raw.services ?? {}));
-  const sorry = resolveSorryServer(resolver, name, raw, { nodes, spoken: toServedProtocol(app, protocol) });
+  const sorry = resolveSorryServer(resolver, name, raw, { nodes, servedProtocol: toServedProtocol(app, protocol) });
   const persistence = raw.persistence === undefined ? undefined : resolvePersistence(raw.persistence, vip.family);
   const bits = vip.family === 4 ? 32 : 128;
   if (persistence && persistence.mask > bits)
-    resolver.wrong([...path, 'persistence', 'mask'], `an IPv${vip.family} address has ${bits} bits`);
+    resolver.reportError([...path, 'persistence', 'mask'], `an IPv${vip.family} address has ${bits} bits`);
   return {
     name,
     vip: vip.text,
@@ -100,7 +105,7 @@ export function resolveService(resolver: Resolver, name: string, nodes: readonly
     scheduler: raw.scheduler ?? 'rr',
     hashesPort: raw.hash === 'port',
     ...(raw.fallback ? { fallsBack: true } : {}),
-    reals: realServers,
+    realServers,
     ...(raw.lips === undefined ? {} : { lips: raw.lips.map((lip) => parseAddress(lip)?.text ?? lip) }),
     app,
     ...(entry ? { entry } : {}),
@@ -127,7 +132,7 @@ function validateVipAvailable(
 ): void {
   const [director, ...others] = getDirectors({ nodes });
   if (!director || others.length > 0 || !hasAddress(director, vip.text)) {
-    resolver.mustBeFree(vip, path);
+    resolver.checkUnclaimed(vip, path);
     return;
   }
   const usedModes = Object.entries(raw.reals).map(([key, realServer]) =>
@@ -135,9 +140,9 @@ function validateVipAvailable(
       ? undefined
       : ((typeof realServer === 'number' ? undefined : realServer.mode) ?? raw.mode),
   );
-  const sharedVipMode = usedModes.find((mode) => mode !== undefined && modes[mode].wire.target === 'vip');
+  const sharedVipMode = usedModes.find((mode) => mode !== undefined && modes[mode].forwardingPath.target === 'vip');
   if (sharedVipMode !== undefined)
-    resolver.wrong(
+    resolver.reportError(
       path,
       `${vip.text} is the address of "${director.name}": in ${sharedVipMode} mode the real servers also have the VIP and cannot reply to a director that sends from it; use a dedicated VIP`,
     );
@@ -148,14 +153,14 @@ function validateVipAvailable(
  * requires a mode in which replies pass through the director.
  */
 function resolveMasquerade(resolver: Resolver, name: string, raw: RawService, nodes: readonly LabNode[]): boolean {
-  const { reply: replySender, source } = modes[raw.mode].wire;
+  const { replySender, source } = modes[raw.mode].forwardingPath;
   const canMasquerade = replySender === 'director' && source === 'client';
   if (raw.masquerade && !canMasquerade)
-    resolver.wrong(
+    resolver.reportError(
       ['services', name, 'masquerade'],
       source === 'lip'
         ? `in ${raw.mode} mode the real servers already see a LIP instead of the client address`
-        : `in ${raw.mode} mode replies bypass the director, so it cannot reverse the translation; use ${describeMatchingModes((m) => m.wire.reply === 'director', 'or')}`,
+        : `in ${raw.mode} mode replies bypass the director, so it cannot reverse the translation; use ${describeMatchingModes((m) => m.forwardingPath.replySender === 'director', 'or')}`,
     );
   return canMasquerade && (raw.masquerade ?? getDirectors({ nodes }).some((d) => masqueradesClients(d, raw.vip)));
 }
@@ -179,7 +184,7 @@ function resolveRealServer(
   const path = ['services', service, 'reals', key];
   const { node, port: keyPort } = parseRealServerKey(key);
   const isDirector = nodes.some((n) => n.name === node && n.kind === 'director');
-  const realServer = resolver.lookup(nodes, node, isDirector ? 'director' : 'realserver', path, 'key');
+  const realServer = resolver.resolveNodeName(nodes, node, isDirector ? 'director' : 'realserver', path, 'key');
   if (!realServer) return undefined;
   const {
     weight,
@@ -189,18 +194,18 @@ function resolveRealServer(
     limit,
   }: Exclude<RawRealServer, number> = typeof value === 'number' ? { weight: value } : value;
   if (keyPort !== undefined && explicitPort !== undefined)
-    resolver.wrong([...path, 'port'], `the name "${key}" already includes a port; specify it only once`, 'key');
+    resolver.reportError([...path, 'port'], `the name "${key}" already includes a port; specify it only once`, 'key');
   const port = keyPort ?? explicitPort;
   const family = getAddressFamily(raw.vip);
   const sameFamily = getNodeAddresses(realServer).filter((a) => getAddressFamily(a) === family);
   if (address !== undefined && !hasAddress(realServer, parseAddress(address)?.text ?? ''))
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'address'],
       `"${node}" has no address ${address}; it has ${getNodeAddresses(realServer).join(', ')}`,
     );
-  const sameFamilyReason = getDriversOrDefault(nodes).flatMap((d) => d.oneFamily ?? [])[0];
+  const sameFamilyReason = getDriversOrDefault(nodes).flatMap((d) => d.mixedFamilyError ?? [])[0];
   if (sameFamilyReason !== undefined && address !== undefined && getAddressFamily(address) !== family)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'address'],
       `${address} and VIP ${raw.vip} are in different address families: ${sameFamilyReason}`,
     );
@@ -213,7 +218,7 @@ function resolveRealServer(
   if (chosen === undefined) {
     const other = family === 6 ? 4 : 6;
     if (sameFamilyReason !== undefined && getLinks(realServer).length > 0 && getNodeAddresses(realServer).length > 0)
-      resolver.wrong(
+      resolver.reportError(
         path,
         `real server "${node}" has only IPv${other} addresses and VIP ${raw.vip} is IPv${family}: ${sameFamilyReason}`,
         'key',
@@ -222,17 +227,17 @@ function resolveRealServer(
   }
   const effectiveMode = mode ?? raw.mode;
   if (effectiveMode !== raw.mode && [effectiveMode, raw.mode].some((m) => modes[m].needsLips))
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'mode'],
       `Full-NAT cannot be mixed with other modes: "${service}" uses ${raw.mode}, so its real servers cannot use ${effectiveMode}; only ${describeMatchingModes((m) => !m.needsLips, 'and')} can be mixed`,
     );
   if (port !== undefined && port !== raw.port && raw.port !== 0 && !modes[effectiveMode].mapsPorts)
-    resolver.wrong(
+    resolver.reportError(
       keyPort === undefined ? [...path, 'port'] : path,
       `${effectiveMode} does not change the port (${raw.port}): only ${describeMatchingModes((m) => m.mapsPorts, 'and')} map ports`,
     );
   if (typeof limit === 'object' && limit.lower > limit.upper)
-    resolver.wrong([...path, 'limit', 'lower'], `the lower limit cannot exceed the upper limit (${limit.upper})`);
+    resolver.reportError([...path, 'limit', 'lower'], `the lower limit cannot exceed the upper limit (${limit.upper})`);
   return {
     node,
     ...(keyPort === undefined ? {} : { name: key }),
@@ -249,12 +254,12 @@ function resolveRealServer(
 function validateOptions(resolver: Resolver, name: string, raw: RawService, protocol: Protocol): void {
   const path = ['services', name];
   if (raw.hash !== undefined && !['sh', 'mh'].includes(raw.scheduler ?? ''))
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'hash'],
       `only the schedulers sh and mh can hash ports; service "${name}" has ${raw.scheduler ?? 'rr'}`,
     );
   if (raw.fallback && !['sh', 'mh'].includes(raw.scheduler ?? ''))
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'fallback'],
       `fallback applies only to the sh and mh schedulers; ${raw.scheduler ?? 'rr'} already skips unavailable real servers`,
       'key',
@@ -262,7 +267,7 @@ function validateOptions(resolver: Resolver, name: string, raw: RawService, prot
   const { health } = raw;
   const checksOverTcp = health && (health.tcp ?? health.http ?? health.ssl) !== undefined;
   if (checksOverTcp && health.port === undefined && protocol !== 'tcp')
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'health'],
       `this check needs a TCP port, but the service is ${protocol.toUpperCase()}; add port: to the health check`,
       'key',
@@ -270,14 +275,14 @@ function validateOptions(resolver: Resolver, name: string, raw: RawService, prot
   const inlineTimeoutKey = (['tcp', 'udp', 'ping', 'custom'] as const).find((kind) => health?.[kind] !== undefined);
   const inlineTimeout = inlineTimeoutKey && health?.[inlineTimeoutKey];
   if (health?.timeout !== undefined && inlineTimeout !== undefined)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'health', 'timeout'],
       `${inlineTimeoutKey}: ${typeof inlineTimeout === 'object' ? inlineTimeout.timeout : inlineTimeout} already sets the timeout; specify it only once`,
       'key',
     );
   const portless = (['ping', 'misc', 'custom'] as const).find((kind) => health?.[kind] !== undefined);
   if (health?.port !== undefined && portless !== undefined)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'health', 'port'],
       {
         ping: 'a ping check has no port; remove it',
@@ -291,18 +296,22 @@ function validateOptions(resolver: Resolver, name: string, raw: RawService, prot
   );
   const hasDynamicWeights = typeof health?.misc === 'object' && health.misc.dynamic;
   const totalWeight = hasDynamicWeights ? undefined : weights.reduce((sum, weight) => sum + weight, 0);
-  validateHealthOptions(resolver, raw, path, { what: 'real server', whole: totalWeight });
+  validateHealthOptions(resolver, raw, path, { noun: 'real server', totalWeight });
   if (raw.suspend === true && !health)
-    resolver.wrong([...path, 'suspend'], 'without a health check there is nothing to suspend; add health:', 'key');
+    resolver.reportError(
+      [...path, 'suspend'],
+      'without a health check there is nothing to suspend; add health:',
+      'key',
+    );
   // See validate_check_config in keepalived's check/check_data.c.
   if (raw.suspend === true && raw.mark !== undefined)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'suspend'],
       'keepalived never suspends the checks of a firewall-mark service, because it has no address; remove suspend',
       'key',
     );
   if (raw.sorry !== undefined && !health)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'sorry'],
       'without a health check no real server is ever removed, so the sorry server is never used; add health:',
       'key',
@@ -324,21 +333,21 @@ function resolveTunnel(
       typeof realServer === 'number' ? [] : (realServer.mode ?? []),
     ),
   ];
-  if (!usedModes.some((m) => modes[m].wire.outer !== 'none'))
-    resolver.wrong(
+  if (!usedModes.some((m) => modes[m].forwardingPath.outer !== 'none'))
+    resolver.reportError(
       path,
-      `${mode} mode does not encapsulate packets; use ${describeMatchingModes((m) => m.wire.outer !== 'none', 'or')}`,
+      `${mode} mode does not encapsulate packets; use ${describeMatchingModes((m) => m.forwardingPath.outer !== 'none', 'or')}`,
       'key',
     );
   if (kind !== 'ipip') return { tunnel: { kind, checksum } };
-  if (checksum) resolver.wrong(path, 'ipip does not support a payload checksum; use gre or gue');
+  if (checksum) resolver.reportError(path, 'ipip does not support a payload checksum; use gre or gue');
   return {};
 }
 
 /** The lab's nodes, and the `serve` protocol that a sorry server must provide. */
 interface SorryContext {
   readonly nodes: readonly LabNode[];
-  readonly spoken: ServedProtocol;
+  readonly servedProtocol: ServedProtocol;
 }
 
 /** Resolves a sorry server that runs locally on each director. */
@@ -347,21 +356,21 @@ function resolveLocalSorryServer(
   raw: RawService,
   address: string,
   path: YamlPath,
-  { nodes, spoken: servedProtocol }: SorryContext,
+  { nodes, servedProtocol }: SorryContext,
 ): Service['sorry'] {
   const notListening = getDirectors({ nodes }).find(
     (d) => !d.serve.some((p) => p.protocol === servedProtocol && p.port === raw.port),
   );
   if (getAddressFamily(address) !== getAddressFamily(raw.vip))
-    resolver.wrong(path, `${address} does not match the VIP's address family`);
+    resolver.reportError(path, `${address} does not match the VIP's address family`);
   // net/netfilter/ipvs/ip_vs_xmit.c, ip_vs_nat_xmit: "stopping DNAT to loopback address"
-  if (modes[raw.mode].wire.target === 'real')
-    resolver.wrong(
+  if (modes[raw.mode].forwardingPath.target === 'real')
+    resolver.reportError(
       path,
-      `in ${raw.mode} mode a director cannot forward to ${address}; use ${describeMatchingModes((m) => m.wire.target === 'vip', 'or')}, or another node`,
+      `in ${raw.mode} mode a director cannot forward to ${address}; use ${describeMatchingModes((m) => m.forwardingPath.target === 'vip', 'or')}, or another node`,
     );
   if (notListening)
-    resolver.wrong(
+    resolver.reportError(
       path,
       `"${notListening.name}" does not serve port ${raw.port}; add serve: [${raw.port}/${servedProtocol}] to it`,
     );
@@ -380,32 +389,32 @@ function resolveSorryServer(
   resolver: Resolver,
   name: string,
   raw: RawService,
-  { nodes, spoken: servedProtocol }: SorryContext,
+  { nodes, servedProtocol }: SorryContext,
 ): Service['sorry'] {
   if (raw.sorry === undefined) return undefined;
   const path = ['services', name, 'sorry'];
   if (LOOPBACK_ADDRESSES.includes(raw.sorry))
-    return resolveLocalSorryServer(resolver, raw, raw.sorry, path, { nodes, spoken: servedProtocol });
-  const node = resolver.lookup(nodes, raw.sorry, undefined, path);
+    return resolveLocalSorryServer(resolver, raw, raw.sorry, path, { nodes, servedProtocol });
+  const node = resolver.resolveNodeName(nodes, raw.sorry, undefined, path);
   if (!node) return undefined;
   const address = getNodeAddresses(node).find((a) => getAddressFamily(a) === getAddressFamily(raw.vip));
   const served = node.serve.filter((p) => p.protocol === servedProtocol).map((p) => p.port);
   const port = findRealServerPort(raw, node.name) ?? served.find((p) => p === raw.port) ?? served[0];
-  if (address === undefined) resolver.wrong(path, `"${node.name}" has no address in the VIP's address family`);
+  if (address === undefined) resolver.reportError(path, `"${node.name}" has no address in the VIP's address family`);
   if (port === undefined)
-    resolver.wrong(
+    resolver.reportError(
       path,
       `"${node.name}" serves no ${servedProtocol} port; add serve: [${raw.port}/${servedProtocol}] to it`,
     );
-  else if (modes[raw.mode].wire.target === 'vip') {
+  else if (modes[raw.mode].forwardingPath.target === 'vip') {
     // Like the real servers, it receives client packets unmodified.
     if (node.kind === 'host' || node.kind === 'client')
-      resolver.wrong(
+      resolver.reportError(
         path,
         `in ${raw.mode} mode the sorry server must have the VIP; set kind: realserver on "${node.name}"`,
       );
     if (raw.port !== 0 && port !== raw.port)
-      resolver.wrong(
+      resolver.reportError(
         path,
         `${raw.mode} mode does not rewrite ports; "${node.name}" must serve ${raw.port}/${servedProtocol}, not ${port}`,
       );
@@ -416,6 +425,6 @@ function resolveSorryServer(
 function resolvePersistence(raw: NonNullable<RawService['persistence']>, family: 4 | 6): Persistence {
   const hostPrefix = family === 4 ? 32 : 128;
   return typeof raw === 'string'
-    ? { time: durationToMs(raw), mask: hostPrefix }
-    : { time: durationToMs(raw.time), mask: raw.mask };
+    ? { timeoutMs: durationToMs(raw), mask: hostPrefix }
+    : { timeoutMs: durationToMs(raw.time), mask: raw.mask };
 }

@@ -21,7 +21,7 @@ export function resolveSnat(
   const raw = resolver.raw.snat?.[name] as RawRule;
   const path = ['snat', name];
   if (Object.hasOwn(resolver.raw.services ?? {}, name))
-    resolver.wrong(
+    resolver.reportError(
       path,
       `"${name}" is already the name of a service, so \`contract: ${name}\` would be ambiguous`,
       'key',
@@ -29,37 +29,37 @@ export function resolveSnat(
   const from = parseSubnet(raw.from);
   const to = parseAddress(raw.to);
   if (!from || !to) return undefined;
-  resolver.network(raw.from, from, [...path, 'from']);
+  resolver.resolveNetwork(raw.from, from, [...path, 'from']);
   const directors = findOwningDirectors(to.text, nodes, vrrp);
   if (directors.length === 0) {
-    if (!resolver.incomplete('nodes') && !resolver.incomplete('vrrp'))
-      resolver.wrong(
+    if (!resolver.isIncomplete('nodes') && !resolver.isIncomplete('vrrp'))
+      resolver.reportError(
         [...path, 'to'],
         `no director has the address ${to.text}; assign it to a director or a vrrp instance`,
       );
     return undefined;
   }
   if (from.address.family !== to.family)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'to'],
       `${to.text} and ${raw.from} are in different address families; SNAT does not translate between them`,
     );
   const [gateway, ...backups] = directors.flatMap((director) => resolveGateway(resolver, raw, director, path) ?? []);
   const destinationSubnet = resolveDestination(resolver, raw, path, to);
-  validateHealthOptions(resolver, raw, path, { what: 'address', whole: SNAT_WEIGHT });
+  validateHealthOptions(resolver, raw, path, { noun: 'address', totalWeight: SNAT_WEIGHT });
   const isInside = (n: LabNode) => isInNetwork(n, from);
   const inside =
     raw.inside === undefined
       ? nodes.find((n) => n.kind !== 'director' && n.kind !== 'switch' && isInside(n))
-      : resolver.lookup(nodes, raw.inside, undefined, [...path, 'inside']);
+      : resolver.resolveNodeName(nodes, raw.inside, undefined, [...path, 'inside']);
   const outside =
     raw.outside === undefined
       ? nodes.find(
           (n) => n.kind !== 'director' && n.serve.length > 0 && !isInside(n) && isInNetwork(n, destinationSubnet),
         )
-      : resolver.lookup(nodes, raw.outside, undefined, [...path, 'outside']);
-  if (!resolver.incomplete('nodes') && (!inside || !outside)) {
-    resolver.wrong(
+      : resolver.resolveNodeName(nodes, raw.outside, undefined, [...path, 'outside']);
+  if (!resolver.isIncomplete('nodes') && (!inside || !outside)) {
+    resolver.reportError(
       path,
       inside
         ? `no outside node${raw.destination === undefined ? '' : ` in ${raw.destination}`} serves a port; add one with serve: [80/tcp, 80/udp]`
@@ -68,7 +68,7 @@ export function resolveSnat(
     );
   }
   if (raw.outside !== undefined && outside && destinationSubnet && !isInNetwork(outside, destinationSubnet))
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'outside'],
       `packets to "${outside.name}" are not translated: it has no address in ${raw.destination}`,
     );
@@ -77,7 +77,7 @@ export function resolveSnat(
   const getOutsidePort = (protocol: 'tcp' | 'udp') => {
     const port = outside.serve.find((s) => s.protocol === protocol)?.port;
     if (port === undefined && protocols.includes(protocol))
-      resolver.wrong(
+      resolver.reportError(
         path,
         `the rule covers ${protocol}, but "${outside.name}" serves no ${protocol} port; add ${outside.serve[0]?.port ?? 80}/${protocol} to its serve list, or remove ${protocol} from protocols`,
         'key',
@@ -89,7 +89,7 @@ export function resolveSnat(
     from: raw.from,
     to: to.text,
     ...gateway,
-    ...(backups.length > 0 ? { successors: backups } : {}),
+    ...(backups.length > 0 ? { backups } : {}),
     ...(raw.destination === undefined ? {} : { destination: raw.destination }),
     protocols,
     inside: inside.name,
@@ -114,13 +114,13 @@ function findOwningDirectors(
 /** Resolves a rule's incoming and outgoing devices on a director, and reports missing ones. */
 function resolveGateway(resolver: Resolver, raw: RawRule, director: LabNode, path: YamlPath): SnatGateway | undefined {
   const out = findLink(director, raw.out);
-  if (!out && !resolver.incomplete('segments'))
-    resolver.wrong([...path, 'out'], `director "${director.name}" has no segment or device "${raw.out}"`);
+  if (!out && !resolver.isIncomplete('segments'))
+    resolver.reportError([...path, 'out'], `director "${director.name}" has no segment or device "${raw.out}"`);
   const ingress = raw.in === undefined ? undefined : findLink(director, raw.in);
-  if (raw.in !== undefined && !ingress && !resolver.incomplete('segments'))
-    resolver.wrong([...path, 'in'], `director "${director.name}" has no segment or device "${raw.in}"`);
+  if (raw.in !== undefined && !ingress && !resolver.isIncomplete('segments'))
+    resolver.reportError([...path, 'in'], `director "${director.name}" has no segment or device "${raw.in}"`);
   if (ingress && ingress === out)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'in'],
       `"${raw.out}" is the outgoing link; specify the segment or device on which packets arrive`,
     );
@@ -141,9 +141,9 @@ function resolveDestination(
 ): Subnet | undefined {
   const subnet = destination === undefined ? undefined : parseSubnet(destination);
   if (destination === undefined || !subnet) return undefined;
-  const network = resolver.network(destination, subnet, [...path, 'destination']);
+  const network = resolver.resolveNetwork(destination, subnet, [...path, 'destination']);
   if (subnet.address.family !== to.family)
-    resolver.wrong([...path, 'destination'], `${destination} and ${to.text} are in different address families`);
+    resolver.reportError([...path, 'destination'], `${destination} and ${to.text} are in different address families`);
   return network;
 }
 

@@ -26,15 +26,18 @@ export function resolveSysctls(
       device !== undefined &&
       !isBuiltInDeviceName(device) &&
       !devices.includes(device) &&
-      !resolver.incomplete('segments')
+      !resolver.isIncomplete('segments')
     )
-      resolver.wrong(path, `"${node}" has no device "${device}"; it has ${devices.join(', ')}`, 'key');
+      resolver.reportError(path, `"${node}" has no device "${device}"; it has ${devices.join(', ')}`, 'key');
     const number = Number(value);
     if (
       INTEGER_SYSCTL.test(name) &&
       !(Number.isInteger(number) && number >= -INT32_LIMIT && number < INT32_LIMIT && value.trim() !== '')
     )
-      resolver.wrong(path, `expected an integer from ${-INT32_LIMIT} to ${INT32_LIMIT - 1}, not ${value || 'nothing'}`);
+      resolver.reportError(
+        path,
+        `expected an integer from ${-INT32_LIMIT} to ${INT32_LIMIT - 1}, not ${value || 'nothing'}`,
+      );
   }
   return Object.fromEntries(sysctls);
 }

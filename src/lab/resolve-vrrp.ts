@@ -27,9 +27,12 @@ export function resolveVrrp(
   const path = ['vrrp', name];
   const segmentExists = resolver.segments.has(raw.on);
   if (!segmentExists && !resolver.isDropped(`segments.${raw.on}`))
-    resolver.wrong([...path, 'on'], `there is no segment "${raw.on}"${didYouMean(raw.on, resolver.segments.keys())}`);
+    resolver.reportError(
+      [...path, 'on'],
+      `there is no segment "${raw.on}"${didYouMean(raw.on, resolver.segments.keys())}`,
+    );
   const members = resolveMembers(resolver, raw, nodes, path);
-  const { addresses, moved: serviceNames } = resolveAddresses(resolver, name, raw, services, path);
+  const { addresses, serviceNames } = resolveAddresses(resolver, name, raw, services, path);
   const families = new Set(addresses.map((a) => getAddressFamily(a.address)));
   const first = addresses[0] && getAddressFamily(addresses[0].address);
   const family = first === 6 && (raw.version === 3 || !families.has(4)) ? 6 : 4;
@@ -39,31 +42,34 @@ export function resolveVrrp(
     ([other, v]) => other < name && v.on === raw.on && v.id === raw.id && getAdvertFamily(v, services) === family,
   );
   if (duplicate)
-    resolver.wrong([...path, 'id'], `instance "${duplicate[0]}" already has id ${raw.id} on segment "${raw.on}"`);
+    resolver.reportError([...path, 'id'], `instance "${duplicate[0]}" already has id ${raw.id} on segment "${raw.on}"`);
   if (families.size > 1 && (raw.vmac || raw.ipvlan))
-    resolver.wrong([...path, 'addresses'], 'with vmac or ipvlan, IPv4 and IPv6 addresses need separate instances');
+    resolver.reportError(
+      [...path, 'addresses'],
+      'with vmac or ipvlan, IPv4 and IPv6 addresses need separate instances',
+    );
   if (raw.version === 2 && family === 6)
-    resolver.wrong([...path, 'version'], 'VRRP for IPv6 needs version 3 (RFC 5798)');
+    resolver.reportError([...path, 'version'], 'VRRP for IPv6 needs version 3 (RFC 5798)');
   if (raw.password !== undefined && version === 3)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'password'],
       'VRRP version 3 has no authentication (RFC 5798 §9); remove the password',
       'key',
     );
   const advertIntervalMs = durationToMs(raw.advert ?? '1s');
   if (version === 2 && advertIntervalMs % 1000 !== 0)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'advert'],
       'VRRP version 2 needs whole seconds; add version: 3 for shorter advert intervals',
     );
   if (version === 3 && advertIntervalMs > MAX_V3_ADVERT_INTERVAL_MS)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'advert'],
       `the advert interval of VRRP version 3 is at most ${MAX_V3_ADVERT_INTERVAL_MS / 1000}s (RFC 5798)`,
     );
   if (raw.syncdaemon) validateSyncDaemon(resolver, name, raw, path);
   if (raw.promote && (raw.vmac || raw.ipvlan))
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'promote'],
       'keepalived already promotes secondary addresses on vmac and ipvlan devices; remove promote',
       'key',
@@ -76,7 +82,7 @@ export function resolveVrrp(
     segment: raw.on,
     id: raw.id,
     version,
-    advert: advertIntervalMs,
+    advertIntervalMs,
     members: sortByElectionOrder(resolveIpvlan(resolver, name, raw, members), nodes, family),
     addresses: [...addresses].sort(
       (a, b) => Number(getAddressFamily(a.address) !== family) - Number(getAddressFamily(b.address) !== family),
@@ -84,10 +90,10 @@ export function resolveVrrp(
     services: serviceNames,
     unicast: raw.unicast ?? false,
     preempt: raw.preempt !== false,
-    preemptDelay: typeof raw.preempt === 'string' ? durationToMs(raw.preempt) : 0,
+    preemptDelayMs: typeof raw.preempt === 'string' ? durationToMs(raw.preempt) : 0,
     // The startup delay is a global setting in keepalived.
-    startupDelay: Math.max(0, ...Object.values(resolver.raw.vrrp ?? {}).map((v) => durationToMs(v.startup ?? '0s'))),
-    refresh: durationToMs(raw.refresh ?? '0s'),
+    startupDelayMs: Math.max(0, ...Object.values(resolver.raw.vrrp ?? {}).map((v) => durationToMs(v.startup ?? '0s'))),
+    garpRefreshMs: durationToMs(raw.refresh ?? '0s'),
     syncDaemon: raw.syncdaemon ?? false,
     track: (raw.track ?? []).flatMap(
       (t, i, all) => resolveTrack(resolver, t, all.slice(0, i), members, nodes, [...path, 'track', i]) ?? [],
@@ -95,7 +101,7 @@ export function resolveVrrp(
     ...(raw.password === undefined ? {} : { password: raw.password }),
     ...(raw.group === undefined ? {} : { group: raw.group }),
     ...(raw.sync === undefined ? {} : { sync: raw.sync }),
-    ...(raw.promote ? { promote: true } : {}),
+    ...(raw.promote ? { promoteSecondaries: true } : {}),
     ...(raw.vmac ? { vmac: raw.vmac === true ? 'whole' : raw.vmac } : {}),
   };
 }
@@ -116,11 +122,11 @@ const MAX_EFFECTIVE_PRIORITY = 254;
 function resolveMembers(resolver: Resolver, raw: RawVrrp, nodes: readonly LabNode[], path: YamlPath): VrrpMember[] {
   const positiveWeights = (raw.track ?? []).reduce((sum, { weight = 0 }) => sum + Math.max(0, weight), 0);
   const members = Object.entries(raw.priorities).flatMap(([node, priority]): VrrpMember[] => {
-    const director = resolver.lookup(nodes, node, 'director', [...path, 'priorities', node], 'key');
+    const director = resolver.resolveNodeName(nodes, node, 'director', [...path, 'priorities', node], 'key');
     if (!director || !resolver.segments.has(raw.on)) return [];
     const link = findSegmentLink(resolver, director, raw.on);
     if (!link) {
-      resolver.wrong(
+      resolver.reportError(
         [...path, 'priorities', node],
         `director "${node}" is not on segment "${raw.on}", and VRRP works only within one segment; use ospf or bgp for directors on different segments`,
         'key',
@@ -131,7 +137,7 @@ function resolveMembers(resolver: Resolver, raw: RawVrrp, nodes: readonly LabNod
       priority === VRRP_OWNER_PRIORITY
         ? VRRP_OWNER_PRIORITY
         : Math.min(MAX_EFFECTIVE_PRIORITY, priority + positiveWeights);
-    return [{ node, priority: effectivePriority, configured: priority, device: link.name }];
+    return [{ node, priority: effectivePriority, configuredPriority: priority, device: link.name }];
   });
   return members;
 }
@@ -141,19 +147,19 @@ function validateAddressOwner(resolver: Resolver, raw: RawVrrp, members: readonl
   const [owner, second] = members.filter((m) => m.priority === VRRP_OWNER_PRIORITY);
   if (!owner) return;
   if (second)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'priorities', second.node],
       `"${owner.node}" already has priority ${VRRP_OWNER_PRIORITY}, and there can be only one address owner; use at most ${MAX_EFFECTIVE_PRIORITY}`,
     );
   if (raw.preempt !== undefined && raw.preempt !== true)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'preempt'],
       `"${owner.node}" has priority ${VRRP_OWNER_PRIORITY}, so it always preempts immediately; use at most ${MAX_EFFECTIVE_PRIORITY}, or remove preempt`,
       'key',
     );
   for (const [i, { weight }] of (raw.track ?? []).entries())
     if (weight !== undefined)
-      resolver.wrong(
+      resolver.reportError(
         [...path, 'track', i, 'weight'],
         `"${owner.node}" has priority ${VRRP_OWNER_PRIORITY}, which weights do not affect; use at most ${MAX_EFFECTIVE_PRIORITY}, or remove the weight`,
         'key',
@@ -169,7 +175,7 @@ export function addSyncGroupContenders(instances: readonly VrrpInstance[]): read
     const syncGroupContenders = instance.members
       .map((m) => m.node)
       .filter((name) => groupMasters.includes(name) && !names.includes(name));
-    return syncGroupContenders.length > 0 ? { ...instance, rivals: syncGroupContenders } : instance;
+    return syncGroupContenders.length > 0 ? { ...instance, syncGroupContenders } : instance;
   });
 }
 
@@ -219,7 +225,7 @@ function resolveAddresses(
   raw: RawVrrp,
   services: readonly Service[],
   path: YamlPath,
-): { addresses: readonly HostAddress[]; moved: readonly string[] } {
+): { addresses: readonly HostAddress[]; serviceNames: readonly string[] } {
   const vips = new Map<string, HostAddress>();
   const serviceNames: string[] = [];
   for (const [i, text] of raw.addresses.entries()) {
@@ -231,29 +237,29 @@ function resolveAddresses(
       const names = services.map((s) => s.name);
       if (service) {
         reportDuplicateVip(resolver, name, service.vip, services, addressPath);
-        if (serviceNames.includes(text)) resolver.wrong(addressPath, `"${text}" is listed twice`);
+        if (serviceNames.includes(text)) resolver.reportError(addressPath, `"${text}" is listed twice`);
         serviceNames.push(text);
         if (!vips.has(service.vip)) vips.set(service.vip, { address: service.vip, prefix: getHostPrefix(service.vip) });
       } else if (resolver.isDropped(`services.${text}`)) serviceNames.push(text);
-      else resolver.wrong(addressPath, `there is no service "${text}"${didYouMean(text, names)}`);
+      else resolver.reportError(addressPath, `there is no service "${text}"${didYouMean(text, names)}`);
       continue;
     }
     const isServiceVip = services.some((s) => s.vip === address.text);
     validateAssignableAddress(resolver, address, addressPath, cidr);
     // Every segment has the link-local subnet, and may have the same address in it (RFC 4007 §11).
-    const isLocal = isLinkLocal(address) && !resolver.subnetOf(address);
+    const isLocal = isLinkLocal(address) && !resolver.findSubnet(address);
     if (isServiceVip) reportDuplicateVip(resolver, name, address.text, services, addressPath);
     else {
       const scopedAddress = isLocal ? { ...address, text: `${address.text}%${raw.on}` } : address;
-      resolver.claim(scopedAddress, addressPath, `an address of VRRP instance "${name}"`);
-      if (!isLocal && !resolver.subnetOf(address) && !resolver.incomplete('segments'))
-        resolver.wrong(addressPath, `${address.text} is outside every segment; no node can reach it`);
+      resolver.claimAddress(scopedAddress, addressPath, `an address of VRRP instance "${name}"`);
+      if (!isLocal && !resolver.findSubnet(address) && !resolver.isIncomplete('segments'))
+        resolver.reportError(addressPath, `${address.text} is outside every segment; no node can reach it`);
     }
     vips.set(address.text, { address: address.text, prefix: cidr?.prefix ?? getHostPrefix(address.text) });
   }
   // All services on a virtual address fail over with it.
   const others = services.filter((s) => vips.has(s.vip) && !serviceNames.includes(s.name)).map((s) => s.name);
-  return { addresses: [...vips.values()], moved: [...serviceNames, ...others] };
+  return { addresses: [...vips.values()], serviceNames: [...serviceNames, ...others] };
 }
 
 /** Reports a VIP that an earlier instance also manages, which could put it on two directors at the same time. */
@@ -272,7 +278,7 @@ function reportDuplicateVip(
   const refersToVip = (text: string) =>
     services.some((s) => s.vip === vip && s.name === text) || parseAddress(text.split('/')[0] ?? '')?.text === vip;
   const other = earlier.find(([, v]) => v.addresses.some(refersToVip));
-  if (other) resolver.wrong(addressPath, `instance "${other[0]}" already manages ${vip}`);
+  if (other) resolver.reportError(addressPath, `instance "${other[0]}" already manages ${vip}`);
 }
 
 function getHostPrefix(address: string): number {
@@ -283,7 +289,7 @@ function getHostPrefix(address: string): number {
 function validateSyncDaemon(resolver: Resolver, name: string, raw: RawVrrp, path: YamlPath): void {
   const other = Object.entries(resolver.raw.vrrp ?? {}).find(([n, v]) => n < name && v.syncdaemon && v.on !== raw.on);
   if (other)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'syncdaemon'],
       `instance "${other[0]}" has its sync daemon on segment "${other[1].on}", and a director has only one sync daemon; put both instances on one segment`,
     );
@@ -310,7 +316,7 @@ function validateAddressFamilies(
   const deviceAddresses = addresses.filter((a) => node && getVrrpAddressDevice(node, member, a.address) === device);
   for (const requiredFamily of new Set([family, ...deviceAddresses.map((a) => getAddressFamily(a.address))]))
     if (linkFamilies && !linkFamilies.includes(requiredFamily))
-      resolver.wrong(
+      resolver.reportError(
         [...path, 'priorities', name],
         `"${name}" has no IPv${requiredFamily} address on this segment${requiredFamily === family ? ' to send adverts from' : `, but this instance has a virtual IPv${requiredFamily} address there`}`,
         'key',
@@ -320,14 +326,18 @@ function validateAddressFamilies(
 function validateMulticastGroup(resolver: Resolver, name: string, raw: RawVrrp, path: YamlPath): void {
   const group = parseAddress(raw.group ?? '');
   if (raw.unicast === true)
-    resolver.wrong([...path, 'group'], 'unicast adverts do not use a multicast group; remove unicast or group', 'key');
+    resolver.reportError(
+      [...path, 'group'],
+      'unicast adverts do not use a multicast group; remove unicast or group',
+      'key',
+    );
   if (group && (group.family !== 4 || group.value >> 28n !== 0xen))
-    resolver.wrong([...path, 'group'], `${raw.group} is not a multicast address (224.0.0.0/4)`);
+    resolver.reportError([...path, 'group'], `${raw.group} is not a multicast address (224.0.0.0/4)`);
   const other = Object.entries(resolver.raw.vrrp ?? {}).find(
     ([n, v]) => v.unicast !== true && v.group !== raw.group && (n < name || v.group === undefined),
   );
   if (other)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'group'],
       `instance "${other[0]}" uses a different group; keepalived has one multicast group for all instances (vrrp_mcast_group4)`,
     );
@@ -344,23 +354,23 @@ function resolveTrack(
   const weight = raw.weight ?? 0;
   for (const key of ['interval', 'rise', 'fall'] as const)
     if (raw.segment !== undefined && raw[key] !== undefined)
-      resolver.wrong([...path, key], `a segment is watched continuously; \`${key}\` is for scripts only`, 'key');
+      resolver.reportError([...path, key], `a segment is watched continuously; \`${key}\` is for scripts only`, 'key');
   if (raw.script !== undefined) {
     const { script, interval: every, rise = 1, fall = 1 } = raw;
-    return { weight, script, every: durationToMs(every ?? '1s'), rise, fall };
+    return { weight, script, intervalMs: durationToMs(every ?? '1s'), rise, fall };
   }
   const { segment } = raw;
   if (segment === undefined) return undefined;
   const duplicate = earlier.findIndex((t) => t.segment === segment);
   if (duplicate >= 0)
-    resolver.wrong([...path, 'segment'], `"${segment}" is already tracked; keepalived ignores the duplicate`);
+    resolver.reportError([...path, 'segment'], `"${segment}" is already tracked; keepalived ignores the duplicate`);
   const devices: { node: string; device: string }[] = [];
   for (const { node: name } of members) {
     const node = nodes.find((n) => n.name === name);
     const link = node && findSegmentLink(resolver, node, segment);
     if (link) devices.push({ node: name, device: link.name });
-    else if (node && !resolver.incomplete('segments'))
-      resolver.wrong(
+    else if (node && !resolver.isIncomplete('segments'))
+      resolver.reportError(
         [...path, 'segment'],
         `director "${name}" is not on segment "${segment}"${didYouMean(segment, resolver.segments.keys())}`,
       );

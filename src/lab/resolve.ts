@@ -45,13 +45,13 @@ export function resolveLab(
   { name, driver, dpvsPorts, findBuild }: LabOverrides = {},
 ): Result<Lab, readonly Diagnostic[]> {
   const diagnostics = new DiagnosticCollector(source.file);
-  diagnostics.take(source.mistakes);
+  diagnostics.merge(source.diagnostics);
   for (const diagnostic of validateShadowedValues(source, readFile, { name, driver, dpvsPorts, findBuild }))
     diagnostics.add(() => diagnostic);
   const { raw, dropped } = validateSchema(source, diagnostics);
-  if (!raw) return fail(diagnostics.all());
-  const resolver = new Resolver(raw, source, readFile, { dropped, mistakes: diagnostics }, { driver, dpvsPorts });
-  resolver.readSegments();
+  if (!raw) return fail(diagnostics.list());
+  const resolver = new Resolver(raw, source, readFile, { dropped, diagnostics }, { driver, dpvsPorts });
+  resolver.resolveSegments();
   validateSegmentMtus(resolver);
   const nodes = Object.keys(raw.nodes).map((n) => resolveNode(resolver, n));
   const services = Object.keys(raw.services ?? {}).flatMap((s) => resolveService(resolver, s, nodes) ?? []);
@@ -67,7 +67,7 @@ export function resolveLab(
   const untested = resolveUntested(resolver, services);
   const builds = resolveBuilds(resolver, findBuild);
   const scenario = resolveSteps(resolver, { nodes, services, snat, vrrp, ospf, bgp });
-  if (diagnostics.count > 0) return fail(diagnostics.all());
+  if (diagnostics.count > 0) return fail(diagnostics.list());
   const { timeouts } = raw;
   const lab: Lab = {
     name: name ?? raw.lab,
@@ -86,25 +86,25 @@ export function resolveLab(
     ...(bgp.length > 0 ? { bgp } : {}),
     scenario,
     ...(builds ? { builds } : {}),
-    ...(raw.lint_ignore ? { advice: resolveLintSuppressions(raw.lint_ignore) } : {}),
-    ...(untested.length > 0 ? { untested } : {}),
+    ...(raw.lint_ignore ? { lintSuppressions: resolveLintSuppressions(raw.lint_ignore) } : {}),
+    ...(untested.length > 0 ? { untestedServices: untested } : {}),
     ...(timeouts
       ? {
           timeouts: {
-            tcp: durationToMs(timeouts.tcp),
-            fin: durationToMs(timeouts.fin),
-            udp: durationToMs(timeouts.udp),
+            tcpMs: durationToMs(timeouts.tcp),
+            finMs: durationToMs(timeouts.fin),
+            udpMs: durationToMs(timeouts.udp),
           },
         }
       : {}),
   };
   validateFaultPrograms(resolver, lab);
-  return diagnostics.count > 0 ? fail(diagnostics.all()) : ok(lab);
+  return diagnostics.count > 0 ? fail(diagnostics.list()) : ok(lab);
 }
 
 /** Returns the errors in values that a duplicate key overrides. */
 function validateShadowedValues(
-  { earlier: shadowed }: LabSource,
+  { shadowed }: LabSource,
   readFile: ReferencedFileReader,
   overrides: LabOverrides,
 ): readonly Diagnostic[] {
@@ -117,7 +117,7 @@ function validateFaultPrograms(resolver: Resolver, lab: Lab): void {
   for (const [i, step] of lab.scenario.entries()) {
     const error = step.kind === 'fault' ? validateFaultProgram(lab, step.fault) : undefined;
     const subPath = typeof resolver.raw.scenario?.[i]?.fault === 'string' ? [] : ['inject'];
-    if (error !== undefined) resolver.wrong(['scenario', i, 'fault', ...subPath], error);
+    if (error !== undefined) resolver.reportError(['scenario', i, 'fault', ...subPath], error);
   }
 }
 
@@ -129,7 +129,7 @@ function resolveUntested(resolver: Resolver, services: readonly Service[]): read
     const label = formatTableEntryKey(entry);
     const testedService = services.find((s) => formatTableEntryKey(getTableEntryKey(s)) === label);
     if (testedService)
-      resolver.wrong(
+      resolver.reportError(
         ['untested', i],
         `${label} is already tested as service "${testedService.name}"; remove one of the two`,
       );
@@ -138,6 +138,6 @@ function resolveUntested(resolver: Resolver, services: readonly Service[]): read
 }
 
 /** Returns the lint rules that the lab suppresses, each with its reason. */
-function resolveLintSuppressions(raw: NonNullable<RawLab['lint_ignore']>): NonNullable<Lab['advice']> {
+function resolveLintSuppressions(raw: NonNullable<RawLab['lint_ignore']>): NonNullable<Lab['lintSuppressions']> {
   return Object.fromEntries(Object.entries(raw).filter(([, reason]) => reason !== undefined));
 }

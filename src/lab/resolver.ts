@@ -35,12 +35,12 @@ export class Resolver implements StepResolver {
   readonly driver: DriverName | undefined;
   /** The default port backend from the command line. */
   readonly ports: PortBackend | undefined;
-  readonly #taken = new Map<string, { path: YamlPath; what: string }>();
+  readonly #claims = new Map<string, { path: YamlPath; usage: string }>();
   readonly #source: LabSource;
-  readonly #readBeside: ReferencedFileReader;
+  readonly #readFile: ReferencedFileReader;
   readonly #dropped: ReadonlySet<string>;
-  readonly #incomplete: ReadonlySet<string>;
-  readonly #mistakes: DiagnosticCollector;
+  readonly #incompleteSections: ReadonlySet<string>;
+  readonly #diagnostics: DiagnosticCollector;
 
   /**
    * `dropped` lists the entries that were removed as invalid, such as `nodes.rs1`, or `nodes.` if any node may be
@@ -50,10 +50,7 @@ export class Resolver implements StepResolver {
     raw: RawLab,
     source: LabSource,
     readFile: ReferencedFileReader,
-    {
-      dropped,
-      mistakes: diagnostics,
-    }: { readonly dropped: ReadonlySet<string>; readonly mistakes: DiagnosticCollector },
+    { dropped, diagnostics }: { readonly dropped: ReadonlySet<string>; readonly diagnostics: DiagnosticCollector },
     {
       driver,
       dpvsPorts,
@@ -63,15 +60,15 @@ export class Resolver implements StepResolver {
     this.ports = dpvsPorts;
     this.raw = raw;
     this.#source = source;
-    this.#readBeside = readFile;
+    this.#readFile = readFile;
     this.#dropped = dropped;
-    this.#incomplete = new Set([...dropped].map((entry) => entry.slice(0, entry.indexOf('.'))));
-    this.#mistakes = diagnostics;
+    this.#incompleteSections = new Set([...dropped].map((entry) => entry.slice(0, entry.indexOf('.'))));
+    this.#diagnostics = diagnostics;
   }
 
   /** Returns whether invalid entries were removed from a section. Used to suppress follow-on errors. */
-  incomplete(section: string): boolean {
-    return this.#incomplete.has(section);
+  isIncomplete(section: string): boolean {
+    return this.#incompleteSections.has(section);
   }
 
   /** Returns whether an entry was removed as invalid. */
@@ -79,41 +76,41 @@ export class Resolver implements StepResolver {
     return this.#dropped.has(entry) || this.#dropped.has(entry.slice(0, entry.indexOf('.') + 1));
   }
 
-  wrong(
+  reportError(
     path: YamlPath,
     message: string,
     target: 'key' | 'value' = 'value',
     related?: { message: string; path: YamlPath },
   ): void {
-    this.#mistakes.add(() => this.#source.at(path, message, target, related));
+    this.#diagnostics.add(() => this.#source.createDiagnostic(path, message, target, related));
   }
 
   /** Records an address as used, or reports a conflict. */
-  claim(address: Address, path: YamlPath, usage: string): void {
-    const other = this.#taken.get(address.text);
-    if (other) this.#reportTaken(address, path, other);
-    else this.#taken.set(address.text, { path, what: usage });
+  claimAddress(address: Address, path: YamlPath, usage: string): void {
+    const other = this.#claims.get(address.text);
+    if (other) this.#reportConflict(address, path, other);
+    else this.#claims.set(address.text, { path, usage });
   }
 
   /** Reports an address that already has an owner, without recording it. */
-  mustBeFree(address: Address, path: YamlPath): void {
-    const other = this.#taken.get(address.text);
-    if (other) this.#reportTaken(address, path, other);
+  checkUnclaimed(address: Address, path: YamlPath): void {
+    const other = this.#claims.get(address.text);
+    if (other) this.#reportConflict(address, path, other);
   }
 
-  #reportTaken(address: Address, path: YamlPath, other: { path: YamlPath; what: string }): void {
-    this.wrong(path, `${address.text} is already in use`, 'value', {
-      message: `it is ${other.what}`,
+  #reportConflict(address: Address, path: YamlPath, other: { path: YamlPath; usage: string }): void {
+    this.reportError(path, `${address.text} is already in use`, 'value', {
+      message: `it is ${other.usage}`,
       path: other.path,
     });
   }
 
-  readSegments(): void {
+  resolveSegments(): void {
     for (const [name, value] of Object.entries(this.raw.segments)) {
       const path = ['segments', name];
       const reservedReason = getDeviceNameConflict(name);
       if (reservedReason !== undefined)
-        this.wrong(path, `a segment cannot be named "${name}": ${reservedReason}`, 'key');
+        this.reportError(path, `a segment cannot be named "${name}": ${reservedReason}`, 'key');
       const longForm = typeof value === 'object' && 'subnet' in value ? value : undefined;
       const subnetPath = longForm ? [...path, 'subnet'] : path;
       const list = longForm ? longForm.subnet : (value as Exclude<typeof value, { subnet: unknown }>);
@@ -121,11 +118,11 @@ export class Resolver implements StepResolver {
       const texts = list === 'none' ? [] : [list].flat();
       const subnets: Subnet[] = [];
       for (const [i, text] of texts.entries()) {
-        const network = this.#network(text, Array.isArray(list) ? [...subnetPath, i] : subnetPath);
+        const network = this.#parseSegmentSubnet(text, Array.isArray(list) ? [...subnetPath, i] : subnetPath);
         if (!network) continue;
         for (const [other, existingSubnets] of [...this.segments, [name, subnets] as const]) {
           if (existingSubnets.some((t) => subnetsOverlap(network, t)))
-            this.wrong(
+            this.reportError(
               subnetPath,
               `${text} overlaps ${other === name ? 'another subnet' : 'the subnet'} of segment "${other}"`,
               'value',
@@ -141,28 +138,32 @@ export class Resolver implements StepResolver {
     }
   }
 
-  #network(text: string, path: YamlPath): Subnet | undefined {
+  #parseSegmentSubnet(text: string, path: YamlPath): Subnet | undefined {
     const subnet = parseSubnet(text);
     if (!subnet) return undefined;
     const network = toNetwork(subnet);
     const kind = describeSpecialAddress(network.address);
-    if (kind !== undefined) this.wrong(path, `${text} cannot be a subnet: ${network.address.text} is ${kind}`);
+    if (kind !== undefined) this.reportError(path, `${text} cannot be a subnet: ${network.address.text} is ${kind}`);
     if (network.address.text !== subnet.address.text) {
-      this.wrong(path, `${text} has host bits set; the subnet is ${network.address.text}/${network.prefix}`);
+      this.reportError(path, `${text} has host bits set; the subnet is ${network.address.text}/${network.prefix}`);
     }
     return network;
   }
 
   /** Clears the host bits of a subnet, and reports an error if any were set. */
-  network(text: string, subnet: Subnet, path: YamlPath, target: 'key' | 'value' = 'value'): Subnet {
+  resolveNetwork(text: string, subnet: Subnet, path: YamlPath, target: 'key' | 'value' = 'value'): Subnet {
     const network = toNetwork(subnet);
     if (network.address.text !== subnet.address.text)
-      this.wrong(path, `${text} has host bits set; the network is ${network.address.text}/${network.prefix}`, target);
+      this.reportError(
+        path,
+        `${text} has host bits set; the network is ${network.address.text}/${network.prefix}`,
+        target,
+      );
     return network;
   }
 
   /** Returns the subnet of the lab that contains an address, and the segment to which it belongs. */
-  subnetOf(address: Address): { segment: string; subnet: Subnet } | undefined {
+  findSubnet(address: Address): { segment: string; subnet: Subnet } | undefined {
     for (const [segment, subnets] of this.segments) {
       const subnet = subnets.find((s) => subnetContains(s, address));
       if (subnet) return { segment, subnet };
@@ -171,10 +172,10 @@ export class Resolver implements StepResolver {
   }
 
   /** Reads a referenced file, or reports an error at `path`. */
-  file(name: string, path: YamlPath): UserFile | undefined {
-    const result = this.#readBeside(name);
+  readUserFile(name: string, path: YamlPath): UserFile | undefined {
+    const result = this.#readFile(name);
     if (!result.ok) {
-      this.wrong(path, `the file "${name}" ${result.error}`);
+      this.reportError(path, `the file "${name}" ${result.error}`);
       return undefined;
     }
     const { bytes, mode } = result.value;
@@ -182,7 +183,7 @@ export class Resolver implements StepResolver {
   }
 
   /** Finds a node by name. Reports an error if it does not exist or has the wrong kind. */
-  lookup(
+  resolveNodeName(
     nodes: readonly LabNode[],
     name: string,
     kind: LabNode['kind'] | undefined,
@@ -193,9 +194,9 @@ export class Resolver implements StepResolver {
     const node = nodes.find((n) => n.name === name);
     if (!node) {
       const candidates = nodes.filter((n) => kind === undefined || n.kind === kind).map((n) => n.name);
-      this.wrong(path, `there is no node "${name}"${didYouMean(name, candidates)}`, target);
+      this.reportError(path, `there is no node "${name}"${didYouMean(name, candidates)}`, target);
     } else if (kind !== undefined && node.kind !== kind) {
-      this.wrong(path, `"${name}" is a ${node.kind}; expected a ${kind}`, target, {
+      this.reportError(path, `"${name}" is a ${node.kind}; expected a ${kind}`, target, {
         message: `"${name}" is declared here`,
         path: ['nodes', name],
       });

@@ -327,7 +327,13 @@ export const serviceSchema = z
   .meta({
     description: 'A virtual service: its VIP, mode, scheduler and real servers',
     examples: [
-      { vip: '10.0.0.100', port: 80, mode: 'dr', reals: { rs1: 1, rs2: 1 }, health: { tcp: '1s', interval: '3s' } },
+      {
+        vip: '10.0.0.100',
+        port: 80,
+        mode: 'dr',
+        realServers: { rs1: 1, rs2: 1 },
+        health: { tcp: '1s', interval: '3s' },
+      },
     ],
   });
 

@@ -34,18 +34,18 @@ export interface LabSource {
   /** Uses of deprecated keys and values. `value` contains only current names. */
   readonly deprecations: readonly Diagnostic[];
   /** Syntax errors and duplicate keys. */
-  readonly mistakes: DiagnosticCollector;
+  readonly diagnostics: DiagnosticCollector;
   /**
    * Entries that a syntax error made unreliable, such as `nodes.rs1`: the entry with the error and the rest of its
    * section. `nodes.` means that further entries may be missing.
    */
-  readonly unread: ReadonlySet<string>;
+  readonly unparsedPaths: ReadonlySet<string>;
   /** Keys of the first unparsed entry that precede its syntax error, such as `nodes.rs1.kind`. */
-  readonly read: ReadonlySet<string>;
+  readonly keysBeforeError: ReadonlySet<string>;
   /** Present only if the file has duplicate keys. */
-  readonly earlier?: ShadowedValues | undefined;
+  readonly shadowed?: ShadowedValues | undefined;
   /** Creates a diagnostic at the key or value of `path`, or at the nearest ancestor that exists. */
-  at(
+  createDiagnostic(
     path: YamlPath,
     message: string,
     anchor?: 'key' | 'value',
@@ -64,36 +64,36 @@ class YamlSource implements LabSource {
   readonly file: string;
   value: unknown = undefined;
   readonly deprecations: Diagnostic[] = [];
-  readonly mistakes: DiagnosticCollector;
-  readonly unread = new Set<string>();
-  readonly read = new Set<string>();
-  earlier: ShadowedValues | undefined;
+  readonly diagnostics: DiagnosticCollector;
+  readonly unparsedPaths = new Set<string>();
+  readonly keysBeforeError = new Set<string>();
+  shadowed: ShadowedValues | undefined;
   readonly lines: readonly string[];
   readonly #counter: LineCounter;
   readonly #document: Document;
   readonly #text: string;
   #secrets: SourceSecrets | undefined;
   /** The target of each alias. */
-  readonly targets = new Map<Alias, Node>();
+  readonly aliasTargets = new Map<Alias, Node>();
 
   constructor(file: string, text: string, counter: LineCounter, document: Document) {
     this.file = file;
-    this.mistakes = new DiagnosticCollector(file);
+    this.diagnostics = new DiagnosticCollector(file);
     this.lines = text.split(/\r?\n/);
     this.#counter = counter;
     this.#document = document;
     this.#text = text;
   }
 
-  at(
+  createDiagnostic(
     path: YamlPath,
     message: string,
     anchor: 'key' | 'value' = 'value',
     related?: { message: string; path: YamlPath },
   ): Diagnostic {
-    const range = this.#range(path, anchor);
-    const relatedLine = related && this.#counter.linePos(this.#range(related.path, 'key')[0]).line;
-    return this.span(
+    const range = this.#findRange(path, anchor);
+    const relatedLine = related && this.#counter.linePos(this.#findRange(related.path, 'key')[0]).line;
+    return this.createRangeDiagnostic(
       range[0],
       range[1],
       message,
@@ -107,12 +107,18 @@ class YamlSource implements LabSource {
     this.value = value;
     for (const { path, oldName, newName, hasConflict } of uses) {
       const target = path.at(-1) === oldName ? 'key' : 'value';
-      if (hasConflict) this.mistakes.add(() => this.at(path, describeAliasConflict(oldName, newName), target));
-      else this.deprecations.push(this.at(path, describeDeprecation(oldName, newName), target));
+      if (hasConflict)
+        this.diagnostics.add(() => this.createDiagnostic(path, describeAliasConflict(oldName, newName), target));
+      else this.deprecations.push(this.createDiagnostic(path, describeDeprecation(oldName, newName), target));
     }
   }
 
-  span(start: number, end: number, message: string, related?: { message: string; line: number }): Diagnostic {
+  createRangeDiagnostic(
+    start: number,
+    end: number,
+    message: string,
+    related?: { message: string; line: number },
+  ): Diagnostic {
     const from = this.#counter.linePos(start);
     const to = this.#counter.linePos(end);
     const line = Math.max(1, from.line);
@@ -121,16 +127,16 @@ class YamlSource implements LabSource {
     const source = this.#secrets.maskedLines[line - 1] ?? '';
     const length = to.line === from.line ? to.col - from.col : source.length - column + 1;
     const place: SourceLocation = { line, column, length: Math.max(1, length) };
-    const diagnostic = { file: this.file, message, place, source, ...(related ? { related } : {}) };
+    const diagnostic = { file: this.file, message, location: place, source, ...(related ? { related } : {}) };
     return redactDiagnostic(diagnostic, this.#secrets.redactor);
   }
 
-  #range(path: YamlPath, anchor: 'key' | 'value'): readonly [number, number] {
+  #findRange(path: YamlPath, anchor: 'key' | 'value'): readonly [number, number] {
     let node: unknown = this.#document.contents;
     let range: readonly [number, number] =
       isNode(node) && node.range ? [node.range[0], Math.min(node.range[1], node.range[0] + 1)] : [0, 0];
     for (const [i, key] of path.entries()) {
-      if (isAlias(node)) node = this.targets.get(node);
+      if (isAlias(node)) node = this.aliasTargets.get(node);
       const isLast = i === path.length - 1;
       if (isMap(node)) {
         const pair = findPair(node.items, String(key), path.slice(0, i));
@@ -201,50 +207,51 @@ function getNodeRange(node: Node, isValue: boolean): readonly [number, number] {
  * values that aliases expand to.
  */
 class DocumentValidator {
-  readonly mistakes: DiagnosticCollector;
+  readonly diagnostics: DiagnosticCollector;
   readonly #source: YamlSource;
   readonly #anchors = new Map<string, Node>();
-  readonly #open = new Set<Node>();
+  readonly #ancestors = new Set<Node>();
   /** The number of values in each anchored node, with aliases expanded. */
   readonly #sizes = new Map<Node, number>();
 
   constructor(source: YamlSource) {
     this.#source = source;
-    this.mistakes = new DiagnosticCollector(source.file);
+    this.diagnostics = new DiagnosticCollector(source.file);
   }
 
   /** Validates a node and returns the number of values it contains. */
-  values(node: unknown): number {
-    if (isAlias(node)) return this.#named(node);
+  visit(node: unknown): number {
+    if (isAlias(node)) return this.#visitAlias(node);
     if (!isNode(node)) return 0;
     if (node.anchor !== undefined) this.#anchors.set(node.anchor, node);
-    if (!isCollection(node)) return this.#sized(node, 1);
-    this.#open.add(node);
+    if (!isCollection(node)) return this.#recordSize(node, 1);
+    this.#ancestors.add(node);
     let sum = 1;
     for (const item of node.items) {
-      if (isPair(item)) this.#lookAtKey(item.key);
-      sum += isPair(item) ? this.values(item.key) + this.values(item.value) : this.values(item);
+      if (isPair(item)) this.#validateKey(item.key);
+      sum += isPair(item) ? this.visit(item.key) + this.visit(item.value) : this.visit(item);
       if (isPair(item) && isScalar(item.key) && typeof item.key.value === 'symbol')
-        this.#lookAtMerged(item.key, item.value);
+        this.#validateMerge(item.key, item.value);
     }
-    this.#open.delete(node);
-    return this.#sized(node, sum);
+    this.#ancestors.delete(node);
+    return this.#recordSize(node, sum);
   }
 
-  #sized(node: Node, size: number): number {
+  #recordSize(node: Node, size: number): number {
     if (node.anchor !== undefined) this.#sizes.set(node, size);
     return size;
   }
 
-  #named(alias: Alias): number {
+  #visitAlias(alias: Alias): number {
     const target = this.#anchors.get(alias.source);
     if (!target)
-      this.#wrong(
+      this.#reportError(
         alias,
         `alias "*${alias.source}" has no preceding anchor; add "&${alias.source}" to the value it refers to`,
       );
-    else if (this.#open.has(target)) this.#wrong(alias, `"*${alias.source}" is inside the value that it refers to`);
-    else this.#source.targets.set(alias, target);
+    else if (this.#ancestors.has(target))
+      this.#reportError(alias, `"*${alias.source}" is inside the value that it refers to`);
+    else this.#source.aliasTargets.set(alias, target);
     return (target && this.#sizes.get(target)) ?? 1;
   }
 
@@ -252,21 +259,21 @@ class DocumentValidator {
    * Reports a merge key (a symbol in `yaml`) whose value cannot be merged. Undefined aliases have already been
    * reported.
    */
-  #lookAtMerged(key: Node, value: unknown): void {
+  #validateMerge(key: Node, value: unknown): void {
     const parts = isSeq(value) ? value.items : [value];
     const resolved = parts.map((part) => (isAlias(part) ? this.#anchors.get(part.source) : part));
     if (resolved.some((part) => part !== undefined && !isMap(part)))
-      this.#wrong(key, '"<<" needs a mapping, or a list of mappings');
+      this.#reportError(key, '"<<" needs a mapping, or a list of mappings');
   }
 
-  #lookAtKey(key: unknown): void {
-    if (isScalar(key) && key.value === '__proto__') this.#wrong(key, 'invalid name "__proto__"');
-    if (isCollection(key)) this.#wrong(key, 'a key must be a plain name, not a mapping or list');
+  #validateKey(key: unknown): void {
+    if (isScalar(key) && key.value === '__proto__') this.#reportError(key, 'invalid name "__proto__"');
+    if (isCollection(key)) this.#reportError(key, 'a key must be a plain name, not a mapping or list');
   }
 
-  #wrong(node: Node, message: string): void {
+  #reportError(node: Node, message: string): void {
     const [start, end] = getNodeRange(node, true);
-    this.mistakes.add(() => this.#source.span(start, end, message));
+    this.diagnostics.add(() => this.#source.createRangeDiagnostic(start, end, message));
   }
 }
 
@@ -276,7 +283,7 @@ function parse(text: string, counter: LineCounter): Document {
 
 /** Parses the file again, keeping the first value of each duplicate key. Returns undefined if that fails. */
 function parseShadowedValues(
-  { file, unread: unparsedPaths, read: keysBeforeError }: LabSource,
+  { file, unparsedPaths, keysBeforeError }: LabSource,
   text: string,
 ): ShadowedValues | undefined {
   const counter = new LineCounter();
@@ -296,17 +303,17 @@ function parseShadowedValues(
     },
   });
   const source = new YamlSource(file, text, counter, document);
-  for (const part of unparsedPaths) source.unread.add(part);
-  for (const part of keysBeforeError) source.read.add(part);
+  for (const part of unparsedPaths) source.unparsedPaths.add(part);
+  for (const part of keysBeforeError) source.keysBeforeError.add(part);
   const validator = new DocumentValidator(source);
   // Removing a later anchor with the same name can make an alias expand to more values.
-  if (validator.values(document.contents) > LAB_FILE_LIMITS.values || validator.mistakes.count > 0) return undefined;
+  if (validator.visit(document.contents) > LAB_FILE_LIMITS.values || validator.diagnostics.count > 0) return undefined;
   try {
     source.setValue(document.toJS({ maxAliasCount: -1 }));
   } catch {
     return undefined;
   }
-  const has = ({ place: location }: Diagnostic) => {
+  const has = ({ location }: Diagnostic) => {
     const offset = location && (counter.lineStarts[location.line - 1] ?? 0) + location.column - 1;
     return offset !== undefined && ranges.some(([start, end]) => offset >= start && offset < end);
   };
@@ -338,7 +345,7 @@ export function parseLabSource(file: string, bytes: Buffer): Result<LabSource, r
   } catch {
     const lossyText = bytes.toString('utf8');
     const message = 'invalid UTF-8; save the file as UTF-8';
-    return fail([createOffsetDiagnostic(file, lossyText, { at: lossyText.indexOf('\ufffd'), message })]);
+    return fail([createOffsetDiagnostic(file, lossyText, { offset: lossyText.indexOf('\ufffd'), message })]);
   }
   if (/\r(?!\n)/.test(text)) return fail([{ file, message: 'the file has CR line endings; use LF or CRLF' }]);
   const violation = findLimitViolation(text);
@@ -346,24 +353,24 @@ export function parseLabSource(file: string, bytes: Buffer): Result<LabSource, r
   const counter = new LineCounter();
   const document = parse(text, counter);
   const source = new YamlSource(file, text, counter, document);
-  const { mistakes: diagnostics } = source;
+  const { diagnostics } = source;
   const { contents } = document;
   const fatalErrors = document.errors.filter((e) => !RECOVERABLE_ERRORS.includes(e.code));
   for (const { start, end, message } of getSyntaxErrors(document, text))
-    diagnostics.add(() => source.span(start, end, message));
-  for (const e of fatalErrors) for (const part of findUnparsedPaths(contents, e.pos[0])) source.unread.add(part);
+    diagnostics.add(() => source.createRangeDiagnostic(start, end, message));
+  for (const e of fatalErrors) for (const part of findUnparsedPaths(contents, e.pos[0])) source.unparsedPaths.add(part);
   if (fatalErrors.length > 0)
     for (const part of findKeysBeforeError(contents, Math.min(...fatalErrors.map((e) => e.pos[0]))))
-      source.read.add(part);
+      source.keysBeforeError.add(part);
   if (contents === null) {
-    if (diagnostics.count > 0) return fail(diagnostics.all());
+    if (diagnostics.count > 0) return fail(diagnostics.list());
     return fail([{ file, message: 'the file is empty; run `lab schema --reference` to list the available keys' }]);
   }
   const validator = new DocumentValidator(source);
-  const valueCount = validator.values(contents);
+  const valueCount = validator.visit(contents);
   // An alias may refer to something in an unreadable part.
-  if (fatalErrors.length === 0) diagnostics.take(validator.mistakes);
-  if (validator.mistakes.count > 0) return fail(diagnostics.all());
+  if (fatalErrors.length === 0) diagnostics.merge(validator.diagnostics);
+  if (validator.diagnostics.count > 0) return fail(diagnostics.list());
   if (valueCount > LAB_FILE_LIMITS.values)
     return fail([
       { file, message: describeExceededLimit('keys and values (with aliases expanded)', LAB_FILE_LIMITS.values) },
@@ -371,19 +378,19 @@ export function parseLabSource(file: string, bytes: Buffer): Result<LabSource, r
   try {
     source.setValue(document.toJS({ maxAliasCount: -1 })); // Alias expansion was checked above.
   } catch (error) {
-    if (diagnostics.count > 0) return fail(diagnostics.all());
+    if (diagnostics.count > 0) return fail(diagnostics.list());
     return fail([{ file, message: `cannot resolve merge keys: ${lowerFirst((error as Error).message)}` }]);
   }
-  if (document.errors.some((e) => e.code === 'DUPLICATE_KEY')) source.earlier = parseShadowedValues(source, text);
+  if (document.errors.some((e) => e.code === 'DUPLICATE_KEY')) source.shadowed = parseShadowedValues(source, text);
   return ok(source);
 }
 
 /** Creates a diagnostic at an offset in unparsed text. */
-function createOffsetDiagnostic(file: string, text: string, { at: offset, message }: LimitViolation): Diagnostic {
+function createOffsetDiagnostic(file: string, text: string, { offset, message }: LimitViolation): Diagnostic {
   const precedingLines = text.slice(0, offset).split('\n');
   const column = (precedingLines.at(-1) ?? '').length + 1;
   const source = text.slice(offset - column + 1).split('\n', 1)[0] ?? '';
-  const diagnostic = { file, message, place: { line: precedingLines.length, column, length: 1 }, source };
+  const diagnostic = { file, message, location: { line: precedingLines.length, column, length: 1 }, source };
   return redactDiagnostic(diagnostic, new Redactor().scan([source]));
 }
 

@@ -26,8 +26,8 @@ export interface ReadLimits {
   /**
    * The real path of the folder that must contain the file once symlinks are resolved. Undefined allows any location.
    */
-  readonly within: string | undefined;
-  readonly most: number;
+  readonly rootDir: string | undefined;
+  readonly maxBytes: number;
 }
 
 /** The read, write and execute bits (inode(7)). A copy has another owner, so it never inherits setuid, setgid or sticky. */
@@ -118,7 +118,7 @@ export function formatFileSize(bytes: number): string {
   return `${Number((bytes / 1024 / 1024).toFixed(1))} MB`;
 }
 
-function readRegularFile(path: string, { within: rootDir, most: maxBytes }: ReadLimits): Result<FileContent, string> {
+function readRegularFile(path: string, { rootDir, maxBytes }: ReadLimits): Result<FileContent, string> {
   const realPath = realpathSync(path);
   if (rootDir !== undefined && !isInside(realPath, rootDir)) return fail(describeOutsidePath(realPath));
   const before = lstatSync(realPath);

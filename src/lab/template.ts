@@ -25,7 +25,7 @@ interface AddressPlan {
   readonly wan: string;
   readonly lan: string;
   readonly default: string;
-  readonly at: (side: 'wan' | 'lan', host: number) => string;
+  readonly hostAddress: (side: 'wan' | 'lan', host: number) => string;
 }
 
 const ADDRESS_PLANS: Readonly<Record<LabTemplate['family'], AddressPlan>> = {
@@ -33,13 +33,13 @@ const ADDRESS_PLANS: Readonly<Record<LabTemplate['family'], AddressPlan>> = {
     wan: '10.0.0.0/24',
     lan: '192.168.100.0/24',
     default: 'default',
-    at: (side, host) => `${side === 'wan' ? '10.0.0' : '192.168.100'}.${host}`,
+    hostAddress: (side, host) => `${side === 'wan' ? '10.0.0' : '192.168.100'}.${host}`,
   },
   '6': {
     wan: '"2001:db8:0:1::/64"',
     lan: '"2001:db8:0:2::/64"',
     default: '"::/0"',
-    at: (side, host) => `"2001:db8:0:${side === 'wan' ? 1 : 2}::${host.toString(16)}"`,
+    hostAddress: (side, host) => `"2001:db8:0:${side === 'wan' ? 1 : 2}::${host.toString(16)}"`,
   },
 };
 
@@ -66,8 +66,8 @@ export function validateTemplate(template: LabTemplate): string | undefined {
   if (template.ha === 'none') return undefined;
   const mode = getModeDefinition(template);
   if (!mode) return `${template.mode} has no VIP for VRRP to move`;
-  if (requiresDirectorAsGateway(mode.wire))
-    return `with ${template.mode} the real servers need a gateway address that fails over with the VIP, which lab init does not generate yet; ${describeMatchingModes((m) => !requiresDirectorAsGateway(m.wire), 'and')} do not need one`;
+  if (requiresDirectorAsGateway(mode.forwardingPath))
+    return `with ${template.mode} the real servers need a gateway address that fails over with the VIP, which lab init does not generate yet; ${describeMatchingModes((m) => !requiresDirectorAsGateway(m.forwardingPath), 'and')} do not need one`;
   if (template.family === '6') return '`lab init` supports VRRP only for IPv4';
   return undefined;
 }
@@ -86,18 +86,18 @@ export function renderTemplate(template: LabTemplate): string {
  */
 function renderSegments(template: LabTemplate, plan: AddressPlan): string[] {
   const mode = getModeDefinition(template);
-  const routed = !mode || requiresDirectorAsGateway(mode.wire);
+  const routed = !mode || requiresDirectorAsGateway(mode.forwardingPath);
   if (template.arm === 'two') return ['segments:', `  wan: ${plan.wan}`, `  lan: ${plan.lan}`];
   return ['segments:', `  lan: ${routed ? `[${plan.wan}, ${plan.lan}]` : plan.lan}`];
 }
 
 function renderBalancedLab(template: LabTemplate, mode: ModeDefinition, plan: AddressPlan): string[] {
-  const { at: hostAddress } = plan;
-  const routed = requiresDirectorAsGateway(mode.wire);
+  const { hostAddress } = plan;
+  const routed = requiresDirectorAsGateway(mode.forwardingPath);
   const clientSide = template.arm === 'two' || routed ? 'wan' : 'lan';
   const clientSegment = template.arm === 'two' ? 'wan' : 'lan';
   const vip = hostAddress(clientSide, HOST_NUMBERS.vip);
-  const repliesDirectly = mode.wire.reply === 'others';
+  const repliesDirectly = mode.forwardingPath.replySender === 'others';
   const needsGateway = template.arm === 'two' && repliesDirectly;
   const renderDirector = (name: string, host: number, lip: number) => {
     const addresses =
@@ -149,7 +149,7 @@ function renderBalancedLab(template: LabTemplate, mode: ModeDefinition, plan: Ad
 }
 
 function renderSnatLab(template: LabTemplate, plan: AddressPlan): string[] {
-  const { at: hostAddress } = plan;
+  const { hostAddress } = plan;
   const addresses =
     template.arm === 'two'
       ? `wan: ${hostAddress('wan', HOST_NUMBERS.director)}, lan: ${hostAddress('lan', HOST_NUMBERS.director)}`

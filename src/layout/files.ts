@@ -31,7 +31,7 @@ export function getNodeSysctls(lab: Lab, node: LabNode): Readonly<Record<string,
         }
       : Object.fromEntries(node.interfaces.map((i) => [`net/ipv6/conf/${i.name}/disable_ipv6`, '1']))),
     ...(usesIpv6 ? { 'net.ipv6.conf.all.accept_dad': '0' } : {}),
-    ...(usesIpv6 && (stack.cards || stack.addresses) ? getIpv6LinkSysctls(node) : {}),
+    ...(usesIpv6 && (stack.interfaces || stack.addresses) ? getIpv6LinkSysctls(node) : {}),
     ...buildNodeConfig(lab, node).sysctls,
     ...node.sysctls,
   };
@@ -45,7 +45,7 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
   const config = buildNodeConfig(lab, node);
   const stack = getNetworkStack(lab, node);
   const deviceConfig = stack.devices ? buildDevicesConfig(node) : EMPTY_NODE_CONFIG;
-  const interfaces = stack.cards ? kernel.cards(node) : { ip: [], tc: [], offload: [] };
+  const interfaces = stack.interfaces ? kernel.buildInterfaces(node) : { ip: [], tc: [], offload: [] };
   const tc = [...interfaces.tc, ...config.tc];
   const sysctls = getNodeSysctls(lab, node);
   const names = getLinks(node).map((l) => l.name.replaceAll('.', '\\.'));
@@ -55,7 +55,7 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
       .filter(([name]) => predicate(name))
       .map(([name, value]) => `${name} = ${value}\n`)
       .join('');
-  const mtus = stack.cards ? node.interfaces.flatMap(buildMtuCommands) : [];
+  const mtus = stack.interfaces ? node.interfaces.flatMap(buildMtuCommands) : [];
   const links = ['link set lo up', ...interfaces.ip, ...mtus, ...deviceConfig.ip];
   const ip = [
     ...(stack.devices ? getLinks(node) : node.interfaces).flatMap((l) => [
@@ -81,7 +81,7 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
       )
       .join(''),
     '/lab/modules': kernel
-      .load([...new Set([...deviceConfig.modules, ...config.modules])])
+      .buildModuleCommands([...new Set([...deviceConfig.modules, ...config.modules])])
       .map((command) => `${command}\n`)
       .join(''),
     '/lab/offload': interfaces.offload.map((device) => `${device}\n`).join(''),
@@ -95,7 +95,7 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
 /** Returns the link setup files, applied either at boot or after a program has created the links. */
 function buildLinkSetupFiles(
   files: Readonly<Record<keyof typeof LATE_SETUP_FILES, string>>,
-  { cards: interfaces }: KernelNetworkScope,
+  { interfaces }: KernelNetworkScope,
 ): Readonly<Record<string, string>> {
   const bootFiles = { '/lab/ip.batch': files.ip, '/lab/sysctl-links.conf': files.sysctls };
   return interfaces
@@ -111,7 +111,7 @@ function buildLinkSetupFiles(
 /** Returns the files that the scenario's faults need on a node. */
 function getFaultFiles(lab: Lab, node: LabNode): readonly UserFile[] {
   return lab.scenario.flatMap((step) =>
-    step.kind === 'fault' && step.fault.node === node.name ? (step.fault.brings ?? []) : [],
+    step.kind === 'fault' && step.fault.node === node.name ? (step.fault.configFile ?? []) : [],
   );
 }
 
@@ -128,7 +128,7 @@ export function needsModules(lab: Lab, node: LabNode): boolean {
 
 /** Returns which parts of a node's network the kernel manages: all of them, unless its driver takes some over. */
 export function getNetworkStack(lab: Lab, node: LabNode): KernelNetworkScope {
-  return node.driver ? getDriver(node).stack(lab, node) : { cards: true, addresses: true, devices: true };
+  return node.driver ? getDriver(node).getKernelScope(lab, node) : { interfaces: true, addresses: true, devices: true };
 }
 
 /**

@@ -6,7 +6,7 @@ import { needsModules } from './files.ts';
 /** A kernel feature that a node needs in addition to its modules, and the reason. */
 export interface KernelRequirement {
   readonly need: OptionalKernelFeature;
-  readonly why: string;
+  readonly reason: string;
 }
 
 /** Matches a netfilter command that must succeed. Commands guarded by `||`, `&&` or `if` are optional. */
@@ -24,7 +24,7 @@ export function hasKernelRequirements(lab: Lab, node: LabNode): boolean {
 export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelRequirement[] {
   const requirements: readonly KernelRequirement[] = [
     ...inferFromServices(lab, node),
-    ...node.needs.map((need) => ({ need, why: 'the lab file requires it' })),
+    ...node.needs.map((need) => ({ need, reason: 'the lab file requires it' })),
     ...inferFromKeepalived(node),
     // A node without modules runs on the host kernel, and its script has to cope with that kernel's features.
     ...(needsModules(lab, node) ? inferFromSetupScript(node) : []),
@@ -36,7 +36,7 @@ export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelR
 const UNSUPPORTED_ERROR = /Unknown device type|Operation not supported|Protocol not supported/;
 
 /** Suggests another kernel if a node's log reports a missing kernel feature. */
-export function getMissingFeatureHint(log: string, { own: isGuest }: { readonly own: boolean }): string | undefined {
+export function getMissingFeatureHint(log: string, { isGuest }: { readonly isGuest: boolean }): string | undefined {
   const [error] = UNSUPPORTED_ERROR.exec(log) ?? [];
   if (error === undefined) return undefined;
   const umlHint = isGuest ? '' : '`kernel: uml` for a guest kernel, or ';
@@ -47,10 +47,10 @@ export function getMissingFeatureHint(log: string, { own: isGuest }: { readonly 
 function inferFromServices(lab: Lab, node: LabNode): readonly KernelRequirement[] {
   const sctpService = lab.services.find((s) => s.protocol === 'sctp');
   const participates =
-    node.kind === 'client' || node.kind === 'director' || sctpService?.reals.some((r) => r.node === node.name);
+    node.kind === 'client' || node.kind === 'director' || sctpService?.realServers.some((r) => r.node === node.name);
   const serves = node.serve.some(({ protocol }) => protocol === 'sctp');
-  if (sctpService && participates) return [{ need: 'sctp', why: `service ${sctpService.name} uses SCTP` }];
-  return serves ? [{ need: 'sctp', why: 'it serves a port over SCTP' }] : [];
+  if (sctpService && participates) return [{ need: 'sctp', reason: `service ${sctpService.name} uses SCTP` }];
+  return serves ? [{ need: 'sctp', reason: 'it serves a port over SCTP' }] : [];
 }
 
 /**
@@ -71,13 +71,13 @@ function inferFromKeepalived({ keepalived, files }: LabNode): readonly KernelReq
   const texts = [keepalived, ...includedFiles].map(({ base64 }) => Buffer.from(base64, 'base64').toString('utf8'));
   return OPTIONAL_KERNEL_FEATURES.flatMap((need) => {
     const [keyword] = texts.flatMap((text) => KEEPALIVED_KEYWORDS[need]?.exec(text)?.[1] ?? []);
-    return keyword === undefined ? [] : [{ need, why: `${keepalived.path} uses ${keyword}` }];
+    return keyword === undefined ? [] : [{ need, reason: `${keepalived.path} uses ${keyword}` }];
   });
 }
 
 function inferFromSetupScript(node: LabNode): readonly KernelRequirement[] {
   const [command] = getSetupCommands(node).flatMap((line) => NETFILTER_COMMAND.exec(line)?.[1] ?? []);
-  return command === undefined ? [] : [{ need: 'netfilter', why: `${node.setup?.path} calls ${command}` }];
+  return command === undefined ? [] : [{ need: 'netfilter', reason: `${node.setup?.path} calls ${command}` }];
 }
 
 /** Returns the lines of a node's setup script, with continuation lines joined. */

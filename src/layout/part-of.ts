@@ -40,7 +40,7 @@ function buildRoleConfig(lab: Lab, node: LabNode): NodeConfig {
   switch (node.kind) {
     case 'director':
       return mergeNodeConfigs([
-        getDriver(node).director(lab, node),
+        getDriver(node).configureDirector(lab, node),
         node.manual ? EMPTY_NODE_CONFIG : buildHiddenVipConfig(lab, node),
       ]);
     case 'realserver': {

@@ -10,7 +10,9 @@ import { mergeNodeConfigs, type NodeConfig } from '../nodes/part.ts';
 
 /** Returns the address at which packets for a service reach a real server. */
 function getDestinationAddress(service: Service, realServer: RealServer): string {
-  return modes[getForwardingMode(service, realServer)].wire.target === 'vip' ? service.vip : realServer.address;
+  return modes[getForwardingMode(service, realServer)].forwardingPath.target === 'vip'
+    ? service.vip
+    : realServer.address;
 }
 
 /** A port and the server that listens on it. */
@@ -23,18 +25,18 @@ interface Listener {
 function getListeners(lab: Lab, node: LabNode): Readonly<Record<'balanced' | 'all', readonly Listener[]>> {
   const balanced = (node.container === undefined ? lab.services : []).flatMap((s) => {
     const app = getServiceApp(s);
-    return s.reals
+    return s.realServers
       .filter((r) => r.node === node.name)
       .flatMap((r) =>
         getRealServerPorts(s, r).map(
-          (port): ServerPort => ({ port, word: app.word, at: [getDestinationAddress(s, r)] }),
+          (port): ServerPort => ({ port, portKind: app.portKind, addresses: [getDestinationAddress(s, r)] }),
         ),
       )
       .map((port) => ({ server: getAppServer(app), port }));
   });
   const listed = node.serve.map(({ port, protocol }) => ({
     server: serversByProtocol[protocol],
-    port: { port, word: protocol, at: [] } satisfies ServerPort,
+    port: { port, portKind: protocol, addresses: [] } satisfies ServerPort,
   }));
   return { balanced, all: [...balanced, ...listed] };
 }
@@ -52,7 +54,7 @@ export function buildServersConfig(lab: Lab, node: LabNode): NodeConfig {
   const backsService = (server: ServerDefinition) => balanced.some((p) => p.server === server);
   const buildConfig = (server: ServerDefinition) => {
     const ports = mergePorts(all.filter((p) => p.server === server).map((p) => p.port));
-    return ports.length > 0 ? [server.part(node, ports)] : [];
+    return ports.length > 0 ? [server.buildConfig(node, ports)] : [];
   };
   const serviceConfig = mergeNodeConfigs(serverDefinitions.filter(backsService).flatMap(buildConfig));
   return mergeNodeConfigs([
@@ -75,11 +77,11 @@ function startAfter(config: NodeConfig, after: readonly string[]): NodeConfig {
 
 /** Merges duplicate ports, combining their addresses. */
 function mergePorts(ports: readonly ServerPort[]): readonly ServerPort[] {
-  const isSamePort = (a: ServerPort, b: ServerPort) => a.word === b.word && a.port === b.port;
+  const isSamePort = (a: ServerPort, b: ServerPort) => a.portKind === b.portKind && a.port === b.port;
   const unique = ports.filter((p, i) => ports.findIndex((o) => isSamePort(o, p)) === i);
   return unique.map((p) => {
     const matching = ports.filter((o) => isSamePort(o, p));
-    const isWildcard = matching.some((o) => o.at.length === 0);
-    return { ...p, at: isWildcard ? [] : [...new Set(matching.flatMap((o) => o.at))] };
+    const isWildcard = matching.some((o) => o.addresses.length === 0);
+    return { ...p, addresses: isWildcard ? [] : [...new Set(matching.flatMap((o) => o.addresses))] };
   });
 }

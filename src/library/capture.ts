@@ -14,7 +14,7 @@ export async function waitForCaptureStart(tcpdump: ExecStream, interrupt: () => 
   });
   while (tcpdump.stdout.readableLength < PCAP_HEADER_BYTES) {
     if (tcpdump.stdout.readableEnded || tcpdump.stdout.destroyed)
-      throw new Failure('capture-refused', { said: stderr.trim() });
+      throw new Failure('capture-refused', { output: stderr.trim() });
     await Promise.race([once(tcpdump.stdout, 'readable'), once(tcpdump.stdout, 'end')]);
   }
   const stop = async () => {

@@ -52,9 +52,9 @@ export class Lab implements AsyncDisposable {
   readonly #engine: Engine;
   readonly #events: EventChannel<Event>;
   readonly #signal: AbortSignal;
-  readonly #start: number;
+  readonly #bootTimeoutMs: number;
   /** Set only if this object created the lab. */
-  readonly #mine: string | undefined;
+  readonly #ownedFabricId: string | undefined;
   #disposed = false;
 
   private constructor(name: string, context: LabContext, ownedFabricId: string | undefined) {
@@ -62,8 +62,8 @@ export class Lab implements AsyncDisposable {
     this.#engine = context.engine;
     this.#events = context.events;
     this.#signal = context.signal;
-    this.#start = context.start;
-    this.#mine = ownedFabricId;
+    this.#bootTimeoutMs = context.bootTimeoutMs;
+    this.#ownedFabricId = ownedFabricId;
   }
 
   /**
@@ -75,18 +75,19 @@ export class Lab implements AsyncDisposable {
     applyBuildOverrides(options); // must happen before the drivers look up their images
     const context = await createContext(options);
     try {
-      const { engine, events, signal, start: bootTimeoutMs } = context;
+      const { engine, events, signal, bootTimeoutMs } = context;
       const model = loadLabModel(lab, options);
       const emit = events.send;
       const { outcome, running } = await startLab(engine, model, {
         emit,
         signal,
         recreate: false,
-        bootDeadline: bootTimeoutMs,
+        bootTimeoutMs,
       });
       const ownedFabricId = outcome === 'created' ? running.fabric.id : undefined;
       const instance = new Lab(model.name, context, ownedFabricId);
-      if (outcome !== 'unchanged') await waitForFirstResponses(engine, running, emit, signal).catch(instance.#endAfter);
+      if (outcome !== 'unchanged')
+        await waitForFirstResponses(engine, running, emit, signal).catch(instance.#cleanUpAndRethrow);
       return instance;
     } catch (error) {
       context.events.end();
@@ -110,27 +111,28 @@ export class Lab implements AsyncDisposable {
   /** Runs a command in a node (in its guest kernel, if any). Does not throw on a non-zero exit code. */
   async exec(node: string, ...command: readonly string[]): Promise<ExecResult> {
     if (command.length === 0) throw new Failure('no-command', { node });
-    const executor = await this.#hand();
+    const executor = await this.#createExecutor();
     const { running } = await requireNodeContainer(executor.running, node);
-    if (!running) throw new Failure('node-ended', { lab: this.name, node, up: formatUpCommand(executor.running) });
+    if (!running)
+      throw new Failure('node-ended', { lab: this.name, node, upCommand: formatUpCommand(executor.running) });
     return executor.tryRun(node, command);
   }
 
   /** Runs the lab's scenario and returns the report. Does not throw if checks fail. */
   async test(options: TestOptions = {}): Promise<Report> {
-    const { lab } = await this.#running();
-    return this.#tested(lab, options);
+    const { lab } = await this.#getRunningLab();
+    return this.#runTest(lab, options);
   }
 
   /** Injects a fault, such as `kill:lb1`, which stays active until `heal`. Returns the time at which it took effect. */
   async fault(fault: string): Promise<Date> {
-    const executor = await this.#hand();
+    const executor = await this.#createExecutor();
     const parsedFault = parseFaultOrThrow(executor.lab, fault);
     const injectedAtUs = await injectPersistentFault(executor, parsedFault);
     this.#events.send({
       type: 'fault',
       lab: this.name,
-      text: faultDefinitions[parsedFault.kind].words(parsedFault)[0],
+      text: faultDefinitions[parsedFault.kind].describe(parsedFault)[0],
       timeUs: injectedAtUs,
     });
     return new Date(injectedAtUs / 1000);
@@ -138,10 +140,10 @@ export class Lab implements AsyncDisposable {
 
   /** Heals one fault, or all active faults and changes. Returns a description of each action. */
   async heal(fault?: string): Promise<readonly string[]> {
-    const executor = await this.#hand();
+    const executor = await this.#createExecutor();
     const actions: string[] = [];
     const parsedFault = fault === undefined ? undefined : parseFaultOrThrow(executor.lab, fault);
-    await healAll(executor, parsedFault, this.#start, ({ text, at: timeUs }) => {
+    await healAll(executor, parsedFault, this.#bootTimeoutMs, ({ text, timeUs }) => {
       actions.push(text);
       if (timeUs !== undefined) this.#events.send({ type: 'fault', lab: this.name, text, timeUs, healed: true });
     });
@@ -152,9 +154,9 @@ export class Lab implements AsyncDisposable {
   async outage(options: OutageOptions): Promise<OutageResult> {
     const spec = { runs: 1, flows: 1, ...options };
     validateMeasurement(spec);
-    const { lab } = await this.#running();
+    const { lab } = await this.#getRunningLab();
     const step = buildMeasurementStep(lab, spec);
-    const report = await this.#tested({ ...lab, scenario: [step] }, options);
+    const report = await this.#runTest({ ...lab, scenario: [step] }, options);
     const { measured, budgetMs: budget, uncertaintyMs: error } = summarizeOutages(report.results);
     return {
       report,
@@ -169,7 +171,7 @@ export class Lab implements AsyncDisposable {
    * started; all packets from then until `stop` appear in `pcap`.
    */
   async capture(location: string, { filter = [], count }: CaptureOptions = {}): Promise<Capture> {
-    const running = await this.#running();
+    const running = await this.#getRunningLab();
     const options = { pcap: true, ...(count === undefined ? {} : { count }) };
     const { container, argv } = await buildTcpdumpCommand(running, location, filter, options);
     const id = randomUUID();
@@ -192,30 +194,39 @@ export class Lab implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#disposed = true;
     try {
-      if (this.#mine !== undefined) await takeDown(this.#engine, this.name, this.#events.send, this.#mine);
+      if (this.#ownedFabricId !== undefined)
+        await takeDown(this.#engine, this.name, this.#events.send, this.#ownedFabricId);
     } finally {
       this.#events.end();
       this.#engine.close();
     }
   }
 
-  readonly #endAfter = async (error: unknown): Promise<never> => {
-    if (this.#mine !== undefined) await takeDown(this.#engine, this.name, this.#events.send, this.#mine);
+  readonly #cleanUpAndRethrow = async (error: unknown): Promise<never> => {
+    if (this.#ownedFabricId !== undefined)
+      await takeDown(this.#engine, this.name, this.#events.send, this.#ownedFabricId);
     throw error;
   };
 
-  async #running(): Promise<RunningLab> {
+  async #getRunningLab(): Promise<RunningLab> {
     if (this.#disposed) throw new Failure('disposed', { lab: this.name });
     return requireRunningLab(this.#engine, this.name);
   }
 
-  async #hand(): Promise<LabExecutor> {
-    return new LabExecutor(this.#engine, await this.#running(), this.#signal);
+  async #createExecutor(): Promise<LabExecutor> {
+    return new LabExecutor(this.#engine, await this.#getRunningLab(), this.#signal);
   }
 
-  async #tested(lab: Parameters<typeof testLab>[1]['lab'], { report, bail }: TestOptions): Promise<Report> {
+  async #runTest(lab: Parameters<typeof testLab>[1]['lab'], { report, bail }: TestOptions): Promise<Report> {
     const run = {
-      ...{ lab, argument: this.name, runs: true, keep: true, bail: bail ?? false, bootDeadline: this.#start },
+      ...{
+        lab,
+        argument: this.name,
+        alreadyRunning: true,
+        keep: true,
+        bail: bail ?? false,
+        bootTimeoutMs: this.#bootTimeoutMs,
+      },
       ...(report === undefined ? {} : { report }),
     };
     const result = await testLab(this.#engine, run, this.#events.send, this.#signal);
@@ -231,7 +242,7 @@ interface LabContext {
   readonly engine: Engine;
   readonly events: EventChannel<Event>;
   readonly signal: AbortSignal;
-  readonly start: number;
+  readonly bootTimeoutMs: number;
 }
 
 /** Loads a lab file and substitutes the caller's containers for nodes. */
@@ -256,11 +267,11 @@ async function createContext({ signal, startTimeoutMs, start, onEvent }: HandleO
   const { signal: internalSignal, abort } = createInterruptController();
   if (signal?.aborted) abort();
   signal?.addEventListener('abort', abort, { once: true });
-  for (const driver of Object.values(drivers)) await driver.look?.(engine);
+  for (const driver of Object.values(drivers)) await driver.inspectBuild?.(engine);
   return {
     engine,
     events: new EventChannel(onEvent),
     signal: internalSignal,
-    start: startTimeoutMs ?? start ?? DEFAULT_BOOT_TIMEOUT_MS,
+    bootTimeoutMs: startTimeoutMs ?? start ?? DEFAULT_BOOT_TIMEOUT_MS,
   };
 }

@@ -64,7 +64,7 @@ export function loadLab(argument: string, options: LabOptions = {}, { printWarni
   const result = readLabFile(file, options);
   if (!result.ok)
     throw new Failure('invalid-lab-file', {
-      mistakes: result.error.map(formatDiagnostic).join('\n'),
+      diagnostics: result.error.map(formatDiagnostic).join('\n'),
       summary: `${pluralize(result.error.length, 'error')} in ${file}`,
     });
   warnDeprecatedInFile(advises ? findDeprecations(result.value) : result.value.source.deprecations);

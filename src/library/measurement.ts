@@ -18,7 +18,7 @@ export interface MeasurementSpec {
 /** @throws Failure if `runs` or `flows` is out of range. */
 export function validateMeasurement({ runs, flows }: MeasurementSpec): void {
   if (runs < 1 || !Number.isInteger(runs)) throw new Failure('too-few-runs', {});
-  if (flows < 1 || flows > MAX_FLOWS) throw new Failure('flows-out-of-range', { flows, most: MAX_FLOWS });
+  if (flows < 1 || flows > MAX_FLOWS) throw new Failure('flows-out-of-range', { flows, max: MAX_FLOWS });
 }
 
 /** @throws Failure if the service or a client does not exist. */
@@ -32,7 +32,7 @@ export function buildMeasurementStep(lab: Lab, options: MeasurementSpec): FaultS
     service,
     clients: selectClients(lab, service, options.clients),
     flows: options.flows,
-    sticks: false,
+    expectsSameServer: false,
     outage: 'budget',
     during: [],
     healed: [],

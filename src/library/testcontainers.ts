@@ -37,7 +37,7 @@ interface Attachment {
 export class TestLab {
   readonly #lab: string;
   readonly #options: UpOptions;
-  readonly #guests: Attachment[] = [];
+  readonly #attachments: Attachment[] = [];
 
   /** `lab` is the name of a folder in labs/ or the path to a lab file. Nodes that are not replaced run as usual. */
   constructor(lab: string, options: UpOptions = {}) {
@@ -47,21 +47,21 @@ export class TestLab {
 
   /** Uses a container as the real server `node`, or as the next unassigned one. */
   realServer(container: StartedContainer, node?: string): this {
-    this.#guests.push({ kind: 'realserver', container, node });
+    this.#attachments.push({ kind: 'realserver', container, node });
     return this;
   }
 
   /** Uses a container as the client `node`, or as the next unassigned one. */
   client(container: StartedContainer, node?: string): this {
-    this.#guests.push({ kind: 'client', container, node });
+    this.#attachments.push({ kind: 'client', container, node });
     return this;
   }
 
   /** Starts the lab. Real server containers must listen on their services' target ports. See `Lab.up` for errors. */
   async start(): Promise<Lab> {
     const model = loadLab(this.#lab, pickLabOptions(this.#options));
-    const containersByNode = assignContainers(model, this.#guests);
-    const sessions = this.#guests.flatMap(({ container }) => container.getLabels()[SESSION_LABEL] ?? []);
+    const containersByNode = assignContainers(model, this.#attachments);
+    const sessions = this.#attachments.flatMap(({ container }) => container.getLabels()[SESSION_LABEL] ?? []);
     const lab = await Lab.up(this.#lab, {
       ...this.#options,
       containers: Object.fromEntries([...containersByNode].map(([node, container]) => [node, container.getId()])),
@@ -95,7 +95,7 @@ function assignContainers(lab: LabModel, attachments: readonly Attachment[]): Re
 /** @throws Failure if a container is not listening on a port that a service forwards to. */
 async function assertListening(lab: Lab, { services }: LabModel, nodes: readonly string[]): Promise<void> {
   for (const service of services)
-    for (const realServer of service.reals.filter((r) => nodes.includes(r.node)))
+    for (const realServer of service.realServers.filter((r) => nodes.includes(r.node)))
       for (const port of getRealServerPorts(service, realServer).map((p) => `${service.protocol}:${p}`)) {
         const { code } = await lab.exec(realServer.node, 'timeout', LISTEN_TIMEOUT_SECONDS, 'nodectl', 'await', port);
         if (code !== 0) throw new Failure('container-silent', { node: realServer.node, port, service: service.name });

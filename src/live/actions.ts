@@ -34,12 +34,12 @@ export interface ActionContext {
    */
   readonly load: (argument: string) => Lab;
   /** Adds an entry to a lab's event log. Times use the engine's clock. */
-  readonly note: (lab: string, kind: LogEntry['kind'], text: string, timeUs?: number) => void;
-  readonly mark: (lab: string, kind: 'fault' | 'heal', text: string, timeUs: number) => void;
+  readonly log: (lab: string, kind: LogEntry['kind'], text: string, timeUs?: number) => void;
+  readonly addMarker: (lab: string, kind: 'fault' | 'heal', text: string, timeUs: number) => void;
   /** Pauses polling during `work`, because a partly started lab would appear broken. */
-  readonly unwatched: <T>(lab: string, work: () => Promise<T>) => Promise<T>;
+  readonly withWatchPaused: <T>(lab: string, work: () => Promise<T>) => Promise<T>;
   /** Sends a message to the requesting page. */
-  readonly tell: (message: PageMessage) => void;
+  readonly send: (message: PageMessage) => void;
 }
 
 /** One handler per request type. Each returns a status message, or throws a Failure or an observation error. */
@@ -52,22 +52,22 @@ type Action<K extends UiRequest['type']> = (
 ) => Promise<string>;
 
 export const uiActions: ActionHandlers = {
-  fault: async ({ lab, fault: text }, { engine, signal, mark: addMarker }) => {
+  fault: async ({ lab, fault: text }, { engine, signal, addMarker }) => {
     const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
     const fault = parseFaultOrThrow(executor.lab, text);
     const timeUs = await injectPersistentFault(executor, fault);
     addMarker(lab, 'fault', text, timeUs);
-    return faultDefinitions[fault.kind].words(fault)[0];
+    return faultDefinitions[fault.kind].describe(fault)[0];
   },
 
-  heal: async ({ lab, fault: text }, { engine, signal, mark: addMarker }) => {
+  heal: async ({ lab, fault: text }, { engine, signal, addMarker }) => {
     const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
     const parsed = text === undefined ? undefined : parseFault(text, executor.lab);
     const descriptions: string[] = [];
     // Other changes, such as a weight, cannot be healed individually, so they heal everything.
     await healAll(executor, parsed?.ok ? parsed.value : undefined, BOOT_TIMEOUT_MS, (healed) => {
       descriptions.push(healed.text);
-      if (text !== undefined && healed.at !== undefined) addMarker(lab, 'heal', `${text} healed`, healed.at);
+      if (text !== undefined && healed.timeUs !== undefined) addMarker(lab, 'heal', `${text} healed`, healed.timeUs);
     });
     return descriptions.join('; ');
   },
@@ -75,11 +75,11 @@ export const uiActions: ActionHandlers = {
   weight: async ({ lab, service: name, real: node, weight }, { engine, signal }) => {
     const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
     const service = executor.lab.services.find((s) => s.name === name);
-    const realServer = service?.reals.find((r) => getRealServerName(r) === node);
+    const realServer = service?.realServers.find((r) => getRealServerName(r) === node);
     if (!service || !realServer) throw new Error(`${node} is not a real server of service ${name}`);
     const running = getDirectors(executor.lab).filter((d) => executor.running.nodes.get(d.name)?.running);
     const updates = running.map((director) => {
-      const admin = getDriver(director).control((command) => executor.run(director.name, command), director);
+      const admin = getDriver(director).createAdmin((command) => executor.run(director.name, command), director);
       const description = `weight of ${node} in ${name} on ${director.name}`;
       return {
         director: director.name,
@@ -94,19 +94,19 @@ export const uiActions: ActionHandlers = {
     const changes = updates.map((s) => s.change);
     if (weight === realServer.weight) await executor.changes.undo(changes);
     else
-      await executor.changes.make(changes, (uninterruptible) =>
+      await executor.changes.apply(changes, (uninterruptible) =>
         Promise.all(updates.map(({ director, command }) => uninterruptible.run(director, command))),
       );
     return `set the weight of ${node} in ${name} to ${weight} on ${running.map((d) => d.name).join(' and ')}`;
   },
 
   up: async ({ lab: name }, context) => {
-    const { engine, signal, files, load, tell: send, unwatched: withWatchPaused } = context;
-    const model = load(files.argumentOf(name));
+    const { engine, signal, files, load, send, withWatchPaused } = context;
+    const model = load(files.resolveArgument(name));
     const emit = createLogEmitter(model.name, context);
     if (model.name !== name) send({ type: 'go', lab: model.name });
     const { outcome, running } = await withWatchPaused(model.name, () =>
-      startLab(engine, model, { emit, signal, recreate: false, bootDeadline: BOOT_TIMEOUT_MS }),
+      startLab(engine, model, { emit, signal, recreate: false, bootTimeoutMs: BOOT_TIMEOUT_MS }),
     );
     if (outcome !== 'unchanged') await waitForFirstResponses(engine, running, emit, signal);
     return outcome === 'unchanged' ? `${model.name} is already running` : `${model.name} is up`;
@@ -117,36 +117,36 @@ export const uiActions: ActionHandlers = {
     return `${lab} is down`;
   },
 
-  logs: async ({ lab, node }, { engine, tell: send }) => {
+  logs: async ({ lab, node }, { engine, send }) => {
     const running = await requireRunningLab(engine, lab);
     const container = await requireNodeContainer(running, node);
     const stream = await engine.logs(container.id, { follow: false, tail: MAX_LOG_LINES, timestamps: false });
     const lines: string[] = [];
     forEachLine(stream, (line) => lines.push(line));
     await new Promise((resolve) => stream.once('close', resolve).once('end', resolve));
-    send({ type: 'output', lab, node, text: collectLabSecrets(running.lab).redact(lines.join('\n')) });
+    send({ type: 'output', lab, node, requestId: collectLabSecrets(running.lab).redact(lines.join('\n')) });
     return `last ${lines.length} log lines of ${node}`;
   },
 
-  edit: async ({ lab }, { files, tell: send }) => {
+  edit: async ({ lab }, { files, send }) => {
     send({ type: 'file', lab, file: files.read(lab) });
     return '';
   },
 
-  check: async ({ lab, id, text }, { files, tell: send }) => {
-    send({ type: 'remarks', lab, text: id, remarks: files.check(lab, text) });
+  check: async ({ lab, id, text }, { files, send }) => {
+    send({ type: 'remarks', lab, requestId: id, diagnostics: files.check(lab, text) });
     return '';
   },
 
   save: async ({ id, lab, text, version, start }, context) => {
     const file = context.files.save(lab, text, version);
-    context.tell({ type: 'file', lab, file });
+    context.send({ type: 'file', lab, file });
     return start ? uiActions.up({ type: 'up', id, lab }, context) : `saved ${file.path}`;
   },
 };
 
 /** Returns an emitter that writes startup and shutdown events to the lab's event log. */
-function createLogEmitter(lab: string, { note: log }: ActionContext): EventSink {
+function createLogEmitter(lab: string, { log }: ActionContext): EventSink {
   return (event: Event) => {
     if (event.type === 'node' && (event.state === 'ready' || event.state === 'failed'))
       log(lab, 'node', `${event.node} is ${event.state}${event.detail === undefined ? '' : `: ${event.detail}`}`);

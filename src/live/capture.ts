@@ -14,23 +14,19 @@ const MATCH_ALL_FILTER = 'greater 0';
 
 /** Captures and decodes a segment's packets for the live UI. */
 export class LiveCapture {
-  readonly #stop = new AbortController();
+  readonly #abortController = new AbortController();
   readonly #bytes: readonly Buffer[];
   /** Identifies the pcap file in download URLs. */
   readonly id: string;
   readonly done: Promise<void>;
 
   private constructor(
-    {
-      id,
-      wire: capture,
-      bytes,
-    }: { readonly id: string; readonly wire: PacketCapture; readonly bytes: readonly Buffer[] },
+    { id, capture, bytes }: { readonly id: string; readonly capture: PacketCapture; readonly bytes: readonly Buffer[] },
     work: (capture: PacketCapture, signal: AbortSignal) => Promise<void>,
   ) {
     this.id = id;
     this.#bytes = bytes;
-    this.done = work(capture, this.#stop.signal).finally(() => capture.close());
+    this.done = work(capture, this.#abortController.signal).finally(() => capture.close());
   }
 
   /**
@@ -42,7 +38,11 @@ export class LiveCapture {
     engine: Engine,
     name: string,
     { segment, filter }: { readonly segment: string; readonly filter: string },
-    onPackets: (batch: { readonly id: string; readonly frames: readonly FramePage[]; readonly runs: boolean }) => void,
+    onPackets: (batch: {
+      readonly id: string;
+      readonly frames: readonly FramePage[];
+      readonly isRunning: boolean;
+    }) => void,
   ): Promise<LiveCapture> {
     const { lab, fabric } = await requireRunningLab(engine, name);
     if (!lab.segments.some((s) => s.name === segment)) throw new Error(`there is no segment "${segment}" in ${name}`);
@@ -51,19 +51,19 @@ export class LiveCapture {
     const id = randomUUID();
     const savePackets = createRedactingSink((_, chunk) => bytes.push(chunk), collectLabSecrets(lab));
     const capture = await startPacketCapture(engine, fabric.id, [segment], savePackets, { filter: filterArgs });
-    return new LiveCapture({ id, wire: capture, bytes }, async (source, signal) => {
+    return new LiveCapture({ id, capture, bytes }, async (source, signal) => {
       let [originUs, count, nextUs] = [0, 0, 0];
       while (!signal.aborted && !source.ended && count < MAX_PACKETS) {
-        const packets = source.since(nextUs).filter((p) => p.kind !== 'mark');
-        originUs ||= packets[0]?.at ?? 0;
-        nextUs = source.newest + 1;
-        source.forget(nextUs);
+        const packets = source.packetsSince(nextUs).filter((p) => p.kind !== 'mark');
+        originUs ||= packets[0]?.timeUs ?? 0;
+        nextUs = source.latestTimeUs + 1;
+        source.discardBefore(nextUs);
         count += packets.length;
         if (packets.length > 0)
-          onPackets({ id, frames: packets.map((p) => toFramePage(lab, p, { zero: originUs })), runs: true });
+          onPackets({ id, frames: packets.map((p) => toFramePage(lab, p, { originUs })), isRunning: true });
         await delay(FLUSH_INTERVAL_MS, undefined, { signal }).catch(() => undefined); // aborted by stop()
       }
-      onPackets({ id, frames: [], runs: false });
+      onPackets({ id, frames: [], isRunning: false });
     });
   }
 
@@ -73,7 +73,7 @@ export class LiveCapture {
   }
 
   async stop(): Promise<void> {
-    this.#stop.abort();
+    this.#abortController.abort();
     await this.done;
   }
 }

@@ -4,12 +4,12 @@ type Change = Pick<LogEntry, 'kind' | 'text'>;
 
 /** Describes the differences between two polls of a lab, for the event log and `lab watch`. */
 export function describeStateChanges(before: LiveState | undefined, after: LiveState): readonly Change[] {
-  const problemChanged = before?.trouble !== after.trouble;
-  if (!before && after.up === 'gone') return [{ kind: 'lab', text: 'the lab is not running' }];
-  if (!before || before.up !== after.up || (problemChanged && after.up !== 'running'))
+  const problemChanged = before?.problem !== after.problem;
+  if (!before && after.status === 'gone') return [{ kind: 'lab', text: 'the lab is not running' }];
+  if (!before || before.status !== after.status || (problemChanged && after.status !== 'running'))
     return [
       { kind: 'lab', text: describeLabStatus(after) },
-      ...(after.up === 'running' ? describeInitialState(before, after) : []),
+      ...(after.status === 'running' ? describeInitialState(before, after) : []),
     ];
   return [
     ...(problemChanged ? [{ kind: 'lab', text: describeLabStatus(after) } as const] : []),
@@ -23,7 +23,7 @@ export function describeStateChanges(before: LiveState | undefined, after: LiveS
         ? [{ kind: 'master', text: describeInstanceMasters(instance, nodes) }]
         : [];
     }),
-    ...describeFaultChanges(before.active, after.active),
+    ...describeFaultChanges(before.activeChanges, after.activeChanges),
     ...after.tables.flatMap(({ node, services }) =>
       services.flatMap((service): Change[] => {
         const old = before.tables.find((t) => t.node === node)?.services.find((s) => s.entry === service.entry);
@@ -40,7 +40,7 @@ export function describeInstanceMasters(instance: string, nodes: readonly string
     : `${nodes.join(' and ')} are masters of ${instance}`;
 }
 
-function describeLabStatus({ up: status, trouble: problem }: LiveState): string {
+function describeLabStatus({ status, problem }: LiveState): string {
   const description = {
     running: 'the lab is running',
     broken: 'the lab is broken',
@@ -53,15 +53,12 @@ function describeLabStatus({ up: status, trouble: problem }: LiveState): string 
 }
 
 /** When a lab appears or reappears, reports its masters and the faults injected or healed in the meantime. */
-function describeInitialState(
-  before: LiveState | undefined,
-  { masters, active: activeChanges }: LiveState,
-): readonly Change[] {
+function describeInitialState(before: LiveState | undefined, { masters, activeChanges }: LiveState): readonly Change[] {
   return [
     ...masters
       .filter((m) => m.nodes.length > 0)
       .map((m): Change => ({ kind: 'master', text: describeInstanceMasters(m.instance, m.nodes) })),
-    ...describeFaultChanges(before?.active ?? [], activeChanges),
+    ...describeFaultChanges(before?.activeChanges ?? [], activeChanges),
   ];
 }
 
@@ -73,12 +70,13 @@ function describeFaultChanges(before: readonly string[], after: readonly string[
 }
 
 function describeRealServerChanges(director: string, before: LiveService, after: LiveService): readonly string[] {
-  const findRealServer = (service: LiveService, address: string) => service.reals.find((r) => r.address === address);
+  const findRealServer = (service: LiveService, address: string) =>
+    service.realServers.find((r) => r.address === address);
   return [
-    ...before.reals
+    ...before.realServers
       .filter((r) => !findRealServer(after, r.address))
       .map((r) => `${director} removed ${r.node} from ${after.name}`),
-    ...after.reals.flatMap((r) => {
+    ...after.realServers.flatMap((r) => {
       const old = findRealServer(before, r.address);
       if (!old) return [`${director} added ${r.node} to ${after.name} with weight ${r.weight}`];
       return old.weight === r.weight

@@ -46,7 +46,7 @@ export interface LiveService {
   readonly name: string;
   readonly entry: string;
   readonly scheduler: string;
-  readonly reals: readonly LiveRealServer[];
+  readonly realServers: readonly LiveRealServer[];
 }
 
 export interface LiveTable {
@@ -63,35 +63,35 @@ export interface LiveMasters {
 /** The current state of a lab. */
 export interface LiveState {
   readonly name: string;
-  readonly up: 'running' | 'broken' | 'gone' | 'unknown';
+  readonly status: 'running' | 'broken' | 'gone' | 'unknown';
   /** What is broken, or why the lab cannot be observed. */
-  readonly trouble?: string;
+  readonly problem?: string;
   readonly nodes: readonly LiveNode[];
   readonly masters: readonly LiveMasters[];
   readonly tables: readonly LiveTable[];
   /** Active faults and other changes, as `lab heal` names them. */
-  readonly active: readonly string[];
+  readonly activeChanges: readonly string[];
   /** Describes the background probe, or why it is not running. */
-  readonly probe: string;
+  readonly probeStatus: string;
 }
 
 /** An event log entry. `timeMs` uses the engine's wall clock. */
 export interface LogEntry {
-  readonly at: number;
+  readonly timeMs: number;
   readonly kind: 'fault' | 'heal' | 'master' | 'gap' | 'table' | 'node' | 'lab' | 'told';
   readonly text: string;
 }
 
 /** The progress of a test. */
 export interface TestView {
-  readonly runs: boolean;
+  readonly isRunning: boolean;
   /** The current step. */
   readonly step: string;
   readonly checks: readonly CheckPage[];
   /** Absent while the test is running. */
-  readonly ended?: string;
+  readonly outcome?: string;
   /** Whether its report can be downloaded. */
-  readonly reported?: boolean;
+  readonly hasReport?: boolean;
 }
 
 /** An error or lint warning in a lab file. Lines and columns are 1-based. */
@@ -108,7 +108,7 @@ export interface FileView {
   readonly path: string;
   readonly text: string;
   readonly version: string;
-  readonly remarks: readonly EditorDiagnostic[];
+  readonly diagnostics: readonly EditorDiagnostic[];
 }
 
 /** A message from the server to the page. */
@@ -116,21 +116,21 @@ export type PageMessage =
   | {
       readonly type: 'labs';
       readonly labs: readonly LabRow[];
-      readonly known: readonly string[];
-      readonly trouble?: string;
+      readonly available: readonly string[];
+      readonly problem?: string;
     }
   | { readonly type: 'facts'; readonly lab: string; readonly facts: StaticLabInfo }
   | { readonly type: 'state'; readonly lab: string; readonly state: LiveState }
   | { readonly type: 'strip'; readonly lab: string; readonly timeline: Timeline }
   | { readonly type: 'log'; readonly lab: string; readonly entries: readonly LogEntry[] }
   | { readonly type: 'test'; readonly lab: string; readonly test: TestView }
-  | { readonly type: 'output'; readonly lab: string; readonly node: string; readonly text: string }
+  | { readonly type: 'output'; readonly lab: string; readonly node: string; readonly requestId: string }
   /** New packets from the page's capture. `file` is the download path of the full pcap. */
   | {
       readonly type: 'packets';
       readonly lab: string;
       readonly frames: readonly FramePage[];
-      readonly runs: boolean;
+      readonly isRunning: boolean;
       readonly file: string;
     }
   | { readonly type: 'file'; readonly lab: string; readonly file: FileView }
@@ -138,11 +138,11 @@ export type PageMessage =
   | {
       readonly type: 'remarks';
       readonly lab: string;
-      readonly text: number;
-      readonly remarks: readonly EditorDiagnostic[];
+      readonly requestId: number;
+      readonly diagnostics: readonly EditorDiagnostic[];
     }
   /** Navigate to another lab, because the started lab's file gives it a different name. */
   | { readonly type: 'go'; readonly lab: string }
   /** Shell output, or the reason the shell exited or failed to start. */
-  | { readonly type: 'shell' | 'shell-ended'; readonly shell: number; readonly text: string }
-  | { readonly type: 'done'; readonly id: number; readonly ok: boolean; readonly text: string };
+  | { readonly type: 'shell' | 'shell-ended'; readonly shell: number; readonly requestId: string }
+  | { readonly type: 'done'; readonly id: number; readonly ok: boolean; readonly requestId: string };

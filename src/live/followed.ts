@@ -10,13 +10,13 @@ const SILENCE_TIMEOUT_MS = 3000;
 interface TableStream {
   readonly run: ExecStream | undefined;
   /** Resolves when the first table arrives, or on timeout or exit. */
-  readonly first: Promise<void>;
+  readonly ready: Promise<void>;
   table: ServiceTable | undefined;
 }
 
 /** Streams service tables from one long-running process per director, instead of starting a process for every poll. */
 export class ServiceTableStreams {
-  readonly #each = new Map<string, TableStream>();
+  readonly #streams = new Map<string, TableStream>();
   /** Called with each table, or with undefined when a director stops responding. */
   readonly #onTable: (node: string, table: ServiceTable | undefined) => void;
   #closed = false;
@@ -29,36 +29,32 @@ export class ServiceTableStreams {
    * Returns a running director's latest table, waiting for the first if needed. Returns undefined if it is
    * unresponsive.
    */
-  async table(executor: LabExecutor, node: string, source: TableWatchCommand): Promise<ServiceTable | undefined> {
-    const stream = this.#each.get(node) ?? (await this.#follow(executor, node, source));
-    await stream.first;
+  async getTable(executor: LabExecutor, node: string, source: TableWatchCommand): Promise<ServiceTable | undefined> {
+    const stream = this.#streams.get(node) ?? (await this.#startStream(executor, node, source));
+    await stream.ready;
     return stream.table;
   }
 
-  async #follow(
-    executor: LabExecutor,
-    node: string,
-    { command, read: parse }: TableWatchCommand,
-  ): Promise<TableStream> {
+  async #startStream(executor: LabExecutor, node: string, { command, parse }: TableWatchCommand): Promise<TableStream> {
     const run = await executor.spawn(node, command).catch(() => undefined); // the node has just exited; the next poll will notice
     if (this.#closed) run?.stdin.end(); // closed while spawning
     let markReady = () => {};
     const ready = new Promise<void>((resolve) => {
       markReady = resolve;
     });
-    const stream: TableStream = { run, first: ready, table: undefined };
-    this.#each.set(node, stream);
+    const stream: TableStream = { run, ready, table: undefined };
+    this.#streams.set(node, stream);
     const update = (table: ServiceTable | undefined) => {
       const shouldNotify = table !== undefined || stream.table !== undefined;
       stream.table = table;
       markReady();
-      if (shouldNotify && this.#each.get(node) === stream) this.#onTable(node, table);
+      if (shouldNotify && this.#streams.get(node) === stream) this.#onTable(node, table);
     };
     const silenceTimer = setTimeout(() => update(undefined), SILENCE_TIMEOUT_MS).unref();
     const onExit = () => {
       clearTimeout(silenceTimer);
       update(undefined);
-      if (this.#each.get(node) === stream) this.#each.delete(node);
+      if (this.#streams.get(node) === stream) this.#streams.delete(node);
     };
     if (!run) {
       onExit();
@@ -82,14 +78,14 @@ export class ServiceTableStreams {
   /** Stops the processes. */
   close(): void {
     this.#closed = true;
-    const streams = [...this.#each.values()];
-    this.#each.clear();
+    const streams = [...this.#streams.values()];
+    this.#streams.clear();
     for (const { run } of streams) run?.stdin.end();
   }
 }
 
 /** Returns undefined if the output is not a service table. */
-function tryParseTable(read: TableWatchCommand['read'], director: string, text: string): ServiceTable | undefined {
+function tryParseTable(read: TableWatchCommand['parse'], director: string, text: string): ServiceTable | undefined {
   try {
     return { ...read(text), director };
   } catch (error) {

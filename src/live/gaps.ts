@@ -12,9 +12,9 @@ const RECOVERY_THRESHOLD = 3;
 export class GapDetector {
   readonly #client: string;
   #lost = 0;
-  #answered = 0;
-  #since: number | undefined;
-  #again = 0;
+  #successes = 0;
+  #startedAtUs: number | undefined;
+  #recoveredAtUs = 0;
   #reported = false;
 
   constructor(client: string) {
@@ -22,27 +22,30 @@ export class GapDetector {
   }
 
   /** Processes a new-connection sample. Returns a log message if a gap started or ended. */
-  next({ at, ok }: Pick<ProbeSample, 'at' | 'ok'>): { readonly at: number; readonly text: string } | undefined {
+  addSample({
+    at,
+    ok,
+  }: Pick<ProbeSample, 'at' | 'ok'>): { readonly timeUs: number; readonly text: string } | undefined {
     if (!ok) {
-      this.#answered = 0;
-      this.#since ??= at;
+      this.#successes = 0;
+      this.#startedAtUs ??= at;
       if (++this.#lost < FAILURE_THRESHOLD || this.#reported) return undefined;
       this.#reported = true;
-      return { at: this.#since, text: `${this.#client} is getting no response` };
+      return { timeUs: this.#startedAtUs, text: `${this.#client} is getting no response` };
     }
-    if (this.#since === undefined || at < this.#since) return undefined;
-    if (this.#answered++ === 0) this.#again = at;
-    if (this.#answered < RECOVERY_THRESHOLD) return undefined;
+    if (this.#startedAtUs === undefined || at < this.#startedAtUs) return undefined;
+    if (this.#successes++ === 0) this.#recoveredAtUs = at;
+    if (this.#successes < RECOVERY_THRESHOLD) return undefined;
     const lost = this.#lost;
-    const gapUs = this.#again - this.#since;
+    const gapUs = this.#recoveredAtUs - this.#startedAtUs;
     const reported = this.#reported;
     this.#lost = 0;
-    this.#since = undefined;
+    this.#startedAtUs = undefined;
     this.#reported = false;
-    this.#answered = 0;
+    this.#successes = 0;
     if (!reported) return undefined;
     return {
-      at: this.#again,
+      timeUs: this.#recoveredAtUs,
       text: `${this.#client} is getting responses again: ${lost} lost in ${formatMs(gapUs / 1000)}`,
     };
   }

@@ -14,12 +14,12 @@ export interface GuardedRequest {
   readonly method: string;
   readonly path: string;
   readonly headers: IncomingHttpHeaders;
-  readonly socket: boolean;
+  readonly isWebSocket: boolean;
 }
 
 export interface RequestRejection {
   readonly status: 401 | 403 | 404 | 405;
-  readonly why: string;
+  readonly reason: string;
 }
 
 /**
@@ -28,27 +28,28 @@ export interface RequestRejection {
  * data, and browsers never send the URL fragment that holds the token.
  */
 export function checkRequestAccess(
-  { method, path, headers, socket: isWebSocket }: GuardedRequest,
+  { method, path, headers, isWebSocket }: GuardedRequest,
   port: number,
   token: string,
 ): RequestRejection | undefined {
   const hosts = [`127.0.0.1:${port}`, `localhost:${port}`];
   const host = headers.host ?? '';
-  if (!hosts.includes(host)) return { status: 403, why: `the Host header must be ${hosts[0]}` };
+  if (!hosts.includes(host)) return { status: 403, reason: `the Host header must be ${hosts[0]}` };
   const { origin } = headers;
   if (origin === undefined ? isWebSocket : origin !== `http://${host}`)
-    return { status: 403, why: 'the Origin header does not match this server' };
+    return { status: 403, reason: 'the Origin header does not match this server' };
   const site = headers['sec-fetch-site'];
   // The browser arrives from a local redirect file, which counts as another site. The page itself contains no data.
   const opensPage = !isWebSocket && path === '/' && headers['sec-fetch-dest'] === 'document';
   if (!opensPage && site !== undefined && site !== 'same-origin' && site !== 'none')
-    return { status: 403, why: 'cross-site requests are not allowed' };
-  if (!isWebSocket && path === '/') return method === 'GET' ? undefined : { status: 405, why: 'only GET is allowed' };
+    return { status: 403, reason: 'cross-site requests are not allowed' };
+  if (!isWebSocket && path === '/')
+    return method === 'GET' ? undefined : { status: 405, reason: 'only GET is allowed' };
   if (!tokensMatch(isWebSocket ? getWebSocketToken(headers) : getBearerToken(headers), token))
-    return { status: 401, why: 'the token is missing or invalid; open the URL that `lab ui` printed' };
+    return { status: 401, reason: 'the token is missing or invalid; open the URL that `lab ui` printed' };
   const isKnownPath = isWebSocket ? path === '/live' : path.startsWith(DOWNLOAD_PATH_PREFIX);
-  if (!isKnownPath) return { status: 404, why: 'not found' };
-  return method === 'GET' ? undefined : { status: 405, why: 'only GET is allowed' };
+  if (!isKnownPath) return { status: 404, reason: 'not found' };
+  return method === 'GET' ? undefined : { status: 405, reason: 'only GET is allowed' };
 }
 
 function getWebSocketToken(headers: IncomingHttpHeaders): string {

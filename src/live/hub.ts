@@ -35,7 +35,7 @@ const UNLOGGED_REQUESTS: readonly UiRequest['type'][] = ['watch', 'logs', 'captu
 
 /** A connected browser page. */
 export interface Viewer {
-  readonly tell: (message: PageMessage) => void;
+  readonly send: (message: PageMessage) => void;
 }
 
 export interface UiHubOptions {
@@ -51,30 +51,30 @@ export class UiHub {
   readonly #options: UiHubOptions;
   /** Each open page, and the lab that it watches. */
   readonly #viewers = new Map<Viewer, string | undefined>();
-  readonly #watches = new Map<string, LabWatcher>();
+  readonly #watchers = new Map<string, LabWatcher>();
   readonly #captures = new Map<Viewer, LiveCapture>();
   readonly #shells = new Map<Viewer, ShellSessions>();
   readonly #tests = new Map<string, LabTest>();
-  readonly #away = new Set<string>();
-  readonly #under = new Set<Promise<unknown>>();
+  readonly #startingLabs = new Set<string>();
+  readonly #pendingRequests = new Set<Promise<unknown>>();
   #labs: Extract<PageMessage, { type: 'labs' }> | undefined;
-  readonly #stop = new AbortController();
-  readonly #looking: Promise<void>;
-  readonly #next = new WakeableTimer();
-  #follows = false;
+  readonly #abortController = new AbortController();
+  readonly #polling: Promise<void>;
+  readonly #pollTimer = new WakeableTimer();
+  #isSubscribed = false;
 
   constructor(options: UiHubOptions) {
     this.#options = options;
-    setMaxListeners(0, this.#stop.signal);
-    this.#looking = this.#look();
+    setMaxListeners(0, this.#abortController.signal);
+    this.#polling = this.#pollLabs();
   }
 
   /** Registers a page and sends it the list of labs, followed by updates. */
   join(viewer: Viewer): void {
     this.#viewers.set(viewer, undefined);
-    this.#shells.set(viewer, new ShellSessions(this.#options.engine, viewer.tell));
-    if (this.#labs) viewer.tell(this.#labs);
-    this.#next.nudge();
+    this.#shells.set(viewer, new ShellSessions(this.#options.engine, viewer.send));
+    if (this.#labs) viewer.send(this.#labs);
+    this.#pollTimer.wake();
   }
 
   leave(viewer: Viewer): void {
@@ -88,51 +88,52 @@ export class UiHub {
   }
 
   /** Opens a connected page's latest capture, or a lab's latest test report, by URL path. */
-  file(path: string): Readable | undefined {
+  openDownload(path: string): Readable | undefined {
     const [kind, name = '', file = ''] = path.slice(DOWNLOAD_PATH_PREFIX.length).split('/');
     if (kind === 'capture') {
       const capture = [...this.#captures.values()].find((c) => c.id === name);
       return capture && Readable.from([capture.pcap]);
     }
-    const folder = kind === 'report' ? this.#tests.get(name)?.report : undefined;
+    const folder = kind === 'report' ? this.#tests.get(name)?.reportFolder : undefined;
     if (folder === undefined) return undefined;
     return file === PAGE_FILE ? createReadStream(join(folder, PAGE_FILE)) : createTarball(folder, name);
   }
 
   /** Handles a request from a page and sends the result. */
-  async hear(viewer: Viewer, text: string): Promise<void> {
+  async handleMessage(viewer: Viewer, text: string): Promise<void> {
     const parsed = parseUiRequest(text);
-    if (!parsed.ok) return viewer.tell({ type: 'done', id: -1, ok: false, text: `invalid request: ${parsed.error}` });
+    if (!parsed.ok)
+      return viewer.send({ type: 'done', id: -1, ok: false, requestId: `invalid request: ${parsed.error}` });
     const { value: request } = parsed;
-    if ('shell' in request) return this.#shells.get(viewer)?.hear(request);
-    const handling = this.#answer(viewer, request);
-    this.#under.add(handling);
+    if ('shell' in request) return this.#shells.get(viewer)?.handleRequest(request);
+    const handling = this.#respond(viewer, request);
+    this.#pendingRequests.add(handling);
     await handling;
-    this.#under.delete(handling);
+    this.#pendingRequests.delete(handling);
   }
 
-  async #answer(viewer: Viewer, request: UiRequest): Promise<void> {
+  async #respond(viewer: Viewer, request: UiRequest): Promise<void> {
     const { id, lab, type } = request;
-    if (!UNLOGGED_REQUESTS.includes(type)) this.#watches.get(lab)?.stir();
-    const result = await this.#do(viewer, request).then(
+    if (!UNLOGGED_REQUESTS.includes(type)) this.#watchers.get(lab)?.markBusy();
+    const result = await this.#dispatch(viewer, request).then(
       (text) => ({ ok: true, text, note: text }),
       ({ message: text }: Error) => ({ ok: false, text, note: `${type}: ${text}` }),
     );
-    viewer.tell({ type: 'done', id, ok: result.ok, text: result.text });
+    viewer.send({ type: 'done', id, ok: result.ok, requestId: result.text });
     if (UNLOGGED_REQUESTS.includes(type)) return;
-    this.#watches.get(lab)?.note('told', result.note);
-    this.#watches.get(lab)?.nudge();
-    this.#next.nudge();
+    this.#watchers.get(lab)?.log('told', result.note);
+    this.#watchers.get(lab)?.pollNow();
+    this.#pollTimer.wake();
   }
 
-  async #do(viewer: Viewer, request: UiRequest): Promise<string> {
+  async #dispatch(viewer: Viewer, request: UiRequest): Promise<string> {
     switch (request.type) {
       case 'watch':
         return this.#watch(viewer, request.lab);
       case 'test':
-        return this.#test(request.lab);
+        return this.#runTest(request.lab);
       case 'capture':
-        return this.#capture(viewer, request);
+        return this.#startCapture(viewer, request);
       case 'stop-capture':
         await this.#captures.get(viewer)?.stop();
         return 'capture stopped';
@@ -141,22 +142,22 @@ export class UiHub {
         return 'stopping the test';
       default: {
         const action = uiActions[request.type] as (request: UiRequest, context: ActionContext) => Promise<string>;
-        return action(request, this.#means(viewer));
+        return action(request, this.#createActionContext(viewer));
       }
     }
   }
 
-  #means(viewer: Viewer): ActionContext {
+  #createActionContext(viewer: Viewer): ActionContext {
     const { engine, signal, files, load } = this.#options;
     return {
-      ...{ engine, signal, files, load, tell: viewer.tell },
-      note: (lab: string, kind: LogEntry['kind'], text: string, timeUs?: number) =>
-        this.#watches.get(lab)?.note(kind, text, timeUs),
-      unwatched: (lab, work) => {
-        this.#away.add(lab);
-        return work().finally(() => this.#away.delete(lab));
+      ...{ engine, signal, files, load, send: viewer.send },
+      log: (lab: string, kind: LogEntry['kind'], text: string, timeUs?: number) =>
+        this.#watchers.get(lab)?.log(kind, text, timeUs),
+      withWatchPaused: (lab, work) => {
+        this.#startingLabs.add(lab);
+        return work().finally(() => this.#startingLabs.delete(lab));
       },
-      mark: (lab, kind, text, timeUs) => this.#watches.get(lab)?.mark(kind, text, timeUs),
+      addMarker: (lab, kind, text, timeUs) => this.#watchers.get(lab)?.addMarker(kind, text, timeUs),
     };
   }
 
@@ -164,22 +165,22 @@ export class UiHub {
     const previousLab = this.#viewers.get(viewer);
     this.#viewers.set(viewer, lab);
     if (previousLab !== lab) void this.#unwatch(previousLab);
-    const watcher = this.#watches.get(lab) ?? this.#newWatch(lab);
-    for (const message of watcher.all()) viewer.tell(message);
+    const watcher = this.#watchers.get(lab) ?? this.#createWatcher(lab);
+    for (const message of watcher.getInitialMessages()) viewer.send(message);
     const test = this.#tests.get(lab);
-    if (test) viewer.tell({ type: 'test', lab, test: test.view });
+    if (test) viewer.send({ type: 'test', lab, test: test.view });
     return '';
   }
 
-  #newWatch(lab: string): LabWatcher {
+  #createWatcher(lab: string): LabWatcher {
     const { engine, probe } = this.#options;
     const watcher = new LabWatcher(engine, lab, {
       probe,
-      tell: (message) => this.#tellOf(lab, message),
-      away: () => this.#away.has(lab),
+      send: (message) => this.#broadcast(lab, message),
+      isPaused: () => this.#startingLabs.has(lab),
     });
-    this.#watches.set(lab, watcher);
-    watcher.testing = this.#tests.get(lab)?.view.runs ?? false;
+    this.#watchers.set(lab, watcher);
+    watcher.testing = this.#tests.get(lab)?.view.isRunning ?? false;
     return watcher;
   }
 
@@ -187,96 +188,98 @@ export class UiHub {
   async #unwatch(lab: string | undefined): Promise<void> {
     if (lab === undefined) return;
     const hasViewer = () => ([...this.#viewers.values()].includes(lab) ? true : undefined);
-    const { signal } = this.#stop;
-    const keepWatching = await pollUntil(hasViewer, { within: LINGER_MS, every: 250, signal }).catch(() => true); // `close` stops the watcher itself
-    const watcher = this.#watches.get(lab);
+    const { signal } = this.#abortController;
+    const keepWatching = await pollUntil(hasViewer, { timeoutMs: LINGER_MS, intervalMs: 250, signal }).catch(
+      () => true,
+    ); // `close` stops the watcher itself
+    const watcher = this.#watchers.get(lab);
     if (keepWatching || !watcher) return;
-    this.#watches.delete(lab);
+    this.#watchers.delete(lab);
     await watcher.stop();
   }
 
-  async #test(lab: string): Promise<string> {
-    if (this.#tests.get(lab)?.view.runs) throw new Error(`a test of ${lab} is already running`);
+  async #runTest(lab: string): Promise<string> {
+    if (this.#tests.get(lab)?.view.isRunning) throw new Error(`a test of ${lab} is already running`);
     const test = new LabTest((view) => {
-      this.#tellOf(lab, { type: 'test', lab, test: view });
-      const watcher = this.#watches.get(lab);
-      if (watcher && !view.runs) watcher.testing = false;
+      this.#broadcast(lab, { type: 'test', lab, test: view });
+      const watcher = this.#watchers.get(lab);
+      if (watcher && !view.isRunning) watcher.testing = false;
     });
-    this.#tests.get(lab)?.forget();
+    this.#tests.get(lab)?.removeReport();
     this.#tests.set(lab, test);
-    const watcher = this.#watches.get(lab);
+    const watcher = this.#watchers.get(lab);
     if (watcher) watcher.testing = true;
     return `test of ${lab}: ${await test.run(this.#options.engine, lab)}`;
   }
 
   /** Starts a capture for a page, replacing its previous one. */
-  async #capture(viewer: Viewer, request: Extract<UiRequest, { type: 'capture' }>): Promise<string> {
+  async #startCapture(viewer: Viewer, request: Extract<UiRequest, { type: 'capture' }>): Promise<string> {
     const { lab, segment } = request;
     await this.#captures.get(viewer)?.stop();
     const capture = await LiveCapture.open(this.#options.engine, lab, request, ({ id, ...batch }) =>
-      viewer.tell({ type: 'packets', lab, ...batch, file: `${DOWNLOAD_PATH_PREFIX}capture/${id}` }),
+      viewer.send({ type: 'packets', lab, ...batch, file: `${DOWNLOAD_PATH_PREFIX}capture/${id}` }),
     );
     if (this.#viewers.has(viewer)) this.#captures.set(viewer, capture);
     else await capture.stop();
     return `capturing on ${segment}`;
   }
 
-  #tellOf(lab: string, message: PageMessage): void {
-    for (const [viewer, watched] of this.#viewers) if (watched === lab) viewer.tell(message);
+  #broadcast(lab: string, message: PageMessage): void {
+    for (const [viewer, watched] of this.#viewers) if (watched === lab) viewer.send(message);
   }
 
   /** Polls the list of labs while any page is connected. */
-  async #look(): Promise<void> {
+  async #pollLabs(): Promise<void> {
     const { engine, files } = this.#options;
-    const { signal } = this.#stop;
+    const { signal } = this.#abortController;
     while (!signal.aborted) {
       if (this.#viewers.size > 0) {
-        void this.#follow();
+        void this.#subscribeToEngine();
         const available = files.names;
         const message = await listDeployments(engine).then(
           (all): PageMessage => ({
             type: 'labs',
             labs: all.map((r) => ({ name: r.name, state: describeDeploymentState(r) })),
-            known: available,
+            available,
           }),
           (error: Error): PageMessage => ({
             type: 'labs',
             labs: this.#labs?.labs ?? [],
-            known: available,
-            trouble: error.message,
+            available,
+            problem: error.message,
           }),
         );
         if (message.type === 'labs' && JSON.stringify(message) !== JSON.stringify(this.#labs)) {
           this.#labs = message;
-          for (const viewer of this.#viewers.keys()) viewer.tell(message);
+          for (const viewer of this.#viewers.keys()) viewer.send(message);
         }
         await delay(MIN_POLL_INTERVAL_MS, undefined, { signal }).catch(() => undefined); // aborted by close()
       }
-      await this.#next.wait(this.#follows ? SUBSCRIBED_POLL_INTERVAL_MS : POLL_INTERVAL_MS, signal);
+      await this.#pollTimer.wait(this.#isSubscribed ? SUBSCRIBED_POLL_INTERVAL_MS : POLL_INTERVAL_MS, signal);
     }
   }
 
   /** Triggers a poll whenever a lab container starts, exits or is removed. */
-  async #follow(): Promise<void> {
-    if (this.#follows) return;
-    this.#follows = true;
-    const onEvent = ({ what: kind }: ContainerEvent) => {
-      if (kind !== 'command') this.#next.nudge();
+  async #subscribeToEngine(): Promise<void> {
+    if (this.#isSubscribed) return;
+    this.#isSubscribed = true;
+    const onEvent = ({ kind }: ContainerEvent) => {
+      if (kind !== 'command') this.#pollTimer.wake();
     };
     const startMs = performance.now();
-    await this.#options.engine.follow(LABEL.lab, onEvent, this.#stop.signal).catch(() => undefined); // the next poll resubscribes
-    this.#follows = false;
-    if (performance.now() - startMs > POLL_INTERVAL_MS) this.#next.nudge(); // lost the connection to the engine
+    await this.#options.engine.watchEvents(LABEL.lab, onEvent, this.#abortController.signal).catch(() => undefined); // the next poll resubscribes
+    this.#isSubscribed = false;
+    if (performance.now() - startMs > POLL_INTERVAL_MS) this.#pollTimer.wake(); // lost the connection to the engine
   }
 
   /** Stops tests (undoing their changes), waits for pending requests, then stops all captures, shells and watchers. */
   async close(): Promise<void> {
-    this.#stop.abort();
+    this.#abortController.abort();
     for (const test of this.#tests.values()) test.stop();
-    await Promise.allSettled([...this.#under, this.#looking]);
+    await Promise.allSettled([...this.#pendingRequests, this.#polling]);
     await Promise.allSettled([...this.#captures.values()].map((capture) => capture.stop()));
     await Promise.allSettled([...this.#shells.values()].map((shells) => shells.close()));
-    await Promise.all([...this.#watches.values()].map((watcher) => watcher.stop()));
-    for (const test of this.#tests.values()) test.forget();
+    await Promise.all([...this.#watchers.values()].map((watcher) => watcher.stop()));
+    for (const test of this.#tests.values()) test.removeReport();
   }
 }

@@ -14,26 +14,28 @@ import type { EditorDiagnostic, FileView } from './data.ts';
  * line. No other file is accessible, even through a symlink out of the lab's folder.
  */
 export class LabFiles {
-  readonly #given: Map<string, string>;
+  readonly #argumentsByName: Map<string, string>;
   /** After a lab is renamed in the UI, open editors still use its old name. */
-  readonly #former = new Map<string, string>();
+  readonly #argumentsByFormerName = new Map<string, string>();
 
   constructor(labArguments: readonly string[]) {
-    this.#given = new Map(labArguments.map((argument) => [readLabName(findLabFile(argument)), argument]));
+    this.#argumentsByName = new Map(labArguments.map((argument) => [readLabName(findLabFile(argument)), argument]));
   }
 
   /** The names of all labs that can be started. */
   get names(): readonly string[] {
-    return [...new Set([...this.#given.keys(), ...listLabNames()])].sort();
+    return [...new Set([...this.#argumentsByName.keys(), ...listLabNames()])].sort();
   }
 
   /**
    * Returns the name or path to load a lab with.
    * @throws Error if the UI has no access to the lab.
    */
-  argumentOf(name: string): string {
+  resolveArgument(name: string): string {
     const argument =
-      this.#given.get(name) ?? listLabNames().find((candidate) => candidate === name) ?? this.#former.get(name);
+      this.#argumentsByName.get(name) ??
+      listLabNames().find((candidate) => candidate === name) ??
+      this.#argumentsByFormerName.get(name);
     if (argument === undefined)
       throw new Error(`lab ${name} not found in labs/; to use another lab file, run: lab ui PATH/lab.yaml`);
     return argument;
@@ -41,15 +43,15 @@ export class LabFiles {
 
   /** Reads a lab file along with its diagnostics. */
   read(name: string): FileView {
-    const { path, bytes } = this.#take(name);
+    const { path, bytes } = this.#readBytes(name);
     const text = bytes.toString('utf8');
     if (!Buffer.from(text).equals(bytes)) throw new Error(`${path} is not valid UTF-8`);
-    return { path, text, version: hashContent(bytes), remarks: this.check(name, text) };
+    return { path, text, version: hashContent(bytes), diagnostics: this.check(name, text) };
   }
 
   /** Returns the errors or lint warnings for `text`, as if it were the content of the lab file. */
   check(name: string, text: string): readonly EditorDiagnostic[] {
-    const parsed = readLabFile(findLabFile(this.argumentOf(name)), { bytes: Buffer.from(text) });
+    const parsed = readLabFile(findLabFile(this.resolveArgument(name)), { bytes: Buffer.from(text) });
     if (!parsed.ok)
       return parsed.error.map((diagnostic) => toEditorDiagnostic('mistake', diagnostic, diagnostic.message));
     return lintLab(parsed.value).map((warning) =>
@@ -62,7 +64,7 @@ export class LabFiles {
    * @throws Error if the file has changed since `version` was read.
    */
   save(name: string, text: string, version: string): FileView {
-    const { path, bytes } = this.#take(name);
+    const { path, bytes } = this.#readBytes(name);
     if (hashContent(bytes) !== version)
       throw new Error(`${path} has changed on disk since you opened it; copy your edits and reopen it`);
     if (Buffer.byteLength(text) > LAB_FILE_LIMITS.bytes)
@@ -75,16 +77,16 @@ export class LabFiles {
     }
     const newName = readLabName(path);
     if (newName !== name) {
-      this.#given.delete(name);
-      this.#former.set(name, path);
-      this.#given.set(newName, path);
+      this.#argumentsByName.delete(name);
+      this.#argumentsByFormerName.set(name, path);
+      this.#argumentsByName.set(newName, path);
     }
     return this.read(name);
   }
 
-  #take(name: string): { readonly path: string; readonly bytes: Buffer } {
-    const path = findLabFile(this.argumentOf(name));
-    const file = readFileSafely(path, { within: realpathSync(dirname(path)), most: LAB_FILE_LIMITS.bytes });
+  #readBytes(name: string): { readonly path: string; readonly bytes: Buffer } {
+    const path = findLabFile(this.resolveArgument(name));
+    const file = readFileSafely(path, { rootDir: realpathSync(dirname(path)), maxBytes: LAB_FILE_LIMITS.bytes });
     if (!file.ok) throw new Error(`${path} ${file.error}`);
     return { path, bytes: file.value.bytes };
   }
@@ -98,7 +100,7 @@ function readLabName(path: string): string {
 
 function toEditorDiagnostic(
   kind: EditorDiagnostic['kind'],
-  { place: location, related }: Diagnostic,
+  { location, related }: Diagnostic,
   message: string,
 ): EditorDiagnostic {
   const { line, column, length } = location ?? { line: 1, column: 1, length: 0 };

@@ -4,63 +4,63 @@ import { forEachLine } from '../engine/line-reader.ts';
 import { describeJournalEntry, FOLLOW_JOURNAL_COMMAND, parseJournalEntry } from '../plan/journal.ts';
 
 export interface ChangeCallbacks {
-  readonly change: () => void;
+  readonly onChange: () => void;
   /**
    * Called with the description of each journal entry. When a change is undone, the remaining entries are reported
    * again.
    */
-  readonly noted: (text: string) => void;
+  readonly onJournalEntry: (text: string) => void;
 }
 
 /** Detects changes that produce no engine events: table updates by keepalived, and journal entries. */
 export class ChangeListener {
   readonly #engine: Engine;
-  readonly #told: ChangeCallbacks;
+  readonly #callbacks: ChangeCallbacks;
   readonly #signal: AbortSignal;
-  readonly #heard = new Set<string>();
+  readonly #followedContainers = new Set<string>();
 
   constructor(engine: Engine, callbacks: ChangeCallbacks, signal: AbortSignal) {
     this.#engine = engine;
-    this.#told = callbacks;
+    this.#callbacks = callbacks;
     this.#signal = signal;
   }
 
   /** Follows a lab's journal until its fabric exits. Does nothing if already following. */
-  async hearJournal(fabric: string): Promise<void> {
-    if (this.#heard.has(fabric)) return;
-    this.#heard.add(fabric);
+  async followJournal(fabric: string): Promise<void> {
+    if (this.#followedContainers.has(fabric)) return;
+    this.#followedContainers.add(fabric);
     try {
       const command = ['nodectl', 'exec', '--tether', '--', ...FOLLOW_JOURNAL_COMMAND];
       const run = await this.#engine.execStream(fabric, command, { lane: READ_ONLY_LANE });
       const end = () => run.stdin.end();
       this.#signal.addEventListener('abort', end, { once: true });
       if (this.#signal.aborted) end();
-      for (const output of [run.stdout, run.stderr]) output.on('data', this.#told.change);
+      for (const output of [run.stdout, run.stderr]) output.on('data', this.#callbacks.onChange);
       forEachLine(run.stdout, (line) => {
         const change = parseJournalEntry(line);
-        if (change) this.#told.noted(describeJournalEntry(change));
+        if (change) this.#callbacks.onJournalEntry(describeJournalEntry(change));
       });
       await run.exit.finally(() => this.#signal.removeEventListener('abort', end));
     } catch {
       // The fabric has just exited; the next poll will notice.
     }
-    this.#heard.delete(fabric);
+    this.#followedContainers.delete(fabric);
   }
 
   /** Follows a container's logs until it exits. Does nothing if already following. */
-  async hear(id: string): Promise<void> {
-    if (this.#heard.has(id)) return;
-    this.#heard.add(id);
+  async followLogs(id: string): Promise<void> {
+    if (this.#followedContainers.has(id)) return;
+    this.#followedContainers.add(id);
     try {
       const options = { follow: true, tail: 0, timestamps: false, signal: this.#signal };
       const log = await this.#engine.logs(id, options);
       forEachLine(log, (line) => {
-        if (isTableChangeLine(line)) this.#told.change();
+        if (isTableChangeLine(line)) this.#callbacks.onChange();
       });
       await new Promise((resolve) => log.once('close', resolve).once('end', resolve));
     } catch {
       // The container has just exited; the next poll will notice.
     }
-    this.#heard.delete(id);
+    this.#followedContainers.delete(id);
   }
 }

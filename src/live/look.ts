@@ -19,7 +19,7 @@ import type { ServiceTableStreams } from './followed.ts';
 const QUERY_TIMEOUT_MS = 3000;
 
 /** The parts of a lab's state that come from polling, rather than from captures or the probe. */
-export type LabSnapshot = Pick<LiveState, 'nodes' | 'tables' | 'active' | 'trouble'>;
+export type LabSnapshot = Pick<LiveState, 'nodes' | 'tables' | 'activeChanges' | 'problem'>;
 
 /** Reads a running lab's node states, service tables, active changes and first problem. */
 export async function pollLab(executor: LabExecutor, tableStreams: ServiceTableStreams): Promise<LabSnapshot> {
@@ -28,13 +28,13 @@ export async function pollLab(executor: LabExecutor, tableStreams: ServiceTableS
     Promise.all(getDirectors(lab).map((node) => readDirectorTable(executor, node, tableStreams))),
     readJournal(executor),
   ]);
-  const unresponsive = responses.flatMap((t) => ('silent' in t ? [t.silent] : []));
+  const unresponsive = responses.flatMap((t) => ('unresponsive' in t ? [t.unresponsive] : []));
   const [firstProblem] = findDeploymentProblems(running);
   return {
     nodes: lab.nodes.map((node) => toLiveNode(running, node, unresponsive)),
-    tables: responses.flatMap((t) => ('silent' in t || t.services.length === 0 ? [] : [t])),
-    active: changes.map(describeJournalEntry),
-    ...(firstProblem ? { trouble: firstProblem.problem } : {}),
+    tables: responses.flatMap((t) => ('unresponsive' in t || t.services.length === 0 ? [] : [t])),
+    activeChanges: changes.map(describeJournalEntry),
+    ...(firstProblem ? { problem: firstProblem.problem } : {}),
   };
 }
 
@@ -50,34 +50,35 @@ async function readDirectorTable(
   executor: LabExecutor,
   node: LabNode,
   tables: ServiceTableStreams,
-): Promise<LiveTable | { readonly silent: string }> {
+): Promise<LiveTable | { readonly unresponsive: string }> {
   const { engine, running, lab, signal } = executor;
   const container = running.nodes.get(node.name);
-  if (!container?.running) return { silent: node.name };
+  if (!container?.running) return { unresponsive: node.name };
   const run = async (command: readonly string[]) =>
     (
       await engine.exec(container.id, ['nodectl', 'exec', '--tether', '--', ...command], {
-        within: QUERY_TIMEOUT_MS,
+        timeoutMs: QUERY_TIMEOUT_MS,
         lane: READ_ONLY_LANE,
         signal,
       })
     ).stdout;
   try {
-    const { followed: tableWatch, control: createAdmin } = getDriver(node);
+    const { tableWatch, createAdmin } = getDriver(node);
     // Labs started by an older version may not have the program that streams the table.
     const table =
-      (tableWatch && (await tables.table(executor, node.name, tableWatch))) ?? (await createAdmin(run, node).table());
+      (tableWatch && (await tables.getTable(executor, node.name, tableWatch))) ??
+      (await createAdmin(run, node).readTable());
     return { node: node.name, services: toLiveServices(lab, table) };
   } catch (error) {
     if (error instanceof ObservationError || error instanceof CommandLimitError || error instanceof EngineError)
-      return { silent: node.name };
+      return { unresponsive: node.name };
     throw error;
   }
 }
 
 /** Matches a table entry to a real server by address, using the port to break ties. */
 function findRealServerName(service: Service | undefined, { address, port }: TableRealServer): string | undefined {
-  const candidates = service?.reals.filter((r) => r.address === address) ?? [];
+  const candidates = service?.realServers.filter((r) => r.address === address) ?? [];
   const realServer = candidates.find((r) => r.port === port) ?? candidates[0];
   return realServer && getRealServerName(realServer);
 }
@@ -90,7 +91,7 @@ export function toLiveServices(lab: Lab, table: ServiceTable): readonly LiveServ
       name: service?.name ?? formatTableEntryKey(entry),
       entry: formatTableEntryKey(entry),
       scheduler: entry.scheduler,
-      reals: entry.reals.map((r) => ({
+      realServers: entry.realServers.map((r) => ({
         node:
           findRealServerName(service, r) ??
           findNodeByAddress(lab, r.address)?.name ??

@@ -18,18 +18,18 @@ const FAST_INTERVAL_MS = 200;
 const LATE_THRESHOLD_MS = 300;
 
 interface RunningProbe {
-  readonly hand: LabExecutor;
+  readonly executor: LabExecutor;
   readonly client: string;
   readonly service: Service;
-  readonly end: AbortController;
+  readonly controller: AbortController;
   /** Stops the fast probe process. Absent while it is not running. */
-  often?: AbortController;
+  fastController?: AbortController;
 }
 
 export interface ProbeCallbacks {
   /** Called when each connection completes. */
-  readonly sample: (sample: ProbeSample) => void;
-  readonly late: () => void;
+  readonly onSample: (sample: ProbeSample) => void;
+  readonly onLate: () => void;
 }
 
 /**
@@ -37,85 +37,80 @@ export interface ProbeCallbacks {
  * long-lived connection.
  */
 export class LiveProbe {
-  readonly #hearer: ProbeCallbacks;
-  #asking: RunningProbe | { readonly why: string } = { why: 'probing has not started' };
+  readonly #callbacks: ProbeCallbacks;
+  #state: RunningProbe | { readonly reason: string } = { reason: 'probing has not started' };
 
   constructor(callbacks: ProbeCallbacks) {
-    this.#hearer = callbacks;
+    this.#callbacks = callbacks;
   }
 
   /** The probing client, if the probe is running. */
   get client(): string | undefined {
-    return 'client' in this.#asking ? this.#asking.client : undefined;
+    return 'client' in this.#state ? this.#state.client : undefined;
   }
 
   /** Describes the running probe, or why it is not running. */
-  get words(): string {
-    if ('why' in this.#asking) return this.#asking.why;
-    return `${this.#asking.client} sends a request ${this.#asking.often ? `every ${FAST_INTERVAL_MS} ms` : 'once a second'}`;
+  get status(): string {
+    if ('reason' in this.#state) return this.#state.reason;
+    return `${this.#state.client} sends a request ${this.#state.fastController ? `every ${FAST_INTERVAL_MS} ms` : 'once a second'}`;
   }
 
   /**
    * Starts or restarts the probe as needed; call it on every poll. Stops the probe if `disabledReason` is set or a test
    * is counting packets.
    */
-  async keep(executor: LabExecutor, disabledReason: string | undefined): Promise<void> {
+  async ensureRunning(executor: LabExecutor, disabledReason: string | undefined): Promise<void> {
     const reason = disabledReason ?? (await findProbeBlocker(executor));
     if (reason !== undefined) {
       this.stop(reason);
       return;
     }
-    if ('client' in this.#asking) return;
+    if ('client' in this.#state) return;
     const [service] = executor.lab.services;
     const client = service && findRunningClient(executor, service);
     if (!client) return;
-    const probe: RunningProbe = { hand: executor, client: client.name, service, end: new AbortController() };
-    this.#asking = probe;
+    const probe: RunningProbe = { executor, client: client.name, service, controller: new AbortController() };
+    this.#state = probe;
     let sampleCount = 0;
     const lateTimer = setTimeout(() => {
       const previousCount = sampleCount;
-      setImmediate(() => sampleCount === previousCount && this.#hearer.late()); // process buffered samples first
+      setImmediate(() => sampleCount === previousCount && this.#callbacks.onLate()); // process buffered samples first
     }, IDLE_INTERVAL_MS + LATE_THRESHOLD_MS).unref();
     const onConnection = () => {
       sampleCount++;
       lateTimer.refresh();
     };
     const programs = buildProbeCommands(service, 1, IDLE_INTERVAL_MS).map((command) =>
-      this.#run(probe, command, probe.end.signal, onConnection),
+      this.#run(probe, command, probe.controller.signal, onConnection),
     );
     void Promise.race(programs).then(() => {
       clearTimeout(lateTimer);
-      if (this.#asking === probe) this.stop('the probe has exited');
+      if (this.#state === probe) this.stop('the probe has exited');
     });
   }
 
-  hurry(enabled: boolean): void {
-    const probe = this.#asking;
-    if ('why' in probe || enabled === (probe.often !== undefined)) return;
-    probe.often?.abort();
-    delete probe.often;
+  setFastMode(enabled: boolean): void {
+    const probe = this.#state;
+    if ('reason' in probe || enabled === (probe.fastController !== undefined)) return;
+    probe.fastController?.abort();
+    delete probe.fastController;
     const [command] = buildProbeCommands(probe.service, 0, FAST_INTERVAL_MS);
     if (!enabled || !command) return;
     const controller = new AbortController();
-    probe.often = controller;
-    void this.#run(probe, command, AbortSignal.any([controller.signal, probe.end.signal])).then(() => {
-      if (probe.often === controller) delete probe.often;
+    probe.fastController = controller;
+    void this.#run(probe, command, AbortSignal.any([controller.signal, probe.controller.signal])).then(() => {
+      if (probe.fastController === controller) delete probe.fastController;
     });
   }
 
   /** Stops the probe. `reason` becomes its status. */
   stop(reason: string): void {
-    if ('end' in this.#asking) this.#asking.end.abort();
-    this.#asking = { why: reason };
+    if ('controller' in this.#state) this.#state.controller.abort();
+    this.#state = { reason };
   }
 
   /** Runs a probe process until it exits or `signal` is aborted. Calls `onNew` after each new connection. */
-  async #run(
-    { hand: executor, client }: RunningProbe,
-    command: readonly string[],
-    signal: AbortSignal,
-    onNew?: () => void,
-  ) {
+  async #run({ executor, client }: RunningProbe, command: readonly string[], signal: AbortSignal, onNew?: () => void) {
     const run = await executor.spawn(client, command).catch(() => undefined); // the client has just exited; the next poll will notice
     if (!run) return;
     const end = () => run.stdin.end();
@@ -125,7 +120,7 @@ export class LiveProbe {
       const sample = parseProbeSample(line);
       if (!sample) return;
       if (sample.kind === 'new') onNew?.();
-      this.#hearer.sample(sample);
+      this.#callbacks.onSample(sample);
     });
     run.stderr.resume();
     await run.exit.catch(() => undefined); // lost the connection to the engine
@@ -143,6 +138,6 @@ async function findProbeBlocker(executor: LabExecutor): Promise<string | undefin
   if (!service) return 'the lab has no service';
   if (getServiceApp(service).oneWay) return `${service.name} does not respond to datagrams by design`;
   if (!findRunningClient(executor, service)) return `no client of ${service.name} is running`;
-  const commands = await engine.commands(running.fabric.id);
+  const commands = await engine.listCommands(running.fabric.id);
   return commands.some(isFullCaptureCommand) ? 'probing is paused while a test captures all traffic' : undefined;
 }

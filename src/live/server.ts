@@ -25,7 +25,7 @@ const HEADERS = {
 
 export interface UiServer {
   /** Includes the access token as the fragment. */
-  readonly address: string;
+  readonly url: string;
   readonly port: number;
   close(): Promise<void>;
 }
@@ -36,14 +36,14 @@ export async function startUiServer(hub: UiHub, html: string, port: number): Pro
   let boundPort = port;
   const check = (request: IncomingMessage, isWebSocket: boolean) =>
     checkRequestAccess(
-      { method: request.method ?? '', path: request.url ?? '', headers: request.headers, socket: isWebSocket },
+      { method: request.method ?? '', path: request.url ?? '', headers: request.headers, isWebSocket },
       boundPort,
       token,
     );
   const server = createServer((request, response) => {
     const rejection = check(request, false);
     const path = request.url ?? '';
-    const file = rejection || path === '/' ? undefined : hub.file(path);
+    const file = rejection || path === '/' ? undefined : hub.openDownload(path);
     const writeHead = (status: number, type: string) =>
       response.writeHead(status, { ...HEADERS, 'Content-Type': type });
     if (file) {
@@ -51,7 +51,7 @@ export async function startUiServer(hub: UiHub, html: string, port: number): Pro
       pipeline(file, response).catch(() => response.destroy()); // the client disconnected or the file was removed
     } else if (rejection || path !== '/') {
       writeHead(rejection?.status ?? 404, 'text/plain; charset=utf-8').end(
-        `${rejection?.why ?? 'this file is no longer available'}\n`,
+        `${rejection?.reason ?? 'this file is no longer available'}\n`,
       );
     } else writeHead(200, 'text/html; charset=utf-8').end(html);
   });
@@ -67,13 +67,13 @@ export async function startUiServer(hub: UiHub, html: string, port: number): Pro
     if (rejection) {
       socket.once('finish', () => socket.destroy()); // a client that never closes must not block shutdown
       socket.end(
-        `HTTP/1.1 ${rejection.status} Refused\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n${rejection.why}\n`,
+        `HTTP/1.1 ${rejection.status} Refused\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n${rejection.reason}\n`,
       );
       return;
     }
     sockets.handleUpgrade(request, socket, head, (page) => {
       const viewer = {
-        tell: (message: unknown) => {
+        send: (message: unknown) => {
           if (page.readyState !== page.OPEN) return;
           if (page.bufferedAmount > MAX_BUFFERED_BYTES) page.terminate();
           else page.send(JSON.stringify(message));
@@ -81,7 +81,7 @@ export async function startUiServer(hub: UiHub, html: string, port: number): Pro
       };
       page.on('error', () => page.terminate()); // oversized or malformed message, which our page never sends
       page.on('message', (data, binary) => {
-        if (!binary) hub.hear(viewer, data.toString()).catch(() => page.terminate());
+        if (!binary) hub.handleMessage(viewer, data.toString()).catch(() => page.terminate());
       });
       page.on('close', () => hub.leave(viewer));
       hub.join(viewer);
@@ -96,7 +96,7 @@ export async function startUiServer(hub: UiHub, html: string, port: number): Pro
   });
   boundPort = (server.address() as AddressInfo).port;
   return {
-    address: `http://127.0.0.1:${boundPort}/#${token}`,
+    url: `http://127.0.0.1:${boundPort}/#${token}`,
     port: boundPort,
     close: async () => {
       for (const page of sockets.clients) page.terminate();

@@ -23,9 +23,9 @@ const FILTER = [`${FAILOVER_TRAFFIC} or (vlan and (${FAILOVER_TRAFFIC}))`];
 /** The packet capture and probe for one deployment of a lab. */
 export class LiveSession {
   readonly #lab: Lab;
-  readonly #wire: PacketCapture | undefined;
+  readonly #capture: PacketCapture | undefined;
   /** How far the engine's wall clock is ahead of the local clock. */
-  readonly #ahead: number;
+  readonly #clockOffsetUs: number;
   readonly probe: LiveProbe;
   #samples: ProbeSample[] = [];
 
@@ -33,23 +33,23 @@ export class LiveSession {
     lab: Lab,
     capture: PacketCapture | undefined,
     clockOffsetUs: number,
-    { sample: forwardSample, late: onLate }: ProbeCallbacks,
+    { onSample: forwardSample, onLate }: ProbeCallbacks,
   ) {
     this.#lab = lab;
-    this.#wire = capture;
-    this.#ahead = clockOffsetUs;
+    this.#capture = capture;
+    this.#clockOffsetUs = clockOffsetUs;
     const onSample = (result: ProbeSample) => {
       this.#samples.push(result);
       forwardSample(result);
     };
-    this.probe = new LiveProbe({ sample: onSample, late: onLate });
+    this.probe = new LiveProbe({ onSample, onLate });
   }
 
   /** Starts capturing on the VRRP segments. `callbacks` receive the probe's results. */
   static async open(executor: LabExecutor, callbacks: ProbeCallbacks, onPackets: () => void): Promise<LiveSession> {
     const { engine, running, lab, signal } = executor;
     const segments = [...new Set(lab.vrrp.map((v) => v.segment))];
-    const clockOffsetUs = (await executor.now()) - Date.now() * 1000;
+    const clockOffsetUs = (await executor.nowUs()) - Date.now() * 1000;
     const capture =
       segments.length === 0
         ? undefined
@@ -61,32 +61,32 @@ export class LiveSession {
   }
 
   /** Whether the engine has closed the capture. */
-  get deaf(): boolean {
-    return this.#wire?.ended === true;
+  get isDisconnected(): boolean {
+    return this.#capture?.ended === true;
   }
 
   /** The engine's wall clock, in microseconds. */
-  get now(): number {
-    return Date.now() * 1000 + this.#ahead;
+  get nowUs(): number {
+    return Date.now() * 1000 + this.#clockOffsetUs;
   }
 
   /** Returns the directors currently sending adverts for each VRRP instance. */
-  masters(): readonly LiveMasters[] {
+  getMasters(): readonly LiveMasters[] {
     return this.#lab.vrrp.map((vrrp) => {
-      const maxAgeMs = 1.5 * vrrp.advert + SCHEDULING_MARGIN_MS;
+      const maxAgeMs = 1.5 * vrrp.advertIntervalMs + SCHEDULING_MARGIN_MS;
       return {
         instance: vrrp.name,
-        nodes: findMasters(this.#lab, vrrp, this.#wire?.since(this.now - maxAgeMs * 1000) ?? []),
+        nodes: findMasters(this.#lab, vrrp, this.#capture?.packetsSince(this.nowUs - maxAgeMs * 1000) ?? []),
       };
     });
   }
 
   /** Returns the last 30 seconds, with times relative to now. The times in `marks` are in microseconds. */
-  strip(marks: readonly TimelineMarker[]): Timeline {
-    const { now: nowUs } = this;
+  buildTimeline(marks: readonly TimelineMarker[]): Timeline {
+    const { nowUs } = this;
     const fromUs = nowUs - TIMELINE_WINDOW_MS * 1000;
     this.#samples = this.#samples.filter((s) => s.end >= fromUs);
-    this.#wire?.forget(fromUs);
+    this.#capture?.discardBefore(fromUs);
     const toRelativeMs = (timeUs: number) => Math.round((timeUs - nowUs) / 100) / 10;
     const inView = this.#samples.filter((s) => s.at >= fromUs);
     const samplesOfKind = (...kinds: readonly ProbeSample['kind'][]) =>
@@ -97,37 +97,39 @@ export class LiveSession {
       );
     return {
       title: 'Last 30 seconds',
-      from: -TIMELINE_WINDOW_MS,
-      to: 0,
+      startMs: -TIMELINE_WINDOW_MS,
+      endMs: 0,
       probes:
         this.probe.client !== undefined || inView.length > 0
           ? [
               {
                 client: this.probe.client ?? 'client',
-                fresh: samplesOfKind('new'),
-                held: samplesOfKind('held', 'stream'),
+                newConnections: samplesOfKind('new'),
+                heldConnections: samplesOfKind('held', 'stream'),
               },
             ]
           : [],
-      marks: marks.filter((m) => m.at >= fromUs).map((m) => ({ ...m, at: toRelativeMs(m.at) })),
-      lanes: buildVrrpLanes(this.#lab, this.#wire?.since(fromUs) ?? [], toRelativeMs).map((lane) =>
-        this.#upToNow(lane),
+      markers: marks.filter((m) => m.timeMs >= fromUs).map((m) => ({ ...m, timeMs: toRelativeMs(m.timeMs) })),
+      lanes: buildVrrpLanes(this.#lab, this.#capture?.packetsSince(fromUs) ?? [], toRelativeMs).map((lane) =>
+        this.#extendToNow(lane),
       ),
       outages: [],
     };
   }
 
   /** Extends the current master's interval from its last advert to the present. */
-  #upToNow(lane: LaneData): LaneData {
-    const isMaster = this.masters().some((m) => m.instance === lane.instance && m.nodes.includes(lane.node));
-    const last = lane.reigns.at(-1);
-    return isMaster && last ? { ...lane, reigns: [...lane.reigns.slice(0, -1), { ...last, to: 0 }] } : lane;
+  #extendToNow(lane: LaneData): LaneData {
+    const isMaster = this.getMasters().some((m) => m.instance === lane.instance && m.nodes.includes(lane.node));
+    const last = lane.activeIntervals.at(-1);
+    return isMaster && last
+      ? { ...lane, activeIntervals: [...lane.activeIntervals.slice(0, -1), { ...last, endMs: 0 }] }
+      : lane;
   }
 
   /** Stops the probe and the capture. Does not wait for the capture if the lab is `gone`. */
   async close({ gone }: { readonly gone: boolean }): Promise<void> {
     this.probe.stop('probing has stopped');
-    await this.#wire?.close(gone ? AbortSignal.abort() : undefined);
+    await this.#capture?.close(gone ? AbortSignal.abort() : undefined);
   }
 }
 
@@ -135,7 +137,7 @@ export class LiveSession {
 function findMasters(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly string[] {
   const firstAdverts = findAdvertSenders(lab, vrrp, [...packets].reverse()); // reversed, so that each sender's "newest" advert is its first
   const current = findAdvertSenders(lab, vrrp, packets).filter(
-    ({ node, newest }) => !firstAdverts.some((b) => b.node !== node && b.newest.at > newest.at),
+    ({ node, newest }) => !firstAdverts.some((b) => b.node !== node && b.newest.timeUs > newest.timeUs),
   );
   return current.map((s) => s.node.name).sort();
 }

@@ -14,22 +14,22 @@ const RESIZE_TIMEOUT_MS = 5000;
 /** `run` is a promise so that keys typed during startup are queued in order. */
 interface Shell {
   readonly run: Promise<SignalableExec>;
-  undrawn: number;
+  unrenderedChars: number;
 }
 
 /** The shells of one page, keyed by the IDs that the page assigns. */
 export class ShellSessions {
   readonly #engine: Engine;
-  readonly #tell: (message: PageMessage) => void;
+  readonly #send: (message: PageMessage) => void;
   readonly #shells = new Map<number, Shell>();
 
   constructor(engine: Engine, send: (message: PageMessage) => void) {
     this.#engine = engine;
-    this.#tell = send;
+    this.#send = send;
   }
 
   /** Requests for a shell that has exited are ignored. */
-  async hear(request: ShellRequest): Promise<void> {
+  async handleRequest(request: ShellRequest): Promise<void> {
     const { shell: shellId } = request;
     if (request.type === 'shell') {
       if (!this.#shells.has(shellId)) await this.#open(request);
@@ -46,8 +46,8 @@ export class ShellSessions {
         await resize(run, request);
         break;
       case 'shell-drawn':
-        shell.undrawn -= request.length;
-        if (shell.undrawn < MAX_UNRENDERED_CHARS) run.stdout.resume();
+        shell.unrenderedChars -= request.length;
+        if (shell.unrenderedChars < MAX_UNRENDERED_CHARS) run.stdout.resume();
         break;
       case 'shell-close':
         await hangUp(run);
@@ -56,7 +56,7 @@ export class ShellSessions {
 
   async #open(request: Extract<ShellRequest, { type: 'shell' }>): Promise<void> {
     const { shell: shellId } = request;
-    const shell: Shell = { run: this.#start(request), undrawn: 0 };
+    const shell: Shell = { run: this.#start(request), unrenderedChars: 0 };
     this.#shells.set(shellId, shell);
     let exitMessage: string;
     try {
@@ -65,16 +65,16 @@ export class ShellSessions {
       const decoder = new StringDecoder('utf8');
       run.stdout.on('data', (chunk: Buffer) => {
         const output = decoder.write(chunk);
-        shell.undrawn += output.length;
-        if (shell.undrawn >= MAX_UNRENDERED_CHARS) run.stdout.pause();
-        this.#tell({ type: 'shell', shell: shellId, text: output });
+        shell.unrenderedChars += output.length;
+        if (shell.unrenderedChars >= MAX_UNRENDERED_CHARS) run.stdout.pause();
+        this.#send({ type: 'shell', shell: shellId, requestId: output });
       });
       exitMessage = `the shell exited with code ${await run.exit}`;
     } catch (error) {
       exitMessage = (error as Error).message;
     }
     this.#shells.delete(shellId);
-    this.#tell({ type: 'shell-ended', shell: shellId, text: exitMessage });
+    this.#send({ type: 'shell-ended', shell: shellId, requestId: exitMessage });
   }
 
   async #start({ lab, node }: Extract<ShellRequest, { type: 'shell' }>): Promise<SignalableExec> {
@@ -98,7 +98,7 @@ async function resize(run: SignalableExec, { rows, columns }: { rows: number; co
       () => true,
       () => undefined,
     );
-  await pollUntil(tryResize, { within: RESIZE_TIMEOUT_MS, every: 20 });
+  await pollUntil(tryResize, { timeoutMs: RESIZE_TIMEOUT_MS, intervalMs: 20 });
 }
 
 /** The engine does not signal a command when its terminal closes, so send SIGHUP explicitly. */

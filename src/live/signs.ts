@@ -11,18 +11,18 @@ export function buildNodeBadges({ nodes, masters, tables }: LiveState): Readonly
     if (masterCount === 0 && state !== 'running')
       return [[name, { tone: 'bad', text: state === 'not responding' ? 'silent' : state }]];
     if (kind === 'director' && masters.length > 0) {
-      const targets = tables.filter((t) => t.node === name).flatMap((t) => t.services.flatMap((s) => s.reals));
-      const details = targets.length > 0 ? { more: formatConnectionStats(targets) } : {};
+      const targets = tables.filter((t) => t.node === name).flatMap((t) => t.services.flatMap((s) => s.realServers));
+      const details = targets.length > 0 ? { detail: formatConnectionStats(targets) } : {};
       if (masterCount === 0) return [[name, { tone: 'idle', text: 'backup', ...details }]];
       const text = masterCount === masters.length ? 'master' : `master ${masterCount}/${masters.length}`;
       return [[name, { tone: 'master', text, ...details }]];
     }
     if (kind !== 'realserver' || tables.length === 0) return [];
-    const entries = tables.flatMap((t) => t.services.flatMap((s) => s.reals.filter((r) => r.node === name)));
+    const entries = tables.flatMap((t) => t.services.flatMap((s) => s.realServers.filter((r) => r.node === name)));
     if (entries.length === 0) return [[name, { tone: 'bad', text: 'out' }]];
     const weights = [...new Set(entries.map((r) => r.weight))].sort((a, b) => a - b);
     const tone = weights.some((w) => w > 0) ? 'good' : 'idle';
-    return [[name, { tone, text: `weight ${weights.join(', ')}`, more: formatConnectionStats(entries) }]];
+    return [[name, { tone, text: `weight ${weights.join(', ')}`, detail: formatConnectionStats(entries) }]];
   });
   return Object.fromEntries(badges);
 }
@@ -31,7 +31,7 @@ export function buildNodeBadges({ nodes, masters, tables }: LiveState): Readonly
 export function describeServiceTraffic(tables: readonly LiveTable[]): Readonly<Record<string, readonly string[]>> {
   const flows: Record<string, string[]> = {};
   for (const { node, services } of tables)
-    for (const { name, reals: realServers } of services) {
+    for (const { name, realServers } of services) {
       const targets = realServers.map((r) => `${r.node} (${formatConnectionStats([r])})`);
       flows[name] = [
         ...(flows[name] ?? []),

@@ -7,7 +7,7 @@ const WIDTH = 60;
  * Renders a timeline as text. In client rows, `▂` is a response and `×` a lost connection; in director rows, `█` is
  * master.
  */
-export function renderTimelineText({ from: startMs, to: endMs, probes, lanes }: Timeline): readonly string[] {
+export function renderTimelineText({ startMs, endMs, probes, lanes }: Timeline): readonly string[] {
   const bucketMs = (endMs - startMs) / WIDTH;
   const buckets = Array.from({ length: WIDTH }, (_, i) => ({
     begin: startMs + i * bucketMs,
@@ -17,7 +17,7 @@ export function renderTimelineText({ from: startMs, to: endMs, probes, lanes }: 
   const startLabel = `${Math.round((endMs - startMs) / 1000)} s ago`;
   return [
     `${padLabel('')} ${startLabel}${'now'.padStart(WIDTH - startLabel.length)}`,
-    ...probes.map(({ client, fresh: newConnections }) => {
+    ...probes.map(({ client, newConnections }) => {
       const connections = decodeSamples(newConnections);
       const getSymbol = ({ begin, end }: { begin: number; end: number }) => {
         const inBucket = connections.filter((a) => a.at >= begin && a.at < end);
@@ -26,17 +26,17 @@ export function renderTimelineText({ from: startMs, to: endMs, probes, lanes }: 
       };
       return `${padLabel(client)} ${buckets.map(getSymbol).join('')}`;
     }),
-    ...lanes.map(({ node, reigns: activeIntervals }) => {
+    ...lanes.map(({ node, activeIntervals }) => {
       const getSymbol = ({ begin, end }: { begin: number; end: number }) =>
-        activeIntervals.some((r) => r.from < end && r.to >= begin) ? '█' : '·';
+        activeIntervals.some((r) => r.startMs < end && r.endMs >= begin) ? '█' : '·';
       return `${padLabel(node)} ${buckets.map(getSymbol).join('')}`;
     }),
   ];
 }
 
 function decodeSamples({
-  at: startDeltasTenthMs,
-  lost: lostIndexes,
+  startDeltasTenthMs,
+  lostIndexes,
 }: PackedSamples): readonly { readonly at: number; readonly ok: boolean }[] {
   const failed = new Set(lostIndexes);
   let elapsed = 0;

@@ -14,13 +14,13 @@ const BOOT_TIMEOUT_MS = 60_000;
 
 /** A scenario test started from the UI. Calls `onUpdate` whenever a check starts or finishes. */
 export class LabTest {
-  readonly #stop = new AbortController();
-  readonly #tell: (view: TestView) => void;
-  #view: TestView = { runs: true, step: 'starting', checks: [] };
+  readonly #abortController = new AbortController();
+  readonly #onUpdate: (view: TestView) => void;
+  #view: TestView = { isRunning: true, step: 'starting', checks: [] };
   #folder: string | undefined;
 
   constructor(onUpdate: (view: TestView) => void) {
-    this.#tell = onUpdate;
+    this.#onUpdate = onUpdate;
   }
 
   get view(): TestView {
@@ -28,11 +28,11 @@ export class LabTest {
   }
 
   /** Undefined until the report is complete. */
-  get report(): string | undefined {
-    return this.#view.reported ? this.#folder : undefined;
+  get reportFolder(): string | undefined {
+    return this.#view.hasReport ? this.#folder : undefined;
   }
 
-  forget(): void {
+  removeReport(): void {
     if (this.#folder !== undefined) rmSync(this.#folder, { recursive: true, force: true });
   }
 
@@ -48,44 +48,51 @@ export class LabTest {
         report: folder,
         lab,
         argument: name,
-        runs: true,
+        alreadyRunning: true,
         keep: true,
         bail: false,
-        bootDeadline: BOOT_TIMEOUT_MS,
+        bootTimeoutMs: BOOT_TIMEOUT_MS,
       };
-      const { report, failure } = await testLab(engine, run, (event) => this.#heard(event), this.#stop.signal);
+      const { report, failure } = await testLab(
+        engine,
+        run,
+        (event) => this.#handleEvent(event),
+        this.#abortController.signal,
+      );
       const { passed, failed, inconclusive, skipped } = report.counts;
       const counts = `${passed} passed, ${failed} failed, ${inconclusive} inconclusive, ${skipped} skipped`;
-      const reason = this.#stop.signal.aborted ? ' by request' : `: ${(failure as Error | undefined)?.message}`;
+      const reason = this.#abortController.signal.aborted
+        ? ' by request'
+        : `: ${(failure as Error | undefined)?.message}`;
       outcome = failure === undefined ? counts : `${counts}; ended early${reason}`;
       writeHtml(folder);
       hasReport = true;
     } catch (error) {
       outcome = (error as Error).message;
     }
-    this.#become({ ...this.#view, runs: false, step: '', ended: outcome, reported: hasReport });
+    this.#setView({ ...this.#view, isRunning: false, step: '', outcome, hasReport });
     return outcome;
   }
 
   /** Aborts the test and undoes its changes. */
   stop(): void {
-    this.#stop.abort(new Failure('interrupted', {}));
+    this.#abortController.abort(new Failure('interrupted', {}));
   }
 
-  #heard(event: Event): void {
-    if (event.type === 'step') this.#become({ ...this.#view, step: event.title });
-    if (event.type === 'checking') this.#become({ ...this.#view, step: `${event.id} ${event.subject}` });
-    if (event.type === 'wait') this.#become({ ...this.#view, step: event.text });
+  #handleEvent(event: Event): void {
+    if (event.type === 'step') this.#setView({ ...this.#view, step: event.title });
+    if (event.type === 'checking') this.#setView({ ...this.#view, step: `${event.id} ${event.subject}` });
+    if (event.type === 'wait') this.#setView({ ...this.#view, step: event.text });
     if (event.type === 'check')
-      this.#become({
+      this.#setView({
         ...this.#view,
         checks: [...this.#view.checks, toCheckPage(event.result, this.#view.checks.length)],
       });
   }
 
-  #become(view: TestView): void {
+  #setView(view: TestView): void {
     this.#view = view;
-    this.#tell(view);
+    this.#onUpdate(view);
   }
 }
 
@@ -93,8 +100,8 @@ function toCheckPage(result: CheckResult, index: number): CheckPage {
   const { id, subject, verdict, expected: promised, actual: seen, ms, metrics: figures } = result;
   return {
     key: String(index),
-    ...{ id, subject, verdict, promised, seen, ms, figures: figures ?? {} },
-    evidence: result.evidence.map((name) => ({ name, about: '' })),
+    ...{ id, subject, verdict, expected: promised, actual: seen, durationMs: ms, metrics: figures ?? {} },
+    evidence: result.evidence.map((name) => ({ name, detail: '' })),
     frames: [],
   };
 }

@@ -10,8 +10,8 @@ export interface BgpDomain {
   readonly as: number;
   readonly peer: number;
   /** The BGP keepalive interval and hold time. */
-  readonly keepalive: number;
-  readonly hold: number;
+  readonly keepaliveMs: number;
+  readonly holdTimeMs: number;
   readonly bfd?: Bfd;
   readonly members: readonly string[];
   readonly routers: readonly string[];

@@ -6,7 +6,7 @@ export type CheckExpectation = Pick<CheckResult, 'id' | 'subject' | 'expected'>;
 /** A time limit and a description of how it was calculated. */
 export interface Budget {
   readonly ms: number;
-  readonly words: string;
+  readonly description: string;
   /** No request may be lost, regardless of any margin. */
   readonly lossless?: true;
 }

@@ -25,5 +25,5 @@ export interface ImageDetails {
 /** The part of a container engine that a driver needs to find a custom image. */
 export interface ImageInspector {
   /** Returns an image by name or ID, or undefined if the engine does not have it. */
-  image(reference: string): Promise<ImageDetails | undefined>;
+  inspectImage(reference: string): Promise<ImageDetails | undefined>;
 }

@@ -12,15 +12,15 @@ export const LABEL = {
   /** On a node: ID of the fabric that it was created for. */
   fabric: 'lvslab.fabric',
   /** On the fabric: a description of who created the lab. */
-  by: 'lvslab.by',
+  createdBy: 'lvslab.by',
   /** On the fabric: the resolved lab, so that a running lab needs no file. */
   definition: 'lvslab.definition',
   /** On images: digest of the folder from which it was built. */
   digest: 'lvslab.digest',
   /** On images: the tag of the parent image. */
-  on: 'lvslab.on',
+  parent: 'lvslab.on',
   /** On images: set if the image contains user-supplied programs. */
-  own: 'lvslab.own',
+  custom: 'lvslab.own',
   /** On images: the version of the User-Mode Linux package, and whether it is the tested version. */
   uml: 'lvslab.uml',
   /** On images: the installed programs and their versions, one per line. */

@@ -16,5 +16,5 @@ export interface Fault {
   /** The fault's argument. Depending on the kind: milliseconds, a fraction, bits per second or an address. */
   readonly amount?: string;
   /** A replacement configuration file, provided by the scenario step. */
-  readonly brings?: UserFile;
+  readonly configFile?: UserFile;
 }

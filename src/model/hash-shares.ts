@@ -8,7 +8,7 @@ export const HASH_ENTRIES = 256;
  * giving each `weight` buckets, until the table is full (ip_vs_sh_reassign in ip_vs_sh.c). The server order is unknown,
  * so assume the worst case.
  */
-export function minSourceHashShares({ reals: realServers }: Pick<Service, 'reals'>): readonly number[] {
+export function minSourceHashShares({ realServers }: Pick<Service, 'realServers'>): readonly number[] {
   const entries = realServers.map((r) => Math.max(1, r.weight));
   const total = entries.reduce((sum, n) => sum + n, 0);
   const [rounds, rest] = [Math.floor(HASH_ENTRIES / total), HASH_ENTRIES % total];

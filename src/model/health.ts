@@ -44,11 +44,11 @@ export type HealthProbe = { [K in HealthProbeKind]: { readonly kind: K } & Probe
 /** The timers and retry count of a health check. */
 export interface HealthTimers {
   /** Timeout of one attempt. */
-  readonly timeout: number;
-  readonly every: number;
+  readonly timeoutMs: number;
+  readonly intervalMs: number;
   readonly retry: number;
   /** Delay before a failed attempt is retried (delay_before_retry). */
-  readonly pause: number;
+  readonly retryDelayMs: number;
 }
 
 export interface HealthCheck extends HealthTimers {
@@ -56,7 +56,7 @@ export interface HealthCheck extends HealthTimers {
   /** The port to check. Defaults to the real server's port. */
   readonly port?: number;
   /** Maximum delay before the first check after startup. Defaults to one interval. */
-  readonly warmup?: number;
+  readonly warmupMs?: number;
   readonly inhibit: boolean;
 }
 

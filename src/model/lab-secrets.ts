@@ -6,7 +6,7 @@ import type { UserFile } from './node.ts';
 export function listUserFiles(lab: Lab): readonly UserFile[] {
   return [
     ...lab.nodes.flatMap((node) => [node.setup, node.keepalived, ...Object.values(node.files)]),
-    ...lab.scenario.map((step) => (step.kind === 'fault' ? step.fault.brings : undefined)),
+    ...lab.scenario.map((step) => (step.kind === 'fault' ? step.fault.configFile : undefined)),
   ].filter((file) => file !== undefined);
 }
 

@@ -32,14 +32,14 @@ export interface Lab {
   /**
    * Additional virtual services that the directors have but the lab does not test, in the notation of the IPVS table.
    */
-  readonly untested?: readonly string[];
+  readonly untestedServices?: readonly string[];
   readonly scenario: readonly Step[];
   /** Custom kernel and programs that replace those in the images. */
   readonly builds?: CustomBuilds;
   /** Extra container labels that let other tools find and remove the lab's containers. */
   readonly labels?: Readonly<Record<string, string>>;
   /** Suppressed lint rules, each with the reason. */
-  readonly advice?: Readonly<Partial<Record<LintRuleId, string>>>;
+  readonly lintSuppressions?: Readonly<Partial<Record<LintRuleId, string>>>;
 }
 
 /** Replacements for the kernel and programs in the images. Paths are absolute. */

@@ -130,7 +130,7 @@ export function getAddressFamily(address: string): 4 | 6 {
 }
 
 /** Returns the family of a service's real servers, which is the VIP's unless the director translates (NAT64). */
-export function getRealServerFamily({ vip, reals: realServers }: Service): 4 | 6 {
+export function getRealServerFamily({ vip, realServers }: Service): 4 | 6 {
   return getAddressFamily(realServers[0]?.address ?? vip);
 }
 
@@ -148,7 +148,7 @@ export function isIpvsSysctlEnabled({ sysctls }: Pick<LabNode, 'sysctls'>, name:
 
 /** Returns the service ports that clients send requests to. */
 export function getRequestPorts({ port, entry }: Service): readonly number[] {
-  return entry?.kind === 'ports' ? entry.asked : [port];
+  return entry?.kind === 'ports' ? entry.requestPorts : [port];
 }
 
 /**
@@ -161,7 +161,7 @@ export function getRealServerName({ node, name }: RealServer): string {
 
 /** Returns the ports that a real server listens on for a service. */
 export function getRealServerPorts({ entry }: Service, { port }: RealServer): readonly number[] {
-  return entry?.kind === 'ports' ? entry.asked : [port];
+  return entry?.kind === 'ports' ? entry.requestPorts : [port];
 }
 
 /** Returns the mode in which a director forwards to a real server. */
@@ -171,12 +171,12 @@ export function getForwardingMode(service: Pick<Service, 'mode'>, realServer: Re
 
 /** Splits a service into one copy per forwarding mode, each with only the real servers that use that mode. */
 export function splitServiceByMode(service: Service): readonly Service[] {
-  const usedModes = [...new Set(service.reals.map((r) => getForwardingMode(service, r)))];
+  const usedModes = [...new Set(service.realServers.map((r) => getForwardingMode(service, r)))];
   if (usedModes.length === 0) return [service];
   return usedModes.map((mode) => ({
     ...service,
     mode,
-    reals: service.reals.filter((r) => getForwardingMode(service, r) === mode),
+    realServers: service.realServers.filter((r) => getForwardingMode(service, r) === mode),
   }));
 }
 
@@ -194,7 +194,7 @@ export function getServicesWithSameMark(services: readonly Service[], { vip, ent
  * address family.
  */
 export function getServiceLips(node: LabNode, service: Service): readonly Lip[] {
-  const { lips: configuredLips, reals: realServers } = service;
+  const { lips: configuredLips, realServers } = service;
   const sameFamily = node.lips.filter((lip) => getAddressFamily(lip.address) === getRealServerFamily(service));
   if (configuredLips !== undefined) return sameFamily.filter((lip) => configuredLips.includes(lip.address));
   const egressLips = sameFamily.filter((lip) =>
@@ -307,15 +307,12 @@ export function getVrrpAddressDevice(node: LabNode, { device }: VrrpMember, addr
  * to become master stays master. In a sync group, a director takes over only if it wins every instance
  * (vrrp_sync_can_goto_master in keepalived's vrrp_sync.c).
  */
-export function getPreferredMasters({
-  members,
-  rivals: syncGroupContenders = [],
-}: VrrpInstance): readonly VrrpMember[] {
+export function getPreferredMasters({ members, syncGroupContenders = [] }: VrrpInstance): readonly VrrpMember[] {
   return members.filter((m) => m.priority === members[0]?.priority || syncGroupContenders.includes(m.node));
 }
 
 /** Explains why more than one member of an instance can remain master. */
-export function describeElectionTie({ preempt, rivals: syncGroupContenders }: VrrpInstance): string {
+export function describeElectionTie({ preempt, syncGroupContenders }: VrrpInstance): string {
   if (!preempt) return 'preemption is disabled';
   return syncGroupContenders
     ? 'no director has the highest priority in every instance of the sync group'
@@ -324,7 +321,7 @@ export function describeElectionTie({ preempt, rivals: syncGroupContenders }: Vr
 
 /** Returns the services for which a director is also a real server. */
 export function getLocalServices(lab: Pick<Lab, 'services'>, node: LabNode): readonly Service[] {
-  return node.kind === 'director' ? lab.services.filter((s) => s.reals.some((r) => r.node === node.name)) : [];
+  return node.kind === 'director' ? lab.services.filter((s) => s.realServers.some((r) => r.node === node.name)) : [];
 }
 
 /** Returns the directors in lab file order. */

@@ -6,14 +6,14 @@ export interface OspfDomain {
   /** The segments that run OSPF, between directors and routers. */
   readonly segments: readonly string[];
   /** The segments with more than two OSPF speakers, which elect a designated router (RFC 2328 §7.3). */
-  readonly shared: readonly string[];
+  readonly multiAccessSegments: readonly string[];
   readonly area: string;
   /** The OSPF HelloInterval and RouterDeadInterval. */
-  readonly hello: number;
-  readonly dead: number;
+  readonly helloIntervalMs: number;
+  readonly deadIntervalMs: number;
   readonly bfd?: Bfd;
   /** Minimum time between updates of the same LSA (RFC 2328, MinLSInterval). */
-  readonly throttle: number;
+  readonly throttleMs: number;
   /** The directors that announce the VIPs, and the routers that learn them. */
   readonly members: readonly string[];
   readonly routers: readonly string[];
@@ -22,6 +22,6 @@ export interface OspfDomain {
 
 /** BFD settings (RFC 5880): the transmit interval, and how many consecutive missed packets bring the session down. */
 export interface Bfd {
-  readonly every: number;
+  readonly intervalMs: number;
   readonly misses: number;
 }

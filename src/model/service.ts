@@ -20,7 +20,7 @@ export interface Service extends HealthMonitoring {
   readonly ops?: boolean;
   /** How the IPVS table identifies the service, if not by VIP and port. */
   readonly entry?: MultiPortEntry;
-  readonly reals: readonly RealServer[];
+  readonly realServers: readonly RealServer[];
   /** The subset of the directors' LIPs to use in Full-NAT. For the default, see `getServiceLips`. */
   readonly lips?: readonly string[];
   /**
@@ -41,7 +41,7 @@ export interface Service extends HealthMonitoring {
   /** Whether the director that has the address responds itself, with no IPVS entry. */
   readonly unbalanced?: true;
   /** Whether user-provided containers serve the requests, so the content of responses is unknown. */
-  readonly foreign?: true;
+  readonly usesCustomContainers?: true;
 }
 
 /**
@@ -49,7 +49,7 @@ export interface Service extends HealthMonitoring {
  * and clients test a sample. `mark` matches all packets with a firewall mark, which services can share.
  */
 export type MultiPortEntry =
-  | { readonly kind: 'ports'; readonly asked: readonly number[] }
+  | { readonly kind: 'ports'; readonly requestPorts: readonly number[] }
   | { readonly kind: 'mark'; readonly mark: number };
 
 export interface RealServer {
@@ -64,7 +64,7 @@ export interface RealServer {
   /** Overrides the forwarding mode of the service. */
   readonly mode?: Mode;
   /** The port in the IPVS table, if it differs from `port`. 0 leaves the destination port unchanged. */
-  readonly listed?: number;
+  readonly tablePort?: number;
 }
 
 /** After a real server reaches `upper` connections, it gets no new ones until it drops below `lower`. */
@@ -82,14 +82,14 @@ export interface TunnelOptions {
 
 export interface Persistence {
   /** How long a client stays with the same real server. */
-  readonly time: number;
+  readonly timeoutMs: number;
   /** Prefix length. Clients in the same prefix are treated as one client. */
   readonly mask: number;
 }
 
 /** IPVS connection timeouts for established TCP, TCP after a FIN, and UDP. */
 export interface IpvsTimeouts {
-  readonly tcp: number;
-  readonly fin: number;
-  readonly udp: number;
+  readonly tcpMs: number;
+  readonly finMs: number;
+  readonly udpMs: number;
 }

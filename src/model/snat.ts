@@ -21,7 +21,7 @@ export interface SnatRule extends HealthMonitoring, SnatGateway {
   /** The source address that the outside sees. */
   readonly to: string;
   /** The directors that take over the rule when VRRP moves the address to them. */
-  readonly successors?: readonly SnatGateway[];
+  readonly backups?: readonly SnatGateway[];
   /** Restricts the rule to this destination network (CIDR). */
   readonly destination?: string;
   readonly protocols: readonly SnatProtocol[];
@@ -38,7 +38,7 @@ export const SNAT_WEIGHT = 100;
 /** Returns the rules that a director applies as master or backup, with that director's devices filled in. */
 export function getDirectorSnatRules(rules: readonly SnatRule[], director: string): readonly SnatRule[] {
   return rules.flatMap((rule) => {
-    const gateway = [rule, ...(rule.successors ?? [])].find((c) => c.director === director);
+    const gateway = [rule, ...(rule.backups ?? [])].find((c) => c.director === director);
     if (!gateway) return [];
     const { in: _, ...baseRule } = rule;
     return [{ ...baseRule, director, out: gateway.out, ...(gateway.in === undefined ? {} : { in: gateway.in }) }];

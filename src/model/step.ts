@@ -23,7 +23,7 @@ export type Step = { readonly covers?: readonly string[] } & (
       readonly node: string;
       readonly links: readonly string[];
       /** Whether the service must still respond while the links are down. */
-      readonly answers: boolean;
+      readonly expectsResponse: boolean;
     }
 );
 
@@ -34,7 +34,7 @@ export interface FaultStep {
   /** The service to probe throughout the step, or the address described by `addressService`. */
   readonly service: string;
   /** A pseudo-service for probing a VRRP address directly. The directors respond to it themselves. */
-  readonly held?: Service;
+  readonly addressService?: Service;
   /** The clients that probe it. */
   readonly clients: readonly string[];
   readonly outage: AllowedOutage;
@@ -43,7 +43,7 @@ export interface FaultStep {
   /** Whether all established connections are expected to survive the fault. */
   readonly flow?: FlowOutcome;
   /** Whether clients must still reach the same real servers while the fault is active. */
-  readonly sticks: boolean;
+  readonly expectsSameServer: boolean;
   readonly during: readonly Expectation[];
   readonly healed: readonly Expectation[];
   readonly repeat: number;
@@ -71,16 +71,16 @@ interface ExpectationPropertiesByKind {
   readonly unreachable: { readonly service: string };
   readonly weight: { readonly service: string; readonly node: string; readonly weight: number | 'none' };
   readonly run: { readonly run: RunCommand };
-  readonly output: { readonly shown: DocumentedOutput };
+  readonly output: { readonly documentedOutput: DocumentedOutput };
 }
 
 /** A condition that must become true within `timeoutMs` and stay true for `durationMs`. */
 export type Expectation = {
   [K in ExpectationKind]: {
     readonly kind: K;
-    readonly within: number;
-    readonly every: number;
-    readonly lasts: number;
+    readonly timeoutMs: number;
+    readonly intervalMs: number;
+    readonly durationMs: number;
   } & ExpectationPropertiesByKind[K];
 }[ExpectationKind];
 
@@ -89,9 +89,9 @@ export interface RunCommand {
   readonly node: string;
   readonly command: string;
   readonly title: string;
-  readonly exits: number;
+  readonly exitCode: number;
   /** A regular expression that the output must match. */
-  readonly prints?: string;
+  readonly outputPattern?: string;
 }
 
 /** A read-only command to run in a node, and the output that a document shows for it. */

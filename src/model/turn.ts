@@ -3,7 +3,7 @@ import type { RealServer, Service } from './service.ts';
 
 /** Returns the real servers that a scheduler may choose. */
 export function getSchedulableServers(service: Service): readonly RealServer[] {
-  return service.reals.filter((r) => r.weight > 0);
+  return service.realServers.filter((r) => r.weight > 0);
 }
 
 /**
@@ -15,7 +15,7 @@ export function dropsClientsWhenDrained({ scheduler, fallsBack }: Service): bool
 }
 
 /** Returns the connections that each real server gets per scheduling round. The kernel divides weights by their GCD. */
-export function getConnectionsPerRound({ reals: realServers }: Service): ReadonlyMap<string, number> {
+export function getConnectionsPerRound({ realServers }: Service): ReadonlyMap<string, number> {
   const divisor = realServers.map((r) => r.weight).reduce(gcd, 0) || 1;
   return new Map(realServers.map((r) => [getRealServerName(r), r.weight / divisor]));
 }

@@ -6,7 +6,7 @@ import type { VrrpInstance } from './vrrp.ts';
  * priority) / 256 of a second in version 2 (RFC 3768 §6.1), of an advert interval in version 3 (RFC 5798 §6.1).
  */
 export function masterDownIntervalMs(vrrp: VrrpInstance, priority: number): number {
-  return 3 * vrrp.advert + skewTimeMs(vrrp, priority);
+  return 3 * vrrp.advertIntervalMs + skewTimeMs(vrrp, priority);
 }
 
 /** Returns the skew time, which is how long a backup waits after the master resigns. */
@@ -15,7 +15,7 @@ export function skewTimeMs(vrrp: VrrpInstance, priority: number): number {
 }
 
 function skewUnitMs(vrrp: VrrpInstance): number {
-  return vrrp.version === 3 ? vrrp.advert : 1000;
+  return vrrp.version === 3 ? vrrp.advertIntervalMs : 1000;
 }
 
 /** Shows how the skew time is calculated. */
@@ -25,7 +25,7 @@ export function describeSkewTime(vrrp: VrrpInstance, priority: number): string {
 
 /** Shows how the master down interval is calculated. */
 export function describeMasterDownInterval(vrrp: VrrpInstance, priority: number): string {
-  return `3 × ${formatMs(vrrp.advert)} + ${describeSkewTime(vrrp, priority)}`;
+  return `3 × ${formatMs(vrrp.advertIntervalMs)} + ${describeSkewTime(vrrp, priority)}`;
 }
 
 /** Allowed jitter between the adverts of two simultaneous masters. */
@@ -35,5 +35,5 @@ export const JITTER_MS = 200;
  * Returns how long after a takeover the old master's last advert ages out, so that the capture shows a single master.
  */
 export function soleMasterConfirmationMs(vrrp: VrrpInstance): number {
-  return 2.5 * vrrp.advert + JITTER_MS;
+  return 2.5 * vrrp.advertIntervalMs + JITTER_MS;
 }

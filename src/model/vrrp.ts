@@ -12,7 +12,7 @@ export interface VrrpInstance {
   readonly segment: string;
   readonly id: number;
   readonly version: 2 | 3;
-  readonly advert: number;
+  readonly advertIntervalMs: number;
   readonly password?: string;
   /**
    * Sorted by descending priority, then by descending address, which breaks a tie between two masters (RFC 5798
@@ -28,19 +28,19 @@ export interface VrrpInstance {
   readonly group?: string;
   /** Whether a higher-priority director takes over from a healthy master, and after what delay. */
   readonly preempt: boolean;
-  readonly preemptDelay: number;
+  readonly preemptDelayMs: number;
   /** How long a director waits after startup before it sends or processes adverts. */
-  readonly startupDelay: number;
+  readonly startupDelayMs: number;
   /** Interval at which the master repeats its gratuitous ARPs. 0 disables this. */
-  readonly refresh: number;
+  readonly garpRefreshMs: number;
   /** How the virtual MAC address is used. Unused if absent. */
   readonly vmac?: VmacMode;
   /** Whether an interface keeps its secondary addresses when the primary address is removed. */
-  readonly promote?: true;
+  readonly promoteSecondaries?: true;
   /** The sync group. Instances in the same group change state together. */
   readonly sync?: string;
   /** Members that have the highest priority in another instance of the sync group, but not in this one. */
-  readonly rivals?: readonly string[];
+  readonly syncGroupContenders?: readonly string[];
   /** Whether the master synchronizes its connection table to the backups over the instance's interface. */
   readonly syncDaemon: boolean;
   readonly track: readonly VrrpTrack[];
@@ -53,7 +53,7 @@ export interface VrrpMember {
    * at 254. Always 255 for the address owner.
    */
   readonly priority: number;
-  readonly configured: number;
+  readonly configuredPriority: number;
   /** The interface or device that runs VRRP. */
   readonly device: string;
   /** The member's address on the IPvlan device that carries the virtual addresses. */
@@ -67,7 +67,7 @@ export interface VrrpMember {
 export type VrrpTrack = { readonly weight: number } & (
   | {
       readonly script: string;
-      readonly every: number;
+      readonly intervalMs: number;
       /**
        * Consecutive successes (`rise`) or failures (`fall`) needed to change state (vrrp_script in keepalived.conf(5)).
        */

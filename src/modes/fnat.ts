@@ -5,7 +5,7 @@ import type { ModeDefinition } from './mode.ts';
  * special route or address; the reply goes to the LIP, on the director.
  */
 export const fnat: ModeDefinition = {
-  wire: { source: 'lip', target: 'real', outer: 'none', back: 'lip', reply: 'director' },
+  forwardingPath: { source: 'lip', target: 'real', outer: 'none', replyTo: 'lip', replySender: 'director' },
   needsLips: true,
   needsSegment: false,
   mapsPorts: true,

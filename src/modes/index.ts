@@ -16,7 +16,7 @@ export function describeMatchingModes(predicate: (mode: ModeDefinition) => boole
 }
 
 /** Returns whether replies to clients must be routed through the director: it is the gateway of the real servers. */
-export function requiresDirectorAsGateway({ back: replyTo, reply: replySender }: ForwardingPath): boolean {
+export function requiresDirectorAsGateway({ replyTo, replySender }: ForwardingPath): boolean {
   return replyTo === 'client' && replySender === 'director';
 }
 
@@ -26,9 +26,9 @@ export function getForwardingPath({
   masquerades,
   tunnel,
 }: Pick<Service, 'mode' | 'masquerades' | 'tunnel'>): ForwardingPath {
-  const { wire: forwardingPath } = modes[mode];
+  const { forwardingPath } = modes[mode];
   if (forwardingPath.outer !== 'none' && tunnel) return { ...forwardingPath, outer: tunnel.kind };
-  return masquerades && forwardingPath.source === 'client' && forwardingPath.reply === 'director'
-    ? { ...forwardingPath, source: 'director', back: 'director' }
+  return masquerades && forwardingPath.source === 'client' && forwardingPath.replySender === 'director'
+    ? { ...forwardingPath, source: 'director', replyTo: 'director' }
     : forwardingPath;
 }

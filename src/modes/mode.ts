@@ -12,9 +12,9 @@ export interface ForwardingPath {
   /** The encapsulation between the director and the real server. */
   readonly outer: 'none' | TunnelKind;
   /** The address to which a real server replies. */
-  readonly back: 'client' | 'lip' | 'director';
+  readonly replyTo: 'client' | 'lip' | 'director';
   /** Which node sends the reply to the client. With `others`, the reply bypasses all directors. */
-  readonly reply: 'director' | 'others';
+  readonly replySender: 'director' | 'others';
 }
 
 /**
@@ -22,7 +22,7 @@ export interface ForwardingPath {
  * server setup are derived from it, and the director's driver implements it.
  */
 export interface ModeDefinition {
-  readonly wire: ForwardingPath;
+  readonly forwardingPath: ForwardingPath;
   /** Whether every director needs a LIP of the service's family. */
   readonly needsLips: boolean;
   /** Whether every director needs a common segment with each real server. */

@@ -5,7 +5,7 @@ import type { ModeDefinition } from './mode.ts';
  * routed through the director, which restores the VIP as its source.
  */
 export const nat: ModeDefinition = {
-  wire: { source: 'client', target: 'real', outer: 'none', back: 'client', reply: 'director' },
+  forwardingPath: { source: 'client', target: 'real', outer: 'none', replyTo: 'client', replySender: 'director' },
   needsLips: false,
   needsSegment: false,
   mapsPorts: true,

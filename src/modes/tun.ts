@@ -6,7 +6,7 @@ import type { ModeDefinition } from './mode.ts';
  * the client.
  */
 export const tun: ModeDefinition = {
-  wire: { source: 'client', target: 'vip', outer: 'ipip', back: 'client', reply: 'others' },
+  forwardingPath: { source: 'client', target: 'vip', outer: 'ipip', replyTo: 'client', replySender: 'others' },
   needsLips: false,
   needsSegment: false,
   mapsPorts: false,

@@ -1,7 +1,7 @@
 /** Fields common to all captured frames. */
 export interface PacketBase {
   /** Wall-clock time in microseconds. */
-  readonly at: number;
+  readonly timeUs: number;
   /** The segment on which it was captured. */
   readonly segment: string;
   readonly srcMac: string;
@@ -101,7 +101,7 @@ export interface IcmpPacket extends IpPacket {
   /** The next-hop MTU in a "fragmentation needed" or "packet too big" message. */
   readonly mtu?: number;
   /** For an ICMP error, the packet that caused it (RFC 792, RFC 4443). */
-  readonly about?: QuotedPacket;
+  readonly quotedPacket?: QuotedPacket;
 }
 
 /** The headers of the packet quoted in an ICMP error. */
@@ -122,7 +122,7 @@ export interface VrrpPacket extends IpPacket {
   /** 0 if the master resigns. */
   readonly priority: number;
   /** The advert interval declared by the sender. */
-  readonly interval: number;
+  readonly intervalMs: number;
   readonly addresses: readonly string[];
 }
 

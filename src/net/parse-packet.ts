@@ -82,7 +82,7 @@ function readIpv6(bytes: Buffer, offset: number): string {
 export function parsePacket(frame: Frame, segment: string): Packet {
   const { bytes } = frame;
   const common: PacketBase = {
-    at: frame.at,
+    timeUs: frame.timeUs,
     segment,
     srcMac: bytes.length < 12 ? '' : readMac(bytes, 6),
     dstMac: bytes.length < 12 ? '' : readMac(bytes, 0),
@@ -136,7 +136,7 @@ function parseIpv4(data: Buffer, common: PacketBase, outer?: OuterHeader): Packe
   const length = data.readUInt16BE(2);
   if ((data.readUInt16BE(6) & 0x1fff) !== 0) return undefined; // Only the first fragment has ports.
   const ip: Writable<IpHeader> = {
-    at: common.at,
+    timeUs: common.timeUs,
     segment: common.segment,
     srcMac: common.srcMac,
     dstMac: common.dstMac,
@@ -281,7 +281,7 @@ function parseTcp(data: Buffer, ip: IpHeader): Packet {
   const headerLength = (data.readUInt8(12) >> 4) << 2;
   const toa = parseClientOption(data.subarray(20, headerLength), OPTION_TOA);
   const tcp: Writable<TcpPacket> = {
-    at: ip.at,
+    timeUs: ip.timeUs,
     segment: ip.segment,
     srcMac: ip.srcMac,
     dstMac: ip.dstMac,
@@ -326,7 +326,7 @@ function parseIcmp(data: Buffer, ip: IpHeader, family: 4 | 6): Packet {
     type,
     code,
     ...(mtu === undefined ? {} : { mtu }),
-    ...(quotedPacket === undefined ? {} : { about: quotedPacket }),
+    ...(quotedPacket === undefined ? {} : { quotedPacket }),
   };
 }
 
@@ -366,7 +366,7 @@ function parseVrrp(data: Buffer, ip: IpHeader, family: 4 | 6): Packet {
     id: data.readUInt8(1),
     priority: data.readUInt8(2),
     // Version 2 has seconds after the authentication type. Version 3 has 12 bits of centiseconds.
-    interval: version === 3 ? (data.readUInt16BE(4) & 0xfff) * 10 : data.readUInt8(5) * 1000,
+    intervalMs: version === 3 ? (data.readUInt16BE(4) & 0xfff) * 10 : data.readUInt8(5) * 1000,
     addresses: Array.from({ length: count }, (_, i) =>
       family === 4 ? readIpv4(data, 8 + i * size) : readIpv6(data, 8 + i * size),
     ),

@@ -3,7 +3,7 @@ import { redactFrame } from './redact-frame.ts';
 
 /** A captured frame, timestamped with the wall clock of the capturing machine. */
 export interface Frame {
-  readonly at: number;
+  readonly timeUs: number;
   readonly bytes: Buffer;
 }
 
@@ -14,7 +14,7 @@ const MAX_FRAME_BYTES = 256 * 1024;
 
 /** Reads a pcap stream as it arrives (the classic format that tcpdump writes; Ethernet only). See pcap-savefile(5). */
 export class PcapReader {
-  #rest: Buffer = Buffer.alloc(0);
+  #pending: Buffer = Buffer.alloc(0);
   #format: { little: boolean; nano: boolean } | undefined;
 
   /**
@@ -22,11 +22,11 @@ export class PcapReader {
    * @throws Error if the data is not a pcap stream.
    */
   push(chunk: Buffer): Frame[] {
-    let data = this.#rest.length > 0 ? Buffer.concat([this.#rest, chunk]) : chunk;
+    let data = this.#pending.length > 0 ? Buffer.concat([this.#pending, chunk]) : chunk;
     const frames: Frame[] = [];
     if (!this.#format) {
       if (data.length < FILE_HEADER_BYTES) {
-        this.#rest = data;
+        this.#pending = data;
         return frames;
       }
       this.#format = readFormat(data);
@@ -41,12 +41,12 @@ export class PcapReader {
       if (data.length - offset < RECORD_HEADER_BYTES + length) break;
       const fraction = readUint32(offset + 4);
       frames.push({
-        at: readUint32(offset) * 1e6 + (nano ? Math.floor(fraction / 1000) : fraction),
+        timeUs: readUint32(offset) * 1e6 + (nano ? Math.floor(fraction / 1000) : fraction),
         bytes: Buffer.from(data.subarray(offset + RECORD_HEADER_BYTES, offset + RECORD_HEADER_BYTES + length)),
       });
       offset += RECORD_HEADER_BYTES + length;
     }
-    this.#rest = data.subarray(offset);
+    this.#pending = data.subarray(offset);
     return frames;
   }
 }
@@ -70,7 +70,7 @@ export function encodePcap(frames: readonly Frame[]): Buffer {
   header.writeUInt16LE(4, 6);
   header.writeUInt32LE(MAX_FRAME_BYTES, 16);
   header.writeUInt32LE(1, 20); // Ethernet
-  const records = frames.flatMap(({ at: timeUs, bytes }) => {
+  const records = frames.flatMap(({ timeUs, bytes }) => {
     const recordHeader = Buffer.alloc(RECORD_HEADER_BYTES);
     recordHeader.writeUInt32LE(Math.floor(timeUs / 1e6), 0);
     recordHeader.writeUInt32LE(timeUs % 1e6, 4);

@@ -14,11 +14,11 @@ const MAX_ECMP_PATHS = 64;
 interface Session {
   readonly domain: BgpDomain;
   /** The local interface. */
-  readonly card: string;
-  readonly own: string;
+  readonly iface: string;
+  readonly localAddress: string;
   /** The neighbour's address and its autonomous system. */
   readonly neighbour: string;
-  readonly as: number;
+  readonly remoteAs: number;
 }
 
 /** Returns the sessions of a node in a domain: each director has one with each router on each of their links. */
@@ -33,14 +33,14 @@ function getSessions(lab: Lab, node: LabNode, domain: BgpDomain): readonly Sessi
         i.addresses
           .filter((a) => getAddressFamily(a.address) === domain.family)
           .slice(0, 1)
-          .map(({ address }) => ({ card: i.name, address })),
+          .map(({ address }) => ({ iface: i.name, address })),
       );
   return links.flatMap((segment) =>
-    getEndpoints(node, segment).flatMap(({ card: iface, address: localAddress }) =>
+    getEndpoints(node, segment).flatMap(({ iface, address: localAddress }) =>
       peers.flatMap((other) =>
         getEndpoints(other, segment).map((end) => ({
-          ...{ domain, card: iface, own: localAddress, neighbour: end.address },
-          as: isMember ? domain.peer : domain.as,
+          ...{ domain, iface, localAddress, neighbour: end.address },
+          remoteAs: isMember ? domain.peer : domain.as,
         })),
       ),
     ),
@@ -54,7 +54,7 @@ function getSessions(lab: Lab, node: LabNode, domain: BgpDomain): readonly Sessi
  */
 export function renderBfdPeers(lab: Lab, node: LabNode, domain: BgpDomain): readonly string[] {
   if (!domain.bfd || !domain.members.includes(node.name)) return [];
-  return getSessions(lab, node, domain).flatMap(({ card: iface, own: localAddress, neighbour }) => [
+  return getSessions(lab, node, domain).flatMap(({ iface, localAddress, neighbour }) => [
     ` peer ${neighbour} local-address ${localAddress} interface ${iface}`,
     `  profile ${domain.name}`,
     ' exit',
@@ -89,9 +89,9 @@ export function renderBgpConf(
     ' no bgp ebgp-requires-policy',
     ' no bgp default ipv4-unicast',
     ' bgp network import-check',
-    ...sessions.flatMap(({ domain, neighbour, as: remoteAs }) => [
+    ...sessions.flatMap(({ domain, neighbour, remoteAs }) => [
       ` neighbor ${neighbour} remote-as ${remoteAs}`,
-      ` neighbor ${neighbour} timers ${domain.keepalive / 1000} ${domain.hold / 1000}`,
+      ` neighbor ${neighbour} timers ${domain.keepaliveMs / 1000} ${domain.holdTimeMs / 1000}`,
       ` neighbor ${neighbour} timers connect ${BGP_CONNECT_RETRY_SECONDS}`,
       ` neighbor ${neighbour} advertisement-interval 0`,
       ...(domain.bfd && domain.routers.includes(node.name)
@@ -101,7 +101,7 @@ export function renderBgpConf(
     ...families.flatMap((family) => [
       ` ${familyBlock(family)}`,
       ...announcements
-        .filter(({ within: parentBlocks }) => parentBlocks[0] === router && parentBlocks[1] === familyBlock(family))
+        .filter(({ parentBlocks }) => parentBlocks[0] === router && parentBlocks[1] === familyBlock(family))
         .map((a) => `  ${a.line}`),
       ...sessions.filter((s) => s.domain.family === family).map((s) => `  neighbor ${s.neighbour} activate`),
       `  maximum-paths ${MAX_ECMP_PATHS}`,
@@ -123,7 +123,7 @@ export function getBgpAnnouncements(
 ): readonly VipAnnouncement[] {
   const router = routerBlock(domain.as);
   const common = {
-    within: [router, familyBlock(domain.family)],
+    parentBlocks: [router, familyBlock(domain.family)],
     last: [router, 'bgp graceful-shutdown'],
     usual: [router, 'no bgp graceful-shutdown'],
   };

@@ -6,12 +6,12 @@ import type { OspfDomain } from '../model/ospf.ts';
 
 /** The OSPF default of five seconds, capped at the hello interval. */
 export function ospfRetransmitIntervalMs(domain: OspfDomain): number {
-  return Math.min(5000, domain.hello);
+  return Math.min(5000, domain.helloIntervalMs);
 }
 
 /** Returns the OSPF network type of a segment. A link with only two routers needs no designated router. */
 export function getOspfNetworkType(domain: OspfDomain, segment: string): string {
-  return domain.shared.includes(segment) ? 'broadcast' : 'point-to-point';
+  return domain.multiAccessSegments.includes(segment) ? 'broadcast' : 'point-to-point';
 }
 
 /** Returns the domains in which a node runs a routing protocol. */
@@ -37,7 +37,7 @@ export type AnnouncementSource = 'addresses' | 'routes';
 
 /** An FRR configuration line that announces VIPs, with its enclosing blocks, outermost first. */
 export interface VipAnnouncement {
-  readonly within: readonly string[];
+  readonly parentBlocks: readonly string[];
   readonly line: string;
   /**
    * `last` makes the director the least preferred next hop for these VIPs, and `usual` restores its normal preference.

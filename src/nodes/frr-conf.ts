@@ -19,7 +19,7 @@ import { EMPTY_NODE_CONFIG, type NodeConfig, type NodeProgram } from './part.ts'
 export function getVipAnnouncements(lab: Lab, node: LabNode, source: AnnouncementSource): readonly VipAnnouncement[] {
   const domains = getNodeDomains(lab, node).filter((domain) => domain.members.includes(node.name));
   const all = domains.flatMap((domain) => getDomainAnnouncements(lab, domain, node, source));
-  const key = (a: VipAnnouncement) => [...a.within, a.line].join('\n');
+  const key = (a: VipAnnouncement) => [...a.parentBlocks, a.line].join('\n');
   return all.filter((a, i) => all.findIndex((b) => key(a) === key(b)) === i);
 }
 
@@ -122,8 +122,8 @@ function renderBfdConf(lab: Lab, node: LabNode): string {
       ? [
           ` profile ${name}`,
           `  detect-multiplier ${bfd.misses}`,
-          `  receive-interval ${bfd.every}`,
-          `  transmit-interval ${bfd.every}`,
+          `  receive-interval ${bfd.intervalMs}`,
+          `  transmit-interval ${bfd.intervalMs}`,
           ' exit',
         ]
       : [],

@@ -25,9 +25,9 @@ export function renderOspfConf(
   announcements: readonly VipAnnouncement[],
 ): string {
   const links = domains.flatMap((o) =>
-    node.interfaces.filter((i) => o.segments.includes(i.segment)).map((iface) => ({ domain: o, card: iface })),
+    node.interfaces.filter((i) => o.segments.includes(i.segment)).map((iface) => ({ domain: o, iface })),
   );
-  const networks = links.flatMap(({ domain, card: iface }) =>
+  const networks = links.flatMap(({ domain, iface }) =>
     iface.addresses
       .filter((a) => getAddressFamily(a.address) === 4)
       .flatMap((a) => {
@@ -37,10 +37,10 @@ export function renderOspfConf(
       }),
   );
   return `${[
-    ...links.flatMap(({ domain, card: iface }) => [
+    ...links.flatMap(({ domain, iface }) => [
       `interface ${iface.name}`,
-      ` ip ospf hello-interval ${domain.hello / 1000}`,
-      ` ip ospf dead-interval ${domain.dead / 1000}`,
+      ` ip ospf hello-interval ${domain.helloIntervalMs / 1000}`,
+      ` ip ospf dead-interval ${domain.deadIntervalMs / 1000}`,
       ` ip ospf retransmit-interval ${ospfRetransmitIntervalMs(domain) / 1000}`,
       ` ip ospf network ${getOspfNetworkType(domain, iface.segment)}`,
       ...(domain.bfd ? [' ip ospf bfd', ` ip ospf bfd profile ${domain.name}`] : []),
@@ -49,9 +49,9 @@ export function renderOspfConf(
     ` ospf router-id ${getRouterId(lab, node)}`,
     ' log-adjacency-changes',
     ` auto-cost reference-bandwidth ${REFERENCE_BANDWIDTH_MBPS}`,
-    ...renderThrottleTimers(Math.min(...domains.map((o) => o.throttle))),
+    ...renderThrottleTimers(Math.min(...domains.map((o) => o.throttleMs))),
     ...networks,
-    ...announcements.filter((a) => a.within[0] === ROUTER_BLOCK).map((a) => ` ${a.line}`),
+    ...announcements.filter((a) => a.parentBlocks[0] === ROUTER_BLOCK).map((a) => ` ${a.line}`),
   ].join('\n')}\n`;
 }
 
@@ -81,7 +81,7 @@ export function getOspfAnnouncements(
 ): readonly VipAnnouncement[] {
   if (source === 'routes') return [redistributeKernelRoutes(ROUTER_BLOCK)];
   return getDomainVips(lab, domain).map((vip) => ({
-    within: [ROUTER_BLOCK],
+    parentBlocks: [ROUTER_BLOCK],
     line: `network ${vip}/32 area ${domain.area}`,
     last: [VIP_INTERFACE_BLOCK, MAX_COST],
     usual: [VIP_INTERFACE_BLOCK, `no ${MAX_COST}`],
@@ -92,5 +92,5 @@ export function getOspfAnnouncements(
 export function redistributeKernelRoutes(router: string): VipAnnouncement {
   // Metric type 1 includes the path cost, so routers prefer the nearest directors.
   const line = 'redistribute kernel metric-type 1';
-  return { within: [router], line, last: [router, `${line} ${MAX_METRIC}`], usual: [router, line] };
+  return { parentBlocks: [router], line, last: [router, `${line} ${MAX_METRIC}`], usual: [router, line] };
 }

@@ -23,9 +23,9 @@ export function renderOspf6Conf(
   domains: readonly OspfDomain[],
   announcements: readonly VipAnnouncement[],
 ): string {
-  const throttleMs = Math.min(...domains.map((o) => o.throttle));
+  const throttleMs = Math.min(...domains.map((o) => o.throttleMs));
   const vipInterfaceBlocks = [
-    ...new Set(announcements.filter((a) => a.line.startsWith('ipv6 ospf6 ')).map((a) => a.within[0])),
+    ...new Set(announcements.filter((a) => a.line.startsWith('ipv6 ospf6 ')).map((a) => a.parentBlocks[0])),
   ];
   return `${[
     ...domains.flatMap((domain) =>
@@ -34,8 +34,8 @@ export function renderOspf6Conf(
         .flatMap((iface) => [
           `interface ${iface.name}`,
           ` ipv6 ospf6 area ${domain.area}`,
-          ` ipv6 ospf6 hello-interval ${domain.hello / 1000}`,
-          ` ipv6 ospf6 dead-interval ${domain.dead / 1000}`,
+          ` ipv6 ospf6 hello-interval ${domain.helloIntervalMs / 1000}`,
+          ` ipv6 ospf6 dead-interval ${domain.deadIntervalMs / 1000}`,
           ` ipv6 ospf6 retransmit-interval ${ospfRetransmitIntervalMs(domain) / 1000}`,
           ` ipv6 ospf6 network ${getOspfNetworkType(domain, iface.segment)}`,
           ...(domain.bfd ? [` ipv6 ospf6 bfd profile ${domain.name}`] : []),
@@ -43,7 +43,7 @@ export function renderOspf6Conf(
     ),
     ...vipInterfaceBlocks.flatMap((block) => [
       block ?? '',
-      ...announcements.filter((a) => a.within[0] === block).map((a) => ` ${a.line}`),
+      ...announcements.filter((a) => a.parentBlocks[0] === block).map((a) => ` ${a.line}`),
       ' ipv6 ospf6 passive',
     ]),
     ROUTER_BLOCK,
@@ -52,7 +52,7 @@ export function renderOspf6Conf(
     ` auto-cost reference-bandwidth ${REFERENCE_BANDWIDTH_MBPS}`,
     ' timers lsa min-arrival 0',
     ...(throttleMs >= 5000 ? [] : [` timers throttle spf 0 ${throttleMs} ${throttleMs}`]),
-    ...announcements.filter((a) => a.within[0] === ROUTER_BLOCK).map((a) => ` ${a.line}`),
+    ...announcements.filter((a) => a.parentBlocks[0] === ROUTER_BLOCK).map((a) => ` ${a.line}`),
   ].join('\n')}\n`;
 }
 
@@ -73,7 +73,7 @@ export function getOspf6Announcements(
     .filter((name) => !links.includes(name))
     .map((name) => `interface ${name}`)
     .map((block) => ({
-      within: [block],
+      parentBlocks: [block],
       line: `ipv6 ospf6 area ${domain.area}`,
       last: [block, MAX_COST],
       usual: [block, `no ${MAX_COST}`],

@@ -14,8 +14,8 @@ const MGMTD_MIN_VERSION = 9;
 /** Returns an error message if a custom FRR build is specified but unusable. */
 export function validateCustomFrr(builds?: CustomBuilds): string | undefined {
   const custom = resolveCustomBuild('frr', builds);
-  if (custom === undefined || custom.version) return undefined;
-  const prefix = `${custom.by} ${custom.value}, `;
+  if (custom === undefined || custom.isVersion) return undefined;
+  const prefix = `${custom.origin} ${custom.value}, `;
   if (getPathKind(custom.value) !== 'folder')
     return `${prefix}which is not a folder; specify the folder where FRR was built or installed`;
   const missing = ['mgmtd', 'zebra'].filter((name) => findBuildArtifacts(custom.value, PROGRAMS)[name] === undefined);
@@ -28,15 +28,20 @@ export function validateCustomFrr(builds?: CustomBuilds): string | undefined {
 export function withCustomFrr(image: Image, builds?: CustomBuilds): Image {
   const custom = resolveCustomBuild('frr', builds);
   if (custom === undefined) return image;
-  return custom.version
+  return custom.isVersion
     ? insertBelowCustomFiles(image, (parent) => createDebianImage(parent, 'frr', custom.value))
-    : { name: 'frr', on: image, brings: findBuildArtifacts(custom.value, PROGRAMS), holds: LIBRARY_CHECK_FILES };
+    : {
+        name: 'frr',
+        parent: image,
+        customFiles: findBuildArtifacts(custom.value, PROGRAMS),
+        projectFiles: LIBRARY_CHECK_FILES,
+      };
 }
 
 /** Returns whether a node's FRR has mgmtd. */
 export function hasMgmtd(builds?: CustomBuilds): boolean {
   const custom = resolveCustomBuild('frr', builds);
-  return !custom?.version || Number.parseInt(custom.value, 10) >= MGMTD_MIN_VERSION;
+  return !custom?.isVersion || Number.parseInt(custom.value, 10) >= MGMTD_MIN_VERSION;
 }
 
 /** Returns a start-up check for each custom daemon, so that the dynamic loader reports any missing library. */
@@ -45,7 +50,7 @@ export function getCustomFrrChecks(
   builds?: CustomBuilds,
 ): readonly { readonly program: string; readonly file: string; readonly command: readonly string[] }[] {
   const custom = resolveCustomBuild('frr', builds);
-  const build = custom === undefined || custom.version ? {} : findBuildArtifacts(custom.value, PROGRAMS);
+  const build = custom === undefined || custom.isVersion ? {} : findBuildArtifacts(custom.value, PROGRAMS);
   return daemons
     .filter((name) => build[name] !== undefined)
     .map((name) => `${INSTALL_FOLDER}/${name}`)

@@ -65,7 +65,7 @@ function getDecapsulator({ vip, tunnel }: Pick<Service, 'vip' | 'tunnel'>): Deca
  * real server.
  */
 export function getVipDevice(service: Service): string | undefined {
-  const { target, outer } = modes[service.mode].wire;
+  const { target, outer } = modes[service.mode].forwardingPath;
   if (target === 'real') return undefined;
   return outer === 'none' ? 'lo' : getDecapsulator(service).device;
 }
@@ -74,7 +74,7 @@ export function getVipDevice(service: Service): string | undefined {
 export function buildRealServerConfig(lab: Lab, node: LabNode): NodeConfig {
   return mergeNodeConfigs(
     lab.services.flatMap((service) => {
-      const served = splitServiceByMode(service).filter((s) => s.reals.some((r) => r.node === node.name));
+      const served = splitServiceByMode(service).filter((s) => s.realServers.some((r) => r.node === node.name));
       // A sorry server uses the service's default forwarding mode.
       const isSorryServer = service.sorry?.node === node.name && served.every((s) => s.mode !== service.mode);
       return [...served, ...(isSorryServer ? [service] : [])].map((s) => buildVipConfig(s, node));
@@ -90,7 +90,9 @@ export function buildHiddenVipConfig(lab: Lab, node: LabNode): NodeConfig {
   return mergeNodeConfigs(
     getLocalServices(lab, node)
       .flatMap(splitServiceByMode)
-      .filter((s) => findVrrpInstanceByAddress(lab, s.vip) !== undefined && s.reals.some((r) => r.node === node.name))
+      .filter(
+        (s) => findVrrpInstanceByAddress(lab, s.vip) !== undefined && s.realServers.some((r) => r.node === node.name),
+      )
       .map((s) => buildVipConfig(s, node)),
   );
 }
@@ -102,7 +104,7 @@ export function buildHiddenVipConfig(lab: Lab, node: LabNode): NodeConfig {
 export function findDoubleBalancedInstances(lab: Lab, node: LabNode): readonly VrrpInstance[] {
   const localServices = getLocalServices(lab, node)
     .flatMap(splitServiceByMode)
-    .filter((s) => modes[s.mode].wire.target === 'vip' && s.reals.some((r) => r.node === node.name));
+    .filter((s) => modes[s.mode].forwardingPath.target === 'vip' && s.realServers.some((r) => r.node === node.name));
   return getNodeVrrpInstances(lab, node).filter((v) => localServices.some((s) => v.services.includes(s.name)));
 }
 
@@ -110,7 +112,7 @@ export function findDoubleBalancedInstances(lab: Lab, node: LabNode): readonly V
  * Creates devices for GRE with checksums. The kernel's fallback devices drop such packets, and an additional device
  * needs a local address.
  */
-function buildGreChecksumCommands({ tunnel, reals: realServers, vip }: Service, node: LabNode): readonly string[] {
+function buildGreChecksumCommands({ tunnel, realServers, vip }: Service, node: LabNode): readonly string[] {
   if (tunnel?.kind !== 'gre' || !tunnel.checksum) return [];
   const type = getAddressFamily(vip) === 4 ? 'gre' : 'ip6gre';
   return realServers
@@ -123,7 +125,7 @@ function buildVipConfig(service: Service, node: LabNode): NodeConfig {
   const device = getVipDevice(service);
   if (device === undefined) return EMPTY_NODE_CONFIG;
   const address = buildHostAddressCommand(service.vip, device);
-  if (modes[service.mode].wire.outer === 'none')
+  if (modes[service.mode].forwardingPath.outer === 'none')
     return { ...EMPTY_NODE_CONFIG, sysctls: ARP_SUPPRESSION_SYSCTLS, ip: [address] };
   const { modules, ip = [] } = getDecapsulator(service);
   return {

@@ -20,7 +20,9 @@ export function summarizeLintWarnings(argument: string, warnings: readonly LintW
   if (warnings.length === 0) return '';
   const lines = [...new Set(warnings.map((a) => a.id))].map((id) => {
     const [first, ...more] = warnings.filter((a) => a.id === id);
-    const location = first?.place ? `${first.file}:${first.place.line}:${first.place.column}` : (first?.file ?? '');
+    const location = first?.location
+      ? `${first.file}:${first.location.line}:${first.location.column}`
+      : (first?.file ?? '');
     const others = more.length > 0 ? ` (and ${pluralize(more.length, 'more location')})` : '';
     return `warning ${id}: ${location} ${first?.message ?? ''}${others}`;
   });

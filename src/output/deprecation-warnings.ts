@@ -13,7 +13,7 @@ export function warnDeprecated(oldName: string, newName: string): void {
 
 /** Prints one line per file and deprecated name, with the location of its first use. */
 export function warnDeprecatedInFile(deprecations: readonly Diagnostic[]): void {
-  for (const { file, place, message } of deprecations) {
+  for (const { file, location: place, message } of deprecations) {
     const key = `${file} ${message}`;
     if (reported.has(key)) continue;
     reported.add(key);

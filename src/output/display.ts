@@ -43,8 +43,8 @@ export const silentDisplay: Display = { emit: () => undefined, close: () => unde
 
 interface Row {
   state: string;
-  since: number;
-  done: number | undefined;
+  startedAtMs: number;
+  finishedAtMs: number | undefined;
 }
 
 const REFRESH_MS = 100;
@@ -52,8 +52,8 @@ const REFRESH_MS = 100;
 /** `timeoutMs` is 0 for a check that does not poll. */
 interface RunningCheck {
   readonly text: string;
-  readonly within: number;
-  readonly since: number;
+  readonly timeoutMs: number;
+  readonly startedAtMs: number;
 }
 
 /**
@@ -67,7 +67,7 @@ class LiveDisplay implements Display {
   readonly #format: ReturnType<typeof createEventFormatter>;
   readonly #rows = new Map<string, Row>();
   readonly #checks: RunningCheck[] = [];
-  #waiting: { text: string; since: number } | undefined;
+  #waiting: { text: string; startedAtMs: number } | undefined;
   readonly #liveArea: ReturnType<typeof createLogUpdate>;
   #timer: NodeJS.Timeout | undefined;
 
@@ -85,16 +85,16 @@ class LiveDisplay implements Display {
     this.#liveArea.clear();
     if (event.type === 'plan')
       for (const node of event.nodes)
-        this.#rows.set(node, { state: 'planned', since: performance.now(), done: undefined });
-    if (event.type === 'node') this.#note(event.node, event.state, event.detail);
-    if (event.type === 'wait') this.#waiting = { text: event.text, since: performance.now() };
+        this.#rows.set(node, { state: 'planned', startedAtMs: performance.now(), finishedAtMs: undefined });
+    if (event.type === 'node') this.#updateRow(event.node, event.state, event.detail);
+    if (event.type === 'wait') this.#waiting = { text: event.text, startedAtMs: performance.now() };
     if (event.type === 'check' || event.type === 'summary') this.#waiting = undefined;
-    this.#follow(event);
+    this.#trackChecks(event);
     if (event.type === 'lab') {
-      for (const [name, row] of this.#rows) this.#stream.write(`${this.#rowText(name, row)}\n`);
+      for (const [name, row] of this.#rows) this.#stream.write(`${this.#formatRow(name, row)}\n`);
       this.#rows.clear();
     }
-    for (const line of this.#lines(event)) this.#stream.write(`${line}\n`);
+    for (const line of this.#formatEvent(event)) this.#stream.write(`${line}\n`);
     this.#draw();
     if ((this.#rows.size > 0 || this.#waiting || this.#checks.length > 0) && !this.#timer) {
       this.#timer = setInterval(() => this.#draw(), REFRESH_MS);
@@ -108,53 +108,57 @@ class LiveDisplay implements Display {
   }
 
   /** Updates the list of running checks. A new step or the summary clears it. */
-  #follow(event: Event): void {
+  #trackChecks(event: Event): void {
     if (event.type === 'step' || event.type === 'summary') this.#checks.length = 0;
     if (event.type === 'checking')
-      this.#checks.push({ text: `${event.id} ${event.subject}`, within: event.timeoutMs, since: performance.now() });
+      this.#checks.push({
+        text: `${event.id} ${event.subject}`,
+        timeoutMs: event.timeoutMs,
+        startedAtMs: performance.now(),
+      });
     if (event.type !== 'check') return;
     const { id, subject } = event.result;
     const index = this.#checks.findIndex((c) => c.text === `${id} ${subject}`);
     if (index >= 0) this.#checks.splice(index, 1);
   }
 
-  #lines(event: Event): readonly string[] {
+  #formatEvent(event: Event): readonly string[] {
     const lines = this.#format(event);
     if (event.type === 'node') return [];
     const brief = event.type === 'check' && event.result.verdict === 'passed' && !this.#verbose;
     return brief ? [formatCheckLine(event.result, this.#style)] : lines;
   }
 
-  #note(node: string, state: string, detail: string | undefined): void {
-    const row = this.#rows.get(node) ?? { state, since: performance.now(), done: undefined };
+  #updateRow(node: string, state: string, detail: string | undefined): void {
+    const row = this.#rows.get(node) ?? { state, startedAtMs: performance.now(), finishedAtMs: undefined };
     row.state = detail === undefined ? state : `${state}: ${detail}`;
-    if (state === 'ready' || state === 'failed') row.done = performance.now();
+    if (state === 'ready' || state === 'failed') row.finishedAtMs = performance.now();
     this.#rows.set(node, row);
   }
 
-  #rowText(name: string, row: Row): string {
-    const time = formatMs((row.done ?? performance.now()) - row.since);
+  #formatRow(name: string, row: Row): string {
+    const time = formatMs((row.finishedAtMs ?? performance.now()) - row.startedAtMs);
     let mark = '·';
     if (row.state === 'ready') mark = this.#style.green('✓');
     else if (row.state.startsWith('failed')) mark = this.#style.red('✗');
-    return `  ${mark} ${padToWidth(name, 12)} ${padToWidth(row.state.slice(0, this.#room), 10)} ${this.#style.dim(time)}`;
+    return `  ${mark} ${padToWidth(name, 12)} ${padToWidth(row.state.slice(0, this.#textWidth), 10)} ${this.#style.dim(time)}`;
   }
 
   /** Text is truncated to this width, because a wrapped line would break the redraw. */
-  get #room(): number {
+  get #textWidth(): number {
     return Math.max(10, (this.#stream.columns || 80) - 40);
   }
 
   #draw(): void {
-    const lines = [...this.#rows].map(([name, row]) => this.#rowText(name, row));
+    const lines = [...this.#rows].map(([name, row]) => this.#formatRow(name, row));
     if (this.#waiting)
       lines.push(
-        `  … ${this.#waiting.text.slice(0, this.#room)} ${this.#style.dim(formatMs(performance.now() - this.#waiting.since))}`,
+        `  … ${this.#waiting.text.slice(0, this.#textWidth)} ${this.#style.dim(formatMs(performance.now() - this.#waiting.startedAtMs))}`,
       );
-    for (const { text, within: timeoutMs, since: startedAtMs } of this.#checks) {
+    for (const { text, timeoutMs, startedAtMs } of this.#checks) {
       const limit = timeoutMs > 0 ? ` of ${formatMs(timeoutMs)}` : '';
       lines.push(
-        `  · ${text.slice(0, this.#room)} ${this.#style.dim(`${formatMs(performance.now() - startedAtMs)}${limit}`)}`,
+        `  · ${text.slice(0, this.#textWidth)} ${this.#style.dim(`${formatMs(performance.now() - startedAtMs)}${limit}`)}`,
       );
     }
     const maxLines = Math.max(1, (this.#stream.rows || 24) - 2);

@@ -3,10 +3,10 @@ import type { Counts, Verdict } from '../events.ts';
 /** The data of an HTML report, built by `buildPageData` from a report folder and rendered by web/report. */
 export interface PageData {
   /** ISO 8601 timestamp. */
-  readonly made: string;
+  readonly generatedAt: string;
   readonly labs: readonly LabPage[];
   /** Explains what was omitted to keep the page small, if anything. */
-  readonly shortened?: string;
+  readonly truncationNotice?: string;
 }
 
 /** One tested lab. */
@@ -16,9 +16,9 @@ export interface LabPage {
   readonly folder: string;
   readonly source: string;
   readonly started: string;
-  readonly ms: number;
+  readonly durationMs: number;
   /** Why the run ended early, if it did. */
-  readonly ended?: string;
+  readonly abortReason?: string;
   readonly counts: Counts;
   /** Number of runs of this lab on the page, if more than one. Each run has a distinct name. */
   readonly runs?: number;
@@ -27,10 +27,10 @@ export interface LabPage {
   readonly engine: { readonly version: string; readonly kernel: string };
   readonly nodes: readonly NodeEnvironment[];
   readonly software: readonly string[];
-  readonly earlier: readonly string[];
-  readonly left: readonly string[];
+  readonly earlierAttempts: readonly string[];
+  readonly unrevertedChanges: readonly string[];
   readonly steps: readonly StepPage[];
-  readonly picture?: Diagram;
+  readonly diagram?: Diagram;
   readonly tables: readonly TablePage[];
   readonly files: readonly FilePage[];
 }
@@ -58,25 +58,25 @@ export interface CheckPage {
   readonly id: string;
   readonly subject: string;
   readonly verdict: Verdict;
-  readonly promised: string;
-  readonly seen: string;
+  readonly expected: string;
+  readonly actual: string;
   readonly evidence: readonly EvidencePage[];
-  readonly ms: number;
-  readonly figures: Readonly<Record<string, number>>;
+  readonly durationMs: number;
+  readonly metrics: Readonly<Record<string, number>>;
   readonly frames: readonly FramePage[];
 }
 
 /** An evidence file of a check. `href` is relative to the page, and absent if the file is missing. */
 export interface EvidencePage {
   readonly name: string;
-  readonly about: string;
+  readonly detail: string;
   readonly href?: string;
 }
 
 /** A decoded frame that a verdict is based on. */
 export interface FramePage {
   /** Milliseconds after the first frame of the check. */
-  readonly at: number;
+  readonly offsetMs: number;
   readonly segment: string;
   /** Source and destination node names, followed by their MAC addresses. */
   readonly from: string;
@@ -93,16 +93,16 @@ export interface FramePage {
   readonly outer?: string;
   /** The client address carried in TOA or UOA. */
   readonly client?: string;
-  readonly wrong: boolean;
+  readonly isUnexpected: boolean;
 }
 
 /** A fault and the recovery from it. Times are relative to the injection. */
 export interface Timeline {
   readonly title: string;
-  readonly from: number;
-  readonly to: number;
+  readonly startMs: number;
+  readonly endMs: number;
   readonly probes: readonly ProbeLine[];
-  readonly marks: readonly TimelineMarker[];
+  readonly markers: readonly TimelineMarker[];
   readonly lanes: readonly LaneData[];
   readonly outages: readonly OutagePage[];
 }
@@ -111,21 +111,21 @@ export interface Timeline {
 export interface ProbeLine {
   readonly client: string;
   /** One sample per new connection. */
-  readonly fresh: PackedSamples;
+  readonly newConnections: PackedSamples;
   /** Each request on a held connection, or datagram of a stream. */
-  readonly held: PackedSamples;
+  readonly heldConnections: PackedSamples;
 }
 
 /** Samples as parallel arrays, in tenths of a millisecond. Each start time is relative to the previous sample. */
 export interface PackedSamples {
-  readonly at: readonly number[];
-  readonly took: readonly number[];
+  readonly startDeltasTenthMs: readonly number[];
+  readonly durationsTenthMs: readonly number[];
   /** Indexes of the samples that got no response. */
-  readonly lost: readonly number[];
+  readonly lostIndexes: readonly number[];
 }
 
 export interface TimelineMarker {
-  readonly at: number;
+  readonly timeMs: number;
   readonly kind: 'fault' | 'heal' | 'wait';
   readonly text: string;
 }
@@ -135,12 +135,12 @@ export interface LaneData {
   readonly node: string;
   /** The instance, or the service and its director. */
   readonly instance: string;
-  readonly serves?: true;
-  readonly adverts: readonly number[];
+  readonly isRealServer?: true;
+  readonly advertTimesMs: readonly number[];
   /** Adverts with priority 0, which a master sends when it resigns. */
-  readonly resigned: readonly number[];
-  readonly announced: readonly { readonly at: number; readonly address: string }[];
-  readonly reigns: readonly { readonly from: number; readonly to: number }[];
+  readonly resignTimesMs: readonly number[];
+  readonly announcements: readonly { readonly timeMs: number; readonly address: string }[];
+  readonly activeIntervals: readonly { readonly startMs: number; readonly endMs: number }[];
 }
 
 /** An outage and its budget. */
@@ -149,14 +149,14 @@ export interface OutagePage {
   readonly check: string;
   readonly subject: string;
   readonly verdict: Verdict;
-  readonly outage: number;
+  readonly outageMs: number;
   /** Absent if the outage was only measured. */
-  readonly budget?: number;
-  readonly margin: number;
+  readonly budgetMs?: number;
+  readonly marginMs: number;
   /** How the budget is calculated, such as `3 × 1.00 s + …`. */
-  readonly words: string;
+  readonly budgetFormula: string;
   /** Start of the outage on the timeline. Absent if no request was lost. */
-  readonly from?: number;
+  readonly startMs?: number;
 }
 
 /** The latest snapshot of a director's service table. */
@@ -182,16 +182,16 @@ export interface FilePage {
 export interface Diagram {
   readonly width: number;
   readonly height: number;
-  readonly wires: readonly DiagramSegment[];
+  readonly segments: readonly DiagramSegment[];
   readonly boxes: readonly DiagramNode[];
-  readonly stems: readonly DiagramLink[];
-  readonly ways: readonly DiagramPath[];
+  readonly links: readonly DiagramLink[];
+  readonly paths: readonly DiagramPath[];
 }
 
 export interface DiagramSegment {
   readonly name: string;
   /** The subnets, and the MTU if it is not the default. */
-  readonly about: readonly string[];
+  readonly details: readonly string[];
   readonly y: number;
   readonly from: number;
   readonly to: number;
@@ -230,13 +230,13 @@ export interface NodeBadge {
   readonly tone: 'master' | 'good' | 'idle' | 'bad';
   readonly text: string;
   /** Metrics to show instead of the node kind. */
-  readonly more?: string;
+  readonly detail?: string;
 }
 
 /** The packet path of a service. */
 export interface DiagramPath {
   readonly service: string;
-  readonly head: string;
+  readonly title: string;
   readonly request: string;
   readonly reply: string;
   /** One polyline per hop, in the direction of travel. */

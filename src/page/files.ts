@@ -43,7 +43,7 @@ export function toRelativeHref(prefix: string, name: string): string {
 export function parseEvidenceReference(text: string, files: ReadonlyMap<string, FilePage>): EvidencePage {
   const [, name = text, about = ''] = /^(\S+)(?: \((.*)\))?$/s.exec(text) ?? [];
   const file = files.get(name);
-  return { name, about, ...(file ? { href: file.href } : {}) };
+  return { name, detail: about, ...(file ? { href: file.href } : {}) };
 }
 
 /** Reads the service tables saved in a report folder. */

@@ -14,14 +14,17 @@ import { buildLabPage, type PageLimits } from './lab-page.ts';
  * @throws Failure if the folder has no report or a file is invalid.
  */
 export function buildPageData(folder: string, generatedAt: string, limits: PageLimits): PageData {
-  const labs = findRuns(folder).map(({ report, own: runFolder }) => {
+  const labs = findRuns(folder).map(({ report, runFolder }) => {
     try {
       return buildLabPage(runFolder, relative(folder, runFolder).split(sep).join('/'), report, limits);
     } catch (error) {
       // The files may have been edited since the run, for example to refer to an unknown node.
       throw error instanceof Failure
         ? error
-        : new Failure('no-report', { path: runFolder, why: `its files are inconsistent: ${(error as Error).message}` });
+        : new Failure('no-report', {
+            path: runFolder,
+            reason: `its files are inconsistent: ${(error as Error).message}`,
+          });
     }
   });
   // Runs of the same lab are distinguished by folder. Only the last run has the complete history.
@@ -35,23 +38,24 @@ export function buildPageData(folder: string, generatedAt: string, limits: PageL
     };
   });
   const sorted = distinct.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0));
-  return mapStrings({ made: generatedAt, labs: sorted }, escapeUnprintable);
+  return mapStrings({ generatedAt, labs: sorted }, escapeUnprintable);
 }
 
 /** Finds all reports below a folder, each with the folder that contains its evidence. */
-function findRuns(folder: string): readonly { readonly report: Report; readonly own: string }[] {
+function findRuns(folder: string): readonly { readonly report: Report; readonly runFolder: string }[] {
   const resultPaths = existsSync(folder) && statSync(folder).isDirectory() ? findResultsFiles(folder) : [];
-  if (resultPaths.length === 0) throw new Failure('no-report', { path: folder, why: 'the folder has no results.json' });
+  if (resultPaths.length === 0)
+    throw new Failure('no-report', { path: folder, reason: 'the folder has no results.json' });
   return resultPaths.flatMap((path) => {
     const reports = readReportFile(path);
     // Lab names are used as folder names, so an invalid one could escape the report folder.
     const [invalidName] = reports.length > 1 ? findInvalidLabNames(reports) : [];
     if (invalidName !== undefined)
-      throw new Failure('no-report', { path, why: `"${invalidName}" is not a valid lab name` });
+      throw new Failure('no-report', { path, reason: `"${invalidName}" is not a valid lab name` });
     return reports.map((report) => {
       const subfolder = join(dirname(path), getReportSubfolder(report));
       const isMerged = reports.length > 1 || (findInvalidLabNames([report]).length === 0 && existsSync(subfolder));
-      return { report, own: isMerged ? subfolder : dirname(path) };
+      return { report, runFolder: isMerged ? subfolder : dirname(path) };
     });
   });
 }

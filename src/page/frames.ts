@@ -14,12 +14,10 @@ export function decodeReferencedFrames(
 ): readonly FramePage[] {
   const found = refs.flatMap((ref) => {
     const packet = packets.get(getFrameKey(ref));
-    return packet ? [{ packet, wrong: ref.unexpected === true }] : [];
+    return packet ? [{ packet, isUnexpected: ref.unexpected === true }] : [];
   });
-  const originUs = found[0]?.packet.at ?? 0;
-  return found.map(({ packet, wrong: isUnexpected }) =>
-    toFramePage(lab, packet, { zero: originUs, wrong: isUnexpected }),
-  );
+  const originUs = found[0]?.packet.timeUs ?? 0;
+  return found.map(({ packet, isUnexpected }) => toFramePage(lab, packet, { originUs, isUnexpected }));
 }
 
 /**
@@ -29,10 +27,10 @@ export function decodeReferencedFrames(
 export function toFramePage(
   lab: Pick<Lab, 'nodes' | 'vrrp'>,
   packet: Packet,
-  { zero: originUs, wrong: isUnexpected = false }: { readonly zero: number; readonly wrong?: boolean },
+  { originUs, isUnexpected = false }: { readonly originUs: number; readonly isUnexpected?: boolean },
 ): FramePage {
   return {
-    at: (packet.at - originUs) / 1000,
+    offsetMs: (packet.timeUs - originUs) / 1000,
     segment: packet.segment,
     from: describeMacOwner(lab, packet.srcMac),
     to: isMulticastMac(packet.dstMac) ? 'all' : describeMacOwner(lab, packet.dstMac),
@@ -43,7 +41,7 @@ export function toFramePage(
       ? { outer: `${packet.outer.kind.toUpperCase()} ${packet.outer.src} → ${packet.outer.dst}` }
       : {}),
     ...describeClientOption(packet),
-    wrong: isUnexpected,
+    isUnexpected,
   };
 }
 

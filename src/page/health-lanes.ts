@@ -5,11 +5,11 @@ import type { LaneData } from './data.ts';
 
 /** A real server being added to or removed from a director's service table. */
 export interface HealthChange {
-  readonly at: number;
+  readonly timeUs: number;
   readonly director: string;
   readonly service: string;
-  readonly real: string;
-  readonly serves: boolean;
+  readonly realServer: string;
+  readonly isServing: boolean;
 }
 
 /** Extracts the table changes made by health checks. `readLog` returns a node's log with timestamps. */
@@ -20,10 +20,10 @@ export function parseHealthChanges(lab: Lab, readLog: (node: string) => string):
       .flatMap((line): HealthChange[] => {
         const change = parseTableChange(line);
         const service = lab.services.find((s) => s.vip === change?.vip && s.port === change.vipPort);
-        const realServer = service?.reals.find((r) => r.address === change?.address && r.port === change.port);
+        const realServer = service?.realServers.find((r) => r.address === change?.address && r.port === change.port);
         if (!change || !service || !realServer) return [];
         const timeUs = 1000 * Date.parse(line.slice(0, line.indexOf(' ')));
-        return [{ at: timeUs, director, service: service.name, real: realServer.node, serves: change.serves }];
+        return [{ timeUs, director, service: service.name, realServer: realServer.node, isServing: change.inService }];
       }),
   );
 }
@@ -34,29 +34,32 @@ export function parseHealthChanges(lab: Lab, readLog: (node: string) => string):
  */
 export function buildHealthLanes(
   changes: readonly HealthChange[],
-  { from: startUs, to: endUs }: { readonly from: number; readonly to: number },
+  { startUs, endUs }: { readonly startUs: number; readonly endUs: number },
   toTimelineMs: (timeUs: number) => number,
 ): readonly LaneData[] {
-  const changesInRange = changes.filter((c) => c.at >= startUs && c.at <= endUs);
+  const changesInRange = changes.filter((c) => c.timeUs >= startUs && c.timeUs <= endUs);
   const isSameLane = (c: HealthChange, other: HealthChange) =>
-    c.service === other.service && c.director === other.director && c.real === other.real;
+    c.service === other.service && c.director === other.director && c.realServer === other.realServer;
   const firstChanges = changesInRange.filter((c, i) => changesInRange.findIndex((other) => isSameLane(other, c)) === i);
   return firstChanges.map((first): LaneData => {
     const laneChanges = changesInRange.filter((c) => isSameLane(c, first));
-    const startTimesUs = [...(first.serves ? [] : [startUs]), ...laneChanges.filter((c) => c.serves).map((c) => c.at)];
+    const startTimesUs = [
+      ...(first.isServing ? [] : [startUs]),
+      ...laneChanges.filter((c) => c.isServing).map((c) => c.timeUs),
+    ];
     const activeIntervals = startTimesUs.map((startUs) => ({
-      from: toTimelineMs(startUs),
-      to: toTimelineMs(laneChanges.find((c) => !c.serves && c.at >= startUs)?.at ?? endUs),
+      startMs: toTimelineMs(startUs),
+      endMs: toTimelineMs(laneChanges.find((c) => !c.isServing && c.timeUs >= startUs)?.timeUs ?? endUs),
     }));
     const instance = `${first.service} on ${first.director}`;
     return {
-      node: first.real,
+      node: first.realServer,
       instance,
-      serves: true,
-      adverts: [],
-      resigned: [],
-      announced: [],
-      reigns: activeIntervals,
+      isRealServer: true,
+      advertTimesMs: [],
+      resignTimesMs: [],
+      announcements: [],
+      activeIntervals,
     };
   });
 }

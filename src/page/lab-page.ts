@@ -25,15 +25,15 @@ import {
 /** Limits on how much of a report is embedded in the page. */
 export interface PageLimits {
   /** Larger files are linked instead of embedded. */
-  readonly fileBytes: number;
+  readonly maxFileBytes: number;
   /** Per probe. */
-  readonly samples: number;
+  readonly maxSamples: number;
 }
 
 /** Builds the page data for one lab. `prefix` is the path of its folder relative to the page. */
 export function buildLabPage(folder: string, prefix: string, report: Report, limits: PageLimits): LabPage {
   const lab = parseFileIfExists(join(folder, SAVED_LAB_FILE), (text) => parseJsonWithSchema(SAVED_LAB_SCHEMA, text));
-  const files = listReportFiles(folder, prefix, limits.fileBytes);
+  const files = listReportFiles(folder, prefix, limits.maxFileBytes);
   const byName = new Map(files.map((f) => [f.name, f]));
   const events = readTimelineEvents(folder, report.started);
   const steps = groupByStep(report.results).map((step) => ({ ...step, runs: readFaultRuns(folder, step.checks) }));
@@ -46,41 +46,41 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
   const health = lab
     ? parseHealthChanges(lab, (node) => parseFileIfExists(join(folder, `log-${node}.txt`), (text) => text) ?? '')
     : [];
-  const observations = { announced: packets.announced, health };
+  const observations = { announcements: packets.announcements, health };
   const toCheckPage = ({ key, result }: KeyedResult): CheckPage => ({
     key,
     id: result.id,
     subject: result.subject,
     verdict: result.verdict,
-    promised: result.expected,
-    seen: result.actual,
+    expected: result.expected,
+    actual: result.actual,
     evidence: [...new Set(result.evidence)].map((text) => parseEvidenceReference(text, byName)),
-    ms: result.ms,
-    figures: result.metrics ?? {},
-    frames: lab ? decodeReferencedFrames(lab, result.frames ?? [], packets.named) : [],
+    durationMs: result.ms,
+    metrics: result.metrics ?? {},
+    frames: lab ? decodeReferencedFrames(lab, result.frames ?? [], packets.referenced) : [],
   });
   return {
     name: report.lab,
     folder: prefix,
     source: report.source,
     started: report.started,
-    ms: report.ms,
+    durationMs: report.ms,
     ...getAbortReason(report),
     counts: report.counts,
     ...(report.history?.flaky ? { flaky: describeFlakiness(report.history) } : {}),
     engine: { version: report.engine.version, kernel: report.engine.kernel },
     nodes: report.nodes,
     software: report.software,
-    earlier: report.retryReasons,
-    left: report.cleanupFailures,
+    earlierAttempts: report.retryReasons,
+    unrevertedChanges: report.cleanupFailures,
     steps: steps.map(
       ({ title, checks, runs }): StepPage => ({
         title,
         checks: checks.map(toCheckPage),
-        timelines: runs.flatMap((run) => buildTimeline(lab, run, events, observations, limits.samples) ?? []),
+        timelines: runs.flatMap((run) => buildTimeline(lab, run, events, observations, limits.maxSamples) ?? []),
       }),
     ),
-    ...(lab && lab.nodes.length > 0 ? { picture: buildDiagram(lab) } : {}),
+    ...(lab && lab.nodes.length > 0 ? { diagram: buildDiagram(lab) } : {}),
     tables: readReportTables(folder, files),
     files,
   };
@@ -94,9 +94,9 @@ function describeFlakiness(history: RunHistory): string {
   return [describeRunHistory(history), ...checks].join('; ');
 }
 
-function getAbortReason({ interrupted, error }: Report): { ended?: string } {
-  if (interrupted) return { ended: 'interrupted before the end of the scenario' };
-  return error === undefined ? {} : { ended: error };
+function getAbortReason({ interrupted, error }: Report): { abortReason?: string } {
+  if (interrupted) return { abortReason: 'interrupted before the end of the scenario' };
+  return error === undefined ? {} : { abortReason: error };
 }
 
 interface KeyedResult {
@@ -111,13 +111,13 @@ interface StepResults {
 
 /** Groups results by step and gives each a key that is unique within the step. */
 function groupByStep(results: readonly CheckResult[]): readonly StepResults[] {
-  const steps: { title: string; checks: KeyedResult[]; times: Map<string, number> }[] = [];
+  const steps: { title: string; checks: KeyedResult[]; occurrences: Map<string, number> }[] = [];
   for (const result of results) {
-    if (steps.at(-1)?.title !== result.step) steps.push({ title: result.step, checks: [], times: new Map() });
+    if (steps.at(-1)?.title !== result.step) steps.push({ title: result.step, checks: [], occurrences: new Map() });
     const step = requireDefined(steps.at(-1), 'step');
     const name = `${result.id}:${result.subject}`;
-    const occurrence = (step.times.get(name) ?? 0) + 1;
-    step.times.set(name, occurrence);
+    const occurrence = (step.occurrences.get(name) ?? 0) + 1;
+    step.occurrences.set(name, occurrence);
     step.checks.push({ key: occurrence > 1 ? `${name}:${occurrence}` : name, result });
   }
   return steps;
@@ -136,7 +136,7 @@ function readFaultRuns(folder: string, checks: readonly KeyedResult[]): readonly
       if (!run.probes.has(name))
         run.probes.set(name, {
           name,
-          half: phase === 'loss' ? 'loss' : 'return',
+          phase: phase === 'loss' ? 'loss' : 'return',
           client,
           samples: readSamples(join(folder, name)),
         });
@@ -157,7 +157,7 @@ function readTimelineEvents(folder: string, started: string): readonly TimelineE
     if (!event) return [];
     const timeUs = event.type === 'fault' ? event.timeUs : Date.parse(event.at) * 1000;
     const kind = event.type === 'wait' ? 'wait' : event.healed ? 'heal' : 'fault';
-    return timeUs >= startUs ? [{ at: timeUs, kind, text: event.text }] : [];
+    return timeUs >= startUs ? [{ timeUs, kind, text: event.text }] : [];
   });
 }
 

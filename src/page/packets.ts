@@ -10,16 +10,16 @@ const CHUNK_BYTES = 1 << 20;
 
 /** A time range on the engine's wall clock. */
 export interface CaptureTimeRange {
-  readonly from: number;
-  readonly to: number;
+  readonly startUs: number;
+  readonly endUs: number;
 }
 
 /** The captured packets that the page needs. */
 export interface ReportPackets {
   /** Packets that checks refer to, keyed by `getFrameKey`. */
-  readonly named: ReadonlyMap<string, Packet>;
+  readonly referenced: ReadonlyMap<string, Packet>;
   /** VRRP, ARP and neighbour discovery packets in the requested time ranges, sorted by time. */
-  readonly announced: readonly Packet[];
+  readonly announcements: readonly Packet[];
 }
 
 /** Identifies a frame by segment and timestamp. */
@@ -40,18 +40,18 @@ export function readPackets(
   const wanted = new Set(frames.map(getFrameKey));
   const referenced = new Map<string, Packet>();
   const announcements: Packet[] = [];
-  if (wanted.size === 0 && timeRanges.length === 0) return { named: referenced, announced: announcements };
+  if (wanted.size === 0 && timeRanges.length === 0) return { referenced, announcements };
   for (const segment of segments)
-    forEachPacket(join(folder, getPcapFileName(segment)), segment, ({ at: timeUs, bytes }) => {
+    forEachPacket(join(folder, getPcapFileName(segment)), segment, ({ timeUs, bytes }) => {
       const key = getFrameKey({ segment, timeUs });
-      const isCandidate = mayBeAnnouncement(bytes) && timeRanges.some((s) => timeUs >= s.from && timeUs <= s.to);
+      const isCandidate = mayBeAnnouncement(bytes) && timeRanges.some((s) => timeUs >= s.startUs && timeUs <= s.endUs);
       if (!wanted.has(key) && !isCandidate) return undefined;
       return (packet) => {
         if (wanted.has(key) && !referenced.has(key)) referenced.set(key, packet);
         if (isCandidate && ['vrrp', 'arp', 'neighbour'].includes(packet.kind)) announcements.push(packet);
       };
     });
-  return { named: referenced, announced: announcements.sort((a, b) => a.at - b.at) };
+  return { referenced, announcements: announcements.sort((a, b) => a.timeUs - b.timeUs) };
 }
 
 /** Cheaply rules out most frames that are not VRRP, ARP or neighbour discovery. */

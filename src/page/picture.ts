@@ -19,10 +19,10 @@ const MAX_LINE_LENGTH = 30;
 
 /** A node that has been measured but has no pixel coordinates yet. */
 interface NodeDraft {
-  readonly place: GridPosition;
+  readonly position: GridPosition;
   readonly lines: readonly DiagramLabel[];
-  readonly stems: readonly {
-    readonly wire: number;
+  readonly links: readonly {
+    readonly segmentIndex: number;
     readonly labels: readonly DiagramLabel[];
     readonly width: number;
   }[];
@@ -36,21 +36,19 @@ export function buildDiagram(lab: Lab): Diagram {
   const drafts = graph.columns.map((column, index): NodeDraft => {
     const lines = [...column.notes.flatMap((note) => wrapText(note)).map(toLabel)];
     const links = graph.rows.flatMap((row, segmentIndex) => {
-      const labels = row.ends[index] && [...new Set(row.ends[index])].map(toLabel);
+      const labels = row.cells[index] && [...new Set(row.cells[index])].map(toLabel);
       if (!labels) return [];
-      return [
-        { wire: segmentIndex, labels, width: INSET + Math.max(20, ...labels.map((l) => l.text.length * CHAR_WIDTH)) },
-      ];
+      return [{ segmentIndex, labels, width: INSET + Math.max(20, ...labels.map((l) => l.text.length * CHAR_WIDTH)) }];
     });
     const band = positions[index]?.band ?? 0;
     const sumLinkWidths = (below: boolean) =>
-      links.filter((s) => s.wire >= band === below).reduce((total, s) => total + s.width, 0);
+      links.filter((s) => s.segmentIndex >= band === below).reduce((total, s) => total + s.width, 0);
     const headerWidth = Math.max(column.name.length * 8.6 + BADGE_WIDTH, column.kind.length * CHAR_WIDTH) + 2 * INSET;
     const widest = Math.max(0, ...lines.map((l) => l.text.length * CHAR_WIDTH)) + 24;
     return {
-      place: positions[index] ?? { band: 0, column: 0 },
+      position: positions[index] ?? { band: 0, column: 0 },
       lines,
-      stems: links,
+      links,
       width: Math.max(headerWidth, widest, sumLinkWidths(true), sumLinkWidths(false)),
     };
   });
@@ -59,9 +57,9 @@ export function buildDiagram(lab: Lab): Diagram {
     MARGIN +
     Math.max(...graph.rows.flatMap((r) => [r.segment, ...r.subnets]).map((t) => t.length), 0) * CHAR_WIDTH +
     20;
-  const columns = Math.max(0, ...drafts.map((d) => d.place.column + 1));
+  const columns = Math.max(0, ...drafts.map((d) => d.position.column + 1));
   const widths = Array.from({ length: columns }, (_, index) =>
-    Math.max(...drafts.filter((d) => d.place.column === index).map((d) => d.width)),
+    Math.max(...drafts.filter((d) => d.position.column === index).map((d) => d.width)),
   );
   const columnXs = widths.map((_, index) => left + widths.slice(0, index).reduce((sum, w) => sum + w + BOX_GAP, 0));
 
@@ -75,13 +73,13 @@ export function buildDiagram(lab: Lab): Diagram {
     const countLabels = (d: NodeDraft, segmentIndex: number, above: boolean) =>
       Math.max(
         0,
-        ...d.stems
-          .filter((s) => s.wire === segmentIndex && s.wire >= d.place.band === above)
+        ...d.links
+          .filter((s) => s.segmentIndex === segmentIndex && s.segmentIndex >= d.position.band === above)
           .map((s) => s.labels.length),
       );
     const upperLabelCount = maxOverNodes((d) => countLabels(d, band - 1, false));
     const boxHeight = maxOverNodes((d) =>
-      d.place.band === band ? HEADER_HEIGHT + d.lines.length * LINE_HEIGHT + (d.lines.length > 0 ? 8 : 0) : 0,
+      d.position.band === band ? HEADER_HEIGHT + d.lines.length * LINE_HEIGHT + (d.lines.length > 0 ? 8 : 0) : 0,
     );
     const lowerLabelCount = maxOverNodes((d) => countLabels(d, band, true));
     labelYs.push(y + LABEL_GAP);
@@ -100,20 +98,20 @@ export function buildDiagram(lab: Lab): Diagram {
 
   const placedNodes = drafts.map((draft, index) => {
     const { name, kind } = graph.columns[index] ?? { name: '', kind: '' };
-    const x = columnXs[draft.place.column] ?? 0;
-    const top = boxYs[draft.place.band] ?? 0;
+    const x = columnXs[draft.position.column] ?? 0;
+    const top = boxYs[draft.position.band] ?? 0;
     const height = HEADER_HEIGHT + draft.lines.length * LINE_HEIGHT + (draft.lines.length > 0 ? 8 : 0);
     const offset = { up: x, down: x };
-    const links = draft.stems.map((s): DiagramLink => {
-      const side = s.wire >= draft.place.band ? 'down' : 'up';
+    const links = draft.links.map((s): DiagramLink => {
+      const side = s.segmentIndex >= draft.position.band ? 'down' : 'up';
       const linkX = offset[side] + INSET - 4;
       offset[side] += s.width;
-      const segmentY = segmentYs[s.wire] ?? 0;
+      const segmentY = segmentYs[s.segmentIndex] ?? 0;
       const labelTop =
-        side === 'up' ? (labelYs[s.wire + 1] ?? 0) : segmentY - LABEL_GAP - s.labels.length * LINE_HEIGHT;
+        side === 'up' ? (labelYs[s.segmentIndex + 1] ?? 0) : segmentY - LABEL_GAP - s.labels.length * LINE_HEIGHT;
       return {
         node: name,
-        segment: graph.rows[s.wire]?.segment ?? '',
+        segment: graph.rows[s.segmentIndex]?.segment ?? '',
         x: linkX,
         from: side === 'up' ? top : top + height,
         to: segmentY,
@@ -121,10 +119,10 @@ export function buildDiagram(lab: Lab): Diagram {
         y: labelTop,
       };
     });
-    return { box: { name, kind, x, y: top, width: draft.width, height, lines: draft.lines }, stems: links };
+    return { box: { name, kind, x, y: top, width: draft.width, height, lines: draft.lines }, links };
   });
 
-  const links = placedNodes.flatMap((p) => p.stems);
+  const links = placedNodes.flatMap((p) => p.links);
   const right = Math.max(left, ...placedNodes.map((p) => p.box.x + p.box.width));
   const centre = new Map(placedNodes.map((p) => [p.box.name, p.box.y + p.box.height / 2]));
   const toPolylines = (hops: readonly DiagramHop[] = []) => hops.map((hop) => getHopPoints(hop, links, centre));
@@ -132,17 +130,17 @@ export function buildDiagram(lab: Lab): Diagram {
   return {
     width: right + MARGIN,
     height: y + MARGIN,
-    wires: graph.rows.map((row, i) => ({
+    segments: graph.rows.map((row, i) => ({
       name: row.segment,
-      about: row.subnets,
+      details: row.subnets,
       y: segmentYs[i] ?? 0,
       from: left - 10,
       to: Math.max(left + 20, ...links.filter((s) => s.segment === row.segment).map((s) => s.x + 20)),
     })),
     boxes: placedNodes.map((p) => p.box),
-    stems: links,
-    ways: graph.paths.map((path, i) => ({
-      service: path.head.split('  ')[0] ?? '',
+    links,
+    paths: graph.paths.map((path, i) => ({
+      service: path.title.split('  ')[0] ?? '',
       ...path,
       requests: toPolylines(paths[i]?.requests),
       replies: toPolylines(paths[i]?.replies),

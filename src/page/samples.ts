@@ -19,8 +19,8 @@ export function packSamples(samples: readonly ProbeSample[], originUs: number, m
     return delta;
   });
   return {
-    at: startDeltasTenthMs,
-    took: retained.map((s) => Math.round((s.end - s.at) / 100)),
-    lost: retained.flatMap((s, i) => (s.ok ? [] : [i])),
+    startDeltasTenthMs,
+    durationsTenthMs: retained.map((s) => Math.round((s.end - s.at) / 100)),
+    lostIndexes: retained.flatMap((s, i) => (s.ok ? [] : [i])),
   };
 }

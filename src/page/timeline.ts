@@ -17,13 +17,13 @@ const LEAD_IN_MS = 1500;
 /** The samples of one probe, taken after the fault was injected (`loss`) or healed (`return`). */
 export interface ProbeFile {
   readonly name: string;
-  readonly half: 'loss' | 'return';
+  readonly phase: 'loss' | 'return';
   readonly client: string | undefined;
   readonly samples: readonly ProbeSample[];
 }
 
 export interface TimelineEvent {
-  readonly at: number;
+  readonly timeUs: number;
   readonly kind: TimelineMarker['kind'];
   readonly text: string;
 }
@@ -42,7 +42,7 @@ export function getRunTimeRange({ probes }: RecordedFaultRun): CaptureTimeRange 
       startUs = Math.min(startUs, s.at);
       endUs = Math.max(endUs, s.end);
     }
-  return endUs > 0 ? { from: startUs, to: endUs } : undefined;
+  return endUs > 0 ? { startUs, endUs } : undefined;
 }
 
 /** Returns undefined if the run has no samples. */
@@ -50,29 +50,26 @@ export function buildTimeline(
   lab: Lab | undefined,
   run: RecordedFaultRun,
   events: readonly TimelineEvent[],
-  {
-    announced: announcements,
-    health,
-  }: { readonly announced: readonly Packet[]; readonly health: readonly HealthChange[] },
+  { announcements, health }: { readonly announcements: readonly Packet[]; readonly health: readonly HealthChange[] },
   maxSamples: number,
 ): Timeline | undefined {
   const range = getRunTimeRange(run);
   if (!range) return undefined;
-  const eventsInRange = events.filter((h) => h.at >= range.from && h.at <= range.to);
+  const eventsInRange = events.filter((h) => h.timeUs >= range.startUs && h.timeUs <= range.endUs);
   const fault = eventsInRange.find((h) => h.kind === 'fault');
-  const originUs = fault?.at ?? range.from;
+  const originUs = fault?.timeUs ?? range.startUs;
   const toTimelineMs = (timeUs: number) => (timeUs - originUs) / 1000;
-  const startMs = Math.max(toTimelineMs(range.from), -LEAD_IN_MS);
-  const inView = announcements.filter((p) => p.at >= originUs + startMs * 1000 && p.at <= range.to);
+  const startMs = Math.max(toTimelineMs(range.startUs), -LEAD_IN_MS);
+  const inView = announcements.filter((p) => p.timeUs >= originUs + startMs * 1000 && p.timeUs <= range.endUs);
   return {
     title: fault?.text ?? 'client impact',
-    from: startMs,
-    to: toTimelineMs(range.to),
+    startMs,
+    endMs: toTimelineMs(range.endUs),
     probes: buildProbeLines(run, originUs, startMs, maxSamples),
-    marks: eventsInRange.map(({ at: timeUs, kind, text }) => ({ at: toTimelineMs(timeUs), kind, text })),
+    markers: eventsInRange.map(({ timeUs, kind, text }) => ({ timeMs: toTimelineMs(timeUs), kind, text })),
     lanes: [
       ...(lab ? buildVrrpLanes(lab, inView, toTimelineMs) : []),
-      ...buildHealthLanes(health, { from: originUs + startMs * 1000, to: range.to }, toTimelineMs),
+      ...buildHealthLanes(health, { startUs: originUs + startMs * 1000, endUs: range.endUs }, toTimelineMs),
     ],
     outages: run.results.flatMap(({ key, result }) => toOutagePage(run, key, result, toTimelineMs) ?? []),
   };
@@ -92,12 +89,12 @@ function buildProbeLines(
       .filter((s) => (s.at - originUs) / 1000 >= startMs);
     return {
       client: client ?? '',
-      fresh: packSamples(
+      newConnections: packSamples(
         samples.filter((s) => s.kind === 'new'),
         originUs,
         maxSamples,
       ),
-      held: packSamples(
+      heldConnections: packSamples(
         samples.filter((s) => s.kind === 'held' || s.kind === 'stream'),
         originUs,
         maxSamples / 2,
@@ -122,15 +119,15 @@ export function buildVrrpLanes(
       return {
         node: name,
         instance: vrrp.name,
-        adverts: nodeAdverts.filter((p) => p.priority > 0).map((p) => toTimelineMs(p.at)),
-        resigned: nodeAdverts.filter((p) => p.priority === 0).map((p) => toTimelineMs(p.at)),
-        announced: findAddressAnnouncements(vrrp, node, packets).map((a) => ({
-          at: toTimelineMs(a.at),
+        advertTimesMs: nodeAdverts.filter((p) => p.priority > 0).map((p) => toTimelineMs(p.timeUs)),
+        resignTimesMs: nodeAdverts.filter((p) => p.priority === 0).map((p) => toTimelineMs(p.timeUs)),
+        announcements: findAddressAnnouncements(vrrp, node, packets).map((a) => ({
+          timeMs: toTimelineMs(a.timeUs),
           address: a.address,
         })),
-        reigns: periods
+        activeIntervals: periods
           .filter((r) => r.node === name)
-          .map((r) => ({ from: toTimelineMs(r.from), to: toTimelineMs(r.to) })),
+          .map((r) => ({ startMs: toTimelineMs(r.startUs), endMs: toTimelineMs(r.endUs) })),
       };
     });
   });
@@ -151,11 +148,11 @@ function toOutagePage(
     check: key,
     subject,
     verdict,
-    outage: outageMs,
-    ...(budgetMs === undefined ? {} : { budget: budgetMs }),
-    margin: budgetMs === undefined || budgetMs === 0 ? 0 : SCHEDULING_MARGIN_MS,
-    words: /\((.*)\), margin/.exec(promised)?.[1] ?? promised,
-    ...(startUs === undefined ? {} : { from: toTimelineMs(startUs) }),
+    outageMs,
+    ...(budgetMs === undefined ? {} : { budgetMs }),
+    marginMs: budgetMs === undefined || budgetMs === 0 ? 0 : SCHEDULING_MARGIN_MS,
+    budgetFormula: /\((.*)\), margin/.exec(promised)?.[1] ?? promised,
+    ...(startUs === undefined ? {} : { startMs: toTimelineMs(startUs) }),
   };
 }
 

@@ -12,11 +12,15 @@ export const PAGE_FILE = 'report.html';
 const MAX_PAGE_BYTES = 5_000_000;
 
 /** Increasingly strict limits, tried in order until the page is small enough. */
-const LIMITS: readonly (PageLimits & { readonly left?: string })[] = [
-  { fileBytes: 64 * 1024, samples: 2000 },
-  { fileBytes: 8 * 1024, samples: 800, left: 'Only files below 8 KiB are shown here; the others are linked.' },
-  { fileBytes: 0, samples: 400, left: 'Files are linked instead of embedded, and probe data is downsampled.' },
-  { fileBytes: 0, samples: 100, left: 'Files are linked instead of embedded, and probe data is heavily downsampled.' },
+const LIMITS: readonly (PageLimits & { readonly notice?: string })[] = [
+  { maxFileBytes: 64 * 1024, maxSamples: 2000 },
+  { maxFileBytes: 8 * 1024, maxSamples: 800, notice: 'Only files below 8 KiB are shown here; the others are linked.' },
+  { maxFileBytes: 0, maxSamples: 400, notice: 'Files are linked instead of embedded, and probe data is downsampled.' },
+  {
+    maxFileBytes: 0,
+    maxSamples: 100,
+    notice: 'Files are linked instead of embedded, and probe data is heavily downsampled.',
+  },
 ];
 
 /** Reads the HTML template produced by the build. */
@@ -31,9 +35,9 @@ export function readPageTemplate(): string {
 export function writeHtml(folder: string, template = readPageTemplate()): string {
   const generatedAt = new Date().toISOString();
   let html = '';
-  for (const { left: notice, ...limits } of LIMITS) {
+  for (const { notice, ...limits } of LIMITS) {
     const data: PageData = buildPageData(folder, generatedAt, limits);
-    html = renderPageHtml(notice === undefined ? data : { ...data, shortened: notice }, template);
+    html = renderPageHtml(notice === undefined ? data : { ...data, truncationNotice: notice }, template);
     if (html.length <= MAX_PAGE_BYTES) break;
   }
   return writeSummaryFile(folder, PAGE_FILE, html);

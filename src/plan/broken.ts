@@ -27,7 +27,7 @@ export function findDeploymentProblems(
   if (unfinished === 'all')
     return [
       {
-        problem: `its start-up did not finish: ${running.by ?? 'a process'} started it and then exited`,
+        problem: `its start-up did not finish: ${running.createdBy ?? 'a process'} started it and then exited`,
         fix: recreateHint,
       },
     ];

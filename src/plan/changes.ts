@@ -27,12 +27,12 @@ export interface UndoableChange<Runner> {
  * preserved.
  */
 export function createUndoFailure(lab: string, remaining: readonly string[], cause?: unknown): Failure {
-  if (cause === undefined) return new Failure('not-undone', { lab, left: remaining });
+  if (cause === undefined) return new Failure('not-undone', { lab, remaining });
   const message = cause instanceof Error ? cause.message : String(cause);
   return new Failure('not-undone', {
     lab,
-    left: remaining,
-    beside: { message, ending: cause instanceof Failure ? cause.kind : 'environment' },
+    remaining,
+    cause: { message, ending: cause instanceof Failure ? cause.kind : 'environment' },
   });
 }
 
@@ -54,26 +54,26 @@ export function createCommandChange(
  * everything.
  */
 export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
-  readonly #hand: Runner;
-  readonly #within: number;
-  readonly #gone: AbortSignal | undefined;
+  readonly #executor: Runner;
+  readonly #undoTimeoutMs: number;
+  readonly #labRemoved: AbortSignal | undefined;
   /** Changes made by this process and not yet undone, the oldest first. */
-  readonly #own = new Map<string, UndoableChange<Runner>>();
-  readonly #settle = new AbortController();
-  readonly #late = new AbortController();
+  readonly #pending = new Map<string, UndoableChange<Runner>>();
+  readonly #applyAbort = new AbortController();
+  readonly #undoAbort = new AbortController();
 
   /** @param labRemoved Aborted when the lab is removed, after which there is nothing to undo. */
   constructor(executor: Runner, undoTimeoutMs: number, labRemoved?: AbortSignal) {
-    this.#hand = executor;
-    this.#within = undoTimeoutMs;
-    this.#gone = labRemoved;
-    setMaxListeners(0, this.#settle.signal, this.#late.signal);
+    this.#executor = executor;
+    this.#undoTimeoutMs = undoTimeoutMs;
+    this.#labRemoved = labRemoved;
+    setMaxListeners(0, this.#applyAbort.signal, this.#undoAbort.signal);
     const abort = () => {
       const createTimeoutError = (ms: number) =>
         new ObservationError(`timed out ${ms / 1000} s after the interruption`);
-      setTimeout(() => this.#settle.abort(createTimeoutError(ABORT_GRACE_MS)), ABORT_GRACE_MS).unref();
+      setTimeout(() => this.#applyAbort.abort(createTimeoutError(ABORT_GRACE_MS)), ABORT_GRACE_MS).unref();
       setTimeout(
-        () => this.#late.abort(createTimeoutError(ABORT_GRACE_MS + undoTimeoutMs)),
+        () => this.#undoAbort.abort(createTimeoutError(ABORT_GRACE_MS + undoTimeoutMs)),
         ABORT_GRACE_MS + undoTimeoutMs,
       ).unref();
     };
@@ -82,8 +82,8 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
   }
 
   /** Descriptions of the changes that this process has not yet undone. */
-  get standing(): readonly string[] {
-    return [...this.#own.values()].map(({ change }) => describeJournalEntry(change));
+  get activeDescriptions(): readonly string[] {
+    return [...this.#pending.values()].map(({ change }) => describeJournalEntry(change));
   }
 
   /**
@@ -91,12 +91,12 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
    * the new changes are undone immediately, or stay in the journal if that fails too. Changes that were already active
    * are left in place.
    */
-  async make<R>(
+  async apply<R>(
     changes: readonly UndoableChange<Runner>[],
     work: (executor: Runner, otherChanges: readonly JournalEntry[]) => Promise<R>,
   ): Promise<R> {
-    this.#hand.signal.throwIfAborted();
-    const executor = this.#hand.withSignal(this.#until(this.#settle.signal));
+    this.#executor.signal.throwIfAborted();
+    const executor = this.#executor.withSignal(this.#combineSignals(this.#applyAbort.signal));
     const lines = changes.map((c) => serializeJournalEntry(c.change));
     const existingLines = (await readJournal(executor)).map(serializeJournalEntry);
     const newChanges = changes.filter((c) => !existingLines.includes(serializeJournalEntry(c.change)));
@@ -104,7 +104,7 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
       executor,
       changes.map((c) => c.change),
     );
-    for (const entry of newChanges) this.#own.set(serializeJournalEntry(entry.change), entry);
+    for (const entry of newChanges) this.#pending.set(serializeJournalEntry(entry.change), entry);
     try {
       return await work(
         executor,
@@ -126,15 +126,18 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
     changes: readonly { change: JournalEntry; undo: (executor: Runner) => Promise<R> }[],
     extraTimeoutMs = 0,
   ): Promise<R[]> {
-    const signal = this.#until(this.#late.signal, AbortSignal.timeout(this.#within + extraTimeoutMs));
-    const executor = this.#hand.withSignal(signal);
-    const undone: { readonly change: JournalEntry; readonly gave: R }[] = [];
+    const signal = this.#combineSignals(
+      this.#undoAbort.signal,
+      AbortSignal.timeout(this.#undoTimeoutMs + extraTimeoutMs),
+    );
+    const executor = this.#executor.withSignal(signal);
+    const undone: { readonly change: JournalEntry; readonly result: R }[] = [];
     let failure: { readonly error: unknown } | undefined;
     for (const { change, undo } of [...changes].reverse()) {
       try {
-        undone.unshift({ change, gave: await undo(executor) });
+        undone.unshift({ change, result: await undo(executor) });
       } catch (error) {
-        const timedOut = signal.aborted && !this.#gone?.aborted;
+        const timedOut = signal.aborted && !this.#labRemoved?.aborted;
         failure ??= {
           error: timedOut ? new ObservationError(`${describeJournalEntry(change)} could not be undone in time`) : error,
         };
@@ -145,20 +148,20 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
         executor,
         undone.map((d) => d.change),
       );
-      for (const { change } of undone) this.#own.delete(serializeJournalEntry(change));
+      for (const { change } of undone) this.#pending.delete(serializeJournalEntry(change));
     }
     if (failure) throw failure.error;
-    return undone.map((d) => d.gave);
+    return undone.map((d) => d.result);
   }
 
   /** Makes changes for the duration of `work`, and always undoes them. */
-  async during<T>(
+  async withChanges<T>(
     changes: readonly UndoableChange<Runner>[],
     apply: (executor: Runner) => Promise<unknown>,
     work: () => Promise<T>,
   ): Promise<T> {
     if (changes.length === 0) return work();
-    await this.make(changes, apply);
+    await this.apply(changes, apply);
     try {
       return await work();
     } finally {
@@ -172,19 +175,19 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
    */
   async undoAll(): Promise<readonly string[]> {
     const remaining: string[] = [];
-    for (const entry of [...this.#own.values()].reverse()) {
-      if (this.#gone?.aborted) return [];
+    for (const entry of [...this.#pending.values()].reverse()) {
+      if (this.#labRemoved?.aborted) return [];
       await this.undo([entry]).catch((error: unknown) => {
         remaining.unshift(
           `${describeJournalEntry(entry.change)} (${error instanceof Error ? error.message : String(error)})`,
         );
       });
     }
-    return this.#gone?.aborted ? [] : remaining;
+    return this.#labRemoved?.aborted ? [] : remaining;
   }
 
-  #until(...signals: readonly AbortSignal[]): AbortSignal {
-    const combined = AbortSignal.any(this.#gone ? [...signals, this.#gone] : [...signals]);
+  #combineSignals(...signals: readonly AbortSignal[]): AbortSignal {
+    const combined = AbortSignal.any(this.#labRemoved ? [...signals, this.#labRemoved] : [...signals]);
     setMaxListeners(0, combined);
     return combined;
   }

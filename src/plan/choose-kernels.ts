@@ -35,7 +35,7 @@ export type ImageProvider = (image: Image) => Promise<void>;
 /** The kernel selected for a node, with an explanation. */
 export interface KernelSelection {
   readonly kernel: KernelName;
-  readonly why: string;
+  readonly reason: string;
 }
 
 /**
@@ -55,7 +55,7 @@ export function getLabImages(lab: Lab): readonly Image[] {
   const images = getLabDrivers(lab).map((driver) => getDriverImage(driver, lab.builds));
   const usesRouting = lab.nodes.some((n) => getNodeDomains(lab, n).length > 0);
   const reason = usesRouting ? validateCustomFrr(lab.builds) : undefined;
-  if (reason !== undefined) throw new UnsupportedLabError('no-routing', { program: 'FRR', why: reason });
+  if (reason !== undefined) throw new UnsupportedLabError('no-routing', { program: 'FRR', reason });
   return [NODE_IMAGE, ...images, ...lab.nodes.map((node) => getNodeImage(lab, node, HOST_KERNEL))];
 }
 
@@ -71,8 +71,8 @@ export function getPrerequisiteImages(lab: Lab): readonly Image[] {
 }
 
 function getDriverImage(driver: Driver, builds: CustomBuilds | undefined): Image {
-  const reason = driver.missing(builds);
-  if (reason !== undefined) throw new UnsupportedLabError('no-driver', { driver: driver.name, why: reason });
+  const reason = driver.checkBuild(builds);
+  if (reason !== undefined) throw new UnsupportedLabError('no-driver', { driver: driver.name, reason });
   return driver.image(builds);
 }
 
@@ -101,7 +101,10 @@ export function usesCustomBuild(lab: Lab): boolean {
 }
 
 function getCustomImages(lab: Lab): readonly Image[] {
-  const withAncestors = (image: Image): readonly Image[] => [image, ...(image.on ? withAncestors(image.on) : [])];
+  const withAncestors = (image: Image): readonly Image[] => [
+    image,
+    ...(image.parent ? withAncestors(image.parent) : []),
+  ];
   return lab.nodes
     .flatMap((node) => KERNELS.flatMap((kernel) => withAncestors(getNodeImage(lab, node, kernel))))
     .filter(isCustomImage);
@@ -127,7 +130,7 @@ function getRequiredDriver(node: LabNode): Driver {
  */
 function getProbeTarget(lab: Lab, node: LabNode): KernelProbeTarget | undefined {
   const driver = getRequiredDriver(node);
-  if (node.driver && !driver.ownKernels) return undefined;
+  if (node.driver && !driver.supportsGuestKernels) return undefined;
   if (!hasKernelRequirements(lab, node)) return undefined;
   const needs = getKernelRequirements(lab, node).map((n) => n.need);
   return buildKernelProbeTarget(needsModules(lab, node) ? driver : undefined, needs, () => NODE_IMAGE);
@@ -156,28 +159,31 @@ export async function explainKernels(
           builds: lab.builds,
         }));
       bestByTarget.set(target.name, selection);
-      chosen.set(node.name, { ...selection, why: [...describeRequirements(lab, node), selection.why].join('; ') });
+      chosen.set(node.name, {
+        ...selection,
+        reason: [...describeRequirements(lab, node), selection.reason].join('; '),
+      });
     } else {
       const kernel = requested === 'auto' ? HOST_KERNEL : requested;
       const usesPassthrough = requiredHugePagesMb(node) !== undefined;
       // A director without services or VRRP does not use its driver's kernel features.
-      const isIdle = target === undefined && getRequiredDriver(node).ownKernels;
+      const isIdle = target === undefined && getRequiredDriver(node).supportsGuestKernels;
       // A driver that takes over the NICs is probed with them in probeExtraFeature.
       const needsProbe =
         (node.kind === 'director' && !isIdle) || (node.container !== undefined && target !== undefined);
-      if (!usesPassthrough && (kernels[kernel].own || needsProbe)) {
-        const { usable, why: reason } = await buildAndProbe(
+      if (!usesPassthrough && (kernels[kernel].isGuest || needsProbe)) {
+        const { usable, reason } = await buildAndProbe(
           engine,
           kernel,
           target ?? getRequiredDriver(node),
           ensureImage,
           lab.builds,
         );
-        if (!usable) throw new UnsupportedLabError('kernel-not-usable', { node: node.name, kernel, why: reason });
+        if (!usable) throw new UnsupportedLabError('kernel-not-usable', { node: node.name, kernel, reason });
       }
       chosen.set(node.name, {
         kernel,
-        why: describeFixedChoice(node, usesPassthrough),
+        reason: describeFixedChoice(node, usesPassthrough),
       });
     }
     await probeExtraFeature(
@@ -209,14 +215,14 @@ async function probeExtraFeature(
   ensureImage: ImageProvider,
 ): Promise<void> {
   const driver = getRequiredDriver(node);
-  const extra = node.driver ? driver.extra(node) : undefined;
+  const extra = node.driver ? driver.getExtraRequirement(node) : undefined;
   if (!extra) return;
-  const { usable, why: reason } = await buildAndProbe(
+  const { usable, reason } = await buildAndProbe(
     engine,
     kernel,
     {
       name: `${driver.name}-${extra.name}`,
-      trial: extra.trial,
+      capabilityProbe: extra.capabilityProbe,
       needs: { memoryMb: driver.needs.memoryMb, devices: extra.devices },
       image: (builds) => driver.image(builds),
     },
@@ -227,8 +233,8 @@ async function probeExtraFeature(
     throw new UnsupportedLabError('no-extra', {
       node: node.name,
       key: extra.name,
-      why: reason,
-      wanted: extra.trial.wanted,
+      reason,
+      wanted: extra.capabilityProbe.requirementHint,
     });
 }
 
@@ -249,7 +255,7 @@ export async function chooseKernels(
 
 /** Describes the kernel features that a node needs beyond its driver and modules. */
 function describeRequirements(lab: Lab, node: LabNode): readonly string[] {
-  return getKernelRequirements(lab, node).map(({ need, why: reason }) => `it needs ${need}, because ${reason}`);
+  return getKernelRequirements(lab, node).map(({ need, reason }) => `it needs ${need}, because ${reason}`);
 }
 
 /** Builds a kernel's image and probes it. A failed build makes the kernel unusable. */
@@ -260,13 +266,13 @@ async function buildAndProbe(
   ensureImage: ImageProvider,
   builds: CustomBuilds | undefined,
 ): Promise<KernelAvailability> {
-  const missing = kernels[name].missing?.(builds);
-  if (missing !== undefined) return { usable: false, version: '', why: missing };
+  const missing = kernels[name].validateCustomBuild?.(builds);
+  if (missing !== undefined) return { usable: false, version: '', reason: missing };
   try {
     await ensureImage(getImageWithKernel(name, target, builds));
   } catch (error) {
     if (!(error instanceof Failure) || error.reason !== 'image-not-built') throw error;
-    return { usable: false, version: '', why: error.message };
+    return { usable: false, version: '', reason: error.message };
   }
   return probeKernel(engine, name, target, { builds });
 }
@@ -280,9 +286,13 @@ async function findUsableKernel(
 ): Promise<KernelSelection> {
   const rejections: string[] = [];
   for (const name of Object.keys(kernels) as KernelName[]) {
-    const { usable, why: reason } = await buildAndProbe(engine, name, target, ensureImage, builds);
-    if (usable) return { kernel: name, why: [...rejections, `${name}: ${reason}`].join('; ') };
+    const { usable, reason } = await buildAndProbe(engine, name, target, ensureImage, builds);
+    if (usable) return { kernel: name, reason: [...rejections, `${name}: ${reason}`].join('; ') };
     rejections.push(`${name}: ${reason}`);
   }
-  throw new UnsupportedLabError('no-usable-kernel', { node, reasons: rejections, wanted: [target.trial.wanted] });
+  throw new UnsupportedLabError('no-usable-kernel', {
+    node,
+    reasons: rejections,
+    wanted: [target.capabilityProbe.requirementHint],
+  });
 }

@@ -39,7 +39,7 @@ export interface ExecuteOptions {
   readonly emit: EventSink;
   readonly signal?: AbortSignal | undefined;
   /** How long nodes may take to boot. Slow kernels raise this to their `minBootTimeoutMs`. */
-  readonly bootDeadline: number;
+  readonly bootTimeoutMs: number;
 }
 
 /** The folder of the fabric's socket, in the fabric and in every node. */
@@ -73,14 +73,14 @@ export class PlanRunner {
   readonly #lab: Lab;
   readonly #kernels: ReadonlyMap<string, KernelName>;
   readonly #options: ExecuteOptions;
-  readonly #within: number;
+  readonly #bootTimeoutMs: number;
   readonly #ids = new Map<string, string>();
   /** The tokens by which the fabric identifies nodes. */
   readonly #tokens = new Map<string, string>();
   /** Container IDs in creation order. A newly created fabric comes first. */
-  readonly made: string[] = [];
+  readonly createdIds: string[] = [];
   /** Acquired as soon as a newly created fabric is running. */
-  hold: LabLock | undefined;
+  lock: LabLock | undefined;
 
   constructor(
     engine: Engine,
@@ -93,9 +93,9 @@ export class PlanRunner {
     this.#lab = lab;
     this.#kernels = nodeKernels;
     this.#options = options;
-    this.#within = Math.max(
-      options.bootDeadline,
-      ...[...nodeKernels.values()].map((k) => kernels[k].leastStartMs ?? 0),
+    this.#bootTimeoutMs = Math.max(
+      options.bootTimeoutMs,
+      ...[...nodeKernels.values()].map((k) => kernels[k].minBootTimeoutMs ?? 0),
     );
     for (const [node, c] of running.nodes) {
       this.#ids.set(node, c.id);
@@ -111,14 +111,14 @@ export class PlanRunner {
   async run(plan: DeploymentPlan): Promise<void> {
     for (const stage of plan) {
       this.#options.signal?.throwIfAborted();
-      const results = await Promise.allSettled(stage.map((op) => this.#do(op)));
+      const results = await Promise.allSettled(stage.map((op) => this.#apply(op)));
       const failed = results.find((r) => r.status === 'rejected');
       if (failed) throw failed.reason;
     }
     this.#options.signal?.throwIfAborted();
   }
 
-  #progress(
+  #reportProgress(
     node: string,
     state: 'creating' | 'created' | 'starting' | 'booting' | 'ready' | 'failed',
     detail?: string,
@@ -126,13 +126,13 @@ export class PlanRunner {
     this.#options.emit({ type: 'node', lab: this.#lab.name, node, state, ...(detail === undefined ? {} : { detail }) });
   }
 
-  #id(target: string): string {
+  #getContainerId(target: string): string {
     const id = this.#ids.get(target);
     if (id === undefined) throw new Error(`no container for ${target}`);
     return id;
   }
 
-  async #do(op: PlanOperation): Promise<void> {
+  async #apply(op: PlanOperation): Promise<void> {
     switch (op.op) {
       case 'remove':
         await this.#engine.remove(op.id);
@@ -145,12 +145,12 @@ export class PlanRunner {
             labels: {
               [LABEL.node]: '',
               [LABEL.kind]: 'fabric',
-              [LABEL.by]: describeCurrentProcess(),
+              [LABEL.createdBy]: describeCurrentProcess(),
               [LABEL.definition]: packLab(this.#lab),
             },
             needs: getFabricRequirements(this.#kernels),
             command: ['nodectl', 'fabric'],
-            shares: FABRIC_SOCKET_FOLDER,
+            sharedVolume: FABRIC_SOCKET_FOLDER,
           }).catch((error: unknown) => {
             throw error instanceof EngineError && error.status === 409 ? new ConcurrentCreationError() : error;
           }),
@@ -160,7 +160,7 @@ export class PlanRunner {
         const node = getNode(this.#lab, op.target);
         const token = randomBytes(16).toString('hex');
         this.#tokens.set(node.name, token);
-        this.#progress(node.name, 'creating');
+        this.#reportProgress(node.name, 'creating');
         this.#ids.set(
           node.name,
           await this.#create(getContainerName(this.#lab.name, node.name), getNodeImage(this.#lab, node, op.kernel), {
@@ -170,7 +170,7 @@ export class PlanRunner {
               [LABEL.kind]: node.kind,
               [LABEL.kernel]: op.kernel,
               [LABEL.token]: token,
-              [LABEL.fabric]: this.#id(getContainerName(this.#lab.name)),
+              [LABEL.fabric]: this.#getContainerId(getContainerName(this.#lab.name)),
             },
             needs: getNodeRequirements(this.#lab, node, op.kernel),
             command: [
@@ -180,22 +180,22 @@ export class PlanRunner {
               token,
             ],
             network: node.container,
-            looksInto: this.#id(getContainerName(this.#lab.name)),
+            volumesFrom: this.#getContainerId(getContainerName(this.#lab.name)),
           }),
         );
-        this.#progress(node.name, 'created');
+        this.#reportProgress(node.name, 'created');
         return;
       }
       case 'start':
-        this.#progress(op.target, 'starting');
-        await this.#engine.start(this.#id(op.target));
+        this.#reportProgress(op.target, 'starting');
+        await this.#engine.start(this.#getContainerId(op.target));
         return;
       case 'hold':
-        await this.#engine.start(this.#id(op.target));
-        this.hold = await LabLock.first(this.#engine, this.#id(op.target));
+        await this.#engine.start(this.#getContainerId(op.target));
+        this.lock = await LabLock.acquireAsCreator(this.#engine, this.#getContainerId(op.target));
         return;
       case 'wire':
-        await this.#wire(op.nodes, op);
+        await this.#connectNodes(op.nodes, op);
         return;
       default:
         unreachable(op);
@@ -213,13 +213,13 @@ export class PlanRunner {
       image: getImageTag(image),
       labels: { ...this.#lab.labels, ...spec.labels, [LABEL.lab]: this.#lab.name },
     });
-    this.made.push(id);
+    this.createdIds.push(id);
     return id;
   }
 
-  async #wire(names: readonly string[], { bridges }: { readonly bridges: boolean }): Promise<void> {
-    const targets = names.map((name) => this.#target(name));
-    for (const name of names) this.#progress(name, 'booting');
+  async #connectNodes(names: readonly string[], { bridges }: { readonly bridges: boolean }): Promise<void> {
+    const targets = names.map((name) => this.#getWiringTarget(name));
+    for (const name of names) this.#reportProgress(name, 'booting');
     const failed: string[] = [];
     const links: string[] = [];
     let afterNodes = false;
@@ -228,41 +228,49 @@ export class PlanRunner {
       else if (line === LINKS_SEPARATOR) afterNodes = true;
       else {
         const [name = '', state = '', ...reason] = line.split(' ');
-        if (state === 'ready') this.#progress(name, 'ready');
+        if (state === 'ready') this.#reportProgress(name, 'ready');
         else {
-          const detail = state === 'late' ? `not ready after ${this.#within / 1000} s` : reason.join(' ');
+          const detail = state === 'late' ? `not ready after ${this.#bootTimeoutMs / 1000} s` : reason.join(' ');
           failed.push(`${name}: ${detail}`);
-          this.#progress(name, 'failed', detail);
+          this.#reportProgress(name, 'failed', detail);
         }
       }
     };
-    const input = await buildWiringInput(this.#lab, targets, { bridges, deadlineMs: this.#within });
-    const result = await this.#whileAllRun(names, (signal) =>
-      this.#engine.exec(this.#id(getContainerName(this.#lab.name)), WIRING_COMMAND, { signal, input, onLine }),
+    const input = await buildWiringInput(this.#lab, targets, { bridges, timeoutMs: this.#bootTimeoutMs });
+    const result = await this.#failIfNodeExits(names, (signal) =>
+      this.#engine.exec(this.#getContainerId(getContainerName(this.#lab.name)), WIRING_COMMAND, {
+        signal,
+        input,
+        onLine,
+      }),
     );
-    if (result.code !== 0) throw new Failure('no-wires', { said: result.stderr.trim() || result.stdout.trim() });
-    if (failed.length > 0) throw await this.#notUp(failed);
+    if (result.code !== 0) throw new Failure('no-wires', { output: result.stderr.trim() || result.stdout.trim() });
+    if (failed.length > 0) throw await this.#createStartupFailure(failed);
     const problems = verifyWiring(
       targets.map((t) => t.node),
       links.join('\n'),
     );
-    if (problems.length > 0) throw new Failure('wrong-wires', { wrong: problems });
+    if (problems.length > 0) throw new Failure('wrong-wires', { problems });
   }
 
   /** Runs `work`, but throws as soon as a node's container exits, because the other nodes cannot detect that. */
-  async #whileAllRun<T>(names: readonly string[], work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  async #failIfNodeExits<T>(names: readonly string[], work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const finished = new AbortController();
     const signal = AbortSignal.any([finished.signal, ...(this.#options.signal ? [this.#options.signal] : [])]);
     const findExitedNode = async () => {
       const containers = await this.#engine.list(`${LABEL.lab}=${this.#lab.name}`);
-      return names.find((name) => containers.some((c) => c.id === this.#id(name) && !c.running));
+      return names.find((name) => containers.some((c) => c.id === this.#getContainerId(name) && !c.running));
     };
     const watch = async (): Promise<never> => {
       await delay(LIVENESS_INTERVAL_MS, undefined, { signal });
-      const exitedNode = await pollUntil(findExitedNode, { within: this.#within, every: LIVENESS_INTERVAL_MS, signal });
+      const exitedNode = await pollUntil(findExitedNode, {
+        timeoutMs: this.#bootTimeoutMs,
+        intervalMs: LIVENESS_INTERVAL_MS,
+        signal,
+      });
       if (exitedNode === undefined) return new Promise(() => undefined); // the work has its own deadline
-      this.#progress(exitedNode, 'failed', 'its container exited');
-      throw await this.#notUp([`${exitedNode}: its container exited`]);
+      this.#reportProgress(exitedNode, 'failed', 'its container exited');
+      throw await this.#createStartupFailure([`${exitedNode}: its container exited`]);
     };
     const watching = watch();
     watching.catch(() => undefined);
@@ -273,33 +281,35 @@ export class PlanRunner {
     }
   }
 
-  async #notUp(failed: readonly string[]): Promise<Failure> {
+  async #createStartupFailure(failed: readonly string[]): Promise<Failure> {
     const failedNode = getNode(this.#lab, failed[0]?.split(':')[0] ?? '');
-    const log = await this.#lastWords(failedNode);
+    const log = await this.#readLogTail(failedNode);
     const kernel = kernels[this.#kernels.get(failedNode.name) ?? HOST_KERNEL];
     const reason =
-      (failedNode.driver ? getDriver(failedNode).explains(log) : undefined) ?? getMissingFeatureHint(log, kernel);
+      (failedNode.driver ? getDriver(failedNode).explainStartFailure(log) : undefined) ??
+      getMissingFeatureHint(log, kernel);
     const output = log
       .split('\n')
       .slice(-LOG_LINES_SHOWN)
       .map((line) => `    ${failedNode.name}| ${line}`)
       .join('\n');
     const { redact } = collectLabSecrets(this.#lab);
-    return new Failure('nodes-not-up', mapStrings({ nodes: failed, output, why: reason }, redact));
+    return new Failure('nodes-not-up', mapStrings({ nodes: failed, output, reason }, redact));
   }
 
-  #target(name: string): WiringTarget {
+  #getWiringTarget(name: string): WiringTarget {
     const node = getNode(this.#lab, name);
     const kernel = kernels[this.#kernels.get(name) ?? HOST_KERNEL];
     return { node, token: this.#tokens.get(name) ?? '', files: buildNodeFiles(this.#lab, node, kernel) };
   }
 
   /** Reads a node's last log lines, which may reach the engine after the failure is reported. */
-  async #lastWords(node: LabNode): Promise<string> {
+  async #readLogTail(node: LabNode): Promise<string> {
     const read = async () => {
       const options = { follow: false, tail: LOG_LINES_READ, timestamps: false };
       let text = '';
-      for await (const chunk of await this.#engine.logs(this.#id(node.name), options)) text += String(chunk);
+      for await (const chunk of await this.#engine.logs(this.#getContainerId(node.name), options))
+        text += String(chunk);
       return text;
     };
     let text: string | undefined;
@@ -308,7 +318,7 @@ export class PlanRunner {
       text = await read();
       return text === previous ? true : undefined;
     };
-    await pollUntil(isStable, { within: LOG_SETTLE_TIMEOUT_MS, every: LOG_POLL_INTERVAL_MS });
+    await pollUntil(isStable, { timeoutMs: LOG_SETTLE_TIMEOUT_MS, intervalMs: LOG_POLL_INTERVAL_MS });
     return restoreSourcePaths(node, (text ?? '').replaceAll('\r\n', '\n')).trimEnd(); // a guest console uses CRLF
   }
 }
@@ -317,7 +327,7 @@ export class PlanRunner {
 function getNodeRequirements(lab: Lab, node: LabNode, kernel: KernelName): ContainerRequirements {
   const { needs, capabilities } = kernels[kernel];
   const driverNeeds = node.driver ? getDriver(node).needs : { capabilities: [], devices: [], tmpfs: {}, memoryMb: 0 };
-  const devices = node.driver ? (getDriver(node).extra(node)?.devices ?? []) : [];
+  const devices = node.driver ? (getDriver(node).getExtraRequirement(node)?.devices ?? []) : [];
   const extraCapabilities = capabilities([...buildNodeConfig(lab, node).capabilities, ...driverNeeds.capabilities]);
   return {
     ...needs,

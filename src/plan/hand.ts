@@ -19,14 +19,14 @@ const RELEASE_TIMEOUT_MS = 10_000;
 /** A command result with its start time. */
 export interface TimedExecResult extends ExecResult {
   /** Read from the engine's wall clock inside the node, immediately before the command starts. */
-  readonly at: number;
+  readonly startedAtUs: number;
 }
 
 export interface LabExecutorOptions {
   /** Aborted when the lab is removed. */
-  readonly gone?: AbortSignal | undefined;
+  readonly labRemoved?: AbortSignal | undefined;
   /** Timeout for undoing all of this process's changes after an abort. */
-  readonly undoWithin?: number | undefined;
+  readonly undoTimeoutMs?: number | undefined;
 }
 
 /** Environment variable that identifies commands that modify the lab. It also names their command server lane. */
@@ -40,7 +40,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
   readonly #options: LabExecutorOptions;
   /** Arguments prepended to each command to mark it as a change. See `waitForChangeCommands`. */
   readonly #prefix: readonly string[];
-  readonly #programs = new Set<ExecStream>();
+  readonly #spawned = new Set<ExecStream>();
   #changes: ChangeTracker<LabExecutor> | undefined;
 
   constructor(
@@ -61,8 +61,8 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
   get changes(): ChangeTracker<LabExecutor> {
     this.#changes ??= new ChangeTracker<LabExecutor>(
       this,
-      this.#options.undoWithin ?? UNDO_TIMEOUT_MS,
-      this.#options.gone,
+      this.#options.undoTimeoutMs ?? UNDO_TIMEOUT_MS,
+      this.#options.labRemoved,
     );
     return this.#changes;
   }
@@ -76,7 +76,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
     return this.running.lab;
   }
 
-  containerOf(node: string): string {
+  getContainerId(node: string): string {
     const container = this.running.nodes.get(node);
     if (!container) throw new ObservationError(`node "${node}" of lab "${this.running.name}" has no container`);
     return container.id;
@@ -87,7 +87,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
    * @throws ObservationError if the node is not running.
    */
   async tryRun(node: string, command: readonly string[]): Promise<ExecResult> {
-    return this.#exec(this.containerOf(node), this.#tethered(command), node);
+    return this.#exec(this.getContainerId(node), this.#wrapCommand(command), node);
   }
 
   /**
@@ -101,31 +101,35 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
   /**
    * Like `tryRun`, but also returns the actual start time. The engine can take more than a second to start a command.
    */
-  async tryTimed(node: string, command: readonly string[]): Promise<TimedExecResult> {
-    return parseTimedResult(await this.#exec(this.containerOf(node), withTimestamp(this.#tethered(command)), node));
+  async tryRunTimed(node: string, command: readonly string[]): Promise<TimedExecResult> {
+    return parseTimedResult(
+      await this.#exec(this.getContainerId(node), withTimestamp(this.#wrapCommand(command)), node),
+    );
   }
 
   /** Like `tryRunTimed`, but throws ObservationError if the command fails. */
-  async timed(node: string, command: readonly string[]): Promise<TimedExecResult> {
-    return assertSuccess(node, command, await this.tryTimed(node, command));
+  async runTimed(node: string, command: readonly string[]): Promise<TimedExecResult> {
+    return assertSuccess(node, command, await this.tryRunTimed(node, command));
   }
 
   /** Like `runTimed`, but runs in the node's container, outside its guest kernel. */
-  async timedOutside(node: string, command: readonly string[]): Promise<TimedExecResult> {
+  async runTimedInContainer(node: string, command: readonly string[]): Promise<TimedExecResult> {
     const location = `${node} (outside the guest kernel)`;
     return assertSuccess(
       location,
       command,
-      parseTimedResult(await this.#exec(this.containerOf(node), withTimestamp(this.marked(command)), location)),
+      parseTimedResult(
+        await this.#exec(this.getContainerId(node), withTimestamp(this.addChangeMarker(command)), location),
+      ),
     );
   }
 
   /** Like `runTimed`, but runs in the fabric. */
-  async timedInFabric(command: readonly string[]): Promise<TimedExecResult> {
+  async runTimedInFabric(command: readonly string[]): Promise<TimedExecResult> {
     return assertSuccess(
       'fabric',
       command,
-      parseTimedResult(await this.#exec(this.running.fabric.id, withTimestamp(this.#tethered(command)), 'fabric')),
+      parseTimedResult(await this.#exec(this.running.fabric.id, withTimestamp(this.#wrapCommand(command)), 'fabric')),
     );
   }
 
@@ -134,12 +138,12 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
    * @throws ObservationError if the command fails.
    */
   async runInFabric(command: readonly string[]): Promise<string> {
-    const result = await this.#exec(this.running.fabric.id, this.#tethered(command), 'fabric');
+    const result = await this.#exec(this.running.fabric.id, this.#wrapCommand(command), 'fabric');
     return assertSuccess('fabric', command, result).stdout;
   }
 
   /** Marks a command as a change if this executor was created by `withSignal`. */
-  marked(command: readonly string[]): readonly string[] {
+  addChangeMarker(command: readonly string[]): readonly string[] {
     return [...this.#prefix, ...command];
   }
 
@@ -148,12 +152,12 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
   }
 
   /** Wraps a command so that it runs on the node's kernel (guest or host) and terminates when this process exits. */
-  #tethered(command: readonly string[]): readonly string[] {
-    return ['nodectl', 'exec', '--tether', '--', ...this.marked(command)];
+  #wrapCommand(command: readonly string[]): readonly string[] {
+    return ['nodectl', 'exec', '--tether', '--', ...this.addChangeMarker(command)];
   }
 
   async #exec(container: string, command: readonly string[], location: string): Promise<ExecResult> {
-    const options = { signal: this.signal, within: COMMAND_TIMEOUT_MS, lane: this.#lane };
+    const options = { signal: this.signal, timeoutMs: COMMAND_TIMEOUT_MS, lane: this.#lane };
     return this.engine.exec(container, command, options).catch((error: unknown) => {
       if (error instanceof EngineError) throw new ObservationError(error.message, error.hint);
       if (error instanceof CommandLimitError)
@@ -163,41 +167,43 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
   }
 
   /** Returns the engine's wall clock, in microseconds. */
-  async now(): Promise<number> {
+  async nowUs(): Promise<number> {
     return Number((await this.runInFabric(['date', '+%s%6N'])).trim());
   }
 
   /** Starts a background program in a node. It is terminated by `release` or when this process exits. */
   async spawn(node: string, command: readonly string[]): Promise<ExecStream> {
-    const starting = this.engine.execStream(this.containerOf(node), this.#tethered(command), { lane: this.#lane });
+    const starting = this.engine.execStream(this.getContainerId(node), this.#wrapCommand(command), {
+      lane: this.#lane,
+    });
     const stream = await raceWithAbort(starting, this.signal).catch((error: unknown) => {
       starting.then((started) => started.stdin.end()).catch(() => undefined);
       throw error;
     });
-    this.#programs.add(stream);
-    const untrack = () => this.#programs.delete(stream);
+    this.#spawned.add(stream);
+    const untrack = () => this.#spawned.delete(stream);
     stream.exit.then(untrack, untrack);
     return stream;
   }
 
   /** Terminates all spawned programs and waits for them to exit, unless the lab has been removed. */
   async release(): Promise<void> {
-    for (const stream of this.#programs) stream.stdin.end();
-    const allExited = () => (this.#programs.size === 0 || this.#options.gone?.aborted ? true : undefined);
-    await pollUntil(allExited, { within: RELEASE_TIMEOUT_MS, every: 5 });
+    for (const stream of this.#spawned) stream.stdin.end();
+    const allExited = () => (this.#spawned.size === 0 || this.#options.labRemoved?.aborted ? true : undefined);
+    await pollUntil(allExited, { timeoutMs: RELEASE_TIMEOUT_MS, intervalMs: 5 });
   }
 
   /**
    * Waits until no command that modifies the lab is running, whichever process started it. The engine may still start a
    * command after its caller was killed. Returns false on timeout.
    */
-  async changesEnded(timeoutMs: number): Promise<boolean> {
+  async waitForChangeCommands(timeoutMs: number): Promise<boolean> {
     const containers = [this.running.fabric, ...this.running.nodes.values()].map((c) => c.id);
     const poll = async () => {
-      const commands = await Promise.all(containers.map((id) => this.engine.commands(id)));
+      const commands = await Promise.all(containers.map((id) => this.engine.listCommands(id)));
       return commands.flat().some((command) => command.includes(CHANGE_MARKER)) ? undefined : true;
     };
-    return (await pollUntil(poll, { within: timeoutMs, every: 50, signal: this.signal })) ?? false;
+    return (await pollUntil(poll, { timeoutMs, intervalMs: 50, signal: this.signal })) ?? false;
   }
 }
 
@@ -208,7 +214,7 @@ function withTimestamp(command: readonly string[]): readonly string[] {
 
 function parseTimedResult(result: ExecResult): TimedExecResult {
   const end = result.stdout.indexOf('\n');
-  return { ...result, at: Number(result.stdout.slice(0, end)), stdout: result.stdout.slice(end + 1) };
+  return { ...result, startedAtUs: Number(result.stdout.slice(0, end)), stdout: result.stdout.slice(end + 1) };
 }
 
 function assertSuccess<R extends ExecResult>(location: string, command: readonly string[], result: R): R {

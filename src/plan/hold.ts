@@ -44,33 +44,33 @@ export function getProcessLiveness(identity: string): keyof typeof ABANDONED_AFT
  * however the process ends.
  */
 export class LabLock {
-  readonly #keeper: ExecStream;
+  readonly #lockProcess: ExecStream;
   readonly #lines: AsyncIterator<string>;
 
   private constructor(lockProcess: ExecStream) {
-    this.#keeper = lockProcess;
+    this.#lockProcess = lockProcess;
     lockProcess.stdin.on('error', () => undefined); // `nextMessage` reports that the fabric is gone
     this.#lines = createInterface({ input: lockProcess.stdout })[Symbol.asyncIterator]();
   }
 
   /** Requests the lock in a fabric. Read the outcome with `nextMessage`. */
-  static async ask(engine: Engine, fabric: string, turn: 'first' | 'next'): Promise<LabLock> {
+  static async request(engine: Engine, fabric: string, turn: 'first' | 'next'): Promise<LabLock> {
     return new LabLock(await engine.execStream(fabric, scriptCommand('lock-lab', describeCurrentProcess(), turn)));
   }
 
   /** Locks a lab whose fabric this process created. Throws if the fabric has exited. */
-  static async first(engine: Engine, fabric: string): Promise<LabLock> {
-    const lock = await LabLock.ask(engine, fabric, 'first');
-    if ((await lock.next())?.word !== 'held') throw FABRIC_EXITED;
+  static async acquireAsCreator(engine: Engine, fabric: string): Promise<LabLock> {
+    const lock = await LabLock.request(engine, fabric, 'first');
+    if ((await lock.nextMessage())?.status !== 'held') throw FABRIC_EXITED;
     return lock;
   }
 
   /** Returns the lock script's next message, or undefined if the script or the fabric has exited. */
-  async next(signal?: AbortSignal): Promise<{ readonly word: string; readonly rest: string } | undefined> {
+  async nextMessage(signal?: AbortSignal): Promise<{ readonly status: string; readonly detail: string } | undefined> {
     const { done, value } = await raceWithAbort(this.#lines.next(), signal);
     if (done) return undefined;
     const [status = '', ...rest] = (value as string).split(' ');
-    return { word: status, rest: rest.join(' ') };
+    return { status, detail: rest.join(' ') };
   }
 
   /**
@@ -78,20 +78,20 @@ export class LabLock {
    * unfinished.
    */
   async begin(nodes: readonly string[]): Promise<void> {
-    this.#keeper.stdin.write(`begin ${nodes.join(' ')}\n`);
-    await this.next();
+    this.#lockProcess.stdin.write(`begin ${nodes.join(' ')}\n`);
+    await this.nextMessage();
   }
 
   /** Marks the work as finished and releases the lock. Throws if the fabric has exited in the meantime. */
-  async done(): Promise<void> {
-    this.#keeper.stdin.write('done\n');
-    if ((await this.next())?.word !== 'finished') throw FABRIC_EXITED;
+  async commit(): Promise<void> {
+    this.#lockProcess.stdin.write('done\n');
+    if ((await this.nextMessage())?.status !== 'finished') throw FABRIC_EXITED;
   }
 
   /** Releases the lock, leaving unfinished work on record. Does nothing after `commit`. */
   release(): void {
-    this.#keeper.stdin.end();
-    this.#keeper.stdout.resume();
+    this.#lockProcess.stdin.end();
+    this.#lockProcess.stdout.resume();
   }
 }
 
@@ -100,14 +100,14 @@ export interface LockedLabState {
   readonly running: LabDeployment;
   readonly unfinished: UnfinishedNodes;
   /** Absent if there is no fabric to lock. The unique container name then decides which process creates it. */
-  readonly hold?: LabLock;
+  readonly lock?: LabLock;
 }
 
 export interface LabLockOptions {
   readonly emit: EventSink;
   readonly signal?: AbortSignal | undefined;
   /** How long to wait for other processes. */
-  readonly within: number;
+  readonly timeoutMs: number;
 }
 
 /**
@@ -117,10 +117,10 @@ export interface LabLockOptions {
  */
 export async function acquireLabLock(engine: Engine, name: string, options: LabLockOptions): Promise<LockedLabState> {
   const { signal } = options;
-  const deadlineMs = performance.now() + options.within;
+  const deadlineMs = performance.now() + options.timeoutMs;
   const reported = new Set<string>();
   const onWait = (holder: string) => {
-    if (performance.now() >= deadlineMs) throw new Failure('being-brought-up', { lab: name, by: holder });
+    if (performance.now() >= deadlineMs) throw new Failure('being-brought-up', { lab: name, holder });
     const [identity = holder] = holder.split(', since '); // the fabric label and the lock carry different times for the same process
     if (!reported.has(identity)) options.emit({ type: 'note', text: `${name} is being started by ${holder}; waiting` });
     reported.add(identity);
@@ -133,20 +133,20 @@ export async function acquireLabLock(engine: Engine, name: string, options: LabL
     const { fabric } = running;
     if (!fabric || !running.lab || fabric.state === 'ended') return { running, unfinished: [] };
     const acquired = fabric.running
-      ? await waitForLock(engine, running, fabric.id, { deadline: deadlineMs, wait: onWait, signal })
+      ? await waitForLock(engine, running, fabric.id, { deadlineMs, onWait, signal })
       : undefined;
     if (acquired) {
       const current = await inspectDeployment(engine, name);
       if (current.fabric?.id === fabric.id) return { ...acquired, running: current };
-      acquired.hold.release();
+      acquired.lock.release();
       continue;
     }
     const state = running.containers.map((c) => `${c.id} ${c.state}`).join();
     if (state !== previousState) changedAtMs = performance.now();
     previousState = state;
-    if (performance.now() - changedAtMs > ABANDONED_AFTER_MS[getProcessLiveness(running.by ?? '')])
+    if (performance.now() - changedAtMs > ABANDONED_AFTER_MS[getProcessLiveness(running.createdBy ?? '')])
       return { running, unfinished: 'all' };
-    onWait(running.by ?? 'another process');
+    onWait(running.createdBy ?? 'another process');
     await delay(POLL_INTERVAL_MS, undefined, signal ? { signal } : {});
   }
 }
@@ -154,14 +154,14 @@ export async function acquireLabLock(engine: Engine, name: string, options: LabL
 /** Returns the current lock holder or, if the lock is free, any unfinished work. Does not wait. */
 export async function peekLabLock(
   engine: Engine,
-  { fabric, by: createdBy = 'another process' }: LabDeployment,
-): Promise<{ readonly by?: string; readonly unfinished?: UnfinishedNodes }> {
-  if (!fabric?.running) return fabric?.state === 'created' ? { by: createdBy } : {};
-  const request = await LabLock.ask(engine, fabric.id, 'next');
+  { fabric, createdBy = 'another process' }: LabDeployment,
+): Promise<{ readonly holder?: string; readonly unfinished?: UnfinishedNodes }> {
+  if (!fabric?.running) return fabric?.state === 'created' ? { holder: createdBy } : {};
+  const request = await LabLock.request(engine, fabric.id, 'next');
   try {
-    const message = await request.next();
-    if (message?.word === 'held') return { unfinished: parseUnfinishedNodes(message.rest) };
-    return message ? { by: message.rest || createdBy } : {};
+    const message = await request.nextMessage();
+    if (message?.status === 'held') return { unfinished: parseUnfinishedNodes(message.detail) };
+    return message ? { holder: message.detail || createdBy } : {};
   } finally {
     request.release();
   }
@@ -173,8 +173,8 @@ function parseUnfinishedNodes(text: string): UnfinishedNodes {
 
 /** `deadlineMs` is a `performance.now()` time. `onWait` is called with the current lock holder. */
 interface WaitOptions {
-  readonly deadline: number;
-  readonly wait: (by: string) => void;
+  readonly deadlineMs: number;
+  readonly onWait: (by: string) => void;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -184,11 +184,11 @@ interface WaitOptions {
  */
 async function waitForLock(
   engine: Engine,
-  { by: createdBy }: LabDeployment,
+  { createdBy }: LabDeployment,
   fabric: string,
-  { deadline: deadlineMs, wait: onWait, signal }: WaitOptions,
-): Promise<{ readonly hold: LabLock; readonly unfinished: UnfinishedNodes } | undefined> {
-  const request = await LabLock.ask(engine, fabric, 'next').catch((error: unknown) => {
+  { deadlineMs, onWait, signal }: WaitOptions,
+): Promise<{ readonly lock: LabLock; readonly unfinished: UnfinishedNodes } | undefined> {
+  const request = await LabLock.request(engine, fabric, 'next').catch((error: unknown) => {
     if (error instanceof EngineError) return undefined; // the fabric has just exited
     throw error;
   });
@@ -198,13 +198,13 @@ async function waitForLock(
   let holder = createdBy ?? 'another process';
   try {
     for (;;) {
-      const message = await request.next(combinedSignal);
-      if (message?.word === 'held') return { hold: request, unfinished: parseUnfinishedNodes(message.rest) };
-      if (message?.word !== 'busy') {
+      const message = await request.nextMessage(combinedSignal);
+      if (message?.status === 'held') return { lock: request, unfinished: parseUnfinishedNodes(message.detail) };
+      if (message?.status !== 'busy') {
         request.release();
         return undefined;
       }
-      holder = message.rest || holder;
+      holder = message.detail || holder;
       onWait(holder);
     }
   } catch (error) {

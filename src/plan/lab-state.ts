@@ -11,7 +11,7 @@ export interface LabDeployment {
   readonly lab?: Lab;
   readonly fabric?: Container;
   /** A description of the process that created the fabric. */
-  readonly by?: string;
+  readonly createdBy?: string;
   /** The nodes that belong to the fabric, by name. */
   readonly nodes: ReadonlyMap<string, Container>;
   /** All its containers, including the fabric. */

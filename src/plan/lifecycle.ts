@@ -24,7 +24,7 @@ export interface DeployOptions {
   readonly signal?: AbortSignal | undefined;
   readonly recreate: boolean;
   /** Timeout for nodes to boot, and for waiting on other processes that are starting the same lab. */
-  readonly bootDeadline: number;
+  readonly bootTimeoutMs: number;
 }
 
 /** The outcome of starting a lab, and its resulting state. */
@@ -45,8 +45,8 @@ async function prepare(engine: Engine, lab: Lab, emit: EventSink): Promise<Kerne
 /** Returns the plan for starting a lab. Probes kernels, and builds images that are missing. */
 export async function planUp(engine: Engine, lab: Lab, options: DeployOptions): Promise<DeploymentPlan> {
   const kernels = await prepare(engine, lab, options.emit);
-  const state = await acquireLabLock(engine, lab.name, { ...options, within: options.bootDeadline });
-  state.hold?.release();
+  const state = await acquireLabLock(engine, lab.name, { ...options, timeoutMs: options.bootTimeoutMs });
+  state.lock?.release();
   return buildPlan(lab, kernels, state, options);
 }
 
@@ -60,7 +60,7 @@ function buildPlan(
   if (running.lab && running.fabric?.running && running.nodes.size > 0 && unfinished !== 'all' && !recreate) {
     const changed = diffLabs(running.lab, lab);
     if (changed.length > 0) {
-      throw new Failure('lab-changed', { lab: lab.name, changed, up: formatUpCommand({ name: lab.name, lab }) });
+      throw new Failure('lab-changed', { lab: lab.name, changed, upCommand: formatUpCommand({ name: lab.name, lab }) });
     }
   }
   return reconcile(lab, kernels, running, { recreate, unfinished });
@@ -78,7 +78,7 @@ export async function bringUp(engine: Engine, lab: Lab, options: DeployOptions):
     inspectDeployment(engine, lab.name),
   ]);
   for (;;) {
-    const state = await acquireLabLock(engine, lab.name, { ...options, within: options.bootDeadline });
+    const state = await acquireLabLock(engine, lab.name, { ...options, timeoutMs: options.bootTimeoutMs });
     try {
       const recreate = options.recreate && stillNeedsRecreate(initial, state.running, lab);
       let plan = buildPlan(lab, kernels, state, { recreate });
@@ -87,7 +87,7 @@ export async function bringUp(engine: Engine, lab: Lab, options: DeployOptions):
         if (unfinished.length > 0) plan = reconcile(lab, kernels, state.running, { unfinished });
       }
       if (plan.length === 0) {
-        await state.hold?.done();
+        await state.lock?.commit();
         options.emit({
           type: 'lab',
           lab: lab.name,
@@ -109,7 +109,7 @@ export async function bringUp(engine: Engine, lab: Lab, options: DeployOptions):
     } catch (error) {
       if (!(error instanceof ConcurrentCreationError)) throw error;
     } finally {
-      state.hold?.release();
+      state.lock?.release();
     }
   }
 }
@@ -138,28 +138,28 @@ async function executePlan(
   const { running } = state;
   const isNewLab = plan.flat().some((op) => op.op === 'create-fabric');
   options.emit({ type: 'plan', lab: lab.name, nodes: lab.nodes.map((n) => n.name) });
-  if (!isNewLab) await state.hold?.begin(getStartedNodes(plan));
+  if (!isNewLab) await state.lock?.begin(getStartedNodes(plan));
   const runner = new PlanRunner(engine, lab, kernels, running, options);
-  const getCurrentFabricId = () => (isNewLab ? runner.made[0] : running.fabric?.id);
+  const getCurrentFabricId = () => (isNewLab ? runner.createdIds[0] : running.fabric?.id);
   try {
     await runner.run(plan);
-    await (isNewLab ? runner.hold : state.hold)?.done();
+    await (isNewLab ? runner.lock : state.lock)?.commit();
     const up = await requireRunningLab(engine, lab.name);
     if (up.fabric.id !== getCurrentFabricId()) throw createTakenDownFailure(lab.name, 'brought up');
     return { outcome: isNewLab ? 'created' : 'completed', running: up };
   } catch (error) {
     const [fabric, nodes] = [
       getCurrentFabricId(),
-      [...runner.made, ...(isNewLab ? [] : getRetainedContainers(running, plan))],
+      [...runner.createdIds, ...(isNewLab ? [] : getRetainedContainers(running, plan))],
     ];
     const wasRemoved =
       fabric !== undefined &&
       !options.signal?.aborted &&
       (await isBeingTakenDown(engine, lab.name, fabric, nodes, error));
-    if (isNewLab) await rollBack(engine, runner.made);
+    if (isNewLab) await rollBack(engine, runner.createdIds);
     throw wasRemoved ? createTakenDownFailure(lab.name, 'brought up') : error;
   } finally {
-    runner.hold?.release();
+    runner.lock?.release();
   }
 }
 
@@ -171,7 +171,7 @@ function getRetainedContainers(running: LabDeployment, plan: DeploymentPlan): re
 
 /** Returns the failure for a lab that was taken down while it was `brought up`, or `tested`. */
 export function createTakenDownFailure(name: string, activity: 'brought up' | 'tested'): Failure {
-  return new Failure('taken-down', { lab: name, meanwhile: activity });
+  return new Failure('taken-down', { lab: name, activity });
 }
 
 /** Maximum time between the removal of a lab's first node and the removal of its fabric. */
@@ -196,10 +196,7 @@ export async function isBeingTakenDown(
     return ids.map((id) => containers.find((c) => c.id === id)?.state ?? 'going');
   };
   const waitForRemoval = (ids: readonly string[], timeoutMs: number) =>
-    pollUntil(async () => ((await getStates(ids)).includes('going') ? true : undefined), {
-      within: timeoutMs,
-      every: 50,
-    });
+    pollUntil(async () => ((await getStates(ids)).includes('going') ? true : undefined), { timeoutMs, intervalMs: 50 });
   const mayBeStale = error instanceof EngineError || (await getStates(nodes)).includes('ended');
   if (!(await waitForRemoval([fabric, ...nodes], mayBeStale ? REMOVAL_STATE_LAG_MS : 0))) return false;
   return (await waitForRemoval([fabric], FABRIC_REMOVAL_TIMEOUT_MS)) ?? false;
@@ -242,14 +239,17 @@ export async function takeDown(engine: Engine, name: string, emit: EventSink, fa
     }
     return containers.length === 0;
   };
-  const empty = await pollUntil(async () => ((await sweep()) ? true : undefined), { within: 30_000, every: 20 });
+  const empty = await pollUntil(async () => ((await sweep()) ? true : undefined), {
+    timeoutMs: 30_000,
+    intervalMs: 20,
+  });
   // A busy engine can use up the timeout in one sweep, so check once more whether containers really reappear.
   if (!empty && !(await sweep())) throw new Failure('not-removed', { lab: name });
   if (isIncomplete) {
     for (const deadlineMs = performance.now() + LATE_CONTAINER_WINDOW_MS; performance.now() < deadlineMs; ) {
       await pollUntil(async () => ((await sweep()) ? undefined : true), {
-        within: deadlineMs - performance.now(),
-        every: 100,
+        timeoutMs: deadlineMs - performance.now(),
+        intervalMs: 100,
       });
     }
   }

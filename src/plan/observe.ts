@@ -10,7 +10,7 @@ import type { LabDeployment, RunningLab } from './lab-state.ts';
 function toDeployment(name: string, containers: readonly Container[]): LabDeployment {
   const fabric = containers.find(isFabric);
   const definition = fabric?.labels[LABEL.definition];
-  const createdBy = fabric?.labels[LABEL.by];
+  const createdBy = fabric?.labels[LABEL.createdBy];
   const lab = definition === undefined || createdBy === undefined ? undefined : readDefinition(definition);
   const nodeContainers = containers.filter((c) => c !== fabric && (!fabric || getFabricId(c) === fabric.id));
   const nodes = new Map(nodeContainers.map((c) => [c.labels[LABEL.node] ?? c.name, c]));
@@ -20,7 +20,7 @@ function toDeployment(name: string, containers: readonly Container[]): LabDeploy
     nodes,
     ...(lab ? { lab } : {}),
     ...(fabric ? { fabric } : {}),
-    ...(createdBy === undefined ? {} : { by: createdBy }),
+    ...(createdBy === undefined ? {} : { createdBy }),
   };
 }
 
@@ -66,7 +66,7 @@ export async function requireRunningLab(engine: Engine, name: string): Promise<R
   if (lab && fabric) return { ...running, lab, fabric };
   if (running.containers.length > 0) {
     const [worst] = findDeploymentProblems(running);
-    throw new Failure('lab-broken', { name, what: worst?.problem, mend: worst?.fix });
+    throw new Failure('lab-broken', { name, description: worst?.problem, hint: worst?.fix });
   }
   throw new Failure('lab-not-running', { name, running: (await listDeployments(engine)).map((r) => r.name) });
 }

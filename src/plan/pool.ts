@@ -13,18 +13,21 @@ export interface Capacity {
   readonly labs: number;
   /** Total memory available to labs. */
   readonly memoryMb: number;
-  readonly words: string;
+  readonly description: string;
 }
 
 const USABLE_MEMORY_FRACTION = 0.7;
 
 export function estimateLabMemoryMb(lab: Lab): number {
-  const maxKernelMb = Math.max(...Object.values(kernels).map((k) => k.takesMb));
+  const maxKernelMb = Math.max(...Object.values(kernels).map((k) => k.estimatedMemoryMb));
   const nodeMemoryMb = (n: LabNode) => {
     const kernel = getRequestedKernel(lab, n);
-    return (kernel === 'auto' ? maxKernelMb : kernels[kernel].takesMb) + (n.driver ? getDriver(n).needs.memoryMb : 0);
+    return (
+      (kernel === 'auto' ? maxKernelMb : kernels[kernel].estimatedMemoryMb) +
+      (n.driver ? getDriver(n).needs.memoryMb : 0)
+    );
   };
-  return lab.nodes.reduce((sum, n) => sum + nodeMemoryMb(n), kernels[HOST_KERNEL].takesMb);
+  return lab.nodes.reduce((sum, n) => sum + nodeMemoryMb(n), kernels[HOST_KERNEL].estimatedMemoryMb);
 }
 
 /** The share of the capacity that a lab uses. */
@@ -60,7 +63,7 @@ export async function measureCapacity(engine: Engine, jobs: number | undefined):
   return {
     labs,
     memoryMb,
-    words: `${labs} at a time (${reason}), using up to ${Math.round(memoryMb)} MB of ${Math.round(freeMb)} MB free`,
+    description: `${labs} at a time (${reason}), using up to ${Math.round(memoryMb)} MB of ${Math.round(freeMb)} MB free`,
   };
 }
 

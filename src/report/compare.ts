@@ -108,7 +108,9 @@ export function compareReports(
     (Object.keys(METRICS) as MetricKey[]).flatMap((f) => collectSamples(c, f, probeIntervalMs) ?? []),
   );
   // Metrics with too few runs to ever reach significance are excluded from the correction.
-  const testable = pairs.filter((p) => minRankSumPValue(p.a.length, p.b.length) <= SIGNIFICANCE_LEVEL / pairs.length);
+  const testable = pairs.filter(
+    (p) => minRankSumPValue(p.beforeValues.length, p.afterValues.length) <= SIGNIFICANCE_LEVEL / pairs.length,
+  );
   const metricChanges = testable.flatMap((p) => detectMetricChange(p, SIGNIFICANCE_LEVEL / testable.length) ?? []);
   return {
     changes: [...labs.flatMap((l) => detectLabChange(l) ?? []), ...verdicts, ...metricChanges],
@@ -159,13 +161,13 @@ function indexByLab(reports: readonly Report[]): ReportsByLab {
 /** Returns why a lab has no results to compare and whether the lab itself failed, or undefined if it has results. */
 function explainMissingResults(
   reports: readonly Report[],
-): { readonly why: string; readonly failed: boolean } | undefined {
-  if (reports.length === 0) return { why: 'not tested', failed: false };
+): { readonly reason: string; readonly failed: boolean } | undefined {
+  if (reports.length === 0) return { reason: 'not tested', failed: false };
   if (reports.some((r) => r.results.some((result) => result.verdict !== 'skipped'))) return undefined;
   const aborted = reports.find((r) => r.error !== undefined);
-  if (!aborted) return reports.every((r) => r.interrupted) ? { why: 'interrupted', failed: false } : undefined;
+  if (!aborted) return reports.every((r) => r.interrupted) ? { reason: 'interrupted', failed: false } : undefined;
   const [reason = ''] = (aborted.error ?? '').split('\n');
-  return { why: escapeToSingleLine(reason), failed: aborted.errorKind === 'failed' };
+  return { reason: escapeToSingleLine(reason), failed: aborted.errorKind === 'failed' };
 }
 
 /** Failing to start is a regression. Not being tested, or being unable to run on the host, is neutral. */
@@ -175,7 +177,7 @@ function detectLabChange({ lab, before, after }: LabPair): LabChange | undefined
   let direction: ChangeDirection = 'other';
   if (b?.failed) direction = 'worse';
   else if (a?.failed) direction = 'better';
-  return { kind: 'lab', lab, direction, before: a?.why, after: b?.why };
+  return { kind: 'lab', lab, direction, before: a?.reason, after: b?.reason };
 }
 
 function pairChecks({ lab, before, after }: LabPair): readonly CheckPair[] {
@@ -223,10 +225,10 @@ function getVerdictDirection(before: Verdict | undefined, after: Verdict | undef
 }
 
 interface MetricSamples {
-  readonly of: CheckPair;
+  readonly checkPair: CheckPair;
   readonly metric: MetricKey;
-  readonly a: readonly number[];
-  readonly b: readonly number[];
+  readonly beforeValues: readonly number[];
+  readonly afterValues: readonly number[];
   readonly uncertainty: number;
 }
 
@@ -236,11 +238,17 @@ function collectSamples(checkPair: CheckPair, figure: MetricKey, probeIntervalMs
   if (a.length === 0 || b.length === 0) return undefined;
   const lagMs = Math.max(0, ...[...checkPair.before, ...checkPair.after].flatMap((r) => r.metrics?.['maxLagMs'] ?? []));
   const { probed }: MetricDefinition = METRICS[figure];
-  return { of: checkPair, metric: figure, a, b, uncertainty: probed ? probeIntervalMs + lagMs : 0 };
+  return {
+    checkPair,
+    metric: figure,
+    beforeValues: a,
+    afterValues: b,
+    uncertainty: probed ? probeIntervalMs + lagMs : 0,
+  };
 }
 
 function detectMetricChange(
-  { of: checkPair, metric: figure, a: beforeValues, b: afterValues, uncertainty: error }: MetricSamples,
+  { checkPair, metric: figure, beforeValues, afterValues, uncertainty: error }: MetricSamples,
   threshold: number,
 ): MetricChange | undefined {
   const [before, after] = [beforeValues, afterValues].map((values) => computeDistribution(values)?.median ?? 0) as [

@@ -33,10 +33,10 @@ export function readDurations(path: string): ReadonlyMap<string, number> {
   try {
     value = JSON.parse(readFileSync(path, 'utf8'));
   } catch (error) {
-    throw new Failure('no-durations', { path, why: (error as Error).message });
+    throw new Failure('no-durations', { path, reason: (error as Error).message });
   }
   const parsed = durationsSchema.safeParse(value);
   if (!parsed.success)
-    throw new Failure('no-durations', { path, why: 'expected an object that maps lab names to seconds' });
+    throw new Failure('no-durations', { path, reason: 'expected an object that maps lab names to seconds' });
   return new Map(Object.entries(parsed.data).map(([lab, seconds]) => [lab, seconds * 1000]));
 }

@@ -22,11 +22,11 @@ import { escapeUnprintable, toPrintableJson } from '../visible.ts';
 export class Evidence {
   readonly folder: string;
   /** The first write error, if any. */
-  trouble: unknown;
+  writeError: unknown;
   /** Paths of the files that were written, by their names. */
   readonly #paths = new Map<string, string>();
   /** Descriptors stay open because a capture arrives in thousands of small chunks. */
-  readonly #open = new Map<string, number>();
+  readonly #openFiles = new Map<string, number>();
 
   /** Masks the lab's secrets in text files. */
   readonly redactor: Redactor;
@@ -43,44 +43,44 @@ export class Evidence {
   write(name: string, content: string): string {
     // Structured files are redacted field by field before they are serialized, which keeps their syntax intact.
     const text = /\.(json|xml)$/.test(name) ? content : this.redactor.redact(content);
-    this.#keep(() => writeRestricted(this.#at(name), escapeUnprintable(text), this.#fileMode));
+    this.#tryWrite(() => writeRestricted(this.#resolvePath(name), escapeUnprintable(text), this.#fileMode));
     return name;
   }
 
   /** Appends to a file. Text is escaped as in `write`; buffers are written unchanged. */
   append(name: string, content: string | Buffer): void {
-    this.#keep(() => {
-      const file = this.#open.get(name) ?? openRestricted(this.#at(name), 'a', this.#fileMode);
-      this.#open.set(name, file);
+    this.#tryWrite(() => {
+      const file = this.#openFiles.get(name) ?? openRestricted(this.#resolvePath(name), 'a', this.#fileMode);
+      this.#openFiles.set(name, file);
       appendFileSync(file, typeof content === 'string' ? escapeUnprintable(content) : content);
     });
   }
 
   /** Closes all files. A later append reopens its file. */
   close(): void {
-    for (const file of this.#open.values()) this.#keep(() => closeSync(file));
-    this.#open.clear();
+    for (const file of this.#openFiles.values()) this.#tryWrite(() => closeSync(file));
+    this.#openFiles.clear();
   }
 
-  #at(name: string): string {
+  #resolvePath(name: string): string {
     const path = this.#paths.get(name) ?? prepareOutputPath(join(this.folder, name));
     this.#paths.set(name, path);
     return path;
   }
 
-  #keep(work: () => void): void {
+  #tryWrite(work: () => void): void {
     try {
       work();
     } catch (error) {
-      this.trouble ??= error;
+      this.writeError ??= error;
     }
   }
 
   /** Appends bytes to a capture. */
-  readonly keepPacket = (segment: string, bytes: Buffer): void => this.append(getPcapFileName(segment), bytes);
+  readonly appendPacket = (segment: string, bytes: Buffer): void => this.append(getPcapFileName(segment), bytes);
 
   /** Appends an event to the run's log, one JSON object per line, with its time. */
-  event(event: Event): void {
+  appendEvent(event: Event): void {
     this.append('events.ndjson', `${toPrintableJson({ at: new Date().toISOString(), ...event })}\n`);
   }
 }

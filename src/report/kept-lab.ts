@@ -23,8 +23,8 @@ export function redactLab(lab: Lab): Lab {
     })),
     vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance),
     scenario: lab.scenario.map((step) =>
-      step.kind === 'fault' && step.fault.brings
-        ? { ...step, fault: { ...step.fault, brings: withoutContent(step.fault.brings) } }
+      step.kind === 'fault' && step.fault.configFile
+        ? { ...step, fault: { ...step.fault, configFile: withoutContent(step.fault.configFile) } }
         : step,
     ),
   };

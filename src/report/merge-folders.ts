@@ -27,21 +27,21 @@ export function mergeReportFolders(folders: readonly string[]): MergedReports {
   const scans = folders.map((folder) => {
     const path = resolve(folder);
     if (!statSync(path, { throwIfNoEntry: false })?.isDirectory())
-      throw new Failure('no-report', { path: folder, why: 'no such folder' });
+      throw new Failure('no-report', { path: folder, reason: 'no such folder' });
     const found = scanFolder(path, MAX_REPORT_DEPTH);
-    if (found.kept.length === 0 && found.shards.length === 0)
-      throw new Failure('no-report', { path: folder, why: 'the folder has no results.json' });
+    if (found.stored.length === 0 && found.shards.length === 0)
+      throw new Failure('no-report', { path: folder, reason: 'the folder has no results.json' });
     return found;
   });
   // Deduplicate: a folder may be listed twice, or together with its parent.
   const stored = [
-    ...new Map(scans.flatMap((f) => f.kept).map((k) => [JSON.stringify([k.folder, k.report.lab]), k])).values(),
+    ...new Map(scans.flatMap((f) => f.stored).map((k) => [JSON.stringify([k.folder, k.report.lab]), k])).values(),
   ];
   const shards = scans.flatMap((f) => f.shards);
   const reason =
     findShardMismatch(shards) ??
     findInvalidLabNames(stored.map((k) => k.report)).map((name) => `"${name}" is not a valid lab name`)[0];
-  if (reason !== undefined) throw new Failure('reports-differ', { why: reason });
+  if (reason !== undefined) throw new Failure('reports-differ', { reason });
   return mergeStoredReports(stored, shards);
 }
 
@@ -49,7 +49,7 @@ export function mergeReportFolders(folders: readonly string[]): MergedReports {
 function scanFolder(
   folder: string,
   depth: number,
-): { kept: readonly StoredReport[]; shards: readonly ShardManifest[] } {
+): { stored: readonly StoredReport[]; shards: readonly ShardManifest[] } {
   const manifest = readShardManifest(folder);
   const shards = manifest ? [manifest] : [];
   const path = join(folder, 'results.json');
@@ -59,11 +59,11 @@ function scanFolder(
     const stored = first
       ? [first, ...rest].map((report) => ({ report, folder: getEvidenceFolder(folder, report, isMerged) }))
       : [];
-    return { kept: stored, shards };
+    return { stored, shards };
   }
   const folders = readdirSync(folder, { withFileTypes: true }).filter((e) => e.isDirectory() && depth > 0);
   const children = folders.map((e) => scanFolder(join(folder, e.name), depth - 1));
-  return { kept: children.flatMap((f) => f.kept), shards: [...shards, ...children.flatMap((f) => f.shards)] };
+  return { stored: children.flatMap((f) => f.stored), shards: [...shards, ...children.flatMap((f) => f.shards)] };
 }
 
 function getEvidenceFolder(folder: string, report: Report, isMerged: boolean): string {
@@ -71,7 +71,7 @@ function getEvidenceFolder(folder: string, report: Report, isMerged: boolean): s
 }
 
 /** Writes a merged report to a new or empty folder. Returns the reports it contains. */
-export function writeMergedFolder(out: string, { kept: stored, missing }: MergedReports): readonly Report[] {
+export function writeMergedFolder(out: string, { stored, missing }: MergedReports): readonly Report[] {
   const entries = existsSync(out) ? readdirSync(out) : [];
   if (entries.length > 0) throw new Failure('folder-not-empty', { folder: out });
   const reports = [...stored.map((k) => k.report), ...missing].sort((a, b) =>

@@ -10,7 +10,7 @@ export interface StoredReport {
 
 export interface MergedReports {
   /** The selected reports, sorted by lab and run. */
-  readonly kept: readonly StoredReport[];
+  readonly stored: readonly StoredReport[];
   /** A placeholder for each lab that belongs to a shard but has no report. */
   readonly missing: readonly Report[];
   /** Messages about superseded and missing reports. */
@@ -40,11 +40,11 @@ export function mergeStoredReports(found: readonly StoredReport[], shards: reado
     stored.map((k) => k.report.lab),
     shards,
   );
-  if (missing.absent.length > 0)
+  if (missing.shardIndexes.length > 0)
     notes.push(
-      `no report folder for shard${missing.absent.length === 1 ? '' : 's'} ${missing.absent.join(', ')} of ${shards[0]?.shard.of}`,
+      `no report folder for shard${missing.shardIndexes.length === 1 ? '' : 's'} ${missing.shardIndexes.join(', ')} of ${shards[0]?.shard.of}`,
     );
-  return { kept: stored, notes, missing: missing.labs.map((lab) => reportMissingLab(lab, missing.absent, shards)) };
+  return { stored, notes, missing: missing.labs.map((lab) => reportMissingLab(lab, missing.shardIndexes, shards)) };
 }
 
 /** Groups runs into tests, and tests by lab. Labs are sorted by name and tests by start time. */
@@ -78,13 +78,13 @@ function getTestFolder({ report, folder }: StoredReport): string {
 function findMissing(
   labs: readonly string[],
   shards: readonly ShardManifest[],
-): { readonly labs: readonly string[]; readonly absent: readonly number[] } {
+): { readonly labs: readonly string[]; readonly shardIndexes: readonly number[] } {
   const [first] = shards;
-  if (!first) return { labs: [], absent: [] };
+  if (!first) return { labs: [], shardIndexes: [] };
   const shardIndexes = Array.from({ length: first.shard.of }, (_, i) => i + 1);
   return {
     labs: first.all.filter((lab) => !labs.includes(lab)),
-    absent: shardIndexes.filter((n) => !shards.some((s) => s.shard.index === n)),
+    shardIndexes: shardIndexes.filter((n) => !shards.some((s) => s.shard.index === n)),
   };
 }
 

@@ -84,10 +84,10 @@ const reportFileSchema = z.union([
  */
 export function readReports(path: string): readonly Report[] {
   const stat = statSync(path, { throwIfNoEntry: false });
-  if (!stat) throw new Failure('no-report', { path, why: 'no such file or folder' });
+  if (!stat) throw new Failure('no-report', { path, reason: 'no such file or folder' });
   if (!stat.isDirectory()) return readReportFile(path);
   const found = findResultsFiles(path);
-  if (found.length === 0) throw new Failure('no-report', { path, why: 'the folder has no results.json' });
+  if (found.length === 0) throw new Failure('no-report', { path, reason: 'the folder has no results.json' });
   return found.flatMap(readReportFile);
 }
 
@@ -107,17 +107,17 @@ export function findResultsFiles(folder: string, depth = MAX_REPORT_DEPTH): read
  */
 export function readReportFile(path: string): readonly Report[] {
   const stat = statSync(path);
-  if (!stat.isFile()) throw new Failure('no-report', { path, why: 'not a regular file' });
+  if (!stat.isFile()) throw new Failure('no-report', { path, reason: 'not a regular file' });
   if (stat.size > MAX_FILE_BYTES)
-    throw new Failure('no-report', { path, why: `the file is larger than ${MAX_FILE_BYTES} bytes` });
+    throw new Failure('no-report', { path, reason: `the file is larger than ${MAX_FILE_BYTES} bytes` });
   let value: unknown;
   try {
     value = JSON.parse(readFileSync(path, 'utf8'));
   } catch {
-    throw new Failure('no-report', { path, why: 'not valid JSON' });
+    throw new Failure('no-report', { path, reason: 'not valid JSON' });
   }
   const parsed = reportFileSchema.safeParse(Array.isArray(value) ? value.map(upgradeReport) : upgradeReport(value));
   // The cast is safe because JSON has no undefined values. Unknown keys are passed through.
   if (parsed.success) return parsed.data as readonly unknown[] as readonly Report[];
-  throw new Failure('no-report', { path, why: 'not in the format written by `lab test --json` or `--report`' });
+  throw new Failure('no-report', { path, reason: 'not in the format written by `lab test --json` or `--report`' });
 }

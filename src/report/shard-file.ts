@@ -32,6 +32,6 @@ export function readShardManifest(folder: string): ShardManifest | undefined {
   try {
     return manifestSchema.parse(JSON.parse(readFileSync(path, 'utf8')));
   } catch {
-    throw new Failure('no-report', { path, why: 'not in the format written by `lab test --shard`' });
+    throw new Failure('no-report', { path, reason: 'not in the format written by `lab test --shard`' });
   }
 }

@@ -20,11 +20,11 @@ function buildRepliesCheck(lab: Lab, step: StepOf<'arp'>): CheckSpec {
   return {
     id: 'arp.replies',
     subject: step.address,
-    promise: `one ARP request from ${step.from} for ${step.address} gets ${step.replies === 1 ? 'one reply' : `${step.replies} replies`}`,
-    within: 0,
-    every: 0,
-    look: async (testbed) => {
-      const startUs = await testbed.newestPacket();
+    expected: `one ARP request from ${step.from} for ${step.address} gets ${step.replies === 1 ? 'one reply' : `${step.replies} replies`}`,
+    timeoutMs: 0,
+    intervalMs: 0,
+    observe: async (testbed) => {
+      const startUs = await testbed.flushCapture();
       const device = getEgressLinkOrFirst(querier, step.address).name;
       await testbed.tryRun(querier.name, [
         'arping',
@@ -44,16 +44,16 @@ function buildRepliesCheck(lab: Lab, step: StepOf<'arp'>): CheckSpec {
           .filter((p) => p.kind === 'arp')
           .filter((p) => p.op === 'reply' && p.sender === step.address && p.dstMac === (mac ?? p.dstMac));
       const poll = async () => ((await readReplies()).length >= step.replies ? true : undefined);
-      await pollUntil(poll, { within: REPLY_TIMEOUT_MS, every: 50, signal: testbed.signal });
+      await pollUntil(poll, { timeoutMs: REPLY_TIMEOUT_MS, intervalMs: 50, signal: testbed.signal });
       const replies = await readReplies();
       return {
         ok: replies.length === step.replies,
-        seen: `${replies.length}: ${replies.map((p) => `${testbed.nameOfMac(p.senderMac)} with ${p.senderMac}`).join(', ') || 'no reply'}`,
+        actual: `${replies.length}: ${replies.map((p) => `${testbed.describeMac(p.senderMac)} with ${p.senderMac}`).join(', ') || 'no reply'}`,
         evidence: lab.segments.map((s) => `${s.name}.pcap (arp)`),
         frames: selectEvidenceFrames(replies),
         // A stall can explain missing replies, but not extra ones.
         ...(replies.length < step.replies
-          ? { stall: await testbed.stalls.since(startUs, { atOnce: REPLY_TIMEOUT_MS / 2 }) }
+          ? { stall: await testbed.stalls.describeWorstSince(startUs, { minSingleStallMs: REPLY_TIMEOUT_MS / 2 }) }
           : {}),
       };
     },
@@ -67,10 +67,10 @@ async function waitForMasterAddress(testbed: Testbed, vrrp: VrrpInstance, addres
   await waitForSoleMaster(testbed, vrrp);
   const poll = async () => {
     const [master] = getCurrentMasters(testbed, vrrp);
-    const addresses = master === undefined ? [] : await testbed.control(master).addressesHeld();
+    const addresses = master === undefined ? [] : await testbed.getAdmin(master).listAddresses();
     return includesAddress(addresses, address) ? true : undefined;
   };
-  await pollUntil(poll, { within: ADDRESS_TIMEOUT_MS, every: 50, signal: testbed.signal });
+  await pollUntil(poll, { timeoutMs: ADDRESS_TIMEOUT_MS, intervalMs: 50, signal: testbed.signal });
 }
 
 /** Checks the number of replies to an ARP request. */
@@ -78,16 +78,16 @@ export const arpStepHandler: StepHandler<StepOf<'arp'>> = {
   timed: false,
   title: (_lab, { replies, address }) =>
     `${replies === 1 ? 'one interface replies' : `${replies} interfaces reply`} to ARP for ${address}`,
-  promises: (lab, step) => [toCheckExpectation(buildRepliesCheck(lab, step))],
+  declareChecks: (lab, step) => [toCheckExpectation(buildRepliesCheck(lab, step))],
   async run(context, step) {
-    const { bed: testbed } = context;
-    context.wait(`a master to acquire ${step.address}`);
+    const { testbed } = context;
+    context.reportWaiting(`a master to acquire ${step.address}`);
     const instances = testbed.lab.vrrp.filter((v) => v.addresses.some((a) => a.address === step.address));
     await Promise.all([
       testbed.stalls.watch(),
       ...instances.map((vrrp) => waitForMasterAddress(testbed, vrrp, step.address)),
     ]);
-    context.wait(`ARP replies for ${step.address}`);
-    await context.check([buildRepliesCheck(testbed.lab, step)]);
+    context.reportWaiting(`ARP replies for ${step.address}`);
+    await context.runChecks([buildRepliesCheck(testbed.lab, step)]);
   },
 };

@@ -41,7 +41,7 @@ import { formatMs } from '../net/duration.ts';
 export function getFirstHealthCheckBudget({ alpha, health }: Service): Budget | undefined {
   if (!alpha || !health) return undefined;
   const ms = extraWarmupMs(health) + maxServerRecoveryMs(health);
-  return { ms, words: `first health check (alpha) ${formatMs(ms)}` };
+  return { ms, description: `first health check (alpha) ${formatMs(ms)}` };
 }
 
 /**
@@ -51,20 +51,20 @@ export function getFirstHealthCheckBudget({ alpha, health }: Service): Budget | 
 export function getTakeoverBudget({ vrrp, to, resigned, dataPlane }: VrrpFailover): Budget {
   const { priority } = getVrrpMember(vrrp, to.name);
   const backupWait = resigned
-    ? { ms: skewTimeMs(vrrp, priority), words: `resigned: ${describeSkewTime(vrrp, priority)}` }
-    : { ms: masterDownIntervalMs(vrrp, priority), words: describeMasterDownInterval(vrrp, priority) };
-  return addBudgets(dataPlane?.noticed, backupWait);
+    ? { ms: skewTimeMs(vrrp, priority), description: `resigned: ${describeSkewTime(vrrp, priority)}` }
+    : { ms: masterDownIntervalMs(vrrp, priority), description: describeMasterDownInterval(vrrp, priority) };
+  return addBudgets(dataPlane?.detection, backupWait);
 }
 
 /** Adds two consecutive budgets, the first of which is optional. */
 export function addBudgets(first: Budget | undefined, second: Budget): Budget {
-  return first ? { ms: first.ms + second.ms, words: `${first.words} + ${second.words}` } : second;
+  return first ? { ms: first.ms + second.ms, description: `${first.description} + ${second.description}` } : second;
 }
 
 /** Returns how long routers may keep sending to a failed director. */
 export function getWithdrawalBudget(routeWithdrawal: Withdrawal): Budget {
   return addBudgets(
-    routeWithdrawal.dataPlane?.noticed ?? getSlowestBudget(routeWithdrawal.quorum, getQuorumLossBudget),
+    routeWithdrawal.dataPlane?.detection ?? getSlowestBudget(routeWithdrawal.quorum, getQuorumLossBudget),
     getRouteRemovalBudget(routeWithdrawal),
   );
 }
@@ -80,14 +80,14 @@ function getSlowestBudget(
 /** Returns how long a director may take to detect that all its real servers are unreachable. */
 function getQuorumLossBudget(health: HealthCheck): Budget {
   const removal = getSilentServerBudget(health);
-  return { ms: removal.ms, words: `quorum lost: ${removal.words}` };
+  return { ms: removal.ms, description: `quorum lost: ${removal.description}` };
 }
 
 /** Returns how long a director may take to detect that its real servers are reachable again. */
 function getQuorumRecoveryBudget(health: HealthCheck): Budget {
   return {
     ms: maxRecoveryAfterPartitionMs(health),
-    words: `quorum gained: health check ${formatMs(maxRecoveryAfterPartitionMs(health))}`,
+    description: `quorum gained: health check ${formatMs(maxRecoveryAfterPartitionMs(health))}`,
   };
 }
 
@@ -99,47 +99,49 @@ export function minFailureDetectionMs(lab: Lab, service: Service): number {
   return Math.min(
     ...getServiceVrrpInstances(lab, service).flatMap((v) => v.members.map((m) => masterDownIntervalMs(v, m.priority))),
     ...(domain
-      ? [getNeighbourTimeoutBudget(domain).ms, ...(domain.bfd ? [domain.bfd.misses * domain.bfd.every] : [])]
+      ? [getNeighbourTimeoutBudget(domain).ms, ...(domain.bfd ? [domain.bfd.misses * domain.bfd.intervalMs] : [])]
       : []),
   );
 }
 
-function getRouteRemovalBudget({ domain, notified, seenByBfd: detectedByBfd }: Withdrawal): Budget {
+function getRouteRemovalBudget({ domain, notified, detectedByBfd }: Withdrawal): Budget {
   const { bfd } = domain;
   const propagation = getPropagationBudget(domain);
   if (notified) return propagation;
   if (bfd && detectedByBfd)
-    return addBudgets({ ms: bfd.misses * bfd.every, words: `BFD ${bfd.misses} × ${formatMs(bfd.every)}` }, propagation);
+    return addBudgets(
+      { ms: bfd.misses * bfd.intervalMs, description: `BFD ${bfd.misses} × ${formatMs(bfd.intervalMs)}` },
+      propagation,
+    );
   return addBudgets(getNeighbourTimeoutBudget(domain), propagation);
 }
 
 /** Returns how long routers may take to use a recovered director again. */
 export function getRouteRecoveryBudget({ domain, dataPlane, quorum }: Withdrawal): Budget {
   return addBudgets(
-    dataPlane?.returns ?? getSlowestBudget(quorum, getQuorumRecoveryBudget),
+    dataPlane?.recovery ?? getSlowestBudget(quorum, getQuorumRecoveryBudget),
     addBudgets(getAdjacencyBudget(domain), getPropagationBudget(domain)),
   );
 }
 
 /** Returns how long a director waits before becoming master, including the startup delay if keepalived restarts. */
 function getElectionBudget(vrrp: VrrpInstance, priority: number, restarts: boolean): Budget {
-  const masterDown = { ms: masterDownIntervalMs(vrrp, priority), words: describeMasterDownInterval(vrrp, priority) };
-  const { startupDelay: ms } = vrrp;
-  return restarts && ms > 0 ? addBudgets(masterDown, { ms, words: `vrrp_startup_delay ${formatMs(ms)}` }) : masterDown;
+  const masterDown = {
+    ms: masterDownIntervalMs(vrrp, priority),
+    description: describeMasterDownInterval(vrrp, priority),
+  };
+  const { startupDelayMs: ms } = vrrp;
+  return restarts && ms > 0
+    ? addBudgets(masterDown, { ms, description: `vrrp_startup_delay ${formatMs(ms)}` })
+    : masterDown;
 }
 
 /** Returns how long the higher-priority director may take to become master again after it recovers. */
-export function getPreemptionBudget({
-  vrrp,
-  from,
-  starts: restarts,
-  dataPlane,
-  cable: linkUpDetection,
-}: VrrpFailover): Budget {
+export function getPreemptionBudget({ vrrp, from, restarts, dataPlane, linkUpDetection }: VrrpFailover): Budget {
   const elected = getElectionBudget(vrrp, getVrrpMember(vrrp, from.name).priority, restarts);
-  const { preemptDelay: ms } = vrrp;
-  const preempts = ms > 0 ? addBudgets(elected, { ms, words: `preempt_delay ${formatMs(ms)}` }) : elected;
-  return addBudgets(dataPlane?.returns ?? linkUpDetection, preempts);
+  const { preemptDelayMs: ms } = vrrp;
+  const preempts = ms > 0 ? addBudgets(elected, { ms, description: `preempt_delay ${formatMs(ms)}` }) : elected;
+  return addBudgets(dataPlane?.recovery ?? linkUpDetection, preempts);
 }
 
 /**
@@ -154,14 +156,16 @@ const NEIGHBOUR_LIFETIME_MS = 53_000;
  * new MAC address.
  */
 export function getHandoverBudget(lab: Lab, fault: Fault, instances: readonly VrrpInstance[]): Budget {
-  const [slowest] = [...instances].sort((a, b) => b.advert + b.refresh - a.advert - a.refresh);
-  if (!slowest) return { ms: 0, words: 'recovery should not interrupt traffic' };
-  const advert = { ms: slowest.advert, words: `advert interval ${formatMs(slowest.advert)}` };
-  if (!faultDefinitions[fault.kind].returnsUnaware(fault, lab)) return advert;
-  const refreshed = instances.every((v) => v.refresh > 0)
-    ? { ms: slowest.refresh, words: `garp_master_refresh ${formatMs(slowest.refresh)}` }
+  const [slowest] = [...instances].sort(
+    (a, b) => b.advertIntervalMs + b.garpRefreshMs - a.advertIntervalMs - a.garpRefreshMs,
+  );
+  if (!slowest) return { ms: 0, description: 'recovery should not interrupt traffic' };
+  const advert = { ms: slowest.advertIntervalMs, description: `advert interval ${formatMs(slowest.advertIntervalMs)}` };
+  if (!faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab)) return advert;
+  const refreshed = instances.every((v) => v.garpRefreshMs > 0)
+    ? { ms: slowest.garpRefreshMs, words: `garp_master_refresh ${formatMs(slowest.garpRefreshMs)}` }
     : { ms: NEIGHBOUR_LIFETIME_MS, words: `neighbour entry lifetime ${formatMs(NEIGHBOUR_LIFETIME_MS)}` };
-  return { ms: advert.ms + refreshed.ms, words: `${advert.words} + ${refreshed.words}` };
+  return { ms: advert.ms + refreshed.ms, description: `${advert.description} + ${refreshed.words}` };
 }
 
 /** Returns how long an instance that the fault left without a master may take to elect one. */
@@ -173,7 +177,7 @@ function getReelectionBudget(lab: Lab, service: Service, fault: Fault): Budget |
       getPreferredMasters(v).map(({ priority }) => getElectionBudget(v, priority, restartsKeepalived(lab, fault, v))),
     )
     .sort((a, b) => b.ms - a.ms);
-  return budget && { ...budget, words: `master election: ${budget.words}` };
+  return budget && { ...budget, description: `master election: ${budget.description}` };
 }
 
 /**
@@ -188,7 +192,7 @@ export function getServiceRecoveryBudget(lab: Lab, service: Service, fault: Faul
   const routes = needsAdjacency ? addBudgets(getAdjacencyBudget(domain), getPropagationBudget(domain)) : undefined;
   const healthRecovery = health && {
     ms: maxRecoveryAfterPartitionMs(health),
-    words: `real server recovery ${formatMs(maxRecoveryAfterPartitionMs(health))}`,
+    description: `real server recovery ${formatMs(maxRecoveryAfterPartitionMs(health))}`,
   };
   const budgets = [getReelectionBudget(lab, service, fault), healthRecovery, routes].flatMap((budget) => budget ?? []);
   return budgets.length === 0 ? undefined : budgets.reduce((sum: Budget, next) => addBudgets(sum, next));
@@ -204,20 +208,23 @@ const GARP_DELAY_MS = 5000;
 export function extendForAnnouncementRace(budget: Budget, yielding: string): Budget {
   return {
     ms: budget.ms + GARP_DELAY_MS,
-    words: `${budget.words} + garp_master_delay ${formatMs(GARP_DELAY_MS)}, because ${yielding} announced the addresses after the new master did`,
+    description: `${budget.description} + garp_master_delay ${formatMs(GARP_DELAY_MS)}, because ${yielding} announced the addresses after the new master did`,
   };
 }
 
 /** Returns how long a split brain takes to develop after a partition, or to resolve after it heals. */
 export function getSplitBrainBudget(vrrp: VrrpInstance): Budget {
   const lowestPriority = Math.min(...vrrp.members.map((m) => m.priority));
-  return { ms: masterDownIntervalMs(vrrp, lowestPriority), words: describeMasterDownInterval(vrrp, lowestPriority) };
+  return {
+    ms: masterDownIntervalMs(vrrp, lowestPriority),
+    description: describeMasterDownInterval(vrrp, lowestPriority),
+  };
 }
 
 /** Returns a zero-loss budget if neither the fault nor its recovery may lose a request. */
 export function getLosslessBudget({ kind }: Fault): Budget | undefined {
-  const description = faultDefinitions[kind].spares;
-  return description === undefined ? undefined : { ms: 0, words: description, lossless: true };
+  const description = faultDefinitions[kind].losslessReason;
+  return description === undefined ? undefined : { ms: 0, description, lossless: true };
 }
 
 /**
@@ -241,7 +248,7 @@ export function getOutageBudget(
     .filter((m) => serviceInstances.includes(m.vrrp))
     .map((m) => (initialCheck ? addBudgets(getTakeoverBudget(m), initialCheck) : getTakeoverBudget(m)));
   const [slowest] = [...takeovers, ...withdrawals].sort((a, b) => b.ms - a.ms);
-  const isRealServer = service.reals.some((r) => r.node === fault.node);
+  const isRealServer = service.realServers.some((r) => r.node === fault.node);
   if (slowest && isRealServer && !leavesServerUnaffected(service, fault)) {
     // The director is also a real server, so both failures must be detected.
     const removal = getServerOutageBudget(lab, service, fault);
@@ -254,10 +261,10 @@ export function getOutageBudget(
   if (
     isBackup &&
     findMasterlessInstances(lab, fault).length === 0 &&
-    faultDefinitions[fault.kind].sparesBackup &&
+    faultDefinitions[fault.kind].isHarmlessOnBackup &&
     lab.vrrp.some((v) => v.members.some((m) => m.node === fault.node))
   )
-    return { ms: 0, words: 'a backup carries no traffic' };
+    return { ms: 0, description: 'a backup carries no traffic' };
   return undefined;
 }
 
@@ -265,7 +272,7 @@ export function getOutageBudget(
  * Returns how long health checks may take to remove the affected real server, or undefined if they will not remove it.
  */
 export function getServerRemovalBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
-  const isAffected = service.reals.some((r) => r.node === fault.node) && !leavesServerUnaffected(service, fault);
+  const isAffected = service.realServers.some((r) => r.node === fault.node) && !leavesServerUnaffected(service, fault);
   const budget = isAffected ? getFailureDetectionBudget(lab, service, fault) : undefined;
   return budget && budget.ms > 0 ? budget : undefined;
 }
@@ -277,10 +284,10 @@ function getServerOutageBudget(lab: Lab, service: Service, fault: Fault): Budget
 }
 
 function getFailureDetectionBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
-  const serving = faultDefinitions[fault.kind].serving(fault);
+  const serving = faultDefinitions[fault.kind].serverEffect(fault);
   // Whether the test client is among those affected is random.
   if (serving === 'keeps' && dropsClientsWhenDrained(service)) return undefined;
-  if (serving === 'keeps') return { ms: 0, words: 'a drained server keeps its connections' };
+  if (serving === 'keeps') return { ms: 0, description: 'a drained server keeps its connections' };
   const { health } = service;
   if (!health || (fault.program !== undefined && fault.program !== getServiceApp(service).program)) return undefined;
   // The health check targets a different program, which keeps running.
@@ -303,20 +310,24 @@ function getFailureDetectionBudget(lab: Lab, service: Service, fault: Fault): Bu
  */
 export function getUdpFlowBudget(lab: Lab, service: Service, fault: Fault, budget: Budget): Budget {
   const { health, protocol } = service;
-  const serverIsRemoved = health !== undefined && service.reals.some((r) => r.node === fault.node) && budget.ms > 0;
+  const serverIsRemoved =
+    health !== undefined && service.realServers.some((r) => r.node === fault.node) && budget.ms > 0;
   if (protocol !== 'udp' || !serverIsRemoved) return budget;
   const balancers = getDirectors(lab);
-  if (balancers.every((d) => getDriver(d).movesFlows(d)) && !health.inhibit) return budget;
+  if (balancers.every((d) => getDriver(d).reschedulesFlows(d)) && !health.inhibit) return budget;
   if (health.inhibit)
-    return { ms: Number.POSITIVE_INFINITY, words: 'with inhibit, the server stays in the table and keeps its flows' };
+    return {
+      ms: Number.POSITIVE_INFINITY,
+      description: 'with inhibit, the server stays in the table and keeps its flows',
+    };
   const expiryMs = Math.max(
     ...balancers.map((d) => {
-      const timeoutMs = lab.timeouts?.udp ?? getDriver(d).timeouts.udp * 1000;
-      return timeoutMs + getDriver(d).forgetsLate(timeoutMs);
+      const timeoutMs = lab.timeouts?.udpMs ?? getDriver(d).defaultTimeouts.udp * 1000;
+      return timeoutMs + getDriver(d).maxExpiryDelayMs(timeoutMs);
     }),
   );
   return {
     ms: budget.ms + expiryMs,
-    words: `${budget.words} + connection entry expiry ${formatMs(expiryMs)} (expire_nodest_conn is 0)`,
+    description: `${budget.description} + connection entry expiry ${formatMs(expiryMs)} (expire_nodest_conn is 0)`,
   };
 }

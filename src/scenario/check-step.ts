@@ -6,10 +6,10 @@ import type { StepHandler, StepOf } from './step.ts';
 export const checkStepHandler: StepHandler<StepOf<'check'>> = {
   timed: true,
   title: (lab, { expect }) => describeExpectation(lab, expect),
-  promises: (lab, { expect }) => [toCheckExpectation(buildExpectationCheck(lab, expect, ''))],
+  declareChecks: (lab, { expect }) => [toCheckExpectation(buildExpectationCheck(lab, expect, ''))],
   async run(context, { expect }) {
-    const { lab } = context.bed;
-    context.wait(describeExpectation(lab, expect));
-    await context.check([buildExpectationCheck(lab, expect, context.slug)]);
+    const { lab } = context.testbed;
+    context.reportWaiting(describeExpectation(lab, expect));
+    await context.runChecks([buildExpectationCheck(lab, expect, context.slug)]);
   },
 };

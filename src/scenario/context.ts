@@ -22,7 +22,7 @@ export interface StepOptions {
   /** Used in evidence file names. */
   readonly slug: string;
   /** Time allowed for restarted nodes to boot. */
-  readonly bootDeadline: number;
+  readonly bootTimeoutMs: number;
   /** Whether the step has time limits, so that a stall can explain a failure. */
   readonly timed: boolean;
 }
@@ -32,42 +32,42 @@ const STARVED_FRACTION = 0.05;
 
 /** Gives a step access to the testbed and collects its results. */
 export class StepContext {
-  readonly bed: Testbed;
+  readonly testbed: Testbed;
   readonly emit: EventSink;
   readonly title: string;
   readonly slug: string;
-  readonly bootDeadline: number;
+  readonly bootTimeoutMs: number;
   readonly results: CheckResult[];
   readonly timed: boolean;
-  #began: number;
+  #startUs: number;
 
   constructor(testbed: Testbed, emit: EventSink, step: StepOptions, results: CheckResult[]) {
-    this.bed = testbed;
+    this.testbed = testbed;
     this.emit = emit;
     this.title = step.title;
     this.slug = step.slug;
-    this.bootDeadline = step.bootDeadline;
+    this.bootTimeoutMs = step.bootTimeoutMs;
     this.timed = step.timed;
     this.results = results;
-    this.#began = testbed.wire.newest;
-    this.#forget();
+    this.#startUs = testbed.capture.latestTimeUs;
+    this.#discardOldPackets();
   }
 
-  wait(text: string): void {
-    this.emit({ type: 'wait', lab: this.bed.running.name, text });
+  reportWaiting(text: string): void {
+    this.emit({ type: 'wait', lab: this.testbed.running.name, text });
   }
 
-  fault(text: string, timeUs: number): void {
-    this.emit({ type: 'fault', lab: this.bed.running.name, text, timeUs });
+  reportFault(text: string, timeUs: number): void {
+    this.emit({ type: 'fault', lab: this.testbed.running.name, text, timeUs });
   }
 
-  faultOver(text: string, timeUs: number): void {
-    this.emit({ type: 'fault', lab: this.bed.running.name, text, timeUs, healed: true });
+  reportRecovery(text: string, timeUs: number): void {
+    this.emit({ type: 'fault', lab: this.testbed.running.name, text, timeUs, healed: true });
   }
 
-  add(result: CheckResult): void {
+  addResult(result: CheckResult): void {
     this.results.push(result);
-    this.emit({ type: 'check', lab: this.bed.running.name, result });
+    this.emit({ type: 'check', lab: this.testbed.running.name, result });
   }
 
   /**
@@ -76,55 +76,54 @@ export class StepContext {
    * @param findStall Describes the stall that explains a failure. By default, timed steps use the check's
    * `stallCriteria`.
    */
-  async check(
+  async runChecks(
     specs: readonly CheckSpec[],
-    findStall = async (spec: CheckSpec) => (this.timed ? this.stall(spec.excusable) : undefined),
+    findStall = async (spec: CheckSpec) => (this.timed ? this.findStall(spec.stallCriteria) : undefined),
   ): Promise<void> {
-    const lab = this.bed.running.name;
-    for (const { id, subject, within: timeoutMs } of specs)
-      this.emit({ type: 'checking', lab, id, subject, timeoutMs });
-    const running = specs.map((spec) => ({ spec, result: runCheck(spec, this.bed, this.title) }));
+    const lab = this.testbed.running.name;
+    for (const { id, subject, timeoutMs } of specs) this.emit({ type: 'checking', lab, id, subject, timeoutMs });
+    const running = specs.map((spec) => ({ spec, result: runCheck(spec, this.testbed, this.title) }));
     for (const { result } of running) result.catch(() => undefined); // each is awaited below
     for (const { spec, result } of running) {
       const initial = await result;
       const stall = initial.verdict === 'failed' ? await findStall(spec) : undefined;
-      if (stall === undefined) this.add(initial);
-      else this.add((await this.#lasting(spec, initial)) ?? markInconclusive(initial, stall));
+      if (stall === undefined) this.addResult(initial);
+      else this.addResult((await this.#confirmFailure(spec, initial)) ?? markInconclusive(initial, stall));
     }
   }
 
   /** Reruns a failed check and returns the failure if it lasts longer than any stall in this step. */
-  async #lasting(spec: CheckSpec, initial: CheckResult): Promise<CheckResult | undefined> {
-    if (!spec.lasting) return undefined;
-    const repeated = await runCheck(spec, this.bed, this.title);
-    if (repeated.verdict !== 'failed' || repeated.ms < spec.within) return undefined;
-    return (await this.stall({ least: spec.within })) === undefined
+  async #confirmFailure(spec: CheckSpec, initial: CheckResult): Promise<CheckResult | undefined> {
+    if (!spec.reflectsCurrentState) return undefined;
+    const repeated = await runCheck(spec, this.testbed, this.title);
+    if (repeated.verdict !== 'failed' || repeated.ms < spec.timeoutMs) return undefined;
+    return (await this.findStall({ minTotalMs: spec.timeoutMs })) === undefined
       ? { ...repeated, ms: initial.ms + repeated.ms }
       : undefined;
   }
 
   /** Starts the next repetition of a repeated step. */
-  again(): void {
-    this.#began = this.bed.wire.newest;
-    this.#forget();
+  beginRepetition(): void {
+    this.#startUs = this.testbed.capture.latestTimeUs;
+    this.#discardOldPackets();
   }
 
   /** Discards packets that this step does not need. Otherwise long scenarios slow to a crawl on slow machines. */
-  #forget(): void {
-    const { lab, wire: capture } = this.bed;
-    capture.forget(this.#began - 1000 * Math.max(PACKET_HISTORY_MS, advertLookbackMs(lab)));
+  #discardOldPackets(): void {
+    const { lab, capture } = this.testbed;
+    capture.discardBefore(this.#startUs - 1000 * Math.max(PACKET_HISTORY_MS, advertLookbackMs(lab)));
   }
 
   /**
    * Describes a stalled node or CPU-starved director since this step or repetition began (or since `sinceUs`, if
    * later). Undefined if nothing meets the criteria.
    */
-  async stall({ from: sinceUs = 0, ...thresholds }: StallCriteria = {}): Promise<string | undefined> {
-    const startUs = Math.max(this.#began, sinceUs);
-    const { least: minTotalMs = STALL_MS, atOnce: minSingleStallMs = 0 } = thresholds;
+  async findStall({ sinceUs = 0, ...thresholds }: StallCriteria = {}): Promise<string | undefined> {
+    const startUs = Math.max(this.#startUs, sinceUs);
+    const { minTotalMs = STALL_MS, minSingleStallMs = 0 } = thresholds;
     return (
-      (await this.bed.stalls.since(startUs, thresholds)) ??
-      detectStarvedKeepalived(this.bed, startUs, Math.max(minTotalMs, minSingleStallMs))
+      (await this.testbed.stalls.describeWorstSince(startUs, thresholds)) ??
+      detectStarvedKeepalived(this.testbed, startUs, Math.max(minTotalMs, minSingleStallMs))
     );
   }
 
@@ -134,15 +133,15 @@ export class StepContext {
    * If the service has not recovered, the stall is not the cause. The exception is a check script that keeps timing out
    * on a starved node.
    */
-  async upset(service: Service, startUs: number): Promise<string | undefined> {
-    const slowScript = await this.#slowScript(service);
+  async findDisruptiveStall(service: Service, startUs: number): Promise<string | undefined> {
+    const slowScript = await this.#findSlowScript(service);
     if (slowScript !== undefined) return slowScript;
-    const stall = await this.stall({ from: startUs });
+    const stall = await this.findStall({ sinceUs: startUs });
     if (stall === undefined) return undefined;
-    const change = await this.#changeOf(service, startUs);
-    if (change === undefined && !(await this.stall({ from: startUs, atOnce: REQUEST_TIMEOUT_MS / 2 })))
+    const change = await this.#describeServiceChange(service, startUs);
+    if (change === undefined && !(await this.findStall({ sinceUs: startUs, minSingleStallMs: REQUEST_TIMEOUT_MS / 2 })))
       return undefined;
-    if (!(await isServiceHealthy(this.bed, service))) return undefined;
+    if (!(await isServiceHealthy(this.testbed, service))) return undefined;
     return change === undefined ? stall : `${change}; ${stall}`;
   }
 
@@ -150,32 +149,32 @@ export class StepContext {
    * Describes a check script that times out while nodes are starved. Considers the entire step, because a removed
    * server stays out until the script runs again.
    */
-  async #slowScript(service: Service): Promise<string | undefined> {
-    const { bed: testbed } = this;
+  async #findSlowScript(service: Service): Promise<string | undefined> {
+    const { testbed } = this;
     if (service.health?.probe.kind !== 'misc' && service.health?.probe.kind !== 'custom') return undefined;
-    const elapsedMs = (testbed.wire.newest - this.#began) / 1000;
-    const stall = await this.stall({ least: Math.max(STALL_MS, STARVED_FRACTION * elapsedMs) });
+    const elapsedMs = (testbed.capture.latestTimeUs - this.#startUs) / 1000;
+    const stall = await this.findStall({ minTotalMs: Math.max(STALL_MS, STARVED_FRACTION * elapsedMs) });
     if (stall === undefined) return undefined;
     for (const { name } of getDirectors(testbed.lab)) {
-      const description = findScriptTimeoutMessage(await testbed.linesSince(name, 0), service);
+      const description = findScriptTimeoutMessage(await testbed.readLogLinesSince(name, 0), service);
       if (description !== undefined) return `${name}: ${description}; ${stall}`;
     }
     return undefined;
   }
 
   /** Describes any election, real server removal or lost neighbour since `startUs`. */
-  async #changeOf(service: Service, startUs: number): Promise<string | undefined> {
-    const { lab, wire: capture } = this.bed;
-    const packets = capture.since(startUs);
+  async #describeServiceChange(service: Service, startUs: number): Promise<string | undefined> {
+    const { lab, capture } = this.testbed;
+    const packets = capture.packetsSince(startUs);
     const mastersByInstance = getServiceVrrpInstances(lab, service).map((vrrp) =>
       findAdvertSenders(lab, vrrp, packets).map((s) => s.node.name),
     );
     const masters = mastersByInstance.find((names) => names.length > 1);
     if (masters) return `${masters.join(' and ')} were master`;
-    const serverAddresses = service.health ? service.reals.map((r) => r.address) : [];
+    const serverAddresses = service.health ? service.realServers.map((r) => r.address) : [];
     const domain = findRoutingDomain(lab, service.name);
     for (const name of [...getDirectors(lab).map((d) => d.name), ...(domain?.routers ?? [])]) {
-      const lines = await this.bed.linesSince(name, startUs);
+      const lines = await this.testbed.readLogLinesSince(name, startUs);
       const description =
         findServerRemovalMessage(lines, serverAddresses) ?? (domain && findNeighbourDownMessage(lines));
       if (description !== undefined) return `${name}: ${description}`;
@@ -190,7 +189,7 @@ export class StepContext {
     actual: string,
     details: Partial<Pick<CheckResult, 'evidence' | 'metrics' | 'ms' | 'stalled'>> = {},
   ): void {
-    this.add({
+    this.addResult({
       id,
       subject,
       step: this.title,
@@ -209,7 +208,10 @@ export class StepContext {
    * throws an ObservationError, the remaining checks are reported as inconclusive and the error is returned.
    * @throws Error if a result is undeclared or missing, which is a bug.
    */
-  async part(declared: readonly CheckExpectation[], work: () => Promise<void>): Promise<ObservationError | undefined> {
+  async runDeclared(
+    declared: readonly CheckExpectation[],
+    work: () => Promise<void>,
+  ): Promise<ObservationError | undefined> {
     const firstIndex = this.results.length;
     let observationError: ObservationError | undefined;
     try {

@@ -19,7 +19,12 @@ import type { StepHandler, StepOf } from './step.ts';
 
 /** A placeholder traffic source for checks that are only listed, never run. */
 export const rejectTraffic = () => Promise.reject(new Error('cannot send traffic while listing checks'));
-const NO_TRAFFIC: TrafficSender = { toEvery: rejectTraffic, again: rejectTraffic, more: rejectTraffic, from: 0 };
+const NO_TRAFFIC: TrafficSender = {
+  sendToAllServers: rejectTraffic,
+  sendAgain: rejectTraffic,
+  sendMore: rejectTraffic,
+  startUs: 0,
+};
 
 function declareContractChecks(lab: Lab, name: string): readonly CheckExpectation[] {
   const service = getService(lab, name);
@@ -33,18 +38,18 @@ function declareContractChecks(lab: Lab, name: string): readonly CheckExpectatio
 
 /** Verifies from captured traffic that a service behaves as its forwarding mode requires. */
 async function runContractStep(context: StepContext, name: string): Promise<void> {
-  const { bed: testbed } = context;
+  const { testbed } = context;
   const service = getService(testbed.lab, name);
   // Concurrent checks share one stall lookup, triggered by the first failure.
   const createStallFinder = () => {
-    const startUs = testbed.wire.newest;
+    const startUs = testbed.capture.latestTimeUs;
     let cached: Promise<string | undefined> | undefined;
     return () => {
-      cached ??= context.upset(service, startUs);
+      cached ??= context.findDisruptiveStall(service, startUs);
       return cached;
     };
   };
-  context.wait('a master to be elected and the tables to match the lab file');
+  context.reportWaiting('a master to be elected and the tables to match the lab file');
   const domain = findRoutingDomain(testbed.lab, service.name);
   const settled = Promise.all([
     ...getServiceVrrpInstances(testbed.lab, service).map((vrrp) => waitForSoleMaster(testbed, vrrp)),
@@ -59,33 +64,33 @@ async function runContractStep(context: StepContext, name: string): Promise<void
   ]);
   await Promise.all([
     testbed.stalls.watch(), // a stalled node makes others retransmit
-    tablesReady.then(() => context.check(buildStaticChecks(testbed.lab, service), createStallFinder())),
+    tablesReady.then(() => context.runChecks(buildStaticChecks(testbed.lab, service), createStallFinder())),
     settled,
   ]);
-  context.wait('ARP and neighbour discovery replies');
-  await context.check(buildNeighbourChecks(testbed.lab, service));
-  context.wait('traffic');
-  const trafficStartUs = testbed.wire.newest;
+  context.reportWaiting('ARP and neighbour discovery replies');
+  await context.runChecks(buildNeighbourChecks(testbed.lab, service));
+  context.reportWaiting('traffic');
+  const trafficStartUs = testbed.capture.latestTimeUs;
   // These need unmodified tables, so they run first. Reaching every server may temporarily remove some.
   const isolatedChecks = buildIsolatedChecks(testbed.lab, service);
   if (isolatedChecks.length > 0) await waitForServiceResponse(testbed, service);
-  for (const check of isolatedChecks) await context.check([check], createStallFinder());
+  for (const check of isolatedChecks) await context.runChecks([check], createStallFinder());
   const sender: TrafficSender = {
-    toEvery: async () => {
+    sendToAllServers: async () => {
       // While a stalled director rejoins its routers, connections move between directors and are reset.
       if (domain) await waitForRoutes(testbed, domain);
       return sendToEveryServer(testbed, service, context.slug);
     },
-    again: () => sendBatch(testbed, service, `${context.slug}-again`),
-    more: (count) => sendBatch(testbed, service, `${context.slug}-more`, { count }),
-    from: trafficStartUs,
+    sendAgain: () => sendBatch(testbed, service, `${context.slug}-again`),
+    sendMore: (count) => sendBatch(testbed, service, `${context.slug}-more`, { count }),
+    startUs: trafficStartUs,
   };
-  await context.check(buildTrafficChecks(testbed.lab, service, sender), createStallFinder());
+  await context.runChecks(buildTrafficChecks(testbed.lab, service, sender), createStallFinder());
 }
 
 export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
   timed: false,
   title: (_lab, { service }) => `${service} forwards traffic correctly`,
-  promises: (lab, { service }) => declareContractChecks(lab, service),
+  declareChecks: (lab, { service }) => declareContractChecks(lab, service),
   run: (context, { service }) => runContractStep(context, service),
 };

@@ -52,7 +52,7 @@ function buildCheckWhileCut(lab: Lab, step: CutStep): CheckSpec {
   const service = getService(lab, step.service);
   const condition = `with ${describeLinks(step)} cut`;
   const rerouteMs = maxRerouteMs(lab, step);
-  return step.answers
+  return step.expectsResponse
     ? buildAvailableCheck(service, 'cut.responds', condition, rerouteMs)
     : buildUnavailableCheck(service, condition, rerouteMs);
 }
@@ -71,20 +71,22 @@ function buildCheckAfterRestore(lab: Lab, step: CutStep): CheckSpec {
  * it recovers.
  */
 async function runCutStep(context: StepContext, step: CutStep): Promise<void> {
-  const { bed: testbed } = context;
+  const { testbed } = context;
   const cuts = step.links.map((link) => createCutFault(step.node, link));
   let timeUs = 0;
   for (const cut of cuts) timeUs = await injectFault(testbed, cut);
-  context.fault(`${describeLinks(step)} cut`, timeUs);
-  context.wait(step.answers ? 'the bond to stop using the cut link' : 'the service to stop responding');
+  context.reportFault(`${describeLinks(step)} cut`, timeUs);
+  context.reportWaiting(
+    step.expectsResponse ? 'the bond to stop using the cut link' : 'the service to stop responding',
+  );
   try {
-    await context.check([buildCheckWhileCut(testbed.lab, step)]);
+    await context.runChecks([buildCheckWhileCut(testbed.lab, step)]);
   } finally {
-    for (const cut of cuts) timeUs = await healFault(testbed, cut, context.bootDeadline);
-    context.faultOver(`${describeLinks(step)} restored`, timeUs);
+    for (const cut of cuts) timeUs = await healFault(testbed, cut, context.bootTimeoutMs);
+    context.reportRecovery(`${describeLinks(step)} restored`, timeUs);
   }
-  context.wait('the service to respond');
-  await context.check([buildCheckAfterRestore(testbed.lab, step)]);
+  context.reportWaiting('the service to respond');
+  await context.runChecks([buildCheckAfterRestore(testbed.lab, step)]);
 }
 
 /**
@@ -99,15 +101,15 @@ function buildRecoveryCheck(service: Service, node: LabNode, links: readonly str
   const baseCheck = buildAvailableCheck(service, 'cut.restored', condition, REJOIN_MS);
   return {
     ...baseCheck,
-    promise: `${baseCheck.promise}${bonds.length > 0 ? `, and all members of ${bonds.map((b) => b.name).join(', ')} are active` : ''}`,
-    look: async (testbed) => {
+    expected: `${baseCheck.expected}${bonds.length > 0 ? `, and all members of ${bonds.map((b) => b.name).join(', ')} are active` : ''}`,
+    observe: async (testbed) => {
       const degraded: string[] = [];
       for (const bond of bonds) if (!(await isBondComplete(testbed, node, bond))) degraded.push(bond.name);
-      const observation = await baseCheck.look(testbed);
+      const observation = await baseCheck.observe(testbed);
       return {
         ...observation,
         ok: observation.ok && degraded.length === 0,
-        seen: `${observation.seen}${degraded.map((b) => `, ${b} still has inactive members`).join('')}`,
+        actual: `${observation.actual}${degraded.map((b) => `, ${b} still has inactive members`).join('')}`,
       };
     },
   };
@@ -128,7 +130,7 @@ async function isBondComplete(testbed: Testbed, node: LabNode, bond: Bond): Prom
 }
 
 function usesKernelDevices(lab: Lab, node: LabNode): boolean {
-  return node.driver === undefined || getDriver(node).stack(lab, node).devices;
+  return node.driver === undefined || getDriver(node).getKernelScope(lab, node).devices;
 }
 
 /** Returns the bond at the other end of the links, or the bond itself if there is none. */
@@ -151,13 +153,13 @@ function buildAvailableCheck(service: Service, id: string, condition: string, bu
   return {
     id,
     subject: service.name,
-    promise: `${condition}, all ${REQUEST_COUNT} connections succeed within ${formatMs(budgetMs)}, margin ${formatMs(MARGIN_MS)}`,
-    within: budgetMs + MARGIN_MS,
-    every: 50,
-    lasting: true,
-    look: async (testbed) => {
-      const { ok: successCount, words: description } = await probeService(testbed, service);
-      return { ok: successCount === REQUEST_COUNT, seen: description };
+    expected: `${condition}, all ${REQUEST_COUNT} connections succeed within ${formatMs(budgetMs)}, margin ${formatMs(MARGIN_MS)}`,
+    timeoutMs: budgetMs + MARGIN_MS,
+    intervalMs: 50,
+    reflectsCurrentState: true,
+    observe: async (testbed) => {
+      const { successCount, description } = await probeService(testbed, service);
+      return { ok: successCount === REQUEST_COUNT, actual: description };
     },
   };
 }
@@ -168,25 +170,28 @@ function buildUnavailableCheck(service: Service, condition: string, rerouteMs: n
   return {
     id: 'cut.unreachable',
     subject: service.name,
-    promise: `${condition}, all connections fail, even after ${formatMs(rerouteMs)}`,
-    within: rerouteMs + MARGIN_MS,
-    every: 50,
+    expected: `${condition}, all connections fail, even after ${formatMs(rerouteMs)}`,
+    timeoutMs: rerouteMs + MARGIN_MS,
+    intervalMs: 50,
     // A stall cannot explain a response over a cut link.
-    excusable: { least: Number.POSITIVE_INFINITY },
-    look: async (testbed) => {
+    stallCriteria: { minTotalMs: Number.POSITIVE_INFINITY },
+    observe: async (testbed) => {
       const waitedEnough = performance.now() - startMs >= rerouteMs;
-      const { ok: successCount, words: description } = await probeService(testbed, service);
-      return { ok: waitedEnough && successCount === 0, final: waitedEnough, seen: description };
+      const { successCount, description } = await probeService(testbed, service);
+      return { ok: waitedEnough && successCount === 0, final: waitedEnough, actual: description };
     },
   };
 }
 
-async function probeService(testbed: Testbed, service: Service): Promise<{ ok: number; words: string }> {
-  const requests = await sendRequests(testbed, service, { count: REQUEST_COUNT, timeout: REQUEST_TIMEOUT_MS });
+async function probeService(
+  testbed: Testbed,
+  service: Service,
+): Promise<{ successCount: number; description: string }> {
+  const requests = await sendRequests(testbed, service, { count: REQUEST_COUNT, timeoutMs: REQUEST_TIMEOUT_MS });
   const successful = requests.filter((r) => r.status === 200);
   return {
-    ok: successful.length,
-    words:
+    successCount: successful.length,
+    description:
       successful.length > 0
         ? `${successful.length} of ${requests.length} requests succeeded (${formatTally(successful.map((r) => r.server))})`
         : `0 of ${requests.length} requests succeeded`,
@@ -197,7 +202,7 @@ async function probeService(testbed: Testbed, service: Service): Promise<{ ok: n
 export const cutStepHandler: StepHandler<StepOf<'cut'>> = {
   timed: true,
   title: (_lab, step) =>
-    `${step.service} ${step.answers ? 'stays available' : 'goes down'} when ${step.node} is disconnected from ${step.links.join(' and ')}`,
-  promises: (lab, step) => declareCutChecks(lab, step),
+    `${step.service} ${step.expectsResponse ? 'stays available' : 'goes down'} when ${step.node} is disconnected from ${step.links.join(' and ')}`,
+  declareChecks: (lab, step) => declareCutChecks(lab, step),
   run: (context, step) => runCutStep(context, step),
 };

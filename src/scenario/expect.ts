@@ -40,7 +40,7 @@ export function describeExpectation(lab: Lab, expectation: Expectation): string 
     case 'run':
       return expectation.run.title;
     case 'output':
-      return `the output of \`${expectation.shown.command}\` on ${expectation.shown.node} matches ${expectation.shown.file}`;
+      return `the output of \`${expectation.documentedOutput.command}\` on ${expectation.documentedOutput.node} matches ${expectation.documentedOutput.file}`;
     default:
       return unreachable(expectation);
   }
@@ -50,7 +50,7 @@ export function describeExpectation(lab: Lab, expectation: Expectation): string 
 function describeRequestSources(lab: Lab, expectation: Expectation & { kind: 'responds' }): string {
   if (expectation.from === undefined) return '';
   if (expectation.from !== 'one-port') return ` to ${expectation.from} client addresses`;
-  return ` to datagrams from one port${getRequestPlan(lab, expectation).one ? ' using a single real server' : ''}`;
+  return ` to datagrams from one port${getRequestPlan(lab, expectation).singleServer ? ' using a single real server' : ''}`;
 }
 
 type ServiceExpectation = Expectation & { kind: 'responds' | 'unreachable' };
@@ -62,12 +62,12 @@ type ServiceExpectation = Expectation & { kind: 'responds' | 'unreachable' };
 function getRequestPlan(
   lab: Lab,
   expectation: ServiceExpectation,
-): { from: RequestSources | undefined; count: number; one: boolean } {
+): { from: RequestSources | undefined; count: number; singleServer: boolean } {
   const from = expectation.kind === 'responds' ? expectation.from : undefined;
   return {
     from,
     count: typeof from === 'number' ? from : REQUEST_COUNT,
-    one: from === 'one-port' && !getService(lab, expectation.service).ops,
+    singleServer: from === 'one-port' && !getService(lab, expectation.service).ops,
   };
 }
 
@@ -77,7 +77,7 @@ async function sendPlannedRequests(
 ): Promise<readonly RequestResult[]> {
   const service = getService(testbed.lab, expectation.service);
   const { from, count } = getRequestPlan(testbed.lab, expectation);
-  const options = { count, timeout: REQUEST_TIMEOUT_MS, onePort: from === 'one-port' };
+  const options = { count, timeoutMs: REQUEST_TIMEOUT_MS, onePort: from === 'one-port' };
   if (typeof from !== 'number') return sendRequests(testbed, service, options);
   return withExtraClientAddresses(testbed, service, count, (sources) =>
     sendRequests(testbed, service, { ...options, sources }),
@@ -94,33 +94,33 @@ function getInstanceNames(lab: Lab, expectation: Expectation & { kind: 'master' 
  * Builds a check that polls until the expectation is met, then verifies that it stays met for the required duration.
  */
 export function buildExpectationCheck(lab: Lab, expectation: Expectation, slug: string): CheckSpec {
-  const { id, subject, promise: expected, look, why: diagnose } = createObserver(lab, expectation, slug);
-  const timeoutText = expectation.within > 0 ? ` within ${formatMs(expectation.within)}` : '';
-  const durationText = expectation.lasts > 0 ? `, for ${formatMs(expectation.lasts)}` : '';
+  const { id, subject, expected, look, diagnose } = createObserver(lab, expectation, slug);
+  const timeoutText = expectation.timeoutMs > 0 ? ` within ${formatMs(expectation.timeoutMs)}` : '';
+  const durationText = expectation.durationMs > 0 ? `, for ${formatMs(expectation.durationMs)}` : '';
   return {
     id,
     subject,
-    promise: `${expected}${timeoutText}${durationText}`,
-    within: expectation.within,
-    every: expectation.every,
-    lasting: expectation.within > 0,
-    ...(diagnose ? { why: diagnose } : {}),
-    look: async (testbed) => {
+    expected: `${expected}${timeoutText}${durationText}`,
+    timeoutMs: expectation.timeoutMs,
+    intervalMs: expectation.intervalMs,
+    reflectsCurrentState: expectation.timeoutMs > 0,
+    ...(diagnose ? { diagnose } : {}),
+    observe: async (testbed) => {
       const startMs = performance.now();
       let observation = await look(testbed);
       if (!observation.ok) return observation;
-      while (performance.now() - startMs < expectation.lasts) {
-        await delay(expectation.every, undefined, { signal: testbed.signal });
+      while (performance.now() - startMs < expectation.durationMs) {
+        await delay(expectation.intervalMs, undefined, { signal: testbed.signal });
         observation = await look(testbed);
         if (!observation.ok)
-          return { ...observation, final: true, seen: `${observation.seen} (the expectation was met at first)` };
+          return { ...observation, final: true, actual: `${observation.actual} (the expectation was met at first)` };
       }
       return observation;
     },
   };
 }
 
-interface ExpectationObserver extends Pick<CheckSpec, 'id' | 'subject' | 'promise' | 'why'> {
+interface ExpectationObserver extends Pick<CheckSpec, 'id' | 'subject' | 'expected' | 'diagnose'> {
   readonly look: (testbed: Testbed) => Promise<Observation>;
 }
 
@@ -133,13 +133,13 @@ function createObserver(lab: Lab, expectation: Expectation, slug: string): Expec
       return {
         id: 'expect.master',
         subject: instances.map((v) => v.name).join(', '),
-        promise: expected,
-        why: (testbed) => diagnoseElection(testbed, [...new Set(instances.flatMap(getVrrpMemberNames))]),
+        expected,
+        diagnose: (testbed) => diagnoseElection(testbed, [...new Set(instances.flatMap(getVrrpMemberNames))]),
         look: async (testbed) => {
           const observations = await Promise.all(observers.map((observe) => observe(testbed)));
           return {
             ok: observations.every((s) => s.ok),
-            seen: observations.map((s) => s.seen).join('; '),
+            actual: observations.map((s) => s.actual).join('; '),
             evidence: observations.flatMap((s) => s.evidence ?? []),
           };
         },
@@ -150,7 +150,7 @@ function createObserver(lab: Lab, expectation: Expectation, slug: string): Expec
       return {
         id: `expect.${expectation.kind}`,
         subject: expectation.service,
-        promise: expected,
+        expected,
         look: async (testbed) => {
           const requests = await sendPlannedRequests(testbed, expectation);
           const responders = requests.filter((r) => r.status === 200).map((r) => r.server);
@@ -158,7 +158,7 @@ function createObserver(lab: Lab, expectation: Expectation, slug: string): Expec
             expectation.kind === 'responds' &&
             expectation.by.length > 0 &&
             responders.some((s) => !expectation.by.includes(s) && !expectation.by.includes(parseRealServerKey(s).node));
-          const { count, one: singleServer } = getRequestPlan(lab, expectation);
+          const { count, singleServer } = getRequestPlan(lab, expectation);
           const failures = requests.filter((r) => r.status !== 200).map(describeFailedRequest);
           const serverTally = responders.length > 0 ? ` (${formatTally(responders)})` : '';
           const isMet =
@@ -168,7 +168,7 @@ function createObserver(lab: Lab, expectation: Expectation, slug: string): Expec
           const summary = `${responders.length} of ${requests.length} requests succeeded${serverTally}${failures.length > 0 ? `, ${formatTally(failures)}` : ''}`;
           return {
             ok: isMet,
-            seen: isMet ? summary : [summary, ...describeZeroWeightServers(lab, expectation)].join('; '),
+            actual: isMet ? summary : [summary, ...describeZeroWeightServers(lab, expectation)].join('; '),
           };
         },
       };
@@ -177,7 +177,7 @@ function createObserver(lab: Lab, expectation: Expectation, slug: string): Expec
       return {
         id: 'expect.weight',
         subject: expectation.service,
-        promise: expected,
+        expected,
         look: async (testbed) => {
           const weights = await readServerWeights(
             testbed,
@@ -187,7 +187,7 @@ function createObserver(lab: Lab, expectation: Expectation, slug: string): Expec
           );
           return {
             ok: weights.length > 0 && weights.every((w) => w.weight === expectation.weight),
-            seen: weights.map((w) => `${w.director}: weight ${w.weight}`).join(', '),
+            actual: weights.map((w) => `${w.director}: weight ${w.weight}`).join(', '),
           };
         },
       };
@@ -195,7 +195,7 @@ function createObserver(lab: Lab, expectation: Expectation, slug: string): Expec
     case 'run':
       return createCommandObserver(expectation.run, slug);
     case 'output':
-      return createOutputObserver(expectation.shown, expected, slug);
+      return createOutputObserver(expectation.documentedOutput, expected, slug);
     default:
       return unreachable(expectation);
   }
@@ -205,7 +205,7 @@ function createObserver(lab: Lab, expectation: Expectation, slug: string): Expec
 function describeZeroWeightServers(lab: Lab, expectation: ServiceExpectation): readonly string[] {
   if (expectation.kind === 'unreachable') return [];
   return getService(lab, expectation.service)
-    .reals.filter(
+    .realServers.filter(
       (r) => r.weight === 0 && (expectation.by.includes(r.node) || expectation.by.includes(getRealServerName(r))),
     )
     .map(
@@ -222,24 +222,24 @@ function describeFailedRequest({ status, ms }: RequestResult): string {
 /** Checks that a command's exit code and output are as expected. */
 function createCommandObserver(run: RunCommand, slug: string): ExpectationObserver {
   const expected = [
-    `exit code ${run.exits}`,
-    ...(run.prints === undefined ? [] : [`output that matches /${run.prints}/`]),
+    `exit code ${run.exitCode}`,
+    ...(run.outputPattern === undefined ? [] : [`output that matches /${run.outputPattern}/`]),
   ];
   return {
     id: 'run',
     subject: run.node,
-    promise: `\`${run.command}\` on ${run.node} returns ${expected.join(' and ')}`,
+    expected: `\`${run.command}\` on ${run.node} returns ${expected.join(' and ')}`,
     look: async (testbed) => {
       const { code, stdout, stderr } = await testbed.tryRun(run.node, userShellCommand(run.command));
       const output = `${stdout}${stderr}`;
       const file = testbed.evidence.write(`${slug}.txt`, output);
       // Redact before shortening, which could cut a secret in two.
       const oneLine = testbed.evidence.redactor.redact(output).trim().replaceAll('\n', ' / ');
-      const outputMatch = run.prints === undefined ? ok(true) : matchWithTimeout(run.prints, output);
-      if (!outputMatch.ok) return { ok: false, final: true, seen: outputMatch.error, evidence: [file] };
+      const outputMatch = run.outputPattern === undefined ? ok(true) : matchWithTimeout(run.outputPattern, output);
+      if (!outputMatch.ok) return { ok: false, final: true, actual: outputMatch.error, evidence: [file] };
       return {
-        ok: code === run.exits && outputMatch.value,
-        seen: `exit code ${code}${oneLine === '' ? '' : `: ${oneLine.length > MAX_OUTPUT_CHARS ? `${oneLine.slice(0, MAX_OUTPUT_CHARS)}...` : oneLine}`}`,
+        ok: code === run.exitCode && outputMatch.value,
+        actual: `exit code ${code}${oneLine === '' ? '' : `: ${oneLine.length > MAX_OUTPUT_CHARS ? `${oneLine.slice(0, MAX_OUTPUT_CHARS)}...` : oneLine}`}`,
         evidence: [file],
       };
     },
@@ -255,15 +255,15 @@ function createOutputObserver(
   return {
     id: 'expect.output',
     subject: node,
-    promise: expected,
+    expected,
     look: async (testbed) => {
       const { code, stdout, stderr } = await testbed.tryRun(node, userShellCommand(command));
-      const { same: matches, words: summary, diff } = diffOutputLines(lines, normalizeOutputLines(stdout));
+      const { matches, summary, diff } = diffOutputLines(lines, normalizeOutputLines(stdout));
       const evidence = [
         testbed.evidence.write(`${slug}.txt`, `${stdout}${stderr}`),
         testbed.evidence.write(`${slug}.diff`, diff),
       ];
-      return { ok: code === 0 && matches, seen: code === 0 ? summary : `exit code ${code}; ${summary}`, evidence };
+      return { ok: code === 0 && matches, actual: code === 0 ? summary : `exit code ${code}; ${summary}`, evidence };
     },
   };
 }

@@ -37,7 +37,12 @@ export interface FaultRun extends FaultCase {
 }
 
 export function createFaultCase(lab: Lab, step: FaultStep): FaultCase {
-  return { lab, step, service: step.held ?? getService(lab, step.service), moves: predictFailovers(lab, step.fault) };
+  return {
+    lab,
+    step,
+    service: step.addressService ?? getService(lab, step.service),
+    moves: predictFailovers(lab, step.fault),
+  };
 }
 
 /**
@@ -45,7 +50,7 @@ export function createFaultCase(lab: Lab, step: FaultStep): FaultCase {
  * limit.
  */
 export function getFaultBudget({ lab, step, service, moves }: FaultCase): Budget | undefined {
-  if (typeof step.outage === 'number') return { ms: step.outage, words: 'set in the lab file' };
+  if (typeof step.outage === 'number') return { ms: step.outage, description: 'set in the lab file' };
   return getOutageBudget(lab, service, step.fault, moves);
 }
 

@@ -86,7 +86,7 @@ const RECOVERED_STEADY_TIMEOUT_MS = 5000;
 const WATCH_MS = 3000;
 
 /** Used to build checks that are only listed, never run. */
-const PLACEHOLDER_SPAN: ChangeWindow = { at: 0, done: 0 };
+const PLACEHOLDER_SPAN: ChangeWindow = { startUs: 0, endUs: 0 };
 
 /** Lists the checks that a step reports, once per repetition. */
 function declareFaultChecks(lab: Lab, step: FaultStep): readonly CheckExpectation[] {
@@ -103,7 +103,7 @@ function declareInjectionChecks(faultCase: FaultCase): readonly CheckExpectation
     ...faultCase.step.clients.map((client) => declareFaultImpactCheck(faultCase, client)),
     ...[...buildFailoverReplyChecks(faultCase), ...buildFailoverClientsChecks(faultCase)].map(toCheckExpectation),
     ...(shouldWatchTable(faultCase) ? [declareTableStabilityCheck(faultCase, 'fault')] : []),
-    ...(faultCase.step.sticks ? [declareAffinityCheck(faultCase)] : []),
+    ...(faultCase.step.expectsSameServer ? [declareAffinityCheck(faultCase)] : []),
   ];
 }
 
@@ -125,7 +125,7 @@ function buildFailoverClientsChecks({ lab, service, step, moves }: FaultCase): r
   const { node } = step.fault;
   if (step.outage === 'lasts' || moves.length === 0 || !schedulesBySource(service) || getServiceApp(service).oneWay)
     return [];
-  if (service.reals.some((r) => r.node === node)) return [];
+  if (service.realServers.some((r) => r.node === node)) return [];
   // With a persistence mask, all client addresses count as one client.
   if (service.persistence && service.persistence.mask < (getAddressFamily(service.vip) === 4 ? 32 : 128)) return [];
   const count = countAvailableClients(lab, service, clientsToReachAllServers(service));
@@ -133,12 +133,12 @@ function buildFailoverClientsChecks({ lab, service, step, moves }: FaultCase): r
     {
       id: 'failover.clients',
       subject: service.name,
-      promise: `${describeEachClient(count)} gets a response through ${describeSuccessors(moves)}`,
-      within: 0,
-      every: 0,
-      look: async (testbed) => {
+      expected: `${describeEachClient(count)} gets a response through ${describeSuccessors(moves)}`,
+      timeoutMs: 0,
+      intervalMs: 0,
+      observe: async (testbed) => {
         const requests = await sendFromClients(testbed, service, count, 1);
-        return { ok: getRespondingServers(requests).length === count, seen: describeResponses(requests, 'requests') };
+        return { ok: getRespondingServers(requests).length === count, actual: describeResponses(requests, 'requests') };
       },
     },
   ];
@@ -146,10 +146,10 @@ function buildFailoverClientsChecks({ lab, service, step, moves }: FaultCase): r
 
 /** Injects a fault, observes its effect on the service, heals it, and observes the recovery. */
 async function runFaultStep(context: StepContext, step: FaultStep): Promise<void> {
-  const faultCase = createFaultCase(context.bed.lab, step);
+  const faultCase = createFaultCase(context.testbed.lab, step);
   for (let n = 1; n <= step.repeat; n++) {
     const slug = step.repeat > 1 ? `${context.slug}-${n}` : context.slug;
-    await context.part([...declareInjectionChecks(faultCase), ...declareRecoveryChecks(faultCase)], () =>
+    await context.runDeclared([...declareInjectionChecks(faultCase), ...declareRecoveryChecks(faultCase)], () =>
       runOnce({ ...faultCase, context, slug }),
     );
   }
@@ -157,19 +157,19 @@ async function runFaultStep(context: StepContext, step: FaultStep): Promise<void
 
 async function runOnce(run: FaultRun): Promise<void> {
   const { context, step } = run;
-  context.again();
+  context.beginRepetition();
   await prepareForFault(run);
   // Each phase gets new probes, because connections held through the recovery must be opened before it.
-  const observationError = await context.part(declareInjectionChecks(run), async () => {
-    const assignments = step.sticks ? await recordClientAssignments(run) : undefined;
+  const observationError = await context.runDeclared(declareInjectionChecks(run), async () => {
+    const assignments = step.expectsSameServer ? await recordClientAssignments(run) : undefined;
     await withTableWatch(run, 'fault', () =>
       withProbes(run, 'loss', INITIAL_STEADY_TIMEOUT_MS, (probes) => injectAndVerify(run, probes)),
     );
     if (assignments) await evaluateAffinity(run, assignments);
   });
   const isActive =
-    observationError === undefined || (await listActiveFaults(context.bed)).some((f) => f.text === step.fault.text);
-  await context.part(declareRecoveryChecks(run), () => {
+    observationError === undefined || (await listActiveFaults(context.testbed)).some((f) => f.text === step.fault.text);
+  await context.runDeclared(declareRecoveryChecks(run), () => {
     // There is nothing to heal.
     if (observationError && !isActive) throw observationError;
     // Without an outage limit the service may still be down, so do not wait for it.
@@ -180,13 +180,13 @@ async function runOnce(run: FaultRun): Promise<void> {
     );
   });
   // Restore the lab for the next repetition, even after an observation error.
-  await context.bed.changes.undoAll();
+  await context.testbed.changes.undoAll();
 }
 
 /** Runs `work` while watching the affected director's table, if the fault must not disturb it. */
 async function withTableWatch(run: FaultRun, phase: 'fault' | 'heal', work: () => Promise<void>): Promise<void> {
   if (!shouldWatchTable(run)) return work();
-  const watch = await TableWatch.start(run.context.bed, run.step.fault.node);
+  const watch = await TableWatch.start(run.context.testbed, run.step.fault.node);
   try {
     await work();
     await evaluateTableStability(run, phase, watch);
@@ -201,9 +201,9 @@ async function withProbes(
   steadyTimeoutMs: number,
   work: (probes: readonly Probe[]) => Promise<void>,
 ): Promise<void> {
-  const probes = await ProbeGroup.start(context.bed, service, step, `${slug}-${phase}`, steadyTimeoutMs);
+  const probes = await ProbeGroup.start(context.testbed, service, step, `${slug}-${phase}`, steadyTimeoutMs);
   try {
-    await work(probes.each);
+    await work(probes.probes);
   } finally {
     probes.stop();
   }
@@ -220,12 +220,12 @@ function buildInjectionChecks(
   const { fault } = step;
   return [
     moves.flatMap((move) => [
-      buildTakeoverCheck('failover.master', move, injection, getTakeoverBudget(move), { silences: true }),
+      buildTakeoverCheck('failover.master', move, injection, getTakeoverBudget(move), { silencesOldMaster: true }),
       buildAnnouncementCheck(
         'failover.garp',
         move.vrrp,
         getPossibleSuccessors(move),
-        { since: injection.at },
+        { sinceUs: injection.startUs },
         getTakeoverBudget(move),
       ),
     ]),
@@ -241,19 +241,21 @@ function buildInjectionChecks(
 
 async function injectAndVerify(run: FaultRun, probes: readonly Probe[]): Promise<void> {
   const { context, step, moves, slug } = run;
-  const { bed: testbed } = context;
+  const { testbed } = context;
   const { fault } = step;
   if (step.flow === 'survives') await waitForConnectionSync(run);
   // A stall since the preparation may have changed the master, which would make the fault harmless.
   await Promise.all(moves.map(({ vrrp, from }) => waitForSoleMaster(testbed, vrrp, from.name)));
-  if (faultDefinitions[fault.kind].node(fault) !== 'runs') testbed.stalls.leave(fault.node);
+  if (faultDefinitions[fault.kind].nodeEffect(fault) !== 'runs') testbed.stalls.unwatch(fault.node);
   const injection = await measureChangeWindow(testbed, injectFault(testbed, fault));
-  const { at: startUs } = injection;
-  context.fault(faultDefinitions[fault.kind].words(fault)[0], startUs);
+  const { startUs } = injection;
+  context.reportFault(faultDefinitions[fault.kind].describe(fault)[0], startUs);
   const budget = getFaultBudget(run);
   if (moves[0])
-    context.wait(`${describeSuccessors([moves[0]])} to take over (up to ${formatMs(getTakeoverBudget(moves[0]).ms)})`);
-  for (const checks of buildInjectionChecks(run, slug, injection)) await context.check(checks);
+    context.reportWaiting(
+      `${describeSuccessors([moves[0]])} to take over (up to ${formatMs(getTakeoverBudget(moves[0]).ms)})`,
+    );
+  for (const checks of buildInjectionChecks(run, slug, injection)) await context.runChecks(checks);
   if (step.outage === 'lasts') {
     await Promise.all(probes.map((probe) => verifyServiceDown(run, probe, startUs)));
     return;
@@ -261,28 +263,26 @@ async function injectAndVerify(run: FaultRun, probes: readonly Probe[]): Promise
   const removal = getServerRemovalBudget(run.lab, run.service, fault);
   if (removal) await waitForServerRemoval(testbed, run.service, fault.node, removal.ms + SCHEDULING_MARGIN_MS);
   // Requests sent before the change is complete prove nothing.
-  const settledUs = Math.max(startUs, testbed.wire.newest);
+  const settledUs = Math.max(startUs, testbed.capture.latestTimeUs);
   const observeProbe = async (probe: Probe) => {
     // If there may be no outage to wait for, observe for a fixed time.
-    if (budget === undefined || budget.ms === 0) await probe.watched(startUs + WATCH_MS * 1000, testbed.signal);
+    if (budget === undefined || budget.ms === 0)
+      await probe.waitForSampleAfter(startUs + WATCH_MS * 1000, testbed.signal);
     const waitForHeld = step.flow !== undefined || step.flows > 1;
-    return {
-      probe,
-      outage: await observeOutage(context, probe, { since: startUs, settled: settledUs, budget, held: waitForHeld }),
-    };
+    return { probe, outage: await observeOutage(context, probe, { sinceUs: startUs, settledUs, budget, waitForHeld }) };
   };
-  if (budget && budget.ms > 0) context.wait(`the service to recover (up to ${formatMs(budget.ms)})`);
+  if (budget && budget.ms > 0) context.reportWaiting(`the service to recover (up to ${formatMs(budget.ms)})`);
   for (const { probe, outage } of await Promise.all(probes.map(observeProbe))) {
-    if (budget) await evaluateOutage(run, { half: 'fault', outage, budget, probe, since: startUs });
+    if (budget) await evaluateOutage(run, { phase: 'fault', outage, budget, probe, sinceUs: startUs });
     else await reportFaultImpact(run, outage, probe);
   }
-  await context.check(buildFailoverReplyChecks(run, startUs));
-  await context.check(buildFailoverClientsChecks(run));
+  await context.runChecks(buildFailoverReplyChecks(run, startUs));
+  await context.runChecks(buildFailoverClientsChecks(run));
 }
 
 /** Reverses a failover: the original master takes over from its successor. */
-function toFailback({ vrrp, from, to, or: alternatives }: VrrpFailover): Parameters<typeof buildTakeoverCheck>[1] {
-  return { vrrp, to: from, from: to, also: alternatives };
+function toFailback({ vrrp, from, to, alternatives }: VrrpFailover): Parameters<typeof buildTakeoverCheck>[1] {
+  return { vrrp, to: from, from: to, otherRivals: alternatives };
 }
 
 /** Describes which director takes over. */
@@ -303,14 +303,14 @@ function describeSuccessors(moves: readonly VrrpFailover[]): string {
  * detected late. There is no minimum if keepalived kept running (its delay may have started earlier), for the address
  * owner, or in a sync group.
  */
-function minPreemptDelayMs({ vrrp, from, starts: restarts }: VrrpFailover): number {
+function minPreemptDelayMs({ vrrp, from, restarts }: VrrpFailover): number {
   const waits = restarts && vrrp.sync === undefined && getVrrpMember(vrrp, from.name).priority !== VRRP_OWNER_PRIORITY;
-  return waits ? Math.max(vrrp.preemptDelay - SCHEDULING_MARGIN_MS, 0) : 0;
+  return waits ? Math.max(vrrp.preemptDelayMs - SCHEDULING_MARGIN_MS, 0) : 0;
 }
 
 /** Returns the failovers that are reversed when the fault is healed. */
 function getFailbacks({ moves }: FaultCase): readonly VrrpFailover[] {
-  return moves.filter((m) => m.returns);
+  return moves.filter((m) => m.failsBack);
 }
 
 /**
@@ -320,7 +320,7 @@ export function buildRecoveryChecks(
   faultCase: FaultCase,
   slug: string,
   recovery: ChangeWindow,
-  announcedSinceUs = recovery.at,
+  announcedSinceUs = recovery.startUs,
 ): readonly (readonly CheckSpec[])[] {
   const { lab, step, service, moves } = faultCase;
   const tables = moves.length > 0 ? buildTableChecks(lab, service, tableRecoveryTimeoutMs(service)) : [];
@@ -328,11 +328,11 @@ export function buildRecoveryChecks(
     [
       ...getFailbacks(faultCase).flatMap((move) => [
         buildTakeoverCheck('return.master', toFailback(move), recovery, getPreemptionBudget(move), {
-          notBefore: minPreemptDelayMs(move),
+          minDelayMs: minPreemptDelayMs(move),
         }),
-        ...buildFailbackAnnouncementChecks(lab, step, move, { since: announcedSinceUs, from: recovery.at }),
+        ...buildFailbackAnnouncementChecks(lab, step, move, { sinceUs: announcedSinceUs, originUs: recovery.startUs }),
       ]),
-      ...moves.filter((m) => !m.returns).map((move) => buildNoPreemptionCheck('return.nopreempt', move, recovery)),
+      ...moves.filter((m) => !m.failsBack).map((move) => buildNoPreemptionCheck('return.nopreempt', move, recovery)),
       // Once a partition heals, only the higher-priority director remains master.
       ...findSplitBrainInstances(lab, step.fault).map((vrrp) =>
         buildMastersCheck(lab, vrrp, [vrrp.members[0]?.node ?? ''], slug),
@@ -356,7 +356,7 @@ function getRecoveryBudget(faultCase: FaultCase): Budget {
   const { node, kind } = faultCase.step.fault;
   // A director that received no adverts may have become a second master, and now yields.
   const possiblySplit =
-    hasOutageLimit(faultCase) || !faultDefinitions[kind].returnsUnaware(faultCase.step.fault, faultCase.lab)
+    hasOutageLimit(faultCase) || !faultDefinitions[kind].maySkipGarpOnRecovery(faultCase.step.fault, faultCase.lab)
       ? []
       : serviceInstances;
   const changingInstances = [
@@ -376,39 +376,38 @@ function getRecoveryBudget(faultCase: FaultCase): Budget {
 
 async function healAndVerify(run: FaultRun, probes: readonly Probe[]): Promise<void> {
   const { context, step, slug } = run;
-  const { bed: testbed } = context;
-  const healStartUs = testbed.wire.newest;
-  context.wait(`recovery: ${faultDefinitions[step.fault.kind].words(step.fault)[1]}`);
+  const { testbed } = context;
+  const healStartUs = testbed.capture.latestTimeUs;
+  context.reportWaiting(`recovery: ${faultDefinitions[step.fault.kind].describe(step.fault)[1]}`);
   const failbacks = getFailbacks(run);
-  const healSpan = await measureChangeWindow(testbed, healFault(testbed, step.fault, context.bootDeadline));
+  const healSpan = await measureChangeWindow(testbed, healFault(testbed, step.fault, context.bootTimeoutMs));
   const vrrpReadyUs =
     (await waitForKeepalivedStartup(testbed, [...new Set(failbacks.map((move) => move.from.name))])) ?? 0;
-  const healed = { at: Math.max(healSpan.at, vrrpReadyUs), done: Math.max(healSpan.done, vrrpReadyUs) };
-  const readyUs = healed.at;
+  const healed = { startUs: Math.max(healSpan.startUs, vrrpReadyUs), endUs: Math.max(healSpan.endUs, vrrpReadyUs) };
+  const readyUs = healed.startUs;
   await testbed.stalls.watch();
-  context.faultOver(faultDefinitions[step.fault.kind].words(step.fault)[1], readyUs);
-  if (failbacks.length > 0) context.wait(`${failbacks[0]?.from.name} to preempt`);
+  context.reportRecovery(faultDefinitions[step.fault.kind].describe(step.fault)[1], readyUs);
+  if (failbacks.length > 0) context.reportWaiting(`${failbacks[0]?.from.name} to preempt`);
   // A restarted node may become master and announce its addresses before it is reported ready.
-  const announcedSinceUs = faultDefinitions[step.fault.kind].node(step.fault) === 'ends' ? healStartUs : readyUs;
-  for (const checks of buildRecoveryChecks(run, slug, healed, announcedSinceUs)) await context.check(checks);
+  const announcedSinceUs = faultDefinitions[step.fault.kind].nodeEffect(step.fault) === 'ends' ? healStartUs : readyUs;
+  for (const checks of buildRecoveryChecks(run, slug, healed, announcedSinceUs)) await context.runChecks(checks);
   const takeoverUs = Math.max(readyUs, ...failbacks.map((move) => firstAdvertTimeUs(testbed, move, readyUs)));
   // If the outage has no limit, losses up to the end of healing are attributed to the fault.
-  const sinceUs = hasOutageLimit(run) ? healStartUs : Math.max(takeoverUs, healed.done);
-  const settledUs = Math.max(takeoverUs, testbed.wire.newest);
+  const sinceUs = hasOutageLimit(run) ? healStartUs : Math.max(takeoverUs, healed.endUs);
+  const settledUs = Math.max(takeoverUs, testbed.capture.latestTimeUs);
   const baseBudget = getRecoveryBudget(run);
   const observeProbe = async (probe: Probe) => ({
     probe,
     outage: await observeOutage(context, probe, {
-      since: sinceUs,
-      settled: settledUs,
+      sinceUs,
+      settledUs,
       budget: baseBudget,
-      held: step.flows > 1,
+      waitForHeld: step.flows > 1,
     }),
   });
   const outages = await Promise.all(probes.map(observeProbe));
   const budget = adjustRecoveryBudget(run, baseBudget, await testbed.packetsSince(announcedSinceUs));
-  for (const { probe, outage } of outages)
-    await evaluateOutage(run, { half: 'heal', outage, budget, probe, since: sinceUs });
+  for (const { probe, outage } of outages) await evaluateOutage(run, { phase: 'heal', outage, budget, probe, sinceUs });
 }
 
 /** Extends the recovery budget if the capture shows an announcement race, which is only known afterwards. */
@@ -427,15 +426,15 @@ function buildFailbackAnnouncementChecks(
   move: VrrpFailover,
   timeWindow: AnnouncementWindow,
 ): readonly CheckSpec[] {
-  const { ms, words: description } = getPreemptionBudget(move);
-  const { refresh: garpRefreshMs } = move.vrrp;
-  if (!faultDefinitions[step.fault.kind].returnsUnaware(step.fault, lab))
-    return [buildAnnouncementCheck('return.garp', move.vrrp, [move.from], timeWindow, { ms, words: description })];
+  const { ms, description } = getPreemptionBudget(move);
+  const { garpRefreshMs } = move.vrrp;
+  if (!faultDefinitions[step.fault.kind].maySkipGarpOnRecovery(step.fault, lab))
+    return [buildAnnouncementCheck('return.garp', move.vrrp, [move.from], timeWindow, { ms, description })];
   return garpRefreshMs > 0
     ? [
         buildAnnouncementCheck('return.garp', move.vrrp, [move.from], timeWindow, {
           ms: ms + garpRefreshMs,
-          words: `${description} + refresh`,
+          description: `${description} + refresh`,
         }),
       ]
     : [];
@@ -447,8 +446,10 @@ function getRemainingDirectors({ domain, from }: Withdrawal): readonly string[] 
 }
 
 function firstAdvertTimeUs(testbed: Testbed, { vrrp, from }: VrrpFailover, sinceUs: number): number {
-  const advert = testbed.wire.since(sinceUs).find((p) => isAdvertForInstance(vrrp, p) && isAdvertSentBy(vrrp, from, p));
-  return advert?.at ?? sinceUs;
+  const advert = testbed.capture
+    .packetsSince(sinceUs)
+    .find((p) => isAdvertForInstance(vrrp, p) && isAdvertSentBy(vrrp, from, p));
+  return advert?.timeUs ?? sinceUs;
 }
 
 /** Checks which directors are masters after a partition begins or ends. */
@@ -456,13 +457,13 @@ function buildMastersCheck(lab: Lab, vrrp: VrrpInstance, nodes: readonly string[
   const timeoutMs = getSplitBrainBudget(vrrp).ms + SCHEDULING_MARGIN_MS;
   return buildExpectationCheck(
     lab,
-    { kind: 'master', nodes, instance: vrrp.name, within: timeoutMs, every: 20, lasts: 0 },
+    { kind: 'master', nodes, instance: vrrp.name, timeoutMs, intervalMs: 20, durationMs: 0 },
     slug,
   );
 }
 
 function describeFaultStep(step: FaultStep, moves: readonly VrrpFailover[]): string {
-  const [faultDescription] = faultDefinitions[step.fault.kind].words(step.fault);
+  const [faultDescription] = faultDefinitions[step.fault.kind].describe(step.fault);
   const repeatSuffix = step.repeat > 1 ? ` (${step.repeat} runs)` : '';
   if (step.outage === 'lasts')
     return `${step.service} goes down when ${faultDescription}, then recovers${repeatSuffix}`;
@@ -475,6 +476,6 @@ function describeFaultStep(step: FaultStep, moves: readonly VrrpFailover[]): str
 export const faultStepHandler: StepHandler<StepOf<'fault'>> = {
   timed: true,
   title: (lab, step) => describeFaultStep(step, predictFailovers(lab, step.fault)),
-  promises: (lab, step) => declareFaultChecks(lab, step),
+  declareChecks: (lab, step) => declareFaultChecks(lab, step),
   run: (context, step) => runFaultStep(context, step),
 };

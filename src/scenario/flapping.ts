@@ -27,7 +27,7 @@ const MAX_POLL_GAP_MS = 1000;
 
 /** A table at one point in time: the saved lines of each service. */
 export interface TableSnapshot {
-  readonly at: number;
+  readonly timeUs: number;
   readonly services: ReadonlyMap<string, string>;
 }
 
@@ -38,7 +38,7 @@ export function parseTableSnapshots(lines: readonly string[]): readonly TableSna
   let timeUs = 0;
   for (const line of lines) {
     if (line === MARKER) {
-      if (services) tables.push({ at: timeUs, services });
+      if (services) tables.push({ timeUs, services });
       services = undefined;
     } else if (!services) {
       services = new Map();
@@ -54,8 +54,8 @@ export function parseTableSnapshots(lines: readonly string[]): readonly TableSna
 /** How a service changed across snapshots, and how long it spent in an unexpected intermediate state. */
 export interface ServiceHistory {
   readonly service: string;
-  readonly end: 'same' | 'changed' | 'new' | 'gone';
-  readonly flapped: number;
+  readonly outcome: 'same' | 'changed' | 'new' | 'gone';
+  readonly flappedMs: number;
 }
 
 /**
@@ -82,7 +82,7 @@ export function buildServiceHistories(tables: readonly TableSnapshot[], endUs: n
   const serviceNames = [...new Set(tables.flatMap((t) => [...t.services.keys()]))].sort();
   return serviceNames.map((service) => {
     const [before, after] = [first.services.get(service), last.services.get(service)];
-    let outcome: ServiceHistory['end'] = 'changed';
+    let outcome: ServiceHistory['outcome'] = 'changed';
     if (before === after) outcome = 'same';
     else if (before === undefined) outcome = 'new';
     else if (after === undefined) outcome = 'gone';
@@ -90,9 +90,9 @@ export function buildServiceHistories(tables: readonly TableSnapshot[], endUs: n
       const current = t.services.get(service);
       return current === before || current === after || isPartiallyApplied(current, before, after)
         ? 0
-        : ((tables[i + 1]?.at ?? endUs) - t.at) / 1000;
+        : ((tables[i + 1]?.timeUs ?? endUs) - t.timeUs) / 1000;
     });
-    return { service, end: outcome, flapped: flapDurationsMs.reduce((sum, ms) => sum + ms, 0) };
+    return { service, outcome, flappedMs: flapDurationsMs.reduce((sum, ms) => sum + ms, 0) };
   });
 }
 
@@ -100,25 +100,25 @@ export function buildServiceHistories(tables: readonly TableSnapshot[], endUs: n
 export class TableWatch {
   /** The text of keepalived.conf at the start. */
   readonly conf: string;
-  readonly #run: ExecStream;
+  readonly #stream: ExecStream;
   readonly #lines: string[] = [];
   /** Timestamps from `performance.now()`. */
-  #changed = performance.now();
-  #looked = performance.now();
-  #gap = 0;
+  #lastChangeMs = performance.now();
+  #lastPollMs = performance.now();
+  #maxGapMs = 0;
 
   private constructor(stream: ExecStream, conf: string) {
-    this.#run = stream;
+    this.#stream = stream;
     this.conf = conf;
     forEachLine(stream.stdout, (line) => {
       const [, gap] = POLL_REPORT_PATTERN.exec(line) ?? [];
-      this.#looked = performance.now();
+      this.#lastPollMs = performance.now();
       if (gap !== undefined) {
-        this.#gap = Math.max(this.#gap, Number(gap));
+        this.#maxGapMs = Math.max(this.#maxGapMs, Number(gap));
         return;
       }
       this.#lines.push(line);
-      this.#changed = this.#looked;
+      this.#lastChangeMs = this.#lastPollMs;
     });
     stream.stderr.resume();
   }
@@ -126,10 +126,10 @@ export class TableWatch {
   /** Starts watching and waits for the first snapshot. Returns silently on timeout; the check reports the problem. */
   static async start(testbed: Testbed, director: string): Promise<TableWatch> {
     const conf = await readKeepalivedConf(testbed, director);
-    const save = scriptCommand('watch-table', MARKER, ...testbed.control(director).save);
+    const save = scriptCommand('watch-table', MARKER, ...testbed.getAdmin(director).saveCommand);
     const watch = new TableWatch(await testbed.spawn(director, save), conf);
     const poll = () => (watch.#lines.includes(MARKER) ? true : undefined);
-    await pollUntil(poll, { within: FIRST_SNAPSHOT_TIMEOUT_MS, every: 5, signal: testbed.signal });
+    await pollUntil(poll, { timeoutMs: FIRST_SNAPSHOT_TIMEOUT_MS, intervalMs: 5, signal: testbed.signal });
     return watch;
   }
 
@@ -140,16 +140,16 @@ export class TableWatch {
 
   /** Whether the table has been unchanged for `SETTLED_MS`. */
   get isSettled(): boolean {
-    return this.#looked - this.#changed > SETTLED_MS;
+    return this.#lastPollMs - this.#lastChangeMs > SETTLED_MS;
   }
 
   /** The longest gap between two polls. */
-  get gap(): number {
-    return Math.max(this.#gap, performance.now() - this.#looked);
+  get maxGapMs(): number {
+    return Math.max(this.#maxGapMs, performance.now() - this.#lastPollMs);
   }
 
   stop(): void {
-    this.#run.stdin.end();
+    this.#stream.stdin.end();
   }
 }
 
@@ -159,7 +159,7 @@ function readKeepalivedConf(testbed: Testbed, director: string): Promise<string>
 
 /** Returns whether the fault must leave the director's services undisturbed. */
 export function shouldWatchTable({ step }: FaultCase): boolean {
-  return faultDefinitions[step.fault.kind].spares !== undefined;
+  return faultDefinitions[step.fault.kind].losslessReason !== undefined;
 }
 
 export function declareTableStabilityCheck({ step }: FaultCase, phase: 'fault' | 'heal'): CheckExpectation {
@@ -174,7 +174,7 @@ export function declareTableStabilityCheck({ step }: FaultCase, phase: 'fault' |
 /** Stops the watch and reports whether the director's table stayed stable. */
 export async function evaluateTableStability(run: FaultRun, phase: 'fault' | 'heal', watch: TableWatch): Promise<void> {
   const { context, slug, step, service } = run;
-  const { bed: testbed } = context;
+  const { testbed } = context;
   const { node } = step.fault;
   const hasUnchangedConfig = createUnchangedServiceFilter(
     getNode(testbed.lab, node),
@@ -182,30 +182,30 @@ export async function evaluateTableStability(run: FaultRun, phase: 'fault' | 'he
     await readKeepalivedConf(testbed, node),
   );
   const findUnexpectedChanges = (histories: readonly ServiceHistory[]) =>
-    histories.filter((c) => c.end !== 'same' && hasUnchangedConfig(c.service));
+    histories.filter((c) => c.outcome !== 'same' && hasUnchangedConfig(c.service));
   // A server that was briefly removed may not be back yet.
   const pollRestored = () =>
     watch.isSettled && findUnexpectedChanges(buildServiceHistories(parseTableSnapshots(watch.lines), 0)).length === 0
       ? true
       : undefined;
-  await pollUntil(pollRestored, { within: tableRecoveryTimeoutMs(service), every: 20, signal: testbed.signal });
-  const endUs = await testbed.now();
-  const { lines, gap: maxGapMs } = watch;
+  await pollUntil(pollRestored, { timeoutMs: tableRecoveryTimeoutMs(service), intervalMs: 20, signal: testbed.signal });
+  const endUs = await testbed.nowUs();
+  const { lines, maxGapMs } = watch;
   watch.stop();
   const tables = parseTableSnapshots(lines);
   const histories = buildServiceHistories(tables, endUs);
   const file = testbed.evidence.write(`table-${slug}-${phase}.txt`, lines.map((line) => `${line}\n`).join(''));
   const summary = (['same', 'changed', 'new', 'gone'] as const).flatMap((outcome) => {
-    const names = histories.filter((c) => c.end === outcome).map((c) => c.service);
+    const names = histories.filter((c) => c.outcome === outcome).map((c) => c.service);
     return names.length === 0 ? [] : [`${outcome}: ${names.join(', ')}`];
   });
   const problems = [
-    ...histories.filter((c) => c.flapped > 0).map((c) => `${c.service} flapped for ${formatMs(c.flapped)}`),
+    ...histories.filter((c) => c.flappedMs > 0).map((c) => `${c.service} flapped for ${formatMs(c.flappedMs)}`),
     ...findUnexpectedChanges(histories).map((c) => `${c.service} changed although its configuration did not`),
   ];
   // A stall only explains this if it had an effect, such as a health check removing a real server.
   let stall: string | undefined;
-  if (problems.length > 0) stall = await context.upset(service, tables[0]?.at ?? 0);
+  if (problems.length > 0) stall = await context.findDisruptiveStall(service, tables[0]?.timeUs ?? 0);
   else if (maxGapMs > MAX_POLL_GAP_MS)
     stall = `${node} was stalled: its table was not polled for ${formatMs(maxGapMs)}`;
   const verdict = problems.length === 0 && histories.length > 0 ? 'passed' : 'failed';

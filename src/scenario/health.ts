@@ -25,31 +25,31 @@ function buildHealthChecks(lab: Lab, step: HealthStep, slug: string) {
   const service = getService(lab, step.service);
   const health = requireDefined(service.health, `health check of ${service.name}`);
   const realServer = requireDefined(
-    service.reals.find((r) => r.node === step.stop),
+    service.realServers.find((r) => r.node === step.stop),
     `real server ${step.stop}`,
   );
-  const { every: intervalMs, retry, pause: retryDelayMs, inhibit } = health;
+  const { intervalMs, retry, retryDelayMs, inhibit } = health;
   const [removalMs, recovery] = [maxServerRemovalMs(health), getServerRecoveryBudget(health)];
   const margin = `margin ${formatMs(SCHEDULING_MARGIN_MS)}`;
   const isRestored = (weight: Weight) => weight === realServer.weight;
   return {
     ready: buildWeightCheck(service, realServer, slug, {
       id: 'health.removed',
-      promise: `${realServer.node} has weight ${realServer.weight} before it is stopped`,
-      budget: removalMs + recovery.ms,
-      holds: isRestored,
+      expected: `${realServer.node} has weight ${realServer.weight} before it is stopped`,
+      budgetMs: removalMs + recovery.ms,
+      matches: isRestored,
     }),
     removed: buildWeightCheck(service, realServer, slug, {
       id: 'health.removed',
-      promise: `${realServer.node} ${inhibit ? 'has weight 0 (inhibit)' : 'is removed from the table'} within ${formatMs(removalMs)} (interval ${formatMs(intervalMs)} + ${pluralize(retry, 'retry')} × ${formatMs(retryDelayMs)}), ${margin}`,
-      budget: removalMs,
-      holds: (weight) => weight === (inhibit ? 0 : 'none'),
+      expected: `${realServer.node} ${inhibit ? 'has weight 0 (inhibit)' : 'is removed from the table'} within ${formatMs(removalMs)} (interval ${formatMs(intervalMs)} + ${pluralize(retry, 'retry')} × ${formatMs(retryDelayMs)}), ${margin}`,
+      budgetMs: removalMs,
+      matches: (weight) => weight === (inhibit ? 0 : 'none'),
     }),
     returned: buildWeightCheck(service, realServer, slug, {
       id: 'health.restored',
-      promise: `${realServer.node} has weight ${realServer.weight} again within ${formatMs(recovery.ms)} (${recovery.words}), ${margin}`,
-      budget: recovery.ms,
-      holds: isRestored,
+      expected: `${realServer.node} has weight ${realServer.weight} again within ${formatMs(recovery.ms)} (${recovery.description}), ${margin}`,
+      budgetMs: recovery.ms,
+      matches: isRestored,
     }),
   };
 }
@@ -61,33 +61,33 @@ function declareHealthChecks(lab: Lab, step: HealthStep): readonly CheckExpectat
 
 /** Checks that a stopped real server leaves the service within the health check's budget, and comes back. */
 async function runHealthStep(context: StepContext, step: HealthStep): Promise<void> {
-  const { bed: testbed } = context;
+  const { testbed } = context;
   const program = getServiceApp(getService(testbed.lab, step.service)).program;
   if (program === undefined)
     throw new ObservationError(`cannot stop the server of ${step.service}: it is run by a custom script`);
   const { ready, removed, returned } = buildHealthChecks(testbed.lab, step, context.slug);
-  context.wait(`${step.stop} to be in the table`);
+  context.reportWaiting(`${step.stop} to be in the table`);
   const precondition = await runCheck(ready, testbed, context.title);
   if (precondition.verdict !== 'passed') {
-    context.add(precondition);
+    context.addResult(precondition);
     throw new ObservationError(`${step.stop} was not stopped: it was not in the table`);
   }
   const stop = createStopFault(step.stop, program);
   const stoppedUs = await injectFault(testbed, stop);
-  context.fault(`${program} stopped on ${step.stop}`, stoppedUs);
-  context.wait(`the health check to remove ${step.stop}`);
-  await context.check([removed]);
-  const restartedUs = await healFault(testbed, stop, context.bootDeadline);
-  context.faultOver(`${program} started on ${step.stop}`, restartedUs);
-  context.wait(`the health check to restore ${step.stop}`);
-  await context.check([returned]);
+  context.reportFault(`${program} stopped on ${step.stop}`, stoppedUs);
+  context.reportWaiting(`the health check to remove ${step.stop}`);
+  await context.runChecks([removed]);
+  const restartedUs = await healFault(testbed, stop, context.bootTimeoutMs);
+  context.reportRecovery(`${program} started on ${step.stop}`, restartedUs);
+  context.reportWaiting(`the health check to restore ${step.stop}`);
+  await context.runChecks([returned]);
 }
 
 interface WeightExpectation {
   readonly id: string;
-  readonly promise: string;
-  readonly budget: number;
-  readonly holds: (weight: Weight) => boolean;
+  readonly expected: string;
+  readonly budgetMs: number;
+  readonly matches: (weight: Weight) => boolean;
 }
 
 /**
@@ -101,16 +101,16 @@ export function buildWeightCheck(
   rule: WeightExpectation,
 ): CheckSpec {
   const matchedAfterMs = new Map<string, number>();
-  const timeoutMs = rule.budget + SCHEDULING_MARGIN_MS;
+  const timeoutMs = rule.budgetMs + SCHEDULING_MARGIN_MS;
   let startMs: number | undefined;
   return {
     id: rule.id,
     subject: service.name,
-    promise: rule.promise,
-    within: timeoutMs,
-    every: 100,
-    lasting: true,
-    look: async (testbed) => {
+    expected: rule.expected,
+    timeoutMs,
+    intervalMs: 100,
+    reflectsCurrentState: true,
+    observe: async (testbed) => {
       startMs ??= performance.now();
       const weights = await readServerWeights(
         testbed,
@@ -120,19 +120,19 @@ export function buildWeightCheck(
       );
       const elapsedMs = performance.now() - startMs;
       for (const { director, weight } of weights)
-        if (rule.holds(weight) && !matchedAfterMs.has(director)) matchedAfterMs.set(director, elapsedMs);
+        if (rule.matches(weight) && !matchedAfterMs.has(director)) matchedAfterMs.set(director, elapsedMs);
       const descriptions = weights.map(({ director, weight }) => {
         const afterMs = matchedAfterMs.get(director);
         return `${director}: weight ${weight}${afterMs === undefined ? '' : ` after ${formatMs(afterMs)}`}`;
       });
       const evidence = [testbed.evidence.write(`${rule.id}-${slug}.txt`, `${descriptions.join('\n')}\n`)];
-      const ok = weights.length > 0 && weights.every((w) => rule.holds(w.weight));
+      const ok = weights.length > 0 && weights.every((w) => rule.matches(w.weight));
       // A change first observed after the deadline may still have happened in time, between two polls.
       if (ok && [...matchedAfterMs.values()].some((ms) => ms > timeoutMs))
         throw new MissedObservationError(
           `${descriptions.join(', ')}; polling was too slow to confirm the ${formatMs(timeoutMs)} limit`,
         );
-      return { ok, seen: descriptions.join(', '), evidence, figures: Object.fromEntries(matchedAfterMs) };
+      return { ok, actual: descriptions.join(', '), evidence, figures: Object.fromEntries(matchedAfterMs) };
     },
   };
 }
@@ -141,6 +141,6 @@ export function buildWeightCheck(
 export const healthStepHandler: StepHandler<StepOf<'health'>> = {
   timed: true,
   title: (_lab, { service, stop }) => `${service} removes ${stop} when it goes down and restores it when it recovers`,
-  promises: (lab, step) => declareHealthChecks(lab, step),
+  declareChecks: (lab, step) => declareHealthChecks(lab, step),
   run: (context, step) => runHealthStep(context, step),
 };

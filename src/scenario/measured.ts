@@ -7,7 +7,7 @@ interface MetricDefinition {
   readonly figure: string;
   readonly name: string;
   /** The metric that this one is a percentage of. Omitted for durations. */
-  readonly of?: string;
+  readonly denominator?: string;
 }
 
 /** The metrics collected from each run, and the checks that report them. */
@@ -19,12 +19,17 @@ const METRICS: readonly MetricDefinition[] = [
   {
     ids: ['failover.outage', 'fault.outage', 'fault.impact'],
     figure: 'flowsBroken',
-    of: 'flows',
+    denominator: 'flows',
     name: 'held connections broken',
   },
   { ids: ['return.master'], figure: 'firstAdvertMs', name: 'first advert on failback' },
   { ids: ['return.outage', 'heal.outage'], figure: 'outageMs', name: 'outage on recovery' },
-  { ids: ['return.outage', 'heal.outage'], figure: 'flowsBroken', of: 'flows', name: 'held broken on recovery' },
+  {
+    ids: ['return.outage', 'heal.outage'],
+    figure: 'flowsBroken',
+    denominator: 'flows',
+    name: 'held broken on recovery',
+  },
 ];
 /** One metric across all runs. */
 export interface MetricDistribution {
@@ -44,7 +49,7 @@ export interface OutageStatistics {
 
 /** Computes the distribution of each metric from the results of repeated runs. */
 export function summarizeOutages(results: readonly CheckResult[]): OutageStatistics {
-  const measured = METRICS.flatMap(({ ids, figure, of: denominator, name }): MetricDistribution[] => {
+  const measured = METRICS.flatMap(({ ids, figure, denominator, name }): MetricDistribution[] => {
     const values = collectMetric(results, ids, figure);
     const totals = denominator === undefined ? undefined : collectMetric(results, ids, denominator);
     const summary = computeDistribution(totals ? values.map((v, i) => (100 * v) / (totals[i] ?? 1)) : values);
@@ -58,7 +63,7 @@ export function summarizeOutages(results: readonly CheckResult[]): OutageStatist
   return {
     measured,
     budgetMs: collectMetric(results, ['failover.outage', 'fault.outage'], 'budgetMs')[0],
-    uncertaintyMs: Probe.everyMs + Math.max(0, ...lagsMs),
+    uncertaintyMs: Probe.defaultIntervalMs + Math.max(0, ...lagsMs),
   };
 }
 

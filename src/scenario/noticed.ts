@@ -10,13 +10,13 @@ const HELD_CONNECTION_TIMEOUT_MS = 6000;
 
 interface OutageWaitOptions {
   /** When the fault was injected or healed. */
-  readonly since: number;
+  readonly sinceUs: number;
   /** When all of its effects were complete. */
-  readonly settled: number;
+  readonly settledUs: number;
   /** The allowed outage. If undefined, do not wait for recovery. */
   readonly budget: Budget | undefined;
   /** Whether to also wait for the held connections. */
-  readonly held: boolean;
+  readonly waitForHeld: boolean;
 }
 
 /**
@@ -25,19 +25,19 @@ interface OutageWaitOptions {
  * after both the recovery and `settledUs`.
  */
 export async function observeOutage(
-  context: Pick<StepContext, 'stall'> & { readonly bed: Pick<Testbed, 'signal'> },
-  probe: Pick<Probe, 'samples' | 'steady' | 'heldReported'>,
-  { since: sinceUs, settled: settledUs, budget, held: waitForHeld }: OutageWaitOptions,
+  context: Pick<StepContext, 'findStall'> & { readonly testbed: Pick<Testbed, 'signal'> },
+  probe: Pick<Probe, 'samples' | 'waitUntilSteady' | 'waitForHeldResults'>,
+  { sinceUs, settledUs, budget, waitForHeld }: OutageWaitOptions,
 ): Promise<Outage> {
-  const { signal } = context.bed;
+  const { signal } = context.testbed;
   if (budget) {
-    const waitForRecovery = () => probe.steady(settledUs, maxOutageObservationMs(budget), signal);
+    const waitForRecovery = () => probe.waitUntilSteady(settledUs, maxOutageObservationMs(budget), signal);
     // A stall can restart the recovery, so allow the full time once more.
-    if (!(await waitForRecovery()) && (await context.stall()) !== undefined) await waitForRecovery();
+    if (!(await waitForRecovery()) && (await context.findStall()) !== undefined) await waitForRecovery();
   }
   const outage = measureOutage(probe.samples, sinceUs, settledUs);
   if (!waitForHeld) return outage;
-  const recoveredUs = Math.max(outage.recoveredAt ?? sinceUs, settledUs);
-  await probe.heldReported(recoveredUs, HELD_CONNECTION_TIMEOUT_MS, signal);
+  const recoveredUs = Math.max(outage.recoveredAtUs ?? sinceUs, settledUs);
+  await probe.waitForHeldResults(recoveredUs, HELD_CONNECTION_TIMEOUT_MS, signal);
   return { ...outage, flows: measureHeldConnections(probe.samples, sinceUs, recoveredUs) };
 }

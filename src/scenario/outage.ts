@@ -29,17 +29,17 @@ export interface Outage {
    * From the start of the first lost connection to the start of the first success after the last loss. 0 if nothing was
    * lost.
    */
-  readonly outage: number;
-  readonly firstLossAfter: number | undefined;
-  readonly recoveryAfter: number | undefined;
+  readonly durationMs: number;
+  readonly firstLossAfterMs: number | undefined;
+  readonly recoveryAfterMs: number | undefined;
   /** Wall clock time. */
-  readonly recoveredAt: number | undefined;
+  readonly recoveredAtUs: number | undefined;
   /** How many times the service failed again after recovering. */
   readonly flaps: number;
   /** True if nothing was lost, or at least `STEADY_SAMPLE_COUNT` connections succeeded after the last loss. */
-  readonly over: boolean;
+  readonly recovered: boolean;
   /** The probe's own worst lag. */
-  readonly worstLag: number;
+  readonly worstLagMs: number;
   readonly flows: HeldConnectionStats;
   /** The result of the stream of datagrams; undefined if there was none. */
   readonly stream: DatagramStreamStats | undefined;
@@ -76,7 +76,7 @@ export interface HeldConnectionStats {
   readonly survived: number;
   readonly broken: number;
   /** When and how the first connection broke. */
-  readonly first: { readonly after: number; readonly why: string } | undefined;
+  readonly firstBreak: { readonly afterMs: number; readonly reason: string } | undefined;
 }
 
 /** The result of a stream of numbered datagrams. */
@@ -84,9 +84,9 @@ export interface DatagramStreamStats {
   readonly sent: number;
   readonly lost: number;
   /** Number of datagrams with more than one response. */
-  readonly again: number;
+  readonly duplicates: number;
   /** The longest time without a response. */
-  readonly gap: number;
+  readonly maxGapMs: number;
 }
 
 const SAMPLE_SCHEMA = z.strictObject({
@@ -134,13 +134,13 @@ export function measureOutage(samples: readonly ProbeSample[], faultUs: number, 
   return {
     attempts: attempts.length,
     lost: lost.length,
-    outage: firstLost && recovery ? (recovery.at - firstLost.at) / 1000 : 0,
-    firstLossAfter: firstLost && msSinceFault(firstLost.at),
-    recoveryAfter: recovery && msSinceFault(recovery.at),
-    recoveredAt: recovery?.at,
+    durationMs: firstLost && recovery ? (recovery.at - firstLost.at) / 1000 : 0,
+    firstLossAfterMs: firstLost && msSinceFault(firstLost.at),
+    recoveryAfterMs: recovery && msSinceFault(recovery.at),
+    recoveredAtUs: recovery?.at,
     flaps,
-    over: !lastLost || recoverySamples.length >= STEADY_SAMPLE_COUNT,
-    worstLag: Math.max(0, ...attempts.map((s) => s.lag)) / 1000,
+    recovered: !lastLost || recoverySamples.length >= STEADY_SAMPLE_COUNT,
+    worstLagMs: Math.max(0, ...attempts.map((s) => s.lag)) / 1000,
     flows: measureHeldConnections(samples, faultUs, Math.max(recovery?.at ?? faultUs, settledUs)),
     stream: measureStream(samples, faultUs),
   };
@@ -163,7 +163,7 @@ export function measureHeldConnections(
     open: open.size,
     survived: [...open].filter((n) => responsive.has(n) && !broken.has(n)).length,
     broken: broken.size,
-    first: firstBreak && { after: (firstBreak.end - faultUs) / 1000, why: firstBreak.why ?? 'broken' },
+    firstBreak: firstBreak && { afterMs: (firstBreak.end - faultUs) / 1000, reason: firstBreak.why ?? 'broken' },
   };
 }
 
@@ -178,8 +178,8 @@ function measureStream(samples: readonly ProbeSample[], faultUs: number): Datagr
   return {
     sent: sent.length,
     lost: sent.length - successTimesUs.length,
-    again: samples.filter((s) => s.kind === 'again' && s.at >= faultUs).length,
-    gap:
+    duplicates: samples.filter((s) => s.kind === 'again' && s.at >= faultUs).length,
+    maxGapMs:
       Math.max(...[...successTimesUs, lastUs].map((timeUs, i) => timeUs - (successTimesUs[i - 1] ?? firstUs))) / 1000,
   };
 }

@@ -25,11 +25,11 @@ export function buildFailoverReplyChecks({ lab, service, step, moves }: FaultCas
     {
       id: 'failover.replies',
       subject: service.name,
-      promise: `clients get replies from every real server that ${names} forwards to`,
-      within: REPLY_TIMEOUT_MS,
-      every: 50,
-      look: (testbed) => {
-        const packets = testbed.wire.since(sinceUs);
+      expected: `clients get replies from every real server that ${names} forwards to`,
+      timeoutMs: REPLY_TIMEOUT_MS,
+      intervalMs: 50,
+      observe: (testbed) => {
+        const packets = testbed.capture.packetsSince(sinceUs);
         const successorMacs = successors.flatMap((n) => getNodeMacs(n));
         // With a router between the director and the real servers, the last hop has the router's MAC, so match by
         // client.
@@ -42,18 +42,18 @@ export function buildFailoverReplyChecks({ lab, service, step, moves }: FaultCas
         const clientsWithReplies = new Set(
           clients.flatMap((c) => findClientReplies(service, c, packets)).map((p) => formatEndpoint(p.dst, p.dstPort)),
         );
-        const results = service.reals.flatMap(({ node }) => {
+        const results = service.realServers.flatMap(({ node }) => {
           const received = delivered.filter((p) => getNodeMacs(getNode(lab, node)).includes(p.dstMac));
           return received.length === 0
             ? []
-            : [{ node, replies: received.some((p) => clientsWithReplies.has(getSourceEndpoint(p))) }];
+            : [{ node, replied: received.some((p) => clientsWithReplies.has(getSourceEndpoint(p))) }];
         });
-        const silent = results.filter((a) => !a.replies);
+        const silent = results.filter((a) => !a.replied);
         return Promise.resolve({
           ok: silent.length === 0,
-          seen:
+          actual:
             results
-              .map((a) => `${a.node} ${a.replies ? 'replied' : 'received requests but no reply arrived'}`)
+              .map((a) => `${a.node} ${a.replied ? 'replied' : 'received requests but no reply arrived'}`)
               .join(', ') || 'no requests were forwarded',
           evidence: [...new Set(delivered.map((p) => `${p.segment}.pcap (tcp)`))],
         });

@@ -26,7 +26,7 @@ const REQUEST_COUNT = 10;
  * after the timeout.
  */
 function getExpectations(lab: Lab, service: Service) {
-  const { time: timeoutMs, mask } = requireDefined(service.persistence, `persistence of ${service.name}`);
+  const { timeoutMs, mask } = requireDefined(service.persistence, `persistence of ${service.name}`);
   const toExpectation = (id: string, expected: string): CheckExpectation => ({ id, subject: service.name, expected });
   const client = getPrimaryClient(lab, service);
   const clientAddress = getClientSourceAddress(client, service) ?? '';
@@ -52,7 +52,7 @@ function getExpectations(lab: Lab, service: Service) {
         ? undefined
         : {
             other,
-            promise: toExpectation(
+            expectation: toExpectation(
               'persistence.mask',
               `${other} is in the same /${mask} as ${clientAddress} and gets the same real server`,
             ),
@@ -64,7 +64,12 @@ function getExpectations(lab: Lab, service: Service) {
 function declarePersistenceChecks(lab: Lab, name: string): readonly CheckExpectation[] {
   const service = getService(lab, name);
   const { sticks, shared, moves } = getExpectations(lab, service);
-  return [sticks, ...(shared ? [shared.promise] : []), toCheckExpectation(buildExpiryCheck(lab, service, 0)), moves];
+  return [
+    sticks,
+    ...(shared ? [shared.expectation] : []),
+    toCheckExpectation(buildExpiryCheck(lab, service, 0)),
+    moves,
+  ];
 }
 
 /**
@@ -72,10 +77,10 @@ function declarePersistenceChecks(lab: Lab, name: string): readonly CheckExpecta
  * that it then moves.
  */
 async function runPersistenceStep(context: StepContext, name: string): Promise<void> {
-  const { bed: testbed } = context;
+  const { testbed } = context;
   const service = getService(testbed.lab, name);
   const { time, sticks, shared, moves } = getExpectations(testbed.lab, service);
-  context.wait(`${name} to respond`);
+  context.reportWaiting(`${name} to respond`);
   await waitForServiceResponse(testbed, service);
   await waitForTemplateExpiry(context, service);
   let requestedAtMs = performance.now();
@@ -89,13 +94,13 @@ async function runPersistenceStep(context: StepContext, name: string): Promise<v
     if (!allServedBy(responders, server) && elapsedMs > time)
       throw new MissedObservationError(`the requests took ${formatMs(elapsedMs)}, longer than the persistence timeout`);
     context.report(
-      shared.promise,
+      shared.expectation,
       allServedBy(responders, server) ? 'passed' : 'failed',
       `${formatTally(responders)}; previously ${server}`,
     );
   }
-  context.wait(`the persistence timeout (${formatMs(time)}) to expire`);
-  await context.check([buildExpiryCheck(testbed.lab, service, requestedAtMs)]);
+  context.reportWaiting(`the persistence timeout (${formatMs(time)}) to expire`);
+  await context.runChecks([buildExpiryCheck(testbed.lab, service, requestedAtMs)]);
   const [next] = await sendAndListServers(context, service, { count: 1 });
   const moved = next !== undefined && next !== NO_SERVER && next !== server;
   context.report(moves, moved ? 'passed' : 'failed', `it went to ${next ?? NO_SERVER}; previously ${server}`);
@@ -107,27 +112,27 @@ async function runPersistenceStep(context: StepContext, name: string): Promise<v
  * @throws ObservationError on timeout.
  */
 async function waitForTemplateExpiry(context: StepContext, service: Service): Promise<void> {
-  const { bed: testbed } = context;
-  const { time } = requireDefined(service.persistence, `persistence of ${service.name}`);
+  const { testbed } = context;
+  const { timeoutMs: time } = requireDefined(service.persistence, `persistence of ${service.name}`);
   const timeoutMs = Math.max(
     ...getLabDrivers(testbed.lab).map((d) => {
-      const extensionMs = d.keepsHeldTemplates;
-      return time + d.forgetsLate(time) + extensionMs + d.forgetsLate(extensionMs);
+      const extensionMs = d.templateExtensionMs;
+      return time + d.maxExpiryDelayMs(time) + extensionMs + d.maxExpiryDelayMs(extensionMs);
     }),
   );
-  context.wait(`old persistence templates of ${service.name} to expire`);
+  context.reportWaiting(`old persistence templates of ${service.name} to expire`);
   const poll = async () => ((await readTemplates(testbed, service)).length === 0 ? true : undefined);
-  if (!(await pollUntil(poll, { within: timeoutMs, every: 100, signal: testbed.signal })))
+  if (!(await pollUntil(poll, { timeoutMs, intervalMs: 100, signal: testbed.signal })))
     throw new ObservationError(
-      `${testbed.inCharge(service).name} still has a persistence template for an earlier client`,
+      `${testbed.getActiveDirector(service).name} still has a persistence template for an earlier client`,
     );
 }
 
 /** Returns the templates of a service on its active director. */
 async function readTemplates(testbed: Testbed, service: Service): Promise<readonly TableConnection[]> {
-  const director = testbed.inCharge(service).name;
-  const tableService = findTableEntry(await testbed.table(director), service)?.service ?? service;
-  return (await testbed.control(director).templates()).filter((t) => belongsToService(t, tableService));
+  const director = testbed.getActiveDirector(service).name;
+  const tableService = findTableEntry(await testbed.readTable(director), service)?.service ?? service;
+  return (await testbed.getAdmin(director).listTemplates()).filter((t) => belongsToService(t, tableService));
 }
 
 const NO_SERVER = 'no server';
@@ -138,8 +143,8 @@ async function sendAndListServers(
   service: Service,
   options: { readonly sources?: readonly string[]; readonly count?: number },
 ): Promise<readonly string[]> {
-  const requests = await sendRequests(context.bed, service, { count: REQUEST_COUNT, ...options });
-  const stall = requests.some((r) => !r.server) ? await context.stall() : undefined;
+  const requests = await sendRequests(context.testbed, service, { count: REQUEST_COUNT, ...options });
+  const stall = requests.some((r) => !r.server) ? await context.findStall() : undefined;
   if (stall !== undefined) throw new MissedObservationError(`a connection got no response; ${stall}`);
   return requests.map((r) => r.server || NO_SERVER);
 }
@@ -153,18 +158,18 @@ function allServedBy(responders: readonly string[], server: string): boolean {
  * expiry is measured from the former and late expiry from the latter.
  */
 function buildExpiryCheck(lab: Lab, service: Service, requestedAtMs: number): CheckSpec {
-  const { time: timeoutMs } = requireDefined(service.persistence, `persistence of ${service.name}`);
-  const toleranceMs = Math.max(...getLabDrivers(lab).map((d) => d.forgetsLate(timeoutMs)));
+  const { timeoutMs } = requireDefined(service.persistence, `persistence of ${service.name}`);
+  const toleranceMs = Math.max(...getLabDrivers(lab).map((d) => d.maxExpiryDelayMs(timeoutMs)));
   let existed = false;
   return {
     id: 'persistence.expires',
     subject: service.name,
-    promise: `the client's persistence template expires ${formatMs(timeoutMs)} after its last connection (up to ${formatMs(toleranceMs)} late)`,
-    within: timeoutMs + toleranceMs,
-    every: 50,
-    lasting: true,
-    look: async (testbed) => {
-      const director = testbed.inCharge(service).name;
+    expected: `the client's persistence template expires ${formatMs(timeoutMs)} after its last connection (up to ${formatMs(toleranceMs)} late)`,
+    timeoutMs: timeoutMs + toleranceMs,
+    intervalMs: 50,
+    reflectsCurrentState: true,
+    observe: async (testbed) => {
+      const director = testbed.getActiveDirector(service).name;
       const exists = (await readTemplates(testbed, service)).length > 0;
       const elapsedMs = performance.now() - requestedAtMs;
       existed ||= exists;
@@ -173,7 +178,7 @@ function buildExpiryCheck(lab: Lab, service: Service, requestedAtMs: number): Ch
       return {
         ok: !exists && !early,
         final: early,
-        seen: `${exists ? 'still present' : 'expired'} after ${formatMs(elapsedMs)}`,
+        actual: `${exists ? 'still present' : 'expired'} after ${formatMs(elapsedMs)}`,
         ...(exists ? {} : { figures: { expiryMs: elapsedMs } }),
       };
     },
@@ -183,6 +188,6 @@ function buildExpiryCheck(lab: Lab, service: Service, requestedAtMs: number): Ch
 export const persistenceStepHandler: StepHandler<StepOf<'persistence'>> = {
   timed: true,
   title: (_lab, { service }) => `${service} keeps a client on the same real server until persistence expires`,
-  promises: (lab, step) => declarePersistenceChecks(lab, step.service),
+  declareChecks: (lab, step) => declarePersistenceChecks(lab, step.service),
   run: (context, step) => runPersistenceStep(context, step.service),
 };

@@ -24,7 +24,7 @@ import {
  */
 export async function prepareForFault(run: FaultRun): Promise<void> {
   const { context, lab, step, service } = run;
-  const { bed: testbed } = context;
+  const { testbed } = context;
   await waitForServersListening(testbed, service);
   await waitForServerInTable(testbed, service, step.fault.node);
   const affected = lab.vrrp.filter((vrrp) => vrrp.members.some((m) => m.node === step.fault.node));
@@ -35,7 +35,7 @@ export async function prepareForFault(run: FaultRun): Promise<void> {
     return to !== undefined && !isSoleMaster(testbed, vrrp, to) ? [{ vrrp, to }] : [];
   });
   if (handovers.length > 0) await handOver(run, handovers);
-  if (faultDefinitions[step.fault.kind].aim === 'wires')
+  if (faultDefinitions[step.fault.kind].targetKind === 'wires')
     await waitForFirstHealthChecks(testbed, service, step.fault.node);
   const domains = getRoutingDomains(lab).filter((o) => o.services.includes(service.name));
   await Promise.all(domains.map((domain) => waitForRoutes(testbed, domain)));
@@ -69,7 +69,7 @@ interface Handover {
  * target takes over.
  */
 async function handOver(run: FaultRun, handovers: readonly Handover[]): Promise<void> {
-  const { bed: testbed } = run.context;
+  const { testbed } = run.context;
   const findPending = () => handovers.find(({ vrrp, to }) => !isSoleMaster(testbed, vrrp, to));
   // On a busy machine, a restarted peer can miss enough adverts to take over again.
   for (let tries = 0; tries < MAX_HANDOVER_ATTEMPTS && findPending(); tries++) await handOverOnce(run, handovers);
@@ -82,9 +82,9 @@ async function handOver(run: FaultRun, handovers: readonly Handover[]): Promise<
 }
 
 async function handOverOnce({ context, service }: FaultRun, handovers: readonly Handover[]): Promise<void> {
-  const { bed: testbed } = context;
+  const { testbed } = context;
   const description = handovers.map(({ vrrp, to }) => `${to} to become master of ${vrrp.name}`).join(' and ');
-  context.wait(`${description} before injecting the fault`);
+  context.reportWaiting(`${description} before injecting the fault`);
   const rivals = handovers.flatMap(({ vrrp, to }) => {
     const candidates = [...getCurrentMasters(testbed, vrrp), ...getPreferredMasters(vrrp).map((m) => m.node)];
     return candidates.filter((name) => name !== to);
@@ -92,6 +92,6 @@ async function handOverOnce({ context, service }: FaultRun, handovers: readonly 
   const stops = [...new Set(rivals)].map((node) => createStopFault(node, KEEPALIVED));
   await Promise.all(stops.map((stop) => injectFault(testbed, stop)));
   await Promise.all(handovers.map(({ vrrp, to }) => waitForSoleMaster(testbed, vrrp, to)));
-  await Promise.all(stops.map((stop) => healFault(testbed, stop, context.bootDeadline)));
+  await Promise.all(stops.map((stop) => healFault(testbed, stop, context.bootTimeoutMs)));
   await Promise.all([...stops.map(({ node }) => waitForVrrpListener(testbed, node)), waitForTables(testbed, service)]);
 }

@@ -17,16 +17,16 @@ const SAMPLE_TIMEOUT_MS = 30_000;
 /** A client that sends requests to a service continuously; see images/node/src/probe/probe.c. */
 export class Probe {
   /** Time between new connections. */
-  static readonly everyMs = 25;
+  static readonly defaultIntervalMs = 25;
   /** Below TCP's 1 s initial retransmission, so an attempt either succeeds first time or is lost. */
   static readonly timeoutMs = 800;
   readonly client: string;
   readonly file: string;
   readonly samples: ProbeSample[] = [];
   /** Time between new connections. Some apps need longer than the default. */
-  readonly pace: number;
-  readonly #runs: readonly ExecStream[];
-  #receipts: NodeJS.Timeout | undefined;
+  readonly intervalMs: number;
+  readonly #streams: readonly ExecStream[];
+  #receiptTimer: NodeJS.Timeout | undefined;
 
   private constructor(
     client: string,
@@ -36,27 +36,28 @@ export class Probe {
     intervalMs: number,
   ) {
     this.client = client;
-    this.pace = intervalMs;
-    this.#runs = streams;
+    this.intervalMs = intervalMs;
+    this.#streams = streams;
     this.file = file;
     evidence.write(file, ''); // overwrite any file from an earlier run
-    for (const stream of streams) this.#read(stream, evidence);
+    for (const stream of streams) this.#readSamples(stream, evidence);
   }
 
-  #read(stream: ExecStream, evidence: Evidence): void {
+  #readSamples(stream: ExecStream, evidence: Evidence): void {
     stream.stdout.on('data', (chunk: Buffer) => evidence.append(this.file, chunk));
     forEachLine(stream.stdout, (line) => {
       const sample = parseProbeSample(line);
       // A longer interval reduces precision just as a late start does, so count it as lag.
-      if (sample) this.samples.push({ ...sample, lag: sample.lag + 1000 * (this.pace - Probe.everyMs) });
+      if (sample)
+        this.samples.push({ ...sample, lag: sample.lag + 1000 * (this.intervalMs - Probe.defaultIntervalMs) });
     });
     stream.stderr.resume();
   }
 
   /** Polls the capture for delivered datagrams. */
-  #watch(receipts: ReceiptTracker, evidence: Evidence): void {
-    this.#receipts = setInterval(() => {
-      const samples = receipts.next();
+  #pollReceipts(receipts: ReceiptTracker, evidence: Evidence): void {
+    this.#receiptTimer = setInterval(() => {
+      const samples = receipts.poll();
       this.samples.push(...samples);
       evidence.append(this.file, samples.map((s) => `${JSON.stringify(s)}\n`).join(''));
     }, RECEIPT_POLL_INTERVAL_MS);
@@ -74,11 +75,11 @@ export class Probe {
     {
       flows,
       name,
-      steadyWithin: steadyTimeoutMs,
-    }: { readonly flows: number; readonly name: string; readonly steadyWithin: number },
+      steadyTimeoutMs,
+    }: { readonly flows: number; readonly name: string; readonly steadyTimeoutMs: number },
   ): Promise<Probe> {
     const file = `probe-${name}.ndjson`;
-    if (getServiceApp(service).oneWay && service.foreign)
+    if (getServiceApp(service).oneWay && service.usesCustomContainers)
       throw new ObservationError(
         `cannot measure ${service.name}: custom containers do not report which datagrams they receive`,
       );
@@ -89,10 +90,17 @@ export class Probe {
       buildProbeCommands(service, flows).map((command) => testbed.spawn(client, command)),
     );
     const probe = new Probe(client, streams, file, testbed.evidence, probeIntervalMs(service));
-    if (receipts) probe.#watch(receipts, testbed.evidence);
+    if (receipts) probe.#pollReceipts(receipts, testbed.evidence);
     if (steadyTimeoutMs === 0) return probe;
-    const steady = await probe.steady(0, steadyTimeoutMs, testbed.signal);
-    if (steady && (await probe.#held(getServiceApp(service).held(flows), steadyTimeoutMs, testbed.signal)))
+    const steady = await probe.waitUntilSteady(0, steadyTimeoutMs, testbed.signal);
+    if (
+      steady &&
+      (await probe.#waitForHeldOpen(
+        getServiceApp(service).countPersistentFlows(flows),
+        steadyTimeoutMs,
+        testbed.signal,
+      ))
+    )
       return probe;
     probe.stop();
     throw new ObservationError(
@@ -103,62 +111,62 @@ export class Probe {
   }
 
   /** Waits until `flows` held connections have each had a response. */
-  async #held(flows: number, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+  async #waitForHeldOpen(flows: number, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
     const poll = () => {
       const open = new Set(this.samples.filter((s) => s.kind === 'held' && s.ok).map((s) => s.n));
       return open.size >= flows ? true : undefined;
     };
-    return (await pollUntil(poll, { within: timeoutMs, every: 10, signal })) ?? false;
+    return (await pollUntil(poll, { timeoutMs, intervalMs: 10, signal })) ?? false;
   }
 
   /** Waits for a sample that started after `timeUs`. Returns silently after 30 s. */
-  async watched(timeUs: number, signal: AbortSignal): Promise<void> {
+  async waitForSampleAfter(timeUs: number, signal: AbortSignal): Promise<void> {
     const poll = () => (this.samples.some((s) => s.kind === 'new' && s.at > timeUs) ? true : undefined);
-    await pollUntil(poll, { within: SAMPLE_TIMEOUT_MS, every: 10, signal });
+    await pollUntil(poll, { timeoutMs: SAMPLE_TIMEOUT_MS, intervalMs: 10, signal });
   }
 
   /** Waits until each held connection has broken or had a response after `afterUs`. Returns false on timeout. */
-  async heldReported(afterUs: number, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+  async waitForHeldResults(afterUs: number, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
     const poll = () => {
       const held = this.samples.filter((s) => s.kind === 'held');
       const reported = new Set(held.filter((s) => s.end > afterUs || !s.ok).map((s) => s.n));
       return held.every((s) => reported.has(s.n)) ? true : undefined;
     };
-    return (await pollUntil(poll, { within: timeoutMs, every: 10, signal })) ?? false;
+    return (await pollUntil(poll, { timeoutMs, intervalMs: 10, signal })) ?? false;
   }
 
   /** Waits until several consecutive connections started after `afterUs` succeed. Returns false on timeout. */
-  async steady(afterUs: number, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
-    return this.#newest(afterUs, (s) => s.ok, timeoutMs, signal);
+  async waitUntilSteady(afterUs: number, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+    return this.#waitForLatest(afterUs, (s) => s.ok, timeoutMs, signal);
   }
 
   /** Like `waitUntilSteady`, but waits for consecutive failures. */
-  async gone(afterUs: number, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
-    return this.#newest(afterUs, (s) => !s.ok, timeoutMs, signal);
+  async waitUntilDown(afterUs: number, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+    return this.#waitForLatest(afterUs, (s) => !s.ok, timeoutMs, signal);
   }
 
-  async #newest(
+  async #waitForLatest(
     afterUs: number,
     predicate: (s: ProbeSample) => boolean,
     timeoutMs: number,
     signal: AbortSignal,
   ): Promise<boolean> {
     const poll = () => (latestSamplesMatch(this.samples, afterUs, predicate) ? true : undefined);
-    return (await pollUntil(poll, { within: timeoutMs + Probe.timeoutMs, every: 10, signal })) ?? false;
+    return (await pollUntil(poll, { timeoutMs: timeoutMs + Probe.timeoutMs, intervalMs: 10, signal })) ?? false;
   }
 
   stop(): void {
-    clearInterval(this.#receipts);
-    for (const stream of this.#runs) stream.stdin.end();
+    clearInterval(this.#receiptTimer);
+    for (const stream of this.#streams) stream.stdin.end();
   }
 }
 
 /** One probe for each of several clients. */
 export class ProbeGroup {
-  readonly each: readonly Probe[];
+  readonly probes: readonly Probe[];
 
   private constructor(probes: readonly Probe[]) {
-    this.each = probes;
+    this.probes = probes;
   }
 
   /** Starts a probe on each client. If any fails to start, stops the rest. */
@@ -172,7 +180,7 @@ export class ProbeGroup {
     const started = await Promise.allSettled(
       clients.map((client) => {
         const probeName = clients.length > 1 ? `${name}-${client}` : name;
-        return Probe.start(testbed, service, client, { flows, name: probeName, steadyWithin: steadyTimeoutMs });
+        return Probe.start(testbed, service, client, { flows, name: probeName, steadyTimeoutMs });
       }),
     );
     const group = new ProbeGroup(started.flatMap((s) => (s.status === 'fulfilled' ? [s.value] : [])));
@@ -183,12 +191,12 @@ export class ProbeGroup {
   }
 
   stop(): void {
-    for (const probe of this.each) probe.stop();
+    for (const probe of this.probes) probe.stop();
   }
 }
 
 function probeIntervalMs(service: Service): number {
-  return getServiceApp(service).pace ?? Probe.everyMs;
+  return getServiceApp(service).probeIntervalMs ?? Probe.defaultIntervalMs;
 }
 
 /** Builds the probe command, plus a separate command for held connections if the app has one. */
@@ -200,7 +208,7 @@ export function buildProbeCommands(
   const { vip, port } = service;
   const app = getServiceApp(service);
   const timingArgs = [String(intervalMs), String(Probe.timeoutMs)];
-  const probeCommand = ['probe', app.asked.probe, vip, String(port), ...timingArgs, String(flows)];
-  const holdCommand = app.hold?.(service);
+  const probeCommand = ['probe', app.client.probeMode, vip, String(port), ...timingArgs, String(flows)];
+  const holdCommand = app.buildPersistentCommand?.(service);
   return holdCommand ? [probeCommand, holdCommand] : [probeCommand];
 }

@@ -28,7 +28,9 @@ export async function waitForServersListening(testbed: Testbed, service: Service
   const app = getServiceApp(service);
   if (app.program === undefined) return;
   await Promise.all(
-    service.reals.flatMap((r) => getRealServerPorts(service, r).map((port) => waitForPort(testbed, r.node, app, port))),
+    service.realServers.flatMap((r) =>
+      getRealServerPorts(service, r).map((port) => waitForPort(testbed, r.node, app, port)),
+    ),
   );
 }
 
@@ -46,7 +48,7 @@ export async function waitForOutsideListening(testbed: Testbed, rule: SnatRule):
  * earlier would have no effect.
  */
 export async function waitForServerInTable(testbed: Testbed, service: Service, node: string): Promise<void> {
-  const realServer = service.reals.find((r) => r.node === node);
+  const realServer = service.realServers.find((r) => r.node === node);
   if (!realServer || !service.health) return;
   const poll = async () => {
     const checkers = getHealthCheckingDirectors(testbed, service);
@@ -58,7 +60,7 @@ export async function waitForServerInTable(testbed: Testbed, service: Service, n
   const { health } = service;
   const timeoutMs =
     extraWarmupMs(health) + maxServerRemovalMs(health) + maxServerRecoveryMs(health) + SCHEDULING_MARGIN_MS;
-  await pollUntil(poll, { within: timeoutMs, every: 100, signal: testbed.signal });
+  await pollUntil(poll, { timeoutMs, intervalMs: 100, signal: testbed.signal });
 }
 
 /**
@@ -68,13 +70,13 @@ export async function waitForServerInTable(testbed: Testbed, service: Service, n
  */
 export async function waitForFirstHealthChecks(testbed: Testbed, { health }: Service, node: string): Promise<void> {
   if (!health || getNode(testbed.lab, node).kind !== 'director') return;
-  const timeoutMs = Math.max(health.every, health.warmup ?? 0) + health.timeout;
+  const timeoutMs = Math.max(health.intervalMs, health.warmupMs ?? 0) + health.timeoutMs;
   const poll = async () => {
     const { stdout } = await testbed.tryRun(node, ['ps', '-C', KEEPALIVED, '-o', 'etimes=']);
     const uptimeSeconds = Math.max(...stdout.trim().split(/\s+/).map(Number));
     return uptimeSeconds * 1000 >= timeoutMs ? true : undefined;
   };
-  await pollUntil(poll, { within: timeoutMs + SCHEDULING_MARGIN_MS, every: 250, signal: testbed.signal });
+  await pollUntil(poll, { timeoutMs: timeoutMs + SCHEDULING_MARGIN_MS, intervalMs: 250, signal: testbed.signal });
 }
 
 /**
@@ -97,7 +99,7 @@ export async function waitForServerRemoval(
     });
     return weights.every((w) => w.weight === 'none' || w.weight === 0) ? true : undefined;
   };
-  await pollUntil(poll, { within: timeoutMs, every: 100, signal: testbed.signal });
+  await pollUntil(poll, { timeoutMs, intervalMs: 100, signal: testbed.signal });
 }
 
 /** Waits until every director's table matches the lab's definition of a service. */
@@ -105,10 +107,10 @@ export async function waitForTables(testbed: Testbed, service: Service): Promise
   const checks = buildTableChecks(testbed.lab, service, 0);
   const timeoutMs = (service.health ? maxServerRecoveryMs(service.health) : 0) + SCHEDULING_MARGIN_MS;
   const poll = async () => {
-    const observations = await Promise.all(checks.map((check) => check.look(testbed)));
+    const observations = await Promise.all(checks.map((check) => check.observe(testbed)));
     return observations.every((s) => s.ok) ? true : undefined;
   };
-  await pollUntil(poll, { within: timeoutMs, every: 100, signal: testbed.signal });
+  await pollUntil(poll, { timeoutMs, intervalMs: 100, signal: testbed.signal });
 }
 
 /** Returns whether a service has, or soon regains, a single master, routes to its directors and correct tables. */
@@ -133,7 +135,7 @@ export async function waitForVrrpListener(testbed: Testbed, node: string): Promi
 /** Waits until a service responds, which also means that its director has added the real servers. */
 export async function waitForServiceResponse(testbed: Testbed, service: Service): Promise<void> {
   const poll = async () => {
-    const [request] = await sendRequests(testbed, service, { count: 1, timeout: RESPONSE_TIMEOUT_MS }).catch(
+    const [request] = await sendRequests(testbed, service, { count: 1, timeoutMs: RESPONSE_TIMEOUT_MS }).catch(
       (error: unknown) => {
         if (error instanceof ObservationError) return [];
         throw error;
@@ -141,11 +143,11 @@ export async function waitForServiceResponse(testbed: Testbed, service: Service)
     );
     return request?.status === 200 ? true : undefined;
   };
-  await pollUntil(poll, { within: LISTEN_TIMEOUT_SECONDS * 1000, every: 100, signal: testbed.signal });
+  await pollUntil(poll, { timeoutMs: LISTEN_TIMEOUT_SECONDS * 1000, intervalMs: 100, signal: testbed.signal });
 }
 
 async function waitForPort(testbed: Testbed, node: string, server: ServerDefinition, port: number): Promise<void> {
-  const timeoutSeconds = server.startMs === undefined ? LISTEN_TIMEOUT_SECONDS : server.startMs / 1000;
+  const timeoutSeconds = server.startTimeoutMs === undefined ? LISTEN_TIMEOUT_SECONDS : server.startTimeoutMs / 1000;
   await waitForCommand(testbed, node, ['nodectl', 'await', getListenCondition(server, port)], timeoutSeconds);
 }
 

@@ -20,9 +20,9 @@ export interface RepeatOptions {
 
 /** Decides when to stop testing early, across all labs. */
 export interface StopCondition {
-  ended(outcome: TestOutcome): void;
+  onRunEnd(outcome: TestOutcome): void;
   /** Returns true if no more runs should start. */
-  enough(): boolean;
+  shouldStop(): boolean;
 }
 
 /** Returns whether labs are tested several times, so that each run has a folder of its own. */
@@ -44,7 +44,7 @@ export async function testRepeatedly(
   run: TestRun,
   options: RepeatOptions,
   emit: EventSink,
-  { signal, ended: onRunEnd, enough: shouldStop }: StopCondition & { readonly signal: AbortSignal },
+  { signal, onRunEnd, shouldStop }: StopCondition & { readonly signal: AbortSignal },
 ): Promise<readonly TestOutcome[]> {
   if (!isRepeated(options) && !shouldStop()) {
     const outcome = await testUntilConclusive(engine, run, options.again, emit, signal);
@@ -63,13 +63,7 @@ export async function testRepeatedly(
     });
     const report = prepareOutputPath(join(folder, `run-${runNumber}`));
     const previousReports: readonly Report[] = outcomes.map((t) => t.report);
-    const outcome = await testUntilConclusive(
-      engine,
-      { ...run, report, before: previousReports },
-      options.again,
-      emit,
-      signal,
-    );
+    const outcome = await testUntilConclusive(engine, { ...run, report, previousReports }, options.again, emit, signal);
     outcomes.push(outcome);
     onRunEnd(outcome);
     if (run.report === undefined && getRunVerdict(outcome.report) === 'passed')

@@ -9,7 +9,7 @@ import { getStepHandler } from './steps.ts';
 
 /** Lists the checks that a step reports. The list and its order are the same in every run. */
 export function declareStepChecks(lab: Lab, step: Step): readonly CheckExpectation[] {
-  return getStepHandler(step).promises(lab, step);
+  return getStepHandler(step).declareChecks(lab, step);
 }
 
 /**
@@ -20,7 +20,7 @@ export async function runScenario(
   testbed: Testbed,
   scenario: readonly Step[],
   emit: EventSink,
-  { bootDeadline: bootTimeoutMs, bail }: { readonly bootDeadline: number; readonly bail: boolean },
+  { bootTimeoutMs, bail }: { readonly bootTimeoutMs: number; readonly bail: boolean },
   results: CheckResult[],
 ): Promise<void> {
   // A contract waits for the election itself, but an expectation would run in the middle of it.
@@ -33,11 +33,11 @@ export async function runScenario(
     const context = new StepContext(
       testbed,
       emit,
-      { title, slug: `${i + 1}-${step.kind}`, bootDeadline: bootTimeoutMs, timed: handler.timed },
+      { title, slug: `${i + 1}-${step.kind}`, bootTimeoutMs, timed: handler.timed },
       results,
     );
-    testbed.begins(step.kind === 'contract');
-    await context.part(handler.promises(testbed.lab, step), async () => {
+    testbed.beginStep(step.kind === 'contract');
+    await context.runDeclared(handler.declareChecks(testbed.lab, step), async () => {
       if (handler.timed) await testbed.stalls.watch();
       await handler.run(context, step);
     });

@@ -47,47 +47,50 @@ function buildTrafficChecks(
   sendAgain: () => Promise<SnatTraffic>,
 ): readonly CheckSpec[] {
   const toBatchSource = (send: () => Promise<SnatTraffic>) => async () => {
-    const { packets, answers: responses } = await send();
+    const { packets, responses } = await send();
     return { packets, requests: Object.values(responses).flat() };
   };
   return [
     ...buildSnatChecks(lab, rule, getTraffic),
-    ...buildNetworkErrorChecks(lab, rule.name, { traffic: toBatchSource(getTraffic), again: toBatchSource(sendAgain) }),
+    ...buildNetworkErrorChecks(lab, rule.name, {
+      traffic: toBatchSource(getTraffic),
+      sendAgain: toBatchSource(sendAgain),
+    }),
   ];
 }
 
 /** Returns the rule as it applies on the active director, which is the master if VRRP manages the rule's address. */
 async function resolveActiveRule(testbed: Testbed, rule: SnatRule): Promise<SnatRule> {
-  const vrrp = rule.successors && testbed.lab.vrrp.find((v) => v.addresses.some((a) => a.address === rule.to));
+  const vrrp = rule.backups && testbed.lab.vrrp.find((v) => v.addresses.some((a) => a.address === rule.to));
   if (!vrrp) return rule;
   await waitForSoleMaster(testbed, vrrp);
-  return getDirectorSnatRules([rule], testbed.masterOf(vrrp).name)[0] ?? rule;
+  return getDirectorSnatRules([rule], testbed.getMaster(vrrp).name)[0] ?? rule;
 }
 
 /** Verifies an SNAT rule from captured traffic. */
 async function runSnatStep(context: StepContext, name: string): Promise<void> {
-  const { bed: testbed } = context;
+  const { testbed } = context;
   const configured = getRule(testbed.lab, name);
   const [rule] = await Promise.all([
     resolveActiveRule(testbed, configured),
     testbed.stalls.watch(),
     waitForOutsideListening(testbed, configured),
   ]);
-  context.wait('the table to match the lab file');
-  await context.check(buildStaticChecks(testbed.lab, rule));
-  context.wait('traffic');
+  context.reportWaiting('the table to match the lab file');
+  await context.runChecks(buildStaticChecks(testbed.lab, rule));
+  context.reportWaiting('traffic');
   let cached: Promise<SnatTraffic> | undefined;
   const getTraffic = () => {
     cached ??= sendSnatTraffic(testbed, rule, context.slug);
     return cached;
   };
   const sendAgain = () => sendSnatTraffic(testbed, rule, `${context.slug}-again`);
-  await context.check(buildTrafficChecks(testbed.lab, rule, getTraffic, sendAgain));
+  await context.runChecks(buildTrafficChecks(testbed.lab, rule, getTraffic, sendAgain));
 }
 
 export const snatStepHandler: StepHandler<StepOf<'snat'>> = {
   timed: false,
   title: (_lab, { rule }) => `${rule} translates the source address of outbound traffic`,
-  promises: (lab, { rule }) => declareSnatChecks(lab, rule),
+  declareChecks: (lab, { rule }) => declareSnatChecks(lab, rule),
   run: (context, { rule }) => runSnatStep(context, rule),
 };

@@ -12,7 +12,7 @@ export function findStepLines(file: string, lab: Lab): ReadonlyMap<string, numbe
   for (const [i, step] of lab.scenario.entries()) {
     const title = getStepHandler(step).title(lab, step);
     const path = hasScenario ? ['scenario', i] : getImplicitStepPath(step);
-    const line = source.at(path, '').place?.line;
+    const line = source.createDiagnostic(path, '').location?.line;
     if (line !== undefined && !lines.has(title)) lines.set(title, line);
   }
   return lines;

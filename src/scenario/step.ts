@@ -13,6 +13,6 @@ export interface StepHandler<S extends Step = Step> {
   /** Returns a title that states the expected behaviour. */
   title(lab: Lab, step: S): string;
   /** Lists the checks that the step reports. The list and its order must be the same in every run. */
-  promises(lab: Lab, step: S): readonly CheckExpectation[];
+  declareChecks(lab: Lab, step: S): readonly CheckExpectation[];
   run(context: StepContext, step: S): Promise<void>;
 }

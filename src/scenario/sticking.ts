@@ -10,11 +10,11 @@ import { waitForBackupConnections } from './synced.ts';
 /** The real servers that each client address reached, and when (`performance.now()`). */
 interface ClientAssignments {
   readonly servers: ReadonlyMap<string, readonly string[]>;
-  readonly since: number;
+  readonly startMs: number;
 }
 
 export function declareAffinityCheck({ lab, step, service }: FaultCase): CheckExpectation {
-  const [faultDescription] = faultDefinitions[step.fault.kind].words(step.fault);
+  const [faultDescription] = faultDefinitions[step.fault.kind].describe(step.fault);
   return {
     id: 'fault.sticky',
     subject: service.name,
@@ -26,7 +26,7 @@ export function declareAffinityCheck({ lab, step, service }: FaultCase): CheckEx
 export async function recordClientAssignments(run: FaultRun): Promise<ClientAssignments> {
   const startMs = performance.now();
   const servers = await mapClientsToServers(
-    run.context.bed,
+    run.context.testbed,
     run.service,
     countAvailableClients(run.lab, run.service, SOURCE_ADDRESS_COUNT),
     1,
@@ -35,7 +35,7 @@ export async function recordClientAssignments(run: FaultRun): Promise<ClientAssi
     const clients = new Set(connections.map((c) => c.client));
     return [...servers.keys()].every((client) => clients.has(client));
   });
-  return { servers, since: startMs };
+  return { servers, startMs };
 }
 
 /** Reorders clients so that a round-robin scheduler would give half of them a different server, wherever it starts. */
@@ -47,14 +47,14 @@ function evensThenOdds<T>(items: readonly T[]): readonly T[] {
  * Checks that each client still reaches the same real server.
  * @throws ObservationError if clients moved after the persistence timeout had expired.
  */
-export async function evaluateAffinity(run: FaultRun, { servers, since: startMs }: ClientAssignments): Promise<void> {
+export async function evaluateAffinity(run: FaultRun, { servers, startMs }: ClientAssignments): Promise<void> {
   const { context, service } = run;
   // Change the order, or a fresh round-robin scheduler would reproduce the same assignments.
-  const after = await mapClientsToServers(context.bed, service, servers.size, 1, evensThenOdds);
+  const after = await mapClientsToServers(context.testbed, service, servers.size, 1, evensThenOdds);
   const moved = [...servers].filter(([client, [server]]) => after.get(client)?.[0] !== server);
   const elapsedMs = performance.now() - startMs;
   const { persistence } = service;
-  if (moved.length > 0 && persistence && elapsedMs > persistence.time)
+  if (moved.length > 0 && persistence && elapsedMs > persistence.timeoutMs)
     throw new MissedObservationError(`the persistence timeout had already expired after ${formatMs(elapsedMs)}`);
   context.report(
     declareAffinityCheck(run),

@@ -11,15 +11,15 @@ const SYNC_TIMEOUT_MS = 4000;
  * check reports the problem.
  */
 export async function waitForBackupConnections(
-  { context: { bed: testbed }, moves }: FaultRun,
+  { context: { testbed }, moves }: FaultRun,
   isSynced: (connections: readonly TableConnection[]) => boolean,
 ): Promise<void> {
   const successors = [...new Set(moves.flatMap((m) => getPossibleSuccessors(m).map((n) => n.name)))];
   const poll = async () => {
-    const lists = await Promise.all(successors.map((successor) => testbed.control(successor).connections()));
+    const lists = await Promise.all(successors.map((successor) => testbed.getAdmin(successor).listConnections()));
     return lists.every(isSynced) ? true : undefined;
   };
-  await pollUntil(poll, { within: SYNC_TIMEOUT_MS, every: 100, signal: testbed.signal });
+  await pollUntil(poll, { timeoutMs: SYNC_TIMEOUT_MS, intervalMs: 100, signal: testbed.signal });
 }
 
 /**
@@ -31,7 +31,7 @@ export async function waitForConnectionSync(run: FaultRun): Promise<void> {
   const master = moves.find((m) => m.vrrp.syncDaemon)?.from;
   if (!master) return;
   const toKey = ({ client, clientPort }: TableConnection) => `${client} ${clientPort}`;
-  const masterKeys = (await context.bed.control(master.name).connections()).map(toKey);
+  const masterKeys = (await context.testbed.getAdmin(master.name).listConnections()).map(toKey);
   await waitForBackupConnections(run, (connections) => {
     const backupKeys = new Set(connections.map(toKey));
     return masterKeys.every((connection) => backupKeys.has(connection));

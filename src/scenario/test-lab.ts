@@ -47,21 +47,21 @@ export interface TestRun {
   /** The lab as given on the command line. */
   readonly argument: string;
   /** If true, the lab is tested as is and left running. */
-  readonly runs: boolean;
+  readonly alreadyRunning: boolean;
   /** The report folder. Defaults to a temporary one. */
   readonly report?: string | undefined;
   readonly keep: boolean;
   /** Whether the test ends after the first step in which a check fails. */
   readonly bail: boolean;
-  readonly bootDeadline: number;
+  readonly bootTimeoutMs: number;
   /** Describes the matrix combination under test. */
   readonly cell?: string;
   /** Set if this combination cannot run, in which case all checks are skipped. */
-  readonly cannot?: Failure | undefined;
+  readonly skipReason?: Failure | undefined;
   /** The reports of earlier runs of the same lab, when it is tested several times. */
-  readonly before?: readonly Report[];
+  readonly previousReports?: readonly Report[];
   /** Waits until no other lab of the same test runs. */
-  readonly alone?: () => Promise<void>;
+  readonly waitUntilAlone?: () => Promise<void>;
 }
 
 /** A report, and the error that ended the run early, if any. */
@@ -90,7 +90,7 @@ export async function testUntilConclusive(
       return outcome;
     earlierAttempts.push(stalled.map((r) => `${r.id} ${r.subject}: ${r.actual}`).join('; '));
     emit({ type: 'retry', lab: run.lab.name });
-    await run.alone?.();
+    await run.waitUntilAlone?.();
   }
 }
 
@@ -106,7 +106,7 @@ export async function testLab(
   signal: AbortSignal,
   earlierAttempts: readonly string[] = [],
 ): Promise<TestOutcome> {
-  const { lab, runs: alreadyRunning } = run;
+  const { lab, alreadyRunning } = run;
   const redactor = collectLabSecrets(lab);
   const evidence = new Evidence(run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-')), redactor, getReportModes(lab));
   let failure: unknown;
@@ -120,7 +120,7 @@ export async function testLab(
   };
   const record: EventSink = (event) => {
     const redacted = redactEvent(event, redactor);
-    evidence.event(redacted);
+    evidence.appendEvent(redacted);
     emit(redacted);
   };
   evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(lab)));
@@ -135,7 +135,7 @@ export async function testLab(
   const fabricWatch = new AbortController();
   const labRemoved = new AbortController();
   await attempt(async () => {
-    if (run.cannot) throw run.cannot;
+    if (run.skipReason) throw run.skipReason;
     while (!releaseLock || !running) {
       if (alreadyRunning && !running) running = await requireRunningLab(engine, lab.name);
       else {
@@ -143,7 +143,7 @@ export async function testLab(
           emit: record,
           signal,
           recreate: false,
-          bootDeadline: run.bootDeadline,
+          bootTimeoutMs: run.bootTimeoutMs,
         });
         running = up.running;
         if (up.outcome === 'created') createdFabricId = running.fabric.id;
@@ -151,21 +151,21 @@ export async function testLab(
       releaseLock = await acquireTestLock(engine, running, record, signal);
     }
     if (alreadyRunning) collectLabSecrets(running.lab, redactor);
-    engine.ended(running.fabric.id, fabricWatch.signal).then(
+    engine.waitForExit(running.fabric.id, fabricWatch.signal).then(
       () => labRemoved.abort(createTakenDownFailure(lab.name, 'tested')),
       () => undefined,
     );
     const keepsRunning = createdFabricId === undefined || run.keep;
-    const signals = { signal, taken: labRemoved.signal };
+    const signals = { signal, labRemoved: labRemoved.signal };
     await runTest(
       engine,
       running,
       { evidence, emit: record, ...signals },
-      { ...run, stays: keepsRunning },
-      { results, left: leftoverChanges },
+      { ...run, keepsRunning },
+      { results, leftoverChanges },
     );
   });
-  if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === run.cannot))
+  if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === run.skipReason))
     results.push(...skipScenario(lab, lab.scenario, record, (failure as Failure).message));
   const interrupted = signal.aborted;
   let report: Report = {
@@ -188,7 +188,10 @@ export async function testLab(
     await attempt(() => saveLogs(engine, evidence, observed.nodes));
     // If the lab is being taken down, its nodes disappear before the fabric and cause misleading engine errors.
     if (running && failure instanceof EngineError)
-      await pollUntil(() => (labRemoved.signal.aborted ? true : undefined), { within: TEARDOWN_TIMEOUT_MS, every: 20 });
+      await pollUntil(() => (labRemoved.signal.aborted ? true : undefined), {
+        timeoutMs: TEARDOWN_TIMEOUT_MS,
+        intervalMs: 20,
+      });
     const alive = labRemoved.signal.aborted ? undefined : running;
     report = { ...report, ...(await describeEnvironment(engine, lab, getRunningKernels(observed), alive)) };
   });
@@ -199,7 +202,7 @@ export async function testLab(
       await retryWhileEngineDown(() => takeDown(engine, lab.name, record, createdFabricId));
   });
   releaseLock?.(); // after teardown, so that the next test does not get a lab that is being removed
-  failure ??= evidence.trouble;
+  failure ??= evidence.writeError;
   if (leftoverChanges.length > 0) {
     record({ type: 'cleanup-failed', lab: lab.name, changes: leftoverChanges });
     failure = createUndoFailure(lab.name, leftoverChanges, failure);
@@ -211,14 +214,18 @@ export async function testLab(
   };
   if (report.error !== undefined) report = { ...report, error: redactor.redact(report.error) };
   if (run.cell !== undefined) report = { ...report, cell: run.cell };
-  if (run.before !== undefined)
-    report = { ...report, run: run.before.length + 1, history: buildRunHistory([...run.before, report]) };
+  if (run.previousReports !== undefined)
+    report = {
+      ...report,
+      run: run.previousReports.length + 1,
+      history: buildRunHistory([...run.previousReports, report]),
+    };
   record({ type: 'summary', lab: lab.name, counts: report.counts, ms: report.ms, interrupted });
   evidence.write('results.json', toPrintableJson(report, 2));
   evidence.write('junit.xml', formatJunit([report]));
   record({ type: 'note', text: `report: ${evidence.folder}` });
   evidence.close();
-  failure ??= evidence.trouble;
+  failure ??= evidence.writeError;
   return { report, ...(failure === undefined ? {} : { failure }) };
 }
 
@@ -236,37 +243,28 @@ interface TestSession {
   readonly emit: EventSink;
   readonly signal: AbortSignal;
   /** Aborted if the lab is taken down during the test. */
-  readonly taken: AbortSignal;
+  readonly labRemoved: AbortSignal;
 }
 
 /** Runs a lab's scenario. If the lab keeps running, changes that could not be undone are added to `leftoverChanges`. */
 async function runTest(
   engine: Engine,
   running: RunningLab,
-  { evidence, emit, signal, taken: labRemoved }: TestSession,
-  {
-    lab,
-    bootDeadline: bootTimeoutMs,
-    bail,
-    stays: keepsRunning,
-    runs: alreadyRunning,
-  }: TestRun & { readonly stays: boolean },
-  { results, left: leftoverChanges }: { readonly results: CheckResult[]; readonly left: string[] },
+  { evidence, emit, signal, labRemoved }: TestSession,
+  { lab, bootTimeoutMs, bail, keepsRunning, alreadyRunning }: TestRun & { readonly keepsRunning: boolean },
+  { results, leftoverChanges }: { readonly results: CheckResult[]; readonly leftoverChanges: string[] },
 ): Promise<void> {
   const combinedSignal = AbortSignal.any([signal, labRemoved]);
   setMaxListeners(0, combinedSignal); // every concurrent operation adds a listener
   const segments = running.lab.segments.map((s) => s.name);
   for (const segment of segments) evidence.write(getPcapFileName(segment), ''); // overwrite any file from an earlier run
-  const savePackets = createRedactingSink(evidence.keepPacket, evidence.redactor);
+  const savePackets = createRedactingSink(evidence.appendPacket, evidence.redactor);
   const capture = await startPacketCapture(engine, running.fabric.id, segments, savePackets, {
     signal: combinedSignal,
-    gone: labRemoved,
+    labRemoved,
   });
   const undoTimeoutMs = Math.max(UNDO_TIMEOUT_MS, bootTimeoutMs);
-  const testbed = new Testbed(engine, running, { wire: capture, evidence }, combinedSignal, {
-    gone: labRemoved,
-    undoWithin: undoTimeoutMs,
-  });
+  const testbed = new Testbed(engine, running, { capture, evidence }, combinedSignal, { labRemoved, undoTimeoutMs });
   try {
     const activeChanges = alreadyRunning ? await readJournal(testbed) : [];
     if (activeChanges.length > 0)
@@ -274,10 +272,10 @@ async function runTest(
         type: 'note',
         text: `testing ${running.name} with active faults or changes (${activeChanges.map(describeJournalEntry).join(', ')}); run \`lab heal ${running.name}\` to undo them`,
       });
-    await runScenario(testbed, lab.scenario, emit, { bootDeadline: bootTimeoutMs, bail }, results);
+    await runScenario(testbed, lab.scenario, emit, { bootTimeoutMs, bail }, results);
   } finally {
     testbed.stalls.close();
-    const { standing: activeDescriptions } = testbed.changes;
+    const { activeDescriptions } = testbed.changes;
     if (keepsRunning && activeDescriptions.length > 0) {
       const text = `changes to be undone: ${activeDescriptions.join(', ')} (up to ${formatMs(ABORT_GRACE_MS + undoTimeoutMs)})`;
       emit({ type: 'wait', lab: running.name, text });
@@ -330,8 +328,8 @@ async function describeDrivers(engine: Engine, running: RunningLab): Promise<Rea
   const executor = new LabExecutor(engine, running, AbortSignal.timeout(DRIVER_INFO_TIMEOUT_MS));
   const described = await Promise.all(
     getDirectors(running.lab).map(async (d): Promise<readonly [string, string][]> => {
-      const admin = getDriver(d).control((command) => executor.run(d.name, command), d);
-      return admin.about().then(
+      const admin = getDriver(d).createAdmin((command) => executor.run(d.name, command), d);
+      return admin.describe().then(
         (description) => [[d.name, description]],
         () => [], // it exited or hung, which the check results already show
       );

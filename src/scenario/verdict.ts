@@ -45,19 +45,19 @@ export function declareOutageCheck(
     id: getOutageCheckId(faultCase, phase),
     subject: getOutageSubject(faultCase, client),
     expected: budget.lossless
-      ? `no requests are lost (${budget.words})${suffix}`
-      : `outage at most ${formatMs(budget.ms)} (${budget.words}), margin ${formatMs(SCHEDULING_MARGIN_MS)}${suffix}`,
+      ? `no requests are lost (${budget.description})${suffix}`
+      : `outage at most ${formatMs(budget.ms)} (${budget.description}), margin ${formatMs(SCHEDULING_MARGIN_MS)}${suffix}`,
   };
 }
 
-function describeLimit({ ms, words: description }: Budget): string {
+function describeLimit({ ms, description }: Budget): string {
   return Number.isFinite(ms) ? `at most ${formatMs(ms)} (${description})` : `no limit (${description})`;
 }
 
 /** Checks that the service is down while the fault is active. */
 export async function verifyServiceDown(run: FaultRun, probe: Probe, faultUs: number): Promise<void> {
   const { context } = run;
-  const isDown = await probe.gone(faultUs, OVERTIME_MS, context.bed.signal);
+  const isDown = await probe.waitUntilDown(faultUs, OVERTIME_MS, context.testbed.signal);
   context.report(
     declareFaultImpactCheck(run, probe.client),
     isDown ? 'passed' : 'failed',
@@ -69,7 +69,9 @@ export async function verifyServiceDown(run: FaultRun, probe: Probe, faultUs: nu
 /** Reports the impact of a fault that has no outage limit. Only the expectation for held connections can fail. */
 export async function reportFaultImpact(run: FaultRun, outage: Outage, probe: Probe): Promise<void> {
   const flowsUnexpected = flowsMatchExpectation(run.step, outage) === false;
-  const stall = flowsUnexpected ? await run.context.stall(getBrokenFlowStallCriteria(run, 'fault', outage)) : undefined;
+  const stall = flowsUnexpected
+    ? await run.context.findStall(getBrokenFlowStallCriteria(run, 'fault', outage))
+    : undefined;
   const failureVerdict = stall === undefined ? 'failed' : 'inconclusive';
   run.context.report(
     declareFaultImpactCheck(run, probe.client),
@@ -83,47 +85,47 @@ export async function reportFaultImpact(run: FaultRun, outage: Outage, probe: Pr
   );
 }
 
-function describeProbeEvidence({ file, pace: intervalMs }: Probe): string {
+function describeProbeEvidence({ file, intervalMs }: Probe): string {
   return `${file} (one connection every ${intervalMs} ms, timeout ${Probe.timeoutMs} ms)`;
 }
 
 /** A measured outage and the budget to compare it with. */
 interface OutageEvaluation {
-  readonly half: 'fault' | 'heal';
+  readonly phase: 'fault' | 'heal';
   readonly outage: Outage;
   readonly budget: Budget;
   readonly probe: Probe;
-  readonly since: number;
+  readonly sinceUs: number;
 }
 
 /** Compares an outage with its budget and reports the result. */
 export async function evaluateOutage(
   run: FaultRun,
-  { half: phase, outage, budget, probe, since: sinceUs }: OutageEvaluation,
+  { phase, outage, budget, probe, sinceUs }: OutageEvaluation,
 ): Promise<void> {
   const { context, step, moves } = run;
-  const { bed: testbed } = context;
+  const { testbed } = context;
   const marginMs = budget.lossless || (budget.ms === 0 && outage.lost === 0) ? 0 : SCHEDULING_MARGIN_MS;
   const flowsAsExpected = phase === 'fault' ? flowsMatchExpectation(step, outage) : undefined;
   const udpBudget = phase === 'fault' ? getUdpFlowBudget(run.lab, run.service, step.fault, budget) : budget;
-  const udpGapAcceptable = outage.stream === undefined || outage.stream.gap <= udpBudget.ms + SCHEDULING_MARGIN_MS;
+  const udpGapAcceptable = outage.stream === undefined || outage.stream.maxGapMs <= udpBudget.ms + SCHEDULING_MARGIN_MS;
   const lossAcceptable = !budget.lossless || outage.lost === 0;
-  const recoveredInTime = outage.over && outage.outage <= budget.ms + marginMs;
+  const recoveredInTime = outage.recovered && outage.durationMs <= budget.ms + marginMs;
   const passed = lossAcceptable && recoveredInTime && udpGapAcceptable && flowsAsExpected !== false;
-  const overrunCriteria = recoveredInTime ? {} : getOverrunStallCriteria(outage, budget, testbed.wire.newest);
+  const overrunCriteria = recoveredInTime ? {} : getOverrunStallCriteria(outage, budget, testbed.capture.latestTimeUs);
   const stall = passed
     ? undefined
-    : await context.stall(getBrokenFlowStallCriteria(run, phase, outage) ?? overrunCriteria);
+    : await context.findStall(getBrokenFlowStallCriteria(run, phase, outage) ?? overrunCriteria);
   const masterHistory = moves.map((m) => ({
     vrrp: m.vrrp,
-    reigns: findMasterIntervals(testbed.lab, m.vrrp, testbed.wire.since(sinceUs)),
+    intervals: findMasterIntervals(testbed.lab, m.vrrp, testbed.capture.packetsSince(sinceUs)),
   }));
   const parts = [
     ...describeOutage(outage),
-    ...masterHistory.map(({ vrrp, reigns: r }) => `${vrrp.name}: ${describeMasterIntervals(r, sinceUs)}`),
-    ...(outage.over
+    ...masterHistory.map(({ vrrp, intervals: r }) => `${vrrp.name}: ${describeMasterIntervals(r, sinceUs)}`),
+    ...(outage.recovered
       ? []
-      : moves.flatMap((m) => describeStaleNeighbour(testbed.lab, m.vrrp, testbed.wire.since(sinceUs)) ?? [])),
+      : moves.flatMap((m) => describeStaleNeighbour(testbed.lab, m.vrrp, testbed.capture.packetsSince(sinceUs)) ?? [])),
     ...(stall === undefined ? [] : [stall]),
   ];
   const failureVerdict = stall === undefined ? 'failed' : 'inconclusive';
@@ -136,7 +138,7 @@ export async function evaluateOutage(
       metrics: {
         ...toMetrics(outage),
         budgetMs: budget.ms,
-        splitBrainMs: Math.max(0, ...masterHistory.map((s) => splitBrainDurationMs(s.reigns))),
+        splitBrainMs: Math.max(0, ...masterHistory.map((s) => splitBrainDurationMs(s.intervals))),
       },
       ...(stall === undefined ? {} : { stalled: true }),
     },
@@ -153,7 +155,7 @@ export function getBrokenFlowStallCriteria(
   { flows }: Pick<Outage, 'flows'>,
 ): StallCriteria | undefined {
   const broke = phase === 'fault' && step.flow === 'survives' && flows.broken > 0;
-  return broke ? { atOnce: minFailureDetectionMs(lab, service) } : undefined;
+  return broke ? { minSingleStallMs: minFailureDetectionMs(lab, service) } : undefined;
 }
 
 /**
@@ -162,13 +164,13 @@ export function getBrokenFlowStallCriteria(
  * must also total `OVERTIME_MS`.
  */
 export function getOverrunStallCriteria(
-  outage: Pick<Outage, 'over' | 'recoveredAt'>,
+  outage: Pick<Outage, 'recovered' | 'recoveredAtUs'>,
   budget: Budget,
   nowUs: number,
 ): StallCriteria {
   const windowUs = 1000 * maxOutageObservationMs(budget);
-  if (outage.over && outage.recoveredAt !== undefined) return { from: outage.recoveredAt - windowUs };
-  return { from: nowUs - windowUs, least: OVERTIME_MS };
+  if (outage.recovered && outage.recoveredAtUs !== undefined) return { sinceUs: outage.recoveredAtUs - windowUs };
+  return { sinceUs: nowUs - windowUs, minTotalMs: OVERTIME_MS };
 }
 
 /** Returns whether held connections behaved as the step expects, or undefined if it has no expectation. */
@@ -184,51 +186,55 @@ function describeExpectedFlows({ flow, flows }: FaultStep): string {
 
 function describeOutage(outage: Outage): string[] {
   return [
-    outage.over
-      ? `outage ${formatMs(outage.outage)}`
-      : `the service did not ${outage.recoveredAt === undefined ? 'recover' : 'fully recover'}`,
-    `± ${formatMs(Probe.everyMs + outage.worstLag)}`,
+    outage.recovered
+      ? `outage ${formatMs(outage.durationMs)}`
+      : `the service did not ${outage.recoveredAtUs === undefined ? 'recover' : 'fully recover'}`,
+    `± ${formatMs(Probe.defaultIntervalMs + outage.worstLagMs)}`,
     `${outage.lost} of ${outage.attempts} connections lost`,
-    ...(outage.firstLossAfter === undefined ? [] : [`first loss after ${formatMs(outage.firstLossAfter)}`]),
-    ...(outage.recoveryAfter === undefined ? [] : [`recovered after ${formatMs(outage.recoveryAfter)}`]),
+    ...(outage.firstLossAfterMs === undefined ? [] : [`first loss after ${formatMs(outage.firstLossAfterMs)}`]),
+    ...(outage.recoveryAfterMs === undefined ? [] : [`recovered after ${formatMs(outage.recoveryAfterMs)}`]),
     ...(outage.flaps > 0 ? [`${outage.flaps} flaps`] : []),
     ...(outage.flows.open > 0 ? [describeHeldConnections(outage.flows)] : []),
     ...(outage.stream ? [describeStream(outage.stream)] : []),
   ];
 }
 
-function describeHeldConnections({ open, survived, broken, first: firstBreak }: HeldConnectionStats): string {
-  const breakText = firstBreak ? `${firstBreak.why} after ${formatMs(firstBreak.after)}` : '';
+function describeHeldConnections({ open, survived, broken, firstBreak }: HeldConnectionStats): string {
+  const breakText = firstBreak ? `${firstBreak.reason} after ${formatMs(firstBreak.afterMs)}` : '';
   if (open === 1 && firstBreak) return `held connection: ${breakText}`;
   if (open === 1) return `held connection: ${survived === 1 ? 'alive' : 'no response yet'}`;
   const silent = open - survived - broken;
   return `${survived} of ${open} held connections survived${firstBreak ? `, ${broken} broke (first: ${breakText})` : ''}${silent > 0 ? `, ${silent} had no response yet` : ''}`;
 }
 
-function describeStream({ sent, lost, again: duplicates, gap: maxGapMs }: DatagramStreamStats): string {
+function describeStream({ sent, lost, duplicates, maxGapMs }: DatagramStreamStats): string {
   return `${lost} of ${sent} streamed datagrams lost, ${duplicates} duplicate responses, longest gap ${formatMs(maxGapMs)}`;
 }
 
 function toMetrics(outage: Outage): Record<string, number> {
   return {
-    outageMs: outage.outage,
+    outageMs: outage.durationMs,
     lost: outage.lost,
     attempts: outage.attempts,
     flaps: outage.flaps,
-    maxLagMs: outage.worstLag,
+    maxLagMs: outage.worstLagMs,
     ...(outage.flows.open > 0
       ? { flows: outage.flows.open, flowsBroken: outage.flows.open - outage.flows.survived }
       : {}),
     ...(outage.stream
-      ? { streamLost: outage.stream.lost, streamDuplicates: outage.stream.again, streamGapMs: outage.stream.gap }
+      ? {
+          streamLost: outage.stream.lost,
+          streamDuplicates: outage.stream.duplicates,
+          streamGapMs: outage.stream.maxGapMs,
+        }
       : {}),
-    ...(outage.firstLossAfter === undefined ? {} : { firstLossMs: outage.firstLossAfter }),
-    ...(outage.recoveryAfter === undefined ? {} : { recoveryMs: outage.recoveryAfter }),
+    ...(outage.firstLossAfterMs === undefined ? {} : { firstLossMs: outage.firstLossAfterMs }),
+    ...(outage.recoveryAfterMs === undefined ? {} : { recoveryMs: outage.recoveryAfterMs }),
   };
 }
 
 function describeMasterIntervals(intervals: ReturnType<typeof findMasterIntervals>, sinceUs: number): string {
   const formatOffset = (t: number) => formatMs(Math.max(0, (t - sinceUs) / 1000));
   const overlapMs = splitBrainDurationMs(intervals);
-  return `${intervals.map((r) => `${r.node} ${formatOffset(r.from)} to ${formatOffset(r.to)}`).join(', ') || 'no master'}${overlapMs > 0 ? `, two masters for ${formatMs(overlapMs)}` : ''}`;
+  return `${intervals.map((r) => `${r.node} ${formatOffset(r.startUs)} to ${formatOffset(r.endUs)}`).join(', ') || 'no master'}${overlapMs > 0 ? `, two masters for ${formatMs(overlapMs)}` : ''}`;
 }

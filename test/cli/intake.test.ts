@@ -16,7 +16,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { runLab } from '../warm-lab.ts';
 
 /** Sets a deadline, because a command that reads a FIFO or device would block forever. */
-const RUN_OPTIONS = { deadline: 20_000, env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
+const RUN_OPTIONS = { timeoutMs: 20_000, env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
 
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'lvslab-intake-')));
 const [labDir, outsideDir] = [join(folder, 'mine'), join(folder, 'outside')];

@@ -131,7 +131,7 @@ it('a cluster node is schedulable if it is ready and has no blocking taint', asy
   const cluster = await KubernetesClient.open();
   vi.unstubAllEnvs();
   try {
-    expect(await cluster.machines({ 'kubernetes.io/arch': 'amd64' })).toEqual(['plain', 'busy']);
+    expect(await cluster.listSchedulableNodes({ 'kubernetes.io/arch': 'amd64' })).toEqual(['plain', 'busy']);
     expect(requests.map(decodeURIComponent)).toEqual(['GET /api/v1/nodes?labelSelector=kubernetes.io/arch=amd64']);
   } finally {
     cluster.close();

@@ -12,14 +12,14 @@ const ALL_LABS = ['a', 'b', 'c'];
 interface RunOverrides {
   readonly verdict?: string;
   readonly started?: string;
-  readonly more?: object;
+  readonly extraFields?: object;
 }
 
 /** Writes the report of a run to the folder `path`, as `lab test --report` does. */
 function writeRun(
   path: string,
   name: string,
-  { verdict = 'passed', started = '10:00', more: extraFields = {} }: RunOverrides = {},
+  { verdict = 'passed', started = '10:00', extraFields = {} }: RunOverrides = {},
 ): void {
   const startedAt = `2026-01-01T${started}:00.000Z`;
   const result = {
@@ -100,8 +100,8 @@ describe('lab report merge', () => {
   });
 
   it('keeps every run of a lab that was repeated, and fails if one failed', async () => {
-    writeRun('runs/a/run-1', 'a', { more: { run: 1 } });
-    writeRun('runs/a/run-2', 'a', { verdict: 'failed', more: { run: 2 } });
+    writeRun('runs/a/run-1', 'a', { extraFields: { run: 1 } });
+    writeRun('runs/a/run-2', 'a', { verdict: 'failed', extraFields: { run: 2 } });
     const { code, stdout, out } = await merge('runs');
     expect([code, stdout]).toEqual([1, expect.stringContaining('passed in 1 of 2 runs (passed, failed)')]);
     expect(existsSync(join(out, 'a', 'run-2', 'lan.pcap'))).toBe(true);
@@ -124,7 +124,7 @@ describe('lab report merge', () => {
     ['passed', { error: 'these nodes did not come up', errorKind: 'failed' }, 1],
     ['failed', { error: 'gone', errorKind: 'environment' }, 1],
   ])('for a %s run with %j, exits with %d as the run did', async (verdict, extraFields, expected) => {
-    writeRun(`ends-${verdict}/a`, 'a', { verdict, more: extraFields });
+    writeRun(`ends-${verdict}/a`, 'a', { verdict, extraFields });
     expect((await merge(`ends-${verdict}`)).code).toBe(expected);
   });
 

@@ -57,5 +57,5 @@ it.each([
   ['/file/capture/1', 'document', 403],
 ])('a cross-site request for %s as %s is refused with %s', (path, destination, status) => {
   const headers = { host: '127.0.0.1:1', 'sec-fetch-site': 'cross-site', 'sec-fetch-dest': destination };
-  expect(checkRequestAccess({ method: 'GET', path, headers, socket: false }, 1, 'token')?.status).toBe(status);
+  expect(checkRequestAccess({ method: 'GET', path, headers, isWebSocket: false }, 1, 'token')?.status).toBe(status);
 });

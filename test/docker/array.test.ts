@@ -63,7 +63,7 @@ it('a task removes its lab on SIGTERM, and `lab task sweep` cleans up after SIGK
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
     const { child, done } = spawnLab(['task'], { env });
     const hasContainers = async () => ((await listJobContainers(id)).length > 1 ? true : undefined);
-    expect(await pollUntil(hasContainers, { within: 60_000, every: 50 })).toBe(true);
+    expect(await pollUntil(hasContainers, { timeoutMs: 60_000, intervalMs: 50 })).toBe(true);
     child.kill(signal);
     const { code, stdout } = await done;
     if (signal === 'SIGKILL') expect((await listJobContainers(id)).length).toBeGreaterThan(1);

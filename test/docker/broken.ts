@@ -28,7 +28,7 @@ export interface NegativeTest {
   /** A pattern and replacement to apply to the node's keepalived.conf. */
   readonly conf?: readonly [RegExp, string];
   /** Other checks that must fail for the same reason. */
-  readonly also?: readonly string[];
+  readonly alsoFails?: readonly string[];
   /** Replaces the lab's scenario. Defaults to the contract of the service `web`. */
   readonly scenario?: readonly unknown[];
 }
@@ -144,13 +144,13 @@ export function defineNegativeTests(folder: string, prefix: string, testCases: r
     async (testCase) => {
       const outcome = await runAndCollectChecks(writeBrokenLab(folder, testCase, testCase.name), [
         testCase.caughtBy,
-        ...(testCase.also ?? []),
+        ...(testCase.alsoFails ?? []),
       ]);
       const caught = outcome.results.filter((r) => r.id === testCase.caughtBy && r.verdict === 'failed');
       expect(caught, outcome.output).not.toHaveLength(0);
       expect(caught.map((r) => r.actual).join('\n'), outcome.output).toMatch(testCase.seen);
       const failed = outcome.results.filter((r) => r.verdict === 'failed').map((r) => r.id);
-      expect(failed).toEqual(expect.arrayContaining([...(testCase.also ?? [])]));
+      expect(failed).toEqual(expect.arrayContaining([...(testCase.alsoFails ?? [])]));
       expect(outcome.code).toBe(1);
       if (process.env['LAB_RECORD']) await recordFixtures(folder, testCase, testCase.name);
     },

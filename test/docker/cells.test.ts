@@ -22,7 +22,7 @@ it('tests every matrix combination and lists each separately in the JSON, JUnit 
   expect(readFileSync(join(report, 'junit.xml'), 'utf8')).toMatch(
     /testsuite name="cells-1"[\s\S]*testsuite name="cells-2"/,
   );
-  expect(buildPageData(report, '', { fileBytes: 0, samples: 1 }).labs.map((l) => l.name)).toEqual([
+  expect(buildPageData(report, '', { maxFileBytes: 0, maxSamples: 1 }).labs.map((l) => l.name)).toEqual([
     'cells-1',
     'cells-2',
   ]);

@@ -94,8 +94,8 @@ describe.skipIf(composeCommand === undefined || !host.startsWith('unix://') || p
     it('serves the live page on the loopback address', async () => {
       await compose('up', '-d', 'ui');
       const served = await pollUntil(async () => ((await getHttpStatus(port)) === 200 ? true : undefined), {
-        within: 30_000,
-        every: 100,
+        timeoutMs: 30_000,
+        intervalMs: 100,
       });
       expect(served).toBe(true);
       expect((await compose('logs', '--no-color', 'ui')).stdout).toMatch(`http://127.0.0.1:${port}/#`);

@@ -149,7 +149,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
     caughtBy: 'failover.master',
     seen: /no advert of lb2/,
     node: 'lb2',
-    also: ['failover.garp', 'failover.outage'],
+    alsoFails: ['failover.garp', 'failover.outage'],
     scenario: [{ run: { on: 'lb2', command: 'svc stop keepalived' } }, ...FAILOVER],
   },
   {
@@ -166,7 +166,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
     seen: /no advert of lb1/,
     node: 'lb1',
     conf: [/state MASTER/, 'state BACKUP\n    nopreempt'],
-    also: ['return.garp'],
+    alsoFails: ['return.garp'],
     scenario: FAILOVER,
   },
   {

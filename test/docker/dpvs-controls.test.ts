@@ -7,7 +7,7 @@ import type { ReportedCheck } from './broken.ts';
 import { dockerExec, setUpLabSuite } from './state.ts';
 
 /** Set if no DPVS build is available. */
-const skipReason = drivers.dpvs.missing();
+const skipReason = drivers.dpvs.checkBuild();
 
 const NAME = 'controls-dpvs';
 const KEEPALIVED_LAB = 'controls-dpvs-kept';
@@ -20,8 +20,8 @@ interface Report {
 /** Commands that break and repair a running DPVS director, and the check that must detect the problem. */
 interface DpvsNegativeTest {
   readonly broken: string;
-  readonly by: string;
-  readonly mended: string;
+  readonly breakCommand: string;
+  readonly repairCommand: string;
   readonly caughtBy: string;
   readonly seen: RegExp;
 }
@@ -30,113 +30,113 @@ const SERVICE = '-t 10.0.0.100:80';
 const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
   {
     broken: 'the VIP is missing on the WAN port',
-    by: 'dpip addr del 10.0.0.100/32 dev dpdk0',
-    mended: 'dpip addr add 10.0.0.100/32 dev dpdk0',
+    breakCommand: 'dpip addr del 10.0.0.100/32 dev dpdk0',
+    repairCommand: 'dpip addr add 10.0.0.100/32 dev dpdk0',
     caughtBy: 'vip.arp',
     seen: /^no node answered/,
   },
   {
     broken: 'the VIP is on the LAN port',
-    by: 'dpip addr del 10.0.0.100/32 dev dpdk0 && dpip addr add 10.0.0.100/32 dev dpdk1',
-    mended: 'dpip addr del 10.0.0.100/32 dev dpdk1 && dpip addr add 10.0.0.100/32 dev dpdk0',
+    breakCommand: 'dpip addr del 10.0.0.100/32 dev dpdk0 && dpip addr add 10.0.0.100/32 dev dpdk1',
+    repairCommand: 'dpip addr del 10.0.0.100/32 dev dpdk1 && dpip addr add 10.0.0.100/32 dev dpdk0',
     caughtBy: 'nodes.config',
     seen: /dpdk0 lacks 10\.0\.0\.100\/32/,
   },
   {
     broken: 'the service has no LIP',
-    by: `ipvsadm --del-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
-    mended: `ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
+    breakCommand: `ipvsadm --del-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
+    repairCommand: `ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
     caughtBy: 'fnat.lip',
     seen: /192\.168\.100\.200: no answer/,
   },
   {
     broken: 'the LIP is on the wrong port',
-    by: `ipvsadm --del-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1 && ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk0`,
-    mended: `ipvsadm --del-laddr -z 192.168.100.200 ${SERVICE} -F dpdk0 && ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
+    breakCommand: `ipvsadm --del-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1 && ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk0`,
+    repairCommand: `ipvsadm --del-laddr -z 192.168.100.200 ${SERVICE} -F dpdk0 && ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
     caughtBy: 'fnat.lip',
     seen: /192\.168\.100\.200: no answer/,
   },
   {
     broken: 'the service also has the LIP of another service',
-    by: `ipvsadm --add-laddr -z 192.168.100.201 ${SERVICE} -F dpdk1`,
-    mended: `ipvsadm --del-laddr -z 192.168.100.201 ${SERVICE} -F dpdk1`,
+    breakCommand: `ipvsadm --add-laddr -z 192.168.100.201 ${SERVICE} -F dpdk1`,
+    repairCommand: `ipvsadm --del-laddr -z 192.168.100.201 ${SERVICE} -F dpdk1`,
     caughtBy: 'fnat.source',
     seen: /192\.168\.100\.201 to 192\.168\.100/,
   },
   {
     broken: 'DPVS has no route to the real servers',
-    by: 'dpip route del 192.168.100.0/24 dev dpdk1',
-    mended: 'dpip route add 192.168.100.0/24 dev dpdk1',
+    breakCommand: 'dpip route del 192.168.100.0/24 dev dpdk1',
+    repairCommand: 'dpip route add 192.168.100.0/24 dev dpdk1',
     caughtBy: 'service.responds',
     seen: /0 answered/,
   },
   {
     broken: 'a real server is added without its port',
-    by: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2 -b -w 1`,
-    mended: `ipvsadm -d ${SERVICE} -r 192.168.100.2:0 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
+    breakCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2 -b -w 1`,
+    repairCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:0 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
     caughtBy: 'table.servers',
     seen: /192\.168\.100\.2:0/,
   },
   {
     broken: 'a real server is missing',
-    by: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80`,
-    mended: `ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
+    breakCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80`,
+    repairCommand: `ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
     caughtBy: 'table.servers',
     seen: /^192\.168\.100\.3:80 on lb/,
   },
   {
     broken: 'a real server has the wrong weight',
-    by: `ipvsadm -e ${SERVICE} -r 192.168.100.2:80 -b -w 5`,
-    mended: `ipvsadm -e ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
+    breakCommand: `ipvsadm -e ${SERVICE} -r 192.168.100.2:80 -b -w 5`,
+    repairCommand: `ipvsadm -e ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
     caughtBy: 'table.weight',
     seen: /192\.168\.100\.2:80 5/,
   },
   {
     broken: 'a real server uses NAT forwarding',
-    by: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -m -w 1`,
-    mended: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
+    breakCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -m -w 1`,
+    repairCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
     caughtBy: 'table.forward',
     seen: /192\.168\.100\.2:80 Masq/,
   },
   {
     broken: 'the service uses the wrong scheduler',
-    by: `ipvsadm -E ${SERVICE} -s wlc`,
-    mended: `ipvsadm -E ${SERVICE} -s rr`,
+    breakCommand: `ipvsadm -E ${SERVICE} -s wlc`,
+    repairCommand: `ipvsadm -E ${SERVICE} -s rr`,
     caughtBy: 'table.scheduler',
     seen: /^wlc on lb/,
   },
   {
     broken: 'the service is persistent',
-    by: `ipvsadm -E ${SERVICE} -s rr -p 30`,
-    mended: `ipvsadm -D ${SERVICE} && ipvsadm -A ${SERVICE} -s rr && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1 && ipvsadm -a ${SERVICE} -r 192.168.100.3:80 -b -w 1 && ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
+    breakCommand: `ipvsadm -E ${SERVICE} -s rr -p 30`,
+    repairCommand: `ipvsadm -D ${SERVICE} && ipvsadm -A ${SERVICE} -s rr && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1 && ipvsadm -a ${SERVICE} -r 192.168.100.3:80 -b -w 1 && ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
     caughtBy: 'table.persistence',
     seen: /30/,
   },
   {
     broken: 'the director has an extra service',
-    by: 'ipvsadm -A -t 10.0.0.100:81 -s rr',
-    mended: 'ipvsadm -D -t 10.0.0.100:81',
+    breakCommand: 'ipvsadm -A -t 10.0.0.100:81 -s rr',
+    repairCommand: 'ipvsadm -D -t 10.0.0.100:81',
     caughtBy: 'table.services',
     seen: /10\.0\.0\.100:81/,
   },
   {
     broken: 'the client is on the deny list',
-    by: `ipvsadm -U ${SERVICE} -k 10.0.0.48`,
-    mended: `ipvsadm -V ${SERVICE} -k 10.0.0.48`,
+    breakCommand: `ipvsadm -U ${SERVICE} -k 10.0.0.48`,
+    repairCommand: `ipvsadm -V ${SERVICE} -k 10.0.0.48`,
     caughtBy: 'service.responds',
     seen: /0 answered/,
   },
   {
     broken: 'DPVS also has the address of a real server',
-    by: 'dpip addr add 192.168.100.2/32 dev dpdk1',
-    mended: 'dpip addr del 192.168.100.2/32 dev dpdk1',
+    breakCommand: 'dpip addr add 192.168.100.2/32 dev dpdk1',
+    repairCommand: 'dpip addr del 192.168.100.2/32 dev dpdk1',
     caughtBy: 'nodes.config',
     seen: /dpdk1 has 192\.168\.100\.2\/32, which is not its own/,
   },
   {
     broken: 'the kernel also responds on the VIP',
-    by: 'ip addr add 10.0.0.100/16 dev eth0 && ip link set eth0 arp on',
-    mended: 'ip link set eth0 arp off && ip addr del 10.0.0.100/16 dev eth0',
+    breakCommand: 'ip addr add 10.0.0.100/16 dev eth0 && ip link set eth0 arp on',
+    repairCommand: 'ip link set eth0 arp off && ip addr del 10.0.0.100/16 dev eth0',
     caughtBy: 'traffic.errors',
     seen: /reset from lb/,
   },
@@ -151,17 +151,14 @@ describe.skipIf(skipReason !== undefined)('a broken DPVS director', () => {
     await runLabOk(['down', NAME]);
   });
 
-  it.each(NEGATIVE_TESTS)(
-    '$caughtBy fails when $broken',
-    async ({ by: breakCommand, mended: repairCommand, caughtBy, seen }) => {
-      await runLabOk(['exec', NAME, 'lb', '--', 'sh', '-ec', breakCommand]);
-      const { stdout } = await runLab(['test', NAME, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
-      await runLabOk(['exec', NAME, 'lb', '--', 'sh', '-ec', repairCommand]);
-      const { results } = JSON.parse(stdout) as Report;
-      const failedCheck = results.find((r) => r.id === caughtBy && r.verdict === 'failed');
-      expect(failedCheck?.actual ?? '', stdout).toMatch(seen);
-    },
-  );
+  it.each(NEGATIVE_TESTS)('$caughtBy fails when $broken', async ({ breakCommand, repairCommand, caughtBy, seen }) => {
+    await runLabOk(['exec', NAME, 'lb', '--', 'sh', '-ec', breakCommand]);
+    const { stdout } = await runLab(['test', NAME, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
+    await runLabOk(['exec', NAME, 'lb', '--', 'sh', '-ec', repairCommand]);
+    const { results } = JSON.parse(stdout) as Report;
+    const failedCheck = results.find((r) => r.id === caughtBy && r.verdict === 'failed');
+    expect(failedCheck?.actual ?? '', stdout).toMatch(seen);
+  });
 
   it('large responses time out when offloads are enabled on the real servers and the director link', async () => {
     const setOffloads = async (state: 'on' | 'off') => {

@@ -8,7 +8,7 @@ import type { ReportedCheck } from './broken.ts';
 import { setUpLabSuite } from './state.ts';
 
 /** Set if no DPVS build is available. */
-const skipReason = drivers.dpvs.missing();
+const skipReason = drivers.dpvs.checkBuild();
 
 const BROKEN_LAB = 'controls-snat';
 const HOOKS_LAB = 'controls-hooks';
@@ -23,8 +23,8 @@ function buildSnatLab(name: string, change: (text: string) => string = (text) =>
 /** Commands that break and repair a running director, and the check that must detect the problem. */
 interface SnatNegativeTest {
   readonly broken: string;
-  readonly by: string;
-  readonly mended: string;
+  readonly breakCommand: string;
+  readonly repairCommand: string;
   readonly caughtBy: string;
   readonly seen: RegExp;
 }
@@ -37,36 +37,36 @@ const WAIT_FOR_SNAT = buildWaitCommand('[ "$(ipvsadm -ln | grep -c SNAT)" = 3 ] 
 const NEGATIVE_TESTS: readonly SnatNegativeTest[] = [
   {
     broken: 'the service uses the wrong scheduler',
-    by: `ipvsadm -E ${TCP_MATCH} -s wlc`,
-    mended: `ipvsadm -E ${TCP_MATCH} -s rr`,
+    breakCommand: `ipvsadm -E ${TCP_MATCH} -s wlc`,
+    repairCommand: `ipvsadm -E ${TCP_MATCH} -s rr`,
     caughtBy: 'table.snat',
     seen: /oif=dpdk0 wlc →/,
   },
   {
     broken: 'the director also translates another network',
-    by: `ipvsadm -A -s rr ${OTHER_MATCH}`,
-    mended: `ipvsadm -D ${OTHER_MATCH}`,
+    breakCommand: `ipvsadm -A -s rr ${OTHER_MATCH}`,
+    repairCommand: `ipvsadm -D ${OTHER_MATCH}`,
     caughtBy: 'table.services',
     seen: /from=192\.168\.7\.1-192\.168\.7\.254/,
   },
   {
     broken: 'the SNAT address has no port pool (sapool)',
-    by: 'dpip addr del 123.1.2.3/24 dev dpdk0 && dpip addr add 123.1.2.3/24 dev dpdk0',
-    mended: 'dpip addr del 123.1.2.3/24 dev dpdk0 && dpip addr add 123.1.2.3/24 dev dpdk0 sapool',
+    breakCommand: 'dpip addr del 123.1.2.3/24 dev dpdk0 && dpip addr add 123.1.2.3/24 dev dpdk0',
+    repairCommand: 'dpip addr del 123.1.2.3/24 dev dpdk0 && dpip addr add 123.1.2.3/24 dev dpdk0 sapool',
     caughtBy: 'nodes.config',
     seen: /123\.1\.2\.3\/24 on dpdk0 has no ports to give/,
   },
   {
     broken: 'the SNAT address is unhealthy',
-    by: `touch /run/aside && ${buildWaitCommand('! ipvsadm -ln | grep -q SNAT')}`,
-    mended: `rm /run/aside && ${WAIT_FOR_SNAT}`,
+    breakCommand: `touch /run/aside && ${buildWaitCommand('! ipvsadm -ln | grep -q SNAT')}`,
+    repairCommand: `rm /run/aside && ${WAIT_FOR_SNAT}`,
     caughtBy: 'table.snat',
     seen: /oif=dpdk0 rr → no address/,
   },
   {
     broken: 'keepalived is stopped',
-    by: 'svc stop keepalived',
-    mended: `svc start keepalived && ${WAIT_FOR_SNAT}`,
+    breakCommand: 'svc stop keepalived',
+    repairCommand: `svc start keepalived && ${WAIT_FOR_SNAT}`,
     caughtBy: 'table.snat',
     seen: /^no such service/,
   },
@@ -85,16 +85,13 @@ describe.skipIf(skipReason !== undefined)(`SNAT configured by keepalived (${skip
     await runLabOk(['down', BROKEN_LAB]);
   });
 
-  it.each(NEGATIVE_TESTS)(
-    '$caughtBy fails when $broken',
-    async ({ by: breakCommand, mended: repairCommand, caughtBy, seen }) => {
-      await runLabOk(['exec', BROKEN_LAB, 'lb', '--', 'sh', '-ec', breakCommand]);
-      const { stdout } = await runLab(['test', BROKEN_LAB, '--json', '--report', createReportFolder()]);
-      await runLabOk(['exec', BROKEN_LAB, 'lb', '--', 'sh', '-ec', repairCommand]);
-      const { results } = JSON.parse(stdout) as Report;
-      expect(results.find((r) => r.id === caughtBy && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(seen);
-    },
-  );
+  it.each(NEGATIVE_TESTS)('$caughtBy fails when $broken', async ({ breakCommand, repairCommand, caughtBy, seen }) => {
+    await runLabOk(['exec', BROKEN_LAB, 'lb', '--', 'sh', '-ec', breakCommand]);
+    const { stdout } = await runLab(['test', BROKEN_LAB, '--json', '--report', createReportFolder()]);
+    await runLabOk(['exec', BROKEN_LAB, 'lb', '--', 'sh', '-ec', repairCommand]);
+    const { results } = JSON.parse(stdout) as Report;
+    expect(results.find((r) => r.id === caughtBy && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(seen);
+  });
 
   it('passes again after all repairs', async () => {
     await runLabOk(['test', BROKEN_LAB, '--retries', '2', '--report', createReportFolder()]);

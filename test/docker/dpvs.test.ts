@@ -9,7 +9,7 @@ import type { ReportedCheck } from './broken.ts';
 import { setUpLabSuite } from './state.ts';
 
 /** Set if no DPVS build is available. */
-const skipReason = drivers.dpvs.missing();
+const skipReason = drivers.dpvs.checkBuild();
 
 const folder = setUpLabSuite('dpvs', (name) => DPVS_LABS.includes(name));
 

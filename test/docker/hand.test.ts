@@ -166,18 +166,18 @@ describe('commands that share an exec lane', () => {
     const controller = new AbortController();
     const tethered = ['nodectl', 'exec', '--tether', '--', 'sleep', '1000'];
     const run = engine.exec(id, tethered, { ...options, signal: controller.signal });
-    const listRunningCommands = () => engine.commands(id);
+    const listRunningCommands = () => engine.listCommands(id);
     await pollUntil(async () => ((await listRunningCommands()).length > 0 ? true : undefined), {
-      within: 5000,
-      every: 20,
+      timeoutMs: 5000,
+      intervalMs: 20,
     });
     expect(await listRunningCommands()).toEqual([tethered]);
     controller.abort(new Error('enough'));
     await expect(run).rejects.toThrow('enough');
     expect(
       await pollUntil(async () => ((await listRunningCommands()).length === 0 ? true : undefined), {
-        within: 5000,
-        every: 20,
+        timeoutMs: 5000,
+        intervalMs: 20,
       }),
     ).toBe(true);
   });

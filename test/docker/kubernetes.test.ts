@@ -72,7 +72,7 @@ async function startCluster(): Promise<void> {
   writeFileSync(join(folder, 'kubectl'), kubectl);
   chmodSync(join(folder, 'kubectl'), 0o755);
   const hasKubeconfig = () => (existsSync(join(clusterDir, 'kubeconfig')) ? true : undefined);
-  if (!(await pollUntil(hasKubeconfig, { within: 120_000, every: 200 })))
+  if (!(await pollUntil(hasKubeconfig, { timeoutMs: 120_000, intervalMs: 200 })))
     throw new Error(
       `the cluster did not start: ${readFileSync(join(clusterDir, 'machine1/apiserver.log'), 'utf8').slice(-2000)}`,
     );
@@ -108,7 +108,7 @@ const listJobContainers = async () => (await listLabContainerNames()).filter((na
 /** Waits until a job has created a lab on the Kubernetes node's engine. */
 async function waitForJobLab(): Promise<void> {
   const hasLab = async () => ((await listJobContainers()).length > 0 ? true : undefined);
-  expect(await pollUntil(hasLab, { within: 120_000, every: 200 }), 'a lab on the node').toBe(true);
+  expect(await pollUntil(hasLab, { timeoutMs: 120_000, intervalMs: 200 }), 'a lab on the node').toBe(true);
 }
 const kubectl = (...args: string[]) => execFileSync(join(folder, 'kubectl'), args, { encoding: 'utf8', stdio: 'pipe' });
 const listResources = () => kubectl('get', 'pods,jobs,secrets', '-o', 'name');
@@ -116,7 +116,7 @@ const listResources = () => kubectl('get', 'pods,jobs,secrets', '-o', 'name');
 /** Waits until the output of `kubectl` matches the pattern. */
 async function waitForKubectlOutput(pattern: RegExp, ...args: string[]): Promise<void> {
   const matches = async () => (pattern.test(kubectl(...args)) ? true : undefined);
-  expect(await pollUntil(matches, { within: 120_000, every: 200 }), `${args.join(' ')}: ${pattern}`).toBe(true);
+  expect(await pollUntil(matches, { timeoutMs: 120_000, intervalMs: 200 }), `${args.join(' ')}: ${pattern}`).toBe(true);
 }
 
 describe.skipIf(skipReason !== undefined)(`lab test --on kubernetes${skipReason ? ` (${skipReason})` : ''}`, () => {

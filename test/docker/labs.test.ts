@@ -39,7 +39,7 @@ beforeAll(async () => {
 
 /** Returns the error text that explains why a lab is skipped on this machine, or undefined if it can run. */
 function findLabSkipReason(model: Lab): string | undefined {
-  return getLabDrivers(model).flatMap((d) => d.missing() ?? [])[0];
+  return getLabDrivers(model).flatMap((d) => d.checkBuild() ?? [])[0];
 }
 
 describe('lab test --all', () => {

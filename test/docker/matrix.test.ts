@@ -58,22 +58,22 @@ beforeAll(async () => {
 /** Returns the protocols that a lab tests, each with a filter for its check results. */
 function listProtocolCases({
   mode,
-}: (typeof LABS)[number]): readonly { protocol: string; mine: (r: Report['results'][number]) => boolean }[] {
+}: (typeof LABS)[number]): readonly { protocol: string; isRelevant: (r: Report['results'][number]) => boolean }[] {
   if (mode === 'snat')
     return ['tcp', 'udp', 'icmp'].map((protocol) => ({
       protocol,
-      mine: (r) => [`snat.${protocol}`, 'snat.out', 'snat.source', 'snat.return'].includes(r.id),
+      isRelevant: (r) => [`snat.${protocol}`, 'snat.out', 'snat.source', 'snat.return'].includes(r.id),
     }));
   return [
-    { protocol: 'tcp', mine: (r) => r.subject === 'web' },
-    { protocol: 'udp', mine: (r) => r.subject === 'echo' },
+    { protocol: 'tcp', isRelevant: (r) => r.subject === 'web' },
+    { protocol: 'udp', isRelevant: (r) => r.subject === 'echo' },
   ];
 }
 
 describe('mode × family × protocol × arm', () => {
   const table: ModeMatrixResult[] = [];
   for (const variant of LABS)
-    for (const { protocol, mine: isRelevant } of listProtocolCases(variant))
+    for (const { protocol, isRelevant } of listProtocolCases(variant))
       it(`${variant.arm}-arm ${variant.mode} passes its contract for ${protocol} over IPv${variant.family}`, () => {
         const report = reports.find((r) => r.lab === variant.name);
         const results = report?.results.filter(isRelevant) ?? [];

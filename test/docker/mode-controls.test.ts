@@ -34,7 +34,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     seen: /rs1 ×2, rs2 ×2|rs2 ×2, rs1 ×2/,
     node: 'lb',
     conf: [/ *persistence_timeout 60\n/, ''],
-    also: ['table.persistence'],
+    alsoFails: ['table.persistence'],
     scenario: [{ contract: 'site80' }],
   },
   {
@@ -53,7 +53,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     seen: /no such service \(the table has .*tcp 10\.20\.0\.100:8080/,
     node: 'lb',
     conf: [/virtual_server 10\.20\.0\.100 0/, 'virtual_server 10.20.0.100 8080'],
-    also: ['service.responds'],
+    alsoFails: ['service.responds'],
     scenario: [{ contract: 'all' }],
   },
   {
@@ -63,7 +63,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     seen: /^rs[12] ×20$/,
     node: 'lb',
     conf: [/ *ops\n/, ''],
-    also: ['table.flags'],
+    alsoFails: ['table.flags'],
     scenario: [{ contract: 'log' }],
   },
   {
@@ -73,7 +73,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     seen: /inside ipip/,
     node: 'lb',
     conf: [/lvs_method DR/, 'lvs_method TUN'],
-    also: ['table.forward'],
+    alsoFails: ['table.forward'],
   },
   {
     lab: 'hybrid',
@@ -329,7 +329,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     seen: /inside gre/,
     node: 'lb',
     conf: [/lb_kind TUN type gue port 6080\n/, 'lb_kind TUN type gre\n'],
-    also: ['table.forward'],
+    alsoFails: ['table.forward'],
     scenario: [{ contract: 'gue' }],
   },
   {
@@ -865,8 +865,8 @@ describe('service.reach', () => {
     const stop = { run: { on: 'rs3', command: 'svc stop nginx' } };
     file.scenario = [stop, ...[...stickySchedulers, 'wrr'].map((contract) => ({ contract }))];
     Object.assign(file.nodes['lb'] as object, { keepalived: './keepalived.conf' });
-    const services = file['services'] as Record<string, { reals: { rs1: { weight: number } } }>;
-    Object.assign(services['wrr']?.reals.rs1 ?? {}, { weight: 0 });
+    const services = file['services'] as Record<string, { realServers: { rs1: { weight: number } } }>;
+    Object.assign(services['wrr']?.realServers.rs1 ?? {}, { weight: 0 });
     const extraFiles = {
       'keepalived.conf': renderKeepalivedConf(loaded.value, getNode(loaded.value, 'lb'), IPVS_DIALECT),
     };

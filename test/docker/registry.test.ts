@@ -205,7 +205,7 @@ describe.skipIf(registrySkipReason !== undefined)(
       const current = allTags.filter((tag) => ![old, used, foreign].includes(tag));
       try {
         const { removed, kept } = await pruneImages(engine, current);
-        expect([removed.map((r) => r.tag), kept]).toEqual([[old], [{ tag: used, why: 'a container uses it' }]]);
+        expect([removed.map((r) => r.tag), kept]).toEqual([[old], [{ tag: used, reason: 'a container uses it' }]]);
         const names = [old, used, foreign];
         expect(
           (await listImageTags()).map((image) => image.split(' ')[0] ?? '').filter((tag) => names.includes(tag)),

@@ -53,8 +53,8 @@ export async function startRegistry(
   const pingScript = `fetch('http://${name}/v2/').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))`;
   const [node = '', ...pingArgs] = wrapInNamespace(process.execPath, '-e', pingScript);
   const isReady = await pollUntil(() => (spawnSync(node, pingArgs).status === 0 ? true : undefined), {
-    within: 30_000,
-    every: 100,
+    timeoutMs: 30_000,
+    intervalMs: 100,
   });
   if (!isReady) {
     child.kill();

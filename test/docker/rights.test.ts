@@ -8,7 +8,7 @@ import { runLabOk } from '../lab.ts';
 import { docker, dockerExec, setUpLabSuite } from './state.ts';
 
 /** Set if no DPVS build is available. */
-const dpvsSkipReason = drivers.dpvs.missing();
+const dpvsSkipReason = drivers.dpvs.checkBuild();
 const LABS = [
   'fnat-ospf',
   'nat-mysql',

@@ -43,7 +43,7 @@ beforeAll(async () => {
   mkdirSync(meta, { recursive: true });
   writeFileSync(join(meta, 'meta.json'), JSON.stringify({ Endpoints: { docker: { Host: `ssh://root@${address}` } } }));
   const isReachable = async () => ((await runLab(['ls'], { env: getEnv() })).code === 0 ? true : undefined);
-  expect(await pollUntil(isReachable, { within: 60_000, every: 200 })).toBe(true);
+  expect(await pollUntil(isReachable, { timeoutMs: 60_000, intervalMs: 200 })).toBe(true);
 });
 afterAll(() => docker.getContainer(id).remove({ force: true, v: true }));
 

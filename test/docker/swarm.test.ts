@@ -43,7 +43,7 @@ async function waitForValue<T>(
   getValue: () => Promise<T | undefined>,
   timeoutMs = 60_000,
 ): Promise<T> {
-  const value = await pollUntil(() => getValue().catch(() => undefined), { within: timeoutMs, every: 200 });
+  const value = await pollUntil(() => getValue().catch(() => undefined), { timeoutMs, intervalMs: 200 });
   if (value === undefined) throw new Error(`timed out after ${timeoutMs} ms waiting for ${description}`);
   return value;
 }
@@ -64,11 +64,11 @@ async function findLeftovers(machines: readonly number[]) {
       volumes: (await connectToEngine(i).listVolumes()).Volumes.map((v) => v.Name).filter((name) => name !== 'kept'),
     })),
   );
-  return { services: (await connectToEngine(1).listServices()).length, of: perMachine };
+  return { services: (await connectToEngine(1).listServices()).length, perMachine };
 }
 const noLeftovers = (machines: readonly number[]) => ({
   services: 0,
-  of: machines.map(() => ({ labs: [], running: [], volumes: [] })),
+  perMachine: machines.map(() => ({ labs: [], running: [], volumes: [] })),
 });
 
 describe('lab test --on swarm', () => {

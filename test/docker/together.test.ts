@@ -34,13 +34,16 @@ async function expectLabIntact(): Promise<void> {
 }
 
 /** Calls `callback` at the lab's nth engine event. Three containers are created and started, then commands run. */
-async function onEngineEvent(nth: number, callback: () => void): Promise<{ seen: () => boolean; close: () => void }> {
+async function onEngineEvent(
+  nth: number,
+  callback: () => void,
+): Promise<{ wasReached: () => boolean; close: () => void }> {
   const events = await docker.getEvents({ filters: { type: ['container'], label: [`lvslab.lab=${NAME}`] } });
   let eventCount = 0;
   events.on('data', (chunk: Buffer) => {
     for (const line of chunk.toString().split('\n')) if (line !== '' && ++eventCount === nth) callback();
   });
-  return { seen: () => eventCount >= nth, close: () => (events as unknown as { destroy(): void }).destroy() };
+  return { wasReached: () => eventCount >= nth, close: () => (events as unknown as { destroy(): void }).destroy() };
 }
 
 const hasMessage = (outcome: CliResult, message: string) => outcome.stderr.includes(`${NAME} ${message}`);
@@ -137,7 +140,7 @@ describe('concurrent lab up commands', () => {
     let first: ReturnType<typeof spawnLab> | undefined;
     const stop = await onEngineEvent(6, () => first?.child.kill('SIGSTOP'));
     first = spawnLab(UP);
-    await expect.poll(stop.seen, { timeout: 60_000 }).toBe(true);
+    await expect.poll(stop.wasReached, { timeout: 60_000 }).toBe(true);
     const secondOutcome = await runLab([...UP, '--timeout', '1s']);
     first.child.kill('SIGCONT');
     stop.close();
@@ -171,7 +174,7 @@ describe('lab up concurrent with other commands', () => {
     await runLabOk(UP);
     const down = spawnLab(['down', NAME]);
     const removalStarted = await onEngineEvent(1, () => undefined);
-    await expect.poll(removalStarted.seen, { timeout: 60_000 }).toBe(true);
+    await expect.poll(removalStarted.wasReached, { timeout: 60_000 }).toBe(true);
     removalStarted.close();
     const recreated = await runLab([...UP, '--recreate']);
     expect((await down.done).code).toBe(0);
@@ -184,7 +187,7 @@ describe('lab up concurrent with other commands', () => {
   it.each([1, 2, 3])('makes lab test wait for startup and leave the lab running (%i)', async () => {
     const first = spawnLab(UP);
     const started = await onEngineEvent(1, () => undefined);
-    await expect.poll(started.seen, { timeout: 60_000 }).toBe(true);
+    await expect.poll(started.wasReached, { timeout: 60_000 }).toBe(true);
     started.close();
     const [up, test] = await Promise.all([first.done, runLab(['test', NAME, '--timeout', '300s'])]);
     expect([up.code, test.code, test.stderr]).toEqual([0, 0, '']);

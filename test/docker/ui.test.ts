@@ -23,9 +23,9 @@ const folder = setUpLabSuite('ui', (name) => name === LAB);
 class EngineProxy {
   readonly path = join(folder, 'engine.sock');
   #server: Server | undefined;
-  readonly #open = new Set<Socket>();
+  readonly #sockets = new Set<Socket>();
 
-  async up(): Promise<void> {
+  async start(): Promise<void> {
     const server = createServer({ allowHalfOpen: true }, (client) => {
       const host = process.env['DOCKER_HOST'] ?? 'unix:///var/run/docker.sock';
       const upstream = connect({ path: host.replace(/^unix:\/\//, ''), allowHalfOpen: true });
@@ -33,19 +33,19 @@ class EngineProxy {
         [client, upstream],
         [upstream, client],
       ] as const) {
-        this.#open.add(from);
+        this.#sockets.add(from);
         from.pipe(to);
         from.on('error', () => to.destroy());
-        from.on('close', () => this.#open.delete(from));
+        from.on('close', () => this.#sockets.delete(from));
       }
     });
     this.#server = server;
     await new Promise<void>((listening) => server.listen(this.path, listening));
   }
 
-  async down(): Promise<void> {
+  async stop(): Promise<void> {
     const closed = new Promise((done) => this.#server?.close(done));
-    for (const socket of this.#open) socket.destroy();
+    for (const socket of this.#sockets) socket.destroy();
     await closed;
   }
 }
@@ -58,7 +58,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
   let file = '';
 
   beforeAll(async () => {
-    await proxy.up();
+    await proxy.start();
     const failover = UPDATE_SCREENSHOTS ? [{ failover: { service: 'web', kill: 'lb1', to: 'lb2' } }] : [];
     file = writeLab(folder, { ...readFnatLabFile(), lab: LAB, scenario: [{ contract: 'web' }, ...failover] });
     await runLabOk(['up', file]);
@@ -74,7 +74,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await browser?.close();
     ui?.child.kill('SIGINT');
     await ui?.done;
-    await proxy.down();
+    await proxy.stop();
     await runLabOk(['down', LAB]);
   }, 300_000);
 
@@ -307,9 +307,9 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
   it('keeps working after the engine disconnects or the lab is taken down', { timeout: 600_000 }, async () => {
     const { page, close } = await openLabPage();
     await waitForLogEvent(page, 'is master of VI_1');
-    await proxy.down();
+    await proxy.stop();
     await waitForLogEvent(page, 'no container engine answers');
-    await proxy.up();
+    await proxy.start();
     await page.getByText('running', { exact: true }).first().waitFor();
     await page.locator('.sign-master').first().waitFor();
 

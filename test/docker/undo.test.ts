@@ -34,7 +34,7 @@ async function listRunningCommands(name: string): Promise<readonly string[]> {
   const engine = createDockerEngine();
   try {
     const containers = await engine.list(`lvslab.lab=${name}`);
-    return (await Promise.all(containers.map((c) => engine.commands(c.id)))).flat().map((argv) => argv.join(' '));
+    return (await Promise.all(containers.map((c) => engine.listCommands(c.id)))).flat().map((argv) => argv.join(' '));
   } finally {
     engine.close();
   }
@@ -70,7 +70,7 @@ async function expectCleanAfterInterrupt(
   else await runLabOk(['heal', name]);
   expect((await runLabOk(['fault', name])).stdout).toBe('no active faults\n');
   const isIdle = async () => ((await listRunningCommands(name)).length === 0 ? true : undefined);
-  if (!(await pollUntil(isIdle, { within: CLEANUP_TIMEOUT_MS, every: 50 })))
+  if (!(await pollUntil(isIdle, { timeoutMs: CLEANUP_TIMEOUT_MS, intervalMs: 50 })))
     expect(await listRunningCommands(name)).toEqual([]);
 }
 
@@ -220,11 +220,11 @@ describe('a failure while writing the report', () => {
     const run = {
       lab: loaded.value,
       argument: NAME,
-      runs: false,
+      alreadyRunning: false,
       report,
       keep: false,
       bail: false,
-      bootDeadline: 60_000,
+      bootTimeoutMs: 60_000,
     };
     const emit: EventSink = (event) => {
       isScenarioDone ||= event.type === 'check';

@@ -19,8 +19,8 @@ function lintYaml(yaml: string, files: Readonly<Record<string, string>> = {}): r
   if (!parsed.ok) throw new Error(parsed.error.map(formatDiagnostic).join('\n'));
   return lintLab(parsed.value).map((warning) => {
     const name = warning.file.slice(warning.file.lastIndexOf('/') + 1);
-    const marked = warning.source?.slice((warning.place?.column ?? 1) - 1).slice(0, warning.place?.length);
-    return `${warning.id} ${name}:${warning.place?.line} ${marked}`;
+    const marked = warning.source?.slice((warning.location?.column ?? 1) - 1).slice(0, warning.location?.length);
+    return `${warning.id} ${name}:${warning.location?.line} ${marked}`;
   });
 }
 
@@ -265,29 +265,29 @@ services:
 const CASES: Readonly<
   Record<
     LintRuleId,
-    { speaks: readonly (readonly [() => readonly string[], string])[]; silent: readonly (() => readonly string[])[] }
+    { invalid: readonly (readonly [() => readonly string[], string])[]; valid: readonly (() => readonly string[])[] }
   >
 > = {
   'equal-priorities': {
-    speaks: [
+    invalid: [
       [() => lintYaml(vrrpPairLab({ priorities: '{ lb1: 90, lb2: 90 }' })), 'lab.yaml:11 90'],
       [() => lintCustomConf('priority 100'), 'k.conf:4 priority 100'],
     ],
-    silent: [() => lintYaml(vrrpPairLab({ priorities: '{ lb1: 90, lb2: 89 }' })), () => lintCustomConf('priority 99')],
+    valid: [() => lintYaml(vrrpPairLab({ priorities: '{ lb1: 90, lb2: 89 }' })), () => lintCustomConf('priority 99')],
   },
   'preempt-delay': {
-    speaks: [[() => lintYaml(vrrpPairLab({ vrrp: `, preempt: 10s${trackScript(-50)}` })), 'lab.yaml:11 {']],
-    silent: [
+    invalid: [[() => lintYaml(vrrpPairLab({ vrrp: `, preempt: 10s${trackScript(-50)}` })), 'lab.yaml:11 {']],
+    valid: [
       () => lintYaml(vrrpPairLab({ vrrp: trackScript(-50) })),
       () => lintYaml(vrrpPairLab({ vrrp: ', preempt: 10s, track: [{ script: "true" }]' })),
     ],
   },
   'tracked-peer-link': {
-    speaks: [
+    invalid: [
       [() => lintYaml(directLinkLab('track: [{ segment: cable }]')), 'lab.yaml:11 {'],
       [() => lintYaml(directLinkLab('').replace('on: lan', 'on: cable')), 'lab.yaml:11 cable'],
     ],
-    silent: [
+    valid: [
       () => lintYaml(directLinkLab('track: [{ segment: cable, weight: -50 }]')),
       () =>
         lintYaml(
@@ -297,7 +297,7 @@ const CASES: Readonly<
     ],
   },
   'track-weight': {
-    speaks: [
+    invalid: [
       [() => lintYaml(vrrpPairLab({ vrrp: trackScript(-20) })), 'lab.yaml:11 {'],
       [
         () =>
@@ -318,7 +318,7 @@ const CASES: Readonly<
         'k.conf:6 s',
       ],
     ],
-    silent: [
+    valid: [
       () => lintYaml(vrrpPairLab({ vrrp: trackScript(-21) })),
       () => lintYaml(vrrpPairLab({ vrrp: ', track: [{ script: "true" }]' })),
       () => lintCustomConf('priority 110\n  track_interface {\n    eth0 weight -11\n  }'),
@@ -327,25 +327,25 @@ const CASES: Readonly<
     ],
   },
   'nopreempt-weight': {
-    speaks: [[() => lintYaml(vrrpPairLab({ vrrp: `${trackScript(-50)}, preempt: false` })), 'lab.yaml:11 {']],
-    silent: [
+    invalid: [[() => lintYaml(vrrpPairLab({ vrrp: `${trackScript(-50)}, preempt: false` })), 'lab.yaml:11 {']],
+    valid: [
       () => lintYaml(vrrpPairLab({ vrrp: trackScript(-50) })),
       () => lintYaml(vrrpPairLab({ vrrp: ', track: [{ script: "true" }], preempt: false' })),
     ],
   },
   'nopreempt-master': {
-    speaks: [[() => lintCustomConf('state MASTER\n  priority 80\n  nopreempt'), 'k.conf:6 nopreempt']],
-    silent: [
+    invalid: [[() => lintCustomConf('state MASTER\n  priority 80\n  nopreempt'), 'k.conf:6 nopreempt']],
+    valid: [
       () => lintCustomConf('state BACKUP\n  priority 80\n  nopreempt'),
       () => lintCustomConf('state MASTER\n  priority 80'),
     ],
   },
   'advert-interval-mismatch': {
-    speaks: [[() => lintCustomConf('priority 80\n  advert_int 2'), 'k.conf:5 advert_int 2']],
-    silent: [() => lintCustomConf('priority 80\n  advert_int 1'), () => lintCustomConf('priority 80')],
+    invalid: [[() => lintCustomConf('priority 80\n  advert_int 2'), 'k.conf:5 advert_int 2']],
+    valid: [() => lintCustomConf('priority 80\n  advert_int 1'), () => lintCustomConf('priority 80')],
   },
   'adverts-rejected': {
-    speaks: [
+    invalid: [
       [() => lintCustomConf('priority 80\n  virtual_router_id 2'), 'k.conf:5 virtual_router_id 2'],
       [() => lintCustomConf('priority 80\n  version 3'), 'k.conf:5 version 3'],
       [
@@ -363,7 +363,7 @@ const CASES: Readonly<
         'k.conf:5 unicast_peer {',
       ],
     ],
-    silent: [
+    valid: [
       () => lintCustomConf('priority 80\n  version 2'),
       // Without a type the password has no effect.
       () => lintCustomConf('priority 80\n  authentication {\n    auth_pass x\n  }'),
@@ -388,14 +388,14 @@ const CASES: Readonly<
     ],
   },
   'slow-health': {
-    speaks: [
+    invalid: [
       [() => lintYaml(vrrpPairLab({ service: ', health: { tcp: 3s, interval: 1s }' })), 'lab.yaml:9 health'],
       [() => lintTcpCheck(' 80', 'connect_timeout 3'), 'k.conf:10 TCP_CHECK {'],
     ],
-    silent: [() => lintYaml(vrrpPairLab({ service: ', health: { tcp: 500ms, interval: 1s, retry: 0 }' }))],
+    valid: [() => lintYaml(vrrpPairLab({ service: ', health: { tcp: 500ms, interval: 1s, retry: 0 }' }))],
   },
   'config-mismatch': {
-    speaks: [
+    invalid: [
       [() => lintCustomConf('priority 110'), 'k.conf:4 priority 110'],
       [
         () =>
@@ -472,7 +472,7 @@ const CASES: Readonly<
           ] as const,
       ),
     ],
-    silent: [
+    valid: [
       () => lintHealthSettings('interval: 1s, inhibit: true', 'delay_loop 1\n  inhibit_on_failure'),
       () => lintHealthSettings('interval: 1s }, alpha: true, quorum: { weight: 1', 'delay_loop 1\n  alpha'),
       () =>
@@ -495,27 +495,27 @@ const CASES: Readonly<
     ],
   },
   'mapped-port': {
-    speaks: [
+    invalid: [
       [() => lintRealServerPort('DR', 8080), 'k.conf:9 real_server 10.0.0.3 8080 {'],
       [() => lintRealServerPort('TUN', 8080), 'k.conf:9 real_server 10.0.0.3 8080 {'],
     ],
-    silent: [() => lintRealServerPort('DR', 80), () => lintRealServerPort('NAT', 8080)],
+    valid: [() => lintRealServerPort('DR', 80), () => lintRealServerPort('NAT', 8080)],
   },
   'health-port-zero': {
-    speaks: [
+    invalid: [
       [() => lintTcpCheck('', 'connect_timeout 1'), 'k.conf:10 TCP_CHECK {'],
       [() => lintTcpCheck(' 0', 'connect_timeout 1 connect_port 80'), 'k.conf:10 TCP_CHECK {'],
     ],
-    silent: [() => lintTcpCheck(' 80', 'connect_timeout 1'), () => lintTcpCheck('', 'connect_port 80')],
+    valid: [() => lintTcpCheck(' 80', 'connect_timeout 1'), () => lintTcpCheck('', 'connect_port 80')],
   },
   'multiple-keywords': {
-    speaks: [
+    invalid: [
       [() => lintTcpCheck(' 80', 'connect_timeout 1 connect_port 80'), 'k.conf:11 connect_timeout 1 connect_port 80'],
     ],
-    silent: [() => lintTcpCheck(' 80', 'connect_timeout 1\nconnect_port 80')],
+    valid: [() => lintTcpCheck(' 80', 'connect_timeout 1\nconnect_port 80')],
   },
   'unknown-keyword': {
-    speaks: [
+    invalid: [
       [
         () => lintCustomConf('priority 80', 'virtual_server 10.0.0.100 80 {\n  real_sever 10.0.0.3 80 {\n  }\n}\n'),
         'k.conf:8 real_sever 10.0.0.3 80 {',
@@ -534,10 +534,10 @@ const CASES: Readonly<
       ],
     ],
     // The keyword may belong to an unknown keepalived version.
-    silent: [() => lintTcpCheck(' 80', 'brand_new 1')],
+    valid: [() => lintTcpCheck(' 80', 'brand_new 1')],
   },
   'nat-client-segment': {
-    speaks: [
+    invalid: [
       [() => lintYaml(natLab({ rs: 'net: 10.0.0.3, routes: { default: 10.0.0.1 }' })), 'lab.yaml:7 rs'],
       // The real server is also a director, and the other director is master.
       [
@@ -545,7 +545,7 @@ const CASES: Readonly<
         'lab.yaml:6 lb2',
       ],
     ],
-    silent: [
+    valid: [
       () => lintYaml(natLab()),
       () => lintYaml(natLab({ rs: 'net: 10.0.0.3, routes: { 10.0.0.9/32: 10.0.0.1 }' })),
       () => lintYaml(natLab({ rs: 'net: 10.0.0.3', service: ', masquerade: true' })),
@@ -554,7 +554,7 @@ const CASES: Readonly<
     ],
   },
   'asymmetric-route': {
-    speaks: [
+    invalid: [
       [() => lintYaml(natLab({ rs: 'lan: 172.16.0.3, routes: { default: 172.16.0.2 }' })), 'lab.yaml:7 172.16.0.2'],
       [() => lintYaml(natLab({ rs: 'lan: 172.16.0.3' })), 'lab.yaml:7 rs'],
       [() => lintYaml(ecmpLab('nat')), 'lab.yaml:8 rs'],
@@ -562,7 +562,7 @@ const CASES: Readonly<
       [() => lintYaml(ecmpLab('nat', '172.16.0.100')), 'lab.yaml:8 rs'],
       [() => lintYaml(twoArmLab('172.16.0.1')), 'lab.yaml:6 rs'],
     ],
-    silent: [
+    valid: [
       () => lintYaml(twoArmLab('172.16.0.100')),
       () => lintYaml(natLab()),
       () => lintYaml(natLab({ rs: 'lan: 172.16.0.3, routes: { default: 172.16.0.2, 10.0.0.0/24: 172.16.0.1 }' })),
@@ -570,7 +570,7 @@ const CASES: Readonly<
     ],
   },
   'quorum-unreachable': {
-    speaks: [
+    invalid: [
       [
         () =>
           lintCustomConf(
@@ -580,7 +580,7 @@ const CASES: Readonly<
         'k.conf:10 hysteresis 1',
       ],
     ],
-    silent: [
+    valid: [
       () =>
         lintCustomConf(
           'priority 80',
@@ -592,13 +592,13 @@ const CASES: Readonly<
     ],
   },
   unsynced: {
-    speaks: [
+    invalid: [
       [() => lintYaml(failoverLab('flow: survives')), 'lab.yaml:13 flow'],
       [() => lintYaml(failoverLab('sticky: true', { service: ', persistence: 60s' })), 'lab.yaml:13 sticky'],
       // The other director did not see the handshakes of these connections.
       [() => lintYaml(failoverLab('flow: survives', { service: ', scheduler: mh' })), 'lab.yaml:13 flow'],
     ],
-    silent: [
+    valid: [
       () => lintYaml(failoverLab('flow: breaks')),
       () => lintYaml(failoverLab('flow: survives', { vrrp: ', syncdaemon: true' })),
       () => lintYaml(failoverLab('flow: survives', { service: ', protocol: udp, scheduler: sh' })),
@@ -612,31 +612,31 @@ const CASES: Readonly<
     ],
   },
   'sorry-unreachable': {
-    speaks: [[() => lintYaml(sorryServerLab('ip addr del 10.0.0.100/32 dev lo')), 'lab.yaml:9 sorry']],
-    silent: [
+    invalid: [[() => lintYaml(sorryServerLab('ip addr del 10.0.0.100/32 dev lo')), 'lab.yaml:9 sorry']],
+    valid: [
       () => lintYaml(sorryServerLab('logger quorum lost')),
       () => lintYaml(sorryServerLab('ip addr del 110.0.0.100/32 dev lo')),
     ],
   },
   'inhibit-persistent': {
-    speaks: [[() => lintYaml(persistentInhibitLab('')), 'lab.yaml:9 inhibit']],
-    silent: [
+    invalid: [[() => lintYaml(persistentInhibitLab('')), 'lab.yaml:9 inhibit']],
+    valid: [
       () => lintYaml(persistentInhibitLab(', sysctls: { net.ipv4.vs.expire_quiescent_template: 1 }')),
       () => lintYaml(persistentInhibitLab('').replace(', persistence: 60s', '')),
       () => lintYaml(persistentInhibitLab('').replace(', inhibit: true', '')),
     ],
   },
   'dead-host-undetected': {
-    speaks: [[() => lintYaml(udpLab('udp: 1s')), 'lab.yaml:9 udp']],
-    silent: [() => lintYaml(udpLab('ping: 1s'))],
+    invalid: [[() => lintYaml(udpLab('udp: 1s')), 'lab.yaml:9 udp']],
+    valid: [() => lintYaml(udpLab('ping: 1s'))],
   },
   'hash-drained': {
-    speaks: [
+    invalid: [
       [() => lintYaml(poolLab('sh', '{ rs1: 1, rs2: 0 }')), 'lab.yaml:9 rs2'],
       [() => lintYaml(poolLab('dh', '{ rs1: 1, rs2: 0 }')), 'lab.yaml:9 rs2'],
       [() => lintYaml(`${poolLab('mh', '{ rs1: 1, rs2: 1 }')}scenario: [fault: drain:rs2]\n`), 'lab.yaml:9 rs2'],
     ],
-    silent: [
+    valid: [
       () => lintYaml(`${poolLab('rr', '{ rs1: 1, rs2: 1 }')}scenario: [fault: drain:rs2]\n`),
       () => lintYaml(poolLab('sh', '{ rs1: 1, rs2: 1 }')),
       () => lintYaml(poolLab('mh', '{ rs1: 1, rs2: 0 }')),
@@ -644,37 +644,37 @@ const CASES: Readonly<
     ],
   },
   'hash-weights': {
-    speaks: [
+    invalid: [
       [() => lintYaml(poolLab('sh', '{ rs1: 300, rs2: 300 }')), 'lab.yaml:9 reals'],
       [() => lintYaml(poolLab('sh', '{ rs1: 200, rs2: 200 }')), 'lab.yaml:9 reals'],
     ],
-    silent: [
+    valid: [
       () => lintYaml(poolLab('sh', '{ rs1: 100, rs2: 100 }')),
       () => lintYaml(poolLab('mh', '{ rs1: 300, rs2: 300 }')),
     ],
   },
   'ovf-low-weights': {
-    speaks: [[() => lintYaml(poolLab('ovf', '{ rs1: 1, rs2: 0 }')), 'lab.yaml:9 reals']],
-    silent: [
+    invalid: [[() => lintYaml(poolLab('ovf', '{ rs1: 1, rs2: 0 }')), 'lab.yaml:9 reals']],
+    valid: [
       () => lintYaml(poolLab('ovf', '{ rs1: 100, rs2: 0 }')),
       () => lintYaml(poolLab('fo', '{ rs1: 1, rs2: 0 }')),
       () => lintYaml(poolLab('ovf', '{ rs1: 0, rs2: 0 }')),
     ],
   },
   'limit-counts-inactive': {
-    speaks: [[() => lintYaml(poolLab('rr', '{ rs1: { weight: 1, limit: 1000 }, rs2: 1 }')), 'lab.yaml:9 rs1']],
-    silent: [() => lintYaml(poolLab('rr', '{ rs1: { weight: 1, limit: 1200 }, rs2: 1 }'))],
+    invalid: [[() => lintYaml(poolLab('rr', '{ rs1: { weight: 1, limit: 1000 }, rs2: 1 }')), 'lab.yaml:9 rs1']],
+    valid: [() => lintYaml(poolLab('rr', '{ rs1: { weight: 1, limit: 1200 }, rs2: 1 }'))],
   },
   'ftp-address': {
-    speaks: [[() => lintYaml(ftpLab('nat')), 'lab.yaml:9 port']],
-    silent: [() => lintYaml(ftpLab('dr')), () => lintYaml(ftpLab('nat').replace('port: 21', 'port: 22'))],
+    invalid: [[() => lintYaml(ftpLab('nat')), 'lab.yaml:9 port']],
+    valid: [() => lintYaml(ftpLab('dr')), () => lintYaml(ftpLab('nat').replace('port: 21', 'port: 22'))],
   },
   'tunnel-mtu': {
-    speaks: [[() => lintYaml(tunnelMtuLab(9000)), 'lab.yaml:9 web']],
-    silent: [() => lintYaml(tunnelMtuLab(1500)), () => lintYaml(convertToIpv4(tunnelMtuLab(9000)))],
+    invalid: [[() => lintYaml(tunnelMtuLab(9000)), 'lab.yaml:9 web']],
+    valid: [() => lintYaml(tunnelMtuLab(1500)), () => lintYaml(convertToIpv4(tunnelMtuLab(9000)))],
   },
   'not-served': {
-    speaks: [
+    invalid: [
       [
         () => lintYaml(vrrpPairLab({ service: ', health: { http: /, port: 8080, interval: 1s, timeout: 10ms }' })),
         'lab.yaml:9 8080',
@@ -682,7 +682,7 @@ const CASES: Readonly<
       [() => lintYaml(vrrpPairLab({ service: ', app: banner' })), 'lab.yaml:9 banner'],
       [() => lintYaml(redirectLab), 'lab.yaml:9 {'],
     ],
-    silent: [
+    valid: [
       () => lintYaml(redirectLab.replace('301', '200')),
       () =>
         lintYaml(redirectLab.replace('kind: realserver', 'kind: realserver, files: { /etc/nginx/nginx.conf: ./own }'), {
@@ -712,23 +712,23 @@ const CASES: Readonly<
     ],
   },
   'vip-dropped': {
-    speaks: [
+    invalid: [
       [() => lintCustomConf('no_accept'), 'k.conf:4 no_accept'],
       [() => lintCustomConf('strict_mode on'), 'k.conf:4 strict_mode on'],
       [() => lintCustomConf('', 'global_defs {\n  vrrp_strict\n}\n'), 'k.conf:8 vrrp_strict'],
     ],
-    silent: [
+    valid: [
       () => lintCustomConf('accept', 'global_defs {\n  vrrp_strict\n}\n'),
       () => lintCustomConf('strict_mode off', 'global_defs {\n  vrrp_strict\n}\n'),
       () => lintCustomConf('priority 255\n  no_accept'),
     ],
   },
   'vip-as-source': {
-    speaks: [
+    invalid: [
       [() => lintYaml(...ipv6PairLab('fd00::100/64')), 'k.conf:4 fd00::100/64'],
       [() => lintYaml(...ipv6PairLab('fd00::100 preferred_lft forever')), 'k.conf:4 fd00::100 preferred_lft forever'],
     ],
-    silent: [
+    valid: [
       () => lintYaml(...ipv6PairLab('fd00::100')),
       () => lintYaml(...ipv6PairLab('fd00::100/64 preferred_lft 0')),
       // In NAT mode, real servers do not have the VIP.
@@ -736,8 +736,8 @@ const CASES: Readonly<
     ],
   },
   'balanced-twice': {
-    speaks: [[() => lintLocalNodeLab('priority 80'), 'lab.yaml:9 lb2']],
-    silent: [
+    invalid: [[() => lintLocalNodeLab('priority 80'), 'lab.yaml:9 lb2']],
+    valid: [
       () => lintLocalNodeLab('priority 80\n  notify "/bin/true"'),
       () => lintLocalNodeLab('priority 80', ', mark: 7'),
       () => lintCustomConf('priority 80'),
@@ -745,8 +745,8 @@ const CASES: Readonly<
     ],
   },
   'suspended-checks': {
-    speaks: [[() => lintCustomConf('', virtualServerWith('ha_suspend')), 'k.conf:8 ha_suspend']],
-    silent: [
+    invalid: [[() => lintCustomConf('', virtualServerWith('ha_suspend')), 'k.conf:8 ha_suspend']],
+    valid: [
       () => lintCustomConf('', virtualServerWith('alpha')),
       () =>
         lintYaml(
@@ -765,7 +765,7 @@ const CASES: Readonly<
     ],
   },
   'no-route': {
-    speaks: [
+    invalid: [
       [() => lintYaml(ospfLab()), 'lab.yaml:6 lb'],
       [() => lintYaml(vrrpPairLab().replace('lan: 10.0.0.3', 'lan: 10.0.0.3/32')), 'lab.yaml:7 rs'],
       [() => lintYaml(vrrpPairLab().replace('lan: 10.0.0.9', 'lan: 10.0.0.9/29')), 'lab.yaml:4 c'],
@@ -775,7 +775,7 @@ const CASES: Readonly<
         'lab.yaml:4 d',
       ],
     ],
-    silent: [
+    valid: [
       () => lintYaml(vrrpPairLab()),
       () => lintYaml(ospfLab(', routes: { default: 10.2.0.1 }')),
       () =>
@@ -786,12 +786,12 @@ const CASES: Readonly<
     ],
   },
   'reply-dropped': {
-    speaks: [
+    invalid: [
       [() => lintYaml(drGatewayLab()), 'lab.yaml:8 rs'],
       [() => lintYaml(drGatewayLab({ lb: ', sysctls: { net.ipv4.conf.eth1.accept_local: 1 }' })), 'lab.yaml:8 rs'],
       [() => lintYaml(drGatewayLab({ lb: ', sysctls: { net.ipv4.ip_forward: 1 }' })), 'lab.yaml:8 rs'],
     ],
-    silent: [
+    valid: [
       () => lintYaml(drGatewayLab({ rs: '172.16.0.2' })),
       () => lintYaml(drGatewayLab({ lb: ', sysctls: { net.ipv4.ip_forward: 1, net.ipv4.conf.eth1.accept_local: 1 }' })),
       () => lintYaml(natLab()),
@@ -801,10 +801,10 @@ const CASES: Readonly<
 
 describe.each(LINT_RULE_IDS)('lint rule %s', (id) => {
   const filterByRule = (warnings: readonly string[]) => warnings.filter((text) => text.startsWith(`${id} `));
-  it.each(CASES[id].speaks)('reports a warning at the right location (%#)', (runLint, location) =>
+  it.each(CASES[id].invalid)('reports a warning at the right location (%#)', (runLint, location) =>
     expect(filterByRule(runLint())).toEqual([`${id} ${location}`]),
   );
-  it.each(CASES[id].silent)('accepts a similar valid configuration (%#)', (runLint) =>
+  it.each(CASES[id].valid)('accepts a similar valid configuration (%#)', (runLint) =>
     expect(filterByRule(runLint())).toEqual([]),
   );
 });
@@ -864,7 +864,7 @@ describe.each(listLabNames())('lab %s', (name) => {
   const { lab } = parsed.value;
   it('has no unsuppressed lint warnings', () => expect(lintLab(parsed.value)).toEqual([]));
   it('has no unused suppressions', () => {
-    const { advice: lintSuppressions = {}, ...rest } = lab;
+    const { lintSuppressions = {}, ...rest } = lab;
     const reportedIds = new Set(lintLab({ ...parsed.value, lab: rest }).map((warning) => warning.id));
     expect(Object.keys(lintSuppressions).filter((id) => !reportedIds.has(id as LintRuleId))).toEqual([]);
   });

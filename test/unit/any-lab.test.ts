@@ -38,8 +38,8 @@ function checkInvariants(value: unknown): boolean {
     expect(diagnostics).not.toEqual([]);
     for (const diagnostic of diagnostics) {
       expect(diagnostic.message).not.toBe('');
-      expect(diagnostic.place, formatDiagnostic(diagnostic)).toBeDefined();
-      expect(diagnostic.place?.line).toBeLessThanOrEqual(lines);
+      expect(diagnostic.location, formatDiagnostic(diagnostic)).toBeDefined();
+      expect(diagnostic.location?.line).toBeLessThanOrEqual(lines);
     }
     return false;
   }

@@ -69,7 +69,7 @@ it('identifies the real server from captured packets when the response does not 
   const mac = (node: string) => getNodeMacs(getNode(lab, node))[0] ?? '';
   const makeSyn = (port: number, from: string, to: string) =>
     ({
-      ...{ kind: 'tcp', syn: true, ack: false, seq: 7 * port, segment: 'lan', at: port },
+      ...{ kind: 'tcp', syn: true, ack: false, seq: 7 * port, segment: 'lan', timeUs: port },
       ...{ src: '10.0.0.9', srcPort: port, dst: db.vip, dstPort: db.port, srcMac: mac(from), dstMac: mac(to) },
     }) as unknown as Packet;
   const packets = [

@@ -26,7 +26,7 @@ async function observeService(step: string, servers: readonly string[], ops = ''
   let command: readonly string[] = [];
   const testbed = {
     lab,
-    changes: { during: (_: unknown, __: unknown, work: () => unknown) => work() },
+    changes: { withChanges: (_: unknown, __: unknown, work: () => unknown) => work() },
     run: async (_: string, argv: readonly string[]) => {
       command = argv;
       return Array.from({ length: Number(argv[argv.indexOf('-n') + 1]) }, (_, i) => {
@@ -40,7 +40,7 @@ async function observeService(step: string, servers: readonly string[], ops = ''
     },
   } as unknown as Testbed;
   const check = buildExpectationCheck(lab, expectation, 'x');
-  return { ...(await check.look(testbed)), promise: check.promise, command: command.join(' ') };
+  return { ...(await check.observe(testbed)), promise: check.expected, command: command.join(' ') };
 }
 
 describe('request sources', () => {
@@ -68,10 +68,10 @@ describe('request sources', () => {
   it('explains that a real server received no connections because its weight is 0', async () => {
     const step = '{ responds: web, by: rs2 }';
     const zeroWeightLab = yaml('', step).replaceAll('rs2: 1', 'rs2: 0');
-    expect((await observeService(step, ['rs1'], '', zeroWeightLab)).seen).toMatch(
+    expect((await observeService(step, ['rs1'], '', zeroWeightLab)).actual).toMatch(
       /^rs1 ×6 of 6 asked; rs2 has weight 0 in the lab file/,
     );
-    expect((await observeService(step, ['rs1'])).seen).toBe('rs1 ×6 of 6 asked');
+    expect((await observeService(step, ['rs1'])).actual).toBe('rs1 ×6 of 6 asked');
   });
 
   it.each([

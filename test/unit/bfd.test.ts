@@ -34,17 +34,17 @@ describe('BFD with BGP', () => {
       return JSON.stringify(['172.20.0.2', '172.20.0.6'].map((peer) => ({ peer, status: 'up', ...timers })));
     };
     const observeBfd = (receiveIntervalMs: number) =>
-      buildBfdChecks(parsed.value, domain)[0]?.look({
+      buildBfdChecks(parsed.value, domain)[0]?.observe({
         lab: parsed.value,
         run: fakeRun(receiveIntervalMs),
       } as unknown as Testbed);
     expect(await observeBfd(600)).toMatchObject({
       ok: true,
-      seen: 'lb1: every 600 ms, 2 misses; lb2: every 600 ms, 2 misses',
+      actual: 'lb1: every 600 ms, 2 misses; lb2: every 600 ms, 2 misses',
     });
     expect(await observeBfd(2400)).toMatchObject({
       ok: false,
-      seen: expect.stringContaining('lb1: every 2.40 s, 2 misses'),
+      actual: expect.stringContaining('lb1: every 2.40 s, 2 misses'),
     });
   });
 });

@@ -23,17 +23,17 @@ describe('commit classification', () => {
     );
     expect(classifyCommit({ results: [makeResult('a', 'passed'), makeResult('a', 'failed')] }, 'a')).toEqual({
       verdict: 'bad',
-      why: 'web: so',
+      reason: 'web: so',
     });
   });
   it('skips a commit if the check was inconclusive or not reached', () => {
     expect(classifyCommit({ results: [makeResult('a', 'passed'), makeResult('a', 'inconclusive')] }, 'a')).toEqual({
       verdict: 'skip',
-      why: 'a is inconclusive: so',
+      reason: 'a is inconclusive: so',
     });
     expect(classifyCommit({ results: [], error: 'lb did not come up\nand more' }, 'a')).toEqual({
       verdict: 'skip',
-      why: 'the lab did not come to a: lb did not come up',
+      reason: 'the lab did not come to a: lb did not come up',
     });
   });
   it('for `up`, is bad if the lab failed to start and skips on an environment error', () => {
@@ -79,9 +79,9 @@ describe('Repository', () => {
       const number = Number(/number (\d)$/.exec(repository.describe('HEAD'))?.[1]);
       tried.push(String(number));
       writeFileSync(join(folder, 'number'), 'changed by the build\n');
-      output = repository.say(number === 4 ? 'skip' : number >= 6 ? 'bad' : 'good');
+      output = repository.mark(number === 4 ? 'skip' : number >= 6 ? 'bad' : 'good');
     }
-    expect(repository.describe(parseBisectOutcome(output)?.first ?? '')).toMatch(/ number 6$/);
+    expect(repository.describe(parseBisectOutcome(output)?.firstBad ?? '')).toMatch(/ number 6$/);
     expect(tried).toContain('4');
     repository.reset();
     expect(git('rev-parse', '--abbrev-ref', 'HEAD')).toBe('main\n');
@@ -89,8 +89,8 @@ describe('Repository', () => {
   it('finishes when only skipped commits remain', () => {
     const repository = new GitRepository(folder);
     let output = repository.start('HEAD~3', 'main');
-    while (!parseBisectOutcome(output)) output = repository.say('skip');
-    expect(parseBisectOutcome(output)).toEqual({ first: undefined });
+    while (!parseBisectOutcome(output)) output = repository.mark('skip');
+    expect(parseBisectOutcome(output)).toEqual({ firstBad: undefined });
     repository.reset();
   });
   it('rejects an unknown revision, uncommitted changes and a missing repository', () => {

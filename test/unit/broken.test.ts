@@ -15,7 +15,7 @@ function makeContainer(node: string | undefined, state: Container['state'] = 'ru
     name: getContainerName(lab.name, node),
     state,
     running: state === 'running',
-    created: 0,
+    createdAtSeconds: 0,
     labels,
   };
 }
@@ -28,7 +28,7 @@ function makeRunningLab(overrides: Partial<LabDeployment> = {}): LabDeployment {
     name: lab.name,
     lab,
     fabric,
-    by: 'process 1 on here',
+    createdBy: 'process 1 on here',
     nodes,
     containers: [fabric, ...nodes.values()],
     ...overrides,

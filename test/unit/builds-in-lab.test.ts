@@ -71,20 +71,25 @@ describe('custom kernels and builds in a lab file', () => {
   it('runs the nodes under QEMU with the given kernel version', () => {
     const lab = labWith('kernel: { qemu: 6.1 }');
     expect(lab.nodes.map((n) => n.kernel)).toEqual(['qemu', 'qemu', 'qemu']);
-    expect(directorImage(lab)).toEqual({ name: 'qemu', on: NODE_IMAGE, arguments: { KERNEL: '6.1' } });
+    expect(directorImage(lab)).toEqual({ name: 'qemu', parent: NODE_IMAGE, arguments: { KERNEL: '6.1' } });
     expect(directorImage(labWith('kernel: { qemu: "5.10" }'))?.arguments).toEqual({ KERNEL: '5.10' });
-    expect(directorImage(labWith('kernel: qemu'))).toEqual({ name: 'qemu', on: NODE_IMAGE });
+    expect(directorImage(labWith('kernel: qemu'))).toEqual({ name: 'qemu', parent: NODE_IMAGE });
   });
 
   it('applies a custom kernel folder and program to this lab only', () => {
     const lab = labWith('kernel: { qemu: ./kernel }\nbuilds: { keepalived: ./keepalived }');
     expect(directorImage(lab)).toEqual({
       name: 'keepalived',
-      on: { name: 'qemu', on: NODE_IMAGE, arguments: { KERNEL: 'brought' }, brings: join(folder, 'kernel') },
-      brings: { keepalived: join(folder, 'keepalived') },
-      holds: LIBRARY_CHECK_FILES,
+      parent: {
+        name: 'qemu',
+        parent: NODE_IMAGE,
+        arguments: { KERNEL: 'brought' },
+        customFiles: join(folder, 'kernel'),
+      },
+      customFiles: { keepalived: join(folder, 'keepalived') },
+      projectFiles: LIBRARY_CHECK_FILES,
     });
-    expect(directorImage(labWith('kernel: qemu'))).toEqual({ name: 'qemu', on: NODE_IMAGE });
+    expect(directorImage(labWith('kernel: qemu'))).toEqual({ name: 'qemu', parent: NODE_IMAGE });
     expect(redactLab(lab)).not.toHaveProperty('builds');
   });
 
@@ -93,7 +98,7 @@ describe('custom kernels and builds in a lab file', () => {
     process.env['LAB_KEEPALIVED'] = '';
     expect(directorImage(labWith('kernel: { qemu: 6.1 }\nbuilds: { keepalived: ./keepalived }'))).toEqual({
       name: 'qemu',
-      on: NODE_IMAGE,
+      parent: NODE_IMAGE,
       arguments: { KERNEL: '6.12' },
     });
   });
@@ -127,7 +132,7 @@ describe('custom kernels and builds in a lab file', () => {
   it('accepts keepalived and FRR versions packaged by Debian', () => {
     const lab = labWith('builds: { keepalived: 2.2.7, frr: "10.3" }');
     expect(lab.builds).toEqual({ keepalived: '2.2.7', frr: '10.3' });
-    expect(directorImage(lab)?.on).toMatchObject({
+    expect(directorImage(lab)?.parent).toMatchObject({
       name: 'debian',
       arguments: { PROGRAM: 'keepalived', VERSION: '2.2.7' },
     });

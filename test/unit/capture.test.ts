@@ -41,7 +41,7 @@ async function openFakeCapture(
   segments: readonly string[],
   onMarker: (number: number, streams: ReadonlyMap<string, PassThrough>) => number,
   finalStderr = '',
-): Promise<{ wire: PacketCapture; streams: ReadonlyMap<string, PassThrough>; engine: Engine }> {
+): Promise<{ capture: PacketCapture; streams: ReadonlyMap<string, PassThrough>; engine: Engine }> {
   const streams = new Map<string, PassThrough>();
   const engine = {
     execStream: async (_id: string, command: readonly string[]) => {
@@ -64,7 +64,7 @@ async function openFakeCapture(
     }),
   } as Partial<Engine> as Engine;
   return {
-    wire: await startPacketCapture(engine, 'fabric', segments, () => undefined, { most: PACKET_LIMIT }),
+    capture: await startPacketCapture(engine, 'fabric', segments, () => undefined, { maxPackets: PACKET_LIMIT }),
     streams,
     engine,
   };
@@ -77,17 +77,17 @@ const echoMarker = (number: number, streams: ReadonlyMap<string, PassThrough>) =
 
 describe('packet capture', () => {
   it('merges packets from all segments in timestamp order', async () => {
-    const { wire: capture, streams, engine } = await openFakeCapture(['wan', 'lan'], echoMarker);
+    const { capture, streams, engine } = await openFakeCapture(['wan', 'lan'], echoMarker);
     streams.get('lan')?.write(Buffer.concat([pcapRecord(2_000_000), pcapRecord(4_000_000)]));
     streams.get('wan')?.write(Buffer.concat([pcapRecord(1_000_000), pcapRecord(3_000_000)]));
     expect(await capture.catchUp(engine, 'fabric')).toBeUndefined();
-    const frames = capture.since(2_000_000).filter((p) => p.kind !== 'mark');
-    expect(frames.map((p) => [p.segment, p.at / 1e6])).toEqual([
+    const frames = capture.packetsSince(2_000_000).filter((p) => p.kind !== 'mark');
+    expect(frames.map((p) => [p.segment, p.timeUs / 1e6])).toEqual([
       ['lan', 2],
       ['wan', 3],
       ['lan', 4],
     ]);
-    expect(capture.newest).toBe(9_000_000);
+    expect(capture.latestTimeUs).toBe(9_000_000);
   });
 
   it("reports the engine's error when a capture cannot start", async () => {
@@ -105,12 +105,12 @@ describe('packet capture', () => {
   });
 
   it('reports that a marker cannot be sent', async () => {
-    const { wire: capture, engine } = await openFakeCapture(['lan'], () => 1);
+    const { capture, engine } = await openFakeCapture(['lan'], () => 1);
     expect(await capture.catchUp(engine, 'fabric')).toBe('no marker frame can be sent on the wires: no such device');
   });
 
   it('names the segment whose capture falls behind', async () => {
-    const { wire: capture, engine } = await openFakeCapture(['wan', 'lan'], (number, streams) => {
+    const { capture, engine } = await openFakeCapture(['wan', 'lan'], (number, streams) => {
       streams.get('wan')?.write(pcapRecord(9_000_000, number));
       return 0;
     });
@@ -118,7 +118,7 @@ describe('packet capture', () => {
   });
 
   it('counts dropped packets', async () => {
-    const { wire: capture } = await openFakeCapture(
+    const { capture } = await openFakeCapture(
       ['wan', 'lan'],
       echoMarker,
       '9 packets captured\n12 packets dropped by kernel\n',
@@ -127,23 +127,23 @@ describe('packet capture', () => {
   });
 
   it('does not count discarded packets towards the limit', async () => {
-    const { wire: capture, streams, engine } = await openFakeCapture(['lan'], echoMarker);
+    const { capture, streams, engine } = await openFakeCapture(['lan'], echoMarker);
     const half = (startUs: number) => pcapRecords(startUs, PACKET_LIMIT / 2 + 1);
     streams.get('lan')?.write(half(1_000_000));
     expect(await capture.catchUp(engine, 'fabric')).toBeUndefined();
-    capture.forget(1_000_000 + PACKET_LIMIT / 2);
-    expect(capture.since(0)).toHaveLength(2); // the last packet and the marker
+    capture.discardBefore(1_000_000 + PACKET_LIMIT / 2);
+    expect(capture.packetsSince(0)).toHaveLength(2); // the last packet and the marker
     streams.get('lan')?.write(half(10_000_000));
     expect(await capture.catchUp(engine, 'fabric')).toBeUndefined();
-    expect(capture.since(0)).toHaveLength(PACKET_LIMIT / 2 + 4);
+    expect(capture.packetsSince(0)).toHaveLength(PACKET_LIMIT / 2 + 4);
   });
 
   it('stops and reports an error when flooded', async () => {
-    const { wire: capture, streams, engine } = await openFakeCapture(['lan'], () => 0);
+    const { capture, streams, engine } = await openFakeCapture(['lan'], () => 0);
     streams.get('lan')?.write(pcapRecords(1_000_000, PACKET_LIMIT + 1));
     expect(await capture.catchUp(engine, 'fabric')).toContain(
       `ended after ${PACKET_LIMIT} packets; does the lab have a loop?`,
     );
-    expect(capture.since(0)).toHaveLength(PACKET_LIMIT);
+    expect(capture.packetsSince(0)).toHaveLength(PACKET_LIMIT);
   });
 });

@@ -35,13 +35,11 @@ describe('probability', () => {
   });
   it('uses enough clients to reach every server of a hashing scheduler', () => {
     const realServers = [1, 1, 1].map((weight) => ({ weight }));
-    expect(3 * (2 / 3) ** hashSampleSize({ reals: realServers } as never)).toBeLessThanOrEqual(
-      FALSE_FAILURE_PROBABILITY,
-    );
+    expect(3 * (2 / 3) ** hashSampleSize({ realServers } as never)).toBeLessThanOrEqual(FALSE_FAILURE_PROBABILITY);
   });
   it('computes the minimum number of sh table entries per server, regardless of order', () => {
     const shares = (...weights: number[]) =>
-      minSourceHashShares({ reals: weights.map((weight) => ({ weight })) } as never).map((s) => s * HASH_ENTRIES);
+      minSourceHashShares({ realServers: weights.map((weight) => ({ weight })) } as never).map((s) => s * HASH_ENTRIES);
     expect(shares(1, 1)).toEqual([128, 128]);
     expect(shares(1, 1, 1)).toEqual([85, 85, 85]);
     expect(shares(100, 100, 100)).toEqual([56, 56, 56]);

@@ -52,7 +52,7 @@ describe('changes to a running lab', () => {
       ]);
       done.push('work');
     };
-    await executor.changes.during([a, b], make, work);
+    await executor.changes.withChanges([a, b], make, work);
     expect(done).toEqual(['noted', 'node: make', 'work', 'node: undo-b', 'node: undo-a', 'struck off']);
     expect(journal).toEqual([]);
     expect(await executor.changes.undoAll()).toEqual([]);
@@ -62,7 +62,7 @@ describe('changes to a running lab', () => {
     const { hand: executor, done, broken, journal } = createFixture();
     broken.add('make');
     await expect(
-      executor.changes.make([makeChange('a')], (uninterruptible) => uninterruptible.run('n', ['make'])),
+      executor.changes.apply([makeChange('a')], (uninterruptible) => uninterruptible.run('n', ['make'])),
     ).rejects.toThrow('no way');
     expect(done.slice(-2)).toEqual(['node: undo-a', 'struck off']);
     expect(journal).toEqual([]);
@@ -73,7 +73,7 @@ describe('changes to a running lab', () => {
     journal.push(serializeJournalEntry(makeChange('a').change));
     broken.add('make');
     await expect(
-      executor.changes.make([makeChange('a')], (uninterruptible) => uninterruptible.run('n', ['make'])),
+      executor.changes.apply([makeChange('a')], (uninterruptible) => uninterruptible.run('n', ['make'])),
     ).rejects.toThrow('no way');
     expect(done).not.toContain('node: undo-a');
     expect(journal).toEqual([serializeJournalEntry(makeChange('a').change)]);
@@ -83,23 +83,23 @@ describe('changes to a running lab', () => {
 
   it('finishes applying a change and undoes it when the run is aborted', async () => {
     const { hand: executor, done, run, journal } = createFixture();
-    const work = executor.changes.make([makeChange('a')], async (uninterruptible) => {
+    const work = executor.changes.apply([makeChange('a')], async (uninterruptible) => {
       run.abort(new Failure('interrupted', {}));
       await uninterruptible.run('n', ['make']);
     });
     await work;
-    expect(executor.changes.standing).toEqual(['a done']);
+    expect(executor.changes.activeDescriptions).toEqual(['a done']);
     await expect(executor.run('n', ['more'])).rejects.toThrow('interrupted');
     expect(await executor.changes.undoAll()).toEqual([]);
     expect(done).toEqual(['noted', 'node: make', 'node: undo-a', 'struck off']);
     expect(journal).toEqual([]);
-    await expect(executor.changes.make([makeChange('b')], async () => undefined)).rejects.toThrow('interrupted');
+    await expect(executor.changes.apply([makeChange('b')], async () => undefined)).rejects.toThrow('interrupted');
   });
 
   it('reports a failed undo, keeps it in the journal and undoes the other changes', async () => {
     const { hand: executor, broken, journal } = createFixture();
     const [a, b, c] = [makeChange('a'), makeChange('b'), makeChange('c')];
-    await executor.changes.make([a, b, c], async () => undefined);
+    await executor.changes.apply([a, b, c], async () => undefined);
     broken.add('undo-b');
     expect(await executor.changes.undoAll()).toEqual([
       expect.stringMatching(/^b done \(n: `undo-b` ended with 1: no way\)$/),
@@ -111,20 +111,20 @@ describe('changes to a running lab', () => {
   });
 
   it('abandons an undo that times out', async () => {
-    const { hand: executor } = createFixture({ undoWithin: 20 });
+    const { hand: executor } = createFixture({ undoTimeoutMs: 20 });
     const stuck = {
       ...makeChange('a'),
       undo: (undoExecutor: LabExecutor) =>
         new Promise((_, reject) => undoExecutor.signal.addEventListener('abort', reject)),
     };
-    await executor.changes.make([stuck], async () => undefined);
+    await executor.changes.apply([stuck], async () => undefined);
     expect(await executor.changes.undoAll()).toEqual(['a done (a done could not be undone in time)']);
   });
 
   it('skips the undo if the lab no longer exists', async () => {
     const gone = new AbortController();
-    const { hand: executor, done } = createFixture({ gone: gone.signal });
-    await executor.changes.make([makeChange('a')], async () => undefined);
+    const { hand: executor, done } = createFixture({ labRemoved: gone.signal });
+    await executor.changes.apply([makeChange('a')], async () => undefined);
     gone.abort();
     expect(await executor.changes.undoAll()).toEqual([]);
     expect(done).toEqual(['noted']);

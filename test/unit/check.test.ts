@@ -9,7 +9,7 @@ import { MissedObservationError, ObservationError } from '../../src/plan/hand.ts
 let packetCount = 0;
 const testbed = {
   signal: new AbortController().signal,
-  newestPacket: async () => ++packetCount,
+  flushCapture: async () => ++packetCount,
 } as Partial<Testbed> as Testbed;
 
 /** Runs a check whose polls return `outcomes` in order, repeating the last one. */
@@ -24,9 +24,9 @@ async function runScriptedCheck(
     await delay(pollDurationMs);
     if (outcome === 'nothing') throw new ObservationError('the node is gone');
     if (outcome === 'late') throw new MissedObservationError('the look took too long');
-    return { ok: outcome === true, seen: `look ${looks}`, ...(outcome === 'final' ? { final: true } : {}) };
+    return { ok: outcome === true, actual: `look ${looks}`, ...(outcome === 'final' ? { final: true } : {}) };
   };
-  const spec = { id: 'it', subject: 'web', promise: 'it holds', within: timeoutMs, every: 10, look: observe };
+  const spec = { id: 'it', subject: 'web', expected: 'it holds', timeoutMs, intervalMs: 10, observe };
   const { verdict, actual: words, stalled } = await runCheck(spec, testbed, 'a step');
   return { verdict, words, looks, ...(stalled ? { stalled } : {}) };
 }
@@ -48,8 +48,8 @@ describe('runCheck', () => {
   });
   it('considers all packets that arrived before the deadline', async () => {
     packetCount = 0;
-    const observe = async () => ({ ok: packetCount > 0, seen: `${packetCount} packets` });
-    const spec = { id: 'it', subject: 'web', promise: 'it holds', within: 20, every: 5, look: observe };
+    const observe = async () => ({ ok: packetCount > 0, actual: `${packetCount} packets` });
+    const spec = { id: 'it', subject: 'web', expected: 'it holds', timeoutMs: 20, intervalMs: 5, observe };
     expect(await runCheck(spec, testbed, 'a step')).toMatchObject({ verdict: 'passed', actual: '1 packets' });
   });
   it('stops immediately on a final observation', async () => {

@@ -43,9 +43,9 @@ interface ConnectionSpec {
   /** The client address in the options of the SYN, the handshake ACK, the first data segment and later segments. */
   readonly on?: Partial<Record<'syn' | 'ack' | 'data' | 'later', ClientAddress>>;
   /** The client that its real server reads, if it reads options. */
-  readonly reads?: string;
+  readonly readByServer?: string;
   /** Whether the response identifies the client and server. Defaults to true. */
-  readonly tells?: boolean;
+  readonly identifiesEndpoints?: boolean;
 }
 
 /** Builds traffic for the given connections, alternating between rs1 and rs2. `client` is the client's address. */
@@ -60,7 +60,7 @@ function buildTraffic(
   const lip = lb.lips[0]?.address ?? '';
   const packets: Packet[] = [];
   const requests = connections.map((connection, i): RequestResult => {
-    const realServer = service.reals[i % service.reals.length] as Service['reals'][number];
+    const realServer = service.realServers[i % service.realServers.length] as Service['realServers'][number];
     const iface = getNode(lab, realServer.node).interfaces[0];
     const common = {
       segment: iface?.segment ?? '',
@@ -79,7 +79,7 @@ function buildTraffic(
         ...flags,
         ...{
           kind: 'tcp',
-          at: startUs + offsetUs,
+          timeUs: startUs + offsetUs,
           seq: seq % 2 ** 32,
           payload: Buffer.alloc(size),
           ...(toa ? { toa } : {}),
@@ -95,27 +95,27 @@ function buildTraffic(
       packets.push({
         ...common,
         kind: 'udp',
-        at: startUs,
+        timeUs: startUs,
         payload: Buffer.alloc(3),
         ...(data ? { uoa: data } : {}),
       } as Packet);
     const response =
-      connection.tells === false
+      connection.identifiesEndpoints === false
         ? ['', '', '']
         : [realServer.node, formatEndpoint(lip, 1025 + i), formatEndpoint(realServer.address, realServer.port)];
     return {
       ...{ status: 200, port: 40_000 + i, source: client, ms: 1, bytes: 80, unsent: 0, lost: false },
       ...{
         server: response[0] ?? '',
-        seenClient: response[1] ?? '',
-        asked: response[2] ?? '',
-        namedClient: connection.reads ?? '',
+        peerEndpoint: response[1] ?? '',
+        serverEndpoint: response[2] ?? '',
+        optionClient: connection.readByServer ?? '',
       },
     };
   });
   return {
     requests,
-    stretches: [{ words: 'directly', requests }],
+    batches: [{ description: 'directly', requests }],
     // Captures of several segments are concatenated, so packets may be out of order.
     packets: packets.reverse(),
     directors: [lb],
@@ -145,9 +145,9 @@ async function evaluateOption(
   const option = protocol === 'tcp' ? 'toa' : 'uoa';
   const checks = checksWith(lab, service, option, buildTraffic(lab, protocol, connections, client));
   const check = checks.find((c) => c.id.endsWith(`.${option}`)) as CheckSpec;
-  const testbed = { lab, nameOfMac: (mac: string) => describeMacOwner(lab, mac) } as unknown as Testbed;
-  const { ok, seen: actual } = await check.look(testbed);
-  return { id: check.id, promise: check.promise, ok, seen: actual };
+  const testbed = { lab, describeMac: (mac: string) => describeMacOwner(lab, mac) } as unknown as Testbed;
+  const { ok, actual } = await check.observe(testbed);
+  return { id: check.id, promise: check.expected, ok, seen: actual };
 }
 
 describe('client address option', () => {
@@ -170,7 +170,7 @@ describe('TOA', () => {
     ['on the handshake ACK', fourConnections(onAck)],
     ['on the first data segment', fourConnections((i) => ({ on: { data: clientEndpoint(i) } }))],
     ['on both', fourConnections(onBoth)],
-    ['and no response identifies the client', fourConnections((i) => ({ ...onBoth(i), tells: false }))],
+    ['and no response identifies the client', fourConnections((i) => ({ ...onBoth(i), identifiesEndpoints: false }))],
   ])('passes if every connection carries it %s', async (_where, connections) =>
     expect(await evaluateOption(connections)).toMatchObject({
       id: 'fnat.toa',
@@ -180,7 +180,9 @@ describe('TOA', () => {
   );
   it('passes if every connection carries it and the real servers read it', async () =>
     expect(
-      await evaluateOption(fourConnections((i) => ({ ...onBoth(i), reads: formatEndpoint(CLIENT, 40_000 + i) }))),
+      await evaluateOption(
+        fourConnections((i) => ({ ...onBoth(i), readByServer: formatEndpoint(CLIENT, 40_000 + i) })),
+      ),
     ).toMatchObject({
       ok: true,
       seen: '4 of 4 name their client; read by real servers in 4 of 4 answers',
@@ -222,9 +224,9 @@ describe('TOA', () => {
     ],
     [
       'is not read by the real server on one connection',
-      fourConnectionsExcept(1, { ...onBoth(1), reads: 'none' }, (i) => ({
+      fourConnectionsExcept(1, { ...onBoth(1), readByServer: 'none' }, (i) => ({
         ...onBoth(i),
-        reads: formatEndpoint(CLIENT, 40_000 + i),
+        readByServer: formatEndpoint(CLIENT, 40_000 + i),
       })),
       '4 of 4 name their client; read by real servers in 3 of 4 answers; misread: 10.0.0.48:40001 by rs2 (none)',
     ],
@@ -242,7 +244,7 @@ describe('TOA', () => {
   });
   it('fails if all connections carry the same value, even when no response identifies the client', async () =>
     expect(
-      await evaluateOption(fourConnections(() => ({ on: { ack: clientEndpoint(0) }, tells: false }))),
+      await evaluateOption(fourConnections(() => ({ on: { ack: clientEndpoint(0) }, identifiesEndpoints: false }))),
     ).toMatchObject({
       ok: false,
       seen: expect.stringContaining(
@@ -290,7 +292,7 @@ describe('TOA over IPv6', () => {
 describe('UOA', () => {
   const makeConnection = (i: number): ConnectionSpec => ({
     on: { data: clientEndpoint(i) },
-    reads: formatEndpoint(CLIENT, 40_000 + i),
+    readByServer: formatEndpoint(CLIENT, 40_000 + i),
   });
   const udp = { protocol: 'udp' as const };
   it('passes if every datagram carries it', async () =>
@@ -302,10 +304,12 @@ describe('UOA', () => {
         'every exchange of datagrams that arrives at a real server carries the client’s own address and port in UOA, on its first datagram',
     }));
   it('fails if it is missing or wrong on one datagram', async () => {
-    expect(await evaluateOption(fourConnectionsExcept(0, { reads: 'none' }, makeConnection), udp)).toMatchObject({
-      ok: false,
-      seen: '3 of 4 name their client; without the option: 192.168.100.200:1025 at rs1; read by real servers in 3 of 4 answers; misread: 10.0.0.48:40000 by rs1 (none)',
-    });
+    expect(await evaluateOption(fourConnectionsExcept(0, { readByServer: 'none' }, makeConnection), udp)).toMatchObject(
+      {
+        ok: false,
+        seen: '3 of 4 name their client; without the option: 192.168.100.200:1025 at rs1; read by real servers in 3 of 4 answers; misread: 10.0.0.48:40000 by rs1 (none)',
+      },
+    );
     expect(
       await evaluateOption(fourConnectionsExcept(0, { on: { data: clientEndpoint(9) } }, makeConnection), udp),
     ).toMatchObject({

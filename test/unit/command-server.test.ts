@@ -25,8 +25,8 @@ function createFakeServer() {
   const server = new CommandServer({ stdin, stdout, stderr, exit, resize: async () => undefined });
   return {
     server,
-    asked: () => Buffer.concat(chunks),
-    say: (...frames: Buffer[]) => stdout.write(Buffer.concat(frames)),
+    received: () => Buffer.concat(chunks),
+    sendFrames: (...frames: Buffer[]) => stdout.write(Buffer.concat(frames)),
     end,
   };
 }
@@ -38,14 +38,14 @@ async function collectOutput(run: ReturnType<CommandServer['run']>) {
 
 describe('CommandServer', () => {
   it('sends a command in one frame, without a terminal', () => {
-    const { server, asked: received } = createFakeServer();
+    const { server, received } = createFakeServer();
     server.run(['ip', '-json', 'link']);
     expect(received()).toEqual(encodeFrame('R', 1, '\0\0\0\0\0\0/\0\0ip\0-json\0link\0'));
     expect(server.commands).toEqual([['ip', '-json', 'link']]);
   });
 
   it('keeps the output and exit codes of concurrent commands separate', async () => {
-    const { server, say: sendFrames } = createFakeServer();
+    const { server, sendFrames } = createFakeServer();
     const [a, b] = [collectOutput(server.run(['a'])), collectOutput(server.run(['b']))];
     sendFrames(
       encodeFrame('O', 1, 'of a'),
@@ -60,7 +60,7 @@ describe('CommandServer', () => {
   });
 
   it('reassembles fragmented frames', async () => {
-    const { server, say: sendFrames } = createFakeServer();
+    const { server, sendFrames } = createFakeServer();
     const run = collectOutput(server.run(['a']));
     for (const byte of Buffer.concat([encodeFrame('H', 0), encodeFrame('O', 1, 'ok'), encodeFrame('X', 1, '\0')]))
       sendFrames(Buffer.from([byte]));
@@ -69,7 +69,7 @@ describe('CommandServer', () => {
   });
 
   it('closes stdin on release only while the command is running', async () => {
-    const { server, asked: received, say: sendFrames } = createFakeServer();
+    const { server, received, sendFrames } = createFakeServer();
     const run = server.run(['a']);
     const previousLength = received().length;
     run.release();
@@ -84,12 +84,12 @@ describe('CommandServer', () => {
     [137, 137],
     [0, 137],
   ])('on exit code %i, closes and finishes its commands with code %i', async (code, expected) => {
-    const { server, say: sendFrames, end } = createFakeServer();
+    const { server, sendFrames, end } = createFakeServer();
     const run = collectOutput(server.run(['a']));
     sendFrames(encodeFrame('O', 1, 'so far'));
     end(code);
     expect(await run).toEqual(['so far', '', expected]);
-    expect(server.open).toBe(false);
+    expect(server.isOpen).toBe(false);
   });
 
   it("rejects pending commands with the engine's error and closes when its container is gone", async () => {
@@ -97,15 +97,15 @@ describe('CommandServer', () => {
     const run = collectOutput(busy.server.run(['a']));
     for (const { end } of [busy, idle]) end(Promise.reject(new Error('gone')));
     await expect(run).rejects.toThrow('gone');
-    expect([busy.server.open, await idle.server.ready, idle.server.open]).toEqual([false, false, false]);
+    expect([busy.server.isOpen, await idle.server.ready, idle.server.isOpen]).toEqual([false, false, false]);
   });
 
   it('closes and finishes its commands on output that is not a frame', async () => {
-    const { server, say: sendFrames } = createFakeServer();
+    const { server, sendFrames } = createFakeServer();
     const run = collectOutput(server.run(['a']));
     sendFrames(Buffer.from('nodectl: unknown verb serve\n'));
     expect(await run).toEqual(['', '', 137]);
-    expect([server.open, await server.ready]).toEqual([false, false]);
+    expect([server.isOpen, await server.ready]).toEqual([false, false]);
   });
 
   it('times out if the server stays silent', async () => {
@@ -113,7 +113,7 @@ describe('CommandServer', () => {
     onTestFinished(() => void vi.useRealTimers());
     const { server } = createFakeServer();
     await vi.advanceTimersByTimeAsync(16_000);
-    expect([server.open, await server.ready]).toEqual([false, false]);
+    expect([server.isOpen, await server.ready]).toEqual([false, false]);
   });
 
   it('is not ready if it exits before its hello frame', async () => {

@@ -20,34 +20,34 @@ describe('command-line completion', () => {
     expect(new Set(suggestionsFor(''))).toHaveProperty('size', cliCommands.length);
   });
 
-  const leafCommands: readonly { readonly path: string[]; readonly verb: CliCommand }[] = cliCommands.flatMap(
+  const leafCommands: readonly { readonly path: string[]; readonly command: CliCommand }[] = cliCommands.flatMap(
     (entry) =>
       'run' in entry
-        ? [{ path: [entry.name], verb: entry }]
-        : entry.verbs.map((command) => ({ path: [entry.name, command.name], verb: command })),
+        ? [{ path: [entry.name], command: entry }]
+        : entry.commands.map((command) => ({ path: [entry.name, command.name], command })),
   );
-  it.each(leafCommands)('suggests each declared flag of `lab $path` once', ({ path, verb: command }) => {
+  it.each(leafCommands)('suggests each declared flag of `lab $path` once', ({ path, command }) => {
     const flags = Object.values(command.flags).map((f) => f.option.long);
     expect(suggestionsFor(...path, '-')).toEqual([...flags, '--help']);
     for (const flag of flags) {
       const { option, completes } = Object.values(command.flags).find((f) => f.option.long === flag) ?? expect.fail();
       // The value of a flag has a declared kind, has fixed choices, or is free-form.
       if (option.argChoices) expect(suggestionsFor(...path, flag ?? '', '')).toEqual(option.argChoices);
-      else if (option.required) expect(completionFor(...path, flag ?? '', '')).toMatchObject({ thing: completes });
+      else if (option.required) expect(completionFor(...path, flag ?? '', '')).toMatchObject({ source: completes });
       else expect(suggestionsFor(...path, flag ?? '', '-')).not.toContain(flag);
     }
   });
 
   it.each([
-    [['up', ''], { thing: 'lab', given: [] }],
-    [['exec', 'x', ''], { thing: 'node', given: ['x'] }],
-    [['exec', 'x', 'lb1', '--', 'svc', ''], { thing: 'command', given: ['x', 'lb1', 'svc'] }],
-    [['down', 'x', ''], { thing: 'running lab', given: ['x'] }],
-    [['measure', 'x', '--runs', '3', '--fault', 'ki'], { thing: 'fault', given: ['x'], before: '' }],
-    [['measure', 'x', '--fault=ki'], { thing: 'fault', given: ['x'], before: '--fault=' }],
-    [['measure', 'x', '--clients', 'one', ''], { thing: 'client', given: ['x'] }],
-    [['test', '-j', '2', 'x', ''], { thing: 'lab or running lab', given: ['x'] }],
-    [['test', '--report', ''], { thing: 'folder' }],
+    [['up', ''], { source: 'lab', positionals: [] }],
+    [['exec', 'x', ''], { source: 'node', positionals: ['x'] }],
+    [['exec', 'x', 'lb1', '--', 'svc', ''], { source: 'command', positionals: ['x', 'lb1', 'svc'] }],
+    [['down', 'x', ''], { source: 'running lab', positionals: ['x'] }],
+    [['measure', 'x', '--runs', '3', '--fault', 'ki'], { source: 'fault', positionals: ['x'], prefix: '' }],
+    [['measure', 'x', '--fault=ki'], { source: 'fault', positionals: ['x'], prefix: '--fault=' }],
+    [['measure', 'x', '--clients', 'one', ''], { source: 'client', positionals: ['x'] }],
+    [['test', '-j', '2', 'x', ''], { source: 'lab or running lab', positionals: ['x'] }],
+    [['test', '--report', ''], { source: 'folder' }],
   ] as const)('derives the argument kind for %j from the command definition', (argv, expected) => {
     expect(completionFor(...argv)).toMatchObject({ kind: 'thing', ...expected });
   });
@@ -55,7 +55,7 @@ describe('command-line completion', () => {
   it('suggests nothing after an unknown command, and no flags inside a node command', () => {
     expect(suggestionsFor('nope', '')).toEqual([]);
     expect(suggestionsFor('report', 'nope', '')).toEqual([]);
-    expect(completionFor('exec', 'x', 'lb1', '-')).toMatchObject({ thing: 'command' });
+    expect(completionFor('exec', 'x', 'lb1', '-')).toMatchObject({ source: 'command' });
   });
 });
 

@@ -23,7 +23,7 @@ bgp:
   const testbed = {
     lab,
     signal: new AbortController().signal,
-    wire: { newest: 0 },
+    capture: { latestTimeUs: 0 },
     stalls: { watch: async () => undefined },
     tryRun: async () => ({ code: 0, stdout: '' }),
     // The second director is late.
@@ -36,11 +36,11 @@ bgp:
   const outcomes: boolean[] = [];
   const stopError = new Error('the first checks are enough');
   const context = {
-    bed: testbed,
-    wait: () => undefined,
-    check: async (specs: readonly CheckSpec[]) => {
+    testbed,
+    reportWaiting: () => undefined,
+    runChecks: async (specs: readonly CheckSpec[]) => {
       const routes = specs.find((s) => s.id === 'bgp.nexthops');
-      if (routes) outcomes.push((await routes.look(testbed)).ok);
+      if (routes) outcomes.push((await routes.observe(testbed)).ok);
       throw stopError;
     },
   } as unknown as StepContext;

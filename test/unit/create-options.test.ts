@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { buildCreateOptions } from '../../src/engine/create-options.ts';
 
-const engine = { podman: false, remaps: false, apparmor: false, runtime: undefined };
+const engine = { podman: false, remapsUsers: false, apparmor: false, runtime: undefined };
 const needs = { capabilities: [], devices: [], tmpfs: {}, writableNetSysctls: false, memoryMb: 10 };
 const spec = { name: 'a', image: 'i', hostname: 'a', command: ['true'], labels: {}, needs };
 

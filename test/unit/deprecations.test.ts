@@ -69,12 +69,12 @@ describe('deprecated names in lab files', () => {
     const source = parseLab(nest(path, { [oldName]: 1 }));
     expect(source.value).toEqual(nest(path, { [newName]: 1 }));
     const location = { line: keys.length + 1, column: 2 * keys.length + 1, length: oldName.length };
-    expect(source.deprecations.map((d) => [d.message, d.place])).toEqual([
+    expect(source.deprecations.map((d) => [d.message, d.location])).toEqual([
       [describeDeprecation(oldName, newName), location],
     ]);
-    expect(source.at([...keys, newName], '', 'key').place).toEqual(location);
-    const errors = parseLab(nest(path, { [oldName]: 1, [newName]: 2 })).mistakes.all();
-    expect(errors.map((d) => [d.message, d.place])).toEqual([[describeAliasConflict(oldName, newName), location]]);
+    expect(source.createDiagnostic([...keys, newName], '', 'key').location).toEqual(location);
+    const errors = parseLab(nest(path, { [oldName]: 1, [newName]: 2 })).diagnostics.list();
+    expect(errors.map((d) => [d.message, d.location])).toEqual([[describeAliasConflict(oldName, newName), location]]);
   });
 
   it.each(listCases('labValue'))('%s: value %s is read as %s', (path, oldName, newName) => {

@@ -19,7 +19,7 @@ function createFakeTerminal(isTTY = true) {
   const write = (chunk: string) => screen.write(chunk);
   return {
     stream: { isTTY, write, columns: screen.cols, rows: screen.rows } as unknown as NodeJS.WriteStream,
-    shows: async () => {
+    visibleLines: async () => {
       await new Promise<void>((resolve) => screen.write('', resolve));
       const { active } = screen.buffer;
       return Array.from({ length: active.cursorY }, (_, row) => active.getLine(row)?.translateToString(true));
@@ -38,7 +38,7 @@ const EVENTS: readonly Event[] = [
 const DETAIL_LINES = ['       promised  much', '       seen      little'];
 
 async function renderEvents(options: DisplayOptions, isTTY = true) {
-  const { stream, shows: visibleLines } = createFakeTerminal(isTTY);
+  const { stream, visibleLines } = createFakeTerminal(isTTY);
   const display = createDisplay(stream, options);
   for (const event of EVENTS) display.emit(event);
   vi.advanceTimersByTime(1500);
@@ -76,7 +76,7 @@ it.each([
 });
 
 it.each([true, false])('prints the reason for skipped checks once (TTY: %s)', async (isTTY) => {
-  const { stream, shows: visibleLines } = createFakeTerminal(isTTY);
+  const { stream, visibleLines } = createFakeTerminal(isTTY);
   const display = createDisplay(stream);
   for (const id of ['dr.source', 'traffic.errors'])
     display.emit({ type: 'check', lab: 'x', result: makeResult(id, 'skipped') });

@@ -49,7 +49,7 @@ describe('DPVS build', () => {
   it('is complete when it has all programs that directors run', () => {
     expect(DPVS_PROGRAMS).toEqual(['dpvs', 'dpip', 'ipvsadm', 'keepalived']);
     expect(checkDpvsBuild()).toBeUndefined();
-    expect(dpvs.missing()).toBeUndefined();
+    expect(dpvs.checkBuild()).toBeUndefined();
   });
   it('is located through LAB_DPVS and defaults to /opt/dpvs/bin', () => {
     expect(getConfiguredDpvsBuild()).toEqual({ kind: 'folder', folder: build });
@@ -72,7 +72,7 @@ describe('DPVS build', () => {
     ],
   ])('is unavailable if the folder %s', (_what, breakBuild) => {
     breakBuild();
-    expect(dpvs.missing()).toBe(
+    expect(dpvs.checkBuild()).toBe(
       `there is no build of DPVS: LAB_DPVS or --dpvs names ${build}, which is no folder; set LAB_DPVS or --dpvs to the bin folder of your own build, or to an image that has it`,
     );
   });
@@ -87,7 +87,7 @@ describe('DPVS build', () => {
     rmSync(join(build, 'dpip'));
     rmSync(join(build, 'keepalived'));
     mkdirSync(join(build, 'keepalived'));
-    expect(dpvs.missing()).toBe(`the build of DPVS in ${build} has no dpip, keepalived`);
+    expect(dpvs.checkBuild()).toBe(`the build of DPVS in ${build} has no dpip, keepalived`);
   });
 });
 
@@ -108,13 +108,13 @@ describe('DPVS director image', () => {
     expect(changed).not.toBe(first);
     writeFileSync(join(build, 'libdpvs.so'), 'one more');
     expect(tag()).not.toBe(changed);
-    expect(getImageTag(NODE_IMAGE)).not.toBe(getImageTag({ ...NODE_IMAGE, brings: build }));
+    expect(getImageTag(NODE_IMAGE)).not.toBe(getImageTag({ ...NODE_IMAGE, customFiles: build }));
   });
 });
 
 describe('DPVS build from an image', () => {
   const image = { id: `sha256:${'1'.repeat(64)}`, bytes: 30_000_000, env: { PATH: '/here', LD_LIBRARY_PATH: '/libs' } };
-  const engine = (found: object | undefined) => ({ image: async () => found }) as unknown as Engine;
+  const engine = (found: object | undefined) => ({ inspectImage: async () => found }) as unknown as Engine;
   beforeEach(() => {
     process.env['LAB_DPVS'] = 'mine/dpvs:1.10.2';
   });
@@ -128,14 +128,14 @@ describe('DPVS build from an image', () => {
   });
   it('suggests a fix if the engine does not have the image', async () => {
     await inspectDpvsBuild(engine(undefined));
-    expect(dpvs.missing()).toBe(
+    expect(dpvs.checkBuild()).toBe(
       'there is no build of DPVS: LAB_DPVS or --dpvs names mine/dpvs:1.10.2, which is neither a folder here nor an image of the engine; load the image (docker load, docker pull), or name the bin folder of your own build',
     );
     expect(listAvailableImages([drivers.dpvs])).toEqual([NODE_IMAGE]);
   });
   it("searches the image's PATH and the usual build folders", async () => {
     await inspectDpvsBuild(engine(image));
-    expect(dpvs.missing()).toBeUndefined();
+    expect(dpvs.checkBuild()).toBeUndefined();
     const { name, arguments: buildArgs } = dpvs.image();
     expect(name).toBe('dpvs-from-image');
     expect(buildArgs).toMatchObject({
@@ -158,19 +158,19 @@ describe('DPVS build from an image', () => {
   });
   it('describes an image by name, digest and size, and a folder by its path', async () => {
     await inspectDpvsBuild(engine(image));
-    expect(dpvs.broughtFrom?.()).toBe('image mine/dpvs:1.10.2 of the engine (sha256:111111111111, 30 MB)');
+    expect(dpvs.describeBuild?.()).toBe('image mine/dpvs:1.10.2 of the engine (sha256:111111111111, 30 MB)');
     process.env['LAB_DPVS'] = build;
-    expect(dpvs.broughtFrom?.()).toBe(`folder ${build}`);
+    expect(dpvs.describeBuild?.()).toBe(`folder ${build}`);
   });
   it('does not call the engine for a folder', async () => {
     process.env['LAB_DPVS'] = build;
     await inspectDpvsBuild({} as unknown as Engine);
-    expect(dpvs.missing()).toBeUndefined();
+    expect(dpvs.checkBuild()).toBeUndefined();
   });
 });
 
 /** Creates an engine that responds to capability probes and records their images, but cannot create containers. */
-function createFakeEngine(works: (image: string, command: string) => boolean): { engine: Engine; tried: string[] } {
+function createFakeEngine(works: (image: string, command: string) => boolean): { engine: Engine; probes: string[] } {
   const probes: string[] = [];
   const engine = {
     info: async () => ({ id: 'none', kernel: '1.0', version: '1', apiVersion: '1', address: 'nowhere' }),
@@ -183,13 +183,13 @@ function createFakeEngine(works: (image: string, command: string) => boolean): {
         : { code: 1, stdout: '1.0\nit does not start', stderr: '' };
     },
   };
-  return { engine: engine as unknown as Engine, tried: probes };
+  return { engine: engine as unknown as Engine, probes };
 }
 
 describe('kernel selection with DPVS', () => {
   it('uses the host kernel for the director and guest kernels for tunnel real servers', async () => {
     // The engine's kernel runs DPVS, and has no modules for anything else.
-    const { engine, tried: probes } = createFakeEngine(
+    const { engine, probes } = createFakeEngine(
       (image, command) => image.includes('/dpvs:') || command.includes('uml'),
     );
     const chosen = await chooseKernels(engine, loadDpvsLab('tun-one-arm'));
@@ -198,7 +198,7 @@ describe('kernel selection with DPVS', () => {
     expect(probes.filter((t) => t.includes('/dpvs:')).join()).toContain('try-dpvs');
   });
   it('uses the host kernel if no node needs modules, without probing the default driver', async () => {
-    const { engine, tried: probes } = createFakeEngine((image) => image.includes('/dpvs:'));
+    const { engine, probes } = createFakeEngine((image) => image.includes('/dpvs:'));
     const chosen = await chooseKernels(engine, loadDpvsLab('dr-one-arm'));
     expect(new Set(chosen.values())).toEqual(new Set(['host']));
     expect(probes.filter((t) => !t.includes('/dpvs:'))).toEqual([]);
@@ -224,16 +224,16 @@ describe('lab without a DPVS build', () => {
   it('skips every check with a reason, without probing or creating anything', async () => {
     const lab = loadDpvsLab('fnat-keepalived');
     // The fake engine has no other methods, so any unexpected call throws.
-    const { engine, tried: probes } = createFakeEngine(() => true);
+    const { engine, probes } = createFakeEngine(() => true);
     const events: Event[] = [];
     const run = {
       lab,
       argument: lab.lab,
-      runs: false,
+      alreadyRunning: false,
       report: join(folder, 'report'),
       keep: false,
       bail: false,
-      bootDeadline: 1000,
+      bootTimeoutMs: 1000,
     };
     const tested = await testLab(engine, run, (event) => events.push(event), new AbortController().signal);
     const expectedChecks = lab.scenario.flatMap((step) => declareStepChecks(lab, step));

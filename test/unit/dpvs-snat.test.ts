@@ -39,7 +39,7 @@ function buildSnatLab(rules: string, driver?: string): Lab {
 const errorsWith = (rules: string, driver?: string, extra?: string) =>
   collectLabErrors(labYaml(rules, driver, extra)).join('\n');
 const getLb = (lab: Lab) => getNode(lab, 'lb');
-const lbFiles = (lab: Lab) => dpvs.director(lab, getLb(lab)).files;
+const lbFiles = (lab: Lab) => dpvs.configureDirector(lab, getLb(lab)).files;
 const lbConf = (lab: Lab) => String(lbFiles(lab)[KEEPALIVED_CONF]);
 const ipvsadmLines = (lab: Lab) =>
   buildDpvsSetupCommands(lab, getLb(lab))
@@ -106,9 +106,9 @@ ${service('out1-tcp', 'TCP', '')}${service('out1-udp', 'UDP', '')}${service(
   });
 
   it('is loaded by keepalived, on a director without kernel addresses', () => {
-    const part = dpvs.director(lab, getLb(lab));
+    const part = dpvs.configureDirector(lab, getLb(lab));
     expect(part.programs['keepalived']?.ready).toEqual(['/run/keepalived.pid', '/run/checkers.pid']);
-    expect(dpvs.stack(lab, getLb(lab))).toMatchObject({ addresses: false });
+    expect(dpvs.getKernelScope(lab, getLb(lab))).toMatchObject({ addresses: false });
     expect(ipvsadmLines(lab)).toEqual([]);
   });
 
@@ -149,11 +149,16 @@ MATCH icmp,from=192.168.100.1-192.168.100.254:0-0,to=10.0.0.1-10.0.0.254:0-0,iif
 MATCH tcp,from=192.168.100.1-192.168.100.254:0-0,to=10.0.0.1-10.0.0.254:0-0,iif=dpdk0,oif=dpdk1 rr
   -> 123.1.2.3:0                  SNAT    100    0          0
 `);
-    expect(rule && dpvs.showsSnat(getLb(lab), rule)).toEqual(
-      services.map(({ address, scheduler, reals: realServers }) => ({
+    expect(rule && dpvs.getExpectedSnatEntries(getLb(lab), rule)).toEqual(
+      services.map(({ address, scheduler, realServers }) => ({
         address,
         scheduler,
-        reals: realServers.map((r) => ({ address: r.address, port: r.port, forward: r.forward, weight: r.weight })),
+        realServers: realServers.map((r) => ({
+          address: r.address,
+          port: r.port,
+          forward: r.forward,
+          weight: r.weight,
+        })),
       })),
     );
   });
@@ -164,7 +169,7 @@ MATCH tcp,from=192.168.100.1-192.168.100.254:0-0,to=10.0.0.1-10.0.0.254:0-0,iif=
   });
   it('uses tc with kernel LVS, including ingress and destination matches', () => {
     const lab = buildSnatLab(`  o: { ${RULE}, protocols: [tcp], in: lan, destination: 123.1.2.0/24 }`, 'ipvs');
-    const { tc } = ipvs.director(lab, getLb(lab));
+    const { tc } = ipvs.configureDirector(lab, getLb(lab));
     expect(tc).toContain(
       'filter add dev eth1 egress prio 3 protocol ip flower indev eth0 src_ip 192.168.100.0/24 dst_ip 123.1.2.0/24 ip_proto tcp ct_state -trk action ct commit nat src addr 123.1.2.3 pipe action ok',
     );

@@ -60,7 +60,7 @@ describe('DPVS ipvsadm -ln', () => {
         port: 80,
         scheduler: 'rr',
         flags: [],
-        reals: [
+        realServers: [
           { address: '192.168.100.2', ...realServer },
           { address: '192.168.100.3', ...realServer },
         ],
@@ -77,8 +77,8 @@ TCP  [2001::201]:80 rr
   -> 192.168.229.2:80             FullNat 100    0          0         
 `),
     ).toMatchObject([
-      { address: '10.0.96.202', port: 443, reals: [{}] },
-      { address: '2001::201', port: 80, reals: [{ address: '192.168.229.1', weight: 100 }, {}] },
+      { address: '10.0.96.202', port: 443, realServers: [{}] },
+      { address: '2001::201', port: 80, realServers: [{ address: '192.168.229.1', weight: 100 }, {}] },
     ]));
 
   it('parses SNAT match services, including one without servers', () =>
@@ -89,19 +89,19 @@ TCP  [2001::201]:80 rr
         port: 0,
         scheduler: 'wlc',
         flags: [],
-        reals: [
+        realServers: [
           { address: '123.1.2.3', port: 0, forward: 'SNAT', weight: 4, activeConnections: 0, inactiveConnections: 2 },
         ],
       }),
       expect.objectContaining({
         address: 'tcp,from=192.168.100.0-192.168.100.254:0-0,oif=dpdk1',
         scheduler: 'rr',
-        reals: [],
+        realServers: [],
       }),
       expect.objectContaining({
         address: 'udp,from=192.168.100.0-192.168.100.254:0-0,oif=dpdk1',
         scheduler: 'wrr',
-        reals: [expect.objectContaining({ forward: 'SNAT', weight: 4 })],
+        realServers: [expect.objectContaining({ forward: 'SNAT', weight: 4 })],
       }),
     ]));
 
@@ -116,7 +116,7 @@ TCP  [2001::201]:80 rr
 
   it('parses UDP services', () =>
     expect(parseServiceRows(TABLE.replace('TCP  10.0.0.100:80', 'UDP  10.0.0.100:53'))).toMatchObject([
-      { protocol: 'udp', port: 53, reals: [{}, {}] },
+      { protocol: 'udp', port: 53, realServers: [{}, {}] },
     ]));
 
   it.each([
@@ -153,7 +153,7 @@ describe('ipvsadm statistics and thresholds', () => {
     expect(mergeTableDetails(parseIpvsadmTable(TABLE), [stats, limits]).services).toMatchObject([
       {
         address: '10.0.0.100',
-        reals: [
+        realServers: [
           { address: '192.168.100.2', weight: 1, stats: counters, upper: 0, lower: 0 },
           { address: '192.168.100.3', weight: 1, stats: counters, upper: 0, lower: 0 },
         ],
@@ -172,16 +172,16 @@ MATCH udp,from=192.168.100.0-192.168.100.254:0-0,oif=dpdk1        2        2    
       (tokens) => ({ stats: parseCounterColumns(tokens) }),
     );
     const joined = mergeTableDetails(parseIpvsadmTable(SNAT), [list]).services;
-    expect(joined.map((s) => s.reals.map((r) => r.stats?.inBytes))).toEqual([[336], [], [118]]);
+    expect(joined.map((s) => s.realServers.map((r) => r.stats?.inBytes))).toEqual([[336], [], [118]]);
   });
   it('omits them if the table changed between commands', () => {
     const [service] = mergeTableDetails(parseIpvsadmTable(TABLE.replace(/ {2}-> 192\.168\.100\.3.*\n/, '')), [
       stats,
       limits,
     ]).services;
-    expect(service?.reals).toHaveLength(1);
-    expect(service?.reals[0]).not.toHaveProperty('stats');
-    expect(service?.reals[0]).not.toHaveProperty('upper');
+    expect(service?.realServers).toHaveLength(1);
+    expect(service?.realServers[0]).not.toHaveProperty('stats');
+    expect(service?.realServers[0]).not.toHaveProperty('upper');
   });
   it('throws on a non-numeric value', () =>
     expect(() => parseRealServerRows(STATS.replace('668', '668K'), parseCounterColumns)).toThrow(ObservationError));
@@ -246,7 +246,7 @@ inet 192.168.100.200/32 scope global dpdk0
       { port: 'dpdk1', address: '10.0.0.100/32' },
       { port: 'dpdk1', address: '2001::201/128' },
       { port: 'gre1', address: '10.1.1.1/30' },
-      { port: 'dpdk0', address: '192.168.100.200/32', missed: 0 },
+      { port: 'dpdk0', address: '192.168.100.200/32', allocationFailures: 0 },
     ]));
   it('sums port allocation failures over all LIPs', () => {
     const second =

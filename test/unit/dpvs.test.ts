@@ -46,7 +46,7 @@ ${extra}
 /** Returns the lines of dpvs.commands. */
 const setupLines = (lab: Lab, node = 'lb') =>
   buildDpvsSetupCommands(lab, getNode(lab, node)).map((argv) => argv.join(' '));
-const directorSetup = (lab: Lab, node = 'lb'): NodeConfig => dpvs.director(lab, getNode(lab, node));
+const directorSetup = (lab: Lab, node = 'lb'): NodeConfig => dpvs.configureDirector(lab, getNode(lab, node));
 const directorFile = (lab: Lab, node: string, path: string) => String(directorSetup(lab, node).files[path]);
 
 describe('dpvs.conf', () => {
@@ -329,8 +329,8 @@ describe('director setup commands', () => {
   it('edit a single real server by address and port', () => {
     const lab = loadDpvsLab('fnat-two-arm');
     const [service] = lab.services;
-    const [realServer] = service?.reals ?? [];
-    const admin = dpvs.control(async () => '', getNode(lab, 'lb'));
+    const [realServer] = service?.realServers ?? [];
+    const admin = dpvs.createAdmin(async () => '', getNode(lab, 'lb'));
     if (!service || !realServer) throw new Error('the lab has no service');
     expect(admin.setWeight(service, realServer, 0).join(' ')).toBe(
       'ipvsadm -e -t 10.0.0.100:80 -r 192.168.100.2:80 -b -w 0',
@@ -358,7 +358,9 @@ inet 192.168.100.200/32 scope global dpdk1
     '',
   ];
   const differences = (change: (text: string) => string = (text) => text) =>
-    dpvs.control(async ([, marker = '']) => change(OUTPUTS.join(`${marker}\n`)), getNode(lab, 'lb')).differences(lab);
+    dpvs
+      .createAdmin(async ([, marker = '']) => change(OUTPUTS.join(`${marker}\n`)), getNode(lab, 'lb'))
+      .findDifferences(lab);
 
   it('reports nothing when they match', async () => expect(await differences()).toEqual([]));
   it('reports a missing address', async () =>
@@ -385,7 +387,7 @@ inet 192.168.100.1/24 scope global dpdk1
       const route =
         'inet 0.0.0.0/0 via 123.1.2.1 src 0.0.0.0 dev dpdk0 mtu 1500 tos 0 scope global metric 0 proto auto\n';
       const run = async ([, marker = '']: readonly string[]) => [output, '', route, ''].join(`${marker}\n`);
-      return dpvs.control(run, getNode(snat, 'lb')).differences(snat);
+      return dpvs.createAdmin(run, getNode(snat, 'lb')).findDifferences(snat);
     };
     expect(await snatDifferences(ports)).toEqual([]);
     expect(await snatDifferences('')).toEqual(['123.1.2.3/24 on dpdk0 has no ports to give (sapool)']);
@@ -566,9 +568,9 @@ describe('director programs', () => {
       ready: ['/run/keepalived.pid', '/run/vrrp.pid', '/run/checkers.pid'],
     });
     expect(ip).toEqual([expect.stringMatching(/^link set dev eth0 address \S+ promisc on arp on$/)]);
-    expect(dpvs.stack(lab, getNode(lab, 'lb1'))).toMatchObject({ addresses: true });
+    expect(dpvs.getKernelScope(lab, getNode(lab, 'lb1'))).toMatchObject({ addresses: true });
     const standaloneLab = loadDpvsLab('fnat-two-arm');
-    expect(dpvs.stack(standaloneLab, getNode(standaloneLab, 'lb'))).toMatchObject({ addresses: false });
+    expect(dpvs.getKernelScope(standaloneLab, getNode(standaloneLab, 'lb'))).toMatchObject({ addresses: false });
   });
 
   it("waits for keepalived's checkers only if there is a service to check", () => {

@@ -34,12 +34,17 @@ TCP  [2001::201]:80 wrr persistent 10
         address: '192.168.100.254',
         port: 80,
         scheduler: 'rr',
-        reals: [
+        realServers: [
           { address: '192.168.100.2', forward: 'Masq', weight: 100, activeConnections: 1, inactiveConnections: 4 },
           { weight: 0 },
         ],
       },
-      { address: '2001::201', scheduler: 'wrr', persistence: 10, reals: [{ address: '2407::1', forward: 'Tunnel' }] },
+      {
+        address: '2001::201',
+        scheduler: 'wrr',
+        persistence: 10,
+        realServers: [{ address: '2407::1', forward: 'Tunnel' }],
+      },
     ]);
   });
   it('parses flags, firewall marks and netmasks', () => {
@@ -50,8 +55,23 @@ FWM  2 IPv6 rr persistent 3 mask 64
   -> [2::2]:0                     Route   1      0          0
 `);
     expect(services).toMatchObject([
-      { scheduler: 'sh', persistence: 3, mask: 24, flags: ['(sh-fallback,sh-port)', 'pe', 'sip', 'ops'], reals: [{}] },
-      { protocol: 'fwm', address: '2', port: 0, family: 6, scheduler: 'rr', mask: 64, flags: [], reals: [{ port: 0 }] },
+      {
+        scheduler: 'sh',
+        persistence: 3,
+        mask: 24,
+        flags: ['(sh-fallback,sh-port)', 'pe', 'sip', 'ops'],
+        realServers: [{}],
+      },
+      {
+        protocol: 'fwm',
+        address: '2',
+        port: 0,
+        family: 6,
+        scheduler: 'rr',
+        mask: 64,
+        flags: [],
+        realServers: [{ port: 0 }],
+      },
     ]);
   });
   it('merges statistics and thresholds into the table', () => {
@@ -65,9 +85,9 @@ FWM  2 IPv6 rr persistent 3 mask 64
     );
     const [first, second] = mergeTableDetails(parseIpvsadmTable(table), [stats, limits]).services;
     const counters = { connections: 5, inPackets: 4, outPackets: 3, inBytes: 2, outBytes: 1 };
-    expect(first?.reals[0]).toMatchObject({ stats: counters, upper: 10, lower: 5 });
-    expect(second?.reals[0]).not.toHaveProperty('upper');
-    expect(mergeTableDetails(parseIpvsadmTable(table), [[]]).services[0]?.reals[0]).not.toHaveProperty('stats');
+    expect(first?.realServers[0]).toMatchObject({ stats: counters, upper: 10, lower: 5 });
+    expect(second?.realServers[0]).not.toHaveProperty('upper');
+    expect(mergeTableDetails(parseIpvsadmTable(table), [[]]).services[0]?.realServers[0]).not.toHaveProperty('stats');
   });
   it('parses connections and persistence templates', () => {
     const list = `IPVS connection entries

@@ -73,7 +73,7 @@ describe('unsupported driver features', () => {
     ['a transport', { protocols: ['udp'] }, /driver ipvs cannot do tcp; it can do udp/],
     [
       'a driver-specific restriction',
-      { refuses: () => [{ key: 'port', why: 'port 80 is not for it' }] },
+      { validateService: () => [{ key: 'port', reason: 'port 80 is not for it' }] },
       /:8:33 port 80 is not for it/,
     ],
   ])('reports the location of the error for %s', (_what, capabilities, expected) => {
@@ -92,6 +92,6 @@ describe('unsupported driver features', () => {
     const ipv6LipLab = mixedFamilyLab
       .replace('lips: [10.0.0.200]', 'lips: ["2001::200"]')
       .replace('lan: 10.0.0.1,', 'lan: [10.0.0.1, "2001::1"],');
-    expect(errorsWith({ oneFamily: undefined }, ipv6LipLab)).toBe('');
+    expect(errorsWith({ mixedFamilyError: undefined }, ipv6LipLab)).toBe('');
   });
 });

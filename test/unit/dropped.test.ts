@@ -70,8 +70,8 @@ describe('dropped request diagnosis', () => {
 
 it('reports a client without a route', async () => {
   const requests = [{ status: 0, source: '0.0.0.0', server: '' }];
-  const traffic = { requests, stretches: [{ requests }], client: { name: 'pc' }, sources: ['0.0.0.0'], evidence: [] };
-  const service = { name: 'api', vip: '10.20.0.100', port: 80, protocol: 'tcp', app: 'http', reals: [] };
+  const traffic = { requests, batches: [{ requests }], client: { name: 'pc' }, sources: ['0.0.0.0'], evidence: [] };
+  const service = { name: 'api', vip: '10.20.0.100', port: 80, protocol: 'tcp', app: 'http', realServers: [] };
   const check = buildResponseCheck(service as unknown as Service, async () => traffic as unknown as Traffic);
   // Every node treats 0.0.0.0 as local.
   const testbed = {
@@ -81,11 +81,11 @@ it('reports a client without a route', async () => {
       stdout: program === 'ip' ? 'local 0.0.0.0 dev lo src 127.0.0.1 uid 0' : '',
     }),
   };
-  expect(await check.why?.(testbed as unknown as Testbed)).toBe('pc has no route to 10.20.0.100');
+  expect(await check.diagnose?.(testbed as unknown as Testbed)).toBe('pc has no route to 10.20.0.100');
 });
 
 it('suggests another kernel when a script needs a missing kernel feature', () => {
-  expect(getMissingFeatureHint('rs1| Error: Unknown device type.', { own: false })).toContain('`kernel: uml`');
-  expect(getMissingFeatureHint('rs1| Error: Unknown device type.', { own: true })).not.toContain('`kernel: uml`');
-  expect(getMissingFeatureHint('rs1| Error: either "dev" is duplicate', { own: false })).toBeUndefined();
+  expect(getMissingFeatureHint('rs1| Error: Unknown device type.', { isGuest: false })).toContain('`kernel: uml`');
+  expect(getMissingFeatureHint('rs1| Error: Unknown device type.', { isGuest: true })).not.toContain('`kernel: uml`');
+  expect(getMissingFeatureHint('rs1| Error: either "dev" is duplicate', { isGuest: false })).toBeUndefined();
 });

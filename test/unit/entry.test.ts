@@ -59,8 +59,8 @@ describe('wildcard-port service', () => {
   it('uses port 0 in keepalived.conf and in commands', () => {
     expect(lbConf(lab)).toContain('virtual_server 10.0.0.100 0 {');
     expect(lbConf(lab)).toContain('real_server 10.0.0.2 0 {');
-    const realServer = wildcard.reals[0];
-    const admin = ipvs.control(async () => '', getNode(lab, 'lb'));
+    const realServer = wildcard.realServers[0];
+    const admin = ipvs.createAdmin(async () => '', getNode(lab, 'lb'));
     expect(realServer && admin.removeServer(wildcard, realServer).join(' ')).toBe(
       'ipvsadm -d -t 10.0.0.100:0 -r 10.0.0.2:0',
     );
@@ -197,7 +197,7 @@ describe('finding the table entry of a service', () => {
       parseIpvsadmTable(`TCP  10.0.0.100:0 rr persistent 60\n${row('10.0.0.2', 0, 'Tunnel')}`),
       web,
     );
-    expect(entry?.service.reals[0]).toMatchObject({ listed: 0, mode: 'tun' });
+    expect(entry?.service.realServers[0]).toMatchObject({ tablePort: 0, mode: 'tun' });
   });
   it('requires an exact match if the lab specifies port 0 or a mark', () => {
     const wildcard = getService(buildTestLab(ALL_PORTS), 'all');
@@ -237,7 +237,7 @@ describe('health check of a firewall mark', () => {
     const realServers = 'reals: { rs1: { weight: 1, port: 8001 }, rs2: { weight: 1, port: 8002 } }';
     const settings = `mode: nat, health: { tcp: 1s, interval: 1s }, ${realServers}`;
     const [, second] = buildTestLab(markedService('a', 80, settings) + markedService('b', 443, settings)).services;
-    expect(second?.reals.map((r) => second.health && getHealthCheckPort(second.health, r))).toEqual([8001, 8002]);
+    expect(second?.realServers.map((r) => second.health && getHealthCheckPort(second.health, r))).toEqual([8001, 8002]);
   });
 });
 
@@ -247,7 +247,7 @@ describe('per-server forwarding modes', () => {
   const lab = buildTestLab(serviceYaml('rs1: { weight: 1, mode: dr }, rs2: { weight: 1, mode: tun }, rs3: 1'));
   const web = getService(lab, 'web');
   it('splits the service by mode', () =>
-    expect(splitServiceByMode(web).map((s) => [s.mode, s.reals.map((r) => r.node)])).toEqual([
+    expect(splitServiceByMode(web).map((s) => [s.mode, s.realServers.map((r) => r.node)])).toEqual([
       ['dr', ['rs1']],
       ['tun', ['rs2', 'rs3']],
     ]));
@@ -258,8 +258,8 @@ describe('per-server forwarding modes', () => {
   it("uses the server's mode to configure the VIP and to set its weight", () => {
     expect(buildNodeConfig(lab, getNode(lab, 'rs1')).ip.join()).toMatch(/10\.0\.0\.100\/32 dev lo/);
     expect(buildNodeConfig(lab, getNode(lab, 'rs3')).ip.join()).toMatch(/10\.0\.0\.100\/32 dev tunl0/);
-    const [rs1] = web.reals;
-    const admin = ipvs.control(async () => '', getNode(lab, 'lb'));
+    const [rs1] = web.realServers;
+    const admin = ipvs.createAdmin(async () => '', getNode(lab, 'lb'));
     expect(rs1 && admin.setWeight(web, rs1, 0).join(' ')).toBe('ipvsadm -e -t 10.0.0.100:80 -r 10.0.0.2:80 -g -w 0');
   });
   it.each([
@@ -281,15 +281,15 @@ describe('director that is also a real server', () => {
   it('can appear as 127.0.0.1 in its own table, and commands then use that address', () => {
     const match = findTableEntry({ ...table('127.0.0.1'), director: 'lb' }, web);
     expect(match && getRowsWithEffectivePorts(match).map((r) => r.address)).toEqual(['10.0.0.2', '10.0.0.1']);
-    const localServer = match?.service.reals.find((r) => r.node === 'lb');
-    const admin = ipvs.control(async () => '', getNode(lab, 'lb'));
+    const localServer = match?.service.realServers.find((r) => r.node === 'lb');
+    const admin = ipvs.createAdmin(async () => '', getNode(lab, 'lb'));
     expect(match && localServer && admin.removeServer(match.service, localServer).join(' ')).toBe(
       'ipvsadm -d -t 10.0.0.100:80 -r 127.0.0.1:80',
     );
   });
   it("does not match 127.0.0.1 in another director's table", () =>
     expect(
-      findTableEntry({ ...table('127.0.0.1'), director: 'lb2' }, web)?.entry.reals.map((r) => r.address),
+      findTableEntry({ ...table('127.0.0.1'), director: 'lb2' }, web)?.entry.realServers.map((r) => r.address),
     ).toContain('127.0.0.1'));
 });
 
@@ -298,7 +298,7 @@ describe('one-packet scheduling', () => {
   it('appears in keepalived.conf and as a table flag', () => {
     const lab = buildTestLab(logService('protocol: udp, mode: dr'));
     expect(lbConf(lab)).toMatch(/^ {4}ops$/m);
-    expect(ipvs.shows(getService(lab, 'log')).flags).toEqual(['ops']);
+    expect(ipvs.getExpectedEntry(getService(lab, 'log')).flags).toEqual(['ops']);
   });
   it.each([
     [logService('mode: dr'), '', /service "log" is TCP; add protocol: udp/],

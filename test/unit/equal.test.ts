@@ -50,7 +50,7 @@ function summarizeMoves(lab: Lab, text: string): readonly string[] {
     (m) =>
       `${m.from.name} to ${getPossibleSuccessors(m)
         .map((n) => n.name)
-        .join(' or ')}${m.returns ? ', and back' : ''}`,
+        .join(' or ')}${m.failsBack ? ', and back' : ''}`,
   );
 }
 
@@ -82,14 +82,14 @@ describe('sync group', () => {
     (priorities, expectedMoves, master) => {
       const lab = group(priorities);
       expect(summarizeMoves(lab, 'kill:lb1')).toEqual(expectedMoves);
-      expect(buildVrrpMasterCheck(requireDefined(lab.vrrp[0], 'VI')).promise).toMatch(master);
+      expect(buildVrrpMasterCheck(requireDefined(lab.vrrp[0], 'VI')).expected).toMatch(master);
     },
   );
 });
 
 describe('preempt delay', () => {
   const masterTimeoutMs = (extra: string) =>
-    buildVrrpMasterCheck(requireDefined(buildTestLab('{ lb1: 100, lb2: 90 }', extra).vrrp[0], 'VI')).within;
+    buildVrrpMasterCheck(requireDefined(buildTestLab('{ lb1: 100, lb2: 90 }', extra).vrrp[0], 'VI')).timeoutMs;
   it('extends the time allowed to become master', () =>
     expect(masterTimeoutMs(', preempt: 20s') - masterTimeoutMs('')).toBe(20_000));
 });
@@ -104,10 +104,10 @@ describe('startup delay', () => {
   it('appears in keepalived.conf', () =>
     expect(renderKeepalivedConf(lab, getNode(lab, 'lb2'), IPVS_DIALECT)).toMatch(/vrrp_startup_delay 12$/m));
   it.each(['kill:lb1', 'stop:lb1', 'kill:lb1/keepalived'])('delays preemption after %s', (fault) =>
-    expect(preemptionAfter(fault).words).toMatch(/ \+ vrrp_startup_delay 12/),
+    expect(preemptionAfter(fault).description).toMatch(/ \+ vrrp_startup_delay 12/),
   );
   it.each(['pause:lb1', 'mute:lb1'])('does not apply after %s, which restarts nothing', (fault) =>
-    expect(preemptionAfter(fault).words).not.toMatch(/startup/),
+    expect(preemptionAfter(fault).description).not.toMatch(/startup/),
   );
 });
 
@@ -144,7 +144,7 @@ describe('tracked direct link between two directors', () => {
       expect(summarizeMoves(lab, 'cut:lb1@cable')).toEqual([]);
       const fault = parseFault('cut:lb1@cable', lab);
       expect(
-        fault.ok && getServiceRecoveryBudget(lab, requireDefined(lab.services[0], 'web'), fault.value)?.words,
+        fault.ok && getServiceRecoveryBudget(lab, requireDefined(lab.services[0], 'web'), fault.value)?.description,
       ).toMatch(/^a master again: 3 × [^+]* \+ [^+]*$/);
     },
   );
@@ -167,7 +167,7 @@ describe('positive track weight', () => {
     );
   it('is added to the priority by keepalived while the tracked object is healthy', () => {
     const lab = buildTestLab('{ lb1: 100, lb2: 80 }', track(30));
-    expect(member(lab, 'lb1')).toMatchObject({ priority: 130, configured: 100 });
+    expect(member(lab, 'lb1')).toMatchObject({ priority: 130, configuredPriority: 100 });
     const conf = renderKeepalivedConf(lab, getNode(lab, 'lb1'), IPVS_DIALECT);
     expect(conf).toMatch(/priority 100\n/);
     expect(conf).toMatch(/weight 30\n/);
@@ -215,10 +215,10 @@ describe('equal priorities', () => {
     expect(renderKeepalivedConf(equalBackups, getNode(equalBackups, 'lb1'), IPVS_DIALECT)).toMatch(/state MASTER/);
   });
   it('expect exactly one master, which can be either director', () => {
-    expect(buildVrrpMasterCheck(requireDefined(twoEqual.vrrp[0], 'VI')).promise).toMatch(
+    expect(buildVrrpMasterCheck(requireDefined(twoEqual.vrrp[0], 'VI')).expected).toMatch(
       /^exactly one of lb2 and lb1 sends adverts/,
     );
-    expect(buildVrrpMasterCheck(requireDefined(equalBackups.vrrp[0], 'VI')).promise).toMatch(
+    expect(buildVrrpMasterCheck(requireDefined(equalBackups.vrrp[0], 'VI')).expected).toMatch(
       /^lb1 is the only director/,
     );
   });
@@ -241,9 +241,9 @@ function createFakeTestbed(lab: Lab, untilMs: number, adverts: readonly AdvertSp
   const vrrp = requireDefined(lab.vrrp[0], 'VI');
   const packets = adverts.map(([name, ms]) => {
     const srcMac = getNodeMacs(getNode(lab, name))[0];
-    return { kind: 'vrrp', at: ms * 1000, segment: 'lan', srcMac, src: '10.20.0.11', id: vrrp.id, priority: 100 };
+    return { kind: 'vrrp', timeUs: ms * 1000, segment: 'lan', srcMac, src: '10.20.0.11', id: vrrp.id, priority: 100 };
   });
-  return { wire: { newest: untilMs * 1000, since: () => packets } } as unknown as Testbed;
+  return { capture: { latestTimeUs: untilMs * 1000, packetsSince: () => packets } } as unknown as Testbed;
 }
 
 describe('former master after a takeover', () => {
@@ -252,10 +252,10 @@ describe('former master after a takeover', () => {
   const check = buildNoPreemptionCheck(
     'return.nopreempt',
     requireDefined(predictFailovers(twoEqual, fault.value)[0], 'move'),
-    { at: 0, done: 2000 },
+    { startUs: 0, endUs: 2000 },
   );
   const observeAdverts = async (untilMs: number, ...adverts: readonly AdvertSpec[]) =>
-    check.look(createFakeTestbed(twoEqual, untilMs, adverts));
+    check.observe(createFakeTestbed(twoEqual, untilMs, adverts));
 
   it('must stay a backup for as long as an election takes', async () => {
     expect(await observeAdverts(1000, ['lb1', 900])).toMatchObject({ ok: false });
@@ -268,7 +268,7 @@ describe('former master after a takeover', () => {
     expect(await observeAdverts(4700, ['lb1', 900], ['lb2', 1200])).toMatchObject({
       ok: false,
       final: true,
-      seen: 'lb2 sent an advert after 1.20 s',
+      actual: 'lb2 sent an advert after 1.20 s',
     }));
   it('fails the check if no other director sends adverts', async () =>
     expect(await observeAdverts(9000)).toMatchObject({ ok: false }));
@@ -281,15 +281,15 @@ describe('takeover with several candidates', () => {
   const check = buildTakeoverCheck(
     'it',
     move,
-    { at: 0, done: 0 },
-    { ms: 3000, words: 'three adverts' },
-    { silences: true },
+    { startUs: 0, endUs: 0 },
+    { ms: 3000, description: 'three adverts' },
+    { silencesOldMaster: true },
   );
   const observeAdverts = async (untilMs: number, ...adverts: readonly AdvertSpec[]) =>
-    check.look(createFakeTestbed(threeEqual, untilMs, adverts));
+    check.observe(createFakeTestbed(threeEqual, untilMs, adverts));
 
   it('accepts any candidate', async () => {
-    expect(check.promise).toMatch(/^lb3 or lb1 becomes the only master/);
+    expect(check.expected).toMatch(/^lb3 or lb1 becomes the only master/);
     expect(await observeAdverts(5000, ['lb1', 3000], ['lb1', 4000])).toMatchObject({ ok: true });
     expect(await observeAdverts(5000, ['lb3', 3000], ['lb3', 4000])).toMatchObject({ ok: true });
   });
@@ -298,6 +298,6 @@ describe('takeover with several candidates', () => {
       ok: true,
     });
     const both = await observeAdverts(6000, ['lb1', 3000], ['lb3', 3005], ['lb1', 4500], ['lb3', 5000]);
-    expect(both).toMatchObject({ ok: false, seen: expect.stringMatching(/lb1 still sent/) });
+    expect(both).toMatchObject({ ok: false, actual: expect.stringMatching(/lb1 still sent/) });
   });
 });

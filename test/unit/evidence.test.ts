@@ -53,7 +53,7 @@ describe('keepalived startup log', () => {
           'Startup complete',
         ),
       ),
-    ).toEqual({ complaints: [], started: true }));
+    ).toEqual({ warnings: [], started: true }));
   it.each([
     "(./keepalived.conf: Line 14) Unknown keyword 'real_sever'",
     "(Line 41) Config files missing '/etc/keepalived/none/*.conf'.",
@@ -73,7 +73,7 @@ describe('keepalived startup log', () => {
     expect(
       parseKeepalivedStartup(keepalivedLog('Starting Keepalived v2.3.3', complaint, complaint, 'Startup complete')),
     ).toEqual({
-      complaints: [complaint],
+      warnings: [complaint],
       started: true,
     }),
   );
@@ -90,13 +90,13 @@ describe('keepalived startup log', () => {
           late,
         ),
       ),
-    ).toEqual({ complaints: [], started: true });
+    ).toEqual({ warnings: [], started: true });
     expect(
       parseKeepalivedStartup(
         keepalivedLog('Starting Keepalived v2.3.3', 'Startup complete', 'Starting Keepalived v2.3.3', old),
       ),
     ).toEqual({
-      complaints: [old],
+      warnings: [old],
       started: false,
     });
   });
@@ -168,13 +168,19 @@ describe('disruptions in logs', () => {
   });
   it('returns only lines after a given time', async () => {
     const stamped = ['26.983638305', '28.062118332'].map((s, i) => `2026-12-19T22:26:${s}Z ${i}: said\r\n`);
-    const testbed = { containerOf: () => 'id', engine: { logs: async () => stamped }, logOf: Testbed.prototype.logOf };
+    const testbed = {
+      getContainerId: () => 'id',
+      engine: { logs: async () => stamped },
+      readLog: Testbed.prototype.readLog,
+    };
     const sinceUs = Date.parse('2026-12-19T22:26:27Z') * 1000;
-    expect(await Testbed.prototype.linesSince.call(testbed as unknown as Testbed, 'lb', sinceUs)).toEqual(['1: said']);
+    expect(await Testbed.prototype.readLogLinesSince.call(testbed as unknown as Testbed, 'lb', sinceUs)).toEqual([
+      '1: said',
+    ]);
   });
 });
 
-const shared: Testbed['shared'] = (_key, observe) => observe();
+const shared: Testbed['observeCached'] = (_key, observe) => observe();
 
 describe('table that differs from the lab', () => {
   it('reports extra and missing entries', async () => {
@@ -184,29 +190,22 @@ describe('table that differs from the lab', () => {
       ...{ address: `192.168.100.${n}`, port: 80, forward: 'Route', weight: 1, activeConnections: 0 },
       inactiveConnections: 0,
     }));
-    const entry = {
-      protocol: 'tcp',
-      address: '192.168.100.254',
-      port: 80,
-      scheduler: 'rr',
-      flags: [],
-      reals: realServers,
-    };
-    const table: ServiceTable = { services: [entry, { ...entry, port: 81, persistence: 300, reals: [] }] };
-    const testbed = { table: async () => table, shared } as unknown as Testbed;
+    const entry = { protocol: 'tcp', address: '192.168.100.254', port: 80, scheduler: 'rr', flags: [], realServers };
+    const table: ServiceTable = { services: [entry, { ...entry, port: 81, persistence: 300, realServers: [] }] };
+    const testbed = { readTable: async () => table, observeCached: shared } as unknown as Testbed;
     const checks = buildTableChecks(parsed.value, requireDefined(parsed.value.services[0], 'service'), 0);
-    const observeCheck = async (id: string) => checks.find((c) => c.id === id)?.look(testbed);
+    const observeCheck = async (id: string) => checks.find((c) => c.id === id)?.observe(testbed);
     expect(await observeCheck('table.services')).toMatchObject({
       ok: false,
-      seen: expect.stringMatching(/; lb has tcp 192\.168\.100\.254:81, which the lab does not have$/),
+      actual: expect.stringMatching(/; lb has tcp 192\.168\.100\.254:81, which the lab does not have$/),
     });
     expect(await observeCheck('table.servers')).toMatchObject({
       ok: false,
-      seen: expect.stringMatching(
+      actual: expect.stringMatching(
         /; lb has 192\.168\.100\.4:80, which the lab does not have; lb lacks 192\.168\.100\.3:80$/,
       ),
     });
-    expect(await observeCheck('table.persistence')).toMatchObject({ ok: true, seen: 'none on lb' });
+    expect(await observeCheck('table.persistence')).toMatchObject({ ok: true, actual: 'none on lb' });
   });
   it('accepts one firewall mark for the service but not a second', async () => {
     const parsed = readLab('labs/dr-one-arm/lab.yaml');
@@ -215,19 +214,19 @@ describe('table that differs from the lab', () => {
       ...{ address: `192.168.100.${n}`, port: 0, forward: 'Route', weight: 1, activeConnections: 0 },
       inactiveConnections: 0,
     }));
-    const marked = { protocol: 'fwm', address: '7', port: 0, scheduler: 'rr', flags: [], reals: realServers };
+    const marked = { protocol: 'fwm', address: '7', port: 0, scheduler: 'rr', flags: [], realServers };
     const observeCheck = async (services: ServiceTable['services']) => {
-      const testbed = { table: async () => ({ services }), shared } as unknown as Testbed;
+      const testbed = { readTable: async () => ({ services }), observeCached: shared } as unknown as Testbed;
       const checks = buildTableChecks(parsed.value, requireDefined(parsed.value.services[0], 'service'), 0);
-      return checks.find((c) => c.id === 'table.services')?.look(testbed);
+      return checks.find((c) => c.id === 'table.services')?.observe(testbed);
     };
     expect(await observeCheck([marked])).toMatchObject({
       ok: true,
-      seen: 'tcp 192.168.100.254:80 on lb; fwm 7 of lb takes tcp 192.168.100.254:80',
+      actual: 'tcp 192.168.100.254:80 on lb; fwm 7 of lb takes tcp 192.168.100.254:80',
     });
     expect(await observeCheck([marked, { ...marked, address: '9' }])).toMatchObject({
       ok: false,
-      seen: expect.stringMatching(
+      actual: expect.stringMatching(
         /; lb has fwm 9, which the lab does not have; fwm 7 of lb takes tcp 192\.168\.100\.254:80$/,
       ),
     });
@@ -237,10 +236,19 @@ describe('table that differs from the lab', () => {
 describe('captured health checks', () => {
   const realServer = { node: 'rs', address: '10.0.0.2', port: 80, weight: 1 };
   const makeHealthCheck = (probe: HealthProbe, port?: number): HealthCheck => ({
-    ...{ probe, timeout: 1000, every: 1000, retry: 1, pause: 1000, inhibit: false },
+    ...{ probe, timeoutMs: 1000, intervalMs: 1000, retry: 1, retryDelayMs: 1000, inhibit: false },
     ...(port === undefined ? {} : { port }),
   });
-  const ip = { at: 0, segment: 'lan', srcMac: '', dstMac: '', src: '10.0.0.1', dst: '10.0.0.2', ttl: 64, length: 0 };
+  const ip = {
+    timeUs: 0,
+    segment: 'lan',
+    srcMac: '',
+    dstMac: '',
+    src: '10.0.0.1',
+    dst: '10.0.0.2',
+    ttl: 64,
+    length: 0,
+  };
   const tcp = (extra: object): Packet => ({
     ...{ ...ip, kind: 'tcp', srcPort: 1, dstPort: 80, seq: 0, syn: false, ack: true, rst: false, fin: false },
     ...{ payload: Buffer.alloc(0), ...extra },
@@ -248,7 +256,7 @@ describe('captured health checks', () => {
   const udp = (payload: Buffer, dstPort = 53): Packet => ({ ...ip, kind: 'udp', srcPort: 1, dstPort, payload });
   const echo = (type: number, family: 4 | 6 = 4): Packet => ({ ...ip, kind: 'icmp', family, type, code: 0 });
   const matchesProbe = (probe: HealthProbe, packet: Packet, port?: number) =>
-    getHealthCheckSignature(makeHealthCheck(probe, port))?.asks.some((matcher) => matcher(packet, realServer));
+    getHealthCheckSignature(makeHealthCheck(probe, port))?.matchers.some((matcher) => matcher(packet, realServer));
   const syn = tcp({ syn: true, ack: false });
   const request = (path: string, host: string) =>
     tcp({ payload: Buffer.from(`GET ${path} HTTP/1.0\r\nUser-Agent: KeepAliveClient\r\nHost: ${host}\r\n\r\n`) });
@@ -277,8 +285,8 @@ describe('captured health checks', () => {
     const sent = getHealthCheckSignature(
       makeHealthCheck({ kind: 'http', pages: [{ path: '/' }, { path: '/status' }] }),
     );
-    expect(sent?.words([realServer])).toBe('request / and /status from 10.0.0.2:80');
-    expect(sent?.asks.map((matcher) => matcher(request('/status', '10.0.0.2'), realServer))).toEqual([false, true]);
+    expect(sent?.describe([realServer])).toBe('request / and /status from 10.0.0.2:80');
+    expect(sent?.matchers.map((matcher) => matcher(request('/status', '10.0.0.2'), realServer))).toEqual([false, true]);
   });
   it.each([
     ['every 1.00 s', 1000, 1000, { kind: 'tcp' }],
@@ -287,18 +295,18 @@ describe('captured health checks', () => {
     ['pause 3.00 s + every 1.00 s', 1000, 3000, { kind: 'http', pages: [{ path: '/' }] }],
     ['pause 3.00 s + 2 × every 1.00 s', 1000, 3000, { kind: 'custom', pages: 2 }],
   ] as const)('re-adds a server after %s', (description, intervalMs, pauseMs, probe) => {
-    expect(getServerRecoveryBudget({ ...makeHealthCheck(probe), every: intervalMs, pause: pauseMs }).words).toBe(
+    expect(getServerRecoveryBudget({ ...makeHealthCheck(probe), intervalMs, retryDelayMs: pauseMs }).description).toBe(
       description,
     );
   });
   it('allows for the warm-up before the first check', () => {
-    const late = { ...makeHealthCheck({ kind: 'tcp' }), warmup: 12_000 };
+    const late = { ...makeHealthCheck({ kind: 'tcp' }), warmupMs: 12_000 };
     expect(maxHealthSettleMs(late) - maxHealthSettleMs(makeHealthCheck({ kind: 'tcp' }))).toBe(11_000);
-    expect(maxHealthSettleMs({ ...late, warmup: 0 })).toBe(maxHealthSettleMs(makeHealthCheck({ kind: 'tcp' })));
+    expect(maxHealthSettleMs({ ...late, warmupMs: 0 })).toBe(maxHealthSettleMs(makeHealthCheck({ kind: 'tcp' })));
     const timeoutsMs = (extra: string) => {
       const lab = oneServerLab(`alpha: true, health: { tcp: 1s, interval: 1s${extra} }`);
       const web = getService(lab, 'web');
-      return [buildHealthTrafficChecks(lab, web)[0]?.within ?? 0, getFirstHealthCheckBudget(web)?.ms ?? 0];
+      return [buildHealthTrafficChecks(lab, web)[0]?.timeoutMs ?? 0, getFirstHealthCheckBudget(web)?.ms ?? 0];
     };
     const [withoutWarmup, withWarmup] = [timeoutsMs(''), timeoutsMs(', warmup: 12s')];
     expect(withWarmup.map((ms, i) => ms - (withoutWarmup[i] ?? 0))).toEqual([11_000, 11_000]);

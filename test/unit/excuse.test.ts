@@ -5,19 +5,23 @@ import { minFailureDetectionMs } from '../../src/scenario/budget.ts';
 import { maxOutageObservationMs, OVERTIME_MS } from '../../src/scenario/fault-run.ts';
 import { getBrokenFlowStallCriteria, getOverrunStallCriteria } from '../../src/scenario/verdict.ts';
 
-const budget = { ms: 3000, words: '' };
+const budget = { ms: 3000, description: '' };
 const budgetUs = 1000 * maxOutageObservationMs(budget);
 
 describe('outage over budget', () => {
   it('can be explained by stalls within one budget before recovery', () =>
-    expect(getOverrunStallCriteria({ over: true, recoveredAt: 50_000_000 }, budget, 90_000_000)).toEqual({
-      from: 50_000_000 - budgetUs,
+    expect(getOverrunStallCriteria({ recovered: true, recoveredAtUs: 50_000_000 }, budget, 90_000_000)).toEqual({
+      sinceUs: 50_000_000 - budgetUs,
     }));
   it('if still ongoing, can only be explained by stalls as long as the grace period', () => {
-    const expected = { from: 90_000_000 - budgetUs, least: OVERTIME_MS };
-    expect(getOverrunStallCriteria({ over: false, recoveredAt: undefined }, budget, 90_000_000)).toEqual(expected);
+    const expected = { sinceUs: 90_000_000 - budgetUs, minTotalMs: OVERTIME_MS };
+    expect(getOverrunStallCriteria({ recovered: false, recoveredAtUs: undefined }, budget, 90_000_000)).toEqual(
+      expected,
+    );
     // A single response is not a recovery.
-    expect(getOverrunStallCriteria({ over: false, recoveredAt: 50_000_000 }, budget, 90_000_000)).toEqual(expected);
+    expect(getOverrunStallCriteria({ recovered: false, recoveredAtUs: 50_000_000 }, budget, 90_000_000)).toEqual(
+      expected,
+    );
   });
 });
 
@@ -40,9 +44,9 @@ describe('broken connection', () => {
   const step = lab.value.scenario.find((s) => s.kind === 'fault' && s.flow === 'survives');
   if (step?.kind !== 'fault') throw new Error('labs/dr-ospf has no such step');
   const faultCase = { lab: lab.value, service: getService(lab.value, 'mh'), step };
-  const flows = { open: 64, survived: 59, broken: 5, first: undefined };
+  const flows = { open: 64, survived: 59, broken: 5, firstBreak: undefined };
   it('during the fault, can only be explained by a stall long enough for peers to detect', () =>
-    expect(getBrokenFlowStallCriteria(faultCase, 'fault', { flows })).toEqual({ atOnce: 900 }));
+    expect(getBrokenFlowStallCriteria(faultCase, 'fault', { flows })).toEqual({ minSingleStallMs: 900 }));
   it('during healing, is not expected to survive and does not affect stall tolerance', () =>
     expect(getBrokenFlowStallCriteria(faultCase, 'heal', { flows })).toBeUndefined());
 });

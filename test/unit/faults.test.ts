@@ -65,7 +65,7 @@ describe('fault syntax', () => {
     const activeFaults = ['delay:lb1=50ms', 'duplicate:lb1=5%', 'rate:rs1=1mbit', 'kill:rs2', 'delay:lb1=80ms'].map(
       (text) => {
         const parsedFault = fault(text);
-        return { fault: parsedFault, story: faultDefinitions[parsedFault.kind] };
+        return { fault: parsedFault, definition: faultDefinitions[parsedFault.kind] };
       },
     );
     expect(buildNetemArgs(activeFaults, 'lb1', 'lan')).toBe('netem limit 10000 duplicate 5% delay 80ms');
@@ -105,16 +105,16 @@ describe('failovers and route withdrawals caused by a fault', () => {
   it('reports split brain for a partition', () =>
     expect(findSplitBrainInstances(lab, fault('partition:lb1+lb2')).map((v) => v.name)).toEqual(['VI_1']));
   it.each([
-    ['kill:lb1', { notified: false, seenByBfd: true }],
-    ['hang:lb1/ospfd', { notified: false, seenByBfd: false }],
+    ['kill:lb1', { notified: false, detectedByBfd: true }],
+    ['hang:lb1/ospfd', { notified: false, detectedByBfd: false }],
     ['withdraw:lb1', { notified: true }],
   ])('withdraws the OSPF route after %s', (text, expected) => {
     const testLab = loadBundledLab('fnat-ospf-bfd');
     expect(predictWithdrawals(testLab, fault(text, testLab))).toMatchObject([{ from: 'lb1', ...expected }]);
   });
   it.each([
-    ['hang:lb1/ospf6d', [{ domain: { name: 'wan6' }, notified: false, seenByBfd: false }]],
-    ['hang:lb1/ospfd', [{ domain: { name: 'wan4' }, notified: false, seenByBfd: false }]],
+    ['hang:lb1/ospf6d', [{ domain: { name: 'wan6' }, notified: false, detectedByBfd: false }]],
+    ['hang:lb1/ospfd', [{ domain: { name: 'wan4' }, notified: false, detectedByBfd: false }]],
     ['cut:lb1@lan', [{ quorum: [{ name: 'six' }] }, { quorum: [{ name: 'four' }] }]],
     ['deaf:lb1@lan', [{ notified: true }, { notified: true }]],
     ['loss:lb1@lan', []],
@@ -147,10 +147,10 @@ describe('failovers and route withdrawals caused by a fault', () => {
     ).toBe(2);
   });
   it.each([
-    ['kill:lb1', { notified: false, seenByBfd: true }],
+    ['kill:lb1', { notified: false, detectedByBfd: true }],
     ['kill:lb1/bgpd', { notified: true }],
     ['stop:lb1/bgpd', { notified: true }],
-    ['hang:lb1/bgpd', { notified: false, seenByBfd: false }],
+    ['hang:lb1/bgpd', { notified: false, detectedByBfd: false }],
     ['withdraw:lb1', { notified: true }],
     ['drain:lb1', { notified: true }],
   ])('withdraws the BGP route after %s', (text, expected) => {
@@ -205,12 +205,12 @@ describe('outage budget', () => {
     expect(budget('hang:lb1/ospfd', loadBundledLab('fnat-ospf-bfd'))?.ms).toBe(4000 + 2 * 50);
   });
   it('includes the time to detect quorum loss', () =>
-    expect(budget('cut:lb1@lan', loadBundledLab('dr-ospf6'))?.words).toBe(
+    expect(budget('cut:lb1@lan', loadBundledLab('dr-ospf6'))?.description).toBe(
       'quorum lost: every 1.00 s + 1 retry × 1.00 s + 2 timeouts × 1.00 s + LSA and SPF throttle 2 × 50 ms',
     ));
   it('uses the BGP hold time, or the BFD time if BFD detects the fault', () => {
     const bgp = loadBundledLab('dr-bgp');
-    expect(budget('kill:lb1', bgp)?.words).toBe('BFD 2 × 600 ms + BGP tells at once');
+    expect(budget('kill:lb1', bgp)?.description).toBe('BFD 2 × 600 ms + BGP tells at once');
     expect(budget('hang:lb1/bgpd', bgp)?.ms).toBe(6000);
     expect(budget('withdraw:lb1', bgp)?.ms).toBe(0);
   });
@@ -221,19 +221,19 @@ describe('outage budget', () => {
       const nodes = testLab.nodes.map((n) => (n.kind === 'director' ? { ...n, sysctls: { [sysctl]: '1' } } : n));
       const changed = { ...testLab, nodes, ...overrides };
       const parsedFault = fault('kill:rs1', changed);
-      return getUdpFlowBudget(changed, getService(changed, 'log'), parsedFault, { ms: 100, words: '' }).ms;
+      return getUdpFlowBudget(changed, getService(changed, 'log'), parsedFault, { ms: 100, description: '' }).ms;
     };
     expect(udpOutageMs('net.ipv4.vs.expire_nodest_conn')).toBe(100);
     expect(udpOutageMs('net/ipv4/vs/expire_nodest_conn')).toBe(100);
     expect(udpOutageMs('net.ipv4.vs.conntrack')).toBe(100 + 300_000 + Math.ceil((300_000 * 8) / 63));
-    expect(udpOutageMs('net.ipv4.vs.conntrack', { timeouts: { tcp: 9000, fin: 9000, udp: 5000 } })).toBe(
+    expect(udpOutageMs('net.ipv4.vs.conntrack', { timeouts: { tcpMs: 9000, finMs: 9000, udpMs: 5000 } })).toBe(
       100 + 5000 + 2500,
     );
   });
   it('uses the VRRP instances of the service, with skew in advert intervals for version 3 and in seconds for version 2', () => {
     const vrrp = loadBundledLab('vrrp');
-    expect(budget('kill:lb1', vrrp, 'quick')?.words).toBe('3 × 200 ms + (256 − 80)/256 × 200 ms');
-    expect(budget('kill:lb1', vrrp, 'unicast')?.words).toBe('3 × 1.00 s + (256 − 80)/256 × 1.00 s');
+    expect(budget('kill:lb1', vrrp, 'quick')?.description).toBe('3 × 200 ms + (256 − 80)/256 × 200 ms');
+    expect(budget('kill:lb1', vrrp, 'unicast')?.description).toBe('3 × 1.00 s + (256 − 80)/256 × 1.00 s');
   });
 });
 
@@ -241,7 +241,7 @@ describe('VRRP master history', () => {
   const advert = (node: string, timeMs: number, priority = 100): Packet =>
     ({
       kind: 'vrrp',
-      at: timeMs * 1000,
+      timeUs: timeMs * 1000,
       segment: 'lan',
       srcMac: lab.nodes.find((n) => n.name === node)?.interfaces[0]?.mac ?? '',
       id: 123,
@@ -253,8 +253,8 @@ describe('VRRP master history', () => {
     const packets = [0, 1000, 2000].map((timeMs) => advert('lb1', timeMs));
     packets.push(advert('lb1', 2100, 0), advert('lb2', 5000, 80), advert('lb2', 6000, 80));
     expect(findMasterIntervals(lab, vrrp, packets)).toEqual([
-      { node: 'lb1', from: 0, to: 2_000_000 },
-      { node: 'lb2', from: 5_000_000, to: 6_000_000 },
+      { node: 'lb1', startUs: 0, endUs: 2_000_000 },
+      { node: 'lb2', startUs: 5_000_000, endUs: 6_000_000 },
     ]);
     expect(splitBrainDurationMs(findMasterIntervals(lab, vrrp, packets))).toBe(0);
   });
@@ -265,9 +265,9 @@ describe('VRRP master history', () => {
     expect(hasAnnouncementRace(vrrp, lb2, lb1, [garp('lb2', 1), garp('lb1', 2), garp('lb1', 3)])).toBe(false);
     expect(hasAnnouncementRace(vrrp, lb2, lb1, [garp('lb2', 1), garp('lb1', 2), garp('lb2', 3)])).toBe(true);
     expect(hasAnnouncementRace(vrrp, lb2, lb1, [garp('lb2', 1)])).toBe(false);
-    expect(extendForAnnouncementRace({ ms: 1000, words: 'one advert' }, 'lb2')).toEqual({
+    expect(extendForAnnouncementRace({ ms: 1000, description: 'one advert' }, 'lb2')).toEqual({
       ms: 6000,
-      words: 'one advert + garp_master_delay 5.00 s, because lb2 announced its addresses again after that',
+      description: 'one advert + garp_master_delay 5.00 s, because lb2 announced its addresses again after that',
     });
   });
   it('measures how long there were two masters', () => {

@@ -10,7 +10,7 @@ type TimedRules = readonly [ms: number, lines: readonly string[]];
 const buildSnapshots = (snapshots: readonly TimedRules[]) =>
   parseTableSnapshots(snapshots.flatMap(([timeMs, lines]) => [String(timeMs * 1000), ...lines, '--lvslab--']));
 const summarizeHistory = (...snapshots: readonly TimedRules[]) =>
-  buildServiceHistories(buildSnapshots(snapshots), 9_000_000).map((c) => `${c.service}: ${c.end}, ${c.flapped}`);
+  buildServiceHistories(buildSnapshots(snapshots), 9_000_000).map((c) => `${c.service}: ${c.outcome}, ${c.flappedMs}`);
 
 describe('service history across IPVS table snapshots', () => {
   it('reports an unchanged service as the same', () =>
@@ -76,7 +76,7 @@ describe('IPVS table watcher', () => {
     const testbed = {
       signal: new AbortController().signal,
       run: async () => '',
-      control: () => ({ save: [] }),
+      getAdmin: () => ({ saveCommand: [] }),
       spawn: async () => ({ stdout, stderr, stdin }),
     } as unknown as Testbed;
     stdout.write(`1000\n${WEB_RULES.join('\n')}\n--lvslab--\n`);
@@ -87,7 +87,7 @@ describe('IPVS table watcher', () => {
       await setImmediate();
     }
     clock.mockReturnValue(endSeconds * 1000);
-    const { isSettled, gap: maxGapMs, lines } = watch;
+    const { isSettled, maxGapMs, lines } = watch;
     watch.stop();
     clock.mockRestore();
     return { isSettled, gap: maxGapMs, lines: lines.length };

@@ -139,7 +139,7 @@ describe('task selection', () => {
 
 describe('task output', () => {
   it('splits messages into lines short enough for log drivers and reassembles them despite reordering and duplicates', () => {
-    const largeMessage: TaskMessage = { type: 'unable', why: 'ä"\n'.repeat(20_000) };
+    const largeMessage: TaskMessage = { type: 'unable', reason: 'ä"\n'.repeat(20_000) };
     const output = encodeAttempt(1, 'x', [beginMessage('m'), largeMessage]);
     expect(Math.max(...output.map((line) => Buffer.byteLength(line)))).toBeLessThan(16_384);
     const reader = new TaskMessageReader();
@@ -182,7 +182,7 @@ describe('task output', () => {
     const first = encodeAttempt(0, 'a', [beginMessage('m1'), { type: 'end', report: passingReport('one', 'first') }]);
     const second = encodeAttempt(0, 'b', [beginMessage('m2'), { type: 'end', report: passingReport('one', 'second') }]);
     const other = encodeAttempt(1, 'c', [beginMessage('m2'), { type: 'end', report: passingReport('two') }], 'other');
-    const settled = [...first, ...second, ...other, ...first].flatMap((line) => collector.line(line) ?? []);
+    const settled = [...first, ...second, ...other, ...first].flatMap((line) => collector.addLine(line) ?? []);
     expect(settled.map((s) => [s.task, s.machine, s.report.results[0]?.actual])).toEqual([[0, 'm1', 'first']]);
     expect(collector.notes).toEqual([expect.stringMatching(/one was tested on m1 and again on m2/)]);
   });
@@ -194,7 +194,7 @@ describe('task output', () => {
         beginMessage(attempt),
         { type: 'end', report: passingReport('one'), unkept: `not kept by ${attempt}` },
       ]);
-    for (const line of [...attemptWithoutCaptures('a'), ...attemptWithoutCaptures('b')]) collector.line(line);
+    for (const line of [...attemptWithoutCaptures('a'), ...attemptWithoutCaptures('b')]) collector.addLine(line);
     expect(collector.notes).toEqual(['not kept by a', expect.stringContaining('tested on a and again on b')]);
   });
 
@@ -211,8 +211,8 @@ describe('task output', () => {
       file('.y'),
       end,
     ]))
-      collector.line(line);
-    const reportFolder = collector.settled.get(2)?.folder ?? '';
+      collector.addLine(line);
+    const reportFolder = collector.completed.get(2)?.folder ?? '';
     expect(readFileSync(join(reportFolder, 'log.txt'), 'utf8')).toBe('log.txt');
     expect(JSON.parse(readFileSync(join(reportFolder, 'results.json'), 'utf8'))).toMatchObject({ lab: 'three' });
     expect(readFileSync(join(reportFolder, 'events.ndjson'), 'utf8')).toContain(
@@ -225,8 +225,8 @@ describe('task output', () => {
   it('rejects a lab name that escapes the report folder', () => {
     const collector = new TaskResultCollector(join(folder, 'outside'), JOB.id);
     for (const line of encodeAttempt(0, 'a', [beginMessage('m'), { type: 'end', report: passingReport('../../etc') }]))
-      collector.line(line);
-    expect(collector.settled.size).toBe(0);
+      collector.addLine(line);
+    expect(collector.completed.size).toBe(0);
   });
 });
 
@@ -247,7 +247,7 @@ describe('capture transfer', () => {
     };
     const pcap = Buffer.concat([header, ...[1_000_001, 1_000_002, 2_000_003].map(record)]);
     const frames = new PcapReader().push(filterCaptureByTime(pcap, new Set([1_000_002, 2_000_003])));
-    expect(frames).toEqual([1_000_002, 2_000_003].map((timeUs) => ({ at: timeUs, bytes })));
+    expect(frames).toEqual([1_000_002, 2_000_003].map((timeUs) => ({ timeUs, bytes })));
   });
 });
 
@@ -255,12 +255,12 @@ describe('Swarm machine inspection', () => {
   /** Creates a fake two-machine swarm whose tasks print the given messages. */
   const swarmWithOutput = (...messages: [string, TaskMessage][]) =>
     ({
-      nodes: async () => ['a', 'b'].map((name) => ({ id: name, name, ready: true, down: false })),
-      jobs: async () => [],
+      listNodes: async () => ['a', 'b'].map((name) => ({ id: name, name, ready: true, down: false })),
+      listJobs: async () => [],
       create: async () => 'service',
-      tasks: async () => [],
+      listTasks: async () => [],
       remove: async () => undefined,
-      follow: async (_: string, onLine: (line: string) => void) => {
+      followLogs: async (_: string, onLine: (line: string) => void) => {
         for (const [from, message] of messages)
           createTaskMessageWriter({ job: JOB.id, task: 0, try: from }, onLine)(message);
       },
@@ -275,13 +275,13 @@ describe('Swarm machine inspection', () => {
   it('reports why each unusable machine cannot run tasks', async () => {
     const run = new SwarmRun(
       swarmWithOutput(
-        ['a', { type: 'unable', why: 'the disk is full' }],
+        ['a', { type: 'unable', reason: 'the disk is full' }],
         ['b', machineMessage('b', ['lvslab/node:1'])],
       ),
       JOB,
       () => undefined,
     );
-    await expect(run.look(new AbortController().signal)).rejects.toThrow(
+    await expect(run.preflight(new AbortController().signal)).rejects.toThrow(
       /nothing was started\na: the disk is full\nb lacks lvslab\/node:1/,
     );
   });
@@ -291,7 +291,7 @@ describe('Swarm machine inspection', () => {
       JOB,
       () => undefined,
     );
-    expect((await run.look(new AbortController().signal)).map((n) => n.name)).toEqual(['a', 'b']);
+    expect((await run.preflight(new AbortController().signal)).map((n) => n.name)).toEqual(['a', 'b']);
   });
 });
 
@@ -303,7 +303,7 @@ describe('captures of Swarm tasks', () => {
     const services: JobSpec[] = [];
     const secrets = new Map<string, string>();
     const swarm = {
-      nodes: async () => [],
+      listNodes: async () => [],
       create: async (spec: JobSpec) => {
         if (refuses) throw new Error('no service');
         return `${services.push(spec)}`;
@@ -313,10 +313,10 @@ describe('captures of Swarm tasks', () => {
         return { id: name, name };
       },
       removeSecret: async ({ id }: SwarmSecret) => void secrets.delete(id),
-      jobs: async () => services.map(({ labels, env, secret }, i) => ({ id: `${i}`, labels, env, secret })),
-      tasks: async () => [],
+      listJobs: async () => services.map(({ labels, env, secret }, i) => ({ id: `${i}`, labels, env, secret })),
+      listTasks: async () => [],
       remove: async () => undefined,
-      follow: async () => undefined,
+      followLogs: async () => undefined,
     } as unknown as Swarm;
     return { swarm, services, secrets };
   }
@@ -340,7 +340,7 @@ describe('captures of Swarm tasks', () => {
   it('shares the store credentials only with lab tasks and removes them when the job ends', async () => {
     const { swarm, services, secrets } = createRecordingSwarm();
     const run = await submitTwice(swarm, s3Captures());
-    await run.look(AbortSignal.abort()).catch(() => undefined);
+    await run.preflight(AbortSignal.abort()).catch(() => undefined);
     const secret = { id: 'lvslab-abc23', name: 'lvslab-abc23' };
     expect(services.map((s) => [s.command[1], s.secret, s.env['LAB_STORE']])).toEqual([
       ['run', secret, SECRET_MOUNT_PATH],
@@ -350,8 +350,8 @@ describe('captures of Swarm tasks', () => {
     expect(JSON.stringify(services)).not.toMatch(/somebody|a-secret/);
     const file = join(folder, 'secret');
     writeFileSync(file, secrets.get(secret.name) ?? '');
-    expect(getCaptureDestination({ LAB_STORE: file }, 'm')?.of('one')).toBe('s3://captures/nightly/abc23/one');
-    await run.end({ brokenOff: false });
+    expect(getCaptureDestination({ LAB_STORE: file }, 'm')?.describe('one')).toBe('s3://captures/nightly/abc23/one');
+    await run.end({ aborted: false });
     expect([...secrets]).toEqual([]);
   });
 
@@ -380,26 +380,26 @@ describe('a lab that a machine cannot run', () => {
     const services: { machine: string; tasks: readonly number[]; env: JobSpec['env']; labels: JobSpec['labels'] }[] =
       [];
     return {
-      jobs: async () => services.map(({ env, labels }, i) => ({ id: `${i}`, env, labels, secret: undefined })),
-      nodes: async () => ['a', 'b'].map((name) => ({ id: name, name, ready: true, down: false })),
-      create: async ({ without: excludedNodeIds, env, labels }: JobSpec) => {
+      listJobs: async () => services.map(({ env, labels }, i) => ({ id: `${i}`, env, labels, secret: undefined })),
+      listNodes: async () => ['a', 'b'].map((name) => ({ id: name, name, ready: true, down: false })),
+      create: async ({ excludedNodeIds, env, labels }: JobSpec) => {
         const machine = ['a', 'b'].find((name) => !excludedNodeIds.includes(name)) ?? '';
         return String(
           services.push({ machine, tasks: (env['LAB_TASKS'] ?? '').split(',').map(Number), env, labels }) - 1,
         );
       },
-      tasks: async () =>
+      listTasks: async () =>
         services.flatMap(({ machine, tasks }, service) =>
           tasks.map((_, slot) => ({
             id: `${service}.${slot}`,
             service: String(service),
             slot,
             node: machine,
-            over: true,
-            why: '',
+            isFinished: true,
+            reason: '',
           })),
         ),
-      follow: async (id: string, onLine: (line: string) => void) => {
+      followLogs: async (id: string, onLine: (line: string) => void) => {
         const { machine, tasks } = services[Number(id)] ?? { machine: '', tasks: [] };
         for (const task of tasks)
           for (const line of encodeAttempt(task, `${id}.${task}`, [beginMessage(machine), simulateTask(machine, task)]))
@@ -425,7 +425,7 @@ describe('a lab that a machine cannot run', () => {
     const given = await run.follow(collector, new AbortController().signal);
     expect(nodes.mock.calls.length).toBeGreaterThan(1);
     expect([...given]).toEqual([]);
-    const settled = [0, 1, 2].map((task) => collector.settled.get(task));
+    const settled = [0, 1, 2].map((task) => collector.completed.get(task));
     expect(settled.map((s) => s?.machine)).toEqual(['b', 'b', 'a']);
     expect(settled.map((s) => s?.report.error)).toEqual([undefined, 'a: a has no ip_vs\nb: b has no ip_vs', undefined]);
     expect(notices).toEqual([0, 1].map((task) => `${NAMES[task]} goes to another machine: a: a has no ip_vs`));
@@ -443,16 +443,16 @@ describe('a lab that a machine cannot run', () => {
     await run.follow(createCollector('given'), signal);
     const create = vi.spyOn(swarm, 'create');
     let pollCount = 0;
-    const { tasks: listTasks, follow: followLogs } = swarm;
-    swarm.tasks = async (ids) => {
+    const { listTasks, followLogs } = swarm;
+    swarm.listTasks = async (ids) => {
       pollCount++;
-      return (await listTasks(ids)).map((t) => (t.service === '0' ? t : { ...t, over: pollCount > 3 }));
+      return (await listTasks(ids)).map((t) => (t.service === '0' ? t : { ...t, isFinished: pollCount > 3 }));
     };
-    swarm.follow = async (id, ...rest) => (id === '0' || pollCount > 3 ? followLogs(id, ...rest) : undefined);
+    swarm.followLogs = async (id, ...rest) => (id === '0' || pollCount > 3 ? followLogs(id, ...rest) : undefined);
     const attached = await SwarmRun.attach(swarm, JOB.id, () => undefined);
     const collector = createCollector('taken up');
     await attached?.run.follow(collector, signal);
-    expect([[...collector.settled.values()].map((s) => s.machine), create.mock.calls]).toEqual([['b', 'b', 'b'], []]);
+    expect([[...collector.completed.values()].map((s) => s.machine), create.mock.calls]).toEqual([['b', 'b', 'b'], []]);
   });
 });
 
@@ -475,7 +475,7 @@ describe('machine capacity', () => {
 
 describe('Kubernetes manifests', () => {
   const image = { arch: 'amd64', image: `registry.example.org/lvslab/lab@sha256:${'0'.repeat(64)}` };
-  const options = { image, room: { cpus: 0.6, memoryMb: 900 }, atOnce: 2 };
+  const options = { image, resources: { cpus: 0.6, memoryMb: 900 }, concurrency: 2 };
 
   it.each(['sidecar', 'socket'] as const)(
     'creates one index per task and passes the job in the environment: %s',
@@ -499,11 +499,11 @@ describe('Kubernetes manifests', () => {
 
   it('moves rejected tasks to a new Indexed Job that avoids the rejecting machines', () => {
     const first = buildIndexedJob(JOB, { ...options, engine: 'socket' });
-    const moved = buildReassignedJob(first, { tasks: [2, 0], without: ['a', 'b'] }, 2);
+    const moved = buildReassignedJob(first, { tasks: [2, 0], excludedMachines: ['a', 'b'] }, 2);
     expect([
       getIndexedJobTasks(first, 3),
       getIndexedJobTasks(moved, 3),
-      getIndexedJobTasks(buildReassignedJob(moved, { tasks: [1], without: [] }, 3), 3),
+      getIndexedJobTasks(buildReassignedJob(moved, { tasks: [1], excludedMachines: [] }, 3), 3),
     ]).toEqual([[0, 1, 2], [2, 0], [1]]);
     expect(JSON.stringify(moved.spec.template.spec['affinity'])).toContain('"operator":"NotIn","values":["b"]');
     expect(moved.metadata.name).toBe('lvslab-abc23-2');
@@ -522,7 +522,7 @@ describe('Kubernetes manifests', () => {
   it.each(['sidecar', 'socket'] as const)('conforms to the API schemas: %s', (engine) => {
     type JobManifest = ConstructorParameters<typeof IndexedJob>[0];
     const first = buildIndexedJob(JOB, { ...options, engine });
-    for (const manifest of [first, buildReassignedJob(first, { tasks: [1], without: ['a'] }, 2)])
+    for (const manifest of [first, buildReassignedJob(first, { tasks: [1], excludedMachines: ['a'] }, 2)])
       new IndexedJob(manifest as unknown as JobManifest).validate();
     const captures = { store: { LAB_CAPTURES: 's3://captures' } };
     const podsWithCaptures = [captures, { volume: 'kept' }].map((destination) =>

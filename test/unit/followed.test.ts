@@ -13,20 +13,25 @@ FWM 7 IPv6 rr
 -> [2001:db8::2]:0 Route 1 0 0 0 n/a
 
 `;
-const { followed: tableWatch } = ipvs;
+const { tableWatch } = ipvs;
 if (!tableWatch) throw new Error('the IPVS driver must support table streaming');
 
 it('parses rates, tunnels, persistence and firewall marks from a streamed table', () =>
-  expect(tableWatch.read(tableOutput(100))).toMatchObject({
+  expect(tableWatch.parse(tableOutput(100))).toMatchObject({
     services: [
       {
         ...{ protocol: 'tcp', address: '10.0.0.100', port: 80, scheduler: 'wrr', persistence: 50 },
-        reals: [
+        realServers: [
           { address: '10.0.0.2', forward: 'Masq', weight: 100, activeConnections: 3, rate: { connections: 10 } },
           { address: '10.0.0.3', forward: 'Tunnel (gue)', weight: 1 },
         ],
       },
-      { protocol: 'fwm', address: '7', family: 6, reals: [{ address: '2001:db8::2', port: 0, forward: 'Route' }] },
+      {
+        protocol: 'fwm',
+        address: '7',
+        family: 6,
+        realServers: [{ address: '2001:db8::2', port: 0, forward: 'Route' }],
+      },
     ],
   }));
 
@@ -35,8 +40,8 @@ describe('table streaming', () => {
   let processes: { readonly stdout: PassThrough; readonly end: (code: number) => void }[];
   let executor: LabExecutor;
   let tables: ServiceTableStreams;
-  const firstWeight = (table: ServiceTable | undefined) => table?.services[0]?.reals[0]?.weight;
-  const queryTable = () => tables.table(executor, 'lb1', tableWatch);
+  const firstWeight = (table: ServiceTable | undefined) => table?.services[0]?.realServers[0]?.weight;
+  const queryTable = () => tables.getTable(executor, 'lb1', tableWatch);
 
   beforeEach(() => {
     vi.useFakeTimers();

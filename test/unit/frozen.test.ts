@@ -11,8 +11,8 @@ function createFailingExecutor(status: number, message: string): LabExecutor {
   };
   return {
     engine: { pause: throwEngineError, limitCpu: throwEngineError },
-    containerOf: () => 'c2',
-    now: async () => 1,
+    getContainerId: () => 'c2',
+    nowUs: async () => 1,
     signal: new AbortController().signal,
   } as unknown as LabExecutor;
 }

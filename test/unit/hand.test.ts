@@ -22,14 +22,14 @@ describe('a timed command', () => {
 
   it('records when it started, not when it was requested', async () => {
     const requestedAtMs = Date.now();
-    const { at: startedAtUs, stdout } = await executor.timedInFabric(['printf', '%s\n%s', 'first', 'second']);
+    const { startedAtUs, stdout } = await executor.runTimedInFabric(['printf', '%s\n%s', 'first', 'second']);
     expect(stdout).toBe('first\nsecond');
     expect(startedAtUs / 1000).toBeGreaterThanOrEqual(requestedAtMs + 300);
     expect(startedAtUs / 1000).toBeLessThan(Date.now() + 1);
   });
 
   it('reports the command, exit code and stderr on failure', async () => {
-    await expect(executor.timedInFabric(['sh', '-c', 'echo no way >&2; exit 3'])).rejects.toThrow(
+    await expect(executor.runTimedInFabric(['sh', '-c', 'echo no way >&2; exit 3'])).rejects.toThrow(
       /^fabric: `sh -c .*` ended with 3: no way$/,
     );
   });

@@ -6,7 +6,7 @@ const lab = readLab('labs/health-checks/lab.yaml');
 if (!lab.ok) throw new Error('the lab file is invalid');
 const [service] = lab.value.services;
 if (!service) throw new Error('no service');
-const [realServer] = service.reals;
+const [realServer] = service.realServers;
 if (!realServer) throw new Error('no real server');
 
 const logLine = (second: number, action: string, preposition: string, vip = service.vip) =>
@@ -22,7 +22,7 @@ it('the timeline shows when health checks kept a real server in the table', () =
     'something else',
   ].join('\n');
   const changes = parseHealthChanges(lab.value, (node) => (node === 'lb' ? log : ''));
-  expect(changes.map((c) => [c.director, c.real, c.serves])).toEqual([
+  expect(changes.map((c) => [c.director, c.realServer, c.isServing])).toEqual([
     ['lb', realServer.node, false],
     ['lb', realServer.node, true],
     ['lb', realServer.node, false],
@@ -30,15 +30,15 @@ it('the timeline shows when health checks kept a real server in the table', () =
   const lanes = (fromSeconds: number, toSeconds: number) =>
     buildHealthLanes(
       changes,
-      { from: toTimeUs(fromSeconds), to: toTimeUs(toSeconds) },
+      { startUs: toTimeUs(fromSeconds), endUs: toTimeUs(toSeconds) },
       (timeUs) => (timeUs - toTimeUs(0)) / 1_000_000,
-    ).map((l) => l.reigns);
+    ).map((l) => l.activeIntervals);
   expect(lanes(0, 9)).toEqual([
     [
-      { from: 0, to: 1 },
-      { from: 3, to: 5 },
+      { startMs: 0, endMs: 1 },
+      { startMs: 3, endMs: 5 },
     ],
   ]);
-  expect(lanes(2, 4)).toEqual([[{ from: 3, to: 4 }]]);
+  expect(lanes(2, 4)).toEqual([[{ startMs: 3, endMs: 4 }]]);
   expect(lanes(7, 9)).toEqual([]);
 });

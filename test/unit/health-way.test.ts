@@ -21,15 +21,15 @@ services:
   web: { vip: 10.21.0.100, port: 80, mode: nat, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s } }
 `);
   const iface = getNode(lab, 'lb').interfaces.find((i) => i.segment === 'inet');
-  const tcp = { kind: 'tcp', at: 1, segment: 'inet', rst: false, syn: true };
+  const tcp = { kind: 'tcp', timeUs: 1, segment: 'inet', rst: false, syn: true };
   const packets = [
     { ...tcp, srcMac: iface?.mac, src: '10.250.0.1', srcPort: 9, dst: '10.22.0.2', dstPort: 80, ack: false },
     { ...tcp, srcMac: '', src: '10.22.0.2', srcPort: 80, dst: '10.250.0.1', dstPort: 9, ack: true },
   ];
   const testbed = {
     lab,
-    wire: { newest: 5e6, since: () => packets },
-    nameOfMac: () => 'lb',
+    capture: { latestTimeUs: 5e6, packetsSince: () => packets },
+    describeMac: () => 'lb',
   } as unknown as Testbed;
-  expect(await buildHealthTrafficChecks(lab, getService(lab, 'web'))[0]?.look(testbed)).toMatchObject({ ok: true });
+  expect(await buildHealthTrafficChecks(lab, getService(lab, 'web'))[0]?.observe(testbed)).toMatchObject({ ok: true });
 });

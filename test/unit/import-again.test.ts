@@ -22,7 +22,7 @@ function comparableHealthCheck({ health }: Service): unknown {
 /** Returns the service settings that keepalived.conf expresses. Full-NAT appears there as NAT. */
 function comparableService(service: Service): unknown {
   const { mode, scheduler, persistence, hashesPort, tunnel, quorum, sorry } = service;
-  const realServers = service.reals.map((r) => [r.address, r.port, r.weight, r.mode]);
+  const realServers = service.realServers.map((r) => [r.address, r.port, r.weight, r.mode]);
   return {
     ...{ mode: mode === 'fnat' ? 'nat' : mode, scheduler, persistence, hashesPort, tunnel, reals: realServers },
     ...{ health: comparableHealthCheck(service), quorum: quorum?.weight ?? 1, sorry: sorry?.address },
@@ -38,12 +38,12 @@ function comparableInstances({ vrrp }: Lab) {
     ({
       id,
       version,
-      advert: advertIntervalMs,
+      advertIntervalMs,
       members,
       addresses,
       preempt,
       unicast,
-      refresh: garpRefreshMs,
+      garpRefreshMs,
       syncDaemon,
       vmac,
       track,

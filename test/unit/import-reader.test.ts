@@ -22,14 +22,14 @@ function parseFiles(files: Readonly<Record<string, string | Buffer>>, host?: str
   const tree = parseConfigTree(conf.lines, notes);
   const stripFolder = (text: string) => text.replaceAll(`${folder}/`, '');
   const formatTree = (statements: readonly ConfigStatement[]): string =>
-    statements.map((s) => `${s.words.join(' ')}${s.block ? ` { ${formatTree(s.block)} }` : ''}`).join('; ');
+    statements.map((s) => `${s.tokens.join(' ')}${s.block ? ` { ${formatTree(s.block)} }` : ''}`).join('; ');
   return {
     tree: formatTree(tree),
     lines: conf.lines.map((l) => l.text),
-    places: conf.lines.map((l) => stripFolder(`${l.place.file}:${l.place.line}`)),
+    locations: conf.lines.map((l) => stripFolder(`${l.location.file}:${l.location.line}`)),
     hosts: conf.hosts,
-    mistakes: stripFolder(notes.mistakes.all().map(formatDiagnostic).join('\n')),
-    lost: notes.lost().map((l) => stripFolder(`${l.place?.file}:${l.place?.line} ${l.text}`)),
+    mistakes: stripFolder(notes.diagnostics.list().map(formatDiagnostic).join('\n')),
+    warnings: notes.getWarnings().map((l) => stripFolder(`${l.location?.file}:${l.location?.line} ${l.text}`)),
   };
 }
 const parseSingleFile = (text: string, host?: string) => parseFiles({ 'k.conf': text }, host);
@@ -63,7 +63,7 @@ describe('blocks', () => {
       /^k\.conf:1:1 the block "a" is not closed; a } is missing/,
     ));
   it('reports and skips an extra closing brace', () => {
-    const { tree, lost: warnings } = parseSingleFile('a { b }\n}\nc d\n');
+    const { tree, warnings } = parseSingleFile('a { b }\n}\nc d\n');
     expect(tree).toBe('a { b }; c d');
     expect(warnings).toEqual([expect.stringMatching(/^k\.conf:2 this } closes no block/)]);
   });
@@ -79,7 +79,7 @@ describe('blocks', () => {
       /k\.conf:33:1 more than 32 blocks/,
     ));
   it('reports an unterminated quote', () =>
-    expect(parseSingleFile('script "x\n').lost[0]).toMatch(/k\.conf:1 a quote does not end/));
+    expect(parseSingleFile('script "x\n').warnings[0]).toMatch(/k\.conf:1 a quote does not end/));
 });
 
 describe('conditions', () => {
@@ -132,7 +132,7 @@ describe('parameters', () => {
 
 describe('includes', () => {
   it('expands in place, relative to the including file', () => {
-    const { tree, places: locations } = parseFiles({
+    const { tree, locations } = parseFiles({
       'k.conf': 'a 1\ninclude sub/b.conf\nd 4\ninclude /etc/keepalived/conf.d/*.conf\n',
       'sub/b.conf': 'b 2\ninclude c.conf\n',
       'sub/c.conf': 'c 3\n',
@@ -158,7 +158,7 @@ describe('includes', () => {
     ],
   ])('rejects a cycle: %j', (files, expected) => expect(parseFiles(files).mistakes).toMatch(expected));
   it('reports a missing file', () =>
-    expect(parseFiles({ 'k.conf': 'x\ninclude /etc/keepalived/more.conf\n' }).lost[0]).toMatch(
+    expect(parseFiles({ 'k.conf': 'x\ninclude /etc/keepalived/more.conf\n' }).warnings[0]).toMatch(
       /^k\.conf:2 include \/etc\/keepalived\/more\.conf: there is no such file at more\.conf/,
     ));
   it('supports any number of wildcards', () => {

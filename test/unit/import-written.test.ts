@@ -86,7 +86,7 @@ virtual_server 10.0.0.37 53 {
     expect(importPair().lab.scenario[1]).toMatchObject({
       fault: { text: 'kill:lb1' },
       clients: ['client'],
-      held: { vip: '2001:db8::37', port: 80, unbalanced: true, reals: [] },
+      addressService: { vip: '2001:db8::37', port: 80, unbalanced: true, realServers: [] },
     });
     expect(importPair().lab.nodes.map((n) => [n.name, n.serve.map((s) => s.port)])).toEqual([
       ['client', []],

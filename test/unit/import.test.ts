@@ -84,16 +84,16 @@ describe('importing both configurations of a cluster', () => {
         vip: '10.1.0.100',
         mode: 'nat',
         scheduler: 'wlc',
-        persistence: { time: 60_000, mask: 24 },
+        persistence: { timeoutMs: 60_000, mask: 24 },
         quorum: { weight: 2 },
         health: expect.objectContaining({
           probe: { kind: 'http', pages: [{ path: '/health', status: 200 }] },
-          timeout: 1000,
-          every: 2000,
+          timeoutMs: 1000,
+          intervalMs: 2000,
           retry: 2,
         }),
         sorry: { node: 'sorry1', address: '172.16.5.99', port: 8080 },
-        reals: [
+        realServers: [
           { node: 'rs1', address: '172.16.5.11', port: 8080, weight: 3 },
           { node: 'rs2', address: '172.16.5.12', port: 8080, weight: 2 },
         ],
@@ -106,12 +106,12 @@ describe('importing both configurations of a cluster', () => {
         segment: 'front',
         id: 51,
         password: 'secret12',
-        refresh: 5000,
-        startupDelay: 10_000,
+        garpRefreshMs: 5000,
+        startupDelayMs: 10_000,
         sync: 'G',
         members: [
-          { node: 'lb1', priority: 100, configured: 100, device: 'ens192' },
-          { node: 'lb2', priority: 90, configured: 90, device: 'ens192' },
+          { node: 'lb1', priority: 100, configuredPriority: 100, device: 'ens192' },
+          { node: 'lb2', priority: 90, configuredPriority: 90, device: 'ens192' },
         ],
         addresses: [{ address: '10.1.0.100', prefix: 24 }],
       }),
@@ -148,7 +148,7 @@ ${checker}
 }
 }`,
     });
-    expect(lab.services[0]?.health?.warmup).toBe(label.startsWith('neither') ? undefined : 12_000);
+    expect(lab.services[0]?.health?.warmupMs).toBe(label.startsWith('neither') ? undefined : 12_000);
   });
 });
 
@@ -170,7 +170,7 @@ ${realServers.join('\n')}
 }`;
     const { lab, lost } = importFixture({ 'a.conf': text });
     expect(lab.services[0]).toMatchObject({
-      health: { probe: { kind: 'custom' }, every: 5000, timeout: 2000, retry: 4, pause: 2000 },
+      health: { probe: { kind: 'custom' }, intervalMs: 5000, timeoutMs: 2000, retry: 4, retryDelayMs: 2000 },
       alpha: true,
       sorry: { address: '10.2.0.9' },
     });
@@ -285,7 +285,7 @@ virtual_server group G { protocol TCP
   real_server 10.0.0.2 { weight 1 }
 }`,
     });
-    expect(lab.services.map((s) => `${s.name} ${s.vip}:${s.port} ${s.reals[0]?.port}`)).toEqual([
+    expect(lab.services.map((s) => `${s.name} ${s.vip}:${s.port} ${s.realServers[0]?.port}`)).toEqual([
       'tcp80 10.0.0.100:80 80',
       'tcp80-2 10.0.0.101:80 80',
       'tcp80-3 10.0.0.102:80 80',
@@ -310,7 +310,7 @@ virtual_ipaddress { 10.0.0.100/24 } }`.replace('ADDRESS', address);
         ?.members.map((m) => m.ipvlan)
         .sort(),
     ).toEqual(['10.0.0.21', '10.0.0.22']);
-    expect(importInstance('promote_secondaries')).toMatchObject({ promote: true });
+    expect(importInstance('promote_secondaries')).toMatchObject({ promoteSecondaries: true });
   });
 });
 
@@ -359,7 +359,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
 }`,
     });
     const realServers = (s: (typeof lab.services)[number]) =>
-      s.reals.map((r) => `${r.address}:${r.port} ${r.mode ?? s.mode}`);
+      s.realServers.map((r) => `${r.address}:${r.port} ${r.mode ?? s.mode}`);
     expect(lab.services.map((s) => [s.protocol, s.port, s.ops === true, realServers(s)])).toEqual([
       ['udp', 53, true, ['10.0.0.2:53 dr']],
       ['tcp', 8080, false, ['10.0.0.2:8080 dr']],
@@ -412,7 +412,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
       'a.conf': conf('10.0.0.1', '10.0.0.2'),
       'b.conf': conf('10.0.0.2', '10.0.0.1'),
     });
-    expect(lab.services[0]?.reals.map((r) => [r.node, r.address])).toEqual([
+    expect(lab.services[0]?.realServers.map((r) => [r.node, r.address])).toEqual([
       ['lb1', '10.0.0.1'],
       ['lb2', '10.0.0.2'],
     ]);
@@ -470,7 +470,12 @@ virtual_server 10.0.0.100 80 { protocol TCP
   }
 }`,
     });
-    expect(lab.services[0]?.health).toMatchObject({ probe: { kind: 'ping' }, timeout: 2000, every: 3000, retry: 2 });
+    expect(lab.services[0]?.health).toMatchObject({
+      probe: { kind: 'ping' },
+      timeoutMs: 2000,
+      intervalMs: 3000,
+      retry: 2,
+    });
   });
 });
 
@@ -704,7 +709,7 @@ vrrp_instance V {
 ${realServer('10.0.0.2', 25)}${realServer('10.0.0.3', 25)}${realServer('10.0.0.3', 25)}}
 `,
     });
-    expect(mailLab.services[0]?.reals.map((r) => r.address)).toEqual(['10.0.0.2', '10.0.0.3']);
+    expect(mailLab.services[0]?.realServers.map((r) => r.address)).toEqual(['10.0.0.2', '10.0.0.3']);
     expect(mailLab.services[0]?.health).toBeUndefined();
     expect(warnings).toEqual([
       expect.stringMatching(/^k\.conf:4 "flag-3" is a comment/),
@@ -743,7 +748,7 @@ real_server 10.0.0.3 80 { uthreshold 20000 }}
 ])('imports connection limits and hash fallback from %s', (name, text) => {
   const { lab, lost } = importFixture({ [name]: text });
   const [service] = lab.services;
-  expect([service?.fallsBack, service?.reals.map((r) => r.limit)]).toEqual([
+  expect([service?.fallsBack, service?.realServers.map((r) => r.limit)]).toEqual([
     true,
     [{ upper: 20000, lower: 15000 }, { upper: 20000 }],
   ]);
@@ -758,7 +763,7 @@ lb_kind NAT
 ${realServer('10.0.0.2', 8001)}${realServer('10.0.0.2', 8002)}${realServer('10.0.0.3', 80)}}
 `,
   });
-  expect(lab.services[0]?.reals.map((r) => [r.name, r.node, r.port])).toEqual([
+  expect(lab.services[0]?.realServers.map((r) => [r.name, r.node, r.port])).toEqual([
     ['rs1:8001', 'rs1', 8001],
     ['rs1:8002', 'rs1', 8002],
     [undefined, 'rs2', 80],
@@ -854,13 +859,13 @@ describe('sub-second advert intervals', () => {
     `vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nadvert_int 0.4\n${version}\nvirtual_ipaddress {\n10.0.0.100/24\n}\n}\n`;
   it('are rounded for version 2, as in keepalived, and reported', () => {
     const { lab, lost } = importFixture({ 'k.conf': conf('priority 100') });
-    expect(lab.vrrp.map((v) => v.advert)).toEqual([1000]);
+    expect(lab.vrrp.map((v) => v.advertIntervalMs)).toEqual([1000]);
     expect(lost.join('\n')).toMatch(
       /^k\.conf:4 advert_int 0\.4: VRRP version 2 has whole seconds, and keepalived takes 1;/m,
     );
   });
   it('are preserved for version 3', () =>
-    expect(importFixture({ 'k.conf': conf('version 3') }).lab.vrrp.map((v) => v.advert)).toEqual([400]));
+    expect(importFixture({ 'k.conf': conf('version 3') }).lab.vrrp.map((v) => v.advertIntervalMs)).toEqual([400]));
 });
 
 describe('reports unsupported service settings with their location', () => {
@@ -919,7 +924,7 @@ describe('importing ipvsadm rules', () => {
       ['10.0.0.1', 80, 'tcp', 'dr', 'wlc'],
       ['2001:db8::1', 53, 'udp', 'tun', 'rr'],
     ]);
-    expect(lab.services[0]).toMatchObject({ persistence: { time: 300_000, mask: 24 } });
+    expect(lab.services[0]).toMatchObject({ persistence: { timeoutMs: 300_000, mask: 24 } });
     expect(lab.nodes.find((n) => n.kind === 'director')?.keepalived).toBeUndefined();
     expect(lost.join('\n')).toMatch(/rules:6 .*only rules of the firewall say which address and port it is/);
   });
@@ -969,8 +974,8 @@ UDP  10.0.0.1:53 sh (sh-port)
   ])('reads %s', (_, rules) => {
     const { lab } = importFixture({ rules });
     const summaries = lab.services.map((s) => {
-      const realServers = s.reals.map((r) => `${r.address} ${r.mode ?? s.mode} ${r.weight}`).join(', ');
-      return `${s.vip}:${s.port} ${s.protocol} ${s.scheduler} ${s.persistence?.time ?? '-'} ${s.persistence?.mask ?? '-'} ${realServers}`;
+      const realServers = s.realServers.map((r) => `${r.address} ${r.mode ?? s.mode} ${r.weight}`).join(', ');
+      return `${s.vip}:${s.port} ${s.protocol} ${s.scheduler} ${s.persistence?.timeoutMs ?? '-'} ${s.persistence?.mask ?? '-'} ${realServers}`;
     });
     expect(summaries).toEqual(EXPECTED_SERVICES);
     expect(lab.services[1]?.hashesPort).toBe(true);

@@ -61,7 +61,9 @@ export function tryImportFixture(
   if (!outcome.ok) return stripFolder(outcome.error.map(formatDiagnostic).join('\n'));
   const lab = validateYaml(outcome.value.yaml);
   if (!('nodes' in lab)) throw new Error('the import produced an invalid lab');
-  const lost = outcome.value.lost.map((l) => stripFolder(`${l.place ? formatConfigLocation(l.place) : ''} ${l.text}`));
+  const lost = outcome.value.lost.map((l) =>
+    stripFolder(`${l.location ? formatConfigLocation(l.location) : ''} ${l.text}`),
+  );
   return { ...outcome.value, lab, lost };
 }
 

@@ -27,7 +27,7 @@ describe('SCTP kernel support', () => {
   });
   it('is required by a node that serves an SCTP port', () => {
     const node = { ...lab.nodes[0], serve: [{ port: 3868, protocol: 'sctp' }] } as LabNode;
-    expect(getKernelRequirements(lab, node)).toEqual([{ need: 'sctp', why: 'it serves a port over SCTP' }]);
+    expect(getKernelRequirements(lab, node)).toEqual([{ need: 'sctp', reason: 'it serves a port over SCTP' }]);
   });
 });
 
@@ -41,7 +41,7 @@ describe('a setup script', () => {
     ['iptables -A INPUT \\\n  -j DROP', 'iptables'],
   ])('requires netfilter for %j', (text, command) =>
     expect(getKernelRequirements(lab, withScript(text))).toEqual([
-      { need: 'netfilter', why: `./x.sh calls ${command}` },
+      { need: 'netfilter', reason: `./x.sh calls ${command}` },
     ]),
   );
   it.each([
@@ -74,13 +74,13 @@ describe('a custom keepalived.conf', () => {
     });
   };
   it.each(['vrrp_strict', 'no_accept', 'strict_mode on'])('requires netfilter for %s', (directive) => {
-    const expected = [{ need: 'netfilter', why: `./k.conf has ${directive}` }];
+    const expected = [{ need: 'netfilter', reason: `./k.conf has ${directive}` }];
     expect(listRequirements(`global_defs {\n  ${directive}\n}`)).toEqual(expected);
     expect(listRequirements('include part.conf', directive)).toEqual(expected);
   });
   it('requires process events to track a process', () =>
     expect(listRequirements('vrrp_track_process web {\n  process nginx\n}\n')).toEqual([
-      { need: 'processes', why: './k.conf has vrrp_track_process' },
+      { need: 'processes', reason: './k.conf has vrrp_track_process' },
     ]));
   it.each(['# vrrp_strict', 'strict_mode off', 'accept', '#vrrp_track_process web {'])(
     'requires nothing for %s',
@@ -92,8 +92,8 @@ describe('explicit kernel requirements', () => {
   it('are listed once even if also inferred', () => {
     const node: LabNode = { ...withScript('iptables -F'), needs: ['netfilter', 'sctp'] };
     expect(getKernelRequirements(lab, node)).toEqual([
-      { need: 'netfilter', why: 'the lab file says so' },
-      { need: 'sctp', why: 'the lab file says so' },
+      { need: 'netfilter', reason: 'the lab file says so' },
+      { need: 'sctp', reason: 'the lab file says so' },
     ]);
   });
 });

@@ -12,11 +12,11 @@ import { collectLabErrors, fnatLab } from './lab.ts';
 const fakeKernel: Kernel = {
   ...kernels.host,
   name: 'stranger' as KernelName,
-  own: true,
-  takesMb: 1000,
+  isGuest: true,
+  estimatedMemoryMb: 1000,
   programs: ['/usr/bin/stranger'],
   devices: /^virt\d+$/,
-  load: (modules) => modules.map((m) => `stranger-load ${m.name}`),
+  buildModuleCommands: (modules) => modules.map((m) => `stranger-load ${m.name}`),
   files: () => ({ '/lab/stranger.sh': 'boots' }),
 };
 const registry = kernels as Record<string, Kernel>;
@@ -27,7 +27,7 @@ describe('kernels', () => {
       Object.keys(kernels).map((k) => [k, k]),
     ));
   it('match the list of kernel names', () => expect(Object.keys(kernels).sort()).toEqual([...KERNELS].sort()));
-  it('include the shared host kernel', () => expect(kernels[HOST_KERNEL].own).toBe(false));
+  it('include the shared host kernel', () => expect(kernels[HOST_KERNEL].isGuest).toBe(false));
 });
 
 describe('a newly registered kernel', () => {
@@ -56,7 +56,9 @@ nodes: { c: { kind: client, lan: 10.0.0.9, files: { /usr/bin/stranger: ./x } } }
   it('counts towards the memory estimate, even when the kernel is chosen automatically', () => {
     const lab = fnatLab();
     const nodes = lab.nodes.map((n) => ({ ...n, kernel: fakeKernel.name }));
-    expect(estimateLabMemoryMb({ ...lab, nodes })).toBe(lab.nodes.length * 1000 + kernels[HOST_KERNEL].takesMb);
+    expect(estimateLabMemoryMb({ ...lab, nodes })).toBe(
+      lab.nodes.length * 1000 + kernels[HOST_KERNEL].estimatedMemoryMb,
+    );
     const memoryWithFakeMb = estimateLabMemoryMb(lab);
     delete registry['stranger'];
     expect(memoryWithFakeMb).toBeGreaterThan(estimateLabMemoryMb(lab));

@@ -107,7 +107,7 @@ describe('a lab with KNI on packet sockets', () => {
   useFakeDpvsBuild();
 
   /** Creates a fake engine that can start DPVS and has the given devices. */
-  function engineWith(devices: readonly string[]): { engine: Engine; tried: string[] } {
+  function engineWith(devices: readonly string[]): { engine: Engine; probeCommands: string[] } {
     const probeCommands: string[] = [];
     const engine = {
       info: async () => ({ id: 'none', kernel: '1.0', version: '1', apiVersion: '1', address: 'nowhere' }),
@@ -121,7 +121,7 @@ describe('a lab with KNI on packet sockets', () => {
         return { code: 0, stdout: '1.0\nDPVS 1.10.2', stderr: '' };
       },
     };
-    return { engine: engine as unknown as Engine, tried: probeCommands };
+    return { engine: engine as unknown as Engine, probeCommands };
   }
 
   it('fails and names the device if the host has no vhost-net', async () => {
@@ -132,10 +132,13 @@ describe('a lab with KNI on packet sockets', () => {
     );
   });
   it('runs after a KNI probe if both devices exist', async () => {
-    const { engine, tried: probeCommands } = engineWith(['/dev/vhost-net', '/dev/net/tun']);
+    const { engine, probeCommands } = engineWith(['/dev/vhost-net', '/dev/net/tun']);
     expect((await chooseKernels(engine, loadPacketSocketLab())).get('lb')).toBe('host');
     expect(probeCommands.some((command) => command.includes('try-kni'))).toBe(true);
-    expect(dpvs.extra(getNode(loadPacketSocketLab(), 'lb'))?.devices).toEqual(['/dev/vhost-net', '/dev/net/tun']);
+    expect(dpvs.getExtraRequirement(getNode(loadPacketSocketLab(), 'lb'))?.devices).toEqual([
+      '/dev/vhost-net',
+      '/dev/net/tun',
+    ]);
   });
   it('is the only kind of lab that needs these devices', async () => {
     expect((await chooseKernels(engineWith([]).engine, loadDpvsLab('fnat-two-arm'))).get('lb')).toBe('host');

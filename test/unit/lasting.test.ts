@@ -10,10 +10,10 @@ const TIMEOUT_MS = 30;
 
 /** Runs a check in a timed step during which a node stalled. */
 async function runStalledCheck(setup: {
-  stalled: number;
+  stallMs: number;
   lasting?: boolean;
   /** Whether the check passes once its first failure has been evaluated. */
-  holdsLater?: boolean;
+  passesLater?: boolean;
   final?: boolean;
   excusable?: StallThresholds;
   excuse?: () => Promise<string | undefined>;
@@ -22,36 +22,36 @@ async function runStalledCheck(setup: {
     signal: new AbortController().signal,
     lab: { nodes: [], vrrp: [] },
     running: { name: 'lab' },
-    wire: { newest: 0, forget: () => undefined },
-    newestPacket: async () => 0,
+    capture: { latestTimeUs: 0, discardBefore: () => undefined },
+    flushCapture: async () => 0,
     stalls: {
-      since: async (_sinceUs: number, { least: minTotalMs = 10 }: StallThresholds = {}) => {
+      describeWorstSince: async (_sinceUs: number, { minTotalMs = 10 }: StallThresholds = {}) => {
         hasFailedOnce = true;
-        return setup.stalled >= minTotalMs ? `lb was stalled for ${setup.stalled}` : undefined;
+        return setup.stallMs >= minTotalMs ? `lb was stalled for ${setup.stallMs}` : undefined;
       },
     },
   } as unknown as Testbed;
   let hasFailedOnce = false;
   const results: CheckResult[] = [];
-  const options = { title: 'a step', slug: '1-step', bootDeadline: 0, timed: true };
+  const options = { title: 'a step', slug: '1-step', bootTimeoutMs: 0, timed: true };
   const context = new StepContext(testbed, () => undefined, options, results);
   const observe = async (): Promise<Observation> => ({
-    ok: setup.holdsLater === true && hasFailedOnce,
-    seen: 'not yet',
+    ok: setup.passesLater === true && hasFailedOnce,
+    actual: 'not yet',
     final: setup.final ?? false,
   });
   const { lasting = false, excusable = {} } = setup;
-  await context.check(
+  await context.runChecks(
     [
       {
         id: 'it',
         subject: 'web',
-        promise: 'it holds',
-        within: TIMEOUT_MS,
-        every: 5,
-        lasting,
-        excusable,
-        look: observe,
+        expected: 'it holds',
+        timeoutMs: TIMEOUT_MS,
+        intervalMs: 5,
+        reflectsCurrentState: lasting,
+        stallCriteria: excusable,
+        observe,
       },
     ],
     setup.excuse,
@@ -63,38 +63,40 @@ async function runStalledCheck(setup: {
 
 describe('a check that failed while a node was stalled', () => {
   it('is inconclusive', async () => {
-    expect(await runStalledCheck({ stalled: 20 })).toMatchObject({ verdict: 'inconclusive', stalled: true });
+    expect(await runStalledCheck({ stallMs: 20 })).toMatchObject({ verdict: 'inconclusive', stalled: true });
   });
   it('fails if it observes current state and the failure outlasts the stall', async () => {
-    const { verdict, stalled, ms } = await runStalledCheck({ stalled: 20, lasting: true });
+    const { verdict, stalled, ms } = await runStalledCheck({ stallMs: 20, lasting: true });
     expect({ verdict, stalled }).toEqual({ verdict: 'failed', stalled: undefined });
     expect(ms).toBeGreaterThanOrEqual(2 * TIMEOUT_MS);
   });
   it('is inconclusive if it passes shortly afterwards', async () => {
-    expect(await runStalledCheck({ stalled: 20, lasting: true, holdsLater: true })).toMatchObject({
+    expect(await runStalledCheck({ stallMs: 20, lasting: true, passesLater: true })).toMatchObject({
       verdict: 'inconclusive',
       actual: 'not yet; lb was stalled for 20',
     });
   });
   it('is inconclusive if the recheck ends immediately, which does not show a lasting failure', async () => {
-    expect(await runStalledCheck({ stalled: 20, lasting: true, final: true })).toMatchObject({
+    expect(await runStalledCheck({ stallMs: 20, lasting: true, final: true })).toMatchObject({
       verdict: 'inconclusive',
     });
   });
   it('is inconclusive if the stall was as long as its timeout', async () => {
-    expect(await runStalledCheck({ stalled: TIMEOUT_MS, lasting: true })).toMatchObject({
+    expect(await runStalledCheck({ stallMs: TIMEOUT_MS, lasting: true })).toMatchObject({
       verdict: 'inconclusive',
       stalled: true,
     });
   });
   it('fails if the stall was too short to explain it', async () => {
-    expect(await runStalledCheck({ stalled: 20, excusable: { least: 21 } })).toMatchObject({ verdict: 'failed' });
-    expect(await runStalledCheck({ stalled: 20, excusable: { least: 20 } })).toMatchObject({ verdict: 'inconclusive' });
+    expect(await runStalledCheck({ stallMs: 20, excusable: { minTotalMs: 21 } })).toMatchObject({ verdict: 'failed' });
+    expect(await runStalledCheck({ stallMs: 20, excusable: { minTotalMs: 20 } })).toMatchObject({
+      verdict: 'inconclusive',
+    });
   });
   it('is inconclusive only if its custom explanation applies, when it has one', async () => {
-    expect(await runStalledCheck({ stalled: 20, excuse: async () => undefined })).toMatchObject({ verdict: 'failed' });
+    expect(await runStalledCheck({ stallMs: 20, excuse: async () => undefined })).toMatchObject({ verdict: 'failed' });
     const seen = 'not yet; lb1 and lb2 were master';
-    expect(await runStalledCheck({ stalled: 0, excuse: async () => 'lb1 and lb2 were master' })).toMatchObject({
+    expect(await runStalledCheck({ stallMs: 0, excuse: async () => 'lb1 and lb2 were master' })).toMatchObject({
       ...{ verdict: 'inconclusive', stalled: true, actual: seen },
     });
   });
@@ -105,33 +107,33 @@ describe('a health check script that timed out', () => {
     vip: '10.0.0.100',
     protocol: 'tcp',
     port: 80,
-    reals: [],
+    realServers: [],
     health: { probe: { kind: 'misc' } },
   } as unknown as Service;
   const TIMED_OUT =
     'keepalived: Thu Dec 24 00:36:25 2026: Misc check for [[10.0.0.2]:tcp:80 VS [10.0.0.100]:tcp:80] by [/check] timed out with retry disabled.';
   /** Returns the explanation for a failure `seconds` into a step, with no stall in the last second. */
   const explainFailure = (stalledMs: number, seconds = 20) => {
-    const capture = { newest: 0, forget: () => undefined };
+    const capture = { latestTimeUs: 0, discardBefore: () => undefined };
     const testbed = {
       lab: { vrrp: [], nodes: [{ name: 'lb', kind: 'director' }] },
-      wire: capture,
-      linesSince: async () => [TIMED_OUT],
+      capture,
+      readLogLinesSince: async () => [TIMED_OUT],
       // The CPU is idle.
       tryRun: async () => ({ code: 0, stdout: 'some avg10=0.00 avg60=0.00 avg300=0.00 total=0', stderr: '' }),
       stalls: {
-        since: async (sinceUs: number, { least: minTotalMs = 0 }: StallThresholds = {}) =>
+        describeWorstSince: async (sinceUs: number, { minTotalMs = 0 }: StallThresholds = {}) =>
           sinceUs === 0 && stalledMs >= minTotalMs ? `lb was stalled for ${stalledMs}` : undefined,
       },
     } as unknown as Testbed;
     const context = new StepContext(
       testbed,
       () => undefined,
-      { title: 'a step', slug: '1-step', bootDeadline: 0, timed: false },
+      { title: 'a step', slug: '1-step', bootTimeoutMs: 0, timed: false },
       [],
     );
-    capture.newest = 1e6 * seconds;
-    return context.upset(SERVICE, 1e6 * (seconds - 1));
+    capture.latestTimeUs = 1e6 * seconds;
+    return context.findDisruptiveStall(SERVICE, 1e6 * (seconds - 1));
   };
   it('explains missing real servers if the director was starved of CPU', async () => {
     expect(await explainFailure(1500)).toMatch(/^lb: Misc check .* timed out .*; lb was stalled for 1500$/);

@@ -18,7 +18,7 @@ function createLateTestbed(pressure: string | undefined): Testbed {
   );
   return {
     lab,
-    linesSince: async (node: string) => (node === 'lb2' ? lines : []),
+    readLogLinesSince: async (node: string) => (node === 'lb2' ? lines : []),
     tryRun: async () => {
       if (pressure === undefined) throw new ObservationError('lb2 is gone');
       return { code: 0, stdout: pressure, stderr: '' };
@@ -36,7 +36,7 @@ describe('late keepalived timers', () => {
   it('are not inferred from CPU pressure alone', async () => {
     const testbedWithoutLogs = {
       ...createLateTestbed(cpuPressure('99.00')),
-      linesSince: async () => [],
+      readLogLinesSince: async () => [],
     } as unknown as Testbed;
     expect(await detectStarvedKeepalived(testbedWithoutLogs, 0, 0)).toBeUndefined();
   });

@@ -42,7 +42,7 @@ function labWithServices(services: string, driver?: string): Lab {
 
 /** Returns the LIP groups in a director's keepalived.conf and the group that each service uses. */
 function summarizeLipGroups(lab: Lab, node: string): string {
-  const conf = String(dpvs.director(lab, getNode(lab, node)).files[KEEPALIVED_CONF]);
+  const conf = String(dpvs.configureDirector(lab, getNode(lab, node)).files[KEEPALIVED_CONF]);
   const groups = conf.match(/^local_address_group [^}]*}\n/gm)?.join('') ?? '';
   const references = [...conf.matchAll(/^virtual_server group (\S+) {[^}]*?laddr_group_name (\S+)/gm)];
   return `${groups}${references.map(([, service, group]) => `${service} ${group}\n`).join('')}`;
@@ -106,7 +106,9 @@ local_address_group laddr_g3 {
       'ipvsadm --add-laddr -z 192.168.200.201 -t 10.0.0.102:80 -F dpdk2',
     ]);
     const ipvsLab = labWithServices(services('1'), 'ipvs');
-    const tc = ipvs.director(ipvsLab, getNode(ipvsLab, 'lb1')).tc.filter((line) => line.includes('commit nat'));
+    const tc = ipvs
+      .configureDirector(ipvsLab, getNode(ipvsLab, 'lb1'))
+      .tc.filter((line) => line.includes('commit nat'));
     expect(tc.map((line) => /dst_port (\d+).* addr (\S+)/.exec(line)?.slice(1))).toEqual([
       ['80', '192.168.100.201'],
       ['81', '192.168.100.202'],

@@ -20,8 +20,8 @@ describe('lab files in the live page', () => {
   it('lists bundled labs and command-line labs by lab name', () => {
     const files = new LabFiles([join(folder, 'own')]);
     expect(files.names).toEqual(expect.arrayContaining(['mine', 'dr-one-arm']));
-    expect(files.argumentOf('mine')).toBe(join(folder, 'own'));
-    expect(files.argumentOf('dr-one-arm')).toBe('dr-one-arm');
+    expect(files.resolveArgument('mine')).toBe(join(folder, 'own'));
+    expect(files.resolveArgument('dr-one-arm')).toBe('dr-one-arm');
     writeFileSync(path, 'nodes: 3\n');
     expect(new LabFiles([path]).names).toContain('own');
   });

@@ -6,12 +6,15 @@ const HOST = '127.0.0.1:8080';
 const ORIGIN = `http://${HOST}`;
 const requestPage = (headers: GuardedRequest['headers'], overrides: Partial<GuardedRequest> = {}) =>
   checkRequestAccess(
-    { method: 'GET', path: '/', headers: { host: HOST, ...headers }, socket: false, ...overrides },
+    { method: 'GET', path: '/', headers: { host: HOST, ...headers }, isWebSocket: false, ...overrides },
     8080,
     TOKEN,
   );
 const requestSocket = (headers: GuardedRequest['headers'], path = '/live') =>
-  requestPage({ origin: ORIGIN, 'sec-websocket-protocol': `lvslab, ${TOKEN}`, ...headers }, { path, socket: true });
+  requestPage(
+    { origin: ORIGIN, 'sec-websocket-protocol': `lvslab, ${TOKEN}`, ...headers },
+    { path, isWebSocket: true },
+  );
 
 describe('HTTP access', () => {
   it('serves the page without the token, which browsers do not send on navigation', () => {

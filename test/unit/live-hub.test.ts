@@ -13,13 +13,13 @@ it('lists a lab started by another process on the engine event, without waiting 
     return new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()));
   };
   const messages: PageMessage[] = [];
-  const engine = { list, follow } as unknown as Engine;
+  const engine = { list, watchEvents: follow } as unknown as Engine;
   const hub = new UiHub({ engine, files: { names: [] }, probe: true } as unknown as UiHubOptions);
-  hub.join({ tell: (message) => messages.push(message) });
+  hub.join({ send: (message) => messages.push(message) });
   const waitOptions = { timeout: 5000, interval: 10 }; // Half the polling interval.
   await vi.waitFor(() => expect(messages).toMatchObject([{ type: 'labs', labs: [] }]), waitOptions);
   names.push('mine');
-  emitEvent({ id: 'x', what: 'other' });
+  emitEvent({ id: 'x', kind: 'other' });
   await vi.waitFor(
     () => expect(messages.at(-1)).toMatchObject({ type: 'labs', labs: [{ name: 'mine' }] }),
     waitOptions,

@@ -37,11 +37,11 @@ beforeEach(async () => {
   executor = {
     spawn,
     lab,
-    engine: { commands: async () => [] },
+    engine: { listCommands: async () => [] },
     running: { nodes, fabric: { id: 'x' } },
   } as unknown as LabExecutor;
-  probe = new LiveProbe({ sample: onSample, late: onLate });
-  await probe.keep(executor, undefined);
+  probe = new LiveProbe({ onSample, onLate });
+  await probe.ensureRunning(executor, undefined);
   await advanceTime(10);
 });
 afterEach(() => {
@@ -50,11 +50,11 @@ afterEach(() => {
 });
 
 it('probes once a second, and more often on demand', async () => {
-  expect([activeProbeArgs(), probe.words]).toEqual([[['1000', '1']], 'client asks once a second']);
-  probe.hurry(true);
-  probe.hurry(true);
+  expect([activeProbeArgs(), probe.status]).toEqual([[['1000', '1']], 'client asks once a second']);
+  probe.setFastMode(true);
+  probe.setFastMode(true);
   await advanceTime(10);
-  expect([activeProbeArgs(), probe.words]).toEqual([
+  expect([activeProbeArgs(), probe.status]).toEqual([
     [
       ['1000', '1'],
       ['200', '0'],
@@ -64,9 +64,9 @@ it('probes once a second, and more often on demand', async () => {
   emitResponse(processes[1]);
   await advanceTime(1);
   expect(onSample).toHaveBeenCalledOnce();
-  probe.hurry(false);
+  probe.setFastMode(false);
   await advanceTime(1);
-  expect([activeProbeArgs(), probe.words]).toEqual([[['1000', '1']], 'client asks once a second']);
+  expect([activeProbeArgs(), probe.status]).toEqual([[['1000', '1']], 'client asks once a second']);
 });
 
 it('probes only from a running client that can reach the VIP', async () => {
@@ -85,12 +85,12 @@ services:
     lab,
     running: { fabric: { id: 'x' }, nodes: new Map(names.map((name) => [name, { running: true }])) },
   });
-  const otherProbe = new LiveProbe({ sample: onSample, late: onLate });
-  await otherProbe.keep(withRunningNodes(['a', 'b']) as unknown as LabExecutor, undefined);
+  const otherProbe = new LiveProbe({ onSample, onLate });
+  await otherProbe.ensureRunning(withRunningNodes(['a', 'b']) as unknown as LabExecutor, undefined);
   expect(otherProbe.client).toBe('b');
   otherProbe.stop('over');
-  await otherProbe.keep(withRunningNodes(['a']) as unknown as LabExecutor, undefined);
-  expect(otherProbe.words).toBe('no client of web runs');
+  await otherProbe.ensureRunning(withRunningNodes(['a']) as unknown as LabExecutor, undefined);
+  expect(otherProbe.status).toBe('no client of web runs');
 });
 
 it('reports a connection as late before it is lost', async () => {
@@ -104,8 +104,8 @@ it('reports a connection as late before it is lost', async () => {
 });
 
 it('stops all processes, including one that is still starting', async () => {
-  probe.hurry(true);
+  probe.setFastMode(true);
   probe.stop('over');
   await advanceTime(10);
-  expect([processes.length, activeProbeArgs(), probe.words]).toEqual([2, [], 'over']);
+  expect([processes.length, activeProbeArgs(), probe.status]).toEqual([2, [], 'over']);
 });

@@ -16,7 +16,7 @@ const realServer = (node: string, weight: number) => ({
 });
 const STATE: LiveState = {
   name: 'mine',
-  up: 'running',
+  status: 'running',
   nodes: [{ name: 'lb1', kind: 'director', state: 'running' }],
   masters: [{ instance: 'VI_1', nodes: ['lb1'] }],
   tables: [
@@ -27,17 +27,17 @@ const STATE: LiveState = {
           name: 'web',
           entry: 'tcp 10.0.0.1:80',
           scheduler: 'rr',
-          reals: [realServer('rs1', 100), realServer('rs2', 100)],
+          realServers: [realServer('rs1', 100), realServer('rs2', 100)],
         },
       ],
     },
   ],
-  active: [],
-  probe: 'client asks every 50 ms',
+  activeChanges: [],
+  probeStatus: 'client asks every 50 ms',
 };
 const withRealServers = (...realServers: ReturnType<typeof realServer>[]): LiveState => ({
   ...STATE,
-  tables: STATE.tables.map((t) => ({ ...t, services: t.services.map((s) => ({ ...s, reals: realServers })) })),
+  tables: STATE.tables.map((t) => ({ ...t, services: t.services.map((s) => ({ ...s, realServers })) })),
 });
 const changeTexts = (before: LiveState | undefined, after: LiveState) =>
   describeStateChanges(before, after).map((c) => c.text);
@@ -46,7 +46,7 @@ describe('live state changes', () => {
   it('reports nothing for an unchanged state', () => expect(changeTexts(STATE, STATE)).toEqual([]));
 
   it('reports the initial state', () =>
-    expect(changeTexts(undefined, { ...STATE, active: ['cut:lb2'] })).toEqual([
+    expect(changeTexts(undefined, { ...STATE, activeChanges: ['cut:lb2'] })).toEqual([
       'the lab runs',
       'lb1 is master of VI_1',
       'cut:lb2 is active',
@@ -65,7 +65,7 @@ describe('live state changes', () => {
       describeStateChanges(STATE, {
         ...STATE,
         nodes: [{ name: 'lb1', kind: 'director', state: 'ended' }],
-        active: ['kill:lb1'],
+        activeChanges: ['kill:lb1'],
       }),
     ).toEqual([
       { kind: 'node', text: 'lb1 is ended' },
@@ -73,7 +73,7 @@ describe('live state changes', () => {
     ]));
 
   it('reports a fault and its healing, with the effect on the lab', () => {
-    const faulted: LiveState = { ...STATE, trouble: 'lb1 has ended', active: ['kill:lb1'] };
+    const faulted: LiveState = { ...STATE, problem: 'lb1 has ended', activeChanges: ['kill:lb1'] };
     expect(changeTexts(faulted, STATE)).toEqual(['the lab runs', 'kill:lb1 is healed']);
     expect(changeTexts(STATE, faulted)).toEqual(['lb1 has ended', 'kill:lb1 is active']);
   });
@@ -87,14 +87,20 @@ describe('live state changes', () => {
   });
 
   it('reports losing and regaining the engine connection', () => {
-    const disconnected: LiveState = { ...STATE, up: 'unknown', trouble: 'no engine answers', masters: [], tables: [] };
+    const disconnected: LiveState = {
+      ...STATE,
+      status: 'unknown',
+      problem: 'no engine answers',
+      masters: [],
+      tables: [],
+    };
     expect(changeTexts(STATE, disconnected)).toEqual(['no engine answers']);
-    expect(changeTexts({ ...disconnected, active: ['kill:lb1'] }, STATE)).toEqual([
+    expect(changeTexts({ ...disconnected, activeChanges: ['kill:lb1'] }, STATE)).toEqual([
       'the lab runs',
       'lb1 is master of VI_1',
       'kill:lb1 is healed',
     ]);
-    expect(changeTexts(STATE, { ...STATE, up: 'gone', nodes: [] })).toEqual(['the lab is gone']);
+    expect(changeTexts(STATE, { ...STATE, status: 'gone', nodes: [] })).toEqual(['the lab is gone']);
   });
 });
 
@@ -102,7 +108,7 @@ it('shows traffic for each director and its real servers', () => {
   expect(describeServiceTraffic(STATE.tables)).toEqual({
     web: ['→ lb1 (2 open, 6/s) → rs1 (1 open, 3/s), rs2 (1 open, 3/s)'],
   });
-  expect(buildNodeBadges(STATE)['lb1']).toEqual({ tone: 'master', text: 'master', more: '2 open, 6/s' });
+  expect(buildNodeBadges(STATE)['lb1']).toEqual({ tone: 'master', text: 'master', detail: '2 open, 6/s' });
 });
 
 it('makes a node box wide enough for its name and status', () => {
@@ -113,7 +119,7 @@ it('makes a node box wide enough for its name and status', () => {
 describe('gaps', () => {
   const gapMessages = (pattern: string) => {
     const gaps = new GapDetector('client');
-    return [...pattern].flatMap((c, i) => gaps.next({ at: i * 50_000, ok: c === '.' })?.text ?? []);
+    return [...pattern].flatMap((c, i) => gaps.addSample({ at: i * 50_000, ok: c === '.' })?.text ?? []);
   };
 
   it('are reported when they start and end', () =>
@@ -152,24 +158,24 @@ describe('page requests', () => {
 
 const TIMELINE: Timeline = {
   title: '',
-  from: -60_000,
-  to: 0,
+  startMs: -60_000,
+  endMs: 0,
   probes: [
     {
       client: 'client',
-      fresh: { at: [-600_000, 10_000, 10_000], took: [1, 1, 1], lost: [1] },
-      held: { at: [], took: [], lost: [] },
+      newConnections: { startDeltasTenthMs: [-600_000, 10_000, 10_000], durationsTenthMs: [1, 1, 1], lostIndexes: [1] },
+      heldConnections: { startDeltasTenthMs: [], durationsTenthMs: [], lostIndexes: [] },
     },
   ],
-  marks: [],
+  markers: [],
   lanes: [
     {
       node: 'lb1',
       instance: 'VI_1',
-      adverts: [],
-      resigned: [],
-      announced: [],
-      reigns: [{ from: -60_000, to: -57_500 }],
+      advertTimesMs: [],
+      resignTimesMs: [],
+      announcements: [],
+      activeIntervals: [{ startMs: -60_000, endMs: -57_500 }],
     },
   ],
   outages: [],
@@ -183,8 +189,8 @@ describe('the terminal view', () => {
   });
 
   it('shows status, masters, faults, tables and events', () => {
-    const state = { ...STATE, active: ['cut:lb2'] };
-    const text = renderWatchScreen(state, undefined, TIMELINE, [{ at: 0, kind: 'told', text: 'hello' }]);
+    const state = { ...STATE, activeChanges: ['cut:lb2'] };
+    const text = renderWatchScreen(state, undefined, TIMELINE, [{ timeMs: 0, kind: 'told', text: 'hello' }]);
     for (const part of [
       'mine  running, 1 of 1 node run',
       'lb1 is master of VI_1',

@@ -38,7 +38,7 @@ const CLIENT_ADDRESS = '10.20.0.48';
 
 /** Builds the SYN, or with `isReply` the SYN-ACK, of the connection from a client port. */
 function packet(from: typeof lb1, to: typeof lb1, port: number, isReply = false): Packet {
-  const frameFields = { srcMac: getNodeMacs(from)[0], dstMac: getNodeMacs(to)[0], segment: 'lan', at: port };
+  const frameFields = { srcMac: getNodeMacs(from)[0], dstMac: getNodeMacs(to)[0], segment: 'lan', timeUs: port };
   const requestFields = { src: CLIENT_ADDRESS, srcPort: port, dst: web.vip, dstPort: 80 };
   const replyFields = { src: web.vip, srcPort: 80, dst: CLIENT_ADDRESS, dstPort: port };
   return {
@@ -57,7 +57,7 @@ function buildTraffic(
   served: readonly (readonly [port: number, by: string])[] = [],
 ): Traffic {
   const requests = served.map(([port, server]) => ({ status: 200, port, source: CLIENT_ADDRESS, server }));
-  const rest = { stretches: [{ words: '', requests }], client, sources: [CLIENT_ADDRESS], evidence: [] };
+  const rest = { batches: [{ description: '', requests }], client, sources: [CLIENT_ADDRESS], evidence: [] };
   return { packets, requests, directors: [lb1], ...rest } as never;
 }
 
@@ -72,12 +72,12 @@ const validPackets = [
 /** lb2 sends connection 3 back. */
 const pingPong = [packet(client, lb1, 3), packet(lb1, lb2, 3), packet(lb2, lb1, 3), packet(lb1, lb2, 3)];
 
-const testbed = { lab, nameOfMac: (mac: string) => describeMacOwner(lab, mac) } as unknown as Testbed;
+const testbed = { lab, describeMac: (mac: string) => describeMacOwner(lab, mac) } as unknown as Testbed;
 
 describe('a director that is also a real server', () => {
   it('serves the connections that it does not forward', () => {
     const traffic = buildTraffic(validPackets);
-    expect(findLocalConnections(lab, web, traffic).map((k) => [k.node, k.opening.srcPort])).toEqual([['lb1', 1]]);
+    expect(findLocalConnections(lab, web, traffic).map((k) => [k.node, k.firstPacket.srcPort])).toEqual([['lb1', 1]]);
     expect([...mapConnectionsToServers(lab, web, traffic)]).toEqual([
       [`${CLIENT_ADDRESS}:1`, 'lb1'],
       [`${CLIENT_ADDRESS}:2`, 'lb2'],
@@ -86,11 +86,11 @@ describe('a director that is also a real server', () => {
   });
   it('does not count as reached by connections that it forwards', () => {
     const traffic = buildTraffic([packet(client, lb1, 2), packet(lb1, lb2, 2), packet(lb2, client, 2, true)]);
-    expect(web.reals.map((r) => wasServerReached(lab, web, traffic, r))).toEqual([false, true]);
+    expect(web.realServers.map((r) => wasServerReached(lab, web, traffic, r))).toEqual([false, true]);
   });
   it('may reply for itself but not for another real server', async () => {
     const evaluateReplies = (packets: readonly Packet[]) =>
-      buildClientReplyCheck(lab, web, async () => buildTraffic(packets), 'others').look(testbed);
+      buildClientReplyCheck(lab, web, async () => buildTraffic(packets), 'others').observe(testbed);
     expect(await evaluateReplies(validPackets)).toMatchObject({ ok: true });
     const replyViaDirector = [packet(client, lb1, 2), packet(lb1, lb2, 2), packet(lb1, client, 2, true)];
     expect(await evaluateReplies(replyViaDirector)).toMatchObject({ ok: false });
@@ -104,17 +104,17 @@ describe('masquerading directors that are also real servers', () => {
   const traffic = buildTraffic([packet(client, lb1, 1), packet(client, lb1, 2), forwardedPacket]);
 
   it('serve only connections that were not forwarded from a translated port', () =>
-    expect(findLocalConnections(lab, masqueradingService, traffic).map((k) => [k.node, k.opening.srcPort])).toEqual([
-      ['lb1', 1],
-    ]));
+    expect(findLocalConnections(lab, masqueradingService, traffic).map((k) => [k.node, k.firstPacket.srcPort])).toEqual(
+      [['lb1', 1]],
+    ));
   it('balance each connection once', async () =>
     expect(
-      await requireDefined(buildLocalNodeChecks(lab, masqueradingService, async () => traffic)[0], 'check').look(
+      await requireDefined(buildLocalNodeChecks(lab, masqueradingService, async () => traffic)[0], 'check').observe(
         testbed,
       ),
     ).toMatchObject({
       ok: true,
-      seen: '1 forwarded once; 1 kept by lb1',
+      actual: '1 forwarded once; 1 kept by lb1',
     }));
   it('may reach each other through a router', () => {
     const routed = { ...forwardedPacket, srcMac: '02:00:00:00:00:99' } as TransportPacket;
@@ -125,13 +125,13 @@ describe('masquerading directors that are also real servers', () => {
       buildModeChecks(lab, masqueradingService, async () => traffic).find((c) => c.id === 'nat.source'),
       'check',
     );
-    expect(await source.look(testbed)).toMatchObject({ ok: true });
+    expect(await source.observe(testbed)).toMatchObject({ ok: true });
   });
 });
 
 describe('the check that connections are balanced once', () => {
   const evaluate = async (traffic: Traffic) =>
-    requireDefined(buildLocalNodeChecks(lab, web, async () => traffic)[0], 'check').look(testbed);
+    requireDefined(buildLocalNodeChecks(lab, web, async () => traffic)[0], 'check').observe(testbed);
   it('passes for connections served locally or forwarded once', async () =>
     expect(
       await evaluate(
@@ -142,7 +142,7 @@ describe('the check that connections are balanced once', () => {
       ),
     ).toMatchObject({
       ok: true,
-      seen: '1 forwarded once; 1 kept by lb1',
+      actual: '1 forwarded once; 1 kept by lb1',
     }));
   it('ignores health checks', async () => {
     const healthCheckPacket = { ...packet(lb2, lb1, 9), src: '10.20.0.12', dst: '10.20.0.11' } as Packet;
@@ -151,7 +151,7 @@ describe('the check that connections are balanced once', () => {
   it('detects a forwarding loop', async () =>
     expect(await evaluate(buildTraffic([...validPackets, ...pingPong]))).toMatchObject({
       ok: false,
-      seen: expect.stringMatching(/1 forwarded again: 10\.20\.0\.48:3 lb1 to lb2, then lb2 to lb1, then lb1 to lb2/),
+      actual: expect.stringMatching(/1 forwarded again: 10\.20\.0\.48:3 lb1 to lb2, then lb2 to lb1, then lb1 to lb2/),
     }));
   it('fails if a director responds to a connection that it forwarded', async () =>
     expect(await evaluate(buildTraffic(validPackets, [[2, 'lb1']]))).toMatchObject({ ok: false }));
@@ -180,7 +180,7 @@ describe('a lab whose directors are real servers', () => {
     const budget = (text: string) => {
       const fault = parseFault(text, lab);
       if (!fault.ok) throw new Error(fault.error);
-      return getOutageBudget(lab, web, fault.value, predictFailovers(lab, fault.value))?.words;
+      return getOutageBudget(lab, web, fault.value, predictFailovers(lab, fault.value))?.description;
     };
     expect(budget('kill:lb1')).toMatch(/timeouts/);
     expect(budget('kill:lb2')).toMatch(/timeouts/);

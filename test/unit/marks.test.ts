@@ -66,7 +66,7 @@ describe('importing a fwmark service', () => {
       { 'k.conf': CONF + otherService, 'facts/lb1.txt': rules },
       { confs: ['k.conf'], facts: true },
     );
-    expect([lab.services.map((s) => s.vip), lab.untested]).toEqual([['10.0.0.101'], ['fwm 7']]);
+    expect([lab.services.map((s) => s.vip), lab.untestedServices]).toEqual([['10.0.0.101'], ['fwm 7']]);
     expect(lost.join('\n')).toMatch(/^k\.conf:1 fwmark 7 is not carried over: only rules of the firewall say/m);
   });
 });
@@ -119,10 +119,10 @@ untested: ${untested}
   it('lists the services that the import omits', () => {
     const smtp = 'virtual_server 10.0.0.100 25 {\nprotocol TCP\nreal_server 127.0.0.1 25 {\n}\n}\n';
     const web = `virtual_server 10.0.0.100 80 {\nprotocol TCP\n${REAL_SERVERS}}\n`;
-    expect(importFixture({ 'k.conf': smtp + web }).lab.untested).toEqual(['tcp 10.0.0.100:25']);
+    expect(importFixture({ 'k.conf': smtp + web }).lab.untestedServices).toEqual(['tcp 10.0.0.100:25']);
   });
   it('normalizes entries to the IPVS table format', () => {
-    expect(labFromYaml(labYaml('[tcp 10.0.0.100:25, "udp [fd00:0::1]:53", fwm 7]')).untested).toEqual([
+    expect(labFromYaml(labYaml('[tcp 10.0.0.100:25, "udp [fd00:0::1]:53", fwm 7]')).untestedServices).toEqual([
       'tcp 10.0.0.100:25',
       'udp [fd00::1]:53',
       'fwm 7',

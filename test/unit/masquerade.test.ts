@@ -17,15 +17,23 @@ const LAB = loadBundledLab('nat-masquerade');
 const [SERVICE] = LAB.services as [Service];
 
 /** Builds the packets of a connection that reaches a real server from `sourceAddress`, including the reply. */
-function connection(n: number, sourceAddress: string, options: { checked?: true } = {}): TransportPacket[] {
-  const realServer = SERVICE.reals[n % 2] as Service['reals'][number];
+function connection(n: number, sourceAddress: string, options: { isHealthCheck?: true } = {}): TransportPacket[] {
+  const realServer = SERVICE.realServers[n % 2] as Service['realServers'][number];
   const mac = (node: string, segment: string) =>
     getNode(LAB, node).interfaces.find((i) => i.segment === segment)?.mac ?? '';
   const segment = (s: string, from: string, to: string) => ({ segment: s, srcMac: mac(from, s), dstMac: mac(to, s) });
-  const tcp = { kind: 'tcp', at: n, ttl: 63, length: 60, rst: false, fin: false, payload: Buffer.alloc(0) } as const;
+  const tcp = {
+    kind: 'tcp',
+    timeUs: n,
+    ttl: 63,
+    length: 60,
+    rst: false,
+    fin: false,
+    payload: Buffer.alloc(0),
+  } as const;
   const synFields = { ...tcp, seq: 1000 + n, syn: true, ack: false, srcPort: 40000 + n };
   return [
-    ...(options.checked
+    ...(options.isHealthCheck
       ? []
       : [
           {
@@ -63,18 +71,18 @@ function connection(n: number, sourceAddress: string, options: { checked?: true 
 async function evaluatePackets(packets: readonly TransportPacket[]) {
   const traffic: Traffic = {
     requests: [],
-    stretches: [{ words: '', from: 0, to: 1, requests: [], directors: ['lb'] }],
+    batches: [{ description: '', from: 0, to: 1, requests: [], directors: ['lb'] }],
     packets,
     directors: [getNode(LAB, 'lb')],
     client: getPrimaryClient(LAB, SERVICE),
     sources: ['10.21.0.48'],
     evidence: [],
   } as unknown as Traffic;
-  const testbed = { lab: LAB, nameOfMac: (m: string) => describeMacOwner(LAB, m) } as unknown as Testbed;
+  const testbed = { lab: LAB, describeMac: (m: string) => describeMacOwner(LAB, m) } as unknown as Testbed;
   const checks = buildModeChecks(LAB, SERVICE, async () => traffic).filter((c) =>
     ['nat.source', 'nat.return'].includes(c.id),
   );
-  const observations = await Promise.all(checks.map((c) => c.look(testbed)));
+  const observations = await Promise.all(checks.map((c) => c.observe(testbed)));
   return Object.fromEntries(checks.map((c, i) => [c.id, observations[i]?.ok]));
 }
 
@@ -91,7 +99,7 @@ describe('checks of a masquerading service', () => {
     }));
   it('do not count connections that originate on the director', async () =>
     expect(
-      await evaluatePackets([...connection(0, '10.20.0.1'), ...connection(1, '10.20.0.1', { checked: true })]),
+      await evaluatePackets([...connection(0, '10.20.0.1'), ...connection(1, '10.20.0.1', { isHealthCheck: true })]),
     ).toMatchObject({ 'nat.source': false }));
 });
 

@@ -24,7 +24,7 @@ it.each([
 describe('a test matrix', () => {
   it('lists every combination with the last axis varying fastest; a qemu axis implies the QEMU kernel', () => {
     const cells = expandMatrix(axes('qemu=5.10,6.1', 'keepalived=image,./mine'), {});
-    expect(cells.map((c) => c.words)).toEqual([
+    expect(cells.map((c) => c.label)).toEqual([
       'qemu=5.10 keepalived=image',
       'qemu=5.10 keepalived=./mine',
       'qemu=6.1 keepalived=image',
@@ -40,7 +40,7 @@ describe('a test matrix', () => {
 
   it('runs a kernel version under QEMU', () => {
     const cells = expandMatrix(axes('kernel=uml,5.10'), {});
-    expect(cells.map((c) => [c.words, c.options])).toEqual([
+    expect(cells.map((c) => [c.label, c.options])).toEqual([
       ['kernel=uml', { kernel: 'uml' }],
       ['kernel=5.10', { kernel: 'qemu', qemu: '5.10' }],
     ]);

@@ -186,7 +186,7 @@ describe('device validation', () => {
     const boot = readFileSync('images/node/lib/boot.sh', 'utf8')
       .split('\n')
       .flatMap((line) => node.interfaces.map((_, i) => line.replaceAll('$n', String(i + 1))));
-    const script = [...boot, ...kernels.uml.cards(node).ip].join('\n');
+    const script = [...boot, ...kernels.uml.buildInterfaces(node).ip].join('\n');
     const deviceNames = [
       ...script.matchAll(/(?:\bname|\bdev|link add|link set|\btap=|\bwire=)[ =]?([a-z]+\d+p?)\b/g),
     ].map((m) => m[1]);

@@ -21,7 +21,7 @@ nodes:
     dstMac: bond?.mac,
   };
   const testbed = {
-    newestPacket: async () => 0,
+    flushCapture: async () => 0,
     run: async () => '',
     packetsSince: async () => [reply],
   } as unknown as Testbed;

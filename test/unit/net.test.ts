@@ -84,7 +84,7 @@ describe('packet parsing', () => {
       const frames = [];
       for (let offset = 0; offset < bytes.length; offset += size)
         frames.push(...reader.push(bytes.subarray(offset, offset + size)));
-      expect(frames.map((f) => [f.at, f.bytes.length])).toEqual([
+      expect(frames.map((f) => [f.timeUs, f.bytes.length])).toEqual([
         [7_500_000, arp.length],
         [7_500_000, syn.length],
       ]);
@@ -93,7 +93,7 @@ describe('packet parsing', () => {
   it('rejects data that is not pcap', () =>
     expect(() => new PcapReader().push(Buffer.alloc(24, 1))).toThrow('no pcap'));
   it('parses a gratuitous ARP', () => {
-    expect(parsePacket({ at: 1, bytes: arp }, 'lan')).toMatchObject({
+    expect(parsePacket({ timeUs: 1, bytes: arp }, 'lan')).toMatchObject({
       kind: 'arp',
       op: 'request',
       sender: '192.168.100.254',
@@ -102,23 +102,23 @@ describe('packet parsing', () => {
     });
   });
   it('parses a VRRP advert', () => {
-    expect(parsePacket({ at: 1, bytes: vrrp }, 'lan')).toMatchObject({
+    expect(parsePacket({ timeUs: 1, bytes: vrrp }, 'lan')).toMatchObject({
       kind: 'vrrp',
       version: 2,
       id: 123,
       priority: 80,
       src: '192.168.100.12',
       addresses: ['192.168.100.254'],
-      interval: 1000,
+      intervalMs: 1000,
     });
     // Version 3 encodes the interval as 12 bits of centiseconds.
     const version3 = Buffer.from(vrrp);
     version3.writeUInt8(0x31, 34);
     version3.writeUInt16BE(0x0032, 38);
-    expect(parsePacket({ at: 1, bytes: version3 }, 'lan')).toMatchObject({ version: 3, interval: 500 });
+    expect(parsePacket({ timeUs: 1, bytes: version3 }, 'lan')).toMatchObject({ version: 3, intervalMs: 500 });
   });
   it('parses a TCP SYN', () => {
-    expect(parsePacket({ at: 1, bytes: syn }, 'lan')).toMatchObject({
+    expect(parsePacket({ timeUs: 1, bytes: syn }, 'lan')).toMatchObject({
       kind: 'tcp',
       src: '192.168.100.146',
       dst: '192.168.100.254',
@@ -133,7 +133,7 @@ describe('packet parsing', () => {
   const inner = ip4('06', '0028', 'a5b60050 00000001 00000000 50020000 00000000', 'c0a86492', 'c0a864fe');
   it('parses the inner and outer headers of IPIP', () => {
     const frame = hex(`${eth} 0800 ${ip4('04', '003c', inner)}`);
-    expect(parsePacket({ at: 1, bytes: frame }, 'lan')).toMatchObject({
+    expect(parsePacket({ timeUs: 1, bytes: frame }, 'lan')).toMatchObject({
       kind: 'tcp',
       src: '192.168.100.146',
       dst: '192.168.100.254',
@@ -147,21 +147,26 @@ describe('packet parsing', () => {
     ['03', 'other'],
   ])('parses an SCTP packet starting with chunk type %s', (type, chunk) => {
     const bytes = hex(`${eth} 0800 ${ip4('84', '0024', `27100f1c 00000001 deadbeef ${type}000004`)}`);
-    expect(parsePacket({ at: 1, bytes }, 'lan')).toMatchObject({ kind: 'sctp', srcPort: 10000, dstPort: 3868, chunk });
+    expect(parsePacket({ timeUs: 1, bytes }, 'lan')).toMatchObject({
+      kind: 'sctp',
+      srcPort: 10000,
+      dstPort: 3868,
+      chunk,
+    });
   });
   it('parses GRE with and without a key', () => {
     const plain = hex(`${eth} 0800 ${ip4('2f', '0040', `0000 0800 ${inner}`)}`);
     const keyed = hex(`${eth} 0800 ${ip4('2f', '0044', `2000 0800 00000007 ${inner}`)}`);
     for (const bytes of [plain, keyed])
-      expect(parsePacket({ at: 1, bytes }, 'lan')).toMatchObject({ kind: 'tcp', outer: { kind: 'gre' } });
+      expect(parsePacket({ timeUs: 1, bytes }, 'lan')).toMatchObject({ kind: 'tcp', outer: { kind: 'gre' } });
   });
   it('parses a VLAN tag', () => {
     const frame = hex(`${eth} 8100 6064 0800 ${inner}`);
-    expect(parsePacket({ at: 1, bytes: frame }, 'lan')).toMatchObject({ kind: 'tcp', vlan: 100 });
+    expect(parsePacket({ timeUs: 1, bytes: frame }, 'lan')).toMatchObject({ kind: 'tcp', vlan: 100 });
   });
   it('parses UDP', () => {
     const frame = hex(`${eth} 0800 ${ip4('11', '001f', 'a5b60035 000b0000 61736b')}`);
-    expect(parsePacket({ at: 1, bytes: frame }, 'lan')).toMatchObject({
+    expect(parsePacket({ timeUs: 1, bytes: frame }, 'lan')).toMatchObject({
       kind: 'udp',
       srcPort: 42422,
       dstPort: 53,
@@ -170,16 +175,21 @@ describe('packet parsing', () => {
   });
   it('parses the MTU in ICMP fragmentation needed', () => {
     const frame = hex(`${eth} 0800 ${ip4('01', '001c', '0304 0000 0000 05c8')}`);
-    expect(parsePacket({ at: 1, bytes: frame }, 'lan')).toMatchObject({ kind: 'icmp', type: 3, code: 4, mtu: 1480 });
+    expect(parsePacket({ timeUs: 1, bytes: frame }, 'lan')).toMatchObject({
+      kind: 'icmp',
+      type: 3,
+      code: 4,
+      mtu: 1480,
+    });
   });
   it('parses the packet quoted in an ICMP error if enough of it is present', () => {
     const quotedPacket = '4500 05dc 0000 4000 40 06 0000 0a000064 0a150030 0050 a5b6 00000001';
     const error = (data: string) => {
       const bytes = hex(`${eth} 0800 ${ip4('01', '00ff', `0304 0000 0000 0514 ${data}`)}`);
-      return parsePacket({ at: 1, bytes }, 'lan');
+      return parsePacket({ timeUs: 1, bytes }, 'lan');
     };
     const about = { src: '10.0.0.100', dst: '10.21.0.48', srcPort: 80, dstPort: 42422, length: 1500 };
-    expect(error(quotedPacket)).toMatchObject({ kind: 'icmp', mtu: 1300, about });
+    expect(error(quotedPacket)).toMatchObject({ kind: 'icmp', mtu: 1300, quotedPacket: about });
     for (const part of ['', quotedPacket.slice(0, 40), quotedPacket.replace('40 06', '40 01')]) {
       const parsed = error(part);
       expect(parsed).toMatchObject({ kind: 'icmp', mtu: 1300 });
@@ -192,13 +202,13 @@ describe('packet parsing', () => {
         `${eth} 86dd 60000000 ${length} ${next} ff 24070000000000000000000000000001 24070000000000000000000000000002 ${rest}`,
       );
     const advert = ipv6Frame('3a', '0018', '8800 0000 60000000 24070000000000000000000000000201');
-    expect(parsePacket({ at: 1, bytes: advert }, 'lan')).toMatchObject({
+    expect(parsePacket({ timeUs: 1, bytes: advert }, 'lan')).toMatchObject({
       kind: 'neighbour',
       op: 'advertisement',
       target: '2407::201',
     });
     const withExtensionHeader = ipv6Frame('3c', '0013', '11 00 04 01 04 01 01 00 a5b60035 000b0000 61736b');
-    expect(parsePacket({ at: 1, bytes: withExtensionHeader }, 'lan')).toMatchObject({
+    expect(parsePacket({ timeUs: 1, bytes: withExtensionHeader }, 'lan')).toMatchObject({
       kind: 'udp',
       dstPort: 53,
       src: '2407::1',
@@ -228,11 +238,11 @@ describe('packet parsing', () => {
       );
     };
     const toa = (bytes: Buffer) => {
-      const packet = parsePacket({ at: 1, bytes }, 'lan');
+      const packet = parsePacket({ timeUs: 1, bytes }, 'lan');
       return packet.kind === 'tcp' ? [packet.toa, packet.payload.toString()] : packet.kind;
     };
     const uoa = (bytes: Buffer) => {
-      const packet = parsePacket({ at: 1, bytes }, 'lan');
+      const packet = parsePacket({ timeUs: 1, bytes }, 'lan');
       return packet.kind === 'udp' ? [packet.uoa, packet.payload.toString()] : packet.kind;
     };
 
@@ -274,16 +284,16 @@ describe('packet parsing', () => {
     it('tolerates packets truncated at any offset', () => {
       for (const frame of [data, udp4('1f08 92f4 0a000030')])
         for (let n = 0; n < frame.length; n++)
-          expect(parsePacket({ at: 1, bytes: frame.subarray(0, n) }, 'lan').kind).toMatch(/other|tcp|udp/);
+          expect(parsePacket({ timeUs: 1, bytes: frame.subarray(0, n) }, 'lan').kind).toMatch(/other|tcp|udp/);
     });
   });
   it('parses lvslab marker frames', () => {
     const frame = hex(`01 80 c2 00 00 0f 02 6c 76 73 6c 62 88b5 0000002a`);
-    expect(parsePacket({ at: 1, bytes: frame }, 'lan')).toMatchObject({ kind: 'mark', number: 42 });
+    expect(parsePacket({ timeUs: 1, bytes: frame }, 'lan')).toMatchObject({ kind: 'mark', number: 42 });
   });
   it('tolerates truncated frames', () => {
     for (let n = 0; n < vrrp.length; n++)
-      expect(parsePacket({ at: 1, bytes: vrrp.subarray(0, n) }, 'lan').kind).toMatch(/other|vrrp/);
+      expect(parsePacket({ timeUs: 1, bytes: vrrp.subarray(0, n) }, 'lan').kind).toMatch(/other|vrrp/);
   });
 });
 

@@ -10,19 +10,19 @@ it('ignores losses that occur while waiting for long-lived connections to report
   };
   const probe = {
     samples,
-    steady: async (afterUs: number) => {
+    waitUntilSteady: async (afterUs: number) => {
       while (!latestSamplesMatch(samples, afterUs, (s) => s.ok)) connect(true);
       return true;
     },
-    heldReported: async (afterUs: number) => {
+    waitForHeldResults: async (afterUs: number) => {
       connect(false);
       samples.push({ kind: 'held', n: 0, at: afterUs + 1, end: afterUs + 2, lag: 0, ok: true });
       return true;
     },
   };
-  const context = { bed: { signal: new AbortController().signal }, stall: async () => undefined };
-  const budget = { ms: 1000, words: '' };
+  const context = { testbed: { signal: new AbortController().signal }, findStall: async () => undefined };
+  const budget = { ms: 1000, description: '' };
   connect(false);
-  const outage = await observeOutage(context, probe, { since: 0, settled: 0, budget, held: true });
-  expect(outage).toMatchObject({ lost: 1, outage: 25, over: true, flows: { open: 1, survived: 1 } });
+  const outage = await observeOutage(context, probe, { sinceUs: 0, settledUs: 0, budget, waitForHeld: true });
+  expect(outage).toMatchObject({ lost: 1, durationMs: 25, recovered: true, flows: { open: 1, survived: 1 } });
 });

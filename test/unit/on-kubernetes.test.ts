@@ -23,11 +23,16 @@ const JOB: FleetJob = {
   tasks: ['one', 'two'].map((name) => ({ argument: name, name })),
 };
 const image = { arch: 'amd64', image: 'registry.example.org/lvslab/lab@sha256:0' };
-const INITIAL_JOB = buildIndexedJob(JOB, { image, engine: 'sidecar', room: { cpus: 1, memoryMb: 1 }, atOnce: 2 });
+const INITIAL_JOB = buildIndexedJob(JOB, {
+  image,
+  engine: 'sidecar',
+  resources: { cpus: 1, memoryMb: 1 },
+  concurrency: 2,
+});
 
 /** The message that a pod's task prints, and the pod status that the cluster reports. */
 interface PodOutcome {
-  readonly says?: TaskMessage;
+  readonly message?: TaskMessage;
   readonly status?: Partial<Pod['status']>;
 }
 
@@ -44,7 +49,7 @@ function createFakeCluster(
     );
     for (const [index, task] of getIndexedJobTasks(job, JOB.tasks.length).entries())
       for (const attempt of [1, 2]) {
-        const { says: message, status } = simulatePod(machine ?? '', task, attempt);
+        const { message, status } = simulatePod(machine ?? '', task, attempt);
         const name = `${job.metadata.name}-${index}-${attempt}`;
         const lines: string[] = [];
         const send = createTaskMessageWriter({ job: JOB.id, task, try: name }, (line) => lines.push(line));
@@ -78,8 +83,9 @@ function createFakeCluster(
       }
       return 'an-id';
     },
-    machines: async () => (canListMachines ? ['a', 'b'] : undefined),
-    follow: async (name: string, _: string, onLine: (line: string) => void) => pods.get(name)?.lines.forEach(onLine),
+    listSchedulableNodes: async () => (canListMachines ? ['a', 'b'] : undefined),
+    followLogs: async (name: string, _: string, onLine: (line: string) => void) =>
+      pods.get(name)?.lines.forEach(onLine),
   } as unknown as KubernetesClient;
 }
 
@@ -98,22 +104,22 @@ async function runToCompletion(
     notices.push(text);
     onNote(text);
   };
-  const run = new KubernetesRun(cluster, JOB, INITIAL_JOB, note, { poll: 5, settle: 20, part: 40 });
+  const run = new KubernetesRun(cluster, JOB, INITIAL_JOB, note, {
+    pollIntervalMs: 5,
+    settleMs: 20,
+    startupTimeoutMs: 40,
+  });
   await run.start();
   const collector = new TaskResultCollector(join(folder, name), JOB.id);
   const abandoned = await run.follow(collector, new AbortController().signal);
-  const settled = [...collector.settled.values()].map((s) => `${s.report.lab} on ${s.machine}: ${s.report.error}`);
-  return { given: [...abandoned], said: notices, settled: settled.sort() };
+  const settled = [...collector.completed.values()].map((s) => `${s.report.lab} on ${s.machine}: ${s.report.error}`);
+  return { abandoned: [...abandoned], notices, settled: settled.sort() };
 }
 
 describe('a task on Kubernetes', () => {
   it('gets its verdict from the pod log', async () => {
-    const {
-      given: abandoned,
-      said: notices,
-      settled,
-    } = await runToCompletion(
-      createFakeCluster((_, task) => ({ says: endMessage(task) })),
+    const { abandoned, notices, settled } = await runToCompletion(
+      createFakeCluster((_, task) => ({ message: endMessage(task) })),
       'plain',
     );
     expect([abandoned, notices, settled]).toEqual([[], [], ['one on a: ', 'two on a: ']]);
@@ -121,17 +127,17 @@ describe('a task on Kubernetes', () => {
 
   it('moves to another machine, or is skipped with every reason if none can run it', async () => {
     const cluster = createFakeCluster((machine, task) => ({
-      says: endMessage(task, task === 1 || machine === 'a' ? `${machine} has no ip_vs` : undefined),
+      message: endMessage(task, task === 1 || machine === 'a' ? `${machine} has no ip_vs` : undefined),
     }));
     vi.spyOn(cluster, 'machines').mockRejectedValueOnce(new KubernetesApiError(0, 'the connection broke'));
-    const { given: abandoned, said: notices, settled } = await runToCompletion(cluster, 'cannot');
+    const { abandoned, notices, settled } = await runToCompletion(cluster, 'cannot');
     expect([abandoned, settled]).toEqual([[], ['one on b: ', 'two on b: a: a has no ip_vs\nb: b has no ip_vs']]);
     expect(notices).toEqual(['one', 'two'].map((name) => `${name} goes to another machine: a: a has no ip_vs`));
   });
 
   it('is not moved again by a caller that attaches to the job', async () => {
     const cluster = createFakeCluster((machine, task) => ({
-      says: endMessage(task, machine === 'a' ? 'no ip_vs' : undefined),
+      message: endMessage(task, machine === 'a' ? 'no ip_vs' : undefined),
     }));
     await runToCompletion(cluster, 'moved');
     const create = vi.spyOn(cluster, 'create');
@@ -147,14 +153,18 @@ describe('a task on Kubernetes', () => {
       );
     };
     const attached = { ...cluster, create, list } as unknown as KubernetesClient;
-    const run = new KubernetesRun(attached, JOB, INITIAL_JOB, () => undefined, { poll: 5, settle: 20, part: 40 });
+    const run = new KubernetesRun(attached, JOB, INITIAL_JOB, () => undefined, {
+      pollIntervalMs: 5,
+      settleMs: 20,
+      startupTimeoutMs: 40,
+    });
     const collector = new TaskResultCollector(join(folder, 'taken up'), JOB.id);
     await run.follow(collector, new AbortController().signal);
-    expect([[...collector.settled.values()].map((s) => s.machine), create.mock.calls]).toEqual([['b', 'b'], []]);
+    expect([[...collector.completed.values()].map((s) => s.machine), create.mock.calls]).toEqual([['b', 'b'], []]);
   });
 
   it('is skipped immediately without permission to list machines', async () => {
-    const cluster = createFakeCluster((_, task) => ({ says: endMessage(task, 'no ip_vs') }), false);
+    const cluster = createFakeCluster((_, task) => ({ message: endMessage(task, 'no ip_vs') }), false);
     expect((await runToCompletion(cluster, 'unseen')).settled).toEqual([
       'one on a: a: no ip_vs',
       'two on a: a: no ip_vs',
@@ -163,9 +173,9 @@ describe('a task on Kubernetes', () => {
 
   it('is retried if its pod fails, and has no verdict if every attempt fails', async () => {
     const cluster = createFakeCluster((_, task, attempt) =>
-      task === 0 && attempt === 2 ? { says: endMessage(0) } : { status: { phase: 'Failed', reason: 'Evicted' } },
+      task === 0 && attempt === 2 ? { message: endMessage(0) } : { status: { phase: 'Failed', reason: 'Evicted' } },
     );
-    const { given: abandoned, said: notices, settled } = await runToCompletion(cluster, 'fails');
+    const { abandoned, notices, settled } = await runToCompletion(cluster, 'fails');
     expect([abandoned, settled]).toEqual([[[1, 'a: Evicted']], ['one on a: ']]);
     expect(notices).toContain('two has no verdict: a: Evicted');
   });
@@ -174,24 +184,24 @@ describe('a task on Kubernetes', () => {
     const state = { waiting: { message: 'no such image' } };
     const cluster = createFakeCluster((_, task) =>
       task === 0
-        ? { says: endMessage(0) }
+        ? { message: endMessage(0) }
         : { status: { phase: 'Pending', containerStatuses: [{ ...TASK_STATUS, state }] } },
     );
-    const { given: abandoned, said: notices } = await runToCompletion(cluster, 'image');
+    const { abandoned, notices } = await runToCompletion(cluster, 'image');
     expect(abandoned).toEqual([[1, 'a: no such image']]);
     expect(notices).toEqual(['a: no such image', 'two has no verdict: a: no such image']);
   });
 
   it('has no verdict even if the cluster reports its last failure late', async () => {
     const cluster = createFakeCluster((_, task) =>
-      task === 0 ? { says: endMessage(0) } : { status: { phase: 'Failed' } },
+      task === 0 ? { message: endMessage(0) } : { status: { phase: 'Failed' } },
     );
     let reportsFailures = false;
     const list = async (kind: 'jobs' | 'pods') => {
       const resources = await cluster.list<object>(kind, '');
       return kind === 'pods' || reportsFailures ? resources : resources.map((job) => ({ ...job, status: {} }));
     };
-    const { given: abandoned, said: notices } = await runToCompletion(
+    const { abandoned, notices } = await runToCompletion(
       { ...cluster, list } as unknown as KubernetesClient,
       'late',
       (text) => {
@@ -205,10 +215,10 @@ describe('a task on Kubernetes', () => {
   });
 
   it('gets its verdict even if the log stream was interrupted', async () => {
-    const cluster = createFakeCluster((_, task) => ({ says: endMessage(task) }));
+    const cluster = createFakeCluster((_, task) => ({ message: endMessage(task) }));
     const followedPods = new Set<string>();
-    const follow: KubernetesClient['follow'] = async (pod, ...rest) => {
-      if (followedPods.has(pod)) await cluster.follow(pod, ...rest);
+    const follow: KubernetesClient['followLogs'] = async (pod, ...rest) => {
+      if (followedPods.has(pod)) await cluster.followLogs(pod, ...rest);
       followedPods.add(pod);
     };
     const running = { phase: 'Running', containerStatuses: [{ name: 'task', state: { running: {} } }] };
@@ -216,22 +226,22 @@ describe('a task on Kubernetes', () => {
       (await cluster.list<Pod>(kind, '')).map((resource) =>
         kind === 'jobs' || followedPods.has(resource.metadata.name) ? resource : { ...resource, status: running },
       );
-    const { given: abandoned, settled } = await runToCompletion(
-      { ...cluster, follow, list } as unknown as KubernetesClient,
+    const { abandoned, settled } = await runToCompletion(
+      { ...cluster, followLogs: follow, list } as unknown as KubernetesClient,
       'broken off',
     );
     expect([abandoned, settled]).toEqual([[], ['one on a: ', 'two on a: ']]);
   });
 
   it('accepts a late verdict while another task is still running', async () => {
-    const cluster = createFakeCluster((_, task) => ({ says: endMessage(task) }));
+    const cluster = createFakeCluster((_, task) => ({ message: endMessage(task) }));
     const [firstPodName, secondPodName] = ['lvslab-abc23-0-1', 'lvslab-abc23-1-1'];
     const milestones = new Set<string>();
     const waitForMilestone = (milestone: string) =>
-      pollUntil(() => (milestones.has(milestone) ? true : undefined), { within: 10_000, every: 1 });
-    const follow: KubernetesClient['follow'] = async (pod, ...rest) => {
+      pollUntil(() => (milestones.has(milestone) ? true : undefined), { timeoutMs: 10_000, intervalMs: 1 });
+    const follow: KubernetesClient['followLogs'] = async (pod, ...rest) => {
       await waitForMilestone(pod === secondPodName ? 'two is lost' : 'two has its verdict');
-      await cluster.follow(pod, ...rest);
+      await cluster.followLogs(pod, ...rest);
       milestones.add('two has its verdict');
     };
     const list = async (kind: 'jobs' | 'pods') =>
@@ -240,12 +250,10 @@ describe('a task on Kubernetes', () => {
           ? { ...resource, status: { ...resource.status, phase: 'Running' } }
           : resource,
       );
-    const {
-      given: abandoned,
-      said: notices,
-      settled,
-    } = await runToCompletion({ ...cluster, follow, list } as unknown as KubernetesClient, 'after', () =>
-      milestones.add('two is lost'),
+    const { abandoned, notices, settled } = await runToCompletion(
+      { ...cluster, followLogs: follow, list } as unknown as KubernetesClient,
+      'after',
+      () => milestones.add('two is lost'),
     );
     expect(notices).toEqual(['two has no verdict: a: its task ended without a verdict']);
     expect([abandoned, settled]).toEqual([[], ['one on a: ', 'two on a: ']]);

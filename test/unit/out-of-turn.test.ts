@@ -27,9 +27,9 @@ it('expects an even distribution with multiple workers, allowing one incomplete 
   const passes = async (order: string, workers: number) => {
     const lab = { ...file.value, nodes: file.value.nodes.map((n) => (n.kind === 'director' ? { ...n, workers } : n)) };
     const requests = [...order].map((c) => ({ server: c === 'a' ? 'rs1' : 'rs2', status: 200 }));
-    const traffic = { stretches: [{ requests }], directors: [{}], evidence: [] } as unknown as Traffic;
+    const traffic = { batches: [{ requests }], directors: [{}], evidence: [] } as unknown as Traffic;
     const [check] = buildRoundRobinChecks(lab, service, async () => traffic);
-    return (await check?.look({ lab } as unknown as Testbed))?.ok;
+    return (await check?.observe({ lab } as unknown as Testbed))?.ok;
   };
   expect(await passes('abababababababababab', 1)).toBe(true);
   expect(await passes('aabbaabbabaababababa', 1)).toBe(false);

@@ -24,32 +24,32 @@ function buildSamples(...lossRangesMs: readonly [number, number][]): ProbeSample
 describe('outage measurement', () => {
   it('spans from the first loss to the first success after the last loss', () => {
     expect(measureOutage(buildSamples([1000, 4250]), 990_000)).toMatchObject({
-      outage: 3250,
+      durationMs: 3250,
       lost: 130,
-      firstLossAfter: 10,
-      recoveryAfter: 3260,
+      firstLossAfterMs: 10,
+      recoveryAfterMs: 3260,
       flaps: 0,
-      over: true,
+      recovered: true,
     });
   });
   it('is zero without losses', () =>
-    expect(measureOutage(buildSamples(), 0)).toMatchObject({ outage: 0, lost: 0, over: true, worstLag: 4 }));
+    expect(measureOutage(buildSamples(), 0)).toMatchObject({ durationMs: 0, lost: 0, recovered: true, worstLagMs: 4 }));
   it('ignores losses before the fault', () =>
     expect(measureOutage(buildSamples([0, 500]), 600_000)).toMatchObject({ lost: 0 }));
   it('counts a recurrence as a flap', () =>
-    expect(measureOutage(buildSamples([1000, 2000], [3000, 3500]), 0)).toMatchObject({ flaps: 1, outage: 2500 }));
+    expect(measureOutage(buildSamples([1000, 2000], [3000, 3500]), 0)).toMatchObject({ flaps: 1, durationMs: 2500 }));
   it('reports an ongoing outage as not over', () =>
-    expect(measureOutage(buildSamples([1000, 99_999]), 0)).toMatchObject({ over: false }));
+    expect(measureOutage(buildSamples([1000, 99_999]), 0)).toMatchObject({ recovered: false }));
   it('requires ten consecutive successes for recovery', () => {
     const alternating = buildSamples().map((s) => ({ ...s, ok: s.at < 1_000_000 || s.n % 2 === 0 }));
-    expect(measureOutage(alternating, 0)).toMatchObject({ over: false, recoveredAt: 9_975_000 });
-    expect(measureOutage(buildSamples([1000, 9750]), 0)).toMatchObject({ over: true, outage: 8750 });
-    expect(measureOutage(buildSamples([1000, 9775]), 0)).toMatchObject({ over: false });
+    expect(measureOutage(alternating, 0)).toMatchObject({ recovered: false, recoveredAtUs: 9_975_000 });
+    expect(measureOutage(buildSamples([1000, 9750]), 0)).toMatchObject({ recovered: true, durationMs: 8750 });
+    expect(measureOutage(buildSamples([1000, 9775]), 0)).toMatchObject({ recovered: false });
   });
   it('does not mistake unreported losses for recovery', () => {
     const alternating = buildSamples().map((s) => (s.n % 2 === 0 ? { ...s, ok: false, end: s.at + 800_000 } : s));
     const reported = alternating.filter((s) => s.end <= 9_000_000);
-    expect(measureOutage(reported, 0)).toMatchObject({ over: false, lost: 164 });
+    expect(measureOutage(reported, 0)).toMatchObject({ recovered: false, lost: 164 });
     // Every other attempt is lost until 4.25 s. Those of the last 0.8 s are not reported yet and count as lost.
     const recovering = alternating.map((s) => (s.at < 4_250_000 ? s : { ...s, ok: true, end: s.at + 2000 }));
     expect(
@@ -57,10 +57,10 @@ describe('outage measurement', () => {
         recovering.filter((s) => s.end <= 4_600_000),
         0,
       ),
-    ).toMatchObject({ over: true, recoveryAfter: 4250 });
+    ).toMatchObject({ recovered: true, recoveryAfterMs: 4250 });
     const recovered = buildSamples([1000, 4250]).map((s) => (s.ok ? s : { ...s, end: s.at + 800_000 }));
     const reportedSoFar = recovered.filter((s) => s.end <= 4_600_000);
-    expect(measureOutage(reportedSoFar, 990_000)).toMatchObject({ over: true, outage: 3250 });
+    expect(measureOutage(reportedSoFar, 990_000)).toMatchObject({ recovered: true, durationMs: 3250 });
   });
   it('sees no recovery while every other connection is lost and reported late', () => {
     const alternating = buildSamples().map((s) => (s.n % 2 === 0 ? { ...s, ok: false, end: s.at + 800_000 } : s));
@@ -78,7 +78,7 @@ describe('outage measurement', () => {
   it('records when a long-lived connection broke', () => {
     const held: ProbeSample = { kind: 'held', n: 0, at: 1_000_000, end: 4_000_000, lag: 0, ok: false, why: 'reset' };
     const { flows } = measureOutage([...buildSamples(), held], 990_000);
-    expect(flows).toEqual({ open: 1, survived: 0, broken: 1, first: { after: 3010, why: 'reset' } });
+    expect(flows).toEqual({ open: 1, survived: 0, broken: 1, firstBreak: { afterMs: 3010, reason: 'reset' } });
     expect(measureOutage(buildSamples(), 0)).toMatchObject({ flows: { open: 0 }, stream: undefined });
     const survivor = { ...held, ok: true, end: 5_000_000 };
     expect(measureOutage([...buildSamples([1000, 4250]), survivor], 990_000).flows).toMatchObject({
@@ -107,9 +107,14 @@ describe('outage measurement', () => {
       return { kind: 'stream', n: i + 1, at: timeUs, end: timeUs + 500, lag: 0, ok: i < 10 || i >= 14 };
     });
     const duplicate: ProbeSample = { kind: 'again', n: 3, at: 50_000, end: 51_000, lag: 0, ok: true };
-    expect(measureOutage([...stream, duplicate], 0).stream).toEqual({ sent: 40, lost: 4, again: 1, gap: 125 });
+    expect(measureOutage([...stream, duplicate], 0).stream).toEqual({
+      sent: 40,
+      lost: 4,
+      duplicates: 1,
+      maxGapMs: 125,
+    });
     // A stream that ends during the gap still reports it.
-    expect(measureOutage(stream.slice(0, 14), 0).stream).toMatchObject({ sent: 14, lost: 4, gap: 100 });
+    expect(measureOutage(stream.slice(0, 14), 0).stream).toMatchObject({ sent: 14, lost: 4, maxGapMs: 100 });
   });
   it('ignores an incomplete sample line', () => expect(parseProbeSample('{"kind":"new","at":1')).toBeUndefined());
 });

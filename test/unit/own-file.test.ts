@@ -20,9 +20,9 @@ it('writes only inside the report folder despite existing symlinks, FIFOs and fi
   writeFileSync(join(report, 'events.ndjson'), 'before\n');
   const evidence = new Evidence(report);
   for (const name of ['check.txt', 'log.txt', 'results.json']) evidence.write(name, 'said');
-  for (const text of ['one ', 'two']) evidence.keepPacket('lan', Buffer.from(text));
+  for (const text of ['one ', 'two']) evidence.appendPacket('lan', Buffer.from(text));
   evidence.append('events.ndjson', 'after\n');
-  expect(evidence.trouble).toBeUndefined();
+  expect(evidence.writeError).toBeUndefined();
   expect(outsideFiles.map((file) => readFileSync(file, 'utf8'))).toEqual(['mine', 'mine']);
   expect(existsSync(join(folder, 'nothing'))).toBe(false);
   const reportFiles = ['check.txt', 'log.txt', 'results.json', 'lan.pcap', 'events.ndjson'];

@@ -42,13 +42,13 @@ describe('a custom FRR', () => {
     expect(validateCustomFrr()).toBeUndefined();
     expect(withCustomFrr(NODE_IMAGE)).toEqual({
       name: 'frr',
-      on: NODE_IMAGE,
-      brings: {
+      parent: NODE_IMAGE,
+      customFiles: {
         'libfrr.so.0': join(buildFolder, 'lib/.libs/libfrr.so.0'),
         mgmtd: join(buildFolder, 'mgmtd/.libs/mgmtd'),
         zebra: join(buildFolder, 'zebra/.libs/zebra'),
       },
-      holds: LIBRARY_CHECK_FILES,
+      projectFiles: LIBRARY_CHECK_FILES,
     });
     const tag = getImageTag(withCustomFrr(NODE_IMAGE));
     writeFileSync(join(buildFolder, 'zebra/.libs/zebra'), `${ELF}, built again`);
@@ -72,7 +72,7 @@ describe('a custom FRR', () => {
       expect(validateCustomFrr()).toBeUndefined();
       expect(withCustomFrr(NODE_IMAGE)).toEqual({
         name: 'debian',
-        on: NODE_IMAGE,
+        parent: NODE_IMAGE,
         arguments: { PROGRAM: 'frr', VERSION: version },
       });
       return Object.entries(buildNodeConfig(result.value, getNode(result.value, 'switch')).programs).map(([n, p]) => [

@@ -21,12 +21,12 @@ describe('a custom keepalived', () => {
       const file = join(folder, content);
       writeFileSync(file, `${ELF}${content}`);
       process.env['LAB_KEEPALIVED'] = file;
-      expect(ipvs.missing()).toBeUndefined();
+      expect(ipvs.checkBuild()).toBeUndefined();
       expect(ipvs.image()).toEqual({
         name: 'keepalived',
-        on: NODE_IMAGE,
-        brings: { keepalived: file },
-        holds: LIBRARY_CHECK_FILES,
+        parent: NODE_IMAGE,
+        customFiles: { keepalived: file },
+        projectFiles: LIBRARY_CHECK_FILES,
       });
       return getImageTag(ipvs.image());
     });
@@ -34,8 +34,8 @@ describe('a custom keepalived', () => {
   });
   it('uses the Debian package for a version number', () => {
     process.env['LAB_KEEPALIVED'] = '2.2.7';
-    expect(ipvs.missing()).toBeUndefined();
-    const debianImage = { name: 'debian', on: NODE_IMAGE, arguments: { PROGRAM: 'keepalived', VERSION: '2.2.7' } };
+    expect(ipvs.checkBuild()).toBeUndefined();
+    const debianImage = { name: 'debian', parent: NODE_IMAGE, arguments: { PROGRAM: 'keepalived', VERSION: '2.2.7' } };
     expect(ipvs.image()).toEqual(debianImage);
     expect(
       sortInBuildOrder([ipvs.image(), { ...debianImage, arguments: { PROGRAM: 'frr', VERSION: '8.4.4' } }]),
@@ -47,8 +47,8 @@ describe('a custom keepalived', () => {
     for (const file of [program, library, join(folder, 'tree/other')]) writeFileSync(file, ELF);
     writeFileSync(join(folder, 'tree/keepalived'), '#!/bin/sh\n');
     process.env['LAB_KEEPALIVED'] = join(folder, 'tree');
-    expect(ipvs.missing()).toBeUndefined();
-    expect(ipvs.image().brings).toEqual({ keepalived: program, 'libmagic.so.1': library });
+    expect(ipvs.checkBuild()).toBeUndefined();
+    expect(ipvs.image().customFiles).toEqual({ keepalived: program, 'libmagic.so.1': library });
   });
   it.each([
     ['nothing-there', 'which does not exist'],
@@ -58,7 +58,7 @@ describe('a custom keepalived', () => {
     mkdirSync(join(folder, 'empty'), { recursive: true });
     writeFileSync(join(folder, 'script'), '#!/bin/sh\nexec keepalived "$@"\n');
     process.env['LAB_KEEPALIVED'] = join(folder, name);
-    expect(ipvs.missing()).toContain(
+    expect(ipvs.checkBuild()).toContain(
       `LAB_KEEPALIVED or --keepalived names ${join(folder, name)}, ${reason}; name the program`,
     );
   });

@@ -12,13 +12,13 @@ afterEach(() => {
   delete process.env['LAB_QEMU'];
 });
 const { qemu } = kernels;
-const DEFAULT_IMAGE = { name: 'qemu', on: NODE_IMAGE };
+const DEFAULT_IMAGE = { name: 'qemu', parent: NODE_IMAGE };
 
 describe('the QEMU guest kernel', () => {
   it('uses the requested Debian kernel version', () => {
     expect(qemu.image?.(NODE_IMAGE)).toEqual(DEFAULT_IMAGE);
     process.env['LAB_QEMU'] = '6.1';
-    expect(qemu.missing?.()).toBeUndefined();
+    expect(qemu.validateCustomBuild?.()).toBeUndefined();
     expect(qemu.image?.(NODE_IMAGE)).toEqual({ ...DEFAULT_IMAGE, arguments: { KERNEL: '6.1' } });
   });
 
@@ -26,7 +26,7 @@ describe('the QEMU guest kernel', () => {
     mkdirSync(join(folder, 'lib/modules/7.0-mine'), { recursive: true });
     writeFileSync(join(folder, 'bzImage'), 'kernel');
     process.env['LAB_QEMU'] = folder;
-    expect(qemu.missing?.()).toBeUndefined();
+    expect(qemu.validateCustomBuild?.()).toBeUndefined();
     const tag = () => getImageTag(qemu.image?.(NODE_IMAGE) ?? NODE_IMAGE);
     const before = tag();
     symlinkSync('/nowhere', join(folder, 'lib/modules/7.0-mine/build'));
@@ -42,14 +42,14 @@ describe('the QEMU guest kernel', () => {
 
   it('rejects a version that no Debian release ships', () => {
     process.env['LAB_QEMU'] = '5.9';
-    expect(qemu.missing?.()).toMatch(
+    expect(qemu.validateCustomBuild?.()).toMatch(
       /^LAB_QEMU or --qemu names kernel 5\.9, which no Debian release is known to carry/,
     );
   });
 
   it.each(['nothing-there', '.'])('reports why the path %s is unusable and requests no custom image', (name) => {
     process.env['LAB_QEMU'] = join(mkdtempSync(join(folder, 'empty-')), name);
-    expect(qemu.missing?.()).toMatch(
+    expect(qemu.validateCustomBuild?.()).toMatch(
       /^LAB_QEMU or --qemu names \S+, which has not both bzImage and lib\/modules; name /,
     );
     expect(qemu.image?.(NODE_IMAGE)).toEqual(DEFAULT_IMAGE);

@@ -17,7 +17,7 @@ import { getRoundTripHops } from '../../src/page/ways.ts';
 import { writeHtml } from '../../src/page/write.ts';
 
 const RECORDED_REPORT = 'test/report';
-const LIMITS = { fileBytes: 64 * 1024, samples: 2000 };
+const LIMITS = { maxFileBytes: 64 * 1024, maxSamples: 2000 };
 const HTML_TEMPLATE = '<main>@@DATA@@</main>';
 
 const folders: string[] = [];
@@ -55,7 +55,7 @@ describe('report page data', () => {
       ['fnat-keepalived', 'fnat-keepalived', 0],
     ]);
     expect(getPageCheck(data, 'dr-one-arm', 'dr.bypass').evidence).toEqual([
-      { name: 'lan.pcap', about: 'tcp.port == 80', href: './dr-one-arm/lan.pcap' },
+      { name: 'lan.pcap', detail: 'tcp.port == 80', href: './dr-one-arm/lan.pcap' },
     ]);
   });
 
@@ -104,7 +104,7 @@ describe('report page data', () => {
     writeFileSync(join(folder, 'results.json'), JSON.stringify(reports));
     rmSync(join(folder, 'dr-one-arm'), { recursive: true });
     const data = loadPage(folder);
-    expect(data.labs.map((l) => [l.name, l.folder, l.picture !== undefined, l.files.length > 0])).toEqual([
+    expect(data.labs.map((l) => [l.name, l.folder, l.diagram !== undefined, l.files.length > 0])).toEqual([
       ['dr-one-arm', 'dr-one-arm', false, false],
       ['fnat-keepalived', 'fnat-keepalived', true, true],
     ]);
@@ -125,12 +125,12 @@ describe('report page data', () => {
 
   it('shows the frames behind a verdict and marks the offending ones', () => {
     const { frames } = getPageCheck(data, 'dr-one-arm', 'dr.bypass');
-    expect(frames.filter((f) => f.wrong).map((f) => [f.from, f.to, f.src, f.protocol])).toEqual(
+    expect(frames.filter((f) => f.isUnexpected).map((f) => [f.from, f.to, f.src, f.protocol])).toEqual(
       Array(3).fill(['rs1', 'lb', '192.168.100.254:80', 'TCP']),
     );
-    expect(frames.filter((f) => !f.wrong).map((f) => [f.from, f.to])).toEqual(Array(3).fill(['rs2', 'client']));
-    expect(frames[0]?.at).toBe(0);
-    expect(frames.map((f) => f.at)).toEqual(frames.map((f) => f.at).sort((a, b) => a - b));
+    expect(frames.filter((f) => !f.isUnexpected).map((f) => [f.from, f.to])).toEqual(Array(3).fill(['rs2', 'client']));
+    expect(frames[0]?.offsetMs).toBe(0);
+    expect(frames.map((f) => f.offsetMs)).toEqual(frames.map((f) => f.offsetMs).sort((a, b) => a - b));
   });
 
   it('summarizes VRRP and ARP frames', () => {
@@ -168,7 +168,7 @@ describe('report page data', () => {
     const folder = copyReport();
     rmSync(join(folder, 'dr-one-arm', 'lab.json'));
     const lab = getPageLab(loadPage(folder), 'dr-one-arm');
-    expect([lab.picture, lab.steps[0]?.checks.flatMap((c) => c.frames)]).toEqual([undefined, []]);
+    expect([lab.diagram, lab.steps[0]?.checks.flatMap((c) => c.frames)]).toEqual([undefined, []]);
   });
 
   it('reads a corrupt capture up to the point of corruption', () => {
@@ -201,42 +201,42 @@ describe('fault timeline', () => {
   it('appears once per fault', () => expect([timeline?.title, others]).toEqual(['lb1 killed', []]));
 
   it('marks the injection at time zero and the heal after it', () =>
-    expect(timeline?.marks.filter((m) => m.kind !== 'wait').map((m) => [m.kind, m.text, m.at > 0])).toEqual([
+    expect(timeline?.markers.filter((m) => m.kind !== 'wait').map((m) => [m.kind, m.text, m.timeMs > 0])).toEqual([
       ['fault', 'lb1 killed', false],
       ['heal', 'lb1 started again', true],
     ]));
 
   it('shows every lost connection and when the outage occurred', () => {
-    const { figures: metrics } = getPageCheck(loadPage(), 'fnat-keepalived', 'failover.outage');
+    const { metrics } = getPageCheck(loadPage(), 'fnat-keepalived', 'failover.outage');
     const [outage] = timeline?.outages ?? [];
-    expect(timeline?.probes[0]?.fresh.lost.length).toBe(metrics['lost']);
+    expect(timeline?.probes[0]?.newConnections.lostIndexes.length).toBe(metrics['lost']);
     expect(outage).toMatchObject({
       check: 'failover.outage:web',
-      outage: metrics['outageMs'],
-      budget: 3687.5,
-      margin: 1000,
-      words: '3 × 1.00 s + (256 − 80)/256 × 1.00 s',
+      outageMs: metrics['outageMs'],
+      budgetMs: 3687.5,
+      marginMs: 1000,
+      budgetFormula: '3 × 1.00 s + (256 − 80)/256 × 1.00 s',
     });
-    expect(outage?.from).toBeCloseTo(requireDefined(metrics['firstLossMs'], 'first loss'), 0);
+    expect(outage?.startMs).toBeCloseTo(requireDefined(metrics['firstLossMs'], 'first loss'), 0);
   });
 
   it('shows the change of master', () => {
     const lanes = Object.fromEntries((timeline?.lanes ?? []).map((l) => [l.node, l]));
-    const [oldMasterInterval, newMasterInterval] = [lanes['lb1']?.reigns[0], lanes['lb2']?.reigns[0]];
-    expect(oldMasterInterval?.to).toBeLessThan(100);
-    expect(newMasterInterval?.from).toBeCloseTo(
-      requireDefined(getPageCheck(loadPage(), 'fnat-keepalived', 'failover.master').figures['firstAdvertMs'], 'advert'),
+    const [oldMasterInterval, newMasterInterval] = [lanes['lb1']?.activeIntervals[0], lanes['lb2']?.activeIntervals[0]];
+    expect(oldMasterInterval?.endMs).toBeLessThan(100);
+    expect(newMasterInterval?.startMs).toBeCloseTo(
+      requireDefined(getPageCheck(loadPage(), 'fnat-keepalived', 'failover.master').metrics['firstAdvertMs'], 'advert'),
       0,
     );
-    expect(lanes['lb2']?.announced[0]?.address).toBe('192.168.100.254');
+    expect(lanes['lb2']?.announcements[0]?.address).toBe('192.168.100.254');
   });
 
   it('preserves the start and end of an outage when downsampling', () => {
-    const smallPage = buildPageData(RECORDED_REPORT, '', { fileBytes: 0, samples: 20 });
+    const smallPage = buildPageData(RECORDED_REPORT, '', { maxFileBytes: 0, maxSamples: 20 });
     const [smallTimeline] = getPageLab(smallPage, 'fnat-keepalived').steps.flatMap((s) => s.timelines);
-    const [all, downsampled] = [timeline?.probes[0]?.fresh, smallTimeline?.probes[0]?.fresh];
-    expect(downsampled?.at.length).toBeLessThan(all?.at.length ?? 0);
-    expect(downsampled?.lost.length).toBeGreaterThan(1);
+    const [all, downsampled] = [timeline?.probes[0]?.newConnections, smallTimeline?.probes[0]?.newConnections];
+    expect(downsampled?.startDeltasTenthMs.length).toBeLessThan(all?.startDeltasTenthMs.length ?? 0);
+    expect(downsampled?.lostIndexes.length).toBeGreaterThan(1);
   });
 });
 
@@ -248,7 +248,7 @@ describe('lab diagram', () => {
   });
 
   it.each(pictures)('%s: nodes stay in bounds and do not overlap other nodes or connectors', (_, picture) => {
-    const { boxes, stems: links, wires: segments, ways: paths } = picture;
+    const { boxes, links, segments, paths } = picture;
     for (const [i, a] of boxes.entries())
       for (const b of boxes.slice(i + 1))
         expect(
@@ -294,7 +294,7 @@ describe('report.html', () => {
     expect(html.length).toBeLessThan(5_000_000);
     const packed = requireDefined(/<main>([\w+/=]+)<\/main>/.exec(html)?.[1], 'data');
     const embedded = JSON.parse(gunzipSync(Buffer.from(packed, 'base64')).toString()) as PageData;
-    expect(embedded.shortened).toContain('Only files below 8 KiB');
+    expect(embedded.truncationNotice).toContain('Only files below 8 KiB');
   });
 
   it('encodes any file name as a relative link', () => {

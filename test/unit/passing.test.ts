@@ -28,20 +28,20 @@ const synAckToClient = (dstPort: number) => ({
   ...{ src: '222.33.180.62', srcPort: 80, dst: CLIENT, dstPort, syn: true, ack: true },
 });
 const evaluate = (...packets: readonly object[]) =>
-  check.look({ wire: { since: () => packets } } as unknown as Testbed);
+  check.observe({ capture: { packetsSince: () => packets } } as unknown as Testbed);
 
 describe('replies after a NAT failover', () => {
   const [rs1, rs2] = [['rs1', '172.16.0.12'] as const, ['rs2', '172.16.0.13'] as const];
   it('requires every real server that gets a request to reply through the new master', async () => {
     expect(await evaluate(forwardedSyn('lb2', rs1, 1000), synAckToClient(1000))).toMatchObject({
       ok: true,
-      seen: 'rs1 replied',
+      actual: 'rs1 replied',
     });
     expect(
       await evaluate(forwardedSyn('lb2', rs1, 1000), synAckToClient(1000), forwardedSyn('lb2', rs2, 1001)),
     ).toMatchObject({
       ok: false,
-      seen: 'rs1 replied, rs2 was asked, and no reply came',
+      actual: 'rs1 replied, rs2 was asked, and no reply came',
     });
   });
   it('ignores requests that the previous master forwarded', async () =>

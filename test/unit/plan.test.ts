@@ -17,7 +17,7 @@ function fakeContainer(node: string | undefined, running = true): Container {
     name,
     running,
     state: running ? 'running' : 'ended',
-    created: 0,
+    createdAtSeconds: 0,
     labels: { [LABEL.lab]: lab.name, [LABEL.node]: node ?? '', ...(node ? { [LABEL.fabric]: 'id-fabric' } : {}) },
   };
 }

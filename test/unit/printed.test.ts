@@ -22,8 +22,8 @@ const compare = (document: string, actual: string) =>
 describe('comparing documented and actual output', () => {
   it('ignores order, spacing, counters and version', () =>
     expect(compare(DOCUMENTED_OUTPUT, ACTUAL_OUTPUT)).toMatchObject({
-      same: true,
-      words: '6 lines, all as in the document',
+      matches: true,
+      summary: '6 lines, all as in the document',
     }));
 
   it.each([
@@ -61,14 +61,14 @@ describe('comparing documented and actual output', () => {
   ] as const)('detects %s', (_label, pattern, replacement, expected) => {
     const actual = ACTUAL_OUTPUT.replace(pattern, replacement);
     expect(actual).not.toBe(ACTUAL_OUTPUT);
-    const { same: matches, words: summary } = compare(DOCUMENTED_OUTPUT, actual);
+    const { matches, summary } = compare(DOCUMENTED_OUTPUT, actual);
     expect(matches).toBe(false);
     if (typeof expected === 'string') expect(summary).toBe(expected);
     else expect(summary).toMatch(expected);
   });
 
   it('summarizes a long list of differences', () =>
-    expect(compare('a\nb\nc\nd\ne\n', 'a\n').words).toBe('missing: "b", "c", "d" and 1 line more'));
+    expect(compare('a\nb\nc\nd\ne\n', 'a\n').summary).toBe('missing: "b", "c", "d" and 1 line more'));
 
   it('produces a diff that includes unchanged lines', () =>
     expect(compare('a\nb\n  c 1\n', 'b\na\nd\n').diff).toBe('  a\n  b\n- b | c 1\n+ d\n'));
@@ -82,7 +82,7 @@ describe('comparing documented and actual output', () => {
       '10.0.0.100:80 1',
       '10.0.0.100:80 1 | 192.168.100.200',
     ]);
-    expect(compare(document, actual.replace(':80   1', ':80   2')).same).toBe(false);
+    expect(compare(document, actual.replace(':80   1', ':80   2')).matches).toBe(false);
   });
 
   it('ignores LIP port usage and link-local addresses', () =>
@@ -109,7 +109,7 @@ inet6 fe80::/64 src fe80::a037:6eff:fe29:ab1a dev dpdk0 mtu 1500 scope link
 
   it('handles long output in linear time', () => {
     const longOutput = Array.from({ length: 20_000 }, (_, i) => `${' '.repeat(i % 50)}line ${i}`).join('\n');
-    expect(compare(longOutput, longOutput).same).toBe(true);
+    expect(compare(longOutput, longOutput).matches).toBe(true);
   });
 });
 

@@ -95,16 +95,16 @@ describe('part of a step', () => {
     reportedIds: readonly string[],
     finish: () => void = () => undefined,
   ): Promise<readonly CheckResult[]> {
-    const capture = { newest: 0, forget: () => undefined };
-    const testbed = { lab: { vrrp: [] }, wire: capture, running: { name: 'lab' } } as unknown as Testbed;
+    const capture = { latestTimeUs: 0, discardBefore: () => undefined };
+    const testbed = { lab: { vrrp: [] }, capture, running: { name: 'lab' } } as unknown as Testbed;
     const results: CheckResult[] = [];
     const context = new StepContext(
       testbed,
       () => undefined,
-      { title: 'a step', slug: 'slug', bootDeadline: 0, timed: false },
+      { title: 'a step', slug: 'slug', bootTimeoutMs: 0, timed: false },
       results,
     );
-    await context.part(both, async () => {
+    await context.runDeclared(both, async () => {
       for (const id of reportedIds) context.report(expectation(id), 'passed', 'so it is');
       finish();
     });
@@ -137,11 +137,14 @@ describe('part of a step', () => {
 describe('packet retention across steps and repetitions', () => {
   it('discards packets older than the slowest election, but keeps at least ten seconds', () => {
     const cutoffsSeconds: number[] = [];
-    const capture = { newest: 100e6, forget: (beforeUs: number) => void cutoffsSeconds.push(beforeUs / 1e6) };
-    const options = { title: 'a step', slug: 'slug', bootDeadline: 0, timed: false };
+    const capture = {
+      latestTimeUs: 100e6,
+      discardBefore: (beforeUs: number) => void cutoffsSeconds.push(beforeUs / 1e6),
+    };
+    const options = { title: 'a step', slug: 'slug', bootTimeoutMs: 0, timed: false };
     const createContext = (vrrp: readonly object[]) =>
-      new StepContext({ lab: { vrrp }, wire: capture } as unknown as Testbed, () => undefined, options, []);
-    createContext([]).again();
+      new StepContext({ lab: { vrrp }, capture } as unknown as Testbed, () => undefined, options, []);
+    createContext([]).beginRepetition();
     const slowInstance = { version: 2, advert: 20_000, members: [{ node: 'lb1', priority: 256 }] };
     createContext([slowInstance]);
     expect(cutoffsSeconds).toEqual([90, 90, 39]);

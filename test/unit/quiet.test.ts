@@ -20,16 +20,16 @@ it.each([
   const traffic = () => Promise.resolve({ packets, requests: [] });
   const [icmpCheck] = buildNetworkErrorChecks(parsed.value, 'web', {
     traffic,
-    again: traffic,
-    ...(from === undefined ? {} : { from }),
+    sendAgain: traffic,
+    ...(from === undefined ? {} : { startUs: from }),
   });
   const testbed = {
     lab: parsed.value,
-    nameOfMac: (mac: string) => describeMacOwner(parsed.value, mac),
+    describeMac: (mac: string) => describeMacOwner(parsed.value, mac),
     packetsSince: async () => allPackets,
   } as unknown as Testbed;
-  expect(await icmpCheck?.look(testbed)).toMatchObject({
+  expect(await icmpCheck?.observe(testbed)).toMatchObject({
     ok,
-    ...(ok ? {} : { seen: expect.stringContaining('ICMP redirect from lb') }),
+    ...(ok ? {} : { actual: expect.stringContaining('ICMP redirect from lb') }),
   });
 });

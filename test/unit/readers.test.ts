@@ -88,14 +88,15 @@ function expectWellFormed(packet: Packet): void {
 describe('frame parser', () => {
   const frame = fc.oneof(arbitraryBytes(120), ...FRAMES.map(arbitraryMutation));
   it('returns a well-formed packet or "other" for any bytes', () => {
-    fc.assert(fc.property(frame, (b) => expectWellFormed(parsePacket({ at: 1, bytes: b }, 'lan'))));
+    fc.assert(fc.property(frame, (b) => expectWellFormed(parsePacket({ timeUs: 1, bytes: b }, 'lan'))));
   });
   it('recognizes every intact frame', () => {
-    for (const b of FRAMES) expect(parsePacket({ at: 1, bytes: b }, 'lan').kind, b.toString('hex')).not.toBe('other');
+    for (const b of FRAMES)
+      expect(parsePacket({ timeUs: 1, bytes: b }, 'lan').kind, b.toString('hex')).not.toBe('other');
   });
   it('classifies excessively nested headers as "other"', () => {
     const nested = Buffer.concat([hex(ETH), ...Array<Buffer>(60_000).fill(hex('81000001'))]);
-    expect(parsePacket({ at: 1, bytes: nested }, 'lan').kind).toBe('other');
+    expect(parsePacket({ timeUs: 1, bytes: nested }, 'lan').kind).toBe('other');
   });
 });
 
@@ -264,7 +265,7 @@ describe('client output parser', () => {
   it('returns only valid request results', () => {
     const reported = { status: 200, port: 1, source: '10.0.0.1', ms: 1.5, bytes: 3, unsent: 0, lost: false };
     expect(parseRequests(JSON.stringify(request))).toEqual([
-      { ...reported, server: 'rs1', seenClient: '', asked: '', namedClient: '' },
+      { ...reported, server: 'rs1', peerEndpoint: '', serverEndpoint: '', optionClient: '' },
     ]);
     fc.assert(
       fc.property(fc.array(arbitraryLine(request), { maxLength: 4 }), (lines) => {
@@ -272,7 +273,13 @@ describe('client output parser', () => {
           expect([parsed.status, parsed.port, parsed.ms, parsed.bytes, parsed.unsent].every(Number.isFinite)).toBe(
             true,
           );
-          for (const text of [parsed.source, parsed.server, parsed.seenClient, parsed.asked, parsed.namedClient])
+          for (const text of [
+            parsed.source,
+            parsed.server,
+            parsed.peerEndpoint,
+            parsed.serverEndpoint,
+            parsed.optionClient,
+          ])
             expect(typeof text).toBe('string');
         }
       }),
@@ -344,12 +351,12 @@ it('the lab file parser returns a source, or diagnostics located within the file
     fc.property(file, (b) => {
       const source = parseLabSource('lab.yaml', b);
       if (source.ok) {
-        expect(source.value.at(['nodes', 'x'], 'm').message).toBe('m');
+        expect(source.value.createDiagnostic(['nodes', 'x'], 'm').message).toBe('m');
         return;
       }
       expect(source.error.length).toBeGreaterThan(0);
       const lines = b.toString().split('\n').length;
-      for (const { message, place: location } of source.error) {
+      for (const { message, location } of source.error) {
         expect(message).not.toBe('');
         if (location)
           expect(location.line >= 1 && location.line <= lines + 1 && location.column >= 1 && location.length >= 1).toBe(

@@ -16,30 +16,35 @@ function syslogPacket(timeMs: number, from: string, to: string, message: string)
   const endpoints = { src: '10.20.0.48', srcPort: 4000 + timeMs, dst: logs.vip, dstPort: logs.port };
   const payload = Buffer.from(`<134>1 - - lvslab 7 - - ${message}`);
   const frame = { segment: 'lan', srcMac: mac(from), dstMac: mac(to), payload, length: 60 };
-  return { kind: 'udp', at: timeMs * 1000, ...endpoints, ...frame } as unknown as Packet;
+  return { kind: 'udp', timeUs: timeMs * 1000, ...endpoints, ...frame } as unknown as Packet;
 }
 
 /** The frame with which a real server acknowledges a datagram. */
 function receipt(timeMs: number, from: string, message: string): Packet {
   const frame = { segment: 'lan', srcMac: mac(from), dstMac: '02:6c:76:73:6c:62' };
-  return { kind: 'receipt', at: timeMs * 1000, ...frame, payload: Buffer.from(`<134>1 - - lvslab 7 - - ${message}`) };
+  return {
+    kind: 'receipt',
+    timeUs: timeMs * 1000,
+    ...frame,
+    payload: Buffer.from(`<134>1 - - lvslab 7 - - ${message}`),
+  };
 }
 
 /** Polls the capture at `firstPollMs` and again at the end. */
 function pollTwice(packets: readonly Packet[], firstPollMs: number) {
   const capture = {
-    newest: 0,
-    since: (sinceUs: number) => packets.filter((p) => p.at >= sinceUs && p.at <= capture.newest),
+    latestTimeUs: 0,
+    packetsSince: (sinceUs: number) => packets.filter((p) => p.timeUs >= sinceUs && p.timeUs <= capture.latestTimeUs),
   };
   const receipts = new ReceiptTracker(
-    { lab, wire: capture } as unknown as Pick<Testbed, 'lab' | 'wire'>,
+    { lab, capture } as unknown as Pick<Testbed, 'lab' | 'capture'>,
     logs,
     'client',
     800,
   );
   return [firstPollMs, 10_000].map((untilMs) => {
-    capture.newest = untilMs * 1000;
-    return receipts.next().map((s) => [s.kind, s.n, s.ok ? (s.end - s.at) / 1000 : s.why]);
+    capture.latestTimeUs = untilMs * 1000;
+    return receipts.poll().map((s) => [s.kind, s.n, s.ok ? (s.end - s.at) / 1000 : s.why]);
   });
 }
 
@@ -83,15 +88,15 @@ describe('receipts for one-way datagrams', () => {
       receipt(1300, 'rs1', 'new 3'),
     ];
     const capture = {
-      newest: 0,
-      since: (sinceUs: number) => packets.filter((p) => p.at >= sinceUs && p.at <= capture.newest),
+      latestTimeUs: 0,
+      packetsSince: (sinceUs: number) => packets.filter((p) => p.timeUs >= sinceUs && p.timeUs <= capture.latestTimeUs),
     };
-    const receipts = new ReceiptTracker({ lab, wire: capture } as never, logs, 'client', 800);
-    capture.newest = 410_000;
-    expect(receipts.next().map((s) => [s.n, s.ok])).toEqual([[2, true]]);
+    const receipts = new ReceiptTracker({ lab, capture } as never, logs, 'client', 800);
+    capture.latestTimeUs = 410_000;
+    expect(receipts.poll().map((s) => [s.n, s.ok])).toEqual([[2, true]]);
     packets.push(capturedLate, receipt(101, 'rs2', 'new 1'), syslogPacket(450, 'client', 'lb', 'new 3'));
-    capture.newest = 1_400_000;
-    expect(receipts.next().map((s) => [s.n, s.ok])).toEqual([
+    capture.latestTimeUs = 1_400_000;
+    expect(receipts.poll().map((s) => [s.n, s.ok])).toEqual([
       [1, true],
       [3, false],
     ]);

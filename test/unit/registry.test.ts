@@ -36,7 +36,7 @@ const recordDigest = (digest: string) =>
  */
 function createFakeEngine(remoteImage: { held?: string; label?: string; arch?: string } = {}): {
   engine: Engine;
-  done: string[];
+  calls: string[];
 } {
   const localTags = new Set([BASE_TAG]);
   const calls: string[] = [];
@@ -44,13 +44,13 @@ function createFakeEngine(remoteImage: { held?: string; label?: string; arch?: s
   const engine = {
     info: async () => ({ arch: 'amd64' }),
     hasImage: async (tag: string) => localTags.has(tag),
-    image: async () => ({
+    inspectImage: async () => ({
       arch: remoteImage.arch ?? 'amd64',
       labels: remoteImage.label ? { [LABEL.digest]: remoteImage.label } : {},
     }),
     runOnce: async () => ({ code: 0, stdout: '7.2um1 (proven)\n', stderr: '' }),
     store: {
-      held: async () => remoteImage.held,
+      getRemoteDigest: async () => remoteImage.held,
       pull: async (reference: string) => void calls.push(`pull ${reference}`),
       tag: async (_: string, tag: string) => {
         calls.push(`tag ${tag}`);
@@ -65,7 +65,7 @@ function createFakeEngine(remoteImage: { held?: string; label?: string; arch?: s
       },
     },
   };
-  return { engine: engine as unknown as Engine, done: calls };
+  return { engine: engine as unknown as Engine, calls };
 }
 
 async function runEnsureImages(
@@ -73,10 +73,10 @@ async function runEnsureImages(
   registry?: string,
   images: readonly Image[] = [NODE_IMAGE],
 ) {
-  const { engine, done: calls } = createFakeEngine(remoteImage);
+  const { engine, calls } = createFakeEngine(remoteImage);
   const output: string[] = [];
   await ensureImages(engine, images, (line) => output.push(line), { registry });
-  return { done: calls, said: output.join('\n') };
+  return { calls, output: output.join('\n') };
 }
 
 const BUILD_CALLS = [`build ${TAG}`, `build ${TAG} 7.2um1 (proven)`];
@@ -85,11 +85,11 @@ const PULL_CALLS = [`pull ${BY_DIGEST}`, `tag ${TAG}`, `remove ${BY_DIGEST}`];
 describe('a missing image', () => {
   it('is built when there is no registry, and labeled with its User-Mode Linux version', async () => {
     recordDigest(DIGEST);
-    expect((await runEnsureImages({ held: DIGEST, label: TAG })).done).toEqual(BUILD_CALLS);
+    expect((await runEnsureImages({ held: DIGEST, label: TAG })).calls).toEqual(BUILD_CALLS);
   });
 
   it('is built once for labs that need it concurrently', async () => {
-    const { engine, done: calls } = createFakeEngine();
+    const { engine, calls } = createFakeEngine();
     const ensure = () => ensureImages(engine, [NODE_IMAGE], () => undefined);
     await Promise.all([ensure(), ensure(), ensure()]);
     expect(calls).toEqual(BUILD_CALLS);
@@ -97,25 +97,25 @@ describe('a missing image', () => {
 
   it('is pulled by its recorded digest', async () => {
     recordDigest(DIGEST);
-    expect((await runEnsureImages({ held: DIGEST, label: TAG }, REGISTRY)).done).toEqual(PULL_CALLS);
+    expect((await runEnsureImages({ held: DIGEST, label: TAG }, REGISTRY)).calls).toEqual(PULL_CALLS);
     process.env['LAB_REGISTRY'] = REGISTRY;
-    expect((await runEnsureImages({ held: DIGEST, label: TAG })).done).toEqual(PULL_CALLS);
+    expect((await runEnsureImages({ held: DIGEST, label: TAG })).calls).toEqual(PULL_CALLS);
   });
 
   it('is not pulled without a recorded digest', async () => {
-    const { done: calls, said: output } = await runEnsureImages({ held: DIGEST, label: TAG }, REGISTRY);
+    const { calls, output } = await runEnsureImages({ held: DIGEST, label: TAG }, REGISTRY);
     expect([calls, output]).toEqual([BUILD_CALLS, expect.stringContaining(`has no digest of ${TAG}-amd64`)]);
   });
 
   it('is built if the registry does not have it', async () => {
     recordDigest(DIGEST);
-    const { done: calls, said: output } = await runEnsureImages({}, REGISTRY);
+    const { calls, output } = await runEnsureImages({}, REGISTRY);
     expect([calls, output]).toEqual([BUILD_CALLS, expect.stringContaining('the registry does not have it')]);
   });
 
   it('is built if its tag in the registry points to a different digest', async () => {
     recordDigest(DIGEST);
-    const { done: calls, said: output } = await runEnsureImages({ held: OTHER_DIGEST, label: TAG }, REGISTRY);
+    const { calls, output } = await runEnsureImages({ held: OTHER_DIGEST, label: TAG }, REGISTRY);
     expect([calls, output]).toEqual([
       BUILD_CALLS,
       expect.stringContaining(`is refused: its digest is ${OTHER_DIGEST}`),
@@ -128,15 +128,15 @@ describe('a missing image', () => {
     ['the wrong architecture', { label: TAG, arch: 'arm64' }, 'it is for arm64'],
   ])('is built if the pulled image has %s', async (_, remoteImage, expectedMessage) => {
     recordDigest(DIGEST);
-    const { done: calls, said: output } = await runEnsureImages({ held: DIGEST, ...remoteImage }, REGISTRY);
+    const { calls, output } = await runEnsureImages({ held: DIGEST, ...remoteImage }, REGISTRY);
     expect(calls).toEqual([`pull ${BY_DIGEST}`, `remove ${BY_DIGEST}`, ...BUILD_CALLS]);
     expect(output).toContain(expectedMessage);
   });
 
   it('is never pulled if it contains custom binaries', async () => {
-    const customImage: Image = { name: 'keepalived', on: NODE_IMAGE, brings: join(folder, 'pushed.json') };
+    const customImage: Image = { name: 'keepalived', parent: NODE_IMAGE, customFiles: join(folder, 'pushed.json') };
     recordDigest(DIGEST);
-    const { done: calls } = await runEnsureImages({ held: DIGEST, label: TAG }, REGISTRY, [customImage]);
+    const { calls } = await runEnsureImages({ held: DIGEST, label: TAG }, REGISTRY, [customImage]);
     expect(calls).toEqual([...PULL_CALLS, `build ${getImageTag(customImage)}`]);
   });
 });
@@ -174,25 +174,25 @@ it('reads registry credentials saved by `docker login`', () => {
 
 describe('detecting outdated images', () => {
   const image = (tag: string, labels: Record<string, string> = {}) =>
-    ({ id: tag, tags: [tag], bytes: 0, created: 0, labels }) as const;
-  const all = [image('dpvs:1', { [LABEL.own]: 'yes', [LABEL.on]: 'runtime:1' }), image('runtime:1')];
+    ({ id: tag, tags: [tag], bytes: 0, createdAtSeconds: 0, labels }) as const;
+  const all = [image('dpvs:1', { [LABEL.custom]: 'yes', [LABEL.parent]: 'runtime:1' }), image('runtime:1')];
   it.each([
     ['an image with a current tag is current', image('runtime:1'), true],
     ['an image with any other tag is outdated', image('runtime:2'), false],
-    ['a current base does not make a project image current', image('qemu:2', { [LABEL.on]: 'runtime:1' }), false],
+    ['a current base does not make a project image current', image('qemu:2', { [LABEL.parent]: 'runtime:1' }), false],
     [
       'a custom image on a current base is current',
-      image('dpvs:2', { [LABEL.own]: 'yes', [LABEL.on]: 'runtime:1' }),
+      image('dpvs:2', { [LABEL.custom]: 'yes', [LABEL.parent]: 'runtime:1' }),
       true,
     ],
     [
       'a custom image on an outdated base is outdated',
-      image('dpvs:3', { [LABEL.own]: 'yes', [LABEL.on]: 'runtime:0' }),
+      image('dpvs:3', { [LABEL.custom]: 'yes', [LABEL.parent]: 'runtime:0' }),
       false,
     ],
     [
       'a custom image on a current custom image is current',
-      image('qemu:3', { [LABEL.own]: 'yes', [LABEL.on]: 'dpvs:1' }),
+      image('qemu:3', { [LABEL.custom]: 'yes', [LABEL.parent]: 'dpvs:1' }),
       true,
     ],
   ] as const)('%s', (_, candidate, current) =>

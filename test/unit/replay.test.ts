@@ -7,7 +7,7 @@ const names = readdirSync(RECORDINGS_FOLDER).sort();
 
 describe('recorded contracts', () => {
   it.each(names)('%s yields the same verdicts when replayed from its packets', async (name) => {
-    const { verdicts, judge: replay } = loadRecording(name);
+    const { verdicts, replay } = loadRecording(name);
     expect(await replay()).toEqual(verdicts);
   });
 

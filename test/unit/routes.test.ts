@@ -34,8 +34,8 @@ it.each([
   ['both over IPv6', [linkLocal('lb1', 'link1'), linkLocal('lb2', 'link2')], true],
   ['one over IPv4 only', ['172.20.0.2', '172.20.0.6', linkLocal('lb2', 'link2')], false],
 ])('an IPv6 routing domain requires IPv6 BFD sessions: %s', async (_, upPeers, ok) => {
-  const check = buildNextHopsCheck('ospf.nexthops', lab, domain, domain.members, { ms: 0, words: '' });
-  expect((await check.look(fakeRouterTestbed(upPeers))).ok).toBe(ok);
+  const check = buildNextHopsCheck('ospf.nexthops', lab, domain, domain.members, { ms: 0, description: '' });
+  expect((await check.observe(fakeRouterTestbed(upPeers))).ok).toBe(ok);
 });
 
 it('announcing one service also announces the other services on its VIP', () => {

@@ -26,13 +26,21 @@ const frameDefaults = { segment: vrrp.segment, dstMac: '01:00:5e:00:00:12' };
 /** Builds an advert with the virtual source MAC. `from` is a director name or a source IP address. */
 function advert(from: 'lb1' | 'lb2' | string, timeMs: number, mac = vmac4): VrrpPacket {
   const src = lab.nodes.find((n) => n.name === from)?.interfaces[0]?.addresses[0]?.address ?? from;
-  return { kind: 'vrrp', at: timeMs * 1000, ...frameDefaults, srcMac: mac, src, id: vrrp.id, priority: 100 } as never;
+  return {
+    kind: 'vrrp',
+    timeUs: timeMs * 1000,
+    ...frameDefaults,
+    srcMac: mac,
+    src,
+    id: vrrp.id,
+    priority: 100,
+  } as never;
 }
 
 function garp(timeMs: number): Packet {
   const address = vrrp.addresses[0]?.address ?? '';
   const arpFields = { srcMac: vmac4, senderMac: vmac4, sender: address, target: address };
-  return { kind: 'arp', op: 'request', at: timeMs * 1000, ...frameDefaults, ...arpFields } as never;
+  return { kind: 'arp', op: 'request', timeUs: timeMs * 1000, ...frameDefaults, ...arpFields } as never;
 }
 
 describe('an advert from a virtual MAC address', () => {
@@ -53,7 +61,7 @@ describe('an advert from a virtual MAC address', () => {
   });
   it('is foreign if it has the same VRID but does not come from a member', () => {
     const packets = [advert('lb1', 0), advert('10.9.9.9', 10), advert('10.9.9.9', 1010), advert('lb2', 1020)];
-    expect(findForeignAdverts(lab, vrrp, packets).map((p) => [p.src, p.at])).toEqual([['10.9.9.9', 1_010_000]]);
+    expect(findForeignAdverts(lab, vrrp, packets).map((p) => [p.src, p.timeUs])).toEqual([['10.9.9.9', 1_010_000]]);
   });
   it('is ignored if the MAC address belongs to another instance', () => {
     const [other = ''] = getVirtualMacs({ id: vrrp.id + 1 });
@@ -62,20 +70,20 @@ describe('an advert from a virtual MAC address', () => {
 });
 
 describe('advert check', () => {
-  const group = { dst: '224.0.0.18', version: vrrp.version, interval: vrrp.advert };
+  const group = { dst: '224.0.0.18', version: vrrp.version, intervalMs: vrrp.advertIntervalMs };
   const evaluate = (overrides: Partial<VrrpPacket>, instance = vrrp) =>
-    buildVrrpAdvertsCheck(instance).look({
+    buildVrrpAdvertsCheck(instance).observe({
       lab,
-      wire: { newest: 0, since: () => [{ ...advert('lb1', 0), ...group, ...overrides }] },
+      capture: { latestTimeUs: 0, packetsSince: () => [{ ...advert('lb1', 0), ...group, ...overrides }] },
     } as unknown as Testbed);
   const address = requireDefined(lb2.interfaces[0]?.addresses[0], 'address').address;
 
   it('passes when adverts match the lab file', async () => expect(await evaluate({})).toMatchObject({ ok: true }));
   it('fails on the wrong version or interval', async () => {
     expect(await evaluate({ version: 5 - vrrp.version })).toMatchObject({ ok: false });
-    expect(await evaluate({ interval: 7000 })).toMatchObject({
+    expect(await evaluate({ intervalMs: 7000 })).toMatchObject({
       ok: false,
-      seen: expect.stringContaining('every 7.00 s'),
+      actual: expect.stringContaining('every 7.00 s'),
     });
   });
   it('requires the multicast group as destination, or a peer in unicast mode', async () => {
@@ -90,7 +98,7 @@ describe('a client that missed the gratuitous ARP', () => {
   const packetTo = (node: typeof lb1) =>
     ({
       kind: 'tcp',
-      at: 2_000_000,
+      timeUs: 2_000_000,
       segment: vrrp.segment,
       srcMac: getNodeMacs(getNode(lab, 'client'))[0],
       dstMac: getNodeMacs(node)[0],
@@ -119,8 +127,8 @@ it("counts link-local announcements only on the instance's segment, since others
 describe('a frame from a virtual MAC address', () => {
   const packets = [advert('lb1', 0), garp(1), advert('lb2', 5000), garp(5001), garp(5002)];
   it('is attributed to the master at that time', () => {
-    expect(findAddressAnnouncements(vrrp, lb1, packets).map((a) => a.at)).toEqual([1000]);
-    expect(findAddressAnnouncements(vrrp, lb2, packets).map((a) => a.at)).toEqual([5_001_000, 5_002_000]);
+    expect(findAddressAnnouncements(vrrp, lb1, packets).map((a) => a.timeUs)).toEqual([1000]);
+    expect(findAddressAnnouncements(vrrp, lb2, packets).map((a) => a.timeUs)).toEqual([5_001_000, 5_002_000]);
   });
   it('is attributed to the first master if it precedes all adverts', () => {
     expect(isFrameFromMember(vrrp, lb2, garp(0), [garp(0), advert('lb2', 1)])).toBe(true);
@@ -151,7 +159,7 @@ vrrp: { V: { on: lan, id: 1, priorities: { lb1: 9, lb2: 8 }, addresses: [web], $
     const conf = renderKeepalivedConf(lab, getNode(lab, 'lb2'), IPVS_DIALECT);
     expect(conf).toContain('use_ipvlan 10.20.0.22');
     expect(conf).not.toMatch(/10\.20\.0\.100 dev/);
-    const { modules, sysctls } = ipvs.director(lab, getNode(lab, 'lb2'));
+    const { modules, sysctls } = ipvs.configureDirector(lab, getNode(lab, 'lb2'));
     expect(modules.map((m) => m.name)).toContain('ipvlan');
     expect(sysctls['net/ipv4/conf/eth0/arp_ignore']).toBe('1');
   });
@@ -183,7 +191,7 @@ describe('a lab with virtual MAC addresses', () => {
     expect(conf).not.toMatch(/10\.20\.0\.10[12] dev/);
   });
   it('sets the required sysctls, even if only a custom configuration has use_vmac', () => {
-    const sysctls = (lab: typeof vmacLab) => ipvs.director(lab, getNode(lab, 'lb1')).sysctls;
+    const sysctls = (lab: typeof vmacLab) => ipvs.configureDirector(lab, getNode(lab, 'lb1')).sysctls;
     expect(sysctls(vmacLab)['net/ipv4/conf/eth0/arp_filter']).toBe('1');
     const plain = { ...vmacLab, vrrp: vmacLab.vrrp.map(({ vmac: _, ...v }) => v) };
     expect(sysctls(plain)['net/ipv4/conf/eth0/arp_filter']).toBeUndefined();

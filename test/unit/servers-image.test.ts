@@ -25,7 +25,7 @@ function loadBundledLab(name: string): Lab {
 }
 
 /** Returns the name of an image followed by the names of its base images. */
-const imageChain = ({ name, on: parent }: Image): readonly string[] => [name, ...(parent ? imageChain(parent) : [])];
+const imageChain = ({ name, parent }: Image): readonly string[] => [name, ...(parent ? imageChain(parent) : [])];
 const tags = (images: readonly Image[]) => images.map(getImageTag);
 
 describe('an optional application server image', () => {
@@ -61,7 +61,7 @@ describe('an optional application server image', () => {
       const local = lab.services.map((s) => ({
         ...s,
         app: 'mysql' as const,
-        reals: s.reals.map((r) => ({ ...r, node: 'lb1' })),
+        realServers: s.realServers.map((r) => ({ ...r, node: 'lb1' })),
       }));
       return { ...lab, services: local };
     };

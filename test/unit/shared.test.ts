@@ -14,56 +14,61 @@ beforeEach(() => {
 function createFakeTestbed() {
   let readCount = 0;
   const evidence = { write: () => undefined };
-  const testbed = new Testbed({} as never, {} as never, { wire: {}, evidence } as never, new AbortController().signal);
+  const testbed = new Testbed(
+    {} as never,
+    {} as never,
+    { capture: {}, evidence } as never,
+    new AbortController().signal,
+  );
   const table = async (): Promise<ServiceTable> => {
     nowMs += 100;
     readCount += 1;
     return { services: [], director: `reading ${readCount}` };
   };
-  vi.spyOn(testbed, 'control').mockReturnValue({ table } as unknown as BalancerAdmin);
+  vi.spyOn(testbed, 'control').mockReturnValue({ readTable: table } as unknown as BalancerAdmin);
   const observe = (ok: boolean) => async () => {
     nowMs += 100;
-    return { ok, seen: `at ${nowMs}` };
+    return { ok, actual: `at ${nowMs}` };
   };
-  return { bed: testbed, look: observe };
+  return { bed: testbed, observe };
 }
 
 describe('consecutive contracts', () => {
   it('reuse a passing observation for ten times as long as it took', async () => {
-    const { bed: testbed, look: observe } = createFakeTestbed();
-    testbed.begins(true);
-    const first = await testbed.shared('nodes', observe(true));
-    testbed.begins(true);
+    const { bed: testbed, observe } = createFakeTestbed();
+    testbed.beginStep(true);
+    const first = await testbed.observeCached('nodes', observe(true));
+    testbed.beginStep(true);
     nowMs += 999;
-    expect(await testbed.shared('nodes', observe(true))).toBe(first);
+    expect(await testbed.observeCached('nodes', observe(true))).toBe(first);
     nowMs += 1;
-    expect(await testbed.shared('nodes', observe(true))).not.toBe(first);
+    expect(await testbed.observeCached('nodes', observe(true))).not.toBe(first);
   });
   it('repeat a failed observation', async () => {
-    const { bed: testbed, look: observe } = createFakeTestbed();
-    testbed.begins(true);
-    await testbed.shared('nodes', observe(false));
-    expect((await testbed.shared('nodes', observe(true))).ok).toBe(true);
+    const { bed: testbed, observe } = createFakeTestbed();
+    testbed.beginStep(true);
+    await testbed.observeCached('nodes', observe(false));
+    expect((await testbed.observeCached('nodes', observe(true))).ok).toBe(true);
   });
   it('do not reuse observations during or across other steps', async () => {
-    const { bed: testbed, look: observe } = createFakeTestbed();
-    testbed.begins(true);
-    const first = await testbed.shared('nodes', observe(true));
-    const table = await testbed.table('lb1', { shared: true });
-    testbed.begins(false);
+    const { bed: testbed, observe } = createFakeTestbed();
+    testbed.beginStep(true);
+    const first = await testbed.observeCached('nodes', observe(true));
+    const table = await testbed.readTable('lb1', { shared: true });
+    testbed.beginStep(false);
     nowMs += 300;
-    const during = await testbed.shared('nodes', observe(true));
+    const during = await testbed.observeCached('nodes', observe(true));
     expect(during).not.toBe(first);
-    expect(await testbed.table('lb1', { shared: true })).not.toBe(table);
-    testbed.begins(true);
-    expect(await testbed.shared('nodes', observe(true))).not.toBe(during);
+    expect(await testbed.readTable('lb1', { shared: true })).not.toBe(table);
+    testbed.beginStep(true);
+    expect(await testbed.observeCached('nodes', observe(true))).not.toBe(during);
   });
   it('reuse service tables only on request', async () => {
     const { bed: testbed } = createFakeTestbed();
-    testbed.begins(true);
-    const first = await testbed.table('lb1');
+    testbed.beginStep(true);
+    const first = await testbed.readTable('lb1');
     nowMs += 300;
-    expect(await testbed.table('lb1', { shared: true })).toBe(first);
-    expect(await testbed.table('lb1')).not.toBe(first);
+    expect(await testbed.readTable('lb1', { shared: true })).toBe(first);
+    expect(await testbed.readTable('lb1')).not.toBe(first);
   });
 });

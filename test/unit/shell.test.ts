@@ -106,7 +106,7 @@ describe('shell scripts', () => {
     );
     // boot.sh executes the script for the kernel named in /lab/kernel.
     const booted = Object.values(kernels)
-      .filter((k) => k.own)
+      .filter((k) => k.isGuest)
       .map((k) => k.name);
     // The node's init process runs two scripts, and scripts call other scripts.
     const scripts = ['images/node/lib', 'images/dpvs-runtime/lib', 'images/qemu/lib', 'images/frr/lib'].flatMap(

@@ -32,7 +32,7 @@ function parseScenario(shows: string, driver?: DriverName) {
 }
 const expectedLines = (shows: string) =>
   parseScenario(shows, 'dpvs').steps?.map(
-    (s) => s.kind === 'check' && s.expect.kind === 'output' && s.expect.shown.lines,
+    (s) => s.kind === 'check' && s.expect.kind === 'output' && s.expect.documentedOutput.lines,
   );
 
 describe('documented output check', () => {
@@ -93,7 +93,9 @@ describe('labs with documented output', () => {
   const documentedFiles = readdirSync('labs').flatMap((name) => {
     const labs = DRIVERS.map((driver) => readLab(`labs/${name}/lab.yaml`, { driver }));
     const steps = labs.flatMap((lab) => (lab.ok ? lab.value.scenario : []));
-    const files = steps.flatMap((s) => (s.kind === 'check' && s.expect.kind === 'output' ? s.expect.shown.file : []));
+    const files = steps.flatMap((s) =>
+      s.kind === 'check' && s.expect.kind === 'output' ? s.expect.documentedOutput.file : [],
+    );
     return [...new Set(files)].map((file) => [name, file]);
   });
 

@@ -32,7 +32,15 @@ describe('a lab whose directors cannot run on this engine', () => {
   it('skips every check and gives the reason', async () => {
     const lab = fnatLab();
     const events: Event[] = [];
-    const run = { lab, argument: lab.lab, runs: false, report: folder, keep: false, bail: false, bootDeadline: 1000 };
+    const run = {
+      lab,
+      argument: lab.lab,
+      alreadyRunning: false,
+      report: folder,
+      keep: false,
+      bail: false,
+      bootTimeoutMs: 1000,
+    };
     const outcome = await testLab(engine, run, (event) => events.push(event), new AbortController().signal);
     const expectations = lab.scenario.flatMap((step) => declareStepChecks(lab, step));
     const { results, counts } = outcome.report;
@@ -51,11 +59,19 @@ describe('a lab whose directors cannot run on this engine', () => {
 
   it('is also skipped if its matrix combination is unavailable', async () => {
     const lab = fnatLab();
-    const buildFailure = new Failure('image-not-built', { image: 'x', said: 'no Debian release carries it' });
-    const run = { lab, argument: lab.lab, runs: false, report: folder, keep: false, bail: false, bootDeadline: 1000 };
+    const buildFailure = new Failure('image-not-built', { image: 'x', output: 'no Debian release carries it' });
+    const run = {
+      lab,
+      argument: lab.lab,
+      alreadyRunning: false,
+      report: folder,
+      keep: false,
+      bail: false,
+      bootTimeoutMs: 1000,
+    };
     const { report } = await testLab(
       engine,
-      { ...run, cell: 'keepalived=9.9.9', cannot: buildFailure },
+      { ...run, cell: 'keepalived=9.9.9', skipReason: buildFailure },
       () => undefined,
       new AbortController().signal,
     );

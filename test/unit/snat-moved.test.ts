@@ -22,13 +22,13 @@ const VRRP = `vrrp:
 
 it('applies SNAT to a VRRP address on whichever director is master', () => {
   const lab = labFromYaml(labYaml(VRRP));
-  expect(lab.snat).toMatchObject([{ director: 'fw2', out: 'eth0', successors: [{ director: 'fw1', out: 'wan0' }] }]);
+  expect(lab.snat).toMatchObject([{ director: 'fw2', out: 'eth0', backups: [{ director: 'fw1', out: 'wan0' }] }]);
   for (const [name, device] of [
     ['fw1', 'wan0'],
     ['fw2', 'eth0'],
   ] as const) {
     expect(getDirectorSnatRules(lab.snat, name)).toMatchObject([{ director: name, out: device }]);
-    expect(ipvs.director(lab, getNode(lab, name)).tc.join()).toContain(`dev ${device} egress`);
+    expect(ipvs.configureDirector(lab, getNode(lab, name)).tc.join()).toContain(`dev ${device} egress`);
   }
   expect(getDirectorSnatRules(lab.snat, 'isp')).toEqual([]);
 });

@@ -42,7 +42,7 @@ async function saveWithEnv(
 
 describe('store URL', () => {
   const captureUrl = (location: string, env: Readonly<Record<string, string>> = {}) =>
-    S3Store.named(location, { ...CREDENTIALS, ...env })?.urlOf('lan.pcap');
+    S3Store.fromUri(location, { ...CREDENTIALS, ...env })?.getHttpUrl('lan.pcap');
 
   it('uses virtual-hosted style for AWS and path style for other stores', () => {
     expect(captureUrl('s3://captures/a/b/')).toBe('https://captures.s3.us-east-1.amazonaws.com/a/b/lan.pcap');
@@ -120,14 +120,14 @@ describe('failed uploads', () => {
       });
     });
     expect(result).toEqual({
-      refused: true,
+      failed: true,
       text: 'whole captures of mine are not kept: the store refuses s3://captures/mine/lan.pcap: AccessDenied; allow the owner of AWS_ACCESS_KEY_ID to write there',
     });
   });
 
   it('time out', async () => {
     expect(await saveToFakeStore((request) => request.resume(), 100)).toMatchObject({
-      refused: true,
+      failed: true,
       text: expect.stringMatching(/the store at http:\S+ does not answer: .*timeout; AWS_ENDPOINT_URL names it/),
     });
   });
@@ -149,7 +149,7 @@ describe('failed uploads', () => {
       request.on('data', (chunk: Buffer) => (size += chunk.length));
       request.on('end', () => response.writeHead(sizes.push(size) === 1 ? 503 : 200).end());
     });
-    expect([result?.refused, sizes]).toEqual([false, [capture.length, capture.length, 0]]);
+    expect([result?.failed, sizes]).toEqual([false, [capture.length, capture.length, 0]]);
   });
 });
 
@@ -157,14 +157,14 @@ it('copies captures intact to a folder, or reports why it could not', async () =
   const LAB_CAPTURES = join(folder, 'kept');
   expect(await saveWithEnv({ LAB_CAPTURES })).toEqual({
     text: `whole captures of mine: ${LAB_CAPTURES}/mine on node7`,
-    refused: false,
+    failed: false,
   });
   expect(readFileSync(join(LAB_CAPTURES, 'mine', 'lan.pcap')).equals(capture)).toBe(true);
   const volume = getCaptureDestination({ LAB_CAPTURES: '/captures/abc23', LAB_VOLUME: 'kept' }, 'node7');
-  expect(volume?.of('mine')).toBe('abc23/mine in volume kept of node7');
+  expect(volume?.describe('mine')).toBe('abc23/mine in volume kept of node7');
   expect(await saveWithEnv({ LAB_CAPTURES: join(report, 'lan.pcap') })).toEqual({
     text: expect.stringMatching(/are not kept: the folder for captures cannot be used: .*; LAB_CAPTURES names it/),
-    refused: true,
+    failed: true,
   });
 });
 
@@ -190,7 +190,7 @@ it('uploads captures intact to MinIO and gives a hint for each error', async ({ 
         (r) => r.ok || undefined,
         () => undefined,
       );
-    expect(await pollUntil(ready, { within: 30_000, every: 50 })).toBe(true);
+    expect(await pollUntil(ready, { timeoutMs: 30_000, intervalMs: 50 })).toBe(true);
     const client = new AwsClient({
       ...{
         accessKeyId: CREDENTIALS.AWS_ACCESS_KEY_ID,
@@ -201,10 +201,7 @@ it('uploads captures intact to MinIO and gives a hint for each error', async ({ 
     expect((await client.fetch(`${AWS_ENDPOINT_URL}/captures`, { method: 'PUT' })).status).toBe(200);
 
     const env = { ...CREDENTIALS, AWS_ENDPOINT_URL, LAB_CAPTURES: 's3://captures/a b/c+d=100%(é)' };
-    expect(await saveWithEnv(env)).toEqual({
-      text: `whole captures of mine: ${env.LAB_CAPTURES}/mine`,
-      refused: false,
-    });
+    expect(await saveWithEnv(env)).toEqual({ text: `whole captures of mine: ${env.LAB_CAPTURES}/mine`, failed: false });
     const isUploaded = async (name: string) => {
       const path = ['a b', 'c+d=100%(é)', 'mine', name].map(encodeURIComponent).join('/');
       const response = await client.fetch(`${AWS_ENDPOINT_URL}/captures/${path}`);

@@ -59,17 +59,17 @@ function fakeTestbed(...extraPackets: readonly object[]): Testbed {
   const packets = [...adverts, ...extraPackets];
   return {
     lab,
-    wire: { newest: 5e6, since: () => packets },
-    nameOfMac: (mac: string) => describeMacOwner(lab, mac),
+    capture: { latestTimeUs: 5e6, packetsSince: () => packets },
+    describeMac: (mac: string) => describeMacOwner(lab, mac),
     // lb2 has not checked anything yet.
-    table: async (name: string) => ({ services: [{ ...entry, reals: name === 'lb1' ? realServers : [] }] }),
-    shared: (_key: string, observe: () => unknown) => observe(),
+    readTable: async (name: string) => ({ services: [{ ...entry, realServers: name === 'lb1' ? realServers : [] }] }),
+    observeCached: (_key: string, observe: () => unknown) => observe(),
   } as unknown as Testbed;
 }
 
 /** Evaluates the health check traffic in those five seconds. */
 async function evaluateHealthTraffic(...checks: ReturnType<typeof healthCheckPackets>[]) {
-  return buildHealthTrafficChecks(lab, web)[0]?.look(fakeTestbed(...checks.flat()));
+  return buildHealthTrafficChecks(lab, web)[0]?.observe(fakeTestbed(...checks.flat()));
 }
 
 describe('a service that notify scripts load only on the master', () => {
@@ -88,13 +88,13 @@ describe('a service that notify scripts load only on the master', () => {
     const testbed = {
       ...fakeTestbed(),
       lab: parsed.value,
-      table: async (name: string) => ({ services: tables[name] }),
+      readTable: async (name: string) => ({ services: tables[name] }),
     };
     const checks = buildTableChecks(parsed.value, getService(parsed.value, 'web'), 0).filter(
       (c) => c.id !== 'table.timeouts',
     );
     const observations = await Promise.all(
-      checks.map(async (c) => ({ id: c.id, ...(await c.look(testbed as unknown as Testbed)) })),
+      checks.map(async (c) => ({ id: c.id, ...(await c.observe(testbed as unknown as Testbed)) })),
     );
     return observations.filter((l) => !l.ok).map((l) => l.id);
   };
@@ -109,7 +109,8 @@ describe('a service that notify scripts load only on the master', () => {
   });
   it('is listed separately from the services on all directors', () => {
     const parsed = parseVariant();
-    const expectation = parsed.ok && buildTableChecks(parsed.value, getService(parsed.value, 'web'), 0).at(-1)?.promise;
+    const expectation =
+      parsed.ok && buildTableChecks(parsed.value, getService(parsed.value, 'web'), 0).at(-1)?.expected;
     expect(expectation).toBe('services (beside web, which only a master has) on lb1 and lb2: none');
   });
   it('does not mask an unexpected service', async () =>
@@ -137,7 +138,7 @@ describe('ha_suspend', () => {
     expect(await evaluateHealthTraffic(healthCheckPackets('lb1', 4500), healthCheckPackets('lb2', 4600))).toMatchObject(
       {
         ok: false,
-        seen: expect.stringMatching(/lb2 checks rs without the VIP/),
+        actual: expect.stringMatching(/lb2 checks rs without the VIP/),
       },
     );
     expect(await evaluateHealthTraffic(healthCheckPackets('lb2', 100))).toMatchObject({ ok: false });
@@ -147,14 +148,14 @@ describe('ha_suspend', () => {
     const evaluate = (service: Service) =>
       buildTableChecks(lab, service, 0)
         .find((c) => c.id === 'table.servers')
-        ?.look(fakeTestbed());
+        ?.observe(fakeTestbed());
     expect(await evaluate(web)).toMatchObject({ ok: true });
     const { suspends: _, ...unsuspended } = web;
     expect(await evaluate(unsuspended)).toMatchObject({ ok: false });
     const kill = parseFault('kill:lb1', lab);
     if (!kill.ok) throw new Error('no fault');
     const budget = (service: Service) =>
-      getOutageBudget(lab, service, kill.value, predictFailovers(lab, kill.value))?.words;
+      getOutageBudget(lab, service, kill.value, predictFailovers(lab, kill.value))?.description;
     expect(budget(web)).not.toMatch(/alpha/);
     expect(budget({ ...unsuspended, alpha: true })).not.toMatch(/alpha/);
     expect(budget({ ...web, alpha: true })).toMatch(/ \+ first check, because of alpha, 1\.00 s$/);
@@ -162,21 +163,21 @@ describe('ha_suspend', () => {
 
   it('defers reading real server state until there is a master', async () => {
     const testbed = fakeTestbed();
-    const { newest: latestTimeUs } = testbed.wire;
-    const packets = testbed.wire.since(0);
+    const { latestTimeUs } = testbed.capture;
+    const packets = testbed.capture.packetsSince(0);
     const queriedNodes: string[] = [];
     let pollCount = 0;
-    const capture = { newest: latestTimeUs, since: () => (++pollCount > 2 ? packets : []) };
+    const capture = { latestTimeUs, packetsSince: () => (++pollCount > 2 ? packets : []) };
     const nodes = new Map(['lb1', 'lb2'].map((name) => [name, { running: true }]));
     const admin = (name: string) => ({
-      servers: async () => {
+      readServers: async () => {
         queriedNodes.push(name);
-        return testbed.table(name);
+        return testbed.readTable(name);
       },
     });
     const { signal } = new AbortController();
     await waitForServerInTable(
-      { ...testbed, wire: capture, control: admin, running: { nodes }, signal } as unknown as Testbed,
+      { ...testbed, capture, getAdmin: admin, running: { nodes }, signal } as unknown as Testbed,
       web,
       'rs',
     );
@@ -186,7 +187,7 @@ describe('ha_suspend', () => {
   it('defers the table check until the recovered director is master again', () => {
     const [step] = labFromYaml(`${labYaml()}scenario: [{ fault: kill:lb1 }]\n`).scenario;
     if (step?.kind !== 'fault') throw new Error('no fault');
-    const stages = buildRecoveryChecks(createFaultCase(lab, step), 'x', { at: 0, done: 0 });
+    const stages = buildRecoveryChecks(createFaultCase(lab, step), 'x', { startUs: 0, endUs: 0 });
     const stageIndex = (id: string) => stages.findIndex((list) => list.some((c) => c.id === id));
     expect(stageIndex('return.master')).toBe(0);
     expect(stageIndex('table.servers')).toBe(1);

@@ -17,7 +17,7 @@ function garpPackets(transmissions: readonly Transmission[]): readonly Packet[] 
   return transmissions.map(([name, timeMs]) => {
     const mac = getNodeMacs(getNode(lab, name))[0] ?? '';
     const frame = { segment: 'lan', srcMac: mac, dstMac: 'ff:ff:ff:ff:ff:ff' };
-    return { kind: 'arp', op: 'request', at: timeMs * 1000, ...frame, sender: vip, senderMac: mac, target: vip };
+    return { kind: 'arp', op: 'request', timeUs: timeMs * 1000, ...frame, sender: vip, senderMac: mac, target: vip };
   });
 }
 
@@ -55,10 +55,12 @@ describe('takeover check', () => {
       return { kind: 'vrrp', at: timeMs * 1000, ...from, id: vrrp?.id, priority };
     });
     const capture = { newest: untilMs * 1000, since: () => packets } as never;
-    const budget = { ms: 3000, words: 'three adverts' };
-    const span = { at: 0, done: faultDelayMs * 1000 };
-    const check = buildTakeoverCheck('it', { vrrp: vrrp as never, to: lb1, from: lb2 }, span, budget, { silences });
-    const { ok, final, stall, seen: description } = await check.look({ wire: capture } as Partial<Testbed> as Testbed);
+    const budget = { ms: 3000, description: 'three adverts' };
+    const span = { startUs: 0, endUs: faultDelayMs * 1000 };
+    const check = buildTakeoverCheck('it', { vrrp: vrrp as never, to: lb1, from: lb2 }, span, budget, {
+      silencesOldMaster: silences,
+    });
+    const { ok, final, stall, actual: description } = await check.observe({ capture } as Partial<Testbed> as Testbed);
     return `${ok ? 'holds' : stall ? `unknown (${stall})` : final ? 'never' : 'not yet'}: ${description}`;
   }
   const evaluate = (untilMs: number, ...adverts: readonly Transmission[]) =>
@@ -85,21 +87,21 @@ describe('takeover check', () => {
     const captureWithAdvert = (timeMs: number) => {
       const from = { segment: vrrp?.segment, srcMac: getNodeMacs(lb1)[0], src: '192.168.100.11' };
       return {
-        newest: 9_000_000,
-        since: () => [{ kind: 'vrrp', at: timeMs * 1000, ...from, id: vrrp?.id, priority: 100 }],
+        latestTimeUs: 9_000_000,
+        packetsSince: () => [{ kind: 'vrrp', timeUs: timeMs * 1000, ...from, id: vrrp?.id, priority: 100 }],
       };
     };
-    const budget = { ms: 6000, words: 'preempt_delay' };
+    const budget = { ms: 6000, description: 'preempt_delay' };
     const evaluateAdvertAt = (timeMs: number) =>
-      buildTakeoverCheck('it', { vrrp: vrrp as never, to: lb1, from: lb2 }, { at: 0, done: 0 }, budget, {
-        notBefore: 4000,
-      }).look({
-        wire: captureWithAdvert(timeMs),
+      buildTakeoverCheck('it', { vrrp: vrrp as never, to: lb1, from: lb2 }, { startUs: 0, endUs: 0 }, budget, {
+        minDelayMs: 4000,
+      }).observe({
+        capture: captureWithAdvert(timeMs),
       } as never);
     expect(await evaluateAdvertAt(1900)).toMatchObject({
       ok: false,
       final: true,
-      seen: 'first advert of lb1 after 1.90 s: it does not wait for 4.00 s',
+      actual: 'first advert of lb1 after 1.90 s: it does not wait for 4.00 s',
     });
     expect(await evaluateAdvertAt(4100)).toMatchObject({ ok: true });
   });

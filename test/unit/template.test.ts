@@ -98,7 +98,7 @@ describe('running labs in parallel', () => {
     const done = await runWithinCapacity(
       memoryNeedsMb,
       (n) => ({ labs: slotsPerLab, memoryMb: n }),
-      { labs, memoryMb, words: '' },
+      { labs, memoryMb, description: '' },
       async (n) => {
         active++;
         max = Math.max(max, active);
@@ -130,7 +130,13 @@ describe('running labs in parallel', () => {
       return n;
     };
     await expect(
-      runWithinCapacity([1, 2], () => ({ labs: 1, memoryMb: 1 }), { labs: 2, memoryMb: 9, words: '' }, work, signal),
+      runWithinCapacity(
+        [1, 2],
+        () => ({ labs: 1, memoryMb: 1 }),
+        { labs: 2, memoryMb: 9, description: '' },
+        work,
+        signal,
+      ),
     ).rejects.toThrow('one');
   });
   it('retries a lab alone after all others have finished', async () => {
@@ -151,7 +157,7 @@ describe('running labs in parallel', () => {
     const done = await runWithinCapacity(
       [1, 2, 3, 4],
       () => ({ labs: 1, memoryMb: 1 }),
-      { labs: 2, memoryMb: 9, words: '' },
+      { labs: 2, memoryMb: 9, description: '' },
       work,
       signal,
     );

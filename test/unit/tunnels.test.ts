@@ -37,15 +37,15 @@ describe('tunnel options', () => {
       const lab = labFromYaml(labYaml(serviceKeys));
       const [web, lb] = [getService(lab, 'web'), getNode(lab, 'lb')];
       expect(renderKeepalivedConf(lab, lb, IPVS_DIALECT)).toContain(`lb_kind ${kind}\n`);
-      const [rs] = web.reals;
+      const [rs] = web.realServers;
       const command =
         rs &&
         ipvs
-          .control(async () => '', lb)
+          .createAdmin(async () => '', lb)
           .setWeight(web, rs, 1)
           .join(' ');
       expect(command).toBe(`ipvsadm -e -t 10.0.0.100:80 -r 10.0.0.2:80 ${options} -w 1`);
-      expect(ipvs.shows(web).forward).toBe(column);
+      expect(ipvs.getExpectedEntry(web).forward).toBe(column);
       const { ip } = buildNodeConfig(lab, getNode(lab, 'rs'));
       for (const device of devices) expect(ip).toContain(`link set ${device} up`);
       expect(ip.filter((line) => line.startsWith('fou'))).toHaveLength(column.includes('gue') ? 2 : 0);
@@ -74,7 +74,7 @@ describe('parsing encapsulated packets', () => {
     const size = (20 + tunnelHeader.replaceAll(' ', '').length / 2 + 40).toString(16).padStart(4, '0');
     const outer = `4500 ${size} 0001000040 ${protocol} 0000 0a000001 0a000002`;
     const bytes = Buffer.from(`ffffffffffff0200c0a8640c0800${outer}${tunnelHeader}${inner}`.replaceAll(' ', ''), 'hex');
-    const packet = parsePacket({ at: 1, bytes }, 'lan');
+    const packet = parsePacket({ timeUs: 1, bytes }, 'lan');
     return 'outer' in packet ? [packet.kind, packet.dst, packet.outer] : [packet.kind];
   };
   const outer = { src: '10.0.0.1', dst: '10.0.0.2', ttl: 64 };

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { CliCommand } from '../../src/commands/verb.ts';
 import { cliCommands } from '../../src/commands/verbs.ts';
 
-const ALL_COMMANDS: readonly CliCommand[] = cliCommands.flatMap((entry) => ('run' in entry ? [entry] : entry.verbs));
+const ALL_COMMANDS: readonly CliCommand[] = cliCommands.flatMap((entry) => ('run' in entry ? [entry] : entry.commands));
 
 describe.each(ALL_COMMANDS)('command $name', (command) => {
   it('declares each flag under its parsed option name', () => {
@@ -11,7 +11,7 @@ describe.each(ALL_COMMANDS)('command $name', (command) => {
   });
 
   it('has well-formed arguments, with optional ones last', () => {
-    const forms = Object.values(command.arguments).map((a) => a.form);
+    const forms = Object.values(command.arguments).map((a) => a.syntax);
     for (const form of forms) expect(form).toMatch(/^(<[a-z]+(\.\.\.)?>|\[[a-z]+(\.\.\.)?\])$/);
     expect(forms.slice(0, -1).filter((form) => form.includes('...'))).toEqual([]);
     expect(forms.map((form) => form.startsWith('['))).toEqual(forms.map((form) => form.startsWith('[')).sort());

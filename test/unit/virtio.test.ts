@@ -101,7 +101,7 @@ describe('keepalived tracking DPVS', () => {
     return predictFailovers(lab.value, fault.value);
   };
   const takeoverAfterKill = (dpvsPorts: PortBackend) =>
-    moves('kill:lb1/dpvs', dpvsPorts).map((move) => [move.resigned, getTakeoverBudget(move).words]);
+    moves('kill:lb1/dpvs', dpvsPorts).map((move) => [move.resigned, getTakeoverBudget(move).description]);
   it('resigns when DPVS is killed', () =>
     expect(takeoverAfterKill('af_packet')).toEqual([
       [true, expect.stringMatching(/^check of DPVS every 1 s, timeout 1 s \+ resigned/)],
@@ -110,7 +110,7 @@ describe('keepalived tracking DPVS', () => {
     expect(takeoverAfterKill('virtio')).toEqual([[false, expect.stringMatching(/^3 × 1\.00 s \+ /)]]));
   it('recovers from a cut link once its check sees the DPVS port up', () => {
     const preemptionAfterCut = (dpvsPorts: PortBackend) =>
-      moves('cut:lb1', dpvsPorts).map((move) => getPreemptionBudget(move).words);
+      moves('cut:lb1', dpvsPorts).map((move) => getPreemptionBudget(move).description);
     expect(preemptionAfterCut('af_packet')).toEqual([
       expect.stringMatching(/^check of DPVS every 1 s, timeout 1 s \+ 3 × 1\.00 s/),
     ]);
@@ -178,7 +178,7 @@ describe('kernel selection for virtio ports', () => {
     const chosen = await explainKernels(fakeEngine(true), loadVirtioLab('fnat-two-arm'), async () => undefined);
     expect(chosen.get('lb')).toEqual({
       kernel: 'qemu',
-      why: 'it gives its cards to dpvs, which has them for itself (ports: virtio)',
+      reason: 'it gives its cards to dpvs, which has them for itself (ports: virtio)',
     });
   });
   it('fails with the reason if the probe fails', async () => {

@@ -153,7 +153,7 @@ describe('output sanitization', () => {
     const formatted = formatDiagnostic({
       file,
       message,
-      place: { line: 1, column: 5, length: 3 },
+      location: { line: 1, column: 5, length: 3 },
       source: HOSTILE,
       related: { message, line: 2 },
     });
@@ -167,7 +167,7 @@ describe('output sanitization', () => {
     const text = renderGraphMermaid({
       ...graph,
       columns: graph.columns.map((c) => ({ ...c, kind: name })),
-      paths: [{ head: name, request: name, reply: name }],
+      paths: [{ title: name, request: name, reply: name }],
     });
     const [comments, lines] = [text.split('\n').filter((l) => l.startsWith('  %%')), text.split('\n')];
     expect(comments).toHaveLength(1);
@@ -179,7 +179,7 @@ describe('output sanitization', () => {
     const formatted = formatDiagnostic({
       file: 'f',
       message: 'm',
-      place: { line: 1, column: 5, length: 3 },
+      location: { line: 1, column: 5, length: 3 },
       source: '\u001b漢\t bad',
     });
     expect(formatted.split('\n').slice(1)).toEqual(['    \\x1b漢  bad', '            ~~~']);
@@ -190,7 +190,7 @@ describe('output sanitization', () => {
     const evidence = new Evidence(folder);
     evidence.write('log.txt', HOSTILE);
     evidence.append('log.txt', HOSTILE);
-    for (const event of EVENTS) evidence.event(makeHostile(event));
+    for (const event of EVENTS) evidence.appendEvent(makeHostile(event));
     for (const name of readdirSync(folder)) expectSanitized(readFileSync(join(folder, name), 'utf8'));
     rmSync(folder, { recursive: true });
   });

@@ -115,7 +115,7 @@ services:
   web: { vip: 10.3.0.100, port: 80, mode: dr, reals: { rs: 1 }, persistence: { time: 5s, mask: 24 } }
 `);
     const expectations = persistenceStepHandler
-      .promises(lab, { kind: 'persistence', service: 'web' })
+      .declareChecks(lab, { kind: 'persistence', service: 'web' })
       .map((p) => p.expected);
     expect(expectations).toContain('10.2.0.49 shares 24 leading bits with 10.2.0.48, and so its real server');
   });
@@ -147,7 +147,7 @@ nodes:
 services:
   one: { vip: 10.1.0.100, port: 80, mode: dr, reals: { rs: 1 } }
 `);
-    expect(buildClientsChecks(lab, getService(lab, 'one')).map((c) => c.promise)).toEqual([
+    expect(buildClientsChecks(lab, getService(lab, 'one')).map((c) => c.expected)).toEqual([
       'every request of lost is answered, as those of a are',
     ]);
   });

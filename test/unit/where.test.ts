@@ -35,9 +35,9 @@ describe('engine address', () => {
 
   it('uses the address and TLS keys of the Docker context', () => {
     expect(resolveWith({ DOCKER_CONTEXT: 'far' })).toEqual({ address: 'ssh://me@far.example.org' });
-    expect(resolveWith({ DOCKER_CONTEXT: 'safe' })).toEqual({ address: 'tcp://10.0.0.9:2376', keys });
+    expect(resolveWith({ DOCKER_CONTEXT: 'safe' })).toEqual({ address: 'tcp://10.0.0.9:2376', tlsFolder: keys });
     writeFileSync(join(folder, 'config.json'), '{"currentContext":"safe"}');
-    expect(resolveWith({})).toEqual({ address: 'tcp://10.0.0.9:2376', keys });
+    expect(resolveWith({})).toEqual({ address: 'tcp://10.0.0.9:2376', tlsFolder: keys });
     expect(resolveWith({ DOCKER_CONTEXT: 'default' })).toEqual({ address: undefined });
   });
 

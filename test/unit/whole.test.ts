@@ -8,7 +8,7 @@ const ROUND_TRIP_US = 270;
 
 /** Builds response packets from [time in microseconds, sequence number] pairs. */
 function responsePackets(...packets: readonly (readonly [timeUs: number, seq: number])[]): TcpPacket[] {
-  return packets.map(([timeUs, seq]) => ({ kind: 'tcp', dstPort: PORT, at: timeUs, seq }) as TcpPacket);
+  return packets.map(([timeUs, seq]) => ({ kind: 'tcp', dstPort: PORT, timeUs, seq }) as TcpPacket);
 }
 
 describe('out-of-order packets', () => {

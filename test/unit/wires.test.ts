@@ -19,13 +19,13 @@ function fakeExecutor(
   return {
     lab,
     running: { nodes },
-    timedInFabric: async () => ({ at: 1e6 }),
-    timed: async (_node: string, command: readonly string[]) => ({
-      at: (plugTimesSeconds[command[3] ?? ''] ?? 0) * 1e6,
+    runTimedInFabric: async () => ({ startedAtUs: 1e6 }),
+    runTimed: async (_node: string, command: readonly string[]) => ({
+      startedAtUs: (plugTimesSeconds[command[3] ?? ''] ?? 0) * 1e6,
     }),
     run: async () => '',
     runInFabric: async () => `${flags}\n${flags}\n`,
-    now: async () => 9e6,
+    nowUs: async () => 9e6,
   } as unknown as LabExecutor;
 }
 
@@ -45,8 +45,8 @@ describe('link state timing', () => {
 describe('a change', () => {
   it('has taken effect by the time its command exits', async () => {
     expect(await measureChangeWindow(fakeExecutor('host', '', {}), Promise.resolve(2e6))).toEqual({
-      at: 2e6,
-      done: 9e6,
+      startUs: 2e6,
+      endUs: 9e6,
     });
   });
 });

@@ -125,11 +125,11 @@ const arbitraryGraph: fc.Arbitrary<Graph> = fc.array(hostileText, { minLength: 1
       fc.record({
         segment: hostileText,
         subnets: fc.array(hostileText, { maxLength: 2 }),
-        ends: fc.constant(names.map((name, i) => (i > 0 ? [name] : undefined))),
+        cells: fc.constant(names.map((name, i) => (i > 0 ? [name] : undefined))),
       }),
       { minLength: 1, maxLength: 3 },
     ),
-    paths: fc.array(fc.record({ head: hostileText, request: hostileText, reply: hostileText }), { maxLength: 2 }),
+    paths: fc.array(fc.record({ title: hostileText, request: hostileText, reply: hostileText }), { maxLength: 2 }),
   }),
 );
 
@@ -142,7 +142,7 @@ describe('SVG', () => {
         const texts = findAll(root, 'text').map((t) => t.text);
         for (const word of [graph.title, ...graph.columns.map((c) => c.name), ...graph.rows.map((r) => r.segment)])
           expect(texts).toContain(expectedText(word));
-        for (const { head: title } of graph.paths) expect(texts).toContain(expectedText(title));
+        for (const { title } of graph.paths) expect(texts).toContain(expectedText(title));
       }),
     );
   });

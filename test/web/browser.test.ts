@@ -25,7 +25,10 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
   let browser: Browser;
 
   beforeAll(async () => {
-    const data = buildPageData('test/report', '2026-11-30T12:00:00.000Z', { fileBytes: 64 * 1024, samples: 2000 });
+    const data = buildPageData('test/report', '2026-11-30T12:00:00.000Z', {
+      maxFileBytes: 64 * 1024,
+      maxSamples: 2000,
+    });
     writeFileSync(file, renderPageHtml(data, await buildReportTemplate()));
     const args = process.getuid?.() === 0 ? ['--no-sandbox'] : []; // Chromium has no sandbox for root
     browser = await chromium.launch({ ...(browserPath ? { executablePath: browserPath } : {}), args });

@@ -12,9 +12,9 @@ export interface JsdomPage {
   readonly window: JSDOM['window'];
   readonly document: Document;
   /** Navigates to a URL fragment and waits for the page to update. */
-  readonly go: (fragment: string) => Promise<void>;
+  readonly navigate: (fragment: string) => Promise<void>;
   /** Waits until pending changes are rendered. */
-  readonly settled: () => Promise<void>;
+  readonly waitForRender: () => Promise<void>;
   /** Errors raised by the page's script. */
   readonly errors: readonly string[];
   readonly html: string;
@@ -53,8 +53,8 @@ export async function open(data: PageData, fragment = ''): Promise<JsdomPage> {
     document,
     html,
     errors,
-    settled: waitForRender,
-    go: async (hash) => {
+    waitForRender,
+    navigate: async (hash) => {
       const changed = new Promise((done) => window.addEventListener('hashchange', done, { once: true }));
       if (window.location.hash === hash) return;
       window.location.hash = hash;

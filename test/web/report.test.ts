@@ -6,7 +6,7 @@ import { buildPageData } from '../../src/page/folder.ts';
 import { escapeUnprintable, mapStrings } from '../../src/visible.ts';
 import { type JsdomPage, open as opened } from './page.ts';
 
-const data = buildPageData('test/report', '2026-11-30T12:00:00.000Z', { fileBytes: 64 * 1024, samples: 2000 });
+const data = buildPageData('test/report', '2026-11-30T12:00:00.000Z', { maxFileBytes: 64 * 1024, maxSamples: 2000 });
 const singleLabData: PageData = { ...data, labs: data.labs.filter((l) => l.name === 'fnat-keepalived') };
 
 const getTexts = (page: JsdomPage, selector: string) =>
@@ -54,7 +54,7 @@ describe('multi-lab report', () => {
     const hrefs = new Set([...page.document.querySelectorAll('a')].map((a) => a.getAttribute('href') ?? ''));
     for (const href of hrefs) {
       if (!href.startsWith('#') || href === '#/') continue;
-      await page.go(href);
+      await page.navigate(href);
       const [lab, step] = href.slice(1).split('/');
       expect(page.document.querySelector('#lab-name')?.textContent).toContain(lab);
       if (step !== undefined) expect(page.document.getElementById(href.slice(1))).not.toBeNull();
@@ -72,7 +72,7 @@ describe('multi-lab report', () => {
     const input = page.document.querySelector('input') as HTMLInputElement;
     input.value = 'failover.garp GRATUITOUS';
     input.dispatchEvent(new page.window.Event('input', { bubbles: true }));
-    await page.settled();
+    await page.waitForRender();
     expect(getTexts(page, '#hits')).toEqual(['1 check found']);
     const link = page.document.querySelector('.problem a');
     expect(link?.getAttribute('href')).toBe('#fnat-keepalived/3/failover.garp%3AVI_1');
@@ -105,13 +105,13 @@ describe('single-lab report', () => {
     const pathCount = () => page.document.querySelectorAll('.way').length;
     expect(pathCount()).toBe(0);
     button.focus();
-    await page.settled();
+    await page.waitForRender();
     expect(pathCount()).toBe(6);
     button.blur();
-    await page.settled();
+    await page.waitForRender();
     expect(pathCount()).toBe(0);
     button.click();
-    await page.settled();
+    await page.waitForRender();
     expect([pathCount(), button.getAttribute('aria-pressed')]).toEqual([6, 'true']);
   });
 
@@ -120,7 +120,7 @@ describe('single-lab report', () => {
     const input = page.document.querySelector('input') as HTMLInputElement;
     input.value = 'LIP 192.168.100.201';
     input.dispatchEvent(new page.window.Event('input', { bubbles: true }));
-    await page.settled();
+    await page.waitForRender();
     expect(getTexts(page, '.check-id')).toEqual(['fnat.lip']);
     expect(getTexts(page, '.step-count')).toEqual(['1 of 17 checks']);
     const failed = [...page.document.querySelectorAll<HTMLButtonElement>('.chip')].find((b) =>
@@ -142,9 +142,9 @@ describe('hostile text', () => {
     expect(page.html).not.toContain('onerror');
     const fragments = ['#/', ...hostileData.labs.map((lab) => `#${encodeURIComponent(escapeUnprintable(lab.name))}`)];
     for (const fragment of fragments) {
-      await page.go(fragment);
+      await page.navigate(fragment);
       expandAll(page);
-      await page.settled();
+      await page.waitForRender();
       expect(page.document.body.textContent).toContain('<img src=x onerror=alert(1)>');
       expect(page.document.querySelectorAll('img, iframe, object, embed, form, base, link')).toHaveLength(0);
       expect(page.document.querySelectorAll('script, style')).toHaveLength(initialCount);
@@ -179,7 +179,7 @@ it('the test harness detects page errors', async () => {
   page.window.setTimeout(() => {
     throw new Error('of the page');
   });
-  await page.settled();
+  await page.waitForRender();
   page.window.alert('not there');
   expect(page.errors).toEqual([
     expect.stringContaining('of the page'),
@@ -191,7 +191,7 @@ describe('axe', () => {
   const rules = { 'color-contrast': { enabled: false } }; // jsdom has no layout
   const violations = async (page: JsdomPage) => {
     expandAll(page);
-    await page.settled();
+    await page.waitForRender();
     page.window.eval(axe.source);
     const pageAxe = (page.window as unknown as { axe: typeof axe }).axe;
     const { violations: found } = await pageAxe.run(page.document as never, { rules, resultTypes: ['violations'] });

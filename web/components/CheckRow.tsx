@@ -22,18 +22,18 @@ export function CheckRow({ check, anchor, open, current }: CheckRowProps) {
           <VerdictMark verdict={check.verdict} />
           <code class="check-id">{check.id}</code>
           <span class="check-subject">{check.subject}</span>
-          <span class="check-seen">{check.seen}</span>
-          <span class="check-ms">{formatMs(check.ms)}</span>
+          <span class="check-seen">{check.actual}</span>
+          <span class="check-ms">{formatMs(check.durationMs)}</span>
         </summary>
         <div class="check-body">
           <dl class="outcome">
             <div>
               <dt>Expected</dt>
-              <dd>{check.promised}</dd>
+              <dd>{check.expected}</dd>
             </div>
             <div>
               <dt>Actual</dt>
-              <dd class="seen">{check.seen}</dd>
+              <dd class="seen">{check.actual}</dd>
             </div>
             {check.evidence.length > 0 && (
               <div>
@@ -43,14 +43,14 @@ export function CheckRow({ check, anchor, open, current }: CheckRowProps) {
                     {check.evidence.map((e) => (
                       <li>
                         {e.href === undefined ? <code>{e.name}</code> : <a href={e.href}>{e.name}</a>}
-                        {e.about !== '' && <code class="muted"> {e.about}</code>}
+                        {e.detail !== '' && <code class="muted"> {e.detail}</code>}
                       </li>
                     ))}
                   </ul>
                 </dd>
               </div>
             )}
-            <Metrics figures={check.figures} />
+            <Metrics metrics={check.metrics} />
           </dl>
           <Frames frames={check.frames} name={name} />
           {anchor !== undefined && (
@@ -72,7 +72,7 @@ function humanize(name: string): string {
   return name.replace(/Ms$/, '').replace(/[A-Z]/g, (c) => ` ${c.toLowerCase()}`);
 }
 
-function Metrics({ figures: metrics }: Pick<CheckPage, 'figures'>) {
+function Metrics({ metrics }: Pick<CheckPage, 'metrics'>) {
   const entries = Object.entries(metrics);
   if (entries.length === 0) return null;
   return (

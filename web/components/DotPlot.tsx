@@ -5,11 +5,11 @@ import { createLinearScale, getAxisTicks, px } from './scale.ts';
 
 export interface DotRow {
   readonly name: string;
-  readonly about: string;
+  readonly description: string;
   readonly href: string;
-  readonly dots: readonly { readonly value: number; readonly verdict: Verdict }[];
-  readonly budget?: number;
-  readonly margin: number;
+  readonly dots: readonly { readonly outageMs: number; readonly verdict: Verdict }[];
+  readonly budgetMs?: number;
+  readonly marginMs: number;
 }
 
 const WIDTH = 1040;
@@ -20,7 +20,10 @@ const TOP = 12;
 
 /** Plots outages on a shared scale, with one row and budget line per fault. */
 export function DotPlot({ rows }: { rows: readonly DotRow[] }) {
-  const maxMs = Math.max(100, ...rows.flatMap((r) => [...r.dots.map((d) => d.value), (r.budget ?? 0) + r.margin]));
+  const maxMs = Math.max(
+    100,
+    ...rows.flatMap((r) => [...r.dots.map((d) => d.outageMs), (r.budgetMs ?? 0) + r.marginMs]),
+  );
   const x = createLinearScale(0, maxMs, LEFT, RIGHT);
   const bottom = TOP + rows.length * ROW_HEIGHT;
   return (
@@ -44,29 +47,29 @@ export function DotPlot({ rows }: { rows: readonly DotRow[] }) {
                   {truncate(row.name, 44)}
                 </text>
                 <text class="lane-about" x="8" y={y + 12}>
-                  {truncate(row.about, 52)}
+                  {truncate(row.description, 52)}
                 </text>
                 <text class="outage-label" x={RIGHT + 10} y={y + 4}>
                   {formatRange(row)}
                 </text>
               </a>
               <line class="base" x1={LEFT} x2={RIGHT} y1={y} y2={y} />
-              {row.budget !== undefined && (
+              {row.budgetMs !== undefined && (
                 <>
                   <rect
                     class="margin"
-                    x={px(x(row.budget))}
+                    x={px(x(row.budgetMs))}
                     y={y - 10}
-                    width={px(x(row.budget + row.margin) - x(row.budget))}
+                    width={px(x(row.budgetMs + row.marginMs) - x(row.budgetMs))}
                     height="20"
                   />
-                  <line class="budget" x1={px(x(row.budget))} x2={px(x(row.budget))} y1={y - 12} y2={y + 12} />
+                  <line class="budget" x1={px(x(row.budgetMs))} x2={px(x(row.budgetMs))} y1={y - 12} y2={y + 12} />
                 </>
               )}
               {row.dots.map((dot, index) => (
                 <circle
                   class={`dot dot-${dot.verdict}`}
-                  cx={px(x(dot.value))}
+                  cx={px(x(dot.outageMs))}
                   cy={y + jitter(index, row.dots.length)}
                   r="4.5"
                 />
@@ -85,7 +88,7 @@ function jitter(index: number, count: number): number {
 }
 
 function formatRange({ dots }: DotRow): string {
-  const values = dots.map((d) => d.value);
+  const values = dots.map((d) => d.outageMs);
   const [minMs, maxMs] = [Math.min(...values), Math.max(...values)];
   return dots.length === 1 ? formatMs(maxMs) : `${formatMs(minMs)} – ${formatMs(maxMs)}`;
 }

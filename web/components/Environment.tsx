@@ -1,21 +1,21 @@
 export interface EnvironmentEntry {
-  readonly what: string;
+  readonly label: string;
   readonly values: readonly string[];
 }
 
 /** The test environment: engine, kernels, load balancers and software versions. */
 export function Environment({
-  facts: entries,
+  entries,
   software,
 }: {
-  facts: readonly EnvironmentEntry[];
+  entries: readonly EnvironmentEntry[];
   software: readonly string[];
 }) {
   return (
     <section aria-labelledby="environment">
       <h2 id="environment">Environment</h2>
       <dl class="facts">
-        {entries.map(({ what: label, values }) => (
+        {entries.map(({ label, values }) => (
           <div>
             <dt>{label}</dt>
             {values.map((value) => (

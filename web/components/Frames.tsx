@@ -13,7 +13,7 @@ export interface FramesProps {
 /** A packet table that highlights unexpected frames. */
 export function Frames({ frames, name, caption }: FramesProps) {
   if (frames.length === 0) return null;
-  const unexpectedCount = frames.filter((frame) => frame.wrong).length;
+  const unexpectedCount = frames.filter((frame) => frame.isUnexpected).length;
   const [hasTunnels, hasClients] = [frames.some((frame) => frame.outer), frames.some((frame) => frame.client)];
   return (
     <div class="frames">
@@ -44,11 +44,11 @@ export function Frames({ frames, name, caption }: FramesProps) {
           </thead>
           <tbody>
             {frames.map((frame) => (
-              <tr class={frame.wrong ? 'wrong' : undefined}>
+              <tr class={frame.isUnexpected ? 'wrong' : undefined}>
                 {unexpectedCount > 0 && (
                   <td>
-                    <VerdictMark verdict={frame.wrong ? 'failed' : 'passed'} label={false} />
-                    <span class="visually-hidden">{frame.wrong ? 'unexpected' : 'as expected'}</span>
+                    <VerdictMark verdict={frame.isUnexpected ? 'failed' : 'passed'} label={false} />
+                    <span class="visually-hidden">{frame.isUnexpected ? 'unexpected' : 'as expected'}</span>
                   </td>
                 )}
                 <td>
@@ -67,7 +67,7 @@ export function Frames({ frames, name, caption }: FramesProps) {
                 </td>
                 {hasClients && <td>{frame.client ?? '–'}</td>}
                 {caption === undefined && <td>{frame.segment}</td>}
-                <td class="number">+{frame.at.toFixed(1)} ms</td>
+                <td class="number">+{frame.offsetMs.toFixed(1)} ms</td>
               </tr>
             ))}
           </tbody>

@@ -11,7 +11,7 @@ export interface LabResultRow {
   readonly counts: Counts;
   readonly source: string;
   readonly modes: string;
-  readonly ms: number;
+  readonly durationMs: number;
 }
 
 /** A table of the labs in a report and their verdicts. */
@@ -64,7 +64,7 @@ export function LabList({ labs }: { labs: readonly LabResultRow[] }) {
                   )
                 )}
               </td>
-              <td class="number">{formatMs(lab.ms)}</td>
+              <td class="number">{formatMs(lab.durationMs)}</td>
             </tr>
           ))}
         </tbody>

@@ -11,11 +11,11 @@ export interface OutageBarProps {
 
 /** Draws an outage as a bar, with its budget line and margin. */
 export function OutageBar({ outage, x, top, right }: OutageBarProps) {
-  const startMs = outage.from ?? 0;
-  const deadlineMs = outage.budget === undefined ? undefined : startMs + outage.budget;
+  const startMs = outage.startMs ?? 0;
+  const deadlineMs = outage.budgetMs === undefined ? undefined : startMs + outage.budgetMs;
   const toClippedX = (value: number) => px(Math.min(right, x(value)));
   const labelX =
-    toClippedX(Math.max(startMs + outage.outage, deadlineMs === undefined ? 0 : deadlineMs + outage.margin)) + 6;
+    toClippedX(Math.max(startMs + outage.outageMs, deadlineMs === undefined ? 0 : deadlineMs + outage.marginMs)) + 6;
   const isLabelInside = labelX > right - 190;
   return (
     <g class={`outage outage-${outage.verdict}`}>
@@ -27,7 +27,7 @@ export function OutageBar({ outage, x, top, right }: OutageBarProps) {
           class="margin"
           x={toClippedX(deadlineMs)}
           y={top + 8}
-          width={px(Math.max(0, toClippedX(deadlineMs + outage.margin) - toClippedX(deadlineMs)))}
+          width={px(Math.max(0, toClippedX(deadlineMs + outage.marginMs) - toClippedX(deadlineMs)))}
           height="24"
         />
       )}
@@ -35,7 +35,7 @@ export function OutageBar({ outage, x, top, right }: OutageBarProps) {
         class="outage-bar"
         x={toClippedX(startMs)}
         y={top + 12}
-        width={px(Math.max(2, toClippedX(startMs + outage.outage) - toClippedX(startMs)))}
+        width={px(Math.max(2, toClippedX(startMs + outage.outageMs) - toClippedX(startMs)))}
         height="16"
         rx="3"
       />
@@ -48,7 +48,7 @@ export function OutageBar({ outage, x, top, right }: OutageBarProps) {
         y={top + 24}
         text-anchor={isLabelInside ? 'end' : 'start'}
       >
-        {`${formatMs(outage.outage)}${outage.budget === undefined ? '' : ` of ${formatMs(outage.budget)}`}`}
+        {`${formatMs(outage.outageMs)}${outage.budgetMs === undefined ? '' : ` of ${formatMs(outage.budgetMs)}`}`}
       </text>
     </g>
   );

@@ -5,21 +5,21 @@ export interface ReportProblem {
   readonly verdict: Verdict;
   readonly lab: string;
   readonly name: string;
-  readonly why: string;
+  readonly reason: string;
   readonly href: string;
   /** How many checks have the same reason. */
-  readonly times: number;
+  readonly count: number;
 }
 
 export interface ProblemsProps {
   readonly id: string;
   readonly title: string;
   readonly problems: readonly ReportProblem[];
-  readonly several: boolean;
+  readonly showLabNames: boolean;
 }
 
 /** Lists checks with their actual results and links to the details. */
-export function Problems({ id, title, problems, several: showLabNames }: ProblemsProps) {
+export function Problems({ id, title, problems, showLabNames }: ProblemsProps) {
   if (problems.length === 0) return null;
   return (
     <section aria-labelledby={id}>
@@ -33,8 +33,8 @@ export function Problems({ id, title, problems, several: showLabNames }: Problem
                 {showLabNames && <span class="problem-lab">{problem.lab} › </span>}
                 <code>{problem.name}</code>
               </a>
-              {problem.times > 1 && <span class="muted"> and {problem.times - 1} more</span>}
-              <p class="why">{problem.why}</p>
+              {problem.count > 1 && <span class="muted"> and {problem.count - 1} more</span>}
+              <p class="why">{problem.reason}</p>
             </div>
           </li>
         ))}

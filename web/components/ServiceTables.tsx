@@ -14,13 +14,13 @@ export interface DirectorTable {
 export interface ServiceTablesProps {
   readonly tables: readonly DirectorTable[];
   /** Headings of numeric columns after the weight. */
-  readonly more?: readonly string[];
+  readonly extraColumns?: readonly string[];
   /** Custom renderer for the weight cell, such as an input field. */
-  readonly weigh?: (table: string, service: string, server: string, weight: string) => ComponentChildren;
+  readonly renderWeight?: (table: string, service: string, server: string, weight: string) => ComponentChildren;
 }
 
 /** The directors' service tables, used by both the report and the live page. */
-export function ServiceTables({ tables, more: extraColumns = [], weigh: renderWeight }: ServiceTablesProps) {
+export function ServiceTables({ tables, extraColumns = [], renderWeight }: ServiceTablesProps) {
   return (
     <div class="tables">
       {tables.map((table) => (

@@ -16,24 +16,15 @@ export interface SummaryProps {
   readonly flaky: boolean;
   readonly counts: Counts;
   /** The number of labs, or of runs of labs. */
-  readonly labs: number;
-  readonly called: 'lab' | 'run';
-  readonly labsGood: number;
+  readonly total: number;
+  readonly noun: 'lab' | 'run';
+  readonly passedCount: number;
   readonly started: string;
-  readonly ms: number;
+  readonly durationMs: number;
 }
 
 /** The report header: overall verdict, counts, start time and duration. */
-export function Summary({
-  verdict,
-  flaky,
-  counts,
-  labs: total,
-  called: noun,
-  labsGood: passedCount,
-  started,
-  ms: durationMs,
-}: SummaryProps) {
+export function Summary({ verdict, flaky, counts, total, noun, passedCount, started, durationMs }: SummaryProps) {
   return (
     <section class={`summary summary-${verdict}`} aria-labelledby="verdict">
       <div class="summary-head">

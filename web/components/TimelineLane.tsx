@@ -21,21 +21,21 @@ export function TimelineLane({ lane, x, top, right }: TimelineLaneProps) {
         {lane.node} <tspan class="lane-about">{lane.instance}</tspan>
       </text>
       <line class="base" x1="132" x2={right} y1={middle} y2={middle} />
-      {lane.reigns.map((r) => (
+      {lane.activeIntervals.map((r) => (
         <rect
-          class={lane.serves ? 'reign reign-serves' : 'reign'}
-          x={px(x(r.from))}
+          class={lane.isRealServer ? 'reign reign-serves' : 'reign'}
+          x={px(x(r.startMs))}
           y={middle - 7}
-          width={px(Math.max(2, x(r.to) - x(r.from)))}
+          width={px(Math.max(2, x(r.endMs) - x(r.startMs)))}
           height="14"
           rx="3"
         />
       ))}
-      <path class="advert" d={drawVerticalLines(lane.adverts, x, middle - 7, middle + 7)} />
-      <path class="lost" d={drawVerticalLines(lane.resigned, x, middle - 9, middle + 9)} />
+      <path class="advert" d={drawVerticalLines(lane.advertTimesMs, x, middle - 7, middle + 7)} />
+      <path class="lost" d={drawVerticalLines(lane.resignTimesMs, x, middle - 9, middle + 9)} />
       <path
         class="garp"
-        d={lane.announced.map(({ at: timeMs }) => `M${px(x(timeMs))} ${middle - 6}l3.5 -6h-7z`).join('')}
+        d={lane.announcements.map(({ timeMs }) => `M${px(x(timeMs))} ${middle - 6}l3.5 -6h-7z`).join('')}
       />
     </g>
   );

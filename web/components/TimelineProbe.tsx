@@ -11,8 +11,8 @@ export interface TimelineProbeProps {
 
 /** Draws a bar for each new connection of a client, with its held connections underneath. */
 export function TimelineProbe({ probe, x, top, right }: TimelineProbeProps) {
-  const newAttempts = unpackSamples(probe.fresh);
-  const heldAttempts = unpackSamples(probe.held);
+  const newAttempts = unpackSamples(probe.newConnections);
+  const heldAttempts = unpackSamples(probe.heldConnections);
   const baseline = top + 48;
   return (
     <g class="probe">
@@ -35,7 +35,7 @@ export function TimelineProbe({ probe, x, top, right }: TimelineProbeProps) {
       <path
         class="lost"
         d={drawVerticalLines(
-          newAttempts.filter((a) => !a.ok).map((a) => a.at),
+          newAttempts.filter((a) => !a.ok).map((a) => a.timeMs),
           x,
           top + 4,
           baseline,
@@ -49,7 +49,7 @@ export function TimelineProbe({ probe, x, top, right }: TimelineProbeProps) {
           <path
             class="answered"
             d={drawVerticalLines(
-              heldAttempts.filter((a) => a.ok).map((a) => a.at),
+              heldAttempts.filter((a) => a.ok).map((a) => a.timeMs),
               x,
               baseline + 7,
               baseline + 17,
@@ -58,7 +58,7 @@ export function TimelineProbe({ probe, x, top, right }: TimelineProbeProps) {
           <path
             class="lost"
             d={drawVerticalLines(
-              heldAttempts.filter((a) => !a.ok).map((a) => a.at + a.took),
+              heldAttempts.filter((a) => !a.ok).map((a) => a.timeMs + a.durationMs),
               x,
               baseline + 5,
               baseline + 19,

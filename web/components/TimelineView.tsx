@@ -21,9 +21,9 @@ const HOVER_TOLERANCE_MS = 500;
 /** The timeline of a fault: client requests, director activity, and the outage compared with its budget. */
 export function TimelineView({ timeline, name }: { timeline: Timeline; name: string }) {
   const [hoverMs, setHoverMs] = useState<number>();
-  const { probes, lanes, outages, marks: markers } = timeline;
-  const x = createLinearScale(timeline.from, timeline.to, LEFT, RIGHT);
-  const visibleOutages = outages.filter((outage) => outage.from !== undefined);
+  const { probes, lanes, outages, markers } = timeline;
+  const x = createLinearScale(timeline.startMs, timeline.endMs, LEFT, RIGHT);
+  const visibleOutages = outages.filter((outage) => outage.startMs !== undefined);
   const outageTop = TOP + probes.length * PROBE_HEIGHT;
   const laneTop = outageTop + visibleOutages.length * OUTAGE_HEIGHT;
   const bottom = laneTop + lanes.length * LANE_HEIGHT + 6;
@@ -44,7 +44,7 @@ export function TimelineView({ timeline, name }: { timeline: Timeline; name: str
           onPointerMove={(event) => setHoverMs(getPointerTimeMs(event, timeline))}
           onPointerLeave={() => setHoverMs(undefined)}
         >
-          {getAxisTicks(timeline.from, timeline.to, 12).map((t) => (
+          {getAxisTicks(timeline.startMs, timeline.endMs, 12).map((t) => (
             <g class="axis">
               <line x1={px(x(t))} x2={px(x(t))} y1={TOP - 8} y2={bottom} />
               <text x={px(x(t))} y={bottom + 18} text-anchor="middle">
@@ -64,7 +64,7 @@ export function TimelineView({ timeline, name }: { timeline: Timeline; name: str
           {markers
             .filter((marker) => marker.kind !== 'wait')
             .map((marker, i) => {
-              const markerX = px(x(marker.at));
+              const markerX = px(x(marker.timeMs));
               const alignEnd = markerX > WIDTH - 220;
               return (
                 <g class={`event event-${marker.kind}`}>
@@ -86,8 +86,8 @@ export function TimelineView({ timeline, name }: { timeline: Timeline; name: str
       </Scroll>
       <div class="timeline-foot">
         <Legend
-          lanes={lanes.some((l) => !l.serves)}
-          tables={lanes.some((l) => l.serves)}
+          lanes={lanes.some((l) => !l.isRealServer)}
+          tables={lanes.some((l) => l.isRealServer)}
           outage={visibleOutages.length > 0}
         />
         <output class="readout">
@@ -104,9 +104,11 @@ function OutageSummary({ outage }: { outage: OutagePage }) {
   return (
     <span class="outage-words">
       <code>{checkId}</code> {outage.subject}:{' '}
-      <strong class={`text-${outage.verdict}`}>{formatMs(outage.outage)}</strong>
-      {outage.budget === undefined ? ` (${outage.words})` : `, budget ${formatMs(outage.budget)} = ${outage.words}`}
-      {outage.margin > 0 && `, margin ${formatMs(outage.margin)}`}
+      <strong class={`text-${outage.verdict}`}>{formatMs(outage.outageMs)}</strong>
+      {outage.budgetMs === undefined
+        ? ` (${outage.budgetFormula})`
+        : `, budget ${formatMs(outage.budgetMs)} = ${outage.budgetFormula}`}
+      {outage.marginMs > 0 && `, margin ${formatMs(outage.marginMs)}`}
     </span>
   );
 }
@@ -154,7 +156,7 @@ function formatOffset(ms: number): string {
 /** Returns undefined if the pointer is outside the time axis. */
 function getPointerTimeMs(
   event: PointerEvent & { currentTarget: SVGSVGElement },
-  { from: startMs, to: endMs }: Timeline,
+  { startMs, endMs }: Timeline,
 ): number | undefined {
   const box = event.currentTarget.getBoundingClientRect();
   if (box.width === 0) return undefined;
@@ -166,23 +168,23 @@ function getPointerTimeMs(
 
 /** Describes the connection that started closest to the given time. */
 function describeNearestAttempt({ probes }: Timeline, timeMs: number): string | undefined {
-  const all = probes.flatMap((p) => unpackSamples(p.fresh));
-  const [closest] = [...all].sort((a, b) => Math.abs(a.at - timeMs) - Math.abs(b.at - timeMs));
-  if (!closest || Math.abs(closest.at - timeMs) > HOVER_TOLERANCE_MS) return undefined;
-  return closest.ok ? `response in ${formatMs(closest.took)}` : `lost after ${formatMs(closest.took)}`;
+  const all = probes.flatMap((p) => unpackSamples(p.newConnections));
+  const [closest] = [...all].sort((a, b) => Math.abs(a.timeMs - timeMs) - Math.abs(b.timeMs - timeMs));
+  if (!closest || Math.abs(closest.timeMs - timeMs) > HOVER_TOLERANCE_MS) return undefined;
+  return closest.ok ? `response in ${formatMs(closest.durationMs)}` : `lost after ${formatMs(closest.durationMs)}`;
 }
 
 /** Builds the text alternative for screen readers. */
-function describeTimeline({ title, marks: markers, lanes, outages }: Timeline): string {
+function describeTimeline({ title, markers, lanes, outages }: Timeline): string {
   const events = markers
     .filter((marker) => marker.kind !== 'wait')
-    .map((marker) => `${formatOffset(marker.at)} ${marker.text}`);
+    .map((marker) => `${formatOffset(marker.timeMs)} ${marker.text}`);
   const masters = lanes.flatMap((l) =>
-    l.reigns.map(
+    l.activeIntervals.map(
       (r) =>
-        `${l.node} is ${l.serves ? 'in the table of' : 'master of'} ${l.instance} from ${formatOffset(r.from)} to ${formatOffset(r.to)}`,
+        `${l.node} is ${l.isRealServer ? 'in the table of' : 'master of'} ${l.instance} from ${formatOffset(r.startMs)} to ${formatOffset(r.endMs)}`,
     ),
   );
-  const outageTexts = outages.map((outage) => `outage ${formatMs(outage.outage)}`);
+  const outageTexts = outages.map((outage) => `outage ${formatMs(outage.outageMs)}`);
   return [title, ...events, ...masters, ...outageTexts].join('; ');
 }

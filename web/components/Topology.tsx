@@ -6,28 +6,22 @@ import { px } from './scale.ts';
 type Polyline = DiagramPath['requests'][number];
 
 export interface TopologyProps {
-  readonly picture: Diagram;
+  readonly diagram: Diagram;
   readonly name: string;
   /** Status badges by node name. */
-  readonly signs?: Readonly<Record<string, NodeBadge>>;
+  readonly badges?: Readonly<Record<string, NodeBadge>>;
   /** Descriptions of current traffic by service name. */
   readonly flows?: Readonly<Record<string, readonly string[]>>;
   /** Index of the initially selected path. */
-  readonly chosen?: number | undefined;
+  readonly initialPath?: number | undefined;
 }
 
 /** Draws a lab's segments, nodes and addresses, and highlights the packet path of the selected service. */
-export function Topology({
-  picture: diagram,
-  name,
-  signs: badges = {},
-  flows = {},
-  chosen: initialPath,
-}: TopologyProps) {
+export function Topology({ diagram, name, badges = {}, flows = {}, initialPath }: TopologyProps) {
   const [hovered, setHovered] = useState<number>();
   const [pinned, setPinned] = useState(initialPath);
   const activeIndex = hovered ?? pinned;
-  const activePath = activeIndex === undefined ? undefined : diagram.ways[activeIndex];
+  const activePath = activeIndex === undefined ? undefined : diagram.paths[activeIndex];
   return (
     <div class="topology">
       <Scroll label={`Topology of ${name}`}>
@@ -37,20 +31,20 @@ export function Topology({
           role="img"
           aria-label={describeTopology(diagram, badges)}
         >
-          {diagram.wires.map((segment) => (
+          {diagram.segments.map((segment) => (
             <g class="wire">
               <line x1={segment.from} x2={segment.to} y1={segment.y} y2={segment.y} />
               <text class="wire-name" x="20" y={segment.y - 2}>
                 {segment.name}
               </text>
-              {segment.about.map((line, i) => (
+              {segment.details.map((line, i) => (
                 <text class="wire-about" x="20" y={segment.y + 13 + i * 14}>
                   {line}
                 </text>
               ))}
             </g>
           ))}
-          {diagram.stems.map((link) => (
+          {diagram.links.map((link) => (
             <g class="stem">
               <line x1={link.x} x2={link.x} y1={link.from} y2={link.to} />
               <circle cx={link.x} cy={link.to} r="4" />
@@ -82,7 +76,7 @@ export function Topology({
                 </text>
               )}
               <text class="box-kind" x={box.x + 14} y={box.y + 33}>
-                {badges[box.name]?.more ?? box.kind}
+                {badges[box.name]?.detail ?? box.kind}
               </text>
               {box.lines.map((label, i) => (
                 <Label label={label} x={box.x + 14} y={box.y + 52 + i * 16} />
@@ -91,9 +85,9 @@ export function Topology({
           ))}
         </svg>
       </Scroll>
-      {diagram.ways.length > 0 && (
+      {diagram.paths.length > 0 && (
         <ul class="ways" aria-label="Packet paths">
-          {diagram.ways.map((path, i) => (
+          {diagram.paths.map((path, i) => (
             <li>
               <button
                 type="button"
@@ -105,7 +99,7 @@ export function Topology({
                 onBlur={() => setHovered(undefined)}
                 onClick={() => setPinned(pinned === i ? undefined : i)}
               >
-                <strong>{path.head}</strong>
+                <strong>{path.title}</strong>
                 <span class="way-words way-words-request">{path.request}</span>
                 <span class="way-words way-words-reply">{path.reply}</span>
                 {flows[path.service]?.map((flow) => (
@@ -133,10 +127,7 @@ function toSvgPath(line: Polyline, offset: number): string {
   return line.map(([x, y], i) => `${i === 0 ? 'M' : 'L'}${px(x + offset)} ${px(y + offset)}`).join('');
 }
 
-function describeTopology(
-  { boxes, wires: segments, stems: links }: Diagram,
-  badges: Readonly<Record<string, NodeBadge>>,
-): string {
+function describeTopology({ boxes, segments, links }: Diagram, badges: Readonly<Record<string, NodeBadge>>): string {
   const getAttachedNodes = (segment: string) => links.filter((s) => s.segment === segment).map((s) => s.node);
   const chooseVerb = (badge: NodeBadge) => (badge.text.startsWith('weight') ? 'has' : 'is');
   return [
@@ -146,7 +137,7 @@ function describeTopology(
       return badge ? [`${name} ${chooseVerb(badge)} ${badge.text}`] : [];
     }),
     ...segments.map(
-      (w) => `segment ${w.name} ${w.about.join(', ')} connects ${[...new Set(getAttachedNodes(w.name))].join(', ')}`,
+      (w) => `segment ${w.name} ${w.details.join(', ')} connects ${[...new Set(getAttachedNodes(w.name))].join(', ')}`,
     ),
   ].join('; ');
 }

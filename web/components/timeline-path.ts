@@ -3,21 +3,21 @@ import { px, type Scale } from './scale.ts';
 
 /** One probe request on a timeline. */
 export interface TimelineAttempt {
-  readonly at: number;
-  readonly took: number;
+  readonly timeMs: number;
+  readonly durationMs: number;
   readonly ok: boolean;
 }
 
 export function unpackSamples({
-  at: startDeltasTenthMs,
-  took: durationsTenthMs,
-  lost: lostIndexes,
+  startDeltasTenthMs,
+  durationsTenthMs,
+  lostIndexes,
 }: PackedSamples): readonly TimelineAttempt[] {
   const failed = new Set(lostIndexes);
   let timeTenthMs = 0;
   return startDeltasTenthMs.map((delta, i) => {
     timeTenthMs += delta;
-    return { at: timeTenthMs / 10, took: (durationsTenthMs[i] ?? 0) / 10, ok: !failed.has(i) };
+    return { timeMs: timeTenthMs / 10, durationMs: (durationsTenthMs[i] ?? 0) / 10, ok: !failed.has(i) };
   });
 }
 
@@ -32,7 +32,7 @@ export function drawLatencyBars(
   height: number,
 ): string {
   return samples
-    .map(({ at: timeMs, took: durationMs }) => {
+    .map(({ timeMs, durationMs }) => {
       const fraction = Math.min(1, Math.log10(1 + durationMs * 9) / Math.log10(1 + MAX_LATENCY_MS * 9));
       return `M${px(x(timeMs))} ${baseline}V${px(baseline - Math.max(2, fraction * height))}`;
     })

@@ -33,13 +33,13 @@ export function App() {
   }, []);
   useEffect(() => {
     const onMessage = (message: PageMessage) => {
-      if ('shell' in message) terminals.tell(message);
+      if ('shell' in message) terminals.dispatch(message);
       else if (message.type === 'go') location.hash = `${token}/${message.lab}`;
       else dispatch(message);
     };
     const onConnectionChange = (connected: boolean) => {
       setConnected(connected);
-      if (!connected) terminals.lost();
+      if (!connected) terminals.notifyDisconnected();
     };
     connection.current = connectToLiveServer(token, onMessage, onConnectionChange);
     return () => connection.current?.close();
@@ -48,16 +48,16 @@ export function App() {
     document.title = `${lab ?? 'Labs'} – lvslab`;
     if (lab === undefined || !isConnected) return;
     dispatch({ type: 'choose', lab });
-    connection.current?.ask({ type: 'watch', lab });
+    connection.current?.send({ type: 'watch', lab });
   }, [lab, isConnected]);
 
   const error =
     isConnected === false
       ? 'disconnected: check that `lab ui` is running and that this URL is correct'
-      : state.labs?.trouble;
-  const send = useCallback<LiveConnection['ask']>((request) => connection.current?.ask(request) ?? -1, []);
+      : state.labs?.problem;
+  const send = useCallback<LiveConnection['send']>((request) => connection.current?.send(request) ?? -1, []);
   const page: PageActions = {
-    ask: send,
+    send,
     download: (path, name) => void download(token, path, name, dispatch),
     openShell: (node) => lab !== undefined && setShells([...shells, { shell: ++lastShellId.current, lab, node }]),
     closeFile: () => lab !== undefined && dispatch({ type: 'close-file', lab }),
@@ -69,17 +69,23 @@ export function App() {
           <Logo /> lvslab <span class="muted">live</span>
         </a>
         <span
-          class={error === undefined && state.said?.ok !== false ? 'live-status muted' : 'live-status bad'}
+          class={error === undefined && state.lastResult?.ok !== false ? 'live-status muted' : 'live-status bad'}
           role="status"
         >
-          {error ?? state.said?.text ?? (isConnected ? 'connected' : 'connecting')}
+          {error ?? state.lastResult?.text ?? (isConnected ? 'connected' : 'connecting')}
         </span>
       </header>
       <div class="frame frame-several">
-        <LabList labs={state.labs?.labs ?? []} known={state.labs?.known ?? []} current={lab} token={token} ask={send} />
+        <LabList
+          labs={state.labs?.labs ?? []}
+          availableLabs={state.labs?.available ?? []}
+          current={lab}
+          token={token}
+          send={send}
+        />
         <main id="main">
           {lab !== undefined && state.lab?.name === lab ? (
-            <LiveLab key={lab} lab={state.lab} known={state.labs?.known.includes(lab) ?? false} page={page} />
+            <LiveLab key={lab} lab={state.lab} hasLabFile={state.labs?.available.includes(lab) ?? false} page={page} />
           ) : (
             <section>
               <h1>Labs</h1>
@@ -92,8 +98,8 @@ export function App() {
         <Dock
           shells={shells}
           terminals={terminals}
-          ask={send}
-          close={(shell) => setShells(shells.filter((s) => s.shell !== shell))}
+          send={send}
+          onClose={(shell) => setShells(shells.filter((s) => s.shell !== shell))}
         />
       )}
     </>

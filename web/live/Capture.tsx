@@ -8,13 +8,13 @@ export interface CaptureProps {
   readonly segments: readonly string[];
   readonly packets: LabViewState['packets'];
   /** Whether a capture can be started. */
-  readonly can: boolean;
+  readonly enabled: boolean;
   readonly page: PageActions;
 }
 
 /** Shows a segment's packets as they arrive, newest last. */
-export function Capture({ lab, segments, packets, can: enabled, page }: CaptureProps) {
-  const { ask: send, download } = page;
+export function Capture({ lab, segments, packets, enabled, page }: CaptureProps) {
+  const { send, download } = page;
   const [segment, setSegment] = useState<string>();
   const [filter, setFilter] = useState('');
   const selectedSegment = segment ?? segments[0] ?? '';
@@ -52,7 +52,7 @@ export function Capture({ lab, segments, packets, can: enabled, page }: CaptureP
           <button
             type="button"
             class="button"
-            disabled={packets?.runs !== true}
+            disabled={packets?.isRunning !== true}
             onClick={() => send({ type: 'stop-capture', lab })}
           >
             Stop capture

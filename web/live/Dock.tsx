@@ -6,12 +6,12 @@ import { Terminal } from './Terminal.tsx';
 export interface DockProps {
   readonly shells: readonly OpenShell[];
   readonly terminals: Terminals;
-  readonly ask: LiveConnection['ask'];
-  readonly close: (shell: number) => void;
+  readonly send: LiveConnection['send'];
+  readonly onClose: (shell: number) => void;
 }
 
 /** Shell tabs docked at the bottom of the page. They stay open when the user switches labs. */
-export function Dock({ shells, terminals, ask: send, close: onClose }: DockProps) {
+export function Dock({ shells, terminals, send, onClose }: DockProps) {
   const newest = shells.at(-1)?.shell;
   const [selected, setSelected] = useState(newest);
   useEffect(() => setSelected(newest), [newest]);
@@ -31,7 +31,7 @@ export function Dock({ shells, terminals, ask: send, close: onClose }: DockProps
         ))}
       </ul>
       {shells.map((s) => (
-        <Terminal key={s.shell} {...s} terminals={terminals} ask={send} seen={s.shell === visibleShell} />
+        <Terminal key={s.shell} {...s} terminals={terminals} send={send} isVisible={s.shell === visibleShell} />
       ))}
     </section>
   );

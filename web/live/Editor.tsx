@@ -14,21 +14,21 @@ export interface EditorProps {
   readonly lab: string;
   readonly file: FileView;
   /** The latest validation result and the ID of the request that produced it. */
-  readonly checked: { readonly text: number; readonly remarks: readonly EditorDiagnostic[] } | undefined;
+  readonly validation: { readonly requestId: number; readonly diagnostics: readonly EditorDiagnostic[] } | undefined;
   /** True if the lab is not running. */
-  readonly idle: boolean;
-  readonly ask: LiveConnection['ask'];
-  readonly close: () => void;
+  readonly canStart: boolean;
+  readonly send: LiveConnection['send'];
+  readonly onClose: () => void;
 }
 
 const VALIDATION_DEBOUNCE_MS = 250;
 
 /** A lab file editor that validates as you type and shows diagnostics both inline and in a list. */
-export function Editor({ lab, file, checked: validation, idle: canStart, ask: send, close: onClose }: EditorProps) {
+export function Editor({ lab, file, validation, canStart, send, onClose }: EditorProps) {
   const container = useRef<HTMLDivElement>(null);
   const view = useRef<EditorView>(undefined);
   const pendingRequestId = useRef<number>(undefined);
-  const [diagnostics, updateDiagnostics] = useState(file.remarks);
+  const [diagnostics, updateDiagnostics] = useState(file.diagnostics);
   const [text, setText] = useState(file.text);
   const save = useRef<(start: boolean) => boolean>(() => true);
   save.current = (start) => send({ type: 'save', lab, text, version: file.version, start }) >= 0;
@@ -64,7 +64,8 @@ export function Editor({ lab, file, checked: validation, idle: canStart, ask: se
     };
   }, [lab, file.path]); // saving changes the version, but must not recreate the editor
   useEffect(() => {
-    if (validation !== undefined && validation.text === pendingRequestId.current) updateDiagnostics(validation.remarks);
+    if (validation !== undefined && validation.requestId === pendingRequestId.current)
+      updateDiagnostics(validation.diagnostics);
   }, [validation]);
   useEffect(() => {
     const editor = view.current;

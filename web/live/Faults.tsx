@@ -6,11 +6,11 @@ export interface FaultsProps {
   /** All faults that can be injected into the lab. */
   readonly faults: readonly string[];
   readonly active: readonly string[];
-  readonly ask: LiveConnection['ask'];
+  readonly send: LiveConnection['send'];
 }
 
 /** Lists active faults, with controls to heal them or inject another. */
-export function Faults({ lab, faults, active, ask: send }: FaultsProps) {
+export function Faults({ lab, faults, active, send }: FaultsProps) {
   const [text, setText] = useState('');
   return (
     <section aria-labelledby="faults-title">

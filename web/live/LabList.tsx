@@ -4,14 +4,14 @@ import type { LiveConnection } from './connection.ts';
 
 export interface LabListProps {
   readonly labs: readonly LabRow[];
-  readonly known: readonly string[];
+  readonly availableLabs: readonly string[];
   readonly current: string | undefined;
   readonly token: string;
-  readonly ask: LiveConnection['ask'];
+  readonly send: LiveConnection['send'];
 }
 
 /** Lists running labs, with a form to start or view another one. */
-export function LabList({ labs, known: availableLabs, current, token, ask: send }: LabListProps) {
+export function LabList({ labs, availableLabs, current, token, send }: LabListProps) {
   const stoppedLabs = availableLabs.filter((name) => !labs.some((l) => l.name === name));
   const [selected, setSelected] = useState('');
   return (

@@ -14,23 +14,23 @@ import { TestPanel } from './TestPanel.tsx';
 export interface LiveLabProps {
   readonly lab: LabViewState;
   /** Whether the lab's file can be edited and started from this page. */
-  readonly known: boolean;
+  readonly hasLabFile: boolean;
   readonly page: PageActions;
 }
 
 /** The live view of a lab: topology, client traffic, service tables, faults, events, tests and the file editor. */
-export function LiveLab({ lab, known: hasLabFile, page }: LiveLabProps) {
-  const { name, facts, state, strip: timeline, log, test, output, packets, file, checked: validation } = lab;
-  const { ask: send } = page;
-  const isRunning = state?.up === 'running';
-  const isDown = state?.up === 'gone';
+export function LiveLab({ lab, hasLabFile, page }: LiveLabProps) {
+  const { name, facts, state, timeline, log, test, output, packets, file, validation } = lab;
+  const { send } = page;
+  const isRunning = state?.status === 'running';
+  const isDown = state?.status === 'gone';
   return (
     <div class="lab">
       <div class="head-row">
         <h1 class="lab-name">{name}</h1>
         <span class="buttons">
           <span class={isRunning || isDown || !state ? 'muted' : 'state-bad'}>
-            {isDown ? 'not running' : (state?.up ?? 'loading')}
+            {isDown ? 'not running' : (state?.status ?? 'loading')}
           </span>
           {hasLabFile && (
             <button
@@ -55,41 +55,41 @@ export function LiveLab({ lab, known: hasLabFile, page }: LiveLabProps) {
         </span>
       </div>
       {facts && <p class="muted">{facts.source}</p>}
-      {state?.trouble !== undefined && <p class="notice">{state.trouble}</p>}
+      {state?.problem !== undefined && <p class="notice">{state.problem}</p>}
       {file && (
         <Editor
           key={file.path}
           lab={name}
           file={file}
-          checked={validation}
-          idle={isDown}
-          ask={send}
-          close={page.closeFile}
+          validation={validation}
+          canStart={isDown}
+          send={send}
+          onClose={page.closeFile}
         />
       )}
       {!isDown && facts && state && (
         <>
           <section aria-labelledby="strip-title">
             <h2 id="strip-title">
-              Clients <span class="muted">{state.probe}</span>
+              Clients <span class="muted">{state.probeStatus}</span>
             </h2>
             {timeline && isRunning && timeline.probes.length + timeline.lanes.length > 0 && (
               <TimelineView timeline={timeline} name={name} />
             )}
           </section>
           <Topology
-            picture={facts.picture}
+            diagram={facts.picture}
             name={name}
-            signs={buildNodeBadges(state)}
+            badges={buildNodeBadges(state)}
             flows={describeServiceTraffic(state.tables)}
           />
-          <Faults lab={name} faults={facts.faults} active={state.active} ask={send} />
-          <Nodes lab={name} nodes={state.nodes} active={state.active} output={output} page={page} />
-          <Tables lab={name} tables={state.tables} ask={send} />
+          <Faults lab={name} faults={facts.faults} active={state.activeChanges} send={send} />
+          <Nodes lab={name} nodes={state.nodes} active={state.activeChanges} output={output} page={page} />
+          <Tables lab={name} tables={state.tables} send={send} />
         </>
       )}
-      <TestPanel lab={name} test={test} can={isRunning} page={page} />
-      <Capture lab={name} segments={facts?.segments ?? []} packets={packets} can={isRunning} page={page} />
+      <TestPanel lab={name} test={test} enabled={isRunning} page={page} />
+      <Capture lab={name} segments={facts?.segments ?? []} packets={packets} enabled={isRunning} page={page} />
       <Log log={log} />
     </div>
   );

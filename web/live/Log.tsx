@@ -9,7 +9,7 @@ export function Log({ log }: { log: readonly LogEntry[] }) {
       <ul class="log" tabIndex={0} aria-labelledby="log-title">
         {[...log].reverse().map((entry) => (
           <li>
-            <time dateTime={new Date(entry.at).toISOString()}>{formatTime(entry.at)}</time>
+            <time dateTime={new Date(entry.timeMs).toISOString()}>{formatTime(entry.timeMs)}</time>
             <span class={`log-${entry.kind}`}>{entry.text}</span>
           </li>
         ))}

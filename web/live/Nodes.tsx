@@ -7,13 +7,13 @@ export interface NodesProps {
   readonly lab: string;
   readonly nodes: readonly LiveNode[];
   readonly active: readonly string[];
-  readonly output: { readonly node: string; readonly text: string } | undefined;
+  readonly output: { readonly node: string; readonly requestId: string } | undefined;
   readonly page: PageActions;
 }
 
 /** Lists nodes and their states, with buttons to open a shell, view logs and inject node faults. */
 export function Nodes({ lab, nodes, active, output, page }: NodesProps) {
-  const { ask: send, openShell } = page;
+  const { send, openShell } = page;
   return (
     <section aria-labelledby="nodes-title">
       <h2 id="nodes-title">Nodes</h2>
@@ -47,7 +47,7 @@ export function Nodes({ lab, nodes, active, output, page }: NodesProps) {
                       Logs<span class="visually-hidden"> of {node.name}</span>
                     </button>
                     {['kill', 'pause', 'cut'].map((kind) => (
-                      <FaultButton key={kind} text={`${kind}:${node.name}`} active={active} lab={lab} ask={send} />
+                      <FaultButton key={kind} text={`${kind}:${node.name}`} active={active} lab={lab} send={send} />
                     ))}
                   </span>
                 </td>
@@ -63,7 +63,7 @@ export function Nodes({ lab, nodes, active, output, page }: NodesProps) {
           </figcaption>
           {/* biome-ignore lint/a11y/noNoninteractiveTabindex: what scrolls must be reachable by keyboard (WCAG 2.1.1) */}
           <pre class="output" tabIndex={0}>
-            {output.text}
+            {output.requestId}
           </pre>
         </figure>
       )}
@@ -72,12 +72,12 @@ export function Nodes({ lab, nodes, active, output, page }: NodesProps) {
 }
 
 interface FaultButtonProps extends Pick<NodesProps, 'lab' | 'active'> {
-  readonly ask: LiveConnection['ask'];
+  readonly send: LiveConnection['send'];
   readonly text: string;
 }
 
 /** A button that injects a fault, or heals it while it is active. */
-function FaultButton({ text, active, lab, ask: send }: FaultButtonProps) {
+function FaultButton({ text, active, lab, send }: FaultButtonProps) {
   const isActive = active.includes(text);
   return (
     <button

@@ -6,11 +6,11 @@ import { Weight } from './Weight.tsx';
 export interface TablesProps {
   readonly lab: string;
   readonly tables: readonly LiveTable[];
-  readonly ask: LiveConnection['ask'];
+  readonly send: LiveConnection['send'];
 }
 
 /** The service tables of all directors, with editable weights. */
-export function Tables({ lab, tables, ask: send }: TablesProps) {
+export function Tables({ lab, tables, send }: TablesProps) {
   return (
     <section aria-labelledby="tables-title">
       <h2 id="tables-title">Service tables</h2>
@@ -21,7 +21,7 @@ export function Tables({ lab, tables, ask: send }: TablesProps) {
           services: t.services.map((s) => ({
             name: s.name,
             scheduler: s.scheduler,
-            servers: s.reals.map((r) => [
+            servers: s.realServers.map((r) => [
               r.node,
               r.forward,
               String(r.weight),
@@ -31,13 +31,13 @@ export function Tables({ lab, tables, ask: send }: TablesProps) {
             ]),
           })),
         }))}
-        more={['Active', 'Inactive', 'New/s']}
-        weigh={(table, service, realServer, weight) => (
+        extraColumns={['Active', 'Inactive', 'New/s']}
+        renderWeight={(table, service, realServer, weight) => (
           <Weight
             key={weight}
             label={`Weight of ${realServer} in ${service} on ${table}`}
             weight={weight}
-            change={(newWeight) => send({ type: 'weight', lab, service, real: realServer, weight: newWeight })}
+            onChange={(newWeight) => send({ type: 'weight', lab, service, real: realServer, weight: newWeight })}
           />
         )}
       />

@@ -6,12 +6,12 @@ import type { OpenShell, Terminals } from './shells.ts';
 
 export interface TerminalProps extends OpenShell {
   readonly terminals: Terminals;
-  readonly ask: LiveConnection['ask'];
-  readonly seen: boolean;
+  readonly send: LiveConnection['send'];
+  readonly isVisible: boolean;
 }
 
 /** A terminal that opens a shell in a node on mount and closes it on unmount. */
-export function Terminal({ shell, lab, node, terminals, ask: send, seen: isVisible }: TerminalProps) {
+export function Terminal({ shell, lab, node, terminals, send, isVisible }: TerminalProps) {
   const container = useRef<HTMLDivElement>(null);
   const screen = useRef<Screen>(undefined);
 
@@ -29,7 +29,7 @@ export function Terminal({ shell, lab, node, terminals, ask: send, seen: isVisib
     terminal.open(container.current);
     fit.fit();
     const getSize = () => ({ rows: terminal.rows, columns: terminal.cols });
-    const unsubscribe = terminals.join(shell, ({ type, text: requestId }) => {
+    const unsubscribe = terminals.subscribe(shell, ({ type, requestId }) => {
       if (type === 'shell')
         terminal.write(requestId, () => send({ type: 'shell-drawn', shell, length: requestId.length }));
       else {

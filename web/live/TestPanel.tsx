@@ -6,32 +6,37 @@ export interface TestPanelProps {
   readonly lab: string;
   readonly test: TestView | undefined;
   /** Whether a test can be started. */
-  readonly can: boolean;
+  readonly enabled: boolean;
   readonly page: PageActions;
 }
 
 /** Runs the lab's test and shows the current step and results as they arrive. */
-export function TestPanel({ lab, test, can: enabled, page }: TestPanelProps) {
-  const { ask: send, download } = page;
+export function TestPanel({ lab, test, enabled, page }: TestPanelProps) {
+  const { send, download } = page;
   return (
     <section aria-labelledby="test-title">
       <div class="head-row">
         <h2 id="test-title">
-          Test <span class="muted">{test?.runs ? test.step : (test?.ended ?? '')}</span>
+          Test <span class="muted">{test?.isRunning ? test.step : (test?.outcome ?? '')}</span>
         </h2>
         <span class="buttons">
           <button
             type="button"
             class="button"
-            disabled={!enabled || test?.runs === true}
+            disabled={!enabled || test?.isRunning === true}
             onClick={() => send({ type: 'test', lab })}
           >
             Run test
           </button>
-          <button type="button" class="button" disabled={!test?.runs} onClick={() => send({ type: 'stop-test', lab })}>
+          <button
+            type="button"
+            class="button"
+            disabled={!test?.isRunning}
+            onClick={() => send({ type: 'stop-test', lab })}
+          >
             Stop test
           </button>
-          {test?.reported && (
+          {test?.hasReport && (
             <>
               <button
                 type="button"

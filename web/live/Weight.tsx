@@ -1,11 +1,11 @@
 export interface WeightProps {
   readonly label: string;
   readonly weight: string;
-  readonly change: (newWeight: number) => void;
+  readonly onChange: (newWeight: number) => void;
 }
 
 /** An input for a real server's weight. The change applies to all directors on Enter or blur. */
-export function Weight({ label, weight, change: onChange }: WeightProps) {
+export function Weight({ label, weight, onChange }: WeightProps) {
   return (
     <input
       class="weight"

@@ -9,7 +9,7 @@ export type OutgoingRequest =
 /** The connection to the server. */
 export interface LiveConnection {
   /** Sends a request and returns its ID. Requests sent while disconnected are dropped. */
-  ask(request: OutgoingRequest): number;
+  send(request: OutgoingRequest): number;
   close(): void;
 }
 
@@ -35,7 +35,7 @@ export function connectToLiveServer(
   };
   openSocket();
   return {
-    ask: (request) => {
+    send: (request) => {
       const id = nextRequestId++;
       const payload = 'shell' in request ? request : { ...request, id };
       if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(payload));

@@ -21,9 +21,9 @@ export interface CursorContext {
 /** A key or value that is valid at the cursor. */
 export interface CompletionHint {
   readonly label: string;
-  readonly about: string;
+  readonly description: string;
   /** Text to append, such as the colon after a key. */
-  readonly end: string;
+  readonly suffix: string;
 }
 
 const KEY = /^("[^"]*"|'[^']*'|[^\s:{}[\],#&*][^:{}[\],#]*):(?:\s+|$)/;
@@ -32,7 +32,7 @@ const ANCHOR = /^&\S+\s*/;
 
 /** An unclosed `{` or `[`. */
 interface FlowCollection {
-  readonly list: boolean;
+  readonly isList: boolean;
   key: string | undefined;
 }
 
@@ -71,11 +71,11 @@ export function getCursorContext(text: string): CursorContext {
     }
     scanFlowCollections(rest, open);
   }
-  const inner = open.flatMap(({ list: isList, key }) => (isList ? ['-'] : key === undefined ? [] : [key]));
+  const inner = open.flatMap(({ isList, key }) => (isList ? ['-'] : key === undefined ? [] : [key]));
   const last = open.at(-1);
   return {
     path: [...block.map((b) => b.key), ...inner],
-    next: last ? (last.list || last.key !== undefined ? 'value' : 'key') : expectsValue ? 'value' : 'key',
+    next: last ? (last.isList || last.key !== undefined ? 'value' : 'key') : expectsValue ? 'value' : 'key',
   };
 }
 
@@ -85,13 +85,13 @@ function scanFlowCollections(text: string, open: FlowCollection[]): void {
   while (rest !== '') {
     const [part = ''] = /^(?:"[^"]*"?|'[^']*'?|\s#.*|.)/.exec(rest) ?? [];
     const last = open.at(-1);
-    const key = last && !last.list && last.key === undefined ? KEY.exec(rest) : null;
+    const key = last && !last.isList && last.key === undefined ? KEY.exec(rest) : null;
     if (key && last) {
       last.key = unquote(key[1]);
       rest = rest.slice(key[0].length).replace(ANCHOR, '');
       continue;
     }
-    if (part === '{' || part === '[') open.push({ list: part === '[', key: undefined });
+    if (part === '{' || part === '[') open.push({ isList: part === '[', key: undefined });
     else if (part === '}' || part === ']') open.pop();
     else if (part === ',' && last) last.key = undefined;
     rest = rest.slice(Math.max(1, part.length));
@@ -129,11 +129,11 @@ export function getCompletionHints(schema: EditorSchema, { path, next }: CursorC
   const hints = schemas.flatMap((s): readonly CompletionHint[] => {
     if (next === 'key')
       return Object.entries(s.properties ?? {}).map(([label, child]) => ({
-        ...{ label, about: child.description ?? '' },
-        end: ': ',
+        ...{ label, description: child.description ?? '' },
+        suffix: ': ',
       }));
     const values = s.enum ?? (s.const !== undefined ? [s.const] : s.type === 'boolean' ? [true, false] : []);
-    return values.map((value) => ({ label: `${value}`, about: '', end: '' }));
+    return values.map((value) => ({ label: `${value}`, description: '', suffix: '' }));
   });
   return [...new Map(hints.map((hint) => [hint.label, hint])).values()];
 }

@@ -14,21 +14,21 @@ export interface LabViewState {
   readonly name: string;
   readonly facts?: StaticLabInfo;
   readonly state?: LiveState;
-  readonly strip?: Timeline;
+  readonly timeline?: Timeline;
   readonly log: readonly LogEntry[];
   readonly test?: TestView;
-  readonly packets?: { readonly frames: readonly FramePage[]; readonly runs: boolean; readonly file: string };
-  readonly output?: { readonly node: string; readonly text: string };
+  readonly packets?: { readonly frames: readonly FramePage[]; readonly isRunning: boolean; readonly file: string };
+  readonly output?: { readonly node: string; readonly requestId: string };
   readonly file?: FileView;
   /** The latest validation result and the ID of the request that produced it. */
-  readonly checked?: { readonly text: number; readonly remarks: readonly EditorDiagnostic[] };
+  readonly validation?: { readonly requestId: number; readonly diagnostics: readonly EditorDiagnostic[] };
 }
 
 export interface LivePageState {
   readonly labs?: Extract<PageMessage, { type: 'labs' }>;
   readonly lab?: LabViewState;
   /** The result of the most recent request. */
-  readonly said?: { readonly ok: boolean; readonly text: string };
+  readonly lastResult?: { readonly ok: boolean; readonly text: string };
 }
 
 const MAX_LOG_ENTRIES = 300;
@@ -47,7 +47,7 @@ export function reducePageState(state: LivePageState, message: LivePageAction): 
     case 'labs':
       return { ...state, labs: message };
     case 'done':
-      return message.text === '' ? state : { ...state, said: { ok: message.ok, text: message.text } };
+      return message.requestId === '' ? state : { ...state, lastResult: { ok: message.ok, text: message.requestId } };
     default:
       return state.lab?.name === message.lab ? { ...state, lab: reduceLabState(state.lab, message) } : state;
   }
@@ -63,24 +63,24 @@ function reduceLabState(
     case 'state':
       return { ...lab, state: message.state };
     case 'strip':
-      return { ...lab, strip: message.timeline };
+      return { ...lab, timeline: message.timeline };
     case 'log':
       return { ...lab, log: [...lab.log, ...message.entries].slice(-MAX_LOG_ENTRIES) };
     case 'test':
       return { ...lab, test: message.test };
     case 'packets': {
-      const previousFrames = lab.packets?.runs || !message.runs ? (lab.packets?.frames ?? []) : []; // a new capture starts empty
+      const previousFrames = lab.packets?.isRunning || !message.isRunning ? (lab.packets?.frames ?? []) : []; // a new capture starts empty
       const frames = [...previousFrames, ...message.frames].slice(-MAX_PACKETS);
-      return { ...lab, packets: { frames, runs: message.runs, file: message.file } };
+      return { ...lab, packets: { frames, isRunning: message.isRunning, file: message.file } };
     }
     case 'output':
       return { ...lab, output: message };
     case 'file':
       return { ...lab, file: message.file };
     case 'remarks':
-      return { ...lab, checked: message };
+      return { ...lab, validation: message };
     case 'close-file': {
-      const { file: _, checked: __, ...rest } = lab;
+      const { file: _, validation: __, ...rest } = lab;
       return rest;
     }
   }

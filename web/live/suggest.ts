@@ -12,7 +12,7 @@ function complete(context: CompletionContext): CompletionResult | null {
   const typed = WORD.exec(before)?.[0] ?? '';
   if (typed === '' && !context.explicit) return null;
   const options = getCompletionHints(schema as EditorSchema, getCursorContext(before)).map(
-    ({ label, about: description, end: suffix }) => ({
+    ({ label, description, suffix }) => ({
       ...{ label, apply: `${label}${suffix}`, type: suffix === '' ? 'enum' : 'property' },
       ...(description === '' ? {} : { info: description }),
     }),

@@ -16,11 +16,11 @@ export interface LabViewProps {
   readonly filter: CheckFilter;
   readonly route: ReportRoute;
   /** If true, omits the details that the report summary already shows. */
-  readonly alone: boolean;
+  readonly isOnlyLab: boolean;
 }
 
 /** Shows one lab's topology, steps, checks, service tables and files. */
-export function LabView({ lab, filter, route, alone: isOnlyLab }: LabViewProps) {
+export function LabView({ lab, filter, route, isOnlyLab }: LabViewProps) {
   const Heading = isOnlyLab ? 'h2' : 'h1';
   return (
     <article class="lab" aria-labelledby="lab-name">
@@ -31,25 +31,25 @@ export function LabView({ lab, filter, route, alone: isOnlyLab }: LabViewProps) 
         </Heading>
         <p class="muted">
           {lab.source}
-          {!isOnlyLab && ` · ${formatDate(lab.started)} · ${formatMs(lab.ms)}`}
+          {!isOnlyLab && ` · ${formatDate(lab.started)} · ${formatMs(lab.durationMs)}`}
         </p>
         {!isOnlyLab && <CountsBar counts={lab.counts} />}
-        {lab.ended !== undefined && <p class="notice">The run ended early: {lab.ended}</p>}
+        {lab.abortReason !== undefined && <p class="notice">The run ended early: {lab.abortReason}</p>}
         {lab.flaky !== undefined && <p class="notice">Flaky: {lab.flaky}</p>}
-        {lab.left.map((change) => (
+        {lab.unrevertedChanges.map((change) => (
           <p class="notice">Change not reverted: {change}</p>
         ))}
-        {lab.earlier.map((reason) => (
+        {lab.earlierAttempts.map((reason) => (
           <p class="notice">An earlier run was inconclusive: {reason}</p>
         ))}
       </header>
-      {lab.picture && <Topology picture={lab.picture} name={lab.name} />}
+      {lab.diagram && <Topology diagram={lab.diagram} name={lab.name} />}
       <div class="steps">
         {lab.steps.map((_, index) => (
           <StepView lab={lab} index={index} filter={filter} route={route} heading={isOnlyLab ? 'h3' : 'h2'} />
         ))}
       </div>
-      {!isOnlyLab && <Environment facts={getEnvironmentEntries([lab])} software={lab.software} />}
+      {!isOnlyLab && <Environment entries={getEnvironmentEntries([lab])} software={lab.software} />}
       {lab.tables.length > 0 && (
         <details class="fold">
           <summary>Service tables ({lab.tables.length})</summary>

@@ -18,7 +18,7 @@ export function Overview({ data, filter }: { data: PageData; filter: CheckFilter
   const { labs } = data;
   const counts = sumCounts(labs);
   const startTimes = labs.map((lab) => lab.started).sort();
-  const endTimesMs = labs.map((lab) => Date.parse(lab.started) + lab.ms);
+  const endTimesMs = labs.map((lab) => Date.parse(lab.started) + lab.durationMs);
   const outages = getOutageRows(labs);
   const hasMultipleLabs = labs.length > 1;
   const hits = hasMultipleLabs && isFiltering(filter) ? searchChecks(labs, filter) : [];
@@ -34,22 +34,27 @@ export function Overview({ data, filter }: { data: PageData; filter: CheckFilter
         )}
         flaky={labs.some((lab) => lab.flaky !== undefined)}
         counts={counts}
-        labs={labs.length}
-        called={labs.some((lab) => lab.runs !== undefined) ? 'run' : 'lab'}
-        labsGood={labs.filter((lab) => getLabVerdict(lab) === 'passed').length}
+        total={labs.length}
+        noun={labs.some((lab) => lab.runs !== undefined) ? 'run' : 'lab'}
+        passedCount={labs.filter((lab) => getLabVerdict(lab) === 'passed').length}
         started={startTimes[0] ?? ''}
-        ms={Math.max(0, ...endTimesMs) - Date.parse(startTimes[0] ?? '')}
+        durationMs={Math.max(0, ...endTimesMs) - Date.parse(startTimes[0] ?? '')}
       />
-      {data.shortened !== undefined && <p class="notice">{data.shortened}</p>}
+      {data.truncationNotice !== undefined && <p class="notice">{data.truncationNotice}</p>}
       {hasMultipleLabs && isFiltering(filter) ? (
         <Problems
           id="hits"
           title={formatSearchTitle(hits.length)}
           problems={hits.slice(0, MAX_SEARCH_RESULTS)}
-          several={hasMultipleLabs}
+          showLabNames={hasMultipleLabs}
         />
       ) : (
-        <Problems id="problems" title="Problems" problems={collectReportProblems(data)} several={hasMultipleLabs} />
+        <Problems
+          id="problems"
+          title="Problems"
+          problems={collectReportProblems(data)}
+          showLabNames={hasMultipleLabs}
+        />
       )}
       {hasMultipleLabs && (
         <section aria-labelledby="labs">
@@ -68,8 +73,8 @@ export function Overview({ data, filter }: { data: PageData; filter: CheckFilter
               verdict: getLabVerdict(lab),
               counts: lab.counts,
               source: lab.source,
-              modes: extractModes(lab.picture?.ways.map((w) => w.head) ?? []),
-              ms: lab.ms,
+              modes: extractModes(lab.diagram?.paths.map((w) => w.title) ?? []),
+              durationMs: lab.durationMs,
             }))}
           />
         </section>
@@ -81,7 +86,7 @@ export function Overview({ data, filter }: { data: PageData; filter: CheckFilter
         </section>
       )}
       <Environment
-        facts={getEnvironmentEntries(labs)}
+        entries={getEnvironmentEntries(labs)}
         software={[...new Set(labs.flatMap((lab) => lab.software))].sort()}
       />
     </>

@@ -32,7 +32,7 @@ function Timelines({ step, lab, index }: { step: StepPage } & Pick<StepViewProps
             Run {i + 1}: {timeline.title}
             <span class="muted">
               {' '}
-              {timeline.outages.map((o) => `${o.check.split(':')[0]} ${formatMs(o.outage)}`).join(', ')}
+              {timeline.outages.map((o) => `${o.check.split(':')[0]} ${formatMs(o.outageMs)}`).join(', ')}
             </span>
           </summary>
           <TimelineView timeline={timeline} name={`${step.title}, run ${i + 1}`} />

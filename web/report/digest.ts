@@ -16,20 +16,20 @@ export function collectReportProblems({ labs }: PageData): readonly ReportProble
     for (const [i, step] of lab.steps.entries())
       for (const check of step.checks) {
         if (check.verdict === 'passed') continue;
-        const groupKey = `${check.verdict} ${check.seen}`;
+        const groupKey = `${check.verdict} ${check.actual}`;
         const existing = problemsByKey.get(groupKey);
-        const reason = check.verdict === 'failed' ? `${check.seen}; expected: ${check.promised}` : check.seen;
+        const reason = check.verdict === 'failed' ? `${check.actual}; expected: ${check.expected}` : check.actual;
         problemsByKey.set(
           check.verdict === 'failed' ? `${groupKey} ${check.key}` : groupKey,
           existing && check.verdict !== 'failed'
-            ? { ...existing, times: existing.times + 1 }
+            ? { ...existing, count: existing.count + 1 }
             : {
                 verdict: check.verdict,
                 lab: lab.name,
                 name: `${check.id} ${check.subject}`,
-                why: reason,
+                reason,
                 href: `#${toFragment({ lab: lab.name, step: i + 1, check: check.key })}`,
-                times: 1,
+                count: 1,
               },
         );
       }
@@ -48,9 +48,9 @@ export function searchChecks(labs: readonly LabPage[], filter: CheckFilter): rea
           verdict: check.verdict,
           lab: lab.name,
           name: `${check.id} ${check.subject}`,
-          why: check.seen,
+          reason: check.actual,
           href: `#${toFragment({ lab: lab.name, step: i + 1, check: check.key })}`,
-          times: 1,
+          count: 1,
         })),
     ),
   );
@@ -62,13 +62,13 @@ function getRunProblems(lab: LabPage): readonly ReportProblem[] {
     verdict: 'inconclusive',
     lab: lab.name,
     name,
-    why: reason,
+    reason,
     href: `#${toFragment({ lab: lab.name })}`,
-    times: 1,
+    count: 1,
   });
   return [
-    ...(lab.ended === undefined ? [] : [createProblem('the run ended early', lab.ended)]),
-    ...lab.left.map((change) => createProblem('change not reverted', change)),
+    ...(lab.abortReason === undefined ? [] : [createProblem('the run ended early', lab.abortReason)]),
+    ...lab.unrevertedChanges.map((change) => createProblem('change not reverted', change)),
     ...(lab.flaky === undefined ? [] : [createProblem('flaky', lab.flaky)]),
   ];
 }
@@ -83,13 +83,13 @@ export function getEnvironmentEntries(labs: readonly LabPage[]): readonly Enviro
   };
   const distinct = (values: readonly string[]) => [...new Set(values.filter((v) => v !== ''))];
   return [
-    { what: 'Engine', values: distinct(labs.map((lab) => lab.engine.version)).map((v) => `Docker ${v}`) },
-    { what: 'Engine kernel', values: distinct(labs.map((lab) => lab.engine.kernel)) },
+    { label: 'Engine', values: distinct(labs.map((lab) => lab.engine.version)).map((v) => `Docker ${v}`) },
+    { label: 'Engine kernel', values: distinct(labs.map((lab) => lab.engine.kernel)) },
     {
-      what: 'Node kernels',
+      label: 'Node kernels',
       values: tally(nodes.filter((n) => n.kernel !== 'none').map((n) => `${n.kernel} ${n.kernelVersion}`)),
     },
-    { what: 'Load balancers', values: tally(nodes.flatMap((n) => n.driver ?? [])) },
+    { label: 'Load balancers', values: tally(nodes.flatMap((n) => n.driver ?? [])) },
   ].filter((fact) => fact.values.length > 0);
 }
 
@@ -110,14 +110,14 @@ export function getStepOutageRows(lab: LabPage, index: number): readonly DotRow[
   for (const timeline of lab.steps[index]?.timelines ?? [])
     for (const outage of timeline.outages) {
       const description = `${outage.check.split(':')[0]} ${outage.subject}`;
-      const dots = [...(rows.get(description)?.dots ?? []), { value: outage.outage, verdict: outage.verdict }];
+      const dots = [...(rows.get(description)?.dots ?? []), { outageMs: outage.outageMs, verdict: outage.verdict }];
       rows.set(description, {
         name: timeline.title,
-        about: description,
+        description,
         href: `#${toFragment({ lab: lab.name, step: index + 1 })}`,
         dots,
-        ...(outage.budget === undefined ? {} : { budget: outage.budget }),
-        margin: outage.margin,
+        ...(outage.budgetMs === undefined ? {} : { budgetMs: outage.budgetMs }),
+        marginMs: outage.marginMs,
       });
     }
   return [...rows.values()];
@@ -126,5 +126,5 @@ export function getStepOutageRows(lab: LabPage, index: number): readonly DotRow[
 /** Returns the verdict of a lab, or of one of its runs. */
 export function getLabVerdict(lab: LabPage) {
   const isFlaky = lab.flaky !== undefined && lab.runs === undefined;
-  return summarizeVerdict(lab.counts, lab.ended !== undefined || lab.left.length > 0 || isFlaky);
+  return summarizeVerdict(lab.counts, lab.abortReason !== undefined || lab.unrevertedChanges.length > 0 || isFlaky);
 }

@@ -19,7 +19,7 @@ const LIBRARY_FOLDERS = ['/usr/local/lib', '/usr/lib', '/lib'].flatMap((folder) 
 ]);
 
 /** Base image with the libraries and scripts that any DPVS build needs. */
-export const DPVS_RUNTIME_IMAGE: Image = { name: 'dpvs-runtime', on: NODE_IMAGE };
+export const DPVS_RUNTIME_IMAGE: Image = { name: 'dpvs-runtime', parent: NODE_IMAGE };
 
 /** The source of the user's DPVS build: a local folder or a container image. */
 export type DpvsBuild =
@@ -43,7 +43,7 @@ const imageCache = new Map<string, ImageDetails | undefined>();
 /** If the build is an image, looks it up and caches the result for `checkDpvsBuild` and `getDpvsImage`. */
 export async function inspectDpvsBuild(engine: ImageInspector): Promise<void> {
   const build = getConfiguredDpvsBuild();
-  if (build.kind === 'image') imageCache.set(build.reference, await engine.image(build.reference));
+  if (build.kind === 'image') imageCache.set(build.reference, await engine.inspectImage(build.reference));
 }
 
 /**
@@ -79,12 +79,12 @@ function isReadable(file: string): boolean {
 
 /** Returns the director image that contains the user's build. */
 export function getDpvsImage(build = getConfiguredDpvsBuild()): Image {
-  if (build.kind === 'folder') return { name: 'dpvs', on: DPVS_RUNTIME_IMAGE, brings: build.folder };
+  if (build.kind === 'folder') return { name: 'dpvs', parent: DPVS_RUNTIME_IMAGE, customFiles: build.folder };
   const { id = '', env = {} } = imageCache.get(build.reference) ?? {};
   return {
     name: 'dpvs-from-image',
-    own: true,
-    on: DPVS_RUNTIME_IMAGE,
+    isCustom: true,
+    parent: DPVS_RUNTIME_IMAGE,
     arguments: {
       GIVEN: build.reference,
       ID: id,

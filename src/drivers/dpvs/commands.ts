@@ -79,13 +79,15 @@ export function buildDpvsServerCommand(
     ...toServiceArgs(service),
     '-r',
     formatEndpoint(realServer.address, realServer.port),
-    ...(weight === undefined ? [] : [getForwardingMethod(modes[service.mode].wire).option, '-w', String(weight)]),
+    ...(weight === undefined
+      ? []
+      : [getForwardingMethod(modes[service.mode].forwardingPath).option, '-w', String(weight)]),
   ];
 }
 
 /** Builds the commands that add a service, its real servers and its LIPs, following the DPVS tutorial. */
 function buildServiceCommands(node: LabNode, service: Service): readonly Command[] {
-  const { scheduler, persistence, vip, reals: realServers } = service;
+  const { scheduler, persistence, vip, realServers } = service;
   const lips = modes[service.mode].needsLips ? getServiceLips(node, service) : [];
   return [
     [
@@ -94,7 +96,7 @@ function buildServiceCommands(node: LabNode, service: Service): readonly Command
       ...toServiceArgs(service),
       '-s',
       scheduler,
-      ...(persistence === undefined ? [] : ['-p', String(Math.ceil(persistence.time / 1000))]),
+      ...(persistence === undefined ? [] : ['-p', String(Math.ceil(persistence.timeoutMs / 1000))]),
       ...(persistence === undefined || persistence.mask >= (getAddressFamily(vip) === 4 ? 32 : 128)
         ? []
         : ['-M', formatNetmask(persistence.mask, getAddressFamily(vip))]),
@@ -186,7 +188,7 @@ function toDpvsRoute(lab: Lab, node: LabNode, { to, via, dev }: Route): DpvsRout
   const link = dev === undefined ? findSubnetLink(node, via ?? to) : getLinks(node).find((l) => l.name === dev);
   const egressLink = requireDefined(link, `link of ${node.name} towards ${via ?? to}`);
   const usesTunnels =
-    lab.services.some((s) => modes[s.mode].wire.outer !== 'none') ||
+    lab.services.some((s) => modes[s.mode].forwardingPath.outer !== 'none') ||
     (via !== undefined && node.devices.some((d) => d.kind === 'gre' || d.kind === 'ipip'));
   const source =
     usesTunnels && family === 4

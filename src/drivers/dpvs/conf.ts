@@ -62,11 +62,11 @@ function buildTimeoutBlocks({ timeouts: configured }: Lab): {
   if (!configured) return { tcp: [], udp: [] };
   const toSeconds = (ms: number) => Math.ceil(ms / 1000);
   const closingStates = ['fin_wait', 'time_wait', 'close_wait', 'last_ack'].map(
-    (state) => `${state} ${toSeconds(configured.fin)}`,
+    (state) => `${state} ${toSeconds(configured.finMs)}`,
   );
   return {
-    tcp: [['timeout', [`established ${toSeconds(configured.tcp)}`, ...closingStates]]],
-    udp: [['timeout', [`oneway ${toSeconds(configured.udp)}`, `normal ${toSeconds(configured.udp)}`]]],
+    tcp: [['timeout', [`established ${toSeconds(configured.tcpMs)}`, ...closingStates]]],
+    udp: [['timeout', [`oneway ${toSeconds(configured.udpMs)}`, `normal ${toSeconds(configured.udpMs)}`]]],
   };
 }
 

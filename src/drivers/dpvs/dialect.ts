@@ -74,7 +74,7 @@ export const DPVS_DIALECT: KeepalivedDialect = {
     ),
     ...(getNodeVrrpInstances(lab, node).length > 0 ? getLivenessScripts(node).map(() => buildLivenessBlock(node)) : []),
   ],
-  tracks: getLivenessScripts,
+  trackedScripts: getLivenessScripts,
   interface: (node, device) => [`interface ${device}`, `dpdk_interface ${getDpvsPortByLinkName(node, device)}`],
   address: (address) => formatKeepalivedAddress(address),
   notify: () => undefined,
@@ -84,7 +84,7 @@ export const DPVS_DIALECT: KeepalivedDialect = {
   }),
   balancing: (lab, node, service) => [
     `lb_algo ${service.scheduler}`,
-    `lb_kind ${getForwardingMethod(modes[service.mode].wire).keepalived}`,
+    `lb_kind ${getForwardingMethod(modes[service.mode].forwardingPath).keepalived}`,
     ...(modes[service.mode].needsLips
       ? buildLipGroups(lab, node)
           .filter(({ lips }) => sameLips(lips, getServiceLips(node, service)))

@@ -83,9 +83,9 @@ async function readTable(run: RunInNode): Promise<ServiceTable> {
 function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
   const list = async (...flags: readonly string[]) => parseDpvsConnections(await run(['ipvsadm', '-lnc', ...flags]));
   return {
-    table: () => readTable(run),
-    servers: async () => parseIpvsadmTable(await run(['ipvsadm', '-ln'])),
-    save: ['ipvsadm', '-Sn'],
+    readTable: () => readTable(run),
+    readServers: async () => parseIpvsadmTable(await run(['ipvsadm', '-ln'])),
+    saveCommand: ['ipvsadm', '-Sn'],
     setWeight: (service, realServer, weight) => buildDpvsServerCommand('-e', service, realServer, weight),
     removeServer: (service, realServer) => buildDpvsServerCommand('-d', service, realServer),
     restoreServer: (service, realServer, weight) =>
@@ -98,9 +98,9 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
         'why=$("$@" 2>&1) || case $why in *"not exist"*) ;; *) echo "$why" >&2; exit 1 ;; esac',
         ...buildDpvsServerCommand('-e', service, realServer, weight),
       ),
-    connections: () => list(),
-    templates: () => list('--persistent-conn'),
-    addressesHeld: async () => {
+    listConnections: () => list(),
+    listTemplates: () => list('--persistent-conn'),
+    listAddresses: async () => {
       const output = await run(scriptCommand('dpvs-addresses', MARKER));
       const [kernel = '', dpvs = ''] = output.split(`${MARKER}\n`);
       const dpvsAddresses = parseDpvsAddresses(dpvs).map((a) => ({
@@ -109,12 +109,13 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
       }));
       return [...parseIpAddrOutput(kernel), ...dpvsAddresses];
     },
-    differences: async (lab) => findNetworkDifferences(lab, node, await run(scriptCommand('dpvs-network', MARKER))),
-    about: async () => {
+    findDifferences: async (lab) => findNetworkDifferences(lab, node, await run(scriptCommand('dpvs-network', MARKER))),
+    describe: async () => {
       const [version = '', ...details] = (await run(scriptCommand('dpvs-info'))).trim().split('\n');
       return [`DPVS ${version}`, ...details].join(', ');
     },
-    portsRefused: async () => sumPortAllocationFailures(parseDpvsAddresses(await run(['dpip', '-s', 'addr', 'show']))),
+    countPortAllocationFailures: async () =>
+      sumPortAllocationFailures(parseDpvsAddresses(await run(['dpip', '-s', 'addr', 'show']))),
   };
 }
 
@@ -132,7 +133,9 @@ function findNetworkDifferences(lab: Lab, node: LabNode, output: string): readon
     ...expected.addresses.flatMap((a) => {
       const actual = actualAddresses.find((h) => h.port === a.port && h.address === a.address);
       if (!actual) return [`${a.port} is missing ${a.address}`];
-      return a.pool && actual.missed === undefined ? [`${a.address} on ${a.port} has no port pool (sapool)`] : [];
+      return a.pool && actual.allocationFailures === undefined
+        ? [`${a.address} on ${a.port} has no port pool (sapool)`]
+        : [];
     }),
     ...actualAddresses
       .filter((h) => otherNodeAddresses.has(h.address.split('/')[0] ?? ''))
@@ -217,24 +220,24 @@ function getAnnouncedVips(lab: Lab, node: LabNode): readonly string[] {
  */
 const AF_PACKET_DATA_PLANE: DataPlane = {
   program: DPVS,
-  noticed: { ms: 2000, words: 'DPVS liveness check every 1 s, timeout 1 s' },
-  returns: { ms: 4000, words: 'restart of DPVS and then keepalived, 4 s' },
+  detection: { ms: 2000, description: 'DPVS liveness check every 1 s, timeout 1 s' },
+  recovery: { ms: 4000, description: 'restart of DPVS and then keepalived, 4 s' },
 };
 /** DPVS owning the NICs of a guest. keepalived and OSPF send through KNI, which only works while DPVS is running. */
 const VIRTIO_DATA_PLANE: DataPlane = {
   program: DPVS,
-  returns: { ms: 20_000, words: 'restart of DPVS and then keepalived in a guest, 20 s' },
+  recovery: { ms: 20_000, description: 'restart of DPVS and then keepalived in a guest, 20 s' },
 };
 
 /** KNI devices are backed by the host's vhost-net (DPDK virtio-user). */
 const KNI_REQUIREMENT: DirectorRequirement = {
   name: 'kni',
   devices: ['/dev/vhost-net', '/dev/net/tun'],
-  trial: {
+  capabilityProbe: {
     modules: [],
     scripts: [scriptCommand('try-kni')[0]],
-    works: 'DPVS started with KNI and created the KNI device',
-    wanted: 'KNI requires /dev/vhost-net and /dev/net/tun on the engine host (modprobe vhost_net tun)',
+    successMessage: 'DPVS started with KNI and created the KNI device',
+    requirementHint: 'KNI requires /dev/vhost-net and /dev/net/tun on the engine host (modprobe vhost_net tun)',
   },
 };
 
@@ -243,11 +246,12 @@ function getVirtioRequirement(node: LabNode): DirectorRequirement {
   return {
     name: 'ports: virtio',
     devices: [],
-    trial: {
+    capabilityProbe: {
       modules: [VHOST_NET],
       scripts: [scriptCommand('try-virtio')[0]],
-      works: 'DPVS started with a virtio port and KNI',
-      wanted: 'ports: virtio requires an x86-64 engine host with /dev/net/tun, and a DPVS build that starts on it',
+      successMessage: 'DPVS started with a virtio port and KNI',
+      requirementHint:
+        'ports: virtio requires an x86-64 engine host with /dev/net/tun, and a DPVS build that starts on it',
       // One VIP and one LIP use 315 pages of 2 MB. Each additional worker uses 36 more.
       hugeMb: 704 + 80 * (getWorkerCount(node) - 1),
     },
@@ -261,26 +265,30 @@ export const dpvs: Driver = {
   families: [4, 6],
   schedulers: ['rr', 'wrr', 'wlc', 'conhash', 'mh', 'fo'],
   protocols: ['tcp', 'udp'],
-  wideEntries: false,
-  oneFamily: undefined,
-  refuses: validateDpvsService,
-  refusesOf: validateDpvsDirector,
-  missing: () => checkDpvsBuild(),
+  supportsMultiPortEntries: false,
+  mixedFamilyError: undefined,
+  validateService: validateDpvsService,
+  validateDirector: validateDpvsDirector,
+  checkBuild: () => checkDpvsBuild(),
   runtime: DPVS_RUNTIME_IMAGE,
   image: (): Image => getDpvsImage(),
-  look: inspectDpvsBuild,
-  broughtFrom: () => describeDpvsBuild(),
-  ownKeepalived: { name: "DPVS's keepalived", statements: DPVS_ONLY_STATEMENTS },
+  inspectBuild: inspectDpvsBuild,
+  describeBuild: () => describeDpvsBuild(),
+  keepalivedFork: { name: "DPVS's keepalived", statements: DPVS_ONLY_STATEMENTS },
   ports: { af_packet: (index) => `eth${index}`, virtio: (index) => formatKniName(formatDpdkPortName(index)) },
-  mostWorkers: 4,
-  ownKernels: false,
+  maxWorkers: 4,
+  supportsGuestKernels: false,
   needs: { capabilities: [], devices: [], tmpfs: {}, memoryMb: 900 },
-  extra: (node) => (isVirtio(node) ? getVirtioRequirement(node) : node.kni ? KNI_REQUIREMENT : undefined),
+  getExtraRequirement: (node) => (isVirtio(node) ? getVirtioRequirement(node) : node.kni ? KNI_REQUIREMENT : undefined),
   dataPlane: (node) => (isVirtio(node) ? VIRTIO_DATA_PLANE : AF_PACKET_DATA_PLANE),
   announces: 'routes',
-  stack: (lab, node) => ({ cards: !isVirtio(node), addresses: kernelHasAddresses(lab, node), devices: false }),
+  getKernelScope: (lab, node) => ({
+    interfaces: !isVirtio(node),
+    addresses: kernelHasAddresses(lab, node),
+    devices: false,
+  }),
 
-  director(lab: Lab, node: LabNode): NodeConfig {
+  configureDirector(lab: Lab, node: LabNode): NodeConfig {
     const ports = getActiveDpvsPorts(node);
     const interfaces = isVirtio(node) ? [] : node.interfaces.map((iface) => iface.name);
     const idleMode = process.env['LAB_DPVS_POLLS'] ? 'poll' : 'sleep';
@@ -317,37 +325,37 @@ export const dpvs: Driver = {
     };
   },
 
-  explains: explainDpvsStartFailure,
+  explainStartFailure: explainDpvsStartFailure,
 
-  trial: {
+  capabilityProbe: {
     modules: [],
     scripts: [scriptCommand('try-dpvs')[0]],
-    works: 'DPVS started and its port is up',
-    wanted: 'a DPVS build that starts in a container is required',
+    successMessage: 'DPVS started and its port is up',
+    requirementHint: 'a DPVS build that starts in a container is required',
   },
 
   // src/ipvs/ip_vs_proto_tcp.c and ip_vs_proto_udp.c of DPVS 1.10.2
-  timeouts: { tcp: 90, fin: 7, udp: 300 },
+  defaultTimeouts: { tcp: 90, fin: 7, udp: 300 },
   // `ipvsadm -l --timeout` prints nothing
-  tellsTimeouts: false,
-  lingers: ({ protocol }, { fin, udp }) => 1000 * (protocol === 'udp' ? udp : fin),
-  keepsHeldTemplates: 60_000,
+  reportsTimeouts: false,
+  connectionLingerMs: ({ protocol }, { fin, udp }) => 1000 * (protocol === 'udp' ? udp : fin),
+  templateExtensionMs: 60_000,
   // src/ipvs/ip_vs_xmit.c: xmit_ttl is off by default
-  movesFlows: () => false,
+  reschedulesFlows: () => false,
   // conn_expire_quiescent_template in its ipvs/ip_vs_conn.c is false.
-  keepsDrained: () => true,
-  tunnelIsHop: false,
-  forgetsLate: () => 2500,
+  persistsToDrainedServers: () => true,
+  tunnelDecrementsTtl: false,
+  maxExpiryDelayMs: () => 2500,
   // `uoa_mode ipo` (conf.ts) is for IPv4
   clientOption: ({ mode, protocol, vip }) => {
-    if (modes[mode].wire.source !== 'lip') return undefined;
+    if (modes[mode].forwardingPath.source !== 'lip') return undefined;
     if (protocol === 'tcp') return 'toa';
     return getAddressFamily(vip) === 4 ? 'uoa' : undefined;
   },
-  shows: (service) => ({
-    forward: getForwardingMethod(modes[service.mode].wire).column,
+  getExpectedEntry: (service) => ({
+    forward: getForwardingMethod(modes[service.mode].forwardingPath).column,
     flags: service.scheduler === 'conhash' ? ['sip'] : [],
   }),
-  showsSnat: getExpectedSnatEntries,
-  control: createAdmin,
+  getExpectedSnatEntries,
+  createAdmin,
 };

@@ -13,45 +13,46 @@ import { isVirtio } from './ports.ts';
 import { findConflictingSnatRules } from './snat.ts';
 
 /** Reports combinations of address families that DPVS cannot translate. */
-function checkAddressFamilies({ mode, vip, reals: realServers }: Service): readonly UnsupportedServiceFeature[] {
+function checkAddressFamilies({ mode, vip, realServers }: Service): readonly UnsupportedServiceFeature[] {
   const [vipFamily, serverFamily] = [getAddressFamily(vip), ...realServers.map((r) => getAddressFamily(r.address))];
   if (serverFamily === undefined || vipFamily === serverFamily) return [];
-  if (vipFamily === 4) return [{ key: 'vip', why: 'DPVS translates from IPv6 to IPv4 (NAT64), not from IPv4 to IPv6' }];
-  return modes[mode].wire.source === 'lip'
+  if (vipFamily === 4)
+    return [{ key: 'vip', reason: 'DPVS translates from IPv6 to IPv4 (NAT64), not from IPv4 to IPv6' }];
+  return modes[mode].forwardingPath.source === 'lip'
     ? []
-    : [{ key: 'mode', why: `DPVS translates from IPv6 to IPv4 in Full-NAT only, not in ${mode}` }];
+    : [{ key: 'mode', reason: `DPVS translates from IPv6 to IPv4 in Full-NAT only, not in ${mode}` }];
 }
 
 /** Reports service features that only kernel LVS supports. */
 function checkIpvsOnlyFeatures({
   entry,
   ops,
-  reals: realServers,
+  realServers,
   mode,
   tunnel,
 }: Service): readonly UnsupportedServiceFeature[] {
   return [
     ...(entry?.kind === 'ports'
-      ? [{ key: 'port' as const, why: 'the dpvs driver does not support port 0; specify a port or use driver ipvs' }]
+      ? [{ key: 'port' as const, reason: 'the dpvs driver does not support port 0; specify a port or use driver ipvs' }]
       : []),
     ...(entry?.kind === 'mark'
-      ? [{ key: 'mark' as const, why: 'packets reach DPVS without a firewall mark; use driver ipvs' }]
+      ? [{ key: 'mark' as const, reason: 'packets reach DPVS without a firewall mark; use driver ipvs' }]
       : []),
     ...(tunnel
       ? [
           {
             key: 'tunnel' as const,
-            why: 'DPVS only supports IP-in-IP encapsulation; remove this key or use driver ipvs',
+            reason: 'DPVS only supports IP-in-IP encapsulation; remove this key or use driver ipvs',
           },
         ]
       : []),
-    ...(ops ? [{ key: 'ops' as const, why: 'the dpvs driver does not support one-packet scheduling' }] : []),
+    ...(ops ? [{ key: 'ops' as const, reason: 'the dpvs driver does not support one-packet scheduling' }] : []),
     ...realServers
       .filter((r) => r.mode !== undefined)
       .map((r) => ({
         key: 'mode' as const,
-        real: getRealServerName(r),
-        why: `the dpvs driver supports one mode per service, and this service uses ${mode}; remove this key or use driver ipvs`,
+        realServer: getRealServerName(r),
+        reason: `the dpvs driver supports one mode per service, and this service uses ${mode}; remove this key or use driver ipvs`,
       })),
   ];
 }
@@ -63,32 +64,32 @@ export function validateDpvsService(service: Service): readonly UnsupportedServi
     ...checkIpvsOnlyFeatures(service),
     // tools/keepalived/keepalived/check of DPVS 1.10.2
     ...(service.health?.probe.kind === 'ping'
-      ? [{ key: 'health' as const, why: "DPVS's keepalived does not support PING_CHECK; use another health check" }]
+      ? [{ key: 'health' as const, reason: "DPVS's keepalived does not support PING_CHECK; use another health check" }]
       : []),
-    ...service.reals
+    ...service.realServers
       .filter((r) => r.limit !== undefined)
       .map((r) => ({
         key: 'limit' as const,
-        real: getRealServerName(r),
-        why: 'the dpvs driver does not support connection limits; remove this key or use driver ipvs',
+        realServer: getRealServerName(r),
+        reason: 'the dpvs driver does not support connection limits; remove this key or use driver ipvs',
       })),
     ...(service.suspends === 'checks'
-      ? [{ key: 'suspend' as const, why: 'keepalived cannot see addresses assigned in DPVS; remove this key' }]
+      ? [{ key: 'suspend' as const, reason: 'keepalived cannot see addresses assigned in DPVS; remove this key' }]
       : []),
     ...(service.fallsBack
-      ? [{ key: 'fallback' as const, why: 'the dpvs driver does not support scheduler fallback; remove this key' }]
+      ? [{ key: 'fallback' as const, reason: 'the dpvs driver does not support scheduler fallback; remove this key' }]
       : []),
     ...(service.hashesPort
-      ? [{ key: 'scheduler' as const, why: 'the dpvs driver does not support hashing the client port' }]
+      ? [{ key: 'scheduler' as const, reason: 'the dpvs driver does not support hashing the client port' }]
       : []),
   ];
 }
 
 /** Reports settings that conflict with running DPVS on the host kernel's packet sockets. */
 function checkAfPacketDirector({ name, kernel, needs }: LabNode): readonly UnsupportedLabSetting[] {
-  const unsupported = (key: string, reason: string) => ({ path: ['nodes', name, key], why: reason });
+  const unsupported = (key: string, reason: string) => ({ path: ['nodes', name, key], reason });
   return [
-    ...(kernel !== 'auto' && kernels[kernel].own
+    ...(kernel !== 'auto' && kernels[kernel].isGuest
       ? [
           unsupported(
             'kernel',
@@ -109,10 +110,10 @@ function checkAfPacketDirector({ name, kernel, needs }: LabNode): readonly Unsup
 
 /** Reports settings that conflict with DPVS owning the NICs of a virtual machine. */
 function checkVirtioDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
-  const unsupported = (key: string, reason: string) => ({ path: ['nodes', node.name, key], why: reason });
+  const unsupported = (key: string, reason: string) => ({ path: ['nodes', node.name, key], reason });
   const instances = lab.vrrp.filter((v) => v.members.some((m) => m.node === node.name));
   return [
-    ...(node.kernel !== 'auto' && !kernels[node.kernel].givesCards
+    ...(node.kernel !== 'auto' && !kernels[node.kernel].supportsPassthrough
       ? [
           unsupported(
             'kernel',
@@ -129,8 +130,8 @@ function checkVirtioDirector(lab: DriverLabView, node: LabNode): readonly Unsupp
         ]
       : []),
     ...instances.flatMap((v) => [
-      ...(v.sync === undefined ? [] : [{ path: ['vrrp', v.name, 'sync'], why: NO_LINK_DETECTION }]),
-      ...(v.track.some((t) => 'segment' in t) ? [{ path: ['vrrp', v.name, 'track'], why: NO_LINK_DETECTION }] : []),
+      ...(v.sync === undefined ? [] : [{ path: ['vrrp', v.name, 'sync'], reason: NO_LINK_DETECTION }]),
+      ...(v.track.some((t) => 'segment' in t) ? [{ path: ['vrrp', v.name, 'track'], reason: NO_LINK_DETECTION }] : []),
     ]),
   ];
 }
@@ -147,7 +148,7 @@ const MAX_LIPS = 40;
 
 /** Returns the lab settings that DPVS does not support on this director. */
 export function validateDpvsDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
-  const unsupported = (key: string, reason: string) => ({ path: ['nodes', node.name, key], why: reason });
+  const unsupported = (key: string, reason: string) => ({ path: ['nodes', node.name, key], reason });
   const kernelOwnsAddresses = kernelHasAddresses(lab, node);
   const isMember = (v: VrrpInstance) => v.members.some((m) => m.node === node.name);
   const usesVirtualDevice = (v: VrrpInstance) =>
@@ -187,55 +188,57 @@ export function validateDpvsDirector(lab: DriverLabView, node: LabNode): readonl
         : device.kind === 'bridge'
           ? 'DPVS does not support bridges'
           : undefined;
-      return reason === undefined ? [] : [{ path: ['nodes', node.name, 'devices', device.name], why: reason }];
+      return reason === undefined ? [] : [{ path: ['nodes', node.name, 'devices', device.name], reason }];
     }),
     ...lab.services
-      .filter((s) => kernelOwnsAddresses && modes[s.mode].wire.source === 'client')
+      .filter((s) => kernelOwnsAddresses && modes[s.mode].forwardingPath.source === 'client')
       .map(({ name, mode }) => ({
         path: ['services', name, 'mode'],
-        why: `with keepalived or OSPF, the director's addresses belong to the kernel, but ${mode} needs them in DPVS; use fnat`,
+        reason: `with keepalived or OSPF, the director's addresses belong to the kernel, but ${mode} needs them in DPVS; use fnat`,
       })),
     ...lab.services
       .filter(
         (s) =>
-          getWorkerCount(node) > 1 && modes[s.mode].wire.reply === 'director' && modes[s.mode].wire.source === 'client',
+          getWorkerCount(node) > 1 &&
+          modes[s.mode].forwardingPath.replySender === 'director' &&
+          modes[s.mode].forwardingPath.source === 'client',
       )
       .map(({ name, mode }) => ({
         path: ['services', name, 'mode'],
-        why: `DPVS supports only one worker in ${mode} mode, because replies may reach a different worker (DPVS tutorial)`,
+        reason: `DPVS supports only one worker in ${mode} mode, because replies may reach a different worker (DPVS tutorial)`,
       })),
     ...getLocalServices(lab, node).map(({ name }) => ({
       path: ['services', name, 'reals', node.name],
-      why: 'DPVS does not deliver packets to programs on its own director; use another node as the real server',
+      reason: 'DPVS does not deliver packets to programs on its own director; use another node as the real server',
     })),
     ...lab.vrrp
       .filter((v) => v.vmac !== undefined && isMember(v))
       .map((v) => ({
         path: ['vrrp', v.name, 'vmac'],
-        why: 'DPVS holds the VIPs and sends from the MAC addresses of its ports; remove vmac',
+        reason: 'DPVS holds the VIPs and sends from the MAC addresses of its ports; remove vmac',
       })),
     ...lab.vrrp
       .filter((v) => v.members.some((m) => m.node === node.name && m.ipvlan !== undefined))
       .map((v) => ({
         path: ['vrrp', v.name, 'ipvlan'],
-        why: 'the VIPs are assigned in DPVS, not on a kernel device; remove ipvlan',
+        reason: 'the VIPs are assigned in DPVS, not on a kernel device; remove ipvlan',
       })),
     ...getDirectorSnatRules(kernelOwnsAddresses ? lab.snat : [], node.name).map(({ name }) => ({
       path: ['snat', name],
-      why: "with keepalived or OSPF, the director's addresses belong to the kernel, but SNAT needs them in DPVS",
+      reason: "with keepalived or OSPF, the director's addresses belong to the kernel, but SNAT needs them in DPVS",
     })),
     ...findConflictingSnatRules(lab.snat, node),
     ...lab.vrrp
       .filter((v) => isMember(v) && v.syncDaemon)
       .map(({ name }) => ({
         path: ['vrrp', name, 'syncdaemon'],
-        why: 'DPVS has no sync daemon: it does not synchronise connections',
+        reason: 'DPVS has no sync daemon: it does not synchronise connections',
       })),
     ...lab.vrrp
       .filter((v) => isMember(v) && usesVirtualDevice(v))
       .map(({ name }) => ({
         path: ['vrrp', name, 'on'],
-        why: 'with DPVS, VRRP must run on a physical interface, because bonds and VLANs exist only inside DPVS',
+        reason: 'with DPVS, VRRP must run on a physical interface, because bonds and VLANs exist only inside DPVS',
       })),
   ];
 }

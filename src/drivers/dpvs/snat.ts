@@ -15,7 +15,7 @@ interface Match {
   readonly rule: SnatRule;
   readonly protocol: SnatProtocol;
   /** The protocol as spelled in a match expression. */
-  readonly word: string;
+  readonly protocolName: string;
   readonly source: Range;
   readonly destination?: Range;
   readonly iif?: string;
@@ -33,7 +33,7 @@ function buildMatches(node: LabNode, rule: SnatRule): readonly Match[] {
   return rule.protocols.map((protocol) => ({
     rule,
     protocol,
-    word: protocol === 'icmp' && family === 6 ? 'icmpv6' : protocol,
+    protocolName: protocol === 'icmp' && family === 6 ? 'icmpv6' : protocol,
     source: getHostRange(rule.from),
     ...(rule.destination === undefined ? {} : { destination: getHostRange(rule.destination) }),
     ...(rule.in === undefined ? {} : { iif: getDpvsPortByLinkName(node, rule.in) }),
@@ -58,7 +58,7 @@ function getMatchFields({ source, destination, iif, oif }: Match): readonly (rea
 
 /** Formats a match as the argument of `ipvsadm -H`. */
 function formatMatchOption(match: Match): string {
-  return [`proto=${match.word}`, ...getMatchFields(match).map(([key, value]) => `${key}=${value}`)].join(',');
+  return [`proto=${match.protocolName}`, ...getMatchFields(match).map(([key, value]) => `${key}=${value}`)].join(',');
 }
 
 /** Formats a range as `ipvsadm -ln` prints it, with a port range (0-0 means all) and brackets for IPv6. */
@@ -67,7 +67,7 @@ function formatListedRange(range: Range): string {
 }
 
 /** Formats a match as `ipvsadm -ln` prints it. */
-function formatListedMatch({ word: protocolName, source, destination, iif, oif }: Match): string {
+function formatListedMatch({ protocolName, source, destination, iif, oif }: Match): string {
   return [
     protocolName,
     `from=${formatListedRange(source)}`,
@@ -112,7 +112,7 @@ export function getKeepalivedSnatServers(rules: readonly SnatRule[], node: LabNo
       rule: match.rule,
       protocol: match.protocol,
       lines: [
-        `protocol ${match.word.toUpperCase()}`,
+        `protocol ${match.protocolName.toUpperCase()}`,
         `lb_algo ${SCHEDULER}`,
         'lb_kind SNAT',
         ...getMatchFields(match).map(([key, value]) => `${key} ${value}`),
@@ -125,7 +125,7 @@ export function getExpectedSnatEntries(node: LabNode, rule: SnatRule): readonly 
   return buildMatches(node, rule).map((match) => ({
     address: formatListedMatch(match),
     scheduler: SCHEDULER,
-    reals: [{ address: rule.to, port: 0, forward: 'SNAT', weight: SNAT_WEIGHT }],
+    realServers: [{ address: rule.to, port: 0, forward: 'SNAT', weight: SNAT_WEIGHT }],
   }));
 }
 
@@ -143,7 +143,7 @@ export function findConflictingSnatRules(rules: readonly SnatRule[], node: LabNo
       .find((o) => buildMatches(node, o).some((m) => texts.includes(formatMatchOption(m))));
     if (!earlier || serializeAction(earlier) === serializeAction(rule)) return [];
     const reason = `rule "${earlier.name}" matches the same packets, and keepalived configures each match only once; give both rules the same to, health, quorum, alpha and omega, or match different packets`;
-    return [{ path: ['snat', rule.name], why: reason }];
+    return [{ path: ['snat', rule.name], reason }];
   });
 }
 

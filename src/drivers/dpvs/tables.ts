@@ -9,7 +9,7 @@ export interface PortAddress {
   /** In CIDR notation, such as `192.168.100.200/32`. */
   readonly address: string;
   /** Number of connections that failed to allocate a source port. Present only on LIPs and SNAT addresses. */
-  readonly missed?: number;
+  readonly allocationFailures?: number;
 }
 
 /** Parses `dpip -s addr show`, skipping link-local addresses. */
@@ -22,7 +22,7 @@ export function parseDpvsAddresses(output: string): readonly PortAddress[] {
       addresses.push({ port, address, scope });
     } else if (missed !== undefined) {
       const last = addresses.pop();
-      if (last) addresses.push({ ...last, missed: Number(missed) });
+      if (last) addresses.push({ ...last, allocationFailures: Number(missed) });
     }
   }
   return addresses.filter(({ scope }) => scope !== 'link').map(({ scope, ...address }) => address);
@@ -79,7 +79,7 @@ export function parseDpvsConnections(output: string): readonly TableConnection[]
  * @throws ObservationError if no address has such a counter.
  */
 export function sumPortAllocationFailures(addresses: readonly PortAddress[]): number {
-  const counters = addresses.flatMap((a) => a.missed ?? []);
+  const counters = addresses.flatMap((a) => a.allocationFailures ?? []);
   if (counters.length === 0) throw new ObservationError('DPVS reports no port counters for any LIP');
   return counters.reduce((sum, n) => sum + n, 0);
 }

@@ -11,7 +11,7 @@ import { getHashFlags, getIpvsMethod } from './method.ts';
 
 function buildTimeoutLine({ timeouts }: Lab): string[] {
   if (!timeouts) return [];
-  const { tcp: tcpMs, fin: finMs, udp: udpMs } = timeouts;
+  const { tcpMs, finMs, udpMs } = timeouts;
   return [
     `lvs_timeouts tcp ${Math.ceil(tcpMs / 1000)} tcpfin ${Math.ceil(finMs / 1000)} udp ${Math.ceil(udpMs / 1000)}`,
   ];
@@ -38,7 +38,7 @@ function buildSyncDaemonLine(lab: Lab, node: LabNode): string[] {
 export const IPVS_DIALECT: KeepalivedDialect = {
   globals: (lab, node) => [...buildSyncDaemonLine(lab, node), ...buildTimeoutLine(lab)],
   blocks: () => [],
-  tracks: () => [],
+  trackedScripts: () => [],
   interface: (_, device) => [`interface ${device}`],
   // An IPv6 VIP is deprecated, so that the director does not use it as a source address.
   address: (address, device) =>

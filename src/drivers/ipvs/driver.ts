@@ -94,7 +94,7 @@ function toServiceArgs(service: Service): readonly string[] {
 function configureForwarding(lab: Lab, service: Service, node: LabNode): NodeConfig {
   return mergeNodeConfigs([
     ...splitServiceByMode(service).map((part) => {
-      const { source, reply: replySender } = modes[part.mode].wire;
+      const { source, replySender } = modes[part.mode].forwardingPath;
       if (source === 'lip') return configureFullNat(part, node);
       return {
         ...EMPTY_NODE_CONFIG,
@@ -116,18 +116,18 @@ function checkFtp(service: Service): readonly UnsupportedServiceFeature[] {
   const mode = getServiceModes(service).find((m) => modes[m].needsLips);
   if (mode !== undefined) {
     const reason = `FTP opens data connections to other ports, but the ipvs driver only translates the configured port in ${mode} mode; use ${supportedModes} with persistence`;
-    return [{ key: 'port', why: reason }];
+    return [{ key: 'port', reason }];
   }
   if (service.persistence !== undefined) return [];
   const reason = 'FTP opens data connections to other ports: without persistence they go to another real server';
-  return [{ key: 'port', why: reason }];
+  return [{ key: 'port', reason }];
 }
 
 /** Rejects port 0 with Full-NAT, whose filters match on the real server's port. */
 function checkWildcardPort({ mode, entry }: Service): readonly UnsupportedServiceFeature[] {
   if (entry?.kind !== 'ports' || !modes[mode].needsLips) return [];
   const reason = `the ipvs driver only translates the configured port in ${mode} mode, so it cannot balance all ports; specify a port or use ${describeMatchingModes((m) => !m.needsLips, 'or')}`;
-  return [{ key: 'port', why: reason }];
+  return [{ key: 'port', reason }];
 }
 
 /** Adds the kind of tunnel to the forwarding method, if it is not IP in IP. */
@@ -148,11 +148,11 @@ async function readTable(run: RunInNode): Promise<ServiceTable> {
     parseRealServerRows(limits, parseThresholdColumns),
     parseRealServerRows(tunnels, parseTunnelColumn),
   ]);
-  return { ...joined, services: joined.services.map((s) => ({ ...s, reals: s.reals.map(withTunnel) })) };
+  return { ...joined, services: joined.services.map((s) => ({ ...s, realServers: s.realServers.map(withTunnel) })) };
 }
 
 /** How often the `table` program polls, and the maximum time between its outputs. */
-const TABLE_WATCH = { every: 200, beat: 1000 };
+const TABLE_WATCH = { intervalMs: 200, heartbeatMs: 1000 };
 
 /** Reads what `table` prints (images/node/src/table/table.c): the table, with new connections per second, and tunnels. */
 function parseWatchedTable(text: string): ServiceTable {
@@ -161,7 +161,7 @@ function parseWatchedTable(text: string): ServiceTable {
     tunnel,
   }));
   const { services } = mergeTableDetails(parseIpvsadmTable(text), [details]);
-  return { services: services.map((s) => ({ ...s, reals: s.reals.map(withTunnel) })) };
+  return { services: services.map((s) => ({ ...s, realServers: s.realServers.map(withTunnel) })) };
 }
 
 /**
@@ -191,9 +191,9 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
   const director = node.name;
   const listConnections = async () => parseIpvsConnections(await run(['ipvsadm', '-Lnc']));
   return {
-    table: async () => ({ ...(await readTable(run)), director }),
-    servers: async () => ({ ...parseIpvsadmTable(await run(['ipvsadm', '-Ln'])), director }),
-    save: ['ipvsadm', '-Sn'],
+    readTable: async () => ({ ...(await readTable(run)), director }),
+    readServers: async () => ({ ...parseIpvsadmTable(await run(['ipvsadm', '-Ln'])), director }),
+    saveCommand: ['ipvsadm', '-Sn'],
     setWeight: (service, realServer, weight) => buildServerCommand('-e', service, realServer, weight),
     removeServer: (service, realServer) => buildServerCommand('-d', service, realServer),
     restoreServer: (service, realServer, weight) =>
@@ -206,13 +206,13 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
         'why=$("$@" 2>&1) || case $why in *"No such destination"*) ;; *) echo "$why" >&2; exit 1 ;; esac',
         ...buildServerCommand('-e', service, realServer, weight),
       ),
-    connections: listConnections,
-    templates: async () => (await listConnections()).filter((c) => c.clientPort === 0),
-    addressesHeld: async () => parseIpAddrOutput(await run(SHOW_ADDRESSES_COMMAND)),
-    differences: (lab) => findMissingSyncDaemons(run, lab, node),
-    about: async () =>
+    listConnections,
+    listTemplates: async () => (await listConnections()).filter((c) => c.clientPort === 0),
+    listAddresses: async () => parseIpAddrOutput(await run(SHOW_ADDRESSES_COMMAND)),
+    findDifferences: (lab) => findMissingSyncDaemons(run, lab, node),
+    describe: async () =>
       ['kernel LVS', ...(await run(KEEPALIVED_VERSION_COMMAND)).split('\n').filter((line) => line !== '')].join(', '),
-    portsRefused: () => countPortAllocationFailures(run),
+    countPortAllocationFailures: () => countPortAllocationFailures(run),
   };
 }
 
@@ -226,21 +226,27 @@ function validateDirector(lab: DriverLabView, node: LabNode): readonly Unsupport
       ? [
           {
             path: ['nodes', node.name, 'kni'],
-            why: 'kernel LVS uses kernel interfaces directly and has no KNI devices; add another address to the interface instead',
+            reason:
+              'kernel LVS uses kernel interfaces directly and has no KNI devices; add another address to the interface instead',
           },
         ]
       : []),
     ...getLocalServices(lab, node)
-      .filter((s) => s.reals.some((r) => r.node === node.name && modes[getForwardingMode(s, r)].wire.source === 'lip'))
+      .filter((s) =>
+        s.realServers.some(
+          (r) => r.node === node.name && modes[getForwardingMode(s, r)].forwardingPath.source === 'lip',
+        ),
+      )
       .map((s) => ({
         path: ['services', s.name, 'reals', node.name],
-        why: `packets for the director itself are delivered locally, so their source cannot be translated to a LIP; use ${describeMatchingModes((m) => m.wire.source === 'client', 'or')}`,
+        reason: `packets for the director itself are delivered locally, so their source cannot be translated to a LIP; use ${describeMatchingModes((m) => m.forwardingPath.source === 'client', 'or')}`,
       })),
     ...lab.snat
       .filter((rule) => rule.director === node.name && rule.health !== undefined)
       .map(({ name }) => ({
         path: ['snat', name, 'health'],
-        why: 'with kernel LVS, SNAT is done by traffic control, so keepalived has no service to check; use driver: dpvs or remove health',
+        reason:
+          'with kernel LVS, SNAT is done by traffic control, so keepalived has no service to check; use driver: dpvs or remove health',
       })),
   ];
 }
@@ -252,29 +258,31 @@ export const ipvs: Driver = {
   families: [4, 6],
   schedulers: ['rr', 'wrr', 'lc', 'wlc', 'lblc', 'lblcr', 'dh', 'sh', 'sed', 'nq', 'fo', 'ovf', 'mh'],
   protocols: ['tcp', 'udp', 'sctp'],
-  wideEntries: true,
-  oneFamily:
+  supportsMultiPortEntries: true,
+  mixedFamilyError:
     'kernel LVS cannot translate between address families (DPVS can, with nat64), and labs do not support cross-family tunnels',
-  refuses: (service, services) => [
+  validateService: (service, services) => [
     ...checkFtp(service),
     ...checkWildcardPort(service),
-    ...findLipConflicts(service, services).map((reason) => ({ key: 'lips' as const, why: reason })),
-    ...(modes[service.mode].wire.source === 'lip' ? findFullNatConflicts(service, services) : []).map((reason) => ({
-      key: 'mode' as const,
-      why: reason,
-    })),
+    ...findLipConflicts(service, services).map((reason) => ({ key: 'lips' as const, reason })),
+    ...(modes[service.mode].forwardingPath.source === 'lip' ? findFullNatConflicts(service, services) : []).map(
+      (reason) => ({
+        key: 'mode' as const,
+        reason,
+      }),
+    ),
   ],
 
-  refusesOf: validateDirector,
-  missing: checkCustomKeepalived,
+  validateDirector,
+  checkBuild: checkCustomKeepalived,
   image: getIpvsDirectorImage,
-  ownKernels: true,
+  supportsGuestKernels: true,
   announces: 'addresses',
-  stack: () => ({ cards: true, addresses: true, devices: true }),
+  getKernelScope: () => ({ interfaces: true, addresses: true, devices: true }),
   needs: { capabilities: [], devices: [], tmpfs: {}, memoryMb: 0 },
-  extra: () => undefined,
+  getExtraRequirement: () => undefined,
 
-  director(lab: Lab, node: LabNode): NodeConfig {
+  configureDirector(lab: Lab, node: LabNode): NodeConfig {
     if (node.manual) return { ...EMPTY_NODE_CONFIG, modules: [IP_VS, TC_NAT_MODULE] };
     const staticVipCommands = lab.services
       .filter((s) => !findVrrpInstanceByAddress(lab, s.vip) && !hasAddress(node, s.vip))
@@ -303,44 +311,47 @@ export const ipvs: Driver = {
     ]);
   },
 
-  explains: () => undefined,
+  explainStartFailure: () => undefined,
 
-  trial: {
+  capabilityProbe: {
     modules: [IP_VS, TC_NAT_MODULE],
     scripts: [scriptCommand('try-ipvs')[0]],
-    works: 'the IPVS and Full-NAT probes passed',
-    wanted: 'the engine must run on x86-64 or on a kernel with ip_vs',
+    successMessage: 'the IPVS and Full-NAT probes passed',
+    requirementHint: 'the engine must run on x86-64 or on a kernel with ip_vs',
   },
 
   // net/netfilter/ipvs/ip_vs_proto_tcp.c and ip_vs_proto_udp.c
-  timeouts: { tcp: 900, fin: 120, udp: 300 },
-  tellsTimeouts: true,
+  defaultTimeouts: { tcp: 900, fin: 120, udp: 300 },
+  reportsTimeouts: true,
   // net/netfilter/ipvs/ip_vs_proto_tcp.c: a director that also sees the replies keeps a connection in TIME_WAIT, whose
   // timeout `ipvsadm --set` does not change; one that does not see them keeps it in FIN_WAIT
-  lingers: (service, { fin, udp }) => {
+  connectionLingerMs: (service, { fin, udp }) => {
     if (service.protocol === 'udp') return service.ops ? 0 : 1000 * udp;
     if (service.protocol === 'sctp') return 1000 * SCTP_CLOSED_SECONDS;
-    const seesReplies = getServiceModes(service).some((m) => modes[m].wire.reply === 'director');
+    const seesReplies = getServiceModes(service).some((m) => modes[m].forwardingPath.replySender === 'director');
     return 1000 * (seesReplies ? Math.max(fin, TIME_WAIT_SECONDS) : fin);
   },
   // ip_vs_conn_expire in net/netfilter/ipvs/ip_vs_conn.c retries every 60 s.
-  keepsHeldTemplates: 60_000,
+  templateExtensionMs: 60_000,
   // net/netfilter/ipvs/ip_vs_core.c, ip_vs_in_hook
-  movesFlows: (node) => isIpvsSysctlEnabled(node, 'expire_nodest_conn'),
-  keepsDrained: (node) => !isIpvsSysctlEnabled(node, 'expire_quiescent_template'),
-  tunnelIsHop: true,
+  reschedulesFlows: (node) => isIpvsSysctlEnabled(node, 'expire_nodest_conn'),
+  persistsToDrainedServers: (node) => !isIpvsSysctlEnabled(node, 'expire_quiescent_template'),
+  tunnelDecrementsTtl: true,
   // kernel/time/timer.c: the timer wheel's granularity is up to 8/63 of the timeout.
-  forgetsLate: (timeoutMs) => Math.max(2500, Math.ceil((timeoutMs * 8) / 63)),
+  maxExpiryDelayMs: (timeoutMs) => Math.max(2500, Math.ceil((timeoutMs * 8) / 63)),
   // the kernel has neither TOA nor UOA
   clientOption: () => undefined,
-  shows: (service) => {
+  getExpectedEntry: (service) => {
     const flags = getHashFlags(service);
     return {
       forward: getIpvsMethod(service).column,
       flags: [...(flags.length > 0 ? [`(${flags.join(',')})`] : []), ...(service.ops ? ['ops'] : [])],
     };
   },
-  showsSnat: () => [],
-  followed: { command: ['table', String(TABLE_WATCH.every), String(TABLE_WATCH.beat)], read: parseWatchedTable },
-  control: createAdmin,
+  getExpectedSnatEntries: () => [],
+  tableWatch: {
+    command: ['table', String(TABLE_WATCH.intervalMs), String(TABLE_WATCH.heartbeatMs)],
+    parse: parseWatchedTable,
+  },
+  createAdmin,
 };

@@ -28,12 +28,12 @@ export function configureFullNat(service: Service, node: LabNode): NodeConfig {
  */
 export function findFullNatConflicts(service: Service, services: readonly Service[]): readonly string[] {
   const natServices = services.flatMap(splitServiceByMode).filter(({ mode, protocol }) => {
-    const { target, source } = modes[mode].wire;
+    const { target, source } = modes[mode].forwardingPath;
     return target === 'real' && source === 'client' && protocol === service.protocol;
   });
   return natServices.flatMap((other) =>
-    service.reals
-      .filter((r) => other.reals.some((o) => o.address === r.address && o.port === r.port))
+    service.realServers
+      .filter((r) => other.realServers.some((o) => o.address === r.address && o.port === r.port))
       .map(
         (r) =>
           `${other.mode} service "${other.name}" also forwards to ${r.node} port ${r.port}, so the director cannot determine which packets need source translation; use a different port for one of them`,
@@ -50,11 +50,13 @@ export function findLipConflicts(service: Service, services: readonly Service[])
   if (service.lips === undefined) return [];
   const others = services.filter(
     (s) =>
-      modes[s.mode].wire.source === 'lip' && s.protocol === service.protocol && formatLips(s) !== formatLips(service),
+      modes[s.mode].forwardingPath.source === 'lip' &&
+      s.protocol === service.protocol &&
+      formatLips(s) !== formatLips(service),
   );
   return others.flatMap((other) =>
-    service.reals
-      .filter((r) => other.reals.some((o) => o.address === r.address && o.port === r.port))
+    service.realServers
+      .filter((r) => other.realServers.some((o) => o.address === r.address && o.port === r.port))
       .map(
         (r) =>
           `service "${other.name}" also forwards to ${r.node} port ${r.port}, from ${formatLips(other) ?? 'any LIP'}, so the director cannot determine which LIP to use; use a different port for one of them, or use driver: dpvs`,
@@ -71,14 +73,14 @@ function buildNatFilters(service: Service, node: LabNode, device: string): strin
   const lips = deviceLips.map((l) => l.address);
   const link = getLinks(node).find((l) => l.name === device);
   const hosts = (link?.addresses ?? []).map((a) => a.address).filter((a) => getAddressFamily(a) === family);
-  const ports = [...new Set(service.reals.map((r) => r.port))];
+  const ports = [...new Set(service.realServers.map((r) => r.port))];
   const lines = [`qdisc replace dev ${device} clsact`];
   for (const address of [...hosts, service.vip, ...lips]) {
     lines.push(
       `filter add dev ${device} egress prio ${highPriority} protocol ${protocol} flower src_ip ${address} action ok`,
     );
   }
-  for (const realServer of service.reals) {
+  for (const realServer of service.realServers) {
     for (const { match, span } of partitionBySourcePort(toAddressRanges(lips))) {
       const addr = span.first === span.last ? span.first : `${span.first}-${span.last}`;
       lines.push(

@@ -6,7 +6,7 @@ import type { KernelModule } from '../../nodes/modules.ts';
 import { EMPTY_NODE_CONFIG, type NodeConfig } from '../../nodes/part.ts';
 
 /** The traffic control modules needed to set a mark. */
-const MARK_MODULE: KernelModule = { name: 'act_skbedit', also: ['cls_flower', 'sch_ingress'] };
+const MARK_MODULE: KernelModule = { name: 'act_skbedit', companions: ['cls_flower', 'sch_ingress'] };
 
 /**
  * Marks a service's packets on ingress with tc-skbedit(8), which avoids depending on netfilter. If the director is also
@@ -15,7 +15,7 @@ const MARK_MODULE: KernelModule = { name: 'act_skbedit', also: ['cls_flower', 's
  */
 export function configureFwmark(
   lab: Lab,
-  { vip, port, protocol, reals: realServers }: Service,
+  { vip, port, protocol, realServers }: Service,
   mark: number,
   node: LabNode,
 ): NodeConfig {

@@ -33,7 +33,7 @@ export function getHashFlags({ scheduler, hashesPort, fallsBack }: Service): rea
 
 /** Returns the IPVS method for a service's mode. Full-NAT uses NAT, with source translation added separately. */
 export function getIpvsMethod({ mode, tunnel }: Pick<Service, 'mode' | 'tunnel'>): IpvsMethod {
-  const { wire: forwardingPath } = modes[mode];
+  const { forwardingPath } = modes[mode];
   const method = getForwardingMethod({ ...forwardingPath, source: 'client' });
   if (forwardingPath.outer !== 'none' && tunnel) return withEncapsulation(method, tunnel);
   return { keepalived: method.keepalived, column: method.column, options: [method.option] };

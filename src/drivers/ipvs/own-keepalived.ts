@@ -15,10 +15,10 @@ const PROGRAM = 'keepalived';
 /** Returns an error message if a custom keepalived is configured but cannot be used. */
 export function checkCustomKeepalived(builds?: CustomBuilds): string | undefined {
   const build = resolveCustomBuild(PROGRAM, builds);
-  if (build === undefined || build.version) return undefined;
+  if (build === undefined || build.isVersion) return undefined;
   const problem = findPathProblem(build.value);
   if (problem === undefined) return undefined;
-  return `${build.by} ${build.value}, ${problem}; specify the executable you built (bin/keepalived in the keepalived source tree), a folder that contains it and its libraries, or a version packaged by Debian (2.2.7)`;
+  return `${build.origin} ${build.value}, ${problem}; specify the executable you built (bin/keepalived in the keepalived source tree), a folder that contains it and its libraries, or a version packaged by Debian (2.2.7)`;
 }
 
 function findPathProblem(path: string): string | undefined {
@@ -38,9 +38,14 @@ function listBuildFiles(path: string): BuildArtifacts {
 export function getIpvsDirectorImage(builds?: CustomBuilds): Image {
   const build = resolveCustomBuild(PROGRAM, builds);
   if (build === undefined) return NODE_IMAGE;
-  return build.version
+  return build.isVersion
     ? createDebianImage(NODE_IMAGE, PROGRAM, build.value)
-    : { name: 'keepalived', on: NODE_IMAGE, brings: listBuildFiles(build.value), holds: LIBRARY_CHECK_FILES };
+    : {
+        name: 'keepalived',
+        parent: NODE_IMAGE,
+        customFiles: listBuildFiles(build.value),
+        projectFiles: LIBRARY_CHECK_FILES,
+      };
 }
 
 /** Prints the version of a custom keepalived, and nothing for the default one. */

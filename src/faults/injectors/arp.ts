@@ -5,7 +5,7 @@ import type { FaultInjector } from '../injector.ts';
 export const poisonInjector: FaultInjector = {
   async inject(executor, { node, amount = '' }) {
     const device = getNode(executor.lab, node).interfaces[0]?.name ?? '';
-    const { at: startedAtUs } = await executor.timed(
+    const { startedAtUs } = await executor.runTimed(
       node,
       shellCommand(
         `ip addr add $1/32 dev $2; arping -q -U -c 2 -w 1 -I $2 -s $1 $1 || true; ip addr show dev $2 | grep -qF "inet $1/"`,
@@ -17,7 +17,7 @@ export const poisonInjector: FaultInjector = {
   },
   async heal(executor, { node, amount = '' }) {
     const device = getNode(executor.lab, node).interfaces[0]?.name ?? '';
-    const { at: startedAtUs } = await executor.tryTimed(node, ['ip', 'addr', 'del', `${amount}/32`, 'dev', device]);
+    const { startedAtUs } = await executor.tryRunTimed(node, ['ip', 'addr', 'del', `${amount}/32`, 'dev', device]);
     // Have the real owner announce the address again, as an operator would.
     await Promise.all(
       getDirectors(executor.lab).map((d) =>

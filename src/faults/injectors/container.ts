@@ -12,9 +12,9 @@ export const pauseInjector: FaultInjector = {
     // freezer-subsystem.rst).
     const pausedAtUs = await pollUntil(
       async () => {
-        const timeUs = await executor.now();
+        const timeUs = await executor.nowUs();
         try {
-          await runEngineFault(node, () => executor.engine.pause(executor.containerOf(node)));
+          await runEngineFault(node, () => executor.engine.pause(executor.getContainerId(node)));
           return timeUs;
         } catch (error) {
           reason = (error as Error).message;
@@ -22,14 +22,14 @@ export const pauseInjector: FaultInjector = {
           return undefined;
         }
       },
-      { within: FREEZE_TIMEOUT_MS, every: 20, signal: executor.signal },
+      { timeoutMs: FREEZE_TIMEOUT_MS, intervalMs: 20, signal: executor.signal },
     );
     if (pausedAtUs === undefined) throw new ObservationError(`cannot pause ${node}: ${reason}`);
     return pausedAtUs;
   },
   async heal(executor, { node }) {
-    const timeUs = await executor.now();
-    await executor.engine.unpause(executor.containerOf(node)).catch((error: Error) => {
+    const timeUs = await executor.nowUs();
+    await executor.engine.unpause(executor.getContainerId(node)).catch((error: Error) => {
       if (!/not (paused|running)/.test(error.message)) throw error;
     });
     return timeUs;
@@ -38,16 +38,16 @@ export const pauseInjector: FaultInjector = {
 
 export const starveInjector: FaultInjector = {
   async inject(executor, { node, amount = '' }) {
-    const timeUs = await executor.now();
+    const timeUs = await executor.nowUs();
     await runEngineFault(node, () =>
-      executor.engine.limitCpu(executor.containerOf(node), Number.parseFloat(amount) / 100),
+      executor.engine.limitCpu(executor.getContainerId(node), Number.parseFloat(amount) / 100),
     );
     return timeUs;
   },
   async heal(executor, { node }) {
-    const timeUs = await executor.now();
+    const timeUs = await executor.nowUs();
     // If the engine does not support CPU limits, there is nothing to undo.
-    await runEngineFault(node, () => executor.engine.limitCpu(executor.containerOf(node), 0)).catch(
+    await runEngineFault(node, () => executor.engine.limitCpu(executor.getContainerId(node), 0)).catch(
       (error: unknown) => {
         if (!(error instanceof ObservationError)) throw error;
       },

@@ -33,7 +33,7 @@ const RELOAD_TIMEOUT_MS = 10_000;
 
 /** Counts the reload messages in keepalived's log. */
 async function countReloads(executor: LabExecutor, node: string): Promise<number> {
-  const stream = await executor.engine.logs(executor.containerOf(node), {
+  const stream = await executor.engine.logs(executor.getContainerId(node), {
     follow: false,
     timestamps: false,
     signal: executor.signal,
@@ -44,9 +44,9 @@ async function countReloads(executor: LabExecutor, node: string): Promise<number
 }
 
 export const reloadInjector: FaultInjector = {
-  async inject(executor, { node, brings: configFile }) {
+  async inject(executor, { node, configFile }) {
     const initialCount = await countReloads(executor, node);
-    const { at: startedAtUs } = await executor.timed(
+    const { startedAtUs } = await executor.runTimed(
       node,
       scriptCommand(
         'reload',
@@ -57,10 +57,10 @@ export const reloadInjector: FaultInjector = {
       ),
     );
     const hasReloaded = async () => ((await countReloads(executor, node)) > initialCount ? true : undefined);
-    if (!(await pollUntil(hasReloaded, { within: RELOAD_TIMEOUT_MS, every: 50, signal: executor.signal })))
+    if (!(await pollUntil(hasReloaded, { timeoutMs: RELOAD_TIMEOUT_MS, intervalMs: 50, signal: executor.signal })))
       throw new ObservationError(`keepalived on ${node} did not react to SIGHUP`);
     return startedAtUs;
   },
   heal: async (executor, { node }) =>
-    (await executor.timed(node, scriptCommand('reload', 'restore', KEEPALIVED_CONF, PID_FILE))).at,
+    (await executor.runTimed(node, scriptCommand('reload', 'restore', KEEPALIVED_CONF, PID_FILE))).startedAtUs,
 };

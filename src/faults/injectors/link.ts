@@ -50,14 +50,15 @@ export const flapInjector: FaultInjector = {
   async inject(executor, fault) {
     const intervalSeconds = String((parseDuration(fault.amount ?? '') ?? 0) / 1000);
     const ports = getFabricPorts(executor, fault.node, fault.segments);
-    return (await executor.timedInFabric(scriptCommand('flap', 'on', getMarkerPath(fault), intervalSeconds, ...ports)))
-      .at;
+    return (
+      await executor.runTimedInFabric(scriptCommand('flap', 'on', getMarkerPath(fault), intervalSeconds, ...ports))
+    ).startedAtUs;
   },
   async heal(executor, fault) {
     await executor.runInFabric(
       scriptCommand('flap', 'off', getMarkerPath(fault), ...getFabricPorts(executor, fault.node, fault.segments)),
     );
-    return executor.now();
+    return executor.nowUs();
   },
 };
 

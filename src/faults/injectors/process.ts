@@ -15,7 +15,7 @@ export const stopInjector: FaultInjector = {
   inject: async (executor, f) =>
     f.program === undefined
       ? stopNode(executor, f.node)
-      : (await executor.timed(f.node, ['svc', 'stop', f.program])).at,
+      : (await executor.runTimed(f.node, ['svc', 'stop', f.program])).startedAtUs,
   heal: restartFaultTarget,
 };
 

@@ -8,12 +8,15 @@ export const slowInjector: FaultInjector = {
   async inject(executor, { node, amount = '' }) {
     const pauseSeconds = String((parseDuration(amount) ?? 0) / 1000);
     return (
-      await executor.timed(node, scriptCommand('slow', 'on', pauseSeconds, ...listServerPrograms(executor.lab, node)))
-    ).at;
+      await executor.runTimed(
+        node,
+        scriptCommand('slow', 'on', pauseSeconds, ...listServerPrograms(executor.lab, node)),
+      )
+    ).startedAtUs;
   },
   async heal(executor, { node }) {
     await executor.run(node, scriptCommand('slow', 'off', ...listServerPrograms(executor.lab, node)));
-    return executor.now();
+    return executor.nowUs();
   },
 };
 

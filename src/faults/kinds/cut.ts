@@ -4,15 +4,15 @@ import { describeFaultLinks, getCarrierLossAdvertEffect, getLinkRoutingEffect } 
 
 /** Takes a link down in both directions. */
 export const cutFault: FaultDefinition = {
-  aim: 'wires',
+  targetKind: 'wires',
   summary: 'take the link down in both directions',
-  words: (f) => [`the link of ${describeFaultLinks(f)} is cut`, `the link of ${describeFaultLinks(f)} is restored`],
-  adverts: (f, vrrp, lab) => getCarrierLossAdvertEffect(f, vrrp, lab.vrrp),
-  darkens: true,
-  routing: getLinkRoutingEffect,
-  serving: () => 'silent',
-  sparesBackup: true,
-  returnsUnaware: (f, lab) => !getNode(lab, f.node).carrier,
+  describe: (f) => [`the link of ${describeFaultLinks(f)} is cut`, `the link of ${describeFaultLinks(f)} is restored`],
+  advertEffect: (f, vrrp, lab) => getCarrierLossAdvertEffect(f, vrrp, lab.vrrp),
+  dropsPeerCarrier: true,
+  routingEffect: getLinkRoutingEffect,
+  serverEffect: () => 'silent',
+  isHarmlessOnBackup: true,
+  maySkipGarpOnRecovery: (f, lab) => !getNode(lab, f.node).carrier,
   staysMaster: (f, lab) => !getNode(lab, f.node).carrier,
-  node: () => 'runs',
+  nodeEffect: () => 'runs',
 };

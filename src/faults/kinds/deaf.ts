@@ -3,14 +3,17 @@ import { describeFaultLinks, getLinkRoutingEffect } from '../link-effects.ts';
 
 /** Drops a node's incoming traffic. */
 export const deafFault: FaultDefinition = {
-  aim: 'wires',
+  targetKind: 'wires',
   summary: 'drop all traffic to the node; outgoing traffic is unaffected',
-  words: (f) => [`traffic to ${describeFaultLinks(f)} is dropped`, `traffic to ${describeFaultLinks(f)} is restored`],
-  adverts: () => 'go on',
-  routing: getLinkRoutingEffect,
-  serving: () => 'silent',
-  sparesBackup: false,
-  returnsUnaware: () => true,
+  describe: (f) => [
+    `traffic to ${describeFaultLinks(f)} is dropped`,
+    `traffic to ${describeFaultLinks(f)} is restored`,
+  ],
+  advertEffect: () => 'go on',
+  routingEffect: getLinkRoutingEffect,
+  serverEffect: () => 'silent',
+  isHarmlessOnBackup: false,
+  maySkipGarpOnRecovery: () => true,
   staysMaster: () => true,
-  node: () => 'runs',
+  nodeEffect: () => 'runs',
 };

@@ -2,14 +2,14 @@ import type { FaultDefinition } from '../fault.ts';
 
 /** Connections to the real server open, but their payload does not arrive. */
 export const halfOpenFault: FaultDefinition = {
-  aim: 'server',
+  targetKind: 'server',
   summary: 'let connections to the real server open, but drop their data',
-  words: ({ node }) => [`${node} accepts connections but receives no data`, `${node} receives data again`],
-  adverts: () => 'go on',
-  routing: () => 'stays',
-  serving: () => 'accepts',
-  sparesBackup: false,
-  returnsUnaware: () => false,
+  describe: ({ node }) => [`${node} accepts connections but receives no data`, `${node} receives data again`],
+  advertEffect: () => 'go on',
+  routingEffect: () => 'stays',
+  serverEffect: () => 'accepts',
+  isHarmlessOnBackup: false,
+  maySkipGarpOnRecovery: () => false,
   staysMaster: () => true,
-  node: () => 'runs',
+  nodeEffect: () => 'runs',
 };

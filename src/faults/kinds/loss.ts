@@ -3,22 +3,22 @@ import { describeFaultLinks } from '../link-effects.ts';
 
 /** Drops a percentage of the frames to and from a node. */
 export const lossFault: FaultDefinition = {
-  aim: 'wires',
+  targetKind: 'wires',
   amount: {
     expects: 'a percentage such as 10%',
-    standard: '10%',
-    fits: (t) => /^\d+(\.\d+)?%$/.test(t) && Number.parseFloat(t) <= 100,
+    defaultValue: '10%',
+    isValid: (t) => /^\d+(\.\d+)?%$/.test(t) && Number.parseFloat(t) <= 100,
   },
   summary: 'drop a percentage of the frames to and from the node',
-  words: (f) => [
+  describe: (f) => [
     `${describeFaultLinks(f)} has ${f.amount} packet loss`,
     `${describeFaultLinks(f)} no longer has packet loss`,
   ],
-  adverts: () => 'go on',
-  routing: () => 'stays',
-  serving: () => 'open',
-  sparesBackup: false,
-  returnsUnaware: () => false,
+  advertEffect: () => 'go on',
+  routingEffect: () => 'stays',
+  serverEffect: () => 'open',
+  isHarmlessOnBackup: false,
+  maySkipGarpOnRecovery: () => false,
   staysMaster: () => true,
-  node: () => 'runs',
+  nodeEffect: () => 'runs',
 };

@@ -3,17 +3,17 @@ import { describeFaultLinks, getBlockedLinkAdvertEffect, getLinkRoutingEffect } 
 
 /** Drops a node's outgoing traffic. */
 export const muteFault: FaultDefinition = {
-  aim: 'wires',
+  targetKind: 'wires',
   summary: 'drop all traffic from the node; incoming traffic is unaffected',
-  words: (f) => [
+  describe: (f) => [
     `traffic from ${describeFaultLinks(f)} is dropped`,
     `traffic from ${describeFaultLinks(f)} is restored`,
   ],
-  adverts: getBlockedLinkAdvertEffect,
-  routing: getLinkRoutingEffect,
-  serving: () => 'silent',
-  sparesBackup: true,
-  returnsUnaware: () => true,
+  advertEffect: getBlockedLinkAdvertEffect,
+  routingEffect: getLinkRoutingEffect,
+  serverEffect: () => 'silent',
+  isHarmlessOnBackup: true,
+  maySkipGarpOnRecovery: () => true,
   staysMaster: () => true,
-  node: () => 'runs',
+  nodeEffect: () => 'runs',
 };

@@ -3,22 +3,22 @@ import type { FaultDefinition } from '../fault.ts';
 
 /** Reloads keepalived, optionally with a different configuration. */
 export const reloadFault: FaultDefinition = {
-  aim: 'program',
+  targetKind: 'program',
   programs: [KEEPALIVED],
   summary: 'reload keepalived; in a scenario, `with: FILE` supplies a different configuration',
-  words: ({ node, brings: configFile }) =>
+  describe: ({ node, configFile }) =>
     configFile
       ? [
           `keepalived on ${node} is reloaded with ${configFile.path}`,
           `keepalived on ${node} is reloaded with its original configuration`,
         ]
       : [`keepalived on ${node} is reloaded`, `keepalived on ${node} is reloaded again`],
-  adverts: () => 'go on',
-  routing: () => 'stays',
-  serving: () => 'open',
-  spares: 'a reload must not interrupt the service',
-  sparesBackup: true,
-  returnsUnaware: () => false,
+  advertEffect: () => 'go on',
+  routingEffect: () => 'stays',
+  serverEffect: () => 'open',
+  losslessReason: 'a reload must not interrupt the service',
+  isHarmlessOnBackup: true,
+  maySkipGarpOnRecovery: () => false,
   staysMaster: () => true,
-  node: () => 'runs',
+  nodeEffect: () => 'runs',
 };

@@ -3,15 +3,15 @@ import type { FaultDefinition } from '../fault.ts';
 
 /** Slows a real server by keeping its programs suspended most of the time. */
 export const slowFault: FaultDefinition = {
-  aim: 'server',
-  amount: { expects: 'a duration such as 200ms', standard: '200ms', fits: (t) => (parseDuration(t) ?? 0) > 0 },
+  targetKind: 'server',
+  amount: { expects: 'a duration such as 200ms', defaultValue: '200ms', isValid: (t) => (parseDuration(t) ?? 0) > 0 },
   summary: "delay the real server's responses by up to this long, by repeatedly suspending its programs",
-  words: ({ node, amount }) => [`${node} responds up to ${amount} late`, `${node} responds normally again`],
-  adverts: () => 'go on',
-  routing: () => 'stays',
-  serving: () => 'open',
-  sparesBackup: false,
-  returnsUnaware: () => false,
+  describe: ({ node, amount }) => [`${node} responds up to ${amount} late`, `${node} responds normally again`],
+  advertEffect: () => 'go on',
+  routingEffect: () => 'stays',
+  serverEffect: () => 'open',
+  isHarmlessOnBackup: false,
+  maySkipGarpOnRecovery: () => false,
   staysMaster: () => true,
-  node: () => 'runs',
+  nodeEffect: () => 'runs',
 };

@@ -8,14 +8,14 @@ import {
 
 /** Shuts down a node or a program gracefully, so that it can notify its peers. */
 export const stopFault: FaultDefinition = {
-  aim: 'node or program',
+  targetKind: 'node or program',
   summary: 'shut down the node gracefully, or send SIGTERM to the program',
-  words: (f) => [`${describeFaultTarget(f)} is stopped`, `${describeFaultTarget(f)} is restarted`],
-  adverts: (f, _, lab) => getProgramAdvertEffect(lab, f, { own: 'resign', dataPlane: 'resign' }),
-  routing: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'silent'),
-  serving: (f) => (f.program === undefined ? 'silent' : 'refuses'),
-  sparesBackup: true,
-  returnsUnaware: () => false,
+  describe: (f) => [`${describeFaultTarget(f)} is stopped`, `${describeFaultTarget(f)} is restarted`],
+  advertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'resign', dataPlane: 'resign' }),
+  routingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'silent'),
+  serverEffect: (f) => (f.program === undefined ? 'silent' : 'refuses'),
+  isHarmlessOnBackup: true,
+  maySkipGarpOnRecovery: () => false,
   staysMaster: () => false,
-  node: (f) => (targetsEntireNode(f) ? 'ends' : 'runs'),
+  nodeEffect: (f) => (targetsEntireNode(f) ? 'ends' : 'runs'),
 };

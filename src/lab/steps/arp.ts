@@ -23,9 +23,9 @@ export function resolve(
   raw: z.infer<typeof shape>,
   path: YamlPath,
 ): Step | undefined {
-  resolver.lookup(context.nodes, raw.from, undefined, [...path, 'from']);
+  resolver.resolveNodeName(context.nodes, raw.from, undefined, [...path, 'from']);
   if (parseAddress(raw.address)?.family === 6)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'address'],
       'ARP applies only to IPv4; to see which nodes respond for an IPv6 VIP, use the service contract (vip.arp)',
     );

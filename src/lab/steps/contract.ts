@@ -19,6 +19,6 @@ export function resolve(
   const isService = context.services.some((s) => s.name === name);
   const names = [...context.services, ...context.snat].map((s) => s.name);
   if (!isService && !resolver.isDropped(`services.${name}`))
-    resolver.wrong(path, `there is no service "${name}"${didYouMean(name, names)}`);
+    resolver.reportError(path, `there is no service "${name}"${didYouMean(name, names)}`);
   return isService ? { kind: 'contract', service: name } : undefined;
 }

@@ -27,10 +27,10 @@ export function resolve(
   path: YamlPath,
 ): Step | undefined {
   const service = resolveServiceName(resolver, context, raw.service, [...path, 'service']);
-  const node = resolver.lookup(context.nodes, raw.node, undefined, [...path, 'node']);
+  const node = resolver.resolveNodeName(context.nodes, raw.node, undefined, [...path, 'node']);
   for (const [i, link] of raw.links.entries()) {
     if (node && !node.interfaces.some((f) => f.segment === link))
-      resolver.wrong([...path, 'links', i], `"${node.name}" has no interface on segment "${link}"`);
+      resolver.reportError([...path, 'links', i], `"${node.name}" has no interface on segment "${link}"`);
   }
   return (
     service &&
@@ -39,7 +39,7 @@ export function resolve(
       service: service.name,
       node: node.name,
       links: raw.links,
-      answers: raw.expect === 'responds',
+      expectsResponse: raw.expect === 'responds',
     }
   );
 }

@@ -105,9 +105,9 @@ function reportMisplacedOptions(resolver: StepResolver, raw: RawExpectation, pat
     'master' | 'responds' | 'weight',
   ][])
     if (raw[key] !== undefined && raw[owner] === undefined)
-      resolver.wrong([...path, key], `"${key}" applies only to ${owner} and has no effect here`, 'key');
+      resolver.reportError([...path, key], `"${key}" applies only to ${owner} and has no effect here`, 'key');
   if (raw.within !== undefined && raw.run?.within !== undefined)
-    resolver.wrong([...path, 'within'], '"within" is already set inside run; specify it only once', 'key');
+    resolver.reportError([...path, 'within'], '"within" is already set inside run; specify it only once', 'key');
 }
 
 const DEFAULT_POLL_INTERVAL = '50ms';
@@ -124,19 +124,19 @@ export function resolveExpectation(
   path: YamlPath,
 ): Expectation | undefined {
   const resolveTiming = (defaultTimeoutMs: number) => ({
-    within: raw.within === undefined ? defaultTimeoutMs : durationToMs(raw.within),
-    every: durationToMs(raw.interval ?? DEFAULT_POLL_INTERVAL),
-    lasts: raw.for === undefined ? 0 : durationToMs(raw.for),
+    timeoutMs: raw.within === undefined ? defaultTimeoutMs : durationToMs(raw.within),
+    intervalMs: durationToMs(raw.interval ?? DEFAULT_POLL_INTERVAL),
+    durationMs: raw.for === undefined ? 0 : durationToMs(raw.for),
   });
   reportMisplacedOptions(resolver, raw, path);
   if (raw.master !== undefined) return resolveMasterExpectation(resolver, context, raw, path, resolveTiming);
   if (raw.responds !== undefined) {
     const by = [raw.by ?? []].flat();
-    for (const name of by) resolver.lookup(context.nodes, name, undefined, [...path, 'by']);
+    for (const name of by) resolver.resolveNodeName(context.nodes, name, undefined, [...path, 'by']);
     const service = resolveServiceName(resolver, context, raw.responds, [...path, 'responds']);
     const { from } = raw;
     if (service && from === 'one-port' && service.protocol !== 'udp')
-      resolver.wrong(
+      resolver.reportError(
         [...path, 'from'],
         `"${service.name}" is not a UDP service; a client cannot immediately reuse a TCP or SCTP port`,
       );
@@ -159,12 +159,14 @@ export function resolveExpectation(
   if (raw.weight !== undefined) {
     const name = raw.service ?? context.services[0]?.name ?? '';
     const service = resolveServiceName(resolver, context, name, [...path, 'service']);
-    if (raw.real === undefined) resolver.wrong(path, 'the real server is missing; add real: REALSERVER', 'key');
-    else if (service && !service.reals.some((s) => [getRealServerName(s), s.node].includes(raw.real ?? '')))
-      resolver.wrong([...path, 'real'], `"${raw.real}" is not a real server of service "${service.name}"`);
+    if (raw.real === undefined) resolver.reportError(path, 'the real server is missing; add real: REALSERVER', 'key');
+    else if (service && !service.realServers.some((s) => [getRealServerName(s), s.node].includes(raw.real ?? '')))
+      resolver.reportError([...path, 'real'], `"${raw.real}" is not a real server of service "${service.name}"`);
     if (!service || raw.real === undefined) return undefined;
     const check = service.health;
-    const budgetMs = check ? check.every + (check.retry + 1) * check.timeout + check.retry * check.pause : 0;
+    const budgetMs = check
+      ? check.intervalMs + (check.retry + 1) * check.timeoutMs + check.retry * check.retryDelayMs
+      : 0;
     return {
       kind: 'weight',
       service: service.name,
@@ -175,19 +177,19 @@ export function resolveExpectation(
   }
   if (raw.output !== undefined) {
     const documentedOutput = resolveDocumentedOutput(resolver, context, raw.output, [...path, 'output']);
-    return documentedOutput && { kind: 'output', shown: documentedOutput, ...resolveTiming(DEFAULT_TIMEOUT_MS) };
+    return documentedOutput && { kind: 'output', documentedOutput, ...resolveTiming(DEFAULT_TIMEOUT_MS) };
   }
   if (raw.run === undefined) return undefined;
   const { on, command, title, exit_code: exits, matches: prints, within } = raw.run;
-  resolver.lookup(context.nodes, on, undefined, [...path, 'run', 'on']);
+  resolver.resolveNodeName(context.nodes, on, undefined, [...path, 'run', 'on']);
   return {
     kind: 'run',
     run: {
       node: on,
       command,
       title: title ?? `${on}: ${command}`,
-      exits: exits ?? 0,
-      ...(prints === undefined ? {} : { prints }),
+      exitCode: exits ?? 0,
+      ...(prints === undefined ? {} : { outputPattern: prints }),
     },
     ...resolveTiming(within === undefined ? 0 : durationToMs(within)),
   };
@@ -197,9 +199,12 @@ export function resolveExpectation(
  * Returns the worst-case time for a change of master, including track script detection and the slowest member's timers.
  */
 function maxMasterChangeMs(vrrp: VrrpInstance): number {
-  const detectionMs = Math.max(0, ...vrrp.track.map((t) => ('script' in t ? t.every * Math.max(t.rise, t.fall) : 0)));
+  const detectionMs = Math.max(
+    0,
+    ...vrrp.track.map((t) => ('script' in t ? t.intervalMs * Math.max(t.rise, t.fall) : 0)),
+  );
   const electionMs = Math.max(...vrrp.members.map((m) => masterDownIntervalMs(vrrp, m.priority)));
-  return detectionMs + vrrp.startupDelay + vrrp.preemptDelay + electionMs + soleMasterConfirmationMs(vrrp);
+  return detectionMs + vrrp.startupDelayMs + vrrp.preemptDelayMs + electionMs + soleMasterConfirmationMs(vrrp);
 }
 
 function resolveMasterExpectation(
@@ -207,24 +212,27 @@ function resolveMasterExpectation(
   context: StepResolveContext,
   raw: RawExpectation,
   path: YamlPath,
-  resolveTiming: (defaultTimeoutMs: number) => Pick<Expectation, 'within' | 'every' | 'lasts'>,
+  resolveTiming: (defaultTimeoutMs: number) => Pick<Expectation, 'timeoutMs' | 'intervalMs' | 'durationMs'>,
 ): Expectation | undefined {
   const nodes = [raw.master ?? []].flat();
   const names = context.vrrp.map((v) => v.name);
   if (raw.instance !== undefined && !names.includes(raw.instance) && !resolver.isDropped(`vrrp.${raw.instance}`)) {
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'instance'],
       `there is no VRRP instance "${raw.instance}"${didYouMean(raw.instance, names)}`,
     );
     return undefined;
   }
   const instances = context.vrrp.filter((v) => raw.instance === undefined || v.name === raw.instance);
-  if (instances.length === 0 && !resolver.incomplete('vrrp'))
-    resolver.wrong(path, 'the lab has no VRRP instance', 'key');
+  if (instances.length === 0 && !resolver.isIncomplete('vrrp'))
+    resolver.reportError(path, 'the lab has no VRRP instance', 'key');
   for (const name of nodes) {
-    const director = resolver.lookup(context.nodes, name, 'director', [...path, 'master']);
+    const director = resolver.resolveNodeName(context.nodes, name, 'director', [...path, 'master']);
     if (director && instances.some((v) => !v.members.some((m) => m.node === name)))
-      resolver.wrong([...path, 'master'], `"${name}" is not a member of ${instances.map((v) => v.name).join(' and ')}`);
+      resolver.reportError(
+        [...path, 'master'],
+        `"${name}" is not a member of ${instances.map((v) => v.name).join(' and ')}`,
+      );
   }
   const longestMs = Math.max(0, ...instances.map(maxMasterChangeMs));
   return {

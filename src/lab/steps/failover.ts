@@ -35,10 +35,10 @@ export function resolve(
     ['kill', kill],
     ['to', to],
   ] as const) {
-    const director = resolver.lookup(context.nodes, name, 'director', [...path, key]);
+    const director = resolver.resolveNodeName(context.nodes, name, 'director', [...path, key]);
     if (!director) namesAreValid = false;
-    else if (!resolver.incomplete('vrrp') && !vrrp?.members.some((m) => m.node === name)) {
-      resolver.wrong([...path, key], `"${name}" is not a member of a vrrp instance for service "${service}"`);
+    else if (!resolver.isIncomplete('vrrp') && !vrrp?.members.some((m) => m.node === name)) {
+      resolver.reportError([...path, key], `"${name}" is not a member of a vrrp instance for service "${service}"`);
       namesAreValid = false;
     }
   }
@@ -46,18 +46,21 @@ export function resolve(
   const preferredMasters = vrrp ? getPreferredMasters(vrrp) : [];
   const [successor, ...rest] = (vrrp?.members ?? []).filter((m) => m.node !== kill);
   const tiedMember = successor && rest.find((m) => m.priority === successor.priority);
-  if (kill === to) resolver.wrong([...path, 'to'], `"${to}" cannot take over: it is the director being killed`);
+  if (kill === to) resolver.reportError([...path, 'to'], `"${to}" cannot take over: it is the director being killed`);
   else if (preferredMasters[0] && !preferredMasters.some((m) => m.node === kill))
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'kill'],
       `"${kill}" is not the master: "${preferredMasters[0].node}" has the highest priority`,
     );
   else if (successor && tiedMember)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'to'],
       `"${successor.node}" and "${tiedMember.node}" have the same priority, so either may take over; use fault: kill:${kill}`,
     );
   else if (successor && successor.node !== to)
-    resolver.wrong([...path, 'to'], `"${to}" will not take over: "${successor.node}" has the next highest priority`);
+    resolver.reportError(
+      [...path, 'to'],
+      `"${to}" will not take over: "${successor.node}" has the next highest priority`,
+    );
   return resolveFault(resolver, context, { inject: `kill:${kill}`, service }, path);
 }

@@ -40,7 +40,7 @@ const faultSchema = stringSchema(
 
 /** The mode that delivers packets unmodified, which also describes a director that responds itself. */
 const PASS_THROUGH_MODE = requireDefined(
-  MODES.find((mode) => modes[mode].wire.target === 'vip' && modes[mode].wire.outer === 'none'),
+  MODES.find((mode) => modes[mode].forwardingPath.target === 'vip' && modes[mode].forwardingPath.outer === 'none'),
   'mode that leaves packets unmodified',
 );
 
@@ -102,24 +102,24 @@ export function resolve(
   const options = typeof raw === 'string' ? { inject: raw } : raw;
   const faultPath = typeof raw === 'string' ? path : [...path, 'inject'];
   const parsed = parseFault(options.inject, context);
-  if (!parsed.ok && !resolver.incomplete('nodes')) resolver.wrong(faultPath, parsed.error);
+  if (!parsed.ok && !resolver.isIncomplete('nodes')) resolver.reportError(faultPath, parsed.error);
   const addressService =
     options.vip === undefined ? undefined : resolveAddressService(resolver, context, options.vip, [...path, 'vip']);
   if (options.vip !== undefined && options.service !== undefined)
-    resolver.wrong([...path, 'vip'], 'vip and service are mutually exclusive; remove one of them', 'key');
+    resolver.reportError([...path, 'vip'], 'vip and service are mutually exclusive; remove one of them', 'key');
   const name = options.vip === undefined ? (options.service ?? context.services[0]?.name) : undefined;
   const service =
     name === undefined ? addressService : resolveServiceName(resolver, context, name, [...path, 'service']);
-  if (name === undefined && options.vip === undefined && !resolver.incomplete('services'))
-    resolver.wrong(
+  if (name === undefined && options.vip === undefined && !resolver.isIncomplete('services'))
+    resolver.reportError(
       faultPath,
       'the lab has no service to measure the impact on; specify a VRRP address: { inject: ..., vip: ADDRESS }',
     );
   const clients = options.clients === undefined ? undefined : [options.clients].flat();
-  for (const client of clients ?? []) resolver.lookup(context.nodes, client, 'client', [...path, 'clients']);
+  for (const client of clients ?? []) resolver.resolveNodeName(context.nodes, client, 'client', [...path, 'clients']);
   const hasAffinity = service && (service.persistence !== undefined || ['sh', 'mh'].includes(service.scheduler));
   if (options.sticky && service && !hasAffinity)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'sticky'],
       `service "${service.name}" has neither persistence nor a hashing scheduler, so clients do not stay on the same real server`,
     );
@@ -130,28 +130,28 @@ export function resolve(
     options.outage ?? (disablesLastServer(service, parsed.value) ? 'until-healed' : 'budget'),
   );
   if (options.flow !== undefined && outage === 'lasts')
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'flow'],
       'established connections are not checked when the outage lasts until the fault is healed; remove flow',
       'key',
     );
-  const configFile = options.with === undefined ? undefined : resolver.file(options.with, [...path, 'with']);
+  const configFile = options.with === undefined ? undefined : resolver.readUserFile(options.with, [...path, 'with']);
   if (options.with !== undefined && parsed.value.kind !== 'reload')
-    resolver.wrong([...path, 'with'], `${parsed.value.kind} takes no file; only reload does`, 'key');
+    resolver.reportError([...path, 'with'], `${parsed.value.kind} takes no file; only reload does`, 'key');
   const resolveExpectations = (key: 'during' | 'healed') =>
     (options[key] ?? []).flatMap((e, i) => resolveExpectation(resolver, context, e, [...path, key, i]) ?? []);
   return {
     kind: 'fault',
-    fault: { ...parsed.value, ...(configFile ? { brings: configFile } : {}) },
+    fault: { ...parsed.value, ...(configFile ? { configFile } : {}) },
     service: service.name,
-    ...(addressService ? { held: addressService } : {}),
+    ...(addressService ? { addressService } : {}),
     clients:
       clients ??
       getServiceClients(context, service)
         .slice(0, 1)
         .map((n) => n.name),
     flows: options.flows ?? 1,
-    sticks: options.sticky ?? false,
+    expectsSameServer: options.sticky ?? false,
     outage,
     during: resolveExpectations('during'),
     healed: resolveExpectations('healed'),
@@ -174,8 +174,8 @@ function resolveAddressService(
   const vrrp = findVrrpInstanceByAddress(context, vip);
   if (!vrrp) {
     const virtualAddresses = context.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
-    if (!resolver.incomplete('vrrp'))
-      resolver.wrong(
+    if (!resolver.isIncomplete('vrrp'))
+      resolver.reportError(
         path,
         `no VRRP instance manages ${vip}${virtualAddresses.length > 0 ? `; the VRRP addresses are ${virtualAddresses.join(', ')}` : ''}`,
       );
@@ -192,7 +192,7 @@ function resolveAddressService(
   if (port === undefined) {
     const names = members.map((n) => n.name).join(' and ');
     const [service] = vipServices.map((s) => s.name);
-    resolver.wrong(
+    resolver.reportError(
       path,
       service === undefined
         ? `${names} serve no common TCP port, so nothing responds on ${vip}; add serve: [80/tcp] to each`
@@ -208,7 +208,7 @@ function resolveAddressService(
     mode: PASS_THROUGH_MODE,
     scheduler: 'rr',
     hashesPort: false,
-    reals: [],
+    realServers: [],
     app: 'http',
     unbalanced: true,
   };

@@ -28,23 +28,24 @@ export function resolve(
   path: YamlPath,
 ): Step | undefined {
   const service = resolveServiceName(resolver, context, raw.service, [...path, 'service']);
-  const server = resolver.lookup(context.nodes, raw.stop, 'realserver', [...path, 'stop']);
-  if (server && service && !service.reals.some((realServer) => realServer.node === raw.stop)) {
-    const names = [...new Set(service.reals.map((realServer) => realServer.node))];
-    resolver.wrong(
+  const server = resolver.resolveNodeName(context.nodes, raw.stop, 'realserver', [...path, 'stop']);
+  if (server && service && !service.realServers.some((realServer) => realServer.node === raw.stop)) {
+    const names = [...new Set(service.realServers.map((realServer) => realServer.node))];
+    resolver.reportError(
       [...path, 'stop'],
       `"${raw.stop}" is not a real server of "${service.name}"${didYouMean(raw.stop, names) || `; it has ${names.join(', ')}`}`,
     );
   }
-  if (service && !service.health) resolver.wrong([...path, 'service'], `service "${service.name}" has no health check`);
+  if (service && !service.health)
+    resolver.reportError([...path, 'service'], `service "${service.name}" has no health check`);
   if (service?.health?.probe.kind === 'ping')
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'service'],
       `service "${service.name}" uses a ping check, which still passes when the server program is stopped; use fault: kill:${raw.stop}, or another health check`,
     );
   const otherProgram = service && findSeparateHealthProgram(context, service, raw.stop);
   if (service && otherProgram !== undefined)
-    resolver.wrong(
+    resolver.reportError(
       [...path, 'stop'],
       `the health check of "${service.name}" probes port ${service.health?.port}, where ${otherProgram} keeps responding on ${raw.stop} after ${getServiceApp(service).program} stops; use fault: kill:${raw.stop}, or check the service port`,
     );

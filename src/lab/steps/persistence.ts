@@ -17,10 +17,10 @@ export function resolve(
   path: YamlPath,
 ): Step | undefined {
   const service = resolveServiceName(resolver, context, name, path);
-  if (service && !service.persistence) resolver.wrong(path, `service "${name}" has no persistence`);
+  if (service && !service.persistence) resolver.reportError(path, `service "${name}" has no persistence`);
   const isRoundRobin = service && ['rr', 'wrr'].includes(service.scheduler);
-  if (service && (!isRoundRobin || new Set(service.reals.map((s) => s.weight)).size > 1))
-    resolver.wrong(
+  if (service && (!isRoundRobin || new Set(service.realServers.map((s) => s.weight)).size > 1))
+    resolver.reportError(
       path,
       `a client is guaranteed to move only with scheduler rr, or wrr with equal weights; service "${name}" uses ${service.scheduler}`,
     );
@@ -28,21 +28,22 @@ export function resolve(
     for (const driver of getDriversOrDefault(context.nodes)) {
       const { timeouts: raw } = resolver.raw;
       const toSeconds = (text: string) => durationToMs(text) / 1000;
-      const lingerMs = driver.lingers(
+      const lingerMs = driver.connectionLingerMs(
         service,
-        raw ? { tcp: toSeconds(raw.tcp), fin: toSeconds(raw.fin), udp: toSeconds(raw.udp) } : driver.timeouts,
+        raw ? { tcp: toSeconds(raw.tcp), fin: toSeconds(raw.fin), udp: toSeconds(raw.udp) } : driver.defaultTimeouts,
       );
-      const exceedsWithZeroTimeouts = driver.lingers(service, { tcp: 0, fin: 0, udp: 0 }) > service.persistence.time;
+      const exceedsWithZeroTimeouts =
+        driver.connectionLingerMs(service, { tcp: 0, fin: 0, udp: 0 }) > service.persistence.timeoutMs;
       const modeHint = exceedsWithZeroTimeouts
-        ? ` and mode ${describeMatchingModes((m) => m.wire.reply === 'others', 'or')}`
+        ? ` and mode ${describeMatchingModes((m) => m.forwardingPath.replySender === 'others', 'or')}`
         : '';
-      if (lingerMs > service.persistence.time)
-        resolver.wrong(
+      if (lingerMs > service.persistence.timeoutMs)
+        resolver.reportError(
           path,
-          `driver ${driver.name} retains closed ${service.mode} connections and their persistence template for ${formatMs(lingerMs)}, longer than the persistence timeout of ${formatMs(service.persistence.time)}; this step needs shorter \`timeouts:\`${modeHint}`,
+          `driver ${driver.name} retains closed ${service.mode} connections and their persistence template for ${formatMs(lingerMs)}, longer than the persistence timeout of ${formatMs(service.persistence.timeoutMs)}; this step needs shorter \`timeouts:\`${modeHint}`,
         );
     }
-  if (service && service.reals.length < 2)
-    resolver.wrong(path, `service "${name}" has only one real server, so a client cannot move`);
+  if (service && service.realServers.length < 2)
+    resolver.reportError(path, `service "${name}" has only one real server, so a client cannot move`);
   return service && { kind: 'persistence', service: name };
 }

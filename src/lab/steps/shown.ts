@@ -53,25 +53,29 @@ export function resolveDocumentedOutput(
   raw: RawDocumentedOutput,
   path: YamlPath,
 ): DocumentedOutput | undefined {
-  const node = resolver.lookup(context.nodes, raw.on, raw.driver === undefined ? undefined : 'director', [
+  const node = resolver.resolveNodeName(context.nodes, raw.on, raw.driver === undefined ? undefined : 'director', [
     ...path,
     'on',
   ]);
-  const file = resolver.file(raw.file, [...path, 'file']);
+  const file = resolver.readUserFile(raw.file, [...path, 'file']);
   if (!file) return undefined;
   const document = decodeText(file);
   if (!document.ok) {
-    resolver.wrong([...path, 'file'], `the file "${raw.file}" ${document.error}`);
+    resolver.reportError([...path, 'file'], `the file "${raw.file}" ${document.error}`);
     return undefined;
   }
   const names = raw.rename ?? {};
   for (const name of Object.keys(names))
     if (substituteNames(document.value, { [name]: '' }) === document.value)
-      resolver.wrong([...path, 'rename', name], `the file "${raw.file}" does not contain the name "${name}"`, 'key');
+      resolver.reportError(
+        [...path, 'rename', name],
+        `the file "${raw.file}" does not contain the name "${name}"`,
+        'key',
+      );
   const documented = normalizeOutputLines(substituteNames(document.value, names));
   const omitted = normalizeOutputLines(substituteNames(raw.missing_lines ?? '', names));
   for (const line of subtractLines(omitted, documented))
-    resolver.wrong([...path, 'missing_lines'], `the file "${raw.file}" has no line "${line}"`);
+    resolver.reportError([...path, 'missing_lines'], `the file "${raw.file}" has no line "${line}"`);
   const retained = subtractLines(documented, omitted);
   const added = normalizeOutputLines(raw.extra_lines ?? '');
   // A documented line may be repeated here as the parent of extra lines.
@@ -79,7 +83,7 @@ export function resolveDocumentedOutput(
     (line) => !(retained.includes(line) && added.some((other) => isParentLine(line, other))),
   );
   for (const line of subtractLines(extraLines, subtractLines(extraLines, retained)))
-    resolver.wrong([...path, 'extra_lines'], `the file "${raw.file}" already contains the line "${line}"`);
+    resolver.reportError([...path, 'extra_lines'], `the file "${raw.file}" already contains the line "${line}"`);
   if (raw.driver !== undefined && node?.driver !== raw.driver) return undefined;
   return {
     node: raw.on,

@@ -7,15 +7,20 @@ import type { YamlPath } from '../source.ts';
 export interface StepResolver {
   readonly raw: { readonly timeouts?: z.infer<typeof timeoutsSchema> | undefined };
   /** Returns whether any entry of a section was dropped because it is invalid. */
-  incomplete(section: string): boolean;
+  isIncomplete(section: string): boolean;
   /** Returns whether an entry, such as `nodes.rs1`, was dropped because it is invalid. */
   isDropped(entry: string): boolean;
   /** Reports an error at a path in the lab file. */
-  wrong(path: YamlPath, message: string, target?: 'key' | 'value', related?: { message: string; path: YamlPath }): void;
+  reportError(
+    path: YamlPath,
+    message: string,
+    target?: 'key' | 'value',
+    related?: { message: string; path: YamlPath },
+  ): void;
   /** Reads a file that the lab file refers to. Reports an error if it cannot be read. */
-  file(name: string, path: YamlPath): UserFile | undefined;
+  readUserFile(name: string, path: YamlPath): UserFile | undefined;
   /** Finds a node by name. Reports an error if it does not exist or is of another kind. */
-  lookup(
+  resolveNodeName(
     nodes: readonly LabNode[],
     name: string,
     kind: LabNode['kind'] | undefined,

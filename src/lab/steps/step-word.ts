@@ -46,7 +46,7 @@ export function resolveServiceName(
   const service = context.services.find((s) => s.name === name);
   const names = context.services.map((s) => s.name);
   if (!service && !resolver.isDropped(`services.${name}`))
-    resolver.wrong(path, `there is no service "${name}"${didYouMean(name, names)}`);
+    resolver.reportError(path, `there is no service "${name}"${didYouMean(name, names)}`);
   return service;
 }
 
@@ -60,7 +60,7 @@ export function validateClientAddressCount(
 ): void {
   const available = countExtraClientAddresses(context, service, required);
   if (available !== undefined && available < required)
-    resolver.wrong(
+    resolver.reportError(
       path,
       `this step needs ${required} extra client addresses, but the subnet has room for ${available}; use a larger subnet`,
     );
