@@ -67,6 +67,12 @@ function formatComparison(
   ].join('\n');
 }
 
+function describeChange(change: Comparison['changes'][number]): string {
+  if (change.kind === 'lab') return describeLabChange(change);
+  if (change.kind === 'verdict') return describeVerdictChange(change);
+  return describeMetricChange(change);
+}
+
 function describeLabChange({ before, after }: LabChange): string {
   return `${before ?? 'tested'}, now ${after ?? 'tested'}`;
 }

@@ -346,3 +346,8 @@ function toContainerState(state: string): Pick<Container, 'state' | 'running'> {
   if (state === 'created' || state === 'initialized') return { state: 'created', running: false };
   return { state: state === 'removing' || state === 'dead' ? 'going' : 'ended', running: false };
 }
+
+function classifyAction(action: string): 'ended' | 'command' | 'other' {
+  if (action === 'die') return 'ended';
+  return action.startsWith('exec_') ? 'command' : 'other';
+}

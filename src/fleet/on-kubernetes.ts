@@ -257,14 +257,14 @@ export class KubernetesRun implements FleetRun {
   #findPodFailure(pod: Pod): string | undefined {
     if (isPodFinished(pod)) return this.#isDrained(pod) ? getPodTerminationReason(pod) : undefined;
     const blocker = getPodBlocker(pod);
-    if (blocker && 'scheduling' in blocker) this.#logOnce(`a task is pending: ${blocker.room}`);
+    if (blocker && 'scheduling' in blocker) this.#logOnce(`a task is pending: ${blocker.scheduling}`);
     if (!blocker || 'scheduling' in blocker) {
       this.#stateSinceMs.delete(pod.metadata.name);
       return undefined;
     }
     const waitedMs = this.#timeInStateMs(pod);
-    if (waitedMs > this.#timings.settleMs) this.#logOnce(`${getPodNodeName(pod)}: ${blocker.part}`);
-    return waitedMs > this.#timings.startupTimeoutMs ? blocker.part : undefined;
+    if (waitedMs > this.#timings.settleMs) this.#logOnce(`${getPodNodeName(pod)}: ${blocker.dependency}`);
+    return waitedMs > this.#timings.startupTimeoutMs ? blocker.dependency : undefined;
   }
 
   /** Returns whether a pod has finished and its remaining output has had time to arrive. */

@@ -67,7 +67,7 @@ export function loadLab(argument: string, options: LabOptions = {}, { printWarni
       diagnostics: result.error.map(formatDiagnostic).join('\n'),
       summary: `${pluralize(result.error.length, 'error')} in ${file}`,
     });
-  warnDeprecatedInFile(advises ? findDeprecations(result.value) : result.value.source.deprecations);
+  warnDeprecatedInFile(printWarnings ? findDeprecations(result.value) : result.value.source.deprecations);
   const warnings = printWarnings ? summarizeLintWarnings(argument, lintLab(result.value)) : '';
   if (warnings !== '') printError(warnings);
   const lab = { ...result.value.lab, ...(listLabNames().includes(argument) ? {} : { from: resolve(argument) }) };

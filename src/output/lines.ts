@@ -75,6 +75,10 @@ const RUN_LABELS: Readonly<Record<RunVerdict, string>> = {
   error: 'ERROR',
 };
 
+function getLabLabel(runs: readonly Report[]): string {
+  return findRunHistory(runs)?.flaky ? 'FLAKY' : RUN_LABELS[getWorstRunVerdict(runs)];
+}
+
 /** Formats one line per lab, the history of flaky checks, and a total. */
 export function formatLabsSummary(reports: readonly Report[], counts: Counts, elapsedMs: number): string {
   const labs = groupReportsByLab(reports);

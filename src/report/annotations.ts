@@ -82,3 +82,8 @@ function escapeData(text: string): string {
 function escapeProperty(text: string): string {
   return escapeData(text).replaceAll(':', '%3A').replaceAll(',', '%2C');
 }
+
+function getSeverity(verdicts: readonly (string | null)[]): 'error' | 'warning' | undefined {
+  if (verdicts.includes('failed')) return 'error';
+  return verdicts.includes('inconclusive') ? 'warning' : undefined;
+}

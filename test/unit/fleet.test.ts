@@ -418,7 +418,7 @@ describe('a lab that a machine cannot run', () => {
         : { type: 'end', report: passingReport(NAMES[task] ?? '') };
     });
     // A transient engine error must not abort the job.
-    const nodes = vi.spyOn(swarm, 'nodes').mockRejectedValueOnce(new Error('the engine restarts'));
+    const nodes = vi.spyOn(swarm, 'listNodes').mockRejectedValueOnce(new Error('the engine restarts'));
     const run = new SwarmRun(swarm, JOB, (text) => notices.push(text));
     await run.start(3, { cpus: 1, memoryMb: 1 });
     const collector = new TaskResultCollector(join(folder, 'cannot'), JOB.id);

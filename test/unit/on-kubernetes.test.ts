@@ -129,7 +129,7 @@ describe('a task on Kubernetes', () => {
     const cluster = createFakeCluster((machine, task) => ({
       message: endMessage(task, task === 1 || machine === 'a' ? `${machine} has no ip_vs` : undefined),
     }));
-    vi.spyOn(cluster, 'machines').mockRejectedValueOnce(new KubernetesApiError(0, 'the connection broke'));
+    vi.spyOn(cluster, 'listSchedulableNodes').mockRejectedValueOnce(new KubernetesApiError(0, 'the connection broke'));
     const { abandoned, notices, settled } = await runToCompletion(cluster, 'cannot');
     expect([abandoned, settled]).toEqual([[], ['one on b: ', 'two on b: a: a has no ip_vs\nb: b has no ip_vs']]);
     expect(notices).toEqual(['one', 'two'].map((name) => `${name} goes to another machine: a: a has no ip_vs`));

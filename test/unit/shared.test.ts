@@ -25,7 +25,7 @@ function createFakeTestbed() {
     readCount += 1;
     return { services: [], director: `reading ${readCount}` };
   };
-  vi.spyOn(testbed, 'control').mockReturnValue({ readTable: table } as unknown as BalancerAdmin);
+  vi.spyOn(testbed, 'getAdmin').mockReturnValue({ readTable: table } as unknown as BalancerAdmin);
   const observe = (ok: boolean) => async () => {
     nowMs += 100;
     return { ok, actual: `at ${nowMs}` };
