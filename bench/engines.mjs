@@ -23,16 +23,19 @@ const { values, positionals } = parseArgs({
 const LABS = ['dr-keepalived', 'fnat-ospf', 'fnat-bond', 'snat-gre', 'nat-one-arm', 'dr-one-arm --kernel host'];
 const labs = values.labs?.split(',') ?? LABS;
 const DEFAULT_ENGINES = [
-  ...['docker@bookworm', 'docker@trixie', 'docker@forky'],
-  ...[
-    'docker-containerd@forky',
-    'docker-userns@trixie',
-    'docker-authz@trixie',
-    'docker-rootless@trixie',
-    'docker-tls@trixie',
-    'docker-ssh@trixie',
-  ],
-  ...['podman@bookworm', 'podman-rootless@bookworm', 'podman@trixie', 'podman-rootless@trixie'],
+  'docker@bookworm',
+  'docker@trixie',
+  'docker@forky',
+  'docker-containerd@forky',
+  'docker-userns@trixie',
+  'docker-authz@trixie',
+  'docker-rootless@trixie',
+  'docker-tls@trixie',
+  'docker-ssh@trixie',
+  'podman@bookworm',
+  'podman-rootless@bookworm',
+  'podman@trixie',
+  'podman-rootless@trixie',
 ];
 /** A standard Docker engine reached over a different transport. */
 const TRANSPORT_VARIANTS = ['docker-tls', 'docker-ssh'];

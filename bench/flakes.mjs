@@ -65,7 +65,8 @@ function run(command, args) {
     const child = spawn(command, args, { detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
     const forwardInterrupt = () => process.kill(-child.pid, 'SIGINT');
     interrupt.signal.addEventListener('abort', forwardInterrupt, { once: true });
-    let [stdout, stderr] = ['', ''];
+    let stdout = '';
+    let stderr = '';
     child.stdout.on('data', (chunk) => {
       stdout += chunk;
     });

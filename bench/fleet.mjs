@@ -38,7 +38,8 @@ const runs = getPositiveOption('runs', 768);
 const durationsMs = Array.from({ length: runs }, (_, i) => recordedSeconds[i % recordedSeconds.length] * 1000).sort(
   (a, b) => b - a,
 );
-const [slots, overheadMs] = [getPositiveOption('slots', 3), getPositiveOption('overhead', 3) * 1000];
+const slots = getPositiveOption('slots', 3);
+const overheadMs = getPositiveOption('overhead', 3) * 1000;
 const measured = new Map((values.measured ?? []).map((pair) => pair.split('=').map(Number)));
 const formatDuration = (ms) => (ms >= 600_000 ? `${(ms / 60_000).toFixed(1)} min` : `${(ms / 1000).toFixed(1)} s`);
 
@@ -50,7 +51,8 @@ print('| machines | lower bound | simulated | ratio | measured |');
 print('| ---: | ---: | ---: | ---: | ---: |');
 for (const machines of [...new Set([1, 2, 3, 4, 8, 16, 32, 64, ...measured.keys()])].sort((a, b) => a - b)) {
   const fleet = { machines, slots, overheadMs };
-  const [lowerBoundMs, simulatedMs] = [lowerBound(durationsMs, fleet), makespan(durationsMs, fleet)];
+  const lowerBoundMs = lowerBound(durationsMs, fleet);
+  const simulatedMs = makespan(durationsMs, fleet);
   const measuredSeconds = measured.get(machines);
   print(
     `| ${machines} | ${formatDuration(lowerBoundMs)} | ${formatDuration(simulatedMs)} | ${(simulatedMs / lowerBoundMs).toFixed(2)} | ${measuredSeconds === undefined ? '' : formatDuration(measuredSeconds * 1000)} |`,

@@ -43,7 +43,8 @@ function measure(lab, fault, name, extraArgs = []) {
   return new Promise((resolve, reject) => {
     const args = ['bin/lab', 'measure', lab, '--name', name, '--fault', fault, '--runs', runs, '--json', ...extraArgs];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] });
-    let [out, err] = ['', ''];
+    let out = '';
+    let err = '';
     child.stdout.on('data', (chunk) => {
       out += chunk;
     });
@@ -83,7 +84,8 @@ const queue = [
   ...FLOW_ROWS.map((row, i) => async () => {
     const [lab, fault, service] = row;
     const result = await measure(lab, fault, `flows-${i}`, ['--service', service, '--flows', String(FLOWS)]);
-    const [onFault, onRecovery] = [result.metrics['held connections broken'], result.metrics['held broken on return']];
+    const onFault = result.metrics['held connections broken'];
+    const onRecovery = result.metrics['held broken on return'];
     const formatRange = ({ min, median, max }) => [min, median, max].map(formatPercent).join(' / ');
     shares[i] = `| ${lab} | ${service} | \`${fault}\` | ${formatRange(onFault)} | ${formatRange(onRecovery)} |`;
     report(row, result, formatPercent(onFault.median));

@@ -63,7 +63,8 @@ try {
       `${String(size).padStart(5)}  ${`${row.create.toFixed(1)} ms`.padStart(21)}  ${`${(row.wire / 1000).toFixed(2)} s`.padStart(20)}  ${`${row.destroy.toFixed(1)} ms`.padStart(15)}`,
     );
   }
-  const [first, last] = [rows[0], rows.at(-1)];
+  const first = rows[0];
+  const last = rows.at(-1);
   print(
     `ratio of the last to the first: create ${(last.create / first.create).toFixed(2)}, remove ${(last.destroy / first.destroy).toFixed(2)} (at most 1.3)`,
   );

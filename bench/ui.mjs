@@ -142,7 +142,8 @@ const getEventTimeMs = async (page, text) => {
 
 const printRow = (label, values, unit, target) => {
   const sorted = [...values].sort((a, b) => a - b);
-  const [median, max] = [sorted[Math.floor(sorted.length / 2)], sorted.at(-1)];
+  const median = sorted[Math.floor(sorted.length / 2)];
+  const max = sorted.at(-1);
   print(
     `| ${label} | ${median.toFixed(unit === '%' ? 1 : 0)} ${unit} | ${max.toFixed(unit === '%' ? 1 : 0)} ${unit} | ${target} |`,
   );
@@ -205,7 +206,10 @@ try {
   const pageLoads = [];
   for (let round = 0; round < ROUNDS; round++) pageLoads.push(await measurePageLoad());
 
-  const [weights, exits, faults, losses] = [[], [], [], []];
+  const weights = [];
+  const exits = [];
+  const faults = [];
+  const losses = [];
   for (let round = 0; round < ROUNDS; round++) {
     weights.push(await measureWeightChange(page, 10 + round));
 
@@ -299,7 +303,8 @@ try {
     await other.goto(`${address}/${LAB}`);
     await other.getByRole('link', { name: small.at(-1) }).waitFor();
     const busyCpu = await measureIdleCpu();
-    const [busyPageLoads, changes] = [[], []];
+    const busyPageLoads = [];
+    const changes = [];
     for (let round = 0; round < ROUNDS; round++) {
       busyPageLoads.push(await measurePageLoad());
       changes.push(await measureWeightChange(other, 100 + round));

@@ -11,8 +11,18 @@ import { parseArgs } from 'node:util';
 
 /** The labs in the README's table. */
 const LABS = [
-  ...['dr-one-arm', 'tun-one-arm', 'nat-one-arm', 'vrrp-equal', 'dr-two-arm', 'dr-host-route'],
-  ...['tun-gre-gue', 'fwmark', 'udp-flow', 'vlan', 'snat-gre', 'persistence'],
+  'dr-one-arm',
+  'tun-one-arm',
+  'nat-one-arm',
+  'vrrp-equal',
+  'dr-two-arm',
+  'dr-host-route',
+  'tun-gre-gue',
+  'fwmark',
+  'udp-flow',
+  'vlan',
+  'snat-gre',
+  'persistence',
 ];
 
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));

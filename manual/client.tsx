@@ -30,11 +30,9 @@ function search(): void {
   const results = input.value.trim() === '' ? [] : index.search(input.value).slice(0, MAX_SEARCH_RESULTS);
   list.replaceChildren(
     ...results.map(({ id, title, part }) => {
-      const [item, link, sectionLabel] = [
-        document.createElement('li'),
-        document.createElement('a'),
-        document.createElement('small'),
-      ];
+      const item = document.createElement('li');
+      const link = document.createElement('a');
+      const sectionLabel = document.createElement('small');
       link.href = `${id}.html`;
       link.textContent = title;
       sectionLabel.textContent = part;

@@ -14,7 +14,12 @@ function unwrap<T>(subject: string, result: Result<T, unknown>): T {
 /** Returns the lab that `lab init` would generate, or undefined if the combination is unsupported. */
 export function createTemplateLab(choices: Partial<LabTemplate>): Lab | undefined {
   const template: LabTemplate = {
-    ...{ name: 'mine', mode: 'fnat', arm: 'one', family: '4', protocol: 'tcp', ha: 'none' },
+    name: 'mine',
+    mode: 'fnat',
+    arm: 'one',
+    family: '4',
+    protocol: 'tcp',
+    ha: 'none',
     ...choices,
   };
   if (validateTemplate(template) !== undefined) return undefined;

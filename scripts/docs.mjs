@@ -9,8 +9,15 @@ const jsx = { jsx: 'automatic', jsxImportSource: 'preact' };
 
 try {
   await build({
-    ...{ ...jsx, entryPoints: ['manual/main.ts'], outfile: PROGRAM, bundle: true, logLevel: 'warning' },
-    ...{ packages: 'external', platform: 'node', format: 'esm', target: 'node20.19' },
+    ...jsx,
+    entryPoints: ['manual/main.ts'],
+    outfile: PROGRAM,
+    bundle: true,
+    logLevel: 'warning',
+    packages: 'external',
+    platform: 'node',
+    format: 'esm',
+    target: 'node20.19',
   });
   await import(pathToFileURL(PROGRAM).href);
 } finally {

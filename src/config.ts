@@ -98,7 +98,8 @@ export function applyUserSettings(): void {
   const settings = readSettings();
   applied = {};
   for (const name of SETTING_NAMES) {
-    const [value, { env }] = [settings[name], SETTINGS[name]];
+    const value = settings[name];
+    const { env } = SETTINGS[name];
     if (value === undefined || process.env[env] !== undefined) continue;
     process.env[env] = value;
     applied = { ...applied, [name]: value };

@@ -14,8 +14,18 @@ const SCHEDULERS = ['rr', 'wrr', 'lc', 'wlc', 'sh', 'mh', 'sed', 'nq', 'dh', 'fo
 const PORTS = [80, 8080, 443, 53, 3306, 8000, 9000];
 const WEIGHTS = [0, 1, 2, 3, 4, 10, 100, 1000, 65535];
 const DIRECTOR_FAULTS = [
-  ...['kill:lb1', 'stop:lb1', 'pause:lb1', 'stop:lb1/keepalived', 'kill:lb1/keepalived', 'hang:lb1/keepalived'],
-  ...['cut:lb1@lan', 'mute:lb1@lan', 'deaf:lb1@lan', 'partition:lb1+lb2', 'reload:lb1/keepalived', 'kill:lb2'],
+  'kill:lb1',
+  'stop:lb1',
+  'pause:lb1',
+  'stop:lb1/keepalived',
+  'kill:lb1/keepalived',
+  'hang:lb1/keepalived',
+  'cut:lb1@lan',
+  'mute:lb1@lan',
+  'deaf:lb1@lan',
+  'partition:lb1+lb2',
+  'reload:lb1/keepalived',
+  'kill:lb2',
 ];
 const REAL_SERVER_FAULTS = [
   'kill:rs1',
@@ -51,11 +61,15 @@ class Random {
 
 /** `seed` is only used in the lab name. */
 function buildLab(random, seed) {
-  const [isIpv6, hasSmallSubnet] = [random.percent(20), random.percent(15)];
+  const isIpv6 = random.percent(20);
+  const hasSmallSubnet = random.percent(15);
   const address = (net, host) => (isIpv6 ? `fd00:0:0:${net}::${host.toString(16)}` : `10.${net}.0.${host}`);
   const subnet = (net) => (isIpv6 ? `fd00:0:0:${net}::/64` : `10.${net}.0.0/24`);
   const route = (via) => ({ routes: { [isIpv6 ? '::/0' : 'default']: via } });
-  const [LAN, OUTSIDE, FAR, VIPS] = [1, 2, 3, 4];
+  const LAN = 1;
+  const OUTSIDE = 2;
+  const FAR = 3;
+  const VIPS = 4;
   const topology = TOPOLOGIES[random.of(Object.keys(TOPOLOGIES))];
   const { modes, router = false, twoArms = false, far = false, announced = false, local = false } = topology;
   const directors = announced || local || random.percent(50) ? ['lb1', 'lb2'] : ['lb1'];

@@ -16,8 +16,13 @@ const server: Omit<AppDefinition, 'client'> = {
   buildConfig(node, [first]) {
     const port = first?.port ?? 0;
     const args = [
-      ...[`--port=${port}`, '--no-resolv', '--no-hosts'],
-      ...['--address=/#/192.0.2.1', '--address=/#/2001:db8::1', '--local=/#/', '--address=/invalid/'],
+      `--port=${port}`,
+      '--no-resolv',
+      '--no-hosts',
+      '--address=/#/192.0.2.1',
+      '--address=/#/2001:db8::1',
+      '--local=/#/',
+      '--address=/invalid/',
       `--txt-record=server.lab,${JSON.stringify({ server: node.name })}`,
     ];
     return {

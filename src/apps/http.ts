@@ -20,7 +20,8 @@ export const httpApp: AppDefinition = {
   program: PROGRAM,
   buildConfig(node, ports) {
     const getPorts = (kind: string) => ports.filter((p) => p.portKind === kind).map((p) => p.port);
-    const [tcp, tls] = [getPorts('tcp'), getPorts('tls')];
+    const tcp = getPorts('tcp');
+    const tls = getPorts('tls');
     return {
       ...EMPTY_NODE_CONFIG,
       // nginx drops root, and its folders belong to the user that it switches to.

@@ -16,8 +16,15 @@ import { websocketApp } from './websocket.ts';
 
 /** Apps by their name in the lab file. */
 const APPS_BY_NAME: Readonly<Record<AppWord, AppDefinition>> = {
-  ...{ http: httpApp, https: httpsApp, dns: dnsApp, banner: bannerApp, mysql: mysqlApp, toa: toaApp },
-  ...{ websocket: websocketApp, download: downloadApp, syslog: syslogApp },
+  http: httpApp,
+  https: httpsApp,
+  dns: dnsApp,
+  banner: bannerApp,
+  mysql: mysqlApp,
+  toa: toaApp,
+  websocket: websocketApp,
+  download: downloadApp,
+  syslog: syslogApp,
 };
 /** Variants of the apps for transports other than TCP. */
 const APPS_BY_TRANSPORT: Readonly<Record<Exclude<Protocol, 'tcp'>, Readonly<Partial<Record<AppWord, AppDefinition>>>>> =

@@ -69,8 +69,10 @@ async function findDifferences(testbed: Testbed, node: LabNode): Promise<readonl
     scriptCommand(
       'inspect-node',
       MARKER,
-      ...[String(node.routes.length), ...node.routes.map((r) => r.to)],
-      ...[String(sysctls.length), ...sysctls.map(([name]) => name)],
+      String(node.routes.length),
+      ...node.routes.map((r) => r.to),
+      String(sysctls.length),
+      ...sysctls.map(([name]) => name),
       ...files.map(([path]) => path),
     ),
   );

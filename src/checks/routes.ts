@@ -101,7 +101,8 @@ export function getAdjacencyBudget(domain: RoutingDomain): Budget {
       description: `2 × (BGP start ${formatMs(BGP_START_MS)} + connect ${formatMs(connectMs)})`,
     };
   }
-  const [helloMs, retransmitMs] = [domain.helloIntervalMs, ospfRetransmitIntervalMs(domain)];
+  const helloMs = domain.helloIntervalMs;
+  const retransmitMs = ospfRetransmitIntervalMs(domain);
   const electsDesignatedRouter = domain.multiAccessSegments.length > 0;
   return {
     ms: 2 * helloMs + 2 * retransmitMs + (electsDesignatedRouter ? domain.deadIntervalMs : 0),

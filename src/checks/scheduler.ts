@@ -309,7 +309,8 @@ const overflowCheck: IsolatedCheck = {
       service,
       canOverflow ? maxWeight(service) + 2 : MAX_HELD_CONNECTIONS,
     );
-    const [full, next] = [responders.slice(0, maxWeight(service) + 1), responders.slice(maxWeight(service) + 1)];
+    const full = responders.slice(0, maxWeight(service) + 1);
+    const next = responders.slice(maxWeight(service) + 1);
     const [chosen = ''] = full;
     return {
       ok:

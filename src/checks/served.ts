@@ -39,7 +39,8 @@ export function findLocalConnections(
   // Masquerading changes the source address and port.
   const getKey = service.masquerades ? correlationKey : getSourceEndpoint;
   return servingDirectors.flatMap((d) => {
-    const [inboundMacs, outboundMacs] = [getNodeMacs(d, lab), getNodeMacs(d)];
+    const inboundMacs = getNodeMacs(d, lab);
+    const outboundMacs = getNodeMacs(d);
     const received = packets.filter(
       (p): p is TransportPacket =>
         startsFlow(service, p) &&

@@ -89,7 +89,8 @@ export async function sendSnatTraffic(testbed: Testbed, rule: SnatRule, name: st
 }
 
 function isInNetwork(address: string, network: string | undefined): boolean {
-  const [parsed, subnet] = [parseAddress(address), network === undefined ? undefined : parseSubnet(network)];
+  const parsed = parseAddress(address);
+  const subnet = network === undefined ? undefined : parseSubnet(network);
   return subnet === undefined || (parsed !== undefined && subnetContains(subnet, parsed));
 }
 

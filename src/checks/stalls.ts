@@ -137,7 +137,8 @@ export class StallMonitor {
   #handleLine(node: string, heartbeat: Heartbeat, line: string): void {
     const match = /^\{"at":(\d+),"late":(\d+)\}$/.exec(line);
     if (!match) return; // the engine also writes exec errors to this stream
-    const [at, late] = [Number(match[1]), Number(match[2])];
+    const at = Number(match[1]);
+    const late = Number(match[2]);
     if (late === 0) heartbeat.reportedUntilUs = at;
     // A stall that ends after the node is no longer watched was intended.
     if (late === 0 || this.#heartbeats.get(node) !== heartbeat) return;

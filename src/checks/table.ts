@@ -163,7 +163,8 @@ function describeListDifference(director: LabNode, expected: string, actual: str
   );
   const subtract = (items: readonly string[] = [], others: readonly string[] = []) =>
     items.filter((entry) => !others.includes(entry)).join(', ');
-  const [extra, missing] = [subtract(actualItems, expectedItems), subtract(expectedItems, actualItems)];
+  const extra = subtract(actualItems, expectedItems);
+  const missing = subtract(expectedItems, actualItems);
   return [
     ...(extra === '' ? [] : [`${director.name} has ${extra}, which is not in the lab file`]),
     ...(missing === '' ? [] : [`${director.name} is missing ${missing}`]),

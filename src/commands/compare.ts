@@ -20,7 +20,8 @@ import { Probe } from '../scenario/probe.ts';
  * regressed. Does not need an engine.
  */
 export async function runCompare(before: string, after: string, options: { readonly json?: boolean }): Promise<number> {
-  const [beforeReports, afterReports] = [readReports(before), readReports(after)];
+  const beforeReports = readReports(before);
+  const afterReports = readReports(after);
   const comparison = compareReports(beforeReports, afterReports, Probe.defaultIntervalMs);
   if (options.json) printJson({ before: getLabNames(beforeReports), after: getLabNames(afterReports), ...comparison });
   else print(formatComparison([before, beforeReports], [after, afterReports], comparison));

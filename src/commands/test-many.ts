@@ -41,7 +41,8 @@ export async function testMultipleLabs(
   if (options.json) printJson(reports);
   else {
     if (untested.length > 0) print(`not tested: ${untested.join(', ')}`);
-    const [counts, elapsedMs] = [sumCounts(reports.map((r) => r.counts)), performance.now() - startMs];
+    const counts = sumCounts(reports.map((r) => r.counts));
+    const elapsedMs = performance.now() - startMs;
     print(
       options.matrix ? formatMatrixSummary(reports, counts, elapsedMs) : formatLabsSummary(reports, counts, elapsedMs),
     );

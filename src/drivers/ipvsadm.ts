@@ -167,7 +167,8 @@ export function parseIpvsConnections(output: string): readonly TableConnection[]
   return output.split('\n').flatMap((line): TableConnection[] => {
     const [, expiresIn = '', , source = '', virtual = ''] = line.trim().split(/\s+/);
     if (!/^\d+:\d+$/.test(expiresIn)) return []; // Header line
-    const [client, { address, port }] = [splitEndpoint(source), splitEndpoint(virtual)];
+    const client = splitEndpoint(source);
+    const { address, port } = splitEndpoint(virtual);
     return [{ client: client.address, clientPort: client.port, address, port }];
   });
 }

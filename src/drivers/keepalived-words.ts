@@ -11,7 +11,8 @@ export interface KeepalivedStartup {
 /** A timestamped keepalived line in a node's log. */
 const LOG_LINE = /^keepalived: \w{3} \w{3} [ \d]\d \d\d:\d\d:\d\d \d{4}: (.*)$/;
 /** The first and last messages of a startup. */
-const [STARTUP_BEGIN, STARTUP_COMPLETE] = [/^Starting Keepalived v/, /^Startup complete$/];
+const STARTUP_BEGIN = /^Starting Keepalived v/;
+const STARTUP_COMPLETE = /^Startup complete$/;
 
 /**
  * Messages meaning that part of the configuration was ignored or overridden (report_config_error in lib/parser.c, and

@@ -134,7 +134,8 @@ export async function pullImage(
     return `the download failed: ${(error as Error).message.trim()}`;
   }
   try {
-    const [image, { arch }] = [await engine.inspectImage(remoteReference), await engine.info()];
+    const image = await engine.inspectImage(remoteReference);
+    const { arch } = await engine.info();
     if (image?.arch !== arch) return `the image is for ${image?.arch}, but the engine runs on ${arch}`;
     const digestLabel = image.labels[LABEL.digest];
     if (tag !== BASE_TAG && digestLabel !== tag)

@@ -112,7 +112,7 @@ export class KubernetesClient {
 
   /** Deletes an object and its pods. A missing object is not an error. */
   async remove(kind: ResourceKind, name: string): Promise<void> {
-    const deleteOptions = { ...{ apiVersion: 'v1', kind: 'DeleteOptions' }, propagationPolicy: 'Background' };
+    const deleteOptions = { apiVersion: 'v1', kind: 'DeleteOptions', propagationPolicy: 'Background' };
     await this.#requestJson('DELETE', `${this.#path(kind)}/${name}`, deleteOptions).catch((error: unknown) => {
       if (!(error instanceof KubernetesApiError && error.status === 404)) throw error;
     });

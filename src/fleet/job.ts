@@ -126,7 +126,8 @@ export function getAssignedTasks(env: Readonly<Record<string, string | undefined
     return validateTaskIndex('LAB_SLOT', listed[/^\d+$/.test(slot) ? Number(slot) : 0], slot, count);
   const name = TASK_INDEX_VARIABLES.find((n) => env[n]);
   if (name !== undefined) return validateTaskIndex(name, listed[Number(env[name])], env[name] ?? '', count);
-  const [index, total] = [Number(env['CI_NODE_INDEX']), Number(env['CI_NODE_TOTAL'])];
+  const index = Number(env['CI_NODE_INDEX']);
+  const total = Number(env['CI_NODE_TOTAL']);
   if (!(index >= 1 && total >= index)) throw new Failure('no-task-index', { names: TASK_INDEX_VARIABLES });
   return listed.filter((_, i) => i % total === index - 1);
 }

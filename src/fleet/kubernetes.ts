@@ -113,9 +113,10 @@ export function buildStoreSecret(
   store: Readonly<Record<string, string>>,
 ): ISecret {
   const { name, labels } = metadata;
-  const ownerReferences = [{ ...{ apiVersion: 'batch/v1', kind: 'Job' }, name, uid }];
+  const ownerReferences = [{ apiVersion: 'batch/v1', kind: 'Job', name, uid }];
   return {
-    ...{ apiVersion: 'v1', kind: 'Secret' },
+    apiVersion: 'v1',
+    kind: 'Secret',
     metadata: { name: getStoreSecretName(labels[KUBERNETES_JOB_LABEL] ?? ''), labels, ownerReferences },
     stringData: store,
   };
@@ -137,7 +138,8 @@ export function buildCleanupPod({ metadata, spec }: IndexedJob, machine: string,
   const { spec: pod } = spec.template;
   const [task] = pod.containers;
   return {
-    ...{ apiVersion: 'v1', kind: 'Pod' },
+    apiVersion: 'v1',
+    kind: 'Pod',
     metadata: { name: `${metadata.name}-sweep-${sequence}`, labels: metadata.labels },
     // The Secret was deleted with the job, and a pod that refers to it would never start.
     spec: {
@@ -150,7 +152,7 @@ export function buildCleanupPod({ metadata, spec }: IndexedJob, machine: string,
 
 /** Builds a standalone pod from an Indexed Job's template. */
 export function buildSamplePod({ metadata, spec }: IndexedJob): IndexedPod {
-  return { ...{ apiVersion: 'v1', kind: 'Pod' }, metadata, spec: spec.template.spec };
+  return { apiVersion: 'v1', kind: 'Pod', metadata, spec: spec.template.spec };
 }
 
 interface IndexedPod extends IPod {
@@ -166,7 +168,8 @@ function buildJobManifest(
 ): IndexedJob {
   const labels = { 'app.kubernetes.io/name': 'lvslab', [KUBERNETES_JOB_LABEL]: id };
   return {
-    ...{ apiVersion: 'batch/v1', kind: 'Job' },
+    apiVersion: 'batch/v1',
+    kind: 'Job',
     metadata: { name, labels },
     spec: {
       completionMode: 'Indexed',
@@ -194,7 +197,9 @@ function buildPodSpec(
   const usesSidecar = engine === 'sidecar';
   const { volume, store } = captures;
   const task = {
-    ...{ name: TASK_CONTAINER, image, args: ['task'] },
+    name: TASK_CONTAINER,
+    image,
+    args: ['task'],
     env: [
       { name: JOB_ENV_VAR, value: packJob(job) },
       { name: 'LAB_MACHINE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } },
@@ -237,12 +242,10 @@ function buildPodSpec(
     terminationGracePeriodSeconds: GRACE_PERIOD_SECONDS,
     nodeSelector: { 'kubernetes.io/arch': arch },
     tolerations: ['not-ready', 'unreachable'].map((state) => ({
-      ...{
-        key: `node.kubernetes.io/${state}`,
-        operator: 'Exists',
-        effect: 'NoExecute',
-        tolerationSeconds: UNREACHABLE_TOLERATION_SECONDS,
-      },
+      key: `node.kubernetes.io/${state}`,
+      operator: 'Exists',
+      effect: 'NoExecute',
+      tolerationSeconds: UNREACHABLE_TOLERATION_SECONDS,
     })),
     ...(usesSidecar ? { initContainers: [engineContainer] } : {}),
     containers: [task],

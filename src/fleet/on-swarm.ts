@@ -176,7 +176,8 @@ export class SwarmRun implements FleetRun {
   }
 
   async #submit(tasks: readonly number[], excludedNodes: readonly string[] = []): Promise<void> {
-    const [concurrency, resources] = [this.#concurrency, this.#resources];
+    const concurrency = this.#concurrency;
+    const resources = this.#resources;
     const sequence = this.#services.size + 1;
     for (const task of tasks) this.#attemptCounts.set(task, (this.#attemptCounts.get(task) ?? 0) + 1);
     const { env, ...storage } = await this.#prepareCaptureStorage();
@@ -187,11 +188,9 @@ export class SwarmRun implements FleetRun {
       ...storage,
       env: {
         ...env,
-        ...{
-          LAB_TASKS: tasks.join(','),
-          LAB_AT_ONCE: String(concurrency),
-          LAB_ROOM: `${resources.cpus} ${resources.memoryMb}`,
-        },
+        LAB_TASKS: tasks.join(','),
+        LAB_AT_ONCE: String(concurrency),
+        LAB_ROOM: `${resources.cpus} ${resources.memoryMb}`,
       },
     });
     try {

@@ -55,7 +55,8 @@ export class S3Store {
       accessKeyId: env['AWS_ACCESS_KEY_ID'] ?? '',
       secretAccessKey: env['AWS_SECRET_ACCESS_KEY'] ?? '',
       ...(env['AWS_SESSION_TOKEN'] ? { sessionToken: env['AWS_SESSION_TOKEN'] } : {}),
-      ...{ service: 's3', region },
+      service: 's3',
+      region,
     });
   }
 

@@ -47,7 +47,8 @@ function drawArrow(
   const cells: string[] = Array.from({ length: widths.reduce((sum, w) => sum + w, 0) }, (_, i) =>
     starts.includes(i) ? '│' : ' ',
   );
-  const [left, right] = [Math.min(from, to), Math.max(from, to)];
+  const left = Math.min(from, to);
+  const right = Math.max(from, to);
   for (let i = left + 1; i < right; i++) cells[i] = starts.includes(i) ? '┼' : '─';
   const label = ` ${hopNumber} `;
   const labelStart = left + Math.max(1, Math.floor((right - left - label.length) / 2));

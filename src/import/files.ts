@@ -99,7 +99,8 @@ function rewordOutsideError(reason: string): string {
 
 /** Expands wildcards in the last path component, in shell order. */
 function expandGlob(path: string): readonly string[] {
-  const [folder, name] = [dirname(path), basename(path)];
+  const folder = dirname(path);
+  const name = basename(path);
   if (!/[*?[{]/.test(name)) return exists(path) ? [path] : [];
   const pattern = compileGlob(name);
   const matches = (entry: string) => pattern?.test(entry) === true;

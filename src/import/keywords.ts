@@ -156,7 +156,9 @@ const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
       ...splitKeywords(
         'weight lvs_method inhibit_on_failure uthreshold lthreshold connect_timeout retry delay_before_retry',
       ),
-      ...['delay_loop', 'warmup', ...Object.keys(CHECKERS)],
+      'delay_loop',
+      'warmup',
+      ...Object.keys(CHECKERS),
     ],
     ignored: splitKeywords('smtp_alert snmp_name virtualhost notify_up notify_down'),
     unverified: ['alpha'],

@@ -73,7 +73,8 @@ export class ImportNotes {
     const files = [...new Set([...this.#warnings.values()].map((l) => l.location?.file))];
     const rank = ({ location }: ImportWarning) => [files.indexOf(location?.file), location?.line ?? 0] as const;
     return [...this.#warnings.values()].sort((a, b) => {
-      const [[fileA, lineA], [fileB, lineB]] = [rank(a), rank(b)];
+      const [fileA, lineA] = rank(a);
+      const [fileB, lineB] = rank(b);
       return fileA - fileB || lineA - lineB;
     });
   }

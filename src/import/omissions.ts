@@ -25,7 +25,8 @@ export function findOmissions({
     ...unusable
       .filter(({ statement }) => statement.tokens[0] !== 'misc_path') // findCheckerOmissions removes the entire check.
       .map(({ path, watchedProcess, statement, references }) => ({
-        ...{ statement, related: references },
+        statement,
+        related: references,
         text:
           watchedProcess === undefined
             ? `${path} was not found next to the configuration or in the node image`

@@ -16,7 +16,8 @@ export function createUnchangedServiceFilter(
   after: string,
 ): (service: string) => boolean {
   if (before === after) return () => true;
-  const [oldServices, newServices] = [serializeServices(node, before), serializeServices(node, after)];
+  const oldServices = serializeServices(node, before);
+  const newServices = serializeServices(node, after);
   return (service) => {
     const key = service.split(' ')[1] ?? '';
     return oldServices.has(key) && oldServices.get(key) === newServices.get(key);

@@ -100,7 +100,8 @@ class TopologyBuilder {
       ...(v.sorry && !isLoopback(v.sorry.address) ? [v.sorry.address] : []),
     ]);
     this.#allocator.reserve([
-      ...[...this.#vips, ...serverAddresses],
+      ...this.#vips,
+      ...serverAddresses,
       ...directors.flatMap((p) => [
         ...p.knownAddresses.map((o) => o.address),
         ...p.config.lips,
@@ -269,10 +270,8 @@ class TopologyBuilder {
     const statics = isUnconfiguredPeer(director, this.#input.directors) ? [] : director.config.staticAddresses;
     const known = [
       ...(director.machine?.addresses ?? []).filter((a) => !this.#isFloating(a.address.text)),
-      ...[
-        ...director.knownAddresses,
-        ...statics.map((s) => ({ address: s.address, dev: stripDeviceAlias(s.dev ?? 'eth0') })),
-      ],
+      ...director.knownAddresses,
+      ...statics.map((s) => ({ address: s.address, dev: stripDeviceAlias(s.dev ?? 'eth0') })),
     ].map((a) => a.address);
     const assignments: AddressAssignment[] = [];
     for (const address of known)

@@ -3,7 +3,16 @@ import { kernels } from './index.ts';
 const DEFAULT_INTERFACE_NAME = /^eth\d+$/;
 /** Names taken in every network namespace: loopback, the fallback tunnel devices, and bonding's control file. */
 const KERNEL_DEVICE_NAMES = [
-  ...['lo', 'tunl0', 'gre0', 'gretap0', 'erspan0', 'sit0', 'ip6tnl0', 'ip6gre0', 'ip_vti0', 'ip6_vti0'],
+  'lo',
+  'tunl0',
+  'gre0',
+  'gretap0',
+  'erspan0',
+  'sit0',
+  'ip6tnl0',
+  'ip6gre0',
+  'ip_vti0',
+  'ip6_vti0',
   'bonding_masters',
 ];
 /** In names of sysctls, these mean all interfaces, and future ones. */

@@ -35,7 +35,8 @@ export function getCarrierDevice(node: LabNode, iface: Interface): string | unde
 
 /** Creates an interface as a veth pair, and redirects frames between its peer and the guest NIC. */
 function buildVethInterface(iface: Interface, index: number): InterfaceSetup {
-  const [guestNic, peer] = [`vec${index}`, getVethPeerName(index)];
+  const guestNic = `vec${index}`;
+  const peer = getVethPeerName(index);
   const redirect = (from: string, to: string) => [
     `qdisc replace dev ${from} clsact`,
     `filter add dev ${from} ingress prio 1 protocol all matchall action mirred egress redirect dev ${to}`,

@@ -36,7 +36,8 @@ const MAX_EXCERPT_WIDTH = 160;
 
 /** Formats `file:line:column message` and the underlined source line, escaped for terminal output. */
 export function formatDiagnostic(diagnostic: Diagnostic): string {
-  const [file, message] = [escapeToSingleLine(diagnostic.file), escapeToSingleLine(diagnostic.message)];
+  const file = escapeToSingleLine(diagnostic.file);
+  const message = escapeToSingleLine(diagnostic.message);
   if (!diagnostic.location) return `${file}: ${message}`;
   const heading = `${file}:${diagnostic.location.line}:${diagnostic.location.column} ${message}`;
   const related = diagnostic.related
@@ -46,11 +47,9 @@ export function formatDiagnostic(diagnostic: Diagnostic): string {
   const offset = diagnostic.location.column - 1;
   const from = Math.max(0, offset - MAX_EXCERPT_WIDTH / 2);
   const to = Math.min(diagnostic.source.length, from + MAX_EXCERPT_WIDTH);
-  const [before, marked, after] = [
-    escapeToSingleLine(diagnostic.source.slice(from, offset)),
-    escapeToSingleLine(diagnostic.source.slice(offset, Math.min(to, offset + diagnostic.location.length))),
-    escapeToSingleLine(diagnostic.source.slice(Math.min(to, offset + diagnostic.location.length), to)),
-  ];
+  const before = escapeToSingleLine(diagnostic.source.slice(from, offset));
+  const marked = escapeToSingleLine(diagnostic.source.slice(offset, Math.min(to, offset + diagnostic.location.length)));
+  const after = escapeToSingleLine(diagnostic.source.slice(Math.min(to, offset + diagnostic.location.length), to));
   const underline = '~'.repeat(Math.max(1, stringWidth(marked)));
   return [
     heading,

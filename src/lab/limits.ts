@@ -33,14 +33,16 @@ export function describeExceededLimit(unit: string, max: number): string {
  */
 export function findLimitViolation(text: string): LimitViolation | undefined {
   const parser = new Parser();
-  let [tokens, aliases] = [0, 0];
+  let tokens = 0;
+  let aliases = 0;
   for (const token of new Lexer().lex(text)) {
     const offset = parser.offset;
     tokens++;
     if (CST.tokenType(token) === 'alias') aliases++;
     for (const _ of parser.next(token));
     // This runs for every token, so avoid allocations.
-    let [depth, entries] = [0, 0];
+    let depth = 0;
+    let entries = 0;
     for (const collection of parser.stack) {
       if (!('items' in collection)) continue;
       depth++;

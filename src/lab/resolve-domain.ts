@@ -99,7 +99,8 @@ export function resolveDomainPeers(
 ): { readonly members: readonly string[]; readonly routers: readonly string[] } {
   const findAttached = (kind: LabNode['kind']) =>
     nodes.filter((n) => n.kind === kind && n.interfaces.some((i) => raw.on.includes(i.segment))).map((n) => n.name);
-  const [members, routers] = [findAttached('director'), findAttached('switch')];
+  const members = findAttached('director');
+  const routers = findAttached('switch');
   if (!resolver.isIncomplete('nodes') && members.length === 0)
     resolver.reportError([...path, 'on'], 'no director is on these segments');
   if (!resolver.isIncomplete('nodes') && routers.length === 0)

@@ -185,7 +185,8 @@ export function validateFirewallMarks(resolver: Resolver, services: readonly Ser
   for (const service of services) {
     const [first] = getServicesWithSameMark(services, service);
     if (!first || first === service || service.entry?.kind !== 'mark') continue;
-    const [settings, firstSettings] = [serializeSharedSettings(service), serializeSharedSettings(first)];
+    const settings = serializeSharedSettings(service);
+    const firstSettings = serializeSharedSettings(first);
     const raw = resolver.raw.services?.[service.name];
     for (const key of SHARED_MARK_KEYS)
       if (settings[key] !== firstSettings[key])

@@ -32,7 +32,8 @@ export function resolveOspf(
   const path = ['ospf', name];
   validateDomainReferences(resolver, raw, services, path);
   reportDomainConflicts(resolver, name, raw, path);
-  const [helloIntervalMs, deadIntervalMs] = [durationToMs(raw.hello ?? '10s'), durationToMs(raw.dead ?? '40s')];
+  const helloIntervalMs = durationToMs(raw.hello ?? '10s');
+  const deadIntervalMs = durationToMs(raw.dead ?? '40s');
   if (deadIntervalMs < 2 * helloIntervalMs)
     resolver.reportError(
       [...path, 'dead'],

@@ -25,8 +25,10 @@ export async function buildTcpdumpCommand(
   const point = await findCapturePoint(running, location);
   const tcpdump = [
     'tcpdump',
-    ...['-Z', 'root'],
-    ...['-i', point.device],
+    '-Z',
+    'root',
+    '-i',
+    point.device,
     '-nn',
     '--immediate-mode',
     ...(count === undefined ? [] : ['-c', String(count)]),

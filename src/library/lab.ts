@@ -219,14 +219,12 @@ export class Lab implements AsyncDisposable {
 
   async #runTest(lab: Parameters<typeof testLab>[1]['lab'], { report, bail }: TestOptions): Promise<Report> {
     const run = {
-      ...{
-        lab,
-        argument: this.name,
-        alreadyRunning: true,
-        keep: true,
-        bail: bail ?? false,
-        bootTimeoutMs: this.#bootTimeoutMs,
-      },
+      lab,
+      argument: this.name,
+      alreadyRunning: true,
+      keep: true,
+      bail: bail ?? false,
+      bootTimeoutMs: this.#bootTimeoutMs,
       ...(report === undefined ? {} : { report }),
     };
     const result = await testLab(this.#engine, run, this.#events.send, this.#signal);

@@ -52,7 +52,9 @@ export class LiveCapture {
     const savePackets = createRedactingSink((_, chunk) => bytes.push(chunk), collectLabSecrets(lab));
     const capture = await startPacketCapture(engine, fabric.id, [segment], savePackets, { filter: filterArgs });
     return new LiveCapture({ id, capture, bytes }, async (source, signal) => {
-      let [originUs, count, nextUs] = [0, 0, 0];
+      let originUs = 0;
+      let count = 0;
+      let nextUs = 0;
       while (!signal.aborted && !source.ended && count < MAX_PACKETS) {
         const packets = source.packetsSince(nextUs).filter((p) => p.kind !== 'mark');
         originUs ||= packets[0]?.timeUs ?? 0;

@@ -63,6 +63,7 @@ function getBearerToken(headers: IncomingHttpHeaders): string {
 
 /** Compares in constant time. */
 function tokensMatch(candidate: string, token: string): boolean {
-  const [a, b] = [Buffer.from(candidate), Buffer.from(token)];
+  const a = Buffer.from(candidate);
+  const b = Buffer.from(token);
   return a.length === b.length && timingSafeEqual(a, b);
 }

@@ -150,7 +150,11 @@ export class UiHub {
   #createActionContext(viewer: Viewer): ActionContext {
     const { engine, signal, files, load } = this.#options;
     return {
-      ...{ engine, signal, files, load, send: viewer.send },
+      engine,
+      signal,
+      files,
+      load,
+      send: viewer.send,
       log: (lab: string, kind: LogEntry['kind'], text: string, timeUs?: number) =>
         this.#watchers.get(lab)?.log(kind, text, timeUs),
       withWatchPaused: (lab, work) => {

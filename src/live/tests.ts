@@ -100,7 +100,13 @@ function toCheckPage(result: CheckResult, index: number): CheckPage {
   const { id, subject, verdict, expected: promised, actual: seen, ms, metrics: figures } = result;
   return {
     key: String(index),
-    ...{ id, subject, verdict, expected: promised, actual: seen, durationMs: ms, metrics: figures ?? {} },
+    id,
+    subject,
+    verdict,
+    expected: promised,
+    actual: seen,
+    durationMs: ms,
+    metrics: figures ?? {},
     evidence: result.evidence.map((name) => ({ name, detail: '' })),
     frames: [],
   };

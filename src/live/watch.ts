@@ -282,7 +282,10 @@ export class LabWatcher {
     const nodes = this.#state.nodes.map((n) => ({ ...n, state: running.nodes.get(n.name)?.state ?? 'gone' }));
     const emptyState = { masters: [], tables: [], activeChanges: [], probeStatus: '' };
     this.#setState({
-      ...{ name: this.name, status: gone ? 'gone' : 'broken', nodes, ...emptyState },
+      name: this.name,
+      status: gone ? 'gone' : 'broken',
+      nodes,
+      ...emptyState,
       ...(firstProblem ? { problem: firstProblem.problem } : {}),
     });
   }
@@ -348,7 +351,8 @@ export class LabWatcher {
 
   async #redrawLoop(): Promise<void> {
     const { signal } = this.#abortController;
-    let [lastDrawMs, isBusy] = [0, false];
+    let lastDrawMs = 0;
+    let isBusy = false;
     while (!signal.aborted) {
       this.#refreshMasters(); // a master may have stopped sending adverts
       const now = performance.now();

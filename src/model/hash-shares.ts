@@ -11,6 +11,7 @@ export const HASH_ENTRIES = 256;
 export function minSourceHashShares({ realServers }: Pick<Service, 'realServers'>): readonly number[] {
   const entries = realServers.map((r) => Math.max(1, r.weight));
   const total = entries.reduce((sum, n) => sum + n, 0);
-  const [rounds, rest] = [Math.floor(HASH_ENTRIES / total), HASH_ENTRIES % total];
+  const rounds = Math.floor(HASH_ENTRIES / total);
+  const rest = HASH_ENTRIES % total;
   return entries.map((weight) => (rounds * weight + Math.max(0, rest - (total - weight))) / HASH_ENTRIES);
 }

@@ -39,7 +39,10 @@ function getSessions(lab: Lab, node: LabNode, domain: BgpDomain): readonly Sessi
     getEndpoints(node, segment).flatMap(({ iface, address: localAddress }) =>
       peers.flatMap((other) =>
         getEndpoints(other, segment).map((end) => ({
-          ...{ domain, iface, localAddress, neighbour: end.address },
+          domain,
+          iface,
+          localAddress,
+          neighbour: end.address,
           remoteAs: isMember ? domain.peer : domain.as,
         })),
       ),

@@ -43,7 +43,8 @@ function renderDaemonConf(
   lines: readonly VipAnnouncement[],
 ): string | undefined {
   const domains = getNodeDomains(lab, node).filter((domain) => getRoutingDaemon(domain) === daemon);
-  const [bgp, ospf] = [domains.filter(isBgp), domains.flatMap((domain) => (isBgp(domain) ? [] : [domain]))];
+  const bgp = domains.filter(isBgp);
+  const ospf = domains.flatMap((domain) => (isBgp(domain) ? [] : [domain]));
   if (bgp.length > 0) return renderBgpConf(lab, node, bgp, lines);
   if (ospf.length === 0) return undefined;
   return daemon === 'ospf6d' ? renderOspf6Conf(lab, node, ospf, lines) : renderOspfConf(lab, node, ospf, lines);
@@ -74,8 +75,16 @@ export function buildRoutingConfig(lab: Lab, node: LabNode, source: Announcement
   if (domains.length === 0) return EMPTY_NODE_CONFIG;
   const program = (name: string, after: readonly string[], ...extraArgs: readonly string[]): NodeProgram => ({
     command: [
-      ...['env', 'LD_PRELOAD=/usr/local/lib/frrcaps.so', `/usr/lib/frr/${name}`],
-      ...['-u', 'root', '-g', 'frr', '--log', 'stdout', ...extraArgs],
+      'env',
+      'LD_PRELOAD=/usr/local/lib/frrcaps.so',
+      `/usr/lib/frr/${name}`,
+      '-u',
+      'root',
+      '-g',
+      'frr',
+      '--log',
+      'stdout',
+      ...extraArgs,
     ],
     // The vtysh socket.
     ready: [`/run/frr/${name}.vty`],

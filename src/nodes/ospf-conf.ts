@@ -71,7 +71,8 @@ function renderThrottleTimers(throttleMs: number): string[] {
 /** The highest metric of a redistributed route (ospfd and ospf6d of FRR). */
 const MAX_METRIC = 'metric 16777214';
 /** The interface that holds the VIPs, and the maximum link cost. */
-const [VIP_INTERFACE_BLOCK, MAX_COST] = ['interface lo', 'ip ospf cost 65535'];
+const VIP_INTERFACE_BLOCK = 'interface lo';
+const MAX_COST = 'ip ospf cost 65535';
 
 /** Returns the announcements for a domain's IPv4 VIPs. */
 export function getOspfAnnouncements(

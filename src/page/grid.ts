@@ -18,7 +18,8 @@ export function layOutGrid(lab: Pick<Lab, 'segments' | 'nodes'>): readonly GridP
       ...new Set(node.interfaces.map((i) => lab.segments.findIndex((s) => s.name === i.segment))),
     ];
     const band = chooseBand(node, segmentIndexes);
-    const [first, last] = [Math.min(band, ...segmentIndexes.map((w) => w + 1)), Math.max(band, ...segmentIndexes)];
+    const first = Math.min(band, ...segmentIndexes.map((w) => w + 1));
+    const last = Math.max(band, ...segmentIndexes);
     const bands = Array.from({ length: last - first + 1 }, (_, i) => first + i);
     let column = 0;
     while (bands.some((b) => occupied.get(column)?.has(b))) column++;

@@ -56,7 +56,8 @@ export function readPackets(
 
 /** Cheaply rules out most frames that are not VRRP, ARP or neighbour discovery. */
 function mayBeAnnouncement(bytes: Buffer): boolean {
-  const [type, protocol] = [bytes.length < 24 ? 0 : bytes.readUInt16BE(12), bytes[23]];
+  const type = bytes.length < 24 ? 0 : bytes.readUInt16BE(12);
+  const protocol = bytes[23];
   return type !== 0x0800 || protocol === 112;
 }
 

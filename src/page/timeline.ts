@@ -36,7 +36,8 @@ export interface RecordedFaultRun {
 
 /** Returns the time range covered by a run's samples, or undefined if there are none. */
 export function getRunTimeRange({ probes }: RecordedFaultRun): CaptureTimeRange | undefined {
-  let [startUs, endUs] = [Number.POSITIVE_INFINITY, 0];
+  let startUs = Number.POSITIVE_INFINITY;
+  let endUs = 0;
   for (const { samples } of probes)
     for (const s of samples) {
       startUs = Math.min(startUs, s.at);

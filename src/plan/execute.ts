@@ -45,7 +45,8 @@ export interface ExecuteOptions {
 /** The folder of the fabric's socket, in the fabric and in every node. */
 const FABRIC_SOCKET_FOLDER = '/wire';
 /** How many log lines of a failed node are searched for the cause, and how many are shown. */
-const [LOG_LINES_READ, LOG_LINES_SHOWN] = [400, 15];
+const LOG_LINES_READ = 400;
+const LOG_LINES_SHOWN = 15;
 /** How often to check that the containers of booting nodes are still running. */
 const LIVENESS_INTERVAL_MS = 1000;
 /** A failed node's log is polled until it stops changing. */

@@ -148,10 +148,8 @@ async function executePlan(
     if (up.fabric.id !== getCurrentFabricId()) throw createTakenDownFailure(lab.name, 'brought up');
     return { outcome: isNewLab ? 'created' : 'completed', running: up };
   } catch (error) {
-    const [fabric, nodes] = [
-      getCurrentFabricId(),
-      [...runner.createdIds, ...(isNewLab ? [] : getRetainedContainers(running, plan))],
-    ];
+    const fabric = getCurrentFabricId();
+    const nodes = [...runner.createdIds, ...(isNewLab ? [] : getRetainedContainers(running, plan))];
     const wasRemoved =
       fabric !== undefined &&
       !options.signal?.aborted &&

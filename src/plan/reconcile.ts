@@ -32,7 +32,8 @@ export function diffLabs(running: Lab, desired: Lab): readonly string[] {
   const changes: string[] = [];
   const compare = (kind: string, a: readonly { name: string }[], b: readonly { name: string }[]) => {
     for (const name of new Set([...a, ...b].map((x) => x.name))) {
-      const [before, after] = [a.find((x) => x.name === name), b.find((x) => x.name === name)];
+      const before = a.find((x) => x.name === name);
+      const after = b.find((x) => x.name === name);
       if (!before) changes.push(`${kind} ${name} was added`);
       else if (!after) changes.push(`${kind} ${name} was removed`);
       else if (JSON.stringify(before) !== JSON.stringify(after)) changes.push(`${kind} ${name} has changed`);
@@ -152,7 +153,8 @@ function getKernel(kernels: ReadonlyMap<string, KernelName>, node: string): Kern
  */
 export function planRemoval(containers: readonly Container[], cause = 'lab teardown'): DeploymentPlan {
   const remove = (c: Container): PlanOperation => ({ op: 'remove', target: c.name, id: c.id, cause });
-  const [fabrics, nodes] = [containers.filter(isFabric), containers.filter((c) => !isFabric(c))];
+  const fabrics = containers.filter(isFabric);
+  const nodes = containers.filter((c) => !isFabric(c));
   return [nodes.map(remove), fabrics.map(remove)].filter((stage) => stage.length > 0);
 }
 

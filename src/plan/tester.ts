@@ -7,7 +7,8 @@ import { describeCurrentProcess } from './hold.ts';
 import type { RunningLab } from './lab-state.ts';
 
 /** Files in the fabric: the test lock, and the identity of its holder. */
-const [LOCK_FILE, HOLDER_FILE] = ['/lab/testing', '/lab/tester'];
+const LOCK_FILE = '/lab/testing';
+const HOLDER_FILE = '/lab/tester';
 /** Time for an earlier test in this process to release the lock. */
 const RELEASE_WAIT_SECONDS = '2';
 

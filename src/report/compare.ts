@@ -133,7 +133,8 @@ interface LabPair {
  * that is unambiguous.
  */
 function pairLabs(before: readonly Report[], after: readonly Report[]): readonly LabPair[] {
-  const [a, b] = [indexByLab(before), indexByLab(after)];
+  const a = indexByLab(before);
+  const b = indexByLab(after);
   const findSoleUnmatched = (side: ReportsByLab, other: ReportsByLab, file: string) => {
     const unmatched = [...side].filter(([name, [first]]) => !other.has(name) && first?.file === file);
     return unmatched.length === 1 ? unmatched[0]?.[0] : undefined;
@@ -172,7 +173,8 @@ function explainMissingResults(
 
 /** Failing to start is a regression. Not being tested, or being unable to run on the host, is neutral. */
 function detectLabChange({ lab, before, after }: LabPair): LabChange | undefined {
-  const [a, b] = [explainMissingResults(before), explainMissingResults(after)];
+  const a = explainMissingResults(before);
+  const b = explainMissingResults(after);
   if (a === undefined ? b === undefined : b !== undefined) return undefined;
   let direction: ChangeDirection = 'other';
   if (b?.failed) direction = 'worse';
@@ -208,7 +210,8 @@ function findWorstResult(results: readonly CheckResult[]): CheckResult | undefin
 }
 
 function detectVerdictChange({ lab, check, interrupted, before, after }: CheckPair): VerdictChange | undefined {
-  const [a, b] = [findWorstResult(before), findWorstResult(after)];
+  const a = findWorstResult(before);
+  const b = findWorstResult(after);
   if (a?.verdict === b?.verdict) return undefined;
   const changed = { kind: 'verdict', lab, check, before: a?.verdict, after: b?.verdict } as const;
   const direction = interrupted && b === undefined ? 'other' : getVerdictDirection(a?.verdict, b?.verdict);
@@ -234,7 +237,8 @@ interface MetricSamples {
 
 function collectSamples(checkPair: CheckPair, figure: MetricKey, probeIntervalMs: number): MetricSamples | undefined {
   const values = (results: readonly CheckResult[]) => results.flatMap((r) => r.metrics?.[figure] ?? []);
-  const [a, b] = [values(checkPair.before), values(checkPair.after)];
+  const a = values(checkPair.before);
+  const b = values(checkPair.after);
   if (a.length === 0 || b.length === 0) return undefined;
   const lagMs = Math.max(0, ...[...checkPair.before, ...checkPair.after].flatMap((r) => r.metrics?.['maxLagMs'] ?? []));
   const { probed }: MetricDefinition = METRICS[figure];

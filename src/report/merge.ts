@@ -125,7 +125,8 @@ export function findShardMismatch(shards: readonly ShardManifest[]): string | un
   const [first, ...rest] = shards;
   if (!first) return undefined;
   for (const other of rest) {
-    const [a, b] = [first.shard, other.shard];
+    const a = first.shard;
+    const b = other.shard;
     if (a.of !== b.of) return `shards ${a.index}/${a.of} and ${b.index}/${b.of} have different shard counts`;
     if (first.all.join() !== other.all.join())
       return `shards ${a.index} and ${b.index} were split from different sets of labs`;

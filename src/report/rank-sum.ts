@@ -8,7 +8,8 @@ const MAX_EXACT_SIZE = 60;
  * 60 values; otherwise a normal approximation with tie and continuity corrections. Returns 1 if a sample is empty.
  */
 export function rankSumPValue(a: readonly number[], b: readonly number[]): number {
-  const [n, m] = [a.length, b.length];
+  const n = a.length;
+  const m = b.length;
   if (n === 0 || m === 0) return 1;
   const ranks = doubledRanks([...a, ...b]);
   const sum = ranks.slice(0, n).reduce((s, r) => s + r, 0);
@@ -36,11 +37,13 @@ function exactPValue(ranks: readonly number[], n: number, sum: number): number {
   (combinations[0] as Float64Array)[0] = 1;
   for (const rank of ranks)
     for (let k = n; k > 0; k--) {
-      const [to, from] = [combinations[k] as Float64Array, combinations[k - 1] as Float64Array];
+      const to = combinations[k] as Float64Array;
+      const from = combinations[k - 1] as Float64Array;
       for (let s = total; s >= rank; s--) to[s] = (to[s] ?? 0) + (from[s - rank] ?? 0);
     }
   const mean = (total * n) / ranks.length;
-  let [totalCount, extremeCount] = [0, 0];
+  let totalCount = 0;
+  let extremeCount = 0;
   for (const [s, count] of (combinations[n] as Float64Array).entries()) {
     totalCount += count;
     if (Math.abs(s - mean) >= Math.abs(sum - mean) - 1e-9) extremeCount += count;

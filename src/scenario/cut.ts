@@ -124,7 +124,8 @@ async function isBondComplete(testbed: Testbed, node: LabNode, bond: Bond): Prom
   const inspected = isKernelBond ? { node, bond } : findPeerBond(testbed.lab, node, bond);
   const text = await testbed.run(inspected.node.name, ['cat', `/proc/net/bonding/${inspected.bond.name}`]);
   const countPorts = (state: RegExp) => (text.match(state) ?? []).length;
-  const [fast, slow] = [countPorts(/port state: 63$/gm), isKernelBond ? 0 : countPorts(/port state: 61$/gm)];
+  const fast = countPorts(/port state: 63$/gm);
+  const slow = isKernelBond ? 0 : countPorts(/port state: 61$/gm);
   const memberCount = bond.over.length;
   return fast >= memberCount && fast + slow === 2 * memberCount;
 }

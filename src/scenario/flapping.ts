@@ -77,11 +77,13 @@ function isPartiallyApplied(
  * it is being added or removed. The last snapshot lasts until `endUs`.
  */
 export function buildServiceHistories(tables: readonly TableSnapshot[], endUs: number): readonly ServiceHistory[] {
-  const [first, last] = [tables[0], tables.at(-1)];
+  const first = tables[0];
+  const last = tables.at(-1);
   if (!first || !last) return [];
   const serviceNames = [...new Set(tables.flatMap((t) => [...t.services.keys()]))].sort();
   return serviceNames.map((service) => {
-    const [before, after] = [first.services.get(service), last.services.get(service)];
+    const before = first.services.get(service);
+    const after = last.services.get(service);
     let outcome: ServiceHistory['outcome'] = 'changed';
     if (before === after) outcome = 'same';
     else if (before === undefined) outcome = 'new';

@@ -29,7 +29,8 @@ function buildHealthChecks(lab: Lab, step: HealthStep, slug: string) {
     `real server ${step.stop}`,
   );
   const { intervalMs, retry, retryDelayMs, inhibit } = health;
-  const [removalMs, recovery] = [maxServerRemovalMs(health), getServerRecoveryBudget(health)];
+  const removalMs = maxServerRemovalMs(health);
+  const recovery = getServerRecoveryBudget(health);
   const margin = `margin ${formatMs(SCHEDULING_MARGIN_MS)}`;
   const isRestored = (weight: Weight) => weight === realServer.weight;
   return {

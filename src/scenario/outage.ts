@@ -125,7 +125,8 @@ function findRecoverySamples(samples: readonly ProbeSample[]): readonly ProbeSam
 export function measureOutage(samples: readonly ProbeSample[], faultUs: number, settledUs = faultUs): Outage {
   const attempts = samples.filter((s) => s.kind === 'new' && s.at >= faultUs).sort((a, b) => a.at - b.at);
   const lost = attempts.filter((s) => !s.ok);
-  const [firstLost, lastLost] = [lost[0], lost.at(-1)];
+  const firstLost = lost[0];
+  const lastLost = lost.at(-1);
   const recoverySamples = lastLost ? findRecoverySamples(attempts.filter((s) => s.at > lastLost.at)) : [];
   const [recovery] = recoverySamples;
   const msSinceFault = (timeUs: number) => (timeUs - faultUs) / 1000;
@@ -170,7 +171,8 @@ export function measureHeldConnections(
 function measureStream(samples: readonly ProbeSample[], faultUs: number): DatagramStreamStats | undefined {
   const sent = samples.filter((s) => s.kind === 'stream' && s.at >= faultUs);
   if (sent.length === 0) return undefined;
-  const [firstUs, lastUs] = [Math.min(...sent.map((s) => s.at)), Math.max(...sent.map((s) => s.at))];
+  const firstUs = Math.min(...sent.map((s) => s.at));
+  const lastUs = Math.max(...sent.map((s) => s.at));
   const successTimesUs = sent
     .filter((s) => s.ok)
     .map((s) => s.at)

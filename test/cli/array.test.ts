@@ -63,7 +63,11 @@ describe('lab test --on array', () => {
     const { tasks } = await generateJob('dr-one-arm', 'nat-one-arm', '--matrix', 'qemu=6.1,6.12');
     expect(tasks).toHaveLength(4);
     expect(tasks).toContainEqual({
-      ...{ argument: 'dr-one-arm', name: 'dr-one-arm-2', cell: 'qemu=6.12', kernel: 'qemu', qemu: '6.12' },
+      argument: 'dr-one-arm',
+      name: 'dr-one-arm-2',
+      cell: 'qemu=6.12',
+      kernel: 'qemu',
+      qemu: '6.12',
     });
   });
 
@@ -151,10 +155,8 @@ describe('lab task', () => {
 describe('lab report merge with task outputs', () => {
   it('counts each task once and reports tasks without a verdict', async () => {
     const names = ['one', 'two'];
-    const [first, retry] = [
-      writeTaskOutput('a', 0, names, endMessage('one')),
-      writeTaskOutput('b', 0, names, endMessage('one')),
-    ];
+    const first = writeTaskOutput('a', 0, names, endMessage('one'));
+    const retry = writeTaskOutput('b', 0, names, endMessage('one'));
     const out = join(folder, 'once');
     const { code, stdout } = await runLab(['report', 'merge', first, retry, '--out', out]);
     expect([code, stdout]).toEqual([3, expect.stringContaining('one was tested on m and again on m')]);

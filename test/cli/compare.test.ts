@@ -22,7 +22,10 @@ function writeMeasurement(name: string, verdict: string, outagesMs: readonly num
     metrics: { outageMs: outage, maxLagMs: 2 },
   }));
   const report = {
-    ...{ lab: 'vrrp', engine: { version: '20.10' }, nodes: [], software: [`keepalived ${keepalived}`] },
+    lab: 'vrrp',
+    engine: { version: '20.10' },
+    nodes: [],
+    software: [`keepalived ${keepalived}`],
     results,
   };
   mkdirSync(join(folder, name, 'run'), { recursive: true });

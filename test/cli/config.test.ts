@@ -70,7 +70,10 @@ describe('lab config', () => {
     );
     const listed = await runLabOk(['config', 'list', '--json'], { env: { ...env, LAB_REGISTRY: 'localhost:1' } });
     expect(JSON.parse(listed.stdout)).toContainEqual({
-      ...{ name: 'registry', value: 'localhost:1', from: 'LAB_REGISTRY', env: 'LAB_REGISTRY' },
+      name: 'registry',
+      value: 'localhost:1',
+      from: 'LAB_REGISTRY',
+      env: 'LAB_REGISTRY',
     });
   });
 

@@ -19,7 +19,8 @@ import { runLab } from '../warm-lab.ts';
 const RUN_OPTIONS = { timeoutMs: 20_000, env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
 
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'lvslab-intake-')));
-const [labDir, outsideDir] = [join(folder, 'mine'), join(folder, 'outside')];
+const labDir = join(folder, 'mine');
+const outsideDir = join(folder, 'outside');
 const socket = createServer();
 
 beforeAll(async () => {

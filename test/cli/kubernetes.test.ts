@@ -114,15 +114,19 @@ describe('lab test --on kubernetes', () => {
 
 it('a cluster node is schedulable if it is ready and has no blocking taint', async () => {
   const machine = (name: string, ready: string, spec: object) => ({
-    ...{ metadata: { name }, spec, status: { conditions: [{ type: 'Ready', status: ready }] } },
+    metadata: { name },
+    spec,
+    status: { conditions: [{ type: 'Ready', status: ready }] },
   });
   const requests: string[] = [];
   respond = (path) => {
     requests.push(path);
     const taints = (effect: string) => ({ taints: [{ effect }] });
     const items = [
-      ...[machine('plain', 'True', {}), machine('busy', 'True', taints('PreferNoSchedule'))],
-      ...[machine('control-plane', 'True', taints('NoSchedule')), machine('silent', 'Unknown', {})],
+      machine('plain', 'True', {}),
+      machine('busy', 'True', taints('PreferNoSchedule')),
+      machine('control-plane', 'True', taints('NoSchedule')),
+      machine('silent', 'Unknown', {}),
       machine('cordoned', 'True', { unschedulable: true }),
     ];
     return [200, { items }];

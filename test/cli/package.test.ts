@@ -64,8 +64,17 @@ describe('the package', () => {
     const dist = join(installed, 'dist');
     const entryPoints = ['main.js', 'library.js', 'testcontainers.js'];
     const { metafile } = await build({
-      ...{ absWorkingDir: dist, entryPoints, outdir: folder, write: false, metafile: true, logLevel: 'error' },
-      ...{ bundle: true, splitting: true, packages: 'external', platform: 'node', format: 'esm' },
+      absWorkingDir: dist,
+      entryPoints,
+      outdir: folder,
+      write: false,
+      metafile: true,
+      logLevel: 'error',
+      bundle: true,
+      splitting: true,
+      packages: 'external',
+      platform: 'node',
+      format: 'esm',
     });
     const imported = Object.values(metafile.inputs)
       .flatMap(({ imports }) => imports)

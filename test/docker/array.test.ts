@@ -43,8 +43,11 @@ it('a failed capture upload is reported once and does not affect verdicts', asyn
   const { stdout } = await runLabOk(['test', 'dr-one-arm', '--on', 'array']);
   const task = await runLabOk(['task'], {
     env: {
-      ...{ LAB_JOB: stdout, LAB_TASK: '0', LAB_CAPTURES: 's3://captures' },
-      ...{ AWS_ACCESS_KEY_ID: 'somebody', AWS_SECRET_ACCESS_KEY: 'a-secret' },
+      LAB_JOB: stdout,
+      LAB_TASK: '0',
+      LAB_CAPTURES: 's3://captures',
+      AWS_ACCESS_KEY_ID: 'somebody',
+      AWS_SECRET_ACCESS_KEY: 'a-secret',
       AWS_ENDPOINT_URL: `http://127.0.0.1:${await findFreePort()}`,
     },
   });

@@ -12,7 +12,8 @@ const git = (...args: readonly string[]) =>
   execFileSync('git', ['-c', 'user.name=a', '-c', 'user.email=a@b', '-C', repository, ...args], { encoding: 'utf8' });
 
 /** The request line of keepalived's health check, and a replacement of the same length that web servers reject. */
-const [VALID_REQUEST, INVALID_REQUEST] = ['GET %s HTTP/1', 'GET %s HTTX/1'];
+const VALID_REQUEST = 'GET %s HTTP/1';
+const INVALID_REQUEST = 'GET %s HTTX/1';
 
 it('finds the first commit that fails a check and skips commits that do not build', async () => {
   const { services, ...rest } = readFnatLabFile();

@@ -81,7 +81,13 @@ describe.skipIf(composeCommand === undefined || !host.startsWith('unix://') || p
 
     it('runs without root privileges and passes the exit code through', async () => {
       const { stdout } = await compose(
-        ...['run', '--rm', '-T', '--entrypoint', 'sh', 'lab', '-c'],
+        'run',
+        '--rm',
+        '-T',
+        '--entrypoint',
+        'sh',
+        'lab',
+        '-c',
         // A fake `node` prints the privileges that the CLI would run with.
         "printf '#!/bin/sh\\ncat /proc/self/status\\n' > /tmp/node && chmod 755 /tmp/node && PATH=/tmp:$PATH lab ls",
       );

@@ -257,12 +257,20 @@ function buildTwoArmLab() {
     },
     services: {
       web: {
-        ...{ vip: '10.0.0.100', port: 80, mode: 'fnat', scheduler: 'rr', reals: { rs1: 1, rs2: 1 } },
+        vip: '10.0.0.100',
+        port: 80,
+        mode: 'fnat',
+        scheduler: 'rr',
+        reals: { rs1: 1, rs2: 1 },
         lips: ['192.168.100.200'],
       },
       other: { vip: '10.0.0.100', port: 8080, mode: 'fnat', reals: { rs1: 1 }, lips: ['192.168.100.201'] },
       dgram: {
-        ...{ vip: '10.0.0.100', port: 80, protocol: 'udp', mode: 'fnat', reals: { rs1: 1 } },
+        vip: '10.0.0.100',
+        port: 80,
+        protocol: 'udp',
+        mode: 'fnat',
+        reals: { rs1: 1 },
         lips: ['192.168.100.200'],
       },
     },

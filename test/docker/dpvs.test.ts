@@ -24,8 +24,15 @@ describe.skipIf(skipReason !== undefined)(`kernel LVS labs run with DPVS (${skip
   let stderr = '';
   beforeAll(async () => {
     const outcome = await runLab([
-      ...['test', ...DPVS_LABS, '--driver', 'dpvs', '--retries', '2', '--json'],
-      ...['--report', join(folder, 'labs')],
+      'test',
+      ...DPVS_LABS,
+      '--driver',
+      'dpvs',
+      '--retries',
+      '2',
+      '--json',
+      '--report',
+      join(folder, 'labs'),
     ]);
     stderr = outcome.stderr;
     reports = JSON.parse(outcome.stdout || '[]') as Report[];

@@ -89,10 +89,8 @@ describe('parsers of the node utilities', () => {
   });
 
   it('the fuzzer finds a planted buffer overflow with the same input every time', async () => {
-    const [firstRun, secondRun] = [
-      await fuzz('known-bug', '1', '100000', []),
-      await fuzz('known-bug', '1', '100000', []),
-    ];
+    const firstRun = await fuzz('known-bug', '1', '100000', []);
+    const secondRun = await fuzz('known-bug', '1', '100000', []);
     expect(firstRun.code).not.toBe(0);
     expect(firstRun.stderr).toContain('heap-buffer-overflow');
     const input = /seed 1, input \d+, \d+ bytes: [0-9a-f]+/.exec(firstRun.stderr)?.[0];
@@ -117,8 +115,12 @@ describe('User-Mode Linux', () => {
     // Without the shim, it reads three events at a time, which the next signal overwrites, and sleeps after a signal.
     expect(await run('')).toEqual(['3 events', '0 events', '1 signal, then it sleeps until the timer', last]);
     expect(await run('LD_PRELOAD=/tmp/umlwake.so')).toEqual([
-      ...['1 events', '1 events', '1 events', '0 events'],
-      ...['1 signal, then it stays awake', last],
+      '1 events',
+      '1 events',
+      '1 events',
+      '0 events',
+      '1 signal, then it stays awake',
+      last,
     ]);
   });
 });

@@ -23,7 +23,10 @@ const folder = setUpLabSuite('kubernetes', (name) => name.includes('-job-'));
 const clusterDir = join(folder, 'bed');
 const ADDRESS = '10.214.0.1';
 const kubernetes = await installFromConda('kubernetes-server', 'kube-apiserver', [
-  ...['kubernetes-node', 'kubernetes-client', 'etcd', 'cni-plugins'],
+  'kubernetes-node',
+  'kubernetes-client',
+  'etcd',
+  'cni-plugins',
 ]);
 const binDir = 'path' in kubernetes ? dirname(kubernetes.path) : '';
 const skipReason = 'missing' in kubernetes ? kubernetes.missing : registrySkipReason;

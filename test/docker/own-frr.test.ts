@@ -15,7 +15,8 @@ const writeTestLab = (overrides: Partial<LabFile> = {}) =>
     ...overrides,
   });
 /** A library that zebra needs, and a nonexistent one with a name of the same length. */
-const [EXISTING_LIBRARY, MISSING_LIBRARY] = ['libfrr.so.0', 'libxxx.so.0'];
+const EXISTING_LIBRARY = 'libfrr.so.0';
+const MISSING_LIBRARY = 'libxxx.so.0';
 const programs = new Map<string, Buffer>();
 
 beforeAll(async () => {

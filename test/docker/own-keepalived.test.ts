@@ -10,7 +10,8 @@ const folder = setUpLabSuite('own-keepalived', (name) => name.startsWith('own-ke
 const writeTestLab = (name: string) =>
   writeLab(folder, { ...(parse(readFileSync('labs/dr-one-arm/lab.yaml', 'utf8')) as LabFile), lab: name });
 /** A library that keepalived needs, and a nonexistent one with a name of the same length. */
-const [EXISTING_LIBRARY, MISSING_LIBRARY] = ['libnl-3.so.200', 'libxx-3.so.200'];
+const EXISTING_LIBRARY = 'libnl-3.so.200';
+const MISSING_LIBRARY = 'libxx-3.so.200';
 let program: Buffer;
 let library: Buffer;
 

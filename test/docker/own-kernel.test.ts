@@ -10,7 +10,8 @@ const NAME = 'own-kernel';
 const folder = setUpLabSuite(NAME, (name) => name === NAME);
 const file = writeLab(folder, {
   ...(parse(readFileSync('labs/dr-one-arm/lab.yaml', 'utf8')) as LabFile),
-  ...{ lab: NAME, kernel: 'qemu' },
+  lab: NAME,
+  kernel: 'qemu',
 });
 let imagesBefore: readonly string[];
 

@@ -50,7 +50,11 @@ afterAll(() => docker.getContainer(id).remove({ force: true, v: true }));
 describe('an engine reached over SSH through a Docker context', () => {
   it('runs a lab like a local engine', { timeout: 300_000 }, async () => {
     const path = writeLab(folder, {
-      ...{ lab: 'ssh', segments: { lan: '10.5.0.0/24' }, services: {}, vrrp: {}, scenario: [] },
+      lab: 'ssh',
+      segments: { lan: '10.5.0.0/24' },
+      services: {},
+      vrrp: {},
+      scenario: [],
       nodes: { one: { kind: 'host', lan: '10.5.0.1' }, two: { kind: 'host', lan: '10.5.0.2' } },
     });
     expect(await runLab(['up', path], { env: getEnv() })).toMatchObject({ code: 0 });

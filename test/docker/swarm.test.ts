@@ -23,8 +23,21 @@ const clusterDir = join(folder, 'bed');
 const ENGINE_COUNT = 3;
 /** Labs that take less than 15 seconds to test. */
 const QUICK_LABS = [
-  ...['all-ports', 'arp-problem', 'dr-gateway', 'dr-host-route', 'dr-one-arm', 'dr-two-arm', 'fnat-ipv6'],
-  ...['fnat-simple', 'nat-one-arm', 'pmtu', 'snat', 'snat-gre', 'tun-docker', 'tun-one-arm', 'vlan'],
+  'all-ports',
+  'arp-problem',
+  'dr-gateway',
+  'dr-host-route',
+  'dr-one-arm',
+  'dr-two-arm',
+  'fnat-ipv6',
+  'fnat-simple',
+  'nat-one-arm',
+  'pmtu',
+  'snat',
+  'snat-gre',
+  'tun-docker',
+  'tun-one-arm',
+  'vlan',
 ];
 const getSocketPath = (i: number) => join(clusterDir, String(i), 'run', 'docker.sock');
 const connectToEngine = (i: number) => new Docker({ socketPath: getSocketPath(i) });
@@ -101,8 +114,10 @@ describe('lab test --on swarm', () => {
     const { JoinTokens } = (await connectToEngine(1).swarmInspect()) as { JoinTokens: { Worker: string } };
     for (let i = 2; i <= ENGINE_COUNT; i++)
       await connectToEngine(i).swarmJoin({
-        ...{ ListenAddr: '0.0.0.0:2377', AdvertiseAddr: `10.213.0.${i}` },
-        ...{ RemoteAddrs: ['10.213.0.1:2377'], JoinToken: JoinTokens.Worker },
+        ListenAddr: '0.0.0.0:2377',
+        AdvertiseAddr: `10.213.0.${i}`,
+        RemoteAddrs: ['10.213.0.1:2377'],
+        JoinToken: JoinTokens.Worker,
       });
     const worker = { ...env, DOCKER_HOST: `unix://${getSocketPath(2)}` };
     expect(await runLab(['test', 'dr-one-arm', ...SWARM_ARGS], { env: worker })).toMatchObject({

@@ -826,7 +826,8 @@ describe('linter', () => {
         '  web:',
         `${above}  web:`,
       );
-    const [slow, equal] = ['slow-health lab.yaml:9 health', 'equal-priorities lab.yaml:11 90'];
+    const slow = 'slow-health lab.yaml:9 health';
+    const equal = 'equal-priorities lab.yaml:11 90';
     expect(lintYaml(yaml().replace(' }\nvrrp', ' } # lint_ignore slow-health: never silent\nvrrp'))).toEqual([equal]);
     expect(lintYaml(yaml('  # lint_ignore slow-health: never\n  # silent\n'))).toEqual([
       'equal-priorities lab.yaml:13 90',

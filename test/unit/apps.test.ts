@@ -56,7 +56,10 @@ describe('apps', () => {
   });
   it('requires UDP and real servers that are not directors for a one-way app', () => {
     expect(resolvePrograms('port: 514, protocol: udp, app: syslog')['syslog']?.command).toEqual([
-      ...['answer', '-w', 'rs', '514'],
+      'answer',
+      '-w',
+      'rs',
+      '514',
     ]);
     expect(collectLabErrors(withServices(['port: 514, app: syslog'])).join('\n')).toMatch(
       /syslog needs UDP; .* is TCP/,

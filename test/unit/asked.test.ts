@@ -69,12 +69,24 @@ it('identifies the real server from captured packets when the response does not 
   const mac = (node: string) => getNodeMacs(getNode(lab, node))[0] ?? '';
   const makeSyn = (port: number, from: string, to: string) =>
     ({
-      ...{ kind: 'tcp', syn: true, ack: false, seq: 7 * port, segment: 'lan', timeUs: port },
-      ...{ src: '10.0.0.9', srcPort: port, dst: db.vip, dstPort: db.port, srcMac: mac(from), dstMac: mac(to) },
+      kind: 'tcp',
+      syn: true,
+      ack: false,
+      seq: 7 * port,
+      segment: 'lan',
+      timeUs: port,
+      src: '10.0.0.9',
+      srcPort: port,
+      dst: db.vip,
+      dstPort: db.port,
+      srcMac: mac(from),
+      dstMac: mac(to),
     }) as unknown as Packet;
   const packets = [
-    ...[makeSyn(4001, 'client', 'lb'), makeSyn(4001, 'lb', 'db2')],
-    ...[makeSyn(4002, 'client', 'lb'), makeSyn(4002, 'lb', 'db1')],
+    makeSyn(4001, 'client', 'lb'),
+    makeSyn(4001, 'lb', 'db2'),
+    makeSyn(4002, 'client', 'lb'),
+    makeSyn(4002, 'lb', 'db1'),
     makeSyn(4003, 'client', 'lb'),
   ];
   const requests = [4001, 4002, 4003].map((port) => ({ port, source: '10.0.0.9', server: '' }) as RequestResult);

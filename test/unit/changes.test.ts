@@ -15,7 +15,8 @@ function createFixture(options: LabExecutorOptions = {}) {
   const exec = async (container: string, command: readonly string[], { signal }: ExecOptions = {}) => {
     signal?.throwIfAborted();
     const scriptIndex = command.findIndex((w) => w.endsWith('/journal.sh'));
-    const [operation, lines] = [scriptIndex < 0 ? undefined : command[scriptIndex + 1], command.slice(scriptIndex + 2)];
+    const operation = scriptIndex < 0 ? undefined : command[scriptIndex + 1];
+    const lines = command.slice(scriptIndex + 2);
     const lastArg = command.at(-1) ?? '';
     if (operation === 'add') {
       journal.push(...lines.filter((l) => !journal.includes(l)));
@@ -41,7 +42,8 @@ const makeChange = (name: string) => createCommandChange(`${name} done`, 'n', [`
 describe('changes to a running lab', () => {
   it('journals a change before applying it, then undoes it and removes the entry', async () => {
     const { hand: executor, done, journal } = createFixture();
-    const [a, b] = [makeChange('a'), makeChange('b')];
+    const a = makeChange('a');
+    const b = makeChange('b');
     const make = async (uninterruptible: LabExecutor) => {
       await uninterruptible.run('n', ['make']);
     };
@@ -98,7 +100,9 @@ describe('changes to a running lab', () => {
 
   it('reports a failed undo, keeps it in the journal and undoes the other changes', async () => {
     const { hand: executor, broken, journal } = createFixture();
-    const [a, b, c] = [makeChange('a'), makeChange('b'), makeChange('c')];
+    const a = makeChange('a');
+    const b = makeChange('b');
+    const c = makeChange('c');
     await executor.changes.apply([a, b, c], async () => undefined);
     broken.add('undo-b');
     expect(await executor.changes.undoAll()).toEqual([

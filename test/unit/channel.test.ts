@@ -10,7 +10,8 @@ async function collectAll<T>(listener: AsyncIterable<T>): Promise<readonly T[]> 
 describe('Channel', () => {
   it('delivers values to each listener at its own pace until it ends', async () => {
     const channel = new EventChannel<number>();
-    const [first, second] = [channel.listen(), channel.listen()];
+    const first = channel.listen();
+    const second = channel.listen();
     channel.send(1);
     channel.send(2);
     const received = collectAll(first);

@@ -66,7 +66,12 @@ function buildTraffic(
       segment: iface?.segment ?? '',
       srcMac: lb.interfaces.find((l) => l.segment === iface?.segment)?.mac ?? '',
       dstMac: iface?.mac ?? '',
-      ...{ src: lip, dst: realServer.address, srcPort: 1025 + i, dstPort: realServer.port, ttl: 63, length: 40 },
+      src: lip,
+      dst: realServer.address,
+      srcPort: 1025 + i,
+      dstPort: realServer.port,
+      ttl: 63,
+      length: 40,
     };
     // The last connection starts at the highest sequence number, to test wraparound.
     const initialSeq = i === connections.length - 1 ? 2 ** 32 - 1 : 1000 * i;
@@ -77,13 +82,11 @@ function buildTraffic(
       packets.push({
         ...common,
         ...flags,
-        ...{
-          kind: 'tcp',
-          timeUs: startUs + offsetUs,
-          seq: seq % 2 ** 32,
-          payload: Buffer.alloc(size),
-          ...(toa ? { toa } : {}),
-        },
+        kind: 'tcp',
+        timeUs: startUs + offsetUs,
+        seq: seq % 2 ** 32,
+        payload: Buffer.alloc(size),
+        ...(toa ? { toa } : {}),
         ...overrides,
       } as Packet);
     if (protocol === 'tcp') {
@@ -104,13 +107,17 @@ function buildTraffic(
         ? ['', '', '']
         : [realServer.node, formatEndpoint(lip, 1025 + i), formatEndpoint(realServer.address, realServer.port)];
     return {
-      ...{ status: 200, port: 40_000 + i, source: client, ms: 1, bytes: 80, unsent: 0, lost: false },
-      ...{
-        server: response[0] ?? '',
-        peerEndpoint: response[1] ?? '',
-        serverEndpoint: response[2] ?? '',
-        optionClient: connection.readByServer ?? '',
-      },
+      status: 200,
+      port: 40_000 + i,
+      source: client,
+      ms: 1,
+      bytes: 80,
+      unsent: 0,
+      lost: false,
+      server: response[0] ?? '',
+      peerEndpoint: response[1] ?? '',
+      serverEndpoint: response[2] ?? '',
+      optionClient: connection.readByServer ?? '',
     };
   });
   return {

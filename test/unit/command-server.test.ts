@@ -15,7 +15,9 @@ function encodeFrame(type: string, commandId: number, payload: string | Buffer =
 
 /** Creates a command server whose remote process is simulated by the test. */
 function createFakeServer() {
-  const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
+  const stdin = new PassThrough();
+  const stdout = new PassThrough();
+  const stderr = new PassThrough();
   let end: (code: number | Promise<never>) => void = () => undefined;
   const exit = new Promise<number>((resolve) => {
     end = resolve;
@@ -46,7 +48,8 @@ describe('CommandServer', () => {
 
   it('keeps the output and exit codes of concurrent commands separate', async () => {
     const { server, sendFrames } = createFakeServer();
-    const [a, b] = [collectOutput(server.run(['a'])), collectOutput(server.run(['b']))];
+    const a = collectOutput(server.run(['a']));
+    const b = collectOutput(server.run(['b']));
     sendFrames(
       encodeFrame('O', 1, 'of a'),
       encodeFrame('E', 2, 'of b'),
@@ -93,7 +96,8 @@ describe('CommandServer', () => {
   });
 
   it("rejects pending commands with the engine's error and closes when its container is gone", async () => {
-    const [busy, idle] = [createFakeServer(), createFakeServer()];
+    const busy = createFakeServer();
+    const idle = createFakeServer();
     const run = collectOutput(busy.server.run(['a']));
     for (const { end } of [busy, idle]) end(Promise.reject(new Error('gone')));
     await expect(run).rejects.toThrow('gone');

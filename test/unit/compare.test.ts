@@ -26,7 +26,8 @@ describe('rank-sum test', () => {
   });
 
   it('closely approximates the exact p-value for large samples', () => {
-    const [a, b] = [sequence(30), sequence(30, 9)];
+    const a = sequence(30);
+    const b = sequence(30, 9);
     expect(Math.abs(rankSumPValue(a, b) - rankSumPValue(a, [...b, 20]))).toBeLessThan(0.02);
     expect(rankSumPValue(sequence(100), sequence(100))).toBe(1);
     expect(rankSumPValue(sequence(100), sequence(100, 60))).toBeLessThan(1e-6);
@@ -87,7 +88,8 @@ describe('report comparison', () => {
   });
 
   it('treats a removed passing check as worse and a new one as better', () => {
-    const [withoutCheck, withCheck] = [[makeReport([])], [makeReport([makeResult('passed')])]];
+    const withoutCheck = [makeReport([])];
+    const withCheck = [makeReport([makeResult('passed')])];
     expect(compareReports(withCheck, withoutCheck, 25).changes).toMatchObject([
       { direction: 'worse', before: 'passed', after: undefined },
     ]);

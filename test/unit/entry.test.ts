@@ -95,7 +95,8 @@ describe('services that share a firewall mark', () => {
   const lab = buildTestLab(
     `${markedService('a', 80)}${markedService('b', 81)}  six: { vip: "fd00::100", port: 80, mark: 7, mode: dr, ${REAL_SERVERS} }\n`,
   );
-  const [a, b] = [getService(lab, 'a'), getService(lab, 'b')];
+  const a = getService(lab, 'a');
+  const b = getService(lab, 'b');
   it('have one entry per address family', () => {
     expect(lbConf(lab).match(/virtual_server .*/g)).toEqual(['virtual_server fwmark 7 {', 'virtual_server fwmark 7 {']);
     expect(lbConf(lab).match(/ip_family inet6/g)).toHaveLength(1);

@@ -78,7 +78,8 @@ describe('keepalived startup log', () => {
     }),
   );
   it('considers only messages logged during the latest startup', () => {
-    const [old, late] = ["(Line 1) Unknown keyword 'old'", 'received advert - ignoring'];
+    const old = "(Line 1) Unknown keyword 'old'";
+    const late = 'received advert - ignoring';
     expect(
       parseKeepalivedStartup(
         keepalivedLog(
@@ -187,7 +188,11 @@ describe('table that differs from the lab', () => {
     const parsed = readLab('labs/dr-one-arm/lab.yaml');
     if (!parsed.ok) throw new Error('the lab file is invalid');
     const realServers = [2, 4].map((n) => ({
-      ...{ address: `192.168.100.${n}`, port: 80, forward: 'Route', weight: 1, activeConnections: 0 },
+      address: `192.168.100.${n}`,
+      port: 80,
+      forward: 'Route',
+      weight: 1,
+      activeConnections: 0,
       inactiveConnections: 0,
     }));
     const entry = { protocol: 'tcp', address: '192.168.100.254', port: 80, scheduler: 'rr', flags: [], realServers };
@@ -211,7 +216,11 @@ describe('table that differs from the lab', () => {
     const parsed = readLab('labs/dr-one-arm/lab.yaml');
     if (!parsed.ok) throw new Error('the lab file is invalid');
     const realServers = [2, 3].map((n) => ({
-      ...{ address: `192.168.100.${n}`, port: 0, forward: 'Route', weight: 1, activeConnections: 0 },
+      address: `192.168.100.${n}`,
+      port: 0,
+      forward: 'Route',
+      weight: 1,
+      activeConnections: 0,
       inactiveConnections: 0,
     }));
     const marked = { protocol: 'fwm', address: '7', port: 0, scheduler: 'rr', flags: [], realServers };
@@ -236,7 +245,12 @@ describe('table that differs from the lab', () => {
 describe('captured health checks', () => {
   const realServer = { node: 'rs', address: '10.0.0.2', port: 80, weight: 1 };
   const makeHealthCheck = (probe: HealthProbe, port?: number): HealthCheck => ({
-    ...{ probe, timeoutMs: 1000, intervalMs: 1000, retry: 1, retryDelayMs: 1000, inhibit: false },
+    probe,
+    timeoutMs: 1000,
+    intervalMs: 1000,
+    retry: 1,
+    retryDelayMs: 1000,
+    inhibit: false,
     ...(port === undefined ? {} : { port }),
   });
   const ip = {
@@ -250,8 +264,17 @@ describe('captured health checks', () => {
     length: 0,
   };
   const tcp = (extra: object): Packet => ({
-    ...{ ...ip, kind: 'tcp', srcPort: 1, dstPort: 80, seq: 0, syn: false, ack: true, rst: false, fin: false },
-    ...{ payload: Buffer.alloc(0), ...extra },
+    ...ip,
+    kind: 'tcp',
+    srcPort: 1,
+    dstPort: 80,
+    seq: 0,
+    syn: false,
+    ack: true,
+    rst: false,
+    fin: false,
+    payload: Buffer.alloc(0),
+    ...extra,
   });
   const udp = (payload: Buffer, dstPort = 53): Packet => ({ ...ip, kind: 'udp', srcPort: 1, dstPort, payload });
   const echo = (type: number, family: 4 | 6 = 4): Packet => ({ ...ip, kind: 'icmp', family, type, code: 0 });
@@ -308,7 +331,8 @@ describe('captured health checks', () => {
       const web = getService(lab, 'web');
       return [buildHealthTrafficChecks(lab, web)[0]?.timeoutMs ?? 0, getFirstHealthCheckBudget(web)?.ms ?? 0];
     };
-    const [withoutWarmup, withWarmup] = [timeoutsMs(''), timeoutsMs(', warmup: 12s')];
+    const withoutWarmup = timeoutsMs('');
+    const withWarmup = timeoutsMs(', warmup: 12s');
     expect(withWarmup.map((ms, i) => ms - (withoutWarmup[i] ?? 0))).toEqual([11_000, 11_000]);
   });
   it('matches a DNS check by its question', () => {

@@ -72,7 +72,9 @@ describe('IPVS table watcher', () => {
   /** Starts a watcher at time 0, feeds it the timed output and returns its state at `endSeconds`. */
   async function simulateWatch(output: readonly (readonly [second: number, text: string])[], endSeconds: number) {
     const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
-    const [stdout, stderr, stdin] = [new PassThrough(), new PassThrough(), new PassThrough()];
+    const stdout = new PassThrough();
+    const stderr = new PassThrough();
+    const stdin = new PassThrough();
     const testbed = {
       signal: new AbortController().signal,
       run: async () => '',

@@ -20,7 +20,11 @@ it('parses rates, tunnels, persistence and firewall marks from a streamed table'
   expect(tableWatch.parse(tableOutput(100))).toMatchObject({
     services: [
       {
-        ...{ protocol: 'tcp', address: '10.0.0.100', port: 80, scheduler: 'wrr', persistence: 50 },
+        protocol: 'tcp',
+        address: '10.0.0.100',
+        port: 80,
+        scheduler: 'wrr',
+        persistence: 50,
         realServers: [
           { address: '10.0.0.2', forward: 'Masq', weight: 100, activeConnections: 3, rate: { connections: 10 } },
           { address: '10.0.0.3', forward: 'Tunnel (gue)', weight: 1 },

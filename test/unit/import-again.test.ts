@@ -24,8 +24,15 @@ function comparableService(service: Service): unknown {
   const { mode, scheduler, persistence, hashesPort, tunnel, quorum, sorry } = service;
   const realServers = service.realServers.map((r) => [r.address, r.port, r.weight, r.mode]);
   return {
-    ...{ mode: mode === 'fnat' ? 'nat' : mode, scheduler, persistence, hashesPort, tunnel, reals: realServers },
-    ...{ health: comparableHealthCheck(service), quorum: quorum?.weight ?? 1, sorry: sorry?.address },
+    mode: mode === 'fnat' ? 'nat' : mode,
+    scheduler,
+    persistence,
+    hashesPort,
+    tunnel,
+    reals: realServers,
+    health: comparableHealthCheck(service),
+    quorum: quorum?.weight ?? 1,
+    sorry: sorry?.address,
   };
 }
 
@@ -48,7 +55,13 @@ function comparableInstances({ vrrp }: Lab) {
       vmac,
       track,
     }) => ({
-      ...{ id, version, advert: advertIntervalMs, preempt, unicast, refresh: garpRefreshMs, vmac },
+      id,
+      version,
+      advert: advertIntervalMs,
+      preempt,
+      unicast,
+      refresh: garpRefreshMs,
+      vmac,
       ...(syncDaemon ? { syncDaemon } : {}),
       ...(track.length > 0 ? {} : { priorities: members.map((m) => m.priority) }),
       addresses: addresses.map((a) => a.address).sort(),

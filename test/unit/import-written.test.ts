@@ -234,7 +234,11 @@ virtual_server 10.0.0.200 3306 {
     const hosts = '@LB-Prod-EU-West-01 priority 150\n  @LB-Prod-EU-West-02 priority 90';
     const otherHosts = hosts.replaceAll('EU', 'US');
     expect(directorNames({ 'a.conf': conf(1, hosts), 'b.conf': conf(2, otherHosts), 'c.conf': conf(3, '') })).toEqual([
-      ...['lb1', 'lb2', 'lb3', 'lb4', 'lb5'],
+      'lb1',
+      'lb2',
+      'lb3',
+      'lb4',
+      'lb5',
     ]);
     const copy = conf(1, `@lb2 priority 9\n  ${hosts}`);
     expect(directorNames({ 'a/k.conf': copy, 'b/k.conf': copy })).toEqual(['lb2', 'lb1', 'lb3']);

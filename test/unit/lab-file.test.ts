@@ -234,7 +234,8 @@ describe('lab file validation', () => {
   it('rejects exponential aliases without expanding them', () => {
     const lines = ['a: &a [x,x,x,x,x,x,x,x,x,x]'];
     for (let i = 1; i < 12; i++) {
-      const [previous, current] = [String.fromCharCode(96 + i), String.fromCharCode(97 + i)];
+      const previous = String.fromCharCode(96 + i);
+      const current = String.fromCharCode(97 + i);
       lines.push(`${current}: &${current} [${Array(10).fill(`*${previous}`).join(',')}]`);
     }
     expect(diagnostics(lines.join('\n')).join()).toMatch(/more than 20,000 keys and values, with its aliases followed/);

@@ -97,7 +97,9 @@ describe('a check that failed while a node was stalled', () => {
     expect(await runStalledCheck({ stallMs: 20, excuse: async () => undefined })).toMatchObject({ verdict: 'failed' });
     const seen = 'not yet; lb1 and lb2 were master';
     expect(await runStalledCheck({ stallMs: 0, excuse: async () => 'lb1 and lb2 were master' })).toMatchObject({
-      ...{ verdict: 'inconclusive', stalled: true, actual: seen },
+      verdict: 'inconclusive',
+      stalled: true,
+      actual: seen,
     });
   });
 });

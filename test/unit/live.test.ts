@@ -12,7 +12,13 @@ import { buildDiagram } from '../../src/page/picture.ts';
 import { fnatLab } from './lab.ts';
 
 const realServer = (node: string, weight: number) => ({
-  ...{ node, address: `${node}:80`, forward: 'Masq', weight, active: 1, inactive: 2, rate: 3 },
+  node,
+  address: `${node}:80`,
+  forward: 'Masq',
+  weight,
+  active: 1,
+  inactive: 2,
+  rate: 3,
 });
 const STATE: LiveState = {
   name: 'mine',

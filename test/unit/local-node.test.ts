@@ -33,7 +33,9 @@ const result = readLab('labs/dr-localnode/lab.yaml');
 if (!result.ok) throw new Error('the lab file is invalid');
 const lab = result.value;
 const web = getService(lab, 'web');
-const [client, lb1, lb2] = [getPrimaryClient(lab, getService(lab, 'web')), getNode(lab, 'lb1'), getNode(lab, 'lb2')];
+const client = getPrimaryClient(lab, getService(lab, 'web'));
+const lb1 = getNode(lab, 'lb1');
+const lb2 = getNode(lab, 'lb2');
 const CLIENT_ADDRESS = '10.20.0.48';
 
 /** Builds the SYN, or with `isReply` the SYN-ACK, of the connection from a client port. */

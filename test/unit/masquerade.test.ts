@@ -54,15 +54,13 @@ function connection(n: number, sourceAddress: string, options: { isHealthCheck?:
     {
       ...tcp,
       ...segment('lan', realServer.node, 'lb'),
-      ...{
-        seq: 5,
-        syn: true,
-        ack: true,
-        src: realServer.address,
-        srcPort: realServer.port,
-        dst: sourceAddress,
-        dstPort: 40000 + n,
-      },
+      seq: 5,
+      syn: true,
+      ack: true,
+      src: realServer.address,
+      srcPort: realServer.port,
+      dst: sourceAddress,
+      dstPort: 40000 + n,
     },
   ];
 }

@@ -61,7 +61,10 @@ describe('a test matrix', () => {
   it('prints the verdict, counts and outages of each combination', () => {
     const report = (cell: string, outageMs: number, failed: number) =>
       ({
-        ...{ lab: `pair-${cell.length}`, cell, ms: 1000, interrupted: false },
+        lab: `pair-${cell.length}`,
+        cell,
+        ms: 1000,
+        interrupted: false,
         counts: { passed: 3, failed, inconclusive: 0, skipped: 0 },
         results: [{ id: 'fault.outage', metrics: { outageMs } }],
       }) as unknown as Report;

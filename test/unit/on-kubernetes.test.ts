@@ -19,7 +19,9 @@ const folder = mkdtempSync(join(tmpdir(), 'lvslab-on-kubernetes-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const JOB: FleetJob = {
-  ...{ version: 1, id: 'abc23', how: { timeout: 60_000 } },
+  version: 1,
+  id: 'abc23',
+  how: { timeout: 60_000 },
   tasks: ['one', 'two'].map((name) => ({ argument: name, name })),
 };
 const image = { arch: 'amd64', image: 'registry.example.org/lvslab/lab@sha256:0' };
@@ -235,7 +237,8 @@ describe('a task on Kubernetes', () => {
 
   it('accepts a late verdict while another task is still running', async () => {
     const cluster = createFakeCluster((_, task) => ({ message: endMessage(task) }));
-    const [firstPodName, secondPodName] = ['lvslab-abc23-0-1', 'lvslab-abc23-1-1'];
+    const firstPodName = 'lvslab-abc23-0-1';
+    const secondPodName = 'lvslab-abc23-1-1';
     const milestones = new Set<string>();
     const waitForMilestone = (milestone: string) =>
       pollUntil(() => (milestones.has(milestone) ? true : undefined), { timeoutMs: 10_000, intervalMs: 1 });

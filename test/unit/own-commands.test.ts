@@ -64,7 +64,8 @@ describe('a lab that runs commands in its nodes', () => {
     expect(buildNodeConfig(reloadLab, getNode(reloadLab, 'client')).capabilities).toEqual(['DAC_OVERRIDE']);
   });
   it('grants SETUID and SETGID only where keepalived runs health check scripts', () => {
-    const [scriptCheckLab, plainLab] = [loadBundledLab('sctp'), loadBundledLab('dr-one-arm')];
+    const scriptCheckLab = loadBundledLab('sctp');
+    const plainLab = loadBundledLab('dr-one-arm');
     expect(buildNodeConfig(scriptCheckLab, getNode(scriptCheckLab, 'lb')).capabilities).toEqual([
       'SETGID',
       'SETUID',

@@ -27,6 +27,10 @@ it('writes only inside the report folder despite existing symlinks, FIFOs and fi
   expect(existsSync(join(folder, 'nothing'))).toBe(false);
   const reportFiles = ['check.txt', 'log.txt', 'results.json', 'lan.pcap', 'events.ndjson'];
   expect(reportFiles.map((name) => readFileSync(join(report, name), 'utf8'))).toEqual([
-    ...['said', 'said', 'said', 'one two', 'before\nafter\n'],
+    'said',
+    'said',
+    'said',
+    'one two',
+    'before\nafter\n',
   ]);
 });

@@ -43,7 +43,8 @@ describe('a custom keepalived', () => {
   });
   it('is found in a build folder, along with its libraries', () => {
     mkdirSync(join(folder, 'tree/usr/sbin'), { recursive: true });
-    const [program, library] = [join(folder, 'tree/usr/sbin/keepalived'), join(folder, 'tree/libmagic.so.1')];
+    const program = join(folder, 'tree/usr/sbin/keepalived');
+    const library = join(folder, 'tree/libmagic.so.1');
     for (const file of [program, library, join(folder, 'tree/other')]) writeFileSync(file, ELF);
     writeFileSync(join(folder, 'tree/keepalived'), '#!/bin/sh\n');
     process.env['LAB_KEEPALIVED'] = join(folder, 'tree');

@@ -222,7 +222,8 @@ describe('fault timeline', () => {
 
   it('shows the change of master', () => {
     const lanes = Object.fromEntries((timeline?.lanes ?? []).map((l) => [l.node, l]));
-    const [oldMasterInterval, newMasterInterval] = [lanes['lb1']?.activeIntervals[0], lanes['lb2']?.activeIntervals[0]];
+    const oldMasterInterval = lanes['lb1']?.activeIntervals[0];
+    const newMasterInterval = lanes['lb2']?.activeIntervals[0];
     expect(oldMasterInterval?.endMs).toBeLessThan(100);
     expect(newMasterInterval?.startMs).toBeCloseTo(
       requireDefined(getPageCheck(loadPage(), 'fnat-keepalived', 'failover.master').metrics['firstAdvertMs'], 'advert'),
@@ -234,7 +235,8 @@ describe('fault timeline', () => {
   it('preserves the start and end of an outage when downsampling', () => {
     const smallPage = buildPageData(RECORDED_REPORT, '', { maxFileBytes: 0, maxSamples: 20 });
     const [smallTimeline] = getPageLab(smallPage, 'fnat-keepalived').steps.flatMap((s) => s.timelines);
-    const [all, downsampled] = [timeline?.probes[0]?.newConnections, smallTimeline?.probes[0]?.newConnections];
+    const all = timeline?.probes[0]?.newConnections;
+    const downsampled = smallTimeline?.probes[0]?.newConnections;
     expect(downsampled?.startDeltasTenthMs.length).toBeLessThan(all?.startDeltasTenthMs.length ?? 0);
     expect(downsampled?.lostIndexes.length).toBeGreaterThan(1);
   });
@@ -257,7 +259,8 @@ describe('lab diagram', () => {
         ).toBe(true);
     for (const stem of links)
       for (const box of boxes) {
-        const [top, bottom] = [Math.min(stem.from, stem.to), Math.max(stem.from, stem.to)];
+        const top = Math.min(stem.from, stem.to);
+        const bottom = Math.max(stem.from, stem.to);
         const intersects = stem.x > box.x && stem.x < box.x + box.width && top < box.y + box.height && bottom > box.y;
         expect(intersects, `${stem.node} through ${box.name}`).toBe(false);
       }

@@ -19,19 +19,36 @@ const macOnSegment = (node: string, segment: string) => {
 const CLIENT = '222.33.180.100';
 /** The SYN that a director forwards to a real server for the given client port. */
 const forwardedSyn = (director: string, [realServer, dst]: readonly [string, string], srcPort: number) => ({
-  ...{ kind: 'tcp', segment: 'lan', srcMac: macOnSegment(director, 'lan'), dstMac: macOnSegment(realServer, 'lan') },
-  ...{ src: CLIENT, srcPort, dst, dstPort: 80, syn: true, ack: false },
+  kind: 'tcp',
+  segment: 'lan',
+  srcMac: macOnSegment(director, 'lan'),
+  dstMac: macOnSegment(realServer, 'lan'),
+  src: CLIENT,
+  srcPort,
+  dst,
+  dstPort: 80,
+  syn: true,
+  ack: false,
 });
 /** The reply that the client gets. */
 const synAckToClient = (dstPort: number) => ({
-  ...{ kind: 'tcp', segment: 'wan', srcMac: macOnSegment('lb2', 'wan'), dstMac: macOnSegment('client', 'wan') },
-  ...{ src: '222.33.180.62', srcPort: 80, dst: CLIENT, dstPort, syn: true, ack: true },
+  kind: 'tcp',
+  segment: 'wan',
+  srcMac: macOnSegment('lb2', 'wan'),
+  dstMac: macOnSegment('client', 'wan'),
+  src: '222.33.180.62',
+  srcPort: 80,
+  dst: CLIENT,
+  dstPort,
+  syn: true,
+  ack: true,
 });
 const evaluate = (...packets: readonly object[]) =>
   check.observe({ capture: { packetsSince: () => packets } } as unknown as Testbed);
 
 describe('replies after a NAT failover', () => {
-  const [rs1, rs2] = [['rs1', '172.16.0.12'] as const, ['rs2', '172.16.0.13'] as const];
+  const rs1 = ['rs1', '172.16.0.12'] as const;
+  const rs2 = ['rs2', '172.16.0.13'] as const;
   it('requires every real server that gets a request to reply through the new master', async () => {
     expect(await evaluate(forwardedSyn('lb2', rs1, 1000), synAckToClient(1000))).toMatchObject({
       ok: true,

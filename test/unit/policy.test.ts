@@ -21,10 +21,8 @@ describe('job duration', () => {
     const tasks = fc.array(fc.integer({ min: 1, max: 1000 }), { minLength: 1, maxLength: 60 });
     fc.assert(
       fc.property(tasks, fc.integer({ min: 1, max: 8 }), (durationsMs, machines) => {
-        const [took, lowerBoundMs] = [
-          makespanMs(durationsMs, fleet(machines)),
-          minMakespanMs(durationsMs, fleet(machines)),
-        ];
+        const took = makespanMs(durationsMs, fleet(machines));
+        const lowerBoundMs = minMakespanMs(durationsMs, fleet(machines));
         expect(took).toBeGreaterThanOrEqual(lowerBoundMs);
         expect(took).toBeLessThan(lowerBoundMs + Math.max(...durationsMs));
       }),

@@ -53,12 +53,11 @@ describe('receipts for one-way datagrams', () => {
     expect(
       pollTwice(
         [
-          ...[
-            syslogPacket(100, 'client', 'lb', 'new 1'),
-            syslogPacket(101, 'lb', 'rs1', 'new 1'),
-            receipt(102, 'rs1', 'new 1'),
-          ],
-          ...[syslogPacket(125, 'client', 'lb', 'stream 1'), receipt(126, 'rs2', 'stream 1')],
+          syslogPacket(100, 'client', 'lb', 'new 1'),
+          syslogPacket(101, 'lb', 'rs1', 'new 1'),
+          receipt(102, 'rs1', 'new 1'),
+          syslogPacket(125, 'client', 'lb', 'stream 1'),
+          receipt(126, 'rs2', 'stream 1'),
         ],
         110,
       ),

@@ -106,7 +106,8 @@ describe('capture redaction', () => {
   });
 
   it.each([1, 7, 1000])('changes only the secrets of a stream that arrives in chunks of %i bytes', (size) => {
-    const [secret, plain] = [buildFrame(advert), buildFrame(buildIp('11', `0035003500101234${password}`))];
+    const secret = buildFrame(advert);
+    const plain = buildFrame(buildIp('11', `0035003500101234${password}`));
     const buildPcap = () => encodePcap([secret, plain, secret].map((bytes) => ({ timeUs: 1, bytes })));
     const input = buildPcap();
     const chunks: Buffer[] = [];

@@ -19,7 +19,8 @@ import { collectLabErrors, fnatLab, labFromYaml } from './lab.ts';
 
 const lab = fnatLab();
 const vrrp = requireDefined(lab.vrrp[0], 'instance');
-const [lb1, lb2] = [getNode(lab, 'lb1'), getNode(lab, 'lb2')];
+const lb1 = getNode(lab, 'lb1');
+const lb2 = getNode(lab, 'lb2');
 const [vmac4 = '', vmac6 = ''] = getVirtualMacs(vrrp);
 const frameDefaults = { segment: vrrp.segment, dstMac: '01:00:5e:00:00:12' };
 

@@ -84,7 +84,8 @@ describe('shell scripts', () => {
   ])('are unaffected by names in the lab file: %s', (name) => {
     const line = name.replaceAll('\n', ' ');
     const hostile = { NAME: 'b', PATH: name, PLACE: `/${line}`, COMMAND: name, VALUE: line };
-    const [before, after] = [shellInputs(labFromTemplate(harmless)), shellInputs(labFromTemplate(hostile))];
+    const before = shellInputs(labFromTemplate(harmless));
+    const after = shellInputs(labFromTemplate(hostile));
     expect(new Set(before.map(([path]) => path))).toEqual(new Set([...COMMAND_FILES, '/lab/setup.sh']));
     expect(after).toEqual(before);
   });

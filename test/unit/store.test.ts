@@ -62,7 +62,9 @@ describe('store URL', () => {
   it("is passed to tasks with only the job folder and the caller's store variables", () => {
     const env = { ...CREDENTIALS, AWS_REGION: 'x', AWS_SESSION_TOKEN: '', AWS_PROFILE: 'y', HOME: '/' };
     expect(buildStoreEnvironment('s3://captures/nightly/', 'abc23', env)).toEqual({
-      ...{ ...CREDENTIALS, AWS_REGION: 'x', LAB_CAPTURES: 's3://captures/nightly/abc23' },
+      ...CREDENTIALS,
+      AWS_REGION: 'x',
+      LAB_CAPTURES: 's3://captures/nightly/abc23',
     });
   });
 
@@ -171,7 +173,8 @@ it('copies captures intact to a folder, or reports why it could not', async () =
 it('uploads captures intact to MinIO and gives a hint for each error', async ({ skip }) => {
   const minio = await installFromConda('minio-server', 'minio');
   if ('missing' in minio) return skip(minio.missing);
-  const [port, consolePort] = [await findFreePort(), await findFreePort()];
+  const port = await findFreePort();
+  const consolePort = await findFreePort();
   const args = ['server', '--quiet', '--address', `127.0.0.1:${port}`, '--console-address', `127.0.0.1:${consolePort}`];
   const child = spawn(minio.path, [...args, join(folder, 'store')], {
     env: {
@@ -192,11 +195,9 @@ it('uploads captures intact to MinIO and gives a hint for each error', async ({ 
       );
     expect(await pollUntil(ready, { timeoutMs: 30_000, intervalMs: 50 })).toBe(true);
     const client = new AwsClient({
-      ...{
-        accessKeyId: CREDENTIALS.AWS_ACCESS_KEY_ID,
-        secretAccessKey: CREDENTIALS.AWS_SECRET_ACCESS_KEY,
-        service: 's3',
-      },
+      accessKeyId: CREDENTIALS.AWS_ACCESS_KEY_ID,
+      secretAccessKey: CREDENTIALS.AWS_SECRET_ACCESS_KEY,
+      service: 's3',
     });
     expect((await client.fetch(`${AWS_ENDPOINT_URL}/captures`, { method: 'PUT' })).status).toBe(200);
 

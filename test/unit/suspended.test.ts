@@ -37,7 +37,8 @@ const realServers = [{ address: '10.0.0.3', port: 80, forward: 'Route', weight: 
 /** Returns the SYN and SYN-ACK of a director's health check. */
 function healthCheckPackets(name: string, timeMs: number) {
   const node = getNode(lab, name);
-  const [mac, src] = [getNodeMacs(node)[0], node.interfaces[0]?.addresses[0]?.address];
+  const mac = getNodeMacs(node)[0];
+  const src = node.interfaces[0]?.addresses[0]?.address;
   const tcp = { kind: 'tcp', at: timeMs * 1000, segment: 'lan', family: 4, rst: false };
   return [
     { ...tcp, srcMac: mac, src, srcPort: 9, dst: '10.0.0.3', dstPort: 80, syn: true, ack: false },

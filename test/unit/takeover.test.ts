@@ -7,7 +7,8 @@ import { fnatLab } from './lab.ts';
 
 const lab = fnatLab();
 const [vrrp] = lab.vrrp;
-const [lb1, lb2] = [getNode(lab, 'lb1'), getNode(lab, 'lb2')];
+const lb1 = getNode(lab, 'lb1');
+const lb2 = getNode(lab, 'lb2');
 
 type Transmission = readonly [by: 'lb1' | 'lb2', timeMs: number, priority?: number];
 

@@ -35,7 +35,8 @@ describe('tunnel options', () => {
     '%j is consistent across keepalived.conf, ipvsadm, the service table and the real server',
     (serviceKeys, kind, options, column, devices) => {
       const lab = labFromYaml(labYaml(serviceKeys));
-      const [web, lb] = [getService(lab, 'web'), getNode(lab, 'lb')];
+      const web = getService(lab, 'web');
+      const lb = getNode(lab, 'lb');
       expect(renderKeepalivedConf(lab, lb, IPVS_DIALECT)).toContain(`lb_kind ${kind}\n`);
       const [rs] = web.realServers;
       const command =

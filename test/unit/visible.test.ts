@@ -149,7 +149,8 @@ describe('output sanitization', () => {
     expectSanitized(renderGraphText(graph));
     expectSanitized(renderGraphMermaid(graph));
     expect(renderGraphMermaid(makeHostile(buildGraph(fnatLab())))).not.toMatch(/%%\{/);
-    const [file, message] = [HOSTILE, HOSTILE];
+    const file = HOSTILE;
+    const message = HOSTILE;
     const formatted = formatDiagnostic({
       file,
       message,
@@ -169,7 +170,8 @@ describe('output sanitization', () => {
       columns: graph.columns.map((c) => ({ ...c, kind: name })),
       paths: [{ title: name, request: name, reply: name }],
     });
-    const [comments, lines] = [text.split('\n').filter((l) => l.startsWith('  %%')), text.split('\n')];
+    const comments = text.split('\n').filter((l) => l.startsWith('  %%'));
+    const lines = text.split('\n');
     expect(comments).toHaveLength(1);
     expect(lines.filter((l) => !comments.includes(l)).join('\n')).not.toMatch(/[{}`&]|%%|<img|""/);
     expect(comments[0]?.slice(4)).not.toMatch(/[{}%]/);

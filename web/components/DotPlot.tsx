@@ -89,7 +89,8 @@ function jitter(index: number, count: number): number {
 
 function formatRange({ dots }: DotRow): string {
   const values = dots.map((d) => d.outageMs);
-  const [minMs, maxMs] = [Math.min(...values), Math.max(...values)];
+  const minMs = Math.min(...values);
+  const maxMs = Math.max(...values);
   return dots.length === 1 ? formatMs(maxMs) : `${formatMs(minMs)} – ${formatMs(maxMs)}`;
 }
 

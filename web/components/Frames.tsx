@@ -14,7 +14,8 @@ export interface FramesProps {
 export function Frames({ frames, name, caption }: FramesProps) {
   if (frames.length === 0) return null;
   const unexpectedCount = frames.filter((frame) => frame.isUnexpected).length;
-  const [hasTunnels, hasClients] = [frames.some((frame) => frame.outer), frames.some((frame) => frame.client)];
+  const hasTunnels = frames.some((frame) => frame.outer);
+  const hasClients = frames.some((frame) => frame.client);
   return (
     <div class="frames">
       <Scroll label={`Frames of ${name}`}>

@@ -44,7 +44,12 @@ export function Editor({ lab, file, validation, canStart, send, onClose }: Edito
       doc: file.text,
       extensions: [
         keymap.of([{ key: 'Mod-s', preventDefault: true, run: () => save.current(false) }]),
-        ...[basicSetup, yaml(), labFileHighlighting, linter(null), lintGutter(), suggestions],
+        basicSetup,
+        yaml(),
+        labFileHighlighting,
+        linter(null),
+        lintGutter(),
+        suggestions,
         EditorState.lineSeparator.of(file.text.includes('\r\n') ? '\r\n' : '\n'),
         EditorView.contentAttributes.of({ 'aria-label': `Lab file of ${lab}` }),
         EditorView.updateListener.of((update) => {

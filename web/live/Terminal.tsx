@@ -18,7 +18,10 @@ export function Terminal({ shell, lab, node, terminals, send, isVisible }: Termi
   useEffect(() => {
     if (!container.current) return;
     const terminal = new Screen({
-      ...{ fontSize: 13, scrollback: 5000, cursorBlink: false, minimumContrastRatio: 4.5 },
+      fontSize: 13,
+      scrollback: 5000,
+      cursorBlink: false,
+      minimumContrastRatio: 4.5,
       fontFamily: getComputedStyle(container.current).getPropertyValue('--mono'),
       theme: { background: '#0d1117', foreground: '#e3e9f0', cursor: '#7fb0ff', selectionBackground: '#3a4653' },
       linkHandler: { activate: () => undefined }, // node output is untrusted, so disable links

@@ -129,7 +129,8 @@ export function getCompletionHints(schema: EditorSchema, { path, next }: CursorC
   const hints = schemas.flatMap((s): readonly CompletionHint[] => {
     if (next === 'key')
       return Object.entries(s.properties ?? {}).map(([label, child]) => ({
-        ...{ label, description: child.description ?? '' },
+        label,
+        description: child.description ?? '',
         suffix: ': ',
       }));
     const values = s.enum ?? (s.const !== undefined ? [s.const] : s.type === 'boolean' ? [true, false] : []);

@@ -13,7 +13,9 @@ function complete(context: CompletionContext): CompletionResult | null {
   if (typed === '' && !context.explicit) return null;
   const options = getCompletionHints(schema as EditorSchema, getCursorContext(before)).map(
     ({ label, description, suffix }) => ({
-      ...{ label, apply: `${label}${suffix}`, type: suffix === '' ? 'enum' : 'property' },
+      label,
+      apply: `${label}${suffix}`,
+      type: suffix === '' ? 'enum' : 'property',
       ...(description === '' ? {} : { info: description }),
     }),
   );
@@ -29,7 +31,9 @@ const schemaTooltip = hoverTooltip((view, pos) => {
   const [description, ...examples] = describeSchemaPath(schema as EditorSchema, path);
   if (description === undefined) return null;
   return {
-    ...{ pos, end: Math.min(end, to), above: true },
+    pos,
+    end: Math.min(end, to),
+    above: true,
     create: () => {
       const dom = document.createElement('div');
       dom.className = 'hint';

@@ -103,8 +103,13 @@ function buildServiceCommands(node: LabNode, service: Service): readonly Command
     ],
     ...realServers.map((r) => buildDpvsServerCommand('-a', service, r, r.weight)),
     ...lips.map((l) => [
-      ...['ipvsadm', '--add-laddr', '-z', l.address],
-      ...[...toServiceArgs(service), '-F', getDpvsPortByLinkName(node, l.interface)],
+      'ipvsadm',
+      '--add-laddr',
+      '-z',
+      l.address,
+      ...toServiceArgs(service),
+      '-F',
+      getDpvsPortByLinkName(node, l.interface),
     ]),
   ];
 }
@@ -231,10 +236,15 @@ function buildAddressCommand({ address, port, pool }: DpvsAddress): Command {
 
 function buildRouteCommand({ to, via, source, port, toKernel }: DpvsRoute): Command {
   return [
-    ...['dpip', ...(getAddressFamily(via ?? to) === 6 ? ['-6'] : []), 'route', 'add', to],
+    'dpip',
+    ...(getAddressFamily(via ?? to) === 6 ? ['-6'] : []),
+    'route',
+    'add',
+    to,
     ...(via === undefined ? [] : ['via', via]),
     ...(source === undefined ? [] : ['src', source]),
-    ...['dev', port],
+    'dev',
+    port,
     ...(toKernel ? ['scope', 'kni_host'] : []),
   ];
 }

@@ -69,7 +69,8 @@ export function parseDpvsConnections(output: string): readonly TableConnection[]
   return output.split('\n').flatMap((line): TableConnection[] => {
     const [head = '', , , source = '', virtual = ''] = line.trim().split(/\s+/);
     if (!/^\[\d+\]/.test(head)) return [];
-    const [client, { address, port }] = [splitEndpoint(source), splitEndpoint(virtual)];
+    const client = splitEndpoint(source);
+    const { address, port } = splitEndpoint(virtual);
     return [{ client: client.address, clientPort: client.port, address, port }];
   });
 }

@@ -72,7 +72,8 @@ function buildServerCommand(action: string, service: Service, realServer: RealSe
   return [
     ...baseCommand,
     ...getIpvsMethod({ ...service, mode: getForwardingMode(service, realServer) }).options,
-    ...['-w', String(weight)],
+    '-w',
+    String(weight),
     ...(realServer.limit ? ['-x', String(realServer.limit.upper), '-y', String(realServer.limit.lower ?? 0)] : []),
   ];
 }

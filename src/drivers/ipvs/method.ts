@@ -19,7 +19,9 @@ function withEncapsulation(
     keepalived: [keepalived, 'type', kind, ...port.map((p) => `port ${p}`), ...(checksum ? ['csum'] : [])].join(' '),
     column: `${column} (${[kind, ...port, checksum ? '+c' : '-c'].join(':')})`,
     options: [
-      ...[option, '--tun-type', kind],
+      option,
+      '--tun-type',
+      kind,
       ...port.flatMap((p) => ['--tun-port', p]),
       ...(checksum ? ['--tun-csum'] : []),
     ],

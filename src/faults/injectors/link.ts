@@ -88,7 +88,8 @@ export const partitionInjector: FaultInjector = {
           (match) => `${match} oifname "${port}" counter drop`,
         ),
       );
-    const [one, other] = [fault.node, fault.other ?? ''];
+    const one = fault.node;
+    const other = fault.other ?? '';
     return addBridgeRules(executor, fault, [...buildDropRules(one, other), ...buildDropRules(other, one)]);
   },
   heal: removeBridgeRules,
