@@ -1,7 +1,8 @@
 #!/bin/sh
-# check-libraries.sh LIBRARIES PROGRAM...: fails if programs of the user's lack libraries in an image, and those in the folder LIBRARIES,
-# with the names of all: the loader of a program that starts stops at the first. The image's own loader looks for them, and
-# nothing of the user's runs: a build has the network of the engine's machine.
+# Usage: check-libraries.sh LIBRARIES PROGRAM...
+# Fails if a program needs libraries that are in neither the image nor the search path LIBRARIES, and lists all of them
+# (a normal start reports only the first). Uses the image's loader and runs no user code, because image builds have
+# access to the host network.
 set -eu
 export LC_ALL=C
 libraries=$1

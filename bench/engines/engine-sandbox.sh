@@ -1,11 +1,10 @@
 #!/bin/sh
-# Container engines of Debian's releases, beside the engine of this machine and apart from it; for bench/engines.mjs, as root.
-#   engine-sandbox.sh unpack SUITE ROOT   unpacks a release with Docker and podman into a folder
-#   engine-sandbox.sh serve ROOT KIND     runs an engine of that folder until it is killed; its socket is ROOT/run/engine/docker.sock
-#   engine-sandbox.sh sweep               removes what engines have left in the machine's own file systems: control groups
-# DISK=150M gives an engine of kind `docker` a disk of this size, which is empty at each start.
-# An engine has file systems, processes, a network without a way out and a host name of its own: with its first process,
-# everything of it ends.
+# Runs container engines from Debian releases, isolated from the host's engine. Used by bench/engines.mjs; needs root.
+#   engine-sandbox.sh unpack SUITE ROOT   unpack a release with Docker and podman into ROOT
+#   engine-sandbox.sh serve ROOT KIND     run an engine on ROOT/run/engine/docker.sock until killed
+#   engine-sandbox.sh sweep               remove leftover cgroups from the host
+# DISK=150M gives a `docker` engine an empty disk of that size on each start. Each engine has private mount, PID,
+# network and UTS namespaces and no outside connectivity, so everything stops when its PID 1 exits.
 set -eu
 
 unpack() {
@@ -15,12 +14,12 @@ unpack() {
   chroot "$2" useradd --create-home --shell /bin/sh lab
 }
 
-# Makes ROOT the root of this mount namespace. A chroot would not do: `docker exec` would land in the machine's own files.
+# Makes ROOT the root of this mount namespace. With a chroot, `docker exec` would land in the host's file system.
 enter() {
   mount --bind "$1" "$1"
   mount -t proc proc "$1/proc"
   mount --rbind /sys "$1/sys"
-  # Beside control groups of version 1, crun refuses those of version 2.
+  # crun rejects cgroup v2 when it is mounted alongside v1.
   umount "$1/sys/fs/cgroup/unified" 2> /dev/null || true
   mount --rbind /dev "$1/dev"
   # Rootless engines open it as a user.
@@ -49,7 +48,7 @@ docker() {
   dockerd -H "$socket" --bridge none --iptables=false --ip6tables=false --cgroup-parent "$CGROUP" "$@"
 }
 
-# The engine is no first process: somebody must wait for the processes that it leaves.
+# The shell stays PID 1 to reap the engine's orphaned processes.
 run() {
   socket=unix:///run/engine/docker.sock
   rm -rf /run/engine/* /run/docker* /run/containerd /run/user/1000 /run/containers /run/libpod
@@ -71,7 +70,7 @@ run() {
   wait $!
 }
 
-# Removes the control groups that containers had: they are part of this machine.
+# Removes the containers' cgroups, which belong to the host.
 sweep() {
   find /sys/fs/cgroup -depth -type d \( -path "*$CGROUP*" -o -path '*/libpod_parent*' \) -exec rmdir {} + 2> /dev/null || true
 }

@@ -1,4 +1,4 @@
-# A node that runs keepalived or FRR in another version, of the Debian release that carries it; see README.md beside it.
+# Node image with keepalived or FRR from another Debian release. See README.md.
 ARG BASE
 
 FROM ${BASE} AS taken

@@ -1,6 +1,7 @@
 #!/bin/sh
-# install.sh PACKAGE VERSION ROOT: puts the programs of keepalived or FRR in a version that a Debian release carries into ROOT,
-# with the libraries of that release, in place of the image's own programs. The C library is the newer one of the two.
+# Usage: install.sh PACKAGE VERSION ROOT
+# Installs keepalived or FRR and its libraries into ROOT from the Debian release that ships VERSION, overriding the
+# image's programs. Uses whichever C library is newer, the release's or the image's.
 set -eu
 package=$1 version=$2 root=$3
 case $package in
@@ -9,7 +10,7 @@ case $package in
 esac
 mirror=$(grep -rhoE '[a-z]+://[^ ]+' /etc/apt/sources.list /etc/apt/sources.list.d 2> /dev/null | grep -v security | head -n 1)
 
-# APT with a release of its own, and nothing installed: so it finds every library in that release.
+# Use a private APT state with nothing installed, so that APT downloads every dependency from that release.
 apt=/tmp/apt given=/tmp/given
 mkdir -p "$apt/lists/partial" "$apt/archives/partial" "$given"
 touch "$apt/status"
@@ -26,7 +27,7 @@ Acquire::Languages "none";
 END
 export APT_CONFIG="$apt/conf"
 
-# A version is told without epoch and revision: 1:2.2.7-1+b2 is 2.2.7, and 2.2.
+# Ignore epoch and revision: 1:2.2.7-1+b2 matches both 2.2.7 and 2.2.
 carried=
 for release in trixie bookworm bullseye forky sid; do
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $release main" > "$apt/sources.list"
@@ -37,7 +38,7 @@ for release in trixie bookworm bullseye forky sid; do
   there=
 done
 if [ -z "$there" ]; then
-  # shellcheck disable=SC2086 # so they are parted
+  # shellcheck disable=SC2086 # word splitting is intended
   echo "no Debian release on the mirror carries $package $version; they have $(printf '%s\n' $carried | sort -Vu | xargs)" >&2
   exit 1
 fi
@@ -56,7 +57,7 @@ for program in $programs; do
   ln -s "/opt/$package/${program##*/}" "$root/$program"
 done
 
-# Copies a library of the release, unless it has none of that name, and those that it needs.
+# Copies a library and its dependencies, if the release has it.
 bring() {
   file=$(find "$given/lib" "$given/usr/lib" -name "$1" 2> /dev/null | head -n 1)
   if [ -z "$file" ] || [ -e "$own/lib/$1" ]; then return; fi

@@ -1,5 +1,5 @@
-# A director that runs DPVS from another image of the engine: its programs, and those of its libraries that the image
-# `dpvs-runtime` lacks. Nothing of that image is run.
+# Director image that copies DPVS, and any libraries missing from `dpvs-runtime`, out of another local image. Nothing
+# from the source image is executed.
 ARG BASE
 ARG GIVEN
 FROM ${GIVEN} AS given

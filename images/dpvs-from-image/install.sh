@@ -1,14 +1,14 @@
 #!/bin/sh
-# install.sh ROOT PROGRAMS LIBRARIES: copies a build of DPVS from the file system of an image, which is at ROOT, to /opt/dpvs.
-# PROGRAMS and LIBRARIES are folders of that image, separated by colons, in which programs and libraries are looked for. Of
-# libraries only those are copied that this image lacks. A program that is not there is told by the trial of DPVS.
+# Usage: install.sh ROOT PROGRAMS LIBRARIES
+# Copies a DPVS build to /opt/dpvs from the image file system at ROOT. PROGRAMS and LIBRARIES are colon-separated
+# search paths within it. Only missing libraries are copied. try-dpvs.sh reports missing programs later.
 set -eu
 root=$1 programs=$2 libraries=$3
 bin=/opt/dpvs/bin lib=/opt/dpvs/lib
 mkdir -p "$bin" "$lib"
 echo "$lib" > /etc/ld.so.conf.d/zz-dpvs.conf
 
-# Prints the path of a file in the first of the folders that has it. A link leads to a file of the same root.
+# Prints the first match for a file name in a search path. Symlinks resolve relative to ROOT.
 find_in() {
   name=$1
   folders=$2:

@@ -1,5 +1,5 @@
-# What a director with DPVS has beside DPVS itself: the node image, the libraries that a build of DPVS needs at run time, and
-# the scripts that run it. The images `dpvs` and `dpvs-from-image` are built on it; see README.md beside it.
+# Base of the `dpvs` and `dpvs-from-image` images: the node image plus the runtime libraries and scripts for DPVS. See
+# README.md.
 ARG BASE
 FROM ${BASE} AS build
 ARG BUILD

@@ -1,4 +1,4 @@
-# A director that runs DPVS from a folder of the user, whose files come in `brought/`.
+# Director image with a custom DPVS build, provided in `brought/`.
 ARG BASE
 FROM ${BASE}
 COPY brought /opt/dpvs/bin

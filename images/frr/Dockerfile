@@ -1,4 +1,4 @@
-# A node that runs an FRR of the user, which comes as programs and libraries in `brought/`.
+# Node image with a custom FRR build, provided in `brought/`.
 ARG BASE
 
 FROM ${BASE} AS taken

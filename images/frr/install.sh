@@ -1,12 +1,13 @@
 #!/bin/sh
-# install.sh ROOT: writes links into ROOT that put programs and libraries of /opt/frr, a build of the user's, in the place of the
-# image's, and the loader's list with them. A program finds the image's libraries by a path of its own (RUNPATH), so the user's
-# replace them there; other libraries are found by the list. Nothing here runs on them: they may be a stranger's, and a build
-# has the network of the engine's machine.
+# Usage: install.sh ROOT
+# Creates symlinks and a loader cache in ROOT so that the custom build in /opt/frr overrides the image's FRR. Libraries
+# that the image also has are replaced in place, because programs find them through RUNPATH; the others are found
+# through the cache. The build is never executed here: it may be untrusted, and image builds have access to the host
+# network.
 set -eu
 root=$1
 programs=$(find /opt/frr -type f ! -name 'lib*')
-# shellcheck disable=SC2086 # so they are parted
+# shellcheck disable=SC2086 # word splitting is intended
 sh /held/images/check-libraries.sh /opt/frr:/usr/lib/"$(uname -m)"-linux-gnu/frr $programs
 link() {
   mkdir -p "$root${1%/*}"

@@ -1,4 +1,4 @@
-# A director of kernel LVS that runs a keepalived of the user, which comes with its libraries in `brought/`.
+# Kernel LVS director image with a custom keepalived build and its libraries, provided in `brought/`.
 ARG BASE
 FROM ${BASE}
 COPY brought /opt/keepalived

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Puts the keepalived of /opt/keepalived, a build of the user's, in the place of the image's. Of the libraries beside it those
-# are used that the image lacks. Fails with the reason if it cannot start here.
+# Replaces the image's keepalived with the custom build in /opt/keepalived. Bundled libraries are used only if the
+# image does not have them. Fails with an explanation if the build cannot run here.
 set -eu
 cd /opt/keepalived
 chmod 755 keepalived

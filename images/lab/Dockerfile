@@ -1,6 +1,6 @@
-# The command itself, for machines that have an engine and no Node: see README.md. `lab images build` brings what it holds in
-# held/ (`Image.holds`); docker-compose.yml gives the project's folder, of which .dockerignore lets in what the package has and
-# what it is built from.
+# The `lab` CLI, for hosts with a container engine but no Node.js. See README.md. `lab images build` provides the
+# project files in held/. docker-compose.yml passes the project folder instead, which .dockerignore limits to the
+# package contents and their sources.
 ARG BASE=lvslab/base:trixie
 FROM ${BASE}
 RUN echo 'Acquire::Check-Valid-Until "false";' > /etc/apt/apt.conf.d/90lag \

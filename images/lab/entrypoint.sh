@@ -1,10 +1,10 @@
 #!/bin/sh
-# Runs `lab` with the user and group of the working folder, so that what it writes there is the caller's own, and with the
-# group of the engine's socket. It stays root only where the working folder or a socket without a group's rights is root's.
+# Runs `lab` as the owner and group of the working folder, so that the caller owns its output, and adds the engine
+# socket's group. Stays root only if root owns the folder or the user could not access the socket.
 set -eu
 socket=${LAB_SOCKET:-/var/run/docker.sock}
 set -- node /opt/lvslab/bin/lab "$@"
-user=$(stat -c %u "$PWD") # not `.`: a private folder lets root without its capabilities not look inside
+user=$(stat -c %u "$PWD") # not `.`: root without capabilities cannot search a private folder
 if [ "$(id -u)" -ne 0 ] || [ "$user" -eq 0 ]; then exec "$@"; fi
 group=$(stat -c %g "$PWD")
 groups=$group

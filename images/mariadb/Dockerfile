@@ -1,9 +1,9 @@
-# A node that serves a database: MariaDB beside the node's other programs; see README.md beside it.
+# Node image with a MariaDB server. See README.md.
 ARG BASE
 FROM ${BASE}
 COPY lab.cnf /etc/mysql/
-# The database is small, and there already: a node starts it within a second. Who asks it is `lab`. What installs it needs a tool
-# of the client's package that the node image leaves out.
+# Initialize a small database with the user `lab` at build time, so that it starts within a second. The installer needs
+# my_print_defaults, which the node image omits.
 RUN apt-get update -q \
  && DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends mariadb-server-core \
  && cd /tmp && apt-get download -q mariadb-client-core && dpkg -x mariadb-client-core_*.deb client \

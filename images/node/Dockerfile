@@ -1,7 +1,7 @@
-# Every node of a lab, the fabric included, runs this image; see README.md beside it.
+# The image for all lab nodes and the fabric. See README.md.
 ARG BASE=lvslab/base:trixie
 
-# What our own programs are compiled with, here and in their tests (test/docker/fuzz.test.ts).
+# Toolchain for the programs in src/, also used by test/docker/fuzz.test.ts.
 FROM ${BASE} AS compiler
 ARG BUILD
 LABEL lvslab.build=${BUILD}
@@ -9,23 +9,23 @@ RUN echo 'Acquire::Check-Valid-Until "false";' > /etc/apt/apt.conf.d/90lag \
  && apt-get update -q \
  && apt-get install -yq --no-install-recommends gcc libc6-dev libmbedtls-dev kmod openssl
 
-# Takes the User-Mode Linux kernel out of its package (uml/install.sh), and builds our own programs.
+# Extracts the User-Mode Linux kernel (uml/install.sh) and builds the programs in src/.
 FROM compiler AS build
 ARG BUILD
 LABEL lvslab.build=${BUILD}
 COPY uml /uml-install
 ARG UML=7.2um1
 RUN sh /uml-install/install.sh "$UML" /kernel
-# For servers that speak TLS: clients check the answer, not the name.
+# Self-signed certificate for TLS servers. Clients do not verify it.
 RUN mkdir -p /out/tls && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 36500 \
     -subj /CN=lvslab -keyout /out/tls/key.pem -out /out/tls/cert.pem 2>/dev/null
 COPY src /src
 RUN sh /src/build.sh /out
 
 FROM ${BASE}
-# What nothing needs is removed in the step that installs it, or the image would have it all the same: documents and
-# translations, perl's modules (keepalived needs the library alone; dpkg has its own), FRR's other protocols, and the tools
-# beside MariaDB's client. Any node can ask a database (images/mariadb), as `lab`.
+# Remove unused files in the layer that installs them, or they would still take up space: documentation, translations,
+# Perl modules (keepalived needs only the library; dpkg has its own), unused FRR daemons and extra MariaDB tools. Any
+# node can query a database (images/mariadb) as the user `lab`.
 RUN echo 'Acquire::Check-Valid-Until "false";' > /etc/apt/apt.conf.d/90lag \
  && printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d && chmod 755 /usr/sbin/policy-rc.d \
  && apt-get update -q \
@@ -47,7 +47,7 @@ COPY --from=build /out/tls/ /lab/tls/
 COPY lib /usr/local/lib/lab
 # The engine writes no such file for a container whose network it does not set up.
 COPY hosts /etc/hosts
-# `ask` and `answer` are aliases that lab files rely on, in commands and in faults such as stop:rs1/answer.
+# `ask` and `response` are aliases that lab files rely on, in commands and in faults such as stop:rs1/response.
 RUN mkdir -p /lab /lib/modules && chmod 755 /usr/local/lib/lab/*.sh \
  && usermod -aG frrvty,frr root && mkdir -p /run/frr && chown root:frr /run/frr && chmod 775 /run/frr && chown root:frr /etc/frr && chmod 755 /etc/frr && touch /etc/frr/vtysh.conf \
  && ln -s nodectl /usr/local/bin/guest-init && ln -s nodectl /usr/local/bin/svc \

@@ -1,15 +1,14 @@
-# A node with a kernel under QEMU: the node image, QEMU, virtiofsd and one kernel, of Debian or of the user (`brought/`); see
-# README.md beside it.
+# The node image plus QEMU, virtiofsd and one kernel, either Debian's or a custom one in `brought/`. See README.md.
 ARG BASE
 
-# Takes a kernel and those of its modules that a network needs. The kernel is unpacked here, and the modules too: QEMU's
-# software processor would take seconds for it at each boot.
+# Extracts the kernel and its networking modules. Decompressing them here saves seconds on each emulated boot.
 FROM ${BASE} AS kernel
 ARG BUILD
 LABEL lvslab.build=${BUILD}
 RUN apt-get update -q && apt-get install -yq --no-install-recommends busybox-static cpio xz-utils zstd
 COPY kernel /kernel/
-# The user's files have a folder of their own: none takes the place of a script. The Dockerfile is there so that one file is.
+# User files get a separate folder so that they cannot replace a script. Dockerfile is listed because COPY needs at
+# least one match.
 COPY Dockerfile brough[t] /brought/
 ARG KERNEL=6.12
 RUN if [ "$KERNEL" = brought ]; then ln -s /brought /tmp/given; else sh /kernel/debian.sh "$KERNEL" /tmp/given; fi \

@@ -1,9 +1,10 @@
 #!/bin/sh
-# A Kubernetes cluster of two machines: run FOLDER PROGRAMS PLUGINS | join FOLDER PROGRAMS PLUGINS | down FOLDER
-# PROGRAMS is a PATH with etcd and Kubernetes, PLUGINS the folder of the CNI plugins. `run` is the first machine, which has the
-# control plane, and `join` the second one. Each stays until it is killed, and everything with it: a machine has namespaces of its
-# own for processes, mounts and the network, where they are at 10.214.0.1 and 10.214.0.2. FOLDER has the file `kubeconfig` when the
-# cluster answers, and `docker.sock` is the machine's engine.
+# Runs a two-machine Kubernetes cluster on this host.
+# Usage: kubernetes-cluster.sh run FOLDER PROGRAMS PLUGINS | join FOLDER PROGRAMS PLUGINS | down FOLDER
+# PROGRAMS is a PATH with etcd and Kubernetes, and PLUGINS is the CNI plugin folder. `run` starts the control plane
+# machine (10.214.0.1) and `join` the second one (10.214.0.2). Each has private PID, mount and network namespaces, so
+# killing it stops everything inside. FOLDER/kubeconfig appears once the cluster is ready. `docker.sock` is the host's
+# engine.
 set -eu
 net=lvskube first=10.214.0.1 cgroups=/lvskube
 tunables="vm.overcommit_memory kernel.panic kernel.panic_on_oops kernel.keys.root_maxkeys kernel.keys.root_maxbytes"
@@ -14,7 +15,7 @@ start() { # NAME COMMAND...
   "$@" > "$folder/$name.log" 2>&1 &
 }
 
-# connect NET NUMBER: gives a machine its address. The kubelet looks for it by the way to the rest of the world.
+# connect NETNS NUMBER: assigns a machine's address. The kubelet discovers it through the default route.
 connect() {
   ip -n "$1" addr add "10.214.0.$2/24" dev eth0
   ip -n "$1" link set lo up
@@ -22,14 +23,14 @@ connect() {
   ip -n "$1" route add default via 10.214.0.254 dev eth0
 }
 
-# enter NET WORDS...: goes on in namespaces of its own. nsenter, because `ip netns exec` hides the cgroups.
+# enter NETNS ARG...: re-executes this script in new namespaces. Uses nsenter because `ip netns exec` hides cgroups.
 enter() {
   inside=$1
   shift
   exec nsenter --net="/run/netns/$inside" unshare --mount --propagation private --pid --fork --kill-child --mount-proc sh "$0" "$@"
 }
 
-# own NUMBER: a folder, cgroups, /run and /var/log for one machine.
+# isolate_machine NUMBER: sets up a private folder, cgroups, /run and /var/log.
 own() {
   folder=$shared/machine$1
   for place in /sys/fs/cgroup /sys/fs/cgroup/*/; do
@@ -42,7 +43,7 @@ own() {
   mount --bind "$folder/log" /var/log
 }
 
-# machine NUMBER PLUGINS: runs pods.
+# start_kubelet NUMBER PLUGINS: starts containerd and the kubelet.
 machine() {
   cat > "$folder/containerd.toml" << END
 version = 2
@@ -91,7 +92,7 @@ run)
   connect $net 1
   connect ${net}2 2
   ip -n $net route add 10.216.2.0/24 via 10.214.0.2
-  # shellcheck disable=SC2086 # they are words
+  # shellcheck disable=SC2086 # word splitting is intended
   sysctl $tunables > "$2/sysctls"
   enter $net inside "$2" "$3" "$4"
   ;;
@@ -124,7 +125,7 @@ END
     --service-cluster-ip-range 10.215.0.0/24 --advertise-address $first --kubelet-preferred-address-types InternalIP \
     --disable-admission-plugins ServiceAccount
   until kubectl --kubeconfig "$shared/config" get --raw /readyz > /dev/null 2>&1; do sleep 0.2; done
-  # A machine is given up after 15 s without a sign of life, not after 50.
+  # Mark an unresponsive machine as down after 15 s instead of 50 s.
   start manager kube-controller-manager --kubeconfig "$shared/config" --leader-elect=false \
     --node-monitor-period 2s --node-monitor-grace-period 15s
   start scheduler kube-scheduler --kubeconfig "$shared/config" --leader-elect=false

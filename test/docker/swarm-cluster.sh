@@ -1,14 +1,14 @@
 #!/bin/sh
-# Engines that make a swarm on one machine: up FOLDER 1 | add FOLDER I | kill FOLDER I | down FOLDER N
-# The engines that are added have the images that the first one has when they are.
-# Each engine has a network namespace of its own, whose card is on a bridge in a namespace beside them (in the machine's own
-# one, its rules would drop what the bridge forwards), a host name and a /run of its own.
+# Runs several Docker engines on this host to form a swarm.
+# Usage: swarm-cluster.sh up FOLDER 1 | add FOLDER I | kill FOLDER I | down FOLDER N
+# Added engines start with a copy of the first engine's images. Each engine has a private network namespace, host name
+# and /run. The bridge between them is in a separate namespace, because the host's firewall would drop bridged traffic.
 set -eu
 what=$1 folder=$2 n=$3
 name() { echo "lvst$1"; }
 cgroups=${BED_CGROUP:-/lvst}
 
-# Every process of an engine: its own, by their network namespace, and those in containers, by their cgroup.
+# Lists an engine's processes: daemons by network namespace, and container processes by cgroup.
 processes() {
   ip netns pids "$(name "$1")" 2> /dev/null || true
   find /sys/fs/cgroup -path "*$cgroups/$1/*" -name cgroup.procs -exec cat {} + 2> /dev/null | sort -u
@@ -23,9 +23,9 @@ start() {
   ip -n "$(name "$i")" link set eth0 up
   ip -n "$(name 0)" link set "p$i" master br0 up
   mkdir -p "$folder/$i/run"
-  # nsenter, because `ip netns exec` hides the cgroups. A task mounts /var/run/docker.sock of the machine where it runs: so each
-  # engine has a /run of its own, in which that is its own socket and not the one of this machine.
-  # shellcheck disable=SC2016 # it is the inner shell that knows them
+  # Use nsenter because `ip netns exec` hides cgroups. Tasks mount /var/run/docker.sock, so each engine needs a private
+  # /run where that path is its socket rather than the host's.
+  # shellcheck disable=SC2016 # expanded by the inner shell
   nsenter --net="/run/netns/$(name "$i")" unshare -u -m --propagation private sh -c '
     mount --bind "$1/run" /run; hostname "$2"; shift 2; exec "$@"' sh "$folder/$i" "engine$i" \
     dockerd -H unix:///run/docker.sock --data-root "$folder/$i/data" --exec-root "$folder/$i/exec" \
@@ -48,7 +48,7 @@ add)
   start "$n"
   ;;
 kill)
-  # An engine that a machine lost: the engine, its containers and its part of the network, all at once.
+  # Simulate a machine failure: the link, the engine and its containers all go down together.
   ip -n "$(name 0)" link set "p$n" down
   for pid in $(processes "$n"); do kill -9 "$pid" 2> /dev/null || true; done
   ;;

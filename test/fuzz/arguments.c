@@ -1,4 +1,4 @@
-/* Numbers and addresses as text. */
+/* Fuzzes the number and address parsers. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <limits.h>

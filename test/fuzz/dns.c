@@ -1,4 +1,4 @@
-/* What name servers answer, in a datagram and over a connection. */
+/* Fuzzes the DNS response parser, for UDP and TCP. */
 #include "../../images/node/src/common/dns.h"
 
 #include <string.h>
@@ -11,11 +11,11 @@
 const struct example examples[] = {
     EXAMPLE(ANSWER),
     EXAMPLE("\0\x39" ANSWER),
-    EXAMPLE("\0\7\x85\x83\0\1\0\0\0\0\0\0" QUESTION), /* there is no such name */
+    EXAMPLE("\0\7\x85\x83\0\1\0\0\0\0\0\0" QUESTION), /* NXDOMAIN */
 };
 const size_t n_examples = sizeof examples / sizeof *examples;
 
-/* Reads an answer, and holds its text against the bytes that it must lie in. */
+/* Parses a response and checks that the extracted text lies within the input. */
 static int answer(const char *data, size_t len, int tcp) {
   unsigned short id;
   const char *text;

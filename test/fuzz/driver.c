@@ -1,7 +1,8 @@
 /*
- * driver SEED INPUTS: hands so many inputs, made out of a harness's examples by a generator that SEED starts, to
- * its parser. The same seed gives the same inputs. Whatever ends the run (a sanitizer, `must`, a signal, an
- * input that takes more than ten seconds) is told with the seed, the number of the input and its bytes.
+ * Usage: driver SEED INPUTS
+ *
+ * Feeds a harness INPUTS mutations of its examples, generated deterministically from SEED. On failure (a sanitizer
+ * error, a failed CHECK, a signal or a ten-second timeout), prints the seed and the input's index and bytes.
  */
 #define _GNU_SOURCE
 #include <sanitizer/common_interface_defs.h>
@@ -62,7 +63,7 @@ static void cut(size_t at, size_t len) {
   input_len -= len;
 }
 
-/* Values that parsers stumble over: ends, signs, bounds of lengths, separators. */
+/* Edge cases: terminators, signs, length limits and separators. */
 static const struct example odd[] = {
     EXAMPLE("\0"), EXAMPLE("\xff"), EXAMPLE("\x7f"), EXAMPLE("\x80"), EXAMPLE("\n"), EXAMPLE("\r\n\r\n"), EXAMPLE(" "), EXAMPLE("\""), EXAMPLE("="),
     EXAMPLE("\0\0\0\0"), EXAMPLE("\xff\xff\xff\xff"), EXAMPLE("\0\1\0\0"), EXAMPLE("\0\1\0\1"), EXAMPLE("\x80\0\0\0"),
@@ -81,7 +82,7 @@ static void alter(void) {
     case 2:
       cut(at, 1 + below(8));
       return;
-    case 3: /* the end is missing */
+    case 3: /* truncate */
       input_len = at;
       return;
     case 4:
@@ -91,7 +92,7 @@ static void alter(void) {
       cut(at, o->len);
       insert(at < input_len ? at : input_len, o->data, o->len);
       return;
-    default: /* a piece of another one */
+    default: /* splice in part of another example */
       insert(at, e->data + from, below(e->len - from + 1));
   }
 }
@@ -110,9 +111,9 @@ int main(int argc, char **argv) {
     const struct example *e = &examples[number < n_examples ? number : below(n_examples)];
     input_len = 0;
     insert(0, e->data, e->len);
-    /* Examples come first as they are. */
+    /* Run the unmodified examples first. */
     for (size_t times = number < n_examples ? 0 : 1 + below(6); times > 0; times--) alter();
-    /* A block that is just so long: who reads beyond it is seen. */
+    /* Allocate the exact size so that the sanitizer detects over-reads. */
     char *exact = malloc(input_len ? input_len : 1);
     if (!exact) return 2;
     memcpy(exact, input, input_len);

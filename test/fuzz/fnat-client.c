@@ -1,7 +1,8 @@
 /*
- * told tcp|udp SERVER PORT [CLIENT CLIENT_PORT]: asks a server as a director with Full-NAT does that tells it another
- * client, in TOA or UOA, and prints the answer. TOA stands on a segment of its own, made by hand: the kernel here does
- * not write the option, and the server reads it before TCP looks at the segment.
+ * Usage: fnat-client tcp|udp SERVER PORT [CLIENT CLIENT_PORT]
+ *
+ * Sends a request with a client address in TOA or UOA, as a Full-NAT director does, and prints the response. The kernel
+ * cannot write TOA, so it goes in a separate raw segment, which the server reads before TCP processes it.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>

@@ -1,4 +1,4 @@
-/* The management wire: a stream of frames that comes in pieces, and what each type of frame holds. */
+/* Fuzzes the command framing protocol: stream reassembly and each payload parser. */
 #define _GNU_SOURCE
 #include "../../images/node/src/nodectl/frames.h"
 
@@ -16,7 +16,7 @@ const struct example examples[] = {
 };
 const size_t n_examples = sizeof examples / sizeof *examples;
 
-/* What was read is what would be written. */
+/* A parsed frame must serialize to the same bytes. */
 static int run_frame(const char *payload, uint32_t len) {
   struct run_request run;
   struct buf again = {0};
@@ -48,10 +48,10 @@ int fuzz_one(const char *data, size_t len) {
   const char *payload;
   uint32_t size;
   int type = 0, read = 0;
-  /* Nothing, added to nothing, and taken from it. */
+  /* Zero-length operations on an empty buffer must be safe. */
   buf_add(&from, NULL, 0);
   buf_drop(&from, 0);
-  /* In pieces, of a length that the first byte tells. */
+  /* Feed the input in chunks whose size depends on the first byte. */
   size_t piece = len ? 1 + (unsigned char)data[0] % 64u : 1;
   for (size_t at = 0; at < len && type >= 0; at += piece) {
     buf_add(&from, data + at, len - at < piece ? len - at : piece);
@@ -61,6 +61,6 @@ int fuzz_one(const char *data, size_t len) {
     }
   }
   buf_free(&from);
-  /* And as a payload: of what a frame's head says, little passes by chance. */
+  /* Also parse the input as a bare payload, because few mutations keep the frame header valid. */
   return read + one_frame(F_RUN, data, (uint32_t)len);
 }

@@ -1,6 +1,6 @@
 /*
- * A parser under test, as libFuzzer has it: a harness is a file with fuzz_one, which hands bytes to a parser and
- * holds what comes out against what must be true of it, and with examples, which are altered.
+ * A libFuzzer-style harness interface. Each harness defines examples to mutate, and fuzz_one, which passes bytes to a
+ * parser and checks invariants on the result.
  */
 #ifndef FUZZ_H
 #define FUZZ_H
@@ -17,10 +17,10 @@ struct example {
 extern const struct example examples[];
 extern const size_t n_examples;
 
-/* Takes any bytes, exactly so many. Whether a parser read something in them: of each example as it stands it must. */
+/* Parses arbitrary bytes. Returns nonzero if they were accepted, as every unmodified example must be. */
 int fuzz_one(const char *data, size_t len);
 
-/* Ends the run, with the input that did it, unless this is true. */
+/* Aborts the run and prints the input if the condition is false. */
 #define must(what) ((what) ? (void)0 : broken(__FILE__, __LINE__, #what))
 void broken(const char *file, int line, const char *what) __attribute__((noreturn));
 

@@ -1,4 +1,4 @@
-/* The handover: a wiring job's lines, the length before a node's files, and what a node says in pieces. */
+/* Fuzzes the handover parsers: job lines, the archive length and fragmented node messages. */
 #define _GNU_SOURCE
 #include "../../images/node/src/nodectl/job.h"
 
@@ -17,7 +17,7 @@ const struct example examples[] = {
 };
 const size_t n_examples = sizeof examples / sizeof *examples;
 
-/* Each is written again as it was read. */
+/* Parsed fields must be within their limits. */
 static int lines(const char *text) {
   struct job_head head;
   struct job_node node;
@@ -40,7 +40,7 @@ static int lines(const char *text) {
   return read;
 }
 
-/* Whatever a node says, in pieces: whole lines of printable text come out, and nothing is kept beyond the longest. */
+/* Any fragmented input must yield only complete, printable lines within the length limit. */
 static int said(const char *data, size_t len) {
   struct line line = {.len = 0};
   char words[LINE_MOST];

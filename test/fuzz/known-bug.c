@@ -1,6 +1,6 @@
 /*
- * Proof that this finds what it is there to find: the agent's reading of a run frame as it was before it had a
- * parser of its own. It trusts that the texts in it end within it.
+ * A deliberately buggy run frame parser, which proves that the fuzzer finds bugs. It assumes that the strings are
+ * NUL-terminated within the frame.
  */
 #include <string.h>
 

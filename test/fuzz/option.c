@@ -1,4 +1,4 @@
-/* Options of TCP and IPv4 headers, as `toa` and `answer` get them. */
+/* Fuzzes the TCP and IPv4 option parser used by `toa` and `udp-server`. */
 #define _GNU_SOURCE
 #include "../../images/node/src/common/option.h"
 
@@ -21,7 +21,7 @@ int fuzz_one(const char *data, size_t len) {
     struct client client;
     if (client_of((const unsigned char *)data, len, kinds[i], &client) < 0) continue;
     read = 1;
-    /* All of it stands there, behind its kind and its length. */
+    /* The parsed port and address must appear in the input, with the option's kind and length. */
     int v4 = IN6_IS_ADDR_V4MAPPED(&client.address);
     unsigned char head[4] = {kinds[i], v4 ? 8 : 20};
     memcpy(head + 2, &client.port, 2);

@@ -1,4 +1,4 @@
-/* What clients ask over HTTP. */
+/* Fuzzes the HTTP request parser. */
 #define _GNU_SOURCE
 #include "../../images/node/src/toa/http-request.h"
 #include "../../images/node/src/toa/handshake.h"

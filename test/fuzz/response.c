@@ -1,4 +1,4 @@
-/* What servers say: HTTP, greetings, datagrams. */
+/* Fuzzes the response parsers: HTTP, banners and datagrams. */
 #define _GNU_SOURCE
 #include "../../images/node/src/common/response.h"
 
@@ -33,7 +33,7 @@ int fuzz_one(const char *data, size_t len) {
     read = 1;
     must(said >= data && said_len <= len && said + said_len <= data + len);
   }
-  /* It goes between quotes into JSON. */
+  /* The name is written into a JSON string without escaping. */
   server_name(data, len, name);
   for (const char *c = name; *c; c++) must(*c > ' ' && *c != '"' && *c != '\\' && *c < 127);
   must(answered_number(data, len) >= 0);

@@ -1,5 +1,6 @@
 #!/bin/sh
-# run.sh HARNESS SEED INPUTS SOURCE...: builds a harness with the parser's own sources, and runs it.
+# Usage: run.sh HARNESS SEED INPUTS SOURCE...
+# Builds a harness against the given parser sources and runs it.
 set -eu
 harness=$1 seed=$2 inputs=$3
 shift 3

@@ -1,4 +1,4 @@
-/* Packets as `tcp-reset` and `toa` get them. */
+/* Fuzzes the TCP segment parser used by `tcp-reset` and `toa`. */
 #define _GNU_SOURCE
 #include "../../images/node/src/common/segment.h"
 

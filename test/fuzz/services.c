@@ -1,4 +1,4 @@
-/* The list of a node's programs, and what `svc` asks. */
+/* Fuzzes the parsers for the service list and `svc` requests. */
 #define _GNU_SOURCE
 #include "../../images/node/src/nodectl/services.h"
 
@@ -51,7 +51,7 @@ static int list(const char *data, size_t len) {
     print_words(&again, lines[i].argv, "\t");
     buf_print(&again, "\n");
   }
-  /* Nothing is left out and nothing is made up; the last line may do without its end. */
+  /* The list must round-trip exactly, apart from an optional final newline. */
   must(again.len == len || again.len == len + 1);
   must(len == 0 || memcmp(again.data, data, len) == 0);
   buf_free(&again);

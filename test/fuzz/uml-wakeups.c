@@ -1,4 +1,4 @@
-/* Does what the User-Mode Linux kernel does for news of its cards, and prints what it learns (images/node/src/preload/umlwake.c). */
+/* Mimics how User-Mode Linux waits for NIC events and prints the results, to test images/node/src/preload/umlwake.c. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <poll.h>
@@ -18,7 +18,7 @@ static void handler(int number, siginfo_t *info, void *context) {
 int main(void) {
   struct sigaction action = {.sa_sigaction = handler, .sa_flags = SA_SIGINFO | SA_RESTART}, before;
   sigaction(SIGIO, &action, NULL);
-  /* The kernel borrows the signal for a moment, and gives it back. */
+  /* The kernel briefly saves and restores the handler. */
   sigaction(SIGIO, NULL, &before);
   sigaction(SIGIO, &before, NULL);
 

@@ -1,4 +1,4 @@
-/* What the other side of a WebSocket sends. */
+/* Fuzzes the WebSocket frame parser. */
 #include "../../images/node/src/common/websocket.h"
 
 #include <string.h>
@@ -21,7 +21,7 @@ int fuzz_one(const char *data, size_t len) {
   must(!f.mask || (f.mask >= data + 2 && f.mask + 4 == data + f.head));
   ws_payload(&payload, data, &f);
   must(payload.len == f.len);
-  /* What is read is written in the same way. */
+  /* The frame must round-trip. */
   ws_add(&whole, (enum ws_kind)f.kind, payload.data, payload.len);
   must(ws_frame(whole.data, whole.len, &again) == 1 && again.kind == f.kind && again.len == f.len && !again.mask);
   must(f.len == 0 || memcmp(whole.data + again.head, payload.data, f.len) == 0);

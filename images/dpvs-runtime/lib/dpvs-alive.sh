@@ -1,5 +1,5 @@
 #!/bin/sh
-# dpvs-alive.sh SECONDS PORT...: succeeds when DPVS answers within this time and these ports are up.
+# dpvs-alive.sh SECONDS PORT...: succeeds when DPVS responds within this time and these ports are up.
 set -eu
 patience=$1
 shift

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prints the version of DPVS, what its threads do when they are idle, and what lets its bonds speak LACP, if any do.
+# Prints the DPVS version, the idle mode of its threads and, if it has LACP bonds, how they are kept alive.
 set -eu
 /opt/dpvs/bin/dpvs -v 2>&1 | sed -n 's/^dpvs version: *\([^,]*\).*/\1/p'
 cat /run/dpvs.threads

@@ -1,8 +1,8 @@
 #!/bin/sh
-# dpvs-setup.sh EVERY SECONDS PORT...: waits until the ports of a DPVS that has just started are up, gives it the commands in
-# /lab/dpvs.commands, and creates /run/dpvs.ready. Does so again when DPVS was started again. While DPVS works, the
-# kernel has a route to each VIP in /lab/dpvs.announced, which OSPF announces; it drops packets, as DPVS answers them. It looks
-# after DPVS each EVERY seconds, and expects an answer within SECONDS.
+# Usage: dpvs-setup.sh INTERVAL_SECONDS TIMEOUT_SECONDS PORT...
+# After each DPVS start, waits for its ports, runs /lab/dpvs.commands and creates /run/dpvs.ready. Then polls DPVS with
+# the given interval and timeout. While DPVS is healthy, the kernel has a route for OSPF to announce for each VIP in
+# /lab/dpvs.announced. These are blackhole routes because DPVS handles the packets.
 set -eu
 every=$1
 shift
@@ -11,7 +11,7 @@ configured=
 
 configure() {
   while read -r command; do
-    # shellcheck disable=SC2086 # the lab's own words, without spaces or patterns
+    # shellcheck disable=SC2086 # generated arguments, without spaces or globs
     $command || {
       echo "DPVS refuses: $command"
       exit 1
@@ -19,7 +19,7 @@ configure() {
   done < /lab/dpvs.commands
 }
 
-# announce VERB: `replace` or `del`
+# Usage: announce replace|del
 announce() {
   while read -r vip; do
     ip route "$1" blackhole "$vip" 2> /dev/null || true
@@ -32,7 +32,7 @@ while :; do
     if [ "$pid" != "$configured" ]; then
       configure
       configured=$pid
-      # A keepalived that runs by now has put its services and addresses into the DPVS that ended; a new one waits for the file.
+      # A running keepalived configured the previous DPVS process, so restart it. A new one waits for the ready file.
       before=$(svc status keepalived 2> /dev/null) || before=
       echo ready > /run/dpvs.ready
       case $before in *running*) svc stop keepalived && svc start keepalived ;; esac

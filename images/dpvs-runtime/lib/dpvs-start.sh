@@ -1,11 +1,12 @@
 #!/bin/sh
-# dpvs-start.sh IDLE WORKERS [CARD...]: runs DPVS with /etc/dpvs.conf on cards of this node, through packet sockets, without
-# huge pages; without a card, on those that the kernel has given up, with huge pages. Idle polling threads sleep, or poll on, as
-# IDLE says: sleep or poll. What they do is in /run/dpvs.threads; idle.so writes to /run/dpvs.lacp what lets idle bonds speak LACP.
+# Usage: dpvs-start.sh sleep|poll WORKERS [INTERFACE...]
+# Runs DPVS with /etc/dpvs.conf. With interfaces, it uses packet sockets and no huge pages. Without, it uses huge pages
+# and the NICs unbound from the kernel. The first argument sets the idle mode of the polling threads, which is recorded
+# in /run/dpvs.threads. idle.so records the LACP status in /run/dpvs.lacp.
 set -eu
 idle=$1 workers=$2
 shift 2
-# What a DPVS that was killed leaves would refuse this one.
+# Stale files from a killed DPVS would prevent this one from starting.
 rm -rf /run/dpvs.pid /run/dpvs.ipc /run/dpvs.lacp /var/run/dpdk
 cpus=$(nproc)
 last=$((cpus - 1))
@@ -16,14 +17,14 @@ if [ $# -gt 0 ]; then
     shift
     number=$((number + 1))
   done
-  # Each worker has tables of its own. About 160 MB are left for ports of LIPs.
+  # Each worker has its own tables. This leaves about 160 MB for LIP port pools.
   set -- --no-pci --no-huge -m "$((640 + 128 * workers))" "$@"
 else
   mkdir -p /dev/hugepages
   mountpoint -q /dev/hugepages || mount -t hugetlbfs none /dev/hugepages
   set -- --iova-mode pa
 fi
-# Every thread may run on each CPU: a busy CPU holds none up.
+# Let every thread run on any CPU, so that one busy CPU does not block it.
 lcores="0@(0-$last)"
 for worker in $(seq "$workers"); do lcores="$lcores,$worker@(0-$last)"; done
 set -- dpvs -c /etc/dpvs.conf -p /run/dpvs.pid -x /run/dpvs.ipc -- --lcores "$lcores" \
@@ -34,5 +35,5 @@ if [ "$idle" = sleep ]; then
   exec "$@"
 fi
 echo 'threads poll' > /run/dpvs.threads
-# Others come first: these threads never stop by themselves.
+# Use idle priority, because polling threads never yield.
 exec chrt -i 0 "$@"

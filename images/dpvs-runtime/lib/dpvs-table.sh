@@ -1,6 +1,6 @@
 #!/bin/sh
-# dpvs-table.sh MARKER: prints what DPVS's ipvsadm shows of a director's table, list by list, with the marker between
-# two lists.
+# Usage: dpvs-table.sh MARKER
+# Prints the ipvsadm listings of a DPVS director, separated by MARKER lines.
 set -eu
 marker=$1
 ipvsadm -ln

@@ -1,11 +1,12 @@
 #!/bin/sh
-# try-dpvs.sh [KNI [PORTS]]: starts DPVS in this container, on a wire of its own, until its port is up; with KNI `on`, its KNI
-# device must be there, too. With PORTS `virtio`, it starts on the card that the kernel of this guest has given up. Prints its
-# version. A failure is told in the last line.
+# Usage: try-dpvs.sh [KNI [PORTS]]
+# Starts DPVS on a private veth pair, waits for its port to come up and prints its version. If KNI is `on`, the KNI
+# device must exist too. If PORTS is `virtio`, uses the NIC unbound from the guest kernel. On failure, the last line of
+# output gives the reason.
 set -eu
 bin=/opt/dpvs/bin
 kni=${1:-off} card=eth0 turns=200 patience=1
-# a guest's processor may be a program, which is slow
+# The guest CPU may be emulated, which is slow.
 [ "${2:-}" != virtio ] || card='' turns=1200 patience=10
 
 fails() {
@@ -72,7 +73,7 @@ sa_pool {
     flow_enable off
 }
 CONF
-# shellcheck disable=SC2086 # one card, or none
+# shellcheck disable=SC2086 # one interface, or none
 /usr/local/lib/lab/dpvs-start.sh sleep 1 $card > /tmp/log 2>&1 &
 dpvs=$!
 for _ in $(seq "$turns"); do

@@ -1,28 +1,26 @@
 /*
- * idle.so, preloaded into DPVS, lets its polling threads sleep while they have nothing to do, and speak LACP all the same.
+ * idle.so is preloaded into DPVS. It lets idle polling threads sleep and keeps LACP alive on idle bonds.
  *
- * Why they sleep: each polling thread occupies a CPU, idle or not. It takes the time of other directors, of clients, servers and VRRP,
- * and of labs beside its own.
+ * Each polling thread normally occupies a full CPU, which starves other directors, clients, servers, VRRP and other
+ * labs. With this library, an idle director with two polling threads uses 6% of one CPU on a two-CPU host.
  *
- * How: DPDK calls a function of this library after each poll of a receive queue. When a thread's queues were all empty
- * for a while, the function waits until the packet socket behind one of them has a packet, or REST is over. The main
- * thread polls its control socket with accept(), which waits likewise. Both happen between two steps of the polling
- * loop, in the thread's own call: no signals, no timers, no locks.
+ * DPDK invokes a callback after each poll of a receive queue. Once all of a thread's queues have been empty for a
+ * while, the callback blocks until one of their packet sockets is readable or MAX_SLEEP elapses. The main thread sleeps
+ * the same way in accept(), which it uses to poll its control socket. Both sleep synchronously within the polling loop,
+ * so no signals, timers or locks are needed.
  *
- * Why LACP: DPDK puts its frames into the next burst of packets on a bond, and asks programs for one each 100 ms, be it
- * empty. An idle DPVS sends none, and its partner gives the bond up. With $LAB_IDLE=poll threads do not sleep, but the bonds get
- * their bursts.
+ * DPDK sends LACP frames with a bond's next transmit burst, and requires a burst, even an empty one, every 100 ms. An
+ * idle DPVS sends none, so its partner drops the bond. This library sends empty bursts, even when LAB_IDLE=poll
+ * disables sleeping.
  *
- * Effect on two CPUs: an idle director with two polling threads takes 6 % of one CPU, instead of all that others leave.
- *
- * Limits:
- * - What a thread does without a packet (timers, messages of other threads, packets that another thread hands over) is
- *   late by at most REST and the time to wake up. iftraf counts turns of the main loop, so its periods become longer.
- * - Only threads that poll ports of the drivers net_af_packet and net_virtio sleep (directly, or as slaves of a bond). A
- *   virtio card has no socket that would wake them up: its packets are late by at most REST, too.
- * - DPVS must export DPDK's functions, as `pkg-config --static --libs libdpdk` of DPDK 24.11 asks the linker to.
- *   Otherwise the workers poll on, and a message says so. With another release, bonds get no bursts.
- * - Only a program named dpvs is affected; others may inherit LD_PRELOAD.
+ * Limitations:
+ * - Timers, inter-thread messages and redirected packets are delayed by up to MAX_SLEEP plus the wake-up latency.
+ *   iftraf counts main loop iterations, so its periods get longer.
+ * - Only threads that poll net_af_packet or net_virtio ports (directly or as bond slaves) sleep. A virtio NIC has no
+ *   socket to wake the thread, so its packets are also delayed by up to MAX_SLEEP.
+ * - DPVS must export DPDK's symbols, as it does when linked with `pkg-config --static --libs libdpdk` from DPDK 24.11.
+ *   Otherwise the workers keep polling and a warning is printed. Empty bursts require DPDK 24.11.
+ * - Only a program named dpvs is affected, because others may inherit LD_PRELOAD.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -38,22 +36,22 @@
 #include <time.h>
 
 /*
- * DPVS's clock advances by one tick of 1 ms at most whenever DPVS looks after its timers, which it does in each turn of
- * a thread's loop, but not again within `schedule_interval` (timer_defs, in us). A rest is therefore shorter than a
- * tick, and several turns lie between two rests: with an interval of 10, the default, the clock makes up for delays.
+ * The DPVS clock advances by at most one 1 ms tick each time it services its timers: once per loop iteration, and at
+ * most once per `schedule_interval` (timer_defs, in us). So sleep for less than a tick, and run several iterations
+ * between sleeps. With the default interval of 10, the clock then catches up after delays.
  */
 static const struct timespec REST = {.tv_nsec = 700000};
 
 /*
- * Empty polls in a row before a worker rests. They must be more than a thread has queues, so that each queue was empty
- * and all packets are sent, and enough for the jobs that DPVS does in each 100th turn only.
+ * Consecutive empty polls before a worker sleeps. Must exceed the thread's queue count, so that all queues are drained
+ * and all packets sent, and must cover the jobs that DPVS runs only every 100th iteration.
  */
 enum { PATIENCE = 200, SOCKETS_MAX = 64 };
 
-/* The main thread rests in one turn of so many. With 2, its clock falls behind on a busy machine. */
+/* The main thread sleeps once in this many iterations. With 2, its clock falls behind on a busy host. */
 enum { MAIN_TURNS = 4 };
 
-/* A bond gets an empty burst after so many polls of its queue: each millisecond or so. */
+/* Polls of a bond's queue between empty bursts (roughly one millisecond). */
 enum { BOND_POLLS = 200 };
 
 enum { PORTS_MAX = 256, DESCRIPTORS_MAX = 1024 };
@@ -67,7 +65,7 @@ struct sleeper {
 
 static __thread struct sleeper self;
 
-/* How struct rte_eth_dev_info of DPDK 24.11 begins; the whole is shorter than this. */
+/* The leading fields of struct rte_eth_dev_info in DPDK 24.11, padded beyond its real size. */
 struct device_info {
   void *device;
   const char *driver;
@@ -110,11 +108,11 @@ __attribute__((constructor)) static void look_around(void) {
   sleeps = !idle || strcmp(idle, "poll") != 0;
 }
 
-/* Waits until a socket has something, or REST is over. */
+/* Blocks until a socket is readable or MAX_SLEEP elapses. */
 static void rest(struct pollfd *sockets, unsigned count) {
   if (ppoll(sockets, count, &REST, NULL) <= 0) return;
   for (struct pollfd *s = sockets; s < sockets + count; s++) {
-    /* An interface that went down leaves an error, which would end each wait at once; reading it clears it. */
+    /* Clear the pending error from an interface that went down; otherwise ppoll would always return immediately. */
     int error;
     if (s->revents & POLLERR) getsockopt(s->fd, SOL_SOCKET, SO_ERROR, &error, &(socklen_t){sizeof error});
     /* ppoll ignores a socket that DPDK has closed from now on. */
@@ -122,7 +120,7 @@ static void rest(struct pollfd *sockets, unsigned count) {
   }
 }
 
-/* Adds a socket, if there is one, to those of this thread, unless it is among them; returns 0 if there is no room. */
+/* Adds a socket to this thread's poll set, ignoring -1 and duplicates. Returns 0 if the set is full. */
 static int add_socket(int socket) {
   if (socket < 0) return 1;
   for (unsigned i = 0; i < self.count; i++)
@@ -164,7 +162,7 @@ static int socket_of(unsigned interface, unsigned queue) {
   return -1;
 }
 
-/* Has DPDK call after_poll for each queue of a port of packet sockets or virtio; returns the number of such queues. */
+/* Registers after_poll on each queue of an af_packet or virtio port. Returns the number of queues. */
 static unsigned watch_port(uint16_t port) {
   struct device_info info = {0};
   unsigned queue = 0;
@@ -176,13 +174,13 @@ static unsigned watch_port(uint16_t port) {
   return queue;
 }
 
-/* Has DPDK call after_bond_poll for each queue of a bond. */
+/* Registers after_bond_poll on each queue of a bond. */
 static void watch_bond(uint16_t port) {
   for (uint16_t queue = 0; add_rx_callback(port, queue, after_bond_poll, NULL); queue++) {
   }
 }
 
-/* Writes what lets idle bonds speak LACP, for the reports of the lab. */
+/* Records the LACP status for test reports. */
 static void tell_lacp(const char *words) {
   FILE *file = fopen("/run/dpvs.lacp", "w");
   if (!file) return;
@@ -205,8 +203,8 @@ static void watch_ports(void) {
 }
 
 /*
- * The main thread calls this in each turn of its loop, for its control socket, which does not block. When it does so
- * first, all ports are set up.
+ * The main thread calls this on its non-blocking control socket in every loop iteration. All ports are set up by the
+ * first call.
  */
 int accept(int fd, __SOCKADDR_ARG address, socklen_t *restrict length) {
   static unsigned turns, watched;

@@ -1,4 +1,4 @@
 #!/bin/sh
-# Starts a program of the user's FRR once: without a library that it needs, the loader says which.
+# Runs a program from a custom FRR build once, so that the loader reports any missing library.
 set -eu
 "$1" --version > /dev/null

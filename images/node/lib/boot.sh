@@ -1,15 +1,15 @@
 #!/bin/sh
-# boot.sh: boots this node's own kernel. /lab/kernel names the script of this folder that becomes that kernel, and the
-# megabytes that the guest may use; it takes them from the machine only when it touches them. /lab/guest lists the cards,
-# one per line: how its wire is attached to the guest (raw: by a packet socket on its device; tap: by a tap that is
-# bridged to it), its device, the MTU of its wire, and, for a card that is given to a program, its MAC address and its number
-# of queues.
+# Boots the node's guest kernel. /lab/kernel holds the name of the launcher script in this folder and the guest's
+# memory limit in MB (allocated on demand). /lab/guest has one line per interface:
+#   raw|tap DEVICE MTU [MAC QUEUES]
+# `raw` attaches the guest through a packet socket, `tap` through a bridged tap device. MAC and QUEUES are set for NICs
+# that a userspace program drives.
 set -eu
 lib=${0%/*}
 read -r kernel megabytes < /lab/kernel
 
-# Each interface is removed from the container's own stack, which must neither answer nor send on it, and frames must be
-# complete, because the guest reads and writes them as they are on the wire.
+# The container's network stack must neither respond nor send on these interfaces. Offloads are disabled because the
+# guest reads and writes raw frames.
 while read -r _ device _; do
   ip link set "$device" addrgenmode none promisc on arp off up
 done < /lab/guest

@@ -1,13 +1,12 @@
 #!/bin/sh
-# Runs keepalived's own check of its configuration, and prints the first of what it says: after a word that it does not
-# know, the rest of the file is often a mistake, too. keepalived ends with the same code for every complaint; here only those
-# count for which it ends (vrrp_complete_init in vrrp/vrrp.c of keepalived 2.3), or by which a part of the file was not
-# understood or is left out as a whole. With the others it runs, as it does in production, and check configuration.clean tells of
-# them (src/checks/configuration.ts).
-# In keepalived(8), 6 means that a script runs without enable_script_security, which keepalived accepts.
+# Runs `keepalived --config-test` and prints the first few lines, since one unknown keyword often causes a cascade of
+# errors. keepalived uses the same exit code for every problem. This script fails only if a problem is fatal
+# (vrrp_complete_init in vrrp/vrrp.c, keepalived 2.3) or makes keepalived skip part of the file. Otherwise keepalived
+# runs as it would in production, and the configuration.clean check reports the warnings. Exit code 6 (a script without
+# enable_script_security, see keepalived(8)) is accepted.
 #
-# A configuration with script_security that names no other user runs scripts as keepalived's own, who is made for it here only:
-# where that user exists, keepalived runs no script as root.
+# With script security and no script_user, scripts run as keepalived_script. That user is created only when needed,
+# because keepalived does not run scripts as root once it exists.
 set -u
 case $(grep -rhosE 'enable_script_security|script_user|keepalived_script' /etc/keepalived) in
   *keepalived_script*) wanted=yes ;;

@@ -1,16 +1,16 @@
 #!/bin/sh
-# Filters segments to ports of this node, in its own kernel.
+# Filters incoming TCP segments by destination port in the node's kernel.
 #
-#   filter.sh nft NAME WHAT PORT...   by nftables
-#   filter.sh tc NAME WHAT PORT...    by traffic control, for a kernel whose nftables cannot match addresses
-#   filter.sh remove NAME             removes the filter of either kind
+#   filter.sh nft NAME ACTION PORT...   use nftables
+#   filter.sh tc NAME ACTION PORT...    use tc, for kernels whose nftables cannot match addresses
+#   filter.sh remove NAME               remove either kind of filter
 #
-# WHAT is `reset`: all are refused; or `silence`: those with payload are dropped, so that connections open.
+# ACTION is `reset` (reject everything) or `silence` (drop segments with payload, so that handshakes still succeed).
 set -eu
 # Maximum bytes of a segment without payload: for IPv4 with its header (a SYN with all its options has 60), for IPv6
 # without. One less than a power of two: traffic control compares by masks.
 headers=63
-# Priorities of these filters: a card of a guest may have others.
+# Dedicated priorities, because a guest interface may have other filters.
 prio_ip=71 prio_ipv6=72
 
 by_nft() {
@@ -60,7 +60,7 @@ by_tc() {
 remove() {
   nft delete table inet "$name" 2> /dev/null || true
   [ -d "$folder" ] || exit 0
-  # First: while it runs, it resets what a health check has just found to work.
+  # Stop tcp-reset first, or it would reset connections after a health check has already passed.
   [ ! -e "$folder/pid" ] || kill "$(cat "$folder/pid")" || true
   for path in /sys/class/net/*; do
     for prio in "$prio_ip" "$prio_ipv6"; do tc filter del dev "${path##*/}" ingress prio "$prio" 2> /dev/null || true; done

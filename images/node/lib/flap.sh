@@ -1,10 +1,10 @@
 #!/bin/sh
-# In the fabric: sets ports down and up repeatedly, or stops this, with all of them up.
+# Flaps fabric ports. Runs in the fabric.
 #
-#   flap.sh on MARK SECONDS PORT...   SECONDS down, and as many up
-#   flap.sh off MARK PORT...
+#   flap.sh on FLAG_FILE SECONDS PORT...   alternate between SECONDS down and SECONDS up
+#   flap.sh off FLAG_FILE PORT...          stop, leaving the ports up
 #
-# The loop ends within one turn after its mark is gone.
+# The loop exits within one cycle after FLAG_FILE is removed.
 set -eu
 
 all() {

@@ -1,6 +1,6 @@
 #!/bin/bash
 # hold-mysql.sh ADDRESS PORT: one session of the MariaDB client that sends ten queries per second, and prints each
-# answer as a line in the probe's format (probe.c). An answer is a name; before an error, the client repeats the query
+# response as a line in the probe's format (probe.c). A response is a name; before an error, the client repeats the query
 # between dashes.
 set -eu
 (while :; do

@@ -1,6 +1,6 @@
 #!/bin/sh
-# First process of a hop's kernel, started through a link in the hop's folder: forwards every frame from one end to the
-# other, applies the netem of the file `netem` there to what the node sends, and writes `shown` when it does.
+# PID 1 of a netem hop (see hop.sh), started through a symlink in the hop's folder. Forwards frames in both directions,
+# applies the qdisc in the file `netem` to the node's outgoing traffic, and writes `shown` when ready.
 set -e
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 folder=${0%/*}
@@ -13,7 +13,7 @@ for device in vec0 vec1; do
   ip link set "$device" addrgenmode none arp off promisc on up
   tc qdisc add dev "$device" clsact
 done
-# shellcheck disable=SC2046 # netem's words
+# shellcheck disable=SC2046 # word splitting is intended
 tc qdisc add dev vec1 root $(cat "$folder/netem")
 hand vec0 vec1
 hand vec1 vec0

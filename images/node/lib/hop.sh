@@ -1,11 +1,11 @@
 #!/bin/sh
-# In the fabric: inserts a small kernel that has netem into the wire between a node's port and its segment, or removes
+# In the fabric: inserts a small kernel that has netem into the link between a node's port and its segment, or removes
 # it.
 #
 #   hop.sh insert FOLDER PORT SEGMENT BRIDGE NODE_END SEGMENT_END NETEM INIT COMMAND...
 #   hop.sh remove FOLDER PORT SEGMENT BRIDGE NODE_END SEGMENT_END
 #
-# The command boots the kernel with FOLDER/init, which becomes a link to INIT. The wire stays intact until it is ready.
+# The command boots the kernel with FOLDER/init, which becomes a link to INIT. The link stays intact until it is ready.
 set -eu
 # Checks every 20 ms whether it has booted.
 looks=750

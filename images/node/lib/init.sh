@@ -1,28 +1,28 @@
 #!/bin/sh
-# Sets up a container or a guest as the node that the files in /lab define, before its programs start. Reports which
-# step failed, with that step's own messages, and stops there. Sysctls come first, so that they apply when interfaces
-# come up; those of the node's own links follow when the links exist.
+# Configures a container or guest from the files in /lab before its services start. Logs each step and stops at the
+# first failure. Global sysctls come first so that they apply when interfaces come up; per-link sysctls follow once the
+# links exist.
 set -eu
-# One stream: with two, later output may be read first.
+# Merge stderr into stdout to keep the output in order.
 exec 2>&1
 lib=${0%/*}
 tab=$(printf '\t')
 
 step() { echo "init: $1"; }
 
-# The user's files are put in place in the node's own kernel: a guest has its own /run, /tmp and /dev/shm. Existing
+# The user's files are put in place in the node's kernel: a guest has its own /run, /tmp and /dev/shm. Existing
 # folders stay unchanged, and links to folders (/var/run) are followed.
 if [ -d /lab/files ]; then
   step files
   cd /lab/files
-  rm -f /lab/files.list /lab/files.tar # of an earlier start: a script may have put a FIFO there
+  rm -f /lab/files.list /lab/files.tar # a script may have left a FIFO here during an earlier start
   find . -type f -print0 > /lab/files.list
   tar -c --null -T /lab/files.list -f /lab/files.tar
   tar -x --no-same-owner -C / -f /lab/files.tar
   cd /
 fi
 
-# One command per line; they make the kernel load what the node needs.
+# Load the required kernel modules; the file has one command per line.
 xargs -r -L 1 env < /lab/modules > /dev/null
 
 step sysctls
@@ -43,16 +43,16 @@ if [ -e /lab/setup.sh ]; then
   bash -Eeu "$lib/setup.sh"
 fi
 
-# Every program's own check of its configuration, in parallel; a line has the program, its file, and a command.
+# Validate all configurations in parallel. Each line holds a program, its file and the command to run.
 [ -s /lab/checks ] || exit 0
 step configurations
 pids=
 while IFS=$tab read -r _ _ command; do
-  # shellcheck disable=SC2086 # the lab's own words, without spaces or patterns
+  # shellcheck disable=SC2086 # generated arguments, without spaces or globs
   $command &
   pids="$pids $!"
 done < /lab/checks
-# shellcheck disable=SC2086 # so they are parted
+# shellcheck disable=SC2086 # word splitting is intended
 set -- $pids
 while IFS=$tab read -r program file _; do
   wait "$1" || {

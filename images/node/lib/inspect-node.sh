@@ -1,7 +1,8 @@
 #!/bin/sh
-# inspect-node.sh MARKER N ROUTE... N SYSCTL... FILE...: prints the links of a node, its programs (one that a signal has stopped is
-# "paused"), N routes by their destinations and N sysctls, with a line with the marker before each, and once more before the
-# checksums of the files. What is no regular file has none: a device or a FIFO may never end.
+# Usage: inspect-node.sh MARKER N ROUTE... N SYSCTL... FILE...
+# Prints the node's interfaces, its services ("paused" if stopped by a signal), each route, each sysctl and the file
+# checksums, separated by MARKER lines. Only regular files are hashed, because reading a device or FIFO may block
+# forever.
 set -eu
 marker=$1 left=$2
 shift 2

@@ -1,6 +1,6 @@
 #!/bin/sh
-# ipvs-table.sh MARKER: prints everything that ipvsadm shows of a director's table, list by list, with the marker
-# between two lists.
+# Usage: ipvs-table.sh MARKER
+# Prints all ipvsadm listings of a director, separated by MARKER lines.
 set -eu
 marker=$1
 ipvsadm -Ln

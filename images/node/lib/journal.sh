@@ -1,6 +1,6 @@
 #!/bin/sh
-# journal.sh add|remove LINE...: adds lines to the lab's journal, or removes them, and prints what it has then: a line for each
-# active change, the oldest first (src/plan/journal.ts). One process at a time writes to it.
+# Usage: journal.sh add|remove LINE...
+# Updates the lab's journal under a lock, then prints it: one line per active change, oldest first.
 set -eu
 what=$1
 shift

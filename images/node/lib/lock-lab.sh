@@ -1,9 +1,9 @@
 #!/bin/bash
-# lock-lab.sh WHO first|next: holds a lab, by a lock on a file in its fabric, for the process that keeps stdin open. The
-# engine closes stdin when that process has ended, for whatever reason, and the kernel then gives the lock to the next
-# one that waits. While it waits, it also watches its stdin, so that it does not wait for a process that has ended.
-# Unfinished work is recorded in a file, for the next holder. `first` is the creator of the fabric: all others wait
-# until it has come.
+# Usage: lock-lab.sh OWNER first|next
+# Locks a lab, using a file in its fabric, for as long as stdin is open. The engine closes stdin when the caller exits
+# for any reason, which passes the lock to the next waiter. Waiters also watch stdin and give up if their caller exits.
+# Unfinished work is recorded in a file for the next owner. The creator of the fabric passes `first`; nobody else gets
+# the lock before it.
 set -e
 who=$1 turn=$2 told=
 [ "$turn" = first ] || [ -e /lab/holder ] || {

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Becomes the first process of a node that has a network of its own; the arguments are its command. The IPv4 settings are those
-# with which Linux itself begins (ip-sysctl). A new network copies them from the engine's machine, which may be hardened, or a real
-# server or director itself. Cards that come later begin as `default` says.
+# Entrypoint for a node with a private network namespace. Resets the IPv4 sysctls to the Linux defaults (ip-sysctl),
+# then executes its arguments. A new namespace inherits these settings from the host, which may be hardened or be a
+# real server or director itself. Interfaces added later inherit from `default`.
 set -eu
 [ -e /proc/sys/net/ipv6/conf ] || {
   echo "the engine's machine runs without IPv6, which programs of nodes need: start it without ipv6.disable=1 (net.ipv6.conf.all.disable_ipv6=1 does no harm)" >&2

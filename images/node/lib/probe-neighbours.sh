@@ -1,6 +1,7 @@
 #!/bin/sh
-# probe-neighbours.sh TIMES [ADDRESS DEVICE]...: asks TIMES times for each address on its device, all in parallel.
-# Neighbour discovery has no tool of its own here: after its entry is deleted, the kernel asks for a neighbour again.
+# Usage: probe-neighbours.sh COUNT [ADDRESS DEVICE]...
+# Sends COUNT ARP requests or neighbour solicitations for each address, in parallel. The image has no NDP tool, so for
+# IPv6 it flushes the cache entry and lets the kernel resolve it again.
 set -eu
 times=$1
 shift

@@ -1,8 +1,8 @@
 #!/bin/sh
-# Gives a program another configuration and lets it read it (SIGHUP), or gives it back the one that it had.
+# Replaces or restores a program's configuration and reloads it with SIGHUP.
 #
-#   reload.sh apply CONF PID_FILE [NEW]   NEW takes the place of CONF, which is kept; without NEW it is read again
-#   reload.sh restore CONF PID_FILE        does nothing if no configuration is kept
+#   reload.sh apply CONF PID_FILE [NEW]   back up CONF and replace it with NEW, if given
+#   reload.sh restore CONF PID_FILE       restore the backup, if there is one
 set -eu
 verb=$1 conf=$2 pid_file=$3 new=${4-}
 kept=$conf.before-reload
@@ -22,7 +22,7 @@ case $verb in
     [ -e "$kept" ] || exit 0
     replace "$kept"
     rm "$kept"
-    # A program that has ended reads it when it is started again.
+    # If the program has exited, it reads the file on its next start.
     [ ! -e "$pid_file" ] || kill -s HUP "$(cat "$pid_file")" || true
     ;;
 esac

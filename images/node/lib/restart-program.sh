@@ -1,7 +1,7 @@
 #!/bin/sh
-# restart-program.sh PROGRAM: starts a program of this node. If the program still runs, a killed process may have asked it
-# to end: it is started when it has ended, within the 5 s after which the node ends it (init.c). A program that the node
-# does not have cannot have been stopped.
+# Usage: restart-program.sh PROGRAM
+# Starts a stopped service. If it is still running, an interrupted caller may have requested a stop, so first wait up
+# to the 5 s stop timeout (init.c). Does nothing if the node has no such service.
 set -eu
 programs=$(svc status)
 printf '%s\n' "$programs" | grep -q "^$1 " || exit 0

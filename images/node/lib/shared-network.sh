@@ -1,18 +1,18 @@
 #!/bin/sh
-# Becomes the first process of a node that shares the network of a container of the user; the arguments are its command.
-# The cards that the container has already stay as they are: what answers to their addresses leaves by them, as before,
-# and they lead to everything for which the lab sets no route. Its own default route returns when the lab is gone.
+# Entrypoint for a node that shares the network namespace of a user's container; executes its arguments. Existing
+# interfaces are unchanged: they still carry traffic from their addresses, and traffic for which the lab has no route.
+# The original default route applies again once the lab is removed.
 set -eu
 table=77
-last=4000 # a metric that any route of the lab goes before
+last=4000 # every lab route takes precedence over this metric
 
-# What an earlier lab left: the rules, and addresses of services; its cards went with it.
+# Remove rules and VIPs left by an earlier lab. Its interfaces are already gone.
 while ip rule del table "$table" 2> /dev/null; do :; done
 while ip rule del priority "$table" 2> /dev/null; do :; done
 for device in lo tunl0 ip6tnl0; do ip addr flush dev "$device" scope global 2> /dev/null || true; done
 
 ip -4 route show default | while read -r route; do
-  # shellcheck disable=SC2086 # the words of a route
+  # shellcheck disable=SC2086 # word splitting is intended
   case $route in
     *metric*) ;;
     *)

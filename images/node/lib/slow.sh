@@ -1,10 +1,10 @@
 #!/bin/bash
-# Keeps programs of a node stopped most of the time, or lets them run again.
+# Slows programs down by keeping them suspended most of the time.
 #
-#   slow.sh on SECONDS PROGRAM...   stops them for SECONDS at a time
-#   slow.sh off PROGRAM...
+#   slow.sh on SECONDS PROGRAM...   suspend them for SECONDS at a time
+#   slow.sh off PROGRAM...          resume them
 #
-# The loop ends within one turn after its mark is gone.
+# The loop exits within one cycle after its flag file is removed.
 set -eu
 mark=/run/fault-slow
 

@@ -1,7 +1,8 @@
 #!/bin/sh
-# try-guest.sh KERNEL MEGABYTES SECONDS SCRIPTS COMMAND...: prints the version of a kernel of this image, and exits with 0
-# if it boots in this container within the time and the trial's scripts succeed in it. The commands load the trial's
-# modules. Megabytes with huge pages (`1024,768`) are for a program that has the cards for itself: then there is one.
+# Usage: try-guest.sh KERNEL MEGABYTES TIMEOUT_SECONDS SCRIPTS COMMAND...
+# Prints a guest kernel's version. Succeeds if it boots in time and the capability probes in SCRIPTS pass. Each COMMAND
+# loads a required module. If MEGABYTES includes huge pages (`1024,768`), the guest gets one NIC for a userspace
+# driver.
 set -eu
 kernel=$1 megabytes=$2 seconds=$3 scripts=$4
 shift 4

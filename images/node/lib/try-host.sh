@@ -1,6 +1,6 @@
 #!/bin/sh
-# try-host.sh SCRIPT...: prints the version of the engine's kernel, and exits with 0 if a trial's scripts succeed in this
-# container.
+# Usage: try-host.sh SCRIPT...
+# Prints the host kernel's version. Succeeds if the capability probes pass in this container.
 set -eu
 uname -r
 for script; do sh -eu "$script"; done

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Uses what a director of kernel LVS needs: IPVS, and the traffic control that translates for Full-NAT.
+# Tests the kernel features that an LVS director needs: IPVS, and tc NAT for Full-NAT.
 set -eu
 ipvsadm -A -t 127.0.0.1:1 -s rr || {
   echo 'it has no IPVS: its module ip_vs is neither built in nor loaded' >&2

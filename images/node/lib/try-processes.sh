@@ -1,6 +1,6 @@
 #!/bin/sh
-# Asks the kernel to tell when processes begin and end, as keepalived's track_process does (netlink protocol 11, group 1): a kernel
-# that does it confirms at once (drivers/connector/cn_proc.c).
+# Subscribes to process events as keepalived's track_process does (netlink protocol 11, group 1). A kernel that
+# supports them acknowledges immediately (drivers/connector/cn_proc.c).
 set -eu
 perl -e '
   my $kernel;

@@ -1,5 +1,5 @@
 #!/bin/sh
-# uml.sh MEGABYTES INIT WIRE...: becomes a User-Mode Linux kernel on this container's files, with a card for each wire:
+# uml.sh MEGABYTES INIT LINK...: runs a User-Mode Linux kernel on this container's files, with an interface for each link:
 # tap,DEVICE,MTU or raw,DEVICE,MTU.
 #
 # initcall_blacklist=raid6_init: the kernel would spend 0.85 s of its 0.95 s of boot measuring RAID-6 code.
@@ -16,7 +16,6 @@ for wire; do
   n=$((n + 1))
 done
 export TMPDIR=/dev/shm HOME=/dev/shm
-# umlstub.so: without it a process of the guest cannot start now and then (src/umlstub.c). umlwake.so: without it a packet waits
-# in its card now and then (src/umlwake.c).
+# umlstub.so fixes sporadic fork failures in the guest, and umlwake.so sporadic packet delays. See src/preload/.
 exec env LD_PRELOAD="/usr/local/lib/umlstub.so /usr/local/lib/umlwake.so" linux.uml seccomp=auto "mem=${megabytes}M" rootfstype=hostfs root=/dev/root rw "init=$init" con=null con0=fd:0,fd:1 ssl=null quiet \
   initcall_blacklist=raid6_init nf_conntrack.hashsize=8192 "$@" < /dev/null

@@ -1,12 +1,12 @@
 #!/bin/sh
-# watch-table.sh MARKER COMMAND...: prints what a command prints whenever that changes, each time after the time in
-# microseconds and before a line with the marker. Each half second it prints `looked MS`: how far apart two looks were at most
-# since it said so last. Ends with the process that started it.
+# Usage: watch-table.sh MARKER COMMAND...
+# Polls COMMAND. Whenever its output changes, prints a timestamp in microseconds, the output and a MARKER line. Every
+# half second, prints `looked MS`: the longest gap between polls in that period. Exits with its caller.
 set -eu
 marker=$1
 shift
 
-# Sets `at` to the time in hundredths of a second, without another process.
+# Sets `now_cs` to the uptime in centiseconds without forking.
 clock() {
   read -r at _ < /proc/uptime
   at=${at%.*}${at#*.}
@@ -16,7 +16,7 @@ last=$marker gap=0
 clock
 before=$at said=$at
 while :; do
-  now=$("$@" 2> /dev/null) || now=$last # no answer is no empty table
+  now=$("$@" 2> /dev/null) || now=$last # a failed query does not mean that the table is empty
   clock
   [ $((at - before)) -le "$gap" ] || gap=$((at - before))
   before=$at

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Builds the project's programs into bin/ and lib/ of a folder: build.sh FOLDER [more flags of gcc]. All warnings of gcc
-# are errors. The programs are linked statically, for nodes of any image; LINK='' leaves that out, as sanitizers
-# require.
+# Usage: build.sh FOLDER [GCC_FLAG...]
+# Builds the node programs into FOLDER/bin and FOLDER/lib, treating warnings as errors. They are linked statically so
+# that they run in any image. Set LINK='' to link dynamically, as sanitizers require.
 set -eu
 out=$1
 shift
@@ -14,21 +14,21 @@ compile() {
 program() {
   name=$1
   shift
-  # shellcheck disable=SC2086 # none, or several words
+  # shellcheck disable=SC2086 # word splitting is intended
   compile ${LINK--static} -o "$out/bin/$name" "$@"
 }
 tls="-lmbedtls -lmbedx509 -lmbedcrypto"
 program nodectl "$@" nodectl/*.c common/buf.c common/numbers.c common/die.c -lutil
-# shellcheck disable=SC2086 # several words
+# shellcheck disable=SC2086 # word splitting is intended
 program request "$@" request/request.c common/address.c common/response.c common/buf.c common/dns.c common/numbers.c common/stream.c common/die.c $tls
-# shellcheck disable=SC2086 # several words
+# shellcheck disable=SC2086 # word splitting is intended
 program probe "$@" probe/probe.c common/address.c common/response.c common/buf.c common/die.c common/dns.c common/numbers.c common/stream.c common/websocket.c $tls
 program udp-server "$@" udp-server/udp-server.c common/address.c common/clients.c common/option.c common/numbers.c
 program heartbeat "$@" heartbeat/heartbeat.c common/numbers.c
 program toa "$@" toa/toa.c common/address.c common/response.c common/buf.c common/clients.c common/numbers.c common/option.c toa/http-request.c common/segment.c toa/handshake.c common/websocket.c common/die.c -lmbedcrypto
 program tcp-reset "$@" tcp-reset/tcp-reset.c common/segment.c common/numbers.c
 program table "$@" table/table.c common/address.c common/buf.c common/numbers.c common/die.c
-# Preloaded into programs of other projects; User-Mode Linux is there on x86-64 alone.
+# LD_PRELOAD libraries for third-party programs. User-Mode Linux is only available on x86-64.
 libraries=frrcaps
 [ "$(uname -m)" != x86_64 ] || libraries="$libraries umlstub umlwake"
 for library in $libraries; do

@@ -1,12 +1,12 @@
 #!/bin/sh
-# install.sh PROVEN OUT: takes the User-Mode Linux kernel and its modules out of its Debian package, into a folder. The version
-# PROVEN is taken as it is, if the mirror has it. Else versions are tried from the newest, and the first that boots in this
-# container is taken. OUT/lab/uml-package says which version it is, and whether it is the proven one.
+# Usage: install.sh PINNED_VERSION OUT
+# Extracts the User-Mode Linux kernel and modules from the Debian package into OUT. Uses the pinned version if the
+# mirror has it, and otherwise the newest one that boots in this container. OUT/lab/uml-package records the choice.
 #
-# The package comes from forky, a release that moves, and from sid, where a version is before it is in forky. Older builds
-# panic on processors with a large FPU state.
+# The package comes from forky, which is still changing, or from sid, which gets new versions first. Older builds panic
+# on CPUs with a large FPU state.
 #
-# Debian has it for x86 alone: on another processor the image is without it.
+# Debian builds it only for x86, so it is omitted on other architectures.
 set -eu
 proven=$1 out=$2
 name=user-mode-linux
@@ -18,7 +18,7 @@ if [ "$processor" != amd64 ]; then
 fi
 mirror=$(grep -rhoE '[a-z]+://[^ ]+' /etc/apt/sources.list /etc/apt/sources.list.d 2> /dev/null | grep -v security | head -n 1)
 key=/usr/share/keyrings/debian-archive-keyring.gpg
-# Adds a release to those that packages come from.
+# Adds a release to the APT sources.
 release() {
   echo "deb [signed-by=$key] $mirror $1 main" > "/etc/apt/sources.list.d/$1.list"
   apt-get -o Acquire::Languages=none update -q
@@ -29,7 +29,7 @@ versions() {
   apt-cache madison "$name" | cut -d '|' -f 2 | tr -d ' ' | sort -Vru
 }
 
-# Boots a kernel as far as its first process, which says so; fails if it does not come so far.
+# Succeeds if the kernel boots as far as its init process.
 boots() {
   printf '#!/bin/sh\necho uml-booted\n' > /uml-init
   chmod 755 /uml-init
@@ -69,7 +69,7 @@ if [ -z "$taken" ]; then
   exit 1
 fi
 
-# Of its modules, what a network needs.
+# Keep only the modules needed for networking.
 cd /uml/usr/lib/uml/modules/*
 rm -rf kernel/fs kernel/drivers/md kernel/drivers/block kernel/sound
 find . -name '*.ko' -exec strip --strip-debug {} +

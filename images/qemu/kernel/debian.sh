@@ -1,6 +1,7 @@
 #!/bin/sh
-# debian.sh VERSION FOLDER: unpacks the newest Debian kernel of a version (6.12) for this processor, from the Debian release
-# that carries it: bzImage and lib/modules/NAME in a folder.
+# Usage: debian.sh VERSION FOLDER
+# Unpacks the newest Debian kernel of a series (such as 6.12) for this architecture into FOLDER, as bzImage and
+# lib/modules/NAME.
 set -eu
 version=$1 out=$2
 

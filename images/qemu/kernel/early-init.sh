@@ -1,6 +1,6 @@
 #!/busybox sh
 # shellcheck shell=sh
-# First process of a kernel whose virtiofs is a module: loads it, and goes on from the node's files.
+# Initramfs init for kernels with modular virtiofs: loads the modules and switches to the node's root file system.
 while read -r module; do
   /busybox insmod "$module"
 done < /order

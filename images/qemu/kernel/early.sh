@@ -1,6 +1,6 @@
 #!/bin/sh
-# early.sh FOLDER NAME: puts the modules by which a kernel reaches its files (virtiofs) into boot/early, an initramfs; if the
-# kernel has them built in, as 6.12 has, there is none.
+# Usage: early.sh FOLDER NAME
+# Builds boot/early, an initramfs with the virtiofs modules. Does nothing if they are built in, as in 6.12.
 set -eu
 out=$1 name=$2
 modules=$(modprobe -d "$out" -S "$name" --show-depends virtio_pci 2> /dev/null && modprobe -d "$out" -S "$name" --show-depends virtiofs)

@@ -1,6 +1,7 @@
 #!/bin/sh
-# install.sh GIVEN FOLDER: takes a kernel out of a folder that has it as bzImage or vmlinux, with lib/modules/NAME: boot/vmlinux,
-# its modules, and lab/qemu-release with its name, in another folder.
+# Usage: install.sh SOURCE OUT
+# Installs a kernel from SOURCE (bzImage or vmlinux, and lib/modules/NAME) into OUT: boot/vmlinux, the modules, and the
+# release name in lab/qemu-release.
 set -eu
 given=$1 out=$2
 
@@ -18,7 +19,7 @@ name=$(ls "$given/lib/modules" 2> /dev/null) || fails 'the folder has no lib/mod
 [ "$(echo "$name" | wc -l)" = 1 ] || fails "lib/modules has several kernels: $(echo "$name" | tr '\n' ' ')"
 case $name in -* | *[!A-Za-z0-9._+~-]*) fails "$name is no name of a kernel" ;; esac
 
-# Of its modules, what a network needs: the package has drivers for every machine.
+# Keep only the modules needed for networking.
 modules=$out/usr/lib/modules/$name
 mkdir -p "$modules/kernel/drivers/net" "$out/boot" "$out/lab"
 cd "$given/lib/modules/$name"
@@ -34,7 +35,7 @@ depmod -b "$out" "$name"
 sh /kernel/early.sh "$out" "$name"
 rm "$out/lib"
 
-# The kernel itself, as the ELF file inside its compressed image.
+# Extracts the ELF kernel from a compressed image.
 unpacked() {
   # shellcheck disable=SC2013 # numbers
   for at in $(grep -obUaP "$1" "$image" | cut -d : -f 1); do
@@ -43,7 +44,7 @@ unpacked() {
   done
   return 1
 }
-# An arm64 image is no ELF file; QEMU takes it as it is, packed or not.
+# An arm64 image is not ELF. QEMU accepts it as is, compressed or not.
 if [ "$(head -c 4 "$image" | tail -c 3)" = ELF ] || [ "$(uname -m)" = aarch64 ]; then
   cp "$image" "$out/boot/vmlinux"
 else

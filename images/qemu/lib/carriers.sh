@@ -1,6 +1,7 @@
 #!/bin/sh
-# carriers.sh MONITOR: takes away the carrier of a guest's card when its wire outside is dead, and gives it back, by QEMU's
-# monitor: MONITOR.in takes commands, and what MONITOR.out says is dropped. The card n1 is at the bridge wire1, and so on.
+# Usage: carriers.sh MONITOR
+# Mirrors the carrier state of the container's links onto the guest's NICs through the QEMU monitor. Writes commands to
+# MONITOR.in and discards MONITOR.out. NIC n1 is attached to bridge wire1, and so on.
 set -eu
 cat "$1.out" > /dev/null &
 exec 3> "$1.in"

@@ -1,10 +1,10 @@
 #!/bin/sh
-# First process of a stock kernel: names its cards as the other kernels do, in the order of its wires, sets its clock by
-# the machine's, and becomes $LAB_INIT. With $LAB_CARDS=program the cards are for a program of the node (DPDK): all but the
-# first, the management wire, get the driver uio_pci_generic.
+# PID 1 of a QEMU guest. Renames its interfaces to match the other guest kernels, sets the clock from the host and
+# executes $LAB_INIT. With LAB_NIC_OWNER=program, binds all NICs except the first (the management link) to
+# uio_pci_generic for DPDK.
 set -eu
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-# The console is read as lines by the container, which ends them itself.
+# The container reads the console line by line, so disable newline translation.
 stty -opost
 mount -t proc proc /proc
 mount -t sysfs sysfs /sys
@@ -22,7 +22,7 @@ for path in /sys/class/net/eth*; do
   card=${path##*/}
   echo "link set $card name vec${card#eth}"
 done | ip -batch -
-# The host dates the files: the guest's own clock has whole seconds only.
+# File timestamps come from the host. The guest's clock is only accurate to a second.
 touch /lab/clock
 date -s "$(stat -c @%.Y /lab/clock)" > /dev/null
 exec "$LAB_INIT"

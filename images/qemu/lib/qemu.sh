@@ -1,16 +1,18 @@
 #!/bin/sh
-# qemu.sh MEGABYTES[,HUGE] INIT WIRE...: becomes a stock kernel under QEMU on this container's files (virtiofs), with a card
-# for each wire: tap,DEVICE,MTU[,MAC,QUEUES]. Under TCG, QEMU's software processor, unless /dev/kvm is there.
+# Usage: qemu.sh MEGABYTES[,HUGE] INIT LINK...
+# Runs a stock kernel under QEMU with the container's files as its root (virtiofs). Each LINK adds a NIC:
+# tap,DEVICE,MTU[,MAC,QUEUES]. Uses KVM if /dev/kvm is available, and TCG emulation otherwise.
 #
-# The cards take no offloads, so that frames are complete on the wire. `no_timer_check`: on a machine that is short of
-# processor time, the kernel's check of its timer comes too late and it panics. `clocksource=hpet`: QEMU's own clock, which
-# needs no calibration. `rdrand`: the kernel has random numbers at once. `maxcpus=2`: for a machine that can never have a second
-# processor, QEMU translates x86's `lock` without a memory barrier. A card and the kernel could then miss each other's news, and
-# a packet wait in the card until the next one comes. The kernel uses one (`nr_cpus=1`).
+# - Offloads are disabled so that the links carry complete frames.
+# - no_timer_check: on an overloaded host, the kernel's timer check runs late and panics.
+# - clocksource=hpet: needs no calibration.
+# - rdrand: provides entropy immediately.
+# - maxcpus=2: on a uniprocessor machine, QEMU translates the x86 `lock` prefix without a memory barrier. The NIC and
+#   the kernel could then miss notifications, leaving a packet queued until the next one arrives. The kernel still uses
+#   one CPU (nr_cpus=1).
 #
-# With HUGE, that many of the megabytes are huge pages, for a program that has the cards with a MAC address for itself (DPDK).
-# It wants cards that can spread packets over queues (`rss`) and tell their speed, and the instructions of newer processors.
-# Such a card loses its carrier with its wire: QEMU's monitor is told.
+# HUGE is the part of the memory, in MB, reserved as huge pages for DPDK, which drives the NICs that have a MAC. DPDK
+# needs RSS, a reported link speed and recent CPU instructions. carriers.sh updates the carrier state of these NICs.
 set -eu
 megabytes=${1%,*} huge=${1#"${1%,*}"} init=$2
 huge=${huge#,}
@@ -18,8 +20,8 @@ shift 2
 lib=${0%/*}
 files=/dev/shm/files.sock
 
-# virtiofsd may only give up capabilities that this container has. It takes no more than it needs to act for the guest's
-# users; bits as in capabilities(7).
+# virtiofsd can only use capabilities that the container has, so exclude the missing ones. Bit numbers are from
+# capabilities(7).
 has=$((0x$(sed -n 's/^CapBnd:[[:space:]]*//p' /proc/self/status)))
 lacks=
 for capability in chown,0 dac_override,1 fowner,3 fsetid,4 mknod,27 setfcap,31; do

@@ -1,4 +1,4 @@
-/* A buffer: bytes are added at one end and removed at the other. */
+/* A growable FIFO byte buffer. */
 #ifndef BUF_H
 #define BUF_H
 

@@ -1,4 +1,4 @@
-/* The clients that options told (option.h), by the ends of their connections: the newest of each, as far as there is room. */
+/* Fixed-size cache of client addresses from TOA and UOA (option.h), keyed by connection. The newest entry wins. */
 #ifndef CLIENTS_H
 #define CLIENTS_H
 
@@ -13,7 +13,7 @@ struct ends {
 void keep_client(const struct ends *ends, const struct client *client);
 /* Finds the client of a connection; returns 0, or -1 if none is known. */
 int recall_client(const struct ends *ends, struct client *out);
-/* Forgets the client of a connection that has ended: a later one may have the same ends. */
+/* Removes the entry of a closed connection, because a later one may reuse its endpoints. */
 void forget_client(const struct ends *ends);
 
 #endif

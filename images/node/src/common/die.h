@@ -1,4 +1,4 @@
-/* The end of a program that cannot continue. */
+/* Fatal error handling. */
 #ifndef DIE_H
 #define DIE_H
 

@@ -31,7 +31,7 @@ int dns_answer(const char *data, size_t len, int tcp, unsigned short *id, const 
   }
   if (len < HEADER) return -1;
   *id = (unsigned short)(byte[0] << 8 | byte[1]);
-  /* a response, without an error or with the one that there is no such name */
+  /* Accept only responses with NOERROR or NXDOMAIN. */
   int code = byte[3] & 15;
   if (!(byte[2] & 128) || (code != 0 && code != 3)) return -1;
   *text = text_after(data, len, "{\"server\":\"");

@@ -1,4 +1,4 @@
-/* The question by which a client here tells the name servers of a lab apart: TXT server.lab (src/apps/dns.ts). */
+/* The DNS query that identifies which name server responded: TXT server.lab. */
 #ifndef DNS_H
 #define DNS_H
 
@@ -10,9 +10,8 @@
 size_t dns_query(char out[DNS_QUERY_MAX], unsigned short id, int tcp);
 
 /*
- * Reads the answer to a query: returns 1 if it is a good one, with its text, 0 if more must arrive, -1 if it is none.
- * An answer without the text is good, too: a name server of the user's own does not know the name. The id is the
- * answer's own.
+ * Parses a DNS response and extracts its ID and TXT data. Returns 1 if valid, 0 if incomplete, -1 if invalid. The TXT
+ * data is optional, because a custom name server does not know the name.
  */
 int dns_answer(const char *data, size_t len, int tcp, unsigned short *id, const char **text, size_t *text_len);
 

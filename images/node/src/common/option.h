@@ -1,6 +1,6 @@
 /*
- * The client's own address and port, as Full-NAT of DPVS tells them to a real server: in an option of TCP (TOA), or of
- * IPv4 in front of UDP (UOA).
+ * Parses the original client address and port that DPVS Full-NAT passes to a real server, in a TCP option (TOA) or in
+ * an IPv4 option of a UDP packet (UOA).
  */
 #ifndef OPTION_H
 #define OPTION_H
@@ -16,10 +16,10 @@ struct client {
   in_port_t port;          /* in network byte order */
 };
 
-/* Reads the client from the options of a header; returns 0, or -1 if they name none. */
+/* Extracts the client from a header's options. Returns 0, or -1 if the option is absent. */
 int client_of(const unsigned char *options, size_t len, unsigned char kind, struct client *out);
 
-/* Maps an IPv4 address, as it stands in a packet, into an IPv6 one. */
+/* Converts an IPv4 address in network byte order to an IPv4-mapped IPv6 address. */
 struct in6_addr mapped(const void *v4);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * Ports of the clients here, in turn: a port is reused only after all others, minutes later.
+ * Sequential source port allocation: a port is reused only after all others, minutes later.
  *
  * The kernel reshuffles ports every ten seconds (secure_ipv4_port_ephemeral) and may choose one that a client had
  * seconds ago. A director still knows that earlier connection, and if the connection's real server has been removed, it
@@ -7,7 +7,7 @@
  * each would not notice it.
  */
 #define FIRST_PORT 10000
-#define LAST_PORT 32767 /* below those that the kernel chooses */
+#define LAST_PORT 32767 /* below the kernel's ephemeral range */
 #define PORTS_FILE "/run/ports"
 
 #include <fcntl.h>

@@ -1,4 +1,4 @@
-/* TCP segments as delivered by a packet socket, and the reset that answers one. */
+/* Parses TCP segments from a packet socket and builds resets for them. */
 #ifndef SEGMENT_H
 #define SEGMENT_H
 
@@ -15,15 +15,13 @@ struct segment {
   } ip;
   struct tcphdr tcp;
   unsigned payload;            /* in bytes */
-  size_t options, options_len; /* the TCP options: their place in the packet, and how many bytes of them are there */
+  size_t options, options_len; /* offset and captured length of the TCP options */
 };
 
 /* Maximum size of a reset: both headers. */
 #define RESET_MAX (sizeof(struct ip6_hdr) + sizeof(struct tcphdr))
 
-/*
- * Reads a packet from its IP header on; returns 0, or -1 if it is not a TCP segment, not its beginning or not complete.
- */
+/* Parses an IP packet. Returns 0, or -1 if it is not TCP, is a non-initial fragment or is truncated. */
 int parse_segment(const unsigned char *data, size_t len, struct segment *out);
 
 /* Writes the reset for a segment, from its IP header on (RFC 9293 §3.10.7.1); returns its size in bytes. */

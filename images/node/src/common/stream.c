@@ -24,7 +24,7 @@ static int wire_recv(void *fd, unsigned char *data, size_t len) {
   return errno == EAGAIN || errno == EINTR ? MBEDTLS_ERR_SSL_WANT_READ : MBEDTLS_ERR_SSL_INTERNAL_ERROR;
 }
 
-/* Returns what all connections of this program share; NULL without random numbers. */
+/* Returns the TLS configuration shared by all connections, or NULL if initialization fails. */
 static const mbedtls_ssl_config *shared(void) {
   static mbedtls_entropy_context entropy;
   static mbedtls_ctr_drbg_context random;
@@ -37,7 +37,7 @@ static const mbedtls_ssl_config *shared(void) {
   if (mbedtls_ctr_drbg_seed(&random, mbedtls_entropy_func, &entropy, NULL, 0) != 0 ||
       mbedtls_ssl_config_defaults(&config, MBEDTLS_SSL_IS_CLIENT, MBEDTLS_SSL_TRANSPORT_STREAM, MBEDTLS_SSL_PRESET_DEFAULT) != 0)
     return NULL;
-  /* A server sends tickets of TLS 1.3 after the handshake: a client that closes before it reads them would reset. */
+  /* TLS 1.3 servers send tickets after the handshake. Closing without reading them would cause a reset. */
   mbedtls_ssl_conf_max_tls_version(&config, MBEDTLS_SSL_VERSION_TLS1_2);
   mbedtls_ssl_conf_authmode(&config, MBEDTLS_SSL_VERIFY_NONE);
   mbedtls_ssl_conf_rng(&config, mbedtls_ctr_drbg_random, &random);
@@ -64,14 +64,14 @@ int stream_open(struct stream *s, int fd, int tls) {
 }
 
 /*
- * Holds what TLS writes, or sends it. One call of TLS makes several small writes: as segments of their own, the last
- * would be sent again at once if the other side is slow (RFC 8985, tail loss probe).
+ * Corks or uncorks the socket. One TLS call makes several small writes. If they were separate segments, a slow peer
+ * would trigger a retransmission of the last one (RFC 8985, tail loss probe).
  */
 static void hold(const struct stream *s, int on) {
   setsockopt(s->fd, IPPROTO_TCP, TCP_CORK, &on, sizeof on);
 }
 
-/* Returns what a call of TLS means in the words of send(2) and recv(2). */
+/* Uncorks the socket and converts an Mbed TLS result to send(2)/recv(2) conventions. */
 static ssize_t told(struct stream *s, int result) {
   int error = errno;
   hold(s, 0);
@@ -87,7 +87,7 @@ static ssize_t told(struct stream *s, int result) {
   return -1;
 }
 
-/* The stream may have moved since the last call, with its socket. */
+/* Rebinds the I/O callbacks, because the struct may have moved since the last call. */
 static mbedtls_ssl_context *tls_of(struct stream *s) {
   mbedtls_ssl_set_bio(s->tls, &s->fd, wire_send, wire_recv, NULL);
   hold(s, 1);
@@ -108,7 +108,7 @@ ssize_t stream_recv(struct stream *s, void *data, size_t len) {
 
 void stream_close(struct stream *s) {
   if (s->tls) {
-    /* One that has closed already would answer it with a reset. */
+    /* A peer that has already closed would respond with a reset. */
     if (!s->ended) mbedtls_ssl_close_notify(tls_of(s));
     mbedtls_ssl_free(s->tls);
     free(s->tls);

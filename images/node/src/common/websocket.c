@@ -1,6 +1,6 @@
 #include "websocket.h"
 
-/* Bits of the first two bytes (§5.2), and the length that says that two more bytes tell it. */
+/* Bit masks for the first two bytes, and the markers for extended payload lengths (§5.2). */
 enum { FINAL = 0x80, KIND = 0x0f, MASKED = 0x80, LENGTH = 0x7f, LONGER = 126, LONGEST = 127 };
 
 int ws_frame(const char *data, size_t len, struct ws_frame *out) {

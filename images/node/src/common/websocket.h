@@ -1,7 +1,4 @@
-/*
- * WebSocket (RFC 6455) as far as a held connection needs it: messages of one frame, pings, and the end. The reader accepts
- * any bytes, with their number.
- */
+/* Minimal WebSocket support (RFC 6455): single-frame messages, ping and close. The parser accepts arbitrary bytes. */
 #ifndef WEBSOCKET_H
 #define WEBSOCKET_H
 
@@ -13,13 +10,13 @@ enum ws_kind { WS_TEXT = 1, WS_BINARY = 2, WS_CLOSE = 8, WS_PING = 9, WS_PONG = 
 
 struct ws_frame {
   int kind;
-  size_t head, len; /* bytes before the payload, and of it */
-  const char *mask; /* what a client's payload is masked with; NULL: nothing */
+  size_t head, len; /* header and payload sizes in bytes */
+  const char *mask; /* masking key, or NULL if unmasked */
 };
 
 /*
- * Reads a frame: returns 1 if it is complete, 0 if more must arrive, -1 if it is none of these: a part of a message, one
- * with extensions, or one of 64 KiB and more.
+ * Parses a frame. Returns 1 if complete, 0 if more data is needed, -1 if unsupported (fragmented, uses extensions, or
+ * 64 KiB or larger).
  */
 int ws_frame(const char *data, size_t len, struct ws_frame *out);
 

@@ -1,10 +1,9 @@
 /*
- * heartbeat INTERVAL_MS LATE_MS BEAT_MS: reports when this machine is stalled.
+ * Usage: heartbeat INTERVAL_MS LATE_MS BEAT_MS
  *
- * It sleeps repeatedly until the next multiple of INTERVAL_MS. If it wakes more than LATE_MS late, no other process here
- * could run in time either: the machine was starved of CPU, or paused. Each such time is a JSON line, in microseconds
- * of the machine's wall clock. A line with lateness 0, at once and then every BEAT_MS, means that it watches, and that
- * everything before has been reported:
+ * Detects node stalls. Wakes every INTERVAL_MS; waking more than LATE_MS late means that the node was starved of CPU or
+ * paused. Each stall is printed as a JSON line, with wall-clock times in microseconds. At startup and every BEAT_MS,
+ * this line confirms that all earlier stalls have been reported:
  *   {"at":..,"late":0}
  */
 #define _GNU_SOURCE

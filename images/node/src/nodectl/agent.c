@@ -1,4 +1,4 @@
-/* The guest's end of `nodectl exec`: one process for each command, using the frames of frames.h. */
+/* The guest side of `nodectl exec`. Forks one process per command; see frames.h for the protocol. */
 #define _GNU_SOURCE
 #include "nodectl.h"
 
@@ -45,7 +45,7 @@ struct input {
   int ended;
 };
 
-/* Handles a frame from the client; returns -1 if a client cannot send it, or not now. */
+/* Handles a frame from the client. Returns -1 if it is invalid or unexpected. */
 static int take(struct run *r, struct input *input, int type, const char *body, uint32_t len, int main_netns) {
   struct run_request request;
   struct size size;
@@ -76,7 +76,7 @@ static int take(struct run *r, struct input *input, int type, const char *body, 
   }
 }
 
-/* Ends this conversation: the client receives this message, and an exit code as the command's. */
+/* Sends the client an error message and exit code 125, then exits. */
 static void refuse(int conn, struct buf *to, const char *words) __attribute__((noreturn));
 static void refuse(int conn, struct buf *to, const char *words) {
   unsigned char code = 125;
@@ -148,11 +148,11 @@ static void serve(int conn, int main_netns) {
         refuse(conn, &to, "agent: the client sent nonsense\n");
       }
     }
-    /* Only here: the end may have arrived in this very round, and no other event would wake this loop. */
+    /* Check this last: EOF may have arrived in this iteration, and no further event would wake the loop. */
     if (input.ended && input.bytes.len == 0 && r.in >= 0) {
       if (r.tty) {
         char eof = 4;
-        if (write(r.in, &eof, 1) < 0) {} /* then it has ended */
+        if (write(r.in, &eof, 1) < 0) {} /* the command has already exited */
       } else {
         close(r.in);
         r.in = -1;

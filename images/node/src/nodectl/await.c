@@ -1,4 +1,4 @@
-/* nodectl await CONDITION...: ends when each condition has been observed to hold. */
+/* nodectl await CONDITION...: blocks until each condition has been met. */
 #define _GNU_SOURCE
 #include <time.h>
 

@@ -1,19 +1,19 @@
 /*
- * The fabric's side of the wiring; see handover.h.
+ * The fabric side of node setup; see handover.h.
  *
- * nodectl fabric: process 1 of the fabric. Listens for nodes and never accepts a connection; it gives the listening
+ * nodectl fabric: PID 1 of the fabric. Listens for nodes and never accepts a connection; it gives the listening
  * socket to any process that requests it by a name in the fabric's own network namespace, which only commands in the
  * fabric can do.
  *
- * nodectl connect: one command for a lab. Reads a job from stdin:
+ * nodectl connect: connects a lab's nodes to the fabric. Reads a job from stdin:
  *
  *   DEADLINE_MS NODES PORTS BATCH_LENGTH
  *   NAME TOKEN FILES_LENGTH                (a line for each node)
  *   PORT                                   (a line for each port)
  *   the `ip -batch`, then each node's tar
  *
- * Takes the network namespaces of these nodes, creates the links (the batch refers to node I's namespace as descriptor
- * WIRE_FD + I), sends the files, releases the nodes, and prints "NAME ready", "NAME failed: why" or "NAME late" for
+ * Receives the network namespaces of these nodes, creates the links (the batch refers to node I's namespace as descriptor
+ * FIRST_NETNS_FD + I), sends the files, releases the nodes, and prints "NAME ready", "NAME failed: REASON" or "NAME late" for
  * each when it is known, then a line "-- links" and the links as `ip -json` shows them. No node waits for another one.
  */
 #define _GNU_SOURCE
@@ -41,10 +41,10 @@
 #define WIRE_FD 100
 /*
  * Maximum number of connections that have not identified themselves: beyond it, the oldest is closed. An expected node
- * identifies itself at once.
+ * identifies itself immediately.
  */
 #define STRANGERS_MOST 1024
-/* In the fabric's network namespace: the name by which commands in it get the listening socket. */
+/* Abstract socket from which commands in the fabric's network namespace obtain the listening socket. */
 static const char HAND[] = "\0lab-wire";
 
 enum state { SENDING, UNPACKING, STARTING, DONE };
@@ -88,7 +88,7 @@ int fabric_main(void) {
     die("%s: %s", WIRE_SOCKET, strerror(errno));
   if (asking < 0 || bind(asking, (struct sockaddr *)&asking_at, asking_len) < 0 || listen(asking, 16) < 0)
     die("the wiring commands cannot be served: %s", strerror(errno));
-  signal(SIGCHLD, SIG_IGN); /* leftover processes of its commands end without a trace */
+  signal(SIGCHLD, SIG_IGN); /* reap orphaned processes automatically */
   signal(SIGTERM, _exit);   /* docker stop */
   for (;;) {
     int command = accept4(asking, NULL, NULL, SOCK_CLOEXEC);
@@ -140,8 +140,8 @@ static void read_job(FILE *from, struct job *job) {
 }
 
 /*
- * Returns whether a descriptor is a network namespace, by its name: a file system of the node could answer stat and
- * ioctl.
+ * Returns whether a descriptor is a network namespace. Checks its name, because a file system controlled by the node
+ * could fake stat and ioctl results.
  */
 static int is_netns(int fd) {
   char path[64], name[64] = {0};
@@ -179,8 +179,8 @@ static int listening_socket(void) {
 }
 
 /*
- * Takes the namespaces of all nodes of the job. Other connections are dropped, and only a hello is read from them.
- * Returns how many nodes have not connected in time.
+ * Receives the network namespace of each node in the job. Drops other connections after reading only their token.
+ * Returns the number of nodes that timed out.
  */
 static int gather(struct job *job) {
   int nodes = listening_socket(), missing = job->n_nodes, n = 0;
@@ -232,7 +232,7 @@ static void make_links(struct job *job) {
   close(in[1]);
   while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {}
   for (int i = 0; i < job->n_nodes; i++) close(job->nodes[i].netns);
-  if (status != 0) exit(1); /* it has reported why */
+  if (status != 0) exit(1); /* ip has already printed the error */
 }
 
 /* Removes ports of an earlier node with the same name: the kernel takes time to clean up after a killed one. */
@@ -243,7 +243,7 @@ static void remove_old_ports(struct job *job) {
     if (pid < 0) die("fork: %s", strerror(errno));
     if (pid == 0) {
       char *argv[] = {"ip", "link", "del", "dev", job->ports[i], NULL};
-      close(2); /* it may go at this moment */
+      close(2); /* the port may disappear concurrently */
       exec_or_exit(argv);
     }
     while (waitpid(pid, NULL, 0) < 0 && errno == EINTR) {}

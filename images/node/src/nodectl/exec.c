@@ -1,7 +1,7 @@
 /*
- * nodectl exec [--tether] -- CMD: runs CMD in the kernel of the node's network stack. Without an own kernel, that is
- * here; with one, the guest's agent runs it, over the management wire, with unchanged streams, terminal, signals and
- * exit code.
+ * nodectl exec [--tether] -- CMD: runs CMD in the kernel that hosts the node's network stack. If the node has a guest
+ * kernel, its agent runs the command, and streams, terminal, signals and exit code are relayed over the management
+ * link.
  */
 #define _GNU_SOURCE
 #include "nodectl.h"
@@ -136,8 +136,8 @@ static int run_in_guest(int tether, char **argv) {
 }
 
 /*
- * Runs the command here, and ends it, with what it has started, when stdin is closed: an engine keeps an exec alive when its
- * caller is gone.
+ * Runs the command locally and terminates its process group when stdin closes. The engine would otherwise keep it
+ * running after its caller is gone.
  */
 static int run_tethered(char **argv) {
   int signals = signal_fd(), status;
@@ -202,10 +202,10 @@ int signal_main(int argc, char **argv) {
   for (struct dirent *entry; (entry = readdir(all));)
     if (entry->d_name[0] >= '1' && entry->d_name[0] <= '9' && is_command(entry->d_name, argv[0])) {
       pid_t pid = atoi(entry->d_name);
-      /* As a terminal does: the shell of a command, and what it waits for. */
+      /* Signal the process group, as a terminal does, to reach both a shell and its children. */
       return kill(getpgid(pid) == pid ? -pid : pid, number) == 0 ? 0 : 1;
     }
-  return 1; /* it has just ended */
+  return 1; /* it has just exited */
 }
 
 int exec_main(int argc, char **argv) {

@@ -1,4 +1,4 @@
-/* Work on wires and cards: completes offloads, and sends marks. */
+/* Interface utilities: disabling offloads and sending capture markers. */
 #define _GNU_SOURCE
 #include "nodectl.h"
 

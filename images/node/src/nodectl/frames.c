@@ -48,7 +48,7 @@ int parse_run(const char *payload, size_t len, struct run_request *out) {
   memcpy(head, payload, sizeof head);
   for (size_t i = sizeof head; i < len; i++) texts += payload[i] == 0;
   if (ntohs(head[0]) > 1 || texts < 3) return -1;
-  /* One allocation holds all texts; cwd is its start. */
+  /* All strings share one allocation, which starts at cwd. */
   char *text = malloc(len - sizeof head), **argv = calloc(texts - 2 + 1, sizeof *argv);
   if (!text || !argv) die("out of memory");
   memcpy(text, payload + sizeof head, len - sizeof head);

@@ -1,6 +1,6 @@
 /*
- * Frames, on two wires: between `nodectl exec` in a container and the agent in its guest, for one command; and between
- * the engine's client and `nodectl serve` in a container, for many, where each payload begins with the command's number.
+ * The framing protocol for remote commands. Between `nodectl exec` and the guest agent, a connection carries one
+ * command. Between the CLI and `nodectl serve` it carries many, and each payload starts with a command number.
  */
 #ifndef FRAMES_H
 #define FRAMES_H
@@ -11,19 +11,19 @@
 
 /* One frame: type, big-endian length, payload. */
 enum frame {
-  F_RUN = 'R',    /* client: with or without a terminal, rows, cols, then NUL-ended cwd, TERM, argv */
+  F_RUN = 'R',    /* client: with or without a terminal, rows, cols, then NUL-terminated cwd, TERM, argv */
   F_STDIN = 'I',  /* client: bytes; an empty one is end of file */
   F_SIGNAL = 'S', /* client: signal number */
   F_WINCH = 'W',  /* client: rows, cols */
   F_STDOUT = 'O', /* agent */
   F_STDERR = 'E', /* agent */
-  F_ACK = 'A',    /* agent: number of bytes of stdin that were taken */
+  F_ACK = 'A',    /* agent: number of stdin bytes consumed */
   F_EXIT = 'X',   /* agent: exit status, 128+n after signal n */
-  F_HELLO = 'H',  /* nodectl serve: it takes commands; of no command, so number 0 */
+  F_HELLO = 'H',  /* nodectl serve: ready for commands; uses command number 0 */
 };
 #define FRAME_HEAD 5
 #define FRAME_MAX 65536
-/* Maximum bytes of stdin that the client may send before the agent has taken any. */
+/* Maximum number of unacknowledged stdin bytes. */
 #define STDIN_WINDOW 65536
 
 void buf_frame(struct buf *b, enum frame type, const void *data, uint32_t len);
@@ -42,12 +42,12 @@ struct run_request {
   int tty;
   struct size size; /* of the terminal */
   char *cwd, *term;
-  char **argv; /* NULL-ended, with at least one element */
+  char **argv; /* NULL-terminated, with at least one element */
 };
 
 void add_run(struct buf *out, const struct run_request *run);
 
-/* Readers of payloads: return 0, or -1 if the payload is not of that type. */
+/* Payload parsers: return 0, or -1 if the payload is not of that type. */
 int parse_run(const char *payload, size_t len, struct run_request *out);
 int parse_signal(const char *payload, size_t len, int *number);
 int parse_size(const char *payload, size_t len, struct size *out);

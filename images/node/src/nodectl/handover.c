@@ -1,4 +1,4 @@
-/* A node's side of the wiring, and code that both sides share; see handover.h. */
+/* The node side of the handover, and helpers shared with the fabric side. See handover.h. */
 #define _GNU_SOURCE
 #include "handover.h"
 #include "job.h"
@@ -62,7 +62,7 @@ static int unpack(int connection, long long left) {
     ssize_t n = read(connection, chunk, left < (long long)sizeof chunk ? (size_t)left : sizeof chunk);
     if (n < 0 && errno == EINTR) continue;
     lost = n <= 0;
-    if (n > 0) write_all(in[1], chunk, (size_t)n); /* tar may have ended: it reports why */
+    if (n > 0) write_all(in[1], chunk, (size_t)n); /* tar may have exited; it prints its own error */
     if (n > 0) left -= n;
   }
   close(in[1]);

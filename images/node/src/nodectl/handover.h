@@ -1,12 +1,12 @@
 /*
- * How a node gets its wires and files: its first process passes its own network namespace, as a descriptor, over a
- * socket that only the lab's containers see, to a command in the fabric, which puts the wires into the namespace.
+ * How a node gets its links and files: its init process passes its own network namespace, as a descriptor, over a
+ * socket that only the lab's containers see, to a command in the fabric, which puts the links into the namespace.
  *
  *   node to fabric   TOKEN_LEN bytes, and with them the descriptor
  *   fabric to node   "LENGTH\n" and a tar of that length
  *   node to fabric   "unpacked\n"
- *   fabric to node   one byte: the wires are in place
- *   node to fabric   "ready\n", or "failed: why\n"
+ *   fabric to node   one byte: the links are in place
+ *   node to fabric   "ready\n", or "failed: REASON\n"
  *
  * Until that one byte, a node that loses the connection starts again.
  */

@@ -1,7 +1,7 @@
 /*
- * Process 1, in containers and in guest kernels: runs the node's init script, starts its services, and keeps their
- * output and exit status. A service that ends is not restarted, and its end is reported: in a test bed, a silent
- * restart would hide the crash that the test bed must show.
+ * PID 1 in containers and guest kernels. Runs the node's init script, starts its services and records their output and
+ * exit status. A service that exits is reported but not restarted, because a restart would hide a crash that the test
+ * should reveal.
  */
 #define _GNU_SOURCE
 #include "nodectl.h"
@@ -29,22 +29,22 @@
 #include "services.h"
 
 #define STOP_DEADLINE_MS 5000
-/* For a program on a node that is starved, or that scans its files first. */
+/* Allows for CPU-starved nodes and for programs that scan their files at startup. */
 #define START_DEADLINE_MS 60000
 
 struct service {
   char *name, **after, **ready, **argv;
   pid_t pid;     /* 0: not running */
-  int wanted;    /* it must start as soon as the programs on which it depends are ready */
-  int starting;  /* it runs, and not all conditions of its readiness have been seen */
-  size_t seen;   /* number of conditions that have been seen */
+  int wanted;    /* start once its dependencies are ready */
+  int starting;  /* running, but not ready yet */
+  size_t seen;   /* number of readiness conditions met */
   int status;    /* of the last run */
   int ran;       /* whether it has run at all */
   int out;       /* its stdout and stderr, or -1 */
   struct buf line;
   int starter;   /* control connection that waits until it is ready, or -1 */
-  long long ready_by; /* end of that wait, in ms */
-  int waiter;    /* control connection that waits for its end, or -1 */
+  long long ready_by; /* deadline for that wait */
+  int waiter;    /* control connection waiting for it to exit, or -1 */
   long long kill_at; /* time of SIGKILL if SIGTERM has no effect, in ms */
 };
 
@@ -64,7 +64,7 @@ static void say(const char *who, const char *line, size_t len) {
   buf_print(&out, "%s: ", who);
   buf_add(&out, line, len);
   buf_add(&out, "\n", 1);
-  write_all(1, out.data, out.len); /* in one write: lines of other processes do not come between */
+  write_all(1, out.data, out.len); /* a single write avoids interleaving with other processes */
   buf_free(&out);
 }
 
@@ -75,10 +75,10 @@ static void report(const char *text) {
   fabric = -1;
 }
 
-/* A guest reports its state in a file: its container's first process watches it. */
+/* A guest reports its state in a file: its container's init process watches it. */
 static void set_state(const char *text) {
   report(text);
-  /* What a script of the user left there may be a FIFO, which would hold this process for good. */
+  /* A user script may have left a FIFO here, which would block this process forever. */
   unlink(LAB_STATE ".new");
   int fd = open(LAB_STATE ".new", O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
   if (fd < 0) return;
@@ -124,7 +124,7 @@ static void read_output(struct service *s) {
   }
 }
 
-/* The machine lacks processes or descriptors: this is reported like the service's own output, and as its end. */
+/* Reports a spawn failure (out of processes or descriptors) as the service's output and exit status. */
 static void cannot_start(struct service *s) {
   const char *why = strerror(errno);
   struct buf text = {0};
@@ -150,7 +150,7 @@ static void tell_starter(struct service *s, const char *text) {
 static void start_service(struct service *s) {
   int out[2];
   s->wanted = 0;
-  /* Files of an earlier run would count as this one's. */
+  /* Stale files from an earlier run would make the service look ready. */
   for (char **condition = s->ready; *condition; condition++)
     if (**condition == '/') unlink(*condition);
   if (s->out >= 0) read_output(s);
@@ -192,10 +192,7 @@ static int may_start(const struct service *s) {
   return 1;
 }
 
-/*
- * Starts programs that are wanted, each after those on which it depends, and checks which are ready. Returns how many
- * are still starting.
- */
+/* Starts requested services in dependency order and checks their readiness. Returns the number still starting. */
 static int advance(void) {
   int left = 0;
   for (int i = 0; i < n_services; i++) {
@@ -373,7 +370,7 @@ static void guest_mounts(void) {
   FILE *f = fopen("/etc/hostname", "re");
   if (f && fscanf(f, "%63s", name) == 1 && sethostname(name, strlen(name)) < 0) die("its name: %s", strerror(errno));
   if (f) fclose(f);
-  /* Every user may ping, as with systemd's own sysctl.d and in containers: scripts of keepalived run as a user without rights. */
+  /* Allow all users to ping, as systemd and containers do. keepalived scripts run unprivileged. */
   int range = open("/proc/sys/net/ipv4/ping_group_range", O_WRONLY | O_CLOEXEC);
   if (range < 0) return;
   write_all(range, "0 2147483647", 12);
@@ -409,7 +406,7 @@ static void fail(const char *who, int status) {
   set_state(text);
 }
 
-/* Updates the phase: a node is ready when its services are, and has failed if one of them ends before. */
+/* Returns the next phase. The node is ready once all its services are, and fails if one exits first. */
 static enum phase see_start(int left) {
   for (int i = 0; i < n_services; i++)
     if (!services[i].pid && !services[i].wanted) {
@@ -470,11 +467,11 @@ int init_main(int guest, const char *token) {
     while (read(signals, &info, sizeof info) == sizeof info) {
       if (info.ssi_signo == SIGCHLD) continue;
       if (guest) continue;
-      /* docker stop: the end of the container ends everything in it */
+      /* docker stop: exiting terminates everything in the container */
       return 0;
     }
     reap(script, &script_status);
-    if (script_status >= 0 && boots) return exit_code(script_status); /* the guest kernel has ended */
+    if (script_status >= 0 && boots) return exit_code(script_status); /* the guest kernel has exited */
     if (phase == PREPARING && script_status >= 0) {
       if (script_status == 0) {
         for (int i = 0; i < n_services; i++) services[i].wanted = !services[i].pid;

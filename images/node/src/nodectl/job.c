@@ -5,7 +5,7 @@
 
 #include "../common/numbers.h"
 
-/* Reads a word of 1 to `most` characters, up to a space or the line's end; returns what follows it, or NULL. */
+/* Reads a token of 1 to `max_len` characters, up to a space or newline. Returns a pointer past it, or NULL. */
 static const char *word(const char *at, size_t most, char *out) {
   size_t len = strcspn(at, " \n");
   if (len == 0 || len > most) return NULL;

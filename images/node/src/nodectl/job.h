@@ -1,4 +1,4 @@
-/* Text of the handover: the lines of a job, and nodes' messages. None of it is trusted. */
+/* Parsers for handover jobs and node messages. All input is untrusted. */
 #ifndef JOB_H
 #define JOB_H
 
@@ -27,12 +27,12 @@ struct job_node {
   long long files_len;
 };
 
-/* Each reads one line, with or without its end; returns 0, or -1 if the line is invalid. */
+/* Each parses one line, with an optional newline. Returns 0, or -1 if the line is invalid. */
 int parse_job_head(const char *line, struct job_head *out);
 int parse_job_node(const char *line, struct job_node *out);
 int parse_job_port(const char *line, char out[IFNAMSIZ]);
 
-/* Reads the length before a node's files, with the end of its line; returns -1 if there is none. */
+/* Parses the newline-terminated length that precedes a node's files. Returns -1 if it is invalid. */
 long long parse_files_length(const char *line, size_t len);
 
 /* A line that may arrive in pieces. */
@@ -41,8 +41,8 @@ struct line {
   size_t len;
 };
 /*
- * Takes the first complete line from the received bytes, without its end, with everything but printable ASCII replaced
- * by '?': it goes to a terminal. Returns 1; 0 if none is complete yet; -1 if it is too long.
+ * Removes the first line from the buffer and copies it without its newline. Anything but printable ASCII becomes '?',
+ * because the line goes to a terminal. Returns 1, 0 if the line is incomplete, or -1 if it is too long.
  */
 int take_line(struct line *from, char to[LINE_MOST]);
 

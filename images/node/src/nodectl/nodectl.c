@@ -1,17 +1,17 @@
 /*
- * nodectl: the project's program inside a node.
+ * nodectl: the init process and control tool of a node.
  *
- *   nodectl init [TOKEN]    process 1 of a container: gets its wires and files, then boots or starts
- *   guest-init              process 1 of a guest kernel (a link to this file)
+ *   nodectl init [TOKEN]    PID 1 of a container: gets its links and files, then boots or starts
+ *   guest-init              PID 1 of a guest kernel (a link to this file)
  *   nodectl exec -- CMD     runs CMD in the node's kernel, guest or not
- *   nodectl serve [LANE]    runs commands that the engine's client asks for, many at once
+ *   nodectl serve [LANE]    runs concurrent commands on behalf of the CLI
  *   svc start|stop|status   the node's services (a link to this file)
  *   nodectl signal ID N     sends a signal to the command that was started with LAB_EXEC=ID
- *   nodectl fabric          process 1 of the fabric
- *   nodectl connect         in the fabric: gives nodes their wires and files, reports each when it is ready
+ *   nodectl fabric          PID 1 of the fabric
+ *   nodectl connect         in the fabric: gives nodes their links and files, reports each when it is ready
  *   nodectl offload IFACE.. turns off the offloads that a veth leaves to the next hop
- *   nodectl await COND..    ends when all have been seen to hold: tcp:PORT, udp:PORT, or a path that exists
- *   nodectl mark N SEGMENT.. sends a frame that shows a capture that all earlier frames have arrived
+ *   nodectl await COND..    waits for conditions: tcp:PORT, udp:PORT, or a path that exists
+ *   nodectl mark N SEGMENT.. sends a marker frame; once it is captured, all earlier frames have arrived
  */
 #include "nodectl.h"
 

@@ -1,4 +1,4 @@
-/* nodectl: the project's program inside a node. See nodectl.c for the verbs. */
+/* Shared declarations for nodectl. See nodectl.c for the subcommands. */
 #ifndef NODECTL_H
 #define NODECTL_H
 
@@ -8,14 +8,14 @@
 
 /* The folder in which `lab` puts a node's files, and the node its state. */
 #define LAB_FOLDER "/lab"
-#define LAB_STATE "/lab/state"       /* "ready", or "failed: why" */
-#define LAB_GUEST "/lab/guest"       /* only in nodes with their own kernel: how it is wired */
+#define LAB_STATE "/lab/state"       /* "ready", or "failed: REASON" */
+#define LAB_GUEST "/lab/guest"       /* interface list; exists only on nodes with a guest kernel */
 #define LAB_INIT "/usr/local/lib/lab/init.sh" /* addresses, routes, sysctls, tunnels, from files in /lab */
 #define LAB_SERVICES "/lab/services" /* one service per line: see services.h */
-#define LAB_BOOT "/usr/local/lib/lab/boot.sh" /* boots a node's own kernel */
+#define LAB_BOOT "/usr/local/lib/lab/boot.sh" /* boots a node's guest kernel */
 #define SVC_SOCKET "/run/nodectl.sock"
 
-/* The management wire between container and guest; no lab can see it. */
+/* The management link between container and guest; no lab can see it. */
 #define MGMT_GUEST_IP "169.254.77.2"
 #define MGMT_PREFIX "/30"
 #define MGMT_PORT 77
@@ -36,7 +36,7 @@ int await_main(int argc, char **argv);
 int mark_main(int argc, char **argv);
 
 /*
- * Passes this process's network to the fabric and receives the node's files. Returns the connection when the wires are
+ * Passes this process's network to the fabric and receives the node's files. Returns the connection when the links are
  * in place.
  */
 int hand_over(const char *token);
@@ -46,7 +46,7 @@ void tell(int connection, const char *text);
 int write_all(int fd, const void *data, size_t len);
 int exit_code(int wait_status);
 void unblock_signals(void);
-/* Replaces this process by argv; if that fails, ends it with 127 (not found) or 126. */
+/* Executes argv. On failure, exits with 127 (not found) or 126. */
 void exec_or_exit(char **argv) __attribute__((noreturn));
 
 #endif

@@ -47,7 +47,7 @@ static const struct transport *transport_of(const char *condition, long long *po
 static int listens(const struct transport *t, long long wanted) {
   int found = 0;
   for (size_t i = 0; i < 2 && t->tables[i] && !found; i++) {
-    FILE *f = fopen(t->tables[i], "re"); /* a kernel without IPv6 or SCTP lacks a table */
+    FILE *f = fopen(t->tables[i], "re"); /* the table is absent if the kernel has no IPv6 or SCTP */
     char line[512];
     unsigned port, state;
     while (f && !found && fgets(line, sizeof line, f))

@@ -1,8 +1,8 @@
-/* Conditions that show from outside that a program is ready: a socket listens on a port, or a file exists and is not empty. */
+/* Readiness conditions: a socket is listening on a port, or a file exists and is not empty. */
 #ifndef READY_H
 #define READY_H
 
-/* Returns whether a text is a condition: tcp:PORT, udp:PORT or an absolute path. */
+/* Returns whether a string is a condition: tcp:PORT, udp:PORT or an absolute path. */
 int is_condition(const char *text);
 
 /* Returns whether a condition holds now. */

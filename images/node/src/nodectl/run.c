@@ -39,7 +39,7 @@ void run_start(struct run *r, const struct run_request *request, int netns) {
     if (chdir(request->cwd) < 0 && chdir("/") < 0) _exit(126);
     exec_or_exit(request->argv);
   }
-  /* Signals go to the command's group, which exists only after the command leads one. */
+  /* Wait for the child's setsid(), because signals are sent to its process group. */
   close(led[1]);
   while (read(led[0], &byte, 1) < 0 && errno == EINTR) {}
   close(led[0]);

@@ -1,4 +1,4 @@
-/* A command that runs with its streams in this process's hands. */
+/* A child process whose standard streams are connected to this process. */
 #ifndef RUN_H
 #define RUN_H
 
@@ -12,10 +12,10 @@ struct run {
   int in, out, err; /* this process's ends; with a terminal, in == out and err is -1 */
 };
 
-/* Starts a command, in another network namespace unless netns is -1. Ends this process if that is impossible. */
+/* Starts a command, in the network namespace `netns` unless that is -1. Exits on failure. */
 void run_start(struct run *r, const struct run_request *request, int netns);
 
-/* Reads once from a stream of a command, up to `most` bytes. Returns their number, 0 at the stream's end, -1 if nothing is there now. */
+/* Reads up to `max_len` bytes of a command's output. Returns the count, 0 at EOF, or -1 if no data is available. */
 ssize_t run_read(int fd, char *to, size_t most);
 
 #endif

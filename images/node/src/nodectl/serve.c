@@ -1,12 +1,12 @@
 /*
- * nodectl serve [LANE]: one command of the engine that runs all others. The engine takes a tenth of a second of a
- * processor to start a command; this process takes a fork. LANE is for those who list the engine's commands.
+ * nodectl serve [LANE]: multiplexes many commands over one engine exec. An exec costs the engine about 100 ms of CPU
+ * time, whereas this costs a fork. LANE is only a label for exec listings.
  *
- * Commands are independent. The end of stdin closes the stdin of each, with which a tethered command ends; this process
- * ends after the last of them.
+ * Commands are independent. EOF on stdin closes the stdin of every command, which terminates tethered ones. The server
+ * exits after the last command.
  *
- * Stdin was seen to stay open although the client had been killed, right after it had started this process. A client ends a
- * server that is idle (IDLE_MS of command-server.ts), so one that is idle for longer has none, and ends by itself.
+ * Stdin can stay open if the client is killed right after starting the server. Clients close idle servers (see
+ * command-server.ts), so a server that stays idle for longer assumes that its client is gone and exits.
  */
 #define _GNU_SOURCE
 #include "nodectl.h"
@@ -24,7 +24,7 @@
 #include "frames.h"
 #include "run.h"
 
-/* Milliseconds without a command after which there is no client. */
+/* Idle time after which the client is assumed to be gone. */
 enum { ABANDONED_MS = 30000 };
 
 struct command {
@@ -50,7 +50,7 @@ static void close_end(int *fd) {
   *fd = -1;
 }
 
-/* Forwards one read of a stream, and closes it at its end; returns whether something was there. */
+/* Forwards one read from a stream and closes it at EOF. Returns whether data was read. */
 static int forward(struct command *c, int *fd, enum frame type) {
   char chunk[16384];
   ssize_t n = run_read(*fd, chunk, sizeof chunk);
@@ -88,7 +88,7 @@ static void take(int type, const char *payload, uint32_t len) {
   }
 }
 
-/* Reads requests; returns 0 at their end. */
+/* Reads requests. Returns 0 at EOF. */
 static int take_requests(struct buf *in) {
   char chunk[16384];
   const char *payload;
@@ -135,7 +135,7 @@ int serve_main(void) {
   int signals = signalfd(-1, &mask, SFD_CLOEXEC | SFD_NONBLOCK);
   send_frame(0, F_HELLO, NULL, 0);
   for (;;) {
-    if (write_all(1, out.data, out.len) < 0) {} /* nobody listens: the commands end all the same */
+    if (write_all(1, out.data, out.len) < 0) {} /* the client is gone; let the commands finish anyway */
     buf_drop(&out, out.len);
     if (!client && n_commands == 0) return 0;
     p = reallocarray(p, 2 + 2 * n_commands, sizeof *p);

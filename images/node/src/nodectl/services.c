@@ -10,7 +10,7 @@
 
 static const char *const verbs[] = {[STATUS] = "status", [START] = "start", [STOP] = "stop"};
 
-/* Returns the words of a text between separators, NULL after the last; none in an empty text. The text is modified. */
+/* Splits `text` in place into a NULL-terminated array. An empty string yields no tokens. */
 static char **words_of(char *text, char by) {
   size_t n = *text != 0, i = 0;
   const char parts[] = {by, 0};

@@ -1,4 +1,4 @@
-/* The programs that a node runs (/lab/services), and the requests of `svc` to its first process. */
+/* Parsers for the node's service list (/lab/services) and for `svc` requests to PID 1. */
 #ifndef SERVICES_H
 #define SERVICES_H
 
@@ -7,31 +7,31 @@
 #define SERVICE_NAME_MAX 64
 
 /*
- * A program, the words of its command line, which no shell sees, the names of earlier programs that must be ready first
- * if they start too, and the conditions (ready.h) of its own readiness. Lists end with NULL; one allocation behind name
- * holds all words.
+ * A service definition. `after` names earlier services to wait for if they are also starting, `ready` lists readiness
+ * conditions (ready.h), and `argv` is executed without a shell. Arrays are NULL-terminated. All strings share the
+ * allocation at `name`.
  */
 struct service_line {
   char *name, **after, **ready, **argv;
 };
 
 /*
- * Parses services, one per line, with tabs between the fields: NAME, names, conditions (both separated by spaces, and
- * empty if there are none), a program, its arguments; returns their number; the caller must free *out. Returns -1 if a
- * line is invalid, with its number and the mistake in why.
+ * Parses one service per line. The tab-separated fields are name, dependencies, conditions, program and arguments.
+ * Dependencies and conditions are space-separated and may be empty. Returns the count, and the caller must free *out.
+ * For an invalid line, returns -1 and writes the line number and error to `reason`.
  */
 int parse_services(const char *text, size_t len, struct service_line **out, char *why, size_t why_size);
 void free_services(struct service_line *lines, int n);
 
 enum verb { STATUS, START, STOP };
 
-/* A request of `svc`: a verb and, except for the status of all, a service. */
+/* An `svc` request. The service name is optional only for `status`. */
 struct service_request {
   enum verb verb;
   char name[SERVICE_NAME_MAX + 1]; /* empty: all */
 };
 
-/* Parses a request, VERB [NAME] and a newline; returns -1 if it is invalid. */
+/* Parses a request, COMMAND [NAME] and a newline; returns -1 if it is invalid. */
 int parse_service_request(const char *text, size_t len, struct service_request *out);
 
 int svc_main(int argc, char **argv);

@@ -1,4 +1,4 @@
-/* svc status [NAME] | start NAME | stop NAME: queries the node's first process about its services. */
+/* svc status [NAME] | start NAME | stop NAME: queries the node's init process about its services. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <stdio.h>
@@ -33,6 +33,6 @@ int svc_main(int argc, char **argv) {
     return 1;
   }
   if (checked.verb == STATUS) fputs(reply.data, stdout);
-  /* No answer at all: the first process ended before it was done. */
+  /* An empty reply means that PID 1 exited before completing the request. */
   return reply.len > 1 || checked.verb == STATUS ? 0 : 1;
 }

@@ -1,6 +1,6 @@
 /*
- * Preloaded into FRR's daemons, which request capabilities for features that no lab uses (SYS_ADMIN, for VRFs made of
- * network namespaces), and end if they cannot have them. With this library they request only those that are available.
+ * Preloaded into FRR daemons to restrict their capability requests to the available ones. They would otherwise exit for
+ * lack of capabilities that no lab needs (SYS_ADMIN, for namespace-based VRFs).
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>

@@ -1,9 +1,9 @@
 /*
  * Preloaded into the User-Mode Linux kernel. It puts each process of its guest at one address, directly below its own
  * environment (STUB_START, arch/um/kernel/um_arch.c), and the host puts the stack of each process somewhere in the same
- * 16 GB. About once in a million processes the one covers the other: "start_userspace : expected SIGSTOP, got status =
- * 2816", and the guest cannot fork. The kernel knows this and asks for fixed addresses (personality,
- * arch/um/os-Linux/main.c), which the default seccomp profile of engines refuses.
+ * 16 GB. About once in a million processes the two overlap: "start_userspace : expected SIGSTOP, got status =
+ * 2816", and the guest cannot fork. The kernel knows this and requests fixed addresses (personality,
+ * arch/um/os-Linux/main.c), which the default seccomp profile of container engines blocks.
  *
  * With this library the kernel's main function has its stack and environment two TB below the top, where no host places
  * anything at random: stacks are in the highest 16 GB, mappings in the highest TB below these.

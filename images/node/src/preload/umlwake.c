@@ -1,11 +1,12 @@
 /*
- * Preloaded into the User-Mode Linux kernel, which can lose the news that a packet is there. The packet then waits in its card
- * until the next one comes, for seconds if need be. That happens in two ways (Linux 7.2, arch/um):
+ * Preloaded into User-Mode Linux to fix lost receive interrupts, which leave a packet queued until the next one
+ * arrives, possibly seconds later. There are two causes (Linux 7.2, arch/um):
  *
- * - It takes many events from epoll at once into one array (os_waiting_for_events_epoll, os-Linux/irq.c). While it handles the
- *   first, another signal may overwrite the others, and epoll reports each only once. With this library it takes one at a time.
- * - It goes to sleep although a signal came while its interrupts were off (os_idle_sleep, os-Linux/time.c, looks for that of its
- *   timer alone). With this library it does not.
+ * - The kernel reads many epoll events into one array (os_waiting_for_events_epoll, os-Linux/irq.c). While it handles
+ *   the first, another signal can overwrite the rest, and epoll reports each only once. This library returns one event
+ *   at a time.
+ * - The kernel sleeps even if a signal arrived while interrupts were disabled (os_idle_sleep, os-Linux/time.c, checks
+ *   only for the timer signal). This library skips that sleep.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -20,7 +21,7 @@ typedef int sigaction_function(int, const struct sigaction *, struct sigaction *
 typedef int poll_function(struct pollfd *, nfds_t, int);
 typedef int signalfd_function(int, const sigset_t *, int);
 
-/* glibc declares that poll() only writes to what it is given. */
+/* Use an alias, because glibc declares the array argument of poll() as write-only. */
 poll_function kernel_polls __asm__("poll");
 
 static epoll_wait_function *next_epoll_wait;
@@ -28,9 +29,9 @@ static sigaction_function *next_sigaction;
 static poll_function *next_poll;
 static signalfd_function *next_signalfd;
 
-/* What the kernel does at SIGIO. */
+/* The kernel's SIGIO handler. */
 static void (*handler)(int, siginfo_t *, void *);
-/* Whether SIGIO came after the kernel last asked epoll for its events. */
+/* Whether SIGIO has arrived since the last epoll_wait(). */
 static volatile sig_atomic_t told;
 /* The descriptor that the kernel sleeps on. */
 static int sleeps_on = -1;
@@ -62,7 +63,7 @@ int sigaction(int number, const struct sigaction *action, struct sigaction *old)
 }
 
 int epoll_wait(int set, struct epoll_event *events, int room, int timeout) {
-  /* Only a helper of the kernel, in a thread of its own, waits here. */
+  /* Only a kernel helper thread makes blocking calls. */
   if (timeout != 0) return next_epoll_wait(set, events, room, timeout);
   told = 0;
   return next_epoll_wait(set, events, 1, 0);

@@ -1,24 +1,26 @@
 /*
- * probe HOW ADDRESS PORT INTERVAL_MS TIMEOUT_MS HELD: sends requests to a service continuously, as its clients do. HOW is one
- * of `hows` below.
+ * Usage: probe MODE ADDRESS PORT INTERVAL_MS TIMEOUT_MS HELD
  *
- * Every INTERVAL_MS a new connection sends one request; HELD further connections stay open and send requests in turn. Each
- * attempt becomes one JSON line on stdout, with times in microseconds of the machine's wall clock (the clock of packet
- * captures):
+ * Sends requests to a service continuously. See `modes` below for the values of MODE.
+ *
+ * Opens a new connection for one request every INTERVAL_MS. In addition, HELD long-lived connections take turns sending
+ * requests. Each attempt is printed as a JSON line, with wall-clock times in microseconds to match packet captures:
  *   {"kind":"new","n":1,"at":..,"end":..,"lag":..,"ok":true,"server":"rs1"}
  *   {"kind":"held","n":0,"at":..,"end":..,"lag":0,"ok":false,"why":"timeout"}
- * "n" numbers new connections in the order of their starts; they end, and are reported, in any order. For held
- * connections it is the number of the connection. "lag" is how late the attempt started relative to its own schedule:
- * the probe's own error. A held connection that breaks is not reopened: whether it survives is what is measured. If the
- * server speaks first (banner), its first bytes are the answer, and no connection is held. Datagrams (udp) are each
- * sent from a new port; held ones are a stream, from one port, one every INTERVAL_MS, numbered; a duplicate answer is
- * reported as a further line (queries of DNS in the same way):
+ * "n" is the sequence number of a new connection (they may finish out of order) or the index of a held one. "lag" is
+ * how far behind schedule the attempt started, that is, the measurement error. A broken held connection is not
+ * reopened, because its survival is what is being measured.
+ *
+ * Over UDP, including DNS, each new request uses a new source port. Held connections are replaced by a stream of
+ * numbered datagrams from one port, one every INTERVAL_MS. Duplicate responses are reported as "again":
  *   {"kind":"stream","n":17,...}
  *   {"kind":"again","n":17,...}
- * With any-http and any-https every answer of HTTP is a good one: the server is not ours, and may not have the path.
- * Held connections of `websocket` are WebSockets, on which messages are sent in turn. Those of `download` each receive one
- * answer without an end: what has arrived is reported every HELD_EVERY. Datagrams of `syslog` are lines that nobody answers:
- * nothing is reported, and each says its kind and number.
+ *
+ * - banner: the server's first bytes are the response. No connections are held.
+ * - any-http, any-https: any HTTP status is a success, because a custom server may not serve the path.
+ * - websocket: held connections are WebSockets that take turns sending messages.
+ * - download: each held connection receives an endless response and reports every HELD_INTERVAL_US.
+ * - syslog: sends one-way messages that contain their kind and number. Nothing is printed.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -53,10 +55,10 @@ enum kind { NEW, HELD, STREAM, AGAIN };
 static const char *const kinds[] = {"new", "held", "stream", "again"};
 
 struct attempt {
-  struct stream to; /* its socket is -1: free */
+  struct stream to; /* fd is -1 if the slot is free */
   enum kind kind;
   int sent;
-  int changed; /* a held connection is a WebSocket, or receives its download */
+  int changed; /* a held connection has upgraded to WebSocket or started its download */
   long long n, at, lag;
   size_t len;
   char response[RESPONSE_MAX];
@@ -74,7 +76,7 @@ static int stream_fd = -1;
 static struct sockaddr_storage target;
 static socklen_t target_len;
 
-/* What a connection carries, and what a held one does. */
+/* The application protocol, and the behaviour of held connections. */
 enum protocol { HTTP, BANNER, UDP };
 enum holding { ASKS, SPEAKS, DOWNLOADS };
 static const struct how {
@@ -98,12 +100,12 @@ static const struct how {
 };
 static const struct how *how;
 
-/* What is sent on a new connection, on a held one, and on one that has become a WebSocket. */
+/* The requests for new, held and WebSocket connections. */
 static struct request {
   char data[320];
   size_t len;
 } fresh, holding, message = {"\x81\x81\0\0\0\0?", 7};
-/* The key that RFC 6455 §1.3 has as its example, and the answer to it. */
+/* The example key from RFC 6455 §1.3 and its accept value. */
 #define KEY "dGhlIHNhbXBsZSBub25jZQ=="
 #define ACCEPTED "\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n"
 
@@ -177,7 +179,7 @@ static void open_attempt(struct attempt *a, enum kind kind, long long n, long lo
   if (connect(fd, (struct sockaddr *)&target, target_len) < 0 && errno != EINPROGRESS) end_attempt(a, cause(errno));
 }
 
-/* What a held connection has received: nothing whole yet, a good answer, or a bad one. */
+/* State of the response on a held connection. */
 enum heard { MORE, GOOD, BAD };
 
 static enum heard heard(struct attempt *a) {
@@ -190,12 +192,12 @@ static enum heard heard(struct attempt *a) {
   if (whole < 0) return BAD;
   if (how->holding == SPEAKS) return (a->changed = text_after(a->response, answer.head, ACCEPTED) != NULL) ? GOOD : BAD;
   if (how->holding == DOWNLOADS) return (a->changed = answer.status == 200) ? GOOD : BAD;
-  /* The end of an answer is known by its length alone. */
+  /* Only Content-Length delimits the response. */
   if (answer.length < 0 || a->len - answer.head < (unsigned long long)answer.length) return MORE;
   return answer.status == 200 ? GOOD : BAD;
 }
 
-/* Reads what has arrived of a download, and reports it when it is time. */
+/* Reads available download data and reports progress periodically. */
 static void go_on(struct attempt *a) {
   static char part[65536];
   ssize_t n = stream_recv(&a->to, part, sizeof part);
@@ -268,7 +270,7 @@ static void ask_on(struct attempt *a) {
   if (stream_send(&a->to, request->data, request->len) < 0) end_attempt(a, cause(errno));
 }
 
-/* Sends requests on the held connections that are due and have received their last answer. */
+/* Sends requests on the held connections that are due and have received their last response. */
 static void ask_on_held(int count, long long every) {
   static int turn;
   int turns = (int)((count * every + HELD_EVERY - 1) / HELD_EVERY);
@@ -276,14 +278,14 @@ static void ask_on_held(int count, long long every) {
     if (held[turn].to.fd >= 0 && held[turn].sent == 2 && !(how->holding == DOWNLOADS && held[turn].changed)) ask_on(&held[turn]);
 }
 
-/* Sends a line of syslog (RFC 5424) that nobody answers. */
+/* Sends a one-way syslog message (RFC 5424). */
 static void send_line(int fd, enum kind kind, long long n) {
   char text[96];
   int size = snprintf(text, sizeof text, "<134>1 - - lvslab %d - - %s %lld", getpid(), kinds[kind], n);
   send(fd, text, (size_t)size, MSG_NOSIGNAL);
 }
 
-/* Sends one from a new port. */
+/* Sends a syslog message from a new source port. */
 static void send_apart(long long n) {
   int fd = open_socket();
   if (fd < 0) return;
@@ -300,7 +302,7 @@ static void ask_on_stream(long long lag) {
   }
   struct datagram *d = &stream[++sent % MAX_STREAM];
   *d = (struct datagram){ASKED, sent, wall_us(), lag};
-  /* An error belongs to an earlier datagram: this one is lost if no answer arrives. */
+  /* An error belongs to an earlier datagram: this one is lost if no response arrives. */
   size_t len = how->dns ? dns_query(text, (unsigned short)(sent & 0xffff), 0) : (size_t)snprintf(text, sizeof text, "%lld", sent);
   send(stream_fd, text, len, MSG_NOSIGNAL);
 }
@@ -331,7 +333,7 @@ static void miss_on_stream(long long now, long long timeout) {
     }
 }
 
-/* Returns the way to ask that has a name; ends the program, with all names, if none has. */
+/* Looks up a mode by name. If there is none, lists the valid names and exits. */
 static const struct how *how_called(const char *name) {
   size_t n = sizeof hows / sizeof *hows;
   for (size_t i = 0; i < n; i++)
@@ -401,7 +403,7 @@ int main(int argc, char **argv) {
     long long wait = next - mono_us();
     struct timespec pause = {wait > 0 ? wait / 1000000 : 0, wait > 0 ? wait % 1000000 * 1000 : 0};
     if (ppoll(polls, n, &pause, NULL) < 0) continue;
-    /* What has arrived counts before what is late: the probe itself may have been stalled. */
+    /* Process received data before timeouts, because the probe itself may have stalled. */
     for (nfds_t i = 0; i < connections; i++)
       if (polls[i].revents) progress(of[i], polls[i].revents);
       else if (of[i]->kind == NEW && now - of[i]->at > timeout) end_attempt(of[i], "timeout");

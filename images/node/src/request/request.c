@@ -1,23 +1,22 @@
 /*
- * A client that sends requests to a service, one connection after the other, and prints each answer as a line of JSON:
- * status (HTTP's, 200 for the answer to a datagram, 0 for none), its own port and address, time, size of the answer,
- * bytes (over SCTP: chunks) that the other side never acknowledged, whether packets of it were lost on the way (HTTP over TCP
- * only), and the answer itself. Three failures end it: the rest would only wait.
+ * Sends sequential requests to a service and prints a JSON line for each: the status (HTTP status, 200 for a datagram
+ * response, 0 for no response), source port and address, duration, response size, unacknowledged bytes (chunks for
+ * SCTP), whether packets were lost (HTTP over TCP only) and the response. Stops after three failures to avoid further
+ * timeouts.
  *
  *   request [-u [-o] [-w]] [-p] [-d] [-e] [-a] [-n COUNT] [-k] [-t MS] [-s SOURCE]... [-g PATH] [-b BYTES] ADDRESS PORT
  *
- *   -u  datagrams, each from a new port
- *   -o  all datagrams from one port
- *   -w  each is a line of syslog (RFC 5424) that differs from all others, and nobody answers it: one that is sent counts as
- *       200, and is printed as the answer
- *   -p  over SCTP
- *   -d  a query of DNS (dns.h), over TCP unless with -u
- *   -e  in TLS; the server's certificate is not verified
- *   -a  any answer of HTTP counts as 200: the server is not ours, and may not have the path
- *   -k  keep every connection open until stdin ends
- *   -s  a source address; several are used in turn
- *   -b  post that many bytes
- *   -l  read one line that the server sends first, instead of an HTTP request
+ *   -u  use UDP, with a new source port for each datagram
+ *   -o  send all datagrams from one port
+ *   -w  send unique one-way syslog messages (RFC 5424); each counts as 200 and is printed as the response
+ *   -p  use SCTP
+ *   -d  send a DNS query (dns.h), over TCP unless -u is given
+ *   -e  use TLS, without verifying the certificate
+ *   -a  report any HTTP status as 200, for custom servers that may not serve the path
+ *   -k  keep all connections open until stdin closes
+ *   -s  source address; repeat to rotate through several
+ *   -b  POST this many bytes
+ *   -l  read the server's banner line instead of sending an HTTP request
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -47,13 +46,13 @@
 
 #define MAX_ANSWER 262144
 #define MAX_FAILURES 3
-/* Time for the other side to tell that it had a packet twice. */
+/* How long to wait for the peer to report a duplicate segment. */
 #define TWICE_MS 200
 
 struct result {
   int status, unsent, lost;
   size_t bytes;
-  const char *said; /* the part of the answer that is printed, with its length */
+  const char *said; /* the part of the response that is printed, with its length */
   size_t said_len;
 };
 
@@ -70,7 +69,9 @@ static double now_ms(void) {
   return (double)t.tv_sec * 1e3 + (double)t.tv_nsec / 1e6;
 }
 
-/* Waits for an event until a deadline; one that is there already counts after it, too: this program may have been stalled. */
+/*
+ * Waits for an event until the deadline. A pending event counts even after it, because this process may have stalled.
+ */
 static int wait_for(int fd, short events, double deadline) {
   struct pollfd p = {fd, events, 0};
   for (;;) {
@@ -91,7 +92,7 @@ static int send_all(struct stream *to_server, const char *what, size_t size, dou
   return 1;
 }
 
-/* Reads the answer to a query of DNS, as far as it has arrived; returns 0 if more must arrive. */
+/* Parses the DNS response received so far. Returns 0 if more data is needed. */
 static int read_dns(size_t have, struct result *r) {
   unsigned short id;
   int whole = dns_answer(data, have, !datagram, &id, &r->said, &r->said_len);
@@ -99,7 +100,7 @@ static int read_dns(size_t have, struct result *r) {
   return whole;
 }
 
-/* Reads until the answer is complete: a header with Content-Length, and that many bytes; a line; or an answer of DNS. */
+/* Reads a complete response: an HTTP header and Content-Length bytes, a banner line or a DNS message. */
 static void read_answer(struct stream *from, struct result *r, double deadline) {
   size_t have = 0;
   while (have < sizeof data) {
@@ -130,7 +131,7 @@ static void read_answer(struct stream *from, struct result *r, double deadline) 
   }
 }
 
-/* Finds out how much of a request is not acknowledged; returns 0 if that is known. */
+/* Gets the amount of unacknowledged request data. Returns 0 on success. */
 static int unacknowledged(int fd, int *out) {
   struct sctp_status status;
   socklen_t size = sizeof status;
@@ -142,16 +143,16 @@ static int unacknowledged(int fd, int *out) {
 }
 
 /*
- * Returns whether packets of a connection were lost on the way. What this side has sent again was lost, unless the other side then
- * had it twice, which it tells (D-SACK, RFC 2883): a stalled machine acknowledges late. What the other side sent arrives out of
- * order behind a lost packet.
+ * Returns whether the connection lost packets. A retransmission indicates outbound loss unless the peer reports a
+ * duplicate (D-SACK, RFC 2883), which happens when a stalled node acknowledges late. Out-of-order arrival indicates
+ * inbound loss.
  */
 static int lost(int fd) {
   double deadline = now_ms() + TWICE_MS;
   for (;;) {
     struct tcp_info info;
     socklen_t size = sizeof info;
-    int last = now_ms() > deadline; /* before it looks: this program may be stalled in between */
+    int last = now_ms() > deadline; /* read the clock first, in case this process stalls */
     memset(&info, 0, sizeof info);
     if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0) return 0;
     if (info.tcpi_rcv_ooopack > 0) return 1;
@@ -173,7 +174,7 @@ static void http(struct stream *s, struct result *r, double deadline) {
     sent = send_all(s, data, left < (long long)sizeof data ? (size_t)left : sizeof data, deadline);
   if (!sent) return;
   read_answer(s, r, deadline);
-  /* The server may answer before it has received the whole request. */
+  /* The server may respond before it has received the whole request. */
   while (unacknowledged(s->fd, &r->unsent) == 0 && r->unsent > 0 && now_ms() <= deadline) poll(NULL, 0, 2);
   if (!sctp) r->lost = lost(s->fd);
 }
@@ -183,7 +184,7 @@ static void name_query(struct stream *s, struct result *r, double deadline) {
   if (send_all(s, query, dns_query(query, 1, 1), deadline)) read_answer(s, r, deadline);
 }
 
-/* Sends a line that no other one equals. */
+/* Sends a unique syslog message. */
 static void log_line(int fd, struct result *r) {
   static int number;
   int size = snprintf(data, sizeof data, "<134>1 - - lvslab %d - - ask %d", getpid(), ++number);

@@ -1,9 +1,9 @@
 /*
- * table INTERVAL_MS BEAT_MS: prints the services that this kernel balances (IPVS) with their real servers.
+ * Usage: table INTERVAL_MS BEAT_MS
  *
- * It looks every INTERVAL_MS, and prints the table when services, servers or weights have changed, and every BEAT_MS: the
- * counters change all the time, and whoever reads knows that this kernel runs. The format is that of `ipvsadm -Ln`; two more
- * words of a real server are its new connections per second and its kind of tunnel. An empty line ends a table.
+ * Polls the IPVS table every INTERVAL_MS and prints it when services, real servers or weights change. Also prints it
+ * every BEAT_MS, to refresh the counters and show that the kernel is alive. The format follows `ipvsadm -Ln`, with two
+ * extra real server columns: new connections per second and tunnel type. An empty line terminates each table.
  *   TCP 10.0.0.100:80 rr persistent 50
  *   -> 10.0.0.2:80 Masq 100 0 215 10 n/a
  */
@@ -25,20 +25,20 @@
 #include "../common/numbers.h"
 
 enum { LONGEST_MS = 86400000, MOST_ATTRIBUTES = 32 };
-/* Bytes before the value of an attribute, in the type of other lengths. */
+/* Attribute header size, as a size_t. */
 #define HEAD sizeof(struct nlattr)
 
 /* Attributes of one level, by type. */
 typedef const struct nlattr *attributes[MOST_ATTRIBUTES];
 
-/* A service as the kernel names it: the attributes that ask for its real servers. */
+/* A virtual service. `name` holds the attributes that identify it when querying its real servers. */
 struct service {
   uint16_t family;
   struct buf name, line;
 };
 
 static int kernel;
-static uint16_t ipvs; /* the number of the kernel's family of commands; 0: it has none now */
+static uint16_t ipvs; /* generic netlink family ID, or 0 if unavailable */
 
 static size_t aligned(size_t len) { return (len + NLA_ALIGNTO - 1) / NLA_ALIGNTO * NLA_ALIGNTO; }
 
@@ -74,7 +74,7 @@ static void split(const void *data, size_t len, attributes out) {
   }
 }
 
-/* Sends a command, and gives the attributes of each answer to `take`; returns -1 if the kernel refuses. */
+/* Sends a command and passes the attributes of each reply to `callback`. Returns -1 on error. */
 static int ask(uint16_t family, uint8_t command, int flags, const struct buf *attached, void (*take)(attributes, void *), void *to) {
   static uint32_t sequence;
   static char answer[65536] __attribute__((aligned(NLMSG_ALIGNTO)));
@@ -105,7 +105,7 @@ static int ask(uint16_t family, uint8_t command, int flags, const struct buf *at
 
 static void take_family(attributes all, void *to) { *(uint16_t *)to = (uint16_t)number(all[CTRL_ATTR_FAMILY_ID]); }
 
-/* Finds the kernel's commands of IPVS, which come with its module. */
+/* Resolves the IPVS netlink family, which exists once the module is loaded. */
 static void find_ipvs(void) {
   struct buf name = {0};
   add_attribute(&name, CTRL_ATTR_FAMILY_NAME, IPVS_GENL_NAME, sizeof IPVS_GENL_NAME);
@@ -150,7 +150,7 @@ static void take_service(attributes all, void *to) {
   buf_print(&s->line, "\n");
 }
 
-/* The table: what is set, by which changes are noticed, and all of it. */
+/* The formatted table. `config` omits the counters and is used to detect changes. */
 struct table {
   uint16_t family;
   struct buf set, all;
@@ -190,7 +190,7 @@ static void read_table(struct table *t) {
     buf_add(&t->set, s->line.data, s->line.len);
     buf_add(&t->all, s->line.data, s->line.len);
     t->family = s->family;
-    ask(ipvs, IPVS_CMD_GET_DEST, NLM_F_DUMP, &asked, take_server, t); /* the service may have gone: the next look finds out */
+    ask(ipvs, IPVS_CMD_GET_DEST, NLM_F_DUMP, &asked, take_server, t); /* if the service is gone, the next poll notices */
     buf_free(&asked);
     buf_free(&s->name);
     buf_free(&s->line);
@@ -217,7 +217,7 @@ int main(int argc, char **argv) {
     read_table(&t);
     int changed = t.set.len != last.len || (last.len > 0 && memcmp(t.set.data, last.data, last.len) != 0);
     if (changed || now_ms() - told >= beat) {
-      if (fwrite(t.all.data, 1, t.all.len, stdout) < t.all.len || fflush(stdout) != 0) return 0; /* nobody listens */
+      if (fwrite(t.all.data, 1, t.all.len, stdout) < t.all.len || fflush(stdout) != 0) return 0; /* the reader is gone */
       told = now_ms();
     }
     buf_free(&last);

@@ -1,7 +1,9 @@
 /*
- * tcp-reset PORT...: answers every TCP segment that reaches this node for one of these ports with a reset, as `reject with
- * tcp reset` of nftables does (RFC 9293 §3.10.7.1), for kernels that lack it. The caller must ensure that no other
- * program answers: it must drop the segments on their way in, after packet sockets have seen them.
+ * Usage: tcp-reset PORT...
+ *
+ * Responds to every incoming TCP segment for these ports with a reset (RFC 9293 §3.10.7.1), for kernels without
+ * nftables' `reject with tcp reset`. To keep other programs from responding, the caller must drop the segments on
+ * ingress, after packet sockets have seen them.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>

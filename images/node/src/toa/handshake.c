@@ -4,7 +4,7 @@
 #include <mbedtls/sha1.h>
 #include <string.h>
 
-/* What is added to each key (§1.3). */
+/* Appended to the client's key (§1.3). */
 #define GUID "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 /* A key is 16 bytes in base64. */
 #define KEY 24

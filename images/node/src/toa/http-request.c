@@ -8,7 +8,7 @@
 #include "../common/response.h"
 #include "../common/numbers.h"
 
-/* Returns the place of a field's value in a head, which ends with an empty line; NULL if it has no such field. */
+/* Returns a pointer to a header field's value, or NULL if it is absent. The header must end with an empty line. */
 static const char *value_of(const char *data, size_t head, const char *field) {
   const char *value = text_after(data, head, field);
   while (value && (*value == ' ' || *value == '\t')) value++;
@@ -33,7 +33,7 @@ int http_request(const char *data, size_t len, struct http_request *out) {
                                    : !connection || strncasecmp(connection, "close", 5) != 0;
   out->key = key;
   out->key_len = key ? line_length(key, (size_t)(data + head - key)) : 0;
-  /* A body in chunks does not tell its length: nobody here sends one. */
+  /* Chunked bodies are not supported; no lab client sends them. */
   if (text_after(data, head, "\r\ntransfer-encoding:")) return -1;
   if (length && leading_number(length, (size_t)(data + head - length), LLONG_MAX, &out->length) == 0) return -1;
   return 1;

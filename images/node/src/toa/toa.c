@@ -1,18 +1,19 @@
 /*
- * toa [-s] NAME PORT[@ADDRESS]...: an HTTP server for real servers that knows the client's own address behind Full-NAT without a kernel
- * module. DPVS writes it into a TCP option (TOA) on the handshake's ACK and on the first data. A packet socket sees each
- * packet before TCP does, so the option is there when the connection is accepted, or when its first request is read.
+ * Usage: toa [-s] NAME PORT[@ADDRESS]...
  *
- *   /      the client in the words of nginx here: its own address if TOA tells it, else the one that the socket has;
- *          then both, and the server
- *   /json  the same for checks: "client" is the one that the socket has, "toa" the one that TOA tells, or `none`
- *   /big   60,000 bytes
- *   /download  a terabyte, 100 kB in a second: it goes on for as long as a client holds the connection
+ * An HTTP server that recovers the original client address behind Full-NAT without a kernel module. DPVS puts the
+ * address in a TCP option (TOA) on the handshake ACK and the first data segment. A packet socket sees each packet
+ * before TCP does, so the option is available when the connection is accepted or its first request is read.
  *
- * A client may change to WebSocket at any path: each message is answered with what /json tells.
+ *   /          text in the format of the lab's nginx: the client (from TOA, else the peer), both addresses, the server
+ *   /json      the same for checks: "client" is the peer address, "toa" the TOA address or `none`
+ *   /big       60,000 bytes
+ *   /download  one terabyte at 100 kB/s, so effectively endless
  *
- *   -s  over SCTP, which has no TOA: "toa" is missing then. A server tells an SCTP client every address that it listens
- *       on, and the client may use each: so it listens on the one at which it is asked.
+ * Clients can upgrade to WebSocket on any path. Each message gets the /json response.
+ *
+ *   -s  use SCTP, which has no TOA, so "toa" is omitted. An SCTP server advertises all its bound addresses and the
+ *       client may use any of them, so bind only to the address that clients connect to.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -40,18 +41,18 @@
 #include "../common/websocket.h"
 
 #define NAME_MAX_BYTES 255
-/* Maximum size of the head of a request. */
+/* Maximum size of the header of a request. */
 #define HEAD_MAX 8192
 #define BIG 60000
-/* Size of the answer to /download, its bytes in a second, and those that wait to be sent. */
+/* Total size, bytes per second and chunk size of /download. */
 #define DOWNLOAD 1000000000000LL
 #define DOWNLOAD_RATE 100000
 #define DOWNLOAD_PART 16384
 /* Both headers of a packet, with all their options. */
 #define HEADERS_MAX 160
-/* Room for packets that wait to be read. */
+/* Receive buffer size of the packet socket. */
 #define WAITING_BYTES (4 << 20)
-/* Limit of connections; fewer if the system allows fewer. When it is reached, the one that was silent longest ends. */
+/* Connection limit, unless the system's is lower. At the limit, the longest-idle connection is closed. */
 #define MOST 16384
 /* Descriptors that are not connections: standard ones, the packet socket, one that is being accepted. */
 #define OTHER_DESCRIPTORS 16
@@ -59,14 +60,14 @@
 struct connection {
   int fd;
   struct ends ends;
-  int told; /* whether TOA told the client */
+  int told; /* whether `client` was set from TOA */
   struct client client;
-  unsigned long long turn; /* when it was last heard */
+  unsigned long long turn; /* value of activity_counter at the last read */
   struct buf in, out;
   long long body;     /* bytes of the request's body that have not arrived */
-  long long download; /* bytes of the answer that are not in `out` yet */
-  int websocket;      /* whether it has changed to WebSocket */
-  int ends_next;      /* it is closed when all is sent */
+  long long download; /* bytes of the response that are not in `out` yet */
+  int websocket;      /* whether it has upgraded to WebSocket */
+  int ends_next;      /* close once the output is flushed */
 };
 
 static const char *name;
@@ -76,7 +77,7 @@ static unsigned long long turns;
 static struct connection *connections;
 static size_t n_connections, most;
 
-/* The places of the filter's parts, and a jump to the one or the other of them. */
+/* Jump targets in the BPF program, and a conditional jump to absolute targets. */
 enum { IPV4 = 6, IPV6 = 12, TCP = 15, TAKE = 20, DROP = 21 };
 #define IF(at, how, what, yes, no) BPF_JUMP(BPF_JMP | (how) | BPF_K, what, (yes) - (at) - 1, (no) - (at) - 1)
 
@@ -89,7 +90,7 @@ static int open_tap(void) {
       BPF_STMT(BPF_ALU | BPF_AND | BPF_K, 0xf0),
       IF(4, BPF_JEQ, 0x60, IPV6, 5),
       IF(5, BPF_JEQ, 0x40, IPV4, DROP),
-      /* IPV4: no later fragment; x becomes the place of the TCP header */
+      /* IPV4: drop non-initial fragments; load the TCP header offset into X */
       BPF_STMT(BPF_LD | BPF_B | BPF_ABS, 9),
       IF(7, BPF_JEQ, IPPROTO_TCP, 8, DROP),
       BPF_STMT(BPF_LD | BPF_H | BPF_ABS, 6),
@@ -117,12 +118,12 @@ static int open_tap(void) {
   if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter) < 0 ||
       bind(fd, (struct sockaddr *)&all, sizeof all) < 0)
     die("packet socket: %s", strerror(errno));
-  /* As much as is allowed. */
+  /* Fall back to the largest unprivileged buffer size. */
   if (setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, &room, sizeof room) < 0) setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &room, sizeof room);
   return fd;
 }
 
-/* Reads all packets that have arrived, and keeps the clients that they tell. */
+/* Drains the packet socket and caches the client addresses found in TOA options. */
 static void read_tap(void) {
   unsigned char data[HEADERS_MAX];
   ssize_t size;
@@ -141,7 +142,7 @@ static void read_tap(void) {
   }
 }
 
-/* Finds out whom TOA told for a connection. */
+/* Looks up a connection's TOA client address. */
 static void learn(struct connection *c) {
   if (c->told || sctp) return;
   read_tap();
@@ -167,7 +168,7 @@ static int asks_for(const struct http_request *r, const char *path) {
   return r->path_len == strlen(path) && memcmp(r->path, path, r->path_len) == 0;
 }
 
-/* The ends of a connection in words, and the client that TOA tells, or `none`. */
+/* A connection's formatted endpoints and its TOA client address, or `none`. */
 struct seen {
   char peer[ENDPOINT_MAX], own[ENDPOINT_MAX], toa[ENDPOINT_MAX];
 };
@@ -195,7 +196,7 @@ static void add_text(struct buf *out, struct connection *c) {
   buf_print(out, "I am %s, asked at %s\n", name, s.own);
 }
 
-/* Begins an answer that goes on at an even pace, which TCP keeps by itself. */
+/* Starts a download that is rate-limited by TCP pacing. */
 static void begin_download(struct connection *c, const struct http_request *r) {
   unsigned rate = DOWNLOAD_RATE;
   int room = 4 * DOWNLOAD_PART;
@@ -230,7 +231,7 @@ static void answer(struct connection *c, const struct http_request *r) {
   buf_free(&body);
 }
 
-/* Answers the messages that have arrived on a WebSocket; the next one is read when the last answer is sent. */
+/* Handles buffered WebSocket messages, each after the previous response has been sent. */
 static void read_messages(struct connection *c) {
   struct ws_frame f;
   int whole;
@@ -246,7 +247,7 @@ static void read_messages(struct connection *c) {
   }
 }
 
-/* Answers what has arrived; the next request is read when the last answer is sent. */
+/* Handles buffered requests, each after the previous response has been sent. */
 static void read_requests(struct connection *c) {
   while (c->out.len == 0 && !c->ends_next && !c->websocket) {
     size_t skipped = c->body < (long long)c->in.len ? (size_t)c->body : c->in.len;
@@ -275,7 +276,7 @@ static void go_on(struct connection *c) {
   c->download -= (long long)size;
 }
 
-/* Sends as much as the client takes; returns 0 when the connection is over. */
+/* Sends output until the socket would block. Returns 0 if the connection should be closed. */
 static int send_answer(struct connection *c) {
   while (c->out.len > 0) {
     ssize_t n = send(c->fd, c->out.data, c->out.len, MSG_NOSIGNAL);
@@ -288,7 +289,7 @@ static int send_answer(struct connection *c) {
   return !c->ends_next;
 }
 
-/* Reads what has arrived; returns 0 when the connection is over. */
+/* Reads and handles available input. Returns 0 if the connection should be closed. */
 static int hear(struct connection *c) {
   char data[16384];
   ssize_t n = recv(c->fd, data, sizeof data, 0);
@@ -315,7 +316,7 @@ static void accept_all(int listener) {
     if (fd < 0 && errno != EAGAIN) perror("toa: accept");
     if (fd < 0) return;
     if (getsockname(fd, (struct sockaddr *)&own, &own_len) < 0) {
-      close(fd); /* it is over already */
+      close(fd); /* already disconnected */
       continue;
     }
     if (n_connections == most) end_the_quietest();
@@ -347,7 +348,7 @@ static int listen_on(char *port) {
   return fd;
 }
 
-/* Returns how many connections there may be at once. */
+/* Raises the open file limit and returns the maximum number of concurrent connections. */
 static size_t connections_allowed(size_t listeners) {
   struct rlimit files;
   if (getrlimit(RLIMIT_NOFILE, &files) < 0) die("limit of open files: %s", strerror(errno));
@@ -379,16 +380,16 @@ int main(int argc, char **argv) {
   connections = calloc(most, sizeof *connections);
   struct pollfd *polls = calloc(listeners + 1 + most, sizeof *polls);
   if (!connections || !polls) die("out of memory");
-  /* It is there before anybody can connect. */
+  /* Open the packet socket before any client can connect. */
   if (!sctp) tap = open_tap();
   for (size_t i = 0; i < listeners; i++) polls[i] = (struct pollfd){listen_on(argv[i + 1]), POLLIN, 0};
-  polls[listeners] = (struct pollfd){tap, POLLIN, 0}; /* no descriptor, no events */
+  polls[listeners] = (struct pollfd){tap, POLLIN, 0}; /* poll ignores -1 */
   struct pollfd *own = polls + listeners + 1;
   for (;;) {
     for (size_t i = 0; i < n_connections; i++)
       own[i] = (struct pollfd){connections[i].fd, connections[i].out.len > 0 ? POLLOUT : POLLIN, 0};
     if (poll(polls, listeners + 1 + n_connections, -1) < 0) continue;
-    /* From the last one: the place of one that ends is taken by one that had its turn. */
+    /* Iterate backwards, because closing a connection moves the last one into its slot. */
     for (size_t i = n_connections; i-- > 0;)
       if (own[i].revents && !(connections[i].out.len > 0 ? send_answer(&connections[i]) : hear(&connections[i]))) end(&connections[i]);
     if (polls[listeners].revents) read_tap();

@@ -1,13 +1,12 @@
 /*
- * A UDP server for real servers: answers every datagram with the client that it saw and the address at which it was
- * reached, and sends the answer from that address (a VIP on lo or tunl0 must be the source of the reply). A number at
- * the start of the datagram is repeated, so that the client knows which datagram was answered.
+ * Usage: udp-server [-u|-w] NAME PORT...
  *
- *   udp-server [-u|-w] NAME PORT...
+ * Responds to each datagram with its source and destination addresses. The response is sent from that destination
+ * address, as a VIP on lo or tunl0 requires. A leading sequence number is echoed so that clients can match responses to
+ * requests.
  *
- *   -w  it answers nothing. The captures of the lab must know what it received, so it confirms each datagram by a frame with
- *       the same bytes, which is for nobody.
- *   -u  the answer tells, too, which client UOA told, on this datagram or an earlier one from its port, or `none`
+ *   -w  do not respond; copy each datagram into a frame for an unused MAC address, so that captures show its receipt
+ *   -u  also report the UOA client address from this or an earlier datagram of the flow, or `none`
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -60,7 +59,7 @@ static void serve(int fd, const char *name, in_port_t port, int reads_uoa) {
     if (recall_client(&ends, &client) == 0) endpoint(&client.address, client.port, own);
     snprintf(uoa, sizeof uoa, ",\"uoa\":\"%s\"", own);
   }
-  /* Routing must choose the way back: the request may have come through a tunnel. */
+  /* Let routing choose the return path, because the request may have arrived through a tunnel. */
   info.ipi6_ifindex = 0;
   long long asked;
   if (leading_number(data, (size_t)size, LLONG_MAX, &asked) > 0) snprintf(number, sizeof number, ",\"n\":%lld", asked);
@@ -68,7 +67,7 @@ static void serve(int fd, const char *name, in_port_t port, int reads_uoa) {
                    endpoint(&peer.sin6_addr, peer.sin6_port, from), endpoint(&info.ipi6_addr, port, at), uoa, number);
   if (n < 0 || (size_t)n >= sizeof text) return; /* main limits the length of a name */
   io = (struct iovec){text, (size_t)n};
-  /* Of what came beside the request, only the address goes back. */
+  /* Keep only the address from the request's ancillary data. */
   message.msg_controllen = CMSG_SPACE(sizeof info);
   struct cmsghdr *way = CMSG_FIRSTHDR(&message);
   *way = (struct cmsghdr){.cmsg_len = CMSG_LEN(sizeof info), .cmsg_level = IPPROTO_IPV6, .cmsg_type = IPV6_PKTINFO};
@@ -76,10 +75,10 @@ static void serve(int fd, const char *name, in_port_t port, int reads_uoa) {
   if (sendmsg(fd, &message, 0) < 0) perror("udp-server: sendmsg");
 }
 
-/* IEEE 802's second EtherType for local use; the first one has the lab's marks (fabric.c). */
+/* IEEE 802 local experimental EtherType 2. Capture markers use the first (nodectl/fabric.c). */
 #define ETHER_RECEIPT 0x88b6
 
-/* Returns whether a device is a card, and no tunnel or loopback. */
+/* Returns whether an interface is Ethernet, as opposed to a tunnel or loopback. */
 static int is_card(int fd, unsigned index) {
   struct ifreq r = {0};
   return if_indextoname(index, r.ifr_name) && ioctl(fd, SIOCGIFHWADDR, &r) == 0 && r.ifr_hwaddr.sa_family == ARPHRD_ETHER;
@@ -94,7 +93,9 @@ static unsigned first_card(int fd) {
   return found;
 }
 
-/* Receives a datagram, and confirms it on the card by which it came, or on the first one if it came by a tunnel. */
+/*
+ * Receives a datagram and sends a receipt on its ingress interface, or on the first Ethernet one if it was tunnelled.
+ */
 static void receive(int fd, int wire) {
   _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(struct in6_pktinfo))];
   char data[1400];
