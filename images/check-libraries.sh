@@ -7,10 +7,10 @@ set -eu
 export LC_ALL=C
 libraries=$1
 shift
-lacks=$(for program in "$@"; do
+missing=$(for program in "$@"; do
   LD_LIBRARY_PATH=$libraries LD_TRACE_LOADED_OBJECTS=1 ld.so "$program" 2>&1 || true
 done | sed -n "s/^	\(.*\) => not found.*/\1/p; s/.*: version \`\(.*\)' not found.*/\1/p" | sort -u | xargs)
-if [ -n "$lacks" ]; then
-  echo "your build is missing $lacks: build it on Debian 13, or put libraries beside it and name the folder"
+if [ -n "$missing" ]; then
+  echo "your build is missing $missing: build it on Debian 13, or put libraries beside it and name the folder"
   exit 1
 fi

@@ -8,9 +8,9 @@
 set -eu
 
 unpack() {
-  both=docker.io,podman,crun,uidmap,rootlesskit,slirp4netns,fuse-overlayfs,iproute2,iptables,procps,ca-certificates,netavark,openssh-server
+  packages=docker.io,podman,crun,uidmap,rootlesskit,slirp4netns,fuse-overlayfs,iproute2,iptables,procps,ca-certificates,netavark,openssh-server
   mmdebstrap --variant=minbase --aptopt='Acquire::Check-Valid-Until "false"' --dpkgopt=force-unsafe-io \
-    --dpkgopt=path-exclude=/usr/share/doc/* --dpkgopt=path-exclude=/usr/share/man/* --include="$both" "$1" "$2"
+    --dpkgopt=path-exclude=/usr/share/doc/* --dpkgopt=path-exclude=/usr/share/man/* --include="$packages" "$1" "$2"
   chroot "$2" useradd --create-home --shell /bin/sh lab
 }
 
@@ -76,9 +76,9 @@ sweep() {
 }
 
 CGROUP=/lvsbed
-what=$1
+command=$1
 shift
-case $what in
+case $command in
 unpack) unpack "$@" ;;
 serve) exec unshare --mount --propagation private --net --uts --pid --fork --kill-child sh "$0" enter "$@" ;;
 enter) enter "$@" ;;

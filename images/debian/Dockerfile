@@ -1,7 +1,7 @@
 # Node image with keepalived or FRR from another Debian release. See README.md.
 ARG BASE
 
-FROM ${BASE} AS taken
+FROM ${BASE} AS installed
 ARG BUILD
 LABEL lvslab.build=${BUILD}
 RUN apt-get update -q && apt-get install -yq --no-install-recommends patchelf
@@ -11,4 +11,4 @@ COPY install.sh /
 RUN sh /install.sh "$PROGRAM" "$VERSION" /out
 
 FROM ${BASE}
-COPY --from=taken /out/ /
+COPY --from=installed /out/ /

@@ -11,8 +11,8 @@ esac
 mirror=$(grep -rhoE '[a-z]+://[^ ]+' /etc/apt/sources.list /etc/apt/sources.list.d 2> /dev/null | grep -v security | head -n 1)
 
 # Use a private APT state with nothing installed, so that APT downloads every dependency from that release.
-apt=/tmp/apt given=/tmp/given
-mkdir -p "$apt/lists/partial" "$apt/archives/partial" "$given"
+apt=/tmp/apt extracted=/tmp/given
+mkdir -p "$apt/lists/partial" "$apt/archives/partial" "$extracted"
 touch "$apt/status"
 cat > "$apt/conf" << END
 Dir::Etc::SourceList "$apt/sources.list";
@@ -28,52 +28,52 @@ END
 export APT_CONFIG="$apt/conf"
 
 # Ignore epoch and revision: 1:2.2.7-1+b2 matches both 2.2.7 and 2.2.
-carried=
+available=
 for release in trixie bookworm bullseye forky sid; do
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $release main" > "$apt/sources.list"
   apt-get update -q
-  there=$(apt-cache show "$package" | sed -n 's/^Version: \([0-9]*:\)\{0,1\}\([0-9.]*\).*/\2/p' | sort -V | tail -n 1)
-  carried="$carried $there"
-  case $there. in "$version".*) break ;; esac
-  there=
+  candidate=$(apt-cache show "$package" | sed -n 's/^Version: \([0-9]*:\)\{0,1\}\([0-9.]*\).*/\2/p' | sort -V | tail -n 1)
+  available="$available $candidate"
+  case $candidate. in "$version".*) break ;; esac
+  candidate=
 done
-if [ -z "$there" ]; then
+if [ -z "$candidate" ]; then
   # shellcheck disable=SC2086 # word splitting is intended
-  echo "no Debian release on the mirror carries $package $version; they have $(printf '%s\n' $carried | sort -Vu | xargs)" >&2
+  echo "no Debian release on the mirror carries $package $version; they have $(printf '%s\n' $available | sort -Vu | xargs)" >&2
   exit 1
 fi
 apt-get install -yq --no-install-recommends --download-only "$package"
 libc=$(echo "$apt"/archives/libc6_*.deb)
 if dpkg --compare-versions "$(dpkg-deb -f "$libc" Version)" le "$(dpkg-query -W -f '${Version}' libc6)"; then rm "$libc"; fi
-for deb in "$apt"/archives/*.deb; do dpkg-deb -x "$deb" "$given"; done
+for deb in "$apt"/archives/*.deb; do dpkg-deb -x "$deb" "$extracted"; done
 
-own=$root/opt/$package
-mkdir -p "$own/lib"
+prefix=$root/opt/$package
+mkdir -p "$prefix/lib"
 for program in $programs; do
   # FRR has mgmtd since 9.0.
-  if [ ! -e "$given/$program" ]; then continue; fi
-  install -m 755 "$given/$program" "$own/"
+  if [ ! -e "$extracted/$program" ]; then continue; fi
+  install -m 755 "$extracted/$program" "$prefix/"
   mkdir -p "$root/${program%/*}"
   ln -s "/opt/$package/${program##*/}" "$root/$program"
 done
 
 # Copies a library and its dependencies, if the release has it.
-bring() {
-  file=$(find "$given/lib" "$given/usr/lib" -name "$1" 2> /dev/null | head -n 1)
-  if [ -z "$file" ] || [ -e "$own/lib/$1" ]; then return; fi
-  install -m 755 "$(readlink -f "$file")" "$own/lib/$1"
-  bring_needed "$own/lib/$1"
+copy_library() {
+  file=$(find "$extracted/lib" "$extracted/usr/lib" -name "$1" 2> /dev/null | head -n 1)
+  if [ -z "$file" ] || [ -e "$prefix/lib/$1" ]; then return; fi
+  install -m 755 "$(readlink -f "$file")" "$prefix/lib/$1"
+  copy_dependencies "$prefix/lib/$1"
 }
-bring_needed() {
-  for library in $(patchelf --print-needed "$1"); do bring "$library"; done
+copy_dependencies() {
+  for library in $(patchelf --print-needed "$1"); do copy_library "$library"; done
 }
-for program in "$own"/*; do
+for program in "$prefix"/*; do
   if [ ! -f "$program" ]; then continue; fi
-  bring_needed "$program"
+  copy_dependencies "$program"
   loader=$(patchelf --print-interpreter "$program")
-  bring "${loader##*/}"
-  if [ -e "$own/lib/${loader##*/}" ]; then patchelf --set-interpreter "/opt/$package/lib/${loader##*/}" "$program"; fi
+  copy_library "${loader##*/}"
+  if [ -e "$prefix/lib/${loader##*/}" ]; then patchelf --set-interpreter "/opt/$package/lib/${loader##*/}" "$program"; fi
 done
-for file in "$own"/* "$own"/lib/*; do
+for file in "$prefix"/* "$prefix"/lib/*; do
   case $file in */ld-linux* | */lib) ;; *) patchelf --force-rpath --set-rpath "/opt/$package/lib" "$file" ;; esac
 done

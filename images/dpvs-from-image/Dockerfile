@@ -4,7 +4,7 @@ ARG BASE
 ARG GIVEN
 FROM ${GIVEN} AS given
 
-FROM ${BASE} AS taken
+FROM ${BASE} AS installed
 ARG BUILD
 LABEL lvslab.build=${BUILD}
 ARG ID
@@ -18,6 +18,6 @@ RUN sh /install.sh /given "$PROGRAMS" "$LIBRARIES"
 FROM ${BASE}
 ARG ID
 LABEL lvslab.dpvs=${ID}
-COPY --from=taken /opt/dpvs /opt/dpvs
-COPY --from=taken /etc/ld.so.conf.d/zz-dpvs.conf /etc/ld.so.conf.d/
+COPY --from=installed /opt/dpvs /opt/dpvs
+COPY --from=installed /etc/ld.so.conf.d/zz-dpvs.conf /etc/ld.so.conf.d/
 RUN ldconfig && if [ -n "$(ls /opt/dpvs/bin)" ]; then ln -sf /opt/dpvs/bin/* /usr/local/sbin/; fi

@@ -28,7 +28,7 @@ find_in() {
   done
 }
 
-lacks() {
+list_missing_libraries() {
   for file in "$bin"/* "$lib"/*; do
     if [ -f "$file" ]; then ldd "$file" 2> /dev/null || true; fi
   done | sed -n 's/^[[:space:]]*\([^ /]*\) => not found$/\1/p' | sort -u
@@ -39,10 +39,10 @@ for program in dpvs dpip ipvsadm keepalived; do
   if [ -n "$file" ]; then install -m 755 "$file" "$bin/$program"; fi
 done
 # A library that is copied may need others.
-before=-
-while lacking=$(lacks) && [ "$lacking" != "$before" ]; do
-  before=$lacking
-  for library in $lacking; do
+previous=-
+while missing=$(list_missing_libraries) && [ "$missing" != "$previous" ]; do
+  previous=$missing
+  for library in $missing; do
     file=$(find_in "$library" "$libraries")
     if [ -n "$file" ]; then install -m 644 "$file" "$lib/$library"; fi
   done

@@ -1,7 +1,7 @@
 # Node image with a custom FRR build, provided in `brought/`.
 ARG BASE
 
-FROM ${BASE} AS taken
+FROM ${BASE} AS installed
 ARG BUILD
 LABEL lvslab.build=${BUILD}
 COPY brought /opt/frr
@@ -11,4 +11,4 @@ COPY install.sh /
 RUN chmod 755 /out/usr/local/lib/lab/*.sh && sh /install.sh /out && mkdir -p /out/opt && mv /opt/frr /out/opt/ && chmod 755 /out/opt/frr/*
 
 FROM ${BASE}
-COPY --from=taken /out/ /
+COPY --from=installed /out/ /

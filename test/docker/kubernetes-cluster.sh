@@ -31,10 +31,10 @@ enter() {
 }
 
 # isolate_machine NUMBER: sets up a private folder, cgroups, /run and /var/log.
-own() {
+isolate_machine() {
   folder=$shared/machine$1
-  for place in /sys/fs/cgroup /sys/fs/cgroup/*/; do
-    [ ! -f "$place/cgroup.procs" ] || mkdir -p "$place$cgroups$1"
+  for hierarchy in /sys/fs/cgroup /sys/fs/cgroup/*/; do
+    [ ! -f "$hierarchy/cgroup.procs" ] || mkdir -p "$hierarchy$cgroups$1"
   done
   mkdir -p "$folder/run" "$folder/log"
   touch "$folder/run/docker.sock"
@@ -44,7 +44,7 @@ own() {
 }
 
 # start_kubelet NUMBER PLUGINS: starts containerd and the kubelet.
-machine() {
+start_kubelet() {
   cat > "$folder/containerd.toml" << END
 version = 2
 root = "$folder/containerd"
@@ -100,14 +100,14 @@ join) enter ${net}2 second "$2" "$3" "$4" ;;
 second)
   shared=$2
   export PATH="$3:$PATH"
-  own 2
-  machine 2 "$4"
+  isolate_machine 2
+  start_kubelet 2 "$4"
   wait
   ;;
 inside)
   shared=$2
   export PATH="$3:$PATH"
-  own 1
+  isolate_machine 1
   openssl genrsa -out "$folder/key" 2048 2> /dev/null
   echo 'bed,admin,1,system:masters' > "$folder/tokens"
   cat > "$shared/config" << END
@@ -129,7 +129,7 @@ END
   start manager kube-controller-manager --kubeconfig "$shared/config" --leader-elect=false \
     --node-monitor-period 2s --node-monitor-grace-period 15s
   start scheduler kube-scheduler --kubeconfig "$shared/config" --leader-elect=false
-  machine 1 "$4"
+  start_kubelet 1 "$4"
   cp "$shared/config" "$shared/ready"
   mv "$shared/ready" "$shared/kubeconfig"
   wait

@@ -4,7 +4,7 @@
 # Added engines start with a copy of the first engine's images. Each engine has a private network namespace, host name
 # and /run. The bridge between them is in a separate namespace, because the host's firewall would drop bridged traffic.
 set -eu
-what=$1 folder=$2 n=$3
+command=$1 folder=$2 n=$3
 name() { echo "lvst$1"; }
 cgroups=${BED_CGROUP:-/lvst}
 
@@ -33,7 +33,7 @@ start() {
       --cgroup-parent "$cgroups/$i" > "$folder/$i/log" 2>&1 &
 }
 
-case $what in
+case $command in
 up)
   ip netns add "$(name 0)"
   ip -n "$(name 0)" link set lo up

@@ -23,11 +23,11 @@ int fuzz_one(const char *data, size_t len) {
   text[len] = 0;
   size_t digits = strspn(text, "0123456789");
   errno = 0;
-  long long wanted = strtoll(text, NULL, 10);
-  size_t read = leading_number(data, len, LLONG_MAX, &value);
-  if (digits > 0 && errno == 0) must(read == digits && value == wanted);
-  else must(read == 0);
+  long long expected = strtoll(text, NULL, 10);
+  size_t read = parse_leading_number(data, len, LLONG_MAX, &value);
+  if (digits > 0 && errno == 0) CHECK(read == digits && value == expected);
+  else CHECK(read == 0);
   int is_address = parse_address(text, 80, &address, &address_len) == 0;
-  if (is_address) must(address_len <= sizeof address && (address.ss_family == AF_INET || address.ss_family == AF_INET6));
+  if (is_address) CHECK(address_len <= sizeof address && (address.ss_family == AF_INET || address.ss_family == AF_INET6));
   return read > 0 || is_address;
 }

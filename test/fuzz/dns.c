@@ -16,15 +16,15 @@ const struct example examples[] = {
 const size_t n_examples = sizeof examples / sizeof *examples;
 
 /* Parses a response and checks that the extracted text lies within the input. */
-static int answer(const char *data, size_t len, int tcp) {
+static int check_response(const char *data, size_t len, int tcp) {
   unsigned short id;
   const char *text;
   size_t text_len;
   if (dns_answer(data, len, tcp, &id, &text, &text_len) != 1) return 0;
-  if (!text) must(text_len == 0);
-  else must(text >= data && text + text_len <= data + len);
-  if (text_len > 0) must(text[0] == '{' && text[text_len - 1] == '}');
+  if (!text) CHECK(text_len == 0);
+  else CHECK(text >= data && text + text_len <= data + len);
+  if (text_len > 0) CHECK(text[0] == '{' && text[text_len - 1] == '}');
   return 1;
 }
 
-int fuzz_one(const char *data, size_t len) { return answer(data, len, 0) + answer(data, len, 1); }
+int fuzz_one(const char *data, size_t len) { return check_response(data, len, 0) + check_response(data, len, 1); }

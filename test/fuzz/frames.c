@@ -19,27 +19,27 @@ const size_t n_examples = sizeof examples / sizeof *examples;
 /* A parsed frame must serialize to the same bytes. */
 static int run_frame(const char *payload, uint32_t len) {
   struct run_request run;
-  struct buf again = {0};
+  struct buf serialized = {0};
   if (parse_run(payload, len, &run) < 0) return 0;
-  must(run.argv[0] != NULL);
-  add_run(&again, &run);
-  must(again.len == FRAME_HEAD + (size_t)len);
-  must(memcmp(again.data + FRAME_HEAD, payload, len) == 0);
-  buf_free(&again);
+  CHECK(run.argv[0] != NULL);
+  add_run(&serialized, &run);
+  CHECK(serialized.len == FRAME_HEAD + (size_t)len);
+  CHECK(memcmp(serialized.data + FRAME_HEAD, payload, len) == 0);
+  buf_free(&serialized);
   free_run(&run);
   return 1;
 }
 
 static int one_frame(int type, const char *payload, uint32_t len) {
   struct size size;
-  size_t taken = 0;
+  size_t consumed = 0;
   uint32_t number = 0;
   int signal = 1, code = 0;
-  must(type > 0 && len <= FRAME_MAX);
+  CHECK(type > 0 && len <= FRAME_MAX);
   int read = run_frame(payload, len) + (parse_signal(payload, len, &signal) == 0) + (parse_size(payload, len, &size) == 0) +
-             (parse_ack(payload, len, &taken) == 0) + (parse_exit(payload, len, &code) == 0);
-  must(signal > 0 && signal < NSIG && taken <= STDIN_WINDOW && code >= 0 && code < 256);
-  if (parse_number(payload, len, &number) == 0) must(len >= NUMBER_LEN);
+             (parse_ack(payload, len, &consumed) == 0) + (parse_exit(payload, len, &code) == 0);
+  CHECK(signal > 0 && signal < NSIG && consumed <= STDIN_WINDOW && code >= 0 && code < 256);
+  if (parse_number(payload, len, &number) == 0) CHECK(len >= NUMBER_LEN);
   return read + (type == F_STDIN || type == F_STDOUT || type == F_STDERR);
 }
 
@@ -53,8 +53,8 @@ int fuzz_one(const char *data, size_t len) {
   buf_drop(&from, 0);
   /* Feed the input in chunks whose size depends on the first byte. */
   size_t piece = len ? 1 + (unsigned char)data[0] % 64u : 1;
-  for (size_t at = 0; at < len && type >= 0; at += piece) {
-    buf_add(&from, data + at, len - at < piece ? len - at : piece);
+  for (size_t offset = 0; offset < len && type >= 0; offset += piece) {
+    buf_add(&from, data + offset, len - offset < piece ? len - offset : piece);
     while ((type = buf_peek(&from, &payload, &size)) > 0) {
       read += one_frame(type, payload, size);
       buf_drop(&from, FRAME_HEAD + (size_t)size);

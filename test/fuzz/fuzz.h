@@ -21,7 +21,7 @@ extern const size_t n_examples;
 int fuzz_one(const char *data, size_t len);
 
 /* Aborts the run and prints the input if the condition is false. */
-#define must(what) ((what) ? (void)0 : broken(__FILE__, __LINE__, #what))
-void broken(const char *file, int line, const char *what) __attribute__((noreturn));
+#define CHECK(condition) ((condition) ? (void)0 : fail_check(__FILE__, __LINE__, #condition))
+void fail_check(const char *file, int line, const char *condition) __attribute__((noreturn));
 
 #endif

@@ -18,45 +18,45 @@ const struct example examples[] = {
 const size_t n_examples = sizeof examples / sizeof *examples;
 
 /* Parsed fields must be within their limits. */
-static int lines(const char *text) {
+static int check_job_lines(const char *text) {
   struct job_head head;
   struct job_node node;
   char port[IFNAMSIZ];
   int read = 0;
   if (parse_job_head(text, &head) == 0) {
     read++;
-    must(head.deadline_ms >= 0 && head.n_nodes >= 0 && head.n_nodes <= NODES_MOST && head.n_ports >= 0 && head.n_ports <= PORTS_MOST &&
-         head.batch_len >= 0 && head.batch_len <= FILES_MOST);
+    CHECK(head.deadline_ms >= 0 && head.n_nodes >= 0 && head.n_nodes <= MAX_NODES && head.n_ports >= 0 && head.n_ports <= MAX_PORTS &&
+         head.batch_len >= 0 && head.batch_len <= MAX_FILES_BYTES);
   }
   if (parse_job_node(text, &node) == 0) {
     read++;
-    must(*node.name && strlen(node.name) <= NODE_NAME_MAX && strlen(node.token) == TOKEN_LEN && node.files_len >= 0 && node.files_len <= FILES_MOST);
-    must(!strpbrk(node.name, " \n") && !strpbrk(node.token, " \n"));
+    CHECK(*node.name && strlen(node.name) <= NODE_NAME_MAX && strlen(node.token) == TOKEN_LEN && node.files_len >= 0 && node.files_len <= MAX_FILES_BYTES);
+    CHECK(!strpbrk(node.name, " \n") && !strpbrk(node.token, " \n"));
   }
   if (parse_job_port(text, port) == 0) {
     read++;
-    must(*port && strlen(port) < IFNAMSIZ && strncmp(text, port, strlen(port)) == 0);
+    CHECK(*port && strlen(port) < IFNAMSIZ && strncmp(text, port, strlen(port)) == 0);
   }
   return read;
 }
 
 /* Any fragmented input must yield only complete, printable lines within the length limit. */
-static int said(const char *data, size_t len) {
+static int check_messages(const char *data, size_t len) {
   struct line line = {.len = 0};
-  char words[LINE_MOST];
-  int read = 0, whole = 0;
-  while (len > 0 && whole >= 0) {
+  char message[MAX_LINE_LEN];
+  int read = 0, parsed = 0;
+  while (len > 0 && parsed >= 0) {
     size_t piece = sizeof line.text - line.len;
-    must(piece > 0);
+    CHECK(piece > 0);
     if (piece > len) piece = len;
     memcpy(line.text + line.len, data, piece);
     line.len += piece;
     data += piece;
     len -= piece;
-    while ((whole = take_line(&line, words)) > 0) {
+    while ((parsed = pop_line(&line, message)) > 0) {
       read++;
-      must(strlen(words) < sizeof words);
-      for (const char *c = words; *c; c++) must(*c >= ' ' && *c <= '~');
+      CHECK(strlen(message) < sizeof message);
+      for (const char *c = message; *c; c++) CHECK(*c >= ' ' && *c <= '~');
     }
   }
   return read;
@@ -67,6 +67,6 @@ int fuzz_one(const char *data, size_t len) {
   memcpy(text, data, len);
   text[len] = 0;
   long long length = parse_files_length(data, len);
-  must(length >= -1 && length <= FILES_MOST);
-  return lines(text) + (length >= 0) + said(data, len);
+  CHECK(length >= -1 && length <= MAX_FILES_BYTES);
+  return check_job_lines(text) + (length >= 0) + check_messages(data, len);
 }

@@ -19,7 +19,7 @@ int fuzz_one(const char *data, size_t len) {
   int read = 0;
   for (size_t i = 0; i < sizeof kinds; i++) {
     struct client client;
-    if (client_of((const unsigned char *)data, len, kinds[i], &client) < 0) continue;
+    if (find_client_option((const unsigned char *)data, len, kinds[i], &client) < 0) continue;
     read = 1;
     /* The parsed port and address must appear in the input, with the option's kind and length. */
     int v4 = IN6_IS_ADDR_V4MAPPED(&client.address);
@@ -28,8 +28,8 @@ int fuzz_one(const char *data, size_t len) {
     const char *at = memmem(data, len, head, sizeof head);
     head[1] = 20;
     if (!at) at = memmem(data, len, head, sizeof head);
-    must(at != NULL);
-    must(memmem(data, len, &client.address.s6_addr[v4 ? 12 : 0], v4 ? 4 : 16) != NULL);
+    CHECK(at != NULL);
+    CHECK(memmem(data, len, &client.address.s6_addr[v4 ? 12 : 0], v4 ? 4 : 16) != NULL);
   }
   return read;
 }

@@ -19,11 +19,11 @@ int fuzz_one(const char *data, size_t len) {
   struct http_request r;
   char accept[WS_ACCEPT + 1];
   if (http_request(data, len, &r) != 1) return 0;
-  must(r.head <= len && memcmp(data + r.head - 4, "\r\n\r\n", 4) == 0);
-  must(r.length >= 0);
-  must(r.path > data && r.path + r.path_len <= data + r.head);
-  must(memchr(r.path, ' ', r.path_len) == NULL && memchr(r.path, '?', r.path_len) == NULL);
-  must(!r.key || (r.key > data && r.key + r.key_len <= data + r.head));
-  if (r.key && ws_accept(r.key, r.key_len, accept) == 0) must(strlen(accept) == WS_ACCEPT);
+  CHECK(r.head <= len && memcmp(data + r.head - 4, "\r\n\r\n", 4) == 0);
+  CHECK(r.length >= 0);
+  CHECK(r.path > data && r.path + r.path_len <= data + r.head);
+  CHECK(memchr(r.path, ' ', r.path_len) == NULL && memchr(r.path, '?', r.path_len) == NULL);
+  CHECK(!r.key || (r.key > data && r.key + r.key_len <= data + r.head));
+  if (r.key && ws_accept(r.key, r.key_len, accept) == 0) CHECK(strlen(accept) == WS_ACCEPT);
   return 1;
 }

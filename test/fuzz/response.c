@@ -18,26 +18,26 @@ const struct example examples[] = {
 const size_t n_examples = sizeof examples / sizeof *examples;
 
 int fuzz_one(const char *data, size_t len) {
-  struct http_answer answer;
-  const char *said;
-  size_t said_len;
+  struct http_response response;
+  const char *content;
+  size_t content_len;
   char name[SERVER_NAME_MAX + 1];
   int read = 0;
-  if (http_head(data, len, &answer) == 1) {
+  if (parse_http_response(data, len, &response) == 1) {
     read = 1;
-    must(answer.head <= len && memcmp(data + answer.head - 4, "\r\n\r\n", 4) == 0);
-    must(answer.status >= 0 && answer.status <= 999 && answer.length >= -1);
-    must(line_length(data + answer.head, len - answer.head) <= len - answer.head);
+    CHECK(response.head <= len && memcmp(data + response.head - 4, "\r\n\r\n", 4) == 0);
+    CHECK(response.status >= 0 && response.status <= 999 && response.length >= -1);
+    CHECK(line_length(data + response.head, len - response.head) <= len - response.head);
   }
-  if (greeting(data, len, &said, &said_len)) {
+  if (parse_banner(data, len, &content, &content_len)) {
     read = 1;
-    must(said >= data && said_len <= len && said + said_len <= data + len);
+    CHECK(content >= data && content_len <= len && content + content_len <= data + len);
   }
   /* The name is written into a JSON string without escaping. */
-  server_name(data, len, name);
-  for (const char *c = name; *c; c++) must(*c > ' ' && *c != '"' && *c != '\\' && *c < 127);
-  must(answered_number(data, len) >= 0);
-  const char *after = text_after(data, len, "\"n\":");
-  must(!after || (after >= data + 4 && after <= data + len));
+  parse_server_name(data, len, name);
+  for (const char *c = name; *c; c++) CHECK(*c > ' ' && *c != '"' && *c != '\\' && *c < 127);
+  CHECK(parse_sequence_number(data, len) >= 0);
+  const char *after = find_after(data, len, "\"n\":");
+  CHECK(!after || (after >= data + 4 && after <= data + len));
   return read || *name;
 }

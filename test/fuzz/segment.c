@@ -18,11 +18,11 @@ int fuzz_one(const char *data, size_t len) {
   struct segment in, back;
   unsigned char reply[RESET_MAX];
   if (parse_segment((const unsigned char *)data, len, &in) < 0) return 0;
-  must(in.payload <= 65535);
-  must(in.options + in.options_len <= len && in.options_len <= 40);
-  size_t size = reset_for(&in, reply);
-  must(size <= sizeof reply && parse_segment(reply, size, &back) == 0);
-  must(back.family == in.family && back.tcp.rst && back.payload == 0 && tcp_sum(&back) == 0);
-  must(back.tcp.source == in.tcp.dest && back.tcp.dest == in.tcp.source);
+  CHECK(in.payload <= 65535);
+  CHECK(in.options + in.options_len <= len && in.options_len <= 40);
+  size_t size = build_reset(&in, reply);
+  CHECK(size <= sizeof reply && parse_segment(reply, size, &back) == 0);
+  CHECK(back.family == in.family && back.tcp.rst && back.payload == 0 && tcp_checksum(&back) == 0);
+  CHECK(back.tcp.source == in.tcp.dest && back.tcp.dest == in.tcp.source);
   return 1;
 }

@@ -21,49 +21,49 @@ const struct example examples[] = {
 };
 const size_t n_examples = sizeof examples / sizeof *examples;
 
-static void print_words(struct buf *out, char **words, const char *between) {
-  for (char **word = words; *word; word++) buf_print(out, "%s%s", word == words ? "" : between, *word);
+static void print_joined(struct buf *out, char **words, const char *separator) {
+  for (char **word = words; *word; word++) buf_print(out, "%s%s", word == words ? "" : separator, *word);
 }
 
-static int list(const char *data, size_t len) {
+static int check_service_list(const char *data, size_t len) {
   struct service_line *lines;
-  struct buf again = {0};
-  char why[32];
-  int n = parse_services(data, len, &lines, why, sizeof why);
+  struct buf serialized = {0};
+  char reason[32];
+  int n = parse_services(data, len, &lines, reason, sizeof reason);
   if (n < 0) {
-    must(strlen(why) < sizeof why && strncmp(why, "line ", 5) == 0);
+    CHECK(strlen(reason) < sizeof reason && strncmp(reason, "line ", 5) == 0);
     return 0;
   }
   for (int i = 0; i < n; i++) {
-    must(*lines[i].name && strlen(lines[i].name) <= SERVICE_NAME_MAX && !strpbrk(lines[i].name, " \t\n") && *lines[i].argv[0]);
-    for (int j = 0; j < i; j++) must(strcmp(lines[i].name, lines[j].name) != 0);
+    CHECK(*lines[i].name && strlen(lines[i].name) <= SERVICE_NAME_MAX && !strpbrk(lines[i].name, " \t\n") && *lines[i].argv[0]);
+    for (int j = 0; j < i; j++) CHECK(strcmp(lines[i].name, lines[j].name) != 0);
     for (char **name = lines[i].after; *name; name++) {
       int before = 0;
       for (int j = 0; j < i; j++) before |= strcmp(lines[j].name, *name) == 0;
-      must(before);
+      CHECK(before);
     }
-    for (char **condition = lines[i].ready; *condition; condition++) must(is_condition(*condition));
-    buf_print(&again, "%s\t", lines[i].name);
-    print_words(&again, lines[i].after, " ");
-    buf_print(&again, "\t");
-    print_words(&again, lines[i].ready, " ");
-    buf_print(&again, "\t");
-    print_words(&again, lines[i].argv, "\t");
-    buf_print(&again, "\n");
+    for (char **condition = lines[i].ready; *condition; condition++) CHECK(is_condition(*condition));
+    buf_print(&serialized, "%s\t", lines[i].name);
+    print_joined(&serialized, lines[i].after, " ");
+    buf_print(&serialized, "\t");
+    print_joined(&serialized, lines[i].ready, " ");
+    buf_print(&serialized, "\t");
+    print_joined(&serialized, lines[i].argv, "\t");
+    buf_print(&serialized, "\n");
   }
   /* The list must round-trip exactly, apart from an optional final newline. */
-  must(again.len == len || again.len == len + 1);
-  must(len == 0 || memcmp(again.data, data, len) == 0);
-  buf_free(&again);
+  CHECK(serialized.len == len || serialized.len == len + 1);
+  CHECK(len == 0 || memcmp(serialized.data, data, len) == 0);
+  buf_free(&serialized);
   free_services(lines, n);
   return n > 0;
 }
 
 int fuzz_one(const char *data, size_t len) {
   struct service_request request;
-  int read = list(data, len);
+  int read = check_service_list(data, len);
   if (parse_service_request(data, len, &request) < 0) return read;
-  must(request.verb == STATUS || *request.name);
-  must(strlen(request.name) <= SERVICE_NAME_MAX && !strchr(request.name, '\n'));
+  CHECK(request.action == STATUS || *request.name);
+  CHECK(strlen(request.name) <= SERVICE_NAME_MAX && !strchr(request.name, '\n'));
   return 1;
 }

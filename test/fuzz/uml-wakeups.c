@@ -25,9 +25,9 @@ int main(void) {
   int set = epoll_create(64);
   struct epoll_event events[64], event = {.events = EPOLLIN | EPOLLET};
   for (int i = 0; i < 3; i++) {
-    int card[2];
-    if (pipe(card) < 0 || write(card[1], "x", 1) != 1) return 1;
-    epoll_ctl(set, EPOLL_CTL_ADD, card[0], &event);
+    int nic[2];
+    if (pipe(nic) < 0 || write(nic[1], "x", 1) != 1) return 1;
+    epoll_ctl(set, EPOLL_CTL_ADD, nic[0], &event);
   }
   for (int n = 1; n > 0;) printf("%d events\n", n = epoll_wait(set, events, 64, 0));
 

@@ -14,18 +14,18 @@ const struct example examples[] = {
 const size_t n_examples = sizeof examples / sizeof *examples;
 
 int fuzz_one(const char *data, size_t len) {
-  struct ws_frame f, again;
-  struct buf payload = {0}, whole = {0};
+  struct ws_frame f, reparsed;
+  struct buf payload = {0}, serialized = {0};
   if (ws_frame(data, len, &f) != 1) return 0;
-  must(f.head + f.len <= len);
-  must(!f.mask || (f.mask >= data + 2 && f.mask + 4 == data + f.head));
+  CHECK(f.head + f.len <= len);
+  CHECK(!f.mask || (f.mask >= data + 2 && f.mask + 4 == data + f.head));
   ws_payload(&payload, data, &f);
-  must(payload.len == f.len);
+  CHECK(payload.len == f.len);
   /* The frame must round-trip. */
-  ws_add(&whole, (enum ws_kind)f.kind, payload.data, payload.len);
-  must(ws_frame(whole.data, whole.len, &again) == 1 && again.kind == f.kind && again.len == f.len && !again.mask);
-  must(f.len == 0 || memcmp(whole.data + again.head, payload.data, f.len) == 0);
+  ws_add(&serialized, (enum ws_kind)f.kind, payload.data, payload.len);
+  CHECK(ws_frame(serialized.data, serialized.len, &reparsed) == 1 && reparsed.kind == f.kind && reparsed.len == f.len && !reparsed.mask);
+  CHECK(f.len == 0 || memcmp(serialized.data + reparsed.head, payload.data, f.len) == 0);
   buf_free(&payload);
-  buf_free(&whole);
+  buf_free(&serialized);
   return 1;
 }

@@ -4,7 +4,7 @@
 # the given interval and timeout. While DPVS is healthy, the kernel has a route for OSPF to announce for each VIP in
 # /lab/dpvs.announced. These are blackhole routes because DPVS handles the packets.
 set -eu
-every=$1
+interval_seconds=$1
 shift
 lib=${0%/*}
 configured=
@@ -33,13 +33,13 @@ while :; do
       configure
       configured=$pid
       # A running keepalived configured the previous DPVS process, so restart it. A new one waits for the ready file.
-      before=$(svc status keepalived 2> /dev/null) || before=
+      keepalived_status=$(svc status keepalived 2> /dev/null) || keepalived_status=
       echo ready > /run/dpvs.ready
-      case $before in *running*) svc stop keepalived && svc start keepalived ;; esac
+      case $keepalived_status in *running*) svc stop keepalived && svc start keepalived ;; esac
     fi
     announce replace
   else
     announce del
   fi
-  if [ -e /run/dpvs.ready ]; then sleep "$every"; else sleep 0.02; fi
+  if [ -e /run/dpvs.ready ]; then sleep "$interval_seconds"; else sleep 0.02; fi
 done

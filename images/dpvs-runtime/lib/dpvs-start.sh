@@ -12,8 +12,8 @@ cpus=$(nproc)
 last=$((cpus - 1))
 if [ $# -gt 0 ]; then
   number=0
-  for card in "$@"; do
-    set -- "$@" --vdev "net_af_packet$number,iface=$card,qpairs=$workers"
+  for iface in "$@"; do
+    set -- "$@" --vdev "net_af_packet$number,iface=$iface,qpairs=$workers"
     shift
     number=$((number + 1))
   done

@@ -5,23 +5,23 @@
 # output gives the reason.
 set -eu
 bin=/opt/dpvs/bin
-kni=${1:-off} card=eth0 turns=200 patience=1
+kni=${1:-off} iface=eth0 max_polls=200 timeout_seconds=1
 # The guest CPU may be emulated, which is slow.
-[ "${2:-}" != virtio ] || card='' turns=1200 patience=10
+[ "${2:-}" != virtio ] || iface='' max_polls=1200 timeout_seconds=10
 
-fails() {
+fail() {
   echo "$1"
   exit 1
 }
 
 for program in dpvs dpip ipvsadm keepalived; do
-  [ -e "$bin/$program" ] || fails "the build is missing the program $program"
+  [ -e "$bin/$program" ] || fail "the build is missing the program $program"
   missing=$(ldd "$bin/$program" 2>&1 | sed -n 's/^[[:space:]]*\([^ ]*\) => not found$/\1/p' | paste -sd ' ' -)
   # shellcheck disable=SC2086 # names without spaces
-  [ -z "$missing" ] || fails "$program needs libraries that the image lacks: $missing (Debian packages: $(/usr/local/lib/lab/library-packages.sh $missing)); link them statically, or name an image that has them instead of the folder"
+  [ -z "$missing" ] || fail "$program needs libraries that the image lacks: $missing (Debian packages: $(/usr/local/lib/lab/library-packages.sh $missing)); link them statically, or name an image that has them instead of the folder"
 done
 version=$("$bin/dpvs" -v 2>&1 | sed -n 's/^dpvs version: *\([^,]*\).*/\1/p')
-if [ -n "$card" ]; then
+if [ -n "$iface" ]; then
   ip link add eth0 type veth peer name far0
   ip link set far0 up
   ip link set eth0 promisc on arp off up
@@ -74,11 +74,11 @@ sa_pool {
 }
 CONF
 # shellcheck disable=SC2086 # one interface, or none
-/usr/local/lib/lab/dpvs-start.sh sleep 1 $card > /tmp/log 2>&1 &
+/usr/local/lib/lab/dpvs-start.sh sleep 1 $iface > /tmp/log 2>&1 &
 dpvs=$!
-for _ in $(seq "$turns"); do
-  if /usr/local/lib/lab/dpvs-alive.sh "$patience" dpdk0; then
-    [ "$kni" = off ] || ip link show dpdk0.kni > /dev/null 2>&1 || fails "DPVS $version makes no KNI device"
+for _ in $(seq "$max_polls"); do
+  if /usr/local/lib/lab/dpvs-alive.sh "$timeout_seconds" dpdk0; then
+    [ "$kni" = off ] || ip link show dpdk0.kni > /dev/null 2>&1 || fail "DPVS $version makes no KNI device"
     { kill "$dpvs" && wait "$dpvs"; } 2> /dev/null || true
     echo "DPVS $version"
     exit 0
@@ -89,6 +89,6 @@ done
 status=0
 [ -d "/proc/$dpvs" ] || wait "$dpvs" || status=$?
 last=$(grep -v '^[[:space:]]*$' /tmp/log | tail -n 1)
-[ "$status" -ne 0 ] || fails "DPVS $version runs, but its port does not come up: $last"
-[ -n "$last" ] || fails "DPVS $version crashes before its first log line, with status $status: release 1.10.2 seeds DPDK's random numbers before DPDK is up, which some releases of DPDK do not survive; move rte_srand behind rte_eal_init and build again"
-fails "DPVS $version does not start, status $status: $last"
+[ "$status" -ne 0 ] || fail "DPVS $version runs, but its port does not come up: $last"
+[ -n "$last" ] || fail "DPVS $version crashes before its first log line, with status $status: release 1.10.2 seeds DPDK's random numbers before DPDK is up, which some releases of DPDK do not survive; move rte_srand behind rte_eal_init and build again"
+fail "DPVS $version does not start, status $status: $last"

@@ -40,16 +40,16 @@
  * most once per `schedule_interval` (timer_defs, in us). So sleep for less than a tick, and run several iterations
  * between sleeps. With the default interval of 10, the clock then catches up after delays.
  */
-static const struct timespec REST = {.tv_nsec = 700000};
+static const struct timespec MAX_SLEEP = {.tv_nsec = 700000};
 
 /*
  * Consecutive empty polls before a worker sleeps. Must exceed the thread's queue count, so that all queues are drained
  * and all packets sent, and must cover the jobs that DPVS runs only every 100th iteration.
  */
-enum { PATIENCE = 200, SOCKETS_MAX = 64 };
+enum { EMPTY_POLLS_BEFORE_SLEEP = 200, SOCKETS_MAX = 64 };
 
 /* The main thread sleeps once in this many iterations. With 2, its clock falls behind on a busy host. */
-enum { MAIN_TURNS = 4 };
+enum { MAIN_LOOPS_PER_SLEEP = 4 };
 
 /* Polls of a bond's queue between empty bursts (roughly one millisecond). */
 enum { BOND_POLLS = 200 };
@@ -93,9 +93,9 @@ static int (*bond_mode)(uint16_t port);
 static const char *(*version)(void);
 static const struct bursts *bursts;
 static pthread_t main_thread;
-static int is_dpvs, sleeps;
+static int is_dpvs, sleep_enabled;
 
-__attribute__((constructor)) static void look_around(void) {
+__attribute__((constructor)) static void initialize(void) {
   main_thread = pthread_self();
   is_dpvs = strcmp(program_invocation_short_name, "dpvs") == 0;
   is_valid_port = dlsym(RTLD_DEFAULT, "rte_eth_dev_is_valid_port");
@@ -105,12 +105,12 @@ __attribute__((constructor)) static void look_around(void) {
   version = dlsym(RTLD_DEFAULT, "rte_version");
   bursts = dlsym(RTLD_DEFAULT, "rte_eth_fp_ops");
   const char *idle = getenv("LAB_IDLE");
-  sleeps = !idle || strcmp(idle, "poll") != 0;
+  sleep_enabled = !idle || strcmp(idle, "poll") != 0;
 }
 
 /* Blocks until a socket is readable or MAX_SLEEP elapses. */
-static void rest(struct pollfd *sockets, unsigned count) {
-  if (ppoll(sockets, count, &REST, NULL) <= 0) return;
+static void sleep_until_readable(struct pollfd *sockets, unsigned count) {
+  if (ppoll(sockets, count, &MAX_SLEEP, NULL) <= 0) return;
   for (struct pollfd *s = sockets; s < sockets + count; s++) {
     /* Clear the pending error from an interface that went down; otherwise ppoll would always return immediately. */
     int error;
@@ -136,8 +136,8 @@ static uint16_t after_poll(uint16_t port, uint16_t queue, void **packets, uint16
   /* A thread with too many queues never sleeps. */
   if (count > 0 || !add_socket((int)(intptr_t)socket)) {
     self.empty = 0;
-  } else if (++self.empty >= PATIENCE) {
-    rest(self.sockets, self.count);
+  } else if (++self.empty >= EMPTY_POLLS_BEFORE_SLEEP) {
+    sleep_until_readable(self.sockets, self.count);
     self.empty = 0;
   }
   return count;
@@ -152,7 +152,7 @@ static uint16_t after_bond_poll(uint16_t port, uint16_t queue, void **packets, u
 }
 
 /* Finds the packet socket of a queue, or -1: the driver makes one for each queue of an interface, in their order. */
-static int socket_of(unsigned interface, unsigned queue) {
+static int find_queue_socket(unsigned interface, unsigned queue) {
   for (int fd = 0; fd < DESCRIPTORS_MAX; fd++) {
     struct sockaddr_ll address = {0};
     if (getsockname(fd, (struct sockaddr *)&address, &(socklen_t){sizeof address}) != 0) continue;
@@ -169,7 +169,7 @@ static unsigned watch_port(uint16_t port) {
   if (!is_valid_port(port) || get_info(port, &info) != 0) return 0;
   const int is_virtio = strcmp(info.driver, "net_virtio") == 0;
   if (!is_virtio && info.interface == 0) return 0;
-  for (int fd = -1; is_virtio || (fd = socket_of(info.interface, queue)) >= 0; queue++)
+  for (int fd = -1; is_virtio || (fd = find_queue_socket(info.interface, queue)) >= 0; queue++)
     if (!add_rx_callback(port, queue, after_poll, (void *)(intptr_t)fd)) break;
   return queue;
 }
@@ -181,25 +181,25 @@ static void watch_bond(uint16_t port) {
 }
 
 /* Records the LACP status for test reports. */
-static void tell_lacp(const char *words) {
+static void write_lacp_status(const char *status) {
   FILE *file = fopen("/run/dpvs.lacp", "w");
   if (!file) return;
-  fprintf(file, "%s\n", words);
+  fprintf(file, "%s\n", status);
   fclose(file);
 }
 
 static void watch_ports(void) {
   unsigned queues = 0, bonds = 0;
-  const int sees_ports = is_valid_port && get_info && add_rx_callback;
-  const int sends = sees_ports && bursts && version && strncmp(version(), "DPDK 24.11", 10) == 0;
+  const int can_inspect_ports = is_valid_port && get_info && add_rx_callback;
+  const int can_send = can_inspect_ports && bursts && version && strncmp(version(), "DPDK 24.11", 10) == 0;
   for (uint16_t port = 0; port < PORTS_MAX; port++) {
-    const int speaks_lacp = is_valid_port && bond_mode && is_valid_port(port) && bond_mode(port) == 4;
-    bonds += speaks_lacp;
-    if (speaks_lacp && sends) watch_bond(port);
-    if (sees_ports && sleeps) queues += watch_port(port);
+    const int uses_lacp = is_valid_port && bond_mode && is_valid_port(port) && bond_mode(port) == 4;
+    bonds += uses_lacp;
+    if (uses_lacp && can_send) watch_bond(port);
+    if (can_inspect_ports && sleep_enabled) queues += watch_port(port);
   }
-  if (bonds > 0) tell_lacp(sends ? "LACP by an empty burst on idle bonds" : "no LACP on idle bonds: DPDK is not 24.11");
-  if (sleeps && queues == 0) fputs("idle: no queue can be watched; the workers of DPVS poll all the time\n", stderr);
+  if (bonds > 0) write_lacp_status(can_send ? "LACP by an empty burst on idle bonds" : "no LACP on idle bonds: DPDK is not 24.11");
+  if (sleep_enabled && queues == 0) fputs("idle: no queue can be watched; the workers of DPVS poll all the time\n", stderr);
 }
 
 /*
@@ -207,11 +207,11 @@ static void watch_ports(void) {
  * first call.
  */
 int accept(int fd, __SOCKADDR_ARG address, socklen_t *restrict length) {
-  static unsigned turns, watched;
+  static unsigned iterations, watched;
   if (is_dpvs && pthread_equal(pthread_self(), main_thread)) {
     if (!watched) watch_ports();
     watched = 1;
-    if (sleeps && ++turns % MAIN_TURNS == 0) rest(&(struct pollfd){.fd = fd, .events = POLLIN}, 1);
+    if (sleep_enabled && ++iterations % MAIN_LOOPS_PER_SLEEP == 0) sleep_until_readable(&(struct pollfd){.fd = fd, .events = POLLIN}, 1);
   }
   return accept4(fd, address, length, 0);
 }

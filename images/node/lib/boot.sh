@@ -21,23 +21,23 @@ ip addr add 169.254.77.1/30 dev mgmt0
 
 set -- tap,mgmt0,1500
 n=0
-while read -r how device mtu mac queues; do
+while read -r transport device mtu mac queues; do
   n=$((n + 1))
-  if [ "$how" = raw ]; then
+  if [ "$transport" = raw ]; then
     set -- "$@" "raw,$device,$mtu"
     continue
   fi
-  tap=tap$n wire=wire$n
-  many=
-  [ "${queues:-1}" = 1 ] || many=multi_queue
-  ip tuntap add dev "$tap" mode tap $many
-  ip link add "$wire" type bridge stp_state 0 forward_delay 0 mcast_snooping 0 ageing_time 0
-  ip link set "$tap" addrgenmode none gso_max_segs 1 arp off master "$wire" up
+  tap=tap$n bridge=wire$n
+  queue_flag=
+  [ "${queues:-1}" = 1 ] || queue_flag=multi_queue
+  ip tuntap add dev "$tap" mode tap $queue_flag
+  ip link add "$bridge" type bridge stp_state 0 forward_delay 0 mcast_snooping 0 ageing_time 0
+  ip link set "$tap" addrgenmode none gso_max_segs 1 arp off master "$bridge" up
   # A bridge does not forward frames for its own ports' addresses, and this address is the guest's.
-  ip link set "$device" address "$(printf '02:fe:00:00:00:%02x' "$n")" master "$wire"
+  ip link set "$device" address "$(printf '02:fe:00:00:00:%02x' "$n")" master "$bridge"
   for port in "$tap" "$device"; do ip link set "$port" type bridge_slave group_fwd_mask 4; done
-  for port in "$tap" "$wire"; do ip link set "$port" mtu "$mtu"; done
-  ip link set "$wire" addrgenmode none arp off up
+  for port in "$tap" "$bridge"; do ip link set "$port" mtu "$mtu"; done
+  ip link set "$bridge" addrgenmode none arp off up
   set -- "$@" "tap,$tap,$mtu${mac:+,$mac,$queues}"
 done < /lab/guest
 

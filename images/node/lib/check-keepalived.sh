@@ -9,24 +9,24 @@
 # because keepalived does not run scripts as root once it exists.
 set -u
 case $(grep -rhosE 'enable_script_security|script_user|keepalived_script' /etc/keepalived) in
-  *keepalived_script*) wanted=yes ;;
-  *script_user*) wanted= ;;
-  *enable*) wanted=yes ;;
-  *) wanted= ;;
+  *keepalived_script*) needs_user=yes ;;
+  *script_user*) needs_user= ;;
+  *enable*) needs_user=yes ;;
+  *) needs_user= ;;
 esac
-if [ -n "$wanted" ] && ! grep -q '^keepalived_script:' /etc/passwd; then
+if [ -n "$needs_user" ] && ! grep -q '^keepalived_script:' /etc/passwd; then
   useradd --system --no-create-home --shell /usr/sbin/nologin keepalived_script
 fi
-words=$(keepalived --config-test 2>&1)
+output=$(keepalived --config-test 2>&1)
 code=$?
-shown=10
-[ -z "$words" ] || printf '%s\n' "$words" | head -n $shown
-rest=$(($(printf '%s\n' "$words" | wc -l) - shown))
+max_lines=10
+[ -z "$output" ] || printf '%s\n' "$output" | head -n $max_lines
+rest=$(($(printf '%s\n' "$output" | wc -l) - max_lines))
 [ $rest -le 0 ] || echo "and $rest more lines"
 [ $code -eq 0 ] || [ $code -eq 6 ] && exit 0
-[ -n "$words" ] || exit $code
-lost="Unknown keyword|[Mm]issing (a parameter|terminating|')|Extra '|Unexpected '|[Uu]nmatched|Unterminated|Unable to (read|find)"
-lost="$lost|[Ss]kipping|- removing$|(ignoring|disabling) instance|has no (real servers|virtual router)|doesn't exist"
-ends="router id must be set|VRID .* not valid|VRID conflict|both use VRID|([Uu]nknown|[Nn]on-existent) interface|No VIP specified; at least one is required"
-ends="$ends|no interface specified|not supported in strict mode|must have unicast_src_ip|link-local address required"
-! printf '%s\n' "$words" | grep -qE "$lost|$ends"
+[ -n "$output" ] || exit $code
+skipped_pattern="Unknown keyword|[Mm]issing (a parameter|terminating|')|Extra '|Unexpected '|[Uu]nmatched|Unterminated|Unable to (read|find)"
+skipped_pattern="$skipped_pattern|[Ss]kipping|- removing$|(ignoring|disabling) instance|has no (real servers|virtual router)|doesn't exist"
+fatal_pattern="router id must be set|VRID .* not valid|VRID conflict|both use VRID|([Uu]nknown|[Nn]on-existent) interface|No VIP specified; at least one is required"
+fatal_pattern="$fatal_pattern|no interface specified|not supported in strict mode|must have unicast_src_ip|link-local address required"
+! printf '%s\n' "$output" | grep -qE "$skipped_pattern|$fatal_pattern"

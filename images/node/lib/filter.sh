@@ -13,11 +13,11 @@ headers=63
 # Dedicated priorities, because a guest interface may have other filters.
 prio_ip=71 prio_ipv6=72
 
-by_nft() {
-  what=$1
+add_nft_filter() {
+  action=$1
   shift
   ports=$(echo "$*" | tr ' ' ',')
-  case $what in
+  case $action in
     reset) rules="tcp dport { $ports } counter reject with tcp reset;" ;;
     silence) rules="tcp dport { $ports } ip length > $headers counter drop; tcp dport { $ports } ip6 length > $headers counter drop;" ;;
   esac
@@ -32,18 +32,18 @@ tc_family() {
   shift 4
   for port; do
     set -- prio "$prio" protocol "$protocol" u32 match "$header" protocol 6 0xff match "$header" dport "$port" 0xffff
-    [ "$what" = reset ] ||
+    [ "$action" = reset ] ||
       tc filter add dev "$device" ingress "$@" match u16 0 "$(printf '0x%x' $((0xffff & ~headers)))" at "$length" action pass
     tc filter add dev "$device" ingress "$@" action drop
   done
 }
 
-by_tc() {
-  what=$1
+add_tc_filter() {
+  action=$1
   shift
   mkdir -p "$folder"
   modprobe -q -a sch_ingress cls_u32 act_gact || true
-  if [ "$what" = reset ]; then
+  if [ "$action" = reset ]; then
     setsid tcp-reset "$@" < /dev/null > "$folder/log" 2>&1 &
     echo $! > "$folder/pid"
   fi
@@ -71,11 +71,11 @@ remove() {
   rm -rf "$folder"
 }
 
-verb=$1 name=$2
+command=$1 name=$2
 shift 2
 folder=/run/$name
-case $verb in
-  nft) by_nft "$@" ;;
-  tc) by_tc "$@" ;;
+case $command in
+  nft) add_nft_filter "$@" ;;
+  tc) add_tc_filter "$@" ;;
   remove) remove ;;
 esac

@@ -7,34 +7,34 @@
 # The loop exits within one cycle after FLAG_FILE is removed.
 set -eu
 
-all() {
+set_ports() {
   state=$1
   shift
   for port; do ip link set "$port" "$state"; done
 }
 
-verb=$1 mark=$2
+command=$1 flag_file=$2
 shift 2
-case $verb in
+case $command in
   on)
-    touch "$mark"
-    (setsid "$0" loop "$mark" "$@" > /dev/null 2>&1 &)
+    touch "$flag_file"
+    (setsid "$0" loop "$flag_file" "$@" > /dev/null 2>&1 &)
     ;;
   loop)
-    pause=$1
+    pause_seconds=$1
     shift
-    exec 9> "$mark.runs"
+    exec 9> "$flag_file.runs"
     flock -n 9 || exit 0
-    while [ -e "$mark" ]; do
-      all down "$@"
-      sleep "$pause"
-      all up "$@"
-      sleep "$pause"
+    while [ -e "$flag_file" ]; do
+      set_ports down "$@"
+      sleep "$pause_seconds"
+      set_ports up "$@"
+      sleep "$pause_seconds"
     done
     ;;
   off)
-    rm -f "$mark"
-    [ ! -e "$mark.runs" ] || flock -w 10 "$mark.runs" rm -f "$mark.runs"
-    all up "$@"
+    rm -f "$flag_file"
+    [ ! -e "$flag_file.runs" ] || flock -w 10 "$flag_file.runs" rm -f "$flag_file.runs"
+    set_ports up "$@"
     ;;
 esac

@@ -9,10 +9,10 @@ set -eu
 done) |
   mariadb -h "$1" -P "$2" -N -B --unbuffered --skip-reconnect --connect-timeout=3 2>&1 |
   while read -r line; do
-    t=${EPOCHREALTIME/./}
+    now_us=${EPOCHREALTIME/./}
     case $line in
-      ERROR* | -*) echo "{\"kind\":\"held\",\"n\":0,\"at\":$t,\"end\":$t,\"lag\":0,\"ok\":false,\"why\":\"lost\"}" ;;
+      ERROR* | -*) echo "{\"kind\":\"held\",\"n\":0,\"at\":$now_us,\"end\":$now_us,\"lag\":0,\"ok\":false,\"why\":\"lost\"}" ;;
       '' | *' '*) ;;
-      *) echo "{\"kind\":\"held\",\"n\":0,\"at\":$t,\"end\":$t,\"lag\":0,\"ok\":true,\"server\":\"$line\"}" ;;
+      *) echo "{\"kind\":\"held\",\"n\":0,\"at\":$now_us,\"end\":$now_us,\"lag\":0,\"ok\":true,\"server\":\"$line\"}" ;;
     esac
   done

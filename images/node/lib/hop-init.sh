@@ -5,7 +5,7 @@ set -e
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 folder=${0%/*}
 
-hand() { tc filter add dev "$1" ingress protocol all matchall action mirred egress redirect dev "$2"; }
+redirect_frames() { tc filter add dev "$1" ingress protocol all matchall action mirred egress redirect dev "$2"; }
 
 mount -t proc proc /proc
 modprobe -a sch_netem sch_ingress cls_matchall act_mirred
@@ -15,7 +15,7 @@ for device in vec0 vec1; do
 done
 # shellcheck disable=SC2046 # word splitting is intended
 tc qdisc add dev vec1 root $(cat "$folder/netem")
-hand vec0 vec1
-hand vec1 vec0
+redirect_frames vec0 vec1
+redirect_frames vec1 vec0
 tc qdisc show dev vec1 > "$folder/shown"
 exec sleep infinity

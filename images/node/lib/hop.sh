@@ -8,7 +8,7 @@
 # The command boots the kernel with FOLDER/init, which becomes a link to INIT. The link stays intact until it is ready.
 set -eu
 # Checks every 20 ms whether it has booted.
-looks=750
+max_polls=750
 
 insert() {
   netem=$1 init=$2
@@ -26,7 +26,7 @@ insert() {
   setsid "$@" < /dev/null > "$folder/console" 2>&1 &
   pid=$!
   echo "$pid" > "$folder/pid"
-  for _ in $(seq "$looks"); do
+  for _ in $(seq "$max_polls"); do
     if [ -s "$folder/shown" ]; then
       grep -q netem "$folder/shown"
       exec ip link set "$port" master "$bridge"
@@ -48,6 +48,6 @@ remove() {
   rm -rf "$folder"
 }
 
-verb=$1 folder=$2 port=$3 segment=$4 bridge=$5 node_end=$6 segment_end=$7
+command=$1 folder=$2 port=$3 segment=$4 bridge=$5 node_end=$6 segment_end=$7
 shift 7
-"$verb" "$@"
+"$command" "$@"

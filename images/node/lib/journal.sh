@@ -2,13 +2,13 @@
 # Usage: journal.sh add|remove LINE...
 # Updates the lab's journal under a lock, then prints it: one line per active change, oldest first.
 set -eu
-what=$1
+command=$1
 shift
 exec 9>> /lab/changes.lock
 flock 9
 touch /lab/changes
 for line; do
-  if [ "$what" = remove ]; then
+  if [ "$command" = remove ]; then
     grep -vxFe "$line" /lab/changes > /lab/changes.new || true
     mv /lab/changes.new /lab/changes
   else

@@ -5,24 +5,24 @@
 # Unfinished work is recorded in a file for the next owner. The creator of the fabric passes `first`; nobody else gets
 # the lock before it.
 set -e
-who=$1 turn=$2 told=
+owner=$1 turn=$2 reported_busy=
 [ "$turn" = first ] || [ -e /lab/holder ] || {
   echo unbegun
   exit
 }
 exec 9>> /lab/hold
 until flock -n 9; do
-  [ "$told" ] || {
-    told=1
+  [ "$reported_busy" ] || {
+    reported_busy=1
     echo "busy $(cat /lab/holder)"
   }
   read -rt 0.1 || [ $? -gt 128 ] || exit 0
 done
 [ "$turn" != first ] || echo '*' > /lab/unfinished
-echo "$who" > /lab/holder
+echo "$owner" > /lab/holder
 echo "held $(cat /lab/unfinished 2> /dev/null)"
-while read -r word nodes; do
-  case $word in
+while read -r command nodes; do
+  case $command in
     begin)
       echo "$nodes" > /lab/unfinished
       echo begun

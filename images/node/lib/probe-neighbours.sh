@@ -3,10 +3,10 @@
 # Sends COUNT ARP requests or neighbour solicitations for each address, in parallel. The image has no NDP tool, so for
 # IPv6 it flushes the cache entry and lets the kernel resolve it again.
 set -eu
-times=$1
+count=$1
 shift
 
-ask() {
+solicit() {
   case $1 in
     *:*)
       ip neigh flush to "$1" dev "$2"
@@ -17,7 +17,7 @@ ask() {
 }
 
 while [ $# -gt 0 ]; do
-  (for _ in $(seq "$times"); do ask "$1" "$2" || break; done) > /dev/null 2>&1 &
+  (for _ in $(seq "$count"); do solicit "$1" "$2" || break; done) > /dev/null 2>&1 &
   shift 2
 done
 wait

@@ -4,7 +4,7 @@
 # The original default route applies again once the lab is removed.
 set -eu
 table=77
-last=4000 # every lab route takes precedence over this metric
+fallback_metric=4000 # every lab route takes precedence over this metric
 
 # Remove rules and VIPs left by an earlier lab. Its interfaces are already gone.
 while ip rule del table "$table" 2> /dev/null; do :; done
@@ -17,7 +17,7 @@ ip -4 route show default | while read -r route; do
     *metric*) ;;
     *)
       ip route replace $route table "$table"
-      ip route add $route metric "$last"
+      ip route add $route metric "$fallback_metric"
       ip route del $route metric 0
       ;;
   esac

@@ -6,40 +6,40 @@
 #
 # The loop exits within one cycle after its flag file is removed.
 set -eu
-mark=/run/fault-slow
+flag_file=/run/fault-slow
 
 # Sends a signal to every process of the programs; fails if there is none.
-all() {
+signal_all() {
   signal=$1
   shift
   pids=$(pidof "$@")
-  read -ra each <<< "$pids"
-  kill -s "$signal" "${each[@]}"
+  read -ra pid_list <<< "$pids"
+  kill -s "$signal" "${pid_list[@]}"
 }
 
-verb=$1
+command=$1
 shift
-case $verb in
+case $command in
   on)
     pidof "${@:2}" > /dev/null
-    touch "$mark"
+    touch "$flag_file"
     (setsid "$0" loop "$@" > /dev/null 2>&1 &)
     ;;
   loop)
-    pause=$1
+    pause_seconds=$1
     shift
-    exec 9> "$mark.runs"
+    exec 9> "$flag_file.runs"
     flock -n 9 || exit 0
-    while [ -e "$mark" ]; do
-      all STOP "$@" || true
-      sleep "$pause"
-      all CONT "$@" || true
+    while [ -e "$flag_file" ]; do
+      signal_all STOP "$@" || true
+      sleep "$pause_seconds"
+      signal_all CONT "$@" || true
       sleep 0.01
     done
     ;;
   off)
-    rm -f "$mark"
-    [ ! -e "$mark.runs" ] || flock -w 10 "$mark.runs" rm -f "$mark.runs"
-    all CONT "$@" || true
+    rm -f "$flag_file"
+    [ ! -e "$flag_file.runs" ] || flock -w 10 "$flag_file.runs" rm -f "$flag_file.runs"
+    signal_all CONT "$@" || true
     ;;
 esac

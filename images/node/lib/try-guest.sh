@@ -4,7 +4,7 @@
 # loads a required module. If MEGABYTES includes huge pages (`1024,768`), the guest gets one NIC for a userspace
 # driver.
 set -eu
-kernel=$1 megabytes=$2 seconds=$3 scripts=$4
+kernel=$1 megabytes=$2 timeout_seconds=$3 scripts=$4
 shift 4
 if [ ! -e "/lab/$kernel-release" ]; then
   printf '\nit does not exist for this processor (%s)\n' "$(uname -m)"
@@ -27,7 +27,7 @@ echo 'link set lo up' > /lab/links.batch
 cat $scripts > /lab/setup.sh
 echo 'the trial' > /lab/setup.name
 nodectl init > /lab/console 2>&1 &
-for _ in $(seq $((seconds * 20))); do
+for _ in $(seq $((timeout_seconds * 20))); do
   if grep -q ready /lab/state 2> /dev/null; then exit 0; fi
   if grep -q failed /lab/state 2> /dev/null || ! kill -0 $! 2> /dev/null; then break; fi
   sleep 0.05

@@ -10,5 +10,5 @@ perl -e '
     or die "no events of processes: $!\n";
   $SIG{ALRM} = sub { die "no events of processes: the kernel does not answer\n" };
   alarm 2;
-  recv($kernel, my $told, 4096, 0);
+  recv($kernel, my $reply, 4096, 0);
 '

@@ -9,10 +9,10 @@ set -eu
 megabytes=$1 init=$2
 shift 2
 n=0
-for wire; do
+for link; do
   shift
-  mtu=${wire##*,} wire=${wire%,*}
-  set -- "$@" "vec$n:transport=${wire%,*},ifname=${wire#*,},mtu=$mtu"
+  mtu=${link##*,} link=${link%,*}
+  set -- "$@" "vec$n:transport=${link%,*},ifname=${link#*,},mtu=$mtu"
   n=$((n + 1))
 done
 export TMPDIR=/dev/shm HOME=/dev/shm

@@ -7,26 +7,26 @@ marker=$1
 shift
 
 # Sets `now_cs` to the uptime in centiseconds without forking.
-clock() {
-  read -r at _ < /proc/uptime
-  at=${at%.*}${at#*.}
+read_clock() {
+  read -r now_cs _ < /proc/uptime
+  now_cs=${now_cs%.*}${now_cs#*.}
 }
 
-last=$marker gap=0
-clock
-before=$at said=$at
+last=$marker max_gap_cs=0
+read_clock
+previous_cs=$now_cs reported_cs=$now_cs
 while :; do
-  now=$("$@" 2> /dev/null) || now=$last # a failed query does not mean that the table is empty
-  clock
-  [ $((at - before)) -le "$gap" ] || gap=$((at - before))
-  before=$at
-  if [ "$now" != "$last" ]; then
-    printf '%s\n%s\n%s\n' "$(date +%s%6N)" "$now" "$marker"
-    last=$now
+  output=$("$@" 2> /dev/null) || output=$last # a failed query does not mean that the table is empty
+  read_clock
+  [ $((now_cs - previous_cs)) -le "$max_gap_cs" ] || max_gap_cs=$((now_cs - previous_cs))
+  previous_cs=$now_cs
+  if [ "$output" != "$last" ]; then
+    printf '%s\n%s\n%s\n' "$(date +%s%6N)" "$output" "$marker"
+    last=$output
   fi
-  if [ $((at - said)) -ge 50 ]; then
-    echo "looked $((gap * 10))"
-    said=$at gap=0
+  if [ $((now_cs - reported_cs)) -ge 50 ]; then
+    echo "looked $((max_gap_cs * 10))"
+    reported_cs=$now_cs max_gap_cs=0
   fi
   sleep 0.02
 done

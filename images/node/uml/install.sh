@@ -8,18 +8,18 @@
 #
 # Debian builds it only for x86, so it is omitted on other architectures.
 set -eu
-proven=$1 out=$2
+pinned=$1 out=$2
 name=user-mode-linux
-processor=$(dpkg --print-architecture)
-if [ "$processor" != amd64 ]; then
+arch=$(dpkg --print-architecture)
+if [ "$arch" != amd64 ]; then
   mkdir -p "$out/usr" "$out/lab"
-  echo "none (there is none for $processor)" > "$out/lab/uml-package"
+  echo "none (there is none for $arch)" > "$out/lab/uml-package"
   exit 0
 fi
 mirror=$(grep -rhoE '[a-z]+://[^ ]+' /etc/apt/sources.list /etc/apt/sources.list.d 2> /dev/null | grep -v security | head -n 1)
 key=/usr/share/keyrings/debian-archive-keyring.gpg
 # Adds a release to the APT sources.
-release() {
+add_release() {
   echo "deb [signed-by=$key] $mirror $1 main" > "/etc/apt/sources.list.d/$1.list"
   apt-get -o Acquire::Languages=none update -q
 }
@@ -45,26 +45,26 @@ unpack() {
   dpkg-deb -x ./*.deb "$2"
 }
 
-release forky
-versions | grep -qxF "$proven" || release sid
-there=$(versions | tr '\n' ' ')
-taken=
-if versions | grep -qxF "$proven"; then
-  unpack "$proven" /uml
-  taken=$proven how=proven
+add_release forky
+versions | grep -qxF "$pinned" || add_release sid
+available=$(versions | tr '\n' ' ')
+selected=
+if versions | grep -qxF "$pinned"; then
+  unpack "$pinned" /uml
+  selected=$pinned note=proven
 else
-  echo "the mirror $mirror no longer has $name $proven, which is proven to work; other versions are tried: $there" >&2
-  for version in $there; do
+  echo "the mirror $mirror no longer has $name $pinned, which is proven to work; other versions are tried: $available" >&2
+  for version in $available; do
     unpack "$version" /uml
     if boots /uml; then
-      taken=$version how="tried, proven is $proven"
+      selected=$version note="tried, proven is $pinned"
       break
     fi
     echo "$name $version does not boot here: $(tail -n 1 /uml-console)" >&2
   done
 fi
-if [ -z "$taken" ]; then
-  echo "no $name of the mirror $mirror boots here (it has: $there; proven is $proven)." \
+if [ -z "$selected" ]; then
+  echo "no $name of the mirror $mirror boots here (it has: $available; proven is $pinned)." \
     "Take the image from a machine that has it (lab images save and load, push and pull)." >&2
   exit 1
 fi
@@ -79,4 +79,4 @@ mv /uml/usr/bin/linux.uml "$out/usr/bin/"
 ln -s usr/lib "$out/lib"
 depmod -b "$out" "$(ls "$out/usr/lib/modules")"
 ls "$out/usr/lib/modules" > "$out/lab/uml-release"
-echo "$taken ($how)" > "$out/lab/uml-package"
+echo "$selected ($note)" > "$out/lab/uml-package"

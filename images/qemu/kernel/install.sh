@@ -3,26 +3,26 @@
 # Installs a kernel from SOURCE (bzImage or vmlinux, and lib/modules/NAME) into OUT: boot/vmlinux, the modules, and the
 # release name in lab/qemu-release.
 set -eu
-given=$1 out=$2
+source_dir=$1 out=$2
 
-fails() {
+fail() {
   echo "$1" >&2
   exit 1
 }
 
 image=
 for name in vmlinux bzImage; do
-  [ ! -e "$given/$name" ] || image=$given/$name
+  [ ! -e "$source_dir/$name" ] || image=$source_dir/$name
 done
-[ -n "$image" ] || fails 'the folder has no bzImage and no vmlinux'
-name=$(ls "$given/lib/modules" 2> /dev/null) || fails 'the folder has no lib/modules: make modules_install INSTALL_MOD_PATH=FOLDER'
-[ "$(echo "$name" | wc -l)" = 1 ] || fails "lib/modules has several kernels: $(echo "$name" | tr '\n' ' ')"
-case $name in -* | *[!A-Za-z0-9._+~-]*) fails "$name is no name of a kernel" ;; esac
+[ -n "$image" ] || fail 'the folder has no bzImage and no vmlinux'
+name=$(ls "$source_dir/lib/modules" 2> /dev/null) || fail 'the folder has no lib/modules: make modules_install INSTALL_MOD_PATH=FOLDER'
+[ "$(echo "$name" | wc -l)" = 1 ] || fail "lib/modules has several kernels: $(echo "$name" | tr '\n' ' ')"
+case $name in -* | *[!A-Za-z0-9._+~-]*) fail "$name is no name of a kernel" ;; esac
 
 # Keep only the modules needed for networking.
 modules=$out/usr/lib/modules/$name
 mkdir -p "$modules/kernel/drivers/net" "$out/boot" "$out/lab"
-cd "$given/lib/modules/$name"
+cd "$source_dir/lib/modules/$name"
 cp modules.builtin modules.builtin.modinfo modules.order "$modules/" 2> /dev/null || true
 for part in net lib crypto arch fs/fuse drivers/vhost drivers/virtio drivers/uio drivers/net/bonding drivers/net/ipvlan drivers/net/vxlan; do
   [ ! -d "kernel/$part" ] || { mkdir -p "$modules/kernel/$part" && cp -r "kernel/$part/." "$modules/kernel/$part"; }
@@ -36,10 +36,10 @@ sh /kernel/early.sh "$out" "$name"
 rm "$out/lib"
 
 # Extracts the ELF kernel from a compressed image.
-unpacked() {
+extract_vmlinux() {
   # shellcheck disable=SC2013 # numbers
-  for at in $(grep -obUaP "$1" "$image" | cut -d : -f 1); do
-    tail -c "+$((at + 1))" "$image" | $2 > "$out/boot/vmlinux" 2> /dev/null || true
+  for offset in $(grep -obUaP "$1" "$image" | cut -d : -f 1); do
+    tail -c "+$((offset + 1))" "$image" | $2 > "$out/boot/vmlinux" 2> /dev/null || true
     [ "$(head -c 4 "$out/boot/vmlinux" | tail -c 3)" != ELF ] || return 0
   done
   return 1
@@ -48,6 +48,6 @@ unpacked() {
 if [ "$(head -c 4 "$image" | tail -c 3)" = ELF ] || [ "$(uname -m)" = aarch64 ]; then
   cp "$image" "$out/boot/vmlinux"
 else
-  unpacked '\x28\xb5\x2f\xfd' 'zstd -dcq' || unpacked '\xfd7zXZ\x00' 'xz -dcq --single-stream' || unpacked '\x1f\x8b\x08' 'gzip -dcq' || fails "$image is packed by none of zstd, xz and gzip"
+  extract_vmlinux '\x28\xb5\x2f\xfd' 'zstd -dcq' || extract_vmlinux '\xfd7zXZ\x00' 'xz -dcq --single-stream' || extract_vmlinux '\x1f\x8b\x08' 'gzip -dcq' || fail "$image is packed by none of zstd, xz and gzip"
 fi
 echo "$name" > "$out/lab/qemu-release"

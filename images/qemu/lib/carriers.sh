@@ -8,8 +8,8 @@ exec 3> "$1.in"
 { ip -o link && exec ip -o monitor link; } | while read -r _ name flags _; do
   device=${name%%[@:]*}
   case $device in tap*) continue ;; esac
-  wire=$(readlink "/sys/class/net/$device/master") || continue
+  bridge=$(readlink "/sys/class/net/$device/master") || continue
   state=on
   case $flags in *NO-CARRIER*) state=off ;; esac
-  echo "set_link n${wire##*/wire} $state" >&3
+  echo "set_link n${bridge##*/wire} $state" >&3
 done

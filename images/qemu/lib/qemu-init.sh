@@ -9,18 +9,18 @@ stty -opost
 mount -t proc proc /proc
 mount -t sysfs sysfs /sys
 modprobe virtio_net
-if [ "${LAB_CARDS:-}" = program ]; then
+if [ "${LAB_NIC_OWNER:-}" = program ]; then
   modprobe uio_pci_generic
   for path in /sys/class/net/eth[1-9]*; do
-    card=$(readlink -f "$path/device/..")
-    echo uio_pci_generic > "$card/driver_override"
-    echo "${card##*/}" > "$card/driver/unbind"
-    echo "${card##*/}" > /sys/bus/pci/drivers_probe
+    nic=$(readlink -f "$path/device/..")
+    echo uio_pci_generic > "$nic/driver_override"
+    echo "${nic##*/}" > "$nic/driver/unbind"
+    echo "${nic##*/}" > /sys/bus/pci/drivers_probe
   done
 fi
 for path in /sys/class/net/eth*; do
-  card=${path##*/}
-  echo "link set $card name vec${card#eth}"
+  nic=${path##*/}
+  echo "link set $nic name vec${nic#eth}"
 done | ip -batch -
 # File timestamps come from the host. The guest's clock is only accurate to a second.
 touch /lab/clock

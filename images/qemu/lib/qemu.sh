@@ -22,13 +22,13 @@ files=/dev/shm/files.sock
 
 # virtiofsd can only use capabilities that the container has, so exclude the missing ones. Bit numbers are from
 # capabilities(7).
-has=$((0x$(sed -n 's/^CapBnd:[[:space:]]*//p' /proc/self/status)))
-lacks=
+bounding_set=$((0x$(sed -n 's/^CapBnd:[[:space:]]*//p' /proc/self/status)))
+missing_caps=
 for capability in chown,0 dac_override,1 fowner,3 fsetid,4 mknod,27 setfcap,31; do
-  [ $((has >> ${capability#*,} & 1)) = 1 ] || lacks=$lacks:-${capability%,*}
+  [ $((bounding_set >> ${capability#*,} & 1)) = 1 ] || missing_caps=$missing_caps:-${capability%,*}
 done
 /usr/libexec/virtiofsd --shared-dir / --socket-path "$files" --sandbox none --inode-file-handles=never --thread-pool-size 0 \
-  --log-level error ${lacks:+--modcaps="${lacks#:}"} < /dev/null &
+  --log-level error ${missing_caps:+--modcaps="${missing_caps#:}"} < /dev/null &
 nodectl await "$files"
 
 case $(uname -m) in
@@ -42,11 +42,11 @@ esac
 accel=tcg,tb-size=128
 [ ! -w /dev/kvm ] || accel=kvm cpu=host options=
 n=0
-for wire; do
+for link; do
   shift
-  IFS=, read -r _ device mtu mac queues << WIRE
-$wire
-WIRE
+  IFS=, read -r _ device mtu mac queues << LINK
+$link
+LINK
   set -- "$@" -netdev "tap,id=n$n,ifname=$device,script=no,downscript=no,vnet_hdr=off${mac:+,queues=$queues}" \
     -device "virtio-net-pci,netdev=n$n,romfile=,host_mtu=$mtu${mac:+,mac=$mac,rss=on,speed=10000,mq=on,vectors=$((2 * ${queues:-0} + 2))},csum=off,gso=off,guest_csum=off,guest_tso4=off,guest_tso6=off,guest_ecn=off,guest_ufo=off,host_tso4=off,host_tso6=off,host_ecn=off,host_ufo=off"
   n=$((n + 1))
@@ -63,5 +63,5 @@ exec qemu-system -nodefaults -no-user-config -display none -no-reboot \
   -m "$megabytes" -object "memory-backend-memfd,id=memory,size=${megabytes}M,share=on" -numa node,memdev=memory \
   -chardev "socket,id=files,path=$files" -device vhost-user-fs-pci,chardev=files,tag=root,queue-size=256 \
   -chardev stdio,id=console,signal=off -serial chardev:console \
-  -kernel /boot/vmlinux -append "console=$console quiet rootfstype=virtiofs root=root rw init=$lib/qemu-init.sh LAB_INIT=$init mitigations=off pti=off panic=-1 $options${huge:+ hugepages=$((huge / 2)) LAB_CARDS=program}" \
+  -kernel /boot/vmlinux -append "console=$console quiet rootfstype=virtiofs root=root rw init=$lib/qemu-init.sh LAB_INIT=$init mitigations=off pti=off panic=-1 $options${huge:+ hugepages=$((huge / 2)) LAB_NIC_OWNER=program}" \
   "$@" < /dev/null

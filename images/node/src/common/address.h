@@ -12,6 +12,6 @@ int parse_address(const char *text, unsigned short port, struct sockaddr_storage
 #define ENDPOINT_MAX 64
 
 /* Formats 1.2.3.4:80 or [::1]:80; an IPv4 address is mapped into an IPv6 one, the port in network byte order. */
-const char *endpoint(const struct in6_addr *a, in_port_t port, char out[ENDPOINT_MAX]);
+const char *format_endpoint(const struct in6_addr *a, in_port_t port, char out[ENDPOINT_MAX]);
 
 #endif

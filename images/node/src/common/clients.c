@@ -3,33 +3,33 @@
 
 #include <string.h>
 
-#define ROOM 4096
+#define CACHE_SIZE 4096
 
 static struct {
-  struct ends ends;
+  struct endpoints endpoints;
   struct client client;
-} kept[ROOM];
-static unsigned long long n_kept; /* the oldest are overwritten */
+} cache[CACHE_SIZE];
+static unsigned long long n_inserted; /* the oldest are overwritten */
 
-static size_t n_there(void) { return n_kept < ROOM ? (size_t)n_kept : ROOM; }
+static size_t count_entries(void) { return n_inserted < CACHE_SIZE ? (size_t)n_inserted : CACHE_SIZE; }
 
-void keep_client(const struct ends *ends, const struct client *client) {
-  kept[n_kept % ROOM].ends = *ends;
-  kept[n_kept % ROOM].client = *client;
-  n_kept++;
+void cache_client(const struct endpoints *endpoints, const struct client *client) {
+  cache[n_inserted % CACHE_SIZE].endpoints = *endpoints;
+  cache[n_inserted % CACHE_SIZE].client = *client;
+  n_inserted++;
 }
 
-int recall_client(const struct ends *ends, struct client *out) {
-  for (size_t back = 1; back <= n_there(); back++) {
-    size_t i = (size_t)((n_kept - back) % ROOM);
-    if (memcmp(&kept[i].ends, ends, sizeof *ends) != 0) continue;
-    *out = kept[i].client;
+int find_client(const struct endpoints *endpoints, struct client *out) {
+  for (size_t age = 1; age <= count_entries(); age++) {
+    size_t i = (size_t)((n_inserted - age) % CACHE_SIZE);
+    if (memcmp(&cache[i].endpoints, endpoints, sizeof *endpoints) != 0) continue;
+    *out = cache[i].client;
     return 0;
   }
   return -1;
 }
 
-void forget_client(const struct ends *ends) {
-  for (size_t i = 0; i < n_there(); i++)
-    if (memcmp(&kept[i].ends, ends, sizeof *ends) == 0) memset(&kept[i], 0, sizeof kept[i]);
+void forget_client(const struct endpoints *endpoints) {
+  for (size_t i = 0; i < count_entries(); i++)
+    if (memcmp(&cache[i].endpoints, endpoints, sizeof *endpoints) == 0) memset(&cache[i], 0, sizeof cache[i]);
 }

@@ -11,30 +11,30 @@ static const char QUESTION[] = "\6server\3lab\0\0\20\0\1";
 
 size_t dns_query(char out[DNS_QUERY_MAX], unsigned short id, int tcp) {
   const char header[HEADER] = {(char)(id >> 8), (char)id, 1 /* recursion desired */, 0, 0, 1 /* one question */};
-  size_t question = sizeof QUESTION - 1, len = HEADER + question, at = 0;
+  size_t question = sizeof QUESTION - 1, len = HEADER + question, offset = 0;
   if (tcp) {
-    out[at++] = 0;
-    out[at++] = (char)len;
+    out[offset++] = 0;
+    out[offset++] = (char)len;
   }
-  memcpy(out + at, header, HEADER);
-  memcpy(out + at + HEADER, QUESTION, question);
-  return at + len;
+  memcpy(out + offset, header, HEADER);
+  memcpy(out + offset + HEADER, QUESTION, question);
+  return offset + len;
 }
 
 int dns_answer(const char *data, size_t len, int tcp, unsigned short *id, const char **text, size_t *text_len) {
   const unsigned char *byte = (const unsigned char *)data;
   if (tcp) {
     if (len < 2) return 0;
-    size_t whole = (size_t)(byte[0] << 8 | byte[1]);
-    if (len - 2 < whole) return 0;
-    data += 2, byte += 2, len = whole;
+    size_t message_len = (size_t)(byte[0] << 8 | byte[1]);
+    if (len - 2 < message_len) return 0;
+    data += 2, byte += 2, len = message_len;
   }
   if (len < HEADER) return -1;
   *id = (unsigned short)(byte[0] << 8 | byte[1]);
   /* Accept only responses with NOERROR or NXDOMAIN. */
   int code = byte[3] & 15;
   if (!(byte[2] & 128) || (code != 0 && code != 3)) return -1;
-  *text = text_after(data, len, "{\"server\":\"");
+  *text = find_after(data, len, "{\"server\":\"");
   *text_len = 0;
   if (!*text) return 1;
   *text -= sizeof "{\"server\":\"" - 1;

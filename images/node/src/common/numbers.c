@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-size_t leading_number(const char *text, size_t len, long long max, long long *out) {
+size_t parse_leading_number(const char *text, size_t len, long long max, long long *out) {
   long long value = 0;
   size_t n = 0;
   for (; n < len && text[n] >= '0' && text[n] <= '9'; n++)
@@ -16,10 +16,10 @@ size_t leading_number(const char *text, size_t len, long long max, long long *ou
   return n;
 }
 
-long long number_argument(const char *name, const char *text, long long min, long long max) {
+long long require_int_argument(const char *name, const char *text, long long min, long long max) {
   long long value;
   size_t len = strlen(text);
-  if (leading_number(text, len, max, &value) != len || len == 0 || value < min) {
+  if (parse_leading_number(text, len, max, &value) != len || len == 0 || value < min) {
     fprintf(stderr, "%s: %s: expected an integer from %lld to %lld, not \"%s\"\n", program_invocation_short_name, name, min, max, text);
     exit(2);
   }

@@ -17,9 +17,9 @@ struct client {
 };
 
 /* Extracts the client from a header's options. Returns 0, or -1 if the option is absent. */
-int client_of(const unsigned char *options, size_t len, unsigned char kind, struct client *out);
+int find_client_option(const unsigned char *options, size_t len, unsigned char kind, struct client *out);
 
 /* Converts an IPv4 address in network byte order to an IPv4-mapped IPv6 address. */
-struct in6_addr mapped(const void *v4);
+struct in6_addr map_ipv4(const void *v4);
 
 #endif

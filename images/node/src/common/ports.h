@@ -33,12 +33,12 @@ static unsigned short next_port(void) {
 }
 
 /* Binds a socket to an address (with its family set, otherwise empty for any) and the next unused port. */
-static int bind_in_turn(int fd, struct sockaddr_storage *own, socklen_t size) {
+static int bind_next_port(int fd, struct sockaddr_storage *local, socklen_t size) {
   for (;;) {
     unsigned short port = next_port();
     /* The port has the same offset in both. */
-    ((struct sockaddr_in *)own)->sin_port = htons(port);
-    if (bind(fd, (struct sockaddr *)own, size) == 0) return 0;
+    ((struct sockaddr_in *)local)->sin_port = htons(port);
+    if (bind(fd, (struct sockaddr *)local, size) == 0) return 0;
     if (errno != EADDRINUSE || port == 0) return -1;
   }
 }

@@ -4,21 +4,21 @@
 #include <arpa/inet.h>
 #include <string.h>
 
-static unsigned sum_of(const void *data, size_t size, unsigned sum) {
-  const unsigned char *at = data;
-  for (; size > 1; at += 2, size -= 2) sum += (unsigned)at[0] << 8 | at[1];
-  return size ? sum + ((unsigned)at[0] << 8) : sum;
+static unsigned add_to_checksum(const void *data, size_t size, unsigned sum) {
+  const unsigned char *cursor = data;
+  for (; size > 1; cursor += 2, size -= 2) sum += (unsigned)cursor[0] << 8 | cursor[1];
+  return size ? sum + ((unsigned)cursor[0] << 8) : sum;
 }
 
-unsigned short tcp_sum(const struct segment *s) {
-  unsigned sum = sum_of(&s->tcp, sizeof s->tcp, IPPROTO_TCP + sizeof s->tcp);
-  sum = s->family == AF_INET ? sum_of(&s->ip.v4.saddr, 8, sum) : sum_of(&s->ip.v6.ip6_src, 32, sum);
+unsigned short tcp_checksum(const struct segment *s) {
+  unsigned sum = add_to_checksum(&s->tcp, sizeof s->tcp, IPPROTO_TCP + sizeof s->tcp);
+  sum = s->family == AF_INET ? add_to_checksum(&s->ip.v4.saddr, 8, sum) : add_to_checksum(&s->ip.v6.ip6_src, 32, sum);
   while (sum >> 16) sum = (sum & 0xffff) + (sum >> 16);
   return htons((unsigned short)~sum);
 }
 
 int parse_segment(const unsigned char *data, size_t len, struct segment *out) {
-  size_t header, whole;
+  size_t header, total_len;
   memset(out, 0, sizeof *out);
   if (len < 1) return -1;
   if (data[0] >> 4 == 4) {
@@ -26,7 +26,7 @@ int parse_segment(const unsigned char *data, size_t len, struct segment *out) {
     memcpy(&out->ip.v4, data, sizeof out->ip.v4);
     out->family = AF_INET;
     header = out->ip.v4.ihl * 4u;
-    whole = ntohs(out->ip.v4.tot_len);
+    total_len = ntohs(out->ip.v4.tot_len);
     /* A later fragment has no TCP header, and bytes in its place are data. */
     if (header < sizeof out->ip.v4 || out->ip.v4.protocol != IPPROTO_TCP || (ntohs(out->ip.v4.frag_off) & IP_OFFMASK)) return -1;
   } else {
@@ -34,20 +34,20 @@ int parse_segment(const unsigned char *data, size_t len, struct segment *out) {
     memcpy(&out->ip.v6, data, sizeof out->ip.v6);
     out->family = AF_INET6;
     header = sizeof out->ip.v6;
-    whole = header + ntohs(out->ip.v6.ip6_plen);
+    total_len = header + ntohs(out->ip.v6.ip6_plen);
     if (out->ip.v6.ip6_nxt != IPPROTO_TCP) return -1;
   }
   if (len < header + sizeof out->tcp) return -1;
   memcpy(&out->tcp, data + header, sizeof out->tcp);
   size_t headers = header + out->tcp.doff * 4u;
-  if (out->tcp.doff < 5 || whole < headers) return -1;
-  out->payload = (unsigned)(whole - headers);
+  if (out->tcp.doff < 5 || total_len < headers) return -1;
+  out->payload = (unsigned)(total_len - headers);
   out->options = header + sizeof out->tcp;
   out->options_len = (len < headers ? len : headers) - out->options;
   return 0;
 }
 
-size_t reset_for(const struct segment *in, unsigned char out[RESET_MAX]) {
+size_t build_reset(const struct segment *in, unsigned char out[RESET_MAX]) {
   struct segment reply = {.family = in->family, .tcp = {.source = in->tcp.dest, .dest = in->tcp.source, .doff = 5, .rst = 1}};
   if (in->tcp.ack) {
     reply.tcp.seq = in->tcp.ack_seq;
@@ -65,7 +65,7 @@ size_t reset_for(const struct segment *in, unsigned char out[RESET_MAX]) {
     reply.ip.v6 = (struct ip6_hdr){.ip6_flow = htonl(6u << 28), .ip6_plen = htons(sizeof reply.tcp), .ip6_nxt = IPPROTO_TCP, .ip6_hlim = 64,
                                    .ip6_src = in->ip.v6.ip6_dst, .ip6_dst = in->ip.v6.ip6_src};
   }
-  reply.tcp.check = tcp_sum(&reply);
+  reply.tcp.check = tcp_checksum(&reply);
   memcpy(out, &reply.ip, header);
   memcpy(out + header, &reply.tcp, sizeof reply.tcp);
   return header + sizeof reply.tcp;

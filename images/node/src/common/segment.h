@@ -25,9 +25,9 @@ struct segment {
 int parse_segment(const unsigned char *data, size_t len, struct segment *out);
 
 /* Writes the reset for a segment, from its IP header on (RFC 9293 §3.10.7.1); returns its size in bytes. */
-size_t reset_for(const struct segment *in, unsigned char out[RESET_MAX]);
+size_t build_reset(const struct segment *in, unsigned char out[RESET_MAX]);
 
 /* Returns the Internet checksum over a TCP segment and its pseudo header: 0 if the segment's checksum is right. */
-unsigned short tcp_sum(const struct segment *s);
+unsigned short tcp_checksum(const struct segment *s);
 
 #endif

@@ -12,20 +12,20 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-static int wire_send(void *fd, const unsigned char *data, size_t len) {
+static int socket_send(void *fd, const unsigned char *data, size_t len) {
   ssize_t n = send(*(int *)fd, data, len < INT_MAX ? len : INT_MAX, MSG_NOSIGNAL);
   if (n >= 0) return (int)n;
   return errno == EAGAIN || errno == EINTR ? MBEDTLS_ERR_SSL_WANT_WRITE : MBEDTLS_ERR_SSL_INTERNAL_ERROR;
 }
 
-static int wire_recv(void *fd, unsigned char *data, size_t len) {
+static int socket_recv(void *fd, unsigned char *data, size_t len) {
   ssize_t n = recv(*(int *)fd, data, len < INT_MAX ? len : INT_MAX, 0);
   if (n >= 0) return (int)n;
   return errno == EAGAIN || errno == EINTR ? MBEDTLS_ERR_SSL_WANT_READ : MBEDTLS_ERR_SSL_INTERNAL_ERROR;
 }
 
 /* Returns the TLS configuration shared by all connections, or NULL if initialization fails. */
-static const mbedtls_ssl_config *shared(void) {
+static const mbedtls_ssl_config *get_tls_config(void) {
   static mbedtls_entropy_context entropy;
   static mbedtls_ctr_drbg_context random;
   static mbedtls_ssl_config config;
@@ -47,10 +47,10 @@ static const mbedtls_ssl_config *shared(void) {
 
 int stream_open(struct stream *s, int fd, int tls) {
   int on = 1;
-  *s = (struct stream){.fd = fd, .wants = POLLIN};
+  *s = (struct stream){.fd = fd, .poll_events = POLLIN};
   if (!tls) return 0;
   setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-  const mbedtls_ssl_config *config = shared();
+  const mbedtls_ssl_config *config = get_tls_config();
   s->tls = config ? malloc(sizeof *s->tls) : NULL;
   if (!s->tls) return -1;
   mbedtls_ssl_init(s->tls);
@@ -67,19 +67,19 @@ int stream_open(struct stream *s, int fd, int tls) {
  * Corks or uncorks the socket. One TLS call makes several small writes. If they were separate segments, a slow peer
  * would trigger a retransmission of the last one (RFC 8985, tail loss probe).
  */
-static void hold(const struct stream *s, int on) {
+static void set_cork(const struct stream *s, int on) {
   setsockopt(s->fd, IPPROTO_TCP, TCP_CORK, &on, sizeof on);
 }
 
 /* Uncorks the socket and converts an Mbed TLS result to send(2)/recv(2) conventions. */
-static ssize_t told(struct stream *s, int result) {
+static ssize_t finish_tls_call(struct stream *s, int result) {
   int error = errno;
-  hold(s, 0);
+  set_cork(s, 0);
   errno = error;
   if (result >= 0) return result;
   if (result == MBEDTLS_ERR_SSL_PEER_CLOSE_NOTIFY || result == MBEDTLS_ERR_SSL_CONN_EOF) return 0;
   if (result == MBEDTLS_ERR_SSL_WANT_READ || result == MBEDTLS_ERR_SSL_WANT_WRITE) {
-    s->wants = result == MBEDTLS_ERR_SSL_WANT_READ ? POLLIN : POLLOUT;
+    s->poll_events = result == MBEDTLS_ERR_SSL_WANT_READ ? POLLIN : POLLOUT;
     errno = EAGAIN;
   } else if (result != MBEDTLS_ERR_SSL_INTERNAL_ERROR || errno == 0) {
     errno = EPROTO;
@@ -88,20 +88,20 @@ static ssize_t told(struct stream *s, int result) {
 }
 
 /* Rebinds the I/O callbacks, because the struct may have moved since the last call. */
-static mbedtls_ssl_context *tls_of(struct stream *s) {
-  mbedtls_ssl_set_bio(s->tls, &s->fd, wire_send, wire_recv, NULL);
-  hold(s, 1);
+static mbedtls_ssl_context *begin_tls_call(struct stream *s) {
+  mbedtls_ssl_set_bio(s->tls, &s->fd, socket_send, socket_recv, NULL);
+  set_cork(s, 1);
   return s->tls;
 }
 
 ssize_t stream_send(struct stream *s, const void *data, size_t len) {
-  s->wants = POLLOUT;
-  return s->tls ? told(s, mbedtls_ssl_write(tls_of(s), data, len)) : send(s->fd, data, len, MSG_NOSIGNAL);
+  s->poll_events = POLLOUT;
+  return s->tls ? finish_tls_call(s, mbedtls_ssl_write(begin_tls_call(s), data, len)) : send(s->fd, data, len, MSG_NOSIGNAL);
 }
 
 ssize_t stream_recv(struct stream *s, void *data, size_t len) {
-  s->wants = POLLIN;
-  ssize_t n = s->tls ? told(s, mbedtls_ssl_read(tls_of(s), data, len)) : recv(s->fd, data, len, 0);
+  s->poll_events = POLLIN;
+  ssize_t n = s->tls ? finish_tls_call(s, mbedtls_ssl_read(begin_tls_call(s), data, len)) : recv(s->fd, data, len, 0);
   if (n == 0) s->ended = 1;
   return n;
 }
@@ -109,7 +109,7 @@ ssize_t stream_recv(struct stream *s, void *data, size_t len) {
 void stream_close(struct stream *s) {
   if (s->tls) {
     /* A peer that has already closed would respond with a reset. */
-    if (!s->ended) mbedtls_ssl_close_notify(tls_of(s));
+    if (!s->ended) mbedtls_ssl_close_notify(begin_tls_call(s));
     mbedtls_ssl_free(s->tls);
     free(s->tls);
   }

@@ -13,7 +13,7 @@ struct mbedtls_ssl_context;
 struct stream {
   int fd;
   struct mbedtls_ssl_context *tls; /* NULL: plain */
-  short wants;                     /* what poll(2) must wait for after EAGAIN */
+  short poll_events;                     /* what poll(2) must wait for after EAGAIN */
   int ended;                       /* the peer has finished sending */
 };
 

@@ -12,33 +12,33 @@
 
 #include "../common/numbers.h"
 
-static long long us(clockid_t clock) {
+static long long now_us(clockid_t clock) {
   struct timespec t;
   clock_gettime(clock, &t);
   return t.tv_sec * 1000000LL + t.tv_nsec / 1000;
 }
 
 /* Maximum value of an argument, in milliseconds: a day. */
-#define LONGEST_MS 86400000
+#define MAX_ARGUMENT_MS 86400000
 
 int main(int argc, char **argv) {
   if (argc != 4) {
     fputs("usage: heartbeat INTERVAL_MS LATE_MS BEAT_MS\n", stderr);
     return 2;
   }
-  long long every = number_argument("INTERVAL_MS", argv[1], 1, LONGEST_MS) * 1000, worth = number_argument("LATE_MS", argv[2], 1, LONGEST_MS) * 1000;
-  long long beat = number_argument("BEAT_MS", argv[3], 1, LONGEST_MS) * 1000;
+  long long interval_us = require_int_argument("INTERVAL_MS", argv[1], 1, MAX_ARGUMENT_MS) * 1000, threshold_us = require_int_argument("LATE_MS", argv[2], 1, MAX_ARGUMENT_MS) * 1000;
+  long long beat_us = require_int_argument("BEAT_MS", argv[3], 1, MAX_ARGUMENT_MS) * 1000;
   setvbuf(stdout, NULL, _IOLBF, 0);
-  long long next = us(CLOCK_MONOTONIC), told = next - beat;
+  long long next_us = now_us(CLOCK_MONOTONIC), last_beat_us = next_us - beat_us;
   for (;;) {
-    struct timespec until = {next / 1000000, next % 1000000 * 1000};
+    struct timespec until = {next_us / 1000000, next_us % 1000000 * 1000};
     while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, NULL) != 0) continue;
-    long long late = us(CLOCK_MONOTONIC) - next;
-    if (late > worth) printf("{\"at\":%lld,\"late\":%lld}\n", us(CLOCK_REALTIME), late);
-    if (next - told >= beat) {
-      printf("{\"at\":%lld,\"late\":0}\n", us(CLOCK_REALTIME));
-      told = next;
+    long long late_us = now_us(CLOCK_MONOTONIC) - next_us;
+    if (late_us > threshold_us) printf("{\"at\":%lld,\"late\":%lld}\n", now_us(CLOCK_REALTIME), late_us);
+    if (next_us - last_beat_us >= beat_us) {
+      printf("{\"at\":%lld,\"late\":0}\n", now_us(CLOCK_REALTIME));
+      last_beat_us = next_us;
     }
-    next = late > every ? us(CLOCK_MONOTONIC) + every : next + every;
+    next_us = late_us > interval_us ? now_us(CLOCK_MONOTONIC) + interval_us : next_us + interval_us;
   }
 }

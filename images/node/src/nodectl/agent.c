@@ -46,7 +46,7 @@ struct input {
 };
 
 /* Handles a frame from the client. Returns -1 if it is invalid or unexpected. */
-static int take(struct run *r, struct input *input, int type, const char *body, uint32_t len, int main_netns) {
+static int handle_frame(struct run *r, struct input *input, int type, const char *body, uint32_t len, int main_netns) {
   struct run_request request;
   struct size size;
   int number;
@@ -77,10 +77,10 @@ static int take(struct run *r, struct input *input, int type, const char *body, 
 }
 
 /* Sends the client an error message and exit code 125, then exits. */
-static void refuse(int conn, struct buf *to, const char *words) __attribute__((noreturn));
-static void refuse(int conn, struct buf *to, const char *words) {
+static void abort_session(int conn, struct buf *to, const char *message) __attribute__((noreturn));
+static void abort_session(int conn, struct buf *to, const char *message) {
   unsigned char code = 125;
-  buf_frame(to, F_STDERR, words, (uint32_t)strlen(words));
+  buf_frame(to, F_STDERR, message, (uint32_t)strlen(message));
   buf_frame(to, F_EXIT, &code, 1);
   flush(conn, to);
   _exit(125);
@@ -99,10 +99,10 @@ static void serve(int conn, int main_netns) {
   setsockopt(conn, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
   fcntl(conn, F_SETFL, O_NONBLOCK);
   for (;;) {
-    int room = to.len < FRAME_MAX;
+    int has_space = to.len < FRAME_MAX;
     struct pollfd p[] = {
-        {conn, (short)(POLLIN | (to.len ? POLLOUT : 0)), 0}, {signals, POLLIN, 0}, {room ? r.out : -1, POLLIN, 0},
-        {room ? r.err : -1, POLLIN, 0}, {input.bytes.len ? r.in : -1, POLLOUT, 0}};
+        {conn, (short)(POLLIN | (to.len ? POLLOUT : 0)), 0}, {signals, POLLIN, 0}, {has_space ? r.out : -1, POLLIN, 0},
+        {has_space ? r.err : -1, POLLIN, 0}, {input.bytes.len ? r.in : -1, POLLOUT, 0}};
     if (poll(p, 5, -1) < 0 && errno != EINTR) _exit(125);
     if (p[2].revents && !forward(r.out, F_STDOUT, &to)) {
       if (r.in != r.out) close(r.out);
@@ -116,9 +116,9 @@ static void serve(int conn, int main_netns) {
       ssize_t n = write(r.in, input.bytes.data, input.bytes.len);
       if (n < 0 && errno != EAGAIN && errno != EINTR) n = (ssize_t)input.bytes.len; /* the command reads no more */
       if (n > 0) {
-        uint32_t taken = htonl((uint32_t)n);
+        uint32_t consumed = htonl((uint32_t)n);
         buf_drop(&input.bytes, (size_t)n);
-        buf_frame(&to, F_ACK, &taken, 4);
+        buf_frame(&to, F_ACK, &consumed, 4);
       }
     }
     if (p[0].revents & POLLOUT) {
@@ -137,7 +137,7 @@ static void serve(int conn, int main_netns) {
       }
       if (n > 0) buf_add(&from, chunk, (size_t)n);
       while ((type = buf_peek(&from, &body, &len)) > 0) {
-        if (take(&r, &input, type, body, len, main_netns) < 0) {
+        if (handle_frame(&r, &input, type, body, len, main_netns) < 0) {
           type = -1;
           break;
         }
@@ -145,7 +145,7 @@ static void serve(int conn, int main_netns) {
       }
       if (type < 0) {
         if (r.pid > 0) kill(-r.pid, SIGHUP);
-        refuse(conn, &to, "agent: the client sent nonsense\n");
+        abort_session(conn, &to, "agent: the client sent nonsense\n");
       }
     }
     /* Check this last: EOF may have arrived in this iteration, and no further event would wake the loop. */
@@ -174,7 +174,7 @@ static void serve(int conn, int main_netns) {
 }
 
 int agent_main(int main_netns, int ready_fd, int go_fd) {
-  struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(MGMT_PORT)};
+  struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(MGMT_PORT)};
   char byte;
   int one = 1;
   if (unshare(CLONE_NEWNET) < 0) die("agent: %s", strerror(errno));
@@ -184,8 +184,8 @@ int agent_main(int main_netns, int ready_fd, int go_fd) {
   signal(SIGCHLD, SIG_IGN);
   int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
-  inet_pton(AF_INET, MGMT_GUEST_IP, &at.sin_addr);
-  if (fd < 0 || bind(fd, (struct sockaddr *)&at, sizeof at) < 0 || listen(fd, 64) < 0) die("agent: %s", strerror(errno));
+  inet_pton(AF_INET, MGMT_GUEST_IP, &address.sin_addr);
+  if (fd < 0 || bind(fd, (struct sockaddr *)&address, sizeof address) < 0 || listen(fd, 64) < 0) die("agent: %s", strerror(errno));
   write_all(ready_fd, "r", 1);
   for (;;) {
     int conn = accept4(fd, NULL, NULL, SOCK_CLOEXEC);

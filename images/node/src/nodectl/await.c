@@ -7,10 +7,10 @@
 #include "ready.h"
 
 int await_main(int argc, char **argv) {
-  struct timespec pause = {0, READY_LOOK_MS * 1000L * 1000L};
+  struct timespec pause = {0, READY_POLL_MS * 1000L * 1000L};
   for (int i = 0; i < argc; i++) {
     if (!is_condition(argv[i])) die("%s is no condition: tcp:PORT, udp:PORT, sctp:PORT or a path", argv[i]);
-    while (!holds(argv[i])) nanosleep(&pause, NULL);
+    while (!is_condition_met(argv[i])) nanosleep(&pause, NULL);
   }
   return 0;
 }

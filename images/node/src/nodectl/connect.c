@@ -38,14 +38,14 @@
 #include <unistd.h>
 
 /* The first of the descriptors to which the batch refers. */
-#define WIRE_FD 100
+#define FIRST_NETNS_FD 100
 /*
  * Maximum number of connections that have not identified themselves: beyond it, the oldest is closed. An expected node
  * identifies itself immediately.
  */
-#define STRANGERS_MOST 1024
+#define MAX_UNIDENTIFIED 1024
 /* Abstract socket from which commands in the fabric's network namespace obtain the listening socket. */
-static const char HAND[] = "\0lab-wire";
+static const char BROKER_SOCKET[] = "\0lab-wire";
 
 enum state { SENDING, UNPACKING, STARTING, DONE };
 
@@ -55,11 +55,11 @@ struct node {
   size_t len, sent;
   int connection, netns;
   enum state state;
-  struct line said;
+  struct line received;
 };
 
 struct job {
-  long long deadline; /* in ms */
+  long long expires_ms; /* in ms */
   int n_nodes, n_ports;
   struct node *nodes;
   char **ports;
@@ -73,25 +73,25 @@ static long long now_ms(void) {
   return t.tv_sec * 1000LL + t.tv_nsec / 1000000;
 }
 
-static socklen_t hand_address(struct sockaddr_un *at) {
-  *at = (struct sockaddr_un){.sun_family = AF_UNIX};
-  memcpy(at->sun_path, HAND, sizeof HAND - 1);
-  return (socklen_t)(offsetof(struct sockaddr_un, sun_path) + sizeof HAND - 1);
+static socklen_t get_broker_address(struct sockaddr_un *address) {
+  *address = (struct sockaddr_un){.sun_family = AF_UNIX};
+  memcpy(address->sun_path, BROKER_SOCKET, sizeof BROKER_SOCKET - 1);
+  return (socklen_t)(offsetof(struct sockaddr_un, sun_path) + sizeof BROKER_SOCKET - 1);
 }
 
 int fabric_main(void) {
-  struct sockaddr_un at = {.sun_family = AF_UNIX, .sun_path = WIRE_SOCKET}, asking_at;
-  socklen_t asking_len = hand_address(&asking_at);
-  unlink(WIRE_SOCKET);
-  int nodes = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0), asking = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (nodes < 0 || bind(nodes, (struct sockaddr *)&at, sizeof at) < 0 || chmod(WIRE_SOCKET, 0666) < 0 || listen(nodes, 4096) < 0)
-    die("%s: %s", WIRE_SOCKET, strerror(errno));
-  if (asking < 0 || bind(asking, (struct sockaddr *)&asking_at, asking_len) < 0 || listen(asking, 16) < 0)
+  struct sockaddr_un address = {.sun_family = AF_UNIX, .sun_path = HANDOVER_SOCKET}, broker_address;
+  socklen_t broker_len = get_broker_address(&broker_address);
+  unlink(HANDOVER_SOCKET);
+  int nodes = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0), broker_fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  if (nodes < 0 || bind(nodes, (struct sockaddr *)&address, sizeof address) < 0 || chmod(HANDOVER_SOCKET, 0666) < 0 || listen(nodes, 4096) < 0)
+    die("%s: %s", HANDOVER_SOCKET, strerror(errno));
+  if (broker_fd < 0 || bind(broker_fd, (struct sockaddr *)&broker_address, broker_len) < 0 || listen(broker_fd, 16) < 0)
     die("the wiring commands cannot be served: %s", strerror(errno));
   signal(SIGCHLD, SIG_IGN); /* reap orphaned processes automatically */
   signal(SIGTERM, _exit);   /* docker stop */
   for (;;) {
-    int command = accept4(asking, NULL, NULL, SOCK_CLOEXEC);
+    int command = accept4(broker_fd, NULL, NULL, SOCK_CLOEXEC);
     if (command < 0) continue;
     send_fd(command, "L", 1, nodes);
     close(command);
@@ -99,33 +99,33 @@ int fabric_main(void) {
 }
 
 /* Reads `len` bytes of the job, with free space in front of them. */
-static char *read_bytes(FILE *from, size_t len, size_t room_before) {
-  char *data = malloc(room_before + len + 1);
+static char *read_bytes(FILE *from, size_t len, size_t headroom) {
+  char *data = malloc(headroom + len + 1);
   if (!data) die("out of memory");
-  if (fread(data + room_before, 1, len, from) != len) die("the job ends early");
+  if (fread(data + headroom, 1, len, from) != len) die("the job ends early");
   return data;
 }
 
-static void *of(long long n, size_t size) {
+static void *allocate_array(long long n, size_t size) {
   void *all = calloc((size_t)n + 1, size);
   if (!all) die("out of memory");
   return all;
 }
 
 static void read_job(FILE *from, struct job *job) {
-  char line[LINE_MOST];
+  char line[MAX_LINE_LEN];
   struct job_head head;
   if (!fgets(line, sizeof line, from) || parse_job_head(line, &head) < 0) die("the job's first line is wrong");
-  *job = (struct job){.deadline = now_ms() + head.deadline_ms, .n_nodes = (int)head.n_nodes, .n_ports = (int)head.n_ports, .batch_len = (size_t)head.batch_len};
-  job->nodes = of(job->n_nodes, sizeof *job->nodes);
-  job->ports = of(job->n_ports, sizeof *job->ports);
+  *job = (struct job){.expires_ms = now_ms() + head.deadline_ms, .n_nodes = (int)head.n_nodes, .n_ports = (int)head.n_ports, .batch_len = (size_t)head.batch_len};
+  job->nodes = allocate_array(job->n_nodes, sizeof *job->nodes);
+  job->ports = allocate_array(job->n_ports, sizeof *job->ports);
   for (int i = 0; i < job->n_nodes; i++) {
     struct node *node = &job->nodes[i];
     node->connection = node->netns = -1;
     if (!fgets(line, sizeof line, from) || parse_job_node(line, &node->job) < 0) die("line %d of the job's nodes is wrong", i + 1);
   }
   for (int i = 0; i < job->n_ports; i++) {
-    job->ports[i] = of(IFNAMSIZ, 1);
+    job->ports[i] = allocate_array(IFNAMSIZ, 1);
     if (!fgets(line, sizeof line, from) || parse_job_port(line, job->ports[i]) < 0) die("line %d of the job's ports is wrong", i + 1);
   }
   job->batch = read_bytes(from, job->batch_len, 0);
@@ -150,7 +150,7 @@ static int is_netns(int fd) {
 }
 
 /* Returns the node whose network namespace has arrived over a connection; NULL if it is none of the job's nodes. */
-static struct node *who(struct job *job, int connection) {
+static struct node *identify_node(struct job *job, int connection) {
   char token[TOKEN_LEN + 1] = {0};
   int fd;
   ssize_t n = recv_fd(connection, token, TOKEN_LEN, &fd, MSG_DONTWAIT);
@@ -166,14 +166,14 @@ static struct node *who(struct job *job, int connection) {
   return NULL;
 }
 
-static int listening_socket(void) {
-  struct sockaddr_un at;
-  socklen_t len = hand_address(&at);
+static int get_listening_socket(void) {
+  struct sockaddr_un address;
+  socklen_t len = get_broker_address(&address);
   char byte;
-  int nodes = -1, hand = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (hand < 0 || connect(hand, (struct sockaddr *)&at, len) < 0 || recv_fd(hand, &byte, 1, &nodes, 0) != 1 || nodes < 0)
+  int nodes = -1, broker = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  if (broker < 0 || connect(broker, (struct sockaddr *)&address, len) < 0 || recv_fd(broker, &byte, 1, &nodes, 0) != 1 || nodes < 0)
     die("the fabric's first process does not answer");
-  close(hand);
+  close(broker);
   fcntl(nodes, F_SETFL, O_NONBLOCK);
   return nodes;
 }
@@ -182,31 +182,31 @@ static int listening_socket(void) {
  * Receives the network namespace of each node in the job. Drops other connections after reading only their token.
  * Returns the number of nodes that timed out.
  */
-static int gather(struct job *job) {
-  int nodes = listening_socket(), missing = job->n_nodes, n = 0;
-  int strangers[STRANGERS_MOST];
-  struct pollfd p[STRANGERS_MOST + 1];
-  while (missing > 0 && now_ms() < job->deadline) {
+static int collect_namespaces(struct job *job) {
+  int nodes = get_listening_socket(), missing = job->n_nodes, n = 0;
+  int unidentified[MAX_UNIDENTIFIED];
+  struct pollfd p[MAX_UNIDENTIFIED + 1];
+  while (missing > 0 && now_ms() < job->expires_ms) {
     p[0] = (struct pollfd){nodes, POLLIN, 0};
-    for (int i = 0; i < n; i++) p[i + 1] = (struct pollfd){strangers[i], POLLIN, 0};
+    for (int i = 0; i < n; i++) p[i + 1] = (struct pollfd){unidentified[i], POLLIN, 0};
     if (poll(p, (nfds_t)n + 1, 50) < 0) continue;
-    int kept = 0;
+    int n_remaining = 0;
     for (int i = 0; i < n; i++) {
       short events = p[i + 1].revents;
-      if (!events) strangers[kept++] = strangers[i];
-      else if (!(events & POLLHUP) && who(job, strangers[i])) missing--;
-      else close(strangers[i]);
+      if (!events) unidentified[n_remaining++] = unidentified[i];
+      else if (!(events & POLLHUP) && identify_node(job, unidentified[i])) missing--;
+      else close(unidentified[i]);
     }
-    n = kept;
+    n = n_remaining;
     for (int s; p[0].revents && (s = accept4(nodes, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK)) >= 0;) {
-      if (n == STRANGERS_MOST) {
-        close(strangers[0]);
-        memmove(strangers, strangers + 1, (size_t)--n * sizeof *strangers);
+      if (n == MAX_UNIDENTIFIED) {
+        close(unidentified[0]);
+        memmove(unidentified, unidentified + 1, (size_t)--n * sizeof *unidentified);
       }
-      strangers[n++] = s;
+      unidentified[n++] = s;
     }
   }
-  for (int i = 0; i < n; i++) close(strangers[i]);
+  for (int i = 0; i < n; i++) close(unidentified[i]);
   close(nodes);
   return missing;
 }
@@ -221,9 +221,9 @@ static void make_links(struct job *job) {
     dup2(in[0], 0);
     /* First move everything away from the numbers to which the batch refers. */
     for (int i = 0; i < job->n_nodes; i++)
-      if ((job->nodes[i].netns = fcntl(job->nodes[i].netns, F_DUPFD_CLOEXEC, WIRE_FD + job->n_nodes)) < 0) die("too many nodes: %s", strerror(errno));
+      if ((job->nodes[i].netns = fcntl(job->nodes[i].netns, F_DUPFD_CLOEXEC, FIRST_NETNS_FD + job->n_nodes)) < 0) die("too many nodes: %s", strerror(errno));
     for (int i = 0; i < job->n_nodes; i++)
-      if (dup2(job->nodes[i].netns, WIRE_FD + i) < 0) die("too many nodes: %s", strerror(errno));
+      if (dup2(job->nodes[i].netns, FIRST_NETNS_FD + i) < 0) die("too many nodes: %s", strerror(errno));
     unblock_signals();
     exec_or_exit(argv);
   }
@@ -250,40 +250,40 @@ static void remove_old_ports(struct job *job) {
   }
 }
 
-static void finish(struct node *node, const char *words) {
-  printf("%s %s\n", node->job.name, words);
+static void finish(struct node *node, const char *message) {
+  printf("%s %s\n", node->job.name, message);
   node->state = DONE;
   close(node->connection);
 }
 
 /* Reads a node's messages, a line at a time. */
-static void listen_to(struct node *node) {
-  char words[LINE_MOST];
-  int fd, whole = 0;
-  ssize_t n = recv_fd(node->connection, node->said.text + node->said.len, sizeof node->said.text - node->said.len, &fd, MSG_DONTWAIT);
+static void read_node_messages(struct node *node) {
+  char message[MAX_LINE_LEN];
+  int fd, parsed = 0;
+  ssize_t n = recv_fd(node->connection, node->received.text + node->received.len, sizeof node->received.text - node->received.len, &fd, MSG_DONTWAIT);
   if (fd >= 0) close(fd);
   if (n < 0 && (errno == EAGAIN || errno == EINTR)) return;
-  if (n > 0) node->said.len += (size_t)n;
-  while (node->state != DONE && (whole = take_line(&node->said, words)) > 0) {
-    if (node->state == UNPACKING && strcmp(words, "unpacked") == 0) {
+  if (n > 0) node->received.len += (size_t)n;
+  while (node->state != DONE && (parsed = pop_line(&node->received, message)) > 0) {
+    if (node->state == UNPACKING && strcmp(message, "unpacked") == 0) {
       node->state = STARTING;
       send(node->connection, "g", 1, MSG_NOSIGNAL | MSG_DONTWAIT);
-    } else if (strncmp(words, "failed: ", 8) == 0 || (node->state == STARTING && strcmp(words, "ready") == 0)) {
-      finish(node, words);
+    } else if (strncmp(message, "failed: ", 8) == 0 || (node->state == STARTING && strcmp(message, "ready") == 0)) {
+      finish(node, message);
     } else {
       finish(node, "failed: its first process says what none of ours does");
     }
   }
   if (node->state == DONE) return;
-  if (whole < 0) finish(node, "failed: its first process says what none of ours does");
+  if (parsed < 0) finish(node, "failed: its first process says what none of ours does");
   else if (n <= 0) finish(node, "failed: its container ended");
 }
 
 /* Sends the files to each node, releases it, and reports the result. */
-static void release(struct job *job) {
-  struct pollfd *p = of(job->n_nodes, sizeof *p);
+static void start_nodes(struct job *job) {
+  struct pollfd *p = allocate_array(job->n_nodes, sizeof *p);
   int left = job->n_nodes;
-  while (left > 0 && now_ms() < job->deadline) {
+  while (left > 0 && now_ms() < job->expires_ms) {
     left = 0;
     for (int i = 0; i < job->n_nodes; i++) {
       struct node *node = &job->nodes[i];
@@ -298,7 +298,7 @@ static void release(struct job *job) {
         if (n > 0) node->sent += (size_t)n;
         if (node->sent == node->len) node->state = UNPACKING;
       }
-      if (p[i].revents & (POLLIN | POLLHUP | POLLERR)) listen_to(node);
+      if (p[i].revents & (POLLIN | POLLHUP | POLLERR)) read_node_messages(node);
     }
   }
   for (int i = 0; i < job->n_nodes; i++)
@@ -306,13 +306,13 @@ static void release(struct job *job) {
   free(p);
 }
 
-int wire_main(void) {
+int connect_main(void) {
   char *links[] = {"ip", "-json", "link", "show", NULL};
   static struct job job;
   setvbuf(stdout, NULL, _IOLBF, 0);
   signal(SIGPIPE, SIG_IGN);
   read_job(stdin, &job);
-  if (gather(&job) > 0) {
+  if (collect_namespaces(&job) > 0) {
     for (int i = 0; i < job.n_nodes; i++)
       if (job.nodes[i].connection < 0) finish(&job.nodes[i], "failed: it does not ask for its wires");
     return 0;
@@ -320,7 +320,7 @@ int wire_main(void) {
   remove_old_ports(&job);
   make_links(&job);
   if (offload_main(job.n_ports, job.ports) != 0) return 1;
-  release(&job);
+  start_nodes(&job);
   puts("-- links");
   fflush(stdout);
   exec_or_exit(links);

@@ -51,7 +51,7 @@ static int signal_fd(void) {
   return signalfd(-1, &mask, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
-static void request(struct buf *out, int tty, char **argv) {
+static void add_run_request(struct buf *out, int tty, char **argv) {
   struct winsize size = {.ws_row = 24, .ws_col = 80};
   char *term = getenv("TERM"), cwd[4096] = "/";
   if (tty) ioctl(0, TIOCGWINSZ, &size);
@@ -61,16 +61,16 @@ static void request(struct buf *out, int tty, char **argv) {
 }
 
 /* Handles the complete frames from the agent; returns the command's exit code when it is known, else -1. */
-static int take_frames(struct buf *in, size_t *window) {
+static int handle_frames(struct buf *in, size_t *window) {
   const char *payload;
   uint32_t len;
-  size_t taken;
+  size_t consumed;
   int type, code;
   while ((type = buf_peek(in, &payload, &len)) > 0) {
     if (type == F_EXIT && parse_exit(payload, len, &code) == 0) return code;
     if (type == F_STDOUT) write_all(1, payload, len);
     else if (type == F_STDERR) write_all(2, payload, len);
-    else if (type == F_ACK && parse_ack(payload, len, &taken) == 0 && taken <= STDIN_WINDOW - *window) *window += taken;
+    else if (type == F_ACK && parse_ack(payload, len, &consumed) == 0 && consumed <= STDIN_WINDOW - *window) *window += consumed;
     else die("the agent sent nonsense");
     buf_drop(in, FRAME_HEAD + len);
   }
@@ -89,7 +89,7 @@ static int run_in_guest(int tether, char **argv) {
     raw = tcsetattr(0, TCSANOW, &t) == 0;
     atexit(restore_terminal);
   }
-  request(&out, tty, argv);
+  add_run_request(&out, tty, argv);
   for (;;) {
     if (out.len && write_all(conn, out.data, out.len) < 0) die("this node's kernel went away");
     buf_drop(&out, out.len);
@@ -129,7 +129,7 @@ static int run_in_guest(int tether, char **argv) {
       if (n < 0 && errno == EINTR) continue;
       if (n <= 0) die("this node's kernel went away");
       buf_add(&in, chunk, (size_t)n);
-      int code = take_frames(&in, &window);
+      int code = handle_frames(&in, &window);
       if (code >= 0) return code;
     }
   }
@@ -189,14 +189,14 @@ static int is_command(const char *pid, const char *id) {
   n = fread(text, 1, sizeof text - 1, f);
   fclose(f);
   text[n] = 0;
-  for (const char *at = text; at < text + n; at += strlen(at) + 1)
-    if (strncmp(at, "LAB_EXEC=", 9) == 0 && strlen(at) == 9 + len && strcmp(at + 9, id) == 0) return 1;
+  for (const char *cursor = text; cursor < text + n; cursor += strlen(cursor) + 1)
+    if (strncmp(cursor, "LAB_EXEC=", 9) == 0 && strlen(cursor) == 9 + len && strcmp(cursor + 9, id) == 0) return 1;
   return 0;
 }
 
 int signal_main(int argc, char **argv) {
   if (argc != 2) die("usage: nodectl signal ID NUMBER");
-  int number = (int)number_argument("NUMBER", argv[1], 1, NSIG - 1);
+  int number = (int)require_int_argument("NUMBER", argv[1], 1, NSIG - 1);
   DIR *all = opendir("/proc");
   if (!all) die("/proc: %s", strerror(errno));
   for (struct dirent *entry; (entry = readdir(all));)

@@ -50,7 +50,7 @@ int offload_main(int argc, char **argv) {
 int mark_main(int argc, char **argv) {
   unsigned char frame[60] = {0x01, 0x80, 0xc2, 0x00, 0x00, 0x0f, 0x02, 0x6c, 0x76, 0x73, 0x6c, 0x62, 0x88, 0xb5};
   if (argc < 2) die("usage: nodectl mark NUMBER SEGMENT...");
-  unsigned number = htonl((unsigned)number_argument("NUMBER", argv[0], 0, UINT_MAX));
+  unsigned number = htonl((unsigned)require_int_argument("NUMBER", argv[0], 0, UINT_MAX));
   memcpy(frame + 14, &number, sizeof number);
   int fd = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC, 0);
   if (fd < 0) die("mark: %s", strerror(errno));

@@ -43,18 +43,18 @@ void add_run(struct buf *out, const struct run_request *run) {
 
 int parse_run(const char *payload, size_t len, struct run_request *out) {
   uint16_t head[3];
-  size_t texts = 0, n = 0;
+  size_t n_strings = 0, n = 0;
   if (len <= sizeof head || payload[len - 1] != 0) return -1;
   memcpy(head, payload, sizeof head);
-  for (size_t i = sizeof head; i < len; i++) texts += payload[i] == 0;
-  if (ntohs(head[0]) > 1 || texts < 3) return -1;
+  for (size_t i = sizeof head; i < len; i++) n_strings += payload[i] == 0;
+  if (ntohs(head[0]) > 1 || n_strings < 3) return -1;
   /* All strings share one allocation, which starts at cwd. */
-  char *text = malloc(len - sizeof head), **argv = calloc(texts - 2 + 1, sizeof *argv);
+  char *text = malloc(len - sizeof head), **argv = calloc(n_strings - 2 + 1, sizeof *argv);
   if (!text || !argv) die("out of memory");
   memcpy(text, payload + sizeof head, len - sizeof head);
   *out = (struct run_request){.tty = ntohs(head[0]), .size = {ntohs(head[1]), ntohs(head[2])}, .cwd = text, .argv = argv};
   out->term = text + strlen(text) + 1;
-  for (char *arg = out->term + strlen(out->term) + 1; n < texts - 2; arg += strlen(arg) + 1) argv[n++] = arg;
+  for (char *arg = out->term + strlen(out->term) + 1; n < n_strings - 2; arg += strlen(arg) + 1) argv[n++] = arg;
   return 0;
 }
 
@@ -65,26 +65,26 @@ void free_run(struct run_request *run) {
 
 int parse_signal(const char *payload, size_t len, int *number) {
   if (len != 1) return -1;
-  int given = (unsigned char)payload[0];
-  if (given < 1 || given >= NSIG) return -1;
-  *number = given;
+  int value = (unsigned char)payload[0];
+  if (value < 1 || value >= NSIG) return -1;
+  *number = value;
   return 0;
 }
 
 int parse_size(const char *payload, size_t len, struct size *out) {
-  uint16_t both[2];
-  if (len != sizeof both) return -1;
-  memcpy(both, payload, sizeof both);
-  *out = (struct size){ntohs(both[0]), ntohs(both[1])};
+  uint16_t dimensions[2];
+  if (len != sizeof dimensions) return -1;
+  memcpy(dimensions, payload, sizeof dimensions);
+  *out = (struct size){ntohs(dimensions[0]), ntohs(dimensions[1])};
   return 0;
 }
 
-int parse_ack(const char *payload, size_t len, size_t *taken) {
+int parse_ack(const char *payload, size_t len, size_t *consumed) {
   uint32_t bytes;
   if (len != sizeof bytes) return -1;
   memcpy(&bytes, payload, sizeof bytes);
   if (ntohl(bytes) > STDIN_WINDOW) return -1;
-  *taken = ntohl(bytes);
+  *consumed = ntohl(bytes);
   return 0;
 }
 

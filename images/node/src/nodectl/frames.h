@@ -51,7 +51,7 @@ void add_run(struct buf *out, const struct run_request *run);
 int parse_run(const char *payload, size_t len, struct run_request *out);
 int parse_signal(const char *payload, size_t len, int *number);
 int parse_size(const char *payload, size_t len, struct size *out);
-int parse_ack(const char *payload, size_t len, size_t *taken);
+int parse_ack(const char *payload, size_t len, size_t *consumed);
 int parse_exit(const char *payload, size_t len, int *code);
 /* The number of a command, which is followed by its own payload. */
 int parse_number(const char *payload, size_t len, uint32_t *number);

@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 /* Milliseconds between two attempts to reach the fabric, which listens before any node is started. */
-#define AGAIN_MS 20
+#define RETRY_INTERVAL_MS 20
 
 union one_fd {
   char bytes[CMSG_SPACE(sizeof(int))];
@@ -48,7 +48,7 @@ ssize_t recv_fd(int socket, void *data, size_t len, int *fd, int flags) {
 /* Unpacks `left` bytes of tar from the connection. Returns tar's exit code, or -1 if the connection ended. */
 static int unpack(int connection, long long left) {
   char chunk[65536];
-  int in[2], status, lost = 0;
+  int in[2], status, disconnected = 0;
   if (pipe2(in, O_CLOEXEC) < 0) die("pipe: %s", strerror(errno));
   pid_t pid = fork();
   if (pid < 0) die("fork: %s", strerror(errno));
@@ -58,21 +58,21 @@ static int unpack(int connection, long long left) {
     exec_or_exit(argv);
   }
   close(in[0]);
-  while (left > 0 && !lost) {
+  while (left > 0 && !disconnected) {
     ssize_t n = read(connection, chunk, left < (long long)sizeof chunk ? (size_t)left : sizeof chunk);
     if (n < 0 && errno == EINTR) continue;
-    lost = n <= 0;
+    disconnected = n <= 0;
     if (n > 0) write_all(in[1], chunk, (size_t)n); /* tar may have exited; it prints its own error */
     if (n > 0) left -= n;
   }
   close(in[1]);
   while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {}
-  return lost ? -1 : exit_code(status);
+  return disconnected ? -1 : exit_code(status);
 }
 
 /* Connects, and sends the token and this process's network namespace. Returns the connection, or -1. */
-static int present(const char *token) {
-  struct sockaddr_un to = {.sun_family = AF_UNIX, .sun_path = WIRE_SOCKET};
+static int connect_to_fabric(const char *token) {
+  struct sockaddr_un to = {.sun_family = AF_UNIX, .sun_path = HANDOVER_SOCKET};
   int connection = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0), netns = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
   if (connection < 0 || netns < 0) die("no way to hand over the network: %s", strerror(errno));
   int sent = connect(connection, (struct sockaddr *)&to, sizeof to) == 0 && send_fd(connection, token, TOKEN_LEN, netns) == 0;
@@ -83,7 +83,7 @@ static int present(const char *token) {
 }
 
 /* Reads the length of the files; returns -1 if the connection ends first, or sends none. */
-static long long files_length(int connection) {
+static long long read_files_length(int connection) {
   char head[32];
   for (size_t n = 0; n < sizeof head; n++) {
     if (read(connection, head + n, 1) != 1) return -1;
@@ -94,20 +94,20 @@ static long long files_length(int connection) {
 
 int hand_over(const char *token) {
   static const char failed[] = "failed: its files cannot be unpacked\n", unpacked[] = "unpacked\n";
-  struct timespec again = {0, AGAIN_MS * 1000000L};
+  struct timespec retry_delay = {0, RETRY_INTERVAL_MS * 1000000L};
   if (strlen(token) != TOKEN_LEN) die("the token has %zu characters, not %d", strlen(token), TOKEN_LEN);
-  for (;; nanosleep(&again, NULL)) {
+  for (;; nanosleep(&retry_delay, NULL)) {
     char byte;
-    int connection = present(token);
+    int connection = connect_to_fabric(token);
     if (connection < 0) continue;
-    long long length = files_length(connection);
+    long long length = read_files_length(connection);
     int status = length < 0 ? -1 : unpack(connection, length);
-    if (status > 0) tell(connection, failed);
+    if (status > 0) notify_fabric(connection, failed);
     if (status == 0 && write_all(connection, unpacked, sizeof unpacked - 1) == 0 && read(connection, &byte, 1) == 1) return connection;
     close(connection);
   }
 }
 
-void tell(int connection, const char *text) {
+void notify_fabric(int connection, const char *text) {
   if (send(connection, text, strlen(text), MSG_NOSIGNAL) < 0) fprintf(stderr, "nodectl: nobody hears: %s", text);
 }

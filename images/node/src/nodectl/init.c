@@ -35,17 +35,17 @@
 struct service {
   char *name, **after, **ready, **argv;
   pid_t pid;     /* 0: not running */
-  int wanted;    /* start once its dependencies are ready */
+  int start_requested;    /* start once its dependencies are ready */
   int starting;  /* running, but not ready yet */
-  size_t seen;   /* number of readiness conditions met */
+  size_t conditions_met;   /* number of readiness conditions met */
   int status;    /* of the last run */
-  int ran;       /* whether it has run at all */
+  int has_run;       /* whether it has run at all */
   int out;       /* its stdout and stderr, or -1 */
   struct buf line;
   int starter;   /* control connection that waits until it is ready, or -1 */
-  long long ready_by; /* deadline for that wait */
+  long long ready_deadline_ms; /* deadline for that wait */
   int waiter;    /* control connection waiting for it to exit, or -1 */
-  long long kill_at; /* time of SIGKILL if SIGTERM has no effect, in ms */
+  long long kill_deadline_ms; /* time of SIGKILL if SIGTERM has no effect, in ms */
 };
 
 static struct service *services;
@@ -59,9 +59,9 @@ static long long now_ms(void) {
   return t.tv_sec * 1000LL + t.tv_nsec / 1000000;
 }
 
-static void say(const char *who, const char *line, size_t len) {
+static void log_line(const char *source, const char *line, size_t len) {
   struct buf out = {0};
-  buf_print(&out, "%s: ", who);
+  buf_print(&out, "%s: ", source);
   buf_add(&out, line, len);
   buf_add(&out, "\n", 1);
   write_all(1, out.data, out.len); /* a single write avoids interleaving with other processes */
@@ -70,7 +70,7 @@ static void say(const char *who, const char *line, size_t len) {
 
 static void report(const char *text) {
   if (fabric < 0) return;
-  tell(fabric, text);
+  notify_fabric(fabric, text);
   close(fabric);
   fabric = -1;
 }
@@ -88,25 +88,25 @@ static void set_state(const char *text) {
 }
 
 /* Forwards the state that the guest has reported, if any. The file may contain anything. */
-static void pass_state_on(int watch) {
+static void forward_guest_state(int watch) {
   char events[4096], text[256] = {0};
-  struct stat what;
+  struct stat file_stat;
   while (read(watch, events, sizeof events) > 0) {}
   int fd = open(LAB_STATE, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
   if (fd < 0) return;
-  if (fstat(fd, &what) == 0 && S_ISREG(what.st_mode) && read(fd, text, sizeof text - 1) > 0) report(text);
+  if (fstat(fd, &file_stat) == 0 && S_ISREG(file_stat.st_mode) && read(fd, text, sizeof text - 1) > 0) report(text);
   close(fd);
 }
 
 /* Forwards complete lines; at the end of the stream, the rest too. */
-static void relay(struct service *s, int ended) {
+static void relay(struct service *s, int at_eof) {
   char *end;
   while (s->line.len && (end = memchr(s->line.data, '\n', s->line.len))) {
-    say(s->name, s->line.data, (size_t)(end - s->line.data));
+    log_line(s->name, s->line.data, (size_t)(end - s->line.data));
     buf_drop(&s->line, (size_t)(end - s->line.data) + 1);
   }
-  if (s->line.len > 4096 || (ended && s->line.len)) {
-    say(s->name, s->line.data, s->line.len);
+  if (s->line.len > 4096 || (at_eof && s->line.len)) {
+    log_line(s->name, s->line.data, s->line.len);
     buf_drop(&s->line, s->line.len);
   }
 }
@@ -125,41 +125,41 @@ static void read_output(struct service *s) {
 }
 
 /* Reports a spawn failure (out of processes or descriptors) as the service's output and exit status. */
-static void cannot_start(struct service *s) {
-  const char *why = strerror(errno);
+static void report_spawn_failure(struct service *s) {
+  const char *reason = strerror(errno);
   struct buf text = {0};
-  buf_print(&text, "cannot be started: %s", why);
-  say(s->name, text.data, text.len);
+  buf_print(&text, "cannot be started: %s", reason);
+  log_line(s->name, text.data, text.len);
   buf_free(&text);
   s->pid = 0;
-  s->ran = 1;
+  s->has_run = 1;
   s->status = W_EXITCODE(126, 0);
 }
 
-static void answer(int fd, const char *text) {
+static void send_reply(int fd, const char *text) {
   if (fd < 0) return;
   write_all(fd, text, strlen(text));
   close(fd);
 }
 
-static void tell_starter(struct service *s, const char *text) {
-  answer(s->starter, text);
+static void reply_to_starter(struct service *s, const char *text) {
+  send_reply(s->starter, text);
   s->starter = -1;
 }
 
 static void start_service(struct service *s) {
   int out[2];
-  s->wanted = 0;
+  s->start_requested = 0;
   /* Stale files from an earlier run would make the service look ready. */
   for (char **condition = s->ready; *condition; condition++)
     if (**condition == '/') unlink(*condition);
   if (s->out >= 0) read_output(s);
   if (s->out >= 0) close(s->out);
   s->out = -1;
-  if (pipe2(out, O_CLOEXEC) < 0) return cannot_start(s);
+  if (pipe2(out, O_CLOEXEC) < 0) return report_spawn_failure(s);
   s->pid = fork();
   if (s->pid < 0) {
-    cannot_start(s);
+    report_spawn_failure(s);
     close(out[0]);
     close(out[1]);
     return;
@@ -176,48 +176,48 @@ static void start_service(struct service *s) {
   close(out[1]);
   fcntl(out[0], F_SETFL, O_NONBLOCK);
   s->out = out[0];
-  s->ran = 1;
-  s->kill_at = 0;
+  s->has_run = 1;
+  s->kill_deadline_ms = 0;
   s->starting = 1;
-  s->seen = 0;
+  s->conditions_met = 0;
 }
 
 /* Returns whether a program is starting: wanted and not running yet, or running and not ready. */
-static int pending(const struct service *s) { return s->wanted || s->starting; }
+static int is_pending(const struct service *s) { return s->start_requested || s->starting; }
 
 static int may_start(const struct service *s) {
   for (char **name = s->after; *name; name++)
     for (const struct service *other = services; other < s; other++)
-      if (strcmp(other->name, *name) == 0 && pending(other)) return 0;
+      if (strcmp(other->name, *name) == 0 && is_pending(other)) return 0;
   return 1;
 }
 
 /* Starts requested services in dependency order and checks their readiness. Returns the number still starting. */
-static int advance(void) {
+static int advance_startup(void) {
   int left = 0;
   for (int i = 0; i < n_services; i++) {
     struct service *s = &services[i];
-    if (s->wanted && may_start(s)) {
+    if (s->start_requested && may_start(s)) {
       start_service(s);
-      if (!s->pid) tell_starter(s, "error it cannot be started\n");
+      if (!s->pid) reply_to_starter(s, "error it cannot be started\n");
     }
-    while (s->starting && s->ready[s->seen] && holds(s->ready[s->seen])) s->seen++;
-    if (s->starting && !s->ready[s->seen]) {
+    while (s->starting && s->ready[s->conditions_met] && is_condition_met(s->ready[s->conditions_met])) s->conditions_met++;
+    if (s->starting && !s->ready[s->conditions_met]) {
       s->starting = 0;
-      tell_starter(s, "ok\n");
+      reply_to_starter(s, "ok\n");
     }
-    if (s->starter >= 0 && now_ms() >= s->ready_by) tell_starter(s, "error it is not ready within a minute\n");
-    left += pending(s);
+    if (s->starter >= 0 && now_ms() >= s->ready_deadline_ms) reply_to_starter(s, "error it is not ready within a minute\n");
+    left += is_pending(s);
   }
   return left;
 }
 
-static void ended(struct service *s, int status) {
+static void handle_exit(struct service *s, int status) {
   char text[64];
   s->pid = 0;
   s->status = status;
   s->starting = 0;
-  s->kill_at = 0;
+  s->kill_deadline_ms = 0;
   while (s->out >= 0) {
     struct pollfd p = {s->out, POLLIN, 0};
     if (poll(&p, 1, 0) <= 0) break;
@@ -225,10 +225,10 @@ static void ended(struct service *s, int status) {
   }
   int n = snprintf(text, sizeof text, "ended with %s %d", WIFSIGNALED(status) ? "signal" : "status",
                    WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
-  say(s->name, text, (size_t)n);
-  answer(s->waiter, "ok\n");
+  log_line(s->name, text, (size_t)n);
+  send_reply(s->waiter, "ok\n");
   s->waiter = -1;
-  tell_starter(s, "error the service exited before it was ready\n");
+  reply_to_starter(s, "error the service exited before it was ready\n");
 }
 
 static void reap(pid_t watched, int *watched_status) {
@@ -237,26 +237,26 @@ static void reap(pid_t watched, int *watched_status) {
   while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
     if (pid == watched) *watched_status = status;
     for (int i = 0; i < n_services; i++)
-      if (services[i].pid == pid) ended(&services[i], status);
+      if (services[i].pid == pid) handle_exit(&services[i], status);
   }
 }
 
-static void tell_status(int fd, const struct service *only) {
+static void send_status(int fd, const struct service *only) {
   struct buf reply = {0};
   for (int i = 0; i < n_services; i++) {
     const struct service *s = &services[i];
     if (only && s != only) continue;
     if (s->pid) buf_print(&reply, "%s %s %d\n", s->name, s->starting ? "starting" : "running", s->pid);
-    else if (s->wanted) buf_print(&reply, "%s waiting\n", s->name);
-    else if (!s->ran) buf_print(&reply, "%s stopped\n", s->name);
+    else if (s->start_requested) buf_print(&reply, "%s waiting\n", s->name);
+    else if (!s->has_run) buf_print(&reply, "%s stopped\n", s->name);
     else buf_print(&reply, "%s ended %d\n", s->name, exit_code(s->status));
   }
   buf_add(&reply, "", 1);
-  answer(fd, reply.data);
+  send_reply(fd, reply.data);
   buf_free(&reply);
 }
 
-static void control(int fd) {
+static void handle_control_request(int fd) {
   char text[256];
   struct service_request request;
   struct service *s = NULL;
@@ -268,56 +268,56 @@ static void control(int fd) {
     return;
   }
   if (parse_service_request(text, (size_t)n, &request) < 0) {
-    answer(fd, "error this is no request\n");
+    send_reply(fd, "error this is no request\n");
     return;
   }
   for (int i = 0; i < n_services; i++)
     if (strcmp(services[i].name, request.name) == 0) s = &services[i];
-  if (request.verb == STATUS && !*request.name) {
-    tell_status(fd, NULL);
+  if (request.action == STATUS && !*request.name) {
+    send_status(fd, NULL);
   } else if (!s) {
-    answer(fd, "error no such service\n");
-  } else if (request.verb == STATUS) {
-    tell_status(fd, s);
-  } else if (request.verb == START) {
-    if (!s->pid) s->wanted = 1;
-    tell_starter(s, "error another start took over\n");
+    send_reply(fd, "error no such service\n");
+  } else if (request.action == STATUS) {
+    send_status(fd, s);
+  } else if (request.action == START) {
+    if (!s->pid) s->start_requested = 1;
+    reply_to_starter(s, "error another start took over\n");
     s->starter = fd;
-    s->ready_by = now_ms() + START_DEADLINE_MS;
-    if (!pending(s)) tell_starter(s, "ok\n");
+    s->ready_deadline_ms = now_ms() + START_DEADLINE_MS;
+    if (!is_pending(s)) reply_to_starter(s, "ok\n");
   } else if (!s->pid) {
-    s->wanted = 0;
-    tell_starter(s, "error it was stopped\n");
-    answer(fd, "ok\n");
+    s->start_requested = 0;
+    reply_to_starter(s, "error it was stopped\n");
+    send_reply(fd, "ok\n");
   } else {
-    answer(s->waiter, "error another stop took over\n");
+    send_reply(s->waiter, "error another stop took over\n");
     s->waiter = fd;
-    s->kill_at = now_ms() + STOP_DEADLINE_MS;
+    s->kill_deadline_ms = now_ms() + STOP_DEADLINE_MS;
     kill(s->pid, SIGTERM);
     kill(s->pid, SIGCONT);
   }
 }
 
-static int control_socket(void) {
-  struct sockaddr_un at = {.sun_family = AF_UNIX, .sun_path = SVC_SOCKET};
+static int open_control_socket(void) {
+  struct sockaddr_un address = {.sun_family = AF_UNIX, .sun_path = SVC_SOCKET};
   int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
   unlink(SVC_SOCKET);
-  if (fd < 0 || bind(fd, (struct sockaddr *)&at, sizeof at) < 0 || listen(fd, 16) < 0) die("%s: %s", SVC_SOCKET, strerror(errno));
+  if (fd < 0 || bind(fd, (struct sockaddr *)&address, sizeof address) < 0 || listen(fd, 16) < 0) die("%s: %s", SVC_SOCKET, strerror(errno));
   return fd;
 }
 
 static void read_services(void) {
   struct buf text = {0};
   struct service_line *lines;
-  char why[128], chunk[4096];
-  ssize_t got;
+  char reason[128], chunk[4096];
+  ssize_t n_read;
   int fd = open(LAB_SERVICES, O_RDONLY | O_CLOEXEC);
   if (fd < 0 && errno == ENOENT) return;
-  while ((got = read(fd, chunk, sizeof chunk)) > 0) buf_add(&text, chunk, (size_t)got);
-  if (got < 0) die("%s: %s", LAB_SERVICES, strerror(errno));
+  while ((n_read = read(fd, chunk, sizeof chunk)) > 0) buf_add(&text, chunk, (size_t)n_read);
+  if (n_read < 0) die("%s: %s", LAB_SERVICES, strerror(errno));
   close(fd);
-  int n = parse_services(text.data, text.len, &lines, why, sizeof why);
-  if (n < 0) die("%s: %s", LAB_SERVICES, why);
+  int n = parse_services(text.data, text.len, &lines, reason, sizeof reason);
+  if (n < 0) die("%s: %s", LAB_SERVICES, reason);
   buf_free(&text);
   services = calloc((size_t)n + 1, sizeof *services);
   if (!services) die("out of memory");
@@ -344,7 +344,7 @@ static pid_t spawn_script(const char *path) {
   return pid;
 }
 
-static void guest_mounts(void) {
+static void set_up_guest(void) {
   mount("proc", "/proc", "proc", 0, NULL);
   mount("sysfs", "/sys", "sysfs", 0, NULL);
   mount("devtmpfs", "/dev", "devtmpfs", 0, NULL);
@@ -400,16 +400,16 @@ static void start_agent(void) {
 /* The phase of a node: its init script runs, its services start, or the result has been reported. */
 enum phase { PREPARING, STARTING, SETTLED };
 
-static void fail(const char *who, int status) {
+static void fail(const char *source, int status) {
   char text[SERVICE_NAME_MAX + 64];
-  snprintf(text, sizeof text, "failed: %s exited with code %d\n", who, exit_code(status));
+  snprintf(text, sizeof text, "failed: %s exited with code %d\n", source, exit_code(status));
   set_state(text);
 }
 
 /* Returns the next phase. The node is ready once all its services are, and fails if one exits first. */
-static enum phase see_start(int left) {
+static enum phase update_start_phase(int left) {
   for (int i = 0; i < n_services; i++)
-    if (!services[i].pid && !services[i].wanted) {
+    if (!services[i].pid && !services[i].start_requested) {
       fail(services[i].name, services[i].status);
       return SETTLED;
     }
@@ -422,7 +422,7 @@ int init_main(int guest, const char *token) {
   sigset_t mask;
   int script_status = -1;
   pid_t script;
-  if (guest) guest_mounts();
+  if (guest) set_up_guest();
   else unlink(LAB_STATE);
   signal(SIGPIPE, SIG_IGN);
   if (guest) start_agent();
@@ -433,12 +433,12 @@ int init_main(int guest, const char *token) {
   sigaddset(&mask, SIGINT);
   sigprocmask(SIG_BLOCK, &mask, NULL);
   int signals = signalfd(-1, &mask, SFD_CLOEXEC | SFD_NONBLOCK);
-  int boots = !guest && access(LAB_GUEST, F_OK) == 0;
-  if (!boots) read_services();
-  int listener = boots ? -1 : control_socket();
-  int watch = boots ? inotify_init1(IN_CLOEXEC | IN_NONBLOCK) : -1;
-  if (boots && inotify_add_watch(watch, LAB_FOLDER, IN_MOVED_TO) < 0) die("%s: %s", LAB_FOLDER, strerror(errno));
-  script = spawn_script(boots ? LAB_BOOT : LAB_INIT);
+  int boots_guest = !guest && access(LAB_GUEST, F_OK) == 0;
+  if (!boots_guest) read_services();
+  int listener = boots_guest ? -1 : open_control_socket();
+  int watch = boots_guest ? inotify_init1(IN_CLOEXEC | IN_NONBLOCK) : -1;
+  if (boots_guest && inotify_add_watch(watch, LAB_FOLDER, IN_MOVED_TO) < 0) die("%s: %s", LAB_FOLDER, strerror(errno));
+  script = spawn_script(boots_guest ? LAB_BOOT : LAB_INIT);
   struct pollfd *polls = calloc((size_t)n_services + 3, sizeof *polls);
   if (!polls) die("out of memory");
   int starting = 0; /* programs that are starting */
@@ -446,23 +446,23 @@ int init_main(int guest, const char *token) {
     polls[0] = (struct pollfd){signals, POLLIN, 0};
     polls[1] = (struct pollfd){listener, POLLIN, 0};
     polls[2] = (struct pollfd){watch, POLLIN, 0};
-    int timeout = starting > 0 ? READY_LOOK_MS : -1;
+    int timeout_ms = starting > 0 ? READY_POLL_MS : -1;
     for (int i = 0; i < n_services; i++) {
       polls[i + 3] = (struct pollfd){services[i].out, POLLIN, 0};
-      if (services[i].kill_at) {
-        long long left = services[i].kill_at - now_ms();
+      if (services[i].kill_deadline_ms) {
+        long long left = services[i].kill_deadline_ms - now_ms();
         if (left <= 0) {
           kill(services[i].pid, SIGKILL);
-          services[i].kill_at = now_ms() + STOP_DEADLINE_MS;
+          services[i].kill_deadline_ms = now_ms() + STOP_DEADLINE_MS;
           left = STOP_DEADLINE_MS;
         }
-        if (timeout < 0 || left < timeout) timeout = (int)left;
+        if (timeout_ms < 0 || left < timeout_ms) timeout_ms = (int)left;
       }
     }
-    if (poll(polls, (nfds_t)n_services + 3, timeout) < 0 && errno != EINTR) die("poll: %s", strerror(errno));
+    if (poll(polls, (nfds_t)n_services + 3, timeout_ms) < 0 && errno != EINTR) die("poll: %s", strerror(errno));
     for (int i = 0; i < n_services; i++)
       if (services[i].out >= 0 && services[i].out == polls[i + 3].fd && polls[i + 3].revents) read_output(&services[i]);
-    if (watch >= 0 && polls[2].revents) pass_state_on(watch);
+    if (watch >= 0 && polls[2].revents) forward_guest_state(watch);
     struct signalfd_siginfo info;
     while (read(signals, &info, sizeof info) == sizeof info) {
       if (info.ssi_signo == SIGCHLD) continue;
@@ -471,10 +471,10 @@ int init_main(int guest, const char *token) {
       return 0;
     }
     reap(script, &script_status);
-    if (script_status >= 0 && boots) return exit_code(script_status); /* the guest kernel has exited */
+    if (script_status >= 0 && boots_guest) return exit_code(script_status); /* the guest kernel has exited */
     if (phase == PREPARING && script_status >= 0) {
       if (script_status == 0) {
-        for (int i = 0; i < n_services; i++) services[i].wanted = !services[i].pid;
+        for (int i = 0; i < n_services; i++) services[i].start_requested = !services[i].pid;
         phase = STARTING;
       } else {
         fail("its init script", script_status);
@@ -483,9 +483,9 @@ int init_main(int guest, const char *token) {
     }
     if (listener >= 0 && polls[1].revents) {
       int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
-      if (fd >= 0) control(fd);
+      if (fd >= 0) handle_control_request(fd);
     }
-    starting = advance();
-    if (phase == STARTING) phase = see_start(starting);
+    starting = advance_startup();
+    if (phase == STARTING) phase = update_start_phase(starting);
   }
 }

@@ -8,13 +8,13 @@
 #include "handover.h"
 
 /* Maximum length of a line that is accepted from the other side. */
-#define LINE_MOST 256
+#define MAX_LINE_LEN 256
 #define NODE_NAME_MAX 63
-#define NODES_MOST 4000
-#define PORTS_MOST 100000
+#define MAX_NODES 4000
+#define MAX_PORTS 100000
 /* Maximum bytes of one node's files, and of the batch. */
-#define FILES_MOST 0x40000000
-#define DEADLINE_MOST_MS 86400000
+#define MAX_FILES_BYTES 0x40000000
+#define MAX_DEADLINE_MS 86400000
 
 /* DEADLINE_MS NODES PORTS BATCH_LENGTH */
 struct job_head {
@@ -37,13 +37,13 @@ long long parse_files_length(const char *line, size_t len);
 
 /* A line that may arrive in pieces. */
 struct line {
-  char text[LINE_MOST];
+  char text[MAX_LINE_LEN];
   size_t len;
 };
 /*
  * Removes the first line from the buffer and copies it without its newline. Anything but printable ASCII becomes '?',
  * because the line goes to a terminal. Returns 1, 0 if the line is incomplete, or -1 if it is too long.
  */
-int take_line(struct line *from, char to[LINE_MOST]);
+int pop_line(struct line *from, char to[MAX_LINE_LEN]);
 
 #endif

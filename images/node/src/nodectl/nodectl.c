@@ -25,12 +25,12 @@
 #include "services.h"
 
 int write_all(int fd, const void *data, size_t len) {
-  const char *at = data;
+  const char *cursor = data;
   while (len > 0) {
-    ssize_t n = write(fd, at, len);
+    ssize_t n = write(fd, cursor, len);
     if (n < 0 && errno == EINTR) continue;
     if (n <= 0) return -1;
-    at += n;
+    cursor += n;
     len -= (size_t)n;
   }
   return 0;
@@ -63,7 +63,7 @@ int main(int argc, char **argv) {
   if (strcmp(argv[1], "serve") == 0) return serve_main();
   if (strcmp(argv[1], "signal") == 0) return signal_main(argc - 2, argv + 2);
   if (strcmp(argv[1], "fabric") == 0) return fabric_main();
-  if (strcmp(argv[1], "connect") == 0) return wire_main();
+  if (strcmp(argv[1], "connect") == 0) return connect_main();
   if (strcmp(argv[1], "offload") == 0) return offload_main(argc - 2, argv + 2);
   if (strcmp(argv[1], "await") == 0) return await_main(argc - 2, argv + 2);
   if (strcmp(argv[1], "mark") == 0) return mark_main(argc - 2, argv + 2);

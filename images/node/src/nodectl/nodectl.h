@@ -21,7 +21,7 @@
 #define MGMT_PORT 77
 
 /* Milliseconds between two checks of a program's readiness. */
-#define READY_LOOK_MS 5
+#define READY_POLL_MS 5
 
 /* `token`: identifies this node to the fabric; NULL if there is no fabric to wait for. */
 int init_main(int in_guest, const char *token);
@@ -30,7 +30,7 @@ int agent_main(int main_netns, int ready_fd, int go_fd);
 int serve_main(void);
 int signal_main(int argc, char **argv);
 int fabric_main(void);
-int wire_main(void);
+int connect_main(void);
 int offload_main(int argc, char **argv);
 int await_main(int argc, char **argv);
 int mark_main(int argc, char **argv);
@@ -41,7 +41,7 @@ int mark_main(int argc, char **argv);
  */
 int hand_over(const char *token);
 /* Sends a line over the connection. */
-void tell(int connection, const char *text);
+void notify_fabric(int connection, const char *text);
 
 int write_all(int fd, const void *data, size_t len);
 int exit_code(int wait_status);

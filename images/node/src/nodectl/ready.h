@@ -6,6 +6,6 @@
 int is_condition(const char *text);
 
 /* Returns whether a condition holds now. */
-int holds(const char *condition);
+int is_condition_met(const char *condition);
 
 #endif

@@ -13,11 +13,11 @@
 #include "nodectl.h"
 
 void run_start(struct run *r, const struct run_request *request, int netns) {
-  int in[2] = {-1, -1}, out[2] = {-1, -1}, err[2] = {-1, -1}, led[2], master = -1, slave = -1;
+  int in[2] = {-1, -1}, out[2] = {-1, -1}, err[2] = {-1, -1}, setsid_pipe[2], master = -1, slave = -1;
   struct winsize size = {.ws_row = request->size.rows, .ws_col = request->size.cols};
   char byte;
   r->tty = request->tty;
-  if (pipe2(led, O_CLOEXEC) < 0) _exit(125);
+  if (pipe2(setsid_pipe, O_CLOEXEC) < 0) _exit(125);
   if (r->tty ? openpty(&master, &slave, NULL, NULL, &size) < 0 : pipe2(in, O_CLOEXEC) < 0 || pipe2(out, O_CLOEXEC) < 0 || pipe2(err, O_CLOEXEC) < 0) _exit(125);
   r->pid = fork();
   if (r->pid < 0) _exit(125);
@@ -26,7 +26,7 @@ void run_start(struct run *r, const struct run_request *request, int netns) {
     signal(SIGPIPE, SIG_DFL);
     if (netns >= 0) setns(netns, CLONE_NEWNET);
     setsid();
-    close(led[1]);
+    close(setsid_pipe[1]);
     if (r->tty) {
       close(master);
       login_tty(slave);
@@ -40,9 +40,9 @@ void run_start(struct run *r, const struct run_request *request, int netns) {
     exec_or_exit(request->argv);
   }
   /* Wait for the child's setsid(), because signals are sent to its process group. */
-  close(led[1]);
-  while (read(led[0], &byte, 1) < 0 && errno == EINTR) {}
-  close(led[0]);
+  close(setsid_pipe[1]);
+  while (read(setsid_pipe[0], &byte, 1) < 0 && errno == EINTR) {}
+  close(setsid_pipe[0]);
   if (r->tty) {
     close(slave);
     r->in = r->out = master;
@@ -58,8 +58,8 @@ void run_start(struct run *r, const struct run_request *request, int netns) {
   fcntl(r->in, F_SETFL, O_NONBLOCK);
 }
 
-ssize_t run_read(int fd, char *to, size_t most) {
-  ssize_t n = read(fd, to, most);
+ssize_t run_read(int fd, char *to, size_t max_len) {
+  ssize_t n = read(fd, to, max_len);
   if (n >= 0) return n;
   return errno == EINTR || errno == EAGAIN ? -1 : 0;
 }

@@ -16,6 +16,6 @@ struct run {
 void run_start(struct run *r, const struct run_request *request, int netns);
 
 /* Reads up to `max_len` bytes of a command's output. Returns the count, 0 at EOF, or -1 if no data is available. */
-ssize_t run_read(int fd, char *to, size_t most);
+ssize_t run_read(int fd, char *to, size_t max_len);
 
 #endif

@@ -45,7 +45,7 @@ static void send_frame(uint32_t number, enum frame type, const void *data, size_
   buf_free(&payload);
 }
 
-static void close_end(int *fd) {
+static void close_fd(int *fd) {
   if (*fd >= 0) close(*fd);
   *fd = -1;
 }
@@ -55,7 +55,7 @@ static int forward(struct command *c, int *fd, enum frame type) {
   char chunk[16384];
   ssize_t n = run_read(*fd, chunk, sizeof chunk);
   if (n > 0) send_frame(c->number, type, chunk, (size_t)n);
-  if (n == 0) close_end(fd);
+  if (n == 0) close_fd(fd);
   return n > 0;
 }
 
@@ -73,7 +73,7 @@ static void start(uint32_t number, const struct run_request *request) {
   run_start(&commands[n_commands++].run, request, -1);
 }
 
-static void take(int type, const char *payload, uint32_t len) {
+static void handle_frame(int type, const char *payload, uint32_t len) {
   struct run_request request;
   uint32_t number;
   if (parse_number(payload, len, &number) < 0) die("the client sent nonsense");
@@ -82,14 +82,14 @@ static void take(int type, const char *payload, uint32_t len) {
     free_run(&request);
   } else if (type == F_STDIN && len == NUMBER_LEN) {
     for (size_t i = 0; i < n_commands; i++)
-      if (commands[i].number == number) close_end(&commands[i].run.in);
+      if (commands[i].number == number) close_fd(&commands[i].run.in);
   } else {
     die("the client sent nonsense");
   }
 }
 
 /* Reads requests. Returns 0 at EOF. */
-static int take_requests(struct buf *in) {
+static int read_requests(struct buf *in) {
   char chunk[16384];
   const char *payload;
   uint32_t len;
@@ -97,7 +97,7 @@ static int take_requests(struct buf *in) {
   ssize_t n = run_read(0, chunk, sizeof chunk);
   if (n > 0) buf_add(in, chunk, (size_t)n);
   while ((type = buf_peek(in, &payload, &len)) > 0) {
-    take(type, payload, len);
+    handle_frame(type, payload, len);
     buf_drop(in, FRAME_HEAD + len);
   }
   if (type < 0) die("the client sent nonsense");
@@ -116,9 +116,9 @@ static void reap(void) {
     drain(c, &c->run.out, F_STDOUT);
     drain(c, &c->run.err, F_STDERR);
     send_frame(c->number, F_EXIT, &code, sizeof code);
-    close_end(&c->run.in);
-    close_end(&c->run.out);
-    close_end(&c->run.err);
+    close_fd(&c->run.in);
+    close_fd(&c->run.out);
+    close_fd(&c->run.err);
     *c = commands[--n_commands];
   }
 }
@@ -157,9 +157,9 @@ int serve_main(void) {
     struct signalfd_siginfo info;
     while (read(signals, &info, sizeof info) == sizeof info) {}
     reap();
-    if (p[0].revents && !take_requests(&in)) {
+    if (p[0].revents && !read_requests(&in)) {
       client = 0;
-      for (size_t i = 0; i < n_commands; i++) close_end(&commands[i].run.in);
+      for (size_t i = 0; i < n_commands; i++) close_fd(&commands[i].run.in);
     }
   }
 }

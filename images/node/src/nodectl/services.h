@@ -20,14 +20,14 @@ struct service_line {
  * Dependencies and conditions are space-separated and may be empty. Returns the count, and the caller must free *out.
  * For an invalid line, returns -1 and writes the line number and error to `reason`.
  */
-int parse_services(const char *text, size_t len, struct service_line **out, char *why, size_t why_size);
+int parse_services(const char *text, size_t len, struct service_line **out, char *reason, size_t reason_size);
 void free_services(struct service_line *lines, int n);
 
-enum verb { STATUS, START, STOP };
+enum action { STATUS, START, STOP };
 
 /* An `svc` request. The service name is optional only for `status`. */
 struct service_request {
-  enum verb verb;
+  enum action action;
   char name[SERVICE_NAME_MAX + 1]; /* empty: all */
 };
 

@@ -32,7 +32,7 @@ int svc_main(int argc, char **argv) {
     fprintf(stderr, "svc: %s", reply.data + 6);
     return 1;
   }
-  if (checked.verb == STATUS) fputs(reply.data, stdout);
+  if (checked.action == STATUS) fputs(reply.data, stdout);
   /* An empty reply means that PID 1 exited before completing the request. */
-  return reply.len > 1 || checked.verb == STATUS ? 0 : 1;
+  return reply.len > 1 || checked.action == STATUS ? 0 : 1;
 }

@@ -13,9 +13,9 @@ set_flag cap_set_flag;
 
 int cap_set_flag(void *caps, int set, int n, const int *list, int value) {
   static set_flag *real;
-  int kept[CAP_LAST_CAP + 1], k = 0;
+  int allowed[CAP_LAST_CAP + 1], k = 0;
   if (!real) real = (set_flag *)dlsym(RTLD_NEXT, "cap_set_flag");
   for (int i = 0; i < n && k <= CAP_LAST_CAP; i++)
-    if (prctl(PR_CAPBSET_READ, list[i], 0, 0, 0) == 1) kept[k++] = list[i];
-  return k > 0 ? real(caps, set, k, kept, value) : 0;
+    if (prctl(PR_CAPBSET_READ, list[i], 0, 0, 0) == 1) allowed[k++] = list[i];
+  return k > 0 ? real(caps, set, k, allowed, value) : 0;
 }

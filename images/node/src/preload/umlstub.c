@@ -27,14 +27,14 @@ typedef int start_function(main_function *main, int argc, char **argv, void (*in
 start_function __libc_start_main;
 
 static main_function *real_main;
-static int given_argc, result;
-static char **given_argv, **low_envp;
-static ucontext_t here, low;
+static int saved_argc, result;
+static char **saved_argv, **low_envp;
+static ucontext_t caller_context, low_context;
 
-static void run(void) { result = real_main(given_argc, given_argv, low_envp); }
+static void run(void) { result = real_main(saved_argc, saved_argv, low_envp); }
 
 /* Copies the environment, without this library, and the auxiliary vector; returns whether there is room. */
-static int copy(char **envp, char *base) {
+static int copy_environment(char **envp, char *base) {
   char *string = base + SIZE, **pointer = low_envp = (char **)(void *)(base + SIZE - STRINGS - POINTERS);
   char **end = (char **)(void *)(base + SIZE - STRINGS);
   for (; *envp; envp++) {
@@ -57,14 +57,14 @@ static int copy(char **envp, char *base) {
 static int low_main(int argc, char **argv, char **envp) {
   char *base = mmap((void *)(TOP - SIZE), SIZE, PROT_READ | PROT_WRITE,
                     MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_FIXED_NOREPLACE, -1, 0);
-  if (base != (char *)(TOP - SIZE) || !copy(envp, base) || getcontext(&low) != 0) return real_main(argc, argv, envp);
-  given_argc = argc;
-  given_argv = argv;
-  low.uc_stack.ss_sp = base;
-  low.uc_stack.ss_size = SIZE - STRINGS - POINTERS;
-  low.uc_link = &here;
-  makecontext(&low, run, 0);
-  return swapcontext(&here, &low) == 0 ? result : 1;
+  if (base != (char *)(TOP - SIZE) || !copy_environment(envp, base) || getcontext(&low_context) != 0) return real_main(argc, argv, envp);
+  saved_argc = argc;
+  saved_argv = argv;
+  low_context.uc_stack.ss_sp = base;
+  low_context.uc_stack.ss_size = SIZE - STRINGS - POINTERS;
+  low_context.uc_link = &caller_context;
+  makecontext(&low_context, run, 0);
+  return swapcontext(&caller_context, &low_context) == 0 ? result : 1;
 }
 
 int __libc_start_main(main_function *main, int argc, char **argv, void (*init)(void), void (*fini)(void), void (*rtld_fini)(void),

@@ -49,25 +49,25 @@
 #define MAX_STREAM 4096
 #define RESPONSE_MAX 2048
 /* Interval of requests on each held connection, in microseconds, unless new connections have a longer one. */
-#define HELD_EVERY 200000
+#define HELD_INTERVAL_US 200000
 
-enum kind { NEW, HELD, STREAM, AGAIN };
+enum kind { NEW, HELD, STREAM, DUPLICATE };
 static const char *const kinds[] = {"new", "held", "stream", "again"};
 
 struct attempt {
-  struct stream to; /* fd is -1 if the slot is free */
+  struct stream conn; /* fd is -1 if the slot is free */
   enum kind kind;
   int sent;
-  int changed; /* a held connection has upgraded to WebSocket or started its download */
-  long long n, at, lag;
+  int upgraded; /* a held connection has upgraded to WebSocket or started its download */
+  long long n, start_us, lag_us;
   size_t len;
   char response[RESPONSE_MAX];
 };
 
 /* A datagram of the stream, indexed by its number modulo MAX_STREAM. */
 struct datagram {
-  enum { FREE, ASKED, ANSWERED, LOST } state;
-  long long n, at, lag;
+  enum { FREE, SENT, RECEIVED, LOST } state;
+  long long n, start_us, lag_us;
 };
 
 static struct attempt attempts[MAX_ATTEMPTS], held[MAX_HELD];
@@ -78,19 +78,19 @@ static socklen_t target_len;
 
 /* The application protocol, and the behaviour of held connections. */
 enum protocol { HTTP, BANNER, UDP };
-enum holding { ASKS, SPEAKS, DOWNLOADS };
-static const struct how {
+enum holding { HOLD_REQUESTS, HOLD_WEBSOCKET, HOLD_DOWNLOAD };
+static const struct mode {
   const char *name;
   enum protocol protocol;
   enum holding holding;
-  int dns, encrypted, sctp, any, one_way;
-} hows[] = {
+  int dns, encrypted, sctp, any_status, one_way;
+} modes[] = {
     {.name = "http"},
     {.name = "https", .encrypted = 1},
-    {.name = "any-http", .any = 1},
-    {.name = "any-https", .encrypted = 1, .any = 1},
-    {.name = "websocket", .holding = SPEAKS},
-    {.name = "download", .holding = DOWNLOADS},
+    {.name = "any-http", .any_status = 1},
+    {.name = "any-https", .encrypted = 1, .any_status = 1},
+    {.name = "websocket", .holding = HOLD_WEBSOCKET},
+    {.name = "download", .holding = HOLD_DOWNLOAD},
     {.name = "sctp", .sctp = 1},
     {.name = "banner", .protocol = BANNER},
     {.name = "udp", .protocol = UDP},
@@ -98,13 +98,13 @@ static const struct how {
     {.name = "dns-udp", .protocol = UDP, .dns = 1},
     {.name = "dns-tcp", .protocol = BANNER, .dns = 1},
 };
-static const struct how *how;
+static const struct mode *mode;
 
 /* The requests for new, held and WebSocket connections. */
 static struct request {
   char data[320];
   size_t len;
-} fresh, holding, message = {"\x81\x81\0\0\0\0?", 7};
+} new_request, held_request, message = {"\x81\x81\0\0\0\0?", 7};
 /* The example key from RFC 6455 §1.3 and its accept value. */
 #define KEY "dGhlIHNhbXBsZSBub25jZQ=="
 #define ACCEPTED "\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n"
@@ -121,19 +121,19 @@ static long long mono_us(void) {
   return t.tv_sec * 1000000LL + t.tv_nsec / 1000;
 }
 
-static void tell(enum kind kind, long long n, long long at, long long lag, const char *why, const char *server) {
-  printf("{\"kind\":\"%s\",\"n\":%lld,\"at\":%lld,\"end\":%lld,\"lag\":%lld,", kinds[kind], n, at, wall_us(), lag);
-  if (why) printf("\"ok\":false,\"why\":\"%s\"}\n", why);
+static void print_sample(enum kind kind, long long n, long long start_us, long long lag_us, const char *reason, const char *server) {
+  printf("{\"kind\":\"%s\",\"n\":%lld,\"at\":%lld,\"end\":%lld,\"lag\":%lld,", kinds[kind], n, start_us, wall_us(), lag_us);
+  if (reason) printf("\"ok\":false,\"why\":\"%s\"}\n", reason);
   else printf("\"ok\":true,\"server\":\"%s\"}\n", server);
 }
 
-static void report(const struct attempt *a, const char *why) {
+static void report(const struct attempt *a, const char *reason) {
   char server[SERVER_NAME_MAX + 1];
-  server_name(a->response, a->len, server);
-  tell(a->kind, a->n, a->at, a->lag, why, server);
+  parse_server_name(a->response, a->len, server);
+  print_sample(a->kind, a->n, a->start_us, a->lag_us, reason, server);
 }
 
-static const char *cause(int error) {
+static const char *describe_errno(int error) {
   switch (error) {
     case ECONNREFUSED: return "refused";
     case ECONNRESET: case EPIPE: return "reset";
@@ -143,139 +143,139 @@ static const char *cause(int error) {
   }
 }
 
-static void end_attempt(struct attempt *a, const char *why) {
-  report(a, why);
-  stream_close(&a->to);
+static void end_attempt(struct attempt *a, const char *reason) {
+  report(a, reason);
+  stream_close(&a->conn);
 }
 
 static int open_socket(void) {
-  int one = 1, type = how->protocol == UDP ? SOCK_DGRAM : SOCK_STREAM;
-  int fd = socket(target.ss_family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, how->sctp ? IPPROTO_SCTP : 0);
-  struct sockaddr_storage own = {.ss_family = target.ss_family};
-  if (fd >= 0 && bind_in_turn(fd, &own, target_len) < 0) {
+  int one = 1, type = mode->protocol == UDP ? SOCK_DGRAM : SOCK_STREAM;
+  int fd = socket(target.ss_family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, mode->sctp ? IPPROTO_SCTP : 0);
+  struct sockaddr_storage local = {.ss_family = target.ss_family};
+  if (fd >= 0 && bind_next_port(fd, &local, target_len) < 0) {
     close(fd);
     return -1;
   }
-  if (fd >= 0 && how->protocol != UDP && !how->sctp) setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
+  if (fd >= 0 && mode->protocol != UDP && !mode->sctp) setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
   return fd;
 }
 
-static void open_attempt(struct attempt *a, enum kind kind, long long n, long long lag) {
+static void open_attempt(struct attempt *a, enum kind kind, long long n, long long lag_us) {
   a->kind = kind;
   a->n = n;
-  a->at = wall_us();
-  a->lag = lag;
+  a->start_us = wall_us();
+  a->lag_us = lag_us;
   a->sent = 0;
-  a->changed = 0;
+  a->upgraded = 0;
   a->len = 0;
   int fd = open_socket();
-  if (fd < 0 || stream_open(&a->to, fd, how->encrypted) < 0) {
+  if (fd < 0 || stream_open(&a->conn, fd, mode->encrypted) < 0) {
     if (fd >= 0) close(fd);
-    a->to.fd = -1;
+    a->conn.fd = -1;
     report(a, "error");
     return;
   }
-  a->to.wants = POLLOUT;
-  if (connect(fd, (struct sockaddr *)&target, target_len) < 0 && errno != EINPROGRESS) end_attempt(a, cause(errno));
+  a->conn.poll_events = POLLOUT;
+  if (connect(fd, (struct sockaddr *)&target, target_len) < 0 && errno != EINPROGRESS) end_attempt(a, describe_errno(errno));
 }
 
 /* State of the response on a held connection. */
-enum heard { MORE, GOOD, BAD };
+enum response_state { INCOMPLETE, VALID, INVALID };
 
-static enum heard heard(struct attempt *a) {
+static enum response_state parse_held_response(struct attempt *a) {
   struct ws_frame f;
-  int whole = a->changed ? ws_frame(a->response, a->len, &f) : 0;
-  if (a->changed) return whole == 0 ? MORE : whole > 0 && f.kind == WS_TEXT ? GOOD : BAD;
-  struct http_answer answer = {0};
-  whole = http_head(a->response, a->len, &answer);
-  if (whole == 0) return MORE;
-  if (whole < 0) return BAD;
-  if (how->holding == SPEAKS) return (a->changed = text_after(a->response, answer.head, ACCEPTED) != NULL) ? GOOD : BAD;
-  if (how->holding == DOWNLOADS) return (a->changed = answer.status == 200) ? GOOD : BAD;
+  int parsed = a->upgraded ? ws_frame(a->response, a->len, &f) : 0;
+  if (a->upgraded) return parsed == 0 ? INCOMPLETE : parsed > 0 && f.kind == WS_TEXT ? VALID : INVALID;
+  struct http_response header = {0};
+  parsed = parse_http_response(a->response, a->len, &header);
+  if (parsed == 0) return INCOMPLETE;
+  if (parsed < 0) return INVALID;
+  if (mode->holding == HOLD_WEBSOCKET) return (a->upgraded = find_after(a->response, header.head, ACCEPTED) != NULL) ? VALID : INVALID;
+  if (mode->holding == HOLD_DOWNLOAD) return (a->upgraded = header.status == 200) ? VALID : INVALID;
   /* Only Content-Length delimits the response. */
-  if (answer.length < 0 || a->len - answer.head < (unsigned long long)answer.length) return MORE;
-  return answer.status == 200 ? GOOD : BAD;
+  if (header.length < 0 || a->len - header.head < (unsigned long long)header.length) return INCOMPLETE;
+  return header.status == 200 ? VALID : INVALID;
 }
 
 /* Reads available download data and reports progress periodically. */
-static void go_on(struct attempt *a) {
+static void continue_download(struct attempt *a) {
   static char part[65536];
-  ssize_t n = stream_recv(&a->to, part, sizeof part);
+  ssize_t n = stream_recv(&a->conn, part, sizeof part);
   if (n < 0 && (errno == EAGAIN || errno == EINTR)) return;
   if (n <= 0) {
-    end_attempt(a, n < 0 ? cause(errno) : "closed");
-  } else if (wall_us() - a->at >= HELD_EVERY) {
+    end_attempt(a, n < 0 ? describe_errno(errno) : "closed");
+  } else if (wall_us() - a->start_us >= HELD_INTERVAL_US) {
     report(a, NULL);
-    a->at = wall_us();
+    a->start_us = wall_us();
   }
 }
 
-static void progress(struct attempt *a, short events) {
+static void advance_attempt(struct attempt *a, short events) {
   if (!a->sent) {
     int error = 0;
     socklen_t size = sizeof error;
-    if (!(events & (a->to.wants | POLLERR | POLLHUP))) return;
-    getsockopt(a->to.fd, SOL_SOCKET, SO_ERROR, &error, &size);
+    if (!(events & (a->conn.poll_events | POLLERR | POLLHUP))) return;
+    getsockopt(a->conn.fd, SOL_SOCKET, SO_ERROR, &error, &size);
     if (error) {
-      end_attempt(a, cause(error));
+      end_attempt(a, describe_errno(error));
       return;
     }
-    const struct request *request = a->kind == HELD ? &holding : &fresh;
-    if ((how->protocol != BANNER || how->dns) && stream_send(&a->to, request->data, request->len) < 0) {
-      if (errno != EAGAIN) end_attempt(a, cause(errno));
+    const struct request *request = a->kind == HELD ? &held_request : &new_request;
+    if ((mode->protocol != BANNER || mode->dns) && stream_send(&a->conn, request->data, request->len) < 0) {
+      if (errno != EAGAIN) end_attempt(a, describe_errno(errno));
       return;
     }
     a->sent = 1;
     return;
   }
-  if (how->holding == DOWNLOADS && a->changed) {
-    go_on(a);
+  if (mode->holding == HOLD_DOWNLOAD && a->upgraded) {
+    continue_download(a);
     return;
   }
-  ssize_t n = stream_recv(&a->to, a->response + a->len, RESPONSE_MAX - a->len);
+  ssize_t n = stream_recv(&a->conn, a->response + a->len, RESPONSE_MAX - a->len);
   if (n < 0) {
-    if (errno != EAGAIN && errno != EINTR) end_attempt(a, cause(errno));
+    if (errno != EAGAIN && errno != EINTR) end_attempt(a, describe_errno(errno));
     return;
   }
   a->len += (size_t)n;
-  if (how->dns) {
+  if (mode->dns) {
     unsigned short id;
     const char *text;
     size_t len;
-    int whole = n > 0 ? dns_answer(a->response, a->len, how->protocol != UDP, &id, &text, &len) : -1;
-    if (whole != 0) end_attempt(a, whole > 0 ? NULL : n > 0 ? "status" : "closed");
+    int parsed = n > 0 ? dns_answer(a->response, a->len, mode->protocol != UDP, &id, &text, &len) : -1;
+    if (parsed != 0) end_attempt(a, parsed > 0 ? NULL : n > 0 ? "status" : "closed");
     return;
   }
-  if (how->protocol != HTTP) {
+  if (mode->protocol != HTTP) {
     end_attempt(a, n > 0 ? NULL : "closed");
     return;
   }
   if (a->kind == HELD && n > 0) {
-    enum heard what = heard(a);
-    if (what == MORE) return;
-    report(a, what == GOOD ? NULL : "status");
+    enum response_state outcome = parse_held_response(a);
+    if (outcome == INCOMPLETE) return;
+    report(a, outcome == VALID ? NULL : "status");
     a->sent = 2; /* answered: idle until its next turn */
     return;
   }
-  struct http_answer answer = {0};
-  int good = http_head(a->response, a->len, &answer) == 1 && (how->any || answer.status == 200);
+  struct http_response header = {0};
+  int good = parse_http_response(a->response, a->len, &header) == 1 && (mode->any_status || header.status == 200);
   if (n == 0 || a->len == RESPONSE_MAX) end_attempt(a, a->kind == HELD || a->len == 0 ? "closed" : good ? NULL : "status");
 }
 
-static void ask_on(struct attempt *a) {
-  const struct request *request = a->changed ? &message : &holding;
-  a->at = wall_us();
+static void send_held_request(struct attempt *a) {
+  const struct request *request = a->upgraded ? &message : &held_request;
+  a->start_us = wall_us();
   a->len = 0;
   a->sent = 1;
-  if (stream_send(&a->to, request->data, request->len) < 0) end_attempt(a, cause(errno));
+  if (stream_send(&a->conn, request->data, request->len) < 0) end_attempt(a, describe_errno(errno));
 }
 
 /* Sends requests on the held connections that are due and have received their last response. */
-static void ask_on_held(int count, long long every) {
+static void send_held_requests(int count, long long interval_us) {
   static int turn;
-  int turns = (int)((count * every + HELD_EVERY - 1) / HELD_EVERY);
+  int turns = (int)((count * interval_us + HELD_INTERVAL_US - 1) / HELD_INTERVAL_US);
   for (int i = 0; i < turns; i++, turn = (turn + 1) % count)
-    if (held[turn].to.fd >= 0 && held[turn].sent == 2 && !(how->holding == DOWNLOADS && held[turn].changed)) ask_on(&held[turn]);
+    if (held[turn].conn.fd >= 0 && held[turn].sent == 2 && !(mode->holding == HOLD_DOWNLOAD && held[turn].upgraded)) send_held_request(&held[turn]);
 }
 
 /* Sends a one-way syslog message (RFC 5424). */
@@ -286,72 +286,72 @@ static void send_line(int fd, enum kind kind, long long n) {
 }
 
 /* Sends a syslog message from a new source port. */
-static void send_apart(long long n) {
+static void send_from_new_port(long long n) {
   int fd = open_socket();
   if (fd < 0) return;
   if (connect(fd, (struct sockaddr *)&target, target_len) == 0) send_line(fd, NEW, n);
   close(fd);
 }
 
-static void ask_on_stream(long long lag) {
+static void send_stream_datagram(long long lag_us) {
   static long long sent;
   char text[DNS_QUERY_MAX];
-  if (how->one_way) {
+  if (mode->one_way) {
     send_line(stream_fd, STREAM, ++sent);
     return;
   }
   struct datagram *d = &stream[++sent % MAX_STREAM];
-  *d = (struct datagram){ASKED, sent, wall_us(), lag};
+  *d = (struct datagram){SENT, sent, wall_us(), lag_us};
   /* An error belongs to an earlier datagram: this one is lost if no response arrives. */
-  size_t len = how->dns ? dns_query(text, (unsigned short)(sent & 0xffff), 0) : (size_t)snprintf(text, sizeof text, "%lld", sent);
+  size_t len = mode->dns ? dns_query(text, (unsigned short)(sent & 0xffff), 0) : (size_t)snprintf(text, sizeof text, "%lld", sent);
   send(stream_fd, text, len, MSG_NOSIGNAL);
 }
 
-static void hear_on_stream(void) {
+static void receive_stream_response(void) {
   char text[RESPONSE_MAX], server[SERVER_NAME_MAX + 1];
   ssize_t size = recv(stream_fd, text, sizeof text, 0);
   if (size <= 0) return;
   unsigned short id = 0;
-  const char *said;
-  size_t said_len;
-  if (how->dns && dns_answer(text, (size_t)size, 0, &id, &said, &said_len) < 0) return;
+  const char *content;
+  size_t content_len;
+  if (mode->dns && dns_answer(text, (size_t)size, 0, &id, &content, &content_len) < 0) return;
   /* An id has the last 16 bits of the number. */
-  long long n = how->dns ? stream[id % MAX_STREAM].n : answered_number(text, (size_t)size);
-  if (how->dns && (n & 0xffff) != id) return;
+  long long n = mode->dns ? stream[id % MAX_STREAM].n : parse_sequence_number(text, (size_t)size);
+  if (mode->dns && (n & 0xffff) != id) return;
   struct datagram *d = &stream[n % MAX_STREAM];
   if (n == 0 || d->n != n || d->state == LOST) return;
-  server_name(text, (size_t)size, server);
-  tell(d->state == ASKED ? STREAM : AGAIN, n, d->at, d->lag, NULL, server);
-  d->state = ANSWERED;
+  parse_server_name(text, (size_t)size, server);
+  print_sample(d->state == SENT ? STREAM : DUPLICATE, n, d->start_us, d->lag_us, NULL, server);
+  d->state = RECEIVED;
 }
 
-static void miss_on_stream(long long now, long long timeout) {
+static void expire_stream_datagrams(long long now_us, long long timeout_us) {
   for (int i = 0; i < MAX_STREAM; i++)
-    if (stream[i].state == ASKED && now - stream[i].at > timeout) {
+    if (stream[i].state == SENT && now_us - stream[i].start_us > timeout_us) {
       stream[i].state = LOST;
-      tell(STREAM, stream[i].n, stream[i].at, stream[i].lag, "timeout", "");
+      print_sample(STREAM, stream[i].n, stream[i].start_us, stream[i].lag_us, "timeout", "");
     }
 }
 
 /* Looks up a mode by name. If there is none, lists the valid names and exits. */
-static const struct how *how_called(const char *name) {
-  size_t n = sizeof hows / sizeof *hows;
+static const struct mode *find_mode(const char *name) {
+  size_t n = sizeof modes / sizeof *modes;
   for (size_t i = 0; i < n; i++)
-    if (strcmp(name, hows[i].name) == 0) return &hows[i];
+    if (strcmp(name, modes[i].name) == 0) return &modes[i];
   fputs("probe: expected", stderr);
-  for (size_t i = 0; i < n; i++) fprintf(stderr, "%s %s", i == 0 ? "" : i == n - 1 ? " or" : ",", hows[i].name);
+  for (size_t i = 0; i < n; i++) fprintf(stderr, "%s %s", i == 0 ? "" : i == n - 1 ? " or" : ",", modes[i].name);
   fprintf(stderr, ", not \"%s\"\n", name);
   exit(2);
 }
 
 static void write_requests(const char *host) {
-  static const char *const more[] = {
-      [ASKS] = "", [DOWNLOADS] = "", [SPEAKS] = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: " KEY "\r\n"};
-  const char *path = how->holding == DOWNLOADS ? "/download" : "/json";
-  holding.len = (size_t)snprintf(holding.data, sizeof holding.data, "GET %s HTTP/1.1\r\nHost: %s\r\n%s\r\n", path, host, more[how->holding]);
-  if (how->dns) fresh.len = dns_query(fresh.data, 1, how->protocol != UDP);
-  else if (how->protocol == UDP) fresh = (struct request){"?", 1};
-  else fresh.len = (size_t)snprintf(fresh.data, sizeof fresh.data, "GET /json HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n", host);
+  static const char *const extra_headers[] = {
+      [HOLD_REQUESTS] = "", [HOLD_DOWNLOAD] = "", [HOLD_WEBSOCKET] = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: " KEY "\r\n"};
+  const char *path = mode->holding == HOLD_DOWNLOAD ? "/download" : "/json";
+  held_request.len = (size_t)snprintf(held_request.data, sizeof held_request.data, "GET %s HTTP/1.1\r\nHost: %s\r\n%s\r\n", path, host, extra_headers[mode->holding]);
+  if (mode->dns) new_request.len = dns_query(new_request.data, 1, mode->protocol != UDP);
+  else if (mode->protocol == UDP) new_request = (struct request){"?", 1};
+  else new_request.len = (size_t)snprintf(new_request.data, sizeof new_request.data, "GET /json HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n", host);
 }
 
 int main(int argc, char **argv) {
@@ -359,55 +359,55 @@ int main(int argc, char **argv) {
     fputs("usage: probe HOW ADDRESS PORT INTERVAL_MS TIMEOUT_MS HELD\n", stderr);
     return 2;
   }
-  how = how_called(argv[1]);
-  if (parse_address(argv[2], (unsigned short)number_argument("PORT", argv[3], 1, 65535), &target, &target_len) < 0) {
+  mode = find_mode(argv[1]);
+  if (parse_address(argv[2], (unsigned short)require_int_argument("PORT", argv[3], 1, 65535), &target, &target_len) < 0) {
     fprintf(stderr, "probe: ADDRESS: expected an IPv4 or IPv6 address, not \"%s\"\n", argv[2]);
     return 2;
   }
-  long long every = number_argument("INTERVAL_MS", argv[4], 1, INT_MAX) * 1000, timeout = number_argument("TIMEOUT_MS", argv[5], 1, INT_MAX) * 1000, begun = 0;
-  int count = (int)number_argument("HELD", argv[6], 0, MAX_HELD);
+  long long interval_us = require_int_argument("INTERVAL_MS", argv[4], 1, INT_MAX) * 1000, timeout_us = require_int_argument("TIMEOUT_MS", argv[5], 1, INT_MAX) * 1000, n_started = 0;
+  int count = (int)require_int_argument("HELD", argv[6], 0, MAX_HELD);
   write_requests(argv[2]);
-  for (int i = 0; i < MAX_ATTEMPTS; i++) attempts[i].to.fd = -1;
-  for (int i = 0; i < MAX_HELD; i++) held[i].to.fd = -1;
+  for (int i = 0; i < MAX_ATTEMPTS; i++) attempts[i].conn.fd = -1;
+  for (int i = 0; i < MAX_HELD; i++) held[i].conn.fd = -1;
   setvbuf(stdout, NULL, _IOLBF, 0);
   signal(SIGPIPE, SIG_DFL);
-  if (how->protocol == HTTP)
+  if (mode->protocol == HTTP)
     for (int i = 0; i < count; i++) open_attempt(&held[i], HELD, i, 0);
-  if (how->protocol == UDP && count > 0 && (stream_fd = open_socket()) >= 0) connect(stream_fd, (struct sockaddr *)&target, target_len);
-  for (long long next = mono_us();;) {
-    long long lag = mono_us() - next;
-    if (lag >= 0) {
-      if (how->one_way) send_apart(++begun);
-      for (int i = 0; i < MAX_ATTEMPTS && !how->one_way; i++)
-        if (attempts[i].to.fd < 0) {
-          open_attempt(&attempts[i], NEW, ++begun, lag);
+  if (mode->protocol == UDP && count > 0 && (stream_fd = open_socket()) >= 0) connect(stream_fd, (struct sockaddr *)&target, target_len);
+  for (long long next_us = mono_us();;) {
+    long long lag_us = mono_us() - next_us;
+    if (lag_us >= 0) {
+      if (mode->one_way) send_from_new_port(++n_started);
+      for (int i = 0; i < MAX_ATTEMPTS && !mode->one_way; i++)
+        if (attempts[i].conn.fd < 0) {
+          open_attempt(&attempts[i], NEW, ++n_started, lag_us);
           break;
         }
-      if (how->protocol == HTTP && count > 0) ask_on_held(count, every);
-      if (stream_fd >= 0) ask_on_stream(lag);
-      next += every;
-      if (lag > every) next = mono_us() + every; /* the probe was stalled; the lag is recorded */
+      if (mode->protocol == HTTP && count > 0) send_held_requests(count, interval_us);
+      if (stream_fd >= 0) send_stream_datagram(lag_us);
+      next_us += interval_us;
+      if (lag_us > interval_us) next_us = mono_us() + interval_us; /* the probe was stalled; the lag is recorded */
     }
     struct pollfd polls[MAX_HELD + MAX_ATTEMPTS + 1];
-    struct attempt *of[MAX_HELD + MAX_ATTEMPTS];
+    struct attempt *polled[MAX_HELD + MAX_ATTEMPTS];
     nfds_t n = 0;
-    long long now = wall_us();
+    long long now_us = wall_us();
     for (int i = -MAX_HELD; i < MAX_ATTEMPTS; i++) {
       struct attempt *a = i < 0 ? &held[i + MAX_HELD] : &attempts[i];
-      if (a->to.fd < 0) continue;
-      of[n] = a;
-      polls[n++] = (struct pollfd){a->to.fd, a->sent ? POLLIN : a->to.wants, 0};
+      if (a->conn.fd < 0) continue;
+      polled[n] = a;
+      polls[n++] = (struct pollfd){a->conn.fd, a->sent ? POLLIN : a->conn.poll_events, 0};
     }
     nfds_t connections = n;
     if (stream_fd >= 0) polls[n++] = (struct pollfd){stream_fd, POLLIN, 0};
-    long long wait = next - mono_us();
-    struct timespec pause = {wait > 0 ? wait / 1000000 : 0, wait > 0 ? wait % 1000000 * 1000 : 0};
+    long long wait_us = next_us - mono_us();
+    struct timespec pause = {wait_us > 0 ? wait_us / 1000000 : 0, wait_us > 0 ? wait_us % 1000000 * 1000 : 0};
     if (ppoll(polls, n, &pause, NULL) < 0) continue;
     /* Process received data before timeouts, because the probe itself may have stalled. */
     for (nfds_t i = 0; i < connections; i++)
-      if (polls[i].revents) progress(of[i], polls[i].revents);
-      else if (of[i]->kind == NEW && now - of[i]->at > timeout) end_attempt(of[i], "timeout");
-    if (stream_fd >= 0 && polls[n - 1].revents) hear_on_stream();
-    else if (stream_fd >= 0) miss_on_stream(now, timeout);
+      if (polls[i].revents) advance_attempt(polled[i], polls[i].revents);
+      else if (polled[i]->kind == NEW && now_us - polled[i]->start_us > timeout_us) end_attempt(polled[i], "timeout");
+    if (stream_fd >= 0 && polls[n - 1].revents) receive_stream_response();
+    else if (stream_fd >= 0) expire_stream_datagrams(now_us, timeout_us);
   }
 }

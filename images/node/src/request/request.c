@@ -44,24 +44,24 @@
 #include "../common/ports.h"
 #include "../common/stream.h"
 
-#define MAX_ANSWER 262144
+#define MAX_RESPONSE 262144
 #define MAX_FAILURES 3
 /* How long to wait for the peer to report a duplicate segment. */
-#define TWICE_MS 200
+#define DSACK_WAIT_MS 200
 
 struct result {
   int status, unsent, lost;
   size_t bytes;
-  const char *said; /* the part of the response that is printed, with its length */
-  size_t said_len;
+  const char *content; /* the part of the response that is printed, with its length */
+  size_t content_len;
 };
 
-static char data[MAX_ANSWER];
-static int datagram, sctp, one_port, one_way, dns, encrypted, any, keep, line;
-static long long timeout_ms = 3000, post = -1;
+static char data[MAX_RESPONSE];
+static int datagram, sctp, one_port, one_way, dns, encrypted, any_status, keep_open, read_banner;
+static long long timeout_ms = 3000, post_bytes = -1;
 static const char *path = "/json", *host;
-static struct sockaddr_storage to;
-static socklen_t to_len;
+static struct sockaddr_storage target;
+static socklen_t target_len;
 
 static double now_ms(void) {
   struct timespec t;
@@ -72,67 +72,67 @@ static double now_ms(void) {
 /*
  * Waits for an event until the deadline. A pending event counts even after it, because this process may have stalled.
  */
-static int wait_for(int fd, short events, double deadline) {
+static int wait_for(int fd, short events, double deadline_ms) {
   struct pollfd p = {fd, events, 0};
   for (;;) {
-    double left = deadline - now_ms();
+    double left = deadline_ms - now_ms();
     int n = poll(&p, 1, left > 0 ? (int)left + 1 : 0);
     if (n > 0) return 1;
     if (left <= 0 || (n < 0 && errno != EINTR)) return 0;
   }
 }
 
-static int send_all(struct stream *to_server, const char *what, size_t size, double deadline) {
+static int send_all(struct stream *to_server, const char *payload, size_t size, double deadline_ms) {
   while (size > 0) {
-    ssize_t n = stream_send(to_server, what, size);
+    ssize_t n = stream_send(to_server, payload, size);
     if (n < 0 && errno != EAGAIN) return 0;
-    if (n < 0 && !wait_for(to_server->fd, to_server->wants, deadline)) return 0;
-    if (n > 0) what += n, size -= (size_t)n;
+    if (n < 0 && !wait_for(to_server->fd, to_server->poll_events, deadline_ms)) return 0;
+    if (n > 0) payload += n, size -= (size_t)n;
   }
   return 1;
 }
 
 /* Parses the DNS response received so far. Returns 0 if more data is needed. */
-static int read_dns(size_t have, struct result *r) {
+static int read_dns(size_t received, struct result *r) {
   unsigned short id;
-  int whole = dns_answer(data, have, !datagram, &id, &r->said, &r->said_len);
-  if (whole > 0) r->status = 200, r->bytes = have;
-  return whole;
+  int parsed = dns_answer(data, received, !datagram, &id, &r->content, &r->content_len);
+  if (parsed > 0) r->status = 200, r->bytes = received;
+  return parsed;
 }
 
 /* Reads a complete response: an HTTP header and Content-Length bytes, a banner line or a DNS message. */
-static void read_answer(struct stream *from, struct result *r, double deadline) {
-  size_t have = 0;
-  while (have < sizeof data) {
-    struct http_answer answer;
-    ssize_t n = stream_recv(from, data + have, sizeof data - have);
-    if (n < 0 && errno == EAGAIN && wait_for(from->fd, from->wants, deadline)) continue;
+static void read_response(struct stream *from, struct result *r, double deadline_ms) {
+  size_t received = 0;
+  while (received < sizeof data) {
+    struct http_response response;
+    ssize_t n = stream_recv(from, data + received, sizeof data - received);
+    if (n < 0 && errno == EAGAIN && wait_for(from->fd, from->poll_events, deadline_ms)) continue;
     if (n <= 0) return;
-    have += (size_t)n;
+    received += (size_t)n;
     if (dns) {
-      if (read_dns(have, r) == 0) continue;
+      if (read_dns(received, r) == 0) continue;
       return;
     }
-    if (line) {
-      if (!greeting(data, have, &r->said, &r->said_len)) continue;
+    if (read_banner) {
+      if (!parse_banner(data, received, &r->content, &r->content_len)) continue;
       r->status = 200;
-      r->bytes = r->said_len;
+      r->bytes = r->content_len;
       return;
     }
-    int whole = http_head(data, have, &answer);
-    if (whole < 0) return;
-    if (whole == 0) continue;
-    r->bytes = have - answer.head;
-    if (answer.length > 0 && r->bytes < (unsigned long long)answer.length && have < sizeof data) continue;
-    r->status = any ? 200 : answer.status;
-    r->said = data + answer.head;
-    r->said_len = line_length(r->said, r->bytes);
+    int parsed = parse_http_response(data, received, &response);
+    if (parsed < 0) return;
+    if (parsed == 0) continue;
+    r->bytes = received - response.head;
+    if (response.length > 0 && r->bytes < (unsigned long long)response.length && received < sizeof data) continue;
+    r->status = any_status ? 200 : response.status;
+    r->content = data + response.head;
+    r->content_len = line_length(r->content, r->bytes);
     return;
   }
 }
 
 /* Gets the amount of unacknowledged request data. Returns 0 on success. */
-static int unacknowledged(int fd, int *out) {
+static int get_unacknowledged(int fd, int *out) {
   struct sctp_status status;
   socklen_t size = sizeof status;
   memset(&status, 0, sizeof status);
@@ -147,12 +147,12 @@ static int unacknowledged(int fd, int *out) {
  * duplicate (D-SACK, RFC 2883), which happens when a stalled node acknowledges late. Out-of-order arrival indicates
  * inbound loss.
  */
-static int lost(int fd) {
-  double deadline = now_ms() + TWICE_MS;
+static int has_packet_loss(int fd) {
+  double deadline_ms = now_ms() + DSACK_WAIT_MS;
   for (;;) {
     struct tcp_info info;
     socklen_t size = sizeof info;
-    int last = now_ms() > deadline; /* read the clock first, in case this process stalls */
+    int last = now_ms() > deadline_ms; /* read the clock first, in case this process stalls */
     memset(&info, 0, sizeof info);
     if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0) return 0;
     if (info.tcpi_rcv_ooopack > 0) return 1;
@@ -162,39 +162,39 @@ static int lost(int fd) {
   }
 }
 
-static void http(struct stream *s, struct result *r, double deadline) {
+static void request_http(struct stream *s, struct result *r, double deadline_ms) {
   struct buf head = {0};
-  buf_print(&head, "%s %s HTTP/1.1\r\nHost: %s\r\nConnection: keep-alive\r\n", post >= 0 ? "POST" : "GET", path, host);
-  if (post >= 0) buf_print(&head, "Content-Length: %lld\r\n", post);
+  buf_print(&head, "%s %s HTTP/1.1\r\nHost: %s\r\nConnection: keep-alive\r\n", post_bytes >= 0 ? "POST" : "GET", path, host);
+  if (post_bytes >= 0) buf_print(&head, "Content-Length: %lld\r\n", post_bytes);
   buf_add(&head, "\r\n", 2);
-  int sent = send_all(s, head.data, head.len, deadline);
+  int sent = send_all(s, head.data, head.len, deadline_ms);
   buf_free(&head);
   memset(data, 'x', sizeof data);
-  for (long long left = post; sent && left > 0; left -= (long long)sizeof data)
-    sent = send_all(s, data, left < (long long)sizeof data ? (size_t)left : sizeof data, deadline);
+  for (long long left = post_bytes; sent && left > 0; left -= (long long)sizeof data)
+    sent = send_all(s, data, left < (long long)sizeof data ? (size_t)left : sizeof data, deadline_ms);
   if (!sent) return;
-  read_answer(s, r, deadline);
+  read_response(s, r, deadline_ms);
   /* The server may respond before it has received the whole request. */
-  while (unacknowledged(s->fd, &r->unsent) == 0 && r->unsent > 0 && now_ms() <= deadline) poll(NULL, 0, 2);
-  if (!sctp) r->lost = lost(s->fd);
+  while (get_unacknowledged(s->fd, &r->unsent) == 0 && r->unsent > 0 && now_ms() <= deadline_ms) poll(NULL, 0, 2);
+  if (!sctp) r->lost = has_packet_loss(s->fd);
 }
 
-static void name_query(struct stream *s, struct result *r, double deadline) {
+static void request_dns(struct stream *s, struct result *r, double deadline_ms) {
   char query[DNS_QUERY_MAX];
-  if (send_all(s, query, dns_query(query, 1, 1), deadline)) read_answer(s, r, deadline);
+  if (send_all(s, query, dns_query(query, 1, 1), deadline_ms)) read_response(s, r, deadline_ms);
 }
 
 /* Sends a unique syslog message. */
-static void log_line(int fd, struct result *r) {
+static void send_syslog(int fd, struct result *r) {
   static int number;
   int size = snprintf(data, sizeof data, "<134>1 - - lvslab %d - - ask %d", getpid(), ++number);
-  if (send(fd, data, (size_t)size, 0) == size) *r = (struct result){.status = 200, .said = data, .said_len = (size_t)size};
+  if (send(fd, data, (size_t)size, 0) == size) *r = (struct result){.status = 200, .content = data, .content_len = (size_t)size};
 }
 
-static void udp(int fd, struct result *r, double deadline) {
+static void request_udp(int fd, struct result *r, double deadline_ms) {
   char query[DNS_QUERY_MAX] = "ask";
   if (send(fd, query, dns ? dns_query(query, 1, 0) : 3, 0) < 0) return;
-  while (wait_for(fd, POLLIN, deadline)) {
+  while (wait_for(fd, POLLIN, deadline_ms)) {
     ssize_t n = recv(fd, data, sizeof data, 0);
     if (n < 0 && errno == EAGAIN) continue;
     if (n < 0) return;
@@ -202,7 +202,7 @@ static void udp(int fd, struct result *r, double deadline) {
       read_dns((size_t)n, r);
       return;
     }
-    *r = (struct result){.status = 200, .bytes = (size_t)n, .said = data, .said_len = line_length(data, (size_t)n)};
+    *r = (struct result){.status = 200, .bytes = (size_t)n, .content = data, .content_len = line_length(data, (size_t)n)};
     return;
   }
 }
@@ -230,75 +230,75 @@ int main(int argc, char **argv) {
     else if (option == 'p') sctp = 1;
     else if (option == 'd') dns = 1;
     else if (option == 'e') encrypted = 1;
-    else if (option == 'a') any = 1;
-    else if (option == 'k') keep = 1;
-    else if (option == 'l') line = 1;
-    else if (option == 'n') count = number_argument("-n", optarg, 1, INT_MAX);
-    else if (option == 't') timeout_ms = number_argument("-t", optarg, 1, INT_MAX);
+    else if (option == 'a') any_status = 1;
+    else if (option == 'k') keep_open = 1;
+    else if (option == 'l') read_banner = 1;
+    else if (option == 'n') count = require_int_argument("-n", optarg, 1, INT_MAX);
+    else if (option == 't') timeout_ms = require_int_argument("-t", optarg, 1, INT_MAX);
     else if (option == 's') sources[n_sources++] = optarg;
     else if (option == 'g') path = optarg;
-    else if (option == 'b') post = number_argument("-b", optarg, 0, INT_MAX);
+    else if (option == 'b') post_bytes = require_int_argument("-b", optarg, 0, INT_MAX);
     else return 2;
   }
   if (argc - optind != 2) {
     fputs("usage: request [-uowpdeakl] [-n COUNT] [-t MS] [-s SOURCE]... [-g PATH] [-b BYTES] ADDRESS PORT\n", stderr);
     return 2;
   }
-  if (parse_address(argv[optind], (unsigned short)number_argument("PORT", argv[optind + 1], 1, 65535), &to, &to_len) < 0) {
+  if (parse_address(argv[optind], (unsigned short)require_int_argument("PORT", argv[optind + 1], 1, 65535), &target, &target_len) < 0) {
     fprintf(stderr, "request: ADDRESS: expected an IPv4 or IPv6 address, not \"%s\"\n", argv[optind]);
     return 2;
   }
   host = argv[optind];
   setvbuf(stdout, NULL, _IOLBF, 0);
   for (long long i = 0; i < count && failed < MAX_FAILURES; i++) {
-    struct sockaddr_storage own;
-    socklen_t own_len = to_len;
+    struct sockaddr_storage local;
+    socklen_t local_len = target_len;
     char text[INET6_ADDRSTRLEN] = "";
-    double began = now_ms(), deadline = began + (double)timeout_ms;
+    double start_ms = now_ms(), deadline_ms = start_ms + (double)timeout_ms;
     struct result r = {0};
-    int again = one_port && fd >= 0;
-    if (!again) fd = socket(to.ss_family, (datagram ? SOCK_DGRAM : SOCK_STREAM) | SOCK_NONBLOCK | SOCK_CLOEXEC, sctp ? IPPROTO_SCTP : 0);
+    int reuse_socket = one_port && fd >= 0;
+    if (!reuse_socket) fd = socket(target.ss_family, (datagram ? SOCK_DGRAM : SOCK_STREAM) | SOCK_NONBLOCK | SOCK_CLOEXEC, sctp ? IPPROTO_SCTP : 0);
     if (fd < 0) {
       perror("request: socket");
       return 1;
     }
-    memset(&own, 0, sizeof own);
-    own.ss_family = to.ss_family;
+    memset(&local, 0, sizeof local);
+    local.ss_family = target.ss_family;
     const char *source = n_sources > 0 ? sources[i % n_sources] : "its own address";
-    if (n_sources > 0 && parse_address(source, 0, &own, &own_len) < 0) {
+    if (n_sources > 0 && parse_address(source, 0, &local, &local_len) < 0) {
       fprintf(stderr, "request: -s: expected an IPv4 or IPv6 address, not \"%s\"\n", source);
       return 2;
     }
-    if (!again && bind_in_turn(fd, &own, own_len) < 0) {
+    if (!reuse_socket && bind_next_port(fd, &local, local_len) < 0) {
       fprintf(stderr, "request: %s: %s\n", source, strerror(errno));
       return 1;
     }
     int error = 0;
     socklen_t size = sizeof error;
-    int connected = connect(fd, (struct sockaddr *)&to, to_len) == 0;
-    if (!connected && errno == EINPROGRESS && wait_for(fd, POLLOUT, deadline) &&
+    int connected = connect(fd, (struct sockaddr *)&target, target_len) == 0;
+    if (!connected && errno == EINPROGRESS && wait_for(fd, POLLOUT, deadline_ms) &&
         getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &size) == 0)
       connected = error == 0;
-    own_len = sizeof own;
-    getsockname(fd, (struct sockaddr *)&own, &own_len);
-    unsigned port = ntohs(own.ss_family == AF_INET ? ((struct sockaddr_in *)&own)->sin_port : ((struct sockaddr_in6 *)&own)->sin6_port);
-    if (own.ss_family == AF_INET) inet_ntop(AF_INET, &((struct sockaddr_in *)&own)->sin_addr, text, sizeof text);
-    else inet_ntop(AF_INET6, &((struct sockaddr_in6 *)&own)->sin6_addr, text, sizeof text);
+    local_len = sizeof local;
+    getsockname(fd, (struct sockaddr *)&local, &local_len);
+    unsigned port = ntohs(local.ss_family == AF_INET ? ((struct sockaddr_in *)&local)->sin_port : ((struct sockaddr_in6 *)&local)->sin6_port);
+    if (local.ss_family == AF_INET) inet_ntop(AF_INET, &((struct sockaddr_in *)&local)->sin_addr, text, sizeof text);
+    else inet_ntop(AF_INET6, &((struct sockaddr_in6 *)&local)->sin6_addr, text, sizeof text);
     struct stream s;
     if (stream_open(&s, fd, encrypted) < 0) die("no memory or random numbers for TLS");
-    if (connected && one_way) log_line(fd, &r);
-    else if (connected && datagram) udp(fd, &r, deadline);
-    else if (connected && dns) name_query(&s, &r, deadline);
-    else if (connected && line) read_answer(&s, &r, deadline);
-    else if (connected) http(&s, &r, deadline);
+    if (connected && one_way) send_syslog(fd, &r);
+    else if (connected && datagram) request_udp(fd, &r, deadline_ms);
+    else if (connected && dns) request_dns(&s, &r, deadline_ms);
+    else if (connected && read_banner) read_response(&s, &r, deadline_ms);
+    else if (connected) request_http(&s, &r, deadline_ms);
     if (r.status == 0) failed++;
     printf("{\"status\":%d,\"port\":%u,\"source\":\"%s\",\"ms\":%.2f,\"bytes\":%zu,\"unsent\":%d,%s\"answer\":", r.status, port, text,
-           now_ms() - began, r.bytes, r.unsent, r.lost ? "\"lost\":true," : "");
-    print_text(r.said, r.said_len);
+           now_ms() - start_ms, r.bytes, r.unsent, r.lost ? "\"lost\":true," : "");
+    print_text(r.content, r.content_len);
     fputs("}\n", stdout);
-    if (!keep && !one_port) stream_close(&s);
+    if (!keep_open && !one_port) stream_close(&s);
   }
-  if (keep) {
+  if (keep_open) {
     char drop[64];
     puts("{\"held\":true}");
     while (read(0, drop, sizeof drop) > 0) {}

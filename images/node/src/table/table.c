@@ -24,12 +24,12 @@
 #include "../common/die.h"
 #include "../common/numbers.h"
 
-enum { LONGEST_MS = 86400000, MOST_ATTRIBUTES = 32 };
+enum { MAX_ARGUMENT_MS = 86400000, MAX_ATTRIBUTES = 32 };
 /* Attribute header size, as a size_t. */
 #define HEAD sizeof(struct nlattr)
 
 /* Attributes of one level, by type. */
-typedef const struct nlattr *attributes[MOST_ATTRIBUTES];
+typedef const struct nlattr *attributes[MAX_ATTRIBUTES];
 
 /* A virtual service. `name` holds the attributes that identify it when querying its real servers. */
 struct service {
@@ -37,7 +37,7 @@ struct service {
   struct buf name, line;
 };
 
-static int kernel;
+static int netlink_fd;
 static uint16_t ipvs; /* generic netlink family ID, or 0 if unavailable */
 
 static size_t aligned(size_t len) { return (len + NLA_ALIGNTO - 1) / NLA_ALIGNTO * NLA_ALIGNTO; }
@@ -60,92 +60,92 @@ static uint32_t number(const struct nlattr *a) {
   return n;
 }
 
-static void split(const void *data, size_t len, attributes out) {
+static void parse_attributes(const void *data, size_t len, attributes out) {
   memset(out, 0, sizeof(attributes));
-  for (const char *at = data; len >= HEAD;) {
-    const struct nlattr *a = (const struct nlattr *)at;
+  for (const char *cursor = data; len >= HEAD;) {
+    const struct nlattr *a = (const struct nlattr *)cursor;
     if (a->nla_len < HEAD || a->nla_len > len) return;
     int type = a->nla_type & NLA_TYPE_MASK;
-    if (type < MOST_ATTRIBUTES) out[type] = a;
-    size_t whole = aligned(a->nla_len);
-    if (whole >= len) return;
-    at += whole;
-    len -= whole;
+    if (type < MAX_ATTRIBUTES) out[type] = a;
+    size_t padded_len = aligned(a->nla_len);
+    if (padded_len >= len) return;
+    cursor += padded_len;
+    len -= padded_len;
   }
 }
 
 /* Sends a command and passes the attributes of each reply to `callback`. Returns -1 on error. */
-static int ask(uint16_t family, uint8_t command, int flags, const struct buf *attached, void (*take)(attributes, void *), void *to) {
+static int query_netlink(uint16_t family, uint8_t command, int flags, const struct buf *attached, void (*callback)(attributes, void *), void *to) {
   static uint32_t sequence;
-  static char answer[65536] __attribute__((aligned(NLMSG_ALIGNTO)));
+  static char response[65536] __attribute__((aligned(NLMSG_ALIGNTO)));
   struct { struct nlmsghdr n; struct genlmsghdr g; } head = {
       {(uint32_t)(sizeof head + attached->len), family, (uint16_t)(NLM_F_REQUEST | flags), ++sequence, 0}, {command, 1, 0}};
   struct buf message = {0};
   buf_add(&message, &head, sizeof head);
   buf_add(&message, attached->data, attached->len);
-  ssize_t sent = send(kernel, message.data, message.len, 0);
+  ssize_t sent = send(netlink_fd, message.data, message.len, 0);
   buf_free(&message);
   if (sent < 0) return -1;
   for (;;) {
-    ssize_t got = recv(kernel, answer, sizeof answer, 0);
-    if (got < 0 && errno == EINTR) continue;
-    if (got <= 0) return -1;
-    size_t len = (size_t)got;
-    for (const struct nlmsghdr *n = (void *)answer; NLMSG_OK(n, len); n = NLMSG_NEXT(n, len)) {
+    ssize_t n_read = recv(netlink_fd, response, sizeof response, 0);
+    if (n_read < 0 && errno == EINTR) continue;
+    if (n_read <= 0) return -1;
+    size_t len = (size_t)n_read;
+    for (const struct nlmsghdr *n = (void *)response; NLMSG_OK(n, len); n = NLMSG_NEXT(n, len)) {
       if (n->nlmsg_seq != sequence) continue;
       if (n->nlmsg_type == NLMSG_DONE) return 0;
       if (n->nlmsg_type == NLMSG_ERROR) return -1;
       attributes all;
-      split((const char *)NLMSG_DATA(n) + GENL_HDRLEN, n->nlmsg_len - NLMSG_LENGTH(GENL_HDRLEN), all);
-      take(all, to);
+      parse_attributes((const char *)NLMSG_DATA(n) + GENL_HDRLEN, n->nlmsg_len - NLMSG_LENGTH(GENL_HDRLEN), all);
+      callback(all, to);
       if (!(n->nlmsg_flags & NLM_F_MULTI)) return 0;
     }
   }
 }
 
-static void take_family(attributes all, void *to) { *(uint16_t *)to = (uint16_t)number(all[CTRL_ATTR_FAMILY_ID]); }
+static void on_family(attributes all, void *to) { *(uint16_t *)to = (uint16_t)number(all[CTRL_ATTR_FAMILY_ID]); }
 
 /* Resolves the IPVS netlink family, which exists once the module is loaded. */
 static void find_ipvs(void) {
   struct buf name = {0};
   add_attribute(&name, CTRL_ATTR_FAMILY_NAME, IPVS_GENL_NAME, sizeof IPVS_GENL_NAME);
-  if (ask(GENL_ID_CTRL, CTRL_CMD_GETFAMILY, 0, &name, take_family, &ipvs) < 0) ipvs = 0;
+  if (query_netlink(GENL_ID_CTRL, CTRL_CMD_GETFAMILY, 0, &name, on_family, &ipvs) < 0) ipvs = 0;
   buf_free(&name);
 }
 
 /* Formats the address and port that two attributes have. */
-static const char *where(uint16_t family, const struct nlattr *address, const struct nlattr *port, char out[ENDPOINT_MAX]) {
+static const char *format_address(uint16_t family, const struct nlattr *address, const struct nlattr *port, char out[ENDPOINT_MAX]) {
   struct in6_addr a = {0};
   size_t len = family == AF_INET ? 4 : 16;
   if (family == AF_INET) a.s6_addr[10] = a.s6_addr[11] = 0xff;
   if (address && value_len(address) >= len) memcpy(a.s6_addr + 16 - len, value(address), len);
-  return endpoint(&a, (in_port_t)number(port), out);
+  return format_endpoint(&a, (in_port_t)number(port), out);
 }
 
 struct list {
-  struct service *each;
+  struct service *items;
   size_t n;
 };
 
-static void take_service(attributes all, void *to) {
+static void on_service(attributes all, void *to) {
   struct list *list = to;
   attributes a;
   if (!all[IPVS_CMD_ATTR_SERVICE]) return;
-  split(value(all[IPVS_CMD_ATTR_SERVICE]), value_len(all[IPVS_CMD_ATTR_SERVICE]), a);
-  list->each = reallocarray(list->each, list->n + 1, sizeof *list->each);
-  if (!list->each) die("out of memory");
-  struct service *s = &list->each[list->n++];
+  parse_attributes(value(all[IPVS_CMD_ATTR_SERVICE]), value_len(all[IPVS_CMD_ATTR_SERVICE]), a);
+  list->items = reallocarray(list->items, list->n + 1, sizeof *list->items);
+  if (!list->items) die("out of memory");
+  struct service *s = &list->items[list->n++];
   *s = (struct service){.family = (uint16_t)number(a[IPVS_SVC_ATTR_AF])};
-  static const int named[] = {IPVS_SVC_ATTR_AF, IPVS_SVC_ATTR_PROTOCOL, IPVS_SVC_ATTR_ADDR, IPVS_SVC_ATTR_PORT, IPVS_SVC_ATTR_FWMARK};
-  for (size_t i = 0; i < sizeof named / sizeof *named; i++)
-    if (a[named[i]]) add_attribute(&s->name, named[i], value(a[named[i]]), value_len(a[named[i]]));
+  static const int key_types[] = {IPVS_SVC_ATTR_AF, IPVS_SVC_ATTR_PROTOCOL, IPVS_SVC_ATTR_ADDR, IPVS_SVC_ATTR_PORT, IPVS_SVC_ATTR_FWMARK};
+  for (size_t i = 0; i < sizeof key_types / sizeof *key_types; i++)
+    if (a[key_types[i]]) add_attribute(&s->name, key_types[i], value(a[key_types[i]]), value_len(a[key_types[i]]));
   const char *scheduler = a[IPVS_SVC_ATTR_SCHED_NAME] ? value(a[IPVS_SVC_ATTR_SCHED_NAME]) : "none";
   uint32_t protocol = number(a[IPVS_SVC_ATTR_PROTOCOL]), mark = number(a[IPVS_SVC_ATTR_FWMARK]), flags = number(a[IPVS_SVC_ATTR_FLAGS]);
   char text[ENDPOINT_MAX];
   if (mark) buf_print(&s->line, "FWM %u%s %s", mark, s->family == AF_INET6 ? " IPv6" : "", scheduler);
   else
     buf_print(&s->line, "%s %s %s", protocol == IPPROTO_TCP ? "TCP" : protocol == IPPROTO_UDP ? "UDP" : "SCTP",
-              where(s->family, a[IPVS_SVC_ATTR_ADDR], a[IPVS_SVC_ATTR_PORT], text), scheduler);
+              format_address(s->family, a[IPVS_SVC_ATTR_ADDR], a[IPVS_SVC_ATTR_PORT], text), scheduler);
   if (flags & IP_VS_SVC_F_PERSISTENT) buf_print(&s->line, " persistent %u", number(a[IPVS_SVC_ATTR_TIMEOUT]));
   buf_print(&s->line, "\n");
 }
@@ -153,49 +153,49 @@ static void take_service(attributes all, void *to) {
 /* The formatted table. `config` omits the counters and is used to detect changes. */
 struct table {
   uint16_t family;
-  struct buf set, all;
+  struct buf config, all;
 };
 
-static void take_server(attributes all, void *to) {
-  static const char *const ways[] = {"Masq", "Local", "Tunnel", "Route", "Bypass"};
+static void on_real_server(attributes all, void *to) {
+  static const char *const methods[] = {"Masq", "Local", "Tunnel", "Route", "Bypass"};
   static const char *const tunnels[] = {"ipip", "gue", "gre"};
   struct table *t = to;
   attributes a, stats;
   if (!all[IPVS_CMD_ATTR_DEST]) return;
-  split(value(all[IPVS_CMD_ATTR_DEST]), value_len(all[IPVS_CMD_ATTR_DEST]), a);
-  const struct nlattr *counted = a[IPVS_DEST_ATTR_STATS64] ? a[IPVS_DEST_ATTR_STATS64] : a[IPVS_DEST_ATTR_STATS];
-  if (counted) split(value(counted), value_len(counted), stats);
-  uint32_t way = number(a[IPVS_DEST_ATTR_FWD_METHOD]) & IP_VS_CONN_F_FWD_MASK, tunnel = number(a[IPVS_DEST_ATTR_TUN_TYPE]);
+  parse_attributes(value(all[IPVS_CMD_ATTR_DEST]), value_len(all[IPVS_CMD_ATTR_DEST]), a);
+  const struct nlattr *counters = a[IPVS_DEST_ATTR_STATS64] ? a[IPVS_DEST_ATTR_STATS64] : a[IPVS_DEST_ATTR_STATS];
+  if (counters) parse_attributes(value(counters), value_len(counters), stats);
+  uint32_t method = number(a[IPVS_DEST_ATTR_FWD_METHOD]) & IP_VS_CONN_F_FWD_MASK, tunnel = number(a[IPVS_DEST_ATTR_TUN_TYPE]);
   uint16_t family = a[IPVS_DEST_ATTR_ADDR_FAMILY] ? (uint16_t)number(a[IPVS_DEST_ATTR_ADDR_FAMILY]) : t->family;
   char text[ENDPOINT_MAX];
   struct buf line = {0};
-  buf_print(&line, "-> %s %s %u", where(family, a[IPVS_DEST_ATTR_ADDR], a[IPVS_DEST_ATTR_PORT], text), way < 5 ? ways[way] : "?",
+  buf_print(&line, "-> %s %s %u", format_address(family, a[IPVS_DEST_ATTR_ADDR], a[IPVS_DEST_ATTR_PORT], text), method < 5 ? methods[method] : "?",
             number(a[IPVS_DEST_ATTR_WEIGHT]));
-  buf_add(&t->set, line.data, line.len);
+  buf_add(&t->config, line.data, line.len);
   buf_add(&t->all, line.data, line.len);
   buf_free(&line);
   buf_print(&t->all, " %u %u %u %s\n", number(a[IPVS_DEST_ATTR_ACTIVE_CONNS]), number(a[IPVS_DEST_ATTR_INACT_CONNS]),
-            counted ? number(stats[IPVS_STATS_ATTR_CPS]) : 0, way != IP_VS_CONN_F_TUNNEL ? "n/a" : tunnel < 3 ? tunnels[tunnel] : "?");
+            counters ? number(stats[IPVS_STATS_ATTR_CPS]) : 0, method != IP_VS_CONN_F_TUNNEL ? "n/a" : tunnel < 3 ? tunnels[tunnel] : "?");
 }
 
 static void read_table(struct table *t) {
   struct list list = {0};
   struct buf none = {0};
   if (!ipvs) find_ipvs();
-  if (ipvs && ask(ipvs, IPVS_CMD_GET_SERVICE, NLM_F_DUMP, &none, take_service, &list) < 0) ipvs = 0;
+  if (ipvs && query_netlink(ipvs, IPVS_CMD_GET_SERVICE, NLM_F_DUMP, &none, on_service, &list) < 0) ipvs = 0;
   for (size_t i = 0; i < list.n; i++) {
-    struct service *s = &list.each[i];
-    struct buf asked = {0};
-    add_attribute(&asked, IPVS_CMD_ATTR_SERVICE | NLA_F_NESTED, s->name.data, s->name.len);
-    buf_add(&t->set, s->line.data, s->line.len);
+    struct service *s = &list.items[i];
+    struct buf query = {0};
+    add_attribute(&query, IPVS_CMD_ATTR_SERVICE | NLA_F_NESTED, s->name.data, s->name.len);
+    buf_add(&t->config, s->line.data, s->line.len);
     buf_add(&t->all, s->line.data, s->line.len);
     t->family = s->family;
-    ask(ipvs, IPVS_CMD_GET_DEST, NLM_F_DUMP, &asked, take_server, t); /* if the service is gone, the next poll notices */
-    buf_free(&asked);
+    query_netlink(ipvs, IPVS_CMD_GET_DEST, NLM_F_DUMP, &query, on_real_server, t); /* if the service is gone, the next poll notices */
+    buf_free(&query);
     buf_free(&s->name);
     buf_free(&s->line);
   }
-  free(list.each);
+  free(list.items);
   buf_print(&t->all, "\n");
 }
 
@@ -207,21 +207,21 @@ static long long now_ms(void) {
 
 int main(int argc, char **argv) {
   if (argc != 3) die("usage: table INTERVAL_MS BEAT_MS");
-  long long every = number_argument("INTERVAL_MS", argv[1], 1, LONGEST_MS), beat = number_argument("BEAT_MS", argv[2], 1, LONGEST_MS);
-  kernel = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_GENERIC);
-  if (kernel < 0) die("netlink: %s", strerror(errno));
+  long long interval_ms = require_int_argument("INTERVAL_MS", argv[1], 1, MAX_ARGUMENT_MS), beat_ms = require_int_argument("BEAT_MS", argv[2], 1, MAX_ARGUMENT_MS);
+  netlink_fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_GENERIC);
+  if (netlink_fd < 0) die("netlink: %s", strerror(errno));
   struct buf last = {0};
-  struct timespec pause = {every / 1000, every % 1000 * 1000000};
-  for (long long told = now_ms() - beat;; nanosleep(&pause, NULL)) {
+  struct timespec pause = {interval_ms / 1000, interval_ms % 1000 * 1000000};
+  for (long long last_print_ms = now_ms() - beat_ms;; nanosleep(&pause, NULL)) {
     struct table t = {0};
     read_table(&t);
-    int changed = t.set.len != last.len || (last.len > 0 && memcmp(t.set.data, last.data, last.len) != 0);
-    if (changed || now_ms() - told >= beat) {
+    int changed = t.config.len != last.len || (last.len > 0 && memcmp(t.config.data, last.data, last.len) != 0);
+    if (changed || now_ms() - last_print_ms >= beat_ms) {
       if (fwrite(t.all.data, 1, t.all.len, stdout) < t.all.len || fflush(stdout) != 0) return 0; /* the reader is gone */
-      told = now_ms();
+      last_print_ms = now_ms();
     }
     buf_free(&last);
     buf_free(&t.all);
-    last = t.set;
+    last = t.config;
   }
 }

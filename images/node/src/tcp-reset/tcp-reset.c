@@ -19,7 +19,7 @@
 
 static void send_reset(int out4, int out6, const struct segment *in) {
   unsigned char reply[RESET_MAX];
-  size_t size = reset_for(in, reply);
+  size_t size = build_reset(in, reply);
   struct sockaddr_in to4 = {.sin_family = AF_INET, .sin_addr.s_addr = in->ip.v4.saddr};
   struct sockaddr_in6 to6 = {.sin6_family = AF_INET6, .sin6_addr = in->ip.v6.ip6_src};
   ssize_t sent = in->family == AF_INET ? sendto(out4, reply, size, 0, (struct sockaddr *)&to4, sizeof to4)
@@ -33,7 +33,7 @@ int main(int argc, char **argv) {
     fputs("usage: tcp-reset PORT...\n", stderr);
     return 2;
   }
-  for (int i = 1; i < argc; i++) refused[number_argument("PORT", argv[i], 1, 65535)] = 1;
+  for (int i = 1; i < argc; i++) refused[require_int_argument("PORT", argv[i], 1, 65535)] = 1;
   /* The part of every frame after its link-layer header. */
   int in = socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC, htons(ETH_P_ALL));
   int out4 = socket(AF_INET, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_RAW), out6 = socket(AF_INET6, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_RAW);

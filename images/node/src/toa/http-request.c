@@ -9,8 +9,8 @@
 #include "../common/numbers.h"
 
 /* Returns a pointer to a header field's value, or NULL if it is absent. The header must end with an empty line. */
-static const char *value_of(const char *data, size_t head, const char *field) {
-  const char *value = text_after(data, head, field);
+static const char *find_header_value(const char *data, size_t head, const char *field) {
+  const char *value = find_after(data, head, field);
   while (value && (*value == ' ' || *value == '\t')) value++;
   return value;
 }
@@ -25,16 +25,16 @@ int http_request(const char *data, size_t len, struct http_request *out) {
   const char *path_end = memchr(path, ' ', (size_t)(line_end - path));
   if (!path_end || line_end - path_end != sizeof " HTTP/1.1" - 1 || memcmp(path_end, " HTTP/1.", 8) != 0) return -1;
   const char *query = memchr(path, '?', (size_t)(path_end - path));
-  const char *connection = value_of(data, head, "\r\nconnection:"), *length = value_of(data, head, "\r\ncontent-length:");
-  const char *key = value_of(data, head, "\r\nsec-websocket-key:");
+  const char *connection = find_header_value(data, head, "\r\nconnection:"), *length = find_header_value(data, head, "\r\ncontent-length:");
+  const char *key = find_header_value(data, head, "\r\nsec-websocket-key:");
   *out = (struct http_request){.head = head, .path = path, .path_len = (size_t)((query ? query : path_end) - path)};
-  out->bodiless = path - data == 5 && memcmp(data, "HEAD ", 5) == 0;
-  out->keeps = line_end[-1] == '0' ? connection && strncasecmp(connection, "keep-alive", 10) == 0
+  out->is_head = path - data == 5 && memcmp(data, "HEAD ", 5) == 0;
+  out->keep_alive = line_end[-1] == '0' ? connection && strncasecmp(connection, "keep-alive", 10) == 0
                                    : !connection || strncasecmp(connection, "close", 5) != 0;
   out->key = key;
   out->key_len = key ? line_length(key, (size_t)(data + head - key)) : 0;
   /* Chunked bodies are not supported; no lab client sends them. */
-  if (text_after(data, head, "\r\ntransfer-encoding:")) return -1;
-  if (length && leading_number(length, (size_t)(data + head - length), LLONG_MAX, &out->length) == 0) return -1;
+  if (find_after(data, head, "\r\ntransfer-encoding:")) return -1;
+  if (length && parse_leading_number(length, (size_t)(data + head - length), LLONG_MAX, &out->length) == 0) return -1;
   return 1;
 }

@@ -1,14 +1,14 @@
 /* HTTP request parser. Accepts arbitrary bytes. */
-#ifndef REQUEST_H
-#define REQUEST_H
+#ifndef HTTP_REQUEST_H
+#define HTTP_REQUEST_H
 
 #include <stddef.h>
 
 struct http_request {
   size_t head;      /* bytes before the body */
   long long length; /* of the body */
-  int keeps;        /* whether the connection stays open after the response */
-  int bodiless;     /* HEAD: the response has no body */
+  int keep_alive;        /* whether the connection stays open after the response */
+  int is_head;     /* HEAD: the response has no body */
   const char *path; /* without the query, with its length */
   size_t path_len;
   const char *key; /* Sec-WebSocket-Key, or NULL if absent */

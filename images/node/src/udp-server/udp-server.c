@@ -34,7 +34,7 @@
 
 static void serve(int fd, const char *name, in_port_t port, int reads_uoa) {
   _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(struct in6_pktinfo)) + CMSG_SPACE(OPTIONS_MAX)];
-  char data[2048], text[640], from[ENDPOINT_MAX], at[ENDPOINT_MAX], own[ENDPOINT_MAX] = "none";
+  char data[2048], text[640], from[ENDPOINT_MAX], destination[ENDPOINT_MAX], uoa_client[ENDPOINT_MAX] = "none";
   struct sockaddr_in6 peer;
   struct iovec io = {data, sizeof data};
   struct msghdr message = {.msg_name = &peer, .msg_namelen = sizeof peer, .msg_iov = &io, .msg_iovlen = 1,
@@ -43,35 +43,35 @@ static void serve(int fd, const char *name, in_port_t port, int reads_uoa) {
   if (size < 0) return;
   struct in6_pktinfo info;
   struct client client;
-  int reached = 0, told = 0;
+  int has_pktinfo = 0, has_uoa = 0;
   char number[32] = "", uoa[ENDPOINT_MAX + 16] = "";
   for (struct cmsghdr *c = CMSG_FIRSTHDR(&message); c; c = CMSG_NXTHDR(&message, c)) {
-    if (c->cmsg_level == IPPROTO_IPV6 && c->cmsg_type == IPV6_PKTINFO) memcpy(&info, CMSG_DATA(c), sizeof info), reached = 1;
+    if (c->cmsg_level == IPPROTO_IPV6 && c->cmsg_type == IPV6_PKTINFO) memcpy(&info, CMSG_DATA(c), sizeof info), has_pktinfo = 1;
     if (c->cmsg_level == IPPROTO_IP && c->cmsg_type == IP_RECVOPTS &&
-        client_of(CMSG_DATA(c), c->cmsg_len - CMSG_LEN(0), OPTION_UOA, &client) == 0)
-      told = 1;
+        find_client_option(CMSG_DATA(c), c->cmsg_len - CMSG_LEN(0), OPTION_UOA, &client) == 0)
+      has_uoa = 1;
   }
-  if (!reached) return;
+  if (!has_pktinfo) return;
   if (reads_uoa) {
     /* Only the first datagrams of a client have the option. */
-    struct ends ends = {peer.sin6_addr, info.ipi6_addr, peer.sin6_port, port};
-    if (told) keep_client(&ends, &client);
-    if (recall_client(&ends, &client) == 0) endpoint(&client.address, client.port, own);
-    snprintf(uoa, sizeof uoa, ",\"uoa\":\"%s\"", own);
+    struct endpoints endpoints = {peer.sin6_addr, info.ipi6_addr, peer.sin6_port, port};
+    if (has_uoa) cache_client(&endpoints, &client);
+    if (find_client(&endpoints, &client) == 0) format_endpoint(&client.address, client.port, uoa_client);
+    snprintf(uoa, sizeof uoa, ",\"uoa\":\"%s\"", uoa_client);
   }
   /* Let routing choose the return path, because the request may have arrived through a tunnel. */
   info.ipi6_ifindex = 0;
-  long long asked;
-  if (leading_number(data, (size_t)size, LLONG_MAX, &asked) > 0) snprintf(number, sizeof number, ",\"n\":%lld", asked);
+  long long sequence;
+  if (parse_leading_number(data, (size_t)size, LLONG_MAX, &sequence) > 0) snprintf(number, sizeof number, ",\"n\":%lld", sequence);
   int n = snprintf(text, sizeof text, "{\"server\":\"%s\",\"client\":\"%s\",\"asked\":\"%s\"%s%s}\n", name,
-                   endpoint(&peer.sin6_addr, peer.sin6_port, from), endpoint(&info.ipi6_addr, port, at), uoa, number);
+                   format_endpoint(&peer.sin6_addr, peer.sin6_port, from), format_endpoint(&info.ipi6_addr, port, destination), uoa, number);
   if (n < 0 || (size_t)n >= sizeof text) return; /* main limits the length of a name */
   io = (struct iovec){text, (size_t)n};
   /* Keep only the address from the request's ancillary data. */
   message.msg_controllen = CMSG_SPACE(sizeof info);
-  struct cmsghdr *way = CMSG_FIRSTHDR(&message);
-  *way = (struct cmsghdr){.cmsg_len = CMSG_LEN(sizeof info), .cmsg_level = IPPROTO_IPV6, .cmsg_type = IPV6_PKTINFO};
-  memcpy(CMSG_DATA(way), &info, sizeof info);
+  struct cmsghdr *header = CMSG_FIRSTHDR(&message);
+  *header = (struct cmsghdr){.cmsg_len = CMSG_LEN(sizeof info), .cmsg_level = IPPROTO_IPV6, .cmsg_type = IPV6_PKTINFO};
+  memcpy(CMSG_DATA(header), &info, sizeof info);
   if (sendmsg(fd, &message, 0) < 0) perror("udp-server: sendmsg");
 }
 
@@ -79,16 +79,16 @@ static void serve(int fd, const char *name, in_port_t port, int reads_uoa) {
 #define ETHER_RECEIPT 0x88b6
 
 /* Returns whether an interface is Ethernet, as opposed to a tunnel or loopback. */
-static int is_card(int fd, unsigned index) {
+static int is_ethernet(int fd, unsigned index) {
   struct ifreq r = {0};
   return if_indextoname(index, r.ifr_name) && ioctl(fd, SIOCGIFHWADDR, &r) == 0 && r.ifr_hwaddr.sa_family == ARPHRD_ETHER;
 }
 
-static unsigned first_card(int fd) {
+static unsigned find_first_ethernet(int fd) {
   struct if_nameindex *all = if_nameindex();
   unsigned found = 0;
   for (struct if_nameindex *i = all; i && i->if_index && !found; i++)
-    if (is_card(fd, i->if_index)) found = i->if_index;
+    if (is_ethernet(fd, i->if_index)) found = i->if_index;
   if_freenameindex(all);
   return found;
 }
@@ -96,7 +96,7 @@ static unsigned first_card(int fd) {
 /*
  * Receives a datagram and sends a receipt on its ingress interface, or on the first Ethernet one if it was tunnelled.
  */
-static void receive(int fd, int wire) {
+static void receive(int fd, int packet_fd) {
   _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(struct in6_pktinfo))];
   char data[1400];
   struct iovec io = {data, sizeof data};
@@ -105,10 +105,10 @@ static void receive(int fd, int wire) {
   struct in6_pktinfo info = {0};
   for (struct cmsghdr *c = CMSG_FIRSTHDR(&message); c; c = CMSG_NXTHDR(&message, c))
     if (c->cmsg_level == IPPROTO_IPV6 && c->cmsg_type == IPV6_PKTINFO) memcpy(&info, CMSG_DATA(c), sizeof info);
-  unsigned card = is_card(wire, info.ipi6_ifindex) ? info.ipi6_ifindex : first_card(wire);
-  struct sockaddr_ll to = {.sll_family = AF_PACKET, .sll_protocol = htons(ETHER_RECEIPT), .sll_ifindex = (int)card, .sll_halen = 6,
+  unsigned ifindex = is_ethernet(packet_fd, info.ipi6_ifindex) ? info.ipi6_ifindex : find_first_ethernet(packet_fd);
+  struct sockaddr_ll to = {.sll_family = AF_PACKET, .sll_protocol = htons(ETHER_RECEIPT), .sll_ifindex = (int)ifindex, .sll_halen = 6,
                            .sll_addr = {0x02, 0x6c, 0x76, 0x73, 0x6c, 0x62}};
-  if (size > 0 && sendto(wire, data, (size_t)size, 0, (struct sockaddr *)&to, sizeof to) < 0) perror("udp-server: receipt");
+  if (size > 0 && sendto(packet_fd, data, (size_t)size, 0, (struct sockaddr *)&to, sizeof to) < 0) perror("udp-server: receipt");
 }
 
 int main(int argc, char **argv) {
@@ -136,27 +136,27 @@ int main(int argc, char **argv) {
     return 1;
   }
   for (int i = 0; i < n; i++) {
-    ports[i] = htons((in_port_t)number_argument("PORT", argv[i + 1], 1, 65535));
-    struct sockaddr_in6 at = {.sin6_family = AF_INET6, .sin6_port = ports[i]};
+    ports[i] = htons((in_port_t)require_int_argument("PORT", argv[i + 1], 1, 65535));
+    struct sockaddr_in6 destination = {.sin6_family = AF_INET6, .sin6_port = ports[i]};
     int fd = socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0 || setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off) < 0 ||
         setsockopt(fd, IPPROTO_IPV6, IPV6_RECVPKTINFO, &on, sizeof on) < 0 ||
         (reads_uoa && setsockopt(fd, IPPROTO_IP, IP_RECVOPTS, &on, sizeof on) < 0) ||
-        bind(fd, (struct sockaddr *)&at, sizeof at) < 0) {
+        bind(fd, (struct sockaddr *)&destination, sizeof destination) < 0) {
       fprintf(stderr, "udp-server: port %s: %s\n", argv[i + 1], strerror(errno));
       return 1;
     }
     polls[i] = (struct pollfd){fd, POLLIN, 0};
   }
-  int wire = one_way ? socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC, 0) : -1;
-  if (one_way && wire < 0) {
+  int packet_fd = one_way ? socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC, 0) : -1;
+  if (one_way && packet_fd < 0) {
     perror("udp-server: packet socket");
     return 1;
   }
   for (;;) {
     if (poll(polls, (nfds_t)n, -1) < 0) continue;
     for (int i = 0; i < n; i++)
-      if (polls[i].revents && one_way) receive(polls[i].fd, wire);
+      if (polls[i].revents && one_way) receive(polls[i].fd, packet_fd);
       else if (polls[i].revents) serve(polls[i].fd, name, ports[i], reads_uoa);
   }
 }
