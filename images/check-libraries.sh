@@ -11,6 +11,6 @@ missing=$(for program in "$@"; do
   LD_LIBRARY_PATH=$libraries LD_TRACE_LOADED_OBJECTS=1 ld.so "$program" 2>&1 || true
 done | sed -n "s/^	\(.*\) => not found.*/\1/p; s/.*: version \`\(.*\)' not found.*/\1/p" | sort -u | xargs)
 if [ -n "$missing" ]; then
-  echo "your build is missing $missing: build it on Debian 13, or put libraries beside it and name the folder"
+  echo "your build is missing $missing: build it on Debian 13, or put the libraries next to it and pass that folder"
   exit 1
 fi

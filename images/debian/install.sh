@@ -39,7 +39,7 @@ for release in trixie bookworm bullseye forky sid; do
 done
 if [ -z "$candidate" ]; then
   # shellcheck disable=SC2086 # word splitting is intended
-  echo "no Debian release on the mirror carries $package $version; they have $(printf '%s\n' $available | sort -Vu | xargs)" >&2
+  echo "no Debian release on the mirror provides $package $version; available versions: $(printf '%s\n' $available | sort -Vu | xargs)" >&2
   exit 1
 fi
 apt-get install -yq --no-install-recommends --download-only "$package"

@@ -12,7 +12,7 @@ ldconfig
 
 processor() { od -An -tx1 -j18 -N2 "$1"; }
 if [ "$(processor keepalived)" != "$(processor "$(readlink -f /bin/sh)")" ]; then
-  echo "your keepalived is a program for another processor; this engine's is $(uname -m)"
+  echo "your keepalived was built for a different architecture; the engine runs on $(uname -m)"
   exit 1
 fi
 sh /held/images/check-libraries.sh '' /opt/keepalived/keepalived

@@ -39,13 +39,13 @@ static void print_input(void) {
 }
 
 static void on_signal(int signal) {
-  fprintf(stderr, signal == SIGALRM ? "an input takes more than %d seconds" : "signal", INPUT_TIMEOUT_SECONDS);
+  fprintf(stderr, signal == SIGALRM ? "input timed out after %d seconds" : "signal", INPUT_TIMEOUT_SECONDS);
   print_input();
   _exit(1);
 }
 
 void fail_check(const char *file, int line, const char *condition) {
-  fprintf(stderr, "%s:%d: not true: %s", file, line, condition);
+  fprintf(stderr, "%s:%d: check failed: %s", file, line, condition);
   print_input();
   _exit(1);
 }

@@ -74,7 +74,7 @@ int main(int argc, char **argv) {
     if (udp) break;
   }
   const char *body = udp ? data : memmem(data, received, "\r\n\r\n", 4);
-  require(body != NULL, "no answer");
+  require(body != NULL, "no response");
   if (!udp) body += 4;
   fwrite(body, 1, received - (size_t)(body - data), stdout);
   return 0;

@@ -13,7 +13,7 @@ configure() {
   while read -r command; do
     # shellcheck disable=SC2086 # generated arguments, without spaces or globs
     $command || {
-      echo "DPVS refuses: $command"
+      echo "DPVS rejected the command: $command"
       exit 1
     }
   done < /lab/dpvs.commands

@@ -18,7 +18,7 @@ for program in dpvs dpip ipvsadm keepalived; do
   [ -e "$bin/$program" ] || fail "the build is missing the program $program"
   missing=$(ldd "$bin/$program" 2>&1 | sed -n 's/^[[:space:]]*\([^ ]*\) => not found$/\1/p' | paste -sd ' ' -)
   # shellcheck disable=SC2086 # names without spaces
-  [ -z "$missing" ] || fail "$program needs libraries that the image lacks: $missing (Debian packages: $(/usr/local/lib/lab/library-packages.sh $missing)); link them statically, or name an image that has them instead of the folder"
+  [ -z "$missing" ] || fail "$program needs libraries that are missing from the image: $missing (Debian packages: $(/usr/local/lib/lab/library-packages.sh $missing)); link them statically, or specify an image that contains them instead of a folder"
 done
 version=$("$bin/dpvs" -v 2>&1 | sed -n 's/^dpvs version: *\([^,]*\).*/\1/p')
 if [ -n "$iface" ]; then
@@ -78,7 +78,7 @@ CONF
 dpvs=$!
 for _ in $(seq "$max_polls"); do
   if /usr/local/lib/lab/dpvs-alive.sh "$timeout_seconds" dpdk0; then
-    [ "$kni" = off ] || ip link show dpdk0.kni > /dev/null 2>&1 || fail "DPVS $version makes no KNI device"
+    [ "$kni" = off ] || ip link show dpdk0.kni > /dev/null 2>&1 || fail "DPVS $version did not create a KNI device"
     { kill "$dpvs" && wait "$dpvs"; } 2> /dev/null || true
     echo "DPVS $version"
     exit 0
@@ -89,6 +89,6 @@ done
 status=0
 [ -d "/proc/$dpvs" ] || wait "$dpvs" || status=$?
 last=$(grep -v '^[[:space:]]*$' /tmp/log | tail -n 1)
-[ "$status" -ne 0 ] || fail "DPVS $version runs, but its port does not come up: $last"
+[ "$status" -ne 0 ] || fail "DPVS $version is running, but its port did not come up: $last"
 [ -n "$last" ] || fail "DPVS $version crashes before its first log line, with status $status: release 1.10.2 seeds DPDK's random numbers before DPDK is up, which some releases of DPDK do not survive; move rte_srand behind rte_eal_init and build again"
 fail "DPVS $version does not start, status $status: $last"

@@ -199,7 +199,7 @@ static void watch_ports(void) {
     if (can_inspect_ports && sleep_enabled) queues += watch_port(port);
   }
   if (bonds > 0) write_lacp_status(can_send ? "LACP by an empty burst on idle bonds" : "no LACP on idle bonds: DPDK is not 24.11");
-  if (sleep_enabled && queues == 0) fputs("idle: no queue can be watched; the workers of DPVS poll all the time\n", stderr);
+  if (sleep_enabled && queues == 0) fputs("idle: cannot monitor any queue; DPVS workers will poll continuously\n", stderr);
 }
 
 /*

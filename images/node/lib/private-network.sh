@@ -4,7 +4,7 @@
 # real server or director itself. Interfaces added later inherit from `default`.
 set -eu
 [ -e /proc/sys/net/ipv6/conf ] || {
-  echo "the engine's machine runs without IPv6, which programs of nodes need: start it without ipv6.disable=1 (net.ipv6.conf.all.disable_ipv6=1 does no harm)" >&2
+  echo "IPv6 is disabled on the engine host, but node programs require it: boot the host without ipv6.disable=1 (net.ipv6.conf.all.disable_ipv6=1 is fine)" >&2
   exit 1
 }
 cd /proc/sys/net/ipv4

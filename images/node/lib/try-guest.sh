@@ -7,7 +7,7 @@ set -eu
 kernel=$1 megabytes=$2 timeout_seconds=$3 scripts=$4
 shift 4
 if [ ! -e "/lab/$kernel-release" ]; then
-  printf '\nit does not exist for this processor (%s)\n' "$(uname -m)"
+  printf '\nnot available for this architecture (%s)\n' "$(uname -m)"
   exit 1
 fi
 printf '%s\n' "$@" > /lab/modules
@@ -25,7 +25,7 @@ for file in sysctl.conf sysctl-links.conf ip.batch offload; do : > "/lab/$file";
 echo 'link set lo up' > /lab/links.batch
 # shellcheck disable=SC2086 # their paths, without spaces
 cat $scripts > /lab/setup.sh
-echo 'the trial' > /lab/setup.name
+echo 'capability probe' > /lab/setup.name
 nodectl init > /lab/console 2>&1 &
 for _ in $(seq $((timeout_seconds * 20))); do
   if grep -q ready /lab/state 2> /dev/null; then exit 0; fi

@@ -2,7 +2,7 @@
 # Tests the kernel features that an LVS director needs: IPVS, and tc NAT for Full-NAT.
 set -eu
 ipvsadm -A -t 127.0.0.1:1 -s rr || {
-  echo 'it has no IPVS: its module ip_vs is neither built in nor loaded' >&2
+  echo 'IPVS is unavailable: the ip_vs module is neither built in nor loaded' >&2
   exit 1
 }
 ipvsadm -D -t 127.0.0.1:1

@@ -53,7 +53,7 @@ if versions | grep -qxF "$pinned"; then
   unpack "$pinned" /uml
   selected=$pinned note=proven
 else
-  echo "the mirror $mirror no longer has $name $pinned, which is proven to work; other versions are tried: $available" >&2
+  echo "the mirror $mirror no longer has $name $pinned, the known-good version; trying: $available" >&2
   for version in $available; do
     unpack "$version" /uml
     if boots /uml; then
@@ -64,8 +64,8 @@ else
   done
 fi
 if [ -z "$selected" ]; then
-  echo "no $name of the mirror $mirror boots here (it has: $available; proven is $pinned)." \
-    "Take the image from a machine that has it (lab images save and load, push and pull)." >&2
+  echo "no $name on the mirror $mirror boots here (available: $available; known-good: $pinned)." \
+    "Copy the image from a machine that has it (lab images save and load, push and pull)." >&2
   exit 1
 fi
 

@@ -14,10 +14,10 @@ image=
 for name in vmlinux bzImage; do
   [ ! -e "$source_dir/$name" ] || image=$source_dir/$name
 done
-[ -n "$image" ] || fail 'the folder has no bzImage and no vmlinux'
+[ -n "$image" ] || fail 'the folder contains neither bzImage nor vmlinux'
 name=$(ls "$source_dir/lib/modules" 2> /dev/null) || fail 'the folder has no lib/modules: make modules_install INSTALL_MOD_PATH=FOLDER'
 [ "$(echo "$name" | wc -l)" = 1 ] || fail "lib/modules has several kernels: $(echo "$name" | tr '\n' ' ')"
-case $name in -* | *[!A-Za-z0-9._+~-]*) fail "$name is no name of a kernel" ;; esac
+case $name in -* | *[!A-Za-z0-9._+~-]*) fail "$name is not a valid kernel release name" ;; esac
 
 # Keep only the modules needed for networking.
 modules=$out/usr/lib/modules/$name
@@ -48,6 +48,6 @@ extract_vmlinux() {
 if [ "$(head -c 4 "$image" | tail -c 3)" = ELF ] || [ "$(uname -m)" = aarch64 ]; then
   cp "$image" "$out/boot/vmlinux"
 else
-  extract_vmlinux '\x28\xb5\x2f\xfd' 'zstd -dcq' || extract_vmlinux '\xfd7zXZ\x00' 'xz -dcq --single-stream' || extract_vmlinux '\x1f\x8b\x08' 'gzip -dcq' || fail "$image is packed by none of zstd, xz and gzip"
+  extract_vmlinux '\x28\xb5\x2f\xfd' 'zstd -dcq' || extract_vmlinux '\xfd7zXZ\x00' 'xz -dcq --single-stream' || extract_vmlinux '\x1f\x8b\x08' 'gzip -dcq' || fail "$image is not compressed with zstd, xz or gzip"
 fi
 echo "$name" > "$out/lab/qemu-release"

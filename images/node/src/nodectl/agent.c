@@ -145,7 +145,7 @@ static void serve(int conn, int main_netns) {
       }
       if (type < 0) {
         if (r.pid > 0) kill(-r.pid, SIGHUP);
-        abort_session(conn, &to, "agent: the client sent nonsense\n");
+        abort_session(conn, &to, "agent: invalid frame from the client\n");
       }
     }
     /* Check this last: EOF may have arrived in this iteration, and no further event would wake the loop. */

@@ -87,7 +87,7 @@ int fabric_main(void) {
   if (nodes < 0 || bind(nodes, (struct sockaddr *)&address, sizeof address) < 0 || chmod(HANDOVER_SOCKET, 0666) < 0 || listen(nodes, 4096) < 0)
     die("%s: %s", HANDOVER_SOCKET, strerror(errno));
   if (broker_fd < 0 || bind(broker_fd, (struct sockaddr *)&broker_address, broker_len) < 0 || listen(broker_fd, 16) < 0)
-    die("the wiring commands cannot be served: %s", strerror(errno));
+    die("cannot listen for connect commands: %s", strerror(errno));
   signal(SIGCHLD, SIG_IGN); /* reap orphaned processes automatically */
   signal(SIGTERM, _exit);   /* docker stop */
   for (;;) {
@@ -102,7 +102,7 @@ int fabric_main(void) {
 static char *read_bytes(FILE *from, size_t len, size_t headroom) {
   char *data = malloc(headroom + len + 1);
   if (!data) die("out of memory");
-  if (fread(data + headroom, 1, len, from) != len) die("the job ends early");
+  if (fread(data + headroom, 1, len, from) != len) die("the job is truncated");
   return data;
 }
 
@@ -115,18 +115,18 @@ static void *allocate_array(long long n, size_t size) {
 static void read_job(FILE *from, struct job *job) {
   char line[MAX_LINE_LEN];
   struct job_head head;
-  if (!fgets(line, sizeof line, from) || parse_job_head(line, &head) < 0) die("the job's first line is wrong");
+  if (!fgets(line, sizeof line, from) || parse_job_head(line, &head) < 0) die("invalid job header");
   *job = (struct job){.expires_ms = now_ms() + head.deadline_ms, .n_nodes = (int)head.n_nodes, .n_ports = (int)head.n_ports, .batch_len = (size_t)head.batch_len};
   job->nodes = allocate_array(job->n_nodes, sizeof *job->nodes);
   job->ports = allocate_array(job->n_ports, sizeof *job->ports);
   for (int i = 0; i < job->n_nodes; i++) {
     struct node *node = &job->nodes[i];
     node->connection = node->netns = -1;
-    if (!fgets(line, sizeof line, from) || parse_job_node(line, &node->job) < 0) die("line %d of the job's nodes is wrong", i + 1);
+    if (!fgets(line, sizeof line, from) || parse_job_node(line, &node->job) < 0) die("invalid node line %d in the job", i + 1);
   }
   for (int i = 0; i < job->n_ports; i++) {
     job->ports[i] = allocate_array(IFNAMSIZ, 1);
-    if (!fgets(line, sizeof line, from) || parse_job_port(line, job->ports[i]) < 0) die("line %d of the job's ports is wrong", i + 1);
+    if (!fgets(line, sizeof line, from) || parse_job_port(line, job->ports[i]) < 0) die("invalid port line %d in the job", i + 1);
   }
   job->batch = read_bytes(from, job->batch_len, 0);
   for (int i = 0; i < job->n_nodes; i++) {
@@ -172,7 +172,7 @@ static int get_listening_socket(void) {
   char byte;
   int nodes = -1, broker = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (broker < 0 || connect(broker, (struct sockaddr *)&address, len) < 0 || recv_fd(broker, &byte, 1, &nodes, 0) != 1 || nodes < 0)
-    die("the fabric's first process does not answer");
+    die("the fabric's init process did not respond");
   close(broker);
   fcntl(nodes, F_SETFL, O_NONBLOCK);
   return nodes;
@@ -271,12 +271,12 @@ static void read_node_messages(struct node *node) {
     } else if (strncmp(message, "failed: ", 8) == 0 || (node->state == STARTING && strcmp(message, "ready") == 0)) {
       finish(node, message);
     } else {
-      finish(node, "failed: its first process says what none of ours does");
+      finish(node, "failed: unexpected message from its init process");
     }
   }
   if (node->state == DONE) return;
-  if (parsed < 0) finish(node, "failed: its first process says what none of ours does");
-  else if (n <= 0) finish(node, "failed: its container ended");
+  if (parsed < 0) finish(node, "failed: unexpected message from its init process");
+  else if (n <= 0) finish(node, "failed: its container exited");
 }
 
 /* Sends the files to each node, releases it, and reports the result. */
@@ -314,7 +314,7 @@ int connect_main(void) {
   read_job(stdin, &job);
   if (collect_namespaces(&job) > 0) {
     for (int i = 0; i < job.n_nodes; i++)
-      if (job.nodes[i].connection < 0) finish(&job.nodes[i], "failed: it does not ask for its wires");
+      if (job.nodes[i].connection < 0) finish(&job.nodes[i], "failed: it did not connect to the fabric");
     return 0;
   }
   remove_old_ports(&job);

@@ -37,7 +37,7 @@ static int connect_agent(void) {
   struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(MGMT_PORT)};
   int one = 1, fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   inet_pton(AF_INET, MGMT_GUEST_IP, &to.sin_addr);
-  if (fd < 0 || connect(fd, (struct sockaddr *)&to, sizeof to) < 0) die("this node's kernel does not answer: %s", strerror(errno));
+  if (fd < 0 || connect(fd, (struct sockaddr *)&to, sizeof to) < 0) die("cannot connect to the guest kernel: %s", strerror(errno));
   setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
   return fd;
 }
@@ -71,10 +71,10 @@ static int handle_frames(struct buf *in, size_t *window) {
     if (type == F_STDOUT) write_all(1, payload, len);
     else if (type == F_STDERR) write_all(2, payload, len);
     else if (type == F_ACK && parse_ack(payload, len, &consumed) == 0 && consumed <= STDIN_WINDOW - *window) *window += consumed;
-    else die("the agent sent nonsense");
+    else die("invalid frame from the agent");
     buf_drop(in, FRAME_HEAD + len);
   }
-  if (type < 0) die("the agent sent nonsense");
+  if (type < 0) die("invalid frame from the agent");
   return -1;
 }
 
@@ -91,7 +91,7 @@ static int run_in_guest(int tether, char **argv) {
   }
   add_run_request(&out, tty, argv);
   for (;;) {
-    if (out.len && write_all(conn, out.data, out.len) < 0) die("this node's kernel went away");
+    if (out.len && write_all(conn, out.data, out.len) < 0) die("lost the connection to the guest kernel");
     buf_drop(&out, out.len);
     struct pollfd p[] = {{conn, POLLIN, 0}, {signals, POLLIN, 0}, {stdin_open && window ? 0 : -1, POLLIN, 0}};
     if (poll(p, 3, -1) < 0 && errno != EINTR) die("poll: %s", strerror(errno));
@@ -127,7 +127,7 @@ static int run_in_guest(int tether, char **argv) {
       char chunk[FRAME_MAX];
       ssize_t n = read(conn, chunk, sizeof chunk);
       if (n < 0 && errno == EINTR) continue;
-      if (n <= 0) die("this node's kernel went away");
+      if (n <= 0) die("lost the connection to the guest kernel");
       buf_add(&in, chunk, (size_t)n);
       int code = handle_frames(&in, &window);
       if (code >= 0) return code;

@@ -74,7 +74,7 @@ static int unpack(int connection, long long left) {
 static int connect_to_fabric(const char *token) {
   struct sockaddr_un to = {.sun_family = AF_UNIX, .sun_path = HANDOVER_SOCKET};
   int connection = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0), netns = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
-  if (connection < 0 || netns < 0) die("no way to hand over the network: %s", strerror(errno));
+  if (connection < 0 || netns < 0) die("cannot hand over the network namespace: %s", strerror(errno));
   int sent = connect(connection, (struct sockaddr *)&to, sizeof to) == 0 && send_fd(connection, token, TOKEN_LEN, netns) == 0;
   close(netns);
   if (sent) return connection;
@@ -93,7 +93,7 @@ static long long read_files_length(int connection) {
 }
 
 int hand_over(const char *token) {
-  static const char failed[] = "failed: its files cannot be unpacked\n", unpacked[] = "unpacked\n";
+  static const char failed[] = "failed: could not unpack its files\n", unpacked[] = "unpacked\n";
   struct timespec retry_delay = {0, RETRY_INTERVAL_MS * 1000000L};
   if (strlen(token) != TOKEN_LEN) die("the token has %zu characters, not %d", strlen(token), TOKEN_LEN);
   for (;; nanosleep(&retry_delay, NULL)) {
@@ -109,5 +109,5 @@ int hand_over(const char *token) {
 }
 
 void notify_fabric(int connection, const char *text) {
-  if (send(connection, text, strlen(text), MSG_NOSIGNAL) < 0) fprintf(stderr, "nodectl: nobody hears: %s", text);
+  if (send(connection, text, strlen(text), MSG_NOSIGNAL) < 0) fprintf(stderr, "nodectl: cannot report to the fabric: %s", text);
 }

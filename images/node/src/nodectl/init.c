@@ -199,14 +199,14 @@ static int advance_startup(void) {
     struct service *s = &services[i];
     if (s->start_requested && may_start(s)) {
       start_service(s);
-      if (!s->pid) reply_to_starter(s, "error it cannot be started\n");
+      if (!s->pid) reply_to_starter(s, "error the service failed to start\n");
     }
     while (s->starting && s->ready[s->conditions_met] && is_condition_met(s->ready[s->conditions_met])) s->conditions_met++;
     if (s->starting && !s->ready[s->conditions_met]) {
       s->starting = 0;
       reply_to_starter(s, "ok\n");
     }
-    if (s->starter >= 0 && now_ms() >= s->ready_deadline_ms) reply_to_starter(s, "error it is not ready within a minute\n");
+    if (s->starter >= 0 && now_ms() >= s->ready_deadline_ms) reply_to_starter(s, "error the service was not ready within a minute\n");
     left += is_pending(s);
   }
   return left;
@@ -268,7 +268,7 @@ static void handle_control_request(int fd) {
     return;
   }
   if (parse_service_request(text, (size_t)n, &request) < 0) {
-    send_reply(fd, "error this is no request\n");
+    send_reply(fd, "error invalid request\n");
     return;
   }
   for (int i = 0; i < n_services; i++)
@@ -281,16 +281,16 @@ static void handle_control_request(int fd) {
     send_status(fd, s);
   } else if (request.action == START) {
     if (!s->pid) s->start_requested = 1;
-    reply_to_starter(s, "error another start took over\n");
+    reply_to_starter(s, "error superseded by another start request\n");
     s->starter = fd;
     s->ready_deadline_ms = now_ms() + START_DEADLINE_MS;
     if (!is_pending(s)) reply_to_starter(s, "ok\n");
   } else if (!s->pid) {
     s->start_requested = 0;
-    reply_to_starter(s, "error it was stopped\n");
+    reply_to_starter(s, "error the service was stopped\n");
     send_reply(fd, "ok\n");
   } else {
-    send_reply(s->waiter, "error another stop took over\n");
+    send_reply(s->waiter, "error superseded by another stop request\n");
     s->waiter = fd;
     s->kill_deadline_ms = now_ms() + STOP_DEADLINE_MS;
     kill(s->pid, SIGTERM);
@@ -368,7 +368,7 @@ static void set_up_guest(void) {
   setenv("HOME", "/root", 1);
   char name[64] = {0};
   FILE *f = fopen("/etc/hostname", "re");
-  if (f && fscanf(f, "%63s", name) == 1 && sethostname(name, strlen(name)) < 0) die("its name: %s", strerror(errno));
+  if (f && fscanf(f, "%63s", name) == 1 && sethostname(name, strlen(name)) < 0) die("sethostname: %s", strerror(errno));
   if (f) fclose(f);
   /* Allow all users to ping, as systemd and containers do. keepalived scripts run unprivileged. */
   int range = open("/proc/sys/net/ipv4/ping_group_range", O_WRONLY | O_CLOEXEC);
@@ -388,9 +388,9 @@ static void start_agent(void) {
   close(ready[1]);
   if (read(ready[0], &byte, 1) != 1) die("the agent did not start");
   snprintf(command, sizeof command, "ip link set vec0 netns %d", pid);
-  if (system(command) != 0) die("the management wire cannot be moved");
+  if (system(command) != 0) die("cannot move the management interface to the agent's namespace");
   write_all(go[1], "g", 1);
-  if (read(ready[0], &byte, 1) != 1) die("the agent does not listen");
+  if (read(ready[0], &byte, 1) != 1) die("the agent is not listening");
   close(ready[0]);
   close(go[0]);
   close(go[1]);

@@ -67,5 +67,5 @@ int main(int argc, char **argv) {
   if (strcmp(argv[1], "offload") == 0) return offload_main(argc - 2, argv + 2);
   if (strcmp(argv[1], "await") == 0) return await_main(argc - 2, argv + 2);
   if (strcmp(argv[1], "mark") == 0) return mark_main(argc - 2, argv + 2);
-  die("unknown verb %s", argv[1]);
+  die("unknown command %s", argv[1]);
 }

@@ -76,7 +76,7 @@ static void start(uint32_t number, const struct run_request *request) {
 static void handle_frame(int type, const char *payload, uint32_t len) {
   struct run_request request;
   uint32_t number;
-  if (parse_number(payload, len, &number) < 0) die("the client sent nonsense");
+  if (parse_number(payload, len, &number) < 0) die("invalid frame from the client");
   if (type == F_RUN && parse_run(payload + NUMBER_LEN, len - NUMBER_LEN, &request) == 0 && !request.tty) {
     start(number, &request);
     free_run(&request);
@@ -84,7 +84,7 @@ static void handle_frame(int type, const char *payload, uint32_t len) {
     for (size_t i = 0; i < n_commands; i++)
       if (commands[i].number == number) close_fd(&commands[i].run.in);
   } else {
-    die("the client sent nonsense");
+    die("invalid frame from the client");
   }
 }
 
@@ -100,7 +100,7 @@ static int read_requests(struct buf *in) {
     handle_frame(type, payload, len);
     buf_drop(in, FRAME_HEAD + len);
   }
-  if (type < 0) die("the client sent nonsense");
+  if (type < 0) die("invalid frame from the client");
   return n != 0;
 }
 

@@ -42,9 +42,9 @@ static int has_service(const struct service_line *lines, int n, const char *name
 /* Returns what is wrong with a line's readiness conditions, or NULL. */
 static const char *validate_readiness(const struct service_line *line, const struct service_line *before, int n) {
   for (char **name = line->after; *name; name++)
-    if (!has_service(before, n, *name, strlen(*name))) return "is after one that no line before it names";
+    if (!has_service(before, n, *name, strlen(*name))) return "depends on a service that is not defined earlier";
   for (char **condition = line->ready; *condition; condition++)
-    if (!is_condition(*condition)) return "has a condition that is none";
+    if (!is_condition(*condition)) return "has an invalid readiness condition";
   return NULL;
 }
 
@@ -60,9 +60,9 @@ int parse_services(const char *text, size_t len, struct service_line **out, char
     for (int field = 0; field < 2 && command; field++) command = memchr(command + 1, '\t', (size_t)(text + size - command - 1));
     if (memchr(text, 0, size)) error = "has a NUL byte";
     else if (name == 0 || memchr(text, ' ', name) || !command || command + 1 == text + size || command[1] == '\t')
-      error = "is not a name, what it is after, its conditions and a command between tabs";
-    else if (name > SERVICE_NAME_MAX) error = "has too long a name";
-    else if (has_service(lines, n, text, name)) error = "has a name that is taken";
+      error = "must have a name, dependencies, conditions and a command, separated by tabs";
+    else if (name > SERVICE_NAME_MAX) error = "has a name that is too long";
+    else if (has_service(lines, n, text, name)) error = "has a duplicate name";
     if (error) {
       snprintf(reason, reason_size, "line %d %s", number, error);
       free_services(lines, n);

@@ -356,7 +356,7 @@ static void write_requests(const char *host) {
 
 int main(int argc, char **argv) {
   if (argc != 7) {
-    fputs("usage: probe HOW ADDRESS PORT INTERVAL_MS TIMEOUT_MS HELD\n", stderr);
+    fputs("usage: probe MODE ADDRESS PORT INTERVAL_MS TIMEOUT_MS HELD\n", stderr);
     return 2;
   }
   mode = find_mode(argv[1]);

@@ -264,7 +264,7 @@ int main(int argc, char **argv) {
     }
     memset(&local, 0, sizeof local);
     local.ss_family = target.ss_family;
-    const char *source = n_sources > 0 ? sources[i % n_sources] : "its own address";
+    const char *source = n_sources > 0 ? sources[i % n_sources] : "default source address";
     if (n_sources > 0 && parse_address(source, 0, &local, &local_len) < 0) {
       fprintf(stderr, "request: -s: expected an IPv4 or IPv6 address, not \"%s\"\n", source);
       return 2;
@@ -285,7 +285,7 @@ int main(int argc, char **argv) {
     if (local.ss_family == AF_INET) inet_ntop(AF_INET, &((struct sockaddr_in *)&local)->sin_addr, text, sizeof text);
     else inet_ntop(AF_INET6, &((struct sockaddr_in6 *)&local)->sin6_addr, text, sizeof text);
     struct stream s;
-    if (stream_open(&s, fd, encrypted) < 0) die("no memory or random numbers for TLS");
+    if (stream_open(&s, fd, encrypted) < 0) die("cannot initialize TLS: out of memory or entropy");
     if (connected && one_way) send_syslog(fd, &r);
     else if (connected && datagram) request_udp(fd, &r, deadline_ms);
     else if (connected && dns) request_dns(&s, &r, deadline_ms);
