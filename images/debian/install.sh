@@ -1,6 +1,7 @@
 #!/bin/sh
-# install.sh PACKAGE VERSION ROOT: puts the programs of keepalived or FRR in a version that a Debian release carries into ROOT,
-# with the libraries of that release, in place of the image's own programs. The C library is the newer one of the two.
+# Usage: install.sh PACKAGE VERSION ROOT
+# Installs keepalived or FRR and its libraries into ROOT from the Debian release that ships VERSION, overriding the
+# image's programs. Uses whichever C library is newer, the release's or the image's.
 set -eu
 package=$1 version=$2 root=$3
 case $package in
@@ -9,9 +10,9 @@ case $package in
 esac
 mirror=$(grep -rhoE '[a-z]+://[^ ]+' /etc/apt/sources.list /etc/apt/sources.list.d 2> /dev/null | grep -v security | head -n 1)
 
-# APT with a release of its own, and nothing installed: so it finds every library in that release.
-apt=/tmp/apt given=/tmp/given
-mkdir -p "$apt/lists/partial" "$apt/archives/partial" "$given"
+# Use a private APT state with nothing installed, so that APT downloads every dependency from that release.
+apt=/tmp/apt extracted=/tmp/given
+mkdir -p "$apt/lists/partial" "$apt/archives/partial" "$extracted"
 touch "$apt/status"
 cat > "$apt/conf" << END
 Dir::Etc::SourceList "$apt/sources.list";
@@ -26,53 +27,53 @@ Acquire::Languages "none";
 END
 export APT_CONFIG="$apt/conf"
 
-# A version is told without epoch and revision: 1:2.2.7-1+b2 is 2.2.7, and 2.2.
-carried=
+# Ignore epoch and revision: 1:2.2.7-1+b2 matches both 2.2.7 and 2.2.
+available=
 for release in trixie bookworm bullseye forky sid; do
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $release main" > "$apt/sources.list"
   apt-get update -q
-  there=$(apt-cache show "$package" | sed -n 's/^Version: \([0-9]*:\)\{0,1\}\([0-9.]*\).*/\2/p' | sort -V | tail -n 1)
-  carried="$carried $there"
-  case $there. in "$version".*) break ;; esac
-  there=
+  candidate=$(apt-cache show "$package" | sed -n 's/^Version: \([0-9]*:\)\{0,1\}\([0-9.]*\).*/\2/p' | sort -V | tail -n 1)
+  available="$available $candidate"
+  case $candidate. in "$version".*) break ;; esac
+  candidate=
 done
-if [ -z "$there" ]; then
-  # shellcheck disable=SC2086 # so they are parted
-  echo "no Debian release on the mirror carries $package $version; they have $(printf '%s\n' $carried | sort -Vu | xargs)" >&2
+if [ -z "$candidate" ]; then
+  # shellcheck disable=SC2086 # word splitting is intended
+  echo "no Debian release on the mirror provides $package $version; available versions: $(printf '%s\n' $available | sort -Vu | xargs)" >&2
   exit 1
 fi
 apt-get install -yq --no-install-recommends --download-only "$package"
 libc=$(echo "$apt"/archives/libc6_*.deb)
 if dpkg --compare-versions "$(dpkg-deb -f "$libc" Version)" le "$(dpkg-query -W -f '${Version}' libc6)"; then rm "$libc"; fi
-for deb in "$apt"/archives/*.deb; do dpkg-deb -x "$deb" "$given"; done
+for deb in "$apt"/archives/*.deb; do dpkg-deb -x "$deb" "$extracted"; done
 
-own=$root/opt/$package
-mkdir -p "$own/lib"
+prefix=$root/opt/$package
+mkdir -p "$prefix/lib"
 for program in $programs; do
   # FRR has mgmtd since 9.0.
-  if [ ! -e "$given/$program" ]; then continue; fi
-  install -m 755 "$given/$program" "$own/"
+  if [ ! -e "$extracted/$program" ]; then continue; fi
+  install -m 755 "$extracted/$program" "$prefix/"
   mkdir -p "$root/${program%/*}"
   ln -s "/opt/$package/${program##*/}" "$root/$program"
 done
 
-# Copies a library of the release, unless it has none of that name, and those that it needs.
-bring() {
-  file=$(find "$given/lib" "$given/usr/lib" -name "$1" 2> /dev/null | head -n 1)
-  if [ -z "$file" ] || [ -e "$own/lib/$1" ]; then return; fi
-  install -m 755 "$(readlink -f "$file")" "$own/lib/$1"
-  bring_needed "$own/lib/$1"
+# Copies a library and its dependencies, if the release has it.
+copy_library() {
+  file=$(find "$extracted/lib" "$extracted/usr/lib" -name "$1" 2> /dev/null | head -n 1)
+  if [ -z "$file" ] || [ -e "$prefix/lib/$1" ]; then return; fi
+  install -m 755 "$(readlink -f "$file")" "$prefix/lib/$1"
+  copy_dependencies "$prefix/lib/$1"
 }
-bring_needed() {
-  for library in $(patchelf --print-needed "$1"); do bring "$library"; done
+copy_dependencies() {
+  for library in $(patchelf --print-needed "$1"); do copy_library "$library"; done
 }
-for program in "$own"/*; do
+for program in "$prefix"/*; do
   if [ ! -f "$program" ]; then continue; fi
-  bring_needed "$program"
+  copy_dependencies "$program"
   loader=$(patchelf --print-interpreter "$program")
-  bring "${loader##*/}"
-  if [ -e "$own/lib/${loader##*/}" ]; then patchelf --set-interpreter "/opt/$package/lib/${loader##*/}" "$program"; fi
+  copy_library "${loader##*/}"
+  if [ -e "$prefix/lib/${loader##*/}" ]; then patchelf --set-interpreter "/opt/$package/lib/${loader##*/}" "$program"; fi
 done
-for file in "$own"/* "$own"/lib/*; do
+for file in "$prefix"/* "$prefix"/lib/*; do
   case $file in */ld-linux* | */lib) ;; *) patchelf --force-rpath --set-rpath "/opt/$package/lib" "$file" ;; esac
 done

@@ -1,10 +1,10 @@
-# A director that runs DPVS from another image of the engine: its programs, and those of its libraries that the image
-# `dpvs-runtime` lacks. Nothing of that image is run.
+# Director image that copies DPVS, and any libraries missing from `dpvs-runtime`, out of another local image. Nothing
+# from the source image is executed.
 ARG BASE
 ARG GIVEN
 FROM ${GIVEN} AS given
 
-FROM ${BASE} AS taken
+FROM ${BASE} AS installed
 ARG BUILD
 LABEL lvslab.build=${BUILD}
 ARG ID
@@ -18,6 +18,6 @@ RUN sh /install.sh /given "$PROGRAMS" "$LIBRARIES"
 FROM ${BASE}
 ARG ID
 LABEL lvslab.dpvs=${ID}
-COPY --from=taken /opt/dpvs /opt/dpvs
-COPY --from=taken /etc/ld.so.conf.d/zz-dpvs.conf /etc/ld.so.conf.d/
+COPY --from=installed /opt/dpvs /opt/dpvs
+COPY --from=installed /etc/ld.so.conf.d/zz-dpvs.conf /etc/ld.so.conf.d/
 RUN ldconfig && if [ -n "$(ls /opt/dpvs/bin)" ]; then ln -sf /opt/dpvs/bin/* /usr/local/sbin/; fi

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Puts the keepalived of /opt/keepalived, a build of the user's, in the place of the image's. Of the libraries beside it those
-# are used that the image lacks. Fails with the reason if it cannot start here.
+# Replaces the image's keepalived with the custom build in /opt/keepalived. Bundled libraries are used only if the
+# image does not have them. Fails with an explanation if the build cannot run here.
 set -eu
 cd /opt/keepalived
 chmod 755 keepalived
@@ -12,7 +12,7 @@ ldconfig
 
 processor() { od -An -tx1 -j18 -N2 "$1"; }
 if [ "$(processor keepalived)" != "$(processor "$(readlink -f /bin/sh)")" ]; then
-  echo "your keepalived is a program for another processor; this engine's is $(uname -m)"
+  echo "your keepalived was built for a different architecture; the engine runs on $(uname -m)"
   exit 1
 fi
 sh /held/images/check-libraries.sh '' /opt/keepalived/keepalived

@@ -1,4 +1,4 @@
-/* Does what the User-Mode Linux kernel does for news of its cards, and prints what it learns (images/node/src/preload/umlwake.c). */
+/* Mimics how User-Mode Linux waits for NIC events and prints the results, to test images/node/src/preload/umlwake.c. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <poll.h>
@@ -18,16 +18,16 @@ static void handler(int number, siginfo_t *info, void *context) {
 int main(void) {
   struct sigaction action = {.sa_sigaction = handler, .sa_flags = SA_SIGINFO | SA_RESTART}, before;
   sigaction(SIGIO, &action, NULL);
-  /* The kernel borrows the signal for a moment, and gives it back. */
+  /* The kernel briefly saves and restores the handler. */
   sigaction(SIGIO, NULL, &before);
   sigaction(SIGIO, &before, NULL);
 
   int set = epoll_create(64);
   struct epoll_event events[64], event = {.events = EPOLLIN | EPOLLET};
   for (int i = 0; i < 3; i++) {
-    int card[2];
-    if (pipe(card) < 0 || write(card[1], "x", 1) != 1) return 1;
-    epoll_ctl(set, EPOLL_CTL_ADD, card[0], &event);
+    int nic[2];
+    if (pipe(nic) < 0 || write(nic[1], "x", 1) != 1) return 1;
+    epoll_ctl(set, EPOLL_CTL_ADD, nic[0], &event);
   }
   for (int n = 1; n > 0;) printf("%d events\n", n = epoll_wait(set, events, 64, 0));
 

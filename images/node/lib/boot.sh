@@ -1,15 +1,15 @@
 #!/bin/sh
-# boot.sh: boots this node's own kernel. /lab/kernel names the script of this folder that becomes that kernel, and the
-# megabytes that the guest may use; it takes them from the machine only when it touches them. /lab/guest lists the cards,
-# one per line: how its wire is attached to the guest (raw: by a packet socket on its device; tap: by a tap that is
-# bridged to it), its device, the MTU of its wire, and, for a card that is given to a program, its MAC address and its number
-# of queues.
+# Boots the node's guest kernel. /lab/kernel holds the name of the launcher script in this folder and the guest's
+# memory limit in MB (allocated on demand). /lab/guest has one line per interface:
+#   raw|tap DEVICE MTU [MAC QUEUES]
+# `raw` attaches the guest through a packet socket, `tap` through a bridged tap device. MAC and QUEUES are set for NICs
+# that a userspace program drives.
 set -eu
 lib=${0%/*}
 read -r kernel megabytes < /lab/kernel
 
-# Each interface is removed from the container's own stack, which must neither answer nor send on it, and frames must be
-# complete, because the guest reads and writes them as they are on the wire.
+# The container's network stack must neither respond nor send on these interfaces. Offloads are disabled because the
+# guest reads and writes raw frames.
 while read -r _ device _; do
   ip link set "$device" addrgenmode none promisc on arp off up
 done < /lab/guest
@@ -21,23 +21,23 @@ ip addr add 169.254.77.1/30 dev mgmt0
 
 set -- tap,mgmt0,1500
 n=0
-while read -r how device mtu mac queues; do
+while read -r transport device mtu mac queues; do
   n=$((n + 1))
-  if [ "$how" = raw ]; then
+  if [ "$transport" = raw ]; then
     set -- "$@" "raw,$device,$mtu"
     continue
   fi
-  tap=tap$n wire=wire$n
-  many=
-  [ "${queues:-1}" = 1 ] || many=multi_queue
-  ip tuntap add dev "$tap" mode tap $many
-  ip link add "$wire" type bridge stp_state 0 forward_delay 0 mcast_snooping 0 ageing_time 0
-  ip link set "$tap" addrgenmode none gso_max_segs 1 arp off master "$wire" up
+  tap=tap$n bridge=wire$n
+  queue_flag=
+  [ "${queues:-1}" = 1 ] || queue_flag=multi_queue
+  ip tuntap add dev "$tap" mode tap $queue_flag
+  ip link add "$bridge" type bridge stp_state 0 forward_delay 0 mcast_snooping 0 ageing_time 0
+  ip link set "$tap" addrgenmode none gso_max_segs 1 arp off master "$bridge" up
   # A bridge does not forward frames for its own ports' addresses, and this address is the guest's.
-  ip link set "$device" address "$(printf '02:fe:00:00:00:%02x' "$n")" master "$wire"
+  ip link set "$device" address "$(printf '02:fe:00:00:00:%02x' "$n")" master "$bridge"
   for port in "$tap" "$device"; do ip link set "$port" type bridge_slave group_fwd_mask 4; done
-  for port in "$tap" "$wire"; do ip link set "$port" mtu "$mtu"; done
-  ip link set "$wire" addrgenmode none arp off up
+  for port in "$tap" "$bridge"; do ip link set "$port" mtu "$mtu"; done
+  ip link set "$bridge" addrgenmode none arp off up
   set -- "$@" "tap,$tap,$mtu${mac:+,$mac,$queues}"
 done < /lab/guest
 

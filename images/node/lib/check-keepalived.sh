@@ -1,33 +1,32 @@
 #!/bin/sh
-# Runs keepalived's own check of its configuration, and prints the first of what it says: after a word that it does not
-# know, the rest of the file is often a mistake, too. keepalived ends with the same code for every complaint; here only those
-# count for which it ends (vrrp_complete_init in vrrp/vrrp.c of keepalived 2.3), or by which a part of the file was not
-# understood or is left out as a whole. With the others it runs, as it does in production, and check configuration.clean tells of
-# them (src/checks/configuration.ts).
-# In keepalived(8), 6 means that a script runs without enable_script_security, which keepalived accepts.
+# Runs `keepalived --config-test` and prints the first few lines, since one unknown keyword often causes a cascade of
+# errors. keepalived uses the same exit code for every problem. This script fails only if a problem is fatal
+# (vrrp_complete_init in vrrp/vrrp.c, keepalived 2.3) or makes keepalived skip part of the file. Otherwise keepalived
+# runs as it would in production, and the configuration.clean check reports the warnings. Exit code 6 (a script without
+# enable_script_security, see keepalived(8)) is accepted.
 #
-# A configuration with script_security that names no other user runs scripts as keepalived's own, who is made for it here only:
-# where that user exists, keepalived runs no script as root.
+# With script security and no script_user, scripts run as keepalived_script. That user is created only when needed,
+# because keepalived does not run scripts as root once it exists.
 set -u
 case $(grep -rhosE 'enable_script_security|script_user|keepalived_script' /etc/keepalived) in
-  *keepalived_script*) wanted=yes ;;
-  *script_user*) wanted= ;;
-  *enable*) wanted=yes ;;
-  *) wanted= ;;
+  *keepalived_script*) needs_user=yes ;;
+  *script_user*) needs_user= ;;
+  *enable*) needs_user=yes ;;
+  *) needs_user= ;;
 esac
-if [ -n "$wanted" ] && ! grep -q '^keepalived_script:' /etc/passwd; then
+if [ -n "$needs_user" ] && ! grep -q '^keepalived_script:' /etc/passwd; then
   useradd --system --no-create-home --shell /usr/sbin/nologin keepalived_script
 fi
-words=$(keepalived --config-test 2>&1)
+output=$(keepalived --config-test 2>&1)
 code=$?
-shown=10
-[ -z "$words" ] || printf '%s\n' "$words" | head -n $shown
-rest=$(($(printf '%s\n' "$words" | wc -l) - shown))
+max_lines=10
+[ -z "$output" ] || printf '%s\n' "$output" | head -n $max_lines
+rest=$(($(printf '%s\n' "$output" | wc -l) - max_lines))
 [ $rest -le 0 ] || echo "and $rest more lines"
 [ $code -eq 0 ] || [ $code -eq 6 ] && exit 0
-[ -n "$words" ] || exit $code
-lost="Unknown keyword|[Mm]issing (a parameter|terminating|')|Extra '|Unexpected '|[Uu]nmatched|Unterminated|Unable to (read|find)"
-lost="$lost|[Ss]kipping|- removing$|(ignoring|disabling) instance|has no (real servers|virtual router)|doesn't exist"
-ends="router id must be set|VRID .* not valid|VRID conflict|both use VRID|([Uu]nknown|[Nn]on-existent) interface|No VIP specified; at least one is required"
-ends="$ends|no interface specified|not supported in strict mode|must have unicast_src_ip|link-local address required"
-! printf '%s\n' "$words" | grep -qE "$lost|$ends"
+[ -n "$output" ] || exit $code
+skipped_pattern="Unknown keyword|[Mm]issing (a parameter|terminating|')|Extra '|Unexpected '|[Uu]nmatched|Unterminated|Unable to (read|find)"
+skipped_pattern="$skipped_pattern|[Ss]kipping|- removing$|(ignoring|disabling) instance|has no (real servers|virtual router)|doesn't exist"
+fatal_pattern="router id must be set|VRID .* not valid|VRID conflict|both use VRID|([Uu]nknown|[Nn]on-existent) interface|No VIP specified; at least one is required"
+fatal_pattern="$fatal_pattern|no interface specified|not supported in strict mode|must have unicast_src_ip|link-local address required"
+! printf '%s\n' "$output" | grep -qE "$skipped_pattern|$fatal_pattern"

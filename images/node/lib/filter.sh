@@ -1,23 +1,23 @@
 #!/bin/sh
-# Filters segments to ports of this node, in its own kernel.
+# Filters incoming TCP segments by destination port in the node's kernel.
 #
-#   filter.sh nft NAME WHAT PORT...   by nftables
-#   filter.sh tc NAME WHAT PORT...    by traffic control, for a kernel whose nftables cannot match addresses
-#   filter.sh remove NAME             removes the filter of either kind
+#   filter.sh nft NAME ACTION PORT...   use nftables
+#   filter.sh tc NAME ACTION PORT...    use tc, for kernels whose nftables cannot match addresses
+#   filter.sh remove NAME               remove either kind of filter
 #
-# WHAT is `reset`: all are refused; or `silence`: those with payload are dropped, so that connections open.
+# ACTION is `reset` (reject everything) or `silence` (drop segments with payload, so that handshakes still succeed).
 set -eu
 # Maximum bytes of a segment without payload: for IPv4 with its header (a SYN with all its options has 60), for IPv6
 # without. One less than a power of two: traffic control compares by masks.
 headers=63
-# Priorities of these filters: a card of a guest may have others.
+# Dedicated priorities, because a guest interface may have other filters.
 prio_ip=71 prio_ipv6=72
 
-by_nft() {
-  what=$1
+add_nft_filter() {
+  action=$1
   shift
   ports=$(echo "$*" | tr ' ' ',')
-  case $what in
+  case $action in
     reset) rules="tcp dport { $ports } counter reject with tcp reset;" ;;
     silence) rules="tcp dport { $ports } ip length > $headers counter drop; tcp dport { $ports } ip6 length > $headers counter drop;" ;;
   esac
@@ -32,18 +32,18 @@ tc_family() {
   shift 4
   for port; do
     set -- prio "$prio" protocol "$protocol" u32 match "$header" protocol 6 0xff match "$header" dport "$port" 0xffff
-    [ "$what" = reset ] ||
+    [ "$action" = reset ] ||
       tc filter add dev "$device" ingress "$@" match u16 0 "$(printf '0x%x' $((0xffff & ~headers)))" at "$length" action pass
     tc filter add dev "$device" ingress "$@" action drop
   done
 }
 
-by_tc() {
-  what=$1
+add_tc_filter() {
+  action=$1
   shift
   mkdir -p "$folder"
   modprobe -q -a sch_ingress cls_u32 act_gact || true
-  if [ "$what" = reset ]; then
+  if [ "$action" = reset ]; then
     setsid tcp-reset "$@" < /dev/null > "$folder/log" 2>&1 &
     echo $! > "$folder/pid"
   fi
@@ -60,7 +60,7 @@ by_tc() {
 remove() {
   nft delete table inet "$name" 2> /dev/null || true
   [ -d "$folder" ] || exit 0
-  # First: while it runs, it resets what a health check has just found to work.
+  # Stop tcp-reset first, or it would reset connections after a health check has already passed.
   [ ! -e "$folder/pid" ] || kill "$(cat "$folder/pid")" || true
   for path in /sys/class/net/*; do
     for prio in "$prio_ip" "$prio_ipv6"; do tc filter del dev "${path##*/}" ingress prio "$prio" 2> /dev/null || true; done
@@ -71,11 +71,11 @@ remove() {
   rm -rf "$folder"
 }
 
-verb=$1 name=$2
+command=$1 name=$2
 shift 2
 folder=/run/$name
-case $verb in
-  nft) by_nft "$@" ;;
-  tc) by_tc "$@" ;;
+case $command in
+  nft) add_nft_filter "$@" ;;
+  tc) add_tc_filter "$@" ;;
   remove) remove ;;
 esac

@@ -1,11 +1,12 @@
 #!/bin/sh
-# probe-neighbours.sh TIMES [ADDRESS DEVICE]...: asks TIMES times for each address on its device, all in parallel.
-# Neighbour discovery has no tool of its own here: after its entry is deleted, the kernel asks for a neighbour again.
+# Usage: probe-neighbours.sh COUNT [ADDRESS DEVICE]...
+# Sends COUNT ARP requests or neighbour solicitations for each address, in parallel. The image has no NDP tool, so for
+# IPv6 it flushes the cache entry and lets the kernel resolve it again.
 set -eu
-times=$1
+count=$1
 shift
 
-ask() {
+solicit() {
   case $1 in
     *:*)
       ip neigh flush to "$1" dev "$2"
@@ -16,7 +17,7 @@ ask() {
 }
 
 while [ $# -gt 0 ]; do
-  (for _ in $(seq "$times"); do ask "$1" "$2" || break; done) > /dev/null 2>&1 &
+  (for _ in $(seq "$count"); do solicit "$1" "$2" || break; done) > /dev/null 2>&1 &
   shift 2
 done
 wait

@@ -1,25 +1,25 @@
 #!/bin/sh
-# install.sh PROVEN OUT: takes the User-Mode Linux kernel and its modules out of its Debian package, into a folder. The version
-# PROVEN is taken as it is, if the mirror has it. Else versions are tried from the newest, and the first that boots in this
-# container is taken. OUT/lab/uml-package says which version it is, and whether it is the proven one.
+# Usage: install.sh PINNED_VERSION OUT
+# Extracts the User-Mode Linux kernel and modules from the Debian package into OUT. Uses the pinned version if the
+# mirror has it, and otherwise the newest one that boots in this container. OUT/lab/uml-package records the choice.
 #
-# The package comes from forky, a release that moves, and from sid, where a version is before it is in forky. Older builds
-# panic on processors with a large FPU state.
+# The package comes from forky, which is still changing, or from sid, which gets new versions first. Older builds panic
+# on CPUs with a large FPU state.
 #
-# Debian has it for x86 alone: on another processor the image is without it.
+# Debian builds it only for x86, so it is omitted on other architectures.
 set -eu
-proven=$1 out=$2
+pinned=$1 out=$2
 name=user-mode-linux
-processor=$(dpkg --print-architecture)
-if [ "$processor" != amd64 ]; then
+arch=$(dpkg --print-architecture)
+if [ "$arch" != amd64 ]; then
   mkdir -p "$out/usr" "$out/lab"
-  echo "none (there is none for $processor)" > "$out/lab/uml-package"
+  echo "none (there is none for $arch)" > "$out/lab/uml-package"
   exit 0
 fi
 mirror=$(grep -rhoE '[a-z]+://[^ ]+' /etc/apt/sources.list /etc/apt/sources.list.d 2> /dev/null | grep -v security | head -n 1)
 key=/usr/share/keyrings/debian-archive-keyring.gpg
-# Adds a release to those that packages come from.
-release() {
+# Adds a release to the APT sources.
+add_release() {
   echo "deb [signed-by=$key] $mirror $1 main" > "/etc/apt/sources.list.d/$1.list"
   apt-get -o Acquire::Languages=none update -q
 }
@@ -29,7 +29,7 @@ versions() {
   apt-cache madison "$name" | cut -d '|' -f 2 | tr -d ' ' | sort -Vru
 }
 
-# Boots a kernel as far as its first process, which says so; fails if it does not come so far.
+# Succeeds if the kernel boots as far as its init process.
 boots() {
   printf '#!/bin/sh\necho uml-booted\n' > /uml-init
   chmod 755 /uml-init
@@ -45,31 +45,31 @@ unpack() {
   dpkg-deb -x ./*.deb "$2"
 }
 
-release forky
-versions | grep -qxF "$proven" || release sid
-there=$(versions | tr '\n' ' ')
-taken=
-if versions | grep -qxF "$proven"; then
-  unpack "$proven" /uml
-  taken=$proven how=proven
+add_release forky
+versions | grep -qxF "$pinned" || add_release sid
+available=$(versions | tr '\n' ' ')
+selected=
+if versions | grep -qxF "$pinned"; then
+  unpack "$pinned" /uml
+  selected=$pinned note=proven
 else
-  echo "the mirror $mirror no longer has $name $proven, which is proven to work; other versions are tried: $there" >&2
-  for version in $there; do
+  echo "the mirror $mirror no longer has $name $pinned, the known-good version; trying: $available" >&2
+  for version in $available; do
     unpack "$version" /uml
     if boots /uml; then
-      taken=$version how="tried, proven is $proven"
+      selected=$version note="tried, proven is $pinned"
       break
     fi
     echo "$name $version does not boot here: $(tail -n 1 /uml-console)" >&2
   done
 fi
-if [ -z "$taken" ]; then
-  echo "no $name of the mirror $mirror boots here (it has: $there; proven is $proven)." \
-    "Take the image from a machine that has it (lab images save and load, push and pull)." >&2
+if [ -z "$selected" ]; then
+  echo "no $name on the mirror $mirror boots here (available: $available; known-good: $pinned)." \
+    "Copy the image from a machine that has it (lab images save and load, push and pull)." >&2
   exit 1
 fi
 
-# Of its modules, what a network needs.
+# Keep only the modules needed for networking.
 cd /uml/usr/lib/uml/modules/*
 rm -rf kernel/fs kernel/drivers/md kernel/drivers/block kernel/sound
 find . -name '*.ko' -exec strip --strip-debug {} +
@@ -79,4 +79,4 @@ mv /uml/usr/bin/linux.uml "$out/usr/bin/"
 ln -s usr/lib "$out/lib"
 depmod -b "$out" "$(ls "$out/usr/lib/modules")"
 ls "$out/usr/lib/modules" > "$out/lab/uml-release"
-echo "$taken ($how)" > "$out/lab/uml-package"
+echo "$selected ($note)" > "$out/lab/uml-package"

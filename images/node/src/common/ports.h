@@ -1,5 +1,5 @@
 /*
- * Ports of the clients here, in turn: a port is reused only after all others, minutes later.
+ * Sequential source port allocation: a port is reused only after all others, minutes later.
  *
  * The kernel reshuffles ports every ten seconds (secure_ipv4_port_ephemeral) and may choose one that a client had
  * seconds ago. A director still knows that earlier connection, and if the connection's real server has been removed, it
@@ -7,7 +7,7 @@
  * each would not notice it.
  */
 #define FIRST_PORT 10000
-#define LAST_PORT 32767 /* below those that the kernel chooses */
+#define LAST_PORT 32767 /* below the kernel's ephemeral range */
 #define PORTS_FILE "/run/ports"
 
 #include <fcntl.h>
@@ -33,12 +33,12 @@ static unsigned short next_port(void) {
 }
 
 /* Binds a socket to an address (with its family set, otherwise empty for any) and the next unused port. */
-static int bind_in_turn(int fd, struct sockaddr_storage *own, socklen_t size) {
+static int bind_next_port(int fd, struct sockaddr_storage *local, socklen_t size) {
   for (;;) {
     unsigned short port = next_port();
     /* The port has the same offset in both. */
-    ((struct sockaddr_in *)own)->sin_port = htons(port);
-    if (bind(fd, (struct sockaddr *)own, size) == 0) return 0;
+    ((struct sockaddr_in *)local)->sin_port = htons(port);
+    if (bind(fd, (struct sockaddr *)local, size) == 0) return 0;
     if (errno != EADDRINUSE || port == 0) return -1;
   }
 }

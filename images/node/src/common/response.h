@@ -1,40 +1,37 @@
-/*
- * Readers of servers' answers for the clients here. All readers accept any bytes, with their number; the bytes need not
- * end with NUL.
- */
-#ifndef ANSWERS_H
-#define ANSWERS_H
+/* Parsers for server responses. They accept arbitrary bytes, which need not be NUL-terminated. */
+#ifndef RESPONSE_H
+#define RESPONSE_H
 
 #include <stddef.h>
 
 #define SERVER_NAME_MAX 63
 
-/* An HTTP answer as far as it has arrived. */
-struct http_answer {
+/* A parsed HTTP response header. */
+struct http_response {
   int status;
   size_t head;      /* bytes before the body */
   long long length; /* Content-Length; -1: it has none */
 };
 
-/* Returns what follows a text, in any case; NULL if the text is not there. */
-const char *text_after(const char *data, size_t len, const char *text);
+/* Case-insensitive search. Returns a pointer just past the match, or NULL. */
+const char *find_after(const char *data, size_t len, const char *text);
 
-/* Reads the head of an answer: returns 1 if it is complete, 0 if more must arrive, -1 if it is not HTTP. */
-int http_head(const char *data, size_t len, struct http_answer *out);
+/* Parses the header of a response: returns 1 if it is complete, 0 if more data is needed, -1 if it is not HTTP. */
+int parse_http_response(const char *data, size_t len, struct http_response *out);
 
 /*
- * Finds the line that a server sends when a client connects, or the server's version in MySQL's greeting: its place in
- * data, and its length. Returns 1 if it is complete, 0 if more must arrive.
+ * Locates the server's banner line, or the version in a MySQL greeting. Returns 1 if complete, 0 if more data is
+ * needed.
  */
-int greeting(const char *data, size_t len, const char **said, size_t *said_len);
+int parse_banner(const char *data, size_t len, const char **content, size_t *content_len);
 
 /* Returns the number of bytes before the end of the first line, or before a NUL. */
 size_t line_length(const char *data, size_t len);
 
 /* Reads the server's name from a header or from JSON; empty if there is none. */
-void server_name(const char *data, size_t len, char out[SERVER_NAME_MAX + 1]);
+void parse_server_name(const char *data, size_t len, char out[SERVER_NAME_MAX + 1]);
 
-/* Returns the number that a datagram's answer repeats, in JSON; 0 if there is none. */
-long long answered_number(const char *data, size_t len);
+/* Returns the sequence number echoed in a JSON response, or 0 if there is none. */
+long long parse_sequence_number(const char *data, size_t len);
 
 #endif

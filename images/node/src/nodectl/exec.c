@@ -1,7 +1,7 @@
 /*
- * nodectl exec [--tether] -- CMD: runs CMD in the kernel of the node's network stack. Without an own kernel, that is
- * here; with one, the guest's agent runs it, over the management wire, with unchanged streams, terminal, signals and
- * exit code.
+ * nodectl exec [--tether] -- CMD: runs CMD in the kernel that hosts the node's network stack. If the node has a guest
+ * kernel, its agent runs the command, and streams, terminal, signals and exit code are relayed over the management
+ * link.
  */
 #define _GNU_SOURCE
 #include "nodectl.h"
@@ -37,7 +37,7 @@ static int connect_agent(void) {
   struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(MGMT_PORT)};
   int one = 1, fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   inet_pton(AF_INET, MGMT_GUEST_IP, &to.sin_addr);
-  if (fd < 0 || connect(fd, (struct sockaddr *)&to, sizeof to) < 0) die("this node's kernel does not answer: %s", strerror(errno));
+  if (fd < 0 || connect(fd, (struct sockaddr *)&to, sizeof to) < 0) die("cannot connect to the guest kernel: %s", strerror(errno));
   setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
   return fd;
 }
@@ -51,7 +51,7 @@ static int signal_fd(void) {
   return signalfd(-1, &mask, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
-static void request(struct buf *out, int tty, char **argv) {
+static void add_run_request(struct buf *out, int tty, char **argv) {
   struct winsize size = {.ws_row = 24, .ws_col = 80};
   char *term = getenv("TERM"), cwd[4096] = "/";
   if (tty) ioctl(0, TIOCGWINSZ, &size);
@@ -61,20 +61,20 @@ static void request(struct buf *out, int tty, char **argv) {
 }
 
 /* Handles the complete frames from the agent; returns the command's exit code when it is known, else -1. */
-static int take_frames(struct buf *in, size_t *window) {
+static int handle_frames(struct buf *in, size_t *window) {
   const char *payload;
   uint32_t len;
-  size_t taken;
+  size_t consumed;
   int type, code;
   while ((type = buf_peek(in, &payload, &len)) > 0) {
     if (type == F_EXIT && parse_exit(payload, len, &code) == 0) return code;
     if (type == F_STDOUT) write_all(1, payload, len);
     else if (type == F_STDERR) write_all(2, payload, len);
-    else if (type == F_ACK && parse_ack(payload, len, &taken) == 0 && taken <= STDIN_WINDOW - *window) *window += taken;
-    else die("the agent sent nonsense");
+    else if (type == F_ACK && parse_ack(payload, len, &consumed) == 0 && consumed <= STDIN_WINDOW - *window) *window += consumed;
+    else die("invalid frame from the agent");
     buf_drop(in, FRAME_HEAD + len);
   }
-  if (type < 0) die("the agent sent nonsense");
+  if (type < 0) die("invalid frame from the agent");
   return -1;
 }
 
@@ -89,9 +89,9 @@ static int run_in_guest(int tether, char **argv) {
     raw = tcsetattr(0, TCSANOW, &t) == 0;
     atexit(restore_terminal);
   }
-  request(&out, tty, argv);
+  add_run_request(&out, tty, argv);
   for (;;) {
-    if (out.len && write_all(conn, out.data, out.len) < 0) die("this node's kernel went away");
+    if (out.len && write_all(conn, out.data, out.len) < 0) die("lost the connection to the guest kernel");
     buf_drop(&out, out.len);
     struct pollfd p[] = {{conn, POLLIN, 0}, {signals, POLLIN, 0}, {stdin_open && window ? 0 : -1, POLLIN, 0}};
     if (poll(p, 3, -1) < 0 && errno != EINTR) die("poll: %s", strerror(errno));
@@ -127,17 +127,17 @@ static int run_in_guest(int tether, char **argv) {
       char chunk[FRAME_MAX];
       ssize_t n = read(conn, chunk, sizeof chunk);
       if (n < 0 && errno == EINTR) continue;
-      if (n <= 0) die("this node's kernel went away");
+      if (n <= 0) die("lost the connection to the guest kernel");
       buf_add(&in, chunk, (size_t)n);
-      int code = take_frames(&in, &window);
+      int code = handle_frames(&in, &window);
       if (code >= 0) return code;
     }
   }
 }
 
 /*
- * Runs the command here, and ends it, with what it has started, when stdin is closed: an engine keeps an exec alive when its
- * caller is gone.
+ * Runs the command locally and terminates its process group when stdin closes. The engine would otherwise keep it
+ * running after its caller is gone.
  */
 static int run_tethered(char **argv) {
   int signals = signal_fd(), status;
@@ -189,23 +189,23 @@ static int is_command(const char *pid, const char *id) {
   n = fread(text, 1, sizeof text - 1, f);
   fclose(f);
   text[n] = 0;
-  for (const char *at = text; at < text + n; at += strlen(at) + 1)
-    if (strncmp(at, "LAB_EXEC=", 9) == 0 && strlen(at) == 9 + len && strcmp(at + 9, id) == 0) return 1;
+  for (const char *cursor = text; cursor < text + n; cursor += strlen(cursor) + 1)
+    if (strncmp(cursor, "LAB_EXEC=", 9) == 0 && strlen(cursor) == 9 + len && strcmp(cursor + 9, id) == 0) return 1;
   return 0;
 }
 
 int signal_main(int argc, char **argv) {
   if (argc != 2) die("usage: nodectl signal ID NUMBER");
-  int number = (int)number_argument("NUMBER", argv[1], 1, NSIG - 1);
+  int number = (int)require_int_argument("NUMBER", argv[1], 1, NSIG - 1);
   DIR *all = opendir("/proc");
   if (!all) die("/proc: %s", strerror(errno));
   for (struct dirent *entry; (entry = readdir(all));)
     if (entry->d_name[0] >= '1' && entry->d_name[0] <= '9' && is_command(entry->d_name, argv[0])) {
       pid_t pid = atoi(entry->d_name);
-      /* As a terminal does: the shell of a command, and what it waits for. */
+      /* Signal the process group, as a terminal does, to reach both a shell and its children. */
       return kill(getpgid(pid) == pid ? -pid : pid, number) == 0 ? 0 : 1;
     }
-  return 1; /* it has just ended */
+  return 1; /* it has just exited */
 }
 
 int exec_main(int argc, char **argv) {

@@ -1,17 +1,17 @@
 /*
- * nodectl: the project's program inside a node.
+ * nodectl: the init process and control tool of a node.
  *
- *   nodectl init [TOKEN]    process 1 of a container: gets its wires and files, then boots or starts
- *   guest-init              process 1 of a guest kernel (a link to this file)
+ *   nodectl init [TOKEN]    PID 1 of a container: gets its links and files, then boots or starts
+ *   guest-init              PID 1 of a guest kernel (a link to this file)
  *   nodectl exec -- CMD     runs CMD in the node's kernel, guest or not
- *   nodectl serve [LANE]    runs commands that the engine's client asks for, many at once
+ *   nodectl serve [LANE]    runs concurrent commands on behalf of the CLI
  *   svc start|stop|status   the node's services (a link to this file)
  *   nodectl signal ID N     sends a signal to the command that was started with LAB_EXEC=ID
- *   nodectl fabric          process 1 of the fabric
- *   nodectl connect         in the fabric: gives nodes their wires and files, reports each when it is ready
+ *   nodectl fabric          PID 1 of the fabric
+ *   nodectl connect         in the fabric: gives nodes their links and files, reports each when it is ready
  *   nodectl offload IFACE.. turns off the offloads that a veth leaves to the next hop
- *   nodectl await COND..    ends when all have been seen to hold: tcp:PORT, udp:PORT, or a path that exists
- *   nodectl mark N SEGMENT.. sends a frame that shows a capture that all earlier frames have arrived
+ *   nodectl await COND..    waits for conditions: tcp:PORT, udp:PORT, or a path that exists
+ *   nodectl mark N SEGMENT.. sends a marker frame; once it is captured, all earlier frames have arrived
  */
 #include "nodectl.h"
 
@@ -25,12 +25,12 @@
 #include "services.h"
 
 int write_all(int fd, const void *data, size_t len) {
-  const char *at = data;
+  const char *cursor = data;
   while (len > 0) {
-    ssize_t n = write(fd, at, len);
+    ssize_t n = write(fd, cursor, len);
     if (n < 0 && errno == EINTR) continue;
     if (n <= 0) return -1;
-    at += n;
+    cursor += n;
     len -= (size_t)n;
   }
   return 0;
@@ -63,9 +63,9 @@ int main(int argc, char **argv) {
   if (strcmp(argv[1], "serve") == 0) return serve_main();
   if (strcmp(argv[1], "signal") == 0) return signal_main(argc - 2, argv + 2);
   if (strcmp(argv[1], "fabric") == 0) return fabric_main();
-  if (strcmp(argv[1], "connect") == 0) return wire_main();
+  if (strcmp(argv[1], "connect") == 0) return connect_main();
   if (strcmp(argv[1], "offload") == 0) return offload_main(argc - 2, argv + 2);
   if (strcmp(argv[1], "await") == 0) return await_main(argc - 2, argv + 2);
   if (strcmp(argv[1], "mark") == 0) return mark_main(argc - 2, argv + 2);
-  die("unknown verb %s", argv[1]);
+  die("unknown command %s", argv[1]);
 }

@@ -1,12 +1,12 @@
 /*
- * nodectl serve [LANE]: one command of the engine that runs all others. The engine takes a tenth of a second of a
- * processor to start a command; this process takes a fork. LANE is for those who list the engine's commands.
+ * nodectl serve [LANE]: multiplexes many commands over one engine exec. An exec costs the engine about 100 ms of CPU
+ * time, whereas this costs a fork. LANE is only a label for exec listings.
  *
- * Commands are independent. The end of stdin closes the stdin of each, with which a tethered command ends; this process
- * ends after the last of them.
+ * Commands are independent. EOF on stdin closes the stdin of every command, which terminates tethered ones. The server
+ * exits after the last command.
  *
- * Stdin was seen to stay open although the client had been killed, right after it had started this process. A client ends a
- * server that is idle (IDLE_MS of command-server.ts), so one that is idle for longer has none, and ends by itself.
+ * Stdin can stay open if the client is killed right after starting the server. Clients close idle servers (see
+ * command-server.ts), so a server that stays idle for longer assumes that its client is gone and exits.
  */
 #define _GNU_SOURCE
 #include "nodectl.h"
@@ -24,7 +24,7 @@
 #include "frames.h"
 #include "run.h"
 
-/* Milliseconds without a command after which there is no client. */
+/* Idle time after which the client is assumed to be gone. */
 enum { ABANDONED_MS = 30000 };
 
 struct command {
@@ -45,17 +45,17 @@ static void send_frame(uint32_t number, enum frame type, const void *data, size_
   buf_free(&payload);
 }
 
-static void close_end(int *fd) {
+static void close_fd(int *fd) {
   if (*fd >= 0) close(*fd);
   *fd = -1;
 }
 
-/* Forwards one read of a stream, and closes it at its end; returns whether something was there. */
+/* Forwards one read from a stream and closes it at EOF. Returns whether data was read. */
 static int forward(struct command *c, int *fd, enum frame type) {
   char chunk[16384];
   ssize_t n = run_read(*fd, chunk, sizeof chunk);
   if (n > 0) send_frame(c->number, type, chunk, (size_t)n);
-  if (n == 0) close_end(fd);
+  if (n == 0) close_fd(fd);
   return n > 0;
 }
 
@@ -73,23 +73,23 @@ static void start(uint32_t number, const struct run_request *request) {
   run_start(&commands[n_commands++].run, request, -1);
 }
 
-static void take(int type, const char *payload, uint32_t len) {
+static void handle_frame(int type, const char *payload, uint32_t len) {
   struct run_request request;
   uint32_t number;
-  if (parse_number(payload, len, &number) < 0) die("the client sent nonsense");
+  if (parse_number(payload, len, &number) < 0) die("invalid frame from the client");
   if (type == F_RUN && parse_run(payload + NUMBER_LEN, len - NUMBER_LEN, &request) == 0 && !request.tty) {
     start(number, &request);
     free_run(&request);
   } else if (type == F_STDIN && len == NUMBER_LEN) {
     for (size_t i = 0; i < n_commands; i++)
-      if (commands[i].number == number) close_end(&commands[i].run.in);
+      if (commands[i].number == number) close_fd(&commands[i].run.in);
   } else {
-    die("the client sent nonsense");
+    die("invalid frame from the client");
   }
 }
 
-/* Reads requests; returns 0 at their end. */
-static int take_requests(struct buf *in) {
+/* Reads requests. Returns 0 at EOF. */
+static int read_requests(struct buf *in) {
   char chunk[16384];
   const char *payload;
   uint32_t len;
@@ -97,10 +97,10 @@ static int take_requests(struct buf *in) {
   ssize_t n = run_read(0, chunk, sizeof chunk);
   if (n > 0) buf_add(in, chunk, (size_t)n);
   while ((type = buf_peek(in, &payload, &len)) > 0) {
-    take(type, payload, len);
+    handle_frame(type, payload, len);
     buf_drop(in, FRAME_HEAD + len);
   }
-  if (type < 0) die("the client sent nonsense");
+  if (type < 0) die("invalid frame from the client");
   return n != 0;
 }
 
@@ -116,9 +116,9 @@ static void reap(void) {
     drain(c, &c->run.out, F_STDOUT);
     drain(c, &c->run.err, F_STDERR);
     send_frame(c->number, F_EXIT, &code, sizeof code);
-    close_end(&c->run.in);
-    close_end(&c->run.out);
-    close_end(&c->run.err);
+    close_fd(&c->run.in);
+    close_fd(&c->run.out);
+    close_fd(&c->run.err);
     *c = commands[--n_commands];
   }
 }
@@ -135,7 +135,7 @@ int serve_main(void) {
   int signals = signalfd(-1, &mask, SFD_CLOEXEC | SFD_NONBLOCK);
   send_frame(0, F_HELLO, NULL, 0);
   for (;;) {
-    if (write_all(1, out.data, out.len) < 0) {} /* nobody listens: the commands end all the same */
+    if (write_all(1, out.data, out.len) < 0) {} /* the client is gone; let the commands finish anyway */
     buf_drop(&out, out.len);
     if (!client && n_commands == 0) return 0;
     p = reallocarray(p, 2 + 2 * n_commands, sizeof *p);
@@ -157,9 +157,9 @@ int serve_main(void) {
     struct signalfd_siginfo info;
     while (read(signals, &info, sizeof info) == sizeof info) {}
     reap();
-    if (p[0].revents && !take_requests(&in)) {
+    if (p[0].revents && !read_requests(&in)) {
       client = 0;
-      for (size_t i = 0; i < n_commands; i++) close_end(&commands[i].run.in);
+      for (size_t i = 0; i < n_commands; i++) close_fd(&commands[i].run.in);
     }
   }
 }

@@ -1,7 +1,9 @@
 /*
- * tcp-reset PORT...: answers every TCP segment that reaches this node for one of these ports with a reset, as `reject with
- * tcp reset` of nftables does (RFC 9293 §3.10.7.1), for kernels that lack it. The caller must ensure that no other
- * program answers: it must drop the segments on their way in, after packet sockets have seen them.
+ * Usage: tcp-reset PORT...
+ *
+ * Responds to every incoming TCP segment for these ports with a reset (RFC 9293 §3.10.7.1), for kernels without
+ * nftables' `reject with tcp reset`. To keep other programs from responding, the caller must drop the segments on
+ * ingress, after packet sockets have seen them.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -17,7 +19,7 @@
 
 static void send_reset(int out4, int out6, const struct segment *in) {
   unsigned char reply[RESET_MAX];
-  size_t size = reset_for(in, reply);
+  size_t size = build_reset(in, reply);
   struct sockaddr_in to4 = {.sin_family = AF_INET, .sin_addr.s_addr = in->ip.v4.saddr};
   struct sockaddr_in6 to6 = {.sin6_family = AF_INET6, .sin6_addr = in->ip.v6.ip6_src};
   ssize_t sent = in->family == AF_INET ? sendto(out4, reply, size, 0, (struct sockaddr *)&to4, sizeof to4)
@@ -31,7 +33,7 @@ int main(int argc, char **argv) {
     fputs("usage: tcp-reset PORT...\n", stderr);
     return 2;
   }
-  for (int i = 1; i < argc; i++) refused[number_argument("PORT", argv[i], 1, 65535)] = 1;
+  for (int i = 1; i < argc; i++) refused[require_int_argument("PORT", argv[i], 1, 65535)] = 1;
   /* The part of every frame after its link-layer header. */
   int in = socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC, htons(ETH_P_ALL));
   int out4 = socket(AF_INET, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_RAW), out6 = socket(AF_INET6, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_RAW);
