@@ -1,49 +1,56 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 
-/**
- * Tests whose labs are named as those of the catalogue, or as many as the machine bears, and those that take an image away:
- * one file after the other.
- */
-const WHOLE = ['labs', 'matrix', 'dpvs', 'registry', 'swarm', 'kubernetes', 'tutorial'].map((name) => `test/docker/${name}.test.ts`);
+/** End-to-end tests that need the engine to themselves: they use catalogue lab names, fill the machine or remove images. */
+const EXCLUSIVE = ['test/e2e/{catalogue,registry,swarm,kubernetes}/*.test.ts', 'test/e2e/dpvs/labs.test.ts'];
 
 const cpus = availableParallelism();
 
+// Projects decide how files run. scripts/test.mjs decides which files belong to a tier.
 export default defineConfig({
   test: {
     testTimeout: 120_000,
-    // A hook may test a whole lab, beside others on a busy machine.
+    // A hook may test a whole lab on a busy machine.
     hookTimeout: 300_000,
-    // Labs within a file that do not depend on each other run side by side (`it.concurrent`).
     maxConcurrency: cpus,
-    globalSetup: ['test/temporary.ts'],
+    globalSetup: ['test/support/temp-dir.ts'],
+    coverage: { include: ['src/**/*.ts'], reporter: ['text-summary', 'html', 'lcovonly'] },
     projects: [
       {
-        // Files of one worker share what they import: loading it again for each took half of the time.
         extends: true,
         test: {
-          ...{ name: 'quick', include: ['test/{unit,cli}/**/*.test.ts'], isolate: false },
-          ...{ maxWorkers: cpus, sequence: { groupOrder: 0 } },
-        },
-      },
-      {
-        // Pages in jsdom and in a browser: they take a fifth of the time of all tests without an engine.
-        extends: true,
-        test: { name: 'pages', include: ['test/web/**/*.test.ts'], maxWorkers: cpus, sequence: { groupOrder: 0 } },
-      },
-      {
-        // Half of their time labs wait, for adverts, dead intervals and health checks: two files are tested side by side.
-        extends: true,
-        test: {
-          ...{ name: 'engine', include: ['test/docker/**/*.test.ts'], exclude: WHOLE },
-          ...{ globalSetup: ['test/docker/host-state.ts'], maxWorkers: 2, sequence: { groupOrder: 1 } },
+          name: 'quick',
+          include: ['test/{unit,cli}/**/*.test.ts'],
+          // Sharing imported modules between the files of a worker halves the run time.
+          isolate: false,
+          maxWorkers: cpus,
+          sequence: { groupOrder: 0 },
         },
       },
       {
         extends: true,
+        test: { name: 'web', include: ['test/web/**/*.test.ts'], maxWorkers: cpus, sequence: { groupOrder: 0 } },
+      },
+      {
+        extends: true,
         test: {
-          ...{ name: 'whole', include: WHOLE, globalSetup: ['test/docker/host-state.ts'] },
-          ...{ fileParallelism: false, sequence: { groupOrder: 2 } },
+          name: 'e2e',
+          include: ['test/e2e/**/*.test.ts'],
+          exclude: EXCLUSIVE,
+          globalSetup: ['test/support/host-state.ts'],
+          // Labs spend half their time waiting for protocol timers, so two files run in parallel.
+          maxWorkers: 2,
+          sequence: { groupOrder: 1 },
+        },
+      },
+      {
+        extends: true,
+        test: {
+          name: 'e2e-exclusive',
+          include: EXCLUSIVE,
+          globalSetup: ['test/support/host-state.ts'],
+          fileParallelism: false,
+          sequence: { groupOrder: 2 },
         },
       },
     ],

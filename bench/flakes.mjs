@@ -41,7 +41,6 @@ if (![rounds, jobs, load].every(Number.isInteger) || rounds < 1 || jobs < 1 || (
 }
 const deadlineMs = unit ? Date.now() + Number(amount) * { m: 60_000, h: 3_600_000 }[unit] : Number.POSITIVE_INFINITY;
 
-process.env.LAB_CONTROLS = 'all'; // the default is one negative test per check
 const PREFIX = 'flakes-';
 const RUNS_FILE = join(outputDir, 'runs.ndjson');
 mkdirSync(outputDir, { recursive: true });
@@ -107,9 +106,7 @@ async function testLab(lab, folder) {
 }
 
 /** Each negative test breaks a lab in a way that a check must detect. */
-const NEGATIVE_TEST_FILES = readdirSync('test/docker')
-  .filter((file) => file.endsWith('controls.test.ts'))
-  .map((file) => `test/docker/${file}`);
+const NEGATIVE_TEST_FILES = ['test/e2e/negative/', 'test/e2e/dpvs/negative.test.ts'];
 
 /** Runs every negative test once, with the same concurrency as the test suite. */
 async function runNegativeTests(_, folder) {

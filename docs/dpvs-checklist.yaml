@@ -1,6 +1,6 @@
 # The release checklist of DPVS (test/release/checklist.md in its repository, 142 items), each item with a name of ours
 # and its priority there. A step of a lab that shows an item names it: `covers: fnat-tcp-4to4`. `open` says why no lab
-# shows it. docs/dpvs-checklist.md is made of both: see test/checklist.ts.
+# shows it. docs/dpvs-checklist.md is made of both: see test/support/checklist.ts.
 Devices:
   bond-0: { priority: 1, shows: 'bond, mode 0' }
   bond-4: { priority: 1, shows: 'bond, mode 4 (LACP)' }

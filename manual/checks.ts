@@ -27,9 +27,9 @@ function collectCheckUsage(): ReadonlyMap<string, CheckUsage> {
 
 /** Returns the defects that negative tests introduce, keyed by the check that must detect them. */
 function findNegativeTests(): ReadonlyMap<string, readonly string[]> {
-  const folder = 'test/docker';
+  const folder = 'test/e2e';
   const defectsById = new Map<string, string[]>();
-  for (const file of readdirSync(folder).filter((f) => f.includes('controls')))
+  for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((f) => f.endsWith('.test.ts')))
     for (const [, defect = '', id = ''] of readFileSync(join(folder, file), 'utf8').matchAll(
       /broken: '([^'\n]+)',\s*caughtBy: '([^'\n]+)'/g,
     ))

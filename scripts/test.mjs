@@ -1,40 +1,71 @@
-// npm test: runs all checks, from a fresh clone. Arguments are passed to vitest.
+// Sets up the machine, runs one test tier and prints `N passed, N failed, N skipped`.
+//
+//   npm test [-- VITEST_OPTION...]                      the fast tier
+//   npm run test:full [-- AREA... VITEST_OPTION...]     everything, or the given areas
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { logStep, runOrExit, setup } from './setup.mjs';
+import { logStep, setup } from './setup.mjs';
 
-await setup();
-logStep('types');
-runOrExit('node_modules/.bin/tsc', ['-p', '.']);
-runOrExit('node_modules/.bin/tsc', ['-p', 'web']);
-runOrExit('node_modules/.bin/tsc', ['-p', 'manual']);
-logStep('lint and format');
-runOrExit('node_modules/.bin/biome', ['ci', '--error-on-warnings', '.']);
-logStep('tests');
-const folder = mkdtempSync(join(tmpdir(), 'lvslab-vitest-'));
-const file = join(folder, 'results.json');
-const { status } = spawnSync(
-  'node_modules/.bin/vitest',
-  ['run', '--reporter=verbose', '--reporter=json', `--outputFile.json=${file}`, ...process.argv.slice(2)],
-  { stdio: 'inherit' },
-);
-let counts;
-try {
-  counts = JSON.parse(readFileSync(file, 'utf8'));
-} catch {
-  logStep('the tests ended without results');
-  process.exit(status || 1);
-} finally {
-  rmSync(folder, { recursive: true, force: true });
+/** The vitest file filters of each area. Every folder of test/e2e is an area. */
+const AREAS = new Map([
+  ['fast', ['test/unit/', 'test/cli/', 'test/web/', '.smoke.test.ts']],
+  ...readdirSync('test/e2e').map((area) => [area, [`test/e2e/${area}/`]]),
+]);
+
+/** Debian packages for the browser, Compose and shell completion tests, which are skipped without them. */
+const TEST_TOOLS = ['chromium', 'docker-compose', 'fish', 'zsh'];
+
+function parseArguments(args) {
+  const firstOption = args.findIndex((arg) => arg.startsWith('-'));
+  const areas = firstOption < 0 ? args : args.slice(0, firstOption);
+  const unknown = areas.find((area) => !AREAS.has(area));
+  if (unknown !== undefined) {
+    logStep(`unknown test area "${unknown}"; expected one of: ${[...AREAS.keys()].join(', ')}`);
+    process.exit(2);
+  }
+  return { areas: areas.length > 0 ? areas : [...AREAS.keys()], vitestOptions: args.slice(areas.length) };
 }
-// Failures outside a test count too: in hooks before or after the tests of a file.
-const broken = counts.testResults.filter(
-  (of) => of.status === 'failed' && of.assertionResults.every((test) => test.status !== 'failed'),
-).length;
-const failed = Math.max(counts.numFailedTests + broken, status === 0 ? 0 : 1);
-process.stdout.write(
-  `${counts.numPassedTests} passed, ${failed} failed, ${counts.numPendingTests + counts.numTodoTests} skipped\n`,
-);
-process.exit(status ?? 1);
+
+/** Runs an npm script and counts it as one test. */
+function runStaticCheck(script) {
+  logStep(script);
+  const { status } = spawnSync('npm', ['run', '--silent', script], { stdio: 'inherit' });
+  return status === 0 ? { passed: 1 } : { failed: 1 };
+}
+
+function runVitest(args) {
+  logStep('tests');
+  const folder = mkdtempSync(join(tmpdir(), 'lvslab-vitest-'));
+  const file = join(folder, 'results.json');
+  const reporters = ['--reporter=verbose', '--reporter=json', `--outputFile.json=${file}`];
+  const { status } = spawnSync('node_modules/.bin/vitest', ['run', ...reporters, ...args], { stdio: 'inherit' });
+  const results = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined;
+  rmSync(folder, { recursive: true, force: true });
+  if (!results) return { failed: 1 };
+  const failedHooks = results.testResults.filter(
+    (suite) => suite.status === 'failed' && suite.assertionResults.every((test) => test.status !== 'failed'),
+  );
+  return {
+    passed: results.numPassedTests,
+    // An unhandled error or a failed global teardown shows only in the exit code.
+    failed: Math.max(results.numFailedTests + failedHooks.length, status === 0 ? 0 : 1),
+    skipped: results.numPendingTests + results.numTodoTests,
+  };
+}
+
+const { areas, vitestOptions } = parseArguments(process.argv.slice(2));
+await setup();
+// Imported late because it needs the npm packages that setup() installs.
+const { installOptionalTools } = await import('./engine.mjs');
+await installOptionalTools(logStep, TEST_TOOLS);
+
+const staticChecks = areas.includes('fast') ? ['types', 'lint', 'lint:imports', 'lint:unused'] : [];
+const counts = [
+  ...staticChecks.map(runStaticCheck),
+  runVitest([...areas.flatMap((area) => AREAS.get(area)), ...vitestOptions]),
+];
+const sum = (outcome) => counts.reduce((total, count) => total + (count[outcome] ?? 0), 0);
+process.stdout.write(`${sum('passed')} passed, ${sum('failed')} failed, ${sum('skipped')} skipped\n`);
+process.exitCode = sum('failed') > 0 ? 1 : 0;

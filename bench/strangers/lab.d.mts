@@ -1,4 +1,4 @@
-import type { LabFile } from '../../test/lab.ts';
+import type { LabFile } from '../../test/support/cli.ts';
 
 /** Generates a lab deterministically from a seed. */
 export function generateLab(seed: number): LabFile;

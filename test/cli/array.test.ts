@@ -10,7 +10,7 @@ import { CLI_IMAGE, getImageTag } from '../../src/engine/images.ts';
 import type { FleetJob } from '../../src/fleet/job.ts';
 import { createTaskMessageWriter, type TaskMessage } from '../../src/fleet/lines.ts';
 import { createPlaceholderReport } from '../../src/report/merge.ts';
-import { runLab, runLabOk } from '../warm-lab.ts';
+import { runLab, runLabOk } from '../support/warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-array-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

@@ -7,8 +7,8 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packLab } from '../../src/engine/labels.ts';
 import { LABEL } from '../../src/model/docker-labels.ts';
+import { runLab, runLabOk } from '../support/warm-lab.ts';
 import { fnatLab } from '../unit/lab.ts';
-import { runLab, runLabOk } from '../warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-completion-'));
 const NO_ENGINE = { DOCKER_HOST: 'tcp://127.0.0.1:1' };

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, it } from 'vitest';
-import { runLab, runLabOk } from '../warm-lab.ts';
+import { runLab, runLabOk } from '../support/warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-config-'));
 const file = join(folder, 'lvslab', 'config.json');

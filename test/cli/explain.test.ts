@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { runLab } from '../warm-lab.ts';
+import { runLab } from '../support/warm-lab.ts';
 
 const NO_ENGINE = { env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
 const explain = (...args: string[]) => runLab(['explain', ...args], NO_ENGINE);

@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { getContainerName } from '../../src/engine/labels.ts';
 import { LABEL } from '../../src/model/docker-labels.ts';
-import { runLab } from '../warm-lab.ts';
+import { runLab } from '../support/warm-lab.ts';
 
 /** The containers of a running lab: its fabric, and a node. */
 const RUNNING_CONTAINERS = [undefined, 'rs1'].map((node) => ({

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { runLab } from '../warm-lab.ts';
+import { runLab } from '../support/warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-import-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

@@ -13,7 +13,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { runLab } from '../warm-lab.ts';
+import { runLab } from '../support/warm-lab.ts';
 
 /** Sets a deadline, because a command that reads a FIFO or device would block forever. */
 const RUN_OPTIONS = { timeoutMs: 20_000, env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };

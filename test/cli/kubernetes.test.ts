@@ -10,7 +10,7 @@ import { parseJob } from '../../src/fleet/job.ts';
 import type { IndexedJob } from '../../src/fleet/kubernetes.ts';
 import { createTaskMessageWriter } from '../../src/fleet/lines.ts';
 import { createPlaceholderReport } from '../../src/report/merge.ts';
-import { runLab } from '../warm-lab.ts';
+import { runLab } from '../support/warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-api-'));
 const socket = join(folder, 'api');

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { writeHtml } from '../../src/page/write.ts';
 import { mergeReportFolders, writeMergedFolder } from '../../src/report/merge-folders.ts';
-import { runLabOk } from '../lab.ts';
+import { runLabOk } from '../support/cli.ts';
 
 let folder = '';
 const getMode = (path: string) => statSync(join(folder, path)).mode & 0o7777;

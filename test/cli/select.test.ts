@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { runLab } from '../warm-lab.ts';
+import { runLab } from '../support/warm-lab.ts';
 
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'lvslab-select-')));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

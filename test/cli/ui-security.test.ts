@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
 import { openSecretUrl } from '../../src/commands/browser.ts';
 import { checkRequestAccess } from '../../src/live/guard.ts';
-import { spawnLab } from '../lab.ts';
+import { spawnLab } from '../support/cli.ts';
 
 it('lab ui survives resets, malformed requests and malformed frames', async () => {
   const { child, done } = spawnLab(['ui', '--no-open'], { env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } });

@@ -2,7 +2,7 @@
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import WebSocket from 'ws';
-import { runLab, spawnLab } from '../lab.ts';
+import { runLab, spawnLab } from '../support/cli.ts';
 
 const NO_ENGINE = { env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
 const ui = spawnLab(['ui', '--no-open'], NO_ENGINE);

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { findCoveringSteps, readChecklistItems, renderChecklist, updateChecklistCounts } from '../checklist.ts';
+import { findCoveringSteps, readChecklistItems, renderChecklist, updateChecklistCounts } from '../support/checklist.ts';
 
 const items = readChecklistItems();
 const covers = findCoveringSteps();

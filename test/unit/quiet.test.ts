@@ -4,7 +4,7 @@ import type { Testbed } from '../../src/checks/bed.ts';
 import { buildNetworkErrorChecks } from '../../src/checks/quiet.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { describeMacOwner } from '../../src/model/lookup.ts';
-import { RECORDINGS_FOLDER, readRecordedPackets } from '../recorded.ts';
+import { RECORDINGS_FOLDER, readRecordedPackets } from '../support/recorded.ts';
 
 /** A recorded contract in which the director sent ICMP redirects. */
 const folder = join(RECORDINGS_FOLDER, 'nat-the-director-sends-redirects');

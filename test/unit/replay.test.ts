@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { modes } from '../../src/modes/index.ts';
-import { loadRecording, RECORDINGS_FOLDER } from '../recorded.ts';
+import { loadRecording, RECORDINGS_FOLDER } from '../support/recorded.ts';
 
 const names = readdirSync(RECORDINGS_FOLDER).sort();
 

@@ -12,8 +12,8 @@ import { pollUntil } from '../../src/eventually.ts';
 import { Failure } from '../../src/failure.ts';
 import { getCaptureDestination, saveFullCaptures } from '../../src/fleet/captures.ts';
 import { buildStoreEnvironment, S3Store } from '../../src/fleet/store.ts';
-import { installFromConda } from '../conda.ts';
-import { findFreePort } from '../port.ts';
+import { installFromConda } from '../support/conda.ts';
+import { findFreePort } from '../support/port.ts';
 
 const CREDENTIALS = { AWS_ACCESS_KEY_ID: 'somebody', AWS_SECRET_ACCESS_KEY: 'a-secret/of+theirs' };
 const SECRETS = /somebody|a-secret/;

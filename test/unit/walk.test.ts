@@ -9,7 +9,7 @@ import { findLabFile, readLab } from '../../src/lab/read.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { MODES } from '../../src/model/words.ts';
 import { formatEndpoint } from '../../src/net/cidr.ts';
-import { RECORDINGS_FOLDER, readRecordedPackets } from '../recorded.ts';
+import { RECORDINGS_FOLDER, readRecordedPackets } from '../support/recorded.ts';
 import { labFromYaml } from './lab.ts';
 
 function loadValidLab(file: string): Lab {

@@ -1,0 +1,18 @@
+name: nightly
+on:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+jobs:
+  full:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      # The Kubernetes tests install their cluster from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+      # The Swarm and Kubernetes tests create network namespaces, which needs root.
+      - run: sudo env "PATH=$PATH" CI=true npm run test:full

@@ -1,0 +1,87 @@
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { getLabDrivers } from '../../../src/drivers/index.ts';
+import { readLab } from '../../../src/lab/read.ts';
+import type { Lab } from '../../../src/model/lab.ts';
+import { declareStepChecks } from '../../../src/scenario/run.ts';
+import { runLab } from '../../support/cli.ts';
+import { setUpLabSuite } from '../../support/docker.ts';
+
+interface Report {
+  lab: string;
+  error?: string;
+  software: string[];
+  results: { id: string; subject: string; verdict: string; actual: string }[];
+}
+
+const labs = readdirSync('labs');
+// A lab that is already running belongs to the user. It is tested in place and left running.
+const folder = setUpLabSuite('labs', (lab, isRunning) => labs.includes(lab) && !isRunning);
+let reports: Report[] = [];
+let outcome: { code: number | null; stderr: string };
+
+beforeAll(async () => {
+  const { code, stdout, stderr } = await runLab([
+    'test',
+    '--all',
+    '--retries',
+    '2',
+    '--timeout',
+    '5m',
+    '--json',
+    '--report',
+    folder,
+  ]);
+  outcome = { code, stderr };
+  reports = JSON.parse(stdout || '[]') as Report[];
+}, 2_400_000);
+
+/** Returns the error text that explains why a lab is skipped on this machine, or undefined if it can run. */
+function findLabSkipReason(model: Lab): string | undefined {
+  return getLabDrivers(model).flatMap((d) => d.checkBuild() ?? [])[0];
+}
+
+describe('lab test --all', () => {
+  it.for(labs)('%s', (name, { skip }) => {
+    const report = reports.find((r) => r.lab === name);
+    const file = readLab(`labs/${name}/lab.yaml`);
+    // Labs are skipped if their driver's program is not available.
+    const skipReason = file.ok ? findLabSkipReason(file.value) : undefined;
+    const expectedVerdict = skipReason === undefined ? 'passed' : 'skipped';
+    const unexpected = report?.results
+      .filter((r) => r.verdict !== expectedVerdict)
+      .map((r) => `${r.id} ${r.subject}: ${r.actual}`);
+    expect([report?.error?.includes(skipReason ?? '-') ?? false, unexpected], outcome.stderr).toEqual([
+      skipReason !== undefined,
+      [],
+    ]);
+    // The list of checks depends only on the lab file, so it is the same in every run.
+    const declaredChecks = file.ok ? file.value.scenario.flatMap((step) => declareStepChecks(file.value, step)) : [];
+    expect(report?.results.map((r) => `${r.id} ${r.subject}`)).toEqual(
+      declaredChecks.map((p) => `${p.id} ${p.subject}`),
+    );
+    expect(declaredChecks.length).toBeGreaterThan(0);
+    expect(readFileSync(`labs/${name}/README.md`, 'utf8')).toContain(`lab up ${name}`);
+    expect(readFileSync('README.md', 'utf8')).toContain(`(labs/${name})`);
+    skip(skipReason !== undefined, skipReason);
+  });
+
+  it('lists the software in every image that a lab uses', () => {
+    const listPrograms = (lab: string) =>
+      reports.find((r) => r.lab === lab)?.software.map((line) => line.split(' ')[0]);
+    const basePrograms = listPrograms('dr-one-arm');
+    expect(basePrograms).toContain('keepalived');
+    expect(listPrograms('tun-mysql')?.sort()).toEqual([...(basePrograms ?? []), 'mariadb-server-core'].sort());
+  });
+
+  it('writes a combined report and exits with 0, or 3 if labs were skipped', () => {
+    const anySkipped = labs.some((name) => {
+      const file = readLab(`labs/${name}/lab.yaml`);
+      return file.ok && findLabSkipReason(file.value) !== undefined;
+    });
+    expect(outcome.code).toBe(anySkipped ? 3 : 0);
+    expect(readFileSync(join(folder, 'junit.xml'), 'utf8').match(/<testsuite /g)).toHaveLength(labs.length);
+    expect(statSync(join(folder, 'report.html')).size).toBeLessThan(5_000_000);
+  });
+});

@@ -1,0 +1,64 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { drivers } from '../../../src/drivers/index.ts';
+import { runLab } from '../../support/cli.ts';
+import { setUpLabSuite } from '../../support/docker.ts';
+import { DPVS_LABS } from '../../support/dpvs-labs.ts';
+import type { ReportedCheck } from '../../support/negative.ts';
+
+/** Set if no DPVS build is available. */
+const skipReason = drivers.dpvs.checkBuild();
+
+const folder = setUpLabSuite('dpvs', (name) => DPVS_LABS.includes(name));
+
+interface Report {
+  readonly lab: string;
+  readonly error?: string;
+  readonly results: readonly ReportedCheck[];
+}
+
+describe.skipIf(skipReason !== undefined)(`kernel LVS labs run with DPVS (${skipReason ?? 'build available'})`, () => {
+  let reports: readonly Report[] = [];
+  let stderr = '';
+  beforeAll(async () => {
+    const outcome = await runLab([
+      'test',
+      ...DPVS_LABS,
+      '--driver',
+      'dpvs',
+      '--retries',
+      '2',
+      '--json',
+      '--report',
+      join(folder, 'labs'),
+    ]);
+    stderr = outcome.stderr;
+    reports = JSON.parse(outcome.stdout || '[]') as Report[];
+  }, 900_000);
+
+  it.each(DPVS_LABS)('%s passes', (name) => {
+    const report = reports.find((r) => r.lab === name);
+    const failures = report?.results
+      .filter((r) => r.verdict !== 'passed')
+      .map((r) => `${r.id} ${r.subject}: ${r.actual}`);
+    expect([report?.error, failures], stderr).toEqual([undefined, []]);
+    expect(report?.results.length).toBeGreaterThan(0);
+  });
+});
+
+describe('a DPVS lab without a DPVS build', () => {
+  it('is skipped, with the reason and exit code 3', async () => {
+    const missingPath = join(mkdtempSync(join(tmpdir(), 'lvslab-no-dpvs-')), 'bin');
+    const { code, stdout, stderr } = await runLab(['test', 'fnat-two-arm', '--driver', 'dpvs', '--json'], {
+      env: { LAB_DPVS: missingPath },
+    });
+    rmSync(join(missingPath, '..'), { recursive: true });
+    const reason = `there is no build of DPVS: LAB_DPVS or --dpvs names ${missingPath}, which is no folder`;
+    expect([code, stderr]).toEqual([3, expect.stringContaining(reason)]);
+    const { results, counts } = JSON.parse(stdout) as { results: { verdict: string }[]; counts: object };
+    expect(results.every((r) => r.verdict === 'skipped')).toBe(true);
+    expect(counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, skipped: results.length });
+  });
+});

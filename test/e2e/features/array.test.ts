@@ -1,0 +1,80 @@
+/** Runs `lab task` the way a batch scheduler does, and builds a report from its output. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { pollUntil } from '../../../src/eventually.ts';
+import { parseJob } from '../../../src/fleet/job.ts';
+import type { Report } from '../../../src/report/report-types.ts';
+import { runLab, runLabOk, spawnLab } from '../../support/cli.ts';
+import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
+import { findFreePort } from '../../support/port.ts';
+
+const folder = setUpLabSuite('array', (name) => /^dr-one-arm-job-/.test(name));
+const listJobContainers = async (id: string) =>
+  (await listLabContainerNames()).filter((name) => name.includes(`-job-${id}`));
+
+it('a task tests its lab and prints output that merges into a report', async () => {
+  const { stdout } = await runLabOk(['test', 'dr-one-arm', '--on', 'array']);
+  const captures = join(folder, 'captures');
+  const task = await runLabOk(['task'], { env: { LAB_JOB: stdout, LAB_TASK: '0', LAB_CAPTURES: captures } });
+  const file = join(folder, 'task.out');
+  writeFileSync(file, task.stdout);
+  const out = join(folder, 'report');
+  const merged = await runLabOk(['report', 'merge', file, '--out', out]);
+  expect(merged.stdout).toMatch(/pass +dr-one-arm +\d+ passed, 0 failed/);
+  const [report] = JSON.parse(readFileSync(join(out, 'results.json'), 'utf8')) as Report[];
+  expect(report).toMatchObject({ lab: 'dr-one-arm', interrupted: false });
+  expect(existsSync(join(out, 'report.html'))).toBe(true);
+  const events = readFileSync(join(out, 'dr-one-arm', 'events.ndjson'), 'utf8')
+    .trim()
+    .split('\n');
+  expect(
+    events.filter((line) => line.includes(`whole captures of dr-one-arm: ${captures}/dr-one-arm on `)),
+  ).toHaveLength(1);
+  const labs = events.flatMap((line) => (JSON.parse(line) as { lab?: string }).lab ?? []);
+  expect([...new Set(labs)]).toEqual(['dr-one-arm']);
+  const fullCaptureBytes = readFileSync(join(captures, 'dr-one-arm', 'lan.pcap')).length;
+  const reportCaptureBytes = readFileSync(join(out, 'dr-one-arm', 'lan.pcap')).length;
+  expect([fullCaptureBytes > reportCaptureBytes, reportCaptureBytes > 24]).toEqual([true, true]);
+  expect(existsSync(join(out, 'dr-one-arm', 'log-lb.txt'))).toBe(true);
+});
+
+it('a failed capture upload is reported once and does not affect verdicts', async () => {
+  const { stdout } = await runLabOk(['test', 'dr-one-arm', '--on', 'array']);
+  const task = await runLabOk(['task'], {
+    env: {
+      LAB_JOB: stdout,
+      LAB_TASK: '0',
+      LAB_CAPTURES: 's3://captures',
+      AWS_ACCESS_KEY_ID: 'somebody',
+      AWS_SECRET_ACCESS_KEY: 'a-secret',
+      AWS_ENDPOINT_URL: `http://127.0.0.1:${await findFreePort()}`,
+    },
+  });
+  const file = join(folder, 'unkept.out');
+  writeFileSync(file, task.stdout);
+  const merged = await runLabOk(['report', 'merge', file, '--out', join(folder, 'unkept')]);
+  expect(merged.stdout).toMatch(/pass +dr-one-arm +\d+ passed, 0 failed/);
+  expect(merged.stdout.match(/whole captures of dr-one-arm are not kept: .*ECONNREFUSED/g)).toHaveLength(1);
+  expect(task.stdout + task.stderr + merged.stdout).not.toMatch(/somebody|a-secret/);
+});
+
+it('a task removes its lab on SIGTERM, and `lab task sweep` cleans up after SIGKILL', async () => {
+  const { stdout: job } = await runLabOk(['test', 'dr-one-arm', '--on', 'array']);
+  const { id } = parseJob(job);
+  const env = { LAB_JOB: job, LAB_TASK: '0' };
+  for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
+    const { child, done } = spawnLab(['task'], { env });
+    const hasContainers = async () => ((await listJobContainers(id)).length > 1 ? true : undefined);
+    expect(await pollUntil(hasContainers, { timeoutMs: 60_000, intervalMs: 50 })).toBe(true);
+    child.kill(signal);
+    const { code, stdout } = await done;
+    if (signal === 'SIGKILL') expect((await listJobContainers(id)).length).toBeGreaterThan(1);
+    else {
+      expect([code, await listJobContainers(id)]).toEqual([130, []]);
+      expect(stdout).toContain('interrupted');
+    }
+  }
+  const swept = await runLab(['task', 'cleanup'], { env });
+  expect([swept.code, await listJobContainers(id)]).toEqual([0, []]);
+});

@@ -1,0 +1,73 @@
+import { execFileSync } from 'node:child_process';
+import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { type LabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
+import { docker, setUpLabSuite } from '../../support/docker.ts';
+
+const folder = setUpLabSuite('own-frr', (name) => name.startsWith('own-frr'));
+const writeTestLab = (overrides: Partial<LabFile> = {}) =>
+  writeLab(folder, {
+    ...(parse(readFileSync('labs/fnat-ospf/lab.yaml', 'utf8')) as LabFile),
+    lab: 'own-frr',
+    scenario: [{ contract: 'web' }],
+    ...overrides,
+  });
+/** A library that zebra needs, and a nonexistent one with a name of the same length. */
+const EXISTING_LIBRARY = 'libfrr.so.0';
+const MISSING_LIBRARY = 'libxxx.so.0';
+const programs = new Map<string, Buffer>();
+
+beforeAll(async () => {
+  await runLabOk(['up', writeTestLab()]);
+  const read = (path: string) =>
+    execFileSync(process.execPath, ['bin/lab', 'exec', 'own-frr', 'lb1', '--', 'cat', path], {
+      maxBuffer: 64 * 1024 * 1024,
+    });
+  for (const name of ['mgmtd', 'zebra', 'ospfd']) programs.set(name, read(`/usr/lib/frr/${name}`));
+  programs.set('vtysh', read('/usr/bin/vtysh'));
+  await runLabOk(['down', 'own-frr']);
+});
+afterAll(async () => {
+  // Every custom build creates an image, even if it only serves as the base of a kernel image.
+  const images = await docker.listImages({ filters: { reference: ['lvslab/frr'] } });
+  for (const { Id } of images) await docker.getImage(Id).remove({ force: true });
+});
+
+/** Writes a custom FRR build, applying `change` to each program. */
+function writeCustomBuild(name: string, change: (program: Buffer, name: string) => Buffer): string {
+  const buildDir = join(folder, name);
+  mkdirSync(join(buildDir, 'sbin'), { recursive: true });
+  for (const [program, content] of programs) {
+    writeFileSync(join(buildDir, 'sbin', program), change(content, program));
+    chmodSync(join(buildDir, 'sbin', program), 0o755);
+  }
+  return buildDir;
+}
+
+describe('a custom FRR build', () => {
+  it('runs on the FRR nodes when set in the lab file', async () => {
+    writeCustomBuild('own-frr/mine', (program) => Buffer.concat([program, Buffer.from('built a minute ago')]));
+    await runLabOk(['up', writeTestLab({ builds: { frr: './mine' } })]);
+    const { stdout } = await runLabOk(['exec', 'own-frr', 'lb1', '--', 'tail', '-c', '18', '/usr/lib/frr/ospfd']);
+    expect(stdout).toBe('built a minute ago');
+    await runLabOk(['test', 'own-frr', '--retries', '2']);
+    await runLabOk(['down', 'own-frr']);
+  });
+
+  it('is rejected before any node starts if a library is missing, naming the library', async () => {
+    const brokenBuild = writeCustomBuild('broken', (program, name) => {
+      const copy = Buffer.from(program);
+      if (name === 'ospfd') copy.write(MISSING_LIBRARY, program.indexOf(`${EXISTING_LIBRARY}\0`));
+      return copy;
+    });
+    const { code, stderr } = await runLab(['up', writeTestLab(), '--frr', brokenBuild]);
+    expect([code, stderr]).toEqual([3, expect.stringContaining(`your build is missing ${MISSING_LIBRARY}`)]);
+  });
+
+  it('skips the lab if the build does not exist', async () => {
+    const { code, stderr } = await runLab(['test', writeTestLab(), '--frr', join(folder, 'none')]);
+    expect([code, stderr]).toEqual([3, expect.stringContaining('which is no folder')]);
+  });
+});

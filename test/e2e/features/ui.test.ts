@@ -1,0 +1,332 @@
+/** Tests `lab ui` in a real browser, with `lab watch` running alongside it. */
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { connect, createServer, type Server, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import axe from 'axe-core';
+import { type Browser, chromium, type Page } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { PcapReader } from '../../../src/net/pcap.ts';
+import { readFnatLabFile, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
+import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
+
+const CHROMIUM = '/usr/bin/chromium';
+const LAB = 'ui-page';
+/** How long to wait for the page to update, allowing for a busy machine. */
+const UI_TIMEOUT_MS = 90_000;
+/** Whether to regenerate the README screenshots. */
+const UPDATE_SCREENSHOTS = process.env['LAB_PICTURES'] !== undefined;
+const folder = setUpLabSuite('ui', (name) => name === LAB);
+
+/** A proxy for the engine socket. Stopping and starting it looks like an engine restart to clients. */
+class EngineProxy {
+  readonly path = join(folder, 'engine.sock');
+  #server: Server | undefined;
+  readonly #sockets = new Set<Socket>();
+
+  async start(): Promise<void> {
+    const server = createServer({ allowHalfOpen: true }, (client) => {
+      const host = process.env['DOCKER_HOST'] ?? 'unix:///var/run/docker.sock';
+      const upstream = connect({ path: host.replace(/^unix:\/\//, ''), allowHalfOpen: true });
+      for (const [from, to] of [
+        [client, upstream],
+        [upstream, client],
+      ] as const) {
+        this.#sockets.add(from);
+        from.pipe(to);
+        from.on('error', () => to.destroy());
+        from.on('close', () => this.#sockets.delete(from));
+      }
+    });
+    this.#server = server;
+    await new Promise<void>((listening) => server.listen(this.path, listening));
+  }
+
+  async stop(): Promise<void> {
+    const closed = new Promise((done) => this.#server?.close(done));
+    for (const socket of this.#sockets) socket.destroy();
+    await closed;
+  }
+}
+
+describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () => {
+  const proxy = new EngineProxy();
+  let browser: Browser;
+  let ui: ReturnType<typeof spawnLab>;
+  let address = '';
+  let file = '';
+
+  beforeAll(async () => {
+    await proxy.start();
+    const failover = UPDATE_SCREENSHOTS ? [{ failover: { service: 'web', kill: 'lb1', to: 'lb2' } }] : [];
+    file = writeLab(folder, { ...readFnatLabFile(), lab: LAB, scenario: [{ contract: 'web' }, ...failover] });
+    await runLabOk(['up', file]);
+    ui = spawnLab(['ui', file, '--no-open'], { env: { DOCKER_HOST: `unix://${proxy.path}` } });
+    address = await new Promise<string>((resolve) =>
+      ui.child.stdout?.once('data', (chunk: Buffer) => resolve(chunk.toString().trim())),
+    );
+    const args = ['--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-run'];
+    const offlineArgs = ['--disable-background-networking', '--disable-component-update', '--disable-sync'];
+    browser = await chromium.launch({ executablePath: CHROMIUM, args: [...args, ...offlineArgs] });
+  }, 300_000);
+  afterAll(async () => {
+    await browser?.close();
+    ui?.child.kill('SIGINT');
+    await ui?.done;
+    await proxy.stop();
+    await runLabOk(['down', LAB]);
+  }, 300_000);
+
+  /** Opens the lab's page in a new browser context. */
+  async function openLabPage(colorScheme: 'light' | 'dark' = 'light') {
+    const context = await browser.newContext({ colorScheme, viewport: { width: 1240, height: 900 } });
+    const page = await context.newPage();
+    page.setDefaultTimeout(UI_TIMEOUT_MS);
+    const console: string[] = [];
+    page.on('console', (message) => console.push(message.text()));
+    page.on('pageerror', (error) => console.push(error.message));
+    page.on('request', (request) => console.push(request.url()));
+    await page.goto(address);
+    await page.getByRole('link', { name: LAB }).click();
+    return { page, console, close: () => context.close() };
+  }
+
+  /** Waits for an event in the page's log. On timeout, the error includes the current log. */
+  const waitForLogEvent = async (page: Page, text: string | RegExp) => {
+    const shown = page.locator('.log li').filter({ hasText: text }).first().waitFor();
+    await shown.catch(async () => {
+      const state = await page.locator('.live-status').innerText();
+      throw new Error(`no event ${text}; ${state}; ${(await page.locator('.log').innerText()).replaceAll('\n', ' ')}`);
+    });
+  };
+
+  /** Clicks a button, and returns the file that the browser saves. */
+  const clickAndDownload = async (page: Page, name: string) => {
+    const download = page.waitForEvent('download');
+    await page.getByRole('button', { name, exact: true }).click();
+    return readFileSync(await (await download).path());
+  };
+
+  const locateInTopology = (page: Page, label: RegExp) => page.locator('.topology').getByRole('img', { name: label });
+
+  it('shows an injected failover and the recovery in two browsers', { timeout: 600_000 }, async () => {
+    const first = await openLabPage();
+    const second = await openLabPage('dark');
+    await first.page.locator('.sign-master').first().waitFor();
+    await waitForLogEvent(first.page, 'lb1 is master of VI_1');
+    await first.page.locator('.probe path.answered[d^="M"]').first().waitFor({ state: 'attached' });
+    const trafficPattern = /→ lb1 \(\d+ open, \d+\/s\) → rs\d \(\d+ open, \d+\/s\), rs\d /;
+    await first.page.locator('.way-words-now').filter({ hasText: trafficPattern }).waitFor();
+
+    // The client probes slowly while the lab is idle and speeds up once a fault is injected.
+    await first.page.getByText('client asks once a second').waitFor();
+    await first.page.getByRole('button', { name: 'kill:lb1' }).click();
+    await first.page.getByText('client asks every 200 ms').waitFor();
+    for (const { page } of [first, second]) {
+      await waitForLogEvent(page, 'kill:lb1 is active');
+      await waitForLogEvent(page, 'lb2 is master of VI_1');
+      await waitForLogEvent(page, /client is answered again: \d+ lost in /);
+      await page.locator('.event-fault').first().waitFor({ state: 'attached' });
+    }
+    // The probe timeline shows the outage, and the topology shows the new master.
+    await first.page.locator('.probe path.lost[d^="M"]').first().waitFor({ state: 'attached' });
+    expect(await locateInTopology(first.page, /lb2 is master/).count()).toBe(1);
+    if (UPDATE_SCREENSHOTS) {
+      await first.page.evaluate('scrollTo(0, 0)');
+      await first.page.screenshot({ path: 'docs/ui.png', clip: { x: 272, y: 54, width: 960, height: 780 } });
+    }
+
+    // Reloading during the fault restores the page's state.
+    await second.page.reload();
+    await waitForLogEvent(second.page, 'lb2 is master of VI_1');
+    await second.page.getByRole('button', { name: 'Heal kill:lb1' }).first().click();
+    for (const { page } of [first, second]) {
+      await waitForLogEvent(page, 'kill:lb1 is healed');
+      await locateInTopology(page, /lb1 is master/).waitFor();
+    }
+    const isLocalUrl = (line: string) => line === 'data:,' || line.startsWith(address.split('#')[0] ?? '');
+    const unexpected = [...first.console, ...second.console].filter((line) => !isLocalUrl(line));
+    expect(unexpected).toEqual([]);
+    await first.close();
+    await second.close();
+  });
+
+  it('changes a weight on all directors, shows node logs and reports invalid faults', {
+    timeout: 300_000,
+  }, async () => {
+    const { page, close } = await openLabPage();
+    const field = page.getByLabel('Weight of rs1 in web on lb1');
+    await field.fill('7');
+    await field.press('Enter');
+    await waitForLogEvent(page, 'lb1 gives rs1 in web weight 7, before 100');
+    await waitForLogEvent(page, 'lb2 gives rs1 in web weight 7, before 100');
+    await page.getByRole('button', { name: 'Heal all' }).click();
+    await waitForLogEvent(page, 'lb2 gives rs1 in web weight 100, before 7');
+    await page.getByRole('button', { name: 'Logs of rs1' }).click();
+    await page.getByRole('figure', { name: 'Output of rs1' }).waitFor();
+    await page.getByLabel('Fault to inject').fill('kil:lb1');
+    await page.getByRole('button', { name: 'Inject' }).click();
+    await page.getByRole('status').filter({ hasText: 'there is no fault "kil"; did you mean "kill"?' }).waitFor();
+    await close();
+  });
+
+  it('shows health checks removing and restoring a server without any engine event', {
+    timeout: 300_000,
+  }, async () => {
+    const { page, close } = await openLabPage();
+    await waitForLogEvent(page, 'is master of VI_1');
+    await page.getByRole('button', { name: 'Shell in rs1' }).click();
+    const terminal = page.locator('.terminal:not([hidden]) .xterm-rows');
+    await terminal.filter({ hasText: 'root@rs1' }).waitFor();
+    await page.keyboard.type('svc stop nginx\n');
+    await waitForLogEvent(page, /lb1 (gives rs1 in web weight 0|takes rs1 out of web)/);
+    await page.keyboard.type('svc start nginx\n');
+    await waitForLogEvent(page, /lb1 (gives rs1 in web weight 100, before 0|takes rs1 into web)/);
+    await close();
+  });
+
+  it('opens node shells, escapes HTML in their output and closes them with the page', {
+    timeout: 300_000,
+  }, async () => {
+    const { page, close } = await openLabPage();
+    const terminal = page.locator('.terminal:not([hidden]) .xterm-rows');
+    await page.getByRole('button', { name: 'Shell in rs1' }).click();
+    await terminal.filter({ hasText: 'root@rs1' }).waitFor();
+    await page.keyboard.type("echo '<i id=owned>' $((6 * 7)) | tee /proc/1/fd/1; sleep 1234\n");
+    await terminal.filter({ hasText: '<i id=owned> 42' }).waitFor();
+    await page.keyboard.press('Control+c');
+    await page.keyboard.type('echo $?; sleep 4321\n');
+    await terminal.filter({ hasText: '130' }).waitFor();
+    // The button shows a snapshot, and the engine logs lines with a short delay, so poll.
+    const readLogs = async () => {
+      await page.getByRole('button', { name: 'Logs of rs1' }).click();
+      return page.getByRole('figure', { name: 'Output of rs1' }).textContent();
+    };
+    await expect.poll(readLogs, { timeout: UI_TIMEOUT_MS, interval: 500 }).toContain('<i id=owned> 42');
+    expect(await page.locator('#owned').count()).toBe(0);
+
+    await page.getByRole('button', { name: 'Shell in client' }).click();
+    await terminal.filter({ hasText: 'root@client' }).waitFor();
+    await page.keyboard.type('exit 3\n');
+    await terminal.filter({ hasText: 'the shell has ended with 3' }).waitFor();
+    const isSleepRunning = async () =>
+      (await runLab(['exec', LAB, 'rs1', '--', 'pgrep', '-fx', 'sleep 4321'])).code === 0;
+    expect(await isSleepRunning()).toBe(true);
+    await close();
+    await expect.poll(isSleepRunning, { timeout: UI_TIMEOUT_MS }).toBe(false);
+  });
+
+  it('offers completions and hover help in the lab file editor', { timeout: 300_000 }, async () => {
+    const { page, close } = await openLabPage();
+    await page.getByRole('button', { name: 'Edit the file' }).click();
+    await page.getByRole('textbox', { name: `Lab file of ${LAB}` }).click();
+    await page.keyboard.press('Control+Home');
+    await page.keyboard.type('driv');
+    await page.getByRole('option', { name: 'driver' }).click();
+    await page.keyboard.type('i');
+    await page.getByRole('option', { name: 'ipvs' }).click();
+    await page.locator('.cm-line', { hasText: 'driver: ipvs' }).getByText('driver').hover();
+    await page.locator('.hint', { hasText: 'Load balancer that the directors run' }).waitFor();
+    await close();
+  });
+
+  it('shows errors inline and saves the lab file', { timeout: 300_000 }, async () => {
+    const { page, close } = await openLabPage();
+    await page.getByRole('button', { name: 'Edit the file' }).click();
+    const editor = page.getByRole('textbox', { name: `Lab file of ${LAB}` });
+    await editor.click();
+    await page.keyboard.press('Control+Home');
+    await page.keyboard.type('nonsense: 1\n');
+    await page.getByRole('button', { name: 'line 1 unknown key "nonsense"' }).waitFor();
+    await page.locator('.cm-lintRange-error').filter({ hasText: 'nonsense' }).waitFor();
+    await page.keyboard.press('Control+Home');
+    await page.keyboard.type('# ');
+    await page.getByText('valid', { exact: true }).waitFor();
+    await page.keyboard.press('Control+s');
+    await page
+      .getByRole('status')
+      .filter({ hasText: `saved ${file}` })
+      .waitFor();
+    expect(readFileSync(file, 'utf8')).toMatch(/^# nonsense: 1\n/);
+    await close();
+  });
+
+  it('shows decoded packets live', { timeout: 300_000 }, async () => {
+    const { page, close } = await openLabPage();
+    await page.getByLabel('Filter of packets').fill('tcp[tcpflags] & tcp-syn != 0 and host 192.168.100.2');
+    await page.getByRole('button', { name: 'Capture', exact: true }).click();
+    await page.locator('.packets td').filter({ hasText: 'SYN ACK' }).first().waitFor();
+    await page.getByRole('button', { name: 'End the capture' }).click();
+    await page.getByRole('button', { name: 'End the capture' }).and(page.locator(':disabled')).waitFor();
+    const frames = new PcapReader().push(await clickAndDownload(page, 'Download'));
+    expect(frames.length).toBeGreaterThan(0);
+    await page.getByLabel('Filter of packets').fill('no such filter');
+    await page.getByRole('button', { name: 'Capture', exact: true }).click();
+    await page.getByRole('status').filter({ hasText: 'lan cannot be captured' }).waitFor();
+    await close();
+  });
+
+  it.each(['light', 'dark'] as const)(
+    'has no axe accessibility violations in %s mode',
+    { timeout: 300_000 },
+    async (scheme) => {
+      const { page, close } = await openLabPage(scheme);
+      await waitForLogEvent(page, 'is master of VI_1');
+      await page.evaluate(axe.source);
+      const violations = await page.evaluate(async () => {
+        const { axe: pageAxe } = globalThis as unknown as {
+          axe: { run: () => Promise<{ violations: { id: string; nodes: { html: string }[] }[] }> };
+        };
+        return (await pageAxe.run()).violations.map((v) => `${v.id}: ${v.nodes.map((n) => n.html).join(' ')}`);
+      });
+      expect(violations).toEqual([]);
+      await close();
+    },
+  );
+
+  it('runs the test and shows check results as they arrive', { timeout: 600_000 }, async () => {
+    const { page, close } = await openLabPage();
+    await waitForLogEvent(page, 'is master of VI_1');
+    await page.getByRole('button', { name: 'Run the test' }).click();
+    await page.locator('.check').first().waitFor();
+    await page.getByRole('heading', { name: /\d+ passed, \d+ failed/ }).waitFor({ timeout: 300_000 });
+    const report = await clickAndDownload(page, 'Report');
+    expect(report.toString()).toContain('<title>lvslab test report');
+    const archivePath = join(folder, 'report.tar.gz');
+    writeFileSync(archivePath, await clickAndDownload(page, 'Report with captures'));
+    expect(execFileSync('tar', ['-tzf', archivePath]).toString().split('\n')).toContain(`${LAB}/lan.pcap`);
+    if (UPDATE_SCREENSHOTS) {
+      writeFileSync(join(folder, 'report.html'), report);
+      await page.goto(`${pathToFileURL(join(folder, 'report.html'))}#${LAB}`);
+      await page.locator('.timeline').first().screenshot({ path: 'docs/report-failover.png' });
+    }
+    await close();
+  });
+
+  it('keeps working after the engine disconnects or the lab is taken down', { timeout: 600_000 }, async () => {
+    const { page, close } = await openLabPage();
+    await waitForLogEvent(page, 'is master of VI_1');
+    await proxy.stop();
+    await waitForLogEvent(page, 'no container engine answers');
+    await proxy.start();
+    await page.getByText('running', { exact: true }).first().waitFor();
+    await page.locator('.sign-master').first().waitFor();
+
+    const watch = spawnLab(['watch', LAB]);
+    let lines = '';
+    watch.child.stdout?.on('data', (chunk: Buffer) => (lines += chunk.toString()));
+    await expect.poll(() => lines, { timeout: UI_TIMEOUT_MS, interval: 200 }).toContain('is master of VI_1');
+    await page.getByRole('button', { name: 'Take down' }).click();
+    await waitForLogEvent(page, 'the lab is gone');
+    await expect.poll(() => lines, { timeout: UI_TIMEOUT_MS, interval: 200 }).toContain('the lab is gone');
+    watch.child.kill('SIGINT');
+    expect((await watch.done).code).toBe(0);
+    await expect.poll(() => listLabContainerNames(LAB), { timeout: UI_TIMEOUT_MS }).toEqual([]);
+
+    await page.getByRole('button', { name: 'Edit the file' }).click();
+    await page.getByRole('button', { name: 'Start', exact: true }).last().click();
+    await waitForLogEvent(page, `${LAB} is up`);
+    await close();
+  });
+});

@@ -1,0 +1,327 @@
+/**
+ * Fuzzes the parsers of the node utilities (images/node/src) with mutated examples under gcc's address and undefined
+ * behaviour sanitizers. The harnesses are in test/fuzz.
+ * FUZZ_SEED and FUZZ_INPUTS override the defaults. A failure prints its seed and the exact input.
+ */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pack } from 'tar-stream';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { createDockerEngine } from '../../../src/engine/docker.ts';
+import { docker } from '../../support/docker.ts';
+
+const SOURCES = 'images/node/src';
+const SEED = process.env['FUZZ_SEED'] ?? '1';
+const INPUTS = process.env['FUZZ_INPUTS'] ?? '200000';
+/** The Dockerfile stage that contains the compiler. It is part of the node image build. */
+const STAGE = 'compiler';
+const TAG = `lvslab-test/${STAGE}`;
+
+/** The source files that each harness in test/fuzz needs. */
+const HARNESSES = {
+  frames: ['nodectl/frames.c', 'common/buf.c', 'common/die.c'],
+  services: ['nodectl/services.c', 'nodectl/ready.c', 'common/numbers.c', 'common/buf.c', 'common/die.c'],
+  response: ['common/response.c', 'common/numbers.c'],
+  dns: ['common/dns.c', 'common/response.c', 'common/numbers.c'],
+  segment: ['common/segment.c'],
+  option: ['common/option.c'],
+  request: ['toa/http-request.c', 'common/response.c', 'common/numbers.c', 'toa/handshake.c'],
+  websocket: ['common/websocket.c', 'common/buf.c', 'common/die.c'],
+  arguments: ['common/address.c', 'common/numbers.c'],
+  job: ['nodectl/job.c', 'common/numbers.c'],
+} as const;
+
+const engine = createDockerEngine();
+let container: string;
+
+function fuzz(harness: string, seed: string, inputs: string, sources: readonly string[]) {
+  const sourcePaths = sources.map((file) => join('/', SOURCES, file));
+  return engine.exec(container, ['sh', '/test/fuzz/run.sh', harness, seed, inputs, ...sourcePaths]);
+}
+
+beforeAll(async () => {
+  const buildStream = await docker.buildImage(
+    { context: 'images/node', src: ['Dockerfile'] },
+    { target: STAGE, t: TAG, networkmode: 'host', rm: true, forcerm: true },
+  );
+  await new Promise<void>((resolve, reject) =>
+    docker.modem.followProgress(buildStream, (error) => (error ? reject(error) : resolve())),
+  );
+  const created = await docker.createContainer({
+    Image: TAG,
+    Cmd: ['sleep', 'infinity'],
+    HostConfig: { NetworkMode: 'none', Init: true, Sysctls: { 'net.ipv6.conf.lo.disable_ipv6': '0' } },
+  });
+  container = created.id;
+  const tar = pack();
+  for (const folder of [SOURCES, 'test/fuzz'])
+    for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' }))
+      if (/\.(c|h|sh)$/.test(file)) tar.entry({ name: join(folder, file) }, readFileSync(join(folder, file)));
+  tar.finalize();
+  await created.putArchive(tar as unknown as NodeJS.ReadableStream, { path: '/' });
+  await created.start();
+}, 300_000);
+
+afterAll(async () => {
+  await docker.getContainer(container).remove({ force: true });
+  engine.close();
+});
+
+/**
+ * Runs a shell command with the sanitized binaries first on PATH. Memory still allocated at exit is not treated as a
+ * leak.
+ */
+function runSanitized(line: string) {
+  return engine.exec(container, [
+    'sh',
+    '-c',
+    `export ASAN_OPTIONS=detect_leaks=0 PATH=/tmp/sanitized/bin:$PATH; ${line}`,
+  ]);
+}
+
+describe('parsers of the node utilities', () => {
+  it.each(Object.entries(HARNESSES))('%s handles arbitrary input', { timeout: 300_000 }, async (harness, sources) => {
+    expect(await fuzz(harness, SEED, INPUTS, sources)).toMatchObject({
+      code: 0,
+      stdout: `${INPUTS} inputs from seed ${SEED}\n`,
+      stderr: '',
+    });
+  });
+
+  it('the fuzzer finds a planted buffer overflow with the same input every time', async () => {
+    const firstRun = await fuzz('known-bug', '1', '100000', []);
+    const secondRun = await fuzz('known-bug', '1', '100000', []);
+    expect(firstRun.code).not.toBe(0);
+    expect(firstRun.stderr).toContain('heap-buffer-overflow');
+    const input = /seed 1, input \d+, \d+ bytes: [0-9a-f]+/.exec(firstRun.stderr)?.[0];
+    expect(input).toBeDefined();
+    expect(secondRun.stderr).toContain(input);
+  });
+
+  it('gcc -fanalyzer reports no warnings', { timeout: 300_000 }, async () => {
+    // File descriptors that stay open until the program exits are not leaks.
+    const flags = ['-fanalyzer', '-Wno-analyzer-fd-leak', '-Wno-analyzer-fd-use-without-check'];
+    const { code, stdout, stderr } = await engine.exec(container, ['sh', `/${SOURCES}/build.sh`, '/tmp/out', ...flags]);
+    expect([code, stdout, stderr]).toEqual([0, '', '']);
+  });
+});
+
+describe('User-Mode Linux', () => {
+  it('misses no news of a packet (images/node/src/preload/umlwake.c)', async () => {
+    const build = `gcc -o /tmp/wakes /test/fuzz/uml-wakeups.c && gcc -shared -fPIC -o /tmp/umlwake.so /${SOURCES}/preload/umlwake.c`;
+    const run = async (envPrefix: string) =>
+      (await engine.exec(container, ['sh', '-c', `${build} && ${envPrefix} /tmp/wakes`])).stdout.trim().split('\n');
+    const last = '0 events, then it sleeps until the timer';
+    // Without the shim, it reads three events at a time, which the next signal overwrites, and sleeps after a signal.
+    expect(await run('')).toEqual(['3 events', '0 events', '1 signal, then it sleeps until the timer', last]);
+    expect(await run('LD_PRELOAD=/tmp/umlwake.so')).toEqual([
+      '1 events',
+      '1 events',
+      '1 events',
+      '0 events',
+      '1 signal, then it stays awake',
+      last,
+    ]);
+  });
+});
+
+describe('node utilities under sanitizers', () => {
+  beforeAll(async () => {
+    const build = `LINK= sh /${SOURCES}/build.sh /tmp/sanitized -fsanitize=address,undefined -fno-sanitize-recover=all`;
+    const { code, stderr } = await engine.exec(container, [
+      'sh',
+      '-c',
+      `${build} && ln -s nodectl /tmp/sanitized/bin/svc`,
+    ]);
+    expect([code, stderr]).toEqual([0, '']);
+  }, 300_000);
+
+  it.each([
+    ['request -n 0 10.0.0.1 80', '-n: expected an integer from 1 to'],
+    ['request 10.0.0.1 99999', 'PORT: expected an integer from 1 to 65535, not "99999"'],
+    ['request 10.0.0 80', 'ADDRESS: expected an IPv4 or IPv6 address, not "10.0.0"'],
+    ['request -s nonsense 127.0.0.1 80', '-s: expected an IPv4 or IPv6 address, not "nonsense"'],
+    ['probe http 10.0.0.1 80 0 800 1', 'INTERVAL_MS: expected an integer from 1 to'],
+    ['probe icmp 10.0.0.1 80 25 800 1', 'udp, syslog, dns-udp or dns-tcp, not "icmp"'],
+    ['probe http 10.0.0.1 80 25 800 257', 'HELD: expected an integer from 0 to 256'],
+    ['udp-server rs1 80x', 'PORT: expected an integer from 1 to 65535, not "80x"'],
+    [`udp-server ${'n'.repeat(600)} 53`, 'NAME: expected at most 255 characters'],
+    ['udp-server -u rs1', 'usage: udp-server [-u|-w] NAME PORT...'],
+    ['toa rs1', 'usage: toa [-s] NAME PORT[@ADDRESS]...'],
+    ['toa -s rs1 80@nowhere', 'PORT@ADDRESS: expected an IPv4 or IPv6 address, not "nowhere"'],
+    ['toa rs1 0', 'PORT: expected an integer from 1 to 65535, not "0"'],
+    [`toa ${'n'.repeat(600)} 80`, 'NAME: expected at most 255 characters'],
+    ['heartbeat 50 100 -1', 'BEAT_MS: expected an integer from 1 to'],
+    ['table 0 1000', 'INTERVAL_MS: expected an integer from 1 to'],
+    ['tcp-reset 80 65536', 'PORT: expected an integer from 1 to 65535, not "65536"'],
+    ['nodectl signal id 65', 'NUMBER: expected an integer from 1 to 64, not "65"'],
+    ['nodectl mark 99999999999 lan', 'NUMBER: expected an integer from 0 to 4294967295'],
+    ['nodectl offload a-name-of-seventeen', 'interface name too long'],
+    ['svc restart nginx', 'usage: svc'],
+  ])('rejects `%s` with an error message', async (command, message) => {
+    const { code, stderr } = await runSanitized(command);
+    expect(stderr).toContain(message);
+    expect(stderr).not.toContain('Sanitizer');
+    expect(code).not.toBe(0);
+  });
+
+  it('`ask` sends a path of any length', async () => {
+    const { code, stdout, stderr } = await runSanitized(`request -g /${'x'.repeat(5000)} 127.0.0.1 9`);
+    expect([code, stderr]).toEqual([0, '']);
+    expect(JSON.parse(stdout)).toMatchObject({ status: 0, answer: '' });
+  });
+
+  it('servers read the client address from TOA and UOA over IPv4 and IPv6, and fall back to the peer address', async () => {
+    const start = [
+      `gcc -o /tmp/fnat-client /test/fuzz/fnat-client.c /${SOURCES}/common/address.c`,
+      '(toa rs1 8080 8081 & udp-server -u rs1 8080 &) > /tmp/servers.log 2>&1',
+      'timeout 60 nodectl await tcp:8080 tcp:8081 udp:8080',
+    ].join(' && ');
+    expect(await runSanitized(start)).toMatchObject({ code: 0, stderr: '' });
+    const sendRequest = async (args: string) => (await runSanitized(`/tmp/fnat-client ${args}`)).stdout.trim();
+    for (const [address, endpoint] of [
+      ['127.0.0.1', '127.0.0.1:8080'],
+      ['::1', '[::1]:8080'],
+    ] as const)
+      for (const [client, reportedClient] of [
+        ['', 'none'],
+        ['10.0.0.48 40000', '10.0.0.48:40000'],
+        ['2408::1 40001', '[2408::1]:40001'],
+      ] as const) {
+        const response = await sendRequest(`tcp ${address} 8080 ${client}`);
+        const remote = /^remote_addr : (.*)$/m.exec(response)?.[1] ?? '';
+        expect(remote).toContain(endpoint.replace('8080', ''));
+        expect(response.split('\n')).toEqual([
+          `Your ip:port : ${reportedClient === 'none' ? remote : reportedClient}`,
+          `remote_addr : ${remote}`,
+          `toa_remote_addr : ${reportedClient}`,
+          `I am rs1, asked at ${endpoint}`,
+        ]);
+      }
+    const requestJson = async (args: string) => JSON.parse(await sendRequest(args)) as unknown;
+    expect(await requestJson('udp 127.0.0.1 8080')).toMatchObject({ server: 'rs1', uoa: 'none', n: 7 });
+    expect(await requestJson('udp ::1 8080')).toMatchObject({ asked: '[::1]:8080', uoa: 'none', n: 7 });
+    expect(await requestJson('udp 127.0.0.1 8080 10.0.0.48 40000')).toMatchObject({ uoa: '10.0.0.48:40000', n: 7 });
+    expect(await requestJson('udp 127.0.0.1 8080 2408::1 40001')).toMatchObject({ uoa: '[2408::1]:40001', n: 7 });
+    expect((await runSanitized('cat /tmp/servers.log')).stdout).toBe('');
+  });
+
+  it('the TOA server handles concurrent clients, slow clients and malformed requests', async () => {
+    // Two clients stay connected throughout: one never reads its 6 MB, and the other never finishes its request.
+    const clients = String.raw`
+exec 8<> /dev/tcp/127.0.0.1/8080 9<> /dev/tcp/127.0.0.1/8081
+for i in $(seq 100); do printf 'GET /big HTTP/1.1\r\n\r\n' >&8; done
+printf 'GET /' >&9
+timeout 3 probe http 127.0.0.1 8080 10 2000 64 > /tmp/probed
+exec 7<> /dev/tcp/127.0.0.1/8080
+printf 'no request\r\n\r\n' >&7
+head -n 1 <&7
+request -n 3 -b 60000 127.0.0.1 8080
+request -g /big 127.0.0.1 8080
+`;
+    const { stdout } = await runSanitized(`bash << 'END'\n${clients}\nEND\ncat /tmp/servers.log`);
+    const [badRequestStatus, ...responses] = stdout.trim().split('\n');
+    expect(badRequestStatus?.trim()).toBe('HTTP/1.1 400 Bad Request');
+    expect(responses.map((line) => JSON.parse(line) as unknown)).toEqual([
+      ...Array.from({ length: 3 }, () => expect.objectContaining({ status: 200, unsent: 0 }) as unknown),
+      expect.objectContaining({ status: 200, bytes: 60_000 }) as unknown,
+    ]);
+    const samples = (await runSanitized('cat /tmp/probed')).stdout
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line) as { kind: string; n: number; ok: boolean; server: string });
+    expect(samples.filter((s) => !s.ok || s.server !== 'rs1')).toEqual([]);
+    expect(new Set(samples.filter((s) => s.kind === 'held').map((s) => s.n)).size).toBe(64);
+    expect(samples.filter((s) => s.kind === 'new').length).toBeGreaterThan(10);
+  });
+
+  it('`probe` keeps WebSockets and downloads open and reports those that break', async () => {
+    const clients = `
+toa rs2 8090 & server=$!
+timeout 60 nodectl await tcp:8090
+for how in websocket download; do timeout 2 probe $how 127.0.0.1 8090 50 800 8 > /tmp/$how; done
+timeout 4 probe download 127.0.0.1 8090 50 800 8 > /tmp/broken &
+until grep -q held /tmp/broken; do sleep 0.05; done
+kill $server
+wait
+`;
+    await runSanitized(`bash << 'END'\n${clients}\nEND`);
+    const readHeldSamples = async (name: string) =>
+      (await runSanitized(`grep held /tmp/${name}`)).stdout
+        .trim()
+        .split('\n')
+        .map((line) => JSON.parse(line) as { n: number; ok: boolean; reason?: string; server: string });
+    for (const protocol of ['websocket', 'download']) {
+      const samples = await readHeldSamples(protocol);
+      expect(samples.filter((s) => !s.ok || s.server !== 'rs2')).toEqual([]);
+      for (let n = 0; n < 8; n++) expect(samples.filter((s) => s.n === n).length).toBeGreaterThan(1);
+    }
+    const broken = (await readHeldSamples('broken')).filter((s) => !s.ok);
+    expect(broken.map((s) => s.n).sort()).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
+    expect(broken.every((s) => s.reason === 'reset' || s.reason === 'closed')).toBe(true);
+  });
+
+  it('init runs hundreds of services, lists them all and rejects unknown names', async () => {
+    const names = Array.from({ length: 300 }, (_, i) => `${String(i).padStart(3, '0')}-${'n'.repeat(60)}`);
+    const lines = names.map((name) => `${name}\t\t\tsleep\t1000\n`).join('');
+    // Opening a FIFO in place of the state file would block init forever.
+    const setup = `mkdir -p /lab /run /usr/local/lib/lab && mkfifo /lab/state.new && : > /usr/local/lib/lab/init.sh && printf '${lines}' > /lab/services`;
+    const start =
+      'nodectl init > /tmp/init.log 2>&1 & timeout 60 sh -c "until [ -e /lab/state ]; do sleep 0.05; done"; cat /lab/state';
+    expect((await runSanitized(`${setup}; ${start}; svc status`)).stdout.split('\n')).toEqual([
+      'ready',
+      ...names.map((name) => expect.stringMatching(new RegExp(`^${name} running \\d+$`)) as string),
+      '',
+    ]);
+    expect(await runSanitized(`svc stop ${names[299]}; svc status ${names[299]}`)).toMatchObject({
+      stdout: `${names[299]} ended 143\n`,
+      stderr: '',
+    });
+    expect((await runSanitized('svc stop nonesuch')).stderr).toBe('svc: no such service\n');
+    expect((await runSanitized(`svc stop ${'x'.repeat(300)}`)).stderr).toMatch(/^usage: svc/);
+    expect((await runSanitized('cat /tmp/init.log')).stdout).not.toContain('Sanitizer');
+  });
+
+  it('init starts a service only after its dependencies are ready, both at boot and through svc', async () => {
+    // "one" becomes ready when /tmp/go exists. "two" exits with 9 unless "one" is ready. "three" exits if /tmp/end
+    // exists.
+    const first = 'until [ -e /tmp/go ]; do sleep 0.01; done; echo $$ > /run/one; exec sleep 1000';
+    const second = '[ -e /run/one ] || exit 9; echo $$ > /run/two; exec sleep 1000';
+    const third = '[ ! -e /tmp/end ] || exit 3; echo $$ > /run/three; exec sleep 1000';
+    const lines = [
+      `one\t\t/run/one\tsh\t-c\t${first}`,
+      `two\tone\t/run/two\tsh\t-c\t${second}`,
+      `three\t\t/run/three\tsh\t-c\t${third}`,
+    ];
+    const buildWaitCommand = (condition: string) => `timeout 60 sh -c 'until ${condition}; do sleep 0.01; done'`;
+    const bootScript = [
+      'rm -f /lab/state /tmp/go /tmp/end; mkdir -p /lab /run /usr/local/lib/lab; : > /usr/local/lib/lab/init.sh',
+      `cat > /lab/services << 'END'\n${lines.join('\n')}\nEND`,
+      // Stale PID files from an earlier run must be ignored.
+      'for one in /run/one /run/two /run/three; do echo 1 > $one; done',
+      'nodectl init > /tmp/ready.log 2>&1 &',
+      buildWaitCommand('svc status three 2> /dev/null | grep -q running'),
+      'svc status; cat /lab/state 2> /dev/null; touch /tmp/go',
+      buildWaitCommand('[ -e /lab/state ]'),
+      'cat /lab/state; svc status',
+    ].join('\n');
+    expect((await runSanitized(bootScript)).stdout).toMatch(
+      /^one starting \d+\ntwo waiting\nthree running \d+\nready\none running \d+\ntwo running \d+\nthree running \d+\n$/,
+    );
+    const restartScript = [
+      'svc stop two; svc stop one; rm /tmp/go',
+      'svc start one &',
+      buildWaitCommand('svc status one | grep -q starting'),
+      'svc start two & two=$!',
+      buildWaitCommand('svc status two | grep -q waiting'),
+      'touch /tmp/go; wait $two; svc status two; svc start two; echo $?',
+      'svc stop three; touch /tmp/end; svc start three; echo $?',
+      // A service does not wait for a dependency that is stopped.
+      'svc stop two; svc stop one; svc start two; svc status',
+    ].join('\n');
+    const { stdout, stderr } = await runSanitized(restartScript);
+    expect(stdout).toMatch(/^two running \d+\n0\n1\none ended 143\ntwo running \d+\nthree ended 3\n$/);
+    expect(stderr).toBe('svc: the service exited before it was ready\n');
+    expect((await runSanitized('cat /tmp/ready.log')).stdout).not.toContain('Sanitizer');
+  });
+});

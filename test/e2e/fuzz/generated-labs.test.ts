@@ -1,0 +1,74 @@
+import { readFileSync } from 'node:fs';
+import * as fc from 'fast-check';
+import { afterAll, describe, expect, it } from 'vitest';
+import { parse, stringify } from 'yaml';
+import { generateLab } from '../../../bench/strangers/lab.mjs';
+import { resolveLab } from '../../../src/lab/resolve.ts';
+import { labFileSchema } from '../../../src/lab/schema.ts';
+import { parseLabSource } from '../../../src/lab/source.ts';
+import type { Lab } from '../../../src/model/lab.ts';
+import { type LabFile, runLab, writeLab } from '../../support/cli.ts';
+import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
+import { NO_FILES } from '../../unit/lab.ts';
+import { arbitraryMutation } from '../../unit/lab-arbitrary.ts';
+
+const folder = setUpLabSuite('any-lab', (name) => name === 'anylab');
+afterAll(async () => {
+  await runLab(['down', 'anylab']);
+});
+
+/** Features that the sampled labs must cover between them. */
+const FEATURES: Readonly<Record<string, (lab: Lab) => boolean>> = {
+  VRRP: ({ vrrp }) => vrrp.length > 0,
+  OSPF: ({ ospf }) => ospf.length > 0,
+  BGP: ({ bgp }) => bgp !== undefined,
+  'health checks': ({ services }) => services.some((s) => s.health),
+  IPv6: ({ services }) => services.some((s) => s.vip.includes(':')),
+  tunnels: ({ services }) => services.some((s) => s.mode === 'tun'),
+  'several services': ({ services }) => services.length > 1,
+  SNAT: ({ snat }) => snat.length > 0,
+};
+
+/** Fixed so that every run uses the same labs. Set LAB_SEED to try others. */
+const SEED = Number(process.env['LAB_SEED'] ?? 1);
+/** Enough mutated labs for every feature to appear in a valid one. */
+const MAX_SAMPLES = 2000;
+
+function tryResolveLab(file: unknown): Lab | undefined {
+  const source = parseLabSource('lab.yaml', Buffer.from(stringify(file, { aliasDuplicateObjects: false })));
+  const result = source.ok ? resolveLab(source.value, NO_FILES) : source;
+  return result.ok ? result.value : undefined;
+}
+
+/** Returns mutated labs that pass `lab validate`, each with the features that it is the first to cover. */
+function sampleLabs(): readonly (readonly [features: string, file: LabFile])[] {
+  const generatedLabs = Array.from({ length: 40 }, (_, i) => generateLab(40 * (SEED - 1) + i + 1)).filter(
+    tryResolveLab,
+  );
+  const simpleLabs = ['nat-one-arm', 'snat'].map(
+    (name) => parse(readFileSync(`labs/${name}/lab.yaml`, 'utf8')) as LabFile,
+  );
+  const labs = arbitraryMutation(fc.constantFrom(...generatedLabs, ...simpleLabs), labFileSchema);
+  const uncovered = new Set(Object.keys(FEATURES));
+  const selected: (readonly [string, LabFile])[] = [];
+  for (let i = 0; i < MAX_SAMPLES && uncovered.size > 0; i++) {
+    const file = { ...(fc.sample(labs, { numRuns: 1, seed: SEED * MAX_SAMPLES + i })[0] as LabFile), lab: 'anylab' };
+    const resolvedLab = tryResolveLab(file);
+    const features = resolvedLab ? [...uncovered].filter((feature) => FEATURES[feature]?.(resolvedLab)) : [];
+    for (const feature of features) uncovered.delete(feature);
+    if (features.length > 0) selected.push([features.join(', '), file]);
+  }
+  if (uncovered.size > 0) throw new Error(`no mutated lab uses ${[...uncovered].join(', ')}`);
+  return selected;
+}
+
+describe('a valid lab', () => {
+  it.each(sampleLabs())('either starts or fails with the output of the failing node (%s)', async (_features, file) => {
+    const { code, stderr } = await runLab(['up', writeLab(folder, file)]);
+    if (code !== 0) {
+      expect(stderr).toMatch(/these nodes did not come up: [\s\S]*\n {4}\S+\| /);
+      expect(await listLabContainerNames('anylab')).toEqual([]);
+    }
+    await runLab(['down', 'anylab']);
+  });
+});

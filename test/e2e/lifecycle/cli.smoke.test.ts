@@ -1,0 +1,294 @@
+import { randomBytes } from 'node:crypto';
+import { existsSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { readLab } from '../../../src/lab/read.ts';
+import { declareStepChecks } from '../../../src/scenario/run.ts';
+import { readFnatLabFile, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
+import { docker, dockerExec, listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
+
+const NAMES = ['slice', 'left', 'right'];
+const folder = setUpLabSuite('slice', (lab) => NAMES.includes(lab));
+afterAll(async () => {
+  await runLab(['down', ...NAMES]);
+});
+
+/** Returns the number of checks that a lab file's scenario defines. */
+function countDeclaredChecks(file: string): number {
+  const loaded = readLab(file);
+  if (!loaded.ok) throw new Error(`${file} is invalid`);
+  return loaded.value.scenario.flatMap((step) => declareStepChecks(loaded.value, step)).length;
+}
+
+interface Report {
+  results: { id: string; verdict: string; evidence: string[]; metrics?: Record<string, number> }[];
+  counts: Record<string, number>;
+  nodes: { name: string; kernel: string; kernelVersion: string }[];
+  interrupted: boolean;
+}
+
+function readReport(path: string): Report {
+  return JSON.parse(readFileSync(join(path, 'results.json'), 'utf8')) as Report;
+}
+
+describe('lab test fnat-keepalived', () => {
+  it('verifies the contract, health check and failover, and saves the evidence', async () => {
+    const report = join(folder, 'report');
+    const { stdout } = await runLabOk([
+      'test',
+      'fnat-keepalived',
+      '--name',
+      'slice',
+      '--retries',
+      '2',
+      '--report',
+      report,
+    ]);
+    const checkCount = countDeclaredChecks('labs/fnat-keepalived/lab.yaml');
+    expect(stdout).toContain(`slice: ${checkCount} passed, 0 failed`);
+    expect(await listLabContainerNames('slice')).toEqual([]);
+    const results = readReport(report);
+    expect(results.counts).toEqual({ passed: checkCount, failed: 0, inconclusive: 0, skipped: 0 });
+    expect(results.nodes.find((n) => n.name === 'lb1')?.kernelVersion).toMatch(/^\d+\.\d+/);
+    expect(results.results.find((r) => r.id === 'failover.outage')?.metrics?.['outageMs']).toBeGreaterThan(2000);
+    for (const name of new Set(results.results.flatMap((r) => r.evidence).map((e) => e.split(' ')[0] as string)))
+      expect([name, existsSync(join(report, name))]).toEqual([name, true]);
+    for (const name of [
+      'junit.xml',
+      'report.html',
+      'lab.json',
+      'events.ndjson',
+      'lan.pcap',
+      'log-lb1.txt',
+      'log-rs1.txt',
+      'table-lb1.json',
+    ])
+      expect(statSync(join(report, name)).size).toBeGreaterThan(100);
+    expect(readFileSync(join(report, 'log-lb2.txt'), 'utf8')).toContain('Entering MASTER STATE');
+    const events = readFileSync(join(report, 'events.ndjson'), 'utf8')
+      .trim()
+      .split('\n')
+      .map((l) => JSON.parse(l) as { type: string });
+    expect(events.filter((e) => e.type === 'check')).toHaveLength(checkCount);
+  });
+
+  it('passes when two copies run concurrently', async () => {
+    const outcomes = await Promise.all(
+      ['left', 'right'].map((name) =>
+        runLab(['test', 'fnat-keepalived', '--name', name, '--retries', '2', '--report', join(folder, name)]),
+      ),
+    );
+    expect(outcomes.map((o) => [o.code, o.code === 0 ? '' : o.stdout])).toEqual([
+      [0, ''],
+      [0, ''],
+    ]);
+  });
+
+  it('exits with 130 on SIGINT, marks the report as interrupted and removes the lab', async () => {
+    const report = join(folder, 'interrupted');
+    const { child, done } = spawnLab(['test', 'fnat-keepalived', '--name', 'slice', '--report', report]);
+    await new Promise<void>((resolve) =>
+      child.stdout?.on('data', (chunk: Buffer) => chunk.toString().includes('vrrp.master') && resolve()),
+    );
+    child.kill('SIGINT');
+    expect((await done).code).toBe(130);
+    expect(readReport(report).interrupted).toBe(true);
+    expect(readFileSync(join(report, 'junit.xml'), 'utf8')).toContain('interrupted before the end of the scenario');
+    expect(await listLabContainerNames('slice')).toEqual([]);
+  });
+});
+
+describe('a running lab', () => {
+  const fromRootFolder = { cwd: '/' };
+  beforeAll(async () => {
+    const path = writeLab(folder, { ...readFnatLabFile(), lab: 'slice', scenario: [{ contract: 'web' }] });
+    await runLabOk(['up', path]);
+    // From here on the lab runs without its file, and commands run from another folder.
+    rmSync(dirname(path), { recursive: true });
+  });
+
+  it('keeps processes of a guest away from where the host places stacks at random (images/node/src/preload/umlstub.c)', async () => {
+    const { stdout } = await dockerExec('lvslab.slice.lb1', ['sh', '-c', 'cat /proc/[0-9]*/maps 2>/dev/null; true']);
+    const stubs = stdout.split('\n').filter((line) => /^7[\da-f]{11}-.* r-xs .*\/dev\/shm\//.test(line));
+    expect(stubs.some((line) => line.startsWith('7dff'))).toBe(true);
+    expect(stubs.filter((line) => line >= '7e00')).toEqual([]);
+  });
+
+  it('responds in the format used by the tutorial', async () => {
+    const { stdout } = await runLabOk(
+      ['exec', 'slice', 'client', '--', 'curl', '-s', 'http://192.168.100.254'],
+      fromRootFolder,
+    );
+    expect(stdout).toMatch(
+      /^Your ip:port : 192\.168\.100\.20[01]:\d+\nI am rs[12], asked at 192\.168\.100\.[23]:80\n$/,
+    );
+  });
+
+  it('runs commands in the guest kernel of the director', async () => {
+    const { stdout } = await runLabOk(['exec', 'slice', 'lb1', '--', 'ipvsadm', '-Ln'], fromRootFolder);
+    expect(stdout).toMatch(/TCP {2}192\.168\.100\.254:80 rr\n\s+-> 192\.168\.100\.2:80\s+Masq\s+100/);
+  });
+
+  it.each(['lb1', 'rs1'])('passes exit codes, streams and signals through for %s', async (node) => {
+    const run = (command: string, input?: Buffer) =>
+      runLab(['exec', 'slice', node, '--', 'sh', '-c', command], input ? { input, ...fromRootFolder } : fromRootFolder);
+    expect(await run('echo out; echo err >&2; exit 7')).toMatchObject({ code: 7, stdout: 'out\n', stderr: 'err\n' });
+    expect(await run('kill -9 $$')).toMatchObject({ code: 137 });
+    expect(await run('kill -TERM $$')).toMatchObject({ code: 143 });
+    expect(await runLab(['exec', 'slice', node, '--', 'nonesuch'])).toMatchObject({
+      code: 127,
+      stderr: 'nonesuch: command not found\n',
+    });
+    expect(await runLab(['exec', 'slice', node, '--', '/etc'])).toMatchObject({ code: 126 });
+    const manyArgs = Array.from({ length: 5000 }, () => 'a');
+    expect(await runLab(['exec', 'slice', node, '--', 'sh', '-c', 'echo $#', 'sh', ...manyArgs])).toMatchObject({
+      stdout: '5000\n',
+    });
+    const blob = randomBytes(3_000_000).toString('hex');
+    expect((await run('cat', Buffer.from(blob))).stdout === blob).toBe(true);
+    const { child, done } = spawnLab([
+      'exec',
+      'slice',
+      node,
+      '--',
+      'sh',
+      '-c',
+      'trap "echo caught; exit 42" INT; echo ready; while :; do sleep 0.05; done',
+    ]);
+    await new Promise<void>((resolve) => child.stdout?.once('data', () => resolve()));
+    child.kill('SIGINT');
+    expect(await done).toMatchObject({ code: 42, stdout: 'ready\ncaught\n' });
+    // Like Ctrl-C in a terminal, the signal also reaches the child that the shell is waiting for.
+    const waiting = spawnLab(['exec', 'slice', node, '--', 'sh', '-c', 'echo ready; sleep 300; true']);
+    await new Promise<void>((resolve) => waiting.child.stdout?.once('data', () => resolve()));
+    waiting.child.kill('SIGINT');
+    expect(await waiting.done).toMatchObject({ code: 130, stdout: 'ready\n' });
+  });
+
+  it('is shown by inspect, ls and logs', async () => {
+    const view = JSON.parse((await runLabOk(['inspect', 'slice', '--json'], fromRootFolder)).stdout) as {
+      nodes: { name: string; masterOf: string[]; programs: string[] }[];
+    };
+    expect(view.nodes.filter((n) => n.masterOf.includes('web'))).toHaveLength(1);
+    expect(view.nodes.find((n) => n.name === 'rs1')?.programs).toEqual([expect.stringMatching(/^nginx running/)]);
+    const { stdout } = await runLabOk(['inspect', 'slice'], fromRootFolder);
+    expect(stdout).toContain('is master of web');
+    expect(stdout).toMatch(/^VI_1 \(id 123 on lan\): lb[12] sends adverts, priority (100|80)$/m);
+    expect(JSON.parse((await runLabOk(['ls', '--json'])).stdout)).toContainEqual(
+      expect.objectContaining({ name: 'slice', state: 'running' }),
+    );
+    expect((await runLabOk(['logs', 'slice', 'lb1'])).stdout).toContain('keepalived: ');
+    expect((await runLabOk(['logs', 'slice', '--tail', '5'])).stdout).toMatch(/^rs1 {4}\| /m);
+  });
+
+  it('captures packets as text or pcap, on a segment or inside a guest', async () => {
+    const sendRequest = () => runLab(['exec', 'slice', 'client', '--', 'curl', '-s', 'http://192.168.100.254']);
+    const captureRequest = async (args: readonly string[]) => {
+      const { child, done } = spawnLab(['capture', ...args]);
+      await new Promise<void>((resolve) =>
+        child.stderr?.on('data', (chunk: Buffer) => chunk.toString().includes('listening on') && resolve()),
+      );
+      await sendRequest();
+      return done;
+    };
+    for (const target of ['lan', 'client:eth0', 'lb1:any'])
+      expect(await captureRequest(['-c', '1', 'slice', target, 'tcp', 'port', '80'])).toMatchObject({
+        code: 0,
+        stdout: expect.stringMatching(/IP 192\.168\.100\.\d+\.\d+ > 192\.168\.100\.\d+\.80|\.80 > /),
+      });
+    const file = join(folder, 'client.pcap');
+    expect((await captureRequest(['-c', '3', '-w', file, 'slice', 'client:lan', 'tcp'])).code).toBe(0);
+    expect(readFileSync(file).readUInt32LE(0)).toBe(0xa1b2c3d4);
+    expect(await runLab(['capture', 'slice', 'lb1:eth7'])).toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(/node "lb1" has no device "eth7"; did you mean "eth0"\?/),
+    });
+  });
+
+  it('suggests the closest match for a misspelled node or lab', async () => {
+    expect(await runLab(['exec', 'slice', 'lb3', '--', 'true'])).toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(/has no node "lb3"; did you mean "lb1"\?/),
+    });
+    expect(await runLab(['inspect', 'slize'])).toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(/lab "slize" is not running; did you mean "slice"\?/),
+    });
+  });
+
+  it('can be tested in place without its lab file', async () => {
+    const { stdout } = await runLabOk(
+      ['test', 'slice', '--retries', '2', '--report', join(folder, 'again')],
+      fromRootFolder,
+    );
+    expect(stdout).toMatch(/slice: \d+ passed, 0 failed/);
+    expect(await listLabContainerNames('slice')).toHaveLength(6);
+  });
+
+  it('is unchanged by a second lab up, which rejects a modified file and restarts stopped nodes', async () => {
+    const unchangedPath = writeLab(folder, { ...readFnatLabFile(), lab: 'slice', scenario: [{ contract: 'web' }] });
+    expect((await runLabOk(['up', unchangedPath])).stderr).toContain('slice unchanged: 5 nodes running');
+    expect((await runLabOk(['up', unchangedPath, '--dry-run'])).stdout).toBe('nothing to do\n');
+    const file = readFnatLabFile();
+    const changedPath = writeLab(folder, {
+      ...file,
+      lab: 'slice',
+      scenario: [{ contract: 'web' }],
+      services: { web: { ...file.services['web'], scheduler: 'wrr' } },
+    });
+    expect(await runLab(['up', changedPath])).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('service web has changed'),
+    });
+    const restoredPath = writeLab(folder, { ...readFnatLabFile(), lab: 'slice', scenario: [{ contract: 'web' }] });
+    await docker.getContainer('lvslab.slice.rs1').kill();
+    expect((await runLabOk(['up', restoredPath])).stderr).toContain('rs1 ready');
+    expect((await runLabOk(['exec', 'slice', 'client', '--', 'ping', '-c1', '-W2', '192.168.100.2'])).code).toBe(0);
+  });
+
+  it('has killed nodes restarted by lab up while other faults stay active', async () => {
+    const unchangedPath = writeLab(folder, { ...readFnatLabFile(), lab: 'slice', scenario: [{ contract: 'web' }] });
+    for (const fault of ['delay:rs2=20ms', 'kill:rs2']) await runLabOk(['fault', 'slice', fault]);
+    expect((await runLabOk(['up', unchangedPath])).stderr).toContain('rs2 ready');
+    expect((await runLabOk(['fault', 'slice'])).stdout).toBe('delay:rs2=20ms\n');
+    expect((await runLabOk(['heal', 'slice'])).code).toBe(0);
+  });
+
+  it('is removed completely by lab down, which is idempotent', async () => {
+    await runLabOk(['down', 'slice'], fromRootFolder);
+    expect(await listLabContainerNames('slice')).toEqual([]);
+    expect((await runLabOk(['down', 'slice'])).stderr).toContain('slice is not running');
+  });
+});
+
+describe('a node whose setup script fails', () => {
+  it('makes lab up fail with the script error and clean up', async () => {
+    const file = readFnatLabFile();
+    Object.assign(file.nodes['rs1'] ?? {}, { setup: './setup.sh' });
+    const path = writeLab(
+      folder,
+      { ...file, lab: 'slice' },
+      { 'setup.sh': 'echo before\nip addr add 1.2.3.4/33 dev eth0\necho never\n' },
+    );
+    const { code, stderr } = await runLab(['up', path]);
+    expect(code).toBe(1);
+    expect(stderr).toMatch(/these nodes did not come up: rs1: its init script exited with code/);
+    expect(stderr).toMatch(/rs1\| .*setup\.sh:2: "ip addr add 1\.2\.3\.4\/33 dev eth0" exited with code 1/);
+    expect(await listLabContainerNames('slice')).toEqual([]);
+  });
+});
+
+describe('a lab with several LIPs and guest kernels on the client and a real server', () => {
+  it('passes the contract', async () => {
+    const file = readFnatLabFile();
+    Object.assign(file.nodes['client'] ?? {}, { kernel: 'uml' });
+    Object.assign(file.nodes['rs2'] ?? {}, { kernel: 'uml' });
+    Object.assign(file.nodes['lb1'] ?? {}, { lips: ['192.168.100.200', '192.168.100.202', '192.168.100.210'] });
+    const path = writeLab(folder, { ...file, lab: 'slice', scenario: [{ contract: 'web' }] });
+    const report = join(folder, 'kernels');
+    expect((await runLabOk(['test', path, '--retries', '2', '--report', report])).stdout).toContain(
+      `slice: ${countDeclaredChecks(path)} passed, 0 failed`,
+    );
+    expect(readReport(report).nodes.map((n) => n.kernel)).toEqual(['uml', 'uml', 'uml', 'host', 'uml']);
+  });
+});

@@ -1,0 +1,239 @@
+import { existsSync, readFileSync, renameSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { createDockerEngine } from '../../../src/engine/docker.ts';
+import type { EventSink } from '../../../src/events.ts';
+import { pollUntil } from '../../../src/eventually.ts';
+import { readLab } from '../../../src/lab/read.ts';
+import { testLab } from '../../../src/scenario/test-lab.ts';
+import {
+  type CliResult,
+  type LabFile,
+  onContainerCommand,
+  readFnatLabFile,
+  runLabOk,
+  spawnLab,
+  TRACE_COMMANDS_ENV,
+  writeLab,
+} from '../../support/cli.ts';
+import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
+
+const folder = setUpLabSuite('undo', (name) => name.startsWith('undo-'));
+process.env['TMPDIR'] = folder; // the default location for reports
+afterAll(async () => {
+  const names = new Set((await listLabContainerNames()).flatMap((c) => /lvslab\.(undo-[a-z0-9-]+)/.exec(c)?.[1] ?? []));
+  if (names.size > 0) await runLabOk(['down', ...names]);
+});
+
+/** Time allowed for a killed CLI's commands to exit. A command server that never got a request exits after 30 s. */
+const CLEANUP_TIMEOUT_MS = 40_000;
+
+/** Lists the commands running through exec in a lab's containers, such as programs, captures and changes. */
+async function listRunningCommands(name: string): Promise<readonly string[]> {
+  const engine = createDockerEngine();
+  try {
+    const containers = await engine.list(`lvslab.lab=${name}`);
+    return (await Promise.all(containers.map((c) => engine.listCommands(c.id)))).flat().map((argv) => argv.join(' '));
+  } finally {
+    engine.close();
+  }
+}
+
+/** Runs the CLI and signals it once it has started container commands that match all the patterns, in order. */
+async function interrupt(
+  args: readonly string[],
+  signal: NodeJS.Signals,
+  patterns: readonly RegExp[],
+): Promise<CliResult> {
+  const { child, done } = spawnLab(args, { env: TRACE_COMMANDS_ENV });
+  const remaining = [...patterns];
+  onContainerCommand(child, (command) => {
+    if (!remaining[0]?.test(command)) return;
+    remaining.shift();
+    if (remaining.length === 0) child.kill(signal);
+  });
+  const outcome = await done;
+  expect(remaining).toEqual([]);
+  return outcome;
+}
+
+/** Interrupts the CLI midway, then asserts that the lab has no active faults or leftover commands. */
+async function expectCleanAfterInterrupt(
+  name: string,
+  args: readonly string[],
+  signal: NodeJS.Signals,
+  patterns: readonly RegExp[],
+): Promise<void> {
+  const { code, stderr } = await interrupt(args, signal, patterns);
+  if (signal === 'SIGINT') expect([code, stderr]).toEqual([130, expect.stringMatching(/lab: interrupted\n$/)]);
+  else await runLabOk(['heal', name]);
+  expect((await runLabOk(['fault', name])).stdout).toBe('no active faults\n');
+  const isIdle = async () => ((await listRunningCommands(name)).length === 0 ? true : undefined);
+  if (!(await pollUntil(isIdle, { timeoutMs: CLEANUP_TIMEOUT_MS, intervalMs: 50 })))
+    expect(await listRunningCommands(name)).toEqual([]);
+}
+
+/** Returns a pattern for a command that changes the lab and contains `fragment`. */
+function matchChange(fragment: string): RegExp {
+  return new RegExp(`LAB_CHANGE=1.*${fragment}`);
+}
+const REQUEST_COMMAND = / request /;
+
+/** Reads a catalogue lab file as a plain object. */
+function readCatalogueLabFile(name: string): LabFile {
+  return parse(readFileSync(`labs/${name}/lab.yaml`, 'utf8')) as LabFile;
+}
+
+function withService(name: string, overrides: object, scenario: readonly unknown[]): LabFile {
+  const file = readFnatLabFile();
+  const { health: _, ...web } = file.services['web'] ?? {};
+  return { ...file, lab: name, services: { web: { ...web, ...overrides } }, scenario: [...scenario] };
+}
+
+/** A lab for each kind of step, and when to interrupt it: while it makes a change and while the change is active. */
+const STEPS: readonly (readonly [LabFile, readonly (readonly RegExp[])[]])[] = [
+  [
+    withService('undo-contract', { scheduler: 'mh' }, [{ contract: 'web' }]),
+    [[matchChange('addr add'), REQUEST_COMMAND], [matchChange('ipvsadm -d')]],
+  ],
+  [
+    withService('undo-drain', { scheduler: 'fo', reals: { rs1: 200, rs2: 100 } }, [{ contract: 'web' }]),
+    [[matchChange('ipvsadm -e'), REQUEST_COMMAND]],
+  ],
+  [
+    { ...readCatalogueLabFile('persistence'), lab: 'undo-persistence', scenario: [{ persistence: 'alone' }] },
+    [[REQUEST_COMMAND]],
+  ],
+  [withService('undo-arp', {}, [{ arp: { address: '192.168.100.254', from: 'client', replies: 1 } }]), [[/ arping /]]],
+  [withService('undo-check', {}, [{ check: { responds: 'web', within: '30s' } }]), [[REQUEST_COMMAND]]],
+  [
+    withService('undo-cut', {}, [{ cut: { service: 'web', node: 'client', links: ['lan'], expect: 'unreachable' } }]),
+    [[matchChange('link set')], [matchChange('link set'), REQUEST_COMMAND]],
+  ],
+  [
+    { ...readFnatLabFile(), lab: 'undo-health', scenario: [{ health: { service: 'web', stop: 'rs1' } }] },
+    [[matchChange('svc stop')], [matchChange('svc stop'), /ipvsadm -Ln/]],
+  ],
+  [
+    withService('undo-fault', {}, [{ fault: { inject: 'kill:lb1', service: 'web' } }]),
+    [[matchChange('kill -s TERM 1')], [matchChange('kill -s TERM 1'), /ip -json|ipvsadm -Ln|date/]],
+  ],
+];
+
+describe('a step', () => {
+  it.concurrent.each(STEPS.map(([file, places]) => ({ file, name: file.lab, places })))(
+    '$name is undone when interrupted at $places, and the lab still passes',
+    async ({ file, name, places }) => {
+      await runLabOk(['up', writeLab(folder, file), '--no-wait']);
+      for (const patterns of places)
+        for (const signal of ['SIGINT', 'SIGKILL'] as const)
+          await expectCleanAfterInterrupt(name, ['test', name], signal, patterns);
+      await runLabOk(['test', name, '--retries', '2']);
+      await runLabOk(['down', name]);
+    },
+    600_000,
+  );
+});
+
+describe('a user command in an interrupted step', () => {
+  const NAME = 'undo-run';
+
+  it('is killed along with its child processes', async () => {
+    const scenario = [{ run: { on: 'rs1', command: '(sleep 300; svc stop nginx); true' } }];
+    await runLabOk(['up', writeLab(folder, withService(NAME, {}, scenario)), '--no-wait']);
+    for (const signal of ['SIGINT', 'SIGKILL'] as const)
+      await expectCleanAfterInterrupt(NAME, ['test', NAME], signal, [/sleep 300/]);
+    await runLabOk(['down', NAME]);
+  }, 240_000);
+});
+
+describe('a fault', () => {
+  const NAME = 'undo-faults';
+  const file = { ...readFnatLabFile(), lab: NAME, scenario: [{ contract: 'web' }] };
+  const FAULTS = [
+    'cut:lb1@lan',
+    'delay:rs1=20ms',
+    'reset:rs1',
+    'drain:rs1',
+    'flap:rs1',
+    'slow:rs1',
+    'mute:rs2',
+    'stop:lb1/keepalived',
+    'kill:rs2',
+    'pause:lb2',
+    'starve:rs1',
+  ];
+
+  afterAll(async () => {
+    await runLabOk(['down', NAME]);
+  });
+
+  it.each(['SIGINT', 'SIGKILL'] as const)(
+    'is undone when lab measure receives %s',
+    async (signal) => {
+      await runLabOk(['up', writeLab(folder, file), '--no-wait']);
+      for (const fault of FAULTS) {
+        const journalEntry = new RegExp(`journal.sh add .*${fault.replaceAll('/', '\\\\?/')}`);
+        await expectCleanAfterInterrupt(NAME, ['measure', NAME, '--fault', fault, '--runs', '1'], signal, [
+          journalEntry,
+          / date | request |LAB_CHANGE/,
+        ]);
+      }
+      await runLabOk(['test', NAME, '--retries', '2']);
+      // Each run may leave a command server behind until it times out.
+    },
+    FAULTS.length * (10_000 + CLEANUP_TIMEOUT_MS),
+  );
+});
+
+describe('a failure while writing the report', () => {
+  const NAME = 'undo-report';
+  const scenario = [{ check: { responds: 'web', within: '30s' } }];
+
+  it('still removes the lab if the report folder disappears', async () => {
+    const path = writeLab(folder, { ...readFnatLabFile(), lab: NAME, scenario });
+    const report = join(folder, 'gone');
+    const { child, done } = spawnLab(['test', path, '--report', report], { env: TRACE_COMMANDS_ENV });
+    onContainerCommand(child, (command) => {
+      // Rename atomically. Deleting file by file would race with the CLI writing new files.
+      if (REQUEST_COMMAND.test(command) && existsSync(report)) renameSync(report, `${report}-elsewhere`);
+    });
+    const { code, stderr } = await done;
+    expect([code, stderr]).toEqual([3, expect.stringContaining('no such file or directory')]);
+    expect(await listLabContainerNames(NAME)).toEqual([]);
+  });
+
+  it('still removes the lab and saves the results if engine requests fail', async () => {
+    const loaded = readLab(writeLab(folder, { ...readFnatLabFile(), lab: NAME, scenario }));
+    if (!loaded.ok) throw new Error('the lab is invalid');
+    const engine = createDockerEngine();
+    let isScenarioDone = false;
+    const failingEngine = new Proxy(engine, {
+      get(target, key) {
+        if (isScenarioDone && (key === 'info' || key === 'logs')) return () => Promise.reject(new Error(`no ${key}`));
+        const value = Reflect.get(target, key) as unknown;
+        return typeof value === 'function' ? value.bind(target) : value;
+      },
+    });
+    const report = join(folder, 'mute');
+    const run = {
+      lab: loaded.value,
+      argument: NAME,
+      alreadyRunning: false,
+      report,
+      keep: false,
+      bail: false,
+      bootTimeoutMs: 60_000,
+    };
+    const emit: EventSink = (event) => {
+      isScenarioDone ||= event.type === 'check';
+    };
+    const { failure } = await testLab(failingEngine, run, emit, new AbortController().signal);
+    engine.close();
+    expect(String(failure)).toContain('no logs');
+    expect(await listLabContainerNames(NAME)).toEqual([]);
+    const { counts } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as { counts: object };
+    expect(counts).toEqual({ passed: 1, failed: 0, inconclusive: 0, skipped: 0 });
+  });
+});

@@ -1,0 +1,194 @@
+import { describe } from 'vitest';
+import { setUpLabSuite } from '../../support/docker.ts';
+import { defineNegativeTests, type NegativeTest } from '../../support/negative.ts';
+
+const HEALTH = [{ health: { service: 'web', stop: 'rs1' } }];
+const FAILOVER = [{ failover: { service: 'web', kill: 'lb1', to: 'lb2' } }];
+const EGRESS =
+  'filter add dev eth0 egress prio 2 protocol ip flower ip_proto tcp dst_port 80 ct_state -trk action ct commit nat src addr 10.9.9.9 pipe action ok';
+
+const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
+  {
+    broken: 'lb1 is missing its LIP',
+    caughtBy: 'fnat.lip',
+    seen: /192\.168\.100\.200: no answer/,
+    node: 'lb1',
+    setup: 'ip addr del 192.168.100.200/32 dev eth0',
+  },
+  {
+    broken: 'lb1 translates to a LIP outside the LAN',
+    caughtBy: 'fnat.source',
+    seen: /10\.9\.9\.9 to [\d.]+ from lb1/,
+    node: 'lb1',
+    setup: `tc filter del dev eth0 egress prio 2\ntc ${EGRESS}`,
+  },
+  {
+    broken: 'lb1 does not translate the source',
+    caughtBy: 'fnat.source',
+    seen: /192\.168\.100\.146 to [\d.]+ from lb1/,
+    node: 'lb1',
+    setup: 'tc qdisc del dev eth0 clsact',
+  },
+  {
+    broken: 'real servers respond directly to the client',
+    caughtBy: 'fnat.reply',
+    seen: /192\.168\.100\.[23]:80 from rs[12]/,
+    node: 'lb1',
+    setup: 'tc qdisc del dev eth0 clsact',
+  },
+  {
+    broken: 'replies from rs1 bypass the director',
+    caughtBy: 'fnat.return',
+    seen: /to 192\.168\.100\.200 via client/,
+    node: 'rs1',
+    setup: 'ip route add 192.168.100.200/32 via 192.168.100.146',
+  },
+  {
+    broken: 'rs1 drops its replies',
+    caughtBy: 'service.responds',
+    seen: /no answer/,
+    node: 'rs1',
+    setup: 'ip route add blackhole 192.168.100.200/32',
+  },
+  {
+    broken: 'lb1 has the wrong weight for rs1',
+    caughtBy: 'table.weight',
+    seen: /lb1: 192\.168\.100\.2:80 50/,
+    node: 'lb1',
+    conf: [/weight 100/, 'weight 50'],
+  },
+  {
+    broken: 'lb2 uses the wrong scheduler',
+    caughtBy: 'table.scheduler',
+    seen: /lb2: wlc/,
+    node: 'lb2',
+    conf: [/lb_algo rr/, 'lb_algo wlc'],
+  },
+  {
+    broken: 'rs2 is missing from the table on lb1',
+    caughtBy: 'table.servers',
+    seen: /lb1: 192\.168\.100\.2:80;/,
+    node: 'lb1',
+    conf: [/real_server 192\.168\.100\.3[\s\S]*?\n {4}\}\n/, ''],
+  },
+  {
+    broken: 'lb1 uses DR forwarding',
+    caughtBy: 'table.forward',
+    seen: /lb1: .*Route/,
+    node: 'lb1',
+    conf: [/lb_kind NAT/, 'lb_kind DR'],
+  },
+  {
+    broken: 'lb1 pins a client to one server',
+    caughtBy: 'scheduler.rr',
+    seen: /19 out of turn/,
+    node: 'lb1',
+    conf: [/lb_algo rr/, 'lb_algo rr\n    persistence_timeout 60'],
+  },
+  {
+    broken: 'lb1 health-checks the wrong port',
+    caughtBy: 'health.check',
+    seen: /lb1 \(192\.168\.100\.11\) to 192\.168\.100\.2:81/,
+    node: 'lb1',
+    conf: [/connect_port 80/g, 'connect_port 81'],
+  },
+  {
+    broken: 'health checks from lb1 are translated to the LIP',
+    caughtBy: 'health.check',
+    seen: /^(?!.*lb1 \(192\.168\.100\.11\))/,
+    node: 'lb1',
+    setup: 'tc filter del dev eth0 egress prio 1',
+  },
+  {
+    broken: 'rs1 does not respond to health checks from lb1',
+    caughtBy: 'health.check',
+    seen: /rs1 has not answered lb1/,
+    node: 'rs1',
+    setup: 'ip route add blackhole 192.168.100.11/32',
+  },
+  {
+    broken: 'both directors reply to ARP for the VIP',
+    caughtBy: 'vip.arp',
+    seen: /lb1 and lb2 answered|lb2 and lb1 answered/,
+    node: 'lb2',
+    setup: 'ip addr add 192.168.100.254/32 dev lo',
+  },
+  {
+    broken: 'the directors have different VRRP IDs',
+    caughtBy: 'vrrp.id',
+    seen: /lb2 id 124/,
+    node: 'lb2',
+    conf: [/virtual_router_id 123/, 'virtual_router_id 124'],
+  },
+  {
+    broken: 'the backup has the higher priority',
+    caughtBy: 'vrrp.master',
+    seen: /lb2 \(priority 150\)/,
+    node: 'lb2',
+    conf: [/priority 80/, 'priority 150'],
+  },
+  {
+    broken: 'lb2 removes a dead server too late',
+    caughtBy: 'health.removed',
+    seen: /lb2: weight 100/,
+    node: 'lb2',
+    conf: [/retry 2/g, 'retry 60'],
+    // Run the contract first to wait for the initial health checks, which keepalived does not retry on failure.
+    scenario: [{ contract: 'web' }, ...HEALTH],
+  },
+  {
+    broken: 'lb1 drops a dead server from its table',
+    caughtBy: 'health.removed',
+    seen: /lb1: weight none/,
+    node: 'lb1',
+    conf: [/inhibit_on_failure/g, ''],
+    scenario: HEALTH,
+  },
+  {
+    broken: 'keepalived is not running on the backup',
+    caughtBy: 'failover.master',
+    seen: /no advert of lb2/,
+    node: 'lb2',
+    alsoFails: ['failover.garp', 'failover.outage'],
+    scenario: [{ run: { on: 'lb2', command: 'svc stop keepalived' } }, ...FAILOVER],
+  },
+  {
+    broken: 'the old master does not preempt',
+    caughtBy: 'return.master',
+    seen: /no advert of lb1/,
+    node: 'lb1',
+    conf: [/state MASTER/, 'state BACKUP\n    nopreempt'],
+    alsoFails: ['return.garp'],
+    scenario: FAILOVER,
+  },
+  {
+    broken: 'nginx on rs1 fails to restart',
+    caughtBy: 'health.restored',
+    seen: /lb1: weight 0/,
+    node: 'rs1',
+    setup: `mv /usr/sbin/nginx /usr/sbin/nginx.real
+# its configuration is looked at before it starts
+printf '#!/bin/sh\\n[ "$1" != -t ] || exec nginx.real "$@"\\n[ ! -e /tmp/ran ] || exit 1\\ntouch /tmp/ran\\nexec nginx.real "$@"\\n' > /usr/sbin/nginx
+chmod 755 /usr/sbin/nginx`,
+    scenario: HEALTH,
+  },
+  {
+    broken: 'the old master comes back without the service',
+    caughtBy: 'return.outage',
+    seen: /did not come back/,
+    node: 'lb1',
+    setup: `if [ -e /booted ]; then sed -i '/^virtual_server/,$d' /etc/keepalived/keepalived.conf; fi
+touch /booted`,
+    scenario: FAILOVER,
+  },
+];
+
+const PREFIX = 'bad-';
+const folder = setUpLabSuite('controls', (lab) => lab.startsWith(PREFIX));
+
+const withFnatLab = (testCases: readonly Omit<NegativeTest, 'lab'>[]): readonly NegativeTest[] =>
+  testCases.map((c) => ({ ...c, lab: 'fnat-keepalived' }));
+
+describe('a broken lab', () => {
+  defineNegativeTests(folder, PREFIX, withFnatLab(NEGATIVE_TESTS));
+});

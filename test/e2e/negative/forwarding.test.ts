@@ -1,0 +1,931 @@
+import { readFileSync } from 'node:fs';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { IPVS_DIALECT } from '../../../src/drivers/ipvs/dialect.ts';
+import { renderKeepalivedConf } from '../../../src/drivers/keepalived-conf.ts';
+import { readLab } from '../../../src/lab/read.ts';
+import { getNode } from '../../../src/model/lookup.ts';
+import { type LabFile, runLab, writeLab } from '../../support/cli.ts';
+import { setUpLabSuite } from '../../support/docker.ts';
+import {
+  defineNegativeTests,
+  NEGATIVE_TEST_TIMEOUT_MS,
+  type NegativeTest,
+  type ReportedCheck,
+  runAndCollectChecks,
+  writeBrokenLab,
+} from '../../support/negative.ts';
+
+const NEGATIVE_TESTS: readonly NegativeTest[] = [
+  // Multi-port services and per-server forwarding modes
+  {
+    lab: 'fwmark',
+    broken: 'no packet is marked',
+    caughtBy: 'table.match',
+    seen: /no entry any on lb; its packets do not have mark 7: the setup script of lb must set it/,
+    node: 'lb',
+    setup: 'true',
+    scenario: [{ contract: 'site80' }],
+  },
+  {
+    lab: 'fwmark',
+    broken: 'the fwmark service is not persistent',
+    caughtBy: 'service.affinity',
+    seen: /rs1 ×2, rs2 ×2|rs2 ×2, rs1 ×2/,
+    node: 'lb',
+    conf: [/ *persistence_timeout 60\n/, ''],
+    alsoFails: ['table.persistence'],
+    scenario: [{ contract: 'site80' }],
+  },
+  {
+    lab: 'fwmark',
+    broken: 'the director serves only one port of the site',
+    caughtBy: 'table.servers',
+    seen: /no such service \(the table has .*tcp 10\.20\.0\.100:80/,
+    node: 'lb',
+    conf: [/fwmark 7 \{/, '10.20.0.100 80 {\n    protocol TCP'],
+    scenario: [{ contract: 'site81' }],
+  },
+  {
+    lab: 'all-ports',
+    broken: 'the director serves only one port of the VIP',
+    caughtBy: 'table.servers',
+    seen: /no such service \(the table has .*tcp 10\.20\.0\.100:8080/,
+    node: 'lb',
+    conf: [/virtual_server 10\.20\.0\.100 0/, 'virtual_server 10.20.0.100 8080'],
+    alsoFails: ['service.responds'],
+    scenario: [{ contract: 'all' }],
+  },
+  {
+    lab: 'all-ports',
+    broken: 'one-packet scheduling is off',
+    caughtBy: 'scheduler.ops',
+    seen: /^rs[12] ×20$/,
+    node: 'lb',
+    conf: [/ *ops\n/, ''],
+    alsoFails: ['table.flags'],
+    scenario: [{ contract: 'log' }],
+  },
+  {
+    lab: 'hybrid',
+    broken: 'rs1 receives packets through a tunnel',
+    caughtBy: 'dr.source',
+    seen: /inside ipip/,
+    node: 'lb',
+    conf: [/lvs_method DR/, 'lvs_method TUN'],
+    alsoFails: ['table.forward'],
+  },
+  {
+    lab: 'hybrid',
+    broken: 'the director does not forward replies from rs3',
+    caughtBy: 'nat.reply',
+    seen: /^nothing|from gw/,
+    node: 'lb',
+    sysctls: { 'net.ipv4.ip_forward': 0 },
+  },
+  // NAT
+  {
+    lab: 'nat-one-arm',
+    broken: 'replies from rs1 bypass the director',
+    caughtBy: 'nat.return',
+    seen: /to 192\.168\.0\.100 via client/,
+    node: 'rs1',
+    routes: { '192.168.0.0/24': 'lan' },
+  },
+  {
+    lab: 'nat-one-arm',
+    broken: 'IP forwarding is off on the director',
+    caughtBy: 'nat.reply',
+    seen: /^nothing/,
+    node: 'lb',
+    sysctls: { 'net.ipv4.ip_forward': 0 },
+  },
+  {
+    lab: 'nat-one-arm',
+    broken: 'the director translates the source too',
+    caughtBy: 'nat.source',
+    seen: /10\.140\.31\.49 to 10\.140\.18\.3[34] from lb/,
+    node: 'lb',
+    setup: `ip addr add 10.140.31.49/32 dev eth0
+tc qdisc add dev eth0 clsact
+tc filter add dev eth0 egress protocol ip flower ip_proto tcp dst_ip 10.140.18.32/30 dst_port 80 ct_state -trk action ct commit nat src addr 10.140.31.49 pipe action ok
+tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.140.31.49 src_port 80 ct_state -trk action ct nat pipe action ok`,
+  },
+  {
+    lab: 'nat-one-arm',
+    broken: 'a firewall blocks requests to rs1',
+    caughtBy: 'nat.return',
+    seen: /rs1 was asked and sent nothing/,
+    node: 'rs1',
+    setup: 'iptables -A INPUT -p tcp --dport 80 -j DROP',
+  },
+  {
+    lab: 'nat-one-arm',
+    broken: 'large packets from rs1 are dropped',
+    caughtBy: 'service.integrity',
+    seen: /^\d of 8 answers whole; 8 of 8 POSTs whole/,
+    node: 'rs1',
+    setup: `nft 'add table inet long; add chain inet long out { type filter hook output priority 0; }
+add rule inet long out meta length > 1000 drop'`,
+  },
+  {
+    lab: 'nat-one-arm',
+    broken: 'one packet in forty does not reach rs1',
+    caughtBy: 'service.integrity',
+    seen: /packets of \d of 16 requests lost; then .*packets of \d of 16 requests lost/,
+    node: 'rs1',
+    setup: `nft 'add table inet long; add chain inet long in { type filter hook prerouting priority 0; }
+add rule inet long in meta length > 1000 numgen inc mod 40 0 drop'`,
+  },
+  {
+    lab: 'nat-one-arm',
+    broken: 'the director uses DR forwarding',
+    caughtBy: 'table.forward',
+    seen: /Route/,
+    node: 'lb',
+    conf: [/lb_kind NAT/, 'lb_kind DR'],
+  },
+  {
+    lab: 'nat-one-arm',
+    broken: 'the director does not have the VIP',
+    caughtBy: 'vip.arp',
+    seen: /no node answered/,
+    node: 'lb',
+    setup: 'ip addr del 192.168.0.89/32 dev eth0',
+  },
+  // Full-NAT
+  {
+    lab: 'fnat-two-arm',
+    broken: 'IP forwarding is off on the director',
+    caughtBy: 'fnat.reply',
+    seen: /^nothing/,
+    node: 'lb',
+    sysctls: { 'net.ipv4.ip_forward': 0 },
+  },
+  {
+    lab: 'fnat-two-arm',
+    broken: 'the LIP has too few ports',
+    caughtBy: 'fnat.ports',
+    seen: /lb: \d+ connections found no free port/,
+    node: 'lb',
+    setup: `tc filter del dev eth1 egress prio 2
+tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80 ct_state -trk action ct commit nat src addr 192.168.100.200 port 2000-2002 pipe action ok`,
+  },
+  {
+    lab: 'fnat-ipv6',
+    broken: 'the director is missing its IPv6 LIP',
+    caughtBy: 'fnat.lip',
+    seen: /2407::201: no answer/,
+    node: 'lb',
+    setup: 'ip addr del 2407::201/128 dev eth1',
+  },
+  {
+    lab: 'dr-ospf',
+    broken: 'the second client has no route to the VIP',
+    caughtBy: 'service.clients',
+    seen: /0 of \d requests of two were answered/,
+    node: 'two',
+    routes: {},
+    scenario: [{ contract: 'mh' }],
+  },
+  // Comparison with documented output
+  {
+    lab: 'dr-host-route',
+    broken: 'the documented output lists a different real server',
+    caughtBy: 'expect.output',
+    seen: /missing: "TCP 10\.0\.0\.100:80 rr \| -> 10\.1\.1\.246:80 Route 1"; not in the document: "TCP 10\.0\.0\.100:80 rr \| -> 10\.1\.1\.245:80 Route 1"/,
+    scenario: [
+      {
+        check: {
+          output: {
+            on: 'c2',
+            command: 'ipvsadm -Ln',
+            file: 'ipvsadm-Ln.txt',
+            rename: { '10.1.1.245:80': '10.1.1.246:80' },
+          },
+        },
+      },
+    ],
+  },
+  {
+    lab: 'dr-host-route',
+    broken: 'a weight differs from the documented output',
+    caughtBy: 'expect.output',
+    seen: /missing: .*10\.1\.1\.245:80 Route 1"; not in the document: .*10\.1\.1\.245:80 Route 5"/,
+    node: 'c2',
+    setup: 'sh /root/vs.sh start\nipvsadm -e -t 10.0.0.100:80 -r 10.1.1.245 -g -w 5',
+    scenario: [{ check: { output: { on: 'c2', command: 'ipvsadm -Ln', file: 'ipvsadm-Ln.txt' } } }],
+  },
+  // DR
+  {
+    lab: 'dr-one-arm',
+    broken: 'rs1 does not have the VIP',
+    caughtBy: 'dr.bypass',
+    seen: /rs1 was asked and sent nothing/,
+    node: 'rs1',
+    setup: 'ip addr del 192.168.100.254/32 dev lo',
+  },
+  {
+    lab: 'dr-one-arm',
+    broken: 'rs1 replies through the director',
+    caughtBy: 'dr.bypass',
+    seen: /192\.168\.100\.254 to 192\.168\.100\.46 via lb/,
+    node: 'rs1',
+    routes: { '192.168.100.46': '192.168.100.1' },
+  },
+  {
+    lab: 'dr-gateway',
+    broken: 'the gateway treats its own VIP as a martian source',
+    caughtBy: 'dr.reply',
+    seen: /lb does not pass on the replies of rs[12]: net\.ipv4\.conf\.eth1\.accept_local is 0/,
+    node: 'lb',
+    sysctls: { 'net.ipv4.conf.eth1.accept_local': 0 },
+  },
+  {
+    lab: 'dr-gateway',
+    broken: 'the gateway uses strict rp_filter',
+    caughtBy: 'dr.reply',
+    seen: /rp_filter is 1 on eth1/,
+    node: 'lb',
+    sysctls: { 'net.ipv4.conf.eth1.rp_filter': 1 },
+  },
+  {
+    lab: 'dr-localnode',
+    broken: 'the backup rebalances packets from the master',
+    caughtBy: 'dr.localnode',
+    seen: /forwarded again: .* lb1 to lb2, then lb2 to lb1/,
+    node: 'lb2',
+    conf: [/ *notify ".*"\n/, ''],
+  },
+  {
+    lab: 'dr-gateway',
+    broken: 'replies from rs1 bypass its gateway',
+    caughtBy: 'dr.return',
+    seen: /via rs2/,
+    node: 'rs1',
+    setup: 'ip route replace default via 10.30.0.3',
+  },
+  {
+    lab: 'dr-one-arm',
+    broken: 'the director has the wrong MAC address for rs1',
+    caughtBy: 'dr.source',
+    seen: /no request reached rs1/,
+    node: 'lb',
+    setup: 'ip neigh replace 192.168.100.2 lladdr 02:00:00:00:00:99 dev eth0 nud permanent',
+  },
+  {
+    lab: 'dr-one-arm',
+    broken: 'the director uses NAT forwarding',
+    caughtBy: 'dr.reply',
+    seen: /192\.168\.100\.[23]:80 from rs[12]/,
+    node: 'lb',
+    conf: [/lb_kind DR/, 'lb_kind NAT'],
+  },
+  {
+    lab: 'dr-one-arm',
+    broken: 'the director uses TUN forwarding',
+    caughtBy: 'dr.source',
+    seen: /inside ipip/,
+    node: 'lb',
+    conf: [/lb_kind DR/, 'lb_kind TUN'],
+  },
+  {
+    lab: 'dr-two-arm',
+    broken: 'IP forwarding is off on the gateway',
+    caughtBy: 'dr.reply',
+    seen: /^nothing/,
+    node: 'gw',
+    sysctls: { 'net.ipv4.ip_forward': 0 },
+  },
+  // TUN
+  {
+    lab: 'tun-gre-gue',
+    broken: 'the director uses the wrong encapsulation',
+    caughtBy: 'tun.source',
+    seen: /inside gre/,
+    node: 'lb',
+    conf: [/lb_kind TUN type gue port 6080\n/, 'lb_kind TUN type gre\n'],
+    alsoFails: ['table.forward'],
+    scenario: [{ contract: 'gue' }],
+  },
+  {
+    lab: 'tun-gre-gue',
+    broken: 'the tunnels have no checksum',
+    caughtBy: 'tun.source',
+    seen: /inside gre fd20::1/,
+    node: 'lb',
+    conf: [/type gre csum/, 'type gre'],
+    scenario: [{ contract: 'gre6' }],
+  },
+  {
+    lab: 'tun-one-arm',
+    broken: 'rs1 does not have the VIP',
+    caughtBy: 'tun.bypass',
+    seen: /rs1 was asked and sent nothing/,
+    node: 'rs1',
+    setup: 'ip addr del 10.140.31.48/32 dev tunl0',
+  },
+  {
+    lab: 'tun-one-arm',
+    broken: 'rs2 uses strict rp_filter',
+    caughtBy: 'tun.bypass',
+    seen: /rs2 was asked and sent nothing/,
+    node: 'rs2',
+    sysctls: { 'net.ipv4.conf.all.rp_filter': 1 },
+  },
+  {
+    lab: 'tun-one-arm',
+    broken: 'rs1 replies to ARP for the VIP',
+    caughtBy: 'vip.arp',
+    seen: /rs1/,
+    node: 'rs1',
+    sysctls: { 'net.ipv4.conf.all.arp_ignore': 0 },
+  },
+  {
+    lab: 'tun-one-arm',
+    broken: 'the director does not report the tunnel MTU',
+    caughtBy: 'tun.mtu',
+    seen: /no path MTU told to the client/,
+    node: 'lb',
+    sysctls: { 'net.ipv4.vs.pmtu_disc': 0 },
+  },
+  {
+    lab: 'tun-one-arm',
+    broken: 'IP forwarding is off on the router to rs2',
+    caughtBy: 'tun.source',
+    seen: /no request reached rs2/,
+    node: 'gw',
+    sysctls: { 'net.ipv4.ip_forward': 0 },
+  },
+  {
+    lab: 'tun-one-arm',
+    broken: 'the director uses DR forwarding',
+    caughtBy: 'tun.ttl',
+    seen: /none outside/,
+    node: 'lb',
+    conf: [/lb_kind TUN/, 'lb_kind DR'],
+  },
+  {
+    lab: 'tun-one-arm',
+    broken: 'rs1 replies through the director',
+    caughtBy: 'tun.bypass',
+    seen: /via lb/,
+    node: 'rs1',
+    routes: { '10.140.16.100': '10.140.16.48' },
+  },
+  // SNAT
+  {
+    lab: 'snat',
+    broken: 'IP forwarding is off on the director',
+    caughtBy: 'snat.source',
+    seen: /^nothing on the wire/,
+    node: 'lb',
+    sysctls: { 'net.ipv4.ip_forward': 0 },
+    scenario: [{ contract: 'out1' }],
+  },
+  {
+    lab: 'snat',
+    broken: 'the director does not translate the source',
+    caughtBy: 'snat.source',
+    seen: /192\.168\.100\.2/,
+    node: 'lb',
+    setup: 'tc qdisc del dev eth0 clsact',
+    scenario: [{ contract: 'out1' }],
+  },
+  {
+    lab: 'snat',
+    broken: 'the director does not translate pings',
+    caughtBy: 'snat.icmp',
+    seen: /^0 answered/,
+    node: 'lb',
+    setup: 'tc qdisc del dev eth0 clsact; grep -v icmp /lab/tc.batch | tc -batch -',
+    scenario: [{ contract: 'out1' }],
+  },
+  {
+    lab: 'snat',
+    broken: 'the director does not translate datagrams',
+    caughtBy: 'snat.udp',
+    seen: /^0 answered/,
+    node: 'lb',
+    setup: 'tc qdisc del dev eth0 clsact; grep -v "ip_proto udp" /lab/tc.batch | tc -batch -',
+    scenario: [{ contract: 'out1' }],
+  },
+  {
+    lab: 'snat',
+    broken: 'the director does not translate replies',
+    caughtBy: 'snat.return',
+    seen: /, 0 on to host1/,
+    node: 'lb',
+    setup: 'tc filter del dev eth0 ingress',
+    scenario: [{ contract: 'out1' }],
+  },
+  {
+    lab: 'snat',
+    broken: 'a firewall on the external host drops TCP',
+    caughtBy: 'snat.tcp',
+    seen: /^0 answered/,
+    node: 'www',
+    setup: 'iptables -A INPUT -p tcp -j DROP',
+    scenario: [{ contract: 'out1' }],
+  },
+  // Reachability of every real server
+  {
+    lab: 'tun-keepalived',
+    broken: 'nginx is stopped on one server of a persistent service',
+    caughtBy: 'service.servers',
+    seen: /from 2 more client addresses: rs2 ×1 of 2|directly: nothing of 3/, // the client may be assigned to either server
+    scenario: [{ run: { on: 'rs1', command: 'svc stop nginx' } }, { contract: 'web' }],
+  },
+  {
+    lab: 'tun-keepalived',
+    broken: 'the tunnel is down on one server of a persistent service',
+    caughtBy: 'tun.bypass',
+    seen: /rs1 was asked and sent nothing/,
+    scenario: [{ run: { on: 'rs1', command: 'ip link set tunl0 down' } }, { contract: 'web' }],
+  },
+  {
+    lab: 'persistence',
+    broken: 'a server hidden by subnet persistence is missing the VIP',
+    caughtBy: 'dr.bypass',
+    seen: /rs2 was asked and sent nothing/,
+    node: 'rs2',
+    setup: 'ip addr del 192.168.100.254/32 dev lo',
+    scenario: [{ contract: 'grouped' }],
+  },
+  // Unexpected packets
+  {
+    lab: 'nat-one-arm',
+    broken: 'the director sends redirects',
+    caughtBy: 'traffic.errors',
+    seen: /ICMP redirect from lb \(10\.140\.[\d.]+\) to /,
+    node: 'lb',
+    sysctls: { 'net.ipv4.conf.all.send_redirects': 1, 'net.ipv4.conf.eth0.send_redirects': 1 },
+  },
+  {
+    lab: 'dr-two-arm',
+    broken: 'the gateway has no route to the client',
+    caughtBy: 'traffic.errors',
+    seen: /ICMP unreachable from gw/,
+    node: 'gw',
+    setup: 'ip route add unreachable 10.0.0.48',
+  },
+  {
+    lab: 'nat-one-arm',
+    broken: 'nothing is listening on rs1',
+    caughtBy: 'traffic.errors',
+    seen: /reset from rs1: 10\.140\.18\.33:80 to 192\.168\.0\.100/,
+    scenario: [{ run: { on: 'rs1', command: 'svc stop nginx' } }, { contract: 'web' }],
+  },
+  {
+    lab: 'pmtu',
+    broken: 'the director drops ICMP path MTU messages',
+    caughtBy: 'path.mtu',
+    seen: /1300 bytes told by 10\.20\.0\.254 did not reach rs[12]/,
+    node: 'lb',
+    setup:
+      'modprobe -q -a sch_ingress cls_u32 act_gact || true\ntc qdisc replace dev eth0 clsact\ntc filter add dev eth0 ingress protocol ip u32 match ip protocol 1 0xff action drop',
+  },
+  {
+    lab: 'pmtu',
+    broken: 'a real server has MTU 1500 on a jumbo-frame segment',
+    caughtBy: 'run',
+    seen: /exit code [12]/,
+    node: 'rs1',
+    setup: 'ip link set eth0 mtu 1500',
+    scenario: [{ run: { on: 'near', command: 'ping -M do -c 1 -W 1 -s 8972 10.20.0.2' } }],
+  },
+  {
+    lab: 'dr-one-arm',
+    broken: 'packets to rs1 are dropped intermittently',
+    caughtBy: 'traffic.retransmissions',
+    seen: /192\.168\.100\.46:\d+ to 192\.168\.100\.254:80 retransmitted by client on lan/,
+    node: 'rs1',
+    setup:
+      'nft "add table ip t; add chain ip t in { type filter hook input priority 0; }; add rule ip t in tcp flags syn numgen inc mod 4 0 drop"',
+  },
+  // SCTP
+  {
+    lab: 'sctp',
+    broken: 'a real server drops DATA chunks',
+    caughtBy: 'traffic.retransmissions',
+    seen: /to 10\.20\.0\.102:3868 retransmitted by client/,
+    node: 'rs3',
+    setup: 'iptables -A INPUT -p sctp --chunk-types any DATA -m statistic --mode nth --every 5 --packet 2 -j DROP',
+    scenario: [{ contract: 'direct' }],
+  },
+  {
+    lab: 'snat',
+    broken: 'the external host rejects TCP',
+    caughtBy: 'traffic.errors',
+    seen: /ICMP unreachable from www \(203\.0\.113\.80\) to 123\.1\.2\.3/,
+    node: 'www',
+    setup:
+      'nft "add table ip t; add chain ip t in { type filter hook input priority 0; }; add rule ip t in tcp dport 80 reject"',
+    scenario: [{ contract: 'out1' }],
+  },
+  // keepalived warnings
+  {
+    lab: 'dr-one-arm',
+    broken: 'a keepalived script is not executable',
+    caughtBy: 'configuration.clean',
+    seen: /^lb: WARNING - script '\/etc\/hostname' is not executable for uid:gid 0:0 - disabling\.$/,
+    node: 'lb',
+    conf: [
+      /virtual_server /,
+      'vrrp_script no {\n    script "/etc/hostname"\n    interval 1\n}\nvrrp_instance NO {\n    interface eth0\n    virtual_router_id 9\n    priority 9\n    track_script {\n        no\n    }\n    virtual_ipaddress {\n        192.168.100.9/32\n    }\n}\nvirtual_server ',
+    ],
+  },
+  // Health check requests
+  {
+    lab: 'applications',
+    broken: 'the health check omits the virtual host',
+    caughtBy: 'health.check',
+    seen: /lb \(10\.20\.0\.1\) to 10\.20\.0\.[23]:80, \/healthz of 10\.20\.0\.[23]/,
+    node: 'lb',
+    conf: [/ +virtualhost .*\n/, ''],
+    scenario: [{ contract: 'shop' }],
+  },
+  {
+    lab: 'applications',
+    broken: 'the health check queries the wrong name',
+    caughtBy: 'health.check',
+    seen: /lb \(10\.20\.0\.1\) to 10\.20\.0\.[23]:53, ftp\.lab A/,
+    node: 'lb',
+    conf: [/name www\.lab/g, 'name ftp.lab'],
+    scenario: [{ contract: 'names' }],
+  },
+  {
+    lab: 'applications',
+    broken: 'the health check uses TCP instead of ping',
+    caughtBy: 'health.check',
+    seen: /^nothing$/,
+    node: 'lb',
+    conf: [/PING_CHECK/g, 'TCP_CHECK'],
+    scenario: [{ contract: 'zones' }],
+  },
+  // IPVS table contents
+  {
+    lab: 'dr-one-arm',
+    broken: 'the director has an extra service',
+    caughtBy: 'table.services',
+    seen: /lb has tcp 192\.168\.100\.254:8080, which the lab does not have/,
+    node: 'lb',
+    conf: [/(virtual_server 192\.168\.100\.254) 80 ([\s\S]*)/, '$1 80 $2\n$1 8080 $2'],
+  },
+  {
+    lab: 'dr-one-arm',
+    broken: 'the director has unexpected persistence with a netmask',
+    caughtBy: 'table.persistence',
+    seen: /^300 s for clients that share 24 leading bits on lb/,
+    node: 'lb',
+    conf: [/lb_algo rr/, 'lb_algo rr\n    persistence_timeout 300\n    persistence_granularity 255.255.255.0'],
+  },
+  {
+    lab: 'fnat-simple',
+    broken: 'the director has unexpected persistence',
+    caughtBy: 'table.persistence',
+    seen: /^60 s on lb/,
+    node: 'lb',
+    conf: [/lb_algo rr/, 'lb_algo rr\n    persistence_timeout 60'],
+  },
+  {
+    lab: 'persistence',
+    broken: 'persistence treats a subnet as one client',
+    caughtBy: 'table.persistence',
+    seen: /^3 s for clients that share 24 leading bits on lb/,
+    node: 'lb',
+    conf: [/persistence_timeout 3\n/, 'persistence_timeout 3\n    persistence_granularity 255.255.255.0\n'],
+    scenario: [{ contract: 'alone' }],
+  },
+  {
+    lab: 'schedulers',
+    broken: 'the scheduler also hashes ports',
+    caughtBy: 'table.flags',
+    seen: /^\(sh-port\) on lb/,
+    node: 'lb',
+    conf: [/lb_algo sh/, 'lb_algo sh\n    sh-port'],
+    scenario: [{ contract: 'sh' }],
+  },
+  {
+    lab: 'nat-one-arm',
+    broken: 'a server has an unexpected connection limit',
+    caughtBy: 'table.limits',
+    seen: /10\.140\.18\.33:80 at most 9, free again below three quarters/,
+    node: 'lb',
+    conf: [/weight 1\n/, 'weight 1\n        uthreshold 9\n'],
+  },
+  {
+    lab: 'applications',
+    broken: 'all one-way datagrams go to one server',
+    caughtBy: 'scheduler.rr',
+    seen: /20 more at one than at another/,
+    node: 'lb',
+    conf: [/(virtual_server \S+ 514 {[^}]*?lb_algo rr\n)/, '$1    persistence_timeout 50\n'],
+    scenario: [{ contract: 'logs' }],
+  },
+  {
+    lab: 'connection-limits',
+    broken: 'the director has no connection limits',
+    caughtBy: 'scheduler.limit',
+    seen: /rs1 ×6[1-9]/,
+    node: 'lb',
+    conf: [/ *[ul]threshold .*\n/g, ''],
+    scenario: [{ contract: 'web' }],
+  },
+  {
+    lab: 'connection-limits',
+    broken: 'clients stay pinned to a drained real server',
+    caughtBy: 'scheduler.fallback',
+    seen: /drained, 0 of its \d+ clients are answered/,
+    node: 'lb',
+    conf: [/ *sh-fallback\n/, ''],
+    scenario: [{ contract: 'sticky' }],
+  },
+  {
+    lab: 'nat-one-arm',
+    broken: 'the TCP connection timeout is too short',
+    caughtBy: 'table.timeouts',
+    seen: /^tcp 60 s, after a FIN 120 s, udp 300 s on lb/,
+    node: 'lb',
+    conf: [/global_defs {/, 'global_defs {\n    lvs_timeouts tcp 60'],
+  },
+  {
+    lab: 'nat-one-arm',
+    broken: 'the director has an extra fwmark service',
+    caughtBy: 'table.services',
+    seen: /lb has fwm 7, which the lab does not have/,
+    scenario: [
+      { run: { on: 'lb', command: 'ipvsadm -Ln | grep Masq && ipvsadm -A -f 7 -s rr', within: '5s' } },
+      { contract: 'web' },
+    ],
+  },
+  // Network devices
+  {
+    lab: 'vlan',
+    broken: 'the director uses the wrong VLAN ID',
+    caughtBy: 'vip.arp',
+    seen: /no node answered/,
+    node: 'lb',
+    setup: `ip link del dpdk0.100
+ip link add link eth0 name dpdk0.100 type vlan id 110
+ip addr add 10.100.0.1/24 dev dpdk0.100
+ip addr add 10.100.0.100/32 dev dpdk0.100
+ip link set dpdk0.100 up`,
+    scenario: [{ contract: 'on-nic' }],
+  },
+  {
+    lab: 'fnat-bond',
+    broken: 'the bond has only one slave',
+    caughtBy: 'cut.responds',
+    seen: /none of/,
+    node: 'lb',
+    setup: 'ip link set eth1 nomaster',
+    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'responds' } }],
+  },
+  {
+    lab: 'fnat-bond',
+    broken: 'an outage is expected but only one of two links is cut',
+    caughtBy: 'cut.unreachable',
+    seen: /rs[12] ×\d/,
+    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'unreachable' } }],
+  },
+  {
+    lab: 'fnat-bond',
+    broken: 'the director clears its table on link loss',
+    caughtBy: 'cut.restored',
+    seen: /none of/,
+    node: 'lb',
+    setup: `(while ! grep -A1 'Slave Interface: eth0' /proc/net/bonding/bond1 | grep -q 'MII Status: down'; do sleep 0.05; done; ipvsadm -C) > /dev/null 2>&1 &`,
+    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0', 'dpdk1'], expect: 'unreachable' } }],
+  },
+  {
+    lab: 'arp-problem',
+    broken: 'a host with arp_ignore sends one reply instead of three',
+    caughtBy: 'arp.replies',
+    seen: /^1: pc/,
+    node: 'pc',
+    sysctls: { 'net.ipv4.conf.all.arp_ignore': 1 },
+    scenario: [{ arp: { address: '192.168.18.1', from: 'client', replies: 3 } }],
+  },
+  {
+    lab: 'arp-problem',
+    broken: 'a command prints unexpected output',
+    caughtBy: 'run',
+    seen: /exit code 0: this/,
+    scenario: [{ run: { on: 'pc', command: 'echo this', matches: 'that' } }],
+  },
+  // Persistence
+  {
+    lab: 'persistence',
+    broken: 'the director has no persistence',
+    caughtBy: 'table.persistence',
+    seen: /none/,
+    node: 'lb',
+    conf: [/persistence_timeout 3\n/, ''],
+    scenario: [{ contract: 'alone' }],
+  },
+  {
+    lab: 'persistence',
+    broken: 'a client does not stay on one server',
+    caughtBy: 'persistence.sticky',
+    seen: /rs1 ×5.*rs2 ×5|rs2 ×5.*rs1 ×5/,
+    node: 'lb',
+    conf: [/persistence_timeout 3\n/, ''],
+    scenario: [{ persistence: 'alone' }],
+  },
+  {
+    lab: 'persistence',
+    broken: 'the persistence mask covers only one client',
+    caughtBy: 'persistence.mask',
+    seen: /rs[12] ×10/,
+    node: 'lb',
+    conf: [/ *persistence_granularity.*\n/, ''],
+    scenario: [{ persistence: 'grouped' }],
+  },
+  {
+    lab: 'persistence',
+    broken: 'the persistence template expires too late',
+    caughtBy: 'persistence.expires',
+    seen: /still there/,
+    node: 'lb',
+    conf: [/persistence_timeout 3\n/, 'persistence_timeout 30\n'],
+    scenario: [{ persistence: 'alone' }],
+  },
+  {
+    lab: 'persistence',
+    broken: 'the client has no other real server to move to',
+    caughtBy: 'persistence.rescheduled',
+    seen: /it went to rs[12]/,
+    node: 'lb',
+    conf: [/real_server 192\.168\.100\.3 80 \{[^}]*\}\n/, ''],
+    scenario: [{ persistence: 'alone' }],
+  },
+];
+
+const PREFIX = 'no-';
+const folder = setUpLabSuite('mode-controls', (lab) => lab.startsWith(PREFIX));
+
+describe('a broken lab', () => defineNegativeTests(folder, PREFIX, NEGATIVE_TESTS));
+
+describe('a misconfigured scheduler', () => {
+  // With a single client, sh always picks the same server and rr rotates. Each replacement violates the behaviour
+  // expected of the original scheduler.
+  const replacements: Readonly<Record<string, string>> = {
+    rr: 'sh',
+    wrr: 'sh',
+    lc: 'sh',
+    wlc: 'sh',
+    lblc: 'sh',
+    lblcr: 'sh',
+    dh: 'rr',
+    sh: 'rr',
+    sed: 'sh',
+    nq: 'sh',
+    fo: 'rr',
+    ovf: 'rr',
+    mh: 'rr',
+  };
+  let checks: readonly ReportedCheck[] = [];
+  beforeAll(async () => {
+    const loaded = readLab('labs/schedulers/lab.yaml');
+    if (!loaded.ok) throw new Error('labs/schedulers is invalid');
+    const file = parse(readFileSync('labs/schedulers/lab.yaml', 'utf8')) as LabFile;
+    file.lab = 'no-schedulers';
+    (file.nodes['lb'] as Record<string, unknown>)['keepalived'] = './keepalived.conf';
+    const conf = renderKeepalivedConf(loaded.value, getNode(loaded.value, 'lb'), IPVS_DIALECT).replace(
+      /lb_algo (\w+)/g,
+      (_, name: string) => `lb_algo ${replacements[name]}`,
+    );
+    checks = (await runAndCollectChecks(writeLab(folder, file, { 'keepalived.conf': conf }), [])).results;
+  });
+
+  it.each(Object.entries(replacements))(
+    'replacing %s with %s fails both the scheduler check and the table check',
+    (name, replacement) => {
+      const findResult = (id: string) => checks.find((r) => r.id === id && r.subject === name);
+      expect(findResult('table.scheduler')).toMatchObject({
+        verdict: 'failed',
+        actual: expect.stringContaining(replacement),
+      });
+      expect(findResult(`scheduler.${name}`)?.verdict).toBe('failed');
+    },
+  );
+});
+
+describe('service.reach', () => {
+  // These schedulers never send a single client to some servers, because they choose by source, destination or load.
+  const stickySchedulers = ['sh', 'dh', 'mh', 'fo', 'ovf', 'sed', 'nq', 'lblc', 'lblcr'];
+  let checks: readonly ReportedCheck[] = [];
+  beforeAll(async () => {
+    const loaded = readLab('labs/schedulers/lab.yaml');
+    if (!loaded.ok) throw new Error('labs/schedulers is invalid');
+    const file = parse(readFileSync('labs/schedulers/lab.yaml', 'utf8')) as LabFile;
+    file.lab = 'no-answer';
+    const stop = { run: { on: 'rs3', command: 'svc stop nginx' } };
+    file.scenario = [stop, ...[...stickySchedulers, 'wrr'].map((contract) => ({ contract }))];
+    Object.assign(file.nodes['lb'] as object, { keepalived: './keepalived.conf' });
+    const services = file['services'] as Record<string, { realServers: { rs1: { weight: number } } }>;
+    Object.assign(services['wrr']?.realServers.rs1 ?? {}, { weight: 0 });
+    const extraFiles = {
+      'keepalived.conf': renderKeepalivedConf(loaded.value, getNode(loaded.value, 'lb'), IPVS_DIALECT),
+    };
+    checks = (await runAndCollectChecks(writeLab(folder, file, extraFiles), [])).results;
+  }, NEGATIVE_TEST_TIMEOUT_MS);
+
+  it.each(stickySchedulers)('detects an unresponsive server with the %s scheduler', (name) => {
+    const findResult = (id: string) => checks.find((r) => r.id === id && r.subject === name);
+    expect(findResult('service.servers')).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('rs1') });
+  });
+  it('detects traffic to a server that should have weight 0', () => {
+    const reach = checks.find((r) => r.id === 'service.servers' && r.subject === 'wrr');
+    expect(reach).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('rs1 was reached') });
+  });
+});
+
+describe('lab test --bail', () => {
+  it(
+    'stops after the first step with a failed check',
+    async () => {
+      const scenario = ['true', 'false', 'true'].map((command) => ({ run: { on: 'pc', command } }));
+      const testCase = { lab: 'arp-problem', broken: '', caughtBy: 'run', seen: /./, scenario };
+      const path = writeBrokenLab(folder, testCase, 'no-bail');
+      const getVerdicts = async (...extraArgs: string[]) => {
+        const { stdout } = await runLab(['test', path, '--json', ...extraArgs]);
+        return (JSON.parse(stdout) as { results: ReportedCheck[] }).results.map((r) => r.verdict);
+      };
+      expect(await getVerdicts()).toEqual(['passed', 'failed', 'passed']);
+      expect(await getVerdicts('--bail')).toEqual(['passed', 'failed']);
+    },
+    NEGATIVE_TEST_TIMEOUT_MS,
+  );
+});
+
+/** Starts a catalogue lab, runs commands in its nodes, tests it and returns the results of the checks in `ids`. */
+async function testAfterChanges(
+  name: string,
+  baseLab: string,
+  ids: readonly string[],
+  commands: readonly (readonly [node: string, ...command: string[]])[],
+): Promise<readonly (ReportedCheck | undefined)[]> {
+  const path = writeBrokenLab(folder, { lab: baseLab, caughtBy: '', broken: '', seen: /./ }, name);
+  expect((await runLab(['up', path])).code).toBe(0);
+  for (const [node, ...command] of commands)
+    expect((await runLab(['exec', name, node, '--', ...command])).code).toBe(0);
+  const { results: checks } = await runAndCollectChecks(path, ids);
+  expect((await runLab(['down', name])).code).toBe(0);
+  return ids.map((id) => checks.find((r) => r.id === id));
+}
+
+describe('manual changes to a node', () => {
+  it(
+    'is seen by nodes.config, whatever was changed',
+    async () => {
+      const changes = [
+        ['rs1', 'sysctl -w net.ipv4.conf.all.arp_announce=0', 'rs1: net.ipv4.conf.all.arp_announce is 0, not 2'],
+        ['rs2', 'ip route del default', 'rs2: no route to default via 192.168.100.254'],
+        ['client', 'ip link set eth0 mtu 600', 'client: eth0 has MTU 600'],
+        ['gw', 'ip link set eth1 address 02:00:00:00:be:ef', 'gw: eth1 has the MAC address 02:00:00:00:be:ef'],
+        ['lb', 'ip addr del 10.0.0.1/16 dev eth0', 'lb: eth0 lacks 10.0.0.1/16'],
+        ['lb', 'ip link set eth1 down', 'lb: eth1 is down'],
+        ['rs2', 'sed -i s/keepalive/#keepalive/ /etc/nginx/nginx.conf', 'rs2: /etc/nginx/nginx.conf has changed'],
+        ['gw', 'ip addr add 10.0.0.100/32 dev lo', 'gw: lo has 10.0.0.100, which is not its own'],
+        ['lb', 'killall -KILL keepalived', 'lb: keepalived has ended with 137'],
+        ['rs1', 'killall -STOP nginx', 'rs1: nginx is paused'],
+      ] as const;
+      const commands = changes.map(([node, command]) => [node, ...command.split(' ')] as const);
+      const [nodeCheck] = await testAfterChanges('no-hand', 'dr-two-arm', ['nodes.config'], commands);
+      expect(nodeCheck?.verdict).toBe('failed');
+      for (const [, , message] of changes) expect(nodeCheck?.actual).toContain(message);
+    },
+    NEGATIVE_TEST_TIMEOUT_MS,
+  );
+
+  it(
+    'are reported by the timer checks if made only in running routing daemons',
+    async () => {
+      const buildVtyshCommand = (node: string, ...lines: readonly string[]) =>
+        [node, 'vtysh', ...['conf t', ...lines].flatMap((line) => ['-c', line])] as const;
+      const bgp = await testAfterChanges(
+        'no-bgp-timers',
+        'dr-bgp',
+        ['bgp.bfd', 'bgp.pace'],
+        [
+          buildVtyshCommand('lb1', 'bfd', 'profile wan', 'detect-multiplier 50'),
+          buildVtyshCommand('lb2', 'router bgp 64512', 'neighbor 172.20.0.5 advertisement-interval 30'),
+        ],
+      );
+      const ospf = await testAfterChanges(
+        'no-ospf-timers',
+        'fnat-ospf-bfd',
+        ['ospf.pace'],
+        [buildVtyshCommand('switch', 'router ospf', 'timers throttle spf 3000 5000 5000')],
+      );
+      expect([...bgp, ...ospf].map((check) => [check?.verdict, check?.actual])).toEqual([
+        ['failed', expect.stringContaining('lb1: every 600 ms, 50 misses')],
+        ['failed', expect.stringContaining('lb2: 30.00 s')],
+        ['failed', expect.stringContaining('switch: 5.00 s')],
+      ]);
+    },
+    NEGATIVE_TEST_TIMEOUT_MS,
+  );
+});

@@ -1,0 +1,61 @@
+import { describe } from 'vitest';
+import { setUpLabSuite } from '../../support/docker.ts';
+import { defineNegativeTests, type NegativeTest } from '../../support/negative.ts';
+
+/** One defect per forwarding mode, and one failed failover. */
+const NEGATIVE_TESTS: readonly NegativeTest[] = [
+  {
+    lab: 'nat-one-arm',
+    broken: 'rs1 has no return route',
+    caughtBy: 'nat.return',
+    seen: /rs1 was asked and sent nothing/,
+    node: 'rs1',
+    routes: {},
+  },
+  {
+    lab: 'fnat-ipv6',
+    broken: 'the director does not translate IPv6 sources',
+    caughtBy: 'fnat.source',
+    seen: /2408::1 to 2407::[12] from lb/,
+    node: 'lb',
+    setup: 'tc qdisc del dev eth1 clsact',
+  },
+  {
+    lab: 'dr-one-arm',
+    broken: 'rs1 replies to ARP for the VIP (no arp_ignore)',
+    caughtBy: 'vip.arp',
+    seen: /rs1/,
+    node: 'rs1',
+    sysctls: { 'net.ipv4.conf.all.arp_ignore': 0, 'net.ipv4.conf.lo.arp_ignore': 0 },
+  },
+  {
+    lab: 'tun-one-arm',
+    broken: 'tunl0 is down on rs1',
+    caughtBy: 'tun.bypass',
+    seen: /rs1 was asked and sent nothing/,
+    node: 'rs1',
+    setup: 'ip link set tunl0 down',
+  },
+  {
+    lab: 'snat',
+    broken: 'host1 has no default route',
+    caughtBy: 'snat.out',
+    seen: /^nothing/,
+    node: 'host1',
+    routes: {},
+    scenario: [{ contract: 'out1' }],
+  },
+  {
+    lab: 'fnat-keepalived',
+    broken: 'the backup has the VIP but no service',
+    caughtBy: 'failover.outage',
+    seen: /did not come back/,
+    node: 'lb2',
+    conf: [/virtual_server[\s\S]*/, ''],
+    scenario: [{ failover: { service: 'web', kill: 'lb1', to: 'lb2' } }],
+  },
+];
+
+const PREFIX = 'sample-';
+const folder = setUpLabSuite('negative-sample', (lab) => lab.startsWith(PREFIX));
+describe('a broken lab', () => defineNegativeTests(folder, PREFIX, NEGATIVE_TESTS));

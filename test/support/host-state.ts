@@ -1,0 +1,35 @@
+import { deepEqual } from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { docker } from './docker.ts';
+
+/** Captures what the tests must leave unchanged: containers, volumes, links and the host's network sysctls. */
+async function snapshotHostState(): Promise<object> {
+  const containers = (await docker.listContainers({ all: true })).map((c) => c.Names[0]).sort();
+  const run = (command: string, args: string[]) =>
+    execFileSync(command, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
+  const links = run('ip', ['-o', 'link', 'show'])
+    .split('\n')
+    .map((l) => l.replace(/^\d+: ([^:@]+).*/, '$1'));
+  const sysctls = run('sysctl', ['-a', '--pattern', '^net\\.(ipv4|ipv6)\\.(ip_forward|conf|vs)']);
+  const volumes = (await docker.listVolumes()).Volumes.map((v) => v.Name).sort();
+  return { containers, volumes, links, sysctls };
+}
+
+/**
+ * Lists images with a custom keepalived. Several test files build these concurrently, so they are removed only at the
+ * end.
+ */
+async function listCustomKeepalivedImages(): Promise<readonly string[]> {
+  return (await docker.listImages({ filters: { reference: ['lvslab/keepalived'] } })).map((i) => i.Id);
+}
+
+/** Global setup for tests that use the engine. The returned teardown throws if the tests changed the host. */
+export default async function guardHostState(): Promise<() => Promise<void>> {
+  const before = await snapshotHostState();
+  const images = await listCustomKeepalivedImages();
+  return async () => {
+    for (const id of await listCustomKeepalivedImages())
+      if (!images.includes(id)) await docker.getImage(id).remove({ force: true });
+    deepEqual(await snapshotHostState(), before, 'the tests changed the state of the host');
+  };
+}
