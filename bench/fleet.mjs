@@ -29,7 +29,7 @@ const getPositiveOption = (name, defaultValue) => {
 if (!values.durations) throw new Error('--durations is required: pass a report folder or a durations.json file');
 
 const outfile = join(projectRoot, `bench/.policy-${process.pid}.mjs`);
-await build({ entryPoints: [join(projectRoot, 'src/fleet/policy.ts')], outfile, bundle: true, format: 'esm' });
+await build({ entryPoints: [join(projectRoot, 'bench/fleet/policy.ts')], outfile, bundle: true, format: 'esm' });
 const { lowerBound, makespan } = await import(pathToFileURL(outfile).href).finally(() => rmSync(outfile));
 
 const path = statSync(values.durations).isDirectory() ? join(values.durations, 'durations.json') : values.durations;

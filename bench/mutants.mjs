@@ -81,7 +81,7 @@ async function buildLabReader() {
   const outfile = join(folder, 'read.mjs');
   const banner = { js: "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);" };
   await build({
-    entryPoints: ['src/lab/read.ts'],
+    entryPoints: ['src/config/read.ts'],
     bundle: true,
     platform: 'node',
     format: 'esm',

@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { declareStepChecks } from '../src/scenario/run.ts';
+import { declareStepChecks } from '../src/verify/scenario/run-scenario.ts';
 import { catalogue, renderLabLinks } from './labs.ts';
+import { renderPacketPath } from './PacketPath.tsx';
 import { escapeHtml, getCheckPageName, type ManualPage } from './page.ts';
-import { renderPacketPath } from './Way.tsx';
 
 interface CheckUsage {
   readonly expectations: readonly string[];

@@ -1,9 +1,9 @@
 // Client-side script of the manual: search and interactive topology diagrams.
 import MiniSearch from 'minisearch';
 import { hydrate } from 'preact';
-import type { Diagram } from '../src/page/data.ts';
+import type { Diagram } from '../src/report/page/data.ts';
 import { Topology } from '../web/components/Topology.tsx';
-import { SEARCH_OPTIONS, type SearchDocument } from './searched.ts';
+import { SEARCH_OPTIONS, type SearchDocument } from './search-index.ts';
 
 declare global {
   interface Window {

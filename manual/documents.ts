@@ -1,8 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { parse } from 'yaml';
 import { catalogue } from './labs.ts';
+import { renderPacketPath } from './PacketPath.tsx';
 import { escapeHtml, type ManualPage } from './page.ts';
-import { renderPacketPath } from './Way.tsx';
 
 interface SourceDocument {
   readonly name: string;

@@ -1,13 +1,13 @@
-import type { FaultDefinition } from '../src/faults/fault.ts';
-import { faultDefinitions } from '../src/faults/index.ts';
-import { formatFaultSyntax, parseFault } from '../src/faults/parse.ts';
-import { buildMeasurementStep } from '../src/library/measurement.ts';
-import type { Lab } from '../src/model/lab.ts';
-import type { FaultKind } from '../src/model/words.ts';
-import { declareStepChecks } from '../src/scenario/run.ts';
+import { buildMeasurementStep } from '../src/app/library/measurement.ts';
+import type { FaultKind } from '../src/core/model/keywords.ts';
+import type { Lab } from '../src/core/model/lab.ts';
+import type { FaultDefinition } from '../src/nodes/faults/fault.ts';
+import { faultDefinitions } from '../src/nodes/faults/index.ts';
+import { formatFaultSyntax, parseFault } from '../src/nodes/faults/parse.ts';
+import { declareStepChecks } from '../src/verify/scenario/run-scenario.ts';
 import { catalogue, filterCatalogue, renderLabLinks } from './labs.ts';
+import { renderPacketPath } from './PacketPath.tsx';
 import { escapeHtml, getCheckPageName, type ManualPage } from './page.ts';
-import { renderPacketPath } from './Way.tsx';
 
 const ADVERT_EFFECTS = {
   'go on': 'continue',

@@ -1,10 +1,10 @@
-import { listLabNames } from '../src/lab/names.ts';
-import { findLabFile, readLab } from '../src/lab/read.ts';
-import { resolveLab } from '../src/lab/resolve.ts';
-import { parseLabSource } from '../src/lab/source.ts';
-import { type LabTemplate, renderTemplate, validateTemplate } from '../src/lab/template.ts';
-import type { Lab } from '../src/model/lab.ts';
-import { fail, type Result } from '../src/result.ts';
+import { listLabNames } from '../src/config/discovery.ts';
+import { findLabFile, readLab } from '../src/config/read.ts';
+import { resolveLab } from '../src/config/resolve/lab.ts';
+import { parseLabSource } from '../src/config/source.ts';
+import { type LabTemplate, renderTemplate, validateTemplate } from '../src/config/template.ts';
+import { fail, type Result } from '../src/core/errors/result.ts';
+import type { Lab } from '../src/core/model/lab.ts';
 
 function unwrap<T>(subject: string, result: Result<T, unknown>): T {
   if (!result.ok) throw new Error(`${subject} is invalid`);

@@ -6,12 +6,12 @@ import { buildCheckPages } from './checks.ts';
 import { buildDocumentPages } from './documents.ts';
 import { buildFaultPages } from './faults.ts';
 import { buildGuidePages } from './guides.ts';
-import { buildCataloguePages } from './labpages.ts';
+import { buildCataloguePages } from './lab-pages.ts';
 import { buildModePages } from './modes.ts';
 import { escapeHtml, MANUAL_SECTIONS, type ManualPage } from './page.ts';
 import { buildCommandReference, buildLibraryReference } from './reference.ts';
 import { buildSchedulerPages } from './schedulers.ts';
-import { SEARCH_OPTIONS, type SearchDocument } from './searched.ts';
+import { SEARCH_OPTIONS, type SearchDocument } from './search-index.ts';
 
 const OUTPUT_DIR = 'site';
 /** Only the beginning of each page is indexed for search. */

@@ -1,7 +1,7 @@
-import type { LabTemplate } from '../src/lab/template.ts';
+import type { LabTemplate } from '../src/config/template.ts';
 import { createTemplateLab, filterCatalogue, renderLabLinks } from './labs.ts';
+import { renderPacketPath } from './PacketPath.tsx';
 import type { ManualPage } from './page.ts';
-import { renderPacketPath } from './Way.tsx';
 
 const DESCRIPTIONS: Readonly<Record<LabTemplate['mode'], string>> = {
   nat: 'The director rewrites the destination from the VIP to the selected real server and preserves the client address. Real servers must use the director as their gateway so that it can restore the VIP in replies.',

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import type { CliCommand } from '../src/commands/verb.ts';
-import { type CommandGroup, cliCommands } from '../src/commands/verbs.ts';
+import { type CommandGroup, cliCommands } from '../src/app/cli/commands.ts';
+import type { CliCommand } from '../src/app/cli/define-command.ts';
 import { renderManualMarkdown } from './guides.ts';
 import { escapeHtml, type ManualPage } from './page.ts';
 
@@ -41,8 +41,8 @@ const EXPORTED_DECLARATION =
   /(\/\*\*(?:[^*]|\*(?!\/))*\*\/\n)?export (?:declare )?(?:class|interface|type|function) (\w+)[^\n]*(?:\n(?!export |\/\/ |\/\*\*)[^\n]*)*/g;
 /** Maps each package entry point to its declaration file. */
 const ENTRY_POINTS = {
-  lvslab: 'library/index.d.ts',
-  'lvslab/testcontainers': 'library/testcontainers.d.ts',
+  lvslab: 'app/library/index.d.ts',
+  'lvslab/testcontainers': 'app/library/testcontainers.d.ts',
 } as const;
 
 /** Builds the library reference from the API snapshot, which a test keeps up to date. */

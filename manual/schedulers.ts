@@ -1,9 +1,9 @@
-import type { Lab } from '../src/model/lab.ts';
-import { SCHEDULERS, type Scheduler } from '../src/model/words.ts';
-import { declareStepChecks } from '../src/scenario/run.ts';
+import { SCHEDULERS, type Scheduler } from '../src/core/model/keywords.ts';
+import type { Lab } from '../src/core/model/lab.ts';
+import { declareStepChecks } from '../src/verify/scenario/run-scenario.ts';
 import { createTemplateLab, filterCatalogue, renderLabLinks } from './labs.ts';
+import { renderPacketPath } from './PacketPath.tsx';
 import { escapeHtml, getCheckPageName, type ManualPage } from './page.ts';
-import { renderPacketPath } from './Way.tsx';
 
 const DESCRIPTIONS: Readonly<Record<Scheduler, string>> = {
   rr: 'Round robin: each new connection goes to the next real server in turn.',

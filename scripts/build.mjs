@@ -21,8 +21,8 @@ rmSync('dist', { recursive: true, force: true });
 const { metafile } = await build({
   entryPoints: {
     main: 'src/main.ts',
-    library: 'src/library/index.ts',
-    testcontainers: 'src/library/testcontainers.ts',
+    library: 'src/app/library/index.ts',
+    testcontainers: 'src/app/library/testcontainers.ts',
   },
   outdir: 'dist',
   bundle: true,

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 
 const OUTPUT_DIR = 'dist/types';
-const ENTRY_POINTS = ['library/index.d.ts', 'library/testcontainers.d.ts'];
+const ENTRY_POINTS = ['app/library/index.d.ts', 'app/library/testcontainers.d.ts'];
 /** Matches the module path in a relative import or export. */
 const RELATIVE_IMPORT = /(from |import\()'(\.[^']*)\.ts'/g;
 

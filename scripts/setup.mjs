@@ -54,8 +54,11 @@ export async function setup() {
   runIfChanged('node_modules/.lvslab', ['package-lock.json', 'package.json'], 'installing npm packages', () =>
     runOrExit('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']),
   );
-  runIfChanged('dist/.lvslab', [...listFiles('src'), 'scripts/build.mjs', 'package-lock.json'], 'building', () =>
-    runOrExit(process.execPath, ['scripts/build.mjs']),
+  runIfChanged(
+    'dist/.lvslab',
+    [...listFiles('src'), ...listFiles('web'), 'scripts/build.mjs', 'package-lock.json'],
+    'building',
+    () => runOrExit(process.execPath, ['scripts/build.mjs']),
   );
   const { ensureEngine } = await import('./engine.mjs');
   await ensureEngine(logStep);

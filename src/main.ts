@@ -1,11 +1,11 @@
-import { COMPLETION_COMMAND } from './asking.ts';
+import { COMPLETION_COMMAND } from './app/cli/completion-command.ts';
 
 // Shell completion must be fast, so avoid loading the full CLI for it.
 if (process.argv[2] === COMPLETION_COMMAND)
-  process.exitCode = await (await import('./commands/complete.ts')).runComplete(process.argv.slice(3));
+  process.exitCode = await (await import('./app/cli/completion/complete.ts')).runComplete(process.argv.slice(3));
 else {
-  const { main } = await import('./cli.ts');
-  const { tolerateOutputErrors, installWarningHandler } = await import('./output/print.ts');
+  const { main } = await import('./app/cli/cli.ts');
+  const { tolerateOutputErrors, installWarningHandler } = await import('./report/terminal/print.ts');
   tolerateOutputErrors();
   installWarningHandler();
   process.exitCode = await main(process.argv.slice(2));

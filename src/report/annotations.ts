@@ -1,5 +1,5 @@
-import { findRunHistory, groupReportsByLab, groupVerdictsByCheck } from './history.ts';
-import type { Report } from './report-types.ts';
+import { findRunHistory, groupReportsByLab, groupVerdictsByCheck } from '../verify/results/history.ts';
+import type { Report } from '../verify/results/report-types.ts';
 
 /** A path relative to the repository, and a 1-based line. */
 export interface AnnotationLocation {

@@ -1,8 +1,8 @@
-import type { CheckResult, Verdict } from '../events.ts';
-import { escapeToSingleLine } from '../visible.ts';
-import { computeDistribution } from './distribution.ts';
+import type { CheckResult, Verdict } from '../core/events.ts';
+import { escapeToSingleLine } from '../core/text/escape.ts';
+import { computeDistribution } from '../verify/results/distribution.ts';
+import type { Report } from '../verify/results/report-types.ts';
 import { minRankSumPValue, rankSumPValue } from './rank-sum.ts';
-import type { Report } from './report-types.ts';
 
 /** A metric to compare. Lower is better. */
 interface MetricDefinition {

@@ -1,8 +1,8 @@
 import { readFileSync, statSync } from 'node:fs';
 import * as z from 'zod';
-import { Failure } from '../failure.ts';
+import { Failure } from '../core/errors/failure.ts';
+import type { Report } from '../verify/results/report-types.ts';
 import { readReports } from './read.ts';
-import type { Report } from './report-types.ts';
 
 /** Maps lab names to seconds. Found in merged reports and in labs/. */
 export const DURATIONS_FILE = 'durations.json';

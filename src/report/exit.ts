@@ -1,5 +1,5 @@
-import { EXIT_CODES } from '../failure.ts';
-import type { Report } from './report-types.ts';
+import { EXIT_CODES } from '../core/errors/failure.ts';
+import type { Report } from '../verify/results/report-types.ts';
 
 /**
  * Returns 1 if a check failed or a lab failed to start, 130 if interrupted, 3 if a run ended early or a check was

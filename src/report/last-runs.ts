@@ -2,9 +2,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import * as z from 'zod';
-import { ensureFolder } from '../own-file.ts';
-import { buildRunHistory } from './history.ts';
-import type { Report } from './report-types.ts';
+import { ensureFolder } from '../core/util/safe-files.ts';
+import { buildRunHistory } from '../verify/results/history.ts';
+import type { Report } from '../verify/results/report-types.ts';
 
 const stateSchema = z.record(
   z.string(),

@@ -1,10 +1,12 @@
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve, sep } from 'node:path';
-import { upgradeEvent } from '../deprecations.ts';
-import { Failure } from '../failure.ts';
-import { ensureFolder } from '../own-file.ts';
-import { copyRestricted, getDerivedModes, listRegularFiles } from '../permissions.ts';
-import { toPrintableJson } from '../visible.ts';
+import { upgradeEvent } from '../core/deprecations.ts';
+import { Failure } from '../core/errors/failure.ts';
+import { toPrintableJson } from '../core/text/escape.ts';
+import { copyRestricted, getDerivedModes, listRegularFiles } from '../core/util/permissions.ts';
+import { ensureFolder } from '../core/util/safe-files.ts';
+import { formatJunit } from '../verify/results/report.ts';
+import type { Report } from '../verify/results/report-types.ts';
 import { DURATIONS_FILE, formatDurations, getLabDurationsMs } from './durations.ts';
 import {
   findInvalidLabNames,
@@ -15,8 +17,6 @@ import {
   type StoredReport,
 } from './merge.ts';
 import { MAX_REPORT_DEPTH, readReportFile } from './read.ts';
-import { formatJunit } from './report.ts';
-import type { Report } from './report-types.ts';
 import { readShardManifest, type ShardManifest } from './shard-file.ts';
 
 /**

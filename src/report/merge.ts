@@ -1,5 +1,5 @@
-import { buildRunHistory, groupReportsByLab } from './history.ts';
-import type { Report } from './report-types.ts';
+import { buildRunHistory, groupReportsByLab } from '../verify/results/history.ts';
+import type { Report } from '../verify/results/report-types.ts';
 import type { ShardManifest } from './shard-file.ts';
 
 /** A report, and the folder with its evidence. */

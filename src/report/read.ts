@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { upgradeReport } from '../deprecations.ts';
-import { countResults } from '../events.ts';
-import { Failure } from '../failure.ts';
-import type { Report } from './report-types.ts';
+import { upgradeReport } from '../core/deprecations.ts';
+import { Failure } from '../core/errors/failure.ts';
+import { countResults } from '../core/events.ts';
+import type { Report } from '../verify/results/report-types.ts';
 
 /** How many folder levels to search for reports. */
 export const MAX_REPORT_DEPTH = 4;

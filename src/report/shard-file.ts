@@ -1,8 +1,8 @@
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { Failure } from '../failure.ts';
-import { ensureFolder, prepareOutputPath } from '../own-file.ts';
+import { Failure } from '../core/errors/failure.ts';
+import { ensureFolder, prepareOutputPath } from '../core/util/safe-files.ts';
 
 /** Records which shard a report folder belongs to. */
 const SHARD_FILE = 'shard.json';

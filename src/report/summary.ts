@@ -1,9 +1,14 @@
-import { pluralize } from '../counted.ts';
-import { sumCounts } from '../events.ts';
-import { formatMs } from '../net/duration.ts';
-import { escapeToSingleLine } from '../visible.ts';
-import { describeRunHistory, findRunHistory, getWorstRunVerdict, groupReportsByLab } from './history.ts';
-import type { Report } from './report-types.ts';
+import { sumCounts } from '../core/events.ts';
+import { formatMs } from '../core/net/duration.ts';
+import { escapeToSingleLine } from '../core/text/escape.ts';
+import { pluralize } from '../core/text/pluralize.ts';
+import {
+  describeRunHistory,
+  findRunHistory,
+  getWorstRunVerdict,
+  groupReportsByLab,
+} from '../verify/results/history.ts';
+import type { Report } from '../verify/results/report-types.ts';
 
 /** GitHub limits a step summary to 1 MiB. */
 const MAX_LINE_LENGTH = 400;

@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
-import { prepareOutputPath } from '../own-file.ts';
-import { getDerivedModes, listRegularFiles, writeRestricted } from '../permissions.ts';
+import { getDerivedModes, listRegularFiles, writeRestricted } from '../core/util/permissions.ts';
+import { prepareOutputPath } from '../core/util/safe-files.ts';
 import { findResultsFiles } from './read.ts';
 
 /** Writes a file that summarizes the reports in a folder, and returns its path. It is private if any of their files is. */

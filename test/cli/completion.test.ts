@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { packLab } from '../../src/engine/labels.ts';
-import { LABEL } from '../../src/model/docker-labels.ts';
+import { LABEL } from '../../src/core/model/docker-labels.ts';
+import { packLab } from '../../src/runtime/engine/labels.ts';
+import { fnatLab } from '../support/lab-fixtures.ts';
 import { runLab, runLabOk } from '../support/warm-lab.ts';
-import { fnatLab } from '../unit/lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-completion-'));
 const NO_ENGINE = { DOCKER_HOST: 'tcp://127.0.0.1:1' };

@@ -4,11 +4,11 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import { CLI_IMAGE, getImageTag } from '../../src/engine/images.ts';
-import { KubernetesClient } from '../../src/fleet/cluster.ts';
-import { parseJob } from '../../src/fleet/job.ts';
-import type { IndexedJob } from '../../src/fleet/kubernetes.ts';
-import { createTaskMessageWriter } from '../../src/fleet/lines.ts';
+import { KubernetesClient } from '../../src/app/fleet/cluster.ts';
+import { parseJob } from '../../src/app/fleet/job.ts';
+import type { IndexedJob } from '../../src/app/fleet/kubernetes-manifests.ts';
+import { createTaskMessageWriter } from '../../src/app/fleet/protocol.ts';
+import { CLI_IMAGE, getImageTag } from '../../src/nodes/images/images.ts';
 import { createPlaceholderReport } from '../../src/report/merge.ts';
 import { runLab } from '../support/warm-lab.ts';
 

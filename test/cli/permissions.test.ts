@@ -2,8 +2,8 @@ import { chmodSync, cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { writeHtml } from '../../src/page/write.ts';
 import { mergeReportFolders, writeMergedFolder } from '../../src/report/merge-folders.ts';
+import { writeHtml } from '../../src/report/page/write.ts';
 import { runLabOk } from '../support/cli.ts';
 
 let folder = '';

@@ -3,8 +3,8 @@ import { readFileSync, statSync } from 'node:fs';
 import { connect } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
-import { openSecretUrl } from '../../src/commands/browser.ts';
-import { checkRequestAccess } from '../../src/live/guard.ts';
+import { openSecretUrl } from '../../src/app/cli/browser.ts';
+import { checkRequestAccess } from '../../src/app/live/guard.ts';
 import { spawnLab } from '../support/cli.ts';
 
 it('lab ui survives resets, malformed requests and malformed frames', async () => {

@@ -1,11 +1,11 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { parse } from 'yaml';
 import { z } from 'zod';
-import { pluralize } from '../../src/counted.ts';
-import { readLab } from '../../src/lab/read.ts';
-import type { Lab } from '../../src/model/lab.ts';
-import { declareStepChecks } from '../../src/scenario/run.ts';
-import { getStepHandler } from '../../src/scenario/steps.ts';
+import { readLab } from '../../src/config/read.ts';
+import type { Lab } from '../../src/core/model/lab.ts';
+import { pluralize } from '../../src/core/text/pluralize.ts';
+import { declareStepChecks } from '../../src/verify/scenario/run-scenario.ts';
+import { getStepHandler } from '../../src/verify/scenario/step-handlers.ts';
 import { DPVS_LABS } from './dpvs-labs.ts';
 
 const checklistSchema = z.record(
@@ -95,7 +95,7 @@ export function updateChecklistCounts(
     ['---', ...groups.map(() => '---')],
     [formatCoverage(items), ...counts],
   ];
-  const marker = '<!-- counted by test/unit/checklist.test.ts -->';
+  const marker = '<!-- counted by test/unit/repo/dpvs-checklist.test.ts -->';
   const lines = table.map((cells) => `| ${cells.join(' | ')} |`).join('\n');
   return readme.replace(new RegExp(`${marker}\\n(\\|.*\\n)*`), () => `${marker}\n${lines}\n`);
 }
@@ -105,7 +105,7 @@ export function renderChecklist(items: readonly ChecklistItem[], steps: readonly
   const groups = [...new Set(items.map((i) => i.group))];
   return `# DPVS's release checklist
 
-Made by \`npx vitest run test/unit/checklist.test.ts -u\` from \`docs/dpvs-checklist.yaml\`, which names the items, and from the
+Made by \`npx vitest run test/unit/repo/dpvs-checklist.test.ts -u\` from \`docs/dpvs-checklist.yaml\`, which names the items, and from the
 steps in \`labs/*/lab.yaml\` that say what they show (\`covers\`). The list itself is \`test/release/checklist.md\` in DPVS's
 repository, where each item has a priority from P1 to P4. ${summarizeCoverage(items, steps)}.
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import Docker from 'dockerode';
 import { afterAll, beforeAll, expect, type RunnerTask } from 'vitest';
-import { LABEL } from '../../src/model/docker-labels.ts';
+import { LABEL } from '../../src/core/model/docker-labels.ts';
 import { runLabOk } from './cli.ts';
 
 export const docker = new Docker();

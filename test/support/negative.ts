@@ -2,10 +2,10 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { IPVS_DIALECT } from '../../src/drivers/ipvs/dialect.ts';
-import { renderKeepalivedConf } from '../../src/drivers/keepalived-conf.ts';
-import { readLab } from '../../src/lab/read.ts';
-import { getNode } from '../../src/model/lookup.ts';
+import { readLab } from '../../src/config/read.ts';
+import { getNode } from '../../src/core/model/lookup.ts';
+import { IPVS_DIALECT } from '../../src/nodes/drivers/ipvs/dialect.ts';
+import { renderKeepalivedConf } from '../../src/nodes/keepalived/conf.ts';
 import { type LabFile, runLab, writeLab } from './cli.ts';
 import { saveRecording } from './recorded.ts';
 

@@ -2,20 +2,20 @@ import { copyFileSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync,
 import { basename, dirname, join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { z } from 'zod';
-import type { Testbed } from '../../src/checks/bed.ts';
-import type { CheckSpec } from '../../src/checks/check.ts';
-import { buildModeChecks } from '../../src/checks/mode.ts';
-import { buildNetworkErrorChecks } from '../../src/checks/quiet.ts';
-import { buildReachabilityCheck } from '../../src/checks/reach.ts';
-import { buildRoundRobinChecks } from '../../src/checks/scheduler.ts';
-import { buildTraffic, mergeTraffic, type Traffic } from '../../src/checks/traffic.ts';
-import { readLab } from '../../src/lab/read.ts';
-import type { Lab } from '../../src/model/lab.ts';
-import { describeMacOwner, getService } from '../../src/model/lookup.ts';
-import type { Service } from '../../src/model/service.ts';
-import type { Packet } from '../../src/net/packet.ts';
-import { parsePacket } from '../../src/net/parse-packet.ts';
-import { PcapReader } from '../../src/net/pcap.ts';
+import { readLab } from '../../src/config/read.ts';
+import type { Lab } from '../../src/core/model/lab.ts';
+import { describeMacOwner, getService } from '../../src/core/model/lookup.ts';
+import type { Service } from '../../src/core/model/service.ts';
+import type { Packet } from '../../src/core/net/packet.ts';
+import { parsePacket } from '../../src/core/net/parse-packet.ts';
+import { PcapReader } from '../../src/core/net/pcap.ts';
+import type { CheckSpec } from '../../src/verify/checks/check.ts';
+import { buildModeChecks } from '../../src/verify/checks/mode.ts';
+import { buildNetworkErrorChecks } from '../../src/verify/checks/network-errors.ts';
+import { buildReachabilityCheck } from '../../src/verify/checks/reachability.ts';
+import { buildRoundRobinChecks } from '../../src/verify/checks/scheduler.ts';
+import type { Testbed } from '../../src/verify/checks/testbed.ts';
+import { buildTraffic, mergeTraffic, type Traffic } from '../../src/verify/checks/traffic.ts';
 
 /** Recorded contracts of intact and broken labs, with their packet captures and verdicts. */
 export const RECORDINGS_FOLDER = 'test/recorded';

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { pollUntil } from '../../src/eventually.ts';
+import { pollUntil } from '../../src/core/util/poll.ts';
 import { findFreePort } from './port.ts';
 
 /** The Debian package is unpacked here because installing it would start a system service. */

@@ -10,8 +10,8 @@ import axe from 'axe-core';
 import { type Browser, chromium } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { buildReportTemplate } from '../../scripts/page.mjs';
-import { buildPageData } from '../../src/page/folder.ts';
-import { renderPageHtml } from '../../src/page/html.ts';
+import { buildPageData } from '../../src/report/page/build-page-data.ts';
+import { renderPageHtml } from '../../src/report/page/html.ts';
 
 const BROWSER_NAMES = ['chromium', 'chromium-browser', 'google-chrome'];
 const candidatePaths = (process.env['PATH'] ?? '')

@@ -1,4 +1,4 @@
-import type { CheckPage } from '../../src/page/data.ts';
+import type { CheckPage } from '../../src/report/page/data.ts';
 import { Frames } from './Frames.tsx';
 import { formatMs } from './format.ts';
 import { VerdictMark } from './VerdictMark.tsx';

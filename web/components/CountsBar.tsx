@@ -1,4 +1,4 @@
-import type { Counts } from '../../src/events.ts';
+import type { Counts } from '../../src/core/events.ts';
 import { VERDICTS } from './format.ts';
 
 /** A stacked bar of verdict counts. */

@@ -1,4 +1,4 @@
-import type { Verdict } from '../../src/events.ts';
+import type { Verdict } from '../../src/core/events.ts';
 import { formatMs } from './format.ts';
 import { Scroll } from './Scroll.tsx';
 import { createLinearScale, getAxisTicks, px } from './scale.ts';

@@ -1,4 +1,4 @@
-import type { FilePage } from '../../src/page/data.ts';
+import type { FilePage } from '../../src/report/page/data.ts';
 import { formatBytes } from './format.ts';
 import { Scroll } from './Scroll.tsx';
 

@@ -1,4 +1,4 @@
-import type { FramePage } from '../../src/page/data.ts';
+import type { FramePage } from '../../src/report/page/data.ts';
 import { Scroll } from './Scroll.tsx';
 import { VerdictMark } from './VerdictMark.tsx';
 

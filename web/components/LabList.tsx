@@ -1,4 +1,4 @@
-import type { Counts, Verdict } from '../../src/events.ts';
+import type { Counts, Verdict } from '../../src/core/events.ts';
 import { CountsBar } from './CountsBar.tsx';
 import { formatMs } from './format.ts';
 import { Scroll } from './Scroll.tsx';

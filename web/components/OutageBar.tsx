@@ -1,4 +1,4 @@
-import type { OutagePage } from '../../src/page/data.ts';
+import type { OutagePage } from '../../src/report/page/data.ts';
 import { formatMs } from './format.ts';
 import { px, type Scale } from './scale.ts';
 

@@ -1,4 +1,4 @@
-import type { Verdict } from '../../src/events.ts';
+import type { Verdict } from '../../src/core/events.ts';
 import { VerdictMark } from './VerdictMark.tsx';
 
 export interface ReportProblem {

@@ -1,4 +1,4 @@
-import type { Counts, Verdict } from '../../src/events.ts';
+import type { Counts, Verdict } from '../../src/core/events.ts';
 import { CountsBar } from './CountsBar.tsx';
 import { formatCountWithNoun, formatDate, formatMs, VERDICTS } from './format.ts';
 import { VerdictMark } from './VerdictMark.tsx';

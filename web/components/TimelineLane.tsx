@@ -1,4 +1,4 @@
-import type { LaneData } from '../../src/page/data.ts';
+import type { LaneData } from '../../src/report/page/data.ts';
 import { px, type Scale } from './scale.ts';
 import { drawVerticalLines } from './timeline-path.ts';
 

@@ -1,4 +1,4 @@
-import type { ProbeLine } from '../../src/page/data.ts';
+import type { ProbeLine } from '../../src/report/page/data.ts';
 import type { Scale } from './scale.ts';
 import { drawLatencyBars, drawVerticalLines, unpackSamples } from './timeline-path.ts';
 

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { OutagePage, Timeline } from '../../src/page/data.ts';
+import type { OutagePage, Timeline } from '../../src/report/page/data.ts';
 import { formatMs } from './format.ts';
 import { OutageBar } from './OutageBar.tsx';
 import { Scroll } from './Scroll.tsx';

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { Diagram, DiagramLabel, DiagramPath, NodeBadge } from '../../src/page/data.ts';
+import type { Diagram, DiagramLabel, DiagramPath, NodeBadge } from '../../src/report/page/data.ts';
 import { Scroll } from './Scroll.tsx';
 import { px } from './scale.ts';
 

@@ -1,4 +1,4 @@
-import type { Verdict } from '../../src/events.ts';
+import type { Verdict } from '../../src/core/events.ts';
 
 const SHAPES: Readonly<Record<Verdict, string>> = {
   passed: 'M4 8.5 7 11.5 12.5 5',

@@ -1,4 +1,4 @@
-import type { Counts, Verdict } from '../../src/events.ts';
+import type { Counts, Verdict } from '../../src/core/events.ts';
 
 /** Formats milliseconds: `420 ms`, `3.69 s`, `4 min 12 s`. */
 export function formatMs(ms: number): string {

@@ -1,4 +1,4 @@
-import type { PackedSamples } from '../../src/page/data.ts';
+import type { PackedSamples } from '../../src/report/page/data.ts';
 import { px, type Scale } from './scale.ts';
 
 /** One probe request on a timeline. */

@@ -1,14 +1,14 @@
 import { useCallback, useEffect, useReducer, useRef, useState } from 'preact/hooks';
-import type { PageMessage } from '../../src/live/data.ts';
+import type { PageMessage } from '../../src/app/live/messages.ts';
 import { Logo } from '../components/Logo.tsx';
 import { connectToLiveServer, type LiveConnection } from './connection.ts';
 import { Dock } from './Dock.tsx';
 import { download } from './download.ts';
-import { reducePageState } from './known.ts';
 import { LabList } from './LabList.tsx';
 import { LiveLab } from './LiveLab.tsx';
 import type { PageActions } from './page-props.ts';
 import { type OpenShell, Terminals } from './shells.ts';
+import { reducePageState } from './state.ts';
 
 /** Parses the URL fragment `#TOKEN/LAB`. */
 function parseLocation(): { readonly token: string; readonly lab: string | undefined } {

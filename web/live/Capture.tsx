@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
 import { Frames } from '../components/Frames.tsx';
-import type { LabViewState } from './known.ts';
 import type { PageActions } from './page-props.ts';
+import type { LabViewState } from './state.ts';
 
 export interface CaptureProps {
   readonly lab: string;

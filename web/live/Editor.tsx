@@ -4,10 +4,10 @@ import { EditorState } from '@codemirror/state';
 import { keymap } from '@codemirror/view';
 import { basicSetup, EditorView } from 'codemirror';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { EditorDiagnostic, FileView } from '../../src/live/data.ts';
+import type { EditorDiagnostic, FileView } from '../../src/app/live/messages.ts';
 import type { LiveConnection } from './connection.ts';
+import { toCodeMirrorDiagnostics, toDocumentOffset } from './diagnostics.ts';
 import { labFileHighlighting } from './highlight.ts';
-import { toCodeMirrorDiagnostics, toDocumentOffset } from './remarks.ts';
 import { suggestions } from './suggest.ts';
 
 export interface EditorProps {

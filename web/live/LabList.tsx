@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { LabRow } from '../../src/live/data.ts';
+import type { LabRow } from '../../src/app/live/messages.ts';
 import type { LiveConnection } from './connection.ts';
 
 export interface LabListProps {

@@ -1,13 +1,13 @@
-import { buildNodeBadges, describeServiceTraffic } from '../../src/live/signs.ts';
+import { buildNodeBadges, describeServiceTraffic } from '../../src/app/live/badges.ts';
 import { TimelineView } from '../components/TimelineView.tsx';
 import { Topology } from '../components/Topology.tsx';
 import { Capture } from './Capture.tsx';
 import { Editor } from './Editor.tsx';
 import { Faults } from './Faults.tsx';
-import type { LabViewState } from './known.ts';
 import { Log } from './Log.tsx';
 import { Nodes } from './Nodes.tsx';
 import type { PageActions } from './page-props.ts';
+import type { LabViewState } from './state.ts';
 import { Tables } from './Tables.tsx';
 import { TestPanel } from './TestPanel.tsx';
 

@@ -1,4 +1,4 @@
-import type { LogEntry } from '../../src/live/data.ts';
+import type { LogEntry } from '../../src/app/live/messages.ts';
 
 /** The event log, newest first. */
 export function Log({ log }: { log: readonly LogEntry[] }) {

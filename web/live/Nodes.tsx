@@ -1,4 +1,4 @@
-import type { LiveNode } from '../../src/live/data.ts';
+import type { LiveNode } from '../../src/app/live/messages.ts';
 import { Scroll } from '../components/Scroll.tsx';
 import type { LiveConnection } from './connection.ts';
 import type { PageActions } from './page-props.ts';

@@ -1,4 +1,4 @@
-import type { LiveTable } from '../../src/live/data.ts';
+import type { LiveTable } from '../../src/app/live/messages.ts';
 import { ServiceTables } from '../components/ServiceTables.tsx';
 import type { LiveConnection } from './connection.ts';
 import { Weight } from './Weight.tsx';

@@ -1,4 +1,4 @@
-import type { TestView } from '../../src/live/data.ts';
+import type { TestView } from '../../src/app/live/messages.ts';
 import { CheckRow } from '../components/CheckRow.tsx';
 import type { PageActions } from './page-props.ts';
 

@@ -1,5 +1,5 @@
-import type { ShellRequest, UiRequest } from '../../src/live/asked.ts';
-import type { PageMessage } from '../../src/live/data.ts';
+import type { PageMessage } from '../../src/app/live/messages.ts';
+import type { ShellRequest, UiRequest } from '../../src/app/live/requests.ts';
 
 /** A request before the connection assigns its ID. Shell requests use the shell ID instead. */
 export type OutgoingRequest =

@@ -1,4 +1,4 @@
-import type { PageMessage } from '../../src/live/data.ts';
+import type { PageMessage } from '../../src/app/live/messages.ts';
 
 /** Downloads a file from the server, authenticating with the token. */
 export async function download(

@@ -1,4 +1,4 @@
-import type { PageMessage } from '../../src/live/data.ts';
+import type { PageMessage } from '../../src/app/live/messages.ts';
 
 /** An open shell, identified by a number that the page assigns. */
 export interface OpenShell {

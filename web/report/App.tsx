@@ -1,5 +1,5 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { PageData } from '../../src/page/data.ts';
+import type { PageData } from '../../src/report/page/data.ts';
 import { type CheckFilter, FilterBar } from '../components/FilterBar.tsx';
 import { formatDate } from '../components/format.ts';
 import { Logo } from '../components/Logo.tsx';

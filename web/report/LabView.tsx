@@ -1,4 +1,4 @@
-import type { LabPage } from '../../src/page/data.ts';
+import type { LabPage } from '../../src/report/page/data.ts';
 import { CountsBar } from '../components/CountsBar.tsx';
 import { Environment } from '../components/Environment.tsx';
 import { Files } from '../components/Files.tsx';
@@ -7,9 +7,9 @@ import { formatDate, formatMs } from '../components/format.ts';
 import { ServiceTables } from '../components/ServiceTables.tsx';
 import { Topology } from '../components/Topology.tsx';
 import { VerdictMark } from '../components/VerdictMark.tsx';
-import { getEnvironmentEntries, getLabVerdict } from './digest.ts';
 import type { ReportRoute } from './route.ts';
 import { StepView } from './StepView.tsx';
+import { getEnvironmentEntries, getLabVerdict } from './selectors.ts';
 
 export interface LabViewProps {
   readonly lab: LabPage;

@@ -1,4 +1,4 @@
-import type { PageData } from '../../src/page/data.ts';
+import type { PageData } from '../../src/report/page/data.ts';
 import { DotPlot } from '../components/DotPlot.tsx';
 import { Environment } from '../components/Environment.tsx';
 import type { CheckFilter } from '../components/FilterBar.tsx';
@@ -6,9 +6,15 @@ import { formatCountWithNoun, summarizeVerdict, VERDICTS } from '../components/f
 import { LabList } from '../components/LabList.tsx';
 import { Problems } from '../components/Problems.tsx';
 import { Summary } from '../components/Summary.tsx';
-import { collectReportProblems, getEnvironmentEntries, getLabVerdict, getOutageRows, searchChecks } from './digest.ts';
 import { isFiltering, labMatchesFilter } from './filter.ts';
 import { toFragment } from './route.ts';
+import {
+  collectReportProblems,
+  getEnvironmentEntries,
+  getLabVerdict,
+  getOutageRows,
+  searchChecks,
+} from './selectors.ts';
 import { sumCounts } from './sum.ts';
 
 const MAX_SEARCH_RESULTS = 50;

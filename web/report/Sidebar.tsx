@@ -1,7 +1,7 @@
-import type { LabPage } from '../../src/page/data.ts';
+import type { LabPage } from '../../src/report/page/data.ts';
 import { VerdictMark } from '../components/VerdictMark.tsx';
-import { getLabVerdict } from './digest.ts';
 import { toFragment } from './route.ts';
+import { getLabVerdict } from './selectors.ts';
 
 /** Navigation between the labs of a report. */
 export function Sidebar({ labs, current }: { labs: readonly LabPage[]; current: string | undefined }) {

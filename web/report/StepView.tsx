@@ -1,13 +1,13 @@
-import type { CheckPage, LabPage, StepPage } from '../../src/page/data.ts';
+import type { CheckPage, LabPage, StepPage } from '../../src/report/page/data.ts';
 import { CheckRow } from '../components/CheckRow.tsx';
 import { DotPlot } from '../components/DotPlot.tsx';
 import type { CheckFilter } from '../components/FilterBar.tsx';
 import { countVerdicts, formatMs, summarizeVerdict } from '../components/format.ts';
 import { TimelineView } from '../components/TimelineView.tsx';
 import { VerdictMark } from '../components/VerdictMark.tsx';
-import { getStepOutageRows } from './digest.ts';
 import { checkMatchesFilter, isFiltering } from './filter.ts';
 import { type ReportRoute, toFragment } from './route.ts';
+import { getStepOutageRows } from './selectors.ts';
 
 export interface StepViewProps {
   readonly lab: LabPage;

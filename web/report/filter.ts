@@ -1,4 +1,4 @@
-import type { CheckPage, LabPage } from '../../src/page/data.ts';
+import type { CheckPage, LabPage } from '../../src/report/page/data.ts';
 import type { CheckFilter } from '../components/FilterBar.tsx';
 
 /** A check matches if it has the selected verdict and contains every search term. */

@@ -1,4 +1,4 @@
-import type { PageData } from '../../src/page/data.ts';
+import type { PageData } from '../../src/report/page/data.ts';
 
 /** Decodes the base64-encoded, gzipped JSON that `renderPageHtml` embeds. */
 export async function decodePageData(packed: string): Promise<PageData> {

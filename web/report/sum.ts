@@ -1,4 +1,4 @@
-import type { Counts } from '../../src/events.ts';
+import type { Counts } from '../../src/core/events.ts';
 
 /** Returns the sum of the counts of several labs. */
 export function sumCounts(labs: readonly { readonly counts: Counts }[]): Counts {

@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { getLabDrivers } from '../../../src/drivers/index.ts';
-import { readLab } from '../../../src/lab/read.ts';
-import type { Lab } from '../../../src/model/lab.ts';
-import { declareStepChecks } from '../../../src/scenario/run.ts';
+import { readLab } from '../../../src/config/read.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
+import { getLabDrivers } from '../../../src/nodes/drivers/index.ts';
+import { declareStepChecks } from '../../../src/verify/scenario/run-scenario.ts';
 import { runLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 

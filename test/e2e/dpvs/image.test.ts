@@ -5,10 +5,10 @@ import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { pack } from 'tar-stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { checkDpvsBuild, DPVS_PROGRAMS, getConfiguredDpvsBuild } from '../../../src/drivers/dpvs/build.ts';
-import { createDockerEngine } from '../../../src/engine/docker.ts';
-import { getImageStates } from '../../../src/engine/image-state.ts';
-import { NODE_IMAGE } from '../../../src/engine/images.ts';
+import { checkDpvsBuild, DPVS_PROGRAMS, getConfiguredDpvsBuild } from '../../../src/nodes/drivers/dpvs/build.ts';
+import { NODE_IMAGE } from '../../../src/nodes/images/images.ts';
+import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
+import { getImageStates } from '../../../src/runtime/images/image-state.ts';
 import { runLab, runLabOk } from '../../support/cli.ts';
 import { docker, setUpLabSuite } from '../../support/docker.ts';
 

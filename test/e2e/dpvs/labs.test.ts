@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { drivers } from '../../../src/drivers/index.ts';
+import { drivers } from '../../../src/nodes/drivers/index.ts';
 import { runLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { DPVS_LABS } from '../../support/dpvs-labs.ts';

@@ -1,7 +1,7 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { drivers } from '../../../src/drivers/index.ts';
+import { drivers } from '../../../src/nodes/drivers/index.ts';
 import { readFnatLabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { dockerExec, setUpLabSuite } from '../../support/docker.ts';
 import type { ReportedCheck } from '../../support/negative.ts';

@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { drivers } from '../../../src/drivers/index.ts';
+import { drivers } from '../../../src/nodes/drivers/index.ts';
 import { type LabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import type { ReportedCheck } from '../../support/negative.ts';

@@ -2,9 +2,9 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { pollUntil } from '../../../src/eventually.ts';
-import { parseJob } from '../../../src/fleet/job.ts';
-import type { Report } from '../../../src/report/report-types.ts';
+import { parseJob } from '../../../src/app/fleet/job.ts';
+import { pollUntil } from '../../../src/core/util/poll.ts';
+import type { Report } from '../../../src/verify/results/report-types.ts';
 import { runLab, runLabOk, spawnLab } from '../../support/cli.ts';
 import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 import { findFreePort } from '../../support/port.ts';

@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { getImageTag, NODE_IMAGE } from '../../../src/engine/images.ts';
+import { getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
 /** Name of the lab that the installed package starts. */

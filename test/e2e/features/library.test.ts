@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { type Event, Failure, Lab } from '../../../src/library/index.ts';
-import type { Packet } from '../../../src/net/packet.ts';
-import { parsePacket } from '../../../src/net/parse-packet.ts';
-import { PcapReader } from '../../../src/net/pcap.ts';
+import { type Event, Failure, Lab } from '../../../src/app/library/index.ts';
+import type { Packet } from '../../../src/core/net/packet.ts';
+import { parsePacket } from '../../../src/core/net/parse-packet.ts';
+import { PcapReader } from '../../../src/core/net/pcap.ts';
 import { readFnatLabFile, writeLab } from '../../support/cli.ts';
 import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 

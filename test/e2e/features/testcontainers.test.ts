@@ -1,7 +1,7 @@
 import { GenericContainer, type StartedTestContainer, Wait } from 'testcontainers';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { getImageTag, NODE_IMAGE } from '../../../src/engine/images.ts';
-import { TestLab } from '../../../src/library/testcontainers.ts';
+import { TestLab } from '../../../src/app/library/testcontainers.ts';
+import { getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import { writeLab } from '../../support/cli.ts';
 import { docker, listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 

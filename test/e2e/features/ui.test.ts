@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url';
 import axe from 'axe-core';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { PcapReader } from '../../../src/net/pcap.ts';
+import { PcapReader } from '../../../src/core/net/pcap.ts';
 import { readFnatLabFile, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
 import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 

@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pack } from 'tar-stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { createDockerEngine } from '../../../src/engine/docker.ts';
+import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { docker } from '../../support/docker.ts';
 
 const SOURCES = 'images/node/src';

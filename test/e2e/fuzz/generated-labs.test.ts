@@ -3,14 +3,14 @@ import * as fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { generateLab } from '../../../bench/strangers/lab.mjs';
-import { resolveLab } from '../../../src/lab/resolve.ts';
-import { labFileSchema } from '../../../src/lab/schema.ts';
-import { parseLabSource } from '../../../src/lab/source.ts';
-import type { Lab } from '../../../src/model/lab.ts';
+import { resolveLab } from '../../../src/config/resolve/lab.ts';
+import { labFileSchema } from '../../../src/config/schema/lab.ts';
+import { parseLabSource } from '../../../src/config/source.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
 import { type LabFile, runLab, writeLab } from '../../support/cli.ts';
 import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
-import { NO_FILES } from '../../unit/lab.ts';
-import { arbitraryMutation } from '../../unit/lab-arbitrary.ts';
+import { arbitraryMutation } from '../../support/lab-arbitrary.ts';
+import { NO_FILES } from '../../support/lab-fixtures.ts';
 
 const folder = setUpLabSuite('any-lab', (name) => name === 'anylab');
 afterAll(async () => {

@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { readLab } from '../../../src/lab/read.ts';
-import { declareStepChecks } from '../../../src/scenario/run.ts';
+import { readLab } from '../../../src/config/read.ts';
+import { declareStepChecks } from '../../../src/verify/scenario/run-scenario.ts';
 import { readFnatLabFile, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
 import { docker, dockerExec, listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 

@@ -2,10 +2,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { createDockerEngine } from '../../../src/engine/docker.ts';
-import { READ_ONLY_LANE } from '../../../src/engine/engine.ts';
-import { pollUntil } from '../../../src/eventually.ts';
-import { NODE_IMAGE_PROGRAMS } from '../../../src/import/health.ts';
+import { NODE_IMAGE_PROGRAMS } from '../../../src/config/import/health.ts';
+import { pollUntil } from '../../../src/core/util/poll.ts';
+import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
+import { READ_ONLY_LANE } from '../../../src/runtime/engine/engine.ts';
 import {
   onContainerCommand,
   readFnatLabFile,

@@ -3,8 +3,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pack } from 'tar-stream';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { createDockerEngine } from '../../../src/engine/docker.ts';
-import { BASE_TAG } from '../../../src/engine/images.ts';
+import { BASE_TAG } from '../../../src/nodes/images/images.ts';
+import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { docker } from '../../support/docker.ts';
 import { RECORDINGS_FOLDER } from '../../support/recorded.ts';
 

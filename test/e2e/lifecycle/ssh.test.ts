@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { getImageTag, NODE_IMAGE } from '../../../src/engine/images.ts';
-import { pollUntil } from '../../../src/eventually.ts';
+import { pollUntil } from '../../../src/core/util/poll.ts';
+import { getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import { runLab, writeLab } from '../../support/cli.ts';
 import { docker, listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 

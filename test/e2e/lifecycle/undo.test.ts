@@ -2,11 +2,11 @@ import { existsSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { createDockerEngine } from '../../../src/engine/docker.ts';
-import type { EventSink } from '../../../src/events.ts';
-import { pollUntil } from '../../../src/eventually.ts';
-import { readLab } from '../../../src/lab/read.ts';
-import { testLab } from '../../../src/scenario/test-lab.ts';
+import { readLab } from '../../../src/config/read.ts';
+import type { EventSink } from '../../../src/core/events.ts';
+import { pollUntil } from '../../../src/core/util/poll.ts';
+import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
+import { testLab } from '../../../src/verify/scenario/test-lab.ts';
 import {
   type CliResult,
   type LabFile,

@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { drivers } from '../../../src/drivers/index.ts';
-import { getImageTag, NODE_IMAGE } from '../../../src/engine/images.ts';
-import { getContainerName } from '../../../src/engine/labels.ts';
-import { Lab } from '../../../src/library/lab.ts';
-import { scriptCommand } from '../../../src/shell.ts';
+import { Lab } from '../../../src/app/library/lab.ts';
+import { scriptCommand } from '../../../src/core/util/shell.ts';
+import { drivers } from '../../../src/nodes/drivers/index.ts';
+import { getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
+import { getContainerName } from '../../../src/runtime/engine/labels.ts';
 import { runLabOk } from '../../support/cli.ts';
 import { docker, dockerExec, setUpLabSuite } from '../../support/docker.ts';
 

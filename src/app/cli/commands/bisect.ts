@@ -1,0 +1,209 @@
+import { spawn } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import { escapeToSingleLine } from '../../../core/text/escape.ts';
+import { findClosestMatch } from '../../../core/text/suggest.ts';
+import { getCustomImageTags, usesCustomBuild } from '../../../deploy/kernels/choose-kernels.ts';
+import { resolveDeprecatedName } from '../../../report/terminal/deprecation-warnings.ts';
+import { print } from '../../../report/terminal/print.ts';
+import type { Report } from '../../../verify/results/report-types.ts';
+import { declareStepChecks } from '../../../verify/scenario/run-scenario.ts';
+import { testUntilConclusive } from '../../../verify/scenario/test-lab.ts';
+import { applyBuildOverrides, type LabOptions, loadLab } from '../../library/load-lab.ts';
+import { GitRepository, parseBisectOutcome } from '../git.ts';
+import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
+import { findLab } from './test-options.ts';
+
+export interface BisectOptions extends LabOptions {
+  readonly check: string;
+  readonly good: string;
+  readonly bad: string;
+  readonly repo?: string;
+  /** Follow only the first parent of merge commits. */
+  readonly firstParent?: boolean;
+  readonly timeout: number;
+}
+
+/** The `git bisect` verdict on a commit, with the reason. */
+interface CommitResult {
+  readonly verdict: 'good' | 'bad' | 'skip';
+  readonly reason: string;
+}
+
+/** The lab that tests each commit, and the user's build command with its repository. */
+interface BisectJob {
+  readonly argument: string;
+  readonly command: readonly string[];
+  readonly folder: string;
+  readonly options: BisectOptions;
+}
+
+/** How often to rerun a lab when a stalled node makes the result inconclusive. */
+const INCONCLUSIVE_RETRIES = 2;
+/** Pseudo check ID that passes if the lab starts. */
+const STARTUP_CHECK = 'up';
+
+/**
+ * `lab bisect`: uses `git bisect` to find the first commit at which a check fails. Each commit is built with the user's
+ * command and tested with the lab. Returns 3 if no commit is found.
+ */
+export async function runBisect(argument: string, command: readonly string[], flags: BisectOptions): Promise<number> {
+  const options = { ...flags, check: resolveDeprecatedName('checkId', flags.check) };
+  const lab = truncateScenario(loadLab(argument, options), options.check); // report lab file errors first
+  if (!usesCustomBuild(lab)) throw new Failure('nothing-bisected', { lab: lab.name });
+  const repository = new GitRepository(resolve(options.repo ?? '.'));
+  const job = { argument, command, folder: repository.folder, options };
+  return withSession({ quiet: true }, async (session) => {
+    const images = new Set<string>();
+    const verdicts = new Map<string, CommitResult['verdict']>();
+    const testCurrentCommit = async () => {
+      const { verdict, reason } = await testCommit(session, job, images);
+      if (session.signal.aborted) throw INTERRUPTED;
+      verdicts.set(repository.resolveCommit('HEAD'), verdict);
+      print(`${verdict.padEnd(4)}  ${escapeToSingleLine(repository.describe('HEAD'))}: ${reason}`);
+      return verdict;
+    };
+    let gitOutput = repository.start(options.good, options.bad, options.firstParent);
+    try {
+      let outcome = parseBisectOutcome(gitOutput);
+      for (; !outcome; outcome = parseBisectOutcome(gitOutput)) {
+        if (session.signal.aborted) throw INTERRUPTED;
+        gitOutput = repository.mark(await testCurrentCommit());
+      }
+      return await reportFirstBadCommit(repository, outcome.firstBad, options, verdicts, testCurrentCommit);
+    } finally {
+      if (session.signal.aborted) print(formatResumeHint(verdicts, options));
+      repository.reset();
+      for (const tag of images) await session.engine.store.remove(tag);
+    }
+  });
+}
+
+/**
+ * Drops the scenario steps after the last one that reports `check`, to save time.
+ * @throws Failure if no step reports it.
+ */
+export function truncateScenario(lab: Lab, check: string): Lab {
+  if (check === STARTUP_CHECK) return { ...lab, scenario: [] };
+  const checks = lab.scenario.map((step) => declareStepChecks(lab, step).map(({ id }) => id));
+  const last = checks.findLastIndex((ids) => ids.includes(check));
+  if (last >= 0) return { ...lab, scenario: lab.scenario.slice(0, last + 1) };
+  const available = [...new Set(checks.flat())].sort();
+  throw new Failure('no-such-check', {
+    lab: lab.name,
+    check,
+    suggestion: findClosestMatch(check, available),
+    available,
+  });
+}
+
+/** Returns the options that resume an interrupted bisection. */
+function formatResumeHint(verdicts: ReadonlyMap<string, CommitResult['verdict']>, options: BisectOptions): string {
+  const last = (verdict: 'good' | 'bad') =>
+    [...verdicts].findLast(([, actual]) => actual === verdict)?.[0] ?? options[verdict];
+  return `to resume, use: --good ${last('good')} --bad ${last('bad')}`;
+}
+
+/**
+ * Prints the first bad commit. If the result depends on an untested `--good` or `--bad` revision, tests that revision
+ * first.
+ */
+async function reportFirstBadCommit(
+  repository: GitRepository,
+  firstBad: string | undefined,
+  { check, good, bad }: BisectOptions,
+  verdicts: ReadonlyMap<string, CommitResult['verdict']>,
+  testCurrentCommit: () => Promise<CommitResult['verdict']>,
+): Promise<number> {
+  if (firstBad === undefined) {
+    print(`the first commit that fails ${check} is one of the skipped commits`);
+    return EXIT_CODES.environment;
+  }
+  const untestedEndpoints = [
+    ...(verdicts.has(firstBad) ? [] : [['bad', bad] as const]),
+    ...([...verdicts.values()].includes('good') ? [] : [['good', good] as const]),
+  ];
+  for (const [expected, revision] of untestedEndpoints) {
+    repository.checkout(revision);
+    const actual = await testCurrentCommit();
+    if (actual === expected) continue;
+    const description = actual === 'skip' ? 'cannot be evaluated' : actual === 'good' ? 'passes' : 'fails';
+    print(`no commit found: ${check} ${description} at --${expected} ${revision}`);
+    return EXIT_CODES.environment;
+  }
+  print(`first commit that fails ${check}: ${escapeToSingleLine(repository.describe(firstBad))}`);
+  return EXIT_CODES.ok;
+}
+
+/** Builds and tests the current commit. Adds the tags of newly built images to `images`. */
+async function testCommit(
+  session: CommandSession,
+  { argument, command, folder, options }: BisectJob,
+  images: Set<string>,
+): Promise<CommitResult> {
+  const buildError = await build(folder, command, session.signal);
+  if (buildError !== undefined) return { verdict: 'skip', reason: buildError };
+  applyBuildOverrides(options);
+  const found = await findLab(session, argument, options);
+  const lab = truncateScenario(found.lab, options.check);
+  const { alreadyRunning } = found;
+  if (alreadyRunning) throw new Failure('bisected-lab-runs', { lab: lab.name });
+  for (const tag of getCustomImageTags(lab)) if (!(await session.engine.hasImage(tag))) images.add(tag);
+  const report = mkdtempSync(join(tmpdir(), 'lvslab-bisect-'));
+  try {
+    const run = { lab, argument, alreadyRunning, report, keep: false, bail: false, bootTimeoutMs: options.timeout };
+    const tested = await testUntilConclusive(
+      session.engine,
+      run,
+      INCONCLUSIVE_RETRIES,
+      () => undefined,
+      session.signal,
+    );
+    return classifyCommit(tested.report, options.check);
+  } finally {
+    rmSync(report, { recursive: true, force: true });
+  }
+}
+
+/**
+ * Classifies a commit from its report: bad if the check failed in any step, skipped if it neither passed nor failed.
+ */
+export function classifyCommit(
+  { results, error, errorKind: ending }: Pick<Report, 'results' | 'error' | 'errorKind'>,
+  check: string,
+): CommitResult {
+  const errorSummary = escapeToSingleLine((error ?? '').split('\n')[0] ?? '');
+  if (check === STARTUP_CHECK) {
+    if (error === undefined) return { verdict: 'good', reason: 'the lab started' };
+    return { verdict: ending === 'failed' ? 'bad' : 'skip', reason: errorSummary };
+  }
+  const checkResults = results.filter((r) => r.id === check);
+  const failed = checkResults.find((r) => r.verdict === 'failed');
+  if (failed) return { verdict: 'bad', reason: `${failed.subject}: ${escapeToSingleLine(failed.actual)}` };
+  const undecided = checkResults.find((r) => r.verdict !== 'passed');
+  if (undecided)
+    return { verdict: 'skip', reason: `${check} is ${undecided.verdict}: ${escapeToSingleLine(undecided.actual)}` };
+  if (checkResults.length > 0) return { verdict: 'good', reason: `${check} passed` };
+  return {
+    verdict: 'skip',
+    reason: `the test did not reach ${check}${errorSummary === '' ? '' : `: ${errorSummary}`}`,
+  };
+}
+
+/** Runs the user's build command with its output on stderr. Returns an error message if the build fails. */
+async function build(
+  folder: string,
+  [program = '', ...args]: readonly string[],
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const child = spawn(program, args, { cwd: folder, stdio: ['ignore', 2, 2], signal });
+  return new Promise((settle) => {
+    child.once('error', (error) => settle(`cannot run ${program}: ${error.message}`));
+    child.once('close', (code, signalName) =>
+      settle(code === 0 ? undefined : `build failed: ${program} exited with ${code ?? signalName}`),
+    );
+  });
+}

@@ -1,0 +1,99 @@
+import { EXIT_CODES } from '../../../core/errors/failure.ts';
+import { formatMs } from '../../../core/net/duration.ts';
+import { formatColumns } from '../../../core/text/columns.ts';
+import { pluralize } from '../../../core/text/pluralize.ts';
+import {
+  type Comparison,
+  compareReports,
+  type LabChange,
+  type MetricChange,
+  SIGNIFICANCE_LEVEL,
+  type VerdictChange,
+} from '../../../report/compare.ts';
+import { readReports } from '../../../report/read.ts';
+import { print, printJson } from '../../../report/terminal/print.ts';
+import type { Report } from '../../../verify/results/report-types.ts';
+import { Probe } from '../../../verify/scenario/probe.ts';
+
+/**
+ * `lab compare`: shows the verdicts and metrics that differ between two sets of reports. Returns 1 if anything
+ * regressed. Does not need an engine.
+ */
+export async function runCompare(before: string, after: string, options: { readonly json?: boolean }): Promise<number> {
+  const beforeReports = readReports(before);
+  const afterReports = readReports(after);
+  const comparison = compareReports(beforeReports, afterReports, Probe.defaultIntervalMs);
+  if (options.json) printJson({ before: getLabNames(beforeReports), after: getLabNames(afterReports), ...comparison });
+  else print(formatComparison([before, beforeReports], [after, afterReports], comparison));
+  return comparison.changes.some((c) => c.direction === 'worse') ? EXIT_CODES.failed : EXIT_CODES.ok;
+}
+
+type Side = readonly [path: string, reports: readonly Report[]];
+
+function getLabNames(reports: readonly Report[]): readonly string[] {
+  return [...new Set(reports.map((r) => r.lab))];
+}
+
+function formatComparison(
+  before: Side,
+  after: Side,
+  { changes, unchanged: same, metricsCompared: judged, metricsSkipped: unjudged, setup }: Comparison,
+): string {
+  const sideRow = ([path, reports]: Side) => [
+    path,
+    pluralize(reports.length, 'report'),
+    getLabNames(reports).join(', '),
+  ];
+  const rows = changes.map((c) => [
+    c.direction === 'other' ? 'changed' : c.direction,
+    c.lab,
+    c.kind === 'lab' ? 'entire lab' : c.check,
+    describeChange(c),
+  ]);
+  return [
+    formatColumns([
+      ['before', ...sideRow(before)],
+      ['after', ...sideRow(after)],
+    ]),
+    ...setup,
+    ...(rows.length > 0 ? ['', formatColumns(rows)] : []),
+    '',
+    `${pluralize(same, 'check')} unchanged, ${changes.filter((c) => c.kind === 'verdict').length} changed`,
+    `${pluralize(judged, 'metric')} compared (Wilcoxon-Mann-Whitney rank-sum test, false positive rate at most ${SIGNIFICANCE_LEVEL * 100}%)`,
+    ...(unjudged > 0
+      ? [
+          `${pluralize(unjudged, 'metric')} not compared: too few runs for a significant result; collect more with \`lab measure --runs 20 --report DIR\``,
+        ]
+      : []),
+  ].join('\n');
+}
+
+function describeChange(change: Comparison['changes'][number]): string {
+  if (change.kind === 'lab') return describeLabChange(change);
+  if (change.kind === 'verdict') return describeVerdictChange(change);
+  return describeMetricChange(change);
+}
+
+function describeLabChange({ before, after }: LabChange): string {
+  return `${before ?? 'tested'}, now ${after ?? 'tested'}`;
+}
+
+function describeVerdictChange({ before, after, actual: seen }: VerdictChange): string {
+  const transition = after === undefined ? `${before}, now absent` : `${before ?? 'absent'}, now ${after}`;
+  return after === undefined || after === 'passed' ? transition : `${transition}: ${seen}`;
+}
+
+function describeMetricChange({
+  metric: figure,
+  unit,
+  before,
+  after,
+  runs,
+  pValue: chance,
+  uncertainty: error,
+}: MetricChange): string {
+  const formatValue = (n: number) => (unit === 'ms' ? formatMs(n) : String(n));
+  const uncertainty = error > 0 ? `, each ± ${formatMs(error)}` : '';
+  const pValueText = chance < 1e-4 ? 'p < 0.0001' : `p = ${chance.toFixed(4)}`;
+  return `${figure}: median ${formatValue(before)} over ${pluralize(runs[0], 'run')}, now ${formatValue(after)} over ${runs[1]} (${pValueText}${uncertainty})`;
+}

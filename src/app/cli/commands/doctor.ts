@@ -1,0 +1,129 @@
+import { statfsSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { EXIT_CODES } from '../../../core/errors/failure.ts';
+import { LABEL } from '../../../core/model/docker-labels.ts';
+import type { KernelName } from '../../../core/model/keywords.ts';
+import { formatColumns } from '../../../core/text/columns.ts';
+import { explainKernels, getLabImages } from '../../../deploy/kernels/choose-kernels.ts';
+import { getImageWithKernel, probeKernel } from '../../../deploy/kernels/probe.ts';
+import { DEFAULT_DRIVER, drivers, listAvailableImages } from '../../../nodes/drivers/index.ts';
+import { getImageTag, type Image, NODE_IMAGE } from '../../../nodes/images/images.ts';
+import { HOST_KERNEL, kernels } from '../../../nodes/kernels/index.ts';
+import { print, printJson } from '../../../report/terminal/print.ts';
+import type { Engine } from '../../../runtime/engine/engine.ts';
+import { EngineError, hasHttpStatus } from '../../../runtime/engine/engine-error.ts';
+import { ensureImages } from '../../../runtime/images/ensure-images.ts';
+import { getImageStates } from '../../../runtime/images/image-state.ts';
+import { applyBuildOverrides, type LabOptions, loadLab } from '../../library/load-lab.ts';
+import { withSession } from '../session.ts';
+import { getEffectiveSettings } from '../user-settings.ts';
+
+/** `lab doctor LAB`: shows which kernel each node would use on this engine, and why. Builds missing images. */
+export async function runLabDoctor(argument: string, options: LabOptions & { json?: boolean }): Promise<number> {
+  const lab = loadLab(argument, options);
+  const rows = await withSession({}, async ({ engine, emit }) => {
+    const ensure = (images: readonly Image[]) => ensureImages(engine, images, (text) => emit({ type: 'note', text }));
+    await ensure(getLabImages(lab));
+    const engineError = await probeContainerCreation(engine);
+    if (engineError) throw engineError;
+    const chosen = await explainKernels(engine, lab, (image) => ensure([image]));
+    return [...chosen].map(([node, { kernel, reason }]) => ({ node, kernel, reason }));
+  });
+  if (options.json) printJson(rows);
+  else print(formatColumns([['NODE', 'KERNEL', 'WHY'], ...rows.map((r) => [r.node, r.kernel, r.reason])]));
+  return EXIT_CODES.ok;
+}
+
+/**
+ * `lab doctor`: reports the capabilities of the host and its engine. Returns 3 if no lab can run.
+ * @throws EngineError after printing the report, if the engine refuses to run containers.
+ */
+export async function runDoctor(options: { json?: boolean; refresh?: boolean; dpvs?: string }): Promise<number> {
+  applyBuildOverrides(options);
+  const diagnosis = await withSession({ quiet: true }, async ({ engine }) => {
+    const info = await engine.info();
+    const images = await getImageStates(engine, listAvailableImages());
+    const engineError = await probeContainerCreation(engine);
+    const names = engineError ? [] : (Object.keys(kernels) as KernelName[]);
+    const choices = [];
+    for (const [driver, name] of Object.values(drivers).flatMap((d) => names.map((n) => [d, n] as const))) {
+      if (kernels[name].isGuest && !driver.supportsGuestKernels) continue;
+      const missing = driver.checkBuild() ?? kernels[name].validateCustomBuild?.();
+      choices.push({
+        name,
+        driver: driver.name,
+        ...(missing !== undefined
+          ? { usable: false, version: '', reason: missing }
+          : (await engine.hasImage(getImageTag(getImageWithKernel(name, driver))))
+            ? await probeKernel(engine, name, driver, { skipCache: options.refresh ?? false })
+            : { usable: false, version: '', reason: 'not probed: its image is not built (`lab images build --all`)' }),
+      });
+    }
+    const disk = statfsSync(tmpdir());
+    return {
+      refused: engineError,
+      engine: info,
+      images,
+      umlPackage: (await engine.inspectImage(getImageTag(NODE_IMAGE)))?.labels[LABEL.uml],
+      kernels: choices,
+      builds: Object.values(drivers).flatMap((d) =>
+        d.describeBuild ? [{ driver: d.name, from: d.describeBuild(), missing: d.checkBuild() }] : [],
+      ),
+      auto: choices.find((k) => k.usable && k.driver === DEFAULT_DRIVER)?.name,
+      settings: getEffectiveSettings(),
+      disk: { path: tmpdir(), freeGb: Math.round((disk.bavail * disk.bsize) / 1e8) / 10 },
+    };
+  });
+  const { refused: engineError, ...output } = diagnosis;
+  if (options.json) printJson(output);
+  else {
+    const { engine } = diagnosis;
+    /** If a driver has no build, its kernels are omitted and the build row gives the reason. */
+    const hasDriverBuild = (k: { driver: string }) =>
+      !diagnosis.builds.some((b) => b.driver === k.driver && b.missing !== undefined);
+    print(
+      formatColumns([
+        ['engine', `${engine.name} ${engine.version}, API ${engine.apiVersion}, at ${engine.address}`],
+        [
+          'machine',
+          `${engine.os}, kernel ${engine.kernel}, ${engine.arch}, ${engine.cpus} CPUs, ${Math.round(engine.memory / 2 ** 30)} GiB`,
+        ],
+        ...diagnosis.kernels
+          .filter(hasDriverBuild)
+          .map((k) => [
+            `kernel ${k.name}${k.driver === DEFAULT_DRIVER ? '' : ` with ${k.driver}`}`,
+            `${k.usable ? 'usable' : 'not usable'}${k.version && k.usable ? ` (${k.version})` : ''}: ${k.reason}`,
+          ]),
+        ...diagnosis.builds.map((b) => [`${b.driver} build`, b.missing === undefined ? b.from : `none: ${b.missing}`]),
+        [
+          'User-Mode Linux',
+          diagnosis.umlPackage === undefined ? 'unknown: the image is missing' : `package ${diagnosis.umlPackage}`,
+        ],
+        ...(engineError ? [] : [['kernel auto', diagnosis.auto ?? 'no available kernel can run a director']]),
+        ...diagnosis.images.map((i) => [
+          `image ${i.name}`,
+          i.present ? `${i.tag}, ${Math.round(i.bytes / 1e6)} MB` : `${i.tag} is missing`,
+        ]),
+        ...diagnosis.settings.map((s) => [`setting ${s.name}`, `${s.value}, from ${s.from}`]),
+        ['disk', `${diagnosis.disk.freeGb} GB free at ${diagnosis.disk.path}`],
+      ]),
+    );
+  }
+  if (engineError) throw engineError;
+  return diagnosis.auto === undefined ? EXIT_CODES.environment : EXIT_CODES.ok;
+}
+
+/**
+ * Starts a test container and returns the engine's error, if any; a missing image is not an error. Kernel probes are
+ * cached, so they would not reveal this.
+ */
+async function probeContainerCreation(engine: Engine): Promise<EngineError | undefined> {
+  try {
+    await engine.runOnce(getImageTag(NODE_IMAGE), ['true'], kernels[HOST_KERNEL].needs, { 'lvslab.probe': 'create' });
+    return undefined;
+  } catch (error) {
+    if (hasHttpStatus(error, 404)) return undefined;
+    if (error instanceof EngineError) return error;
+    throw error;
+  }
+}

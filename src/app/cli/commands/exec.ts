@@ -1,0 +1,89 @@
+import type { Readable, Writable } from 'node:stream';
+import { Failure } from '../../../core/errors/failure.ts';
+import { formatUpCommand } from '../../../deploy/diagnose.ts';
+import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
+import { exitOnClosedStdout } from '../../../report/terminal/print.ts';
+import { createDockerEngine } from '../../../runtime/engine/docker.ts';
+import type { Engine, ExecStream } from '../../../runtime/engine/engine.ts';
+import { type SignalableExec, startSignalableExec } from '../../../runtime/engine/signalable-exec.ts';
+
+const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
+
+/**
+ * `lab exec`: runs a command in a node (in its guest kernel, if any), passing streams and signals through. Returns the
+ * command's exit code.
+ */
+export async function runExec(name: string, node: string, command: readonly string[]): Promise<number> {
+  const engine = createDockerEngine();
+  try {
+    const running = await requireRunningLab(engine, name);
+    const container = await requireNodeContainer(running, node);
+    if (!container.running) throw new Failure('node-ended', { lab: name, node, upCommand: formatUpCommand(running) });
+    const tty = process.stdin.isTTY === true && process.stdout.isTTY === true;
+    const argv = command[0] === '--' ? command.slice(1) : command;
+    return await execAttached(engine, container.id, ['nodectl', 'exec', '--', ...argv], { tty });
+  } finally {
+    engine.close();
+  }
+}
+
+/**
+ * Runs a command in a container with this process's streams and signals; its output can be redirected. Returns its exit
+ * code.
+ */
+export async function execAttached(
+  engine: Engine,
+  container: string,
+  argv: readonly string[],
+  options: { tty: boolean; stdout?: Writable; stderr?: Writable },
+): Promise<number> {
+  exitOnClosedStdout();
+  const child = await startSignalableExec(engine, container, argv, {
+    tty: options.tty,
+    term: process.env['TERM'] ?? 'xterm',
+  });
+  const detach = options.tty ? attachTerminal(child) : forwardSignals(child);
+  try {
+    process.stdin.pipe(child.stdin);
+    await Promise.all([
+      forward(child.stdout, options.stdout ?? process.stdout),
+      forward(child.stderr, options.stderr ?? process.stderr),
+    ]);
+    return await child.exit;
+  } finally {
+    detach();
+    process.stdin.unpipe(child.stdin);
+    process.stdin.destroy();
+    child.stdin.destroy();
+  }
+}
+
+/** Copies a stream to its end, with backpressure. */
+async function forward(from: Readable, to: Writable): Promise<void> {
+  for await (const chunk of from) {
+    if (!to.write(chunk)) await new Promise((resolve) => to.once('drain', resolve));
+  }
+}
+
+/** Switches the terminal to raw mode and forwards resizes. Returns a function that restores it. */
+function attachTerminal(child: ExecStream): () => void {
+  const resize = () => {
+    child.resize(process.stdout.rows, process.stdout.columns).catch(() => undefined); // the command has just exited
+  };
+  process.stdin.setRawMode(true);
+  process.stdout.on('resize', resize);
+  resize();
+  return () => {
+    process.stdin.setRawMode(false);
+    process.stdout.off('resize', resize);
+  };
+}
+
+/** Forwards this process's signals to a command. */
+function forwardSignals(child: SignalableExec): () => void {
+  const send = (signal: NodeJS.Signals) => void child.signal(signal);
+  for (const s of FORWARDED_SIGNALS) process.on(s, send);
+  return () => {
+    for (const s of FORWARDED_SIGNALS) process.off(s, send);
+  };
+}

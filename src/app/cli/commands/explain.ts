@@ -1,0 +1,37 @@
+import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import type { PacketWalkthrough } from '../../../nodes/paths/packet-path.ts';
+import { buildServiceWalkthroughs, buildSnatWalkthrough } from '../../../report/graph/walkthrough.ts';
+import { renderWalkthrough } from '../../../report/graph/walkthrough-text.ts';
+import { print, printJson } from '../../../report/terminal/print.ts';
+import type { LabOptions } from '../../library/load-lab.ts';
+import { findLabDefinition } from './graph.ts';
+
+/** `lab explain`: describes the packet paths of a lab file, or of a running lab if no file has that name. */
+export async function runExplain(
+  name: string,
+  serviceName: string | undefined,
+  options: LabOptions & { readonly json?: boolean },
+): Promise<number> {
+  const walkthroughs = selectWalkthroughs(await findLabDefinition(name, options), serviceName);
+  if (options.json) printJson(walkthroughs);
+  else print(walkthroughs.map(renderWalkthrough).join('\n'));
+  return EXIT_CODES.ok;
+}
+
+function selectWalkthroughs(lab: Lab, serviceName: string | undefined): readonly PacketWalkthrough[] {
+  const filterByName = <T extends { readonly name: string }>(all: readonly T[]) =>
+    all.filter((item) => serviceName === undefined || item.name === serviceName);
+  const services = filterByName(lab.services);
+  const rules = filterByName(lab.snat);
+  if (services.length + rules.length === 0)
+    throw new Failure('nothing-to-explain', {
+      lab: lab.name,
+      requested: serviceName,
+      names: [...lab.services, ...lab.snat].map((item) => item.name),
+    });
+  return [
+    ...services.flatMap((s) => buildServiceWalkthroughs(lab, s)),
+    ...rules.map((rule) => buildSnatWalkthrough(lab, rule)),
+  ];
+}

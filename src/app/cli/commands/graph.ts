@@ -1,0 +1,38 @@
+import { Failure } from '../../../core/errors/failure.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import { inspectDeployment } from '../../../deploy/observe.ts';
+import { buildGraph } from '../../../report/graph/graph.ts';
+import { renderGraphMermaid } from '../../../report/graph/mermaid.ts';
+import { renderGraphSvg } from '../../../report/graph/svg.ts';
+import { renderGraphText } from '../../../report/graph/text.ts';
+import { print } from '../../../report/terminal/print.ts';
+import { createDockerEngine } from '../../../runtime/engine/docker.ts';
+import { type LabOptions, loadLab } from '../../library/load-lab.ts';
+
+/** `lab graph`: draws a lab from its file, or the running lab if no file has that name. */
+export async function runGraph(
+  name: string,
+  options: LabOptions & { svg?: boolean; mermaid?: boolean },
+): Promise<number> {
+  if (options.svg && options.mermaid) throw new Failure('two-pictures', {});
+  const graph = buildGraph(await findLabDefinition(name, options));
+  if (options.svg) print(renderGraphSvg(graph));
+  else if (options.mermaid) print(renderGraphMermaid(graph));
+  else print(renderGraphText(graph));
+  return 0;
+}
+
+/** Loads a lab from its file, falling back to a running lab of that name. */
+export async function findLabDefinition(name: string, options: LabOptions): Promise<Lab> {
+  try {
+    return loadLab(name, options);
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    const engine = createDockerEngine();
+    const running = await inspectDeployment(engine, name)
+      .catch(() => undefined)
+      .finally(() => engine.close());
+    if (running?.lab) return running.lab;
+    throw error;
+  }
+}

@@ -1,0 +1,159 @@
+import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { formatColumns } from '../../../core/text/columns.ts';
+import { pluralize } from '../../../core/text/pluralize.ts';
+import { listAvailableImages, listCurrentImages, listProjectImages } from '../../../nodes/drivers/index.ts';
+import { BASE_TAG, getImageTag, type Image, isCustomImage } from '../../../nodes/images/images.ts';
+import { print, printJson } from '../../../report/terminal/print.ts';
+import type { Engine } from '../../../runtime/engine/engine.ts';
+import { ensureImages } from '../../../runtime/images/ensure-images.ts';
+import { loadImages, saveImages } from '../../../runtime/images/image-file.ts';
+import { getImageStates, type ImageState } from '../../../runtime/images/image-state.ts';
+import { pruneImages, pruneStages } from '../../../runtime/images/outdated-images.ts';
+import {
+  formatMegabytes,
+  getDigestFilePath,
+  pullImage,
+  pushImage,
+  resolveRegistry,
+} from '../../../runtime/images/registry.ts';
+import { withSession } from '../session.ts';
+
+/** Returns the project's images plus the configured custom ones. */
+function listAllImages(): readonly Image[] {
+  return [...listProjectImages(), ...listAvailableImages().filter(isCustomImage)];
+}
+
+/** Returns the tags that may be distributed: the base image and images without custom programs. */
+function listShareableTags(): readonly string[] {
+  return [BASE_TAG, ...listProjectImages().map(getImageTag)];
+}
+
+/** Runs `work`, then prints its summary with the elapsed time. */
+async function runTimed(work: (engine: Engine, log: (text: string) => void) => Promise<string>): Promise<number> {
+  await withSession({}, async ({ engine, emit }) => {
+    const log = (text: string) => emit({ type: 'note', text });
+    const startMs = performance.now();
+    const summary = await work(engine, log);
+    log(`${summary} (${((performance.now() - startMs) / 1000).toFixed(1)} s)`);
+  });
+  return EXIT_CODES.ok;
+}
+
+/** @throws Failure if no registry is configured. */
+function requireRegistry(command: string, option: string | undefined): string {
+  const registry = resolveRegistry(option);
+  if (registry === undefined) throw new Failure('no-registry', { command });
+  return registry;
+}
+
+/** `lab images build`: pulls or builds missing images: the commonly used ones, or all with `--all`. */
+export function runImagesBuild(options: { all?: boolean; verbose?: boolean; registry?: string }): Promise<number> {
+  return runTimed(async (engine, log) => {
+    await ensureImages(engine, options.all ? listAllImages() : listAvailableImages(), log, {
+      registry: options.registry,
+      ...(options.verbose ? { detail: log } : {}),
+    });
+    for (const line of describeDeferredImages(await getImageStates(engine, listAllImages()))) log(line);
+    return 'images are ready';
+  });
+}
+
+/** Returns a line listing the images still missing after `lab images build`, if any. */
+export function describeDeferredImages(states: readonly ImageState[]): readonly string[] {
+  const names = states.filter((image) => !image.present).map((image) => image.name);
+  return names.length === 0
+    ? []
+    : [`built on first use: ${names.join(', ')}; run \`lab images build --all\` to build them now for offline use`];
+}
+
+/** `lab images list`: lists the images and whether the engine has their current version. */
+export async function runImagesList(options: { json?: boolean }): Promise<number> {
+  const customTags = new Set(listAllImages().filter(isCustomImage).map(getImageTag));
+  const states = await withSession({ quiet: true }, async ({ engine }) => getImageStates(engine, listAllImages()));
+  const rows = states.map((s) => ({ ...s, custom: customTags.has(s.tag) }));
+  if (options.json) printJson(rows);
+  else
+    print(
+      formatColumns([
+        ['IMAGE', 'TAG', 'STATE', 'SIZE', 'PROGRAMS'],
+        ...rows.map((s) => [
+          s.name,
+          s.tag,
+          s.present ? 'present' : 'missing',
+          s.present ? formatMegabytes(s.bytes) : '',
+          s.custom ? 'custom (never pushed or saved)' : '',
+        ]),
+      ]),
+    );
+  return EXIT_CODES.ok;
+}
+
+/** Returns the shareable tags that the engine has, and logs the skipped ones. */
+async function findExportableTags(engine: Engine, log: (text: string) => void): Promise<readonly string[]> {
+  const tags: string[] = [];
+  for (const tag of listShareableTags())
+    if (await engine.hasImage(tag)) tags.push(tag);
+    else log(`skipping ${tag}: not found on the engine; build it with \`lab images build --all\``);
+  for (const image of listAvailableImages().filter(isCustomImage))
+    log(`skipping ${getImageTag(image)}: it contains custom programs`);
+  if (tags.length === 0) throw new Failure('no-images', {});
+  return tags;
+}
+
+/** `lab images push`: pushes the local images, except those with custom programs. */
+export function runImagesPush(options: { registry?: string }): Promise<number> {
+  const registry = requireRegistry('push', options.registry);
+  return runTimed(async (engine, log) => {
+    const tags = await findExportableTags(engine, log);
+    for (const tag of tags) await pushImage(engine, tag, registry, log);
+    return `${pluralize(tags.length, 'image')} pushed to ${registry}, recorded in ${getDigestFilePath()}`;
+  });
+}
+
+/** `lab images pull`: pulls all missing shareable images. Exits with 3 if a pull fails. */
+export function runImagesPull(options: { registry?: string }): Promise<number> {
+  const registry = requireRegistry('pull', options.registry);
+  return runTimed(async (engine, log) => {
+    const reasons: string[] = [];
+    let pulled = 0;
+    for (const tag of listShareableTags()) {
+      if (await engine.hasImage(tag)) continue;
+      const reason = await pullImage(engine, tag, registry, log);
+      if (reason === undefined) pulled++;
+      else reasons.push(`${tag}: ${reason}`);
+    }
+    if (reasons.length > 0) throw new Failure('images-not-pulled', { registry, reasons });
+    return `${pluralize(pulled, 'image')} pulled, the rest were already present`;
+  });
+}
+
+/** `lab images save FILE`: saves the local images, except those with custom programs. */
+export function runImagesSave(file: string): Promise<number> {
+  return runTimed(async (engine, log) => {
+    const tags = await findExportableTags(engine, log);
+    await saveImages(engine, tags, file);
+    return `${pluralize(tags.length, 'image')} saved to ${file}: ${tags.join(', ')}`;
+  });
+}
+
+/** `lab images load FILE`: loads an archive created by `lab images save`. */
+export function runImagesLoad(file: string): Promise<number> {
+  return runTimed(async (engine) => {
+    const tags = await loadImages(engine, listShareableTags(), file);
+    return `${pluralize(tags.length, 'image')} loaded: ${tags.join(', ')}`;
+  });
+}
+
+/** `lab images prune`: removes unused images from other lvslab versions. */
+export function runImagesPrune(): Promise<number> {
+  return runTimed(async (engine, log) => {
+    const tags = [BASE_TAG, ...listCurrentImages().map(getImageTag)];
+    const { removed, kept } = await pruneImages(engine, tags);
+    const stageBytes = await pruneStages(engine);
+    for (const { tag, bytes } of removed) log(`${tag} removed, ${formatMegabytes(bytes)}`);
+    for (const { tag, reason } of kept) log(`${tag} not removed: ${reason}`);
+    if (stageBytes > 0) log(`intermediate build stages removed, ${formatMegabytes(stageBytes)}`);
+    const bytes = removed.reduce((sum, image) => sum + image.bytes, stageBytes);
+    return `${pluralize(removed.length, 'image')} removed, ${formatMegabytes(bytes)} including shared layers`;
+  });
+}

@@ -1,0 +1,101 @@
+import { EXIT_CODES } from '../../../core/errors/failure.ts';
+import { formatMs } from '../../../core/net/duration.ts';
+import { formatColumns } from '../../../core/text/columns.ts';
+import { pluralize } from '../../../core/text/pluralize.ts';
+import { print, printJson } from '../../../report/terminal/print.ts';
+import { buildHistogram, type Distribution } from '../../../verify/results/distribution.ts';
+import { type MetricDistribution, summarizeOutages } from '../../../verify/scenario/outage-statistics.ts';
+import { Probe } from '../../../verify/scenario/probe.ts';
+import { testLab } from '../../../verify/scenario/test-lab.ts';
+import { applyBuildOverrides, type LabOptions } from '../../library/load-lab.ts';
+import { buildMeasurementStep, type MeasurementSpec, validateMeasurement } from '../../library/measurement.ts';
+import { tryWriteHtmlReport } from '../report-page.ts';
+import { withSession } from '../session.ts';
+import { getTestExitCode } from './test.ts';
+import { findLab, type TestCommandOptions } from './test-options.ts';
+
+export interface MeasureOptions extends Omit<TestCommandOptions, 'driver'>, LabOptions, MeasurementSpec {}
+
+const HISTOGRAM_BINS = 10;
+const BAR_WIDTH = 40;
+
+/** `lab measure`: repeatedly injects and heals a fault, and reports the distribution of its impact on clients. */
+export async function runMeasure(argument: string, options: MeasureOptions): Promise<number> {
+  validateMeasurement(options);
+  applyBuildOverrides(options);
+  return withSession(options.json ? { quiet: true } : {}, async (session) => {
+    const { engine, emit, signal } = session;
+    const { lab, alreadyRunning } = await findLab(session, argument, options);
+    const step = buildMeasurementStep(lab, options);
+    const { report, failure } = await testLab(
+      engine,
+      {
+        lab: { ...lab, scenario: [step] },
+        argument,
+        alreadyRunning,
+        report: options.report,
+        bail: false,
+        keep: options.keep ?? false,
+        bootTimeoutMs: options.timeout,
+      },
+      emit,
+      signal,
+    );
+    const pageError = tryWriteHtmlReport(options.report, emit);
+    if (pageError !== undefined) emit({ type: 'note', text: pageError });
+    if (failure) throw failure;
+    const { measured, ...rest } = summarizeOutages(report.results);
+    const summary = {
+      lab: lab.name,
+      fault: step.fault.text,
+      service: step.service,
+      clients: step.clients,
+      ...rest,
+      counts: report.counts,
+      metrics: Object.fromEntries(measured.map((m) => [m.name, m.distribution])),
+    };
+    if (options.json) printJson(summary);
+    else print(formatMeasurement(summary, measured));
+    return getTestExitCode([{ report }]) || (pageError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment);
+  });
+}
+
+function formatMeasurement(
+  summary: {
+    lab: string;
+    fault: string;
+    service: string;
+    clients: readonly string[];
+    budgetMs: number | undefined;
+    uncertaintyMs: number;
+  },
+  measured: readonly MetricDistribution[],
+): string {
+  const rows = measured.map(({ name, unit, distribution: d }) => [
+    name,
+    ...[d.min, d.median, d.p95, d.max].map((v) => (unit === 'ms' ? formatMs(v) : `${Math.round(v)} %`)),
+    name === 'outage' && summary.budgetMs !== undefined ? formatMs(summary.budgetMs) : '',
+  ]);
+  const outage = measured.find((m) => m.name === 'outage');
+  // Each client reports each run.
+  const runs = (outage?.distribution.runs ?? 0) / summary.clients.length;
+  const observers = summary.clients.length > 1 ? `${summary.clients.join(' and ')}, clients` : 'clients';
+  return [
+    `${summary.lab}, ${summary.fault}, ${pluralize(runs, 'run')}, as observed by ${observers} of ${summary.service}`,
+    formatColumns([['', 'min', 'median', 'p95', 'max', 'budget'], ...rows]),
+    `each ± ${formatMs(summary.uncertaintyMs)} (a connection every ${Probe.defaultIntervalMs} ms, plus the longest delay of the probe itself)`,
+    ...(outage ? ['', 'outage', ...formatHistogram(outage.distribution)] : []),
+  ].join('\n');
+}
+
+function formatHistogram(d: Distribution): string[] {
+  const bins = buildHistogram(d, HISTOGRAM_BINS);
+  const maxCount = Math.max(...bins.map((b) => b.count));
+  return formatColumns(
+    bins.map((b) => [
+      `${formatMs(b.from)} to ${formatMs(b.to)}`,
+      String(b.count),
+      '█'.repeat(Math.round((b.count / maxCount) * BAR_WIDTH)),
+    ]),
+  ).split('\n');
+}

@@ -1,0 +1,186 @@
+import { randomUUID } from 'node:crypto';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { hostname, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import type { Event } from '../../../core/events.ts';
+import { getPrerequisiteImages, UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
+import { takeDown } from '../../../deploy/lifecycle.ts';
+import { listDeployments } from '../../../deploy/observe.ts';
+import { getImageTag } from '../../../nodes/images/images.ts';
+import { resolveDeprecatedName } from '../../../report/terminal/deprecation-warnings.ts';
+import { print } from '../../../report/terminal/print.ts';
+import { ensureImages } from '../../../runtime/images/ensure-images.ts';
+import { type TestOutcome, testUntilConclusive } from '../../../verify/scenario/test-lab.ts';
+import { type CaptureDestination, getCaptureDestination, saveFullCaptures } from '../../fleet/captures.ts';
+import { collectReportAttachments } from '../../fleet/evidence.ts';
+import {
+  buildTaskLabName,
+  type FleetJob,
+  type FleetTask,
+  getAssignedTasks,
+  isOrphanedJobLab,
+  parseJob,
+  parseJobIdFromLabName,
+} from '../../fleet/job.ts';
+import { createTaskMessageWriter, packFile, type TaskMessage } from '../../fleet/protocol.ts';
+import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
+import { type CommandSession, withSession } from '../session.ts';
+import { resolveLabToTest } from './test-options.ts';
+
+const ACTIONS: readonly string[] = ['run', 'preflight', 'cleanup'];
+
+type SendMessage = (message: TaskMessage) => void;
+
+/** `lab task`: runs one task of a job and prints its messages as JSON lines. */
+export async function runTaskCommand(action = 'run'): Promise<number> {
+  const work = resolveDeprecatedName('taskAction', action);
+  if (!ACTIONS.includes(work)) throw new Failure('no-such-work', { given: work, taskTypes: ACTIONS });
+  const job = readJob();
+  const folder = mkdtempSync(join(tmpdir(), 'lvslab-task-'));
+  try {
+    useRegistry(job, folder);
+    if (work !== 'run') return await prepareOrCleanUp(job, work === 'preflight');
+    const captures = getCaptureDestination(process.env, getMachineName());
+    let code: number = EXIT_CODES.ok;
+    for (const index of getAssignedTasks(process.env, job.tasks.length))
+      code = (await runTask(job, index, folder, captures)) || code;
+    return code;
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+function readJob(): FleetJob {
+  const value = process.env['LAB_JOB'] ?? '';
+  if (value === '') throw new Failure('no-job', { reason: 'it is not set' });
+  if (/^(gz:|\s*\{)/.test(value)) return parseJob(value);
+  let text: string;
+  try {
+    text = readFileSync(value, 'utf8');
+  } catch (error) {
+    throw new Failure('no-job', { reason: (error as Error).message });
+  }
+  return parseJob(text);
+}
+
+/** Configures pulls from the job's registry, pinned to the job's digests. */
+function useRegistry({ registry, pushed }: FleetJob, folder: string): void {
+  if (registry === undefined) return;
+  process.env['LAB_REGISTRY'] = registry;
+  const digestFile = join(folder, 'pushed.json');
+  writeFileSync(digestFile, JSON.stringify(pushed ?? {}));
+  process.env['LAB_PUSHED'] = digestFile;
+}
+
+/** Prefers the scheduler's name for this machine. */
+function getMachineName(): string {
+  return process.env['LAB_MACHINE'] || hostname();
+}
+
+/** Sends an error as a message before rethrowing it, so that the collector does not wait forever. */
+async function withErrorReporting(send: SendMessage, work: () => Promise<number>): Promise<number> {
+  try {
+    return await work();
+  } catch (error) {
+    send({ type: 'unable', reason: error instanceof Error ? error.message : String(error) });
+    throw error;
+  }
+}
+
+/** Tests a task's lab and stores its full packet captures in `captures`. */
+async function runTask(
+  job: FleetJob,
+  index: number,
+  folder: string,
+  captures: CaptureDestination | undefined,
+): Promise<number> {
+  const task = job.tasks[index] as FleetTask;
+  const attemptId = randomUUID().replaceAll('-', '');
+  const send = createTaskMessageWriter({ job: job.id, task: index, try: attemptId }, print);
+  send({ type: 'begin', machine: getMachineName(), names: job.tasks.map((t) => t.name) });
+  return withErrorReporting(send, () =>
+    withSession({ quiet: true }, async (session) => {
+      const report = join(folder, task.name);
+      const attempt = { task, name: buildTaskLabName(job.id, task, attemptId), report };
+      const { report: result, failure } = await testTaskLab(session, job, attempt, send);
+      if (session.signal.aborted) throw new Failure('interrupted', {});
+      for (const { name, bytes } of collectReportAttachments(report, result))
+        send({ type: 'file', name, gz: packFile(bytes) });
+      const upload = captures && (await saveFullCaptures(report, task.name, captures, session.signal));
+      if (upload) send({ type: 'event', at: new Date().toISOString(), event: { type: 'note', text: upload.text } });
+      send({
+        type: 'end',
+        report: result,
+        ...(failure instanceof UnsupportedLabError ? { cannot: true } : {}),
+        ...(upload?.failed ? { unkept: upload.text } : {}),
+      });
+      return EXIT_CODES.ok;
+    }),
+  );
+}
+
+interface TaskAttempt {
+  readonly task: FleetTask;
+  /** The name under which the lab runs. */
+  readonly name: string;
+  readonly report: string;
+}
+
+/** Tests a lab under a unique instance name, but reports events and results under its original name. */
+async function testTaskLab(
+  { engine, signal }: CommandSession,
+  job: FleetJob,
+  attempt: TaskAttempt,
+  send: SendMessage,
+): Promise<TestOutcome> {
+  const { argument, name: originalName, cell, ...options } = attempt.task;
+  const { timeout, retries = 0, bail = false, grep } = job.how;
+  applyBuildOverrides(options);
+  const emit = (event: Event) =>
+    send({
+      type: 'event',
+      at: new Date().toISOString(),
+      event: 'lab' in event && event.lab === attempt.name ? { ...event, lab: originalName } : event,
+    });
+  const note = (text: string) => emit({ type: 'note', text });
+  const { lab, alreadyRunning } = await resolveLabToTest(
+    { engine, emit, signal },
+    { ...options, argument, name: attempt.name, timeout },
+    grep === undefined ? { timeout } : { timeout, grep: new RegExp(grep, 'i') },
+  );
+  await ensureImages(engine, getPrerequisiteImages(lab), note);
+  const run = { lab, alreadyRunning, argument, report: attempt.report, keep: false, bail, bootTimeoutMs: timeout };
+  const result = await testUntilConclusive(engine, run, retries, emit, signal);
+  return { ...result, report: { ...result.report, lab: originalName, ...(cell === undefined ? {} : { cell }) } };
+}
+
+/**
+ * Before a job, removes orphaned labs and checks the images on this machine. After a job, removes its remaining labs.
+ */
+async function prepareOrCleanUp(job: FleetJob, isPreparing: boolean): Promise<number> {
+  const send = createTaskMessageWriter({ job: job.id, task: 0, try: getMachineName() }, print);
+  return withErrorReporting(send, () =>
+    withSession({ quiet: true }, async ({ engine }) => {
+      const silent = () => undefined;
+      const activeJobs = (process.env['LAB_ALIVE'] ?? '').split(',');
+      for (const { name, containers } of await listDeployments(engine)) {
+        const ageMs = Date.now() - 1000 * Math.max(...containers.map((c) => c.createdAtSeconds));
+        if (isPreparing ? isOrphanedJobLab(name, ageMs, activeJobs) : parseJobIdFromLabName(name) === job.id)
+          await takeDown(engine, name, silent);
+      }
+      const missingImages: string[] = [];
+      if (isPreparing) {
+        // Other versions of keepalived and FRR are installed by the task that needs them.
+        const images = job.tasks.flatMap(({ argument, name: _, cell: __, ...options }) =>
+          getPrerequisiteImages(loadLab(argument, { ...options, keepalived: '', frr: '' })),
+        );
+        if (job.registry !== undefined) await ensureImages(engine, images, silent);
+        for (const tag of new Set(images.map(getImageTag))) if (!(await engine.hasImage(tag))) missingImages.push(tag);
+      }
+      const { version } = await engine.info();
+      send({ type: 'machine', machine: getMachineName(), version, lacks: missingImages });
+      return EXIT_CODES.ok;
+    }),
+  );
+}

@@ -1,0 +1,200 @@
+import { join } from 'node:path';
+import { Failure } from '../../../core/errors/failure.ts';
+import { type Event, type EventSink, sumCounts } from '../../../core/events.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import { pluralize } from '../../../core/text/pluralize.ts';
+import { prepareOutputPath } from '../../../core/util/safe-files.ts';
+import { getLabImages, UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
+import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../../../deploy/pool.ts';
+import type { ShardManifest } from '../../../report/shard-file.ts';
+import { formatLabsSummary, formatMatrixSummary } from '../../../report/terminal/format.ts';
+import { print, printJson } from '../../../report/terminal/print.ts';
+import { writeSummaryFile } from '../../../report/write-summary.ts';
+import { ensureImages } from '../../../runtime/images/ensure-images.ts';
+import { formatJunit } from '../../../verify/results/report.ts';
+import { type StopCondition, testRepeatedly } from '../../../verify/scenario/repeat.ts';
+import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
+import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
+import { expandMatrix, type MatrixAxis } from '../matrix.ts';
+import type { TestTarget } from '../select.ts';
+import type { CommandSession } from '../session.ts';
+import { createStopCondition, getRepeatPolicy, resolveLabToTest, type TestCommandOptions } from './test-options.ts';
+
+/** Tests several labs in parallel, as CPUs and memory allow. Prints only failures and each lab's summary. */
+export async function testMultipleLabs(
+  session: CommandSession,
+  targets: readonly TestTarget[],
+  options: TestCommandOptions,
+  sharding: ShardManifest | undefined,
+): Promise<readonly TestOutcome[]> {
+  const startMs = performance.now();
+  const context: BatchContext = {
+    options,
+    shardPrefix: sharding ? `shard ${sharding.shard.index} of ${sharding.shard.of}: ` : '',
+    stop: createStopCondition(options),
+  };
+  const { results, untested } = options.matrix
+    ? await testMatrix(session, targets, options.matrix, context)
+    : await testAll(session, targets, context);
+  const reports = results.map((t) => t.report);
+  if (options.report !== undefined) writeSummaryFile(options.report, 'junit.xml', formatJunit(reports));
+  if (options.json) printJson(reports);
+  else {
+    if (untested.length > 0) print(`not tested: ${untested.join(', ')}`);
+    const counts = sumCounts(reports.map((r) => r.counts));
+    const elapsedMs = performance.now() - startMs;
+    print(
+      options.matrix ? formatMatrixSummary(reports, counts, elapsedMs) : formatLabsSummary(reports, counts, elapsedMs),
+    );
+  }
+  return results;
+}
+
+/** Settings shared by all labs in a batch. */
+interface BatchContext {
+  readonly options: TestCommandOptions;
+  /** For example `shard 2 of 8: `; empty without sharding. */
+  readonly shardPrefix: string;
+  readonly stop: StopCondition;
+}
+
+/** The results, and the names of labs that did not run because testing stopped early. */
+interface BatchResult {
+  readonly results: readonly TestOutcome[];
+  readonly untested: readonly string[];
+}
+
+/**
+ * Tests the labs with each matrix cell. Cells run sequentially because custom builds are selected through process-wide
+ * environment variables. Instance names end in the cell number.
+ */
+async function testMatrix(
+  session: CommandSession,
+  targets: readonly TestTarget[],
+  matrix: readonly MatrixAxis[],
+  context: BatchContext,
+): Promise<BatchResult> {
+  const cells = expandMatrix(matrix, context.options);
+  const originalQemu = process.env['LAB_QEMU'];
+  const batches: BatchResult[] = [];
+  for (const { number, label, options } of cells) {
+    const copies = targets.map((target) => {
+      const { name: _, ...copy } = { ...target, ...options };
+      return { ...copy, cell: label, name: `${loadLab(target.argument, target).name}-${number}` };
+    });
+    if (session.signal.aborted || context.stop.shouldStop()) {
+      batches.push({ results: [], untested: copies.map(({ name }) => name) });
+      continue;
+    }
+    session.emit({ type: 'note', text: `${number} of ${cells.length}: ${label}` });
+    // Reset it, because not every cell sets a kernel version.
+    if (originalQemu === undefined) delete process.env['LAB_QEMU'];
+    else process.env['LAB_QEMU'] = originalQemu;
+    applyBuildOverrides(options);
+    batches.push(await testAll(session, copies, context));
+  }
+  return { results: batches.flatMap((a) => a.results), untested: batches.flatMap((a) => a.untested) };
+}
+
+/** A lab with its overrides applied, and the error if it cannot run with its matrix cell. */
+interface ResolvedTarget {
+  readonly lab: Lab;
+  readonly alreadyRunning: boolean;
+  skipReason?: Failure | undefined;
+}
+
+/** Resolves a target. If the lab is invalid only with this matrix cell, returns the error instead of throwing it. */
+async function resolveMatrixTarget(
+  session: CommandSession,
+  target: TestTarget,
+  options: TestCommandOptions,
+): Promise<ResolvedTarget> {
+  try {
+    return await resolveLabToTest(session, target, options);
+  } catch (error) {
+    if (target.cell === undefined || !(error instanceof Failure) || error.reason !== 'invalid-lab-file') throw error;
+    const { kernel: _, driver: __, ...baseTarget } = target;
+    return { ...(await resolveLabToTest(session, baseTarget, options)), skipReason: error };
+  }
+}
+
+/**
+ * Pulls or builds a lab's node images (not kernel images). Returns the error if a build fails for a matrix cell. A
+ * missing custom program is reported later, when the lab starts.
+ */
+async function prepareImages(
+  { engine, emit }: CommandSession,
+  { lab, cell }: { readonly lab: Lab; readonly cell?: string },
+): Promise<Failure | undefined> {
+  try {
+    await ensureImages(engine, getLabImages(lab), (text) => emit({ type: 'note', text }));
+  } catch (error) {
+    if (error instanceof UnsupportedLabError) return undefined;
+    if (cell === undefined || !(error instanceof Failure) || error.reason !== 'image-not-built') throw error;
+    return error;
+  }
+  return undefined;
+}
+
+async function testAll(
+  session: CommandSession,
+  targets: readonly TestTarget[],
+  { options, shardPrefix, stop }: BatchContext,
+): Promise<BatchResult> {
+  const { engine, emit, signal } = session;
+  const runs = await Promise.all(
+    targets.map(async (target) => ({
+      argument: target.argument,
+      ...(target.cell === undefined ? {} : { cell: target.cell }),
+      ...(await resolveMatrixTarget(session, target, options)),
+    })),
+  );
+  const duplicates = runs.filter((r, i) => runs.findIndex((o) => o.lab.name === r.lab.name) !== i);
+  if (duplicates[0]) throw new Failure('lab-named-twice', { lab: duplicates[0].lab.name });
+  for (const run of runs) run.skipReason ??= await prepareImages(session, run);
+  const capacity = await measureCapacity(engine, options.jobs);
+  emit({ type: 'note', text: `${shardPrefix}${pluralize(runs.length, 'lab')}, ${capacity.description}` });
+  const resultsByLab = await runWithinCapacity(
+    [...runs].sort(
+      (a, b) => b.lab.scenario.length + b.lab.services.length - a.lab.scenario.length - a.lab.services.length,
+    ),
+    (run) => estimateResourceDemand(run.lab),
+    capacity,
+    (run, alone) =>
+      testRepeatedly(
+        engine,
+        {
+          ...run,
+          waitUntilAlone: alone,
+          report: options.report === undefined ? undefined : prepareOutputPath(join(options.report, run.lab.name)),
+          keep: options.keep ?? false,
+          bail: options.bail ?? false,
+          bootTimeoutMs: options.timeout,
+        },
+        getRepeatPolicy(options),
+        createBriefEmitter(emit),
+        { signal, ...stop },
+      ),
+    signal,
+  );
+  const allResults = resultsByLab.flat();
+  const missed = runs.map(({ lab }) => lab.name).filter((name) => !allResults.some((t) => t.report.lab === name));
+  return { results: allResults, untested: missed };
+}
+
+/** Filters a lab's events for multi-lab output. Failures are buffered and emitted after the lab's summary. */
+export function createBriefEmitter(emit: EventSink): EventSink {
+  const buffered: Event[] = [];
+  let step: Event | undefined;
+  return (event) => {
+    if (event.type === 'retry' || event.type === 'cleanup-failed' || event.type === 'run') emit(event);
+    if (event.type === 'step') step = event;
+    if (event.type === 'check' && (event.result.verdict === 'failed' || event.result.verdict === 'inconclusive')) {
+      if (step && buffered.at(-1) !== step) buffered.push(step);
+      buffered.push(event);
+    }
+    if (event.type !== 'summary') return;
+    emit(event);
+    for (const bufferedEvent of buffered.splice(0)) emit(bufferedEvent);
+  };
+}

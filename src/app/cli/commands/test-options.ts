@@ -1,0 +1,122 @@
+import { isLabPath } from '../../../config/read.ts';
+import { Failure } from '../../../core/errors/failure.ts';
+import type { DriverChoice } from '../../../core/model/keywords.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import { formatUpCommand } from '../../../deploy/diagnose.ts';
+import { acquireLabLock } from '../../../deploy/lab-lock.ts';
+import { grepLab } from '../../../verify/scenario/grep.ts';
+import { hasRunFailed, type RepeatOptions, type StopCondition } from '../../../verify/scenario/repeat.ts';
+import { type LabOptions, loadLab } from '../../library/load-lab.ts';
+import type { MatrixAxis } from '../matrix.ts';
+import type { TestSelection, TestTarget } from '../select.ts';
+import type { CommandSession } from '../session.ts';
+import type { RemoteTarget, TASK_ENGINES } from './remote-targets.ts';
+
+export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSelection {
+  readonly driver?: DriverChoice;
+  readonly json?: boolean;
+  /** Show the details of passed checks on a terminal. */
+  readonly verbose?: boolean;
+  readonly report?: string;
+  readonly keep?: boolean;
+  /** Stop testing a lab after the first step with a failed check. */
+  readonly bail?: boolean;
+  readonly timeout: number;
+  readonly all?: boolean;
+  /** How many times a lab is re-run if a check was inconclusive because a node was stalled. */
+  readonly retries?: number;
+  /** Number of labs to run in parallel. Defaults to what CPUs and memory allow. */
+  readonly jobs?: number;
+  /** File to append a Markdown summary to. */
+  readonly summary?: string;
+  /** Test each lab with every combination of these axes. */
+  readonly matrix?: readonly MatrixAxis[];
+  /** Where to run the labs. Defaults to the local engine. */
+  readonly on?: RemoteTarget;
+  /** The engine that Kubernetes tasks use. */
+  readonly engine?: (typeof TASK_ENGINES)[number];
+  /** Print the Kubernetes objects without applying them. */
+  readonly dryRun?: boolean;
+  /** ID of a Swarm or Kubernetes job to attach to. */
+  readonly attach?: string;
+  /** Where remote tasks save full captures: a volume or an object store URL. */
+  readonly captures?: string;
+  /** Number of runs per lab. */
+  readonly repeat?: number;
+  /** Stop repeating a lab after its first failure. */
+  readonly untilFailure?: boolean;
+  /** Start no more runs after any failure. */
+  readonly failFast?: boolean;
+}
+
+export function getRepeatPolicy({ repeat, untilFailure, retries }: TestCommandOptions): RepeatOptions {
+  return {
+    times: repeat ?? (untilFailure ? Number.POSITIVE_INFINITY : 1),
+    untilFailure: untilFailure ?? false,
+    again: retries ?? 0,
+  };
+}
+
+/** Implements `--fail-fast`. */
+export function createStopCondition({ failFast }: TestCommandOptions): StopCondition {
+  let failed = false;
+  return {
+    onRunEnd: (result) => {
+      failed ||= hasRunFailed(result);
+    },
+    shouldStop: () => failed && (failFast ?? false),
+  };
+}
+
+/** Finds a target's lab and filters its steps by `--grep`. */
+export async function resolveLabToTest(
+  session: CommandSession,
+  target: TestTarget,
+  { grep }: TestCommandOptions,
+): Promise<{ lab: Lab; alreadyRunning: boolean }> {
+  const found = await findLab(session, target.argument, { ...target, printWarnings: true });
+  const lab = grep ? grepLab(found.lab, grep) : found.lab;
+  if (!lab) throw new Failure('nothing-matches', { pattern: grep?.source ?? '', labs: 1 });
+  return { ...found, lab };
+}
+
+/** Options that only take effect when a lab starts. */
+const STARTUP_FLAGS = [
+  ['kernel', '--kernel'],
+  ['driver', '--driver'],
+  ['dpvsPorts', '--dpvs-ports'],
+  ['dpvs', '--dpvs'],
+  ['keepalived', '--keepalived'],
+  ['qemu', '--qemu'],
+  ['frr', '--frr'],
+] as const satisfies readonly (readonly [keyof LabOptions, string])[];
+
+/** Returns the running lab with the given name, or else loads the lab from its file. */
+export async function findLab(
+  { engine, emit, signal }: CommandSession,
+  argument: string,
+  options: LabOptions & { readonly timeout: number; readonly printWarnings?: boolean },
+): Promise<{ lab: Lab; alreadyRunning: boolean }> {
+  const name = options.name ?? (isLabPath(argument) ? loadLab(argument, options).name : argument);
+  const { running, unfinished, lock } = await acquireLabLock(engine, name, {
+    emit,
+    signal,
+    timeoutMs: options.timeout,
+  });
+  lock?.release();
+  if (!running.lab || !running.fabric?.running)
+    return { lab: loadLab(argument, options, options), alreadyRunning: false };
+  const stoppedNodes = running.lab.nodes
+    .filter((n) => !running.nodes.get(n.name)?.running || unfinished.includes(n.name))
+    .map((n) => n.name);
+  if (unfinished === 'all') return { lab: loadLab(argument, options, options), alreadyRunning: false };
+  if (stoppedNodes.length > 0)
+    throw new Failure('nodes-not-running', { lab: name, nodes: stoppedNodes, upCommand: formatUpCommand(running) });
+  const ignoredFlags = STARTUP_FLAGS.filter(([key]) => options[key] !== undefined).map(([, flag]) => flag);
+  if (ignoredFlags.length > 0)
+    emit({
+      type: 'note',
+      text: `${name} is already running, ignoring ${ignoredFlags.join(' and ')}; run \`lab down ${name}\` first, or start a copy with --name`,
+    });
+  return { lab: running.lab, alreadyRunning: true };
+}

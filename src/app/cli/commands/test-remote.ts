@@ -1,0 +1,315 @@
+import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { stringify } from 'yaml';
+import { isLabPath } from '../../../config/read.ts';
+import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { sumCounts } from '../../../core/events.ts';
+import { PROGRAM_VERSION_PATTERN } from '../../../core/model/keywords.ts';
+import { pluralize } from '../../../core/text/pluralize.ts';
+import { estimateLabMemoryMb } from '../../../deploy/pool.ts';
+import { CLI_IMAGE, getImageTag } from '../../../nodes/images/images.ts';
+import { getReportsExitCode } from '../../../report/exit.ts';
+import { saveLastRuns, toLastRuns } from '../../../report/last-runs.ts';
+import { createPlaceholderReport, type MergedReports } from '../../../report/merge.ts';
+import { writeMergedFolder } from '../../../report/merge-folders.ts';
+import { formatLabsSummary, formatMatrixSummary } from '../../../report/terminal/format.ts';
+import { print, printError, printJson } from '../../../report/terminal/print.ts';
+import { ensureImages } from '../../../runtime/images/ensure-images.ts';
+import { readPushedDigests, resolveRegistry } from '../../../runtime/images/registry.ts';
+import { groupReportsByLab } from '../../../verify/results/history.ts';
+import { type CaptureStorageOptions, resolveCaptureStorage } from '../../fleet/captures.ts';
+import { KubernetesClient, toClusterFailure } from '../../fleet/cluster.ts';
+import { TaskResultCollector } from '../../fleet/collector.ts';
+import { type FleetJob, type FleetTask, findTaskImage, generateJobId, sortTasksLongestFirst } from '../../fleet/job.ts';
+import { buildIndexedJob, getStoreSecretName } from '../../fleet/kubernetes-manifests.ts';
+import { KubernetesRun } from '../../fleet/kubernetes-run.ts';
+import type { FleetRun, TaskResources } from '../../fleet/run.ts';
+import { countTaskSlots, SwarmRun } from '../../fleet/swarm-run.ts';
+import { loadLab } from '../../library/load-lab.ts';
+import { appendSummary, createAnnotator } from '../ci.ts';
+import { expandMatrix } from '../matrix.ts';
+import { tryWriteHtmlReport } from '../report-page.ts';
+import { loadLabDurations, type TestTarget } from '../select.ts';
+import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
+import { type RemoteTarget, toFlagName } from './remote-targets.ts';
+import { createBriefEmitter } from './test-many.ts';
+import type { TestCommandOptions } from './test-options.ts';
+
+/** CPU reservation per task. Labs spend most of their time waiting. */
+const CPUS_PER_TASK = 0.6;
+
+/** `lab test --on`: distributes labs across several machines. Returns the same exit code as a local run. */
+export async function testRemotely(
+  target: RemoteTarget,
+  labs: readonly TestTarget[],
+  options: TestCommandOptions,
+): Promise<number> {
+  const job = buildJob(labs, options);
+  if (target === 'array') {
+    printJson(job);
+    printError(
+      `${pluralize(job.tasks.length, 'task')}, numbered 0 to ${job.tasks.length - 1}: run \`lab task\` for each, with LAB_JOB set to this file and LAB_TASK to the task number;\nthen create the report from their output with \`lab report merge OUTPUT... --out DIR\``,
+    );
+    return EXIT_CODES.ok;
+  }
+  assertEmptyFolder(options.report);
+  const captures = resolveCaptureStorage(options.captures, job.id);
+  const resources = getTaskResources(job);
+  if (target === 'kubernetes') return testOnKubernetes(job, { room: resources, captures }, options);
+  return followJob(options, async ({ engine, signal }, note) => {
+    const { swarm } = engine;
+    await swarm.assertManager();
+    await ensureImages(engine, [CLI_IMAGE], note);
+    const run = new SwarmRun(swarm, job, note, captures);
+    const nodes = await run.preflight(signal);
+    const parallelism = Math.min(options.jobs || Number.POSITIVE_INFINITY, countTaskSlots(nodes, resources));
+    if (parallelism === 0) throw new Failure('no-room', resources);
+    await run.start(parallelism, resources);
+    note(
+      `job ${job.id}: ${pluralize(job.tasks.length, 'task')} on ${pluralize(nodes.length, 'machine')}, ${parallelism} in parallel; reattach with \`lab test --attach ${job.id}\``,
+    );
+    return { run, job };
+  });
+}
+
+/** All tasks of a job get the same reservation, sized for the largest lab. */
+function getTaskResources(job: FleetJob): TaskResources {
+  const memoryNeedsMb = job.tasks.map((t) => estimateLabMemoryMb(loadLab(t.argument, getLabOptions(t))));
+  return { cpus: CPUS_PER_TASK, memoryMb: Math.max(...memoryNeedsMb) };
+}
+
+/** Runs a job on the current `kubectl` cluster and follows it. With `--dry-run`, only prints the Indexed Job. */
+async function testOnKubernetes(
+  job: FleetJob,
+  { room: resources, captures }: { readonly room: TaskResources; readonly captures: CaptureStorageOptions },
+  options: TestCommandOptions,
+): Promise<number> {
+  const { registry } = job;
+  if (registry === undefined) throw new Failure('kubernetes-needs-registry', {});
+  const image = findTaskImage(job);
+  if (!image) throw new Failure('image-not-pushed-for-tasks', { image: getImageTag(CLI_IMAGE), registry });
+  const parallelism = options.jobs || job.tasks.length;
+  const manifest = buildIndexedJob(job, {
+    image,
+    engine: options.engine ?? 'sidecar',
+    resources,
+    concurrency: parallelism,
+    captures,
+  });
+  const attachHint = `attach with \`lab test --on kubernetes --attach ${job.id}\``;
+  const count = pluralize(job.tasks.length, 'task');
+  if (options.dryRun) {
+    print(stringify(manifest, { aliasDuplicateObjects: false, lineWidth: 0 }));
+    const secret = captures.store
+      ? `; it reads ${Object.keys(captures.store).join(', ')} from Secret ${getStoreSecretName(job.id)}`
+      : '';
+    printError(`job ${job.id} (${count}): start it with \`kubectl create -f FILE\`, then ${attachHint}${secret}`);
+    return EXIT_CODES.ok;
+  }
+  return withCluster((cluster) =>
+    followJob(options, async (_, note) => {
+      const run = new KubernetesRun(cluster, job, manifest, note);
+      await run.start(captures.store);
+      note(`job ${job.id}: ${count}, ${parallelism} in parallel; ${attachHint}`);
+      return { run, job };
+    }),
+  );
+}
+
+async function withCluster(work: (cluster: KubernetesClient) => Promise<number>): Promise<number> {
+  const cluster = await KubernetesClient.open();
+  try {
+    return await work(cluster);
+  } catch (error) {
+    throw toClusterFailure(error);
+  } finally {
+    cluster.close();
+  }
+}
+
+/** `lab test --attach`: follows an existing job until it finishes. */
+export async function attachToJob(id: string, options: TestCommandOptions): Promise<number> {
+  assertEmptyFolder(options.report);
+  const requireJob = <T>(run: T | undefined): T => {
+    if (run === undefined) throw new Failure('no-such-job', { job: id, target: options.on ?? 'swarm' });
+    return run;
+  };
+  if (options.on === 'kubernetes')
+    return withCluster((cluster) =>
+      followJob(options, async (_, note) => requireJob(await KubernetesRun.attach(cluster, id, note))),
+    );
+  return followJob(options, async ({ engine: { swarm } }, note) => {
+    await swarm.assertManager();
+    return requireJob(await SwarmRun.attach(swarm, id, note));
+  });
+}
+
+function assertEmptyFolder(folder: string | undefined): void {
+  if (folder !== undefined && existsSync(folder) && readdirSync(folder).length > 0)
+    throw new Failure('folder-not-empty', { folder });
+}
+
+interface StartedJob {
+  readonly run: FleetRun;
+  readonly job: FleetJob;
+}
+
+/** Starts a job, prints each lab's result as it finishes, and writes a combined report. Ctrl-C cancels the job. */
+async function followJob(
+  options: TestCommandOptions,
+  start: (session: CommandSession, note: (text: string) => void) => Promise<StartedJob>,
+): Promise<number> {
+  const github = createAnnotator(options);
+  const displayOptions = options.json ? { quiet: true } : ({ stream: 'stdout', verbose: options.verbose } as const);
+  const folder = mkdtempSync(join(tmpdir(), 'lvslab-job-'));
+  try {
+    return await withSession(displayOptions, async (session) => {
+      const { emit, signal } = session;
+      const startMs = performance.now();
+      const note = (text: string) => emit({ type: 'note', text });
+      const { run, job } = await start(session, note);
+      const collector = new TaskResultCollector(folder, job.id, ({ events }) =>
+        events.forEach(createBriefEmitter(emit)),
+      );
+      let missingReasons: ReadonlyMap<number, string>;
+      try {
+        missingReasons = await run.follow(collector, signal);
+      } catch (error) {
+        note(`job ${job.id} is cancelled; its tasks are removing their labs`);
+        for (const problem of await removeJob({ run, job }, { aborted: true })) note(problem);
+        throw error;
+      }
+      for (const problem of await removeJob({ run, job }, { aborted: false })) note(problem);
+      const missing = [...missingReasons].map(([task, reason]) =>
+        createPlaceholderReport(job.tasks[task]?.name ?? '', reason),
+      );
+      return reportJobResults(
+        { stored: [...collector.completed.values()], missing, notes: collector.notes },
+        { ...options, matrix: job.tasks.some((t) => t.cell !== undefined) },
+        { session, elapsedMs: performance.now() - startMs, github },
+      );
+    });
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+/** Removes a job. Returns error messages instead of throwing, so that the results survive an unreachable scheduler. */
+async function removeJob({ run, job }: StartedJob, options: { readonly aborted: boolean }): Promise<readonly string[]> {
+  try {
+    return await run.end(options);
+  } catch (error) {
+    return [`cannot remove job ${job.id} (reattach with --attach ${job.id}): ${(error as Error).message}`];
+  }
+}
+
+/** Prints the job's summary and writes its report. Returns the exit code. */
+function reportJobResults(
+  merged: MergedReports,
+  options: Pick<TestCommandOptions, 'report' | 'json' | 'summary'> & { readonly matrix: boolean },
+  {
+    session,
+    elapsedMs,
+    github,
+  }: {
+    readonly session: CommandSession;
+    readonly elapsedMs: number;
+    readonly github: ReturnType<typeof createAnnotator>;
+  },
+): number {
+  const { emit, signal } = session;
+  const reports =
+    options.report === undefined
+      ? [...merged.stored.map((k) => k.report), ...merged.missing]
+      : writeMergedFolder(options.report, merged);
+  const notes = [...merged.notes];
+  const problem = options.matrix ? undefined : saveLastRuns(resolve(), toLastRuns(groupReportsByLab(reports)));
+  if (problem !== undefined) notes.push(`cannot record this run for --last-failed: ${problem}`);
+  for (const text of notes) emit({ type: 'note', text });
+  if (options.json) printJson(reports);
+  else
+    print(
+      (options.matrix ? formatMatrixSummary : formatLabsSummary)(
+        reports,
+        sumCounts(reports.map((r) => r.counts)),
+        elapsedMs,
+      ),
+    );
+  github?.annotate(reports);
+  const writeErrors = [tryWriteHtmlReport(options.report, emit), appendSummary(reports, options.summary)].flatMap(
+    (t) => t ?? [],
+  );
+  for (const text of writeErrors) emit({ type: 'note', text });
+  if (signal.aborted) throw INTERRUPTED;
+  return getReportsExitCode(reports) || (writeErrors.length === 0 ? EXIT_CODES.ok : EXIT_CODES.environment);
+}
+
+/** @throws Failure if a lab or option only works locally. */
+function buildJob(labs: readonly TestTarget[], options: TestCommandOptions): FleetJob {
+  assertCanRunRemotely(labs, options);
+  const registry = resolveRegistry();
+  const cells = options.matrix ? expandMatrix(options.matrix, options) : [undefined];
+  const tasks = cells.flatMap((cell) =>
+    labs.map(({ argument, name, kernel, driver, qemu, keepalived, frr }): FleetTask => {
+      const overrides = {
+        ...omitUndefined({ kernel, driver, qemu, keepalived, frr }),
+        ...omitUndefined(cell?.options ?? {}),
+      };
+      const lab = name ?? loadLab(argument, overrides).name;
+      const identity = cell ? { name: `${lab}-${cell.number}`, cell: cell.label } : { name: lab };
+      return { argument, ...identity, ...overrides };
+    }),
+  );
+  const { timeout, retries, bail, grep } = options;
+  return {
+    version: 1,
+    id: generateJobId(),
+    tasks: sortTasksLongestFirst(tasks, loadLabDurations(options.durations)),
+    how: { timeout, ...omitUndefined({ retries, bail, grep: grep?.source }) },
+    ...(registry === undefined ? {} : { registry, pushed: readPushedDigests() }),
+  };
+}
+
+type DefinedProperties<T> = { readonly [K in keyof T]?: Exclude<T[K], undefined> };
+
+function omitUndefined<T extends object>(values: T): DefinedProperties<T> {
+  return Object.fromEntries(Object.entries(values).filter(([, v]) => v !== undefined)) as DefinedProperties<T>;
+}
+
+function getLabOptions({
+  argument: _,
+  name: __,
+  cell: ___,
+  ...options
+}: FleetTask): Omit<FleetTask, 'argument' | 'name' | 'cell'> {
+  return options;
+}
+
+/** Flags that depend on the local machine or on coordination between tasks. */
+const LOCAL_ONLY_FLAGS = ['keep', 'repeat', 'untilFailure', 'failFast', 'shard', 'name', 'dpvs'] as const;
+
+/** For each flag or matrix axis, tests whether a value is a local path, which other machines would not have. */
+const isLocalPath: Readonly<Record<string, (value: string) => boolean>> = {
+  qemu: (value) => value.includes('/') || value === '.',
+  keepalived: isProgramPath,
+  frr: isProgramPath,
+};
+
+function isProgramPath(value: string): boolean {
+  return value !== '' && value !== 'image' && !PROGRAM_VERSION_PATTERN.test(value);
+}
+
+function assertCanRunRemotely(labs: readonly TestTarget[], options: TestCommandOptions): void {
+  const flags = LOCAL_ONLY_FLAGS.filter((flag) => options[flag] !== undefined);
+  const pathFlags = (['qemu', 'keepalived', 'frr'] as const).filter((flag) => isLocalPath[flag]?.(options[flag] ?? ''));
+  const axes = (options.matrix ?? []).filter(({ name, values }) => values.some((v) => isLocalPath[name]?.(v)));
+  const unsupported = [
+    ...flags.map(toFlagName),
+    ...pathFlags.map((flag) => `--${flag} FILE`),
+    ...axes.map(({ name }) => `--matrix ${name}=FILE`),
+  ];
+  if (unsupported.length > 0) throw new Failure('not-with-on', { flags: unsupported });
+  const localLab = labs.find(({ argument }) => isLabPath(argument));
+  if (localLab) throw new Failure('not-in-labs', { argument: localLab.argument });
+}

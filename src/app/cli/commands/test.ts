@@ -1,0 +1,162 @@
+import { writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { listLabNames } from '../../../config/discovery.ts';
+import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { DRIVERS } from '../../../core/model/keywords.ts';
+import { prepareOutputPath } from '../../../core/util/safe-files.ts';
+import { DEFAULT_DRIVER } from '../../../nodes/drivers/index.ts';
+import { getReportsExitCode } from '../../../report/exit.ts';
+import { saveLastRuns, toLastRuns } from '../../../report/last-runs.ts';
+import { type ShardManifest, writeShardManifest } from '../../../report/shard-file.ts';
+import { formatRunHistory } from '../../../report/terminal/format.ts';
+import { print, printJson } from '../../../report/terminal/print.ts';
+import { writeSummaryFile } from '../../../report/write-summary.ts';
+import { groupReportsByLab } from '../../../verify/results/history.ts';
+import { formatJunit } from '../../../verify/results/report.ts';
+import { isRepeated, testRepeatedly } from '../../../verify/scenario/repeat.ts';
+import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
+import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
+import { appendSummary, createAnnotator } from '../ci.ts';
+import { tryWriteHtmlReport } from '../report-page.ts';
+import { findPreviousFailures, selectTestTargets, type TestTarget } from '../select.ts';
+import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
+import { MODES_BY_FLAG, toFlagName } from './remote-targets.ts';
+import { testMultipleLabs } from './test-many.ts';
+import { createStopCondition, getRepeatPolicy, resolveLabToTest, type TestCommandOptions } from './test-options.ts';
+
+/**
+ * `lab test`: starts labs that are not running, runs their scenarios, writes reports, and removes the labs it started.
+ * A running lab is tested as deployed, even if its file has changed since.
+ */
+export async function runTest(args: readonly string[], options: TestCommandOptions): Promise<number> {
+  validateFlagsForMode(options);
+  if (options.attach !== undefined) {
+    if (args.length > 0 || options.all || options.on === 'array') throw new Failure('attach-alone', {});
+    return (await import('./test-remote.ts')).attachToJob(options.attach, options);
+  }
+  const failed = findPreviousFailures(options);
+  let labArguments = args;
+  if (options.all) labArguments = listLabNames();
+  else if (args.length === 0) labArguments = failed?.map((run) => run.argument) ?? [];
+  if (labArguments.length === 0 && !failed) throw new Failure('no-lab-named', { command: 'test' });
+  if (options.all && args.length > 0) throw new Failure('all-and-named', {});
+  if ((labArguments.length > 1 || options.matrix) && options.name !== undefined)
+    throw new Failure('name-for-several', {});
+  const { driver, ...rest } = options;
+  const requested = labArguments.flatMap((argument) =>
+    driver === 'both'
+      ? expandDrivers(argument, rest)
+      : [{ ...rest, argument, ...(driver === undefined ? {} : { driver }) }],
+  );
+  const { targets, sharding } = selectTestTargets(requested, options, failed);
+  if (options.on && targets.length > 0)
+    return (await import('./test-remote.ts')).testRemotely(options.on, targets, options);
+  if (sharding && options.report !== undefined) writeShardManifest(options.report, sharding);
+  if (targets.length === 0) return reportNothingToTest(options, sharding);
+  const [firstTarget] = targets;
+  applyBuildOverrides(options);
+  const github = createAnnotator(options);
+  const isSingleLab = firstTarget && labArguments.length === 1 && driver !== 'both' && !sharding && !options.matrix;
+  const displayOptions = options.json ? { quiet: true } : ({ stream: 'stdout', verbose: options.verbose } as const);
+  return withSession(displayOptions, async (session) => {
+    const results = isSingleLab
+      ? await testSingleLab(session, firstTarget, options)
+      : await testMultipleLabs(session, targets, options, sharding);
+    const reports = results.map((t) => t.report);
+    // Matrix instances cannot be rerun by name, so they are not recorded.
+    const historyError = options.matrix ? undefined : saveLastRuns(resolve(), toLastRuns(groupReportsByLab(reports)));
+    if (historyError !== undefined)
+      session.emit({ type: 'note', text: `cannot record this run for --last-failed: ${historyError}` });
+    const pageError = reports.length > 0 ? tryWriteHtmlReport(options.report, session.emit) : undefined;
+    github?.annotate(reports);
+    const writeErrors = [pageError, appendSummary(reports, options.summary)].flatMap((text) => text ?? []);
+    for (const text of writeErrors) session.emit({ type: 'note', text });
+    const [first] = results;
+    if (isSingleLab && !isRepeated(getRepeatPolicy(options)) && first?.failure) throw first.failure;
+    if (session.signal.aborted) throw INTERRUPTED;
+    return getTestExitCode(results) || (writeErrors.length === 0 ? EXIT_CODES.ok : EXIT_CODES.environment);
+  });
+}
+
+/** @throws Failure if a flag would have no effect in this mode. */
+function validateFlagsForMode(options: TestCommandOptions): void {
+  let mode = '';
+  if (options.attach !== undefined) mode = '--attach';
+  else if (options.on) mode = `--on ${options.on}`;
+  for (const flag of Object.keys(MODES_BY_FLAG) as (keyof typeof MODES_BY_FLAG)[]) {
+    const validModes: readonly string[] = MODES_BY_FLAG[flag];
+    if (options[flag] !== undefined && !validModes.includes(mode))
+      throw new Failure('flag-does-not-fit', {
+        flag: toFlagName(flag),
+        target: mode,
+        validTargets: validModes.filter((f) => f !== ''),
+      });
+  }
+}
+
+function reportNothingToTest({ json, report }: TestCommandOptions, sharding: ShardManifest | undefined): number {
+  if (report !== undefined && sharding) writeFileSync(prepareOutputPath(join(report, 'junit.xml')), formatJunit([]));
+  if (json) printJson([]);
+  else if (sharding) {
+    const { shard, all } = sharding;
+    print(`shard ${shard.index} of ${shard.of} has no labs (${all.length} in total)`);
+  } else print('nothing to test: every lab passed when it was last tested');
+  return EXIT_CODES.ok;
+}
+
+/**
+ * Returns one target per driver that supports the lab. Targets for non-default drivers get the driver as a name suffix.
+ * @throws The first validation error if no driver supports it.
+ */
+function expandDrivers(argument: string, options: Omit<TestCommandOptions, 'driver'>): readonly TestTarget[] {
+  const targets: TestTarget[] = [];
+  let firstError: unknown;
+  for (const driver of DRIVERS) {
+    try {
+      const { name } = loadLab(argument, { ...options, driver });
+      const instanceName = driver === DEFAULT_DRIVER ? name : `${name}-${driver}`;
+      targets.push({ ...options, argument, driver, name: instanceName });
+    } catch (error) {
+      firstError ??= error;
+    }
+  }
+  if (targets.length === 0) throw firstError;
+  return targets;
+}
+
+/** Tests one lab with full output. */
+async function testSingleLab(
+  session: CommandSession,
+  target: TestTarget,
+  options: TestCommandOptions,
+): Promise<readonly TestOutcome[]> {
+  const { engine, emit, signal } = session;
+  const results = await testRepeatedly(
+    engine,
+    {
+      ...(await resolveLabToTest(session, target, options)),
+      argument: target.argument,
+      report: options.report,
+      keep: options.keep ?? false,
+      bail: options.bail ?? false,
+      bootTimeoutMs: options.timeout,
+    },
+    getRepeatPolicy(options),
+    emit,
+    { signal, ...createStopCondition(options) },
+  );
+  const reports = results.map((t) => t.report);
+  const [first] = reports;
+  const several = isRepeated(getRepeatPolicy(options));
+  if (several && options.report !== undefined) writeSummaryFile(options.report, 'junit.xml', formatJunit(reports));
+  if (options.json) printJson(several ? reports : first);
+  else if (several) print(formatRunHistory(reports));
+  else if (!results[0]?.failure && first?.results.length === 0) print('nothing was tested: the scenario is empty');
+  return results;
+}
+
+/** Returns 1 if a check failed, 3 if a test was inconclusive or could not run, and 0 otherwise. */
+export function getTestExitCode(results: readonly TestOutcome[]): number {
+  const code = getReportsExitCode(results.map((t) => t.report));
+  return code === EXIT_CODES.ok && results.some((t) => t.failure !== undefined) ? EXIT_CODES.environment : code;
+}

@@ -1,0 +1,41 @@
+import { formatDiagnostic } from '../../../config/diagnostic.ts';
+import { findDeprecations, lintLab } from '../../../config/lint/lint.ts';
+import { findLabFile, readLabFile } from '../../../config/read.ts';
+import { EXIT_CODES } from '../../../core/errors/failure.ts';
+import { pluralize } from '../../../core/text/pluralize.ts';
+import { warnDeprecatedInFile } from '../../../report/terminal/deprecation-warnings.ts';
+import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
+import { print, printError, printJson } from '../../../report/terminal/print.ts';
+
+/** `lab validate`: reports all errors in lab files, and lint warnings for valid ones. Does not need an engine. */
+export async function runValidate(
+  names: readonly string[],
+  options: { json?: boolean; allowOutside?: boolean },
+): Promise<number> {
+  const results = names.map((name) => {
+    const file = findLabFile(name);
+    const result = readLabFile(file, options);
+    if (result.ok) warnDeprecatedInFile(findDeprecations(result.value));
+    const lab = result.ok ? result.value.lab : undefined;
+    return {
+      file,
+      ok: result.ok,
+      errors: result.ok ? [] : result.error,
+      warnings: result.ok ? lintLab(result.value) : [],
+      summary: lab ? `${pluralize(lab.nodes.length, 'node')}, ${pluralize(lab.services.length, 'service')}` : '',
+    };
+  });
+  if (options.json) printJson(results);
+  else {
+    for (const result of results) {
+      if (result.ok)
+        print(
+          [`${result.file}: valid (${result.summary})`, formatLintWarnings(result.warnings)]
+            .filter((t) => t !== '')
+            .join('\n'),
+        );
+      else printError(result.errors.map(formatDiagnostic).join('\n'));
+    }
+  }
+  return results.every((r) => r.ok) ? EXIT_CODES.ok : EXIT_CODES.usage;
+}

@@ -1,0 +1,86 @@
+import { spawnSync } from 'node:child_process';
+import { Failure } from '../../core/errors/failure.ts';
+
+/** A git repository to bisect. */
+export class GitRepository {
+  readonly folder: string;
+
+  /** @throws Failure if the folder is not a repository, has uncommitted changes or is already being bisected. */
+  constructor(folder: string) {
+    this.folder = folder;
+    const { status, stdout, stderr, error } = this.#git(['status', '--porcelain', '--untracked-files=no']);
+    if (error || status !== 0) throw new Failure('no-repository', { folder, output: error?.message ?? stderr.trim() });
+    if (stdout !== '') throw new Failure('repository-changed', { folder, files: stdout.trimEnd().split('\n') });
+    if (this.#git(['bisect', 'log']).status === 0) throw new Failure('repository-bisected', { folder });
+  }
+
+  /**
+   * Starts a bisection.
+   * @throws Failure with git's error message.
+   */
+  start(good: string, bad: string, firstParent = false): string {
+    return this.#bisect('start', ...(firstParent ? ['--first-parent'] : []), bad, good, '--');
+  }
+
+  /** Marks the current commit; git then checks out the next one. */
+  mark(verdict: 'good' | 'bad' | 'skip'): string {
+    this.#clean();
+    return this.#bisect(verdict);
+  }
+
+  /** Ends the bisection and restores the original checkout. */
+  reset(): void {
+    this.#clean();
+    this.#bisect('reset');
+  }
+
+  checkout(revision: string): void {
+    this.#clean();
+    this.#git(['checkout', '--quiet', '--detach', revision]);
+  }
+
+  /** Returns the full commit hash of a revision. */
+  resolveCommit(revision: string): string {
+    return this.#git(['rev-parse', `${revision}^{commit}`]).stdout.trim();
+  }
+
+  /** Returns a commit's short hash and subject. */
+  describe(revision: string): string {
+    return this.#git(['log', '-1', '--format=%h %s', revision]).stdout.trim();
+  }
+
+  /**
+   * Discards the build's changes to tracked files, which would block the next checkout. Safe because the tree was clean
+   * at the start.
+   */
+  #clean(): void {
+    this.#git(['reset', '--quiet', '--hard']);
+  }
+
+  #bisect(...args: readonly string[]): string {
+    const { status, stdout, stderr } = this.#git(['bisect', ...args]);
+    // git exits with 2 when only skipped commits are left.
+    if (status !== 0 && !stdout.includes(ONLY_SKIPPED))
+      throw new Failure('not-bisected', { folder: this.folder, output: `${stderr}${stdout}`.trim() });
+    return stdout;
+  }
+
+  #git(args: readonly string[]) {
+    return spawnSync('git', ['-C', this.folder, ...args], {
+      encoding: 'utf8',
+      env: { ...process.env, LC_ALL: 'C', GIT_PAGER: 'cat' },
+    });
+  }
+}
+
+const ONLY_SKIPPED = "There are only 'skip'ped commits left to test";
+
+/**
+ * Parses `git bisect` output. Returns undefined while the bisection continues; `firstBad` is undefined if only skipped
+ * commits remain.
+ */
+export function parseBisectOutcome(output: string): { readonly firstBad: string | undefined } | undefined {
+  const [, first] = /^([0-9a-f]{40}) is the first bad commit/m.exec(output) ?? [];
+  if (first !== undefined) return { firstBad: first };
+  return output.includes(ONLY_SKIPPED) ? { firstBad: undefined } : undefined;
+}

@@ -1,0 +1,97 @@
+import { Failure } from '../../core/errors/failure.ts';
+import { DRIVERS, KERNELS, STOCK_KERNELS } from '../../core/model/keywords.ts';
+import { CUSTOMIZABLE_KERNEL } from '../../nodes/kernels/index.ts';
+import type { LabOptions } from '../library/load-lab.ts';
+
+/** The values that an axis accepts. */
+interface AxisValues {
+  readonly description: string;
+  accepts(value: string): boolean;
+}
+
+const oneOf = (choices: readonly string[]) => ({
+  description: `one of ${choices.join(', ')}`,
+  accepts: (v: string) => choices.includes(v),
+});
+const anyValue = (description: string): AxisValues => ({ description, accepts: () => true });
+
+/** The options that `--matrix` can vary. */
+const AXES = {
+  kernel: oneOf([...KERNELS, ...STOCK_KERNELS]),
+  driver: oneOf(DRIVERS),
+  qemu: anyValue('a version packaged by Debian, such as 6.1, or a folder containing a kernel'),
+  keepalived: anyValue(
+    '`image` for the bundled version, a version packaged by Debian, such as 2.2.7, or the path to a binary or its folder',
+  ),
+  frr: anyValue(
+    '`image` for the bundled version, a version packaged by Debian, such as 8.4.4, or a folder containing a build',
+  ),
+} as const satisfies Readonly<Record<string, AxisValues>>;
+
+type AxisName = keyof typeof AXES;
+
+/** Selects the version bundled in the image. */
+const IMAGE_DEFAULT = 'image';
+
+/** One dimension of a test matrix. */
+export interface MatrixAxis {
+  readonly name: AxisName;
+  readonly values: readonly string[];
+}
+
+/** One combination of axis values. Every lab is tested once per cell. */
+export interface MatrixCell {
+  /** 1-based; used in the names of the cell's lab instances. */
+  readonly number: number;
+  /** For example `qemu=6.1 keepalived=./mine`. */
+  readonly label: string;
+  readonly options: Pick<LabOptions, 'kernel' | 'driver' | 'qemu' | 'keepalived' | 'frr'>;
+}
+
+/** Parses `AXIS=VALUE,VALUE`. Returns an error message if the text is invalid. */
+export function parseAxis(text: string): MatrixAxis | string {
+  const [name = '', valueList] = text.split(/=(.*)/s, 2);
+  if (!(Object.keys(AXES) as string[]).includes(name))
+    return `expected AXIS=VALUE,VALUE, such as qemu=5.10,6.1, where AXIS is one of ${Object.keys(AXES).join(', ')}`;
+  const axis = name as AxisName;
+  const { description, accepts }: AxisValues = AXES[axis];
+  const values = [...new Set((valueList ?? '').split(','))];
+  return values.every((v) => v !== '' && accepts(v))
+    ? { name: axis, values }
+    : `each value of ${axis} must be ${description}`;
+}
+
+/**
+ * Returns all combinations of axis values, with the last axis varying fastest. A kernel version, on either the `qemu`
+ * or the `kernel` axis, implies `--kernel qemu` unless a kernel is set explicitly.
+ */
+export function expandMatrix(
+  axes: readonly MatrixAxis[],
+  baseOptions: Pick<LabOptions, 'kernel'>,
+): readonly MatrixCell[] {
+  const combinations = axes.reduce<readonly (readonly (readonly [AxisName, string])[])[]>(
+    (cells, { name, values }) => cells.flatMap((cell) => values.map((value) => [...cell, [name, value] as const])),
+    [[]],
+  );
+  if (combinations.some((pairs) => pairs.some(isKernelVersion) && pairs.some(([name]) => name === CUSTOMIZABLE_KERNEL)))
+    throw new Failure('kernel-version-twice', {});
+  return combinations.map((pairs, i) => {
+    const options = Object.fromEntries(
+      pairs.map((pair): readonly [string, string] => {
+        const [name, value] = pair;
+        return isKernelVersion(pair) ? [CUSTOMIZABLE_KERNEL, value] : [name, value === IMAGE_DEFAULT ? '' : value];
+      }),
+    );
+    const impliesQemu =
+      options[CUSTOMIZABLE_KERNEL] !== undefined && (options['kernel'] ?? baseOptions.kernel) === undefined;
+    return {
+      number: i + 1,
+      label: pairs.map(([name, value]) => `${name}=${value}`).join(' '),
+      options: { ...options, ...(impliesQemu ? { kernel: CUSTOMIZABLE_KERNEL } : {}) },
+    };
+  });
+}
+
+function isKernelVersion([name, value]: readonly [AxisName, string]): boolean {
+  return name === 'kernel' && STOCK_KERNELS.includes(value);
+}

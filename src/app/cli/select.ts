@@ -1,0 +1,85 @@
+import { statSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { Failure } from '../../core/errors/failure.ts';
+import { DURATIONS_FILE, readDurations } from '../../report/durations.ts';
+import { type LastRun, readLastRuns, toLastRuns } from '../../report/last-runs.ts';
+import { readReports } from '../../report/read.ts';
+import type { ShardManifest } from '../../report/shard-file.ts';
+import { type Shard, splitIntoShards } from '../../report/shards.ts';
+import { warnDeprecatedInPattern } from '../../report/terminal/deprecation-warnings.ts';
+import { groupReportsByLab } from '../../verify/results/history.ts';
+import { grepLab } from '../../verify/scenario/grep.ts';
+import { type LabOptions, loadLab } from '../library/load-lab.ts';
+
+/** A lab to test: its command-line argument and overrides. */
+export interface TestTarget extends LabOptions {
+  readonly argument: string;
+  /** The label of its matrix cell. */
+  readonly cell?: string;
+  readonly timeout: number;
+}
+
+/** Options that filter labs and steps. */
+export interface TestSelection {
+  readonly grep?: RegExp;
+  readonly shard?: Shard;
+  readonly durations?: string;
+  readonly lastFailed?: boolean;
+  readonly failedIn?: string;
+  /** The `--on` target. Remote runs use the durations to decide which labs start first. */
+  readonly on?: string;
+}
+
+/** Returns the labs selected by `--last-failed` or `--failed-in`, or undefined if neither is set. */
+export function findPreviousFailures({ lastFailed, failedIn }: TestSelection): readonly LastRun[] | undefined {
+  if (!lastFailed && failedIn === undefined) return undefined;
+  const runs = failedIn === undefined ? readLastRuns(resolve()) : toLastRuns(groupReportsByLab(readReports(failedIn)));
+  return runs.filter((run) => !run.passed);
+}
+
+/** Applies the filters and sharding. Does not need an engine. */
+export function selectTestTargets(
+  targets: readonly TestTarget[],
+  selection: TestSelection,
+  failed: readonly LastRun[] | undefined,
+): { readonly targets: readonly TestTarget[]; readonly sharding?: ShardManifest } {
+  const { grep, shard } = selection;
+  if (grep) warnDeprecatedInPattern(grep);
+  if (selection.durations !== undefined && !shard && selection.on === undefined)
+    throw new Failure('durations-without-shard', {});
+  if (!grep && !shard && !failed) return { targets };
+  const candidates = targets.map((w) => ({ target: w, ...resolveTarget(w) }));
+  const matching = candidates
+    .filter(({ name }) => !failed || failed.some((run) => run.lab === name))
+    .filter(({ lab }) => !grep || !lab || grepLab(lab, grep));
+  if (grep && matching.length === 0 && candidates.length > 0)
+    throw new Failure('nothing-matches', { pattern: grep.source, labs: candidates.length });
+  if (!shard) return { targets: matching.map(({ target }) => target) };
+  const allNames = matching.map(({ name }) => name).sort();
+  const labs = splitIntoShards(allNames, shard.of, loadLabDurations(selection.durations))[shard.index - 1] ?? [];
+  return {
+    targets: matching.filter(({ name }) => labs.includes(name)).map(({ target }) => target),
+    sharding: { shard, labs, all: allNames },
+  };
+}
+
+/** Returns a target's instance name, and its lab if the file can be loaded. A running lab may have no file. */
+function resolveTarget(target: TestTarget): { readonly name: string; readonly lab?: ReturnType<typeof loadLab> } {
+  try {
+    const lab = loadLab(target.argument, target);
+    return { name: lab.name, lab };
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    return { name: target.name ?? target.argument };
+  }
+}
+
+/**
+ * Returns the recorded duration of each lab in milliseconds. Local run history is ignored, so that all machines shard
+ * alike.
+ */
+export function loadLabDurations(path: string | undefined): ReadonlyMap<string, number> {
+  if (path !== undefined) return readDurations(path);
+  const defaultPath = join('labs', DURATIONS_FILE);
+  return statSync(defaultPath, { throwIfNoEntry: false }) ? readDurations(defaultPath) : new Map();
+}

@@ -1,0 +1,183 @@
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Event } from '../../core/events.ts';
+import { toPrintableJson } from '../../core/text/escape.ts';
+import type { StoredReport } from '../../report/merge.ts';
+import { formatJunit } from '../../verify/results/report.ts';
+import type { Report } from '../../verify/results/report-types.ts';
+import {
+  type ReceivedTaskMessage,
+  type TaskAttemptId,
+  type TaskMessage,
+  TaskMessageReader,
+  unpackFile,
+} from './protocol.ts';
+
+/** Everything received so far from one attempt at a task. */
+interface Attempt {
+  readonly sender: TaskAttemptId;
+  machine: string;
+  readonly events: { readonly at: string; readonly event: Event }[];
+  readonly files: Map<string, string>;
+}
+
+/** A task that has produced a verdict. */
+export interface CompletedTask extends StoredReport {
+  readonly task: number;
+  readonly machine: string;
+  readonly events: readonly Event[];
+}
+
+/** Rejects paths and hidden files. */
+const SAFE_FILE_NAME = /^[A-Za-z0-9_][A-Za-z0-9._-]{0,120}$/;
+/** Lab names are validated because they become folder names. */
+const LAB_NAME = /^[a-z][a-z0-9-]{0,60}$/;
+
+/**
+ * Collects the output of a job's tasks, in any order, and writes each report to a subfolder of `folder`. If a task runs
+ * twice, its first verdict is used.
+ */
+export class TaskResultCollector {
+  readonly #reader = new TaskMessageReader();
+  readonly #folder: string;
+  readonly #onCompleted: (completed: CompletedTask) => void;
+  readonly #attempts = new Map<string, Attempt>();
+  readonly #completed = new Map<number, CompletedTask>();
+  readonly #notes: string[] = [];
+  readonly #errors = new Map<number, string>();
+  readonly #rejections = new Map<number, { readonly attempt: Attempt; readonly report: Report }[]>();
+  #job: string | undefined;
+  #names: readonly string[] = [];
+
+  /** `onCompleted` is called as each task produces its verdict. */
+  constructor(folder: string, job?: string, onCompleted: (completed: CompletedTask) => void = () => undefined) {
+    this.#folder = folder;
+    this.#job = job;
+    this.#onCompleted = onCompleted;
+  }
+
+  /** Processes an output line and returns the task it completes, if any. Lines from other jobs are ignored. */
+  addLine(text: string): CompletedTask | undefined {
+    const received = this.#reader.read(text);
+    if (!received) return undefined;
+    this.#job ??= received.sender.job;
+    return received.sender.job === this.#job ? this.#handleMessage(received) : undefined;
+  }
+
+  /** The ID of the job being collected. */
+  get job(): string | undefined {
+    return this.#job;
+  }
+
+  /** The names of all tasks in the job, as reported by the tasks. */
+  get names(): readonly string[] {
+    return this.#names;
+  }
+
+  /** The indexes of all tasks that were listed or have produced output. */
+  get tasks(): readonly number[] {
+    const reported = [...this.#attempts.values()].map(({ sender }) => sender.task);
+    return [...new Set([...this.#names.keys(), ...reported])].sort((a, b) => a - b);
+  }
+
+  /** The tasks that have a verdict, by number. */
+  get completed(): ReadonlyMap<number, CompletedTask> {
+    return this.#completed;
+  }
+
+  /** The latest error from each task that could not run. */
+  get errors(): ReadonlyMap<number, string> {
+    return this.#errors;
+  }
+
+  /** Maps each machine that cannot run a task to the reason. Empty once the task has a verdict. */
+  getRejections(task: number): ReadonlyMap<string, string> {
+    const rejections = this.#completed.has(task) ? [] : (this.#rejections.get(task) ?? []);
+    return new Map(rejections.map(({ attempt, report }) => [attempt.machine, report.error ?? 'it cannot run there']));
+  }
+
+  /** Marks a task that no machine can run as skipped, with each machine's reason. */
+  skip(task: number): CompletedTask | undefined {
+    const last = this.#rejections.get(task)?.at(-1);
+    if (!last || this.#completed.has(task)) return undefined;
+    const error = [...this.getRejections(task)].map(([machine, reason]) => `${machine}: ${reason}`).join('\n');
+    return this.#complete(last.attempt, { ...last.report, error });
+  }
+
+  /** Messages about duplicate runs and captures that could not be saved. */
+  get notes(): readonly string[] {
+    return this.#notes;
+  }
+
+  #handleMessage({ sender, message }: ReceivedTaskMessage): CompletedTask | undefined {
+    const key = `${sender.task} ${sender.try}`;
+    const attempt = this.#attempts.get(key) ?? { sender, machine: '', events: [], files: new Map<string, string>() };
+    this.#attempts.set(key, attempt);
+    switch (message.type) {
+      case 'begin':
+        attempt.machine = message.machine;
+        if (message.names.every((name) => LAB_NAME.test(name))) this.#names = message.names;
+        return undefined;
+      case 'event':
+        attempt.events.push(message);
+        return undefined;
+      case 'file':
+        if (SAFE_FILE_NAME.test(message.name)) attempt.files.set(message.name, message.gz);
+        return undefined;
+      case 'unable':
+        this.#errors.set(sender.task, message.reason);
+        return undefined;
+      case 'end':
+        return this.#handleEnd(attempt, message);
+      default:
+        return undefined;
+    }
+  }
+
+  #handleEnd(
+    attempt: Attempt,
+    { report, cannot, unkept }: Extract<TaskMessage, { type: 'end' }>,
+  ): CompletedTask | undefined {
+    const { task } = attempt.sender;
+    if (!LAB_NAME.test(report.lab)) return undefined;
+    const previous = this.#completed.get(task);
+    if (cannot) {
+      this.#rejections.set(task, [...(this.#rejections.get(task) ?? []), { attempt, report }]);
+      return undefined;
+    }
+    if (previous) {
+      this.#notes.push(
+        `${report.lab} was tested on ${previous.machine} and again on ${attempt.machine}; using the first verdict`,
+      );
+      return undefined;
+    }
+    if (unkept !== undefined) this.#notes.push(unkept);
+    return this.#complete(attempt, report);
+  }
+
+  #complete(attempt: Attempt, report: Report): CompletedTask {
+    const folder = join(this.#folder, report.lab);
+    this.#writeReport(folder, attempt, report);
+    const { task } = attempt.sender;
+    const completed = {
+      task,
+      report,
+      folder,
+      machine: attempt.machine,
+      events: attempt.events.map(({ event }) => event),
+    };
+    this.#completed.set(task, completed);
+    this.#onCompleted(completed);
+    return completed;
+  }
+
+  /** Writes the folder of a report as `lab test --report` does. */
+  #writeReport(folder: string, attempt: Attempt, report: Report): void {
+    mkdirSync(folder, { recursive: true });
+    for (const [name, gz] of attempt.files) writeFileSync(join(folder, name), unpackFile(gz));
+    const events = attempt.events.map(({ at, event }) => `${toPrintableJson({ at, ...event })}\n`);
+    writeFileSync(join(folder, 'events.ndjson'), events.join(''));
+    writeFileSync(join(folder, 'results.json'), toPrintableJson(report, 2));
+    writeFileSync(join(folder, 'junit.xml'), formatJunit([report]));
+  }
+}

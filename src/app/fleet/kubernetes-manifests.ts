@@ -1,0 +1,262 @@
+import type { IJob, IJobSpec } from 'kubernetes-models/batch/v1';
+import type { IContainer, IEnvVar, IPod, IPodSpec, ISecret } from 'kubernetes-models/v1';
+import { CAPTURES_MOUNT_PATH } from '../../runtime/engine/swarm.ts';
+import type { PushedImage } from '../../runtime/images/registry.ts';
+import type { CaptureStorageOptions } from './captures.ts';
+import { type FleetJob, packJob } from './job.ts';
+import type { TaskReassignment, TaskResources } from './run.ts';
+
+/** Whether a task uses a privileged Docker sidecar or the node's Docker socket. */
+export type KubernetesEngineMode = 'sidecar' | 'socket';
+
+/** How a job runs on Kubernetes. */
+export interface KubernetesJobOptions {
+  /** The CLI image. */
+  readonly image: PushedImage;
+  readonly engine: KubernetesEngineMode;
+  /** Resources reserved for each task. */
+  readonly resources: TaskResources;
+  /** Maximum number of concurrent tasks. */
+  readonly concurrency: number;
+  /** Where full captures are saved. `volume` names a PersistentVolumeClaim, and `store` is passed in a Secret. */
+  readonly captures?: CaptureStorageOptions;
+}
+
+/** The metadata that lvslab sets on every Kubernetes object it creates. */
+export interface ObjectIdentity {
+  readonly name: string;
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+interface PodSpec extends IPodSpec {
+  readonly containers: [IContainer & { readonly env: IEnvVar[] }];
+}
+
+/** An Indexed Job, each index of which is a task. */
+export interface IndexedJob extends IJob {
+  readonly metadata: ObjectIdentity;
+  readonly spec: Omit<IJobSpec, 'template'> & {
+    readonly parallelism: number;
+    readonly template: { readonly metadata: Partial<ObjectIdentity>; readonly spec: PodSpec };
+  };
+}
+
+/** The label of everything that belongs to a job. */
+export const KUBERNETES_JOB_LABEL = 'lvslab/job';
+/** The container of a pod that tests the lab. */
+export const TASK_CONTAINER = 'task';
+/** The Docker sidecar image. */
+const ENGINE_IMAGE = 'docker:28-dind';
+/** Retries per index. */
+const RETRIES = 2;
+/** Time for a terminating task to tear down its lab. */
+const GRACE_PERIOD_SECONDS = 90;
+/** How long the cluster keeps a finished job. */
+const FINISHED_JOB_TTL_SECONDS = 86_400;
+/** How long a node may be unreachable before its tasks are rescheduled. */
+const UNREACHABLE_TOLERATION_SECONDS = 30;
+
+/** Environment variables for the packed job and for the subset of tasks that an Indexed Job runs. */
+export const JOB_ENV_VAR = 'LAB_JOB';
+const TASKS_ENV_VAR = 'LAB_TASKS';
+
+/**
+ * Builds the Indexed Job for a job (Kubernetes 1.29 or newer). Failed indexes are retried, and tasks report results on
+ * stdout.
+ */
+export function buildIndexedJob(job: FleetJob, options: KubernetesJobOptions): IndexedJob {
+  return buildJobManifest(
+    `lvslab-${job.id}`,
+    job.id,
+    { count: job.tasks.length, concurrency: options.concurrency },
+    buildPodSpec(job, options),
+  );
+}
+
+/**
+ * Builds a follow-up Indexed Job that avoids the machines which rejected its tasks. `sequence` makes the name unique.
+ */
+export function buildReassignedJob(
+  initialJob: IndexedJob,
+  { tasks, excludedMachines }: TaskReassignment,
+  sequence: number,
+): IndexedJob {
+  const { spec } = initialJob.spec.template;
+  const id = initialJob.metadata.labels[KUBERNETES_JOB_LABEL] ?? '';
+  const matchFields = excludedMachines.map((name) => ({
+    key: 'metadata.name',
+    operator: 'NotIn' as const,
+    values: [name],
+  }));
+  return buildJobManifest(
+    `${initialJob.metadata.name}-${sequence}`,
+    id,
+    { count: tasks.length, concurrency: initialJob.spec.parallelism },
+    {
+      ...withEnv(spec, TASKS_ENV_VAR, tasks.join(',')),
+      affinity: {
+        nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchFields }] } },
+      },
+    },
+  );
+}
+
+/** Returns the name of the Secret that holds a job's object store settings. */
+export function getStoreSecretName(job: string): string {
+  return `lvslab-${job}`;
+}
+
+/** Builds the object store Secret. It is owned by the Indexed Job with this `uid` and deleted with it. */
+export function buildStoreSecret(
+  { metadata }: IndexedJob,
+  uid: string,
+  store: Readonly<Record<string, string>>,
+): ISecret {
+  const { name, labels } = metadata;
+  const ownerReferences = [{ apiVersion: 'batch/v1', kind: 'Job', name, uid }];
+  return {
+    apiVersion: 'v1',
+    kind: 'Secret',
+    metadata: { name: getStoreSecretName(labels[KUBERNETES_JOB_LABEL] ?? ''), labels, ownerReferences },
+    stringData: store,
+  };
+}
+
+/** Maps an Indexed Job's indexes to task numbers. `count` is the total number of tasks. */
+export function getIndexedJobTasks({ spec }: IndexedJob, count: number): readonly number[] {
+  const listed = spec.template.spec.containers[0].env.find(({ name }) => name === TASKS_ENV_VAR)?.value;
+  return listed === undefined ? [...Array(count).keys()] : listed.split(',').map(Number);
+}
+
+/** Returns whether labs run in the host's engine, where they outlive a killed task. */
+export function usesHostEngine({ spec }: IndexedJob): boolean {
+  return spec.template.spec.initContainers === undefined;
+}
+
+/** Builds a pod that cleans up after a job's killed tasks on one machine. */
+export function buildCleanupPod({ metadata, spec }: IndexedJob, machine: string, sequence: number): IndexedPod {
+  const { spec: pod } = spec.template;
+  const [task] = pod.containers;
+  return {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: `${metadata.name}-sweep-${sequence}`, labels: metadata.labels },
+    // The Secret was deleted with the job, and a pod that refers to it would never start.
+    spec: {
+      ...pod,
+      nodeName: machine,
+      containers: [{ ...task, args: ['task', 'cleanup'], resources: {}, envFrom: [] }],
+    },
+  };
+}
+
+/** Builds a standalone pod from an Indexed Job's template. */
+export function buildSamplePod({ metadata, spec }: IndexedJob): IndexedPod {
+  return { apiVersion: 'v1', kind: 'Pod', metadata, spec: spec.template.spec };
+}
+
+interface IndexedPod extends IPod {
+  readonly metadata: IndexedJob['metadata'];
+  readonly spec: PodSpec;
+}
+
+function buildJobManifest(
+  name: string,
+  id: string,
+  { count, concurrency }: { readonly count: number; readonly concurrency: number },
+  spec: PodSpec,
+): IndexedJob {
+  const labels = { 'app.kubernetes.io/name': 'lvslab', [KUBERNETES_JOB_LABEL]: id };
+  return {
+    apiVersion: 'batch/v1',
+    kind: 'Job',
+    metadata: { name, labels },
+    spec: {
+      completionMode: 'Indexed',
+      completions: count,
+      parallelism: Math.min(concurrency, count),
+      backoffLimitPerIndex: RETRIES,
+      ttlSecondsAfterFinished: FINISHED_JOB_TTL_SECONDS,
+      template: { metadata: { labels }, spec },
+    },
+  };
+}
+
+function withEnv(spec: PodSpec, name: string, value: string): PodSpec {
+  const [task] = spec.containers;
+  return { ...spec, containers: [{ ...task, env: [...task.env.filter((e) => e.name !== name), { name, value }] }] };
+}
+
+function buildPodSpec(
+  job: FleetJob,
+  { image: { image, arch }, engine, resources, captures = {} }: KubernetesJobOptions,
+): PodSpec {
+  const requests = { cpu: `${Math.round(resources.cpus * 1000)}m`, memory: `${resources.memoryMb}Mi` };
+  // Resources are requested for the sidecar, which runs the lab. With the host engine, the task requests them on the
+  // lab's behalf.
+  const usesSidecar = engine === 'sidecar';
+  const { volume, store } = captures;
+  const task = {
+    name: TASK_CONTAINER,
+    image,
+    args: ['task'],
+    env: [
+      { name: JOB_ENV_VAR, value: packJob(job) },
+      { name: 'LAB_MACHINE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } },
+      { name: 'DOCKER_HOST', value: 'unix:///engine/docker.sock' },
+      ...(volume === undefined
+        ? []
+        : [
+            { name: 'LAB_CAPTURES', value: `${CAPTURES_MOUNT_PATH}/${job.id}` },
+            { name: 'LAB_VOLUME', value: volume },
+          ]),
+    ],
+    ...(store ? { envFrom: [{ secretRef: { name: getStoreSecretName(job.id) } }] } : {}),
+    resources: { requests: usesSidecar ? { cpu: '100m', memory: '256Mi' } : requests },
+    volumeMounts: [
+      { name: 'engine', mountPath: '/engine' },
+      ...(volume === undefined ? [] : [{ name: 'captures', mountPath: CAPTURES_MOUNT_PATH }]),
+    ],
+  };
+  const engineContainer: IContainer = {
+    name: 'engine',
+    image: ENGINE_IMAGE,
+    // A native sidecar, so the pod finishes when the task does.
+    restartPolicy: 'Always',
+    args: ['dockerd', '--host=unix:///engine/docker.sock'],
+    securityContext: { privileged: true },
+    startupProbe: {
+      exec: { command: ['docker', '--host=unix:///engine/docker.sock', 'version'] },
+      periodSeconds: 1,
+      failureThreshold: 60,
+    },
+    resources: { requests },
+    volumeMounts: [
+      { name: 'engine', mountPath: '/engine' },
+      { name: 'data', mountPath: '/var/lib/docker' },
+    ],
+  };
+  return {
+    restartPolicy: 'Never',
+    automountServiceAccountToken: false,
+    terminationGracePeriodSeconds: GRACE_PERIOD_SECONDS,
+    nodeSelector: { 'kubernetes.io/arch': arch },
+    tolerations: ['not-ready', 'unreachable'].map((state) => ({
+      key: `node.kubernetes.io/${state}`,
+      operator: 'Exists',
+      effect: 'NoExecute',
+      tolerationSeconds: UNREACHABLE_TOLERATION_SECONDS,
+    })),
+    ...(usesSidecar ? { initContainers: [engineContainer] } : {}),
+    containers: [task],
+    volumes: [
+      ...(usesSidecar
+        ? [
+            { name: 'engine', emptyDir: {} },
+            { name: 'data', emptyDir: {} },
+          ]
+        : [{ name: 'engine', hostPath: { path: '/var/run', type: 'Directory' as const } }]),
+      ...(volume === undefined ? [] : [{ name: 'captures', persistentVolumeClaim: { claimName: volume } }]),
+    ],
+  };
+}

@@ -1,0 +1,372 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { Failure } from '../../core/errors/failure.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { pollUntil } from '../../core/util/poll.ts';
+import { KubernetesApiError, type KubernetesClient } from './cluster.ts';
+import type { TaskResultCollector } from './collector.ts';
+import { type FleetJob, parseJob } from './job.ts';
+import {
+  buildCleanupPod,
+  buildReassignedJob,
+  buildSamplePod,
+  buildStoreSecret,
+  getIndexedJobTasks,
+  type IndexedJob,
+  JOB_ENV_VAR,
+  KUBERNETES_JOB_LABEL,
+  TASK_CONTAINER,
+  usesHostEngine,
+} from './kubernetes-manifests.ts';
+import {
+  getPodBlocker,
+  getPodNodeName,
+  getPodTerminationReason,
+  hasTaskStarted,
+  isPodFinished,
+  isPodStranded,
+  type Pod,
+  parseJobIndexes,
+} from './pods.ts';
+import {
+  describeReassignment,
+  type FleetRun,
+  omitCompletedTasks,
+  planReassignments,
+  SCHEDULER_TIMEOUT_MS,
+} from './run.ts';
+
+/** Intervals and timeouts for following a job. */
+export interface KubernetesTimings {
+  readonly pollIntervalMs: number;
+  /** How long to wait for a finished pod's last output, and before reporting that a pod is blocked. */
+  readonly settleMs: number;
+  /** How long a pod may wait for a dependency, such as its image. */
+  readonly startupTimeoutMs: number;
+}
+
+const DEFAULT_TIMINGS: KubernetesTimings = { pollIntervalMs: 1000, settleMs: 5000, startupTimeoutMs: 120_000 };
+/** Time allowed for cancelled tasks to tear down their labs. */
+const CANCEL_TIMEOUT_MS = 120_000;
+
+/** Prefix of the labels that give a pod's Job and index. */
+const BATCH_LABEL_PREFIX = 'batch.kubernetes.io';
+const NO_VERDICT = 'the task exited without a verdict';
+
+interface JobWithStatus extends IndexedJob {
+  readonly status?: { readonly failedIndexes?: string };
+}
+
+/** State shared while following a job. */
+interface FollowContext {
+  readonly collector: TaskResultCollector;
+  readonly signal: AbortSignal;
+  /** Tasks that will never have a verdict, with the reason. */
+  readonly abandoned: Map<number, string>;
+}
+
+/** A job on a Kubernetes cluster. */
+export class KubernetesRun implements FleetRun {
+  readonly #cluster: KubernetesClient;
+  readonly #job: FleetJob;
+  readonly #log: (text: string) => void;
+  readonly #label: string;
+  readonly #timings: KubernetesTimings;
+  readonly #initialJob: IndexedJob;
+  /** Active and finished log readers, by pod name. */
+  readonly #logReaders = new Map<string, Promise<void>>();
+  /** When each pod was first observed as finished or blocked. */
+  readonly #stateSinceMs = new Map<string, number>();
+  /** Pods that will have no verdict. */
+  readonly #failedPods = new Set<string>();
+  /** Why a task's latest attempt failed, while the cluster may still retry it. */
+  readonly #retryReasons = new Map<number, string>();
+  /** Tasks that a machine rejected and that have not been reassigned yet. */
+  readonly #rejectedTasks = new Set<number>();
+  readonly #loggedMessages = new Set<string>();
+  /** Whether a task ended without a verdict, and may have left its lab. */
+  #hasLostTask = false;
+
+  constructor(
+    cluster: KubernetesClient,
+    job: FleetJob,
+    initialJob: IndexedJob,
+    log: (text: string) => void,
+    timings = DEFAULT_TIMINGS,
+  ) {
+    this.#timings = timings;
+    this.#cluster = cluster;
+    this.#job = job;
+    this.#initialJob = initialJob;
+    this.#log = log;
+    this.#label = `${KUBERNETES_JOB_LABEL}=${job.id}`;
+  }
+
+  /**
+   * Submits the job. `store` holds the object store settings for captures.
+   * @throws Failure if the cluster rejects the job or its pods. Nothing is left behind.
+   */
+  async start(store?: Readonly<Record<string, string>>): Promise<void> {
+    try {
+      // Dry-run a pod first, because the cluster reports a Job's rejected pods only as events.
+      await this.#cluster.create('pods', buildSamplePod(this.#initialJob), { dryRun: true }).catch((error: unknown) => {
+        if (!(error instanceof KubernetesApiError && /cannot create resource "pods"/.test(error.message))) throw error;
+      });
+      const uid = await this.#cluster.create('jobs', this.#initialJob);
+      if (store) await this.#createStoreSecret(uid, store);
+    } catch (error) {
+      if (error instanceof KubernetesApiError && error.status > 0)
+        throw new Failure('cluster-refuses', { output: error.message });
+      throw error;
+    }
+  }
+
+  /** Creates the Secret that the pods need in order to start. */
+  async #createStoreSecret(uid: string, store: Readonly<Record<string, string>>): Promise<void> {
+    try {
+      await this.#cluster.create('secrets', buildStoreSecret(this.#initialJob, uid, store));
+    } catch (error) {
+      await this.#cluster.remove('jobs', this.#initialJob.metadata.name);
+      throw error;
+    }
+  }
+
+  /** Attaches to a previously submitted job. Returns undefined if it does not exist. */
+  static async attach(
+    cluster: KubernetesClient,
+    id: string,
+    log: (text: string) => void,
+  ): Promise<{ readonly run: KubernetesRun; readonly job: FleetJob } | undefined> {
+    const jobs = await cluster.list<IndexedJob>('jobs', `${KUBERNETES_JOB_LABEL}=${id}`);
+    const initialJob = jobs.find(({ metadata }) => metadata.name === `lvslab-${id}`);
+    if (!initialJob) return undefined;
+    const job = parseJob(
+      initialJob.spec.template.spec.containers[0].env.find(({ name }) => name === JOB_ENV_VAR)?.value ?? '',
+    );
+    return { run: new KubernetesRun(cluster, job, initialJob, log), job };
+  }
+
+  async follow(collector: TaskResultCollector, signal: AbortSignal): Promise<ReadonlyMap<number, string>> {
+    const stop = new AbortController();
+    const context = {
+      collector,
+      signal: AbortSignal.any([signal, stop.signal]),
+      abandoned: new Map<number, string>(),
+    };
+    let lastResponseMs = performance.now();
+    try {
+      while (!this.#job.tasks.every((_, task) => this.#isDone(task, context))) {
+        try {
+          await this.#poll(context);
+          lastResponseMs = performance.now();
+        } catch (error) {
+          if (error instanceof Failure || performance.now() - lastResponseMs > SCHEDULER_TIMEOUT_MS) throw error;
+        }
+        await delay(this.#timings.pollIntervalMs, undefined, { signal }).catch(() => undefined);
+        signal.throwIfAborted();
+      }
+      return omitCompletedTasks(context.abandoned, collector);
+    } finally {
+      stop.abort();
+      await Promise.all(this.#logReaders.values());
+    }
+  }
+
+  #isDone(task: number, { collector, abandoned }: FollowContext): boolean {
+    return collector.completed.has(task) || abandoned.has(task);
+  }
+
+  /** Maps an Indexed Job's indexes to tasks, with undefined for tasks reassigned to a later Job. */
+  #getCurrentTasks(job: IndexedJob, jobs: readonly IndexedJob[]): readonly (number | undefined)[] {
+    const listTasks = (indexedJob: IndexedJob) => getIndexedJobTasks(indexedJob, this.#job.tasks.length);
+    const getSequence = ({ metadata: { name } }: IndexedJob) =>
+      Number(name.slice(this.#initialJob.metadata.name.length + 1) || 1);
+    const moved = new Set(jobs.filter((other) => getSequence(other) > getSequence(job)).flatMap(listTasks));
+    return listTasks(job).map((task) => (moved.has(task) ? undefined : task));
+  }
+
+  /** Polls once, starting log readers for new pods and handling tasks that ended without a verdict. */
+  async #poll(context: FollowContext): Promise<void> {
+    const jobs = await this.#cluster.list<JobWithStatus>('jobs', this.#label);
+    if (jobs.length === 0) throw new Failure('job-gone', { job: this.#job.id });
+    const pods = await this.#cluster.list<Pod>('pods', this.#label);
+    for (const pod of pods) {
+      const { name } = pod.metadata;
+      if (hasTaskStarted(pod) && !this.#logReaders.has(name)) this.#logReaders.set(name, this.#readLogs(pod, context));
+    }
+    for (const job of jobs) {
+      const tasks = this.#getCurrentTasks(job, jobs);
+      const failed = parseJobIndexes(job.status?.failedIndexes);
+      const jobPods = pods.filter((p) => p.metadata.labels[`${BATCH_LABEL_PREFIX}/job-name`] === job.metadata.name);
+      for (const pod of jobPods)
+        this.#evaluatePod(
+          pod,
+          tasks[getCompletionIndex(pod)],
+          { isLast: failed.has(getCompletionIndex(pod)) },
+          context,
+        );
+      for (const index of failed) {
+        const attempts = jobPods.filter((p) => getCompletionIndex(p) === index);
+        this.#giveUp(tasks[index], attempts, context);
+      }
+    }
+    if (this.#rejectedTasks.size > 0) await this.#reassignRejected(jobs.length, context);
+  }
+
+  /** Detects a pod that will not produce a verdict. `isLast` means that the cluster will not retry its index. */
+  #evaluatePod(
+    pod: Pod,
+    task: number | undefined,
+    { isLast }: { readonly isLast: boolean },
+    context: FollowContext,
+  ): void {
+    const { name } = pod.metadata;
+    if (task === undefined || this.#isDone(task, context) || this.#failedPods.has(name)) return;
+    const reason =
+      this.#findPodFailure(pod) ??
+      (this.#isDrained(pod) ? context.collector.errors.get(task) || NO_VERDICT : undefined);
+    if (reason === undefined) return;
+    this.#failedPods.add(name);
+    const willRetry = pod.status.phase !== 'Succeeded' && isPodFinished(pod) && !isLast;
+    if (context.collector.getRejections(task).has(getPodNodeName(pod))) this.#rejectedTasks.add(task);
+    else this.#recordFailedAttempt(task, `${getPodNodeName(pod)}: ${reason}`, { willRetry }, context);
+  }
+
+  /** Reports an attempt without a verdict, and abandons the task unless it will be retried. */
+  #recordFailedAttempt(
+    task: number,
+    reason: string,
+    { willRetry }: { readonly willRetry: boolean },
+    { abandoned }: FollowContext,
+  ): void {
+    const name = this.#job.tasks[task]?.name ?? '';
+    this.#hasLostTask = true;
+    this.#log(willRetry ? `retrying ${name}: ${reason}` : `${name} has no verdict: ${reason}`);
+    if (willRetry) this.#retryReasons.set(task, reason);
+    else abandoned.set(task, reason);
+  }
+
+  /** Stops waiting for a retry. The cluster may mark an index as failed some time after its last pod finishes. */
+  #giveUp(task: number | undefined, pods: readonly Pod[], context: FollowContext): void {
+    if (task === undefined || this.#isDone(task, context) || pods.some((p) => !this.#failedPods.has(p.metadata.name)))
+      return;
+    const reason = this.#retryReasons.get(task);
+    if (reason !== undefined) this.#recordFailedAttempt(task, reason, { willRetry: false }, context);
+  }
+
+  /** Returns why a pod was terminated or cannot start. Undefined while it may still produce a verdict. */
+  #findPodFailure(pod: Pod): string | undefined {
+    if (isPodFinished(pod)) return this.#isDrained(pod) ? getPodTerminationReason(pod) : undefined;
+    const blocker = getPodBlocker(pod);
+    if (blocker && 'scheduling' in blocker) this.#logOnce(`a task is pending: ${blocker.scheduling}`);
+    if (!blocker || 'scheduling' in blocker) {
+      this.#stateSinceMs.delete(pod.metadata.name);
+      return undefined;
+    }
+    const waitedMs = this.#timeInStateMs(pod);
+    if (waitedMs > this.#timings.settleMs) this.#logOnce(`${getPodNodeName(pod)}: ${blocker.dependency}`);
+    return waitedMs > this.#timings.startupTimeoutMs ? blocker.dependency : undefined;
+  }
+
+  /** Returns whether a pod has finished and its remaining output has had time to arrive. */
+  #isDrained(pod: Pod): boolean {
+    return isPodFinished(pod) && this.#timeInStateMs(pod) > this.#timings.settleMs;
+  }
+
+  #timeInStateMs({ metadata: { name } }: Pod): number {
+    const sinceMs = this.#stateSinceMs.get(name) ?? performance.now();
+    this.#stateSinceMs.set(name, sinceMs);
+    return performance.now() - sinceMs;
+  }
+
+  #logOnce(text: string): void {
+    if (this.#loggedMessages.has(text)) return;
+    this.#loggedMessages.add(text);
+    this.#log(text);
+  }
+
+  /** Streams a pod's log, reconnecting on errors. The collector ignores repeated lines. */
+  async #readLogs(pod: Pod, { collector, signal }: FollowContext): Promise<void> {
+    const { name } = pod.metadata;
+    let hasVerdict = false;
+    const onLine = (line: string) => {
+      this.#stateSinceMs.delete(name); // more may follow
+      hasVerdict = collector.addLine(line) !== undefined || hasVerdict;
+    };
+    while (!signal.aborted) {
+      try {
+        await this.#cluster.followLogs(name, TASK_CONTAINER, onLine, signal);
+        // If the node drops the connection, the stream ends as if it were complete. Let the next poll reopen it.
+        if (!hasVerdict && !isPodFinished(pod)) this.#logReaders.delete(name);
+        return;
+      } catch (error) {
+        if (error instanceof KubernetesApiError && error.status === 404) return; // the pod is gone
+        if (error instanceof KubernetesApiError) this.#logOnce(`cannot read the logs of ${name}: ${error.message}`);
+      }
+      await delay(this.#timings.pollIntervalMs, undefined, { signal }).catch(() => undefined);
+    }
+  }
+
+  /** Reassigns tasks to machines that have not rejected them, and skips those with no machine left. */
+  async #reassignRejected(jobCount: number, { collector }: FollowContext): Promise<void> {
+    const machines = await this.#cluster.listSchedulableNodes(this.#initialJob.spec.template.spec.nodeSelector);
+    const moved = planReassignments([...this.#rejectedTasks], collector, machines ?? []);
+    this.#rejectedTasks.clear();
+    for (const [i, group] of moved.entries()) {
+      try {
+        await this.#cluster.create('jobs', buildReassignedJob(this.#initialJob, group, jobCount + 1 + i));
+        for (const task of group.tasks)
+          this.#log(describeReassignment(this.#job.tasks[task]?.name ?? '', collector.getRejections(task)));
+      } catch (error) {
+        this.#log(`cannot reschedule on another machine: ${(error as Error).message}`);
+        for (const task of group.tasks) collector.skip(task);
+      }
+    }
+  }
+
+  async end({ aborted }: { readonly aborted: boolean }): Promise<readonly string[]> {
+    const pods = await this.#cluster.list<Pod>('pods', this.#label);
+    const machines = [...new Set(pods.flatMap((p) => p.spec.nodeName ?? []))];
+    for (const { metadata } of await this.#cluster.list<JobWithStatus>('jobs', this.#label))
+      await this.#cluster.remove('jobs', metadata.name);
+    const problems = await this.#waitForPodDeletion();
+    const mayHaveLeftovers = aborted || this.#hasLostTask;
+    return mayHaveLeftovers && usesHostEngine(this.#initialJob)
+      ? [...problems, ...(await this.#cleanUpMachines(machines))]
+      : problems;
+  }
+
+  /**
+   * Waits until the job's pods are deleted, except on unreachable machines. Returns a message for each remaining pod.
+   */
+  async #waitForPodDeletion(): Promise<readonly string[]> {
+    const listRemaining = async () =>
+      (await this.#cluster.list<Pod>('pods', this.#label)).filter((p) => !isPodStranded(p, Date.now()));
+    const allDeleted = async () => ((await listRemaining()).length === 0 ? true : undefined);
+    if (await pollUntil(allDeleted, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: this.#timings.pollIntervalMs }))
+      return [];
+    return (await listRemaining()).map(
+      (p) => `${getPodNodeName(p)}: pod ${p.metadata.name} is still running after ${formatMs(CANCEL_TIMEOUT_MS)}`,
+    );
+  }
+
+  /** Removes the job's leftover labs from each machine's engine and returns any problems. */
+  async #cleanUpMachines(machines: readonly string[]): Promise<readonly string[]> {
+    const cleanups = machines.map((machine, i) => ({ machine, pod: buildCleanupPod(this.#initialJob, machine, i) }));
+    for (const { pod } of cleanups) await this.#cluster.create('pods', pod);
+    const running = async () => (await this.#cluster.list<Pod>('pods', this.#label)).filter((p) => !isPodFinished(p));
+    const done = async () => ((await running()).length === 0 ? true : undefined);
+    await pollUntil(done, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: this.#timings.pollIntervalMs });
+    const failedPods = (await this.#cluster.list<Pod>('pods', this.#label)).filter(
+      (p) => p.status.phase !== 'Succeeded',
+    );
+    for (const { pod } of cleanups) await this.#cluster.remove('pods', pod.metadata.name);
+    return [
+      ...failedPods.map((p) => `${getPodNodeName(p)}: labs of the job may be left: \`lab task cleanup\` failed there`),
+      ...(await this.#waitForPodDeletion()),
+    ];
+  }
+}
+
+function getCompletionIndex({ metadata }: Pod): number {
+  return Number(metadata.labels[`${BATCH_LABEL_PREFIX}/job-completion-index`]);
+}

@@ -1,0 +1,127 @@
+import { openAsBlob } from 'node:fs';
+import { AwsClient } from 'aws4fetch';
+import { Failure } from '../../core/errors/failure.ts';
+
+/** Environment variables by name. */
+export type EnvironmentVariables = Readonly<Record<string, string | undefined>>;
+
+const REQUIRED_VARIABLES: readonly string[] = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'];
+/** The standard AWS variables for the endpoint and credentials. */
+const AWS_VARIABLES = [
+  ...REQUIRED_VARIABLES,
+  'AWS_SESSION_TOKEN',
+  'AWS_REGION',
+  'AWS_ENDPOINT_URL',
+  'AWS_ENDPOINT_URL_S3',
+];
+
+/** Captures a valid S3 bucket name and an optional key prefix. */
+const S3_URI = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/(.*))?$/;
+
+/**
+ * Builds the environment that tasks need to upload captures under the job's prefix. It contains credentials and must
+ * never be printed. Returns undefined if `uri` is not a URI.
+ * @throws Failure if the URI is malformed or credentials are missing.
+ */
+export function buildStoreEnvironment(
+  uri: string,
+  job: string,
+  env: EnvironmentVariables = process.env,
+): Readonly<Record<string, string>> | undefined {
+  const store = S3Store.fromUri(uri, env);
+  if (!store) return undefined;
+  const entries = AWS_VARIABLES.flatMap((name) => (env[name] ? [[name, env[name]]] : []));
+  return { ...Object.fromEntries(entries), LAB_CAPTURES: store.getUri(job) };
+}
+
+/** A bucket and key prefix in an S3-compatible object store. */
+export class S3Store {
+  readonly #bucket: string;
+  readonly #prefix: readonly string[];
+  /** The bucket's base URL. */
+  readonly #url: string;
+  readonly #client: AwsClient;
+
+  private constructor(bucket: string, prefix: readonly string[], env: EnvironmentVariables) {
+    this.#bucket = bucket;
+    this.#prefix = prefix;
+    const region = env['AWS_REGION'] || 'us-east-1';
+    const customEndpoint = getCustomEndpoint(env);
+    const aws = `s3.${region}.amazonaws.com`;
+    // AWS prefers virtual-hosted URLs, but its certificate does not cover bucket names with dots.
+    if (customEndpoint === undefined && !bucket.includes('.')) this.#url = `https://${bucket}.${aws}`;
+    else this.#url = `${customEndpoint ?? `https://${aws}`}/${bucket}`;
+    this.#client = new AwsClient({
+      accessKeyId: env['AWS_ACCESS_KEY_ID'] ?? '',
+      secretAccessKey: env['AWS_SECRET_ACCESS_KEY'] ?? '',
+      ...(env['AWS_SESSION_TOKEN'] ? { sessionToken: env['AWS_SESSION_TOKEN'] } : {}),
+      service: 's3',
+      region,
+    });
+  }
+
+  /**
+   * Creates a store from `s3://BUCKET/PREFIX` and the AWS variables. Returns undefined if `uri` is not a URI.
+   * @throws Failure if either is invalid. The message omits the values, which may contain credentials.
+   */
+  static fromUri(uri: string, env: EnvironmentVariables): S3Store | undefined {
+    if (!/^(s3:|\w+:\/\/)/i.test(uri)) return undefined;
+    const [, bucket, prefix = ''] = S3_URI.exec(uri) ?? [];
+    const folders = prefix.split('/').filter((name) => name !== '');
+    if (bucket === undefined || folders.some((name) => name === '.' || name === '..'))
+      throw new Failure('no-store-address', {});
+    // Header values must be printable ASCII.
+    const invalid = AWS_VARIABLES.filter((name) =>
+      env[name] ? !/^[!-~]+$/.test(env[name]) : REQUIRED_VARIABLES.includes(name),
+    );
+    if (invalid.length > 0) throw new Failure('no-store-variables', { names: invalid });
+    return new S3Store(bucket, folders, env);
+  }
+
+  /** Returns the s3:// URI of a path under the prefix. */
+  getUri(...names: readonly string[]): string {
+    return `s3://${[this.#bucket, ...this.#prefix, ...names].join('/')}`;
+  }
+
+  /** Returns the HTTP URL of a path under the prefix. */
+  getHttpUrl(...names: readonly string[]): string {
+    return [this.#url, ...[...this.#prefix, ...names].map(encodeURIComponent)].join('/');
+  }
+
+  /**
+   * Uploads a file.
+   * @throws Failure if the store rejects it or is unreachable.
+   */
+  async put(file: string, names: readonly string[], signal: AbortSignal): Promise<void> {
+    const url = this.getHttpUrl(...names);
+    const body = await openAsBlob(file);
+    try {
+      const response = await this.#client.fetch(url, { method: 'PUT', body, signal, redirect: 'manual' });
+      // Report only the error code, because the body may echo the request.
+      const [, code] = /<Code>(\w+)<\/Code>/.exec(await response.text()) ?? [];
+      if (!response.ok)
+        throw new Failure('store-refuses', {
+          address: this.getUri(...names),
+          code: code ?? `status ${response.status}`,
+        });
+    } catch (error) {
+      if (error instanceof Failure) throw error;
+      const { message, cause } = error as Error & { readonly cause?: NodeJS.ErrnoException };
+      throw new Failure('store-silent', {
+        endpoint: new URL(url).origin,
+        reason: cause?.message || cause?.code || message,
+      });
+    }
+  }
+}
+
+/** Returns the configured endpoint of a non-AWS store, if any. */
+function getCustomEndpoint(env: EnvironmentVariables): string | undefined {
+  const name = env['AWS_ENDPOINT_URL_S3'] ? 'AWS_ENDPOINT_URL_S3' : 'AWS_ENDPOINT_URL';
+  const value = env[name];
+  if (!value) return undefined;
+  const url = URL.canParse(value) ? new URL(value) : undefined;
+  if (!url || !/^https?:$/.test(url.protocol) || url.username || url.password || url.search || url.hash)
+    throw new Failure('no-store-variables', { names: [name] });
+  return url.href.replace(/\/+$/, '');
+}

@@ -1,0 +1,383 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { Failure } from '../../core/errors/failure.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { pollUntil } from '../../core/util/poll.ts';
+import { CLI_IMAGE, getImageTag } from '../../nodes/images/images.ts';
+import {
+  CAPTURES_MOUNT_PATH,
+  type JobSpec,
+  SECRET_MOUNT_PATH,
+  type Swarm,
+  type SwarmNode,
+  type SwarmSecret,
+  type SwarmTask,
+} from '../../runtime/engine/swarm.ts';
+import type { CaptureStorageOptions } from './captures.ts';
+import type { TaskResultCollector } from './collector.ts';
+import { type FleetJob, findTaskImage, PREFLIGHT_TIMEOUT_MS, packJob, parseJob } from './job.ts';
+import { type TaskMessage, TaskMessageReader } from './protocol.ts';
+import {
+  describeReassignment,
+  type FleetRun,
+  omitCompletedTasks,
+  planReassignments,
+  SCHEDULER_TIMEOUT_MS,
+  type TaskResources,
+} from './run.ts';
+
+/** Labels of a job's services. */
+const JOB_LABEL = 'lvslab.job';
+/** A service's action: `run` tests labs, `look` is the preflight check and `sweep` cleans up. */
+const ACTION_LABEL = 'lvslab.does';
+
+/** Limits attempts so that a lab which crashes its machine is not retried forever. */
+const MAX_ATTEMPTS = 3;
+const POLL_MS = 500;
+/** How long to wait for a finished task's last output. */
+const DRAIN_MS = 5000;
+/** Time allowed for cancelled tasks to tear down their labs. */
+const CANCEL_TIMEOUT_MS = 120_000;
+
+type Logger = (text: string) => void;
+
+/** Returns how many tasks the nodes can run concurrently. */
+export function countTaskSlots(
+  nodes: readonly Pick<SwarmNode, 'cpus' | 'memoryMb'>[],
+  { cpus, memoryMb }: TaskResources,
+): number {
+  return nodes.reduce((sum, n) => sum + Math.floor(Math.min(n.cpus / cpus, n.memoryMb / memoryMb) + 1e-9), 0);
+}
+
+interface SwarmState {
+  readonly tasks: readonly SwarmTask[];
+  readonly nodes: readonly SwarmNode[];
+}
+
+/** A job on a swarm. */
+export class SwarmRun implements FleetRun {
+  readonly #swarm: Swarm;
+  readonly #job: FleetJob;
+  readonly #log: Logger;
+  readonly #captures: CaptureStorageOptions;
+  /** The object store settings and credentials. Only tasks that run labs receive them. */
+  #secret: SwarmSecret | undefined;
+  /** Maps each service, oldest first, to its tasks by slot. */
+  readonly #services = new Map<string, readonly number[]>();
+  readonly #attemptCounts = new Map<number, number>();
+  /** When each task was first observed to have finished without a verdict. */
+  readonly #finishedAtMs = new Map<string, number>();
+  readonly #lost = new Set<string>();
+  #concurrency = 1;
+  #resources: TaskResources = { cpus: 1, memoryMb: 1024 };
+
+  constructor(swarm: Swarm, job: FleetJob, log: Logger, captures: CaptureStorageOptions = {}) {
+    this.#swarm = swarm;
+    this.#job = job;
+    this.#log = log;
+    this.#captures = captures;
+  }
+
+  /** The task image from the registry, or else a local image that every machine must already have. */
+  get #image(): string {
+    return findTaskImage(this.#job)?.image ?? getImageTag(CLI_IMAGE);
+  }
+
+  #buildSpec(
+    action: string,
+    overrides: Pick<JobSpec, 'tasks' | 'reservations' | 'excludedNodeIds' | 'volume' | 'secret'> & {
+      env?: Record<string, string>;
+    },
+  ): JobSpec {
+    return {
+      name: `lvslab-${this.#job.id}-${action}`,
+      image: this.#image,
+      command: ['task', action.replace(/-.*/, '')],
+      labels: { [JOB_LABEL]: this.#job.id, [ACTION_LABEL]: action.replace(/-.*/, '') },
+      ...overrides,
+      env: {
+        LAB_JOB: packJob(this.#job),
+        LAB_SLOT: '{{.Task.Slot}}',
+        LAB_MACHINE: '{{.Node.Hostname}}',
+        ...overrides.env,
+      },
+    };
+  }
+
+  /**
+   * Checks that every machine has the required images, and removes labs left by finished jobs.
+   * @throws Failure if any machine cannot run tasks.
+   */
+  async preflight(signal: AbortSignal): Promise<readonly SwarmNode[]> {
+    const ready = (await this.#swarm.listNodes()).filter((n) => n.ready);
+    const activeJobs = [...new Set((await this.#swarm.listJobs(JOB_LABEL)).map((j) => j.labels[JOB_LABEL] ?? ''))];
+    const problems = await this.#runOnEachNode('preflight', { LAB_ALIVE: activeJobs.join(',') }, ready, signal);
+    if (problems.length > 0) throw new Failure('machines-lack', { problems, image: this.#image });
+    return ready;
+  }
+
+  /** Runs an action once on each machine and returns a message for each problem. */
+  async #runOnEachNode(
+    action: 'preflight' | 'cleanup',
+    env: Record<string, string>,
+    nodes: readonly SwarmNode[],
+    signal: AbortSignal,
+  ): Promise<readonly string[]> {
+    const service = await this.#swarm.create(this.#buildSpec(action, { excludedNodeIds: [], env }));
+    const responses = new Map<string, Extract<TaskMessage, { type: 'machine' | 'unable' }>>();
+    const reader = new TaskMessageReader();
+    const stop = new AbortController();
+    const readerSignal = AbortSignal.any([signal, stop.signal]);
+    const reading = this.#readLogs(service, readerSignal, (line) => {
+      const received = reader.read(line);
+      if (received?.message.type === 'machine') responses.set(received.message.machine, received.message);
+      if (received?.message.type === 'unable') responses.set(received.sender.try, received.message);
+    });
+    let tasks: readonly SwarmTask[] | undefined;
+    let busy: readonly string[] = [];
+    try {
+      tasks = await pollUntil(
+        async () => {
+          signal.throwIfAborted();
+          const all = await this.#swarm.listTasks([service]);
+          const done = nodes.every((n) => responses.has(n.name) || all.some((t) => t.node === n.id && hasFailed(t)));
+          return done ? all : undefined;
+        },
+        { timeoutMs: PREFLIGHT_TIMEOUT_MS, intervalMs: POLL_MS },
+      );
+    } finally {
+      stop.abort();
+      busy = await this.#remove([service]);
+      await reading;
+    }
+    const problems = nodes.flatMap(({ id, name }) => {
+      const received = responses.get(name);
+      if (received?.type === 'machine')
+        return received.lacks.length > 0 ? [`${name} is missing ${received.lacks.join(', ')}`] : [];
+      if (received?.type === 'unable') return [`${name}: ${received.reason}`];
+      const reason = tasks?.find((t) => t.node === id && hasFailed(t))?.reason;
+      return [`${name}: ${reason || 'the task produced no output'}`];
+    });
+    return [...problems, ...busy];
+  }
+
+  /** Streams a service's logs and reconnects whenever the stream ends. Lines may be repeated. */
+  async #readLogs(service: string, signal: AbortSignal, onLine: (line: string) => void): Promise<void> {
+    while (!signal.aborted) {
+      await this.#swarm.followLogs(service, onLine, signal).catch(() => undefined);
+      await delay(POLL_MS, undefined, { signal }).catch(() => undefined);
+    }
+  }
+
+  /** Submits all tasks, reserving `resources` for each. */
+  async start(concurrency: number, resources: TaskResources): Promise<void> {
+    this.#concurrency = concurrency;
+    this.#resources = resources;
+    await this.#submit([...this.#job.tasks.keys()]);
+  }
+
+  async #submit(tasks: readonly number[], excludedNodes: readonly string[] = []): Promise<void> {
+    const concurrency = this.#concurrency;
+    const resources = this.#resources;
+    const sequence = this.#services.size + 1;
+    for (const task of tasks) this.#attemptCounts.set(task, (this.#attemptCounts.get(task) ?? 0) + 1);
+    const { env, ...storage } = await this.#prepareCaptureStorage();
+    const spec = this.#buildSpec(sequence === 1 ? 'run' : `run-${sequence}`, {
+      tasks: { total: tasks.length, maxConcurrent: Math.max(1, Math.min(concurrency, tasks.length)) },
+      reservations: resources,
+      excludedNodeIds: excludedNodes,
+      ...storage,
+      env: {
+        ...env,
+        LAB_TASKS: tasks.join(','),
+        LAB_AT_ONCE: String(concurrency),
+        LAB_ROOM: `${resources.cpus} ${resources.memoryMb}`,
+      },
+    });
+    try {
+      this.#services.set(await this.#swarm.create(spec), tasks);
+    } catch (error) {
+      if (sequence === 1) await this.#removeSecret();
+      throw error;
+    }
+  }
+
+  /** Returns the volume or secret, and the environment, that tasks need to save captures. */
+  async #prepareCaptureStorage(): Promise<Pick<JobSpec, 'volume' | 'secret' | 'env'>> {
+    const { volume, store } = this.#captures;
+    const { id } = this.#job;
+    if (volume !== undefined)
+      return { volume, env: { LAB_CAPTURES: `${CAPTURES_MOUNT_PATH}/${id}`, LAB_VOLUME: volume } };
+    if (store)
+      this.#secret ??= await this.#swarm.createSecret(`lvslab-${id}`, JSON.stringify(store), { [JOB_LABEL]: id });
+    return this.#secret ? { secret: this.#secret, env: { LAB_STORE: SECRET_MOUNT_PATH } } : { env: {} };
+  }
+
+  async follow(collector: TaskResultCollector, signal: AbortSignal): Promise<ReadonlyMap<number, string>> {
+    const stop = new AbortController();
+    const readerSignal = AbortSignal.any([signal, stop.signal]);
+    const reading = new Map<string, Promise<void>>();
+    const abandoned: Map<number, string> = new Map();
+    let lastResponseMs = performance.now();
+    try {
+      for (;;) {
+        signal.throwIfAborted();
+        for (const id of this.#services.keys()) {
+          if (!reading.has(id))
+            reading.set(
+              id,
+              this.#readLogs(id, readerSignal, (line) => collector.addLine(line)),
+            );
+        }
+        const pending = this.#job.tasks
+          .map((_, i) => i)
+          .filter((i) => !collector.completed.has(i) && !abandoned.has(i));
+        if (pending.length === 0) return omitCompletedTasks(abandoned, collector);
+        const state = await this.#fetchState().catch((error: unknown) => {
+          if (performance.now() - lastResponseMs > SCHEDULER_TIMEOUT_MS) throw error;
+        });
+        if (state) {
+          lastResponseMs = performance.now();
+          await this.#rescheduleFailed({ ...state, pending }, collector, abandoned);
+        }
+        await delay(POLL_MS, undefined, { signal }).catch(() => undefined);
+      }
+    } finally {
+      stop.abort();
+      await Promise.all(reading.values());
+    }
+  }
+
+  async #fetchState(): Promise<SwarmState> {
+    const [tasks, nodes] = await Promise.all([
+      this.#swarm.listTasks([...this.#services.keys()]),
+      this.#swarm.listNodes(),
+    ]);
+    return { tasks, nodes };
+  }
+
+  /** Retries tasks that ended without a verdict and reassigns those that a machine rejected. */
+  async #rescheduleFailed(
+    { tasks, nodes, pending }: SwarmState & { readonly pending: readonly number[] },
+    collector: TaskResultCollector,
+    abandoned: Map<number, string>,
+  ): Promise<void> {
+    const getNodeName = (id: string | undefined) => nodes.find((n) => n.id === id)?.name ?? 'a removed machine';
+    const lost: { readonly task: number; readonly node: string | undefined; readonly reason: string }[] = [];
+    const rejected: number[] = [];
+    for (const t of tasks) {
+      const task = this.#services.get(t.service)?.[t.slot];
+      if (task === undefined || !pending.includes(task) || this.#lost.has(t.id)) continue;
+      const [newest] = [...this.#services].findLast(([, all]) => all.includes(task)) ?? [];
+      if (t.service !== newest) continue; // Already resubmitted by an earlier invocation.
+      const down = t.node !== undefined && nodes.find((n) => n.id === t.node)?.down !== false;
+      if (!down && !t.isFinished) continue;
+      if (collector.getRejections(task).has(getNodeName(t.node))) {
+        this.#lost.add(t.id);
+        rejected.push(task);
+        continue;
+      }
+      const sinceMs = this.#finishedAtMs.get(t.id) ?? performance.now();
+      this.#finishedAtMs.set(t.id, sinceMs);
+      if (!down && performance.now() - sinceMs < DRAIN_MS) continue; // Its last output may still arrive.
+      this.#lost.add(t.id);
+      const reason = down
+        ? 'the machine went down'
+        : t.reason || collector.errors.get(task) || 'the task exited without a verdict';
+      lost.push({ task, node: t.node, reason: `${getNodeName(t.node)}: ${reason}` });
+    }
+    await this.#reassignRejected(rejected, collector, nodes);
+    if (lost.length === 0) return;
+    const retries: number[] = [];
+    for (const { task, reason } of lost) {
+      const name = this.#job.tasks[task]?.name ?? '';
+      if ((this.#attemptCounts.get(task) ?? 0) >= MAX_ATTEMPTS) {
+        abandoned.set(task, reason);
+        this.#log(`${name} has no verdict after ${MAX_ATTEMPTS} attempts: ${reason}`);
+      } else {
+        this.#log(`retrying ${name}: ${reason}`);
+        retries.push(task);
+      }
+    }
+    // Avoid the machines where tasks just failed, if others are available.
+    const failedNodes = [...new Set(lost.flatMap(({ node }) => node ?? []))];
+    const others = nodes.filter((n) => n.ready && !failedNodes.includes(n.id));
+    if (retries.length > 0) await this.#submit(retries, others.length > 0 ? failedNodes : []);
+  }
+
+  /** Reassigns tasks to machines that have not rejected them, and skips those with no machine left. */
+  async #reassignRejected(
+    rejected: readonly number[],
+    collector: TaskResultCollector,
+    nodes: readonly SwarmNode[],
+  ): Promise<void> {
+    const ready = nodes.filter((n) => n.ready).map((n) => n.name);
+    for (const { tasks, excludedMachines } of planReassignments(rejected, collector, ready)) {
+      for (const task of tasks)
+        this.#log(describeReassignment(this.#job.tasks[task]?.name ?? '', collector.getRejections(task)));
+      await this.#submit(
+        tasks,
+        nodes.filter((n) => excludedMachines.includes(n.name)).map((n) => n.id),
+      );
+    }
+  }
+
+  /** Attaches to a job started by another process. Returns undefined if it does not exist. */
+  static async attach(
+    swarm: Swarm,
+    id: string,
+    log: Logger,
+  ): Promise<{ readonly run: SwarmRun; readonly job: FleetJob } | undefined> {
+    const services = (await swarm.listJobs(`${JOB_LABEL}=${id}`)).filter((s) => s.labels[ACTION_LABEL] === 'run');
+    const [first] = services;
+    if (!first) return undefined;
+    const job = parseJob(first.env['LAB_JOB'] ?? '');
+    const run = new SwarmRun(swarm, job, log, { volume: first.env['LAB_VOLUME'] });
+    run.#secret = first.secret;
+    for (const { id: service, env } of services) {
+      const tasks = (env['LAB_TASKS'] ?? '').split(',').map(Number);
+      run.#services.set(service, tasks);
+      for (const task of tasks) run.#attemptCounts.set(task, (run.#attemptCounts.get(task) ?? 0) + 1);
+    }
+    const [cpus = 1, memoryMb = 1024] = (first.env['LAB_ROOM'] ?? '').split(' ').map(Number);
+    run.#concurrency = Number(first.env['LAB_AT_ONCE'] ?? 1);
+    run.#resources = { cpus, memoryMb };
+    return { run, job };
+  }
+
+  /** Waits for the tasks to tear down their labs, then removes any leftovers from every machine. */
+  async end({ aborted }: { readonly aborted: boolean }): Promise<readonly string[]> {
+    const problems = await this.#remove([...this.#services.keys()]).finally(() => this.#removeSecret());
+    if (!aborted && this.#lost.size === 0) return problems;
+    const ready = (await this.#swarm.listNodes()).filter((n) => n.ready);
+    return [
+      ...problems,
+      ...(await this.#runOnEachNode('cleanup', {}, ready, AbortSignal.timeout(PREFLIGHT_TIMEOUT_MS))),
+    ];
+  }
+
+  async #removeSecret(): Promise<void> {
+    if (this.#secret) await this.#swarm.removeSecret(this.#secret);
+  }
+
+  /**
+   * Removes services and waits for their tasks to stop on all reachable machines. Returns a message for each machine
+   * that is still busy.
+   */
+  async #remove(services: readonly string[]): Promise<readonly string[]> {
+    for (const id of services) await this.#swarm.remove(id);
+    const nodes = (await this.#swarm.listNodes()).filter((n) => !n.down);
+    const listBusyNodes = async () => {
+      const tasks = await this.#swarm.listTasks(services);
+      return nodes.filter((n) => tasks.some((t) => t.node === n.id && !t.isFinished));
+    };
+    const allStopped = async () => ((await listBusyNodes()).length === 0 ? true : undefined);
+    if (await pollUntil(allStopped, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: POLL_MS })) return [];
+    return (await listBusyNodes()).map(
+      (n) => `${n.name}: tasks are still running after ${formatMs(CANCEL_TIMEOUT_MS)}`,
+    );
+  }
+}
+
+function hasFailed({ state }: SwarmTask): boolean {
+  return state === 'failed' || state === 'rejected' || state === 'orphaned';
+}

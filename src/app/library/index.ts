@@ -1,0 +1,16 @@
+/** lvslab as a library: `import { Lab } from 'lvslab'`. */
+
+export { Failure } from '../../core/errors/failure.ts';
+export type { CheckResult, Counts, Event, Verdict } from '../../core/events.ts';
+export type { Distribution } from '../../verify/results/distribution.ts';
+export type { Report } from '../../verify/results/report-types.ts';
+export { Lab } from './lab.ts';
+export type {
+  Capture,
+  CaptureOptions,
+  ExecResult,
+  OutageOptions,
+  OutageResult,
+  TestOptions,
+  UpOptions,
+} from './options.ts';

@@ -1,0 +1,275 @@
+import { randomUUID } from 'node:crypto';
+import { setMaxListeners } from 'node:events';
+import { constants } from 'node:os';
+import { withContainers } from '../../config/containers.ts';
+import { describeAliasConflict } from '../../core/deprecations.ts';
+import { Failure } from '../../core/errors/failure.ts';
+import type { Event } from '../../core/events.ts';
+import type { Lab as LabModel } from '../../core/model/lab.ts';
+import { formatUpCommand } from '../../deploy/diagnose.ts';
+import { LabExecutor } from '../../deploy/executor.ts';
+import { healAll } from '../../deploy/faults/heal.ts';
+import { injectPersistentFault } from '../../deploy/faults/persistent.ts';
+import { startLab } from '../../deploy/faults/start.ts';
+import type { RunningLab } from '../../deploy/lab-state.ts';
+import { takeDown } from '../../deploy/lifecycle.ts';
+import { requireNodeContainer, requireRunningLab } from '../../deploy/observe.ts';
+import { drivers } from '../../nodes/drivers/index.ts';
+import { parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
+import { faultDefinitions } from '../../nodes/faults/index.ts';
+import { warnDeprecated } from '../../report/terminal/deprecation-warnings.ts';
+import { createDockerEngine } from '../../runtime/engine/docker.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { waitForFirstResponses } from '../../verify/checks/first-response.ts';
+import type { Report } from '../../verify/results/report-types.ts';
+import { summarizeOutages } from '../../verify/scenario/outage-statistics.ts';
+import { testLab } from '../../verify/scenario/test-lab.ts';
+import { waitForCaptureStart } from './capture.ts';
+import { buildTcpdumpCommand } from './capture-command.ts';
+import { EventChannel } from './channel.ts';
+import { applyBuildOverrides, loadLab } from './load-lab.ts';
+import { buildMeasurementStep, validateMeasurement } from './measurement.ts';
+import {
+  type Capture,
+  type CaptureOptions,
+  type ExecResult,
+  type OutageOptions,
+  type OutageResult,
+  pickLabOptions,
+  type TestOptions,
+  type UpOptions,
+} from './options.ts';
+
+const DEFAULT_BOOT_TIMEOUT_MS = 60_000;
+
+/**
+ * A running lab. With `await using lab = await Lab.up('fnat-keepalived')`, the lab is removed at the end of the block,
+ * unless it was already running. On error, methods throw a `Failure` with a `reason` and a `hint`.
+ */
+export class Lab implements AsyncDisposable {
+  /** The name of the running instance. */
+  readonly name: string;
+  readonly #engine: Engine;
+  readonly #events: EventChannel<Event>;
+  readonly #signal: AbortSignal;
+  readonly #bootTimeoutMs: number;
+  /** Set only if this object created the lab. */
+  readonly #ownedFabricId: string | undefined;
+  #disposed = false;
+
+  private constructor(name: string, context: LabContext, ownedFabricId: string | undefined) {
+    this.name = name;
+    this.#engine = context.engine;
+    this.#events = context.events;
+    this.#signal = context.signal;
+    this.#bootTimeoutMs = context.bootTimeoutMs;
+    this.#ownedFabricId = ownedFabricId;
+  }
+
+  /**
+   * Starts a lab unless it is already running. `lab` is the name of a folder in labs/ or the path to a lab file.
+   * Missing images are built, which takes a minute or more. Resolves once all nodes are ready and every service has
+   * been probed.
+   */
+  static async up(lab: string, options: UpOptions = {}): Promise<Lab> {
+    applyBuildOverrides(options); // must happen before the drivers look up their images
+    const context = await createContext(options);
+    try {
+      const { engine, events, signal, bootTimeoutMs } = context;
+      const model = loadLabModel(lab, options);
+      const emit = events.send;
+      const { outcome, running } = await startLab(engine, model, {
+        emit,
+        signal,
+        recreate: false,
+        bootTimeoutMs,
+      });
+      const ownedFabricId = outcome === 'created' ? running.fabric.id : undefined;
+      const instance = new Lab(model.name, context, ownedFabricId);
+      if (outcome !== 'unchanged')
+        await waitForFirstResponses(engine, running, emit, signal).catch(instance.#cleanUpAndRethrow);
+      return instance;
+    } catch (error) {
+      context.events.end();
+      context.engine.close();
+      throw error;
+    }
+  }
+
+  /** Attaches to a running lab. Disposing of the returned object leaves the lab running. */
+  static async running(name: string, options: HandleOptions = {}): Promise<Lab> {
+    const context = await createContext(options);
+    try {
+      await requireRunningLab(context.engine, name);
+      return new Lab(name, context, undefined);
+    } catch (error) {
+      context.engine.close();
+      throw error;
+    }
+  }
+
+  /** Runs a command in a node (in its guest kernel, if any). Does not throw on a non-zero exit code. */
+  async exec(node: string, ...command: readonly string[]): Promise<ExecResult> {
+    if (command.length === 0) throw new Failure('no-command', { node });
+    const executor = await this.#createExecutor();
+    const { running } = await requireNodeContainer(executor.running, node);
+    if (!running)
+      throw new Failure('node-ended', { lab: this.name, node, upCommand: formatUpCommand(executor.running) });
+    return executor.tryRun(node, command);
+  }
+
+  /** Runs the lab's scenario and returns the report. Does not throw if checks fail. */
+  async test(options: TestOptions = {}): Promise<Report> {
+    const { lab } = await this.#getRunningLab();
+    return this.#runTest(lab, options);
+  }
+
+  /** Injects a fault, such as `kill:lb1`, which stays active until `heal`. Returns the time at which it took effect. */
+  async fault(fault: string): Promise<Date> {
+    const executor = await this.#createExecutor();
+    const parsedFault = parseFaultOrThrow(executor.lab, fault);
+    const injectedAtUs = await injectPersistentFault(executor, parsedFault);
+    this.#events.send({
+      type: 'fault',
+      lab: this.name,
+      text: faultDefinitions[parsedFault.kind].describe(parsedFault)[0],
+      timeUs: injectedAtUs,
+    });
+    return new Date(injectedAtUs / 1000);
+  }
+
+  /** Heals one fault, or all active faults and changes. Returns a description of each action. */
+  async heal(fault?: string): Promise<readonly string[]> {
+    const executor = await this.#createExecutor();
+    const actions: string[] = [];
+    const parsedFault = fault === undefined ? undefined : parseFaultOrThrow(executor.lab, fault);
+    await healAll(executor, parsedFault, this.#bootTimeoutMs, ({ text, timeUs }) => {
+      actions.push(text);
+      if (timeUs !== undefined) this.#events.send({ type: 'fault', lab: this.name, text, timeUs, healed: true });
+    });
+    return actions;
+  }
+
+  /** Injects and heals a fault `runs` times, and measures the impact on clients. */
+  async outage(options: OutageOptions): Promise<OutageResult> {
+    const spec = { runs: 1, flows: 1, ...options };
+    validateMeasurement(spec);
+    const { lab } = await this.#getRunningLab();
+    const step = buildMeasurementStep(lab, spec);
+    const report = await this.#runTest({ ...lab, scenario: [step] }, options);
+    const { measured, budgetMs: budget, uncertaintyMs: error } = summarizeOutages(report.results);
+    return {
+      report,
+      budgetMs: budget,
+      uncertaintyMs: error,
+      metrics: Object.fromEntries(measured.map((m) => [m.name, m.distribution])),
+    };
+  }
+
+  /**
+   * Captures packets on a segment (`lan`), a node (`lb1`) or a device (`rs1:tunl0`). Resolves once the capture has
+   * started; all packets from then until `stop` appear in `pcap`.
+   */
+  async capture(location: string, { filter = [], count }: CaptureOptions = {}): Promise<Capture> {
+    const running = await this.#getRunningLab();
+    const options = { pcap: true, ...(count === undefined ? {} : { count }) };
+    const { container, argv } = await buildTcpdumpCommand(running, location, filter, options);
+    const id = randomUUID();
+    const run = await this.#engine.execStream(container, argv, { env: [`LAB_EXEC=${id}`] });
+    return waitForCaptureStart(run, () =>
+      this.#engine.exec(container, ['nodectl', 'signal', id, String(constants.signals.SIGINT)]),
+    );
+  }
+
+  /** Iterates over future events from this object's operations, until it is disposed of. */
+  events(): AsyncIterableIterator<Event> {
+    return this.#events.listen();
+  }
+
+  /** Removes the lab, regardless of who started it. */
+  async down(): Promise<void> {
+    await takeDown(this.#engine, this.name, this.#events.send);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#disposed = true;
+    try {
+      if (this.#ownedFabricId !== undefined)
+        await takeDown(this.#engine, this.name, this.#events.send, this.#ownedFabricId);
+    } finally {
+      this.#events.end();
+      this.#engine.close();
+    }
+  }
+
+  readonly #cleanUpAndRethrow = async (error: unknown): Promise<never> => {
+    if (this.#ownedFabricId !== undefined)
+      await takeDown(this.#engine, this.name, this.#events.send, this.#ownedFabricId);
+    throw error;
+  };
+
+  async #getRunningLab(): Promise<RunningLab> {
+    if (this.#disposed) throw new Failure('disposed', { lab: this.name });
+    return requireRunningLab(this.#engine, this.name);
+  }
+
+  async #createExecutor(): Promise<LabExecutor> {
+    return new LabExecutor(this.#engine, await this.#getRunningLab(), this.#signal);
+  }
+
+  async #runTest(lab: Parameters<typeof testLab>[1]['lab'], { report, bail }: TestOptions): Promise<Report> {
+    const run = {
+      lab,
+      argument: this.name,
+      alreadyRunning: true,
+      keep: true,
+      bail: bail ?? false,
+      bootTimeoutMs: this.#bootTimeoutMs,
+      ...(report === undefined ? {} : { report }),
+    };
+    const result = await testLab(this.#engine, run, this.#events.send, this.#signal);
+    if (result.failure !== undefined) throw result.failure;
+    return result.report;
+  }
+}
+
+/** Options that configure the `Lab` object rather than the deployment. */
+type HandleOptions = Pick<UpOptions, 'signal' | 'startTimeoutMs' | 'start' | 'onEvent'>;
+
+interface LabContext {
+  readonly engine: Engine;
+  readonly events: EventChannel<Event>;
+  readonly signal: AbortSignal;
+  readonly bootTimeoutMs: number;
+}
+
+/** Loads a lab file and substitutes the caller's containers for nodes. */
+function loadLabModel(argument: string, options: UpOptions): LabModel {
+  const lab = withContainers(loadLab(argument, pickLabOptions(options)), options.containers ?? {});
+  return options.labels ? { ...lab, labels: options.labels } : lab;
+}
+
+/** Like an AbortController, but aborts with an "interrupted" Failure. */
+function createInterruptController(): { readonly signal: AbortSignal; readonly abort: () => void } {
+  const controller = new AbortController();
+  setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
+  return { signal: controller.signal, abort: () => controller.abort(new Failure('interrupted', {})) };
+}
+
+async function createContext({ signal, startTimeoutMs, start, onEvent }: HandleOptions): Promise<LabContext> {
+  if (start !== undefined) {
+    if (startTimeoutMs !== undefined) throw new TypeError(describeAliasConflict('start', 'startTimeoutMs'));
+    warnDeprecated('start', 'startTimeoutMs');
+  }
+  const engine = createDockerEngine();
+  const { signal: internalSignal, abort } = createInterruptController();
+  if (signal?.aborted) abort();
+  signal?.addEventListener('abort', abort, { once: true });
+  for (const driver of Object.values(drivers)) await driver.inspectBuild?.(engine);
+  return {
+    engine,
+    events: new EventChannel(onEvent),
+    signal: internalSignal,
+    bootTimeoutMs: startTimeoutMs ?? start ?? DEFAULT_BOOT_TIMEOUT_MS,
+  };
+}

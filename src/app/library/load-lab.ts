@@ -1,0 +1,89 @@
+import { resolve } from 'node:path';
+import { formatDiagnostic } from '../../config/diagnostic.ts';
+import { listLabNames } from '../../config/discovery.ts';
+import { findDeprecations, lintLab } from '../../config/lint/lint.ts';
+import { findLabFile, readLabFile } from '../../config/read.ts';
+import { Failure } from '../../core/errors/failure.ts';
+import type { DriverName, KernelChoice, PortBackend } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { pluralize } from '../../core/text/pluralize.ts';
+import { requiredHugePagesMb } from '../../nodes/drivers/index.ts';
+import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../../nodes/kernels/index.ts';
+import { hasKernelRequirements } from '../../nodes/provision/kernel-requirements.ts';
+import { warnDeprecatedInFile } from '../../report/terminal/deprecation-warnings.ts';
+import { summarizeLintWarnings } from '../../report/terminal/lint-warnings.ts';
+import { printError } from '../../report/terminal/print.ts';
+
+/** Command-line overrides for a lab. */
+export interface LabOptions {
+  readonly name?: string;
+  readonly kernel?: KernelChoice;
+  readonly driver?: DriverName;
+  /** How DPVS attaches to its interfaces. */
+  readonly dpvsPorts?: PortBackend;
+  /** Folder or image with a custom DPVS build. */
+  readonly dpvs?: string;
+  /** Custom keepalived binary for kernel LVS directors. */
+  readonly keepalived?: string;
+  /** Kernel version, or folder with a custom kernel, for QEMU nodes. */
+  readonly qemu?: string;
+  /** Folder with a custom FRR build. */
+  readonly frr?: string;
+  /** Allow the lab to use files outside its folder. */
+  readonly allowOutside?: boolean;
+}
+
+/** Overrides LAB_DPVS, LAB_KEEPALIVED, LAB_QEMU and LAB_FRR with the corresponding options. */
+export function applyBuildOverrides({
+  dpvs,
+  keepalived,
+  qemu,
+  frr,
+}: Pick<LabOptions, 'dpvs' | 'keepalived' | 'qemu' | 'frr'>): void {
+  if (dpvs !== undefined) process.env['LAB_DPVS'] = dpvs;
+  if (keepalived !== undefined) process.env['LAB_KEEPALIVED'] = keepalived;
+  if (qemu !== undefined) process.env['LAB_QEMU'] = qemu;
+  if (frr !== undefined) process.env['LAB_FRR'] = frr;
+}
+
+/** The name becomes part of container names. The lab file schema has the same rule. */
+function validateLabName(name: string): void {
+  if (!/^[a-z][a-z0-9-]{0,40}$/.test(name)) {
+    throw new Failure('invalid-lab-name', { name });
+  }
+}
+
+/**
+ * Finds, reads and validates a lab. With `printWarnings`, summarises lint warnings on stderr.
+ * @throws Failure listing all errors in the file.
+ */
+export function loadLab(argument: string, options: LabOptions = {}, { printWarnings = false } = {}): Lab {
+  applyBuildOverrides(options);
+  if (options.name !== undefined) validateLabName(options.name);
+  const file = findLabFile(argument);
+  const result = readLabFile(file, options);
+  if (!result.ok)
+    throw new Failure('invalid-lab-file', {
+      diagnostics: result.error.map(formatDiagnostic).join('\n'),
+      summary: `${pluralize(result.error.length, 'error')} in ${file}`,
+    });
+  warnDeprecatedInFile(printWarnings ? findDeprecations(result.value) : result.value.source.deprecations);
+  const warnings = printWarnings ? summarizeLintWarnings(argument, lintLab(result.value)) : '';
+  if (warnings !== '') printError(warnings);
+  const lab = { ...result.value.lab, ...(listLabNames().includes(argument) ? {} : { from: resolve(argument) }) };
+  // `--qemu` implies `--kernel qemu`.
+  const kernel = options.kernel ?? (options.qemu === undefined ? undefined : CUSTOMIZABLE_KERNEL);
+  if (kernel === undefined) return lab;
+  // `--kernel` applies to nodes that need a kernel. It does not override a kernel set in the lab file, or one required
+  // to pass NICs to a userspace program.
+  return {
+    ...lab,
+    nodes: lab.nodes.map((n) =>
+      n.kernel === 'auto' &&
+      requiredHugePagesMb(n) === undefined &&
+      (kernel === HOST_KERNEL || hasKernelRequirements(lab, n))
+        ? { ...n, kernel }
+        : n,
+    ),
+  };
+}

@@ -1,0 +1,156 @@
+import type { Event, EventSink } from '../../core/events.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
+import { getDirectors, getRealServerName } from '../../core/model/lookup.ts';
+import { createCommandChange } from '../../deploy/changes.ts';
+import { LabExecutor } from '../../deploy/executor.ts';
+import { healAll } from '../../deploy/faults/heal.ts';
+import { injectPersistentFault } from '../../deploy/faults/persistent.ts';
+import { startLab } from '../../deploy/faults/start.ts';
+import { takeDown } from '../../deploy/lifecycle.ts';
+import { requireNodeContainer, requireRunningLab } from '../../deploy/observe.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
+import { parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
+import { faultDefinitions } from '../../nodes/faults/index.ts';
+import { parseFault } from '../../nodes/faults/parse.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { forEachLine } from '../../runtime/engine/line-reader.ts';
+import { waitForFirstResponses } from '../../verify/checks/first-response.ts';
+import type { LabFiles } from './lab-files.ts';
+import type { LogEntry, PageMessage } from './messages.ts';
+import type { UiRequest } from './requests.ts';
+
+const BOOT_TIMEOUT_MS = 60_000;
+const MAX_LOG_LINES = 300;
+
+export interface ActionContext {
+  readonly engine: Engine;
+  readonly signal: AbortSignal;
+  /** The labs that the UI may start and edit. */
+  readonly files: LabFiles;
+  /**
+   * Loads and validates a lab by name or path.
+   * @throws Failure listing its errors.
+   */
+  readonly load: (argument: string) => Lab;
+  /** Adds an entry to a lab's event log. Times use the engine's clock. */
+  readonly log: (lab: string, kind: LogEntry['kind'], text: string, timeUs?: number) => void;
+  readonly addMarker: (lab: string, kind: 'fault' | 'heal', text: string, timeUs: number) => void;
+  /** Pauses polling during `work`, because a partly started lab would appear broken. */
+  readonly withWatchPaused: <T>(lab: string, work: () => Promise<T>) => Promise<T>;
+  /** Sends a message to the requesting page. */
+  readonly send: (message: PageMessage) => void;
+}
+
+/** One handler per request type. Each returns a status message, or throws a Failure or an observation error. */
+type ActionHandlers = {
+  readonly [K in Exclude<UiRequest['type'], 'watch' | 'test' | 'stop-test' | 'capture' | 'stop-capture'>]: Action<K>;
+};
+type Action<K extends UiRequest['type']> = (
+  request: Extract<UiRequest, { type: K }>,
+  context: ActionContext,
+) => Promise<string>;
+
+export const uiActions: ActionHandlers = {
+  fault: async ({ lab, fault: text }, { engine, signal, addMarker }) => {
+    const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
+    const fault = parseFaultOrThrow(executor.lab, text);
+    const timeUs = await injectPersistentFault(executor, fault);
+    addMarker(lab, 'fault', text, timeUs);
+    return faultDefinitions[fault.kind].describe(fault)[0];
+  },
+
+  heal: async ({ lab, fault: text }, { engine, signal, addMarker }) => {
+    const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
+    const parsed = text === undefined ? undefined : parseFault(text, executor.lab);
+    const descriptions: string[] = [];
+    // Other changes, such as a weight, cannot be healed individually, so they heal everything.
+    await healAll(executor, parsed?.ok ? parsed.value : undefined, BOOT_TIMEOUT_MS, (healed) => {
+      descriptions.push(healed.text);
+      if (text !== undefined && healed.timeUs !== undefined) addMarker(lab, 'heal', `${text} healed`, healed.timeUs);
+    });
+    return descriptions.join('; ');
+  },
+
+  weight: async ({ lab, service: name, real: node, weight }, { engine, signal }) => {
+    const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
+    const service = executor.lab.services.find((s) => s.name === name);
+    const realServer = service?.realServers.find((r) => getRealServerName(r) === node);
+    if (!service || !realServer) throw new Error(`${node} is not a real server of service ${name}`);
+    const running = getDirectors(executor.lab).filter((d) => executor.running.nodes.get(d.name)?.running);
+    const updates = running.map((director) => {
+      const admin = getDriver(director).createAdmin((command) => executor.run(director.name, command), director);
+      const description = `weight of ${node} in ${name} on ${director.name}`;
+      return {
+        director: director.name,
+        command: admin.setWeight(service, realServer, weight),
+        change: createCommandChange(
+          description,
+          director.name,
+          admin.restoreWeight(service, realServer, realServer.weight),
+        ),
+      };
+    });
+    const changes = updates.map((s) => s.change);
+    if (weight === realServer.weight) await executor.changes.undo(changes);
+    else
+      await executor.changes.apply(changes, (uninterruptible) =>
+        Promise.all(updates.map(({ director, command }) => uninterruptible.run(director, command))),
+      );
+    return `set the weight of ${node} in ${name} to ${weight} on ${running.map((d) => d.name).join(' and ')}`;
+  },
+
+  up: async ({ lab: name }, context) => {
+    const { engine, signal, files, load, send, withWatchPaused } = context;
+    const model = load(files.resolveArgument(name));
+    const emit = createLogEmitter(model.name, context);
+    if (model.name !== name) send({ type: 'go', lab: model.name });
+    const { outcome, running } = await withWatchPaused(model.name, () =>
+      startLab(engine, model, { emit, signal, recreate: false, bootTimeoutMs: BOOT_TIMEOUT_MS }),
+    );
+    if (outcome !== 'unchanged') await waitForFirstResponses(engine, running, emit, signal);
+    return outcome === 'unchanged' ? `${model.name} is already running` : `${model.name} is up`;
+  },
+
+  down: async ({ lab }, context) => {
+    await takeDown(context.engine, lab, createLogEmitter(lab, context));
+    return `${lab} is down`;
+  },
+
+  logs: async ({ lab, node }, { engine, send }) => {
+    const running = await requireRunningLab(engine, lab);
+    const container = await requireNodeContainer(running, node);
+    const stream = await engine.logs(container.id, { follow: false, tail: MAX_LOG_LINES, timestamps: false });
+    const lines: string[] = [];
+    forEachLine(stream, (line) => lines.push(line));
+    await new Promise((resolve) => stream.once('close', resolve).once('end', resolve));
+    send({ type: 'output', lab, node, requestId: collectLabSecrets(running.lab).redact(lines.join('\n')) });
+    return `last ${lines.length} log lines of ${node}`;
+  },
+
+  edit: async ({ lab }, { files, send }) => {
+    send({ type: 'file', lab, file: files.read(lab) });
+    return '';
+  },
+
+  check: async ({ lab, id, text }, { files, send }) => {
+    send({ type: 'remarks', lab, requestId: id, diagnostics: files.check(lab, text) });
+    return '';
+  },
+
+  save: async ({ id, lab, text, version, start }, context) => {
+    const file = context.files.save(lab, text, version);
+    context.send({ type: 'file', lab, file });
+    return start ? uiActions.up({ type: 'up', id, lab }, context) : `saved ${file.path}`;
+  },
+};
+
+/** Returns an emitter that writes startup and shutdown events to the lab's event log. */
+function createLogEmitter(lab: string, { log }: ActionContext): EventSink {
+  return (event: Event) => {
+    if (event.type === 'node' && (event.state === 'ready' || event.state === 'failed'))
+      log(lab, 'node', `${event.node} is ${event.state}${event.detail === undefined ? '' : `: ${event.detail}`}`);
+    if (event.type === 'note' || event.type === 'wait') log(lab, 'told', event.text);
+    if (event.type === 'lab') log(lab, 'lab', `${lab} is ${event.state}: ${event.detail}`);
+  };
+}

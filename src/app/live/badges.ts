@@ -1,0 +1,48 @@
+import type { NodeBadge } from '../../report/page/data.ts';
+import type { LiveRealServer, LiveState, LiveTable } from './messages.ts';
+
+/**
+ * Returns a status badge for each node: master or backup, a real server's weights (or "out" if it is in no table), or
+ * the state of a node that is not running. Includes connection statistics.
+ */
+export function buildNodeBadges({ nodes, masters, tables }: LiveState): Readonly<Record<string, NodeBadge>> {
+  const badges = nodes.flatMap(({ name, kind, state }): readonly (readonly [string, NodeBadge])[] => {
+    const masterCount = masters.filter((m) => m.nodes.includes(name)).length;
+    if (masterCount === 0 && state !== 'running')
+      return [[name, { tone: 'bad', text: state === 'not responding' ? 'silent' : state }]];
+    if (kind === 'director' && masters.length > 0) {
+      const targets = tables.filter((t) => t.node === name).flatMap((t) => t.services.flatMap((s) => s.realServers));
+      const details = targets.length > 0 ? { detail: formatConnectionStats(targets) } : {};
+      if (masterCount === 0) return [[name, { tone: 'idle', text: 'backup', ...details }]];
+      const text = masterCount === masters.length ? 'master' : `master ${masterCount}/${masters.length}`;
+      return [[name, { tone: 'master', text, ...details }]];
+    }
+    if (kind !== 'realserver' || tables.length === 0) return [];
+    const entries = tables.flatMap((t) => t.services.flatMap((s) => s.realServers.filter((r) => r.node === name)));
+    if (entries.length === 0) return [[name, { tone: 'bad', text: 'out' }]];
+    const weights = [...new Set(entries.map((r) => r.weight))].sort((a, b) => a - b);
+    const tone = weights.some((w) => w > 0) ? 'good' : 'idle';
+    return [[name, { tone, text: `weight ${weights.join(', ')}`, detail: formatConnectionStats(entries) }]];
+  });
+  return Object.fromEntries(badges);
+}
+
+/** Returns, by service name, one line per director with its traffic to each real server. */
+export function describeServiceTraffic(tables: readonly LiveTable[]): Readonly<Record<string, readonly string[]>> {
+  const flows: Record<string, string[]> = {};
+  for (const { node, services } of tables)
+    for (const { name, realServers } of services) {
+      const targets = realServers.map((r) => `${r.node} (${formatConnectionStats([r])})`);
+      flows[name] = [
+        ...(flows[name] ?? []),
+        `→ ${node} (${formatConnectionStats(realServers)}) → ${targets.join(', ') || 'no real servers'}`,
+      ];
+    }
+  return flows;
+}
+
+function formatConnectionStats(realServers: readonly LiveRealServer[]): string {
+  const sum = (getValue: (realServer: LiveRealServer) => number) =>
+    realServers.reduce((total, realServer) => total + getValue(realServer), 0);
+  return `${sum((r) => r.active)} open, ${Math.round(sum((r) => r.rate ?? 0))}/s`;
+}

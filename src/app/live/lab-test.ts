@@ -1,0 +1,113 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Failure } from '../../core/errors/failure.ts';
+import type { CheckResult, Event } from '../../core/events.ts';
+import { requireRunningLab } from '../../deploy/observe.ts';
+import type { CheckPage } from '../../report/page/data.ts';
+import { writeHtml } from '../../report/page/write.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { testLab } from '../../verify/scenario/test-lab.ts';
+import type { TestView } from './messages.ts';
+
+const BOOT_TIMEOUT_MS = 60_000;
+
+/** A scenario test started from the UI. Calls `onUpdate` whenever a check starts or finishes. */
+export class LabTest {
+  readonly #abortController = new AbortController();
+  readonly #onUpdate: (view: TestView) => void;
+  #view: TestView = { isRunning: true, step: 'starting', checks: [] };
+  #folder: string | undefined;
+
+  constructor(onUpdate: (view: TestView) => void) {
+    this.#onUpdate = onUpdate;
+  }
+
+  get view(): TestView {
+    return this.#view;
+  }
+
+  /** Undefined until the report is complete. */
+  get reportFolder(): string | undefined {
+    return this.#view.hasReport ? this.#folder : undefined;
+  }
+
+  removeReport(): void {
+    if (this.#folder !== undefined) rmSync(this.#folder, { recursive: true, force: true });
+  }
+
+  /** Tests a running lab and returns a summary. The lab keeps running, and the test's changes are always undone. */
+  async run(engine: Engine, name: string): Promise<string> {
+    let outcome: string;
+    let hasReport = false;
+    try {
+      const { lab } = await requireRunningLab(engine, name);
+      const folder = mkdtempSync(join(tmpdir(), 'lvslab-ui-'));
+      this.#folder = folder;
+      const run = {
+        report: folder,
+        lab,
+        argument: name,
+        alreadyRunning: true,
+        keep: true,
+        bail: false,
+        bootTimeoutMs: BOOT_TIMEOUT_MS,
+      };
+      const { report, failure } = await testLab(
+        engine,
+        run,
+        (event) => this.#handleEvent(event),
+        this.#abortController.signal,
+      );
+      const { passed, failed, inconclusive, skipped } = report.counts;
+      const counts = `${passed} passed, ${failed} failed, ${inconclusive} inconclusive, ${skipped} skipped`;
+      const reason = this.#abortController.signal.aborted
+        ? ' by request'
+        : `: ${(failure as Error | undefined)?.message}`;
+      outcome = failure === undefined ? counts : `${counts}; ended early${reason}`;
+      writeHtml(folder);
+      hasReport = true;
+    } catch (error) {
+      outcome = (error as Error).message;
+    }
+    this.#setView({ ...this.#view, isRunning: false, step: '', outcome, hasReport });
+    return outcome;
+  }
+
+  /** Aborts the test and undoes its changes. */
+  stop(): void {
+    this.#abortController.abort(new Failure('interrupted', {}));
+  }
+
+  #handleEvent(event: Event): void {
+    if (event.type === 'step') this.#setView({ ...this.#view, step: event.title });
+    if (event.type === 'checking') this.#setView({ ...this.#view, step: `${event.id} ${event.subject}` });
+    if (event.type === 'wait') this.#setView({ ...this.#view, step: event.text });
+    if (event.type === 'check')
+      this.#setView({
+        ...this.#view,
+        checks: [...this.#view.checks, toCheckPage(event.result, this.#view.checks.length)],
+      });
+  }
+
+  #setView(view: TestView): void {
+    this.#view = view;
+    this.#onUpdate(view);
+  }
+}
+
+function toCheckPage(result: CheckResult, index: number): CheckPage {
+  const { id, subject, verdict, expected: promised, actual: seen, ms, metrics: figures } = result;
+  return {
+    key: String(index),
+    id,
+    subject,
+    verdict,
+    expected: promised,
+    actual: seen,
+    durationMs: ms,
+    metrics: figures ?? {},
+    evidence: result.evidence.map((name) => ({ name, detail: '' })),
+    frames: [],
+  };
+}

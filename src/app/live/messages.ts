@@ -1,0 +1,148 @@
+import type { Graph } from '../../report/graph/graph.ts';
+import type { CheckPage, Diagram, FramePage, Timeline } from '../../report/page/data.ts';
+
+/** An entry in the list of deployed labs. */
+export interface LabRow {
+  readonly name: string;
+  /** `running`, `broken`, or the number of running nodes. */
+  readonly state: string;
+}
+
+/** Information that does not change while a lab is running. */
+export interface StaticLabInfo {
+  readonly name: string;
+  readonly source: string;
+  readonly picture: Diagram;
+  /** The topology for terminal output. */
+  readonly graph: Graph;
+  /** All faults that can be injected, such as `kill:lb1`. */
+  readonly faults: readonly string[];
+  readonly segments: readonly string[];
+}
+
+/** The current state of a node. */
+export interface LiveNode {
+  readonly name: string;
+  readonly kind: string;
+  /** `running`, `ended`, `gone` or `not responding`. */
+  readonly state: string;
+}
+
+/** A real server in the table of a director. */
+export interface LiveRealServer {
+  /** The node name, or the address if it belongs to no node. */
+  readonly node: string;
+  readonly address: string;
+  readonly forward: string;
+  readonly weight: number;
+  readonly active: number;
+  readonly inactive: number;
+  /** New connections per second, if the driver reports it. */
+  readonly rate?: number;
+}
+
+export interface LiveService {
+  /** The service name, or a description of the table entry if the lab does not define it. */
+  readonly name: string;
+  readonly entry: string;
+  readonly scheduler: string;
+  readonly realServers: readonly LiveRealServer[];
+}
+
+export interface LiveTable {
+  readonly node: string;
+  readonly services: readonly LiveService[];
+}
+
+/** The directors currently sending adverts for a VRRP instance. */
+export interface LiveMasters {
+  readonly instance: string;
+  readonly nodes: readonly string[];
+}
+
+/** The current state of a lab. */
+export interface LiveState {
+  readonly name: string;
+  readonly status: 'running' | 'broken' | 'gone' | 'unknown';
+  /** What is broken, or why the lab cannot be observed. */
+  readonly problem?: string;
+  readonly nodes: readonly LiveNode[];
+  readonly masters: readonly LiveMasters[];
+  readonly tables: readonly LiveTable[];
+  /** Active faults and other changes, as `lab heal` names them. */
+  readonly activeChanges: readonly string[];
+  /** Describes the background probe, or why it is not running. */
+  readonly probeStatus: string;
+}
+
+/** An event log entry. `timeMs` uses the engine's wall clock. */
+export interface LogEntry {
+  readonly timeMs: number;
+  readonly kind: 'fault' | 'heal' | 'master' | 'gap' | 'table' | 'node' | 'lab' | 'told';
+  readonly text: string;
+}
+
+/** The progress of a test. */
+export interface TestView {
+  readonly isRunning: boolean;
+  /** The current step. */
+  readonly step: string;
+  readonly checks: readonly CheckPage[];
+  /** Absent while the test is running. */
+  readonly outcome?: string;
+  /** Whether its report can be downloaded. */
+  readonly hasReport?: boolean;
+}
+
+/** An error or lint warning in a lab file. Lines and columns are 1-based. */
+export interface EditorDiagnostic {
+  readonly kind: 'mistake' | 'advice';
+  readonly line: number;
+  readonly column: number;
+  readonly length: number;
+  readonly message: string;
+}
+
+/** A lab file as read from disk. `version` detects concurrent changes on save. */
+export interface FileView {
+  readonly path: string;
+  readonly text: string;
+  readonly version: string;
+  readonly diagnostics: readonly EditorDiagnostic[];
+}
+
+/** A message from the server to the page. */
+export type PageMessage =
+  | {
+      readonly type: 'labs';
+      readonly labs: readonly LabRow[];
+      readonly available: readonly string[];
+      readonly problem?: string;
+    }
+  | { readonly type: 'facts'; readonly lab: string; readonly facts: StaticLabInfo }
+  | { readonly type: 'state'; readonly lab: string; readonly state: LiveState }
+  | { readonly type: 'strip'; readonly lab: string; readonly timeline: Timeline }
+  | { readonly type: 'log'; readonly lab: string; readonly entries: readonly LogEntry[] }
+  | { readonly type: 'test'; readonly lab: string; readonly test: TestView }
+  | { readonly type: 'output'; readonly lab: string; readonly node: string; readonly requestId: string }
+  /** New packets from the page's capture. `file` is the download path of the full pcap. */
+  | {
+      readonly type: 'packets';
+      readonly lab: string;
+      readonly frames: readonly FramePage[];
+      readonly isRunning: boolean;
+      readonly file: string;
+    }
+  | { readonly type: 'file'; readonly lab: string; readonly file: FileView }
+  /** Diagnostics for the editor text sent in request `requestId`. */
+  | {
+      readonly type: 'remarks';
+      readonly lab: string;
+      readonly requestId: number;
+      readonly diagnostics: readonly EditorDiagnostic[];
+    }
+  /** Navigate to another lab, because the started lab's file gives it a different name. */
+  | { readonly type: 'go'; readonly lab: string }
+  /** Shell output, or the reason the shell exited or failed to start. */
+  | { readonly type: 'shell' | 'shell-ended'; readonly shell: number; readonly requestId: string }
+  | { readonly type: 'done'; readonly id: number; readonly ok: boolean; readonly requestId: string };

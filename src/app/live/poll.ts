@@ -1,0 +1,108 @@
+import type { Lab } from '../../core/model/lab.ts';
+import { findNodeByAddress, getDirectors, getRealServerName } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import type { Service } from '../../core/model/service.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import { findDeploymentProblems } from '../../deploy/diagnose.ts';
+import { type LabExecutor, ObservationError } from '../../deploy/executor.ts';
+import { describeJournalEntry, readJournal } from '../../deploy/journal.ts';
+import type { LabDeployment } from '../../deploy/lab-state.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
+import type { ServiceTable, TableRealServer } from '../../nodes/drivers/service-table.ts';
+import { findCandidateEntries, formatTableEntryKey } from '../../nodes/drivers/table-entry.ts';
+import { CommandLimitError, READ_ONLY_LANE } from '../../runtime/engine/engine.ts';
+import { EngineError } from '../../runtime/engine/engine-error.ts';
+import type { LiveNode, LiveService, LiveState, LiveTable } from './messages.ts';
+import type { ServiceTableStreams } from './table-streams.ts';
+
+/** Keeps a frozen director from delaying the whole poll. */
+const QUERY_TIMEOUT_MS = 3000;
+
+/** The parts of a lab's state that come from polling, rather than from captures or the probe. */
+export type LabSnapshot = Pick<LiveState, 'nodes' | 'tables' | 'activeChanges' | 'problem'>;
+
+/** Reads a running lab's node states, service tables, active changes and first problem. */
+export async function pollLab(executor: LabExecutor, tableStreams: ServiceTableStreams): Promise<LabSnapshot> {
+  const { running, lab } = executor;
+  const [responses, changes] = await Promise.all([
+    Promise.all(getDirectors(lab).map((node) => readDirectorTable(executor, node, tableStreams))),
+    readJournal(executor),
+  ]);
+  const unresponsive = responses.flatMap((t) => ('unresponsive' in t ? [t.unresponsive] : []));
+  const [firstProblem] = findDeploymentProblems(running);
+  return {
+    nodes: lab.nodes.map((node) => toLiveNode(running, node, unresponsive)),
+    tables: responses.flatMap((t) => ('unresponsive' in t || t.services.length === 0 ? [] : [t])),
+    activeChanges: changes.map(describeJournalEntry),
+    ...(firstProblem ? { problem: firstProblem.problem } : {}),
+  };
+}
+
+function toLiveNode(running: LabDeployment, { name, kind }: LabNode, unresponsive: readonly string[]): LiveNode {
+  const container = running.nodes.get(name);
+  if (!container) return { name, kind, state: 'gone' };
+  const state = container.running && unresponsive.includes(name) ? 'not responding' : container.state;
+  return { name, kind, state };
+}
+
+/** Returns a director's table, or marks the director unresponsive if it times out or has exited. */
+async function readDirectorTable(
+  executor: LabExecutor,
+  node: LabNode,
+  tables: ServiceTableStreams,
+): Promise<LiveTable | { readonly unresponsive: string }> {
+  const { engine, running, lab, signal } = executor;
+  const container = running.nodes.get(node.name);
+  if (!container?.running) return { unresponsive: node.name };
+  const run = async (command: readonly string[]) =>
+    (
+      await engine.exec(container.id, ['nodectl', 'exec', '--tether', '--', ...command], {
+        timeoutMs: QUERY_TIMEOUT_MS,
+        lane: READ_ONLY_LANE,
+        signal,
+      })
+    ).stdout;
+  try {
+    const { tableWatch, createAdmin } = getDriver(node);
+    // Labs started by an older version may not have the program that streams the table.
+    const table =
+      (tableWatch && (await tables.getTable(executor, node.name, tableWatch))) ??
+      (await createAdmin(run, node).readTable());
+    return { node: node.name, services: toLiveServices(lab, table) };
+  } catch (error) {
+    if (error instanceof ObservationError || error instanceof CommandLimitError || error instanceof EngineError)
+      return { unresponsive: node.name };
+    throw error;
+  }
+}
+
+/** Matches a table entry to a real server by address, using the port to break ties. */
+function findRealServerName(service: Service | undefined, { address, port }: TableRealServer): string | undefined {
+  const candidates = service?.realServers.filter((r) => r.address === address) ?? [];
+  const realServer = candidates.find((r) => r.port === port) ?? candidates[0];
+  return realServer && getRealServerName(realServer);
+}
+
+/** Labels a table's entries with the lab's service and node names. */
+export function toLiveServices(lab: Lab, table: ServiceTable): readonly LiveService[] {
+  return table.services.map((entry): LiveService => {
+    const service = lab.services.find((s) => findCandidateEntries(table, s).some((f) => f.entry === entry));
+    return {
+      name: service?.name ?? formatTableEntryKey(entry),
+      entry: formatTableEntryKey(entry),
+      scheduler: entry.scheduler,
+      realServers: entry.realServers.map((r) => ({
+        node:
+          findRealServerName(service, r) ??
+          findNodeByAddress(lab, r.address)?.name ??
+          formatEndpoint(r.address, r.port),
+        address: formatEndpoint(r.address, r.port),
+        forward: r.forward,
+        weight: r.weight,
+        active: r.activeConnections,
+        inactive: r.inactiveConnections,
+        ...(r.rate ? { rate: r.rate.connections } : {}),
+      })),
+    };
+  });
+}

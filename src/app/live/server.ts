@@ -1,0 +1,107 @@
+import { randomBytes } from 'node:crypto';
+import { createServer, type IncomingMessage } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { WebSocketServer } from 'ws';
+import { LAB_FILE_LIMITS } from '../../config/limits.ts';
+import { Failure } from '../../core/errors/failure.ts';
+import { checkRequestAccess, WEBSOCKET_PROTOCOL } from './guard.ts';
+import type { UiHub } from './hub.ts';
+
+/** Large enough for a lab file as JSON, even if every character is an escaped quote. */
+const MAX_REQUEST_BYTES = 2 * LAB_FILE_LIMITS.bytes + 1024;
+/** A page with more unread data than this is disconnected. It reconnects when it wakes up. */
+const MAX_BUFFERED_BYTES = 8 * 1024 * 1024;
+
+const HEADERS = {
+  'Cache-Control': 'no-store',
+  'X-Content-Type-Options': 'nosniff',
+  'X-Frame-Options': 'DENY',
+  'Referrer-Policy': 'no-referrer',
+  'Cross-Origin-Opener-Policy': 'same-origin',
+  'Cross-Origin-Resource-Policy': 'same-origin',
+};
+
+export interface UiServer {
+  /** Includes the access token as the fragment. */
+  readonly url: string;
+  readonly port: number;
+  close(): Promise<void>;
+}
+
+/** Serves the UI and its WebSocket on the loopback address, protected by a token. Port 0 selects a free port. */
+export async function startUiServer(hub: UiHub, html: string, port: number): Promise<UiServer> {
+  const token = randomBytes(24).toString('base64url');
+  let boundPort = port;
+  const check = (request: IncomingMessage, isWebSocket: boolean) =>
+    checkRequestAccess(
+      { method: request.method ?? '', path: request.url ?? '', headers: request.headers, isWebSocket },
+      boundPort,
+      token,
+    );
+  const server = createServer((request, response) => {
+    const rejection = check(request, false);
+    const path = request.url ?? '';
+    const file = rejection || path === '/' ? undefined : hub.openDownload(path);
+    const writeHead = (status: number, type: string) =>
+      response.writeHead(status, { ...HEADERS, 'Content-Type': type });
+    if (file) {
+      writeHead(200, 'application/octet-stream');
+      pipeline(file, response).catch(() => response.destroy()); // the client disconnected or the file was removed
+    } else if (rejection || path !== '/') {
+      writeHead(rejection?.status ?? 404, 'text/plain; charset=utf-8').end(
+        `${rejection?.reason ?? 'this file is no longer available'}\n`,
+      );
+    } else writeHead(200, 'text/html; charset=utf-8').end(html);
+  });
+  const sockets = new WebSocketServer({
+    noServer: true,
+    maxPayload: MAX_REQUEST_BYTES,
+    handleProtocols: () => WEBSOCKET_PROTOCOL,
+  });
+  // Node removes its own error listener from a socket that requests an upgrade; a reset would then crash the process.
+  server.on('connection', (socket) => socket.on('error', () => socket.destroy()));
+  server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
+    const rejection = check(request, true);
+    if (rejection) {
+      socket.once('finish', () => socket.destroy()); // a client that never closes must not block shutdown
+      socket.end(
+        `HTTP/1.1 ${rejection.status} Refused\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n${rejection.reason}\n`,
+      );
+      return;
+    }
+    sockets.handleUpgrade(request, socket, head, (page) => {
+      const viewer = {
+        send: (message: unknown) => {
+          if (page.readyState !== page.OPEN) return;
+          if (page.bufferedAmount > MAX_BUFFERED_BYTES) page.terminate();
+          else page.send(JSON.stringify(message));
+        },
+      };
+      page.on('error', () => page.terminate()); // oversized or malformed message, which our page never sends
+      page.on('message', (data, binary) => {
+        if (!binary) hub.handleMessage(viewer, data.toString()).catch(() => page.terminate());
+      });
+      page.on('close', () => hub.leave(viewer));
+      hub.join(viewer);
+    });
+  });
+  await new Promise<void>((resolve, reject) => {
+    // The listener stays: a later error, such as a failed accept, affects only one connection.
+    server.on('error', (error: NodeJS.ErrnoException) =>
+      reject(new Failure('no-port', { port, code: error.code ?? error.message })),
+    );
+    server.listen(port, '127.0.0.1', resolve);
+  });
+  boundPort = (server.address() as AddressInfo).port;
+  return {
+    url: `http://127.0.0.1:${boundPort}/#${token}`,
+    port: boundPort,
+    close: async () => {
+      for (const page of sockets.clients) page.terminate();
+      server.closeAllConnections();
+      await new Promise((resolve) => server.close(resolve));
+    },
+  };
+}

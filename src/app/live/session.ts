@@ -1,0 +1,143 @@
+import type { Lab } from '../../core/model/lab.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import type { Packet } from '../../core/net/packet.ts';
+import type { LabExecutor } from '../../deploy/executor.ts';
+import type { LaneData, Timeline, TimelineMarker } from '../../report/page/data.ts';
+import { packSamples } from '../../report/page/samples.ts';
+import { buildVrrpLanes } from '../../report/page/timeline.ts';
+import { type PacketCapture, startPacketCapture } from '../../runtime/fabric/capture.ts';
+import { SCHEDULING_MARGIN_MS } from '../../verify/checks/adverts.ts';
+import { findAdvertSenders } from '../../verify/checks/vrrp-sender.ts';
+import type { ProbeSample } from '../../verify/scenario/outage.ts';
+import type { LiveMasters } from './messages.ts';
+import { LiveProbe, type ProbeCallbacks } from './probe.ts';
+
+/** The span of the timeline. Older samples and adverts are discarded. */
+const TIMELINE_WINDOW_MS = 30_000;
+/** More than the window can hold, so no samples are dropped. */
+const MAX_SAMPLES = 10_000;
+/** Matches VRRP adverts and address announcements. `FILTER` also matches them inside a VLAN. */
+const FAILOVER_TRAFFIC = 'arp or icmp6 or ip proto 112 or ip6 proto 112';
+const FILTER = [`${FAILOVER_TRAFFIC} or (vlan and (${FAILOVER_TRAFFIC}))`];
+
+/** The packet capture and probe for one deployment of a lab. */
+export class LiveSession {
+  readonly #lab: Lab;
+  readonly #capture: PacketCapture | undefined;
+  /** How far the engine's wall clock is ahead of the local clock. */
+  readonly #clockOffsetUs: number;
+  readonly probe: LiveProbe;
+  #samples: ProbeSample[] = [];
+
+  private constructor(
+    lab: Lab,
+    capture: PacketCapture | undefined,
+    clockOffsetUs: number,
+    { onSample: forwardSample, onLate }: ProbeCallbacks,
+  ) {
+    this.#lab = lab;
+    this.#capture = capture;
+    this.#clockOffsetUs = clockOffsetUs;
+    const onSample = (result: ProbeSample) => {
+      this.#samples.push(result);
+      forwardSample(result);
+    };
+    this.probe = new LiveProbe({ onSample, onLate });
+  }
+
+  /** Starts capturing on the VRRP segments. `callbacks` receive the probe's results. */
+  static async open(executor: LabExecutor, callbacks: ProbeCallbacks, onPackets: () => void): Promise<LiveSession> {
+    const { engine, running, lab, signal } = executor;
+    const segments = [...new Set(lab.vrrp.map((v) => v.segment))];
+    const clockOffsetUs = (await executor.nowUs()) - Date.now() * 1000;
+    const capture =
+      segments.length === 0
+        ? undefined
+        : await startPacketCapture(engine, running.fabric.id, segments, () => queueMicrotask(onPackets), {
+            signal,
+            filter: FILTER,
+          });
+    return new LiveSession(lab, capture, clockOffsetUs, callbacks);
+  }
+
+  /** Whether the engine has closed the capture. */
+  get isDisconnected(): boolean {
+    return this.#capture?.ended === true;
+  }
+
+  /** The engine's wall clock, in microseconds. */
+  get nowUs(): number {
+    return Date.now() * 1000 + this.#clockOffsetUs;
+  }
+
+  /** Returns the directors currently sending adverts for each VRRP instance. */
+  getMasters(): readonly LiveMasters[] {
+    return this.#lab.vrrp.map((vrrp) => {
+      const maxAgeMs = 1.5 * vrrp.advertIntervalMs + SCHEDULING_MARGIN_MS;
+      return {
+        instance: vrrp.name,
+        nodes: findMasters(this.#lab, vrrp, this.#capture?.packetsSince(this.nowUs - maxAgeMs * 1000) ?? []),
+      };
+    });
+  }
+
+  /** Returns the last 30 seconds, with times relative to now. The times in `marks` are in microseconds. */
+  buildTimeline(marks: readonly TimelineMarker[]): Timeline {
+    const { nowUs } = this;
+    const fromUs = nowUs - TIMELINE_WINDOW_MS * 1000;
+    this.#samples = this.#samples.filter((s) => s.end >= fromUs);
+    this.#capture?.discardBefore(fromUs);
+    const toRelativeMs = (timeUs: number) => Math.round((timeUs - nowUs) / 100) / 10;
+    const inView = this.#samples.filter((s) => s.at >= fromUs);
+    const samplesOfKind = (...kinds: readonly ProbeSample['kind'][]) =>
+      packSamples(
+        inView.filter((s) => kinds.includes(s.kind)),
+        nowUs,
+        MAX_SAMPLES,
+      );
+    return {
+      title: 'Last 30 seconds',
+      startMs: -TIMELINE_WINDOW_MS,
+      endMs: 0,
+      probes:
+        this.probe.client !== undefined || inView.length > 0
+          ? [
+              {
+                client: this.probe.client ?? 'client',
+                newConnections: samplesOfKind('new'),
+                heldConnections: samplesOfKind('held', 'stream'),
+              },
+            ]
+          : [],
+      markers: marks.filter((m) => m.timeMs >= fromUs).map((m) => ({ ...m, timeMs: toRelativeMs(m.timeMs) })),
+      lanes: buildVrrpLanes(this.#lab, this.#capture?.packetsSince(fromUs) ?? [], toRelativeMs).map((lane) =>
+        this.#extendToNow(lane),
+      ),
+      outages: [],
+    };
+  }
+
+  /** Extends the current master's interval from its last advert to the present. */
+  #extendToNow(lane: LaneData): LaneData {
+    const isMaster = this.getMasters().some((m) => m.instance === lane.instance && m.nodes.includes(lane.node));
+    const last = lane.activeIntervals.at(-1);
+    return isMaster && last
+      ? { ...lane, activeIntervals: [...lane.activeIntervals.slice(0, -1), { ...last, endMs: 0 }] }
+      : lane;
+  }
+
+  /** Stops the probe and the capture. Does not wait for the capture if the lab is `gone`. */
+  async close({ gone }: { readonly gone: boolean }): Promise<void> {
+    this.probe.stop('probing has stopped');
+    await this.#capture?.close(gone ? AbortSignal.abort() : undefined);
+  }
+}
+
+/** Returns the senders of adverts, except those that stopped before another one started. */
+function findMasters(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly string[] {
+  const firstAdverts = findAdvertSenders(lab, vrrp, [...packets].reverse()); // reversed, so that each sender's "newest" advert is its first
+  const current = findAdvertSenders(lab, vrrp, packets).filter(
+    ({ node, newest }) => !firstAdverts.some((b) => b.node !== node && b.newest.timeUs > newest.timeUs),
+  );
+  return current.map((s) => s.node.name).sort();
+}

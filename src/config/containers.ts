@@ -1,0 +1,58 @@
+import { Failure } from '../core/errors/failure.ts';
+import type { Lab } from '../core/model/lab.ts';
+import type { LabNode } from '../core/model/node.ts';
+import { HOST_KERNEL } from '../nodes/kernels/index.ts';
+
+/** IDs of user-provided containers, keyed by the node that each one replaces. */
+export type ContainersByNode = Readonly<Record<string, string>>;
+
+/**
+ * Replaces real servers or clients with user-provided containers. lvslab configures their network from the lab file,
+ * and they keep running their own programs.
+ * @throws Failure if a node does not exist or cannot be replaced.
+ */
+export function withContainers(lab: Lab, containers: ContainersByNode): Lab {
+  const names = Object.keys(containers);
+  if (names.length === 0) return lab;
+  for (const name of names) {
+    const node = lab.nodes.find((n) => n.name === name);
+    if (!node) throw new Failure('no-node', { lab: lab.name, node: name, nodes: lab.nodes.map((n) => n.name) });
+    const reason = getUnsupportedReason(lab, node);
+    if (reason !== undefined) throw new Failure('no-place-for-container', { lab: lab.name, node: name, reason });
+  }
+  return {
+    ...lab,
+    nodes: lab.nodes.map((n) => {
+      const container = Object.hasOwn(containers, n.name) ? containers[n.name] : undefined;
+      return container === undefined ? n : { ...renameInterfaces(n), container, kernel: HOST_KERNEL };
+    }),
+    services: lab.services.map((s) =>
+      s.realServers.some((r) => names.includes(r.node)) ? { ...s, usesCustomContainers: true as const } : s,
+    ),
+  };
+}
+
+/** Returns a clause that explains why a container cannot replace the node, or undefined if it can. */
+function getUnsupportedReason(lab: Lab, node: LabNode): string | undefined {
+  if (node.kind !== 'realserver' && node.kind !== 'client')
+    return `it is a ${node.kind}, not a real server or a client`;
+  const [device] = node.devices;
+  if (device) return `its device ${device.name} would be left behind in the container's network namespace`;
+  if (node.setup || node.manual)
+    return 'it is configured by a script that may need programs the container does not have';
+  if ([...lab.ospf, ...(lab.bgp ?? [])].some((d) => d.members.includes(node.name))) return 'it runs a routing daemon';
+  return undefined;
+}
+
+/** Renames ethN to labN to avoid conflicts with the interfaces that the engine creates. */
+function renameInterfaces(node: LabNode): LabNode {
+  const rename = (name: string) => name.replace(/^eth(\d+)$/, 'lab$1');
+  return {
+    ...node,
+    interfaces: node.interfaces.map((i) => ({ ...i, name: rename(i.name) })),
+    routes: node.routes.map((r) => (r.dev === undefined ? r : { ...r, dev: rename(r.dev) })),
+    sysctls: Object.fromEntries(
+      Object.entries(node.sysctls).map(([key, value]) => [key.replace(/([./])eth(\d+)([./])/, '$1lab$2$3'), value]),
+    ),
+  };
+}

@@ -1,0 +1,105 @@
+import { existsSync, statSync } from 'node:fs';
+import { basename, join, normalize, resolve } from 'node:path';
+import { getCopyMode } from '../../core/util/permissions.ts';
+import type { DirectorConfig } from '../keepalived/config-model.ts';
+import { KEEPALIVED_CONF_DIR, resolveConfigFolder, toLocalConfigPath } from '../keepalived/files.ts';
+import { IMPORT_LIMITS } from '../keepalived/limits.ts';
+import type { ImportNotes } from '../keepalived/notes.ts';
+import type { PreprocessedConfig } from '../keepalived/preprocessor.ts';
+import { findWatchedProcess } from '../keepalived/read-director.ts';
+import { formatFileSize, readFileSafely } from '../safe-read.ts';
+import { isProgramMissing } from './health.ts';
+import type { CopiedFiles } from './input.ts';
+
+/** A file that the import writes next to the lab file. */
+export interface Written {
+  readonly path: string;
+  readonly bytes: Buffer;
+  /** The path of the original on this machine. */
+  readonly original: string;
+  /** Permission bits (chmod(2)); never more than those of the original. */
+  readonly mode: number;
+}
+
+/** The copies of a director's files: their locations in the lab folder, and their contents. */
+export interface Taken {
+  readonly copies: CopiedFiles;
+  readonly written: readonly Written[];
+  /** The copied scripts by their production path, each with the name of the process it checks for, if any. */
+  readonly programs: ReadonlyMap<string, string | undefined>;
+}
+
+/** Maximum total size of one director's files. */
+const MAX_TOTAL_BYTES = 4 * 1024 * 1024;
+/** keepalived rejects a configuration file that is executable. */
+const MAX_CONFIG_MODE = 0o644;
+
+/**
+ * Collects the files to copy for a director: its configuration, the included files and the scripts it runs. Scripts are
+ * looked up in the configuration's folder, by full path and then by file name. `folder` is the subfolder of the lab that
+ * receives the copies.
+ */
+export function takeCopies(
+  conf: PreprocessedConfig,
+  director: DirectorConfig,
+  { folder: targetFolder, allowOutside }: { readonly folder: string; readonly allowOutside: boolean },
+  notes: ImportNotes,
+): Taken {
+  const [main, ...included] = conf.files;
+  const folder = resolveConfigFolder(director.file);
+  const files: Record<string, string> = {};
+  const written: Written[] = [];
+  let remainingBytes = MAX_TOTAL_BYTES;
+  const addCopy = (nodePath: string, original: string, bytes: Buffer, mode: number): string => {
+    remainingBytes -= bytes.length;
+    const relativePath = nodePath.slice(
+      nodePath.startsWith(`${KEEPALIVED_CONF_DIR}/`) ? KEEPALIVED_CONF_DIR.length + 1 : 1,
+    );
+    const path = join(targetFolder, relativePath);
+    if (!written.some((w) => w.path === path)) written.push({ path, original, bytes, mode: getCopyMode(mode) });
+    return `./${path}`;
+  };
+  const addNodeFile = (configuredPath: string, original: string, bytes: Buffer, mode: number): void => {
+    // Resolving `..` keeps the copy inside the lab folder.
+    const nodePath = normalize(configuredPath);
+    files[nodePath] = addCopy(nodePath, original, bytes, mode);
+  };
+  const keepalived = main
+    ? addCopy(join(KEEPALIVED_CONF_DIR, 'keepalived.conf'), main.localPath, main.bytes, getConfigMode(main.localPath))
+    : '';
+  for (const file of included)
+    addNodeFile(file.originalPath, file.localPath, file.bytes, getConfigMode(file.localPath));
+  const programs = new Map<string, string | undefined>();
+  for (const { path, statement } of director.programs) {
+    if (!path?.startsWith('/') || programs.has(path)) continue;
+    const localPath = [toLocalConfigPath(path, folder), join(folder, path), join(folder, basename(path))]
+      .map((p) => resolve(p))
+      .find((p) => (allowOutside || p.startsWith(`${folder}/`)) && existsSync(p));
+    if (localPath === undefined) continue;
+    const script = readFileSafely(localPath, {
+      rootDir: allowOutside ? undefined : folder,
+      maxBytes: IMPORT_LIMITS.bytes,
+    });
+    if (!script.ok) {
+      notes.warn(statement.location, `the program ${path} ${script.error}; it is not copied`);
+      continue;
+    }
+    addNodeFile(path, localPath, script.value.bytes, script.value.mode);
+    programs.set(path, findWatchedProcess(script.value.bytes.toString('utf8')));
+  }
+  if (remainingBytes < 0)
+    notes.addFileError(
+      director.file,
+      `has more than ${formatFileSize(MAX_TOTAL_BYTES)} including its scripts and included files, which is the limit for lab import`,
+    );
+  for (const { path, statement } of director.programs.filter((p) => isProgramMissing(p, new Set(programs.keys()))))
+    notes.warn(
+      statement.location,
+      `the program ${path} is not in the configuration's folder, so keepalived will not find it in the lab`,
+    );
+  return { copies: { keepalived, files }, written, programs };
+}
+
+function getConfigMode(path: string): number {
+  return statSync(path).mode & MAX_CONFIG_MODE;
+}

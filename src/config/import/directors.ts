@@ -1,0 +1,267 @@
+import { type Address, isLinkLocal, isLoopback } from '../../core/net/cidr.ts';
+import type { DirectorConfig, VirtualServerConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
+import { stripDeviceAlias } from '../keepalived/device-name.ts';
+import { findFreeDirectorName } from '../keepalived/hosts.ts';
+import type { ImportNotes } from '../keepalived/notes.ts';
+import type { MachineFacts } from './facts.ts';
+
+/** A director in the imported lab, either from a configuration or inferred from a peer list. */
+export interface ImportedDirector {
+  readonly name: string;
+  /** A peer without a configuration shares that of the director that lists it. */
+  readonly config: DirectorConfig;
+  /** Whether the lab generates this director's keepalived.conf. */
+  readonly generated: boolean;
+  readonly machine: MachineFacts | undefined;
+  /** The director's addresses and their devices, inferred from its configuration or those of its peers. */
+  readonly knownAddresses: readonly { readonly address: Address; readonly dev: string }[];
+}
+
+/** A VRRP instance and its member directors. */
+export interface SharedVrrpInstance {
+  readonly name: string;
+  readonly instance: VrrpInstanceConfig;
+  readonly members: readonly {
+    readonly director: string;
+    readonly priority: number;
+    readonly instance: VrrpInstanceConfig;
+    readonly guess: string | undefined;
+  }[];
+}
+
+/** Returns the member with the highest priority. The first one wins a tie. */
+export function findHighestPriorityMember({
+  members,
+}: SharedVrrpInstance): SharedVrrpInstance['members'][number] | undefined {
+  return members.toSorted((a, b) => b.priority - a.priority)[0];
+}
+
+/**
+ * Returns an address that a client can probe to find the master when there are no services: the first floating address
+ * on which the directors respond.
+ */
+export function findProbeAddress({ instance, members }: SharedVrrpInstance): Address | undefined {
+  if (members.length < 2 || instance.noAcceptLocation) return undefined;
+  return instance.vips.find((v) => v.dev !== 'lo' && !isLinkLocal(v.address))?.address;
+}
+
+/**
+ * Returns whether each director forwards a service to a different single server, presumably itself. This is common for
+ * database pairs, where keepalived monitors only the local instance.
+ */
+export function isLocalOnlyService(
+  configs: readonly DirectorConfig[],
+  { vip, port, protocol }: VirtualServerConfig,
+): boolean {
+  const serversByDirector = configs.map((d) =>
+    d.services
+      .filter((s) => s.vip.text === vip.text && s.port === port && s.protocol === protocol)
+      .flatMap((s) => s.realServers),
+  );
+  const machines = serversByDirector.flat().map((r) => r.address.text);
+  return (
+    serversByDirector.length > 1 &&
+    serversByDirector.every((realServers) => realServers.length === 1) &&
+    new Set(machines).size === serversByDirector.length
+  );
+}
+
+/** Returns an instance's device, without any alias suffix. */
+export function getInstanceDevice({ device }: Pick<VrrpInstanceConfig, 'device'>): string {
+  return stripDeviceAlias(device ?? 'eth0');
+}
+
+/** Returns whether two instances of different directors are the same one. */
+function isSameInstance(a: VrrpInstanceConfig, b: VrrpInstanceConfig): boolean {
+  return (
+    a.id === b.id && (a.name === b.name || a.vips.some((v) => b.vips.some((w) => w.address.text === v.address.text)))
+  );
+}
+
+/** Returns the directors of the lab: one for each configuration, and one for each peer that has none. */
+export function buildImportedDirectors(
+  configs: readonly DirectorConfig[],
+  machines: readonly MachineFacts[],
+): readonly ImportedDirector[] {
+  const taken = new Set(configs.flatMap((d) => d.host ?? []));
+  const assignName = ({ host }: DirectorConfig, i: number) => {
+    if (host !== undefined) return host;
+    const name = findFreeDirectorName(taken, i + 1);
+    taken.add(name);
+    return name;
+  };
+  const addressesByDirector = configs.map((d) => inferAddresses(d, configs));
+  const unmatchedMachines = [...machines];
+  const directors = configs.map((config, i): ImportedDirector => {
+    const name = assignName(config, i);
+    const knownAddresses = addressesByDirector[i] ?? [];
+    const machine =
+      unmatchedMachines.find((m) =>
+        m.addresses.some((a) => knownAddresses.some((o) => o.address.text === a.address.text)),
+      ) ??
+      unmatchedMachines.find((m) => m.name === name || m.name === config.host || config.file.includes(m.name)) ??
+      (configs.length === 1 ? unmatchedMachines.find((m) => !isServer(m, configs)) : undefined);
+    if (machine) unmatchedMachines.splice(unmatchedMachines.indexOf(machine), 1);
+    const addresses = [...knownAddresses, ...(machine?.addresses ?? [])].map((a) => a.address);
+    const resolvedConfig = resolveLoopbackServers(config, addresses);
+    return {
+      name,
+      config: resolvedConfig,
+      generated: config.requiredFork !== undefined || config.file === '',
+      machine,
+      knownAddresses,
+    };
+  });
+  return [
+    ...directors,
+    ...inferUnconfiguredPeers(
+      directors.map((p) => p.config),
+      directors,
+      unmatchedMachines,
+    ),
+  ];
+}
+
+/** Replaces real servers at 127.0.0.1 or ::1 with the director's address. */
+function resolveLoopbackServers(config: DirectorConfig, addresses: readonly Address[]): DirectorConfig {
+  const services = config.services.map((service) => {
+    const localAddress = addresses.find((a) => a.family === service.vip.family);
+    if (!localAddress || !service.realServers.some((r) => isLoopback(r.address))) return service;
+    const realServers = service.realServers.map((r) => (isLoopback(r.address) ? { ...r, address: localAddress } : r));
+    return { ...service, realServers, importBlocker: undefined };
+  });
+  return { ...config, services };
+}
+
+function isServer(machine: MachineFacts, configs: readonly DirectorConfig[]): boolean {
+  return configs.some((d) =>
+    d.services.some((s) => s.realServers.some((r) => machine.addresses.some((a) => a.address.text === r.address.text))),
+  );
+}
+
+/**
+ * Infers a director's addresses from its source address setting, or else from the one address that all of its peers
+ * list.
+ */
+function inferAddresses(
+  config: DirectorConfig,
+  configs: readonly DirectorConfig[],
+): ImportedDirector['knownAddresses'] {
+  return config.instances.flatMap((instance) => {
+    const dev = getInstanceDevice(instance);
+    if (instance.source) return [{ address: instance.source, dev }];
+    const others = configs
+      .filter((d) => d !== config)
+      .flatMap((d) => d.instances.filter((i) => isSameInstance(i, instance)));
+    const candidates = (others[0]?.peers ?? []).filter(
+      ({ address }) =>
+        others.every((o) => o.peers.some((p) => p.address.text === address.text)) &&
+        !instance.peers.some((p) => p.address.text === address.text),
+    );
+    const [only, second] = candidates;
+    return only && !second ? [{ address: only.address, dev }] : [];
+  });
+}
+
+/**
+ * Creates a director for each peer without a configuration. The nth peer of every instance is assumed to be the same
+ * machine.
+ */
+function inferUnconfiguredPeers(
+  configs: readonly DirectorConfig[],
+  directors: readonly ImportedDirector[],
+  machines: readonly MachineFacts[],
+): readonly ImportedDirector[] {
+  const known = new Set(
+    directors.flatMap((p) => [...p.knownAddresses, ...(p.machine?.addresses ?? [])].map((o) => o.address.text)),
+  );
+  const [first] = configs;
+  if (!first || configs.length > 1) return [];
+  const rows = first.instances.map((instance) => ({
+    dev: getInstanceDevice(instance),
+    peers: instance.peers.filter((p) => !known.has(p.address.text)),
+  }));
+  const count = Math.max(0, ...rows.map((r) => r.peers.length));
+  const taken = new Set(directors.map((p) => p.name));
+  return Array.from({ length: count }, (_, k): ImportedDirector => {
+    const knownAddresses = rows.flatMap(({ dev, peers }) => (peers[k] ? [{ address: peers[k].address, dev }] : []));
+    const machine = machines.find((m) =>
+      m.addresses.some((a) => knownAddresses.some((o) => o.address.text === a.address.text)),
+    );
+    const name = findFreeDirectorName(taken, k + 2);
+    taken.add(name);
+    return { name, config: first, generated: true, machine, knownAddresses };
+  });
+}
+
+/** Returns the VRRP instances of the lab, each with its members. */
+export function groupVrrpInstances(
+  directors: readonly ImportedDirector[],
+  notes: ImportNotes,
+): readonly SharedVrrpInstance[] {
+  const instances: { name: string; instance: VrrpInstanceConfig; members: SharedVrrpInstance['members'][number][] }[] =
+    [];
+  for (const director of directors.filter((p) => p.config.file !== '' && !isUnconfiguredPeer(p, directors)))
+    for (const instance of director.config.instances) {
+      const existing = instances.find(
+        (s) => isSameInstance(s.instance, instance) && !s.members.some((m) => m.director === director.name),
+      );
+      const member = { director: director.name, priority: instance.priority, instance, guess: undefined };
+      if (existing) {
+        reportDifferences(existing.instance, instance, notes);
+        existing.members.push(member);
+      } else instances.push({ name: makeUniqueName(instance.name, instances), instance, members: [member] });
+    }
+  const peers = directors.filter((p) => isUnconfiguredPeer(p, directors));
+  for (const { instance, members } of instances) {
+    // With nopreempt, every director starts as BACKUP.
+    const isPreferred = instance.startsAsMaster || !instance.preempt;
+    for (const [k, peer] of peers.entries()) {
+      const step = 10 * (k + 1);
+      const priority = isPreferred ? Math.max(1, instance.priority - step) : Math.min(254, instance.priority + step);
+      const backupReason = instance.preempt ? 'starts as BACKUP' : 'has nopreempt';
+      const start = instance.startsAsMaster ? 'starts as MASTER' : backupReason;
+      const guess = `${peer.name} has priority ${priority}: its configuration was not provided, and the imported director ${start}`;
+      members.push({ director: peer.name, priority, instance, guess });
+    }
+  }
+  return instances;
+}
+
+/** Returns whether a director is a peer without a configuration. */
+export function isUnconfiguredPeer(director: ImportedDirector, directors: readonly ImportedDirector[]): boolean {
+  return directors.some(
+    (p) => p !== director && p.config === director.config && directors.indexOf(p) < directors.indexOf(director),
+  );
+}
+
+function makeUniqueName(name: string, instances: readonly { readonly name: string }[]): string {
+  const sanitized = name.replaceAll(/[^A-Za-z0-9_-]/g, '_').slice(0, 28);
+  const baseName = /^[A-Za-z]/.test(sanitized) ? sanitized : `VI_${sanitized}`.slice(0, 28);
+  for (let n = 1; ; n++) {
+    const candidate = n === 1 ? baseName : `${baseName}_${n}`;
+    if (!instances.some((s) => s.name === candidate)) return candidate;
+  }
+}
+
+/** Warns about instance settings that differ between two directors, because the lab has only one value for each. */
+function reportDifferences(a: VrrpInstanceConfig, b: VrrpInstanceConfig, notes: ImportNotes): void {
+  const compare = (keyword: string, firstValue: unknown, secondValue: unknown) => {
+    if (firstValue !== secondValue)
+      notes.warn(
+        b.location,
+        `instance "${b.name}": ${keyword} differs between the directors (${String(firstValue)} and ${String(secondValue)}); using ${String(firstValue)}`,
+      );
+  };
+  compare('advert_int', a.advertIntervalMs / 1000, b.advertIntervalMs / 1000);
+  compare('version', a.version ?? 2, b.version ?? 2);
+  if (a.password !== b.password)
+    notes.warn(b.location, `instance "${b.name}": auth_pass differs between the directors; the lab uses the first`);
+  compare('nopreempt', !a.preempt, !b.preempt);
+  const formatVips = (i: VrrpInstanceConfig) =>
+    i.vips
+      .map((v) => v.address.text)
+      .sort()
+      .join(', ');
+  compare('virtual_ipaddress', formatVips(a), formatVips(b));
+}

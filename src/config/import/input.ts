@@ -1,0 +1,67 @@
+import type { VirtualServerConfig } from '../keepalived/config-model.ts';
+import type { ConfigLocation } from '../keepalived/source-location.ts';
+import type { ImportedDirector, SharedVrrpInstance } from './directors.ts';
+import type { MachineFacts } from './facts.ts';
+
+/** A service with its name in the lab. */
+export interface NamedVirtualServer {
+  readonly name: string;
+  readonly config: VirtualServerConfig;
+}
+
+/** A director's files in the lab folder: its configuration, and other files keyed by their path in the node. */
+export interface CopiedFiles {
+  readonly keepalived: string;
+  readonly files: Readonly<Record<string, string>>;
+}
+
+/** The parsed input from which the lab file is generated. */
+export interface ImportInput {
+  readonly lab: string;
+  readonly source: string;
+  readonly directors: readonly ImportedDirector[];
+  readonly sharedInstances: readonly SharedVrrpInstance[];
+  readonly services: readonly NamedVirtualServer[];
+  readonly machines: readonly MachineFacts[];
+  /** Original paths of the programs supplied with the configurations. */
+  readonly programs: ReadonlySet<string>;
+  /** Maps a program's path to the process it tests for, if any. */
+  readonly watchedProcesses: ReadonlyMap<string, string>;
+  readonly copies: ReadonlyMap<string, CopiedFiles>;
+}
+
+/** The lab entry that a generated line belongs to. A `part` can be excluded without excluding the entry. */
+export interface LineOrigin {
+  readonly kind: 'service' | 'instance' | 'real' | 'director' | 'lab';
+  readonly name: string;
+  readonly part?: string | undefined;
+}
+
+/** A line of the lab file. */
+export interface GeneratedLine {
+  readonly text: string;
+  readonly origin: LineOrigin;
+  readonly location?: ConfigLocation | undefined;
+  /** Explanations of any values on this line that were guessed. */
+  readonly guesses: readonly string[];
+}
+
+/** The reason each excluded entry or part was left out, keyed by `getOriginKey`. */
+export type ImportExclusions = ReadonlyMap<
+  string,
+  { readonly location: ConfigLocation | undefined; readonly text: string }
+>;
+
+/** Returns the key of an entry or of its part. */
+export function getOriginKey({ kind, name, part }: LineOrigin): string {
+  return `${kind}:${name}${part === undefined ? '' : `.${part}`}`;
+}
+
+/** Describes a service for messages, such as `service tcp 10.0.0.100:80`. */
+export function describeVirtualServer({
+  vip,
+  port,
+  protocol,
+}: Pick<VirtualServerConfig, 'vip' | 'port' | 'protocol'>): string {
+  return `service ${protocol} ${vip.family === 6 ? `[${vip.text}]` : vip.text}:${port}`;
+}

@@ -1,0 +1,176 @@
+import {
+  type Address,
+  isLinkLocal,
+  parseSubnet,
+  type Subnet,
+  subnetContains,
+  subnetsOverlap,
+  toNetwork,
+} from '../../core/net/cidr.ts';
+import type { ConfiguredAddress } from '../keepalived/config-model.ts';
+import { stripDeviceAlias } from '../keepalived/device-name.ts';
+import { getInstanceDevice, type ImportedDirector, type SharedVrrpInstance } from './directors.ts';
+
+/** A segment of the lab, with the devices that are on it. */
+export interface InferredSegment {
+  name: string;
+  readonly subnets: Subnet[];
+  /** Explanations of anything that was guessed. */
+  readonly guesses: string[];
+  /** Maps each director to its device on this segment. */
+  readonly devices: Map<string, string>;
+}
+
+/** The prefix length assumed when only an address is known. */
+const DEFAULT_PREFIX = { 4: 24, 6: 64 } as const;
+const MAX_PREFIX = { 4: 30, 6: 126 } as const;
+
+/** Formats a subnet in CIDR notation. */
+export function formatInferredSubnet({ address, prefix }: Subnet): string {
+  return `${address.text}/${prefix}`;
+}
+
+/** Returns whether an address is in one of a segment's subnets. */
+export function inferredSegmentContains(segment: InferredSegment, address: Address): boolean {
+  return segment.subnets.some((s) => subnetContains(s, address));
+}
+
+/** Finds the segment that contains an address. */
+export function findInferredSegment(
+  segments: readonly InferredSegment[],
+  address: Address,
+): InferredSegment | undefined {
+  return segments.find((w) => inferredSegmentContains(w, address));
+}
+
+/** Guesses the subnet of an address, shrinking it to avoid overlap with known subnets. */
+export function guessSubnet(address: Address, known: readonly Subnet[]): Subnet {
+  let prefix: number = DEFAULT_PREFIX[address.family];
+  const candidate = () => toNetwork({ address, prefix });
+  while (prefix < MAX_PREFIX[address.family] && known.some((s) => subnetsOverlap(s, candidate()))) prefix++;
+  return candidate();
+}
+
+function isHostAddress({ address, prefix }: ConfiguredAddress): boolean {
+  return prefix === undefined || prefix >= (address.family === 4 ? 31 : 127);
+}
+
+/** One device of a director, and what is known of the subnets on it. */
+interface Attachment {
+  readonly director: string;
+  readonly dev: string;
+  readonly subnets: Subnet[];
+  readonly hostAddresses: { readonly address: Address; readonly label: string }[];
+  readonly instances: Set<string>;
+}
+
+/**
+ * Groups the directors' devices into segments by shared subnet or VRRP instance. `vips` holds the addresses that do not
+ * permanently belong to a machine.
+ */
+export function inferSegments(
+  directors: readonly ImportedDirector[],
+  sharedInstances: readonly SharedVrrpInstance[],
+  vips: ReadonlySet<string>,
+): InferredSegment[] {
+  const attachments = directors.flatMap((director) => collectAttachments(director, sharedInstances, vips));
+  const known = attachments.flatMap((e) => e.subnets);
+  const segments: InferredSegment[] = [];
+  const groups = groupBySegment(attachments);
+  for (const group of groups) {
+    const segment: InferredSegment = {
+      name: '',
+      subnets: [],
+      guesses: [],
+      devices: new Map(group.map((e) => [e.director, e.dev])),
+    };
+    for (const subnet of group.flatMap((e) => e.subnets).sort((a, b) => a.prefix - b.prefix))
+      if (!segment.subnets.some((s) => subnetsOverlap(s, subnet))) segment.subnets.push(subnet);
+    segments.push(segment);
+  }
+  for (const [i, group] of groups.entries()) {
+    const segment = segments[i];
+    for (const { address, label } of group.flatMap((e) => e.hostAddresses)) {
+      if (!segment || findInferredSegment(segments, address)) continue;
+      const subnet = guessSubnet(address, known);
+      segment.subnets.push(subnet);
+      known.push(subnet);
+      segment.guesses.push(`${formatInferredSubnet(subnet)}: inferred from ${label} ${address.text} alone`);
+    }
+  }
+  return segments;
+}
+
+function collectAttachments(
+  director: ImportedDirector,
+  sharedInstances: readonly SharedVrrpInstance[],
+  vips: ReadonlySet<string>,
+): readonly Attachment[] {
+  const attachments = new Map<string, Attachment>();
+  const getAttachment = (dev: string): Attachment => {
+    const device = stripDeviceAlias(dev);
+    const attachment = attachments.get(device) ?? {
+      director: director.name,
+      dev: device,
+      subnets: [],
+      hostAddresses: [],
+      instances: new Set(),
+    };
+    attachments.set(device, attachment);
+    return attachment;
+  };
+  const addAddress = (configured: ConfiguredAddress, dev: string, label: string) => {
+    // A link-local address does not identify a segment.
+    if (isLinkLocal(configured.address)) getAttachment(dev);
+    else if (isHostAddress(configured)) getAttachment(dev).hostAddresses.push({ address: configured.address, label });
+    else getAttachment(dev).subnets.push(toNetwork({ address: configured.address, prefix: configured.prefix ?? 0 }));
+  };
+  for (const { address, prefix, dev } of director.machine?.addresses ?? []) {
+    const isHost = prefix >= (address.family === 4 ? 31 : 127);
+    if (!isHost) getAttachment(dev).subnets.push(toNetwork({ address, prefix }));
+    else if (!vips.has(address.text)) getAttachment(dev).hostAddresses.push({ address, label: 'the address' });
+  }
+  for (const { instance, members, name } of sharedInstances) {
+    const memberConfig = members.find((m) => m.director === director.name)?.instance ?? instance;
+    if (!members.some((m) => m.director === director.name)) continue;
+    const dev = getInstanceDevice(memberConfig);
+    getAttachment(dev).instances.add(name);
+    for (const vip of memberConfig.vips) if (vip.dev !== 'lo') addAddress(vip, vip.dev ?? dev, 'the VIP');
+    for (const { kind, name: tracked } of memberConfig.tracked)
+      if (kind === 'device' && tracked !== 'lo') getAttachment(tracked);
+    for (const { address } of memberConfig.peers) getAttachment(dev).hostAddresses.push({ address, label: 'the peer' });
+  }
+  for (const { address, dev } of director.knownAddresses)
+    getAttachment(dev).hostAddresses.unshift({ address, label: 'the address' });
+  for (const configured of director.config.staticAddresses)
+    addAddress(configured, configured.dev ?? 'eth0', 'the address');
+  return [...attachments.values()];
+}
+
+function groupBySegment(attachments: readonly Attachment[]): readonly (readonly Attachment[])[] {
+  const groups: Attachment[][] = [];
+  const isBlank = (e: Attachment) => e.instances.size + e.subnets.length + e.hostAddresses.length === 0;
+  const reaches = (a: Attachment, b: Attachment) =>
+    a.subnets.some((s) => b.hostAddresses.some((l) => subnetContains(s, l.address)));
+  const shareSegment = (a: Attachment, b: Attachment) =>
+    a.director !== b.director &&
+    ([...a.instances].some((i) => b.instances.has(i)) ||
+      (a.dev === b.dev && (isBlank(a) || isBlank(b))) ||
+      a.subnets.some((s) => b.subnets.some((t) => subnetsOverlap(s, t))) ||
+      reaches(a, b) ||
+      reaches(b, a));
+  for (const attachment of attachments) {
+    const connected = groups.filter((g) => g.some((e) => shareSegment(e, attachment)));
+    for (const group of connected) groups.splice(groups.indexOf(group), 1);
+    groups.push([...connected.flat(), attachment]);
+  }
+  return groups;
+}
+
+/** Returns the first candidate that does not overlap any segment. */
+export function findUnusedSubnet(candidates: readonly string[], segments: readonly InferredSegment[]): Subnet {
+  const used = segments.flatMap((w) => w.subnets);
+  const unused = candidates.flatMap((c) => parseSubnet(c) ?? []).find((s) => !used.some((o) => subnetsOverlap(o, s)));
+  if (!unused) throw new Error('every candidate overlaps a subnet of the lab');
+  return unused;
+}

@@ -1,0 +1,476 @@
+import type { Mode } from '../../core/model/keywords.ts';
+import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
+import { type Address, isLoopback, parseAddress, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
+import type { VirtualServerConfig } from '../keepalived/config-model.ts';
+import { stripDeviceAlias } from '../keepalived/device-name.ts';
+import { AddressAllocator } from './address-allocator.ts';
+import { type ImportedDirector, isUnconfiguredPeer } from './directors.ts';
+import type { ImportInput, NamedVirtualServer } from './input.ts';
+import {
+  findInferredSegment,
+  findUnusedSubnet,
+  formatInferredSubnet,
+  guessSubnet,
+  type InferredSegment,
+  inferredSegmentContains,
+  inferSegments,
+} from './segments.ts';
+
+/** A node's address on a segment. */
+export interface AddressAssignment {
+  readonly segment: InferredSegment;
+  readonly subnet: Subnet;
+  readonly address: Address;
+  readonly isGuessed: boolean;
+  /** Whether the machine is known to have no address in this subnet. */
+  readonly isAbsentOnMachine?: boolean;
+}
+
+/** A machine behind the directors: a real server or a sorry server. */
+export interface InferredServer {
+  readonly name: string;
+  readonly assignments: readonly AddressAssignment[];
+  readonly modes: ReadonlySet<Mode>;
+}
+
+/** A router between the directors and NAT real servers that sends replies to the current master. */
+export interface BackendRouter {
+  /** The address facing the directors. */
+  readonly front: AddressAssignment;
+  /** The addresses facing the real servers. */
+  readonly back: readonly AddressAssignment[];
+  /** The router's gateway, which is a floating VRRP address. */
+  readonly via: Address;
+}
+
+/** The segments and node addresses of an imported lab. */
+export interface InferredTopology {
+  readonly segments: readonly InferredSegment[];
+  readonly directors: ReadonlyMap<string, readonly AddressAssignment[]>;
+  readonly router: readonly AddressAssignment[];
+  readonly backendRouters: readonly BackendRouter[];
+  readonly client: readonly AddressAssignment[];
+  readonly servers: ReadonlyMap<string, InferredServer>;
+  readonly lips: ReadonlyMap<string, readonly Address[]>;
+}
+
+const CLIENT_SUBNETS = {
+  4: ['198.51.100.0/24', '203.0.113.0/24', '192.0.2.0/24'],
+  6: ['2001:db8:ffff::/64', 'fd00:ffff::/64'],
+} as const;
+const FALLBACK_SUBNETS = Array.from({ length: 200 }, (_, i) => `10.254.${i}.0/24`);
+
+/**
+ * Infers the lab's network from all known addresses. If there are no services, `probeAddress` is the floating address
+ * that the client queries instead.
+ */
+export function inferTopology(
+  input: ImportInput,
+  services: readonly NamedVirtualServer[],
+  probeAddress: Address | undefined,
+): InferredTopology {
+  return new TopologyBuilder(input, services, probeAddress).build();
+}
+
+class TopologyBuilder {
+  readonly #input: ImportInput;
+  readonly #services: readonly VirtualServerConfig[];
+  readonly #probeAddress: Address | undefined;
+  readonly #allocator = new AddressAllocator();
+  readonly #vips: readonly Address[];
+  #segments: InferredSegment[] = [];
+  readonly #routed = new Set<InferredSegment>();
+  /** Segments behind a backend router, mapped to that router's gateway. */
+  readonly #backendGateways = new Map<InferredSegment, Address>();
+
+  constructor(input: ImportInput, services: readonly NamedVirtualServer[], probeAddress: Address | undefined) {
+    this.#input = input;
+    this.#probeAddress = probeAddress;
+    this.#services = services.map((s) => s.config);
+    this.#vips = [
+      ...input.sharedInstances.flatMap((s) => s.members.flatMap((m) => m.instance.vips.map((v) => v.address))),
+      ...input.services.map((s) => s.config.vip),
+    ];
+  }
+
+  build(): InferredTopology {
+    const { directors, sharedInstances, machines, services } = this.#input;
+    const serverAddresses = services.flatMap(({ config: v }) => [
+      ...v.realServers.map((r) => r.address),
+      ...(v.sorry && !isLoopback(v.sorry.address) ? [v.sorry.address] : []),
+    ]);
+    this.#allocator.reserve([
+      ...this.#vips,
+      ...serverAddresses,
+      ...directors.flatMap((p) => [
+        ...p.knownAddresses.map((o) => o.address),
+        ...p.config.lips,
+        ...p.config.staticAddresses.map((s) => s.address),
+        ...p.config.gateways,
+      ]),
+      ...machines.flatMap((m) => [...m.addresses.map((a) => a.address), ...m.routes.map((r) => r.via)]),
+      ...sharedInstances.flatMap((s) => s.instance.peers.map((p) => p.address)),
+    ]);
+    const machineAddresses = new Set(machines.flatMap((m) => m.addresses.map((a) => a.address.text)));
+    this.#segments = inferSegments(
+      directors,
+      sharedInstances,
+      new Set(this.#vips.map((v) => v.text).filter((t) => !machineAddresses.has(t) || this.#isFloating(t))),
+    );
+    this.#placeVips();
+    this.#placeServers();
+    for (const segment of this.#segments.filter((w) => w.subnets.length === 0)) {
+      const subnet = findUnusedSubnet(FALLBACK_SUBNETS, this.#segments);
+      segment.subnets.push(subnet);
+      segment.guesses.push(`${formatInferredSubnet(subnet)}: no addresses on this segment are known`);
+    }
+    const directorAddresses = new Map(directors.map((p) => [p.name, this.#assignDirectorAddresses(p)]));
+    const router = this.#assignRouterAddresses(directorAddresses);
+    const backendRouters = [...this.#backendGateways].flatMap(([segment, via]) =>
+      this.#buildBackendRouter(segment, via),
+    );
+    const { client, gateway } = this.#placeClient();
+    this.#nameSegments();
+    const servers = this.#buildServers(directorAddresses);
+    const others = [
+      ...router,
+      ...gateway,
+      ...backendRouters.map((i) => i.front),
+      ...client,
+      ...[...servers.values()].flatMap((s) => s.assignments),
+    ];
+    const extraAddresses = this.#populateSwitchedSegments(new Set(others.map((p) => p.segment)));
+    return {
+      segments: this.#segments,
+      directors: directorAddresses,
+      router: [...router, ...gateway, ...(router.length > 0 ? extraAddresses : [])],
+      backendRouters,
+      client: [...client, ...(router.length > 0 ? [] : extraAddresses)],
+      servers,
+      lips: this.#assignLips(directorAddresses),
+    };
+  }
+
+  #isFloating(vip: string): boolean {
+    return this.#input.sharedInstances.some((s) => s.instance.vips.some((v) => v.address.text === vip));
+  }
+
+  /** Puts VIPs with no known device on a new segment. Loopback VIPs, which kube-proxy creates, need no segment. */
+  #placeVips(): void {
+    let segment: InferredSegment | undefined;
+    for (const { vip } of this.#input.services.map((s) => s.config)) {
+      if (findInferredSegment(this.#segments, vip) || isLoopback(vip)) continue;
+      segment ??= this.#addSegment(this.#input.directors);
+      this.#guessSubnet(segment, vip, 'the VIP');
+    }
+  }
+
+  #addSegment(directors: readonly ImportedDirector[]): InferredSegment {
+    const segment: InferredSegment = { name: '', subnets: [], guesses: [], devices: new Map() };
+    for (const director of directors) this.#attachDirector(segment, director);
+    this.#segments.push(segment);
+    return segment;
+  }
+
+  /** Connects a director to a segment using its first unused ethN name. */
+  #attachDirector(segment: InferredSegment, director: ImportedDirector): void {
+    const taken = this.#segments.flatMap((w) => w.devices.get(director.name) ?? []);
+    const free = Array.from({ length: taken.length + 1 }, (_, i) => `eth${i}`).find((n) => !taken.includes(n));
+    segment.devices.set(director.name, free ?? 'eth99');
+  }
+
+  #guessSubnet(segment: InferredSegment, address: Address, label: string): void {
+    const fact = this.#input.machines.flatMap((m) => m.addresses).find((a) => a.address.text === address.text);
+    const known = this.#segments.flatMap((w) => w.subnets);
+    const exact = fact && toNetwork({ address, prefix: fact.prefix });
+    const subnet = exact && !known.some((s) => subnetContains(s, exact.address)) ? exact : guessSubnet(address, known);
+    segment.subnets.push(subnet);
+    if (subnet !== exact)
+      segment.guesses.push(`${formatInferredSubnet(subnet)}: inferred from ${label} ${address.text} alone`);
+  }
+
+  /** Puts each real and sorry server on a matching segment, a segment with no subnet yet, or a new one. */
+  #placeServers(): void {
+    for (const service of this.#services)
+      for (const { address, mode } of [
+        ...service.realServers,
+        ...(service.sorry && !isLoopback(service.sorry.address)
+          ? [{ address: service.sorry.address, mode: service.mode }]
+          : []),
+      ]) {
+        if (findInferredSegment(this.#segments, address)) continue;
+        const isTunnelled = modes[mode].forwardingPath.outer !== 'none';
+        const emptySegment = isTunnelled ? undefined : this.#segments.find((w) => w.subnets.length === 0);
+        const via = isTunnelled || emptySegment ? undefined : this.#findFloatingGateway(service, address, mode);
+        const segment = emptySegment ?? this.#addSegment(isTunnelled || via ? [] : this.#input.directors);
+        this.#guessSubnet(segment, address, 'the real server');
+        if (isTunnelled) this.#routed.add(segment);
+        if (via) this.#backendGateways.set(segment, via);
+      }
+    // Drop the backend router if another mode needs the directors directly on the segment.
+    for (const { address, mode } of this.#services.flatMap((s) => s.realServers)) {
+      const segment = findInferredSegment(this.#segments, address);
+      const { outer } = modes[mode].forwardingPath;
+      if (segment && outer === 'none' && !requiresDirectorAsGateway(modes[mode].forwardingPath))
+        this.#backendGateways.delete(segment);
+    }
+    for (const service of this.#services) {
+      for (const { address, mode } of service.realServers) {
+        const segment = findInferredSegment(this.#segments, address);
+        if (!segment) continue;
+        const { outer, replySender } = modes[mode].forwardingPath;
+        if (replySender === 'others') this.#routed.add(segment);
+        if (outer !== 'none' || this.#backendGateways.has(segment)) continue;
+        for (const director of this.#input.directors)
+          if (!segment.devices.has(director.name)) this.#attachDirector(segment, director);
+      }
+      const front = findInferredSegment(this.#segments, service.vip);
+      if (!front) continue;
+      this.#routed.add(front);
+      for (const director of this.#input.directors)
+        if (!front.devices.has(director.name)) this.#attachDirector(front, director);
+    }
+  }
+
+  /**
+   * Returns the VIP as the return-path gateway for a NAT real server that is on no known director segment. Undefined if
+   * there is only one director or the server's actual gateway is known.
+   */
+  #findFloatingGateway({ vip }: VirtualServerConfig, address: Address, mode: Mode): Address | undefined {
+    const { directors, machines } = this.#input;
+    const known = machines.some((m) => m.addresses.some((a) => a.address.text === address.text));
+    if (
+      directors.length < 2 ||
+      known ||
+      !requiresDirectorAsGateway(modes[mode].forwardingPath) ||
+      vip.family !== address.family
+    )
+      return undefined;
+    return this.#isFloating(vip.text) && findInferredSegment(this.#segments, vip) ? vip : undefined;
+  }
+
+  #buildBackendRouter(segment: InferredSegment, via: Address): readonly BackendRouter[] {
+    const allocate = (subnet: Subnet, target: InferredSegment): readonly AddressAssignment[] => {
+      const address = this.#allocator.allocate(subnet);
+      return address ? [{ segment: target, subnet, address, isGuessed: true }] : [];
+    };
+    const [front] = this.#locate(via).flatMap((p) => allocate(p.subnet, p.segment));
+    const back = segment.subnets.flatMap((subnet) => allocate(subnet, segment));
+    return front ? [{ front, back, via }] : [];
+  }
+
+  #locate(address: Address, guess = false): AddressAssignment[] {
+    const segment = findInferredSegment(this.#segments, address);
+    const subnet = segment?.subnets.find((s) => subnetContains(s, address));
+    return segment && subnet ? [{ segment, subnet, address, isGuessed: guess }] : [];
+  }
+
+  /** Returns a director's known addresses, and allocates any others that it needs. */
+  #assignDirectorAddresses(director: ImportedDirector): readonly AddressAssignment[] {
+    const statics = isUnconfiguredPeer(director, this.#input.directors) ? [] : director.config.staticAddresses;
+    const known = [
+      ...(director.machine?.addresses ?? []).filter((a) => !this.#isFloating(a.address.text)),
+      ...director.knownAddresses,
+      ...statics.map((s) => ({ address: s.address, dev: stripDeviceAlias(s.dev ?? 'eth0') })),
+    ].map((a) => a.address);
+    const assignments: AddressAssignment[] = [];
+    for (const address of known)
+      if (!assignments.some((p) => p.address.text === address.text))
+        assignments.push(...this.#locate(address).filter((p) => p.segment.devices.has(director.name)));
+    for (const segment of this.#segments.filter((w) => w.devices.has(director.name)))
+      for (const subnet of segment.subnets) {
+        const { family } = subnet.address;
+        if (assignments.some((p) => p.subnet === subnet)) continue;
+        const hasAddressOnSegment = assignments.some((p) => p.segment === segment && p.address.family === family);
+        const hasRealServers = this.#services.some((s) =>
+          s.realServers.some((r) => modes[r.mode].forwardingPath.outer === 'none' && subnetContains(subnet, r.address)),
+        );
+        // The director needs an address on this subnet to reach the probing client.
+        const hasProbeAddress = this.#probeAddress !== undefined && subnetContains(subnet, this.#probeAddress);
+        if (hasAddressOnSegment && !hasRealServers && !hasProbeAddress) continue;
+        const address = this.#allocator.allocate(subnet);
+        const absent = director.machine?.addresses.some((a) => a.address.family === family) === true;
+        if (address) assignments.push({ segment, subnet, address, isGuessed: true, isAbsentOnMachine: absent });
+      }
+    return assignments;
+  }
+
+  /** Assigns addresses to the router that connects clients, directors and real servers that reply directly. */
+  #assignRouterAddresses(
+    directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>,
+  ): readonly AddressAssignment[] {
+    if (this.#services.length === 0) return [];
+    const taken = new Set(
+      [...this.#vips, ...[...directorAddresses.values()].flat().map((p) => p.address)].map((a) => a.text),
+    );
+    const { machines, directors } = this.#input;
+    const gateways = [
+      ...machines.flatMap((m) => m.routes.map((r) => r.via)),
+      ...directors.flatMap((p) => p.config.gateways),
+    ].filter((a) => !taken.has(a.text));
+    const assignments: AddressAssignment[] = [];
+    for (const address of gateways)
+      if (!assignments.some((p) => p.address.text === address.text))
+        assignments.push(...this.#locate(address).filter((p) => this.#routed.has(p.segment)));
+    for (const segment of this.#routed) {
+      const [first] = [...directorAddresses.values()].flatMap((addresses) =>
+        addresses.filter((p) => p.segment === segment),
+      );
+      for (const subnet of segment.subnets) {
+        if (assignments.some((p) => p.subnet === subnet)) continue;
+        const used =
+          subnet === first?.subnet ||
+          this.#services.some(
+            (s) =>
+              subnetContains(subnet, s.vip) ||
+              s.realServers.some(
+                (r) => !requiresDirectorAsGateway(modes[r.mode].forwardingPath) && subnetContains(subnet, r.address),
+              ),
+          );
+        const address = used ? this.#allocator.allocate(subnet) : undefined;
+        if (address) assignments.push({ segment, subnet, address, isGuessed: true });
+      }
+    }
+    return assignments;
+  }
+
+  /** Places the client behind the router and returns the addresses of both on that segment. */
+  #placeClient(): { readonly client: readonly AddressAssignment[]; readonly gateway: readonly AddressAssignment[] } {
+    const families = [...new Set(this.#services.map((s) => s.vip.family))].sort();
+    if (families.length === 0) return { client: this.#placeOnLinkClient(), gateway: [] };
+    const gateway: AddressAssignment[] = [];
+    const segment: InferredSegment = {
+      name: 'outside',
+      subnets: [],
+      guesses: ['the client network is unknown; assuming that clients are behind a router'],
+      devices: new Map(),
+    };
+    const client = families.flatMap((family): AddressAssignment[] => {
+      const subnet = findUnusedSubnet(CLIENT_SUBNETS[family], this.#segments);
+      segment.subnets.push(subnet);
+      const [clientAddress, gatewayAddress] = [10n, 1n].map((n) => parseAddress(formatHostAddress(subnet, n)));
+      if (gatewayAddress) gateway.push({ segment, subnet, address: gatewayAddress, isGuessed: false });
+      return clientAddress ? [{ segment, subnet, address: clientAddress, isGuessed: false }] : [];
+    });
+    this.#segments.push(segment);
+    return { client, gateway };
+  }
+
+  /** Places the client on the same subnet as the probe address, where it sees which director announces it. */
+  #placeOnLinkClient(): readonly AddressAssignment[] {
+    const probeAddress = this.#probeAddress;
+    const segment = probeAddress && findInferredSegment(this.#segments, probeAddress);
+    const subnet = probeAddress && segment?.subnets.find((s) => subnetContains(s, probeAddress));
+    const address = subnet && this.#allocator.allocate(subnet);
+    return segment && subnet && address ? [{ segment, subnet, address, isGuessed: true }] : [];
+  }
+
+  /**
+   * Allocates an address for a third node on each director-only segment that cannot be a direct cable, because it
+   * carries VIPs or VLANs. `populated` holds the segments that already have other nodes.
+   */
+  #populateSwitchedSegments(populated: ReadonlySet<InferredSegment>): readonly AddressAssignment[] {
+    const names = this.#segments.flatMap((w) => [...w.devices.values()]);
+    const isTrunk = (w: InferredSegment) =>
+      [...w.devices.values()].some((dev) => names.some((n) => n.startsWith(`${dev}.`)));
+    return this.#segments
+      .filter(
+        (w) =>
+          w.devices.size > 1 &&
+          !populated.has(w) &&
+          (isTrunk(w) || this.#vips.some((v) => inferredSegmentContains(w, v))),
+      )
+      .flatMap((segment) => {
+        const [subnet] = segment.subnets;
+        const address = subnet && this.#allocator.allocate(subnet);
+        return address ? [{ segment, subnet, address, isGuessed: true }] : [];
+      });
+  }
+
+  #buildServers(
+    directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>,
+  ): ReadonlyMap<string, InferredServer> {
+    const servers = new Map<string, InferredServer & { modes: Set<Mode>; assignments: AddressAssignment[] }>();
+    const nodes: (InferredServer & { modes: Set<Mode>; assignments: AddressAssignment[] })[] = [];
+    const add = (address: Address, mode: Mode, prefix: string) => {
+      const hostingDirector = [...directorAddresses].find(([, assignments]) =>
+        assignments.some((p) => p.address.text === address.text),
+      );
+      const machine = this.#input.machines.find((m) => m.addresses.some((a) => a.address.text === address.text));
+      const sameMachine =
+        machine &&
+        nodes.find((n) => n.assignments.some((p) => machine.addresses.some((a) => a.address.text === p.address.text)));
+      const existing = servers.get(address.text) ?? sameMachine;
+      if (existing) {
+        if (!existing.assignments.some((p) => p.address.text === address.text))
+          existing.assignments.push(...this.#locate(address));
+        existing.modes.add(mode);
+        servers.set(address.text, existing);
+        return;
+      }
+      const name = hostingDirector
+        ? hostingDirector[0]
+        : `${prefix}${nodes.filter((n) => n.name.startsWith(prefix)).length + 1}`;
+      const node = { name, assignments: this.#locate(address), modes: new Set([mode]) };
+      if (!hostingDirector) nodes.push(node);
+      servers.set(address.text, node);
+    };
+    for (const { realServers } of this.#services) for (const { address, mode } of realServers) add(address, mode, 'rs');
+    for (const { sorry, mode } of this.#services)
+      if (sorry && !isLoopback(sorry.address) && !servers.has(sorry.address.text)) add(sorry.address, mode, 'sorry');
+    return servers;
+  }
+
+  /** Returns each director's LIPs if a service needs them, allocating one on any subnet that has none configured. */
+  #assignLips(
+    directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>,
+  ): ReadonlyMap<string, readonly Address[]> {
+    const fullNatServers = this.#services.flatMap((s) => s.realServers.filter((r) => modes[r.mode].needsLips));
+    const used = new Set<string>();
+    return new Map(
+      this.#input.directors.map((director) => {
+        const configuredLips = director.config.lips.filter(
+          (l) => !used.has(l.text) && directorAddresses.get(director.name)?.some((p) => subnetContains(p.subnet, l)),
+        );
+        for (const lip of configuredLips) used.add(lip.text);
+        const subnets = new Set(fullNatServers.flatMap((r) => this.#locate(r.address).map((p) => p.subnet)));
+        const subnetsWithoutLip = [...subnets].filter((s) => !configuredLips.some((l) => subnetContains(s, l)));
+        return [
+          director.name,
+          fullNatServers.length === 0
+            ? []
+            : [...configuredLips, ...subnetsWithoutLip.flatMap((s) => this.#allocator.allocate(s) ?? [])],
+        ];
+      }),
+    );
+  }
+
+  /** Names each segment `front` (has VIPs), `back` or `far` (has no directors). A single segment is named `lan`. */
+  #nameSegments(): void {
+    const unnamed = this.#segments.filter((w) => w.name === '');
+    const isFront = (w: InferredSegment) =>
+      this.#vips.some(
+        (v) =>
+          inferredSegmentContains(w, v) &&
+          (this.#services.length === 0 || this.#services.some((s) => s.vip.text === v.text)),
+      );
+    const count = { front: 0, back: 0, far: 0 };
+    for (const segment of unnamed) {
+      const side = isFront(segment) ? 'front' : 'back';
+      const kind = segment.devices.size === 0 ? 'far' : side;
+      count[kind]++;
+      segment.name = unnamed.length === 1 ? 'lan' : `${kind}${count[kind] === 1 ? '' : count[kind]}`;
+    }
+  }
+}
+
+function formatHostAddress(subnet: Subnet, host: bigint): string {
+  const { text } = toNetwork(subnet).address;
+  return text.includes(':') ? `${text}${host.toString(16)}` : text.replace(/\d+$/, String(host));
+}
+
+/** Formats a subnet for YAML. */
+export function formatYamlSubnet(subnet: Subnet): string {
+  const text = formatInferredSubnet(subnet);
+  return text.includes(':') ? `"${text}"` : text;
+}

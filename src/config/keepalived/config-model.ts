@@ -1,0 +1,186 @@
+import type { Mode } from '../../core/model/keywords.ts';
+import type { ConnectionLimit, TunnelOptions } from '../../core/model/service.ts';
+import type { Address } from '../../core/net/cidr.ts';
+import type { ConfigLocation } from './source-location.ts';
+import type { ConfigStatement, Omission } from './syntax-tree.ts';
+
+/** The parts of a director's keepalived.conf that a lab can represent. Times are in milliseconds. */
+export interface DirectorConfig {
+  /** The file that it was read from. */
+  readonly file: string;
+  /** The director's name in `@host` conditionals, if the configuration uses them. */
+  readonly host?: string | undefined;
+  readonly instances: readonly VrrpInstanceConfig[];
+  readonly services: readonly VirtualServerConfig[];
+  /** Firewall marks of services whose addresses and ports are not known. */
+  readonly marks: readonly number[];
+  readonly scripts: ReadonlyMap<string, TrackScriptConfig>;
+  readonly staticAddresses: readonly ConfiguredAddress[];
+  /** Gateways of the routes that keepalived sets. */
+  readonly gateways: readonly Address[];
+  /** Local addresses of Full-NAT (DPVS). */
+  readonly lips: readonly Address[];
+  readonly timeouts?: { readonly tcp: number; readonly fin: number; readonly udp: number } | undefined;
+  /** One entry for each reference to a program. */
+  readonly programs: readonly ReferencedProgram[];
+  /** The keepalived fork that this configuration requires. Undefined if Debian's keepalived accepts it. */
+  readonly requiredFork: string | undefined;
+}
+
+/** A program that the configuration runs, or a process that keepalived tracks directly. */
+export interface ReferencedProgram {
+  /** The name or path on the original machine. Undefined if keepalived runs nothing. */
+  readonly path?: string;
+  /** Set if this only tests that a process exists, as with `killall -0 haproxy` or vrrp_track_process. */
+  readonly watchedProcess?: string;
+  /** The statement that runs the program. For a tracked item, this is its entire block. */
+  readonly statement: ConfigStatement;
+  /** The statements that refer to the tracked item. */
+  readonly references: readonly ConfigStatement[];
+}
+
+/** An address that a configuration puts on a device. */
+export interface ConfiguredAddress {
+  readonly address: Address;
+  /** Undefined for a host address written without a prefix. */
+  readonly prefix: number | undefined;
+  readonly dev: string | undefined;
+  /** False for a deprecated IPv6 address, which the kernel does not select as a source. */
+  readonly usableAsSource: boolean;
+  readonly location: ConfigLocation;
+}
+
+export interface VrrpInstanceConfig {
+  readonly name: string;
+  readonly location: ConfigLocation;
+  /** The last occurrence of each keyword. */
+  readonly keywordLocations: ReadonlyMap<string, ConfigLocation>;
+  readonly startsAsMaster: boolean;
+  readonly device: string | undefined;
+  readonly id: number;
+  readonly priority: number;
+  readonly advertIntervalMs: number;
+  readonly version: 2 | 3 | undefined;
+  readonly password: string | undefined;
+  readonly vips: readonly ConfiguredAddress[];
+  readonly source: Address | undefined;
+  readonly peers: readonly { readonly address: Address; readonly location: ConfigLocation }[];
+  readonly group: string | undefined;
+  readonly preempt: boolean;
+  readonly preemptDelayMs: number;
+  readonly startupDelayMs: number;
+  readonly garpRefreshMs: number;
+  readonly sync: string | undefined;
+  readonly syncDaemon: boolean;
+  readonly tracked: readonly TrackedItemConfig[];
+  /** What uses the virtual MAC address: both addresses and adverts (`all`), or only the addresses. */
+  readonly vmac: 'all' | 'addresses' | undefined;
+  /** The director's own address on an IPvlan device that holds the addresses. */
+  readonly ipvlan: string | undefined;
+  readonly promote: boolean;
+  /** The keyword that makes keepalived drop packets to the VIPs with netfilter rules, unless the priority is 255. */
+  readonly noAcceptLocation: ConfigLocation | undefined;
+  /** Set if the instance cannot be imported. */
+  readonly importBlocker: { readonly location: ConfigLocation; readonly text: string } | undefined;
+}
+
+/** A script or device that an instance tracks. */
+export interface TrackedItemConfig {
+  readonly kind: 'script' | 'device';
+  readonly name: string;
+  readonly weight: number | undefined;
+  readonly location: ConfigLocation;
+}
+
+export interface TrackScriptConfig {
+  readonly command: string;
+  readonly intervalMs: number;
+  readonly weight: number;
+  readonly rise: number;
+  readonly fall: number;
+  readonly location: ConfigLocation;
+}
+
+/** A virtual service: one address and port. */
+export interface VirtualServerConfig {
+  readonly location: ConfigLocation;
+  readonly vip: Address;
+  readonly port: number;
+  /** The firewall mark, for an fwmark service. */
+  readonly mark: number | undefined;
+  readonly protocol: string;
+  readonly mode: Mode;
+  readonly scheduler: string;
+  readonly hashesPort: boolean;
+  /** Whether a hash scheduler falls back to another server when the selected one is unavailable. */
+  readonly fallsBack: boolean;
+  readonly persistence: { readonly timeoutMs: number; readonly mask: number | undefined } | undefined;
+  /** One-packet scheduling: each datagram is scheduled separately. */
+  readonly ops: boolean;
+  readonly realServers: readonly RealServerConfig[];
+  readonly intervalMs: number;
+  readonly quorum: { readonly weight: number; readonly up?: string; readonly down?: string } | undefined;
+  /** The margin above the quorum needed to gain it, and below the quorum needed to lose it. */
+  readonly hysteresis: { readonly weight: number; readonly location: ConfigLocation } | undefined;
+  /** With `alpha`, servers start as down. With `omega`, quorum_down also runs at shutdown. */
+  readonly alpha: boolean;
+  readonly omega: boolean;
+  /** The ha_suspend statement, if effective. It suspends health checks on a director that does not have the VIP. */
+  readonly haSuspendLocation: ConfigLocation | undefined;
+  readonly sorry: { readonly address: Address; readonly port: number; readonly location: ConfigLocation } | undefined;
+  /** Statements that a lab file cannot express. The service can be imported without them. */
+  readonly unsupported: readonly Omission[];
+  /** Set if the service cannot be imported. */
+  readonly importBlocker: { readonly location: ConfigLocation; readonly text: string } | undefined;
+}
+
+export interface RealServerConfig {
+  readonly statement: ConfigStatement;
+  readonly address: Address;
+  readonly port: number;
+  /** The port in the `real_server` statement, which is the default port for health checks. */
+  readonly declaredPort: number | undefined;
+  /** The server's forwarding mode, which defaults to that of the service. */
+  readonly mode: Mode;
+  readonly tunnel: ImportedTunnel;
+  readonly weight: number;
+  readonly limit: ConnectionLimit | undefined;
+  readonly inhibit: boolean;
+  readonly checkers: readonly CheckerConfig[];
+}
+
+export type CheckerKind = 'tcp' | 'http' | 'ssl' | 'misc' | 'dns' | 'udp' | 'ping';
+
+/** A page that HTTP_GET or SSL_GET requests. */
+export interface CheckerUrl {
+  readonly path: string;
+  /** The Host header, if it is not the real server's address. */
+  readonly host: string | undefined;
+}
+
+/** A health check of a real server. */
+export interface CheckerConfig {
+  readonly kind: CheckerKind;
+  readonly statement: ConfigStatement;
+  readonly timeoutMs: number;
+  readonly intervalMs: number | undefined;
+  readonly retry: number;
+  readonly retryDelayMs: number;
+  /** Maximum delay before the first check. Defaults to one interval. */
+  readonly warmupMs: number | undefined;
+  readonly port: number | undefined;
+  /** The command that is run, or the name that is looked up. */
+  readonly target: string;
+  /** The URLs that HTTP_GET or SSL_GET requests in order. Empty for other checks. */
+  readonly pages: readonly CheckerUrl[];
+  /** The record type of a DNS query. */
+  readonly type: string;
+  readonly dynamic: boolean;
+  /** Expectations about page content that only the production servers can meet. */
+  readonly contentRequirements: readonly Omission[];
+  /** Why the check would fail against the lab's servers or cannot be expressed in a lab file. */
+  readonly importBlocker: string | undefined;
+}
+
+/** A tunnel encapsulation: undefined for plain IP-in-IP, or `unknown` if a lab file cannot express it. */
+export type ImportedTunnel = TunnelOptions | 'unknown' | undefined;

@@ -1,0 +1,150 @@
+import { readdirSync, realpathSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import { fail, ok, type Result } from '../../core/errors/result.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { readFileSafely } from '../safe-read.ts';
+import { IMPORT_LIMITS } from './limits.ts';
+import { toDisplayPath } from './source-location.ts';
+
+/** keepalived's configuration folder on the original machine. It maps to the folder of the imported file. */
+export const KEEPALIVED_CONF_DIR = '/etc/keepalived';
+
+/** A configuration file's path on this machine and on the original machine. */
+export interface ConfigFilePath {
+  readonly localPath: string;
+  readonly originalPath: string;
+}
+
+/** Provides the files that a configuration includes. */
+export interface ConfigFileSource {
+  /** Returns the files matching an original path, in shell order. The last component may contain wildcards. */
+  find(path: string): readonly ConfigFilePath[];
+  /** Reads a file. The error is phrased to follow the file name, as in "does not exist". */
+  read(file: ConfigFilePath): Result<Buffer, string>;
+  /** Explains why `find` matched nothing and how to fix it. */
+  describeMissing(path: string): string;
+}
+
+/** Reads from the folder of the main configuration file, or from anywhere with `allowOutside`. */
+export function createDiskFileSource(
+  main: string,
+  { allowOutside }: { readonly allowOutside: boolean },
+): ConfigFileSource {
+  const folder = resolveConfigFolder(main);
+  return {
+    find: (path) => {
+      const hasWildcard = /[*?[{]/.test(basename(path));
+      return expandGlob(toLocalConfigPath(path, folder)).map((local) => ({
+        localPath: local,
+        originalPath: hasWildcard ? join(dirname(path), basename(local)) : path,
+      }));
+    },
+    read: ({ localPath }) => {
+      const result = readFileSafely(localPath, {
+        rootDir: allowOutside ? undefined : folder,
+        maxBytes: IMPORT_LIMITS.bytes,
+      });
+      return result.ok ? ok(result.value.bytes) : fail(rewordOutsideError(result.error));
+    },
+    describeMissing: (path) =>
+      `file not found at ${toDisplayPath(toLocalConfigPath(path, folder))}; copy it there to import it`,
+  };
+}
+
+/** Reads from a director's custom keepalived.conf and `files`. `folder` contains the lab file. */
+export function createNodeFileSource(
+  { keepalived, files }: Pick<LabNode, 'keepalived' | 'files'>,
+  folder: string,
+): ConfigFileSource {
+  const nodeFiles = { ...files, ...(keepalived ? { [join(KEEPALIVED_CONF_DIR, 'keepalived.conf')]: keepalived } : {}) };
+  return {
+    find: (path) => {
+      const pattern = compileGlob(basename(path));
+      return Object.entries(nodeFiles)
+        .filter(
+          ([originalPath]) =>
+            originalPath === path || (dirname(originalPath) === dirname(path) && pattern?.test(basename(originalPath))),
+        )
+        .map(([originalPath, file]) => ({ originalPath, localPath: join(folder, file.path) }));
+    },
+    read: ({ originalPath }) => {
+      const file = Object.hasOwn(nodeFiles, originalPath) ? nodeFiles[originalPath] : undefined;
+      return file ? ok(Buffer.from(file.base64, 'base64')) : fail('does not exist');
+    },
+    describeMissing: (path) => `the lab does not provide ${path} to the node`,
+  };
+}
+
+/** Maps a path under /etc/keepalived to the local configuration folder. Other paths are unchanged. */
+export function toLocalConfigPath(path: string, folder: string): string {
+  return path.startsWith(`${KEEPALIVED_CONF_DIR}/`)
+    ? resolve(folder, path.slice(KEEPALIVED_CONF_DIR.length + 1))
+    : path;
+}
+
+/** Returns a file's folder with symlinks resolved, or unresolved if it does not exist. */
+export function resolveConfigFolder(file: string): string {
+  try {
+    return realpathSync(dirname(resolve(file)));
+  } catch {
+    return dirname(resolve(file));
+  }
+}
+
+function rewordOutsideError(reason: string): string {
+  return reason.startsWith('is outside the lab')
+    ? 'is outside the configuration folder; use --allow-outside to permit this'
+    : reason;
+}
+
+/** Expands wildcards in the last path component, in shell order. */
+function expandGlob(path: string): readonly string[] {
+  const folder = dirname(path);
+  const name = basename(path);
+  if (!/[*?[{]/.test(name)) return exists(path) ? [path] : [];
+  const pattern = compileGlob(name);
+  const matches = (entry: string) => pattern?.test(entry) === true;
+  try {
+    return readdirSync(folder, { withFileTypes: true })
+      .filter((entry) => !entry.isDirectory() && matches(entry.name) && !entry.name.startsWith('.'))
+      .map((entry) => join(folder, entry.name))
+      .sort();
+  } catch {
+    return [];
+  }
+}
+
+function exists(path: string): boolean {
+  try {
+    return realpathSync(path) !== '';
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Compiles a glob(7) pattern for one path component. Returns undefined if it is invalid. The text after each star is
+ * matched atomically at its first occurrence, to avoid catastrophic backtracking.
+ */
+function compileGlob(glob: string): RegExp | undefined {
+  const parts = glob.match(/\*+|\?|\[[^\]]+\]|\{[^{}]*\}|[^*?[{]+|./g) ?? [];
+  const escapeLiteral = (text: string) => text.replaceAll(/[.+^$()|[\]{}\\*?]/g, '\\$&');
+  const translatePart = (part: string) => {
+    if (part === '?') return '[^/]';
+    if (/^\[.+\]$/.test(part)) return `[${part.slice(1, -1).replace(/^!/, '^').replaceAll('\\', '\\\\')}]`;
+    if (/^\{.*\}$/.test(part)) return `(?:${part.slice(1, -1).split(',').map(escapeLiteral).join('|')})`;
+    return escapeLiteral(part);
+  };
+  const pieces = [''];
+  for (const part of parts)
+    if (part.startsWith('*')) pieces.push('');
+    else pieces.push(`${pieces.pop() ?? ''}${translatePart(part)}`);
+  const [first = '', ...others] = pieces;
+  const end = others.pop();
+  const middle = others.map((piece, i) => `(?=([^/]*?${piece}))\\${i + 1}`).join('');
+  try {
+    return new RegExp(`^${first}${middle}${end === undefined ? '' : `[^/]*${end}`}$`);
+  } catch {
+    return undefined;
+  }
+}

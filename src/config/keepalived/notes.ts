@@ -1,0 +1,81 @@
+import { DiagnosticCollector } from '../diagnostic.ts';
+import { type ConfigLocation, toDisplayPath } from './source-location.ts';
+import type { Omission } from './syntax-tree.ts';
+
+/** Explains a part of the configuration that the lab does not represent. */
+export interface ImportWarning {
+  readonly location: ConfigLocation | undefined;
+  readonly text: string;
+}
+
+/** Formats `FILE:LINE`. */
+export function formatConfigLocation({ file, line }: ConfigLocation): string {
+  return `${toDisplayPath(file)}:${line}`;
+}
+
+/**
+ * Why keepalived does not accept a keyword: it is the second on its line and silently ignored, or it is unknown in its
+ * block.
+ */
+export type KeywordRejection = 'second' | 'unknown';
+
+/** Collects an import's fatal errors and its warnings about what was left out. */
+export class ImportNotes {
+  readonly diagnostics = new DiagnosticCollector('import');
+  /** Keywords that keepalived does not accept. */
+  readonly rejectedKeywords: {
+    readonly reason: KeywordRejection;
+    readonly location: ConfigLocation;
+    readonly text: string;
+  }[] = [];
+  /** Statements that keepalived itself would warn about. */
+  readonly invalidStatements: Omission[] = [];
+  /** The text of every file that was read, by path. */
+  readonly inputs = new Map<string, string>();
+  readonly #warnings = new Map<string, ImportWarning>();
+
+  /** Records a file as it was first read, before any statement was commented out. */
+  addInput(path: string, text: string): void {
+    if (!this.inputs.has(path)) this.inputs.set(path, text);
+  }
+
+  /** Adds an error at a specific line. */
+  addError(location: ConfigLocation, message: string, source?: string): void {
+    const trimmed = source?.trimEnd();
+    const indent = trimmed === undefined ? 0 : trimmed.length - trimmed.trimStart().length;
+    this.diagnostics.add(() => ({
+      file: toDisplayPath(location.file),
+      message,
+      location: { line: location.line, column: indent + 1, length: Math.max(1, (trimmed?.length ?? 1) - indent) },
+      ...(trimmed ? { source: trimmed } : {}),
+    }));
+  }
+
+  /** Adds an error about an entire file. */
+  addFileError(file: string, message: string): void {
+    this.diagnostics.add(() => ({ file: toDisplayPath(file), message }));
+  }
+
+  /** Records something that was not imported. Duplicates are ignored. */
+  warn(location: ConfigLocation | undefined, text: string): void {
+    const key = `${location ? formatConfigLocation(location) : ''} ${text}`;
+    if (!this.#warnings.has(key)) this.#warnings.set(key, { location, text });
+  }
+
+  /** Records a keyword that keepalived does not accept. */
+  rejectKeyword(reason: KeywordRejection, location: ConfigLocation, text: string): void {
+    this.warn(location, text);
+    this.rejectedKeywords.push({ reason, location, text });
+  }
+
+  /** Returns the warnings, sorted by file and line. */
+  getWarnings(): readonly ImportWarning[] {
+    const files = [...new Set([...this.#warnings.values()].map((l) => l.location?.file))];
+    const rank = ({ location }: ImportWarning) => [files.indexOf(location?.file), location?.line ?? 0] as const;
+    return [...this.#warnings.values()].sort((a, b) => {
+      const [fileA, lineA] = rank(a);
+      const [fileB, lineB] = rank(b);
+      return fileA - fileB || lineA - lineB;
+    });
+  }
+}

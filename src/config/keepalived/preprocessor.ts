@@ -1,0 +1,257 @@
+import { dirname, isAbsolute, join } from 'node:path';
+import { withOmissions } from './comment-out.ts';
+import { type ConfigFilePath, type ConfigFileSource, createDiskFileSource, KEEPALIVED_CONF_DIR } from './files.ts';
+import { withRenamedHosts } from './hosts.ts';
+import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
+import type { ImportNotes } from './notes.ts';
+import { type ConfigLocation, toDisplayPath } from './source-location.ts';
+import type { Omission } from './syntax-tree.ts';
+import { stripConfigComment, trimAsciiWhitespace } from './tokenizer.ts';
+import {
+  type ConfigVariables,
+  expandConfigVariables,
+  parseRepetition,
+  parseStandaloneVariable,
+  parseVariableDefinition,
+} from './variables.ts';
+
+/** A non-empty line with comments removed and parameters expanded. */
+export interface ConfigLine {
+  readonly text: string;
+  readonly location: ConfigLocation;
+}
+
+/** A configuration file and its contents. */
+export interface LoadedConfigFile extends ConfigFilePath {
+  readonly bytes: Buffer;
+}
+
+/** A configuration's expanded lines and the files they came from. */
+export interface PreprocessedConfig {
+  readonly lines: readonly ConfigLine[];
+  /** The main file first. */
+  readonly files: readonly LoadedConfigFile[];
+  /** The host names used in `@` and `@^` conditionals. */
+  readonly hosts: readonly string[];
+}
+
+/** Options for `preprocessConfig`. */
+export interface PreprocessOptions {
+  /** Whether files may be outside the folder of the configuration. */
+  readonly allowOutside: boolean;
+  /** The config-id that `@` conditionals are compared with. */
+  readonly host: string | undefined;
+  /** Statements to comment out. */
+  readonly omissions: readonly Omission[];
+  /** Maps host names in `@` conditionals to node names. Unlisted hosts are unchanged. */
+  readonly renames?: ReadonlyMap<string, string>;
+}
+
+type WorkItem =
+  | { readonly text: string; readonly location: ConfigLocation }
+  | { readonly set: readonly (readonly [string, string])[] };
+
+const INCLUDE = /^include[rmwba]?\s+(\S.*)$/;
+
+/** Reads a keepalived.conf with its includes, conditions, parameters and repetitions (keepalived.conf(5)). */
+export function preprocessConfig(
+  file: string,
+  { allowOutside, host, omissions, renames = new Map() }: PreprocessOptions,
+  notes: ImportNotes,
+): PreprocessedConfig {
+  const files = withRenamedHosts(createDiskFileSource(file, { allowOutside }), renames);
+  return preprocessConfigFrom(withOmissions(files, omissions, notes), file, host, notes);
+}
+
+/** Like `preprocessConfig`, but reads from the given file source. `host` is the config-id. */
+export function preprocessConfigFrom(
+  files: ConfigFileSource,
+  localPath: string,
+  host: string | undefined,
+  notes: ImportNotes,
+): PreprocessedConfig {
+  const preprocessor = new Preprocessor(files, host, notes);
+  preprocessor.readFile({ localPath, originalPath: join(KEEPALIVED_CONF_DIR, 'keepalived.conf') }, []);
+  return { lines: preprocessor.lines, files: preprocessor.files, hosts: [...preprocessor.hosts] };
+}
+
+class Preprocessor {
+  readonly lines: ConfigLine[] = [];
+  readonly files: LoadedConfigFile[] = [];
+  readonly hosts = new Set<string>();
+  readonly #variables: ConfigVariables = new Map();
+  readonly #files: ConfigFileSource;
+  readonly #host: string | undefined;
+  readonly #notes: ImportNotes;
+  #aborted = false;
+
+  constructor(files: ConfigFileSource, host: string | undefined, notes: ImportNotes) {
+    this.#files = files;
+    this.#host = host;
+    this.#notes = notes;
+    if (host !== undefined) this.#variables.set('_INSTANCE', host);
+    this.#variables.set('_HASH', '#').set('_BANG', '!');
+  }
+
+  /** Reads a file. `includeChain` lists the include statements that led to it. */
+  readFile({ localPath, originalPath }: ConfigFilePath, includeChain: readonly ConfigLocation[]): void {
+    const includedFrom = includeChain.at(-1);
+    const reportError = (message: string) =>
+      includedFrom === undefined
+        ? this.#notes.addFileError(localPath, message)
+        : this.#notes.addError(includedFrom, `${toDisplayPath(localPath)} ${message}`);
+    if (this.files.length >= IMPORT_LIMITS.files) {
+      this.#abort(includedFrom, describeImportLimit(IMPORT_LIMITS.files, 'included files'));
+      return;
+    }
+    const result = this.#files.read({ localPath, originalPath });
+    const text = result.ok ? decodeText(result.value) : undefined;
+    if (!result.ok || text === undefined) {
+      reportError(result.ok ? 'is a binary file, not a configuration' : result.error);
+      return;
+    }
+    this.files.push({ localPath, originalPath, bytes: result.value });
+    this.#notes.addInput(localPath, text);
+    const parentDir = this.#variables.get('_PWD');
+    this.#variables.set('_PWD', dirname(originalPath));
+    this.#processText(text, localPath, originalPath, includeChain);
+    if (parentDir !== undefined) this.#variables.set('_PWD', parentDir);
+  }
+
+  #abort(location: ConfigLocation | undefined, message: string): void {
+    if (!this.#aborted) this.#notes.addError(location ?? { file: this.files[0]?.localPath ?? '', line: 1 }, message);
+    this.#aborted = true;
+  }
+
+  #processText(text: string, localPath: string, originalPath: string, includeChain: readonly ConfigLocation[]): void {
+    const raw = text.split(/\r?\n/);
+    for (let n = 0; n < raw.length && !this.#aborted; n++) {
+      const location = { file: localPath, line: n + 1 };
+      let line = trimAsciiWhitespace(stripConfigComment(raw[n] ?? ''));
+      // A trailing backslash continues a definition on the next line.
+      while (line.endsWith('\\') && n + 1 < raw.length && line.length <= IMPORT_LIMITS.line)
+        line = `${line.slice(0, -1).trimEnd()}\n${trimAsciiWhitespace(stripConfigComment(raw[++n] ?? ''))}`;
+      if (line.length > IMPORT_LIMITS.line)
+        this.#abort(location, describeImportLimit(IMPORT_LIMITS.line, 'characters in one line'));
+      else if (line !== '') this.#expandLine(line, location, originalPath, includeChain);
+    }
+  }
+
+  /** Processes a line and all the lines it expands to. */
+  #expandLine(
+    text: string,
+    location: ConfigLocation,
+    originalPath: string,
+    includeChain: readonly ConfigLocation[],
+  ): void {
+    const queue: WorkItem[] = [{ text, location }];
+    while (queue.length > 0 && !this.#aborted) {
+      const item = queue.pop();
+      if (item === undefined) return;
+      if ('set' in item) for (const [name, value] of item.set) this.#variables.set(name, value);
+      else
+        for (const next of this.#processLine(
+          trimAsciiWhitespace(item.text),
+          location,
+          originalPath,
+          includeChain,
+        ).toReversed())
+          queue.push(next);
+      if (queue.length > IMPORT_LIMITS.lines)
+        this.#abort(location, describeImportLimit(IMPORT_LIMITS.lines, 'lines after expanding repetitions'));
+    }
+  }
+
+  /** Processes one line and returns its expansion, if any. */
+  #processLine(
+    text: string,
+    location: ConfigLocation,
+    originalPath: string,
+    includeChain: readonly ConfigLocation[],
+  ): WorkItem[] {
+    if (text === '') return [];
+    const [, negation, host, rest = ''] = /^@(\^?)([^\s]*)\s*(.*)$/s.exec(text) ?? [];
+    if (host !== undefined) {
+      this.hosts.add(host);
+      const applies = (host === this.#host) !== (negation === '^');
+      return applies ? [{ text: rest, location }] : [];
+    }
+    const definition = parseVariableDefinition(text);
+    if (definition) {
+      this.#variables.set(definition.name, definition.value.trim());
+      return [];
+    }
+    const repeated = parseRepetition(text);
+    if (repeated === 'invalid') {
+      this.#notes.addError(location, 'expected ~SEQ(NAME, FIRST, STEP, LAST) or ~LST(NAME, VALUE, VALUE)', text);
+      return [];
+    }
+    if (repeated) return repeated.rounds.flatMap((set) => [{ set }, { text: repeated.rest, location }]);
+    const standaloneValue = this.#variables.get(parseStandaloneVariable(text) ?? '');
+    if (standaloneValue !== undefined) {
+      if (standaloneValue.length > IMPORT_LIMITS.line)
+        this.#abort(location, describeImportLimit(IMPORT_LIMITS.line, 'characters in one line'));
+      // Count every expansion as a line so that a self-referencing parameter cannot loop forever.
+      this.#countLine(location);
+      return standaloneValue.split('\n').map((line) => ({ text: line, location }));
+    }
+    const replaced = expandConfigVariables(text, this.#variables);
+    if (replaced === undefined) {
+      this.#abort(location, 'a parameter refers to itself, or the expanded line is too long');
+      return [];
+    }
+    if (replaced !== text && (replaced.includes('\n') || /^[@~$]/.test(replaced)))
+      return replaced.split('\n').map((line) => ({ text: line, location }));
+    const [, pattern] = INCLUDE.exec(replaced) ?? [];
+    if (pattern !== undefined)
+      this.#include(pattern.replace(/^(["'])(.*)\1$/, '$2'), location, originalPath, includeChain);
+    else {
+      this.#countLine(location, replaced.length);
+      this.lines.push({ text: replaced, location });
+    }
+    return [];
+  }
+
+  #lineCount = 0;
+  #characterCount = 0;
+  #countLine(location: ConfigLocation, characters = 0): void {
+    this.#characterCount += characters;
+    if (++this.#lineCount > IMPORT_LIMITS.lines)
+      this.#abort(location, describeImportLimit(IMPORT_LIMITS.lines, 'lines'));
+    else if (this.#characterCount > IMPORT_LIMITS.characters)
+      this.#abort(location, describeImportLimit(IMPORT_LIMITS.characters, 'characters after expanding variables'));
+  }
+
+  #include(
+    pattern: string,
+    location: ConfigLocation,
+    originalPath: string,
+    includeChain: readonly ConfigLocation[],
+  ): void {
+    const absolutePattern = isAbsolute(pattern) ? pattern : join(dirname(originalPath), pattern);
+    const matches = this.#files.find(absolutePattern);
+    if (matches.length === 0) {
+      this.#notes.warn(location, `include ${pattern}: ${this.#files.describeMissing(absolutePattern)}`);
+      return;
+    }
+    for (const file of matches) {
+      const ancestors = [...includeChain.map((p) => p.file), location.file];
+      if (ancestors.includes(file.localPath)) {
+        this.#notes.addError(
+          location,
+          `${toDisplayPath(file.localPath)} includes itself: ${[...ancestors, file.localPath].map(toDisplayPath).join(' → ')}`,
+        );
+        return;
+      }
+      if (includeChain.length >= IMPORT_LIMITS.includes) {
+        this.#abort(location, describeImportLimit(IMPORT_LIMITS.includes, 'nested includes'));
+        return;
+      }
+      this.readFile(file, [...includeChain, location]);
+    }
+  }
+}
+
+function decodeText(bytes: Buffer): string | undefined {
+  return bytes.includes(0) ? undefined : bytes.toString('utf8');
+}

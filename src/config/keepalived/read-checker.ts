@@ -1,0 +1,155 @@
+import type { CheckerConfig, CheckerKind, CheckerUrl } from './config-model.ts';
+import { reportUnsupportedKeywords } from './keywords.ts';
+import type { ImportNotes } from './notes.ts';
+import {
+  findLastStatement,
+  findStatements,
+  isKeywordEnabled,
+  readDurationArgMs,
+  readNumberArg,
+  readStringArg,
+} from './statements.ts';
+import type { ConfigStatement, Omission } from './syntax-tree.ts';
+
+const KINDS: Readonly<Record<string, CheckerKind>> = {
+  TCP_CHECK: 'tcp',
+  HTTP_GET: 'http',
+  SSL_GET: 'ssl',
+  MISC_CHECK: 'misc',
+  DNS_CHECK: 'dns',
+  UDP_CHECK: 'udp',
+  PING_CHECK: 'ping',
+};
+/** Checkers that the lab's servers cannot pass, with the reason. */
+const UNSUPPORTED_CHECKERS: Readonly<Record<string, string>> = {
+  SMTP_CHECK: 'lab servers do not support SMTP',
+  FILE_CHECK: 'a lab file cannot describe the contents of the tracked file',
+  BFD_CHECK: 'lab servers do not support BFD',
+};
+
+/** Default retry counts that differ from 1 (keepalived.conf(5)). */
+const DEFAULT_RETRIES: Readonly<Partial<Record<CheckerKind, number>>> = { dns: 3, misc: 0 };
+
+/** Settings that a checker inherits from its virtual or real server. */
+export interface CheckerDefaults {
+  readonly timeoutMs: number;
+  readonly retry: number | undefined;
+  readonly retryDelayMs: number | undefined;
+  readonly intervalMs: number;
+  readonly warmupMs: number | undefined;
+  readonly host: string | undefined;
+  /** The real server's address. */
+  readonly address: string;
+}
+
+/** Reads the checkers of a real server. */
+export function readCheckers(
+  serverBlock: readonly ConfigStatement[],
+  defaults: CheckerDefaults,
+  notes: ImportNotes,
+): readonly CheckerConfig[] {
+  return serverBlock.flatMap((statement): CheckerConfig[] => {
+    const [keyword = ''] = statement.tokens;
+    const kind = KINDS[keyword];
+    const unsupportedReason = UNSUPPORTED_CHECKERS[keyword];
+    if (kind === undefined && unsupportedReason === undefined) return [];
+    const block = statement.block ?? [];
+    reportUnsupportedKeywords(keyword, block, notes);
+    return [
+      readChecker(
+        kind ?? 'tcp',
+        statement,
+        block,
+        defaults,
+        unsupportedReason && `${keyword}: ${unsupportedReason}`,
+        notes,
+      ),
+    ];
+  });
+}
+
+function readChecker(
+  kind: CheckerKind,
+  statement: ConfigStatement,
+  block: readonly ConfigStatement[],
+  defaults: CheckerDefaults,
+  unsupportedReason: string | undefined,
+  notes: ImportNotes,
+): CheckerConfig {
+  const intervalMs = readDurationArgMs(block, notes, 'delay_loop') ?? defaults.intervalMs;
+  const defaultRetryDelayMs = kind === 'dns' ? intervalMs : isWeb(kind) ? 3000 : 1000;
+  const urls = findStatements(block, 'url');
+  return {
+    kind,
+    statement,
+    intervalMs,
+    timeoutMs:
+      readDurationArgMs(block, notes, kind === 'misc' ? 'misc_timeout' : 'connect_timeout') ??
+      (kind === 'misc' ? intervalMs : defaults.timeoutMs),
+    retry:
+      readNumberArg(block, notes, 'retry', 'nb_get_retry', 'nb_sock_retry') ??
+      defaults.retry ??
+      DEFAULT_RETRIES[kind] ??
+      1,
+    retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry') ?? defaults.retryDelayMs ?? defaultRetryDelayMs,
+    warmupMs: readDurationArgMs(block, notes, 'warmup') ?? defaults.warmupMs,
+    port: readNumberArg(block, notes, 'connect_port'),
+    target: readTarget(kind, block),
+    pages: isWeb(kind) ? readUrls(urls, readStringArg(block, 'virtualhost') ?? defaults.host) : [],
+    type: (readStringArg(block, 'type') ?? 'SOA').toUpperCase(),
+    dynamic: isKeywordEnabled(block, 'misc_dynamic'),
+    contentRequirements: urls.flatMap(({ block: url = [] }) => findContentRequirements(url)),
+    importBlocker: unsupportedReason ?? findImportBlocker(block, defaults.address),
+  };
+}
+
+function isWeb(kind: CheckerKind): boolean {
+  return kind === 'http' || kind === 'ssl';
+}
+
+function readTarget(kind: CheckerKind, block: readonly ConfigStatement[]): string {
+  return kind === 'misc'
+    ? (findLastStatement(block, 'misc_path')?.tokens.slice(1).join(' ') ?? '')
+    : (readStringArg(block, 'name') ?? '.');
+}
+
+/** Reads the URLs of an HTTP or SSL check. `host` is the default virtual host. */
+function readUrls(urls: readonly ConfigStatement[], host: string | undefined): readonly CheckerUrl[] {
+  const pages = urls.map(({ block = [] }) => ({
+    path: readStringArg(block, 'path') ?? '/',
+    host: readStringArg(block, 'virtualhost') ?? host,
+  }));
+  return pages.length > 0 ? pages : [{ path: '/', host }];
+}
+
+/** Returns the reason if no lab server can pass the check. */
+function findImportBlocker(block: readonly ConfigStatement[], address: string): string | undefined {
+  const connectIp = readStringArg(block, 'connect_ip');
+  if ((connectIp !== undefined && connectIp !== address) || findLastStatement(block, 'host'))
+    return "it connects to an address other than the real server's";
+  if (findLastStatement(block, 'require_reply', 'payload'))
+    return "it expects a specific reply, which the lab's servers do not send";
+  return undefined;
+}
+
+/**
+ * Finds the expectations in a `url` block that only the production servers can meet. Without them, keepalived accepts
+ * any status from 200 to 299 (keepalived.conf(5), status_code).
+ */
+function findContentRequirements(url: readonly ConfigStatement[]): readonly Omission[] {
+  return url.flatMap((statement): readonly Omission[] => {
+    const [keyword = '', ...values] = statement.tokens;
+    if (keyword === 'digest')
+      return [{ statement, text: 'it expects the digest of a page that only the production servers have' }];
+    if (keyword.startsWith('regex'))
+      return [{ statement, text: 'it searches a page that only the production servers have' }];
+    if (keyword === 'status_code' && values.length > 0 && !values.some(includesOk))
+      return [{ statement, text: `it expects status ${values.join(' ')}, but the lab's servers return 200` }];
+    return [];
+  });
+}
+
+function includesOk(code: string): boolean {
+  const [from, to] = code.split('-').map(Number);
+  return from !== undefined && from <= 200 && 200 <= (to ?? from);
+}

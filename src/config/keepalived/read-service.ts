@@ -1,0 +1,451 @@
+import { type Mode, SCHEDULERS, type Scheduler } from '../../core/model/keywords.ts';
+import { requireDefined } from '../../core/model/lookup.ts';
+import type { ConnectionLimit } from '../../core/model/service.ts';
+import { modes } from '../../core/modes/index.ts';
+import { type Address, formatAddress, isLoopback, parseAddress, parseSubnet, toNetwork } from '../../core/net/cidr.ts';
+import { findClosestMatch } from '../../core/text/suggest.ts';
+import { findModeByMethodName } from '../../nodes/drivers/methods.ts';
+import type { ImportedTunnel, RealServerConfig, VirtualServerConfig } from './config-model.ts';
+import { reportUnsupportedKeywords } from './keywords.ts';
+import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
+import {
+  ALL_PORTS_MARK_REASON,
+  type FirewallMark,
+  type FirewallMarkPort,
+  resolveMarkedPorts,
+  UNKNOWN_MARK_REASON,
+} from './marks.ts';
+import type { ImportNotes } from './notes.ts';
+import { type CheckerDefaults, readCheckers } from './read-checker.ts';
+import type { ConfigLocation } from './source-location.ts';
+import {
+  findLastStatement,
+  findStatements,
+  isKeywordEnabled,
+  readAddressArg,
+  readDurationArgMs,
+  readNumberArg,
+  readStringArg,
+} from './statements.ts';
+import type { ConfigStatement, Omission } from './syntax-tree.ts';
+import { parseTunnelOptions } from './tunnels.ts';
+
+/** keepalived's default health check interval and connection timeout. */
+const DEFAULT_DELAY_LOOP_MS = 60_000;
+const DEFAULT_CONNECT_TIMEOUT_MS = 5000;
+/** Like the kernel, keepalived defaults to UDP (validate_check_config in check_data.c). */
+const DEFAULT_PROTOCOL = 'udp';
+/** The keywords that set the forwarding method (keepalived.conf(5)). */
+const METHOD_KEYWORDS = ['lvs_method', 'lb_kind'];
+const DEFAULT_MODE = requireDefined(findModeByMethodName('NAT'), 'mode of lvs_method NAT');
+/** Used when the scheduler is missing or unknown (lbalgo_handler in check/check_parser.c). */
+const DEFAULT_SCHEDULER: Scheduler = 'wlc';
+/** A kernel scheduler that lab files do not support. */
+const UNSUPPORTED_SCHEDULER = 'twos';
+/** Used when persistence_timeout has no value. */
+const DEFAULT_PERSISTENCE_MS = 360_000;
+
+/** A virtual server's address and port. `marked` is set if they come from a firewall rule. */
+interface ServiceEndpoint {
+  readonly address: Address;
+  readonly port: number;
+  readonly marked?: FirewallMarkPort;
+}
+
+/** The groups and firewall marks that a virtual server can refer to instead of an address. */
+interface EndpointSources {
+  readonly groups: ReadonlyMap<string, ConfigStatement>;
+  readonly marks: readonly FirewallMark[];
+}
+
+/** Reads all virtual servers, expanding groups and firewall marks into one service per endpoint. */
+export function readVirtualServers(
+  tree: readonly ConfigStatement[],
+  marks: readonly FirewallMark[],
+  notes: ImportNotes,
+): readonly VirtualServerConfig[] {
+  const sources = {
+    marks,
+    groups: new Map(findStatements(tree, 'virtual_server_group').map((g) => [g.tokens[1] ?? '', g])),
+  };
+  const services = findStatements(tree, 'virtual_server').flatMap((statement) =>
+    readVirtualServer(statement, sources, notes),
+  );
+  const serverAddresses = new Set<string>();
+  const firstOverLimit = services.find(({ realServers: servers }) => {
+    for (const { address } of servers) serverAddresses.add(address.text);
+    return serverAddresses.size > IMPORT_LIMITS.realServers;
+  });
+  if (firstOverLimit)
+    notes.addError(firstOverLimit.location, describeImportLimit(IMPORT_LIMITS.realServers, 'real servers'));
+  const [first] = services.slice(IMPORT_LIMITS.services);
+  if (first)
+    notes.warn(
+      first.location,
+      `this service and the following ones were not imported: ${describeImportLimit(IMPORT_LIMITS.services, 'services')}`,
+    );
+  return services.slice(0, IMPORT_LIMITS.services);
+}
+
+/** Returns the firewall marks used by virtual servers and their groups. */
+export function findReferencedMarks(tree: readonly ConfigStatement[]): readonly number[] {
+  const groups = findStatements(tree, 'virtual_server_group').flatMap((g) =>
+    findStatements(g.block ?? [], 'fwmark').map((s) => s.tokens[1]),
+  );
+  const directMarks = findStatements(tree, 'virtual_server').flatMap((s) =>
+    s.tokens[1] === 'fwmark' ? [s.tokens[2]] : [],
+  );
+  return [...new Set([...directMarks, ...groups].map(Number))].filter((mark) => mark > 0);
+}
+
+function readVirtualServer(
+  statement: ConfigStatement,
+  sources: EndpointSources,
+  notes: ImportNotes,
+): readonly VirtualServerConfig[] {
+  const { location, block = [] } = statement;
+  const endpoints = resolveEndpoints(statement, sources, notes);
+  if (endpoints.length === 0) return [];
+  reportUnsupportedKeywords('virtual_server', block, notes);
+  const { mode, tunnel } = readForwardingMethod(block, notes) ?? { mode: DEFAULT_MODE, tunnel: undefined };
+  const scheduler = readScheduler(block, notes);
+  const persistenceStatement = findLastStatement(block, 'persistence_timeout');
+  const persistenceMs =
+    persistenceStatement &&
+    (persistenceStatement.tokens[1] === undefined
+      ? DEFAULT_PERSISTENCE_MS
+      : (readDurationArgMs([persistenceStatement], notes, 'persistence_timeout') ?? 0));
+  const granularity = readStringArg(block, 'persistence_granularity');
+  const quorum = readNumberArg(block, notes, 'quorum');
+  const hysteresis = findLastStatement(block, 'hysteresis');
+  const protocol = readStringArg(block, 'protocol')?.toLowerCase();
+  if (protocol === undefined && endpoints.some((p) => !p.marked))
+    notes.warn(
+      location,
+      'this virtual_server has no protocol, so keepalived defaults to UDP; add protocol TCP if it is a TCP service',
+    );
+  const [up, down] = (['quorum_up', 'quorum_down'] as const).map((w) => findLastStatement(block, w)?.tokens[1]);
+  const sorry = findLastStatement(block, 'sorry_server');
+  const sorryAddress = sorry && readAddressArg(sorry.tokens[1], sorry, notes);
+  const defaults: Omit<CheckerDefaults, 'address'> = {
+    intervalMs: readDurationArgMs(block, notes, 'delay_loop') ?? DEFAULT_DELAY_LOOP_MS,
+    timeoutMs: readDurationArgMs(block, notes, 'connect_timeout') ?? DEFAULT_CONNECT_TIMEOUT_MS,
+    retry: readNumberArg(block, notes, 'retry'),
+    retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry'),
+    warmupMs: readDurationArgMs(block, notes, 'warmup'),
+    host: readStringArg(block, 'virtualhost'),
+  };
+  const inhibit = isKeywordEnabled(block, 'inhibit_on_failure');
+  const realServers = findStatements(block, 'real_server').flatMap(
+    (s) => readRealServer(s, { defaults, inhibit, mode, tunnel }, notes) ?? [],
+  );
+  // net/netfilter/ipvs/ip_vs_xmit.c, ip_vs_nat_xmit: "stopping DNAT to loopback address"
+  const isSorryUnreachable =
+    sorryAddress !== undefined && isLoopback(sorryAddress) && modes[mode].forwardingPath.target === 'real';
+  if (sorry && isSorryUnreachable)
+    notes.warn(
+      sorry.location,
+      `sorry_server ${sorryAddress.text}: in ${mode.toUpperCase()} mode the kernel does not forward to a loopback address, so clients get no response`,
+    );
+  // In modes that do not map ports, keepalived uses the service port for the sorry server.
+  const preservesPort = !modes[mode].mapsPorts;
+  return endpoints.map(
+    ({ address, port, marked }): VirtualServerConfig => ({
+      location,
+      vip: address,
+      port,
+      mark: marked?.mark,
+      protocol: marked?.protocol ?? protocol ?? DEFAULT_PROTOCOL,
+      mode,
+      scheduler,
+      hashesPort: isKeywordEnabled(block, 'sh-port') || isKeywordEnabled(block, 'mh-port'),
+      fallsBack: isKeywordEnabled(block, 'sh-fallback') || isKeywordEnabled(block, 'mh-fallback'),
+      persistence:
+        persistenceMs === undefined || persistenceMs === 0
+          ? undefined
+          : { timeoutMs: persistenceMs, mask: granularity === undefined ? undefined : toPrefixLength(granularity) },
+      ops: isKeywordEnabled(block, 'ops'),
+      realServers: realServers.map((realServer) => ({ ...realServer, port: realServer.declaredPort || port })),
+      intervalMs: defaults.intervalMs,
+      quorum:
+        (quorum ?? 1) > 1 || up !== undefined || down !== undefined
+          ? { weight: quorum ?? 1, ...(up === undefined ? {} : { up }), ...(down === undefined ? {} : { down }) }
+          : undefined,
+      hysteresis: hysteresis && {
+        weight: readNumberArg(block, notes, 'hysteresis') ?? 0,
+        location: hysteresis.location,
+      },
+      alpha: isKeywordEnabled(block, 'alpha'),
+      omega: isKeywordEnabled(block, 'omega'),
+      // ha_suspend does not apply to fwmark services (validate_check_config in check/check_data.c).
+      haSuspendLocation: endpoints.some((p) => p.marked) ? undefined : findLastStatement(block, 'ha_suspend')?.location,
+      sorry:
+        sorry && sorryAddress && !isSorryUnreachable
+          ? {
+              address: sorryAddress,
+              port: preservesPort ? port : Number(sorry.tokens[2] ?? port),
+              location: sorry.location,
+            }
+          : undefined,
+      unsupported: findUnsupportedStatements(block),
+      importBlocker: findImportBlocker(block, realServers),
+    }),
+  );
+}
+
+/** Returns the scheduler that keepalived would use. It only recognizes lower-case names. */
+function readScheduler(block: readonly ConfigStatement[], notes: ImportNotes): string {
+  const statement = findLastStatement(block, 'lvs_sched', 'lb_algo');
+  const name = statement?.tokens[1];
+  if (!statement || name === undefined) return DEFAULT_SCHEDULER;
+  if (name === UNSUPPORTED_SCHEDULER || SCHEDULERS.some((s) => s === name)) return name;
+  const suggestion = findClosestMatch(name.toLowerCase(), SCHEDULERS);
+  notes.rejectKeyword(
+    'unknown',
+    statement.location,
+    `unknown scheduler "${name}", so keepalived uses ${DEFAULT_SCHEDULER} instead${suggestion === undefined ? '' : `; did you mean "${suggestion}"?`}`,
+  );
+  return DEFAULT_SCHEDULER;
+}
+
+/** Finds anything that would make the director's table differ from the imported service. */
+function findImportBlocker(
+  block: readonly ConfigStatement[],
+  realServers: readonly Pick<RealServerConfig, 'address' | 'statement'>[],
+): VirtualServerConfig['importBlocker'] {
+  const unknown = [block, ...realServers.map((r) => r.statement.block ?? [])]
+    .flatMap((b) => findLastStatement(b, ...METHOD_KEYWORDS) ?? [])
+    .find(({ tokens: [, method] }) => method !== undefined && !findModeByMethodName(method.toUpperCase()));
+  if (unknown)
+    return {
+      location: unknown.location,
+      text: `"${unknown.tokens.join(' ')}" does not specify a known forwarding method`,
+    };
+  const loopbackServer = realServers.find((r) => isLoopback(r.address));
+  return (
+    loopbackServer && {
+      location: loopbackServer.statement.location,
+      text: `real_server ${loopbackServer.address.text} is the director itself, whose address is unknown; provide the output of ip addr with --facts`,
+    }
+  );
+}
+
+/** Tests would hit a lower limit: they open thousands of connections, and closed ones still count for two minutes. */
+const MIN_CONNECTION_LIMIT = 10_000;
+export const LIMIT_TOO_LOW_REASON = `closed connections still count for two minutes, so the lab's tests would exceed a limit below ${MIN_CONNECTION_LIMIT}`;
+
+/** Converts thresholds to a lab connection limit. Returns undefined if the upper one is 0 (unlimited) or too low. */
+export function toConnectionLimit(upper = 0, lower = 0): ConnectionLimit | undefined {
+  if (upper < MIN_CONNECTION_LIMIT) return undefined;
+  return lower === 0 ? { upper } : { upper, lower };
+}
+
+/** Finds statements that the lab cannot use: numbered flags, persistence engines and limits that tests would exceed. */
+function findUnsupportedStatements(block: readonly ConfigStatement[]): readonly Omission[] {
+  const limits = findStatements(block, 'real_server').flatMap(({ block: realServer = [] }) => {
+    const thresholds = findStatements(realServer, 'uthreshold', 'lthreshold');
+    return toConnectionLimit(Number(readStringArg(realServer, 'uthreshold') ?? 0)) ? [] : thresholds;
+  });
+  return [
+    ...findStatements(block, 'flag-1', 'flag-2', 'flag-3').map((statement) => ({
+      statement,
+      text: `${statement.tokens[0]}: lab files do not support this flag yet`,
+    })),
+    // ip_vs_sip_fill_param in the kernel's ip_vs_pe_sip.c: a datagram without a Call-ID has no real server.
+    ...findStatements(block, 'persistence_engine').map((statement) => ({
+      statement,
+      text: `${statement.tokens.join(' ')}: the director would forward only SIP messages, which the lab's clients do not send`,
+    })),
+    ...limits.map((statement) => ({
+      statement,
+      text: `${statement.tokens[0]}: ${LIMIT_TOO_LOW_REASON}`,
+    })),
+  ];
+}
+
+/** Settings that a real server inherits from its service. */
+interface InheritedSettings {
+  readonly defaults: Omit<CheckerDefaults, 'address'>;
+  readonly inhibit: boolean;
+  readonly mode: Mode;
+  readonly tunnel: ImportedTunnel;
+}
+
+/**
+ * Returns the forwarding method and tunnel that keepalived would use (keepalived.conf(5), lvs_method). It only
+ * recognizes upper-case names.
+ */
+function readForwardingMethod(
+  block: readonly ConfigStatement[],
+  notes: ImportNotes,
+): Pick<InheritedSettings, 'mode' | 'tunnel'> | undefined {
+  const statement = findLastStatement(block, ...METHOD_KEYWORDS);
+  const [, method, ...tokens] = statement?.tokens ?? [];
+  if (!statement || method === undefined) return undefined;
+  const upperCase = method.toUpperCase();
+  if (method !== upperCase && findModeByMethodName(upperCase))
+    notes.rejectKeyword(
+      'unknown',
+      statement.location,
+      `unknown forwarding method "${method}", so keepalived uses ${DEFAULT_MODE.toUpperCase()} instead; did you mean "${upperCase}"?`,
+    );
+  const valueAfter = (word: string) => (tokens.includes(word) ? tokens[tokens.indexOf(word) + 1] : undefined);
+  const checksum = tokens.find((w) => w.endsWith('csum'));
+  return {
+    mode: findModeByMethodName(method) ?? DEFAULT_MODE,
+    tunnel: parseTunnelOptions(valueAfter('type'), valueAfter('port'), checksum),
+  };
+}
+
+function readRealServer(
+  statement: ConfigStatement,
+  { defaults, inhibit, mode, tunnel }: InheritedSettings,
+  notes: ImportNotes,
+): Omit<RealServerConfig, 'port'> | undefined {
+  const { tokens, block = [] } = statement;
+  const address = readAddressArg(tokens[1], statement, notes);
+  if (!address) return undefined;
+  reportUnsupportedKeywords('real_server', block, notes);
+  const checkerDefaults: CheckerDefaults = {
+    intervalMs: readDurationArgMs(block, notes, 'delay_loop') ?? defaults.intervalMs,
+    timeoutMs: readDurationArgMs(block, notes, 'connect_timeout') ?? defaults.timeoutMs,
+    retry: readNumberArg(block, notes, 'retry') ?? defaults.retry,
+    retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry') ?? defaults.retryDelayMs,
+    warmupMs: readDurationArgMs(block, notes, 'warmup') ?? defaults.warmupMs,
+    host: readStringArg(block, 'virtualhost') ?? defaults.host,
+    address: address.text,
+  };
+  return {
+    statement,
+    address,
+    declaredPort: tokens[2] === undefined ? undefined : Number(tokens[2]),
+    ...(readForwardingMethod(block, notes) ?? { mode, tunnel }),
+    weight: readNumberArg(block, notes, 'weight') ?? 1,
+    limit: toConnectionLimit(readNumberArg(block, notes, 'uthreshold'), readNumberArg(block, notes, 'lthreshold')),
+    inhibit: inhibit || isKeywordEnabled(block, 'inhibit_on_failure'),
+    checkers: readCheckers(block, checkerDefaults, notes),
+  };
+}
+
+/** Returns the addresses and ports of a virtual server: its own, or those of its group or firewall mark. */
+function resolveEndpoints(
+  statement: ConfigStatement,
+  { groups, marks }: EndpointSources,
+  notes: ImportNotes,
+): readonly ServiceEndpoint[] {
+  const { tokens, location, block = [] } = statement;
+  const [, first = '', second] = tokens;
+  if (first === 'fwmark') return resolveMarkEndpoints(Number(second), { place: location, block }, marks, notes);
+  if (first === 'match') {
+    notes.warn(location, 'virtual_server match was not imported: define it under snat in the lab file');
+    return [];
+  }
+  if (first !== 'group') return parseEndpoints([first, second], statement, notes);
+  const group = groups.get(second ?? '');
+  if (!group) {
+    notes.warn(location, `virtual_server_group "${second ?? ''}" is not defined; the service was not imported`);
+    return [];
+  }
+  return (group.block ?? []).flatMap((s) =>
+    s.tokens[0] === 'fwmark'
+      ? resolveMarkEndpoints(Number(s.tokens[1]), { place: s.location, block }, marks, notes)
+      : parseEndpoints(s.tokens, s, notes),
+  );
+}
+
+/** Resolves a firewall mark to endpoints, taking the default port and protocol from the service's block. */
+function resolveMarkEndpoints(
+  mark: number,
+  { place, block }: { readonly place: ConfigLocation; readonly block: readonly ConfigStatement[] },
+  marks: readonly FirewallMark[],
+  notes: ImportNotes,
+): readonly ServiceEndpoint[] {
+  const realServers = findStatements(block, 'real_server');
+  const checkPorts = realServers.flatMap((realServer) =>
+    (realServer.block ?? []).flatMap((check) => readStringArg(check.block ?? [], 'connect_port')),
+  );
+  const port = [...realServers.map((realServer) => realServer.tokens[2]), ...checkPorts].map(Number).find((p) => p > 0);
+  const endpoints = resolveMarkedPorts(marks, mark, {
+    port,
+    protocol: readStringArg(block, 'protocol')?.toLowerCase(),
+  });
+  const allPortMarks = marks.filter((m) => m.mark === mark && m.port === undefined);
+  if (endpoints.length === 0)
+    notes.warn(
+      place,
+      `fwmark ${mark} was not imported: ${allPortMarks.length > 0 ? ALL_PORTS_MARK_REASON : UNKNOWN_MARK_REASON}`,
+    );
+  else if (allPortMarks.length > 0)
+    notes.warn(
+      place,
+      `fwmark ${mark} covers all ports of ${allPortMarks[0]?.vip.text}; the lab uses only port ${port}`,
+    );
+  return endpoints.map((marked) => ({ address: marked.vip, port: marked.port, marked }));
+}
+
+/**
+ * Parses `ADDRESS [PORT]`, where the address may be a range: `A.B.C.D-E`, `A.B.C.D-E.F.G.H` or `A.B.C.D/N`. Like
+ * keepalived, warns about an invalid statement and skips it.
+ */
+function parseEndpoints(
+  tokens: readonly (string | undefined)[],
+  statement: ConfigStatement,
+  notes: ImportNotes,
+): readonly ServiceEndpoint[] {
+  const { location } = statement;
+  const [text = '', port = '0'] = tokens;
+  const single = parseAddress(text);
+  const reject = (reason: string): readonly ServiceEndpoint[] => {
+    notes.warn(location, reason);
+    notes.invalidStatements.push({ statement, text: reason });
+    return [];
+  };
+  if (!/^\d+$/.test(port) || Number(port) > 65535)
+    return reject(`"${port}" is not a port; the service was not imported`);
+  const toEndpoints = (addresses: readonly Address[]) => addresses.map((address) => ({ address, port: Number(port) }));
+  if (single) return toEndpoints([single]);
+  const range = parseAddressRange(text);
+  if (range === undefined) return reject(`"${text}" is not an address; the service was not imported`);
+  if (range.last - range.first >= BigInt(IMPORT_LIMITS.range) || range.last < range.first) {
+    notes.warn(
+      location,
+      `range ${text} was not imported: ${describeImportLimit(IMPORT_LIMITS.range, 'addresses in one range')}`,
+    );
+    return [];
+  }
+  const addresses: Address[] = [];
+  for (let value = range.first; value <= range.last; value++)
+    addresses.push({ value, family: range.family, text: formatAddress(value, range.family) });
+  return toEndpoints(addresses);
+}
+
+function parseAddressRange(
+  text: string,
+): { readonly first: bigint; readonly last: bigint; readonly family: 4 | 6 } | undefined {
+  const subnet = parseSubnet(text);
+  if (subnet) {
+    const { value, family } = toNetwork(subnet).address;
+    return { first: value, last: value + (1n << BigInt((family === 4 ? 32 : 128) - subnet.prefix)) - 1n, family };
+  }
+  const dash = text.lastIndexOf('-');
+  const from = parseAddress(text.slice(0, dash));
+  if (dash < 0 || !from) return undefined;
+  const to = text.slice(dash + 1);
+  const endAddress = parseAddress(to);
+  if (endAddress)
+    return endAddress.family === from.family
+      ? { first: from.value, last: endAddress.value, family: from.family }
+      : undefined;
+  const [bits, base] = from.family === 4 ? [8n, 10] : [16n, 16];
+  const end = Number.parseInt(to, base);
+  if (!/^[0-9a-f]+$/i.test(to) || end >= 2 ** Number(bits)) return undefined;
+  return { first: from.value, last: ((from.value >> bits) << bits) + BigInt(end), family: from.family };
+}
+
+/** Converts a netmask to a prefix length. IPv6 masks are already written as a length. */
+function toPrefixLength(mask: string): number | undefined {
+  const netmask = parseAddress(mask);
+  if (netmask) return netmask.value.toString(2).replaceAll('0', '').length;
+  const bits = Number(mask);
+  return Number.isInteger(bits) ? bits : undefined;
+}

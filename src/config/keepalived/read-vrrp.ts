@@ -1,0 +1,296 @@
+import { VRRP_PASSWORD_PATTERN } from '../../core/model/vrrp.ts';
+import { type Address, isLinkLocal, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import type { ConfiguredAddress, TrackedItemConfig, TrackScriptConfig, VrrpInstanceConfig } from './config-model.ts';
+import { reportUnsupportedKeywords } from './keywords.ts';
+import type { ImportNotes } from './notes.ts';
+import type { ConfigLocation } from './source-location.ts';
+import {
+  findLastStatement,
+  findStatements,
+  isKeywordEnabled,
+  readAddressArg,
+  readAddressBlock,
+  readDurationArgMs,
+  readNumberArg,
+  readStringArg,
+} from './statements.ts';
+import type { ConfigStatement } from './syntax-tree.ts';
+
+/** lvs_sync_daemon options that take a value (keepalived.conf(5)). */
+const SYNC_DAEMON_OPTIONS = ['inst', 'id', 'maxlen', 'port', 'ttl', 'group'];
+
+/** Global settings that apply to all VRRP instances. */
+export interface VrrpGlobals {
+  readonly group: string | undefined;
+  readonly version: 2 | 3 | undefined;
+  readonly garpRefreshMs: number;
+  readonly startupDelayMs: number;
+  readonly device: string | undefined;
+  /**
+   * The sync daemon's interface and the instance it follows. Without an instance, it always both sends and receives.
+   */
+  readonly daemon: { readonly device: string | undefined; readonly instance: string | undefined };
+  /** Where strict mode is turned on. */
+  readonly strict: ConfigLocation | undefined;
+}
+
+/** Reads the VRRP settings in `global_defs`. */
+export function readVrrpGlobals(globals: readonly ConfigStatement[], notes: ImportNotes): VrrpGlobals {
+  const [, device, ...daemon] = findLastStatement(globals, 'lvs_sync_daemon')?.tokens ?? [];
+  const instIndex = daemon.indexOf('inst');
+  const positionalInstance = SYNC_DAEMON_OPTIONS.includes(daemon[0] ?? '') ? undefined : daemon[0];
+  const version = readNumberArg(globals, notes, 'vrrp_version');
+  return {
+    group: readStringArg(globals, 'vrrp_mcast_group4'),
+    version: version === 2 || version === 3 ? version : undefined,
+    garpRefreshMs: readDurationArgMs(globals, notes, 'vrrp_garp_master_refresh') ?? 0,
+    startupDelayMs: readDurationArgMs(globals, notes, 'vrrp_startup_delay') ?? 0,
+    device: readStringArg(globals, 'default_interface'),
+    daemon: { device, instance: instIndex < 0 ? positionalInstance : daemon[instIndex + 1] },
+    strict: findLastStatement(globals, 'vrrp_strict')?.location,
+  };
+}
+
+/** Reads every vrrp_script of a configuration, by its name. */
+export function readVrrpScripts(
+  tree: readonly ConfigStatement[],
+  notes: ImportNotes,
+): ReadonlyMap<string, TrackScriptConfig> {
+  const scripts = new Map<string, TrackScriptConfig>();
+  for (const { tokens, location, block = [] } of findStatements(tree, 'vrrp_script')) {
+    reportUnsupportedKeywords('vrrp_script', block, notes);
+    const statement = findLastStatement(block, 'script');
+    const command = statement?.tokens.slice(1).join(' ') ?? '';
+    if (command === '') {
+      notes.warn(location, `ignored script "${tokens[1] ?? ''}": it has no command`);
+      continue;
+    }
+    scripts.set(tokens[1] ?? '', {
+      command,
+      intervalMs: readDurationArgMs(block, notes, 'interval') ?? 1000,
+      weight: readNumberArg(block, notes, 'weight') ?? 0,
+      rise: readNumberArg(block, notes, 'rise') ?? 1,
+      fall: readNumberArg(block, notes, 'fall') ?? 1,
+      location: statement?.location ?? location,
+    });
+  }
+  return scripts;
+}
+
+/** Returns the sync group of each instance, by the instance's name. */
+export function readSyncGroups(tree: readonly ConfigStatement[], notes: ImportNotes): ReadonlyMap<string, string> {
+  const groups = new Map<string, string>();
+  for (const { tokens, block = [] } of findStatements(tree, 'vrrp_sync_group')) {
+    reportUnsupportedKeywords('vrrp_sync_group', block, notes);
+    const members = findStatements(block, 'group').flatMap((g) => [
+      ...g.tokens.slice(1),
+      ...(g.block ?? []).flatMap((s) => s.tokens),
+    ]);
+    for (const member of members) groups.set(member, tokens[1] ?? '');
+  }
+  return groups;
+}
+
+/** Reads a vrrp_instance. Warns and returns undefined if it has no virtual_router_id. */
+export function readVrrpInstance(
+  statement: ConfigStatement,
+  globals: VrrpGlobals,
+  sync: ReadonlyMap<string, string>,
+  notes: ImportNotes,
+): VrrpInstanceConfig | undefined {
+  const { tokens, location, block = [] } = statement;
+  const name = tokens[1] ?? '';
+  reportUnsupportedKeywords('vrrp_instance', block, notes);
+  const id = readNumberArg(block, notes, 'virtual_router_id');
+  if (id === undefined) {
+    notes.warn(location, `instance "${name}" was not imported: it has no virtual_router_id`);
+    return undefined;
+  }
+  const advertised = readAdvertisedAddresses(block, notes);
+  const vips = [...advertised, ...readExcludedAddresses(block, advertised, notes)];
+  const source = findLastStatement(block, 'unicast_src_ip', 'mcast_src_ip');
+  const peers = findStatements(block, 'unicast_peer')
+    .flatMap((s) => s.block ?? [])
+    .flatMap((s) => {
+      const address = readAddressArg(s.tokens[0], s, notes);
+      return address ? [{ address, location: s.location }] : [];
+    });
+  const version = readNumberArg(block, notes, 'version') ?? globals.version;
+  const device = readStringArg(block, 'interface') ?? vips.find((v) => v.dev !== undefined)?.dev ?? globals.device;
+  const { daemon } = globals;
+  const usesSyncDaemon =
+    daemon.instance === undefined ? device !== undefined && device === daemon.device : daemon.instance === name;
+  const authentication = findLastStatement(block, 'authentication');
+  const auth = authentication?.block ?? [];
+  reportUnsupportedKeywords('authentication', auth, notes);
+  if (authentication && isIpsec(auth)) notes.invalidStatements.push({ statement: authentication, text: IPSEC_REASON });
+  return {
+    name,
+    location,
+    keywordLocations: new Map(block.map((s) => [s.tokens[0] ?? '', s.location])),
+    startsAsMaster: readStringArg(block, 'state') === 'MASTER',
+    device,
+    id,
+    priority: readNumberArg(block, notes, 'priority') ?? 100,
+    advertIntervalMs: readAdvertIntervalMs(block, version === 3 || vips[0]?.address.family === 6, notes),
+    version: version === 2 || version === 3 ? version : undefined,
+    password: readPassword(auth, notes),
+    vips,
+    source: source && readAddressArg(source.tokens[1], source, notes),
+    peers,
+    group: readStringArg(block, 'mcast_dst_ip') ?? globals.group,
+    preempt: !isKeywordEnabled(block, 'nopreempt'),
+    preemptDelayMs: readDurationArgMs(block, notes, 'preempt_delay') ?? 0,
+    startupDelayMs: globals.startupDelayMs,
+    garpRefreshMs: readDurationArgMs(block, notes, 'garp_master_refresh') ?? globals.garpRefreshMs,
+    sync: sync.get(name),
+    syncDaemon: usesSyncDaemon || findLastStatement(block, 'lvs_sync_daemon_interface') !== undefined,
+    tracked: [...readTrackedItems(block, 'track_script', notes), ...readTrackedItems(block, 'track_interface', notes)],
+    vmac: readVmac(block),
+    ipvlan: findLastStatement(block, 'use_ipvlan')?.tokens.flatMap(
+      (w) => parseSubnet(w)?.address.text ?? parseAddress(w)?.text ?? [],
+    )[0],
+    promote: isKeywordEnabled(block, 'promote_secondaries'),
+    noAcceptLocation: findNoAcceptLocation(block, globals.strict),
+    importBlocker: findImportBlocker(block, auth),
+  };
+}
+
+/** For VRRPv2, keepalived rounds the interval to whole seconds (vrrp_complete_instance). */
+function readAdvertIntervalMs(block: readonly ConfigStatement[], allowsFractions: boolean, notes: ImportNotes): number {
+  const configuredMs = readDurationArgMs(block, notes, 'advert_int') ?? 1000;
+  const effectiveMs = allowsFractions ? configuredMs : Math.max(1000, 1000 * Math.round(configuredMs / 1000));
+  if (effectiveMs !== configuredMs)
+    notes.warn(
+      findLastStatement(block, 'advert_int')?.location,
+      `advert_int ${configuredMs / 1000}: VRRP version 2 only supports whole seconds, so keepalived uses ${effectiveMs / 1000}; add vrrp_version 3 for shorter intervals`,
+    );
+  return effectiveMs;
+}
+
+/**
+ * Reads the addresses listed in adverts. keepalived ignores any whose family differs from the first (alloc_vrrp_vip in
+ * vrrp_data.c).
+ */
+function readAdvertisedAddresses(block: readonly ConfigStatement[], notes: ImportNotes): readonly ConfiguredAddress[] {
+  const statements = findStatements(block, 'virtual_ipaddress').flatMap((s) => s.block ?? []);
+  let family: 4 | 6 | undefined;
+  return statements.flatMap((statement) => {
+    const addresses = readAddressBlock([statement], notes);
+    family ??= addresses[0]?.address.family;
+    if (addresses.every((h) => h.address.family === family)) return addresses;
+    const text = `keepalived ignores this address because the first one is IPv${family}; move it to virtual_ipaddress_excluded`;
+    notes.invalidStatements.push({ statement, text });
+    return [];
+  });
+}
+
+/**
+ * Reads the floating addresses that are not listed in adverts. A link-local address is skipped if its interface has no
+ * other IPv6 address, because that segment will have no IPv6 in the lab.
+ */
+function readExcludedAddresses(
+  block: readonly ConfigStatement[],
+  advertised: readonly ConfiguredAddress[],
+  notes: ImportNotes,
+): readonly ConfiguredAddress[] {
+  const statements = findStatements(block, 'virtual_ipaddress_excluded').flatMap((s) => s.block ?? []);
+  const excluded = statements.flatMap((statement) =>
+    readAddressBlock([statement], notes).map((vip) => ({ statement, vip })),
+  );
+  const allAddresses = [...advertised, ...excluded.map((e) => e.vip)];
+  return excluded.flatMap(({ statement, vip }) => {
+    const hasRoutableIpv6 = allAddresses.some(
+      (o) => o.dev === vip.dev && o.address.family === 6 && !isLinkLocal(o.address),
+    );
+    if (hasRoutableIpv6 || vip.address.family !== 6 || !isLinkLocal(vip.address)) return vip;
+    const text = 'a link-local address on an interface with no other IPv6 address';
+    notes.invalidStatements.push({ statement, text });
+    notes.warn(statement.location, `ignored ${vip.address.text}: ${text}`);
+    return [];
+  });
+}
+
+/** Finds the statement that makes an instance drop packets to its VIPs. Strict mode does so by default. */
+function findNoAcceptLocation(
+  block: readonly ConfigStatement[],
+  strict: ConfigLocation | undefined,
+): ConfigLocation | undefined {
+  const noAccept = findLastStatement(block, 'no_accept');
+  if (noAccept || findLastStatement(block, 'accept')) return noAccept?.location;
+  const mode = findLastStatement(block, 'strict_mode');
+  if (!mode) return strict;
+  return isKeywordEnabled(block, 'strict_mode') ? mode.location : undefined;
+}
+
+/** Finds settings that the lab cannot verify: a custom virtual MAC address or IPsec adverts. */
+function findImportBlocker(
+  block: readonly ConfigStatement[],
+  auth: readonly ConfigStatement[],
+): VrrpInstanceConfig['importBlocker'] {
+  const mac = findLastStatement(block, 'use_vmac');
+  if (mac?.tokens.some((w) => /^([0-9a-f]{2}:){4,5}[0-9a-f]{2}$/i.test(w)))
+    return { location: mac.location, text: 'lab files do not support use_vmac with a custom MAC address' };
+  const ah = findLastStatement(auth, 'auth_type');
+  return ah && isIpsec(auth) ? { location: ah.location, text: IPSEC_REASON } : undefined;
+}
+
+const IPSEC_REASON = 'auth_type AH sends adverts as IPsec packets, which the lab cannot decode';
+
+function isIpsec(auth: readonly ConfigStatement[]): boolean {
+  return readStringArg(auth, 'auth_type')?.toUpperCase() === 'AH';
+}
+
+function readVmac(block: readonly ConfigStatement[]): VrrpInstanceConfig['vmac'] {
+  if (!findLastStatement(block, 'use_vmac')) return undefined;
+  return isKeywordEnabled(block, 'vmac_xmit_base') ? 'addresses' : 'all';
+}
+
+function readPassword(auth: readonly ConfigStatement[], notes: ImportNotes): string | undefined {
+  const statement = findLastStatement(auth, 'auth_pass');
+  const password = statement?.tokens[1];
+  if (!statement || password === undefined) return undefined;
+  if (readStringArg(auth, 'auth_type') !== 'PASS') {
+    notes.warn(
+      statement.location,
+      'auth_pass: without auth_type PASS keepalived uses no password, and neither does the lab',
+    );
+    return undefined;
+  }
+  const truncated = password.slice(0, 8);
+  if (truncated !== password)
+    notes.warn(statement.location, 'auth_pass: keepalived uses only the first 8 characters, and so does the lab');
+  if (VRRP_PASSWORD_PATTERN.test(truncated)) return truncated;
+  notes.warn(
+    statement.location,
+    'auth_pass was not imported: it contains characters that lab file passwords do not allow',
+  );
+  return undefined;
+}
+
+function readTrackedItems(
+  block: readonly ConfigStatement[],
+  keyword: 'track_script' | 'track_interface',
+  notes: ImportNotes,
+): readonly TrackedItemConfig[] {
+  return findStatements(block, keyword)
+    .flatMap((s) => s.block ?? [])
+    .map((s): TrackedItemConfig => {
+      const weightIndex = s.tokens.indexOf('weight');
+      const weight = weightIndex < 0 ? undefined : Number(s.tokens[weightIndex + 1]);
+      if (s.tokens.includes('reverse')) notes.warn(s.location, 'reverse was not imported');
+      return {
+        kind: keyword === 'track_script' ? 'script' : 'device',
+        name: s.tokens[0] ?? '',
+        weight: weight === undefined || Number.isFinite(weight) ? weight : undefined,
+        location: s.location,
+      };
+    });
+}
+
+/** Reads the local addresses of Full-NAT, which only DPVS's keepalived has. */
+export function readLips(tree: readonly ConfigStatement[]): readonly Address[] {
+  return findStatements(tree, 'local_address_group').flatMap((g) =>
+    (g.block ?? []).flatMap((s) => parseAddress(s.tokens[0] ?? '') ?? []),
+  );
+}

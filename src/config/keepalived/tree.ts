@@ -1,0 +1,69 @@
+import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
+import type { ImportNotes } from './notes.ts';
+import type { ConfigLine } from './preprocessor.ts';
+import type { ConfigStatement } from './syntax-tree.ts';
+import { type ConfigToken, tokenizeConfigLine } from './tokenizer.ts';
+
+interface MutableStatement extends ConfigStatement {
+  endLine: number;
+  block?: MutableStatement[];
+}
+
+/** Detects the start of an unquoted template tag: {{ or {%. */
+function isTemplateTag(token: ConfigToken, next: ConfigToken | undefined): boolean {
+  if (!next || !('brace' in token) || token.brace !== '{') return false;
+  return 'brace' in next ? next.brace === '{' : next.word.startsWith('%');
+}
+
+/**
+ * Parses lines into nested statements. An unclosed block, an unnamed block and excessive nesting are errors. As in
+ * keepalived, an unmatched closing brace is only a warning.
+ */
+export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes): readonly ConfigStatement[] {
+  const top: MutableStatement[] = [];
+  const openBlocks: MutableStatement[] = [];
+  for (const { text, location } of lines) {
+    const { tokens, hasUnclosedQuote } = tokenizeConfigLine(text);
+    if (hasUnclosedQuote) notes.warn(location, 'unterminated quote (keepalived also warns about this)');
+    if (tokens.some((token, i) => isTemplateTag(token, tokens[i + 1]))) {
+      notes.addError(location, 'this is a template, not a configuration; import the rendered file instead', text);
+      return [];
+    }
+    let pendingTokens: string[] = [];
+    const currentBlock = () => openBlocks.at(-1)?.block ?? top;
+    const finishStatement = () => {
+      if (pendingTokens.length > 0) currentBlock().push({ tokens: pendingTokens, location, endLine: location.line });
+      pendingTokens = [];
+    };
+    for (const token of tokens) {
+      if ('word' in token) pendingTokens.push(token.word);
+      else if (token.brace === '}') {
+        finishStatement();
+        const closed = openBlocks.pop();
+        if (closed) closed.endLine = location.line;
+        else {
+          const text = 'unmatched }: either an earlier { is missing or this brace is extra';
+          notes.warn(location, `${text} (keepalived also warns about this)`);
+          notes.invalidStatements.push({ statement: { tokens: ['}'], location, endLine: location.line }, text });
+        }
+      } else {
+        finishStatement();
+        const owner = currentBlock().at(-1);
+        if (!owner || owner.block) {
+          notes.addError(location, 'expected a block name before {', text);
+          return [];
+        }
+        owner.block = [];
+        openBlocks.push(owner);
+        if (openBlocks.length > IMPORT_LIMITS.depth) {
+          notes.addError(location, describeImportLimit(IMPORT_LIMITS.depth, 'nested blocks'), text);
+          return [];
+        }
+      }
+    }
+    finishStatement();
+  }
+  for (const { tokens, location } of openBlocks)
+    notes.addError(location, `the block "${tokens.join(' ')}" is not closed; a } is missing`, tokens.join(' '));
+  return top;
+}

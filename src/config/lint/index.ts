@@ -1,0 +1,94 @@
+import type { LintRuleId } from '../../core/model/keywords.ts';
+import { LINT_RULE_IDS } from '../../core/model/keywords.ts';
+import type { LintRule } from './rule.ts';
+import { advertIntervalMismatchRule } from './rules/advert-interval-mismatch.ts';
+import { advertsRejectedRule } from './rules/adverts-rejected.ts';
+import { balancedTwiceRule } from './rules/balanced-twice.ts';
+import { checkedPortRule } from './rules/checked-port.ts';
+import { configMismatchRule } from './rules/config-mismatch.ts';
+import { equalPrioritiesRule } from './rules/equal-priorities.ts';
+import { fewConnectionsRule } from './rules/few-connections.ts';
+import { ftpAddressRule } from './rules/ftp-address.ts';
+import { hashDrainedRule, hashWeightsRule } from './rules/hash-table.ts';
+import { inhibitPersistentRule } from './rules/inhibit-persistent.ts';
+import { limitClosedRule } from './rules/limit-closed.ts';
+import { mappedPortRule } from './rules/mapped-port.ts';
+import { noRouteRule } from './rules/no-route.ts';
+import { nopreemptMasterRule, nopreemptWeightRule, preemptDelayRule } from './rules/nopreempt.ts';
+import { notServedRule } from './rules/not-served.ts';
+import { quorumUnreachableRule } from './rules/quorum-unreachable.ts';
+import { secondKeywordRule, unknownKeywordRule } from './rules/rejected-keywords.ts';
+import { natClientSegmentRule, replyDroppedRule, routeAroundRule } from './rules/return-path.ts';
+import { slowHealthRule } from './rules/slow-health.ts';
+import { sorryUnreachableRule } from './rules/sorry-unreachable.ts';
+import { suspendedChecksRule } from './rules/suspended-checks.ts';
+import { trackWeightRule } from './rules/track-weight.ts';
+import { trackedDirectLinkRule } from './rules/tracked-direct-link.ts';
+import { tunnelMtuRule } from './rules/tunnel-mtu.ts';
+import { undetectedFailureRule } from './rules/undetected-failure.ts';
+import { unsyncedRule } from './rules/unsynced.ts';
+import { vipAsSourceRule } from './rules/vip-as-source.ts';
+import { vipDroppedRule } from './rules/vip-dropped.ts';
+
+/** Every rule by its ID. */
+export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
+  'equal-priorities': equalPrioritiesRule,
+  'track-weight': trackWeightRule,
+  'tracked-peer-link': trackedDirectLinkRule,
+  'nopreempt-weight': nopreemptWeightRule,
+  'nopreempt-master': nopreemptMasterRule,
+  'preempt-delay': preemptDelayRule,
+  'advert-interval-mismatch': advertIntervalMismatchRule,
+  'adverts-rejected': advertsRejectedRule,
+  'slow-health': slowHealthRule,
+  'dead-host-undetected': undetectedFailureRule,
+  'config-mismatch': configMismatchRule,
+  'mapped-port': mappedPortRule,
+  'health-port-zero': checkedPortRule,
+  'multiple-keywords': secondKeywordRule,
+  'unknown-keyword': unknownKeywordRule,
+  'nat-client-segment': natClientSegmentRule,
+  'asymmetric-route': routeAroundRule,
+  'no-route': noRouteRule,
+  'reply-dropped': replyDroppedRule,
+  'vip-dropped': vipDroppedRule,
+  'vip-as-source': vipAsSourceRule,
+  'balanced-twice': balancedTwiceRule,
+  'suspended-checks': suspendedChecksRule,
+  unsynced: unsyncedRule,
+  'quorum-unreachable': quorumUnreachableRule,
+  'sorry-unreachable': sorryUnreachableRule,
+  'inhibit-persistent': inhibitPersistentRule,
+  'hash-drained': hashDrainedRule,
+  'hash-weights': hashWeightsRule,
+  'ovf-low-weights': fewConnectionsRule,
+  'limit-counts-inactive': limitClosedRule,
+  'tunnel-mtu': tunnelMtuRule,
+  'not-served': notServedRule,
+  'ftp-address': ftpAddressRule,
+};
+
+/** Generates the Markdown reference of all lint rules. */
+export function renderLintReference(): string {
+  const sections = LINT_RULE_IDS.map((id) => {
+    const { title, reason, instead } = lintRules[id];
+    return `## ${id}\n\n${title.charAt(0).toUpperCase()}${title.slice(1)}.\n\n${reason}\n\n**Fix:** ${instead}\n`;
+  });
+  return `# Advice
+
+\`lab validate\`, \`lab import\`, and \`lab up\` and \`lab test\` at their beginning tell what is valid in a lab file, or in the
+keepalived.conf of its directors, but hardly what its author wants. Advice is no mistake: it changes no exit code.
+A lab for which it is right as it is turns it off by its ID, with the reason:
+
+    lint_ignore:
+      equal-priorities: the first master stays it, which this lab shows
+
+At one place only, a comment turns it off, in the lab file as in a keepalived.conf: on its line, or right above it.
+
+    # lint_ignore slow-health: these servers are never silent
+    health: { tcp: 3s, interval: 1s }
+
+This page is written from the rules in \`src/advice/\`: \`npx vitest run test/unit/config/lint.test.ts -u\`.
+
+${sections.join('\n')}`;
+}

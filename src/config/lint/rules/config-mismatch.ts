@@ -1,0 +1,250 @@
+import { getForwardingMode, getPreferredMasters } from '../../../core/model/lookup.ts';
+import type { RealServer, Service } from '../../../core/model/service.ts';
+import { modes } from '../../../core/modes/index.ts';
+import { formatEndpoint } from '../../../core/net/cidr.ts';
+import { formatMs } from '../../../core/net/duration.ts';
+import { getSilentServerBudget } from '../../../nodes/faults/health-budget.ts';
+import type { RealServerConfig, VirtualServerConfig } from '../../keepalived/config-model.ts';
+import { formatLabDuration } from '../../keepalived/time-format.ts';
+import { matchesLabService } from '../custom-configs.ts';
+import type { LintFinding, LintRule, LintSubject } from '../rule.ts';
+import { buildCandidateFromLab, getVrrpElections, type VrrpElection } from './elections.ts';
+
+export const configMismatchRule: LintRule = {
+  id: 'config-mismatch',
+  title: 'keepalived.conf does not match the lab file',
+  reason:
+    'A director with a custom keepalived.conf runs the services and instances defined there, but contracts verify them against the lab file and fail on any difference. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
+  instead: "Keep the lab file and every director's keepalived.conf consistent.",
+  find: (subject) => {
+    const elections = getVrrpElections(subject);
+    return [
+      ...elections.flatMap(compareInstance),
+      ...elections.flatMap(compareAddresses),
+      ...elections.flatMap(({ name, candidates }) =>
+        candidates
+          .filter((c) => c.missingKeywords.length > 0)
+          .map(({ node, missingKeywords, locations }) => ({
+            location: locations.instance,
+            message: `${name} on ${node}: it is missing ${missingKeywords.join(' and ')}`,
+          })),
+      ),
+      ...compareStartupDelay(subject),
+      ...compareServices(subject),
+    ];
+  },
+};
+
+/**
+ * Compares the highest-priority director's settings with the lab file. Other rules cover differences between directors.
+ */
+function compareInstance({ name, vrrp, candidates: [best] }: VrrpElection): readonly LintFinding[] {
+  const member = vrrp.members.find((m) => m.node === best?.node);
+  if (!best || !member) return [];
+  const expected = buildCandidateFromLab(vrrp, member);
+  const expectedMasters = getPreferredMasters(vrrp).map((m) => m.node);
+  const mismatches = best.advertSettings.flatMap(({ label, value, secret, location }, i) => {
+    const expectedValue = expected.advertSettings[i]?.value;
+    if (value === expectedValue) return [];
+    return [
+      {
+        at: location,
+        text: secret
+          ? `the ${label} does not match the lab file`
+          : `the ${label} is ${value}, but ${expectedValue} in the lab file`,
+      },
+    ];
+  });
+  // keepalived ignores nopreempt on a director that starts as master.
+  const preempts = best.preempt || best.startsAsMaster;
+  return [
+    ...mismatches,
+    ...(expectedMasters.includes(best.node)
+      ? []
+      : [
+          {
+            at: best.locations.priority,
+            text: `it has the highest priority, but the lab file gives that to ${expectedMasters.join(' and ')}`,
+          },
+        ]),
+    ...(best.advertIntervalMs === expected.advertIntervalMs
+      ? []
+      : [
+          {
+            at: best.locations.advert,
+            text: `the advert interval is ${formatMs(best.advertIntervalMs)}, but ${formatMs(expected.advertIntervalMs)} in the lab file`,
+          },
+        ]),
+    ...(preempts === expected.preempt
+      ? []
+      : [
+          {
+            at: best.locations.preempt,
+            text: preempts
+              ? 'preemption is enabled, but the lab file disables it'
+              : 'preemption is disabled, but the lab file enables it',
+          },
+        ]),
+  ].map(({ at, text }) => ({ location: at, message: `${name} on ${best.node}: ${text}` }));
+}
+
+/** Finds virtual addresses that appear only in keepalived.conf or only in the lab file. */
+function compareAddresses({ name, vrrp, candidates }: VrrpElection): readonly LintFinding[] {
+  const expected = vrrp.addresses.map((a) => a.address);
+  return candidates.flatMap(({ node, addresses, locations }) => {
+    const extra = [...new Set(addresses)].filter((a) => !expected.includes(a));
+    const missing = expected.filter((a) => !addresses.includes(a));
+    const text = [
+      ...(missing.length > 0 ? [`it does not manage ${missing.join(' and ')}`] : []),
+      ...(extra.length > 0
+        ? [`it manages ${extra.join(' and ')}, which the lab file does not list for this instance`]
+        : []),
+    ].join('; ');
+    return text === '' ? [] : [{ location: locations.addresses, message: `${name} on ${node}: ${text}` }];
+  });
+}
+
+/** Finds directors with a longer startup delay than the lab file declares. A contract would then find no master. */
+function compareStartupDelay({ lab, configs }: LintSubject): readonly LintFinding[] {
+  // All instances share the same startup delay.
+  const [vrrp] = lab.vrrp;
+  return [...configs].flatMap(([node, { instances }]) => {
+    const [configured] = instances;
+    if (!vrrp || !configured || configured.startupDelayMs <= vrrp.startupDelayMs) return [];
+    const description = `${node} waits ${formatMs(configured.startupDelayMs)} after startup (vrrp_startup_delay)`;
+    return [
+      {
+        location: { place: configured.location },
+        message: `${description}; set startup: ${formatLabDuration(configured.startupDelayMs)}`,
+      },
+    ];
+  });
+}
+
+function compareServices({ lab, configs }: LintSubject): readonly LintFinding[] {
+  return [...configs].flatMap(([node, { services }]) =>
+    lab.services.flatMap((service) => {
+      const configured = services.find((s) => matchesLabService(s, service));
+      const differences =
+        configured && !configured.importBlocker ? describeServiceDifferences(configured, service) : [];
+      return configured && differences.length > 0
+        ? [
+            {
+              location: { place: configured.location },
+              message: `${service.name} on ${node}: ${differences.join('; ')}`,
+            },
+          ]
+        : [];
+    }),
+  );
+}
+
+/** Describes how a virtual_server differs from the service in the lab file. */
+function describeServiceDifferences(configured: VirtualServerConfig, service: Service): readonly string[] {
+  const { scheduler, persistence } = service;
+  // Real server ports matter only if the director rewrites ports.
+  const byPort = service.entry === undefined && modes[service.mode].mapsPorts;
+  const toKey = (address: string, port: number) => (byPort ? formatEndpoint(address, port) : address);
+  const actual = new Map(configured.realServers.map((r) => [toKey(r.address.text, r.port), r]));
+  const expected = new Map(service.realServers.map((r) => [toKey(r.address, r.port), r]));
+  const extra = [...actual.keys()].filter((key) => !expected.has(key));
+  const missing = [...expected.keys()].filter((key) => !actual.has(key));
+  const persistenceTimeouts = [configured.persistence, persistence].map((p) => (p ? formatMs(p.timeoutMs) : 'none'));
+  return [
+    ...(missing.length > 0 ? [`it is missing real server ${missing.join(' and ')}`] : []),
+    ...(extra.length > 0 ? [`it has real server ${extra.join(' and ')}, which the lab file does not list`] : []),
+    ...[...expected].flatMap(([key, realServer]) => compareRealServer(key, actual.get(key), realServer, service)),
+    ...compareDetectionTime(configured, service),
+    ...compareWarmup(configured, service),
+    ...compareHealthOptions(configured, service),
+    ...compareFlags(configured, service),
+    ...(configured.scheduler === scheduler ? [] : [`its scheduler is ${configured.scheduler}, not ${scheduler}`]),
+    ...(persistenceTimeouts[0] === persistenceTimeouts[1]
+      ? []
+      : [`its persistence is ${persistenceTimeouts[0]}, not ${persistenceTimeouts[1]}`]),
+    // Lab files do support connection thresholds.
+    ...configured.unsupported
+      .filter(({ statement }) => !statement.tokens[0]?.endsWith('threshold'))
+      .map(({ text }) => text),
+  ];
+}
+
+/** Finds health and quorum options in the lab file that the configuration does not match. */
+function compareHealthOptions(
+  configured: VirtualServerConfig,
+  { health, quorum, alpha, omega, sorry }: Service,
+): readonly string[] {
+  if (!health) return [];
+  const weight = configured.quorum?.weight ?? 1;
+  const settings: readonly (readonly [string, unknown, unknown])[] = [
+    ['alpha', alpha, configured.alpha],
+    ['omega', omega, configured.omega],
+    ['quorum_up', quorum?.up, configured.quorum?.up],
+    ['quorum_down', quorum?.down, configured.quorum?.down],
+    ['inhibit_on_failure', health.inhibit, configured.realServers.every((r) => r.inhibit)],
+    [`sorry_server ${sorry?.address}`, sorry, configured.sorry?.address.text === sorry?.address],
+  ];
+  const missing = settings.flatMap(([keyword, expected, actual]) => (expected && !actual ? [keyword] : []));
+  return [
+    ...(missing.length > 0 ? [`it is missing ${missing.join(' and ')}`] : []),
+    ...(quorum && quorum.weight !== weight ? [`its quorum is ${weight}, not ${quorum.weight}`] : []),
+  ];
+}
+
+/** Returns how the flags of a service differ. */
+function compareFlags(configured: VirtualServerConfig, service: Service): readonly string[] {
+  const settings = [
+    [`${service.scheduler}-port`, service.hashesPort, configured.hashesPort],
+    [`${service.scheduler}-fallback`, service.fallsBack === true, configured.fallsBack],
+    ['ops', service.ops === true, configured.ops],
+  ] as const;
+  return settings.flatMap(([keyword, expected, actual]) =>
+    expected === actual ? [] : [`it ${actual ? 'has' : 'is missing'} ${keyword}`],
+  );
+}
+
+/** Reports a configuration whose first checks start later than the lab file declares. */
+function compareWarmup({ realServers, intervalMs }: VirtualServerConfig, { health }: Service): readonly string[] {
+  if (!health) return [];
+  const warmupMs = Math.max(
+    0,
+    ...realServers.flatMap((r) => r.checkers.map((c) => c.warmupMs ?? c.intervalMs ?? intervalMs)),
+  );
+  if (warmupMs <= Math.max(health.intervalMs, health.warmupMs ?? 0)) return [];
+  return [
+    `its first checks are delayed by up to ${formatMs(warmupMs)} (warmup); set warmup: ${formatLabDuration(warmupMs)} under health`,
+  ];
+}
+
+/** Reports a configuration that detects a failed real server later than the lab file declares, or never. */
+function compareDetectionTime(
+  { realServers, intervalMs }: VirtualServerConfig,
+  { health }: Service,
+): readonly string[] {
+  if (!health) return [];
+  const expectedMs = getSilentServerBudget(health).ms;
+  const detectionTimesMs = realServers.map(({ checkers }) =>
+    Math.min(...checkers.map((c) => getSilentServerBudget({ ...c, intervalMs: c.intervalMs ?? intervalMs }).ms)),
+  );
+  const slowestMs = Math.max(0, ...detectionTimesMs);
+  if (slowestMs <= expectedMs) return [];
+  const detection =
+    slowestMs === Number.POSITIVE_INFINITY ? 'never detects' : `takes up to ${formatMs(slowestMs)} to detect`;
+  return [`it ${detection} an unresponsive real server, but the lab file allows ${formatMs(expectedMs)}`];
+}
+
+function compareRealServer(
+  name: string,
+  configured: RealServerConfig | undefined,
+  realServer: RealServer,
+  service: Service,
+): readonly string[] {
+  if (!configured) return [];
+  const mode = getForwardingMode(service, realServer);
+  return [
+    ...(configured.mode === mode ? [] : [`it forwards to ${name} in ${configured.mode} mode, not ${mode}`]),
+    ...(configured.weight === realServer.weight
+      ? []
+      : [`${name} has weight ${configured.weight}, not ${realServer.weight}`]),
+  ];
+}

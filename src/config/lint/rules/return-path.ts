@@ -1,0 +1,180 @@
+import type { Lab } from '../../../core/model/lab.ts';
+import {
+  findRoute,
+  findRoutingDomain,
+  findSubnetLink,
+  findVrrpInstanceByAddress,
+  getAddressFamily,
+  getDirectors,
+  getNode,
+  getServiceClients,
+  splitServiceByMode,
+} from '../../../core/model/lookup.ts';
+import type { LabNode } from '../../../core/model/node.ts';
+import { findDirectorsOnPath, findReturnPathDirectors, getClientSourceAddress } from '../../../core/model/routing.ts';
+import type { Service } from '../../../core/model/service.ts';
+import { getForwardingPath, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
+import { buildNodeConfig } from '../../../nodes/provision/build-node-config.ts';
+import { type LintFinding, type LintRule, locateKey, locateValue } from '../rule.ts';
+
+/** The path from a real server to a client's source address, on which a director must translate replies. */
+interface ReturnPath {
+  readonly service: Service;
+  readonly realServer: LabNode;
+  readonly client: string;
+  readonly to: string;
+}
+
+/** Returns the return paths that need translation. Skips real servers with a setup script, which may add routes. */
+function getNatReturnPaths(lab: Lab): readonly ReturnPath[] {
+  return lab.services.flatMap(splitServiceByMode).flatMap((service) => {
+    const forwardingPath = getForwardingPath(service);
+    if (!requiresDirectorAsGateway(forwardingPath)) return [];
+    // A single director translates its own replies.
+    const hasSingleDirector = getDirectors(lab).length === 1;
+    const servers = service.realServers
+      .map((r) => getNode(lab, r.node))
+      .filter((n) => !(hasSingleDirector && n.kind === 'director') && !n.manual && n.setup === undefined);
+    return getServiceClients(lab, service).flatMap((client) => {
+      const to = getClientSourceAddress(client, service);
+      return to === undefined ? [] : servers.map((realServer) => ({ service, realServer, client: client.name, to }));
+    });
+  });
+}
+
+/** Keeps the first finding for each real server. */
+function dedupeByNode(findings: readonly (LintFinding & { readonly node: string })[]): readonly LintFinding[] {
+  return findings.filter((f, i) => findings.findIndex((other) => other.node === f.node) === i);
+}
+
+/** Returns whether a non-default gateway route matches an address, and so may override the connected subnet. */
+function hasSpecificGatewayRoute(node: LabNode, to: string): boolean {
+  const route = findRoute(node, to);
+  return route?.via !== undefined && route.to !== 'default' && !route.to.endsWith('/0');
+}
+
+export const natClientSegmentRule: LintRule = {
+  id: 'nat-client-segment',
+  title: "NAT with real servers on the client's segment",
+  reason:
+    "A NAT director can translate only the replies that pass through it. A real server on the client's subnet replies directly, from an address that the client never contacted, so the connection is reset.",
+  instead: 'Put the real servers on a separate subnet behind the director, or use Full-NAT or `masquerade`.',
+  find: ({ lab }) =>
+    dedupeByNode(
+      getNatReturnPaths(lab)
+        .filter(
+          ({ realServer, to }) =>
+            findSubnetLink(realServer, to) !== undefined && !hasSpecificGatewayRoute(realServer, to),
+        )
+        .map(({ service, realServer, client, to }) => ({
+          node: realServer.name,
+          location: locateKey('nodes', realServer.name),
+          message: `${realServer.name} is on the subnet of ${client} (${to}) and replies directly, bypassing the director that must translate replies for ${service.name} (NAT)`,
+        })),
+    ),
+};
+
+export const routeAroundRule: LintRule = {
+  id: 'asymmetric-route',
+  title: 'a default route that bypasses the director',
+  reason:
+    "A NAT director can translate only the replies that pass through it. If a real server has no route to the client through the director, its replies keep the real server's address and the client discards them. The same problem occurs when routers spread connections over several directors (`ospf`, `bgp`), or when VRRP moves the VIP but not the gateway address.",
+  instead:
+    "Use the director, or a VRRP address that fails over with it, as the real servers' gateway. Behind ECMP routers, use Full-NAT or `masquerade`.",
+  find: ({ lab }) =>
+    dedupeByNode([
+      ...getNatReturnPaths(lab)
+        .filter(
+          ({ realServer, to }) =>
+            findSubnetLink(realServer, to) === undefined && findDirectorsOnPath(lab, realServer, to).length === 0,
+        )
+        .map(({ service, realServer, client, to }) => {
+          const route = findRoute(realServer, to);
+          const key = route?.to === 'default' || route === undefined ? getDefaultRouteKey(to) : route.to;
+          return {
+            node: realServer.name,
+            location: route
+              ? locateValue('nodes', realServer.name, 'routes', key)
+              : locateKey('nodes', realServer.name),
+            message: `${realServer.name} ${route ? `routes traffic for ${client} (${to}) via ${route.via ?? route.dev ?? 'a blackhole'}` : `has no route to ${client} (${to})`}: replies for ${service.name} (NAT) do not pass through the director that must translate them`,
+          };
+        }),
+      ...getNatReturnPaths(lab).flatMap(({ service, realServer, to }) => {
+        const onPath = findDirectorsOnPath(lab, realServer, to);
+        const members = findRoutingDomain(lab, service.name)?.members ?? [];
+        // Routers pick a director per connection, but all replies go through one director, even with a VRRP gateway.
+        const usesEcmp = members.length > 1 || members.some((name) => !onPath.includes(name));
+        // The VIP may fail over without the gateway.
+        const bypassed = (findVrrpInstanceByAddress(lab, service.vip)?.members ?? [])
+          .map((m) => m.node)
+          .filter((n) => !onPath.includes(n));
+        if (onPath.length === 0 || !(usesEcmp || (bypassed.length > 0 && realServer.kind !== 'director'))) return [];
+        const consequence = usesEcmp
+          ? `which has no entry for ${service.name} (NAT) connections that the routers send to another director: those get no response`
+          : `even when ${bypassed.join(' or ')} has the VIP of ${service.name} (NAT): after a failover, clients get no response`;
+        return [
+          {
+            node: realServer.name,
+            location: locateKey('nodes', realServer.name),
+            message: `${realServer.name} replies through one director (${onPath.join(' or ')}), ${consequence}`,
+          },
+        ];
+      }),
+    ]),
+};
+
+/** Sysctls that a director needs to forward a packet whose source is one of its own addresses (ip-sysctl). */
+const FORWARDING_SYSCTLS = {
+  4: [
+    { name: 'net.ipv4.ip_forward', set: /^net\.ipv4\.(ip_forward|conf\..+\.forwarding)$/ },
+    { name: 'accept_local', set: /^net\.ipv4\.conf\..+\.accept_local$/ },
+  ],
+  6: [{ name: 'net.ipv6.conf.all.forwarding', set: /^net\.ipv6\.conf\..+\.forwarding$/ }],
+} as const;
+
+/** Returns the forwarding sysctls that a director is missing. Assumes that a setup script sets them. */
+function findMissingSysctls(lab: Lab, director: LabNode, family: 4 | 6): readonly string[] {
+  if (director.setup !== undefined || director.manual) return [];
+  const sysctls = Object.entries({ ...buildNodeConfig(lab, director).sysctls, ...director.sysctls })
+    .filter(([, value]) => value !== '0')
+    .map(([key]) => key.replaceAll('/', '.'));
+  return FORWARDING_SYSCTLS[family].filter(({ set }) => !sysctls.some((key) => set.test(key))).map(({ name }) => name);
+}
+
+export const replyDroppedRule: LintRule = {
+  id: 'reply-dropped',
+  title: 'replies from the VIP routed through the director that has it',
+  reason:
+    'In DR and TUN modes, a real server replies from the VIP. If its gateway is the director, IP forwarding must be enabled there explicitly. Because the director also has the VIP, it drops such IPv4 packets as martians unless `accept_local` is set (ip-sysctl).',
+  instead:
+    "Use a router as the real servers' gateway. Alternatively, set `net.ipv4.ip_forward: 1`, `net.ipv4.conf.INTERFACE.accept_local: 1` and `net.ipv4.conf.all.rp_filter: 0` on the director, or `net.ipv6.conf.all.forwarding: 1` for IPv6.",
+  find: ({ lab }) =>
+    dedupeByNode(
+      lab.services
+        .flatMap(splitServiceByMode)
+        .filter((s) => getForwardingPath(s).replySender === 'others')
+        .flatMap((service) =>
+          service.realServers.flatMap(({ node }) =>
+            findReturnPathDirectors(lab, service, node)
+              .filter((name) => name !== node)
+              .flatMap((name) => {
+                const missing = findMissingSysctls(lab, getNode(lab, name), getAddressFamily(service.vip));
+                const description = `${node} replies from ${service.vip} (${service.name}, ${service.mode.toUpperCase()}) through ${name}`;
+                return missing.length === 0
+                  ? []
+                  : [
+                      {
+                        node,
+                        location: locateKey('nodes', node),
+                        message: `${description}, which also has that address and drops the packets without ${missing.join(' and ')}`,
+                      },
+                    ];
+              }),
+          ),
+        ),
+    ),
+};
+
+function getDefaultRouteKey(to: string): string {
+  return getAddressFamily(to) === 4 ? 'default' : '::/0';
+}

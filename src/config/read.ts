@@ -1,0 +1,95 @@
+import { realpathSync } from 'node:fs';
+import { basename, dirname, join, relative, resolve as resolvePath } from 'node:path';
+import { Failure } from '../core/errors/failure.ts';
+import { fail, ok, type Result } from '../core/errors/result.ts';
+import type { Lab } from '../core/model/lab.ts';
+import type { Diagnostic } from './diagnostic.ts';
+import { getLabFolders, isFile, listLabNames, tryStat } from './discovery.ts';
+import { LAB_FILE_LIMITS } from './limits.ts';
+import { type LabOverrides, resolveLab } from './resolve/lab.ts';
+import { type FileContent, formatFileSize, locateCustomBuild, readFileSafely } from './safe-read.ts';
+import { type LabSource, parseLabSource } from './source.ts';
+
+/** Returns whether an argument is a path rather than a lab name. */
+export function isLabPath(argument: string): boolean {
+  return /\/|^\.\.?$|\.ya?ml$/.test(argument);
+}
+
+/**
+ * Resolves a lab name, a folder containing lab.yaml, or a file path to a lab file.
+ * @throws Failure if there is none. The message suggests the closest lab name.
+ */
+export function findLabFile(argument: string): string {
+  if (isLabPath(argument)) {
+    const stats = tryStat(argument);
+    if (stats && !stats.isDirectory()) return argument; // A non-regular file is reported when it is read.
+    if (isFile(join(argument, 'lab.yaml'))) return join(argument, 'lab.yaml');
+    throw new Failure('no-lab-file', { path: argument });
+  }
+  for (const folder of getLabFolders()) {
+    const file = join(folder, argument, 'lab.yaml');
+    if (isFile(file)) return file;
+  }
+  throw new Failure('no-such-lab', {
+    name: argument,
+    labs: listLabNames(),
+    ...(isFile(join(argument, 'lab.yaml')) ? { localPath: `./${argument}` } : {}),
+  });
+}
+
+/** Options for reading a lab file. */
+export interface ReadOptions extends LabOverrides {
+  /** Whether files may come from anywhere on this machine, not only from the lab's folder. */
+  readonly allowOutside?: boolean | undefined;
+  /** Unsaved content to use instead of the file on disk. */
+  readonly bytes?: Buffer;
+}
+
+/** Size limit for each referenced file, since files are copied into the running lab. */
+export const MAX_USER_FILE_BYTES = 1024 * 1024;
+/** Size limit for all referenced files together. A file counts once for each node that uses it. */
+export const MAX_TOTAL_USER_FILE_BYTES = 8 * 1024 * 1024;
+
+/**
+ * Reads, validates and resolves a lab file. Referenced files must be inside its folder unless `allowOutside` is set. On
+ * failure, returns all errors together.
+ */
+export function readLab(file: string, options: ReadOptions = {}): Result<Lab, readonly Diagnostic[]> {
+  const result = readLabFile(file, options);
+  return result.ok ? ok(result.value.lab) : result;
+}
+
+/** A lab with the file that it was read from. */
+export interface LabFile {
+  readonly lab: Lab;
+  readonly source: LabSource;
+  /** The base folder for relative paths in the file. */
+  readonly folder: string;
+}
+
+/** Like `readLab`, but also returns the source, which maps parts of the lab to file locations. */
+export function readLabFile(file: string, options: ReadOptions = {}): Result<LabFile, readonly Diagnostic[]> {
+  const displayPath = relative('', file).startsWith('..') ? file : relative('', file) || basename(file);
+  const folder = realpathSync(dirname(file));
+  const rootDir = options.allowOutside ? undefined : folder;
+  const content = options.bytes
+    ? ok({ bytes: options.bytes })
+    : readFileSafely(file, { rootDir, maxBytes: LAB_FILE_LIMITS.bytes });
+  if (!content.ok) return fail([{ file: displayPath, message: `the lab file ${content.error}` }]);
+  const source = parseLabSource(displayPath, content.value.bytes);
+  if (!source.ok) return source;
+  let remainingBytes = MAX_TOTAL_USER_FILE_BYTES;
+  const readReferencedFile = (path: string): Result<FileContent, string> => {
+    const result = readFileSafely(resolvePath(folder, path), { rootDir, maxBytes: MAX_USER_FILE_BYTES });
+    if (!result.ok) return result;
+    remainingBytes -= result.value.bytes.length;
+    return remainingBytes < 0
+      ? fail(`exceeds the total size limit for a lab's files (${formatFileSize(MAX_TOTAL_USER_FILE_BYTES)})`)
+      : result;
+  };
+  const lab = resolveLab(source.value, readReferencedFile, {
+    ...options,
+    findBuild: (path, kind) => locateCustomBuild(resolvePath(folder, path), kind, rootDir),
+  });
+  return lab.ok ? ok({ lab: lab.value, source: source.value, folder }) : lab;
+}

@@ -1,0 +1,143 @@
+import { fail, ok, type Result } from '../../core/errors/result.ts';
+import type { DriverName, PortBackend } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import type { Service } from '../../core/model/service.ts';
+import { durationToMs } from '../../core/net/duration.ts';
+import { formatTableEntryKey, getTableEntryKey, parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
+import { validateFaultProgram } from '../../nodes/faults/enumerate.ts';
+import { type Diagnostic, DiagnosticCollector } from '../diagnostic.ts';
+import { validateSchema } from '../load.ts';
+import type { RawLab } from '../schema/lab.ts';
+import type { LabSource } from '../source.ts';
+import { resolveBgp } from './bgp.ts';
+import { type BuildLocator, resolveBuilds } from './builds.ts';
+import { crossCheck, reportUnusedSettings } from './cross-check.ts';
+import { validateSegmentMtus } from './mtu.ts';
+import { resolveNode } from './node.ts';
+import { resolveOspf } from './ospf.ts';
+import { validateNodePorts } from './ports.ts';
+import { type ReferencedFileReader, Resolver } from './resolver.ts';
+import { resolveService } from './service.ts';
+import { resolveSnat } from './snat.ts';
+import { resolveSteps } from './step.ts';
+import { applySharedHealthPort } from './table-entry.ts';
+import { addSyncGroupContenders, resolveVrrp } from './vrrp.ts';
+
+/** Options that the caller gives in addition to the lab file. */
+export interface LabOverrides {
+  /** The name of the running instance. Defaults to the lab name. */
+  readonly name?: string | undefined;
+  /** The driver for directors that do not specify one. */
+  readonly driver?: DriverName | undefined;
+  /** The DPVS port backend for directors that do not specify one. */
+  readonly dpvsPorts?: PortBackend | undefined;
+  /** Locates custom builds. By default their paths are used as written. */
+  readonly findBuild?: BuildLocator | undefined;
+}
+
+/**
+ * Validates a parsed lab file and builds the model. On failure, returns all syntax, schema and semantic errors
+ * together.
+ */
+export function resolveLab(
+  source: LabSource,
+  readFile: ReferencedFileReader,
+  { name, driver, dpvsPorts, findBuild }: LabOverrides = {},
+): Result<Lab, readonly Diagnostic[]> {
+  const diagnostics = new DiagnosticCollector(source.file);
+  diagnostics.merge(source.diagnostics);
+  for (const diagnostic of validateShadowedValues(source, readFile, { name, driver, dpvsPorts, findBuild }))
+    diagnostics.add(() => diagnostic);
+  const { raw, dropped } = validateSchema(source, diagnostics);
+  if (!raw) return fail(diagnostics.list());
+  const resolver = new Resolver(raw, source, readFile, { dropped, diagnostics }, { driver, dpvsPorts });
+  resolver.resolveSegments();
+  validateSegmentMtus(resolver);
+  const nodes = Object.keys(raw.nodes).map((n) => resolveNode(resolver, n));
+  const services = Object.keys(raw.services ?? {}).flatMap((s) => resolveService(resolver, s, nodes) ?? []);
+  for (const node of nodes) validateNodePorts(resolver, node, services);
+  const vrrp = addSyncGroupContenders(
+    Object.keys(raw.vrrp ?? {}).map((v) => resolveVrrp(resolver, v, nodes, services)),
+  );
+  const snat = Object.keys(raw.snat ?? {}).flatMap((s) => resolveSnat(resolver, s, nodes, vrrp) ?? []);
+  const ospf = Object.keys(raw.ospf ?? {}).map((o) => resolveOspf(resolver, o, nodes, services));
+  const bgp = Object.keys(raw.bgp ?? {}).map((b) => resolveBgp(resolver, b, nodes, services));
+  crossCheck(resolver, nodes, services, { snat, vrrp, ospf, bgp });
+  reportUnusedSettings(resolver, nodes, services);
+  const untested = resolveUntested(resolver, services);
+  const builds = resolveBuilds(resolver, findBuild);
+  const scenario = resolveSteps(resolver, { nodes, services, snat, vrrp, ospf, bgp });
+  if (diagnostics.count > 0) return fail(diagnostics.list());
+  const { timeouts } = raw;
+  const lab: Lab = {
+    name: name ?? raw.lab,
+    lab: raw.lab,
+    source: raw.source ?? '',
+    segments: [...resolver.segments].map(([segment, subnets]) => ({
+      name: segment,
+      subnets: subnets.map((s) => `${s.address.text}/${s.prefix}`),
+      ...(resolver.mtus.has(segment) ? { mtu: resolver.mtus.get(segment) as number } : {}),
+    })),
+    nodes,
+    services: services.map((s) => applySharedHealthPort(services, s)),
+    snat,
+    vrrp,
+    ospf,
+    ...(bgp.length > 0 ? { bgp } : {}),
+    scenario,
+    ...(builds ? { builds } : {}),
+    ...(raw.lint_ignore ? { lintSuppressions: resolveLintSuppressions(raw.lint_ignore) } : {}),
+    ...(untested.length > 0 ? { untestedServices: untested } : {}),
+    ...(timeouts
+      ? {
+          timeouts: {
+            tcpMs: durationToMs(timeouts.tcp),
+            finMs: durationToMs(timeouts.fin),
+            udpMs: durationToMs(timeouts.udp),
+          },
+        }
+      : {}),
+  };
+  validateFaultPrograms(resolver, lab);
+  return diagnostics.count > 0 ? fail(diagnostics.list()) : ok(lab);
+}
+
+/** Returns the errors in values that a duplicate key overrides. */
+function validateShadowedValues(
+  { shadowed }: LabSource,
+  readFile: ReferencedFileReader,
+  overrides: LabOverrides,
+): readonly Diagnostic[] {
+  const lab = shadowed && resolveLab(shadowed.source, readFile, overrides);
+  return lab && !lab.ok ? lab.error.filter(shadowed.has) : [];
+}
+
+/** Reports faults that target a program that does not run on the node. This needs the complete model. */
+function validateFaultPrograms(resolver: Resolver, lab: Lab): void {
+  for (const [i, step] of lab.scenario.entries()) {
+    const error = step.kind === 'fault' ? validateFaultProgram(lab, step.fault) : undefined;
+    const subPath = typeof resolver.raw.scenario?.[i]?.fault === 'string' ? [] : ['inject'];
+    if (error !== undefined) resolver.reportError(['scenario', i, 'fault', ...subPath], error);
+  }
+}
+
+/** Resolves the `untested` list to IPVS table notation. */
+function resolveUntested(resolver: Resolver, services: readonly Service[]): readonly string[] {
+  return (resolver.raw.untested ?? []).flatMap((text, i) => {
+    const entry = parseTableEntryKey(text);
+    if (!entry) return [];
+    const label = formatTableEntryKey(entry);
+    const testedService = services.find((s) => formatTableEntryKey(getTableEntryKey(s)) === label);
+    if (testedService)
+      resolver.reportError(
+        ['untested', i],
+        `${label} is already tested as service "${testedService.name}"; remove one of the two`,
+      );
+    return [label];
+  });
+}
+
+/** Returns the lint rules that the lab suppresses, each with its reason. */
+function resolveLintSuppressions(raw: NonNullable<RawLab['lint_ignore']>): NonNullable<Lab['lintSuppressions']> {
+  return Object.fromEntries(Object.entries(raw).filter(([, reason]) => reason !== undefined));
+}

@@ -1,0 +1,167 @@
+import { type DriverName, PORT_BACKENDS } from '../../core/model/keywords.ts';
+import { findSubnetLink } from '../../core/model/lookup.ts';
+import type { KniAddress, LabNode, Lip, ServedPort } from '../../core/model/node.ts';
+import { getFabricPortName } from '../../core/model/port-name.ts';
+import { parseAddress, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
+import { DEFAULT_DRIVER, drivers } from '../../nodes/drivers/index.ts';
+import type { RawLab } from '../schema/lab.ts';
+import { validateAssignableAddress } from './address.ts';
+import { getLabKernelChoice } from './builds.ts';
+import { resolveDevices } from './device.ts';
+import { resolveFiles } from './files.ts';
+import { resolveInterfaces } from './interfaces.ts';
+import type { Resolver } from './resolver.ts';
+import { resolveRoutes } from './route.ts';
+import { resolveSysctls } from './sysctls.ts';
+
+type RawNode = RawLab['nodes'][string];
+/** IFNAMSIZ, excluding the terminating NUL. */
+const MAX_INTERFACE_NAME_BYTES = 15;
+
+/** Resolves a node's interfaces, devices, addresses, routes and files. */
+export function resolveNode(resolver: Resolver, name: string): LabNode {
+  const raw = resolver.raw.nodes[name] as RawNode;
+  const path = ['nodes', name];
+  const driver =
+    raw.kind === 'director' ? (raw.driver ?? resolver.driver ?? resolver.raw.driver ?? DEFAULT_DRIVER) : undefined;
+  const portBackends = driver && drivers[driver].ports;
+  const ports = portBackends && (raw.ports ?? resolver.ports);
+  const interfaces = resolveInterfaces(resolver, name, raw, ports && portBackends[ports]);
+  if (interfaces.length === 0 && !resolver.isIncomplete('segments')) {
+    const names = [...resolver.segments.keys()].map((s) => `"${s}"`).join(' or ');
+    resolver.reportError(path, `node "${name}" is not on any segment; give it an address on ${names || 'one'}`, 'key');
+  }
+  const maxInterfaces = interfaces.findIndex((_, i) => getFabricPortName(name, i).length > MAX_INTERFACE_NAME_BYTES);
+  if (maxInterfaces >= 0)
+    resolver.reportError(
+      path,
+      `node "${name}" has ${interfaces.length} interfaces, but a name of this length allows only ${maxInterfaces}; shorten the name`,
+      'key',
+    );
+  if (raw.lips && raw.kind !== 'director')
+    resolver.reportError([...path, 'lips'], `only a director has LIPs; "${name}" is a ${raw.kind}`, 'key');
+  if (raw.keepalived && raw.kind !== 'director')
+    resolver.reportError([...path, 'keepalived'], `keepalived runs on directors; "${name}" is a ${raw.kind}`, 'key');
+  if (raw.keepalived && raw.manual)
+    resolver.reportError(
+      [...path, 'keepalived'],
+      `"${name}" is manual, so lvslab does not start keepalived on it; start it in your setup script`,
+      'key',
+    );
+  if (raw.driver !== undefined && raw.kind !== 'director')
+    resolver.reportError([...path, 'driver'], `only a director has a driver; "${name}" is a ${raw.kind}`, 'key');
+  validateWorkers(resolver, name, raw, driver);
+  if (raw.ports !== undefined && !portBackends)
+    resolver.reportError(
+      [...path, 'ports'],
+      driver === undefined
+        ? `only a director has ports; "${name}" is a ${raw.kind}`
+        : `driver ${driver} does not support ports: the kernel manages the interfaces`,
+      'key',
+    );
+  const devices = resolveDevices(resolver, name, raw, interfaces);
+  const setup = raw.setup === undefined ? undefined : resolver.readUserFile(raw.setup, [...path, 'setup']);
+  const keepalived =
+    raw.keepalived === undefined ? undefined : resolver.readUserFile(raw.keepalived, [...path, 'keepalived']);
+  const baseNode = {
+    name,
+    kind: raw.kind,
+    kernel: raw.kernel ?? getLabKernelChoice(resolver.raw),
+    needs: [...new Set([...(raw.kind === 'director' ? (resolver.raw.needs ?? []) : []), ...(raw.needs ?? [])])],
+    ...(driver === undefined ? {} : { driver }),
+    ...(raw.workers === undefined ? {} : { workers: raw.workers }),
+    ...(ports === undefined || ports === PORT_BACKENDS[0] ? {} : { ports }),
+    interfaces,
+    devices,
+    carrier: needsCarrier(resolver.raw, name),
+    lips: [],
+    routes: [],
+    sysctls: resolveSysctls(resolver, { name, interfaces, devices }),
+    serve: (raw.serve ?? []).map(parseServedPort),
+    manual: raw.manual ?? false,
+    files: resolveFiles(resolver, name, raw),
+    ...(setup ? { setup } : {}),
+    ...(keepalived ? { keepalived } : {}),
+  } satisfies LabNode;
+  const kni = resolveKniAddresses(resolver, baseNode, raw);
+  return {
+    ...baseNode,
+    ...(kni.length > 0 ? { kni } : {}),
+    lips: resolveLips(resolver, baseNode, raw),
+    routes: resolveRoutes(resolver, baseNode, raw),
+  };
+}
+
+/** Reports a worker count that the node's driver does not support. */
+function validateWorkers(resolver: Resolver, name: string, raw: RawNode, driver: DriverName | undefined): void {
+  if (raw.workers === undefined) return;
+  const path = ['nodes', name, 'workers'];
+  const max = driver && drivers[driver].maxWorkers;
+  if (driver === undefined)
+    resolver.reportError(path, `only a director has workers; "${name}" is a ${raw.kind}`, 'key');
+  else if (max === undefined)
+    resolver.reportError(path, `driver ${driver} has no workers: the kernel uses every CPU`, 'key');
+  else if (raw.workers > max) resolver.reportError(path, `driver ${driver} supports at most ${max} workers in a lab`);
+}
+
+/** Returns whether the lab relies on the node detecting carrier loss. */
+function needsCarrier(raw: RawLab, node: string): boolean {
+  return Object.values(raw.vrrp ?? {}).some(
+    (v) =>
+      v.priorities[node] !== undefined &&
+      (v.sync !== undefined || v.track?.some((t) => t.segment !== undefined) === true),
+  );
+}
+
+function parseServedPort(text: string): ServedPort {
+  const [port = '', protocol] = text.split('/');
+  return { port: Number(port), protocol: protocol as ServedPort['protocol'] };
+}
+
+function resolveLips(resolver: Resolver, node: LabNode, raw: RawNode): Lip[] {
+  return (raw.lips ?? []).flatMap((text, i): Lip[] => {
+    const address = parseAddress(text);
+    const path = ['nodes', node.name, 'lips', i];
+    if (!address) return [];
+    resolver.claimAddress(address, path, `a LIP of director "${node.name}"`);
+    validateAssignableAddress(resolver, address, path);
+    const link = findSubnetLink(node, address.text);
+    if (!link && resolver.isIncomplete('segments')) return [];
+    if (!link) {
+      resolver.reportError(
+        path,
+        `LIP ${text} is outside every segment that "${node.name}" is on; real servers cannot reply to it`,
+      );
+      return [];
+    }
+    return [{ address: address.text, interface: link.name }];
+  });
+}
+
+/** Resolves KNI addresses, assigning each to the interface on its subnet. */
+function resolveKniAddresses(resolver: Resolver, node: LabNode, raw: RawNode): readonly KniAddress[] {
+  if (raw.kni && raw.kind !== 'director')
+    resolver.reportError(
+      ['nodes', node.name, 'kni'],
+      `only a director has KNI devices; "${node.name}" is a ${raw.kind}`,
+      'key',
+    );
+  return (raw.kni ?? []).flatMap((text, i): KniAddress[] => {
+    const address = parseAddress(text);
+    const path = ['nodes', node.name, 'kni', i];
+    if (!address) return [];
+    resolver.claimAddress(address, path, `a KNI address of director "${node.name}"`);
+    validateAssignableAddress(resolver, address, path);
+    if (address.family !== 4) resolver.reportError(path, `${text} is IPv6; only IPv4 KNI addresses are supported`);
+    const matches = node.interfaces.flatMap((iface) => {
+      const sameSubnet = iface.addresses.find((a) => {
+        const subnet = parseSubnet(`${a.address}/${a.prefix}`);
+        return subnet && subnetContains(subnet, address);
+      });
+      return sameSubnet ? [{ address: address.text, prefix: sameSubnet.prefix, interface: iface.name }] : [];
+    });
+    if (matches.length === 0 && !resolver.isIncomplete('segments'))
+      resolver.reportError(path, `KNI address ${text} is not on the subnet of any interface of "${node.name}"`);
+    return matches.slice(0, 1);
+  });
+}

@@ -1,0 +1,35 @@
+import { STEP_KEYWORDS } from '../../core/model/keywords.ts';
+import type { Step } from '../../core/model/step.ts';
+import type { RawLab } from '../schema/lab.ts';
+import type { YamlPath } from '../source.ts';
+import { stepDefinitions } from '../steps/index.ts';
+import type { StepResolveContext } from '../steps/step-definition.ts';
+import type { Resolver } from './resolver.ts';
+
+type RawStep = NonNullable<RawLab['scenario']>[number];
+
+/** Resolves the scenario. The default is one contract step for each service and SNAT rule. */
+export function resolveSteps(resolver: Resolver, context: StepResolveContext): readonly Step[] {
+  const defaultSteps = [...context.services, ...context.snat].map((s): RawStep => ({ contract: s.name }));
+  return (resolver.raw.scenario ?? defaultSteps).flatMap(
+    (step, i) => resolveStep(resolver, context, step, ['scenario', i]) ?? [],
+  );
+}
+
+function resolveStep(
+  resolver: Resolver,
+  context: StepResolveContext,
+  step: RawStep,
+  stepPath: YamlPath,
+): Step | undefined {
+  const keyword = STEP_KEYWORDS.find((w) => step[w] !== undefined);
+  if (keyword === undefined) return undefined;
+  const resolve = stepDefinitions[keyword].resolve as (
+    resolver: Resolver,
+    context: StepResolveContext,
+    raw: unknown,
+    path: YamlPath,
+  ) => Step | undefined;
+  const resolved = resolve(resolver, context, step[keyword], [...stepPath, keyword]);
+  return resolved && step.covers !== undefined ? { ...resolved, covers: [step.covers].flat() } : resolved;
+}

@@ -1,0 +1,189 @@
+import * as z from 'zod';
+import { DRIVERS, KERNEL_CHOICES, LINT_RULE_IDS } from '../../core/model/keywords.ts';
+import { parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
+import { bgpSchema } from './bgp.ts';
+import { kernelRequirementsSchema, nodeSchema } from './node.ts';
+import { ospfSchema } from './ospf.ts';
+import {
+  enumSchema,
+  expecting,
+  identifierSchema,
+  mtuSchema,
+  nodeNameSchema,
+  stringSchema,
+  subnetSchema,
+} from './primitives.ts';
+import { serviceSchema, snatSchema, timeoutsSchema } from './service.ts';
+import { stepSchema } from './step.ts';
+import { vrrpSchema } from './vrrp.ts';
+
+/** The ways to write a segment's subnets, either directly or under `subnet`. */
+const subnetForms = [
+  z.literal('none'),
+  subnetSchema('Subnet of the segment'),
+  z.array(subnetSchema('A subnet')).min(1, { error: 'expected at least one subnet, or none' }),
+] as const;
+const SUBNETS_HINT = 'a subnet such as 192.168.100.0/24, a list of subnets, or none for a segment without addresses';
+
+const segmentSchema = z.union(
+  [
+    ...subnetForms,
+    z.strictObject(
+      {
+        subnet: z
+          .union(subnetForms, { error: `expected ${SUBNETS_HINT}` })
+          .meta({ description: 'A subnet, a list of subnets, or `none`' }),
+        mtu: mtuSchema('Size of the largest IP packet in bytes (default 1500)').optional(),
+      },
+      expecting('a segment: { subnet: SUBNET, mtu: 9000 }'),
+    ),
+  ],
+  { error: `expected ${SUBNETS_HINT}; or a mapping with an MTU: { subnet: 192.168.100.0/24, mtu: 9000 }` },
+);
+
+const QEMU_KERNEL_HINT = '6.1, 6.12 or "5.10" (quoted), or a folder containing bzImage and lib/modules';
+
+const kernelSchema = z
+  .union(
+    [
+      z.enum(KERNEL_CHOICES),
+      z.strictObject({
+        qemu: z
+          .union([z.literal(6.1), z.literal(6.12), z.string().min(1)], { error: `expected ${QEMU_KERNEL_HINT}` })
+          .meta({ description: `A Debian kernel version or a custom kernel: ${QEMU_KERNEL_HINT}` }),
+      }),
+    ],
+    { error: `expected one of ${KERNEL_CHOICES.join(', ')}; or { qemu: VERSION } with ${QEMU_KERNEL_HINT}` },
+  )
+  .meta({
+    description:
+      'Kernel for nodes that may need a guest kernel (default auto): `auto`, `host`, `uml`, `qemu`, or `{ qemu: VERSION }`, where VERSION is a Debian kernel (6.1, 6.12 or "5.10") or a folder containing bzImage and lib/modules',
+  });
+
+/** A custom build or a Debian package version. Versions must be strings, because YAML would read 10.10 as 10.1. */
+const programSchema = (description: string, version: string) =>
+  stringSchema(
+    `a path relative to the lab file, or a quoted version from a Debian release ("${version}")`,
+    description,
+    (v) => v !== '',
+  ).optional();
+
+const buildsSchema = z.strictObject(
+  {
+    keepalived: programSchema('The keepalived binary for IPVS directors, or its build or install folder', '2.2.7'),
+    frr: programSchema('The folder in which FRR was built or installed, for nodes that run OSPF or BGP', '10.3'),
+  },
+  expecting('replacements for the bundled programs: { keepalived: ./build/keepalived, frr: "10.3" }'),
+);
+
+const reasonSchema = stringSchema(
+  'a short explanation',
+  'Why the rule does not apply to this lab',
+  (v) => v.trim() !== '',
+).optional();
+
+/** Lint rules that the lab suppresses. */
+const lintSuppressionsSchema = z.strictObject(
+  Object.fromEntries(LINT_RULE_IDS.map((id) => [id, reasonSchema])) as Record<
+    (typeof LINT_RULE_IDS)[number],
+    typeof reasonSchema
+  >,
+  expecting('lint rules, each with a reason to suppress it: { equal-priorities: "the first master keeps the role" }'),
+);
+
+/**
+ * The lab file schema: the single source for the types, parser, JSON Schema and reference. Every leaf defines its error
+ * message.
+ */
+export const labFileSchema = z
+  .strictObject(
+    {
+      lab: stringSchema(
+        'a name of at most 41 lower-case letters, digits and hyphens that begins with a letter',
+        'The lab’s name',
+        () => true,
+        /^[a-z][a-z0-9-]{0,40}$/,
+      ),
+      source: z.string(expecting('a string')).meta({ description: 'Source of the topology' }).optional(),
+      kernel: kernelSchema.optional(),
+      builds: buildsSchema.meta({ description: 'Replacements for the programs bundled in the images' }).optional(),
+      needs: kernelRequirementsSchema(
+        'Kernel features that every director requires; see the node key of the same name',
+      ).optional(),
+      driver: enumSchema(`Load balancer that the directors run (default ${DRIVERS[0]})`, DRIVERS).optional(),
+      segments: z
+        .record(
+          nodeNameSchema('A segment'),
+          segmentSchema,
+          expecting('segments with their subnets: { lan: 192.168.100.0/24 }'),
+        )
+        .meta({
+          description:
+            'Layer-2 networks of the lab. Each is a subnet, a list of subnets, `none` (no addresses), or `{ subnet, mtu }`',
+          examples: [{ wan: '10.0.0.0/24', lan: '192.168.100.0/24' }, { lan: { subnet: '10.0.0.0/24', mtu: 9000 } }],
+        }),
+      nodes: z.record(nodeNameSchema('A node'), nodeSchema, expecting('nodes, each with its kind and addresses')).meta({
+        description: 'The lab’s nodes',
+        examples: [{ client: { kind: 'client', wan: '10.0.0.48' }, lb: { kind: 'director', wan: '10.0.0.1' } }],
+      }),
+      services: z
+        .record(identifierSchema('A service'), serviceSchema, expecting('services by name'))
+        .meta({ description: 'The virtual services' })
+        .optional(),
+      snat: z
+        .record(identifierSchema('A rule'), snatSchema, expecting('SNAT rules by name'))
+        .meta({ description: 'SNAT rules of the directors' })
+        .optional(),
+      timeouts: timeoutsSchema.optional(),
+      untested: z
+        .array(
+          stringSchema(
+            'a virtual service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25", or fwm 7',
+            'A service',
+            (v) => parseTableEntryKey(v) !== undefined,
+          ),
+          expecting('a list of virtual services: [tcp 10.0.0.100:25, fwm 7]'),
+        )
+        .min(1, { error: 'expected at least one service' })
+        .meta({
+          description:
+            'Additional virtual services in your custom configuration. The contract allows them in the table but does not test them',
+        })
+        .optional(),
+      vrrp: z
+        .record(identifierSchema('An instance'), vrrpSchema, expecting('VRRP instances by name'))
+        .meta({ description: 'VRRP instances that fail VIPs over between directors' })
+        .optional(),
+      ospf: z
+        .record(identifierSchema('A domain'), ospfSchema, expecting('OSPF domains by name'))
+        .meta({ description: 'OSPF domains, in which all directors announce VIPs' })
+        .optional(),
+      bgp: z
+        .record(identifierSchema('A domain'), bgpSchema, expecting('BGP domains by name'))
+        .meta({ description: 'BGP domains, in which all directors announce VIPs' })
+        .optional(),
+      lint_ignore: lintSuppressionsSchema
+        .meta({ description: 'Lint rules to suppress, each with a reason (docs/advice.md)' })
+        .optional(),
+      scenario: z
+        .array(stepSchema, expecting('a list of steps'))
+        .meta({ description: 'Steps of `lab test` (default: the contract of every service)' })
+        .optional(),
+    },
+    expecting('a lab: lab, segments, nodes'),
+  )
+  .meta({
+    title: 'lvslab lab file',
+    description: 'A load-balancer testbed: segments, nodes, services, VRRP, and the scenario to test.',
+  });
+
+/** A lab file that matches the schema. Its names and addresses have not been cross-checked yet. */
+export type RawLab = z.infer<typeof labFileSchema>;
+
+/** Returns the lab file's JSON Schema (draft 2020-12), for editors. */
+export function buildJsonSchema(): Record<string, unknown> {
+  return z.toJSONSchema(labFileSchema, { io: 'input' }) as Record<string, unknown>;
+}
+
+/** Keys that a node can have in addition to its segments. */
+export const NODE_KEYS: readonly string[] = Object.keys(nodeSchema.shape);

@@ -1,0 +1,241 @@
+import * as z from 'zod';
+import {
+  DEVICE_KINDS,
+  DRIVERS,
+  KERNEL_CHOICES,
+  NODE_KINDS,
+  OPTIONAL_KERNEL_FEATURES,
+  PORT_BACKENDS,
+  SERVED_PROTOCOLS,
+} from '../../core/model/keywords.ts';
+import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import {
+  addressListSchema,
+  addressSchema,
+  booleanSchema,
+  enumSchema,
+  expecting,
+  HOST_ADDRESS_HINT,
+  hostAddressSchema,
+  integerSchema,
+  mtuSchema,
+  nodeNameSchema,
+  oneOrMore,
+  pathSchema,
+  stringSchema,
+} from './primitives.ts';
+
+/** Text without control characters: sysctl.conf has one line per setting. */
+const PRINTABLE = /^[^\p{Cc}]*$/u;
+
+const segmentAddressesSchema = z
+  .union(
+    [
+      z.literal('none'),
+      hostAddressSchema('address'),
+      z.array(hostAddressSchema('address')).min(1, { error: 'expected at least one address, or none' }),
+    ],
+    {
+      error: `expected ${HOST_ADDRESS_HINT}, a list of these, or none`,
+    },
+  )
+  .meta({
+    description:
+      "The node's address on this segment, a list of addresses, or `none` for an interface without an address",
+  });
+
+/** Accepts the interface names found on real machines, such as ens192, enP4p1s0 and bond0.100. */
+const interfaceNameSchema = (description: string) =>
+  stringSchema(INTERFACE_NAME_HINT, description, () => true, /^[A-Za-z][A-Za-z0-9_.-]{0,14}$/);
+const INTERFACE_NAME_HINT = 'a name of at most 15 letters, digits, dots, hyphens and underscores, such as ens192';
+
+const interfaceNamesSchema = z
+  .record(
+    nodeNameSchema('A segment'),
+    interfaceNameSchema('Interface name'),
+    expecting('interface names by segment: { lan: ens192 }'),
+  )
+  .meta({ description: 'Interface names by segment (default eth0, eth1 and so on)' });
+
+const interfacesSchema = z
+  .array(
+    z.strictObject(
+      {
+        on: nodeNameSchema('The segment that the interface is connected to'),
+        address: addressListSchema('Interface addresses').optional(),
+        name: interfaceNameSchema('Interface name (default eth0, eth1 and so on)').optional(),
+        mtu: mtuSchema("Interface MTU, if smaller than the segment's").optional(),
+      },
+      expecting('an interface: { on: SEGMENT, address: ADDRESS }'),
+    ),
+    expecting('a list of interfaces'),
+  )
+  .meta({ description: 'Additional interfaces, for a node with more than one on the same segment' });
+
+const tunnelSchema = (kind: string) =>
+  z
+    .strictObject(
+      { local: addressSchema('Local address of the tunnel'), remote: addressSchema('Remote address of the tunnel') },
+      expecting('a tunnel: { local: ADDRESS, remote: ADDRESS }'),
+    )
+    .meta({ description: `${kind} tunnel between two addresses` })
+    .optional();
+
+const deviceSchema = z
+  .strictObject(
+    {
+      bond: z
+        .union([z.literal(0), z.literal(1), z.literal(4)], { error: 'expected a bonding mode: 0, 1 or 4' })
+        .meta({ description: 'A bond in this mode: 0 (round-robin), 1 (active-backup) or 4 (LACP)' })
+        .optional(),
+      vlan: integerSchema('A VLAN with this id (802.1Q)', 1, 4094).optional(),
+      bridge: z.literal(true, { error: 'expected true' }).meta({ description: 'A bridge' }).optional(),
+      gre: tunnelSchema('GRE'),
+      ipip: tunnelSchema('IP-in-IP'),
+      over: oneOrMore(
+        stringSchema('a segment or a device of the node', 'The lower device, or devices', (v) => v !== ''),
+        'a segment or a device of the node',
+        'The lower device, or devices',
+      ).optional(),
+      address: addressListSchema('Device addresses').optional(),
+      mtu: mtuSchema('Device MTU, if smaller than that of the lower devices').optional(),
+    },
+    expecting('a device: { bond: 4, over: [SEGMENT, SEGMENT], address: ADDRESS }'),
+  )
+  .refine((d) => DEVICE_KINDS.filter((kind) => d[kind] !== undefined).length === 1, {
+    error: `expected exactly one of ${DEVICE_KINDS.join(', ')}`,
+  })
+  .meta({
+    description: 'A virtual network device',
+    examples: [
+      { bond: 4, over: ['lan1', 'lan2'], address: '10.0.0.1' },
+      { vlan: 100, over: 'lan', address: '10.1.0.1' },
+    ],
+  });
+
+/** A list of required kernel features. */
+export function kernelRequirementsSchema(description: string) {
+  return z
+    .array(enumSchema('A kernel feature', OPTIONAL_KERNEL_FEATURES), expecting('a list such as [netfilter, sctp]'))
+    .min(1, { error: `expected at least one of ${OPTIONAL_KERNEL_FEATURES.join(', ')}` })
+    .meta({ description });
+}
+
+/** An entry of the `nodes` section. */
+export const nodeSchema = z
+  .object(
+    {
+      kind: enumSchema('Role of the node', NODE_KINDS),
+      kernel: enumSchema(
+        'Kernel that provides the network stack (default: the lab setting)',
+        KERNEL_CHOICES,
+      ).optional(),
+      needs: kernelRequirementsSchema(
+        "Kernel features required in addition to the lab's: `netfilter` (iptables, nftables and their modules), `sctp`, `processes` (process events, for keepalived's `track_process`). `kernel: auto` picks a kernel that has them",
+      ).optional(),
+      driver: enumSchema('Load balancer that the director runs (default: the lab setting)', DRIVERS).optional(),
+      workers: integerSchema('Number of forwarding threads on a DPVS director (default 1)', 1, 16).optional(),
+      ports: enumSchema(
+        "How a DPVS director accesses its NICs: through packet sockets on the engine's kernel (`af_packet`, the default), or exclusively as virtio NICs of a virtual machine (`virtio`)",
+        PORT_BACKENDS,
+      ).optional(),
+      interfaces: interfacesSchema.optional(),
+      interface_names: interfaceNamesSchema.optional(),
+      devices: z
+        .record(
+          stringSchema(
+            'a name of at most 15 lower-case letters, digits, dots and hyphens',
+            'A device',
+            () => true,
+            /^[a-z][a-z0-9.-]{0,14}$/,
+          ),
+          deviceSchema,
+          expecting('devices by name: { bond1: { bond: 4, over: [...] } }'),
+        )
+        .meta({ description: 'Bonds, VLANs, bridges and tunnels of the node' })
+        .optional(),
+      routes: z
+        .record(
+          stringSchema(
+            'default, or a subnet such as 10.0.0.0/8',
+            'The destination',
+            (v) => v === 'default' || parseSubnet(v) !== undefined || parseAddress(v) !== undefined,
+          ),
+          stringSchema(
+            'a gateway address, a segment, a device, or blackhole',
+            'The next hop or device',
+            (v) => v !== '',
+          ),
+          expecting('routes: { default: 192.168.100.1 }'),
+        )
+        .meta({ description: 'Static routes. Each maps a destination to a gateway, segment, device or `blackhole`' })
+        .optional(),
+      lips: z
+        .array(
+          addressSchema('A local address (LIP) for Full-NAT, on a segment of the director'),
+          expecting('a list of addresses'),
+        )
+        .min(1, { error: 'expected at least one address' })
+        .meta({
+          description: 'Local addresses (LIPs): the source addresses of this director towards real servers in Full-NAT',
+        })
+        .optional(),
+      kni: z
+        .array(
+          addressSchema("A kernel address on one of the DPVS director's segments"),
+          expecting('a list of addresses'),
+        )
+        .min(1, { error: 'expected at least one address' })
+        .meta({
+          description:
+            'Kernel addresses on KNI devices (such as dpdk0.kni), for programs that run alongside DPVS (dpvs only; requires `ports: virtio`, or /dev/vhost-net on the engine host)',
+        })
+        .optional(),
+      sysctls: z
+        .record(
+          stringSchema('a sysctl under net., such as net.ipv4.ip_forward', 'A sysctl of the node', (v) =>
+            /^net([./][\w-]+)+$/.test(v),
+          ),
+          z.union(
+            [z.string().regex(PRINTABLE, expecting('a number, or text on one line')), z.int()],
+            expecting('a number, or text on one line'),
+          ),
+          expecting('sysctl names, each with its value'),
+        )
+        .meta({ description: 'Network sysctls, applied before services start' })
+        .optional(),
+      serve: z
+        .array(
+          stringSchema(
+            'a port such as 80/tcp, 80/udp, 443/tls or 53/dns',
+            'A port',
+            (v) => Number.parseInt(v, 10) <= 65535,
+            new RegExp(`^[1-9]\\d{0,4}/(${SERVED_PROTOCOLS.join('|')})$`),
+          ),
+          expecting('a list of ports'),
+        )
+        .meta({ description: 'Ports that the node serves, in addition to those of its services' })
+        .optional(),
+      manual: booleanSchema(
+        'Skip automatic service setup (IPVS table, VIPs, sysctls, tunnels) and leave it to your setup script',
+      ).optional(),
+      setup: pathSchema(
+        'Your shell script; it runs after the node’s addresses are set and before its services start',
+      ).optional(),
+      keepalived: pathSchema('Your keepalived.conf, used unchanged in place of the generated one').optional(),
+      files: z
+        .record(
+          stringSchema('an absolute path in the node', 'A path', (v) => v.startsWith('/')),
+          pathSchema('File'),
+          expecting('files: { /root/rs.sh: ./rs.sh }'),
+        )
+        .meta({ description: 'Files to copy into the node, keyed by target path' })
+        .optional(),
+    },
+    expecting('a node: { kind: ..., SEGMENT: ADDRESS }'),
+  )
+  .catchall(segmentAddressesSchema)
+  .meta({
+    description: 'A node. In addition to the keys below, add `SEGMENT: ADDRESS` for each segment it is connected to',
+    examples: [{ kind: 'realserver', lan: '192.168.100.2', routes: { default: '192.168.100.1' } }],
+  });

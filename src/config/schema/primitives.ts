@@ -1,0 +1,128 @@
+import * as z from 'zod';
+import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { parseDuration } from '../../core/net/duration.ts';
+
+/** A validated string. `expected` describes the valid values in error messages. */
+export function stringSchema(
+  expected: string,
+  description: string,
+  isValid: (value: string) => boolean,
+  pattern?: RegExp,
+) {
+  const base = pattern
+    ? z.string({ error: `expected ${expected}` }).regex(pattern, { error: `expected ${expected}` })
+    : z.string({ error: `expected ${expected}` });
+  return base.refine(isValid, { error: `expected ${expected}` }).meta({ description: `${description}: ${expected}` });
+}
+
+/** An integer in an inclusive range. */
+export function integerSchema(description: string, min: number, max: number) {
+  const expected = `an integer from ${min} to ${max}`;
+  const error = `expected ${expected}`;
+  return z
+    .int({ error })
+    .min(min, { error })
+    .max(max, { error })
+    .meta({ description: `${description}: ${expected}` });
+}
+
+/** One of a fixed set of keywords. */
+export function enumSchema<const T extends readonly [string, ...string[]]>(description: string, values: T) {
+  return z.enum(values, { error: `expected one of ${values.join(', ')}` }).meta({ description });
+}
+
+/** A boolean. */
+export function booleanSchema(description: string) {
+  return z.boolean({ error: 'expected true or false' }).meta({ description });
+}
+
+/** Builds the zod options that report "expected ..." for a value of the wrong type. */
+export function expecting(expected: string) {
+  return { error: `expected ${expected}` };
+}
+
+/** An IPv4 or IPv6 address. */
+export const addressSchema = (description: string) =>
+  stringSchema('an address such as 192.168.100.11', description, (v) => parseAddress(v) !== undefined);
+export const LOOPBACK_ADDRESSES: readonly string[] = ['127.0.0.1', '::1'];
+/** Describes the valid range of a duration, for error messages and documentation. */
+export const describeDurationRange = (min: string, max: string, unit?: string) =>
+  `a duration such as ${unit === undefined ? '500ms, 3s or 1.5s' : '3s or 1m'}, from ${min} to ${max}${unit === undefined ? '' : `, in steps of ${unit}`}`;
+
+/**
+ * A duration from `min` to `max`, both in lab file notation. Pass `unit` if the consuming program accepts only
+ * multiples of it.
+ */
+export function durationSchema(description: string, min: string, max: string, unit?: string) {
+  const [minMs, maxMs, stepMs] = [min, max, unit ?? '1ms'].map((t) => parseDuration(t) ?? Number.NaN) as [
+    number,
+    number,
+    number,
+  ];
+  return stringSchema(describeDurationRange(min, max, unit), description, (v) => {
+    const ms = parseDuration(v);
+    return ms !== undefined && ms >= minMs && ms <= maxMs && ms % stepMs === 0;
+  });
+}
+/** A shell command, on one or more lines. */
+export const commandSchema = (description: string) => stringSchema('a command', description, isShellCommand);
+/** Returns whether a string can be passed to a shell: it is not blank and contains no NUL. */
+export function isShellCommand(value: string): boolean {
+  return value.trim() !== '' && !value.includes('\0');
+}
+/** A file, relative to the lab file. */
+export const pathSchema = (description: string) =>
+  stringSchema('a path relative to the lab file', description, (v) => v !== '');
+
+/** Names of nodes and segments become interface names, which Linux limits to 15 characters. */
+const NODE_NAME = /^[a-z][a-z0-9-]{0,11}$/;
+/** A node's or segment's name. */
+export const nodeNameSchema = (description: string) =>
+  stringSchema(
+    'a name of at most 12 lower-case letters, digits and hyphens that begins with a letter',
+    description,
+    () => true,
+    NODE_NAME,
+  );
+/** The name of a real server in its service. */
+export const realServerKeySchema = (description: string) =>
+  stringSchema(
+    'a node name, with a port if the node runs several real servers: rs1, or rs1:8002',
+    description,
+    (key) => Number(key.split(':')[1] ?? 1) <= 65535,
+    /^[a-z][a-z0-9-]{0,11}(:[1-9][0-9]{0,4})?$/,
+  );
+/** A name that does not become an interface name. */
+export const identifierSchema = (description: string) =>
+  stringSchema(
+    'a name of at most 31 letters, digits, hyphens and underscores that begins with a letter',
+    description,
+    () => true,
+    /^[A-Za-z][A-Za-z0-9_-]{0,30}$/,
+  );
+
+/** The message for an address with an optional prefix. */
+export const HOST_ADDRESS_HINT = 'an address such as 192.168.100.11 or 192.168.100.11/24';
+/** An address, with or without a prefix length. */
+export const hostAddressSchema = (description: string) =>
+  stringSchema(HOST_ADDRESS_HINT, description, (v) => parseAddress(v) !== undefined || parseSubnet(v) !== undefined);
+/** A subnet. */
+export const subnetSchema = (description: string) =>
+  stringSchema('a subnet such as 192.168.100.0/24', description, (v) => parseSubnet(v) !== undefined);
+
+/** One value or a list of them. */
+export function oneOrMore<T extends z.ZodType>(item: T, expected: string, description: string) {
+  return z
+    .union([item, z.array(item).min(1, { error: 'expected at least one item' })], {
+      error: `expected ${expected}, or a list of these`,
+    })
+    .meta({ description: `${description}: ${expected}, or a list of these` });
+}
+
+/** One address or several. */
+export const addressListSchema = (description: string) =>
+  oneOrMore(hostAddressSchema(description), HOST_ADDRESS_HINT, description);
+/** An MTU, from the minimum that every host accepts (RFC 791 §3.1) to the largest common jumbo frame. */
+export const mtuSchema = (description: string) => integerSchema(description, 576, 9216);
+/** A port. */
+export const portSchema = (description: string) => integerSchema(description, 1, 65535);

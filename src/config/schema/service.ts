@@ -1,0 +1,413 @@
+import * as z from 'zod';
+import {
+  APPS,
+  DNS_TYPES,
+  HEALTH_PROBES,
+  MODES,
+  PROTOCOLS,
+  SCHEDULERS,
+  SNAT_PROTOCOLS,
+} from '../../core/model/keywords.ts';
+import { GUE_PORT, TUNNEL_KINDS } from '../../core/net/packet.ts';
+import {
+  addressSchema,
+  booleanSchema,
+  commandSchema,
+  describeDurationRange,
+  durationSchema,
+  enumSchema,
+  expecting,
+  integerSchema,
+  isShellCommand,
+  LOOPBACK_ADDRESSES,
+  nodeNameSchema,
+  portSchema,
+  realServerKeySchema,
+  stringSchema,
+  subnetSchema,
+} from './primitives.ts';
+
+/** Minimum, maximum and granularity of IPVS timeouts: whole seconds, up to a month. */
+const IPVS_TIMEOUT_RANGE = ['1s', '44640m', '1s'] as const;
+
+const URL_PATH_HINT =
+  'a path such as /health?deep=1 (percent-encode everything except letters, digits and -._~%:@&=+,;*()?/)';
+/** A path of a URL (RFC 3986), without characters that start a comment or a quote in keepalived.conf. */
+const urlPathSchema = (description: string) =>
+  stringSchema(URL_PATH_HINT, description, () => true, /^\/[A-Za-z0-9\-._~%:@&=+,;*()?/]{0,1000}$/);
+
+/** Returns whether a name is valid in a DNS query (RFC 1035, and underscores as in _sip._udp). */
+function isDnsName(name: string): boolean {
+  return name === '.' || (name.length <= 254 && /^([A-Za-z0-9_-]{1,63}\.)*[A-Za-z0-9_-]{1,63}\.?$/.test(name));
+}
+
+const pageSchema = z.union([
+  urlPathSchema('Path to request; the response must have status 200'),
+  z.strictObject({
+    path: urlPathSchema('Path to request'),
+    host: stringSchema(
+      'a host name such as shop.example.com',
+      "Virtual host to request (default: the real server's address); with ssl, also sent as the SNI name",
+      (v) => v.length <= 253,
+      /^[A-Za-z0-9][A-Za-z0-9._-]*(:[1-9]\d{0,4})?$/,
+    ).optional(),
+    status: integerSchema('Expected status (default 200, unless a digest is given)', 100, 599).optional(),
+    digest: stringSchema(
+      'an MD5 of 32 hexadecimal digits',
+      'Expected MD5 of the response body',
+      () => true,
+      /^[0-9a-f]{32}$/,
+    ).optional(),
+  }),
+]);
+
+/** Maximum number of pages in one health check. */
+const MAX_PAGES = 100;
+const pageCountError = `expected one to ${MAX_PAGES} pages`;
+
+const webCheckSchema = (checker: string) =>
+  z
+    .union(
+      [pageSchema, z.array(pageSchema).min(1, { error: pageCountError }).max(MAX_PAGES, { error: pageCountError })],
+      {
+        error: `expected ${URL_PATH_HINT}, or { path: /, host: NAME, status: 200, digest: ... }, or a list of at most ${MAX_PAGES} of these`,
+      },
+    )
+    .meta({ description: `${checker}: a path to request, or \`{ path, host, status, digest }\`, or a list of these` })
+    .optional();
+
+const customCheckSchema = z
+  .union(
+    [
+      durationSchema('Longest timeout of any check', '10ms', '60m'),
+      z.strictObject({
+        timeout: durationSchema('Longest timeout of any check', '10ms', '60m'),
+        pages: integerSchema('Maximum number of pages in any check (`url` in HTTP_GET and SSL_GET)', 1, MAX_PAGES),
+      }),
+    ],
+    { error: 'expected a duration such as 3s, or { timeout: 3s, pages: 2 }' },
+  )
+  .meta({
+    description:
+      'Use the checks in a custom keepalived.conf (`keepalived:`), when they differ between real servers or a server has several. Specify the longest timeout, or `{ timeout, pages }`, and set the other timers to those of the slowest check',
+  })
+  .optional();
+
+const healthSchema = z
+  .strictObject(
+    {
+      tcp: durationSchema('TCP_CHECK: a connection must open within this time', '10ms', '60m').optional(),
+      http: webCheckSchema('HTTP_GET'),
+      ssl: webCheckSchema('SSL_GET'),
+      misc: z
+        .union(
+          [
+            commandSchema('Exits with 0 if the server is healthy'),
+            z.strictObject({
+              script: commandSchema('The command'),
+              dynamic: booleanSchema('The exit code sets the weight: 2 to 255 means 0 to 253 (misc_dynamic)'),
+            }),
+          ],
+          { error: 'expected a command, or { script: COMMAND, dynamic: true }' },
+        )
+        .meta({
+          description:
+            'MISC_CHECK: a command to run on the director, or `{ script, dynamic }`; {address} and {port} expand to those of the real server',
+        })
+        .optional(),
+      dns: z
+        .strictObject(
+          {
+            // keepalived 2.3 misreads a dot after one character as an empty label (dns_name_handler in
+            // check/check_dns.c).
+            name: stringSchema('a name such as www.example.com, or . alone', 'Name to query', isDnsName).refine(
+              (name) => !/^[^.]\../.test(name),
+              {
+                error:
+                  'keepalived rejects names whose first label is a single character; expected a name such as www.example.com',
+              },
+            ),
+            type: enumSchema('Record type (default A)', DNS_TYPES).optional(),
+          },
+          expecting('a query: { name: NAME }'),
+        )
+        .meta({ description: 'DNS_CHECK: a query that the server must answer' })
+        .optional(),
+      udp: durationSchema('UDP_CHECK: no ICMP port unreachable comes back within this time', '10ms', '60m').optional(),
+      ping: durationSchema('PING_CHECK: an echo reply must come back within this time', '10ms', '60m').optional(),
+      custom: customCheckSchema,
+      timeout: durationSchema(
+        'Timeout of one attempt, where the check does not set it (default 3s)',
+        '10ms',
+        '60m',
+      ).optional(),
+      interval: durationSchema('Interval between checks of a real server (delay_loop)', '10ms', '60m'),
+      port: integerSchema('Port to check (default: the real server’s)', 1, 65535).optional(),
+      retry: integerSchema('Retries before the server counts as down (default 1)', 0, 100).optional(),
+      retry_delay: durationSchema('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
+      warmup: durationSchema(
+        'The first check after a start waits at random, at most this long (warmup, default: `interval`)',
+        '0s',
+        '60m',
+      ).optional(),
+      inhibit: booleanSchema('A server that is down stays in the table with weight 0 (inhibit_on_failure)').optional(),
+    },
+    expecting('a health check: { tcp: 3s, interval: 3s }'),
+  )
+  .refine((h) => HEALTH_PROBES.filter((k) => h[k] !== undefined).length === 1, {
+    error: `expected exactly one of ${HEALTH_PROBES.join(', ')}`,
+  })
+  .meta({
+    description: 'Health check that keepalived runs against each real server',
+    examples: [
+      { tcp: '1s', interval: '3s' },
+      { http: { path: '/health', status: 200 }, interval: '3s', retry: 2 },
+    ],
+  });
+
+const quorumSchema = z
+  .strictObject(
+    {
+      weight: integerSchema('Required total weight of healthy real servers', 1, 65535),
+      up: commandSchema('Command run on the director when the quorum is reached (quorum_up)').optional(),
+      down: commandSchema('Command run on the director when the quorum is lost (quorum_down)').optional(),
+    },
+    expecting('a quorum: { weight: 2, up: COMMAND, down: COMMAND }'),
+  )
+  .meta({
+    description: 'Quorum of live real servers, and commands to run when it is reached and lost',
+    examples: [{ weight: 2, up: 'echo up >> /tmp/quorum', down: 'echo down >> /tmp/quorum' }],
+  });
+
+/** keepalived startup and shutdown options, shared by services and SNAT rules. */
+const alphaOmegaKeys = {
+  alpha: booleanSchema('Treat a server as down until its first successful check (alpha)').optional(),
+  omega: booleanSchema("Also run the quorum's `down` command when keepalived stops (omega)").optional(),
+};
+
+const THRESHOLD_RANGE = [1, 2 ** 31 - 1] as const;
+const limitSchema = z
+  .union(
+    [
+      integerSchema('Maximum number of connections', ...THRESHOLD_RANGE),
+      z.strictObject({
+        upper: integerSchema('Maximum number of connections (uthreshold)', ...THRESHOLD_RANGE),
+        lower: integerSchema('New connections resume below this number (lthreshold)', ...THRESHOLD_RANGE),
+      }),
+    ],
+    { error: 'expected a number of connections, or { upper: 1000, lower: 800 }' },
+  )
+  .meta({
+    description:
+      'Maximum number of connections, including closed ones that have not expired yet. New connections resume below three quarters of the limit, or below `lower` with `{ upper, lower }`',
+    examples: [1000, { upper: 1000, lower: 800 }],
+  });
+
+const realServerSchema = z
+  .union(
+    [
+      integerSchema('Weight', 0, 65535),
+      z.strictObject({
+        weight: integerSchema('Weight', 0, 65535),
+        port: portSchema('Port, if different from the service port (nat and fnat)').optional(),
+        address: addressSchema('Address to use, if the node has several').optional(),
+        mode: enumSchema(
+          "Forwarding mode, if different from the service's (nat, dr and tun can be mixed)",
+          MODES,
+        ).optional(),
+        limit: limitSchema.optional(),
+      }),
+    ],
+    { error: 'expected a weight from 0 to 65535, or { weight: ..., port: ..., address: ..., mode: ..., limit: ... }' },
+  )
+  .meta({
+    description: 'A weight, or `{ weight, port, address, mode, limit }`',
+    examples: [100, { weight: 100, port: 8080 }],
+  });
+
+const persistenceSchema = z
+  .union(
+    [
+      durationSchema('Persistence timeout', ...IPVS_TIMEOUT_RANGE),
+      z.strictObject({
+        time: durationSchema('How long a client stays with its real server', ...IPVS_TIMEOUT_RANGE),
+        mask: integerSchema('Prefix length; clients in the same prefix are treated as one', 1, 128),
+      }),
+    ],
+    { error: `expected ${describeDurationRange(...IPVS_TIMEOUT_RANGE)}, or { time: 50s, mask: 24 }` },
+  )
+  .meta({
+    description: 'How long a client stays with the same real server: a duration, or `{ time, mask }`',
+    examples: ['60s', { time: '60s', mask: 24 }],
+  });
+
+const tunnelSchema = z
+  .union(
+    [
+      enumSchema('Encapsulation type', TUNNEL_KINDS),
+      z.strictObject({
+        kind: enumSchema('Encapsulation type', TUNNEL_KINDS),
+        checksum: booleanSchema('Add a checksum of the encapsulated packet').optional(),
+      }),
+    ],
+    { error: `expected one of ${TUNNEL_KINDS.join(', ')}, or { kind: gre, checksum: true }` },
+  )
+  .meta({
+    description: `Encapsulation for tun mode: ${TUNNEL_KINDS.join(', ')} (UDP port ${GUE_PORT}), or \`{ kind, checksum }\` (default ipip)`,
+  });
+
+/** An entry of the `services` section. */
+export const serviceSchema = z
+  .strictObject(
+    {
+      vip: addressSchema('The virtual IP address (VIP) that clients connect to'),
+      port: integerSchema(
+        'Service port, and the default port of the real servers; 0 matches every port of the VIP that no other service uses, and requires persistence',
+        0,
+        65535,
+      ),
+      mark: integerSchema(
+        'Firewall mark that identifies the service instead of VIP and port. Services with the same mark share one table entry. On directors without a setup script, packets are marked automatically',
+        1,
+        4294967295,
+      ).optional(),
+      protocol: enumSchema('Transport (default tcp)', PROTOCOLS).optional(),
+      mode: enumSchema('Forwarding mode', MODES),
+      tunnel: tunnelSchema.optional(),
+      scheduler: enumSchema('Scheduler of the service (default rr)', SCHEDULERS).optional(),
+      hash: enumSchema('For sh and mh: what is hashed in addition to the client’s address (sh-port, mh-port)', [
+        'port',
+      ]).optional(),
+      fallback: booleanSchema(
+        'For sh and mh: use another real server if the selected one is overloaded or has weight 0 (sh-fallback, mh-fallback). Otherwise its clients get no response',
+      ).optional(),
+      ops: booleanSchema(
+        'One-packet scheduling (ops): schedule each datagram separately, even from the same client port',
+      ).optional(),
+      reals: z
+        .record(
+          realServerKeySchema('A real server'),
+          realServerSchema,
+          expecting('real servers with their weights: { rs1: 100 }'),
+        )
+        .meta({
+          description:
+            'The real servers and their weights. Use keys like `rs1:8002` for several servers on one node (nat and fnat)',
+        }),
+      lips: z
+        .array(addressSchema('A LIP of a director'), expecting('a list of LIPs'))
+        .min(1, { error: 'expected at least one LIP' })
+        .meta({
+          description:
+            "Which of the directors' LIPs the service uses (fnat; default: those on links that face its real servers)",
+        })
+        .optional(),
+      masquerade: z
+        .boolean({ error: 'expected true or false' })
+        .meta({
+          description:
+            "For nat: declares that your firewall rules replace the client address with the director's, so real servers need no route to the client (default: true if a director's setup script runs iptables with MASQUERADE or SNAT for the VIP)",
+        })
+        .optional(),
+      persistence: persistenceSchema.optional(),
+      health: healthSchema.optional(),
+      quorum: quorumSchema.optional(),
+      ...alphaOmegaKeys,
+      suspend: z
+        .union([z.boolean(), z.literal('table')], { error: 'expected true, false or table' })
+        .meta({
+          description:
+            'Run health checks only while the director has the VIP (ha_suspend), so its table is stale right after a takeover. With `table`, the service is in the table only while it has the VIP, because your notify scripts load and clear it',
+        })
+        .optional(),
+      sorry: stringSchema(
+        `a node name, or ${LOOPBACK_ADDRESSES.join(' or ')} for the director itself`,
+        'The node that serves requests when quorum is lost (sorry_server)',
+        (v) => LOOPBACK_ADDRESSES.includes(v) || nodeNameSchema('').safeParse(v).success,
+      ).optional(),
+      app: enumSchema(
+        "Application on the real servers: http (default), https or dns (default if the real servers serve the port as tls or dns, or the health check uses that protocol), toa (HTTP that reads the client address from TOA or UOA), websocket or download (HTTP with long-lived connections, to show how faults affect them), syslog (one-way datagrams), mysql (MariaDB), banner (a custom server that sends a greeting, such as sshd or an FTP server, started by the real servers' `setup`)",
+        APPS,
+      ).optional(),
+    },
+    expecting('a service: { vip: ..., port: ..., mode: ..., reals: ... }'),
+  )
+  .meta({
+    description: 'A virtual service: its VIP, mode, scheduler and real servers',
+    examples: [
+      {
+        vip: '10.0.0.100',
+        port: 80,
+        mode: 'dr',
+        realServers: { rs1: 1, rs2: 1 },
+        health: { tcp: '1s', interval: '3s' },
+      },
+    ],
+  });
+
+const snatHealthSchema = z
+  .strictObject(
+    {
+      misc: stringSchema(
+        'a command (SNAT has no port to connect to, so a command is its only check)',
+        'MISC_CHECK: runs on the director and exits with 0 if the address is usable; {address} and {protocol} expand to those of the rule',
+        isShellCommand,
+      ),
+      timeout: durationSchema('Timeout of one attempt (default 3s)', '10ms', '60m').optional(),
+      interval: durationSchema('Interval between checks (delay_loop)', '10ms', '60m'),
+      retry: integerSchema('Retries before the address counts as down (default 1)', 0, 100).optional(),
+      retry_delay: durationSchema('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
+      inhibit: booleanSchema(
+        'An address that is down stays in the table with weight 0 (inhibit_on_failure)',
+      ).optional(),
+    },
+    expecting('a health check: { misc: COMMAND, interval: 3s }'),
+  )
+  .meta({ description: 'Health check that keepalived runs for each protocol of the rule: a command (dpvs)' });
+
+/** An entry of the `snat` section. */
+export const snatSchema = z
+  .strictObject(
+    {
+      from: subnetSchema('The subnet of the inside hosts'),
+      to: addressSchema('The translated source address, which belongs to a director or a VRRP instance'),
+      out: stringSchema(
+        'a segment or a device of the director',
+        'Outgoing segment or device on the director',
+        (v) => v !== '',
+      ),
+      in: stringSchema(
+        'a segment or a device of the director',
+        'Incoming segment or device on the director (default: any)',
+        (v) => v !== '',
+      ).optional(),
+      destination: subnetSchema('Translate only packets to this subnet (default: any destination)').optional(),
+      protocols: z
+        .array(enumSchema('A protocol', SNAT_PROTOCOLS), expecting(`a list of ${SNAT_PROTOCOLS.join(', ')}`))
+        .min(1, { error: `expected at least one of ${SNAT_PROTOCOLS.join(', ')}` })
+        .meta({ description: 'Protocols to translate (default: tcp, udp and icmp)' })
+        .optional(),
+      health: snatHealthSchema.optional(),
+      quorum: quorumSchema.optional(),
+      ...alphaOmegaKeys,
+      inside: nodeNameSchema('The inside node that the contract connects from').optional(),
+      outside: nodeNameSchema('The outside node that the contract connects to; it serves a port').optional(),
+    },
+    expecting('an SNAT rule: { from: SUBNET, to: ADDRESS, out: SEGMENT }'),
+  )
+  .meta({
+    description: 'SNAT: hosts of a subnet reach the outside with an address of the director',
+    examples: [{ from: '192.168.100.0/24', to: '10.0.0.1', out: 'wan' }],
+  });
+
+/** The `timeouts` section. */
+export const timeoutsSchema = z
+  .strictObject(
+    {
+      tcp: durationSchema('Timeout for established TCP connections', ...IPVS_TIMEOUT_RANGE),
+      fin: durationSchema('Timeout for TCP connections after a FIN', ...IPVS_TIMEOUT_RANGE),
+      udp: durationSchema('Timeout for UDP flows', ...IPVS_TIMEOUT_RANGE),
+    },
+    expecting('timeouts: { tcp: 900s, fin: 120s, udp: 300s }'),
+  )
+  .meta({ description: 'Connection timeouts of the directors (ipvsadm --set)' });

@@ -1,0 +1,153 @@
+import * as z from 'zod';
+import { VRRP_OWNER_PRIORITY, VRRP_PASSWORD_PATTERN } from '../../core/model/vrrp.ts';
+import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import {
+  addressSchema,
+  booleanSchema,
+  commandSchema,
+  describeDurationRange,
+  durationSchema,
+  expecting,
+  identifierSchema,
+  integerSchema,
+  nodeNameSchema,
+  stringSchema,
+} from './primitives.ts';
+
+/** The range of preempt_delay (keepalived.conf(5)). */
+const DELAY_RANGE = ['0s', '1000s'] as const;
+
+const trackSchema = z
+  .strictObject(
+    {
+      script: commandSchema('A command on the director that fails if something is wrong').optional(),
+      segment: nodeNameSchema('A segment whose interface must be up').optional(),
+      interval: durationSchema('Interval between runs of the script (default 1s)', '10ms', '60m').optional(),
+      rise: integerSchema(
+        'Consecutive successes before the script counts as healthy again (default 1)',
+        1,
+        100,
+      ).optional(),
+      fall: integerSchema('Consecutive failures before the script counts as failed (default 1)', 1, 100).optional(),
+      weight: z
+        .union([integerSchema('Weight while failing', -253, -1), integerSchema('Weight while healthy', 1, 253)], {
+          error: 'expected an integer from -253 to -1, or from 1 to 253',
+        })
+        .meta({
+          description:
+            'Added to the priority while the item is failing (-253 to -1) or while it is healthy (1 to 253). Without a weight, a failure puts the instance in the FAULT state',
+        })
+        .optional(),
+    },
+    expecting('a tracked item: { segment: lan } or { script: COMMAND, weight: -50 }'),
+  )
+  .refine((t) => (t.script === undefined) !== (t.segment === undefined), {
+    error: 'expected exactly one of script, segment',
+  })
+  .meta({
+    description: 'A tracked item: `{ segment }` or `{ script }`, with an optional `weight`',
+    examples: [
+      { segment: 'wan', weight: -20 },
+      { script: 'pidof nginx', interval: '2s', weight: -20 },
+    ],
+  });
+
+/** An entry of the `vrrp` section. */
+export const vrrpSchema = z
+  .strictObject(
+    {
+      on: nodeNameSchema('The segment on which the directors send adverts'),
+      id: integerSchema('virtual_router_id, the same on all directors', 1, 255),
+      version: integerSchema('VRRP version (default 2; IPv6 needs 3)', 2, 3).optional(),
+      advert: durationSchema('Advert interval (default 1s)', '10ms', '255s', '10ms').optional(),
+      password: stringSchema(
+        '1 to 8 letters, digits or . , : @ % & * ? + = / _ -',
+        'auth_pass of VRRPv2',
+        () => true,
+        VRRP_PASSWORD_PATTERN,
+      ).optional(),
+      priorities: z
+        .record(
+          nodeNameSchema('A director'),
+          integerSchema(
+            'VRRP priority. The highest becomes master; in a tie, the first master keeps the role. 255 is the address owner, which ignores weights and `preempt`',
+            1,
+            VRRP_OWNER_PRIORITY,
+          ),
+          expecting('directors with their priorities: { lb1: 100, lb2: 80 }'),
+        )
+        .refine((priorities) => Object.keys(priorities).length > 0, {
+          error: 'expected at least one director with its priority: { lb1: 100, lb2: 80 }',
+        })
+        .meta({ description: 'The directors that share the addresses, each with its priority' }),
+      addresses: z
+        .array(
+          stringSchema(
+            'a service name, or an address such as 172.16.0.252',
+            'A service, or an address',
+            (v) => /^[A-Za-z][\w-]*$/.test(v) || parseAddress(v) !== undefined || parseSubnet(v) !== undefined,
+          ),
+          expecting('a list of services and addresses'),
+        )
+        .min(1, { error: 'expected at least one service or address' })
+        .meta({
+          description:
+            'Virtual addresses, given as service names or literal addresses. With mixed families, adverts list only the IPv4 addresses, or with `version: 3` those in the family of the first entry (virtual_ipaddress_excluded)',
+        }),
+      unicast: booleanSchema('Adverts are sent by unicast to the other members (unicast_peer)').optional(),
+      group: addressSchema('Multicast group of the adverts (vrrp_mcast_group4)').optional(),
+      preempt: z
+        .union([z.boolean(), durationSchema('Preempt after this time', ...DELAY_RANGE)], {
+          error: `expected true, false, or ${describeDurationRange(...DELAY_RANGE)}`,
+        })
+        .meta({
+          description:
+            'Whether a higher-priority director takes over from a healthy master (default true), or the delay before it does',
+        })
+        .optional(),
+      startup: durationSchema(
+        'Delay before a director joins VRRP after startup (vrrp_startup_delay); the longest value applies to all instances',
+        ...DELAY_RANGE,
+      ).optional(),
+      refresh: durationSchema(
+        'Interval at which the master announces its addresses again (garp_master_refresh, default never)',
+        '0s',
+        '1440m',
+        '1s',
+      ).optional(),
+      sync: identifierSchema('Instances that name the same group change state together (vrrp_sync_group)').optional(),
+      syncdaemon: booleanSchema(
+        "Synchronize the master's connection table to the backups (lvs_sync_daemon)",
+      ).optional(),
+      vmac: z
+        .union([z.boolean(), z.literal('xmit_base')], { error: 'expected true, false or xmit_base' })
+        .meta({
+          description:
+            "Use the instance's virtual MAC address on the master (use_vmac). With `xmit_base`, adverts use the base interface's MAC address (vmac_xmit_base)",
+        })
+        .optional(),
+      ipvlan: z
+        .record(
+          nodeNameSchema('A director'),
+          addressSchema("The director's address on the device, used as the source of adverts"),
+          expecting('directors with addresses: { lb1: 10.20.0.21, lb2: 10.20.0.22 }'),
+        )
+        .meta({
+          description:
+            'Put the virtual addresses on an IPvlan device (use_ipvlan). Each director needs a separate address on it',
+        })
+        .optional(),
+      promote: booleanSchema(
+        'Keep secondary addresses on an interface when the primary address is removed (promote_secondaries)',
+      ).optional(),
+      track: z
+        .array(trackSchema, expecting('a list of tracked items'))
+        .meta({ description: 'Scripts and interfaces that affect the priority' })
+        .optional(),
+    },
+    expecting('a VRRP instance: { on: ..., id: ..., priorities: ..., addresses: ... }'),
+  )
+  .meta({
+    description: 'A VRRP instance: directors that share VIPs, one of them master',
+    examples: [{ on: 'wan', id: 51, priorities: { lb1: 100, lb2: 90 }, addresses: ['web'] }],
+  });

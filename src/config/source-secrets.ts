@@ -1,0 +1,29 @@
+import { type Document, isAlias, isNode, isScalar, visit } from 'yaml';
+import { PASSWORD_KEYWORD, Redactor } from '../core/text/secrets.ts';
+
+const PASSWORD_KEY = new RegExp(`^(?:auth_)?${PASSWORD_KEYWORD.source}$`, 'i');
+
+/** The secrets of a lab file. */
+export interface SourceSecrets {
+  readonly redactor: Redactor;
+  /** The file's lines with the value of every password key masked, in whichever YAML style it is written. */
+  readonly maskedLines: readonly string[];
+}
+
+/** Finds the secrets in a lab file, which need not be valid. */
+export function findSourceSecrets(text: string, document: Document): SourceSecrets {
+  const redactor = new Redactor().scan([text]);
+  const characters = text.split('');
+  visit(document, {
+    Pair: (_, { key, value }, ancestors) => {
+      // Directly in a section, the key is the name of a node or service.
+      const isEntryName = ancestors.length === 4;
+      if (isEntryName || !isScalar(key) || !PASSWORD_KEY.test(String(key.value))) return;
+      const node = isAlias(value) ? value.resolve(document) : value;
+      if (!isNode(node) || !node.range) return;
+      if (isScalar(node) && node.value !== null) redactor.addSecret(String(node.value).trim());
+      for (let i = node.range[0]; i < node.range[1]; i++) if (/[^\s"']/.test(text.charAt(i))) characters[i] = '*';
+    },
+  });
+  return { redactor, maskedLines: characters.join('').split(/\r?\n/) };
+}

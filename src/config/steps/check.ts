@@ -1,0 +1,18 @@
+import type { z } from 'zod';
+import type { Step } from '../../core/model/step.ts';
+import type { YamlPath } from '../source.ts';
+import { expectationSchema, resolveExpectation } from './expectation.ts';
+import type { StepResolveContext } from './step-definition.ts';
+import type { StepResolver } from './step-resolver.ts';
+
+export const shape = expectationSchema;
+
+export function resolve(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  raw: z.infer<typeof shape>,
+  path: YamlPath,
+): Step | undefined {
+  const expect = resolveExpectation(resolver, context, raw, path);
+  return expect && { kind: 'check', expect };
+}

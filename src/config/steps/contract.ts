@@ -1,0 +1,24 @@
+import type { Step } from '../../core/model/step.ts';
+import { didYouMean } from '../../core/text/suggest.ts';
+import type { YamlPath } from '../source.ts';
+import { type StepResolveContext, serviceNameSchema } from './step-definition.ts';
+import type { StepResolver } from './step-resolver.ts';
+
+export const shape = serviceNameSchema(
+  'Uses packet captures to verify that a service or SNAT rule forwards traffic as its mode requires',
+);
+
+export function resolve(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  name: string,
+  path: YamlPath,
+): Step | undefined {
+  if (context.snat.some((s) => s.name === name) || resolver.isDropped(`snat.${name}`))
+    return { kind: 'snat', rule: name };
+  const isService = context.services.some((s) => s.name === name);
+  const names = [...context.services, ...context.snat].map((s) => s.name);
+  if (!isService && !resolver.isDropped(`services.${name}`))
+    resolver.reportError(path, `there is no service "${name}"${didYouMean(name, names)}`);
+  return isService ? { kind: 'contract', service: name } : undefined;
+}

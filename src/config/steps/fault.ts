@@ -1,0 +1,220 @@
+import * as z from 'zod';
+import { FLOW_OUTCOMES, MODES } from '../../core/model/keywords.ts';
+import { findVrrpInstanceByAddress, getServiceClients, requireDefined } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { type AllowedOutage, MAX_FLOWS, type Step } from '../../core/model/step.ts';
+import { modes } from '../../core/modes/index.ts';
+import { parseAddress } from '../../core/net/cidr.ts';
+import { durationToMs } from '../../core/net/duration.ts';
+import { parseFault } from '../../nodes/faults/parse.ts';
+import { disablesLastServer } from '../../nodes/faults/server-effects.ts';
+import {
+  addressSchema,
+  booleanSchema,
+  describeDurationRange,
+  durationSchema,
+  enumSchema,
+  expecting,
+  pathSchema as filePath,
+  integerSchema,
+  nodeNameSchema,
+  oneOrMore,
+  stringSchema,
+} from '../schema/primitives.ts';
+import type { YamlPath } from '../source.ts';
+import { expectationSchema, resolveExpectation } from './expectation.ts';
+import {
+  resolveServiceName,
+  type StepResolveContext,
+  serviceNameSchema,
+  validateClientAddressCount,
+  WAIT_RANGE,
+} from './step-definition.ts';
+import type { StepResolver } from './step-resolver.ts';
+
+const faultSchema = stringSchema(
+  'a fault such as kill:lb1',
+  'The fault; `lab fault` lists every kind',
+  (v) => v !== '',
+);
+
+/** The mode that delivers packets unmodified, which also describes a director that responds itself. */
+const PASS_THROUGH_MODE = requireDefined(
+  MODES.find((mode) => modes[mode].forwardingPath.target === 'vip' && modes[mode].forwardingPath.outer === 'none'),
+  'mode that leaves packets unmodified',
+);
+
+/** Minimum number of clients needed to verify that clients stay on their real servers. */
+const MIN_AFFINITY_CLIENTS = 4;
+
+export const shape = z
+  .union(
+    [
+      faultSchema,
+      z.strictObject({
+        inject: faultSchema,
+        with: filePath('The new configuration for a reload fault (default: the current one)').optional(),
+        service: serviceNameSchema('The service that is probed (default: the first)').optional(),
+        vip: addressSchema(
+          'A VRRP address to probe instead of a service. The directors respond on it themselves (`serve`), as a proxy or router would',
+        ).optional(),
+        outage: z
+          .union([z.literal('until-healed'), durationSchema('Maximum outage', ...WAIT_RANGE)], {
+            error: `expected ${describeDurationRange(...WAIT_RANGE)}, or until-healed`,
+          })
+          .meta({
+            description:
+              'Outage budget (default: derived from the configuration’s timers), or `until-healed`: the outage lasts until the fault is healed (default for the only real server)',
+          })
+          .optional(),
+        clients: oneOrMore(
+          nodeNameSchema('A client'),
+          'a client',
+          'The clients that probe the service (default: the first)',
+        ).optional(),
+        flows: integerSchema('Connections that each client holds open (default 1)', 1, MAX_FLOWS).optional(),
+        flow: enumSchema(
+          'Expected effect on established connections: all survive, or some break',
+          FLOW_OUTCOMES,
+        ).optional(),
+        sticky: booleanSchema('Clients must stay on the same real servers while the fault is active').optional(),
+        during: z
+          .array(expectationSchema, expecting('a list of expectations'))
+          .meta({ description: 'Expectations while the fault is active, in this order' })
+          .optional(),
+        healed: z
+          .array(expectationSchema, expecting('a list of expectations'))
+          .meta({ description: 'Expectations after the fault is healed, in this order' })
+          .optional(),
+        repeat: integerSchema('Number of repetitions (default 1)', 1, 1000).optional(),
+      }),
+    ],
+    { error: 'expected a fault such as kill:lb1, or { inject: kill:lb1, during: [...], healed: [...] }' },
+  )
+  .meta({ description: 'Injects a fault, measures its impact on clients, heals it: a fault, or `{ inject, ... }`' });
+
+export function resolve(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  raw: z.infer<typeof shape>,
+  path: YamlPath,
+): Step | undefined {
+  const options = typeof raw === 'string' ? { inject: raw } : raw;
+  const faultPath = typeof raw === 'string' ? path : [...path, 'inject'];
+  const parsed = parseFault(options.inject, context);
+  if (!parsed.ok && !resolver.isIncomplete('nodes')) resolver.reportError(faultPath, parsed.error);
+  const addressService =
+    options.vip === undefined ? undefined : resolveAddressService(resolver, context, options.vip, [...path, 'vip']);
+  if (options.vip !== undefined && options.service !== undefined)
+    resolver.reportError([...path, 'vip'], 'vip and service are mutually exclusive; remove one of them', 'key');
+  const name = options.vip === undefined ? (options.service ?? context.services[0]?.name) : undefined;
+  const service =
+    name === undefined ? addressService : resolveServiceName(resolver, context, name, [...path, 'service']);
+  if (name === undefined && options.vip === undefined && !resolver.isIncomplete('services'))
+    resolver.reportError(
+      faultPath,
+      'the lab has no service to measure the impact on; specify a VRRP address: { inject: ..., vip: ADDRESS }',
+    );
+  const clients = options.clients === undefined ? undefined : [options.clients].flat();
+  for (const client of clients ?? []) resolver.resolveNodeName(context.nodes, client, 'client', [...path, 'clients']);
+  const hasAffinity = service && (service.persistence !== undefined || ['sh', 'mh'].includes(service.scheduler));
+  if (options.sticky && service && !hasAffinity)
+    resolver.reportError(
+      [...path, 'sticky'],
+      `service "${service.name}" has neither persistence nor a hashing scheduler, so clients do not stay on the same real server`,
+    );
+  if (options.sticky && service)
+    validateClientAddressCount(resolver, context, service, MIN_AFFINITY_CLIENTS, [...path, 'sticky']);
+  if (!parsed.ok || !service) return undefined;
+  const outage = parseAllowedOutage(
+    options.outage ?? (disablesLastServer(service, parsed.value) ? 'until-healed' : 'budget'),
+  );
+  if (options.flow !== undefined && outage === 'lasts')
+    resolver.reportError(
+      [...path, 'flow'],
+      'established connections are not checked when the outage lasts until the fault is healed; remove flow',
+      'key',
+    );
+  const configFile = options.with === undefined ? undefined : resolver.readUserFile(options.with, [...path, 'with']);
+  if (options.with !== undefined && parsed.value.kind !== 'reload')
+    resolver.reportError([...path, 'with'], `${parsed.value.kind} takes no file; only reload does`, 'key');
+  const resolveExpectations = (key: 'during' | 'healed') =>
+    (options[key] ?? []).flatMap((e, i) => resolveExpectation(resolver, context, e, [...path, key, i]) ?? []);
+  return {
+    kind: 'fault',
+    fault: { ...parsed.value, ...(configFile ? { configFile } : {}) },
+    service: service.name,
+    ...(addressService ? { addressService } : {}),
+    clients:
+      clients ??
+      getServiceClients(context, service)
+        .slice(0, 1)
+        .map((n) => n.name),
+    flows: options.flows ?? 1,
+    expectsSameServer: options.sticky ?? false,
+    outage,
+    during: resolveExpectations('during'),
+    healed: resolveExpectations('healed'),
+    repeat: options.repeat ?? 1,
+    ...(options.flow === undefined ? {} : { flow: options.flow }),
+  };
+}
+
+/**
+ * Builds a pseudo-service for a VRRP address, on a TCP port that all of its directors serve. Reports an error if there
+ * is none.
+ */
+function resolveAddressService(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  text: string,
+  path: YamlPath,
+): Service | undefined {
+  const vip = parseAddress(text)?.text ?? text;
+  const vrrp = findVrrpInstanceByAddress(context, vip);
+  if (!vrrp) {
+    const virtualAddresses = context.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
+    if (!resolver.isIncomplete('vrrp'))
+      resolver.reportError(
+        path,
+        `no VRRP instance manages ${vip}${virtualAddresses.length > 0 ? `; the VRRP addresses are ${virtualAddresses.join(', ')}` : ''}`,
+      );
+    return undefined;
+  }
+  const members = context.nodes.filter((n) => vrrp.members.some((m) => m.node === n.name));
+  if (members.length === 0) return undefined;
+  const vipServices = context.services.filter((s) => s.vip === vip);
+  const port = (members[0]?.serve ?? [])
+    .filter(({ protocol }) => protocol === 'tcp')
+    .map((served) => served.port)
+    .filter((port) => members.every((n) => n.serve.some((s) => s.port === port && s.protocol === 'tcp')))
+    .find((port) => vipServices.every((s) => s.entry === undefined && s.port !== port));
+  if (port === undefined) {
+    const names = members.map((n) => n.name).join(' and ');
+    const [service] = vipServices.map((s) => s.name);
+    resolver.reportError(
+      path,
+      service === undefined
+        ? `${names} serve no common TCP port, so nothing responds on ${vip}; add serve: [80/tcp] to each`
+        : `${vip} is served by the real servers of "${service}", not by the directors; use service: ${service}`,
+    );
+    return undefined;
+  }
+  return {
+    name: vip,
+    vip,
+    port,
+    protocol: 'tcp',
+    mode: PASS_THROUGH_MODE,
+    scheduler: 'rr',
+    hashesPort: false,
+    realServers: [],
+    app: 'http',
+    unbalanced: true,
+  };
+}
+
+function parseAllowedOutage(outage: string): AllowedOutage {
+  if (outage === 'until-healed') return 'lasts';
+  return outage === 'budget' ? outage : durationToMs(outage);
+}

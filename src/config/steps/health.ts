@@ -1,0 +1,53 @@
+import * as z from 'zod';
+import type { Step } from '../../core/model/step.ts';
+import { didYouMean } from '../../core/text/suggest.ts';
+import { findSeparateHealthProgram } from '../../nodes/apps/health-check-program.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
+import { expecting, nodeNameSchema } from '../schema/primitives.ts';
+import type { YamlPath } from '../source.ts';
+import { resolveServiceName, type StepResolveContext, serviceNameSchema } from './step-definition.ts';
+import type { StepResolver } from './step-resolver.ts';
+
+export const shape = z
+  .strictObject(
+    {
+      service: serviceNameSchema('The service'),
+      stop: nodeNameSchema('The real server whose program is stopped and started again'),
+    },
+    expecting('{ service: ..., stop: REALSERVER }'),
+  )
+  .meta({
+    description:
+      'Stops a real server’s program: the health check must remove the server within its budget, and add it again',
+  });
+
+export function resolve(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  raw: z.infer<typeof shape>,
+  path: YamlPath,
+): Step | undefined {
+  const service = resolveServiceName(resolver, context, raw.service, [...path, 'service']);
+  const server = resolver.resolveNodeName(context.nodes, raw.stop, 'realserver', [...path, 'stop']);
+  if (server && service && !service.realServers.some((realServer) => realServer.node === raw.stop)) {
+    const names = [...new Set(service.realServers.map((realServer) => realServer.node))];
+    resolver.reportError(
+      [...path, 'stop'],
+      `"${raw.stop}" is not a real server of "${service.name}"${didYouMean(raw.stop, names) || `; it has ${names.join(', ')}`}`,
+    );
+  }
+  if (service && !service.health)
+    resolver.reportError([...path, 'service'], `service "${service.name}" has no health check`);
+  if (service?.health?.probe.kind === 'ping')
+    resolver.reportError(
+      [...path, 'service'],
+      `service "${service.name}" uses a ping check, which still passes when the server program is stopped; use fault: kill:${raw.stop}, or another health check`,
+    );
+  const otherProgram = service && findSeparateHealthProgram(context, service, raw.stop);
+  if (service && otherProgram !== undefined)
+    resolver.reportError(
+      [...path, 'stop'],
+      `the health check of "${service.name}" probes port ${service.health?.port}, where ${otherProgram} keeps responding on ${raw.stop} after ${getServiceApp(service).program} stops; use fault: kill:${raw.stop}, or check the service port`,
+    );
+  return service && { kind: 'health', ...raw };
+}

@@ -1,0 +1,19 @@
+import type { z } from 'zod';
+import type { Step } from '../../core/model/step.ts';
+import type { YamlPath } from '../source.ts';
+import { resolveExpectation, runCommandSchema } from './expectation.ts';
+import type { StepResolveContext } from './step-definition.ts';
+import type { StepResolver } from './step-resolver.ts';
+
+export const shape = runCommandSchema;
+
+/** A `run` step is shorthand for a `check` step with a `run` expectation. */
+export function resolve(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  raw: z.infer<typeof shape>,
+  path: YamlPath,
+): Step | undefined {
+  const expect = resolveExpectation(resolver, context, { run: raw }, path.slice(0, -1));
+  return expect && { kind: 'check', expect };
+}

@@ -1,0 +1,132 @@
+import { didYouMean } from '../text/suggest.ts';
+import { environmentError, type FailureDescription, usageError } from './failure-kinds.ts';
+
+/** Hints for S3 error codes. */
+const STORE_HINTS: readonly (readonly [RegExp, string])[] = [
+  [/^NoSuchBucket$/, 'create the bucket, or specify another one'],
+  [/Redirect|^AuthorizationHeaderMalformed$/, 'AWS_REGION must be the region of the bucket'],
+  [/^RequestTimeTooSkewed$/, 'correct the system clock'],
+  [/^AccessDenied$/, 'grant write access to the owner of AWS_ACCESS_KEY_ID'],
+  [/Key|Signature|Token/, 'check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN'],
+  [/./, "check AWS_ENDPOINT_URL and the object store's logs"],
+];
+
+/** Failure messages for distributed jobs. */
+export const JOB_FAILURE_MESSAGES = {
+  'no-job': (facts: { reason: string }) =>
+    usageError(
+      `LAB_JOB is not a valid job: ${facts.reason}`,
+      'set it to the output of `lab test --all --on array`, or to the path of a file with that output',
+    ),
+  'no-such-work': (facts: { given: string; taskTypes: readonly string[] }) =>
+    usageError(
+      `unknown task type "${facts.given}"${didYouMean(facts.given, facts.taskTypes)}`,
+      `task types: ${facts.taskTypes.join(', ')}`,
+    ),
+  'no-task-index': (facts: { names: readonly string[] }) =>
+    usageError(
+      'the task index is not set',
+      `the scheduler must set ${facts.names.join(', ')} (from 0), or CI_NODE_INDEX and CI_NODE_TOTAL (from 1)`,
+    ),
+  'no-such-task': (facts: { name: string; given: string; count: number }) =>
+    usageError(
+      `${facts.name}=${facts.given} is not a valid task index`,
+      `this job's task indexes range from 0 to ${facts.count - 1}`,
+    ),
+  'not-with-on': (facts: { flags: readonly string[] }) =>
+    usageError(
+      `${facts.flags.join(', ')} cannot be used with --on`,
+      'remote tasks only have the bundled labs and images, and cannot access local files',
+    ),
+  'not-in-labs': (facts: { argument: string }) =>
+    usageError(
+      `${facts.argument} is a local file, which other machines cannot access`,
+      'with --on, specify labs from labs/ by name',
+    ),
+  'no-store-address': () =>
+    usageError(
+      'invalid object store URL for captures',
+      'use s3://BUCKET/PREFIX; a bucket name has 3 to 63 lower-case letters, digits, dots and hyphens',
+    ),
+  'no-store-variables': (facts: { names: readonly string[] }) =>
+    usageError(
+      `uploading captures requires ${facts.names.join(' and ')}, which ${facts.names.length === 1 ? 'is' : 'are'} missing or invalid`,
+      'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; for a store other than AWS, also set AWS_ENDPOINT_URL to http(s)://HOST:PORT',
+    ),
+  'store-refuses': (facts: { address: string; code: string }) =>
+    environmentError(
+      `the object store rejected ${facts.address}: ${facts.code}`,
+      STORE_HINTS.find(([codes]) => codes.test(facts.code))?.[1],
+    ),
+  'store-silent': (facts: { endpoint: string; reason: string }) =>
+    environmentError(
+      `the object store at ${facts.endpoint} did not respond: ${facts.reason}`,
+      'check AWS_ENDPOINT_URL; it must be reachable from every machine that runs labs',
+    ),
+  'captures-folder': (facts: { reason: string }) =>
+    environmentError(`cannot use the capture folder: ${facts.reason}`, 'check LAB_CAPTURES'),
+  'kubernetes-needs-registry': () =>
+    usageError(
+      'pods pull their images from a registry, but none is configured',
+      'set LAB_REGISTRY or run `lab config set registry HOST`, then run `lab images push`',
+    ),
+  'image-not-pushed-for-tasks': (facts: { image: string; registry: string }) =>
+    usageError(
+      `pods need ${facts.image}, but there is no record that it was pushed to ${facts.registry}`,
+      'run `lab images build --all`, then `lab images push`',
+    ),
+  'no-kubectl': (facts: { output: string }) =>
+    environmentError(
+      `cannot run \`kubectl\`: ${facts.output}`,
+      'install kubectl, which is used to reach the cluster; `--dry-run` works without it',
+    ),
+  'no-cluster': (facts: { output: string }) =>
+    environmentError(
+      `\`kubectl\` cannot reach the cluster: ${facts.output}`,
+      'check the current context with `kubectl config get-contexts`',
+    ),
+  'cluster-forbids': (facts: { output: string }) =>
+    environmentError(
+      `the cluster denied the request: ${facts.output}`,
+      'check your permissions with `kubectl auth can-i --list`',
+    ),
+  'cluster-refuses': (facts: { output: string }) =>
+    environmentError(
+      `the cluster rejected the job, so nothing was started: ${facts.output}`,
+      "each pod runs its own container engine and must be privileged; `--engine socket` uses the host's engine instead",
+    ),
+  'job-gone': (facts: { job: string }) =>
+    environmentError(`job ${facts.job} was removed from the cluster while it was running`),
+  'flag-does-not-fit': (facts: { flag: string; target: string; validTargets: readonly string[] }) =>
+    usageError(
+      `${facts.flag} has no effect ${facts.target === '' ? 'without --on' : `with ${facts.target}`}`,
+      `remove it, or use it with ${facts.validTargets.join(' or ')}`,
+    ),
+  'attach-alone': () =>
+    usageError('--attach follows an existing job and cannot be combined with lab names or --on array'),
+  'no-such-job': (facts: { job: string; target: string }) =>
+    usageError(
+      `the ${facts.target} has no job ${facts.job}`,
+      'a job is removed once its results have been reported or it is cancelled',
+    ),
+  'no-swarm': () =>
+    environmentError(
+      'the engine is not part of a swarm',
+      'run `docker swarm init` to create one; it prints the join command for other machines',
+    ),
+  'no-swarm-manager': () =>
+    environmentError(
+      'the engine is a swarm worker, and only managers can schedule tasks',
+      'point DOCKER_HOST at a manager, or promote this node with `docker node promote`',
+    ),
+  'no-room': (facts: { cpus: number; memoryMb: number }) =>
+    environmentError(
+      `no ready swarm node has the ${facts.cpus} CPUs and ${facts.memoryMb} MB that a task requires`,
+      'check the nodes with `docker node ls`',
+    ),
+  'machines-lack': (facts: { problems: readonly string[]; image: string }) =>
+    environmentError(
+      `some machines cannot run tasks, so nothing was started\n${facts.problems.join('\n')}`,
+      `set LAB_REGISTRY and run \`lab images push\`, or copy ${facts.image} and the other images to each machine with \`lab images save\` and \`load\`; to exclude a machine, run \`docker node update --availability drain NODE\``,
+    ),
+} satisfies Record<string, (facts: never) => FailureDescription>;

@@ -1,0 +1,20 @@
+import type { FaultKind } from './keywords.ts';
+import type { UserFile } from './node.ts';
+
+/** A reversible fault, as named by `lab fault` and scenarios: see src/nodes/faults/index.ts. */
+export interface Fault {
+  /** The fault as written: `kill:lb1/keepalived`. */
+  readonly text: string;
+  readonly kind: FaultKind;
+  readonly node: string;
+  /** The other node of a partition. */
+  readonly other?: string;
+  /** The target program, if the fault does not affect the entire node. `kernel` means the node's guest kernel. */
+  readonly program?: string;
+  /** The segments on which the node's links are affected. */
+  readonly segments: readonly string[];
+  /** The fault's argument. Depending on the kind: milliseconds, a fraction, bits per second or an address. */
+  readonly amount?: string;
+  /** A replacement configuration file, provided by the scenario step. */
+  readonly configFile?: UserFile;
+}

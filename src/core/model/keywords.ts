@@ -1,0 +1,202 @@
+/**
+ * The enumerations of the lab file format, shared by the schema, error messages, types, CLI choices and shell
+ * completion. Each keyword is implemented in a registry whose type requires an entry for it (`core/modes/index.ts`,
+ * `nodes/faults/index.ts` and so on).
+ */
+
+export const NODE_KINDS = ['client', 'director', 'realserver', 'switch', 'host'] as const;
+export type NodeKind = (typeof NODE_KINDS)[number];
+
+/** The kernels whose network stack a node can use. */
+export const KERNELS = ['host', 'uml', 'qemu'] as const;
+export type KernelName = (typeof KERNELS)[number];
+/** The choices in a lab file; `auto` selects the best kernel that works here when the node is created. */
+export const KERNEL_CHOICES = ['auto', ...KERNELS] as const;
+export type KernelChoice = (typeof KERNEL_CHOICES)[number];
+/** Matches a stock kernel version, as opposed to the path of a kernel folder. */
+export const KERNEL_VERSION_PATTERN = /^\d+\.\d+$/;
+/** The available stock kernels. images/qemu/kernel/debian.sh maps each one to a Debian release. */
+export const STOCK_KERNELS: readonly string[] = ['5.10', '6.1', '6.12'];
+/** Matches the version of a Debian keepalived or FRR package, as opposed to the path of a custom build. */
+export const PROGRAM_VERSION_PATTERN = /^\d+(\.\d+)+$/;
+
+/**
+ * Optional kernel features that a node can require, such as netfilter (iptables, nftables and their modules) and SCTP.
+ */
+export const OPTIONAL_KERNEL_FEATURES = ['netfilter', 'sctp', 'processes'] as const;
+export type OptionalKernelFeature = (typeof OPTIONAL_KERNEL_FEATURES)[number];
+
+/** The load balancers that a director can run; the first is the default. */
+export const DRIVERS = ['ipvs', 'dpvs'] as const;
+export type DriverName = (typeof DRIVERS)[number];
+/** Driver choices on the command line. `both` tests a lab with every driver that supports it. */
+export const DRIVER_CHOICES = [...DRIVERS, 'both'] as const;
+export type DriverChoice = (typeof DRIVER_CHOICES)[number];
+
+/**
+ * How a userspace data plane accesses its NICs: shared with the kernel through packet sockets (the default), or
+ * exclusively as virtio devices of a virtual machine.
+ */
+export const PORT_BACKENDS = ['af_packet', 'virtio'] as const;
+export type PortBackend = (typeof PORT_BACKENDS)[number];
+
+export const DEVICE_KINDS = ['bond', 'vlan', 'bridge', 'gre', 'ipip'] as const;
+export type DeviceKind = (typeof DEVICE_KINDS)[number];
+/** Bonding modes. 0: round robin; 1: active and backup; 4: LACP (IEEE 802.3ad). */
+export const BOND_MODES = [0, 1, 4] as const;
+export type BondMode = (typeof BOND_MODES)[number];
+
+/** Forwarding modes of a service. SNAT has no service: see snat.ts. */
+export const MODES = ['nat', 'fnat', 'dr', 'tun'] as const;
+export type Mode = (typeof MODES)[number];
+/** The default mode of `lab init`. */
+export const DEFAULT_MODE: Mode = 'fnat';
+
+/** Transports of a service. */
+export const PROTOCOLS = ['tcp', 'udp', 'sctp'] as const;
+export type Protocol = (typeof PROTOCOLS)[number];
+/** The protocols that SNAT can translate. */
+export const SNAT_PROTOCOLS = ['tcp', 'udp', 'icmp'] as const;
+export type SnatProtocol = (typeof SNAT_PROTOCOLS)[number];
+/** Protocols for a node's extra ports: a plain, TLS or DNS server. */
+export const SERVED_PROTOCOLS = [...PROTOCOLS, 'tls', 'dns'] as const;
+export type ServedProtocol = (typeof SERVED_PROTOCOLS)[number];
+
+/** Schedulers, by their names in ipvsadm(8), option -s. */
+export const SCHEDULERS = [
+  'rr',
+  'wrr',
+  'lc',
+  'wlc',
+  'lblc',
+  'lblcr',
+  'dh',
+  'sh',
+  'sed',
+  'nq',
+  'fo',
+  'ovf',
+  'mh',
+  'conhash',
+] as const;
+export type Scheduler = (typeof SCHEDULERS)[number];
+
+/**
+ * The applications that real servers can run. `banner` is any server that sends a greeting first (only the banner is
+ * read). `toa` reads the client address from TOA, or from UOA over UDP. `websocket` and `download` are HTTP with
+ * long-lived connections of that type. `syslog` receives datagrams and never responds.
+ */
+export const APPS = ['http', 'https', 'dns', 'banner', 'mysql', 'toa', 'websocket', 'download', 'syslog'] as const;
+export type App = (typeof APPS)[number];
+
+/**
+ * Health check types. Each is a keepalived checker (keepalived.conf(5)), except `own`, which stands for the checks in a
+ * custom keepalived.conf.
+ */
+export const HEALTH_PROBES = ['tcp', 'http', 'ssl', 'misc', 'dns', 'udp', 'ping', 'custom'] as const;
+export type HealthProbeKind = (typeof HEALTH_PROBES)[number];
+/** Record types that a DNS check can query. */
+export const DNS_TYPES = ['A', 'AAAA', 'NS', 'SOA', 'MX', 'TXT', 'CNAME'] as const;
+export type DnsType = (typeof DNS_TYPES)[number];
+/** Numeric DNS record types (RFC 1035 §3.2.2, RFC 3596). */
+export const DNS_TYPE_CODES: Readonly<Record<DnsType, number>> = {
+  A: 1,
+  AAAA: 28,
+  NS: 2,
+  SOA: 6,
+  MX: 15,
+  TXT: 16,
+  CNAME: 5,
+};
+
+/** IDs of the lint rules, which flag configurations that are valid but probably unintended. */
+export const LINT_RULE_IDS = [
+  'equal-priorities',
+  'track-weight',
+  'tracked-peer-link',
+  'nopreempt-weight',
+  'nopreempt-master',
+  'preempt-delay',
+  'advert-interval-mismatch',
+  'adverts-rejected',
+  'slow-health',
+  'dead-host-undetected',
+  'config-mismatch',
+  'mapped-port',
+  'health-port-zero',
+  'multiple-keywords',
+  'unknown-keyword',
+  'nat-client-segment',
+  'asymmetric-route',
+  'no-route',
+  'reply-dropped',
+  'vip-dropped',
+  'vip-as-source',
+  'balanced-twice',
+  'suspended-checks',
+  'unsynced',
+  'quorum-unreachable',
+  'sorry-unreachable',
+  'inhibit-persistent',
+  'hash-drained',
+  'hash-weights',
+  'ovf-low-weights',
+  'limit-counts-inactive',
+  'tunnel-mtu',
+  'not-served',
+  'ftp-address',
+] as const;
+export type LintRuleId = (typeof LINT_RULE_IDS)[number];
+
+/** Reversible faults. */
+export const FAULT_KINDS = [
+  'kill',
+  'stop',
+  'hang',
+  'pause',
+  'starve',
+  'cut',
+  'mute',
+  'deaf',
+  'flap',
+  'partition',
+  'loss',
+  'duplicate',
+  'delay',
+  'rate',
+  'poison',
+  'drain',
+  'withdraw',
+  'reload',
+  'slow',
+  'reset',
+  'halfopen',
+] as const;
+export type FaultKind = (typeof FAULT_KINDS)[number];
+
+/**
+ * How a VRRP master uses the virtual MAC device: for both addresses and adverts, or for addresses only, with adverts
+ * sent from the base interface (`xmit_base`).
+ */
+export const VMAC_MODES = ['whole', 'xmit_base'] as const;
+export type VmacMode = (typeof VMAC_MODES)[number];
+
+/** Steps of a scenario, by their keys in a lab file. */
+export const STEP_KEYWORDS = [
+  'contract',
+  'health',
+  'failover',
+  'fault',
+  'check',
+  'persistence',
+  'run',
+  'arp',
+  'cut',
+] as const;
+export type StepKeyword = (typeof STEP_KEYWORDS)[number];
+/** The kinds of expectations in a scenario. */
+export const EXPECTATION_KINDS = ['master', 'responds', 'unreachable', 'weight', 'run', 'output'] as const;
+export type ExpectationKind = (typeof EXPECTATION_KINDS)[number];
+/** What happens to established connections during a fault. */
+export const FLOW_OUTCOMES = ['survives', 'breaks'] as const;
+export type FlowOutcome = (typeof FLOW_OUTCOMES)[number];

@@ -1,0 +1,39 @@
+import { Redactor } from '../text/secrets.ts';
+import type { Lab } from './lab.ts';
+import type { UserFile } from './node.ts';
+
+/** Returns the user's files that a lab contains. */
+export function listUserFiles(lab: Lab): readonly UserFile[] {
+  return [
+    ...lab.nodes.flatMap((node) => [node.setup, node.keepalived, ...Object.values(node.files)]),
+    ...lab.scenario.map((step) => (step.kind === 'fault' ? step.fault.configFile : undefined)),
+  ].filter((file) => file !== undefined);
+}
+
+/** Returns a redactor for the secrets in a lab's definition, files and commands. Extends `redactor` if one is given. */
+export function collectLabSecrets(lab: Lab, redactor = new Redactor()): Redactor {
+  const texts = [...new Set(listUserFiles(lab).map(decodeFile))].filter((text) => !text.includes('\0'));
+  for (const { password } of lab.vrrp) if (password !== undefined) redactor.addSecret(password);
+  // auth_hmac can read a key from a file: `key 1 file:/etc/keepalived/key`.
+  const keyPaths = new Set(texts.flatMap((text) => text.match(/(?<=\bfile:)[^\s"']+/g) ?? []));
+  for (const [path, file] of lab.nodes.flatMap((node) => Object.entries(node.files)))
+    if (keyPaths.has(path)) redactor.addSecret(decodeFile(file).trim().replace(/^hex:/, ''));
+
+  const names = new Set<string>();
+  const visit = (value: unknown): void => {
+    if (typeof value === 'string') {
+      if (/[\s=]/.test(value)) texts.push(value);
+      else names.add(value);
+    }
+    if (typeof value !== 'object' || value === null || 'base64' in value) return;
+    // The expected output of a command may be a bare secret, which must not pass for a name.
+    if ('command' in value) texts.push(Object.values(value).flat().join('\n'));
+    else Object.values(value).forEach(visit);
+  };
+  visit({ ...lab, from: undefined, vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance) });
+  return redactor.addPublicNames(names).scan(texts);
+}
+
+function decodeFile(file: UserFile): string {
+  return Buffer.from(file.base64, 'base64').toString();
+}

@@ -1,0 +1,61 @@
+import type { BgpDomain } from './bgp.ts';
+import type { LintRuleId } from './keywords.ts';
+import type { LabNode } from './node.ts';
+import type { OspfDomain } from './ospf.ts';
+import type { IpvsTimeouts, Service } from './service.ts';
+import type { SnatRule } from './snat.ts';
+import type { Step } from './step.ts';
+import type { VrrpInstance } from './vrrp.ts';
+
+/**
+ * A resolved lab: plain data with all defaults filled in, and the input of all later stages. It is stored as JSON with
+ * the running lab, so it contains no functions. The only local paths are those of the lab file and of custom builds.
+ */
+export interface Lab {
+  /** The name of the running instance: the value of `--name`, or else the name in the lab file. */
+  readonly name: string;
+  /** The name in the lab file. */
+  readonly lab: string;
+  /** The lab file path that identifies the lab on the command line. Absent if the name is enough. */
+  readonly from?: string;
+  readonly source: string;
+  readonly segments: readonly Segment[];
+  readonly nodes: readonly LabNode[];
+  readonly services: readonly Service[];
+  readonly snat: readonly SnatRule[];
+  readonly vrrp: readonly VrrpInstance[];
+  readonly ospf: readonly OspfDomain[];
+  /** Absent if the lab does not use BGP. */
+  readonly bgp?: readonly BgpDomain[];
+  /** IPVS connection timeouts on the directors. The kernel defaults apply if absent. */
+  readonly timeouts?: IpvsTimeouts;
+  /**
+   * Additional virtual services that the directors have but the lab does not test, in the notation of the IPVS table.
+   */
+  readonly untestedServices?: readonly string[];
+  readonly scenario: readonly Step[];
+  /** Custom kernel and programs that replace those in the images. */
+  readonly builds?: CustomBuilds;
+  /** Extra container labels that let other tools find and remove the lab's containers. */
+  readonly labels?: Readonly<Record<string, string>>;
+  /** Suppressed lint rules, each with the reason. */
+  readonly lintSuppressions?: Readonly<Partial<Record<LintRuleId, string>>>;
+}
+
+/** Replacements for the kernel and programs in the images. Paths are absolute. */
+export interface CustomBuilds {
+  /** The kernel for QEMU nodes: a version shipped by Debian, or a folder. */
+  readonly qemu?: string;
+  /** The keepalived build for IPVS directors. */
+  readonly keepalived?: string;
+  /** The folder that contains the FRR build. */
+  readonly frr?: string;
+}
+
+export interface Segment {
+  readonly name: string;
+  /** Networks in CIDR form with host bits cleared. Empty for a segment without addresses. */
+  readonly subnets: readonly string[];
+  /** MTU in bytes. Defaults to 1500. */
+  readonly mtu?: number;
+}

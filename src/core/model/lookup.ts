@@ -1,0 +1,344 @@
+import { macToLinkLocal, parseAddress, parseDestination, parseSubnet, subnetContains } from '../net/cidr.ts';
+import type { RoutingDomain } from './bgp.ts';
+import type { HealthCheck } from './health.ts';
+import type { Mode } from './keywords.ts';
+import type { Lab } from './lab.ts';
+import type { Device, Interface, LabNode, Lip, Route } from './node.ts';
+import type { RealServer, Service } from './service.ts';
+import type { VrrpInstance, VrrpMember } from './vrrp.ts';
+
+/** A network interface or virtual device of a node. */
+export type Link = Interface | Device;
+
+/** Returns all links of a node, its interfaces first. */
+export function getLinks(node: Pick<LabNode, 'interfaces' | 'devices'>): readonly Link[] {
+  return [...node.interfaces, ...node.devices];
+}
+
+/**
+ * Returns the segment that a link is attached to, following its lower devices. Returns an empty string for a tunnel.
+ */
+export function getLinkSegment(node: LabNode, link: Link): string {
+  if ('segment' in link) return link.segment;
+  const lowerLink = 'over' in link ? getLinks(node).find((l) => l.name === link.over[0]) : undefined;
+  return lowerLink ? getLinkSegment(node, lowerLink) : '';
+}
+
+/** Returns the addresses assigned to a node, excluding VIPs and LIPs. */
+export function getNodeAddresses(node: LabNode): readonly string[] {
+  return getLinks(node).flatMap((l) => l.addresses.map((a) => a.address));
+}
+
+/** Returns whether an address is assigned to one of the node's links. */
+export function hasAddress({ interfaces, devices }: Pick<LabNode, 'interfaces' | 'devices'>, address: string): boolean {
+  const linkHasAddress = (link: Link) => link.addresses.some((assigned) => assigned.address === address);
+  return interfaces.some(linkHasAddress) || devices.some(linkHasAddress);
+}
+
+/**
+ * Returns the MAC addresses of a node's links. If `lab` is given, includes the virtual MACs of the node's VRRP
+ * instances.
+ */
+export function getNodeMacs(node: LabNode, lab?: Pick<Lab, 'vrrp'>): readonly string[] {
+  return [...getLinks(node).map((l) => l.mac), ...(lab ? getNodeVrrpInstances(lab, node).flatMap(getVirtualMacs) : [])];
+}
+
+/**
+ * Returns the MAC address to create an interface with. A DPDK bond inherits the address of its first slave, so that
+ * slave is given the bond's address.
+ */
+export function getInitialMac({ devices }: Pick<LabNode, 'devices'>, iface: Interface): string {
+  return (devices.find((d) => d.kind === 'bond' && d.over[0] === iface.name) ?? iface).mac;
+}
+
+/**
+ * Returns the virtual MACs of a VRRP instance (keepalived's use_vmac): 00:00:5e:00:01:VRID for IPv4 and
+ * 00:00:5e:00:02:VRID for IPv6 (RFC 5798 §7.3).
+ */
+export function getVirtualMacs({ id }: Pick<VrrpInstance, 'id'>): readonly string[] {
+  const lastByte = id.toString(16).padStart(2, '0');
+  return [`00:00:5e:00:01:${lastByte}`, `00:00:5e:00:02:${lastByte}`];
+}
+
+/** Describes the node or VRRP master that owns a MAC address. Falls back to the address itself. */
+export function describeMacOwner(lab: Pick<Lab, 'nodes' | 'vrrp'>, mac: string): string {
+  const node = lab.nodes.find((n) => getNodeMacs(n).includes(mac));
+  if (node) return node.name;
+  const masters = lab.vrrp.filter((v) => getVirtualMacs(v).includes(mac)).map((v) => v.name);
+  return masters.length > 0 ? `the master of ${masters.join(' or ')} (${mac})` : mac;
+}
+
+/** Finds the node that has an address. Also matches MAC-derived link-local addresses, which IPv6 uses as next hops. */
+export function findNodeByAddress(lab: Pick<Lab, 'nodes'>, address: string): LabNode | undefined {
+  const isLinkLocal = address.startsWith('fe80:');
+  return lab.nodes.find(
+    (n) =>
+      hasAddress(n, address) ||
+      (isLinkLocal && getLinks(n).some((l) => l.mac !== '' && macToLinkLocal(l.mac) === address)),
+  );
+}
+
+/** Returns the link of a node whose subnet contains an address, if any. */
+export function findSubnetLink(node: LabNode, address: string): Link | undefined {
+  return getLinks(node).find((link) => isOnSubnet(link, address));
+}
+
+function isOnSubnet({ addresses }: Link, address: string): boolean {
+  const target = parseAddress(address);
+  return addresses.some((assigned) => {
+    const subnet = parseSubnet(`${assigned.address}/${assigned.prefix}`);
+    return target !== undefined && subnet !== undefined && subnetContains(subnet, target);
+  });
+}
+
+/** Finds a node's route to an address by longest prefix match. */
+export function findRoute(node: LabNode, address: string): Route | undefined {
+  const target = parseAddress(address);
+  if (!target) return undefined;
+  const matches = node.routes.flatMap((route) => {
+    const subnet = parseDestination(route.to, 4);
+    return subnet && subnetContains(subnet, target) ? [{ route, prefix: subnet.prefix }] : [];
+  });
+  return matches.sort((a, b) => b.prefix - a.prefix)[0]?.route;
+}
+
+/** Finds the link that reaches an address without a gateway, through a connected subnet or a device route. */
+export function findDirectLink(node: LabNode, address: string): Link | undefined {
+  return (
+    findSubnetLink(node, address) ??
+    (findRoute(node, address)?.via === undefined ? findEgressLink(node, address) : undefined)
+  );
+}
+
+/** Finds the outgoing link for an address: the link on its subnet, or else the link of the most specific route. */
+export function findEgressLink(node: LabNode, address: string): Link | undefined {
+  const subnetLink = findSubnetLink(node, address);
+  const route = subnetLink ? undefined : findRoute(node, address);
+  if (!route) return subnetLink;
+  const { via, dev } = route;
+  if (dev !== undefined) return getLinks(node).find((l) => l.name === dev);
+  return via === undefined ? undefined : findSubnetLink(node, via);
+}
+
+/** Returns the outgoing link for an address, or the node's first interface if the lab file has no route to it. */
+export function getEgressLinkOrFirst(node: LabNode, address: string): Link {
+  return findEgressLink(node, address) ?? requireDefined(node.interfaces[0], `interface of ${node.name}`);
+}
+
+export function getAddressFamily(address: string): 4 | 6 {
+  return address.includes(':') ? 6 : 4;
+}
+
+/** Returns the family of a service's real servers, which is the VIP's unless the director translates (NAT64). */
+export function getRealServerFamily({ vip, realServers }: Service): 4 | 6 {
+  return getAddressFamily(realServers[0]?.address ?? vip);
+}
+
+/** Returns whether a service carries FTP control connections. */
+export function isFtp({ port, protocol }: Pick<Service, 'port' | 'protocol'>): boolean {
+  return port === 21 && protocol === 'tcp';
+}
+
+/** Returns whether the lab file enables an IPVS sysctl (`net.ipv4.vs.*`, see ipvs-sysctl.rst). */
+export function isIpvsSysctlEnabled({ sysctls }: Pick<LabNode, 'sysctls'>, name: string): boolean {
+  return Object.entries(sysctls).some(
+    ([key, value]) => key.replaceAll('/', '.') === `net.ipv4.vs.${name}` && Number(value) !== 0,
+  );
+}
+
+/** Returns the service ports that clients send requests to. */
+export function getRequestPorts({ port, entry }: Service): readonly number[] {
+  return entry?.kind === 'ports' ? entry.requestPorts : [port];
+}
+
+/**
+ * Returns the name of a real server: its node name, or a name like `rs1:8002` if the node appears in the service more
+ * than once.
+ */
+export function getRealServerName({ node, name }: RealServer): string {
+  return name ?? node;
+}
+
+/** Returns the ports that a real server listens on for a service. */
+export function getRealServerPorts({ entry }: Service, { port }: RealServer): readonly number[] {
+  return entry?.kind === 'ports' ? entry.requestPorts : [port];
+}
+
+/** Returns the mode in which a director forwards to a real server. */
+export function getForwardingMode(service: Pick<Service, 'mode'>, realServer: RealServer): Mode {
+  return realServer.mode ?? service.mode;
+}
+
+/** Splits a service into one copy per forwarding mode, each with only the real servers that use that mode. */
+export function splitServiceByMode(service: Service): readonly Service[] {
+  const usedModes = [...new Set(service.realServers.map((r) => getForwardingMode(service, r)))];
+  if (usedModes.length === 0) return [service];
+  return usedModes.map((mode) => ({
+    ...service,
+    mode,
+    realServers: service.realServers.filter((r) => getForwardingMode(service, r) === mode),
+  }));
+}
+
+/** Returns all services that share this service's firewall mark, including itself. Empty if it has no mark. */
+export function getServicesWithSameMark(services: readonly Service[], { vip, entry }: Service): readonly Service[] {
+  if (entry?.kind !== 'mark') return [];
+  return services.filter(
+    (s) => s.entry?.kind === 'mark' && s.entry.mark === entry.mark && getAddressFamily(s.vip) === getAddressFamily(vip),
+  );
+}
+
+/**
+ * Returns the LIPs that a director uses for a Full-NAT service. Prefers those listed for the service, then those on
+ * links that face its real servers (any other LIP needs an extra return route), then all LIPs of the real servers'
+ * address family.
+ */
+export function getServiceLips(node: LabNode, service: Service): readonly Lip[] {
+  const { lips: configuredLips, realServers } = service;
+  const sameFamily = node.lips.filter((lip) => getAddressFamily(lip.address) === getRealServerFamily(service));
+  if (configuredLips !== undefined) return sameFamily.filter((lip) => configuredLips.includes(lip.address));
+  const egressLips = sameFamily.filter((lip) =>
+    realServers.some((r) => findEgressLink(node, r.address)?.name === lip.interface),
+  );
+  return egressLips.length > 0 ? egressLips : sameFamily;
+}
+
+/** Returns a node by name. The resolver has already verified that it exists. */
+export function getNode(lab: Lab, name: string): LabNode {
+  return requireDefined(
+    lab.nodes.find((n) => n.name === name),
+    `node ${name}`,
+  );
+}
+
+/**
+ * Returns the clients that can reach a service: they have an address in the VIP's family and either a path to the VIP
+ * or routing that the lab file does not show (setup script, manual setup, custom container). If none qualifies, falls
+ * back to the other clients, so that checks can report what is missing.
+ */
+export function getServiceClients(lab: Pick<Lab, 'nodes'>, { vip }: Pick<Service, 'vip'>): readonly LabNode[] {
+  const all = lab.nodes.filter((n) => n.kind === 'client');
+  const sameFamily = all.filter(
+    (n) => n.container !== undefined || getNodeAddresses(n).some((a) => getAddressFamily(a) === getAddressFamily(vip)),
+  );
+  const routable = sameFamily.filter(
+    (n) =>
+      findSubnetLink(n, vip) || findRoute(n, vip) || n.setup !== undefined || n.manual || n.container !== undefined,
+  );
+  return [routable, sameFamily, all].find((clients) => clients.length > 0) ?? [];
+}
+
+/** Returns the clients that cannot reach any VIP, which indicates a configuration error. */
+export function findUnusedClients(lab: Pick<Lab, 'nodes' | 'services'>): readonly LabNode[] {
+  const usedClients = lab.services.flatMap((service) => getServiceClients(lab, service));
+  return lab.nodes.filter((n) => n.kind === 'client' && !usedClients.includes(n));
+}
+
+/** Returns the first client of a service, which sends the test requests. */
+export function getPrimaryClient(lab: Pick<Lab, 'nodes'>, service: Pick<Service, 'vip'>): LabNode {
+  return requireDefined(getServiceClients(lab, service)[0], 'client');
+}
+
+/** Returns a service by name. The resolver has already verified that it exists. */
+export function getService(lab: Lab, name: string): Service {
+  return requireDefined(
+    lab.services.find((s) => s.name === name),
+    `service ${name}`,
+  );
+}
+
+/** Returns the VRRP instances of which a director is a member. */
+export function getNodeVrrpInstances(lab: Pick<Lab, 'vrrp'>, node: LabNode): readonly VrrpInstance[] {
+  return lab.vrrp.filter((v) => v.members.some((m) => m.node === node.name));
+}
+
+/** Returns all OSPF and BGP domains. */
+export function getRoutingDomains({ ospf, bgp = [] }: Pick<Lab, 'ospf' | 'bgp'>): readonly RoutingDomain[] {
+  return [...ospf, ...bgp];
+}
+
+/** Returns the domain whose routing protocol announces a service's VIP, if any. */
+export function findRoutingDomain(lab: Pick<Lab, 'ospf' | 'bgp'>, service: string): RoutingDomain | undefined {
+  return getRoutingDomains(lab).find((o) => o.services.includes(service));
+}
+
+/**
+ * Returns the VRRP instances that a service depends on: the one that manages its VIP, the rest of that sync group, and
+ * those that manage only a gateway address.
+ */
+export function getServiceVrrpInstances(lab: Lab, { vip }: Pick<Service, 'vip'>): readonly VrrpInstance[] {
+  const vipInstance = findVrrpInstanceByAddress(lab, vip);
+  const isInSyncGroup = (v: VrrpInstance) => v.sync !== undefined && v.sync === vipInstance?.sync;
+  return vipInstance ? lab.vrrp.filter((v) => v === vipInstance || v.services.length === 0 || isInSyncGroup(v)) : [];
+}
+
+/**
+ * Returns whether a segment directly connects exactly two of the given nodes, so that both ends lose carrier together.
+ */
+export function isPointToPoint({ nodes }: Pick<Lab, 'nodes'>, segment: string, names: readonly string[]): boolean {
+  const ends = nodes.flatMap((n) => n.interfaces.filter((i) => i.segment === segment).map(() => n.name));
+  return ends.length === 2 && ends[0] !== ends[1] && ends.every((name) => names.includes(name));
+}
+
+/** Finds the VRRP instance that manages an address. */
+export function findVrrpInstanceByAddress({ vrrp }: Pick<Lab, 'vrrp'>, address: string): VrrpInstance | undefined {
+  return vrrp.find((v) => v.addresses.some((a) => a.address === address));
+}
+
+/** Returns a member by node name. The resolver has already verified that it exists. */
+export function getVrrpMember(vrrp: VrrpInstance, node: string): VrrpMember {
+  return requireDefined(
+    vrrp.members.find((m) => m.node === node),
+    `member ${node} of ${vrrp.name}`,
+  );
+}
+
+/**
+ * Returns the device on which a director configures a VRRP address. This is the instance's device, unless only another
+ * device is on the address's subnet.
+ */
+export function getVrrpAddressDevice(node: LabNode, { device }: VrrpMember, address: string): string {
+  const vrrpLink = getLinks(node).find((l) => l.name === device);
+  return vrrpLink && isOnSubnet(vrrpLink, address) ? device : (findSubnetLink(node, address)?.name ?? device);
+}
+
+/**
+ * Returns the members that no other member can preempt: normally those with the highest priority. In a tie, the first
+ * to become master stays master. In a sync group, a director takes over only if it wins every instance
+ * (vrrp_sync_can_goto_master in keepalived's vrrp_sync.c).
+ */
+export function getPreferredMasters({ members, syncGroupContenders = [] }: VrrpInstance): readonly VrrpMember[] {
+  return members.filter((m) => m.priority === members[0]?.priority || syncGroupContenders.includes(m.node));
+}
+
+/** Explains why more than one member of an instance can remain master. */
+export function describeElectionTie({ preempt, syncGroupContenders }: VrrpInstance): string {
+  if (!preempt) return 'preemption is disabled';
+  return syncGroupContenders
+    ? 'no director has the highest priority in every instance of the sync group'
+    : 'their priorities are equal';
+}
+
+/** Returns the services for which a director is also a real server. */
+export function getLocalServices(lab: Pick<Lab, 'services'>, node: LabNode): readonly Service[] {
+  return node.kind === 'director' ? lab.services.filter((s) => s.realServers.some((r) => r.node === node.name)) : [];
+}
+
+/** Returns the directors in lab file order. */
+export function getDirectors(lab: Pick<Lab, 'nodes'>): readonly LabNode[] {
+  return lab.nodes.filter((n) => n.kind === 'director');
+}
+
+/**
+ * Asserts that a value is defined and returns it.
+ * @throws Error if it is undefined.
+ */
+export function requireDefined<T>(value: T | undefined, description: string): T {
+  if (value === undefined) throw new Error(`no ${description}`);
+  return value;
+}
+
+/** Returns the port of a real server that its health check probes. */
+export function getHealthCheckPort(health: HealthCheck, realServer: RealServer): number {
+  return health.port ?? realServer.port;
+}

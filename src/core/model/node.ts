@@ -1,0 +1,129 @@
+import type {
+  BondMode,
+  DeviceKind,
+  DriverName,
+  KernelChoice,
+  NodeKind,
+  OptionalKernelFeature,
+  PortBackend,
+  ServedProtocol,
+} from './keywords.ts';
+
+export interface LabNode {
+  readonly name: string;
+  readonly kind: NodeKind;
+  readonly kernel: KernelChoice;
+  /** The kernel features that the lab file explicitly requires. */
+  readonly needs: readonly OptionalKernelFeature[];
+  /** The load balancer; on directors only. */
+  readonly driver?: DriverName;
+  /** Number of packet-forwarding threads, for drivers that have them. Defaults to 1. */
+  readonly workers?: number;
+  /** How the driver accesses the NICs, for drivers that offer a choice. Defaults to the first option. */
+  readonly ports?: PortBackend;
+  /** Interfaces in segment order, followed by those declared on the node. */
+  readonly interfaces: readonly Interface[];
+  /**
+   * Whether the interfaces reflect the carrier state of their links. Required for VRRP interface tracking and sync
+   * groups.
+   */
+  readonly carrier: boolean;
+  /** Bonds, VLANs, bridges and tunnels, each listed after its lower links. */
+  readonly devices: readonly Device[];
+  readonly routes: readonly Route[];
+  /** Local IP addresses for Full-NAT. */
+  readonly lips: readonly Lip[];
+  /** Kernel addresses on KNI devices, used when the driver has exclusive control of the NIC. */
+  readonly kni?: readonly KniAddress[];
+  readonly sysctls: Readonly<Record<string, string>>;
+  /** Extra ports that a plain server listens on, in addition to the service ports. */
+  readonly serve: readonly ServedPort[];
+  /** Whether a custom script configures the services on this node instead of lvslab. */
+  readonly manual: boolean;
+  /** A custom setup script. */
+  readonly setup?: UserFile;
+  /** A custom keepalived.conf. */
+  readonly keepalived?: UserFile;
+  /**
+   * ID of a user-provided container that acts as this node. The node shares its network namespace, and its programs
+   * replace the built-in servers.
+   */
+  readonly container?: string;
+  /** User-provided files, keyed by their path in the node. */
+  readonly files: Readonly<Record<string, UserFile>>;
+}
+
+export interface HostAddress {
+  readonly address: string;
+  readonly prefix: number;
+}
+
+export interface Interface {
+  /** Name inside the node: as set in the lab file, or else eth0, eth1 and so on (or the driver's equivalent). */
+  readonly name: string;
+  readonly segment: string;
+  readonly addresses: readonly HostAddress[];
+  /** Unique in the lab; derived from the first address if possible, so that a capture is readable. */
+  readonly mac: string;
+  /** MTU in bytes. Defaults to 1500. */
+  readonly mtu?: number;
+}
+
+interface DeviceBase {
+  readonly name: string;
+  readonly addresses: readonly HostAddress[];
+  readonly mac: string;
+  /** MTU in bytes. By default the kernel derives it from the lower device. */
+  readonly mtu?: number;
+}
+
+interface TunnelEndpoints {
+  readonly local: string;
+  readonly remote: string;
+}
+
+/** The properties of each kind of device; `over` names interfaces and devices of the same node. */
+interface DevicePropertiesByKind {
+  readonly bond: { readonly mode: BondMode; readonly over: readonly string[] };
+  readonly vlan: { readonly id: number; readonly over: readonly string[] };
+  readonly bridge: { readonly over: readonly string[] };
+  readonly gre: TunnelEndpoints;
+  readonly ipip: TunnelEndpoints;
+}
+
+/** A virtual device. */
+export type Device = { [K in DeviceKind]: DeviceBase & { readonly kind: K } & DevicePropertiesByKind[K] }[DeviceKind];
+
+/** An extra port that a node listens on, in addition to the service ports. */
+export interface ServedPort {
+  readonly protocol: ServedProtocol;
+  readonly port: number;
+}
+
+/** A route: `default` or a network, through a gateway or a device; without either, packets are dropped. */
+export interface Route {
+  /** A network, an address, or `default` for the IPv4 default route. */
+  readonly to: string;
+  readonly via?: string;
+  readonly dev?: string;
+}
+
+export interface Lip {
+  readonly address: string;
+  readonly interface: string;
+}
+
+/** A kernel address on the KNI device of an interface. */
+export interface KniAddress extends HostAddress {
+  readonly interface: string;
+}
+
+/** A user-provided file, which may be binary. */
+export interface UserFile {
+  /** The path as written in the lab file. Used only in messages. */
+  readonly path: string;
+  /** The content in base64 (RFC 4648 §4). */
+  readonly base64: string;
+  /** Permission bits of the original file (chmod(2)), which are preserved in the node. */
+  readonly mode: number;
+}

@@ -1,0 +1,95 @@
+import type { TunnelKind } from '../net/packet.ts';
+import type { HealthMonitoring } from './health.ts';
+import type { App, Mode, Protocol, Scheduler } from './keywords.ts';
+
+export interface Service extends HealthMonitoring {
+  readonly name: string;
+  readonly vip: string;
+  /** The port that clients connect to. For a wildcard-port `entry`, the first of the tested ports. */
+  readonly port: number;
+  readonly protocol: Protocol;
+  readonly mode: Mode;
+  readonly scheduler: Scheduler;
+  /** For sh and mh: whether the client's port is hashed in addition to its address. */
+  readonly hashesPort: boolean;
+  /** For sh and mh: whether clients of an unavailable real server fall back to another one. */
+  readonly fallsBack?: true;
+  /** The encapsulation in tunnel mode. Defaults to plain IP-in-IP. */
+  readonly tunnel?: TunnelOptions;
+  /** Enables one-packet scheduling: each datagram is scheduled separately, with no connection entry. */
+  readonly ops?: boolean;
+  /** How the IPVS table identifies the service, if not by VIP and port. */
+  readonly entry?: MultiPortEntry;
+  readonly realServers: readonly RealServer[];
+  /** The subset of the directors' LIPs to use in Full-NAT. For the default, see `getServiceLips`. */
+  readonly lips?: readonly string[];
+  /**
+   * Whether custom MASQUERADE or SNAT rules on the directors rewrite the client address. Real servers then see the
+   * director's address and need no route to the client.
+   */
+  readonly masquerades?: true;
+  readonly persistence?: Persistence;
+  /**
+   * What a director suspends while it does not have the VIP. `checks`: a backup runs no health checks and leaves its
+   * table unchanged. `table`: custom scripts load the service on the master and clear it on a backup.
+   */
+  readonly suspends?: 'checks' | 'table';
+  /** The sorry server, which responds when no real server is available. */
+  readonly sorry?: { readonly node: string; readonly address: string; readonly port: number };
+  /** The application that the real servers run. */
+  readonly app: App;
+  /** Whether the director that has the address responds itself, with no IPVS entry. */
+  readonly unbalanced?: true;
+  /** Whether user-provided containers serve the requests, so the content of responses is unknown. */
+  readonly usesCustomContainers?: true;
+}
+
+/**
+ * A virtual service that matches more than one port. `ports` matches every port of the VIP that no other entry matches,
+ * and clients test a sample. `mark` matches all packets with a firewall mark, which services can share.
+ */
+export type MultiPortEntry =
+  | { readonly kind: 'ports'; readonly requestPorts: readonly number[] }
+  | { readonly kind: 'mark'; readonly mark: number };
+
+export interface RealServer {
+  readonly node: string;
+  /** Set only if it differs from the node name. See `getRealServerName`. */
+  readonly name?: string;
+  readonly address: string;
+  readonly port: number;
+  readonly weight: number;
+  /** Connection thresholds. Unlimited if absent. */
+  readonly limit?: ConnectionLimit;
+  /** Overrides the forwarding mode of the service. */
+  readonly mode?: Mode;
+  /** The port in the IPVS table, if it differs from `port`. 0 leaves the destination port unchanged. */
+  readonly tablePort?: number;
+}
+
+/** After a real server reaches `upper` connections, it gets no new ones until it drops below `lower`. */
+export interface ConnectionLimit {
+  readonly upper: number;
+  /** Defaults to three quarters of `upper`. */
+  readonly lower?: number;
+}
+
+/** The encapsulation type, and whether it adds a payload checksum. */
+export interface TunnelOptions {
+  readonly kind: TunnelKind;
+  readonly checksum: boolean;
+}
+
+export interface Persistence {
+  /** How long a client stays with the same real server. */
+  readonly timeoutMs: number;
+  /** Prefix length. Clients in the same prefix are treated as one client. */
+  readonly mask: number;
+}
+
+/** IPVS connection timeouts for established TCP, TCP after a FIN, and UDP. */
+export interface IpvsTimeouts {
+  readonly tcpMs: number;
+  readonly finMs: number;
+  readonly udpMs: number;
+}

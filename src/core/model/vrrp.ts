@@ -1,0 +1,79 @@
+import type { VmacMode } from './keywords.ts';
+import type { HostAddress } from './node.ts';
+
+/** The priority of a director that owns the addresses: it is master whenever it runs (RFC 5798 §5.2.4). */
+export const VRRP_OWNER_PRIORITY = 255;
+
+/** Matches a password that needs no quotes in keepalived.conf and fits in an advert. */
+export const VRRP_PASSWORD_PATTERN = /^[\w.,:@%&*?+=/-]{1,8}$/;
+
+export interface VrrpInstance {
+  readonly name: string;
+  readonly segment: string;
+  readonly id: number;
+  readonly version: 2 | 3;
+  readonly advertIntervalMs: number;
+  readonly password?: string;
+  /**
+   * Sorted by descending priority, then by descending address, which breaks a tie between two masters (RFC 5798
+   * §6.4.3).
+   */
+  readonly members: readonly VrrpMember[];
+  /** All virtual addresses. Those in the adverts' address family come first, starting with service VIPs. */
+  readonly addresses: readonly HostAddress[];
+  readonly services: readonly string[];
+  /** Whether adverts are sent only to the other members. */
+  readonly unicast: boolean;
+  /** A non-default multicast group for adverts. */
+  readonly group?: string;
+  /** Whether a higher-priority director takes over from a healthy master, and after what delay. */
+  readonly preempt: boolean;
+  readonly preemptDelayMs: number;
+  /** How long a director waits after startup before it sends or processes adverts. */
+  readonly startupDelayMs: number;
+  /** Interval at which the master repeats its gratuitous ARPs. 0 disables this. */
+  readonly garpRefreshMs: number;
+  /** How the virtual MAC address is used. Unused if absent. */
+  readonly vmac?: VmacMode;
+  /** Whether an interface keeps its secondary addresses when the primary address is removed. */
+  readonly promoteSecondaries?: true;
+  /** The sync group. Instances in the same group change state together. */
+  readonly sync?: string;
+  /** Members that have the highest priority in another instance of the sync group, but not in this one. */
+  readonly syncGroupContenders?: readonly string[];
+  /** Whether the master synchronizes its connection table to the backups over the instance's interface. */
+  readonly syncDaemon: boolean;
+  readonly track: readonly VrrpTrack[];
+}
+
+export interface VrrpMember {
+  readonly node: string;
+  /**
+   * The effective priority while all tracked items are healthy: the configured priority plus positive weights, capped
+   * at 254. Always 255 for the address owner.
+   */
+  readonly priority: number;
+  readonly configuredPriority: number;
+  /** The interface or device that runs VRRP. */
+  readonly device: string;
+  /** The member's address on the IPvlan device that carries the virtual addresses. */
+  readonly ipvlan?: string;
+}
+
+/**
+ * A tracked script or interface. A negative weight is added to the priority while it is failing, and a positive weight
+ * while it is healthy. With no weight, a failure puts the instance in the FAULT state (keepalived.conf(5)).
+ */
+export type VrrpTrack = { readonly weight: number } & (
+  | {
+      readonly script: string;
+      readonly intervalMs: number;
+      /**
+       * Consecutive successes (`rise`) or failures (`fall`) needed to change state (vrrp_script in keepalived.conf(5)).
+       */
+      readonly rise: number;
+      readonly fall: number;
+    }
+  /** Each member's link to that segment. */
+  | { readonly segment: string; readonly devices: readonly { readonly node: string; readonly device: string }[] }
+);

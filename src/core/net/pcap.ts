@@ -1,0 +1,109 @@
+import type { Redactor } from '../text/secrets.ts';
+import { redactFrame } from './redact-frame.ts';
+
+/** A captured frame, timestamped with the wall clock of the capturing machine. */
+export interface Frame {
+  readonly timeUs: number;
+  readonly bytes: Buffer;
+}
+
+const FILE_HEADER_BYTES = 24;
+const RECORD_HEADER_BYTES = 16;
+/** The largest frame that tcpdump captures (MAXIMUM_SNAPLEN). */
+const MAX_FRAME_BYTES = 256 * 1024;
+
+/** Reads a pcap stream as it arrives (the classic format that tcpdump writes; Ethernet only). See pcap-savefile(5). */
+export class PcapReader {
+  #pending: Buffer = Buffer.alloc(0);
+  #format: { little: boolean; nano: boolean } | undefined;
+
+  /**
+   * Consumes a chunk and returns the frames that it completes.
+   * @throws Error if the data is not a pcap stream.
+   */
+  push(chunk: Buffer): Frame[] {
+    let data = this.#pending.length > 0 ? Buffer.concat([this.#pending, chunk]) : chunk;
+    const frames: Frame[] = [];
+    if (!this.#format) {
+      if (data.length < FILE_HEADER_BYTES) {
+        this.#pending = data;
+        return frames;
+      }
+      this.#format = readFormat(data);
+      data = data.subarray(FILE_HEADER_BYTES);
+    }
+    const { little, nano } = this.#format;
+    const readUint32 = (position: number) => (little ? data.readUInt32LE(position) : data.readUInt32BE(position));
+    let offset = 0;
+    while (data.length - offset >= RECORD_HEADER_BYTES) {
+      const length = readUint32(offset + 8);
+      if (length > MAX_FRAME_BYTES) throw new Error(`not a pcap stream: invalid frame length of ${length} bytes`);
+      if (data.length - offset < RECORD_HEADER_BYTES + length) break;
+      const fraction = readUint32(offset + 4);
+      frames.push({
+        timeUs: readUint32(offset) * 1e6 + (nano ? Math.floor(fraction / 1000) : fraction),
+        bytes: Buffer.from(data.subarray(offset + RECORD_HEADER_BYTES, offset + RECORD_HEADER_BYTES + length)),
+      });
+      offset += RECORD_HEADER_BYTES + length;
+    }
+    this.#pending = data.subarray(offset);
+    return frames;
+  }
+}
+
+function readFormat(data: Buffer): { little: boolean; nano: boolean } {
+  for (const little of [true, false]) {
+    const magic = little ? data.readUInt32LE(0) : data.readUInt32BE(0);
+    if (magic !== 0xa1b2c3d4 && magic !== 0xa1b23c4d) continue;
+    const linkType = little ? data.readUInt32LE(20) : data.readUInt32BE(20);
+    if (linkType !== 1) throw new Error(`unsupported capture link type ${linkType}; expected Ethernet (1)`);
+    return { little, nano: magic === 0xa1b23c4d };
+  }
+  throw new Error('not a pcap stream');
+}
+
+/** Encodes Ethernet frames as a pcap file (little-endian, microsecond timestamps). */
+export function encodePcap(frames: readonly Frame[]): Buffer {
+  const header = Buffer.alloc(FILE_HEADER_BYTES);
+  header.writeUInt32LE(0xa1b2c3d4, 0);
+  header.writeUInt16LE(2, 4);
+  header.writeUInt16LE(4, 6);
+  header.writeUInt32LE(MAX_FRAME_BYTES, 16);
+  header.writeUInt32LE(1, 20); // Ethernet
+  const records = frames.flatMap(({ timeUs, bytes }) => {
+    const recordHeader = Buffer.alloc(RECORD_HEADER_BYTES);
+    recordHeader.writeUInt32LE(Math.floor(timeUs / 1e6), 0);
+    recordHeader.writeUInt32LE(timeUs % 1e6, 4);
+    recordHeader.writeUInt32LE(bytes.length, 8);
+    recordHeader.writeUInt32LE(bytes.length, 12);
+    return [recordHeader, bytes];
+  });
+  return Buffer.concat([header, ...records]);
+}
+
+/** Receives the next bytes of a segment's pcap stream. */
+type PcapSink = (segment: string, chunk: Buffer) => void;
+
+/** Wraps a sink so that it receives only complete frames, without secrets. The caller's bytes are not modified. */
+export function createRedactingSink(sink: PcapSink, redactor: Redactor): PcapSink {
+  const streams = new Map<string, { reader: PcapReader; pending: Buffer; headerBytes: number }>();
+  return (segment, chunk) => {
+    const stream = streams.get(segment) ?? {
+      reader: new PcapReader(),
+      pending: Buffer.alloc(0),
+      headerBytes: FILE_HEADER_BYTES,
+    };
+    streams.set(segment, stream);
+    stream.pending = Buffer.concat([stream.pending, chunk]);
+    let end = stream.headerBytes;
+    for (const { bytes } of stream.reader.push(chunk)) {
+      const start = end + RECORD_HEADER_BYTES;
+      end = start + bytes.length;
+      redactFrame(stream.pending.subarray(start, end), redactor);
+    }
+    if (end === 0 || end > stream.pending.length) return;
+    sink(segment, stream.pending.subarray(0, end));
+    stream.pending = stream.pending.subarray(end);
+    stream.headerBytes = 0;
+  };
+}

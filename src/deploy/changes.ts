@@ -1,0 +1,194 @@
+import { setMaxListeners } from 'node:events';
+import { Failure } from '../core/errors/failure.ts';
+import { ObservationError } from '../core/errors/observation-error.ts';
+import type { AbortableRunner, CommandRunner } from './command-runner.ts';
+import {
+  appendToJournal,
+  describeJournalEntry,
+  type JournalEntry,
+  readJournal,
+  removeFromJournal,
+  serializeJournalEntry,
+} from './journal.ts';
+
+/** How long a change in progress may continue after the run is aborted. */
+export const ABORT_GRACE_MS = 15_000;
+/** Timeout for undoing one change or, after an abort, all changes. */
+export const UNDO_TIMEOUT_MS = 60_000;
+
+/** A change and the function that undoes it. The executor passed to `undo` keeps working after the run is aborted. */
+export interface UndoableChange<Runner> {
+  readonly change: JournalEntry;
+  readonly undo: (executor: Runner) => Promise<unknown>;
+}
+
+/**
+ * Creates the Failure for changes that could not be undone. If `cause` ended the command, its message and exit code are
+ * preserved.
+ */
+export function createUndoFailure(lab: string, remaining: readonly string[], cause?: unknown): Failure {
+  if (cause === undefined) return new Failure('not-undone', { lab, remaining });
+  const message = cause instanceof Error ? cause.message : String(cause);
+  return new Failure('not-undone', {
+    lab,
+    remaining,
+    cause: { message, ending: cause instanceof Failure ? cause.kind : 'environment' },
+  });
+}
+
+/** Creates a change that is undone by running a command in a node. */
+export function createCommandChange(
+  description: string,
+  node: string,
+  command: readonly string[],
+): UndoableChange<CommandRunner> {
+  return {
+    change: { what: description, node, command: [...command] },
+    undo: (executor) => executor.run(node, command),
+  };
+}
+
+/**
+ * Tracks temporary changes to a running lab. Each change is written to the journal before it is applied and stays there
+ * until it is undone. After an abort, changes in progress get 15 s to finish, followed by `undoTimeoutMs` to undo
+ * everything.
+ */
+export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
+  readonly #executor: Runner;
+  readonly #undoTimeoutMs: number;
+  readonly #labRemoved: AbortSignal | undefined;
+  /** Changes made by this process and not yet undone, the oldest first. */
+  readonly #pending = new Map<string, UndoableChange<Runner>>();
+  readonly #applyAbort = new AbortController();
+  readonly #undoAbort = new AbortController();
+
+  /** @param labRemoved Aborted when the lab is removed, after which there is nothing to undo. */
+  constructor(executor: Runner, undoTimeoutMs: number, labRemoved?: AbortSignal) {
+    this.#executor = executor;
+    this.#undoTimeoutMs = undoTimeoutMs;
+    this.#labRemoved = labRemoved;
+    setMaxListeners(0, this.#applyAbort.signal, this.#undoAbort.signal);
+    const abort = () => {
+      const createTimeoutError = (ms: number) =>
+        new ObservationError(`timed out ${ms / 1000} s after the interruption`);
+      setTimeout(() => this.#applyAbort.abort(createTimeoutError(ABORT_GRACE_MS)), ABORT_GRACE_MS).unref();
+      setTimeout(
+        () => this.#undoAbort.abort(createTimeoutError(ABORT_GRACE_MS + undoTimeoutMs)),
+        ABORT_GRACE_MS + undoTimeoutMs,
+      ).unref();
+    };
+    if (executor.signal.aborted) abort();
+    else executor.signal.addEventListener('abort', abort, { once: true });
+  }
+
+  /** Descriptions of the changes that this process has not yet undone. */
+  get activeDescriptions(): readonly string[] {
+    return [...this.#pending.values()].map(({ change }) => describeJournalEntry(change));
+  }
+
+  /**
+   * Records changes in the journal, then applies them by calling `work` with the other active changes. If `work` fails,
+   * the new changes are undone immediately, or stay in the journal if that fails too. Changes that were already active
+   * are left in place.
+   */
+  async apply<R>(
+    changes: readonly UndoableChange<Runner>[],
+    work: (executor: Runner, otherChanges: readonly JournalEntry[]) => Promise<R>,
+  ): Promise<R> {
+    this.#executor.signal.throwIfAborted();
+    const executor = this.#executor.withSignal(this.#combineSignals(this.#applyAbort.signal));
+    const lines = changes.map((c) => serializeJournalEntry(c.change));
+    const existingLines = (await readJournal(executor)).map(serializeJournalEntry);
+    const newChanges = changes.filter((c) => !existingLines.includes(serializeJournalEntry(c.change)));
+    const activeChanges = await appendToJournal(
+      executor,
+      changes.map((c) => c.change),
+    );
+    for (const entry of newChanges) this.#pending.set(serializeJournalEntry(entry.change), entry);
+    try {
+      return await work(
+        executor,
+        activeChanges.filter((c) => !lines.includes(serializeJournalEntry(c))),
+      );
+    } catch (error) {
+      // The failure of `work` is the one to report.
+      await this.undo(newChanges).catch(() => undefined);
+      throw error;
+    }
+  }
+
+  /**
+   * Undoes changes in reverse order and removes them from the journal, whichever process made them. Returns the result
+   * of each `undo` in the order of `changes`.
+   * @throws ObservationError for the first change that cannot be undone.
+   */
+  async undo<R>(
+    changes: readonly { change: JournalEntry; undo: (executor: Runner) => Promise<R> }[],
+    extraTimeoutMs = 0,
+  ): Promise<R[]> {
+    const signal = this.#combineSignals(
+      this.#undoAbort.signal,
+      AbortSignal.timeout(this.#undoTimeoutMs + extraTimeoutMs),
+    );
+    const executor = this.#executor.withSignal(signal);
+    const undone: { readonly change: JournalEntry; readonly result: R }[] = [];
+    let failure: { readonly error: unknown } | undefined;
+    for (const { change, undo } of [...changes].reverse()) {
+      try {
+        undone.unshift({ change, result: await undo(executor) });
+      } catch (error) {
+        const timedOut = signal.aborted && !this.#labRemoved?.aborted;
+        failure ??= {
+          error: timedOut ? new ObservationError(`${describeJournalEntry(change)} could not be undone in time`) : error,
+        };
+      }
+    }
+    if (undone.length > 0) {
+      await removeFromJournal(
+        executor,
+        undone.map((d) => d.change),
+      );
+      for (const { change } of undone) this.#pending.delete(serializeJournalEntry(change));
+    }
+    if (failure) throw failure.error;
+    return undone.map((d) => d.result);
+  }
+
+  /** Makes changes for the duration of `work`, and always undoes them. */
+  async withChanges<T>(
+    changes: readonly UndoableChange<Runner>[],
+    apply: (executor: Runner) => Promise<unknown>,
+    work: () => Promise<T>,
+  ): Promise<T> {
+    if (changes.length === 0) return work();
+    await this.apply(changes, apply);
+    try {
+      return await work();
+    } finally {
+      await this.undo(changes);
+    }
+  }
+
+  /**
+   * Undoes every change that this process made and that is still active. Returns what could not be undone, with the
+   * reason.
+   */
+  async undoAll(): Promise<readonly string[]> {
+    const remaining: string[] = [];
+    for (const entry of [...this.#pending.values()].reverse()) {
+      if (this.#labRemoved?.aborted) return [];
+      await this.undo([entry]).catch((error: unknown) => {
+        remaining.unshift(
+          `${describeJournalEntry(entry.change)} (${error instanceof Error ? error.message : String(error)})`,
+        );
+      });
+    }
+    return this.#labRemoved?.aborted ? [] : remaining;
+  }
+
+  #combineSignals(...signals: readonly AbortSignal[]): AbortSignal {
+    const combined = AbortSignal.any(this.#labRemoved ? [...signals, this.#labRemoved] : [...signals]);
+    setMaxListeners(0, combined);
+    return combined;
+  }
+}

@@ -1,0 +1,231 @@
+import { MissedObservationError, ObservationError } from '../core/errors/observation-error.ts';
+import type { Lab } from '../core/model/lab.ts';
+import { pollUntil } from '../core/util/poll.ts';
+import { shellCommand } from '../core/util/shell.ts';
+import {
+  CommandLimitError,
+  type Engine,
+  type ExecResult,
+  type ExecStream,
+  READ_ONLY_LANE,
+} from '../runtime/engine/engine.ts';
+import { EngineError } from '../runtime/engine/engine-error.ts';
+import { raceWithAbort } from '../runtime/engine/streams.ts';
+import { ChangeTracker, UNDO_TIMEOUT_MS } from './changes.ts';
+import type { AbortableRunner } from './command-runner.ts';
+import type { RunningLab } from './lab-state.ts';
+
+export { MissedObservationError, ObservationError };
+
+/** No built-in command takes this long, but a user-supplied replacement might never exit. */
+const COMMAND_TIMEOUT_MS = 180_000;
+/** How long background programs get to exit in `release`. */
+const RELEASE_TIMEOUT_MS = 10_000;
+
+/** A command result with its start time. */
+export interface TimedExecResult extends ExecResult {
+  /** Read from the engine's wall clock inside the node, immediately before the command starts. */
+  readonly startedAtUs: number;
+}
+
+export interface LabExecutorOptions {
+  /** Aborted when the lab is removed. */
+  readonly labRemoved?: AbortSignal | undefined;
+  /** Timeout for undoing all of this process's changes after an abort. */
+  readonly undoTimeoutMs?: number | undefined;
+}
+
+/** Environment variable that identifies commands that modify the lab. It also names their command server lane. */
+const CHANGE_MARKER = 'LAB_CHANGE=1';
+
+/** Runs commands in the nodes and the fabric of a running lab. */
+export class LabExecutor implements AbortableRunner<LabExecutor> {
+  readonly engine: Engine;
+  readonly running: RunningLab;
+  readonly signal: AbortSignal;
+  readonly #options: LabExecutorOptions;
+  /** Arguments prepended to each command to mark it as a change. See `waitForChangeCommands`. */
+  readonly #prefix: readonly string[];
+  readonly #spawned = new Set<ExecStream>();
+  #changes: ChangeTracker<LabExecutor> | undefined;
+
+  constructor(
+    engine: Engine,
+    running: RunningLab,
+    signal: AbortSignal,
+    options: LabExecutorOptions = {},
+    prefix: readonly string[] = [],
+  ) {
+    this.engine = engine;
+    this.running = running;
+    this.signal = signal;
+    this.#options = options;
+    this.#prefix = prefix;
+  }
+
+  /** The temporary changes that this process makes in the lab and must undo. */
+  get changes(): ChangeTracker<LabExecutor> {
+    this.#changes ??= new ChangeTracker<LabExecutor>(
+      this,
+      this.#options.undoTimeoutMs ?? UNDO_TIMEOUT_MS,
+      this.#options.labRemoved,
+    );
+    return this.#changes;
+  }
+
+  /** Returns an executor for applying changes to the same lab, with a different abort signal. */
+  withSignal(signal: AbortSignal): LabExecutor {
+    return new LabExecutor(this.engine, this.running, signal, this.#options, ['env', CHANGE_MARKER]);
+  }
+
+  get lab(): Lab {
+    return this.running.lab;
+  }
+
+  getContainerId(node: string): string {
+    const container = this.running.nodes.get(node);
+    if (!container) throw new ObservationError(`node "${node}" of lab "${this.running.name}" has no container`);
+    return container.id;
+  }
+
+  /**
+   * Runs a command in a node and returns its result regardless of the exit code.
+   * @throws ObservationError if the node is not running.
+   */
+  async tryRun(node: string, command: readonly string[]): Promise<ExecResult> {
+    return this.#exec(this.getContainerId(node), this.#wrapCommand(command), node);
+  }
+
+  /**
+   * Runs a command in a node and returns its stdout.
+   * @throws ObservationError if the command fails.
+   */
+  async run(node: string, command: readonly string[]): Promise<string> {
+    return assertSuccess(node, command, await this.tryRun(node, command)).stdout;
+  }
+
+  /**
+   * Like `tryRun`, but also returns the actual start time. The engine can take more than a second to start a command.
+   */
+  async tryRunTimed(node: string, command: readonly string[]): Promise<TimedExecResult> {
+    return parseTimedResult(
+      await this.#exec(this.getContainerId(node), withTimestamp(this.#wrapCommand(command)), node),
+    );
+  }
+
+  /** Like `tryRunTimed`, but throws ObservationError if the command fails. */
+  async runTimed(node: string, command: readonly string[]): Promise<TimedExecResult> {
+    return assertSuccess(node, command, await this.tryRunTimed(node, command));
+  }
+
+  /** Like `runTimed`, but runs in the node's container, outside its guest kernel. */
+  async runTimedInContainer(node: string, command: readonly string[]): Promise<TimedExecResult> {
+    const location = `${node} (outside the guest kernel)`;
+    return assertSuccess(
+      location,
+      command,
+      parseTimedResult(
+        await this.#exec(this.getContainerId(node), withTimestamp(this.addChangeMarker(command)), location),
+      ),
+    );
+  }
+
+  /** Like `runTimed`, but runs in the fabric. */
+  async runTimedInFabric(command: readonly string[]): Promise<TimedExecResult> {
+    return assertSuccess(
+      'fabric',
+      command,
+      parseTimedResult(await this.#exec(this.running.fabric.id, withTimestamp(this.#wrapCommand(command)), 'fabric')),
+    );
+  }
+
+  /**
+   * Runs a command in the fabric, the container that holds the lab's bridges.
+   * @throws ObservationError if the command fails.
+   */
+  async runInFabric(command: readonly string[]): Promise<string> {
+    const result = await this.#exec(this.running.fabric.id, this.#wrapCommand(command), 'fabric');
+    return assertSuccess('fabric', command, result).stdout;
+  }
+
+  /** Marks a command as a change if this executor was created by `withSignal`. */
+  addChangeMarker(command: readonly string[]): readonly string[] {
+    return [...this.#prefix, ...command];
+  }
+
+  get #lane(): string {
+    return this.#prefix.length > 0 ? CHANGE_MARKER : READ_ONLY_LANE;
+  }
+
+  /** Wraps a command so that it runs on the node's kernel (guest or host) and terminates when this process exits. */
+  #wrapCommand(command: readonly string[]): readonly string[] {
+    return ['nodectl', 'exec', '--tether', '--', ...this.addChangeMarker(command)];
+  }
+
+  async #exec(container: string, command: readonly string[], location: string): Promise<ExecResult> {
+    const options = { signal: this.signal, timeoutMs: COMMAND_TIMEOUT_MS, lane: this.#lane };
+    return this.engine.exec(container, command, options).catch((error: unknown) => {
+      if (error instanceof EngineError) throw new ObservationError(error.message, error.hint);
+      if (error instanceof CommandLimitError)
+        throw new ObservationError(`${location}: ${error.message}: ${command.join(' ').slice(0, 80)}`);
+      throw error;
+    });
+  }
+
+  /** Returns the engine's wall clock, in microseconds. */
+  async nowUs(): Promise<number> {
+    return Number((await this.runInFabric(['date', '+%s%6N'])).trim());
+  }
+
+  /** Starts a background program in a node. It is terminated by `release` or when this process exits. */
+  async spawn(node: string, command: readonly string[]): Promise<ExecStream> {
+    const starting = this.engine.execStream(this.getContainerId(node), this.#wrapCommand(command), {
+      lane: this.#lane,
+    });
+    const stream = await raceWithAbort(starting, this.signal).catch((error: unknown) => {
+      starting.then((started) => started.stdin.end()).catch(() => undefined);
+      throw error;
+    });
+    this.#spawned.add(stream);
+    const untrack = () => this.#spawned.delete(stream);
+    stream.exit.then(untrack, untrack);
+    return stream;
+  }
+
+  /** Terminates all spawned programs and waits for them to exit, unless the lab has been removed. */
+  async release(): Promise<void> {
+    for (const stream of this.#spawned) stream.stdin.end();
+    const allExited = () => (this.#spawned.size === 0 || this.#options.labRemoved?.aborted ? true : undefined);
+    await pollUntil(allExited, { timeoutMs: RELEASE_TIMEOUT_MS, intervalMs: 5 });
+  }
+
+  /**
+   * Waits until no command that modifies the lab is running, whichever process started it. The engine may still start a
+   * command after its caller was killed. Returns false on timeout.
+   */
+  async waitForChangeCommands(timeoutMs: number): Promise<boolean> {
+    const containers = [this.running.fabric, ...this.running.nodes.values()].map((c) => c.id);
+    const poll = async () => {
+      const commands = await Promise.all(containers.map((id) => this.engine.listCommands(id)));
+      return commands.flat().some((command) => command.includes(CHANGE_MARKER)) ? undefined : true;
+    };
+    return (await pollUntil(poll, { timeoutMs, intervalMs: 50, signal: this.signal })) ?? false;
+  }
+}
+
+/** Wraps a command so that it first prints a timestamp for `parseTimedResult`. */
+function withTimestamp(command: readonly string[]): readonly string[] {
+  return shellCommand('date +%s%6N; exec "$@"', ...command);
+}
+
+function parseTimedResult(result: ExecResult): TimedExecResult {
+  const end = result.stdout.indexOf('\n');
+  return { ...result, startedAtUs: Number(result.stdout.slice(0, end)), stdout: result.stdout.slice(end + 1) };
+}
+
+function assertSuccess<R extends ExecResult>(location: string, command: readonly string[], result: R): R {
+  if (result.code === 0) return result;
+  throw new ObservationError(
+    `${location}: \`${command.join(' ').slice(0, 80)}\` exited with code ${result.code}: ${result.stderr.trim() || result.stdout.trim()}`,
+  );
+}

@@ -1,0 +1,84 @@
+import type { Fault } from '../../core/model/fault.ts';
+import type { ChangeWindow, FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
+import { faultDefinitions } from '../../nodes/faults/index.ts';
+import { parseFault } from '../../nodes/faults/parse.ts';
+import { UNDO_TIMEOUT_MS } from '../changes.ts';
+import { type LabExecutor, ObservationError } from '../executor.ts';
+import { type JournalEntry, readJournal } from '../journal.ts';
+import { faultInjectors } from './injectors/index.ts';
+
+/**
+ * Injects a fault and records it in the journal until it is healed.
+ * @throws ObservationError if it has no effect.
+ */
+export async function injectFault(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+  return executor.changes.apply([toUndoableChange(fault, UNDO_TIMEOUT_MS)], (changeExecutor, others) =>
+    faultInjectors[fault.kind].inject(changeExecutor, fault, withDefinitions(parseJournalFaults(executor, others))),
+  );
+}
+
+/** Heals a fault, even one injected by another process or before an abort. */
+export async function healFault(executor: LabExecutor, fault: Fault, bootTimeoutMs: number): Promise<TimestampUs> {
+  const [timeUs = 0] = await executor.changes.undo([toUndoableChange(fault, bootTimeoutMs)], bootTimeoutMs);
+  return timeUs;
+}
+
+/** Awaits a change and returns the interval within which it took effect. */
+export async function measureChangeWindow(executor: LabExecutor, change: Promise<TimestampUs>): Promise<ChangeWindow> {
+  const timeUs = await change;
+  return { startUs: timeUs, endUs: Math.max(timeUs, await executor.nowUs()) };
+}
+
+/**
+ * Undoes a journal entry of any kind.
+ * @throws ObservationError if it names a fault that is not valid for this lab.
+ */
+export async function undoJournalEntry(
+  executor: LabExecutor,
+  change: JournalEntry,
+  bootTimeoutMs: number,
+): Promise<TimestampUs> {
+  if ('fault' in change) {
+    const [fault] = parseJournalFaults(executor, [change]);
+    if (!fault) throw new ObservationError(`unknown fault "${change.fault}" in the journal`);
+    return healFault(executor, fault, bootTimeoutMs);
+  }
+  const undo = async (undoExecutor: LabExecutor) =>
+    (await undoExecutor.runTimed(change.node, change.command)).startedAtUs;
+  const [timeUs = 0] = await executor.changes.undo([{ change, undo }]);
+  return timeUs;
+}
+
+/** Re-injects the active faults of a restarted node and returns them. */
+export async function reinjectFaults(executor: LabExecutor, node: string): Promise<readonly Fault[]> {
+  const nodeFaults = (await listActiveFaults(executor)).filter((f) => f.node === node);
+  for (const fault of nodeFaults) await injectFault(executor, fault);
+  return nodeFaults;
+}
+
+/** Returns the active faults, the oldest first. */
+export async function listActiveFaults(executor: LabExecutor): Promise<readonly Fault[]> {
+  return parseJournalFaults(executor, await readJournal(executor));
+}
+
+/** Wraps a fault as a change whose undo preserves the other faults active at that time. */
+function toUndoableChange(fault: Fault, bootTimeoutMs: number) {
+  return {
+    change: { fault: fault.text },
+    undo: async (undoExecutor: LabExecutor): Promise<TimestampUs> => {
+      const otherFaults = (await listActiveFaults(undoExecutor)).filter((other) => other.text !== fault.text);
+      return faultInjectors[fault.kind].heal(undoExecutor, fault, withDefinitions(otherFaults), bootTimeoutMs);
+    },
+  };
+}
+
+function parseJournalFaults(executor: LabExecutor, changes: readonly JournalEntry[]): readonly Fault[] {
+  return changes.flatMap((change) => {
+    const fault = 'fault' in change ? parseFault(change.fault, executor.lab) : undefined;
+    return fault?.ok ? [fault.value] : [];
+  });
+}
+
+function withDefinitions(activeFaults: readonly Fault[]): readonly FaultWithDefinition[] {
+  return activeFaults.map((fault) => ({ fault, definition: faultDefinitions[fault.kind] }));
+}

@@ -1,0 +1,66 @@
+import { pollUntil } from '../../../core/util/poll.ts';
+import { scriptCommand } from '../../../core/util/shell.ts';
+import { getAnnouncingDomains } from '../../../nodes/faults/announcements.ts';
+import { KEEPALIVED, KEEPALIVED_CONF } from '../../../nodes/keepalived/conf.ts';
+import { getFaultFilePath } from '../../../nodes/provision/files.ts';
+import { type LabExecutor, ObservationError } from '../../executor.ts';
+import type { FaultInjector } from '../injector.ts';
+import { buildPreferenceCommands, buildVipCommands, configureFrr } from '../routing.ts';
+import { updateServerWeight } from '../server.ts';
+
+export const drainInjector: FaultInjector = {
+  inject: (executor, { node }) =>
+    getAnnouncingDomains(executor.lab, node).length > 0
+      ? configureFrr(executor, node, buildPreferenceCommands(executor.lab, node, 'last'))
+      : updateServerWeight(executor, node, (admin, service, realServer) => admin.setWeight(service, realServer, 0)),
+  heal: (executor, { node }) =>
+    getAnnouncingDomains(executor.lab, node).length > 0
+      ? configureFrr(executor, node, buildPreferenceCommands(executor.lab, node, 'usual'))
+      : updateServerWeight(executor, node, (admin, service, realServer) =>
+          admin.restoreWeight(service, realServer, realServer.weight),
+        ),
+};
+
+export const withdrawInjector: FaultInjector = {
+  inject: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, 'no ')),
+  heal: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, '')),
+};
+
+/** keepalived's PID file. */
+const PID_FILE = '/run/keepalived.pid';
+/** How long to wait for keepalived to log the reload. */
+const RELOAD_TIMEOUT_MS = 10_000;
+
+/** Counts the reload messages in keepalived's log. */
+async function countReloads(executor: LabExecutor, node: string): Promise<number> {
+  const stream = await executor.engine.logs(executor.getContainerId(node), {
+    follow: false,
+    timestamps: false,
+    signal: executor.signal,
+  });
+  let text = '';
+  for await (const chunk of stream) text += String(chunk);
+  return text.split('\n').filter((line) => line.startsWith(`${KEEPALIVED}: `) && /\breload/i.test(line)).length;
+}
+
+export const reloadInjector: FaultInjector = {
+  async inject(executor, { node, configFile }) {
+    const initialCount = await countReloads(executor, node);
+    const { startedAtUs } = await executor.runTimed(
+      node,
+      scriptCommand(
+        'reload',
+        'apply',
+        KEEPALIVED_CONF,
+        PID_FILE,
+        ...(configFile ? [getFaultFilePath(configFile)] : []),
+      ),
+    );
+    const hasReloaded = async () => ((await countReloads(executor, node)) > initialCount ? true : undefined);
+    if (!(await pollUntil(hasReloaded, { timeoutMs: RELOAD_TIMEOUT_MS, intervalMs: 50, signal: executor.signal })))
+      throw new ObservationError(`keepalived on ${node} did not react to SIGHUP`);
+    return startedAtUs;
+  },
+  heal: async (executor, { node }) =>
+    (await executor.runTimed(node, scriptCommand('reload', 'restore', KEEPALIVED_CONF, PID_FILE))).startedAtUs,
+};

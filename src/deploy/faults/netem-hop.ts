@@ -1,0 +1,56 @@
+import { getSegmentMtu } from '../../core/model/mtu.ts';
+import type { Interface, LabNode } from '../../core/model/node.ts';
+import { getFabricPortName } from '../../core/model/port-name.ts';
+import { scriptCommand } from '../../core/util/shell.ts';
+import { kernels } from '../../nodes/kernels/index.ts';
+import { type LabExecutor, ObservationError } from '../executor.ts';
+import { getRunningKernels } from '../reconcile.ts';
+
+/** The names of a hop's devices in the fabric: its bridge with the node's port, and its two ends. */
+interface HopNames {
+  readonly port: string;
+  readonly bridge: string;
+  readonly nodeEnd: string;
+  readonly segmentEnd: string;
+  readonly folder: string;
+}
+
+/**
+ * Generates device names for a hop. `~` cannot clash with node or segment names, and using the interface's index keeps
+ * the names within the length limit.
+ */
+function getHopNames(executor: LabExecutor, node: LabNode, iface: Interface): HopNames {
+  const port = getFabricPortName(node.name, node.interfaces.indexOf(iface));
+  const allPorts = executor.lab.nodes.flatMap((n) => n.interfaces.map((_, i) => getFabricPortName(n.name, i)));
+  const bridge = `hop~${allPorts.indexOf(port)}`;
+  return { port, bridge, nodeEnd: `${bridge}n`, segmentEnd: `${bridge}s`, folder: `/lab/${bridge}` };
+}
+
+/**
+ * Inserts a hop, a small guest kernel running netem, between a node and its segment. Replaces any existing hop. The
+ * link stays up until the hop is ready.
+ * @throws ObservationError if no guest kernel is available.
+ */
+export async function insertNetemHop(
+  executor: LabExecutor,
+  node: LabNode,
+  iface: Interface,
+  netem: string,
+): Promise<void> {
+  const [hop] = [...getRunningKernels(executor.running).values()].flatMap((name) => kernels[name].hop ?? []);
+  if (!hop)
+    throw new ObservationError(
+      `the kernel of ${node.name} does not support netem, and the lab has no guest kernel that could run it instead`,
+    );
+  await removeNetemHop(executor, node, iface);
+  const { port, bridge, nodeEnd, segmentEnd, folder } = getHopNames(executor, node, iface);
+  const devices = [port, iface.segment, bridge, nodeEnd, segmentEnd];
+  const boot = hop.command(`${folder}/init`, [nodeEnd, segmentEnd], getSegmentMtu(executor.lab, iface.segment));
+  await executor.runInFabric(scriptCommand('hop', 'insert', folder, ...devices, netem, hop.init, ...boot));
+}
+
+/** Removes the hop from a link, if there is one. */
+export async function removeNetemHop(executor: LabExecutor, node: LabNode, iface: Interface): Promise<void> {
+  const { port, bridge, nodeEnd, segmentEnd, folder } = getHopNames(executor, node, iface);
+  await executor.runInFabric(scriptCommand('hop', 'remove', folder, port, iface.segment, bridge, nodeEnd, segmentEnd));
+}

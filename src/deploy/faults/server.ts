@@ -1,0 +1,46 @@
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, getRealServerName } from '../../core/model/lookup.ts';
+import type { RealServer, Service } from '../../core/model/service.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
+import type { BalancerAdmin } from '../../nodes/drivers/driver.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
+import { findTableEntry } from '../../nodes/drivers/table-entry.ts';
+import type { TimestampUs } from '../../nodes/faults/fault.ts';
+import type { LabExecutor } from '../executor.ts';
+
+/** Returns each service in which a node is a real server, with its entry there. */
+export function findServerMemberships(lab: Lab, node: string): readonly { service: Service; realServer: RealServer }[] {
+  return lab.services.flatMap((service) =>
+    service.realServers.filter((r) => r.node === node).map((realServer) => ({ service, realServer })),
+  );
+}
+
+/** Changes a real server in the table of every running director. */
+export async function updateServerWeight(
+  executor: LabExecutor,
+  node: string,
+  command: (admin: BalancerAdmin, service: Service, realServer: RealServer) => readonly string[],
+): Promise<TimestampUs> {
+  const balancers = getDirectors(executor.lab).filter((d) => executor.running.nodes.get(d.name)?.running);
+  const timestampsUs = await Promise.all(
+    balancers.map(async (director) => {
+      const admin = getDriver(director).createAdmin((command) => executor.run(director.name, command), director);
+      const directorTimesUs: TimestampUs[] = [];
+      const table = await admin.readTable();
+      for (const membership of findServerMemberships(executor.lab, node)) {
+        const service = findTableEntry(table, membership.service)?.service ?? membership.service;
+        const realServer =
+          service.realServers.find((r) => getRealServerName(r) === getRealServerName(membership.realServer)) ??
+          membership.realServer;
+        directorTimesUs.push((await executor.runTimed(director.name, command(admin, service, realServer))).startedAtUs);
+      }
+      return directorTimesUs;
+    }),
+  );
+  return timestampsUs.flat().length > 0 ? Math.min(...timestampsUs.flat()) : executor.nowUs();
+}
+
+/** Returns the programs that serve on a real server. */
+export function listServerPrograms(lab: Lab, node: string): readonly string[] {
+  return [...new Set(findServerMemberships(lab, node).flatMap(({ service }) => getServiceApp(service).program ?? []))];
+}

@@ -1,0 +1,21 @@
+import type { Lab } from '../../core/model/lab.ts';
+import { faultDefinitions } from '../../nodes/faults/index.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { LabExecutor } from '../executor.ts';
+import { bringUp, type DeployOptions, type LabUpResult } from '../lifecycle.ts';
+import { healFault, listActiveFaults, reinjectFaults } from './active.ts';
+
+/**
+ * Like `bringUp`, but also clears the faults that had killed a restarted node and re-injects its other active faults.
+ */
+export async function startLab(engine: Engine, lab: Lab, options: DeployOptions): Promise<LabUpResult> {
+  const up = await bringUp(engine, lab, options);
+  if (up.outcome !== 'completed') return up;
+  const executor = new LabExecutor(engine, up.running, options.signal ?? AbortSignal.timeout(options.bootTimeoutMs));
+  for (const fault of await listActiveFaults(executor)) {
+    if (faultDefinitions[fault.kind].nodeEffect(fault) !== 'ends') continue;
+    await healFault(executor, fault, options.bootTimeoutMs);
+    await reinjectFaults(executor, fault.node);
+  }
+  return up;
+}

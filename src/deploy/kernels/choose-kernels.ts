@@ -1,0 +1,298 @@
+import { Failure } from '../../core/errors/failure.ts';
+import { KERNELS, type KernelChoice, type KernelName } from '../../core/model/keywords.ts';
+import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
+import { requireDefined } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import type { Driver } from '../../nodes/drivers/driver.ts';
+import {
+  DEFAULT_DRIVER,
+  drivers,
+  getDriver,
+  getLabDrivers,
+  listAvailableImages,
+  requiredHugePagesMb,
+} from '../../nodes/drivers/index.ts';
+import { validateCustomFrr, withCustomFrr } from '../../nodes/frr/custom-frr.ts';
+import { getNodeDomains } from '../../nodes/frr/domain.ts';
+import { getImageTag, type Image, isCustomImage, NODE_IMAGE } from '../../nodes/images/images.ts';
+import { HOST_KERNEL, kernels, PASSTHROUGH_KERNEL } from '../../nodes/kernels/index.ts';
+import type { KernelAvailability, KernelProbeTarget } from '../../nodes/kernels/kernel.ts';
+import { buildKernelProbeTarget } from '../../nodes/kernels/probe-target.ts';
+import { needsModules } from '../../nodes/provision/files.ts';
+import { getKernelRequirements, hasKernelRequirements } from '../../nodes/provision/kernel-requirements.ts';
+import { withServerImages } from '../../nodes/provision/servers.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { getImageWithKernel, probeKernel } from './probe.ts';
+
+/** Thrown when this engine has no kernel or driver that can run a lab, so the lab cannot be tested. */
+export class UnsupportedLabError extends Failure<
+  'kernel-not-usable' | 'no-usable-kernel' | 'no-driver' | 'no-routing' | 'no-extra'
+> {}
+
+/** Builds an image if the engine does not have it. */
+export type ImageProvider = (image: Image) => Promise<void>;
+
+/** The kernel selected for a node, with an explanation. */
+export interface KernelSelection {
+  readonly kernel: KernelName;
+  readonly reason: string;
+}
+
+/**
+ * Returns the kernel that a node requests. `auto` becomes the passthrough kernel if a program takes over the node's
+ * NICs, and the host kernel if the node has no kernel requirements, which avoids the cost of a guest kernel.
+ */
+export function getRequestedKernel(lab: Lab, node: LabNode): KernelChoice {
+  if (node.kernel === 'auto' && requiredHugePagesMb(node) !== undefined) return PASSTHROUGH_KERNEL;
+  return node.kernel === 'auto' && getProbeTarget(lab, node) === undefined ? HOST_KERNEL : node.kernel;
+}
+
+/**
+ * Returns the images of a lab's nodes, excluding kernel images.
+ * @throws UnsupportedLabError if a custom build is missing.
+ */
+export function getLabImages(lab: Lab): readonly Image[] {
+  const images = getLabDrivers(lab).map((driver) => getDriverImage(driver, lab.builds));
+  const usesRouting = lab.nodes.some((n) => getNodeDomains(lab, n).length > 0);
+  const reason = usesRouting ? validateCustomFrr(lab.builds) : undefined;
+  if (reason !== undefined) throw new UnsupportedLabError('no-routing', { program: 'FRR', reason });
+  return [NODE_IMAGE, ...images, ...lab.nodes.map((node) => getNodeImage(lab, node, HOST_KERNEL))];
+}
+
+/**
+ * Returns the images that a machine needs before it is assigned a lab. Excludes kernel images and unavailable drivers,
+ * whose labs are skipped.
+ */
+export function getPrerequisiteImages(lab: Lab): readonly Image[] {
+  return [
+    ...listAvailableImages(getLabDrivers(lab)),
+    ...lab.nodes.map((node) => withServerImages(NODE_IMAGE, lab, node)),
+  ];
+}
+
+function getDriverImage(driver: Driver, builds: CustomBuilds | undefined): Image {
+  const reason = driver.checkBuild(builds);
+  if (reason !== undefined) throw new UnsupportedLabError('no-driver', { driver: driver.name, reason });
+  return driver.image(builds);
+}
+
+/** Returns a node's image for a kernel. Server software is layered on top, so that nodes can share the kernel layer. */
+export function getNodeImage(lab: Lab, node: LabNode, kernel: KernelName): Image {
+  return withServerImages(
+    getImageWithKernel(kernel, { image: () => getNodeBaseImage(lab, node) }, lab.builds),
+    lab,
+    node,
+  );
+}
+
+/** Returns the tags of a lab's images that contain user-supplied files, for all kernels. */
+export function getCustomImageTags(lab: Lab): ReadonlySet<string> {
+  return new Set(getCustomImages(lab).map(getImageTag));
+}
+
+/** Returns whether a lab uses a custom build, even one that does not exist yet. */
+export function usesCustomBuild(lab: Lab): boolean {
+  try {
+    return getCustomImages(lab).length > 0;
+  } catch (error) {
+    if (error instanceof UnsupportedLabError) return true;
+    throw error;
+  }
+}
+
+function getCustomImages(lab: Lab): readonly Image[] {
+  const withAncestors = (image: Image): readonly Image[] => [
+    image,
+    ...(image.parent ? withAncestors(image.parent) : []),
+  ];
+  return lab.nodes
+    .flatMap((node) => KERNELS.flatMap((kernel) => withAncestors(getNodeImage(lab, node, kernel))))
+    .filter(isCustomImage);
+}
+
+/** Returns a node's image without the kernel and server layers: the driver image, plus the custom FRR if applicable. */
+function getNodeBaseImage(lab: Lab, node: LabNode): Image {
+  const image = node.driver ? getDriver(node).image(lab.builds) : NODE_IMAGE;
+  return getNodeDomains(lab, node).length > 0 ? withCustomFrr(image, lab.builds) : image;
+}
+
+/**
+ * Returns the driver that a node's kernel must support. Nodes other than directors need the modules of the default
+ * driver.
+ */
+function getRequiredDriver(node: LabNode): Driver {
+  return node.driver ? getDriver(node) : drivers[DEFAULT_DRIVER];
+}
+
+/**
+ * Returns what to probe a kernel for: the node's driver and any additional features. Returns undefined if any kernel
+ * will do, or if the driver only runs on the host kernel.
+ */
+function getProbeTarget(lab: Lab, node: LabNode): KernelProbeTarget | undefined {
+  const driver = getRequiredDriver(node);
+  if (node.driver && !driver.supportsGuestKernels) return undefined;
+  if (!hasKernelRequirements(lab, node)) return undefined;
+  const needs = getKernelRequirements(lab, node).map((n) => n.need);
+  return buildKernelProbeTarget(needsModules(lab, node) ? driver : undefined, needs, () => NODE_IMAGE);
+}
+
+/**
+ * Selects a kernel for each node, resolving `auto` for this engine, and explains each choice. Builds kernel images as
+ * they are probed.
+ * @throws UnsupportedLabError if no kernel can run a director or a requested kernel does not work.
+ */
+export async function explainKernels(
+  engine: Engine,
+  lab: Lab,
+  ensureImage: ImageProvider,
+): Promise<ReadonlyMap<string, KernelSelection>> {
+  const chosen = new Map<string, KernelSelection>();
+  const bestByTarget = new Map<string, KernelSelection>();
+  for (const node of lab.nodes) {
+    const requested = getRequestedKernel(lab, node);
+    const target = getProbeTarget(lab, node);
+    if (requested === 'auto' && target) {
+      const selection =
+        bestByTarget.get(target.name) ??
+        (await findUsableKernel(engine, target, ensureImage, {
+          node: getKernelRequirements(lab, node).length > 0 ? node.name : undefined,
+          builds: lab.builds,
+        }));
+      bestByTarget.set(target.name, selection);
+      chosen.set(node.name, {
+        ...selection,
+        reason: [...describeRequirements(lab, node), selection.reason].join('; '),
+      });
+    } else {
+      const kernel = requested === 'auto' ? HOST_KERNEL : requested;
+      const usesPassthrough = requiredHugePagesMb(node) !== undefined;
+      // A director without services or VRRP does not use its driver's kernel features.
+      const isIdle = target === undefined && getRequiredDriver(node).supportsGuestKernels;
+      // A driver that takes over the NICs is probed with them in probeExtraFeature.
+      const needsProbe =
+        (node.kind === 'director' && !isIdle) || (node.container !== undefined && target !== undefined);
+      if (!usesPassthrough && (kernels[kernel].isGuest || needsProbe)) {
+        const { usable, reason } = await buildAndProbe(
+          engine,
+          kernel,
+          target ?? getRequiredDriver(node),
+          ensureImage,
+          lab.builds,
+        );
+        if (!usable) throw new UnsupportedLabError('kernel-not-usable', { node: node.name, kernel, reason });
+      }
+      chosen.set(node.name, {
+        kernel,
+        reason: describeFixedChoice(node, usesPassthrough),
+      });
+    }
+    await probeExtraFeature(
+      engine,
+      lab.builds,
+      node,
+      requireDefined(chosen.get(node.name), `kernel of ${node.name}`).kernel,
+      ensureImage,
+    );
+  }
+  return chosen;
+}
+
+function describeFixedChoice(node: LabNode, usesPassthrough: boolean): string {
+  if (node.kernel !== 'auto') return 'explicitly requested';
+  if (usesPassthrough) return `it passes its NICs through to ${node.driver} (ports: ${node.ports})`;
+  return 'no special kernel features are required';
+}
+
+/**
+ * Probes an optional driver feature that this director uses.
+ * @throws UnsupportedLabError if it does not work.
+ */
+async function probeExtraFeature(
+  engine: Engine,
+  builds: CustomBuilds | undefined,
+  node: LabNode,
+  kernel: KernelName,
+  ensureImage: ImageProvider,
+): Promise<void> {
+  const driver = getRequiredDriver(node);
+  const extra = node.driver ? driver.getExtraRequirement(node) : undefined;
+  if (!extra) return;
+  const { usable, reason } = await buildAndProbe(
+    engine,
+    kernel,
+    {
+      name: `${driver.name}-${extra.name}`,
+      capabilityProbe: extra.capabilityProbe,
+      needs: { memoryMb: driver.needs.memoryMb, devices: extra.devices },
+      image: (builds) => driver.image(builds),
+    },
+    ensureImage,
+    builds,
+  );
+  if (!usable)
+    throw new UnsupportedLabError('no-extra', {
+      node: node.name,
+      key: extra.name,
+      reason,
+      wanted: extra.capabilityProbe.requirementHint,
+    });
+}
+
+/** Returns the kernel of each node; see `explainKernels`. */
+export async function chooseKernels(
+  engine: Engine,
+  lab: Lab,
+  ensureImage: ImageProvider = async () => undefined,
+): Promise<ReadonlyMap<string, KernelName>> {
+  const chosen = await explainKernels(engine, lab, ensureImage);
+  // Kernels are probed on a driver image, which may differ from the node's final image.
+  const images = lab.nodes.map((n) =>
+    getNodeImage(lab, n, requireDefined(chosen.get(n.name), `kernel of ${n.name}`).kernel),
+  );
+  for (const image of new Map(images.map((i) => [getImageTag(i), i])).values()) await ensureImage(image);
+  return new Map([...chosen].map(([node, { kernel }]) => [node, kernel]));
+}
+
+/** Describes the kernel features that a node needs beyond its driver and modules. */
+function describeRequirements(lab: Lab, node: LabNode): readonly string[] {
+  return getKernelRequirements(lab, node).map(({ need, reason }) => `it needs ${need}, because ${reason}`);
+}
+
+/** Builds a kernel's image and probes it. A failed build makes the kernel unusable. */
+async function buildAndProbe(
+  engine: Engine,
+  name: KernelName,
+  target: KernelProbeTarget,
+  ensureImage: ImageProvider,
+  builds: CustomBuilds | undefined,
+): Promise<KernelAvailability> {
+  const missing = kernels[name].validateCustomBuild?.(builds);
+  if (missing !== undefined) return { usable: false, version: '', reason: missing };
+  try {
+    await ensureImage(getImageWithKernel(name, target, builds));
+  } catch (error) {
+    if (!(error instanceof Failure) || error.reason !== 'image-not-built') throw error;
+    return { usable: false, version: '', reason: error.message };
+  }
+  return probeKernel(engine, name, target, { builds });
+}
+
+/** Returns the first kernel that passes the probe. `node` is set if the requirements are specific to one node. */
+async function findUsableKernel(
+  engine: Engine,
+  target: KernelProbeTarget,
+  ensureImage: ImageProvider,
+  { node, builds }: { node: string | undefined; builds: CustomBuilds | undefined },
+): Promise<KernelSelection> {
+  const rejections: string[] = [];
+  for (const name of Object.keys(kernels) as KernelName[]) {
+    const { usable, reason } = await buildAndProbe(engine, name, target, ensureImage, builds);
+    if (usable) return { kernel: name, reason: [...rejections, `${name}: ${reason}`].join('; ') };
+    rejections.push(`${name}: ${reason}`);
+  }
+  throw new UnsupportedLabError('no-usable-kernel', {
+    node,
+    reasons: rejections,
+    wanted: [target.capabilityProbe.requirementHint],
+  });
+}

@@ -1,0 +1,25 @@
+import type { Lab } from '../core/model/lab.ts';
+import type { Container } from '../runtime/engine/engine.ts';
+
+/** Nodes whose creation or start-up was interrupted, or `all` if the creation of the lab itself was. */
+export type UnfinishedNodes = 'all' | readonly string[];
+
+/** The containers of a lab, as reported by the engine. */
+export interface LabDeployment {
+  readonly name: string;
+  /** Absent if its fabric is gone, or was created by a version whose definition this one cannot read. */
+  readonly lab?: Lab;
+  readonly fabric?: Container;
+  /** A description of the process that created the fabric. */
+  readonly createdBy?: string;
+  /** The nodes that belong to the fabric, by name. */
+  readonly nodes: ReadonlyMap<string, Container>;
+  /** All its containers, including the fabric. */
+  readonly containers: readonly Container[];
+}
+
+/** A running lab that can be examined: its definition and its fabric exist. */
+export interface RunningLab extends LabDeployment {
+  readonly lab: Lab;
+  readonly fabric: Container;
+}

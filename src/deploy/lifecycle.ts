@@ -1,0 +1,263 @@
+import { Failure } from '../core/errors/failure.ts';
+import type { EventSink } from '../core/events.ts';
+import type { KernelName } from '../core/model/keywords.ts';
+import type { Lab } from '../core/model/lab.ts';
+import type { LabNode } from '../core/model/node.ts';
+import { getFabricPortName } from '../core/model/port-name.ts';
+import { pluralize } from '../core/text/pluralize.ts';
+import { pollUntil } from '../core/util/poll.ts';
+import type { Image } from '../nodes/images/images.ts';
+import type { Engine } from '../runtime/engine/engine.ts';
+import { EngineError } from '../runtime/engine/engine-error.ts';
+import { getFabricId } from '../runtime/engine/labels.ts';
+import { ensureImages } from '../runtime/images/ensure-images.ts';
+import { formatUpCommand } from './diagnose.ts';
+import { ConcurrentCreationError, PlanRunner } from './execute.ts';
+import { chooseKernels, getLabImages } from './kernels/choose-kernels.ts';
+import { acquireLabLock, type LockedLabState } from './lab-lock.ts';
+import type { LabDeployment, RunningLab } from './lab-state.ts';
+import { inspectDeployment, requireRunningLab } from './observe.ts';
+import { type DeploymentPlan, diffLabs, getStartedNodes, planRemoval, reconcile } from './reconcile.ts';
+
+export interface DeployOptions {
+  readonly emit: EventSink;
+  readonly signal?: AbortSignal | undefined;
+  readonly recreate: boolean;
+  /** Timeout for nodes to boot, and for waiting on other processes that are starting the same lab. */
+  readonly bootTimeoutMs: number;
+}
+
+/** The outcome of starting a lab, and its resulting state. */
+export interface LabUpResult {
+  readonly outcome: 'created' | 'completed' | 'unchanged';
+  readonly running: RunningLab;
+}
+
+type KernelsByNode = ReadonlyMap<string, KernelName>;
+
+/** Returns the kernels of a lab's nodes. Probes kernels, and builds images that are missing. */
+async function prepare(engine: Engine, lab: Lab, emit: EventSink): Promise<KernelsByNode> {
+  const ensure = (images: readonly Image[]) => ensureImages(engine, images, (text) => emit({ type: 'note', text }));
+  await ensure(getLabImages(lab));
+  return chooseKernels(engine, lab, (image) => ensure([image]));
+}
+
+/** Returns the plan for starting a lab. Probes kernels, and builds images that are missing. */
+export async function planUp(engine: Engine, lab: Lab, options: DeployOptions): Promise<DeploymentPlan> {
+  const kernels = await prepare(engine, lab, options.emit);
+  const state = await acquireLabLock(engine, lab.name, { ...options, timeoutMs: options.bootTimeoutMs });
+  state.lock?.release();
+  return buildPlan(lab, kernels, state, options);
+}
+
+/** @throws Failure if the lab is already running with a different definition. */
+function buildPlan(
+  lab: Lab,
+  kernels: KernelsByNode,
+  { running, unfinished }: LockedLabState,
+  { recreate }: Pick<DeployOptions, 'recreate'>,
+): DeploymentPlan {
+  if (running.lab && running.fabric?.running && running.nodes.size > 0 && unfinished !== 'all' && !recreate) {
+    const changed = diffLabs(running.lab, lab);
+    if (changed.length > 0) {
+      throw new Failure('lab-changed', { lab: lab.name, changed, upCommand: formatUpCommand({ name: lab.name, lab }) });
+    }
+  }
+  return reconcile(lab, kernels, running, { recreate, unfinished });
+}
+
+/**
+ * Starts a lab, or the parts of it that are missing. Safe to call from several processes: the unique fabric container
+ * name decides which one creates the lab, and the lab lock decides which one repairs it. On failure or abort, only the
+ * containers of a newly created lab are removed.
+ */
+export async function bringUp(engine: Engine, lab: Lab, options: DeployOptions): Promise<LabUpResult> {
+  const startedAtMs = performance.now();
+  const [kernels, initial] = await Promise.all([
+    prepare(engine, lab, options.emit),
+    inspectDeployment(engine, lab.name),
+  ]);
+  for (;;) {
+    const state = await acquireLabLock(engine, lab.name, { ...options, timeoutMs: options.bootTimeoutMs });
+    try {
+      const recreate = options.recreate && stillNeedsRecreate(initial, state.running, lab);
+      let plan = buildPlan(lab, kernels, state, { recreate });
+      if (plan.length === 0) {
+        const unfinished = await findDisconnectedNodes(engine, state.running, lab);
+        if (unfinished.length > 0) plan = reconcile(lab, kernels, state.running, { unfinished });
+      }
+      if (plan.length === 0) {
+        await state.lock?.commit();
+        options.emit({
+          type: 'lab',
+          lab: lab.name,
+          state: 'unchanged',
+          detail: `${pluralize(lab.nodes.length, 'node')} running`,
+          ms: performance.now() - startedAtMs,
+        });
+        return { outcome: 'unchanged', running: await requireRunningLab(engine, lab.name) };
+      }
+      const up = await executePlan(engine, { lab, kernels, plan }, state, options);
+      options.emit({
+        type: 'lab',
+        lab: lab.name,
+        state: 'up',
+        detail: pluralize(lab.nodes.length, 'node'),
+        ms: performance.now() - startedAtMs,
+      });
+      return up;
+    } catch (error) {
+      if (!(error instanceof ConcurrentCreationError)) throw error;
+    } finally {
+      state.lock?.release();
+    }
+  }
+}
+
+/** Finds nodes that lost their links because their containers were restarted externally. */
+async function findDisconnectedNodes(engine: Engine, { fabric }: LabDeployment, lab: Lab): Promise<readonly string[]> {
+  if (!fabric) return [];
+  const { stdout } = await engine.exec(fabric.id, ['ls', '/sys/class/net']);
+  const ports = new Set(stdout.split(/\s+/));
+  const isMissingPort = (node: LabNode) => node.interfaces.some((_, i) => !ports.has(getFabricPortName(node.name, i)));
+  return lab.nodes.filter(isMissingPort).map((node) => node.name);
+}
+
+/** Returns false if another process has already replaced the lab with one that matches the desired definition. */
+function stillNeedsRecreate(initial: LabDeployment, current: LabDeployment, lab: Lab): boolean {
+  return initial.fabric?.id === current.fabric?.id || !current.lab || diffLabs(current.lab, lab).length > 0;
+}
+
+/** Executes a non-empty plan. */
+async function executePlan(
+  engine: Engine,
+  { lab, kernels, plan }: { readonly lab: Lab; readonly kernels: KernelsByNode; readonly plan: DeploymentPlan },
+  state: LockedLabState,
+  options: DeployOptions,
+): Promise<LabUpResult> {
+  const { running } = state;
+  const isNewLab = plan.flat().some((op) => op.op === 'create-fabric');
+  options.emit({ type: 'plan', lab: lab.name, nodes: lab.nodes.map((n) => n.name) });
+  if (!isNewLab) await state.lock?.begin(getStartedNodes(plan));
+  const runner = new PlanRunner(engine, lab, kernels, running, options);
+  const getCurrentFabricId = () => (isNewLab ? runner.createdIds[0] : running.fabric?.id);
+  try {
+    await runner.run(plan);
+    await (isNewLab ? runner.lock : state.lock)?.commit();
+    const up = await requireRunningLab(engine, lab.name);
+    if (up.fabric.id !== getCurrentFabricId()) throw createTakenDownFailure(lab.name, 'brought up');
+    return { outcome: isNewLab ? 'created' : 'completed', running: up };
+  } catch (error) {
+    const fabric = getCurrentFabricId();
+    const nodes = [...runner.createdIds, ...(isNewLab ? [] : getRetainedContainers(running, plan))];
+    const wasRemoved =
+      fabric !== undefined &&
+      !options.signal?.aborted &&
+      (await isBeingTakenDown(engine, lab.name, fabric, nodes, error));
+    if (isNewLab) await rollBack(engine, runner.createdIds);
+    throw wasRemoved ? createTakenDownFailure(lab.name, 'brought up') : error;
+  } finally {
+    runner.lock?.release();
+  }
+}
+
+/** Returns the containers that a plan keeps. */
+function getRetainedContainers(running: LabDeployment, plan: DeploymentPlan): readonly string[] {
+  const removed = new Set(plan.flat().flatMap((op) => (op.op === 'remove' ? [op.id] : [])));
+  return running.containers.map((c) => c.id).filter((id) => !removed.has(id));
+}
+
+/** Returns the failure for a lab that was taken down while it was `brought up`, or `tested`. */
+export function createTakenDownFailure(name: string, activity: 'brought up' | 'tested'): Failure {
+  return new Failure('taken-down', { lab: name, activity });
+}
+
+/** Maximum time between the removal of a lab's first node and the removal of its fabric. */
+const FABRIC_REMOVAL_TIMEOUT_MS = 10_000;
+
+/** How long the engine may still list a container as running or exited while removing it. */
+const REMOVAL_STATE_LAG_MS = 1000;
+
+/**
+ * Returns whether the fabric has been removed, or is removed shortly after one of its nodes. If `error` is an engine
+ * error, also waits for a removal that the engine does not list yet.
+ */
+export async function isBeingTakenDown(
+  engine: Engine,
+  name: string,
+  fabric: string,
+  nodes: readonly string[],
+  error?: unknown,
+): Promise<boolean> {
+  const getStates = async (ids: readonly string[]) => {
+    const { containers } = await inspectDeployment(engine, name);
+    return ids.map((id) => containers.find((c) => c.id === id)?.state ?? 'going');
+  };
+  const waitForRemoval = (ids: readonly string[], timeoutMs: number) =>
+    pollUntil(async () => ((await getStates(ids)).includes('going') ? true : undefined), { timeoutMs, intervalMs: 50 });
+  const mayBeStale = error instanceof EngineError || (await getStates(nodes)).includes('ended');
+  if (!(await waitForRemoval([fabric, ...nodes], mayBeStale ? REMOVAL_STATE_LAG_MS : 0))) return false;
+  return (await waitForRemoval([fabric], FABRIC_REMOVAL_TIMEOUT_MS)) ?? false;
+}
+
+/** Removes the created containers, the fabric last. */
+async function rollBack(engine: Engine, createdIds: readonly string[]): Promise<void> {
+  const [fabric, ...nodes] = createdIds;
+  await Promise.allSettled(nodes.map((id) => engine.remove(id)));
+  // The original error is reported, not this one.
+  if (fabric !== undefined) await engine.remove(fabric).catch(() => undefined);
+}
+
+/** How long teardown watches for containers that an interrupted `lab up` had already requested. */
+const LATE_CONTAINER_WINDOW_MS = 1000;
+
+/**
+ * Removes all containers of the labs with this name, or only those of the given fabric. A lab started in the meantime
+ * is left alone. Returns the number of containers removed.
+ */
+export async function takeDown(engine: Engine, name: string, emit: EventSink, fabric?: string): Promise<number> {
+  const startedAtMs = performance.now();
+  let removed = 0;
+  let isIncomplete = false;
+  const first = await inspectDeployment(engine, name);
+  const fabricIds = new Set(fabric === undefined ? first.containers.map(getFabricId) : [fabric]);
+  const sweep = async (): Promise<boolean> => {
+    const running = await inspectDeployment(engine, name);
+    const containers = running.containers.filter((c) => fabricIds.has(getFabricId(c)));
+    isIncomplete ||=
+      containers.length > 0 &&
+      (!running.lab || containers.length <= running.lab.nodes.length || containers.some((c) => !c.running));
+    for (const stage of planRemoval(containers)) {
+      const results = await Promise.allSettled(
+        stage.map((op) => (op.op === 'remove' ? engine.remove(op.id) : undefined)),
+      );
+      const failed = results.find((r) => r.status === 'rejected');
+      if (failed) throw failed.reason;
+      removed += stage.length;
+    }
+    return containers.length === 0;
+  };
+  const empty = await pollUntil(async () => ((await sweep()) ? true : undefined), {
+    timeoutMs: 30_000,
+    intervalMs: 20,
+  });
+  // A busy engine can use up the timeout in one sweep, so check once more whether containers really reappear.
+  if (!empty && !(await sweep())) throw new Failure('not-removed', { lab: name });
+  if (isIncomplete) {
+    for (const deadlineMs = performance.now() + LATE_CONTAINER_WINDOW_MS; performance.now() < deadlineMs; ) {
+      await pollUntil(async () => ((await sweep()) ? undefined : true), {
+        timeoutMs: deadlineMs - performance.now(),
+        intervalMs: 100,
+      });
+    }
+  }
+  if (removed > 0)
+    emit({
+      type: 'lab',
+      lab: name,
+      state: 'down',
+      detail: `${pluralize(removed, 'container')} removed`,
+      ms: performance.now() - startedAtMs,
+    });
+  return removed;
+}

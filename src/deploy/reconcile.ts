@@ -1,0 +1,181 @@
+import { LABEL } from '../core/model/docker-labels.ts';
+import type { KernelName } from '../core/model/keywords.ts';
+import type { Lab } from '../core/model/lab.ts';
+import { requireDefined } from '../core/model/lookup.ts';
+import type { Container } from '../runtime/engine/engine.ts';
+import { getContainerName, isFabric } from '../runtime/engine/labels.ts';
+import type { LabDeployment, UnfinishedNodes } from './lab-state.ts';
+
+/**
+ * An engine operation and the reason for it. `target` is a node name, or a container name for a removal. `hold` starts
+ * the fabric and takes the lab lock.
+ */
+export type PlanOperation =
+  | { readonly op: 'remove'; readonly target: string; readonly id: string; readonly cause: string }
+  | { readonly op: 'create'; readonly target: string; readonly kernel: KernelName; readonly cause: string }
+  | { readonly op: 'create-fabric'; readonly target: string; readonly cause: string }
+  | { readonly op: 'start'; readonly target: string; readonly cause: string }
+  | { readonly op: 'hold'; readonly target: string; readonly cause: string }
+  | {
+      readonly op: 'wire';
+      readonly target: string;
+      readonly nodes: readonly string[];
+      readonly bridges: boolean;
+      readonly cause: string;
+    };
+
+/** A sequence of stages. The operations within a stage run in parallel. */
+export type DeploymentPlan = readonly (readonly PlanOperation[])[];
+
+/** Describes each difference between the running lab and the desired one. */
+export function diffLabs(running: Lab, desired: Lab): readonly string[] {
+  const changes: string[] = [];
+  const compare = (kind: string, a: readonly { name: string }[], b: readonly { name: string }[]) => {
+    for (const name of new Set([...a, ...b].map((x) => x.name))) {
+      const before = a.find((x) => x.name === name);
+      const after = b.find((x) => x.name === name);
+      if (!before) changes.push(`${kind} ${name} was added`);
+      else if (!after) changes.push(`${kind} ${name} was removed`);
+      else if (JSON.stringify(before) !== JSON.stringify(after)) changes.push(`${kind} ${name} has changed`);
+    }
+  };
+  compare('segment', running.segments, desired.segments);
+  compare('node', running.nodes, desired.nodes);
+  compare('service', running.services, desired.services);
+  compare('SNAT rule', running.snat, desired.snat);
+  compare('vrrp instance', running.vrrp, desired.vrrp);
+  compare('ospf domain', running.ospf, desired.ospf);
+  compare('bgp domain', running.bgp ?? [], desired.bgp ?? []);
+  if (JSON.stringify(running.timeouts) !== JSON.stringify(desired.timeouts)) changes.push('the timeouts have changed');
+  if (JSON.stringify(running.scenario) !== JSON.stringify(desired.scenario)) changes.push('the scenario has changed');
+  return changes;
+}
+
+/**
+ * Plans the operations needed to get a lab running, if any. Exited nodes are restarted and reconnected. Nodes whose
+ * start-up was interrupted are recreated, because their state is unknown. If the fabric is not running, all links are
+ * lost and the entire lab is recreated.
+ */
+export function reconcile(
+  lab: Lab,
+  kernels: ReadonlyMap<string, KernelName>,
+  running: LabDeployment,
+  { recreate = false, unfinished = [] }: { readonly recreate?: boolean; readonly unfinished?: UnfinishedNodes } = {},
+): DeploymentPlan {
+  const reason = getRecreateReason(running, { recreate, unfinished });
+  if (reason === undefined && running.fabric) {
+    const interrupted = lab.nodes
+      .filter((n) => unfinished.includes(n.name) && running.nodes.has(n.name))
+      .map((n) => n.name);
+    const exited = lab.nodes
+      .filter((n) => running.nodes.get(n.name)?.running === false && !interrupted.includes(n.name))
+      .map((n) => n.name);
+    const absent = lab.nodes.filter((n) => !running.nodes.has(n.name)).map((n) => n.name);
+    const toCreate = [...absent, ...interrupted];
+    const toStart = [...exited, ...toCreate];
+    if (toStart.length === 0) return [];
+    return [
+      [
+        ...findOrphans(running).map(
+          (c): PlanOperation => ({ op: 'remove', target: c.name, id: c.id, cause: 'left over from another run' }),
+        ),
+        ...interrupted.map((n): PlanOperation => {
+          const { name, id } = requireDefined(running.nodes.get(n), `container of ${n}`);
+          return { op: 'remove', target: name, id, cause: 'start-up was interrupted' };
+        }),
+      ],
+      toCreate.map(
+        (n): PlanOperation => ({
+          op: 'create',
+          target: n,
+          kernel: getKernel(kernels, n),
+          cause: interrupted.includes(n) ? 'start-up was interrupted' : 'container is missing',
+        }),
+      ),
+      toStart.map(
+        (n): PlanOperation => ({ op: 'start', target: n, cause: exited.includes(n) ? 'container exited' : 'new' }),
+      ),
+      [
+        {
+          op: 'wire',
+          target: getContainerName(lab.name),
+          nodes: toStart,
+          bridges: false,
+          cause: 'links were lost with the network namespaces',
+        },
+      ],
+    ].filter((stage): stage is PlanOperation[] => stage.length > 0);
+  }
+  const names = lab.nodes.map((n) => n.name);
+  const stages: (readonly PlanOperation[])[] = [
+    ...planRemoval(running.containers, reason ?? ''),
+    // Create the fabric first, so that everything else can be found and removed through it.
+    [{ op: 'create-fabric', target: getContainerName(lab.name), cause: 'new' }],
+    [
+      { op: 'hold', target: getContainerName(lab.name), cause: 'new' },
+      ...names.map((n): PlanOperation => ({ op: 'create', target: n, kernel: getKernel(kernels, n), cause: 'new' })),
+    ],
+    names.map((n): PlanOperation => ({ op: 'start', target: n, cause: 'new' })),
+    [{ op: 'wire', target: getContainerName(lab.name), nodes: names, bridges: true, cause: 'new' }],
+  ];
+  return stages.filter((stage) => stage.length > 0);
+}
+
+/** Returns why the lab must be recreated: '' if it does not exist yet, undefined if it can be reused. */
+function getRecreateReason(
+  running: LabDeployment,
+  { recreate, unfinished }: { readonly recreate: boolean; readonly unfinished: UnfinishedNodes },
+): string | undefined {
+  if (running.containers.length === 0) return '';
+  if (recreate) return '--recreate';
+  if (!running.fabric) return 'fabric container is missing';
+  if (!running.fabric.running) return 'fabric container exited';
+  if (!running.lab) return 'created by another version';
+  if (running.nodes.size === 0 || unfinished === 'all') return 'start-up did not finish';
+  return undefined;
+}
+
+/** Returns containers with the lab's name that belong to no existing fabric. */
+function findOrphans(running: LabDeployment): readonly Container[] {
+  const known = new Set([running.fabric, ...running.nodes.values()]);
+  return running.containers.filter((c) => !known.has(c));
+}
+
+function getKernel(kernels: ReadonlyMap<string, KernelName>, node: string): KernelName {
+  const kernel = kernels.get(node);
+  if (!kernel) throw new Error(`no kernel was chosen for ${node}`);
+  return kernel;
+}
+
+/**
+ * Plans the removal of a lab's containers. The fabric goes last, because it identifies the nodes and they mount its
+ * volume.
+ */
+export function planRemoval(containers: readonly Container[], cause = 'lab teardown'): DeploymentPlan {
+  const remove = (c: Container): PlanOperation => ({ op: 'remove', target: c.name, id: c.id, cause });
+  const fabrics = containers.filter(isFabric);
+  const nodes = containers.filter((c) => !isFabric(c));
+  return [nodes.map(remove), fabrics.map(remove)].filter((stage) => stage.length > 0);
+}
+
+/** Returns the targets that a plan starts. */
+export function getStartedNodes(plan: DeploymentPlan): readonly string[] {
+  return plan.flat().flatMap((op) => (op.op === 'start' ? [op.target] : []));
+}
+
+/** Formats the plan as text, one operation per line, for `--dry-run`. */
+export function formatPlan(plan: DeploymentPlan): string {
+  return plan
+    .flatMap((stage, i) =>
+      stage.map(
+        (op) =>
+          `${i + 1} ${op.op} ${op.target}${'kernel' in op ? ` kernel=${op.kernel}` : ''}${'nodes' in op ? ` ${op.nodes.join(',')}` : ''}${op.cause ? `  (${op.cause})` : ''}`,
+      ),
+    )
+    .join('\n');
+}
+
+/** Returns the kernels for which a running lab's nodes were created. */
+export function getRunningKernels(running: LabDeployment): ReadonlyMap<string, KernelName> {
+  return new Map([...running.nodes].map(([name, c]) => [name, c.labels[LABEL.kernel] as KernelName]));
+}

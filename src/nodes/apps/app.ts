@@ -1,0 +1,114 @@
+import type { App as AppWord, Protocol, ServedProtocol } from '../../core/model/keywords.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import type { Service } from '../../core/model/service.ts';
+import { EMPTY_NODE_CONFIG, type NodeConfig } from '../base/node-config.ts';
+import type { Image } from '../images/images.ts';
+
+/** What a port serves: a protocol from the node's `serve` list (`443/tls`), or the app of a service. */
+export type PortKind = ServedProtocol | AppWord;
+
+/** A port that a server listens on. */
+export interface ServerPort {
+  readonly port: number;
+  readonly portKind: PortKind;
+  /**
+   * The destination addresses of service traffic. Empty for a port from the `serve` list, which accepts any address.
+   */
+  readonly addresses: readonly string[];
+}
+
+/**
+ * Limits a server's ports on one node, either to a maximum or (`alone`) to a single port. `label` is used in the error
+ * message.
+ */
+export type PortLimit =
+  | { readonly max: number; readonly portKinds: readonly PortKind[]; readonly label: string }
+  | { readonly alone: PortKind; readonly label: string };
+
+/** Server software that listens on a node's service ports and the ports in its `serve` list. */
+export interface ServerDefinition {
+  /** The transports it listens on. The first is used for the readiness check. */
+  readonly transports: readonly [Protocol, ...Protocol[]];
+  /** The program name in `svc`. Absent if a user script starts the server. */
+  readonly program?: string;
+  /** Adds the server to a node's image. Absent if the image already includes it. */
+  image?(parent: Image): Image;
+  /** Builds the node configuration for serving one or more ports. */
+  buildConfig(node: LabNode, ports: readonly ServerPort[]): NodeConfig;
+  readonly portLimits: readonly PortLimit[];
+  /** Set for servers that are slow to start listening. */
+  readonly startTimeoutMs?: number;
+}
+
+/** How the client tools talk to an app: by HTTP request, DNS query or datagram, or by just reading its banner. */
+export interface AppClientOptions {
+  /** Arguments for `ask` (images/node/src/request/request.c). */
+  readonly requestArgs: readonly string[];
+  /** Mode argument for `probe` (images/node/src/probe/probe.c). */
+  readonly probeMode:
+    | 'http'
+    | 'https'
+    | 'any-http'
+    | 'any-https'
+    | 'websocket'
+    | 'download'
+    | 'sctp'
+    | 'banner'
+    | 'udp'
+    | 'syslog'
+    | 'dns-udp'
+    | 'dns-tcp';
+}
+
+/** An application behind a service: its server, and how clients use it. */
+export interface AppDefinition extends ServerDefinition {
+  /** Set if the app shares its server with another app or port kind. */
+  readonly sharedServer?: ServerDefinition;
+  /** The scheme of its URL (default http). */
+  readonly scheme?: string;
+  /** The kind of port that it uses on real servers. */
+  readonly portKind: PortKind;
+  readonly client: AppClientOptions;
+  /** Interval between new connections during an outage measurement, for servers that cannot handle 40 per second. */
+  readonly probeIntervalMs?: number;
+  /** The server never responds. A request succeeds when the capture shows that a real server received it. */
+  readonly oneWay?: true;
+  /** Whether a response identifies the real server that sent it. */
+  readonly identifiesServer: boolean;
+  /** Whether its clients close the connection before they have read everything: a reset from the client is expected. */
+  readonly clientClosesEarly: boolean;
+  /**
+   * Returns a client command that prints one response as a user would see it, retrying until it succeeds. Defaults to
+   * the `ask` tool.
+   */
+  buildDemoCommand?(service: Service): readonly string[];
+  /** Size of the `/big` response, if there is one. It spans many packets to exercise the path MTU. */
+  readonly largeResponseBytes?: number;
+  /** Returns how many of `flows` connections can be held open and queried repeatedly. */
+  countPersistentFlows(flows: number): number;
+  /**
+   * Returns a command that keeps connections open and reports responses in `probe` format, for protocols that `probe`
+   * does not support.
+   */
+  buildPersistentCommand?(service: Service): readonly string[];
+}
+
+/** Builds the node configuration that runs one of lvslab's built-in servers. */
+export function buildBuiltInServerConfig(
+  server: ServerDefinition & { readonly program: string },
+  command: readonly string[],
+  ports: readonly ServerPort[],
+): NodeConfig {
+  return {
+    ...EMPTY_NODE_CONFIG,
+    capabilities: ['NET_BIND_SERVICE'],
+    programs: {
+      [server.program]: { command, ready: ports.map(({ port }) => getListenCondition(server, port)), after: [] },
+    },
+  };
+}
+
+/** Returns the `nodectl await` condition for a listening port. */
+export function getListenCondition({ transports: [first] }: ServerDefinition, port: number): string {
+  return `${first}:${port}`;
+}

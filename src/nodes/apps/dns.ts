@@ -1,0 +1,62 @@
+import { EMPTY_NODE_CONFIG } from '../base/node-config.ts';
+import { type AppDefinition, getListenCondition } from './app.ts';
+
+const PROGRAM = 'dnsmasq';
+
+/**
+ * A name server in which every name has an address of each family and no other record, because health checks ask for what the
+ * real one has; names in .invalid do not exist (RFC 2606). It tells its own name as the text of server.lab, by which clients know
+ * who answered (images/node/src/common/dns.h).
+ */
+const server: Omit<AppDefinition, 'client'> = {
+  transports: ['udp', 'tcp'],
+  portKind: 'dns',
+  scheme: 'dns',
+  program: PROGRAM,
+  buildConfig(node, [first]) {
+    const port = first?.port ?? 0;
+    const args = [
+      `--port=${port}`,
+      '--no-resolv',
+      '--no-hosts',
+      '--address=/#/192.0.2.1',
+      '--address=/#/2001:db8::1',
+      '--local=/#/',
+      '--address=/invalid/',
+      `--txt-record=server.lab,${JSON.stringify({ server: node.name })}`,
+    ];
+    return {
+      ...EMPTY_NODE_CONFIG,
+      // dnsmasq changes its group even when it runs as root.
+      capabilities: ['NET_BIND_SERVICE', 'SETGID'],
+      programs: {
+        [PROGRAM]: {
+          command: ['dnsmasq', '--keep-in-foreground', '--user=root', ...args],
+          ready: [getListenCondition(server, port)],
+          after: [],
+        },
+      },
+    };
+  },
+  portLimits: [{ alone: 'dns', label: 'one name server' }],
+  identifiesServer: true,
+  clientClosesEarly: false,
+  countPersistentFlows: () => 0,
+};
+
+/**
+ * DNS over TCP. dnsmasq forks for each connection, so at the default probe rate a slow machine would never clear a
+ * backlog.
+ */
+export const dnsApp: AppDefinition = {
+  ...server,
+  client: { requestArgs: ['-d'], probeMode: 'dns-tcp' },
+  probeIntervalMs: 100,
+};
+
+/** The same server, queried over UDP. */
+export const dnsOverUdpApp: AppDefinition = {
+  ...server,
+  sharedServer: dnsApp,
+  client: { requestArgs: ['-u', '-d'], probeMode: 'dns-udp' },
+};

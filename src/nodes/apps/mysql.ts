@@ -1,0 +1,38 @@
+import { LABEL } from '../../core/model/docker-labels.ts';
+import { scriptCommand } from '../../core/util/shell.ts';
+import { EMPTY_NODE_CONFIG } from '../base/node-config.ts';
+import { type AppDefinition, getListenCondition } from './app.ts';
+
+const PROGRAM = 'mariadbd';
+
+/** A MariaDB server that identifies itself as @@report_host; its account is `lab`, without a password. */
+export const mysqlApp: AppDefinition = {
+  transports: ['tcp'],
+  portKind: 'mysql',
+  program: PROGRAM,
+  image: (parent) => ({ name: 'mariadb', parent, labels: { [LABEL.software]: '/lab/versions' } }),
+  buildConfig(node, [first]) {
+    const port = first?.port ?? 0;
+    return {
+      ...EMPTY_NODE_CONFIG,
+      // MariaDB drops root, and its folders belong to the user that it switches to.
+      capabilities: ['CHOWN', 'SETGID', 'SETUID'],
+      programs: {
+        [PROGRAM]: {
+          command: ['mariadbd', '--defaults-file=/etc/mysql/lab.cnf', `--port=${port}`, `--report-host=${node.name}`],
+          ready: [getListenCondition(mysqlApp, port)],
+          after: [],
+        },
+      },
+    };
+  },
+  portLimits: [{ alone: 'mysql', label: 'one database, on one port' }],
+  startTimeoutMs: 30_000,
+  // On a new connection, only the banner is read.
+  client: { requestArgs: ['-l'], probeMode: 'banner' },
+  identifiesServer: false,
+  clientClosesEarly: true,
+  // A single MariaDB client session.
+  countPersistentFlows: () => 1,
+  buildPersistentCommand: ({ vip, port }) => scriptCommand('hold-mysql', vip, String(port)),
+};

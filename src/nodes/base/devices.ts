@@ -1,0 +1,60 @@
+import type { Link } from '../../core/model/lookup.ts';
+import type { Device, LabNode } from '../../core/model/node.ts';
+import { BONDING, GRE, IPIP, type KernelModule, VLAN } from './modules.ts';
+import { EMPTY_NODE_CONFIG, type NodeConfig } from './node-config.ts';
+
+/** The kernel modules of each kind of device. Every kernel has bridges. */
+const MODULES: Readonly<Record<Device['kind'], readonly KernelModule[]>> = {
+  bond: [BONDING],
+  vlan: [VLAN],
+  bridge: [],
+  gre: [GRE],
+  ipip: [IPIP],
+};
+
+/** How often a bond checks the carrier of its slaves. */
+const MIIMON_MS = 50;
+/**
+ * Bonding modes (ip-link(8)). With `lacp_rate fast`, the partner sends every second, so a dead link is detected in
+ * three.
+ */
+const BOND_MODES = {
+  0: 'balance-rr',
+  1: 'active-backup',
+  4: '802.3ad lacp_rate fast xmit_hash_policy layer3+4',
+} as const;
+
+/** Configures a node's bonds, VLANs, bridges and tunnels. These commands run before any link is up. */
+export function buildDevicesConfig(node: LabNode): NodeConfig {
+  return {
+    ...EMPTY_NODE_CONFIG,
+    modules: node.devices.flatMap((d) => MODULES[d.kind]),
+    ip: node.devices.flatMap((d) => [...buildCreateCommands(d), ...buildMtuCommands(d)]),
+  };
+}
+
+/** Returns the `ip -batch` line that sets a link's MTU, or nothing for the default MTU. */
+export function buildMtuCommands({ name, mtu }: Link): readonly string[] {
+  return mtu === undefined ? [] : [`link set dev ${name} mtu ${mtu}`];
+}
+
+function buildCreateCommands(device: Device): string[] {
+  const { name } = device;
+  switch (device.kind) {
+    case 'bond':
+      return [
+        `link add name ${name} address ${device.mac} type bond mode ${BOND_MODES[device.mode]} miimon ${MIIMON_MS}`,
+        ...device.over.map((slave) => `link set dev ${slave} master ${name}`),
+      ];
+    case 'vlan':
+      return [`link add link ${device.over[0]} name ${name} type vlan id ${device.id}`];
+    case 'bridge':
+      return [
+        `link add name ${name} address ${device.mac} type bridge stp_state 0 forward_delay 0 mcast_snooping 0`,
+        ...device.over.map((port) => `link set dev ${port} master ${name}`),
+      ];
+    case 'gre':
+    case 'ipip':
+      return [`link add name ${name} type ${device.kind} local ${device.local} remote ${device.remote}`];
+  }
+}

@@ -1,0 +1,116 @@
+import type { UserFile } from '../../core/model/node.ts';
+import type { KernelModule } from './modules.ts';
+
+/** A file in a node: generated text or a user-supplied file. */
+export type NodeFile = string | UserFile;
+
+/**
+ * A mergeable piece of a node's configuration. It is installed as files, which the node's init process applies in this
+ * order.
+ */
+export interface NodeConfig {
+  /** Capabilities that the node's programs need in addition to those of its kernel. */
+  readonly capabilities: readonly string[];
+  /** Kernel modules; a node with modules needs a kernel that has them. */
+  readonly modules: readonly KernelModule[];
+  readonly sysctls: Readonly<Record<string, string>>;
+  /** Lines of `ip -batch` in addition to the lab's own addresses. */
+  readonly ip: readonly string[];
+  /** Lines of `tc -batch`. */
+  readonly tc: readonly string[];
+  readonly files: Readonly<Record<string, NodeFile>>;
+  /** Long-running programs, started in dependency order. */
+  readonly programs: Readonly<Record<string, NodeProgram>>;
+  /** Configuration checks that run before the programs start. */
+  readonly checks: readonly ConfigCheck[];
+}
+
+/**
+ * A program of a node; the node's first process decides when it starts, both at boot and by `svc start`
+ * (images/node/src/nodectl/init.c).
+ */
+export interface NodeProgram {
+  readonly command: readonly string[];
+  /**
+   * Conditions that show that it is ready: `tcp:PORT` and `udp:PORT` for a listening socket, a path for a file that
+   * must exist and not be empty.
+   */
+  readonly ready: readonly string[];
+  /** Programs that must be ready before it starts, if they start too. */
+  readonly after: readonly string[];
+}
+
+/** A command that validates a program's configuration file and fails with the program's error message. */
+export interface ConfigCheck {
+  readonly program: string;
+  readonly file: string;
+  /** Arguments must not contain spaces or glob patterns. */
+  readonly command: readonly string[];
+}
+
+/**
+ * Sysctls and `ip -batch` input for links that a program creates after boot. That program's setup applies them, sysctls
+ * first.
+ */
+export const LATE_SETUP_FILES = { sysctls: '/lab/late-sysctl.conf', ip: '/lab/late-ip.batch' } as const;
+
+export const EMPTY_NODE_CONFIG: NodeConfig = {
+  capabilities: [],
+  modules: [],
+  sysctls: {},
+  ip: [],
+  tc: [],
+  files: {},
+  programs: {},
+  checks: [],
+};
+
+/** Merges configurations, removing duplicates. Later values override earlier ones. */
+export function mergeNodeConfigs(configs: readonly NodeConfig[]): NodeConfig {
+  return {
+    capabilities: [...new Set(configs.flatMap((p) => p.capabilities))],
+    modules: [...new Set(configs.flatMap((p) => p.modules))],
+    sysctls: Object.assign({}, ...configs.map((p) => p.sysctls)),
+    ip: [...new Set(configs.flatMap((p) => p.ip))],
+    tc: [...new Set(configs.flatMap((p) => p.tc))],
+    files: Object.assign({}, ...configs.map((p) => p.files)),
+    programs: Object.assign({}, ...configs.map((p) => p.programs)),
+    checks: configs.flatMap((p) => p.checks),
+  };
+}
+
+/** Sysctls of a node that forwards packets, between any two of its links and back out of the same one. */
+export const FORWARDING_SYSCTLS: Readonly<Record<string, string>> = {
+  'net.ipv4.ip_forward': '1',
+  'net.ipv6.conf.all.forwarding': '1',
+  'net.ipv4.conf.all.send_redirects': '0',
+  'net.ipv4.conf.default.send_redirects': '0',
+  'net.ipv4.conf.all.rp_filter': '0',
+  'net.ipv4.conf.default.rp_filter': '0',
+};
+
+/** Disables redirects and reverse path filtering, for nodes whose requests and replies take different paths. */
+export const ASYMMETRIC_ROUTING_SYSCTLS: Readonly<Record<string, string>> = {
+  'net.ipv4.conf.all.send_redirects': '0',
+  'net.ipv4.conf.default.send_redirects': '0',
+  'net.ipv4.conf.all.rp_filter': '0',
+  'net.ipv4.conf.default.rp_filter': '0',
+};
+
+/**
+ * Returns the `ip -batch` line that adds an address: for IPv6 without duplicate address detection, which takes a
+ * second.
+ */
+export function buildAddressCommand(address: string, prefix: number, device: string): string {
+  return `addr replace ${address}/${prefix} dev ${device}${address.includes(':') ? ' nodad' : ''}`;
+}
+
+/**
+ * Returns the `ip -batch` line that adds a VIP or LIP as a /32 or /128. An IPv6 address is marked deprecated so that it
+ * is not selected as the source of the node's own traffic, such as health checks and tunnel headers.
+ */
+export function buildHostAddressCommand(address: string, device: string): string {
+  return address.includes(':')
+    ? `${buildAddressCommand(address, 128, device)} valid_lft forever preferred_lft 0`
+    : buildAddressCommand(address, 32, device);
+}

@@ -1,0 +1,142 @@
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findVrrpInstanceByAddress,
+  getAddressFamily,
+  getLocalServices,
+  getNodeVrrpInstances,
+  splitServiceByMode,
+} from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import type { Service } from '../../core/model/service.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { modes } from '../../core/modes/index.ts';
+import { GUE_PORT, type TunnelKind } from '../../core/net/packet.ts';
+import { FOU, FOU6, GRE, IP6_GRE, IP6_TUNNEL, IPIP, type KernelModule } from './modules.ts';
+import {
+  ASYMMETRIC_ROUTING_SYSCTLS,
+  buildHostAddressCommand,
+  EMPTY_NODE_CONFIG,
+  mergeNodeConfigs,
+  type NodeConfig,
+} from './node-config.ts';
+
+/**
+ * Sysctls of a node that holds a VIP without announcing it (ip-sysctl: arp_ignore, arp_announce): it answers ARP only
+ * for addresses of the receiving interface, and sends requests from such an address. IPv6 needs none: neighbour
+ * discovery answers only for addresses of the receiving interface.
+ */
+const ARP_SUPPRESSION_SYSCTLS: Readonly<Record<string, string>> = {
+  'net.ipv4.conf.all.arp_ignore': '1',
+  'net.ipv4.conf.lo.arp_ignore': '1',
+  'net.ipv4.conf.all.arp_announce': '2',
+  'net.ipv4.conf.lo.arp_announce': '2',
+};
+
+/** The device that decapsulates tunnelled packets, with the modules and setup that it needs. */
+interface Decapsulator {
+  readonly device: string;
+  readonly modules: readonly KernelModule[];
+  /** Lines of `ip -batch`. */
+  readonly ip?: readonly string[];
+}
+
+const IP_IN_IP = { 4: { device: 'tunl0', modules: [IPIP] }, 6: { device: 'ip6tnl0', modules: [IP6_TUNNEL] } } as const;
+
+/** By encapsulation and address family. GUE is received on a UDP socket and then handled as IP in IP. */
+const DECAPSULATORS: Readonly<Record<TunnelKind, Readonly<Record<4 | 6, Decapsulator>>>> = {
+  ipip: IP_IN_IP,
+  gre: { 4: { device: 'gre0', modules: [GRE] }, 6: { device: 'ip6gre0', modules: [IP6_GRE] } },
+  gue: {
+    4: { ...IP_IN_IP[4], modules: [IPIP, FOU], ip: [`fou add port ${GUE_PORT} gue`] },
+    6: { ...IP_IN_IP[6], modules: [IP6_TUNNEL, FOU, FOU6], ip: [`fou add port ${GUE_PORT} gue -6`] },
+  },
+};
+
+export const DECAPSULATION_DEVICES: readonly string[] = [
+  ...new Set(Object.values(DECAPSULATORS).flatMap((o) => [o[4].device, o[6].device])),
+];
+
+function getDecapsulator({ vip, tunnel }: Pick<Service, 'vip' | 'tunnel'>): Decapsulator {
+  return DECAPSULATORS[tunnel?.kind ?? 'ipip'][getAddressFamily(vip)];
+}
+
+/**
+ * Returns the device on which real servers hold a service's VIP; undefined in a mode whose packets are addressed to the
+ * real server.
+ */
+export function getVipDevice(service: Service): string | undefined {
+  const { target, outer } = modes[service.mode].forwardingPath;
+  if (target === 'real') return undefined;
+  return outer === 'none' ? 'lo' : getDecapsulator(service).device;
+}
+
+/** Builds the network configuration that the forwarding modes of its services require on a real server. */
+export function buildRealServerConfig(lab: Lab, node: LabNode): NodeConfig {
+  return mergeNodeConfigs(
+    lab.services.flatMap((service) => {
+      const served = splitServiceByMode(service).filter((s) => s.realServers.some((r) => r.node === node.name));
+      // A sorry server uses the service's default forwarding mode.
+      const isSorryServer = service.sorry?.node === node.name && served.every((s) => s.mode !== service.mode);
+      return [...served, ...(isSorryServer ? [service] : [])].map((s) => buildVipConfig(s, node));
+    }),
+  );
+}
+
+/**
+ * Configures a director that is also a real server. It must keep a floating VIP, without announcing it, to accept the
+ * packets that the active director forwards.
+ */
+export function buildHiddenVipConfig(lab: Lab, node: LabNode): NodeConfig {
+  return mergeNodeConfigs(
+    getLocalServices(lab, node)
+      .flatMap(splitServiceByMode)
+      .filter(
+        (s) => findVrrpInstanceByAddress(lab, s.vip) !== undefined && s.realServers.some((r) => r.node === node.name),
+      )
+      .map((s) => buildVipConfig(s, node)),
+  );
+}
+
+/**
+ * Returns the VRRP instances with services for which this director is also a real server addressed by the VIP. As a
+ * backup, it would balance the master's packets a second time and might send them back.
+ */
+export function findDoubleBalancedInstances(lab: Lab, node: LabNode): readonly VrrpInstance[] {
+  const localServices = getLocalServices(lab, node)
+    .flatMap(splitServiceByMode)
+    .filter((s) => modes[s.mode].forwardingPath.target === 'vip' && s.realServers.some((r) => r.node === node.name));
+  return getNodeVrrpInstances(lab, node).filter((v) => localServices.some((s) => v.services.includes(s.name)));
+}
+
+/**
+ * Creates devices for GRE with checksums. The kernel's fallback devices drop such packets, and an additional device
+ * needs a local address.
+ */
+function buildGreChecksumCommands({ tunnel, realServers, vip }: Service, node: LabNode): readonly string[] {
+  if (tunnel?.kind !== 'gre' || !tunnel.checksum) return [];
+  const type = getAddressFamily(vip) === 4 ? 'gre' : 'ip6gre';
+  return realServers
+    .filter((r) => r.node === node.name)
+    .map((r) => `link add up type ${type} local ${r.address} icsum`);
+}
+
+/** Configures a real server to hold a VIP without announcing it and, for tunnels, to decapsulate its packets. */
+function buildVipConfig(service: Service, node: LabNode): NodeConfig {
+  const device = getVipDevice(service);
+  if (device === undefined) return EMPTY_NODE_CONFIG;
+  const address = buildHostAddressCommand(service.vip, device);
+  if (modes[service.mode].forwardingPath.outer === 'none')
+    return { ...EMPTY_NODE_CONFIG, sysctls: ARP_SUPPRESSION_SYSCTLS, ip: [address] };
+  const { modules, ip = [] } = getDecapsulator(service);
+  return {
+    ...EMPTY_NODE_CONFIG,
+    modules,
+    // Packets from the tunnel do not arrive on the interface that leads back to their source.
+    sysctls: {
+      ...ARP_SUPPRESSION_SYSCTLS,
+      ...ASYMMETRIC_ROUTING_SYSCTLS,
+      ...(getAddressFamily(service.vip) === 4 ? { [`net.ipv4.conf.${device}.rp_filter`]: '0' } : {}),
+    },
+    ip: [...ip, `link set ${device} up`, address, ...buildGreChecksumCommands(service, node)],
+  };
+}

@@ -1,0 +1,148 @@
+import type { Lab } from '../../../core/model/lab.ts';
+import type { LabNode } from '../../../core/model/node.ts';
+import { type ConfigBlock, renderConfigBlocks } from '../../keepalived/config-blocks.ts';
+import { kernelHasAddresses } from './commands.ts';
+import {
+  type Bond,
+  formatDpdkPortName,
+  getActiveDpvsPorts,
+  getBonds,
+  getDpvsPortByLinkName,
+  getKniDevice,
+  isVirtio,
+} from './ports.ts';
+
+/** The path of DPVS's configuration. */
+export const DPVS_CONF = '/etc/dpvs.conf';
+
+/** Returns the zero-based worker indexes, which are also the queue IDs. */
+function listWorkerIndexes(workers: number): readonly number[] {
+  return Array.from({ length: workers }, (_, i) => i);
+}
+
+/** Defines a port with one RX and one TX queue per worker. */
+function buildDeviceBlock(port: string, workers: number, kni: string | undefined): ConfigBlock {
+  const queue = [`queue_number ${workers}`, 'descriptor_number 256'];
+  const name = kni === undefined ? [] : [`kni_name ${kni}`];
+  return [`<init> device ${port}`, [['rx', [...queue, 'rss all']], ['tx', queue], 'promisc_mode', ...name]];
+}
+
+/** Dedicated queues are disabled because they require multi-queue NICs. */
+function buildBondBlock(node: LabNode, { name, mode, over }: Bond): ConfigBlock {
+  const slaves = over.map((slave) => getDpvsPortByLinkName(node, slave));
+  return [
+    `<init> bonding ${name}`,
+    [
+      `mode ${mode}`,
+      ...slaves.map((slave) => `slave ${slave}`),
+      `primary ${slaves[0]}`,
+      'options dedicated_queues=off',
+    ],
+  ];
+}
+
+/** The first thread runs the control plane. Every other thread handles one queue on each port. */
+function buildWorkerBlock(cpuId: number, type: 'master' | 'slave', ports: readonly string[]): ConfigBlock {
+  const queue = cpuId - 1;
+  return [
+    `<init> worker cpu${cpuId}`,
+    [
+      `type ${type}`,
+      `cpu_id ${cpuId}`,
+      ...ports.map((port): ConfigBlock => [`port ${port}`, [`rx_queue_ids ${queue}`, `tx_queue_ids ${queue}`]]),
+    ],
+  ];
+}
+
+/** Maps the lab's timeouts to DPVS connection states. DPVS's defaults apply if the lab sets none. */
+function buildTimeoutBlocks({ timeouts: configured }: Lab): {
+  tcp: readonly ConfigBlock[];
+  udp: readonly ConfigBlock[];
+} {
+  if (!configured) return { tcp: [], udp: [] };
+  const toSeconds = (ms: number) => Math.ceil(ms / 1000);
+  const closingStates = ['fin_wait', 'time_wait', 'close_wait', 'last_ack'].map(
+    (state) => `${state} ${toSeconds(configured.finMs)}`,
+  );
+  return {
+    tcp: [['timeout', [`established ${toSeconds(configured.tcpMs)}`, ...closingStates]]],
+    udp: [['timeout', [`oneway ${toSeconds(configured.udpMs)}`, `normal ${toSeconds(configured.udpMs)}`]]],
+  };
+}
+
+/**
+ * The NIC distributes replies across queues regardless of LIP, so a worker must redirect packets to the worker that
+ * owns the connection. Without this, about half of all connections fail with two workers.
+ */
+function buildRedirectLines(workers: number): readonly string[] {
+  return workers > 1 ? ['<init> redirect on'] : [];
+}
+
+/**
+ * Number of port pools per LIP, hashed by real server address and port. DPVS allocates 2.6 MB per pool when a LIP is
+ * added. With the default of 16, three LIPs exhaust a director's memory and further LIPs never reach the workers.
+ */
+const PORT_POOLS = 1;
+
+/** Returns the number of worker threads on a director. */
+export function getWorkerCount({ workers = 1 }: Pick<LabNode, 'workers'>): number {
+  return workers;
+}
+
+/**
+ * A director needs KNI if it has KNI addresses, or if DPVS owns the NICs and other programs need the network too. With
+ * packet sockets, those programs share the interfaces with DPVS instead.
+ */
+export function hasKni(lab: Lab, node: LabNode): boolean {
+  return node.kni !== undefined || (isVirtio(node) && kernelHasAddresses(lab, node));
+}
+
+/**
+ * Renders a director's dpvs.conf (see conf/dpvs.conf.items in DPVS). Pools are small because a lab has little memory
+ * and few connections.
+ */
+export function renderDpvsConf(lab: Lab, node: LabNode): string {
+  const bonds = getBonds(node);
+  // Workers serve a bond, not its slaves.
+  const ports = getActiveDpvsPorts(node);
+  const { tcp, udp } = buildTimeoutBlocks(lab);
+  const workers = getWorkerCount(node);
+  const kni = hasKni(lab, node);
+  return renderConfigBlocks([
+    ['global_defs', ['log_level INFO', 'log_async_mode off', `kni ${kni ? 'on' : 'off'}`, 'lldp off']],
+    [
+      'netif_defs',
+      [
+        '<init> pktpool_size 16383',
+        '<init> pktpool_cache 256',
+        ...node.interfaces.map((iface, i) =>
+          buildDeviceBlock(formatDpdkPortName(i), workers, kni ? getKniDevice(node, iface.name) : undefined),
+        ),
+        ...bonds.map((b) => buildBondBlock(node, b)),
+      ],
+    ],
+    [
+      'worker_defs',
+      [
+        buildWorkerBlock(0, 'master', []),
+        ...listWorkerIndexes(workers).map((i) => buildWorkerBlock(i + 1, 'slave', ports)),
+      ],
+    ],
+    ['timer_defs', ['schedule_interval 10']],
+    ['neigh_defs', ['<init> unres_queue_length 128', 'timeout 60']],
+    ['ipv4_defs', ['forwarding off', 'default_ttl 64']],
+    ['ipv6_defs', ['disable off', 'forwarding off']],
+    // Workers respond slowly on a busy CPU. `ipvsadm -G` failed with the default of 20 ms.
+    ['ctrl_defs', [['lcore_msg', ['sync_msg_timeout_us 2000000']]]],
+    [
+      'ipvs_defs',
+      [
+        ['conn', ['<init> conn_pool_size 65536', '<init> conn_pool_cache 256', ...buildRedirectLines(workers)]],
+        // `ipo` puts the client's address into an IP option; the default, `opp`, is a protocol that plain servers drop.
+        ['udp', ['uoa_mode ipo', ...udp]],
+        ...(tcp.length > 0 ? [['tcp', tcp] as ConfigBlock] : []),
+      ],
+    ],
+    ['sa_pool', [`<init> pool_hash_size ${PORT_POOLS}`, 'flow_enable off']],
+  ]);
+}

@@ -1,0 +1,361 @@
+import type { Lab } from '../../../core/model/lab.ts';
+import {
+  getAddressFamily,
+  getInitialMac,
+  getNodeAddresses,
+  getNodeVrrpInstances,
+  getRoutingDomains,
+  getService,
+  getServiceLips,
+} from '../../../core/model/lookup.ts';
+import type { LabNode } from '../../../core/model/node.ts';
+import { modes } from '../../../core/modes/index.ts';
+import { formatEndpoint } from '../../../core/net/cidr.ts';
+import { scriptCommand, shellCommand } from '../../../core/util/shell.ts';
+import { parseIpAddrOutput } from '../../base/addresses.ts';
+import { VHOST_NET } from '../../base/modules.ts';
+import { EMPTY_NODE_CONFIG, type NodeConfig } from '../../base/node-config.ts';
+import type { Image } from '../../images/images.ts';
+import { buildKeepalivedSetup, getKeepalivedPidFiles, KEEPALIVED } from '../../keepalived/conf.ts';
+import type { KeepalivedScope } from '../../keepalived/scope.ts';
+import type { BalancerAdmin, DataPlane, DirectorRequirement, Driver, RunInNode } from '../driver.ts';
+import {
+  mergeTableDetails,
+  parseCounterColumns,
+  parseIpvsadmTable,
+  parseRealServerRows,
+  parseThresholdColumns,
+} from '../ipvsadm.ts';
+import { getForwardingMethod } from '../methods.ts';
+import type { ServiceTable } from '../service-table.ts';
+import { checkDpvsBuild, DPVS_RUNTIME_IMAGE, describeDpvsBuild, getDpvsImage, inspectDpvsBuild } from './build.ts';
+import {
+  buildDpvsServerCommand,
+  buildDpvsSetupCommands,
+  getKeepalivedServices,
+  kernelHasAddresses,
+  planDpvsNetwork,
+} from './commands.ts';
+import { DPVS_CONF, getWorkerCount, hasKni, renderDpvsConf } from './conf.ts';
+import { DPVS_DIALECT, DPVS_ONLY_STATEMENTS } from './dialect.ts';
+import { formatDpdkPortName, formatKniName, getActiveDpvsPorts, getLinkNameForPort, isVirtio } from './ports.ts';
+import { getExpectedSnatEntries, getKeepalivedSnatServers } from './snat.ts';
+import { explainDpvsStartFailure } from './start-failures.ts';
+import {
+  parseDpvsAddresses,
+  parseDpvsConnections,
+  parseDpvsRoutes,
+  parseLips,
+  type ServiceLips,
+  sumPortAllocationFailures,
+} from './tables.ts';
+import { validateDpvsDirector, validateDpvsService } from './unsupported.ts';
+
+/** Program names for DPVS and for the script that configures it. */
+const DPVS = 'dpvs';
+const SETUP = 'dpvs-setup';
+/** Exists while DPVS is fully configured. */
+const READY_FILE = '/run/dpvs.ready';
+/** The commands that configure DPVS, one per line. */
+const COMMANDS_FILE = '/lab/dpvs.commands';
+/** The VIPs that OSPF announces while DPVS is healthy, one per line. */
+const ANNOUNCED_VIPS_FILE = '/lab/dpvs.announced';
+
+/**
+ * Poll interval and timeout for dpvs-setup.sh in a guest. The CPU may be emulated, in which case dpip takes 0.3 to 2.3
+ * s.
+ */
+const GUEST_POLLING_SECONDS = ['2', '10'];
+
+/** Separates the sections of a script's output. */
+const MARKER = '--lvslab--';
+
+async function readTable(run: RunInNode): Promise<ServiceTable> {
+  const output = await run(scriptCommand('dpvs-table', MARKER));
+  const [table = '', stats = '', rate = '', limits = ''] = output.split(MARKER);
+  return mergeTableDetails(parseIpvsadmTable(table), [
+    parseRealServerRows(stats, (tokens) => ({ stats: parseCounterColumns(tokens) })),
+    parseRealServerRows(rate, (tokens) => ({ rate: parseCounterColumns(tokens) })),
+    parseRealServerRows(limits, parseThresholdColumns),
+  ]);
+}
+
+function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
+  const list = async (...flags: readonly string[]) => parseDpvsConnections(await run(['ipvsadm', '-lnc', ...flags]));
+  return {
+    readTable: () => readTable(run),
+    readServers: async () => parseIpvsadmTable(await run(['ipvsadm', '-ln'])),
+    saveCommand: ['ipvsadm', '-Sn'],
+    setWeight: (service, realServer, weight) => buildDpvsServerCommand('-e', service, realServer, weight),
+    removeServer: (service, realServer) => buildDpvsServerCommand('-d', service, realServer),
+    restoreServer: (service, realServer, weight) =>
+      shellCommand(
+        'program=$1; shift 2; "$program" -a "$@" > /dev/null 2>&1 || exec "$program" -e "$@"',
+        ...buildDpvsServerCommand('-a', service, realServer, weight),
+      ),
+    restoreWeight: (service, realServer, weight) =>
+      shellCommand(
+        'why=$("$@" 2>&1) || case $why in *"not exist"*) ;; *) echo "$why" >&2; exit 1 ;; esac',
+        ...buildDpvsServerCommand('-e', service, realServer, weight),
+      ),
+    listConnections: () => list(),
+    listTemplates: () => list('--persistent-conn'),
+    listAddresses: async () => {
+      const output = await run(scriptCommand('dpvs-addresses', MARKER));
+      const [kernel = '', dpvs = ''] = output.split(`${MARKER}\n`);
+      const dpvsAddresses = parseDpvsAddresses(dpvs).map((a) => ({
+        interface: getLinkNameForPort(node, a.port),
+        address: a.address,
+      }));
+      return [...parseIpAddrOutput(kernel), ...dpvsAddresses];
+    },
+    findDifferences: async (lab) => findNetworkDifferences(lab, node, await run(scriptCommand('dpvs-network', MARKER))),
+    describe: async () => {
+      const [version = '', ...details] = (await run(scriptCommand('dpvs-info'))).trim().split('\n');
+      return [`DPVS ${version}`, ...details].join(', ');
+    },
+    countPortAllocationFailures: async () =>
+      sumPortAllocationFailures(parseDpvsAddresses(await run(['dpip', '-s', 'addr', 'show']))),
+  };
+}
+
+/**
+ * Compares DPVS's addresses, LIPs and routes with the lab. Everything configured at startup must be present, no address
+ * may belong to another node, and each listed service must have the expected LIPs.
+ */
+function findNetworkDifferences(lab: Lab, node: LabNode, output: string): readonly string[] {
+  const [addressOutput = '', lips = '', ...routeOutputs] = output.split(`${MARKER}\n`);
+  const actualAddresses = parseDpvsAddresses(addressOutput);
+  const routes = parseDpvsRoutes(routeOutputs.join(''));
+  const expected = planDpvsNetwork(lab, node);
+  const otherNodeAddresses = new Set(lab.nodes.filter((n) => n.name !== node.name).flatMap(getNodeAddresses));
+  return [
+    ...expected.addresses.flatMap((a) => {
+      const actual = actualAddresses.find((h) => h.port === a.port && h.address === a.address);
+      if (!actual) return [`${a.port} is missing ${a.address}`];
+      return a.pool && actual.allocationFailures === undefined
+        ? [`${a.address} on ${a.port} has no port pool (sapool)`]
+        : [];
+    }),
+    ...actualAddresses
+      .filter((h) => otherNodeAddresses.has(h.address.split('/')[0] ?? ''))
+      .map((h) => `${h.port} has ${h.address}, which belongs to another node`),
+    ...describeLipDifferences(lab, node, parseLips(lips)),
+    ...expected.routes
+      .filter((r) => !routes.some((s) => s.to === r.to && s.via === r.via && s.dev === r.port))
+      .map((r) => `no route to ${r.to}${r.via === undefined ? '' : ` via ${r.via}`} dev ${r.port}`),
+  ];
+}
+
+/**
+ * Describes the services whose LIPs differ from the lab. TCP and UDP services on the same address and port are compared
+ * together.
+ */
+function describeLipDifferences(lab: Lab, node: LabNode, actualLips: readonly ServiceLips[]): readonly string[] {
+  const matchesEndpoint = (vip: string, port: number) => (s: ServiceLips) => s.address === vip && s.port === port;
+  const services = lab.services.filter(
+    (s) => modes[s.mode].needsLips && actualLips.some(matchesEndpoint(s.vip, s.port)),
+  );
+  return services
+    .filter((s, i) => services.findIndex((other) => other.vip === s.vip && other.port === s.port) === i)
+    .flatMap(({ vip, port }) => {
+      const configuredLips = services
+        .filter((s) => s.vip === vip && s.port === port)
+        .flatMap((s) => getServiceLips(node, s));
+      const expected = new Set(configuredLips.map((l) => l.address));
+      const actual = new Set(actualLips.filter(matchesEndpoint(vip, port)).flatMap((s) => s.lips));
+      const formatLips = (addresses: ReadonlySet<string>) => [...addresses].sort().join(', ') || 'none';
+      return formatLips(actual) === formatLips(expected)
+        ? []
+        : [`the LIPs of ${formatEndpoint(vip, port)} are ${formatLips(actual)}, not ${formatLips(expected)}`];
+    });
+}
+
+/**
+ * Builds the `ip` commands that stop the kernel from responding in place of DPVS, which uses the same MAC addresses.
+ */
+function buildSharedInterfaceCommands(lab: Lab, node: LabNode): readonly string[] {
+  const arp = kernelHasAddresses(lab, node) ? 'on' : 'off';
+  return node.interfaces.map(
+    (iface) => `link set dev ${iface.name} address ${getInitialMac(node, iface)} promisc on arp ${arp}`,
+  );
+}
+
+/** Stops the kernel from forwarding DPVS's traffic and from answering ARP for addresses on other interfaces. */
+const KERNEL_SYSCTLS: Readonly<Record<string, string>> = {
+  'net.ipv4.ip_forward': '0',
+  'net.ipv6.conf.all.forwarding': '0',
+  'net.ipv4.conf.all.arp_ignore': '1',
+  'net.ipv4.conf.all.rp_filter': '0',
+  'net.ipv4.conf.default.rp_filter': '0',
+};
+
+function configureKeepalived(lab: Lab, node: LabNode): Partial<NodeConfig> {
+  const managed: KeepalivedScope = {
+    services: getKeepalivedServices(lab),
+    snat: getKeepalivedSnatServers(lab.snat, node),
+  };
+  const isUnused = managed.services.length + managed.snat.length + getNodeVrrpInstances(lab, node).length === 0;
+  if (node.keepalived === undefined && isUnused) return {};
+  return {
+    ...buildKeepalivedSetup(lab, node, DPVS_DIALECT, managed),
+    programs: {
+      [KEEPALIVED]: {
+        command: [KEEPALIVED, '-n', '-l', '-D'],
+        ready: getKeepalivedPidFiles(lab, node, managed),
+        after: [DPVS],
+      },
+    },
+  };
+}
+
+/** Returns the VIPs that a director announces by OSPF. */
+function getAnnouncedVips(lab: Lab, node: LabNode): readonly string[] {
+  const domains = getRoutingDomains(lab).filter((o) => o.members.includes(node.name));
+  return [...new Set(domains.flatMap((o) => o.services.map((s) => getService(lab, s).vip)))];
+}
+
+/**
+ * DPVS on packet sockets. It is monitored by dpvs-alive.sh, which both keepalived (every second) and dpvs-setup.sh run.
+ */
+const AF_PACKET_DATA_PLANE: DataPlane = {
+  program: DPVS,
+  detection: { ms: 2000, description: 'DPVS liveness check every 1 s, timeout 1 s' },
+  recovery: { ms: 4000, description: 'restart of DPVS and then keepalived, 4 s' },
+};
+/** DPVS owning the NICs of a guest. keepalived and OSPF send through KNI, which only works while DPVS is running. */
+const VIRTIO_DATA_PLANE: DataPlane = {
+  program: DPVS,
+  recovery: { ms: 20_000, description: 'restart of DPVS and then keepalived in a guest, 20 s' },
+};
+
+/** KNI devices are backed by the host's vhost-net (DPDK virtio-user). */
+const KNI_REQUIREMENT: DirectorRequirement = {
+  name: 'kni',
+  devices: ['/dev/vhost-net', '/dev/net/tun'],
+  capabilityProbe: {
+    modules: [],
+    scripts: [scriptCommand('try-kni')[0]],
+    successMessage: 'DPVS started with KNI and created the KNI device',
+    requirementHint: 'KNI requires /dev/vhost-net and /dev/net/tun on the engine host (modprobe vhost_net tun)',
+  },
+};
+
+/** DPVS owns the NICs, and the guest kernel's vhost-net provides the KNI devices. */
+function getVirtioRequirement(node: LabNode): DirectorRequirement {
+  return {
+    name: 'ports: virtio',
+    devices: [],
+    capabilityProbe: {
+      modules: [VHOST_NET],
+      scripts: [scriptCommand('try-virtio')[0]],
+      successMessage: 'DPVS started with a virtio port and KNI',
+      requirementHint:
+        'ports: virtio requires an x86-64 engine host with /dev/net/tun, and a DPVS build that starts on it',
+      // One VIP and one LIP use 315 pages of 2 MB. Each additional worker uses 36 more.
+      hugeMb: 704 + 80 * (getWorkerCount(node) - 1),
+    },
+  };
+}
+
+/** Runs the user's DPVS build on DPDK packet sockets or virtio, using the tools and keepalived from that build. */
+export const dpvs: Driver = {
+  name: 'dpvs',
+  modes: ['nat', 'fnat', 'dr', 'tun'],
+  families: [4, 6],
+  schedulers: ['rr', 'wrr', 'wlc', 'conhash', 'mh', 'fo'],
+  protocols: ['tcp', 'udp'],
+  supportsMultiPortEntries: false,
+  mixedFamilyError: undefined,
+  validateService: validateDpvsService,
+  validateDirector: validateDpvsDirector,
+  checkBuild: () => checkDpvsBuild(),
+  runtime: DPVS_RUNTIME_IMAGE,
+  image: (): Image => getDpvsImage(),
+  inspectBuild: inspectDpvsBuild,
+  describeBuild: () => describeDpvsBuild(),
+  keepalivedFork: { name: "DPVS's keepalived", statements: DPVS_ONLY_STATEMENTS },
+  ports: { af_packet: (index) => `eth${index}`, virtio: (index) => formatKniName(formatDpdkPortName(index)) },
+  maxWorkers: 4,
+  supportsGuestKernels: false,
+  needs: { capabilities: [], devices: [], tmpfs: {}, memoryMb: 900 },
+  getExtraRequirement: (node) => (isVirtio(node) ? getVirtioRequirement(node) : node.kni ? KNI_REQUIREMENT : undefined),
+  dataPlane: (node) => (isVirtio(node) ? VIRTIO_DATA_PLANE : AF_PACKET_DATA_PLANE),
+  announces: 'routes',
+  getKernelScope: (lab, node) => ({
+    interfaces: !isVirtio(node),
+    addresses: kernelHasAddresses(lab, node),
+    devices: false,
+  }),
+
+  configureDirector(lab: Lab, node: LabNode): NodeConfig {
+    const ports = getActiveDpvsPorts(node);
+    const interfaces = isVirtio(node) ? [] : node.interfaces.map((iface) => iface.name);
+    const idleMode = process.env['LAB_DPVS_POLLS'] ? 'poll' : 'sleep';
+    const keepalivedSetup = configureKeepalived(lab, node);
+    return {
+      ...EMPTY_NODE_CONFIG,
+      capabilities: keepalivedSetup.capabilities ?? [],
+      sysctls: KERNEL_SYSCTLS,
+      modules: isVirtio(node) && hasKni(lab, node) ? [VHOST_NET] : [],
+      ip: isVirtio(node) ? [] : buildSharedInterfaceCommands(lab, node),
+      files: {
+        [DPVS_CONF]: renderDpvsConf(lab, node),
+        [COMMANDS_FILE]: buildDpvsSetupCommands(lab, node)
+          .map((argv) => `${argv.join(' ')}\n`)
+          .join(''),
+        [ANNOUNCED_VIPS_FILE]: getAnnouncedVips(lab, node)
+          .map((vip) => `${vip}\n`)
+          .join(''),
+        ...keepalivedSetup.files,
+      },
+      programs: {
+        [DPVS]: {
+          command: scriptCommand('dpvs-start', idleMode, String(getWorkerCount(node)), ...interfaces),
+          ready: [READY_FILE],
+          after: [],
+        },
+        [SETUP]: {
+          command: scriptCommand('dpvs-setup', ...(isVirtio(node) ? GUEST_POLLING_SECONDS : ['0.2', '1']), ...ports),
+          ready: [],
+          after: [],
+        },
+        ...keepalivedSetup.programs,
+      },
+    };
+  },
+
+  explainStartFailure: explainDpvsStartFailure,
+
+  capabilityProbe: {
+    modules: [],
+    scripts: [scriptCommand('try-dpvs')[0]],
+    successMessage: 'DPVS started and its port is up',
+    requirementHint: 'a DPVS build that starts in a container is required',
+  },
+
+  // src/ipvs/ip_vs_proto_tcp.c and ip_vs_proto_udp.c of DPVS 1.10.2
+  defaultTimeouts: { tcp: 90, fin: 7, udp: 300 },
+  // `ipvsadm -l --timeout` prints nothing
+  reportsTimeouts: false,
+  connectionLingerMs: ({ protocol }, { fin, udp }) => 1000 * (protocol === 'udp' ? udp : fin),
+  templateExtensionMs: 60_000,
+  // src/ipvs/ip_vs_xmit.c: xmit_ttl is off by default
+  reschedulesFlows: () => false,
+  // conn_expire_quiescent_template in its ipvs/ip_vs_conn.c is false.
+  persistsToDrainedServers: () => true,
+  tunnelDecrementsTtl: false,
+  maxExpiryDelayMs: () => 2500,
+  // `uoa_mode ipo` (conf.ts) is for IPv4
+  clientOption: ({ mode, protocol, vip }) => {
+    if (modes[mode].forwardingPath.source !== 'lip') return undefined;
+    if (protocol === 'tcp') return 'toa';
+    return getAddressFamily(vip) === 4 ? 'uoa' : undefined;
+  },
+  getExpectedEntry: (service) => ({
+    forward: getForwardingMethod(modes[service.mode].forwardingPath).column,
+    flags: service.scheduler === 'conhash' ? ['sip'] : [],
+  }),
+  getExpectedSnatEntries,
+  createAdmin,
+};

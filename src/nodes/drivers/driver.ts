@@ -1,0 +1,254 @@
+import type { ContainerRequirements, ImageInspector } from '../../core/model/container.ts';
+import type { DriverName, Mode, PortBackend, Protocol, Scheduler } from '../../core/model/keywords.ts';
+import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import type { RealServer, Service } from '../../core/model/service.ts';
+import type { SnatRule } from '../../core/model/snat.ts';
+import type { NodeConfig } from '../base/node-config.ts';
+import type { AnnouncementSource } from '../frr/domain.ts';
+import type { Image } from '../images/images.ts';
+import type { CapabilityProbe } from '../kernels/kernel.ts';
+import type {
+  AssignedAddress,
+  ServiceTable,
+  TableConnection,
+  TableRealServer,
+  TableTimeouts,
+} from './service-table.ts';
+
+/** Runs a command inside a node and returns its output. */
+export type RunInNode = (command: readonly string[]) => Promise<string>;
+
+/** A service feature that a driver does not support, with the lab-file key that enables it. */
+export interface UnsupportedServiceFeature {
+  readonly key:
+    | 'port'
+    | 'mode'
+    | 'protocol'
+    | 'scheduler'
+    | 'fallback'
+    | 'vip'
+    | 'mark'
+    | 'ops'
+    | 'suspend'
+    | 'health'
+    | 'lips'
+    | 'tunnel'
+    | 'limit';
+  /** Set if the key belongs to a real server rather than to the service. */
+  readonly realServer?: string;
+  readonly reason: string;
+}
+
+/** A lab setting that a driver does not support. */
+export interface UnsupportedLabSetting {
+  /** The key path in the lab file. */
+  readonly path: readonly (string | number)[];
+  readonly reason: string;
+}
+
+/** The subset of a lab that determines how a director is configured. */
+export type DriverLabView = Pick<Lab, 'nodes' | 'services' | 'snat' | 'vrrp' | 'ospf' | 'bgp'>;
+
+/** How the driver's admin tool is expected to list a service. */
+export interface ExpectedTableEntry {
+  /** How packets are forwarded to each real server (`TableReal.forward`). */
+  readonly forward: string;
+  /** `TableService.flags`. */
+  readonly flags: readonly string[];
+}
+
+/** The table entry expected for one protocol of an SNAT rule. */
+export interface ExpectedSnatEntry {
+  /** The match expression (`TableService.address`). */
+  readonly address: string;
+  readonly scheduler: string;
+  readonly realServers: readonly Pick<TableRealServer, 'address' | 'port' | 'forward' | 'weight'>[];
+}
+
+/** A command that prints a director's table on every change and once per second. Each table ends with an empty line. */
+export interface TableWatchCommand {
+  readonly command: readonly string[];
+  /**
+   * Parses one table.
+   * @throws ObservationError if the output is malformed.
+   */
+  parse(text: string): ServiceTable;
+}
+
+/**
+ * Inspects and modifies the load balancer on a running director.
+ * Query methods run immediately and throw ObservationError if the output cannot be parsed. Modifying methods only
+ * return the command, so that the caller can record an undo command before running it.
+ */
+export interface BalancerAdmin {
+  /** Returns the complete table. */
+  readTable(): Promise<ServiceTable>;
+  /** Returns only services, real servers and weights. Runs a single command, so it is suitable for polling. */
+  readServers(): Promise<ServiceTable>;
+  /** The command that prints the table in the format of `ipvsadm --save`, a line for each service and real server. */
+  readonly saveCommand: readonly string[];
+  /** Returns the command that sets the weight of a real server in the table. */
+  setWeight(service: Service, realServer: RealServer, weight: number): readonly string[];
+  /** Returns the command that removes a real server from the table. */
+  removeServer(service: Service, realServer: RealServer): readonly string[];
+  /** Returns the command that adds a real server with the given weight, or updates it if it is still present. */
+  restoreServer(service: Service, realServer: RealServer, weight: number): readonly string[];
+  /**
+   * Returns the command that restores a real server's weight; if the server has been removed meanwhile, the health
+   * checker adds it again.
+   */
+  restoreWeight(service: Service, realServer: RealServer, weight: number): readonly string[];
+  /**
+   * Returns all connection entries: local ones, those synchronised from another director, and persistence templates.
+   */
+  listConnections(): Promise<readonly TableConnection[]>;
+  /** Returns persistence templates: a client, or a network of clients, and the real server to which it is assigned. */
+  listTemplates(): Promise<readonly TableConnection[]>;
+  /** Returns the director's current addresses, including VIPs and LIPs but not link-local addresses. */
+  listAddresses(): Promise<readonly AssignedAddress[]>;
+  /**
+   * Describes how the network state managed by the load balancer differs from the lab, such as missing addresses and
+   * routes or addresses of other nodes.
+   */
+  findDifferences(lab: Lab): Promise<readonly string[]>;
+  /** Describes the load balancer's version and how it runs, for reports. */
+  describe(): Promise<string>;
+  /** Returns how many connections have failed to allocate a LIP port so far. */
+  countPortAllocationFailures(): Promise<number>;
+}
+
+/** The user-space program that forwards a director's traffic. */
+export interface DataPlane {
+  readonly program: string;
+  /**
+   * How long keepalived and OSPF take to detect that the program has died or hung, with a breakdown. Absent if their
+   * own packets pass through it, because they then go silent immediately.
+   */
+  readonly detection?: { readonly ms: number; readonly description: string };
+  /** How long the director takes to return to service after the program restarts. */
+  readonly recovery: { readonly ms: number; readonly description: string };
+}
+
+/** An additional host requirement of one director, and the probe that tests for it. */
+export interface DirectorRequirement {
+  readonly name: string;
+  /** Device files required on the engine host. */
+  readonly devices: readonly string[];
+  readonly capabilityProbe: CapabilityProbe;
+}
+
+/** The parts of a director's network that are configured in the kernel, as on any other node. */
+export interface KernelNetworkScope {
+  /** If false, links can only be configured after the load balancer has created them. */
+  readonly interfaces: boolean;
+  /** Link addresses and routes. */
+  readonly addresses: boolean;
+  /** Bonds, VLANs, bridges and tunnels. */
+  readonly devices: boolean;
+}
+
+/** The option that carries the client address to a real server: a TCP option (TOA) or, for UDP, an IP option (UOA). */
+export type ClientOption = 'toa' | 'uoa';
+
+/** A load balancer implementation: its capabilities, and how to provision and administer a director. */
+export interface Driver {
+  readonly name: DriverName;
+  readonly modes: readonly Mode[];
+  readonly families: readonly (4 | 6)[];
+  readonly schedulers: readonly Scheduler[];
+  readonly protocols: readonly Protocol[];
+  /** Whether one table entry can match several ports, using port 0 or a firewall mark. */
+  readonly supportsMultiPortEntries: boolean;
+  /** The error to report if a VIP and its real servers differ in address family. Undefined if that is supported. */
+  readonly mixedFamilyError: string | undefined;
+  /** Returns unsupported features and conflicts with other services that the lists above do not cover. */
+  validateService(service: Service, services: readonly Service[]): readonly UnsupportedServiceFeature[];
+  /** Returns the lab settings that are not supported on this director. */
+  validateDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[];
+
+  /** Returns an error message if a user-supplied build is missing. Does not run the build. */
+  checkBuild(builds?: CustomBuilds): string | undefined;
+  /** Looks up a user-supplied build on the engine. Call this before `checkBuild` and `image`. */
+  inspectBuild?(engine: ImageInspector): Promise<void>;
+  /** Describes where the user-supplied build comes from. */
+  describeBuild?(): string;
+  /**
+   * The bundled keepalived, if its syntax differs from Debian's: a display name and the prefixes of the statements that
+   * only it accepts.
+   */
+  readonly keepalivedFork?: { readonly name: string; readonly statements: readonly string[] };
+  /** The base image for the user's build, if it differs from the standard node image. */
+  readonly runtime?: Image;
+  /** Returns the image of a director's container. */
+  image(builds?: CustomBuilds): Image;
+  /**
+   * The supported port types, each mapping an interface index to its kernel name. Undefined if the kernel forwards the
+   * traffic.
+   */
+  readonly ports?: Readonly<Record<PortBackend, (index: number) => string>>;
+  /** Maximum worker threads per director. Undefined if the driver has no workers. */
+  readonly maxWorkers?: number;
+  /**
+   * Returns whether a flow is rescheduled as soon as its real server is removed from the table. Otherwise its packets
+   * are dropped until the connection entry expires.
+   */
+  reschedulesFlows(node: LabNode): boolean;
+  /** Returns whether persistent clients are still sent to a real server with weight 0. */
+  persistsToDrainedServers(node: LabNode): boolean;
+  /** Whether a director can run on a guest kernel instead of the host kernel. */
+  readonly supportsGuestKernels: boolean;
+  /** Container requirements, including memory, in addition to those of the kernel. */
+  readonly needs: Pick<ContainerRequirements, 'capabilities' | 'devices' | 'tmpfs' | 'memoryMb'>;
+  /** Returns any additional requirement of this particular director. */
+  getExtraRequirement(node: LabNode): DirectorRequirement | undefined;
+  /**
+   * Returns the program whose failure takes the director out of VRRP and OSPF. Undefined if the kernel forwards the
+   * traffic.
+   */
+  dataPlane?(node: LabNode): DataPlane;
+  /** Whether OSPF learns the VIPs from interface addresses or from kernel routes. */
+  readonly announces: AnnouncementSource;
+  /** Returns the parts of the director's network that the kernel manages. The load balancer manages the rest. */
+  getKernelScope(lab: Lab, node: LabNode): KernelNetworkScope;
+  /**
+   * Returns the director's files, addresses, filters and programs. For a `manual` director, returns only the
+   * prerequisites.
+   */
+  configureDirector(lab: Lab, node: LabNode): NodeConfig;
+
+  /** Explains a startup failure and its fix, given the node's output. Returns undefined if the cause is unknown. */
+  explainStartFailure(output: string): string | undefined;
+
+  /** Tests whether the load balancer works on a given kernel. */
+  readonly capabilityProbe: CapabilityProbe;
+
+  /** Connection timeouts in seconds, used when the lab sets none. */
+  readonly defaultTimeouts: TableTimeouts;
+  /** Whether the timeouts can be read from a running director. */
+  readonly reportsTimeouts: boolean;
+  /**
+   * Returns how long a closed connection stays in the table and keeps its persistence template alive. `timeouts` is in
+   * seconds.
+   */
+  connectionLingerMs(service: Service, timeouts: TableTimeouts): number;
+  /** How much longer a template lives if a connection still references it when it expires. */
+  readonly templateExtensionMs: number;
+  /** Whether the director decrements the inner TTL when it encapsulates a packet. */
+  readonly tunnelDecrementsTtl: boolean;
+  /** Returns how long a connection or template may outlive its timeout. */
+  maxExpiryDelayMs(timeoutMs: number): number;
+  /**
+   * Returns the option that Full-NAT uses to pass the client address to real servers. Undefined if there is none or the
+   * mode preserves the address.
+   */
+  clientOption(service: Service): ClientOption | undefined;
+  /** Returns how a correctly configured service appears in the table. */
+  getExpectedEntry(service: Service): ExpectedTableEntry;
+  /** Returns the table entries for an SNAT rule. Empty if SNAT is implemented outside the table. */
+  getExpectedSnatEntries(node: LabNode, rule: SnatRule): readonly ExpectedSnatEntry[];
+  /** Streams table changes. If absent, the table must be polled. */
+  readonly tableWatch?: TableWatchCommand;
+  /** Creates the admin interface for a running director. `run` executes commands on that director. */
+  createAdmin(run: RunInNode, node: LabNode): BalancerAdmin;
+}

@@ -1,0 +1,358 @@
+import { ObservationError } from '../../../core/errors/observation-error.ts';
+import type { Protocol } from '../../../core/model/keywords.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import {
+  findSubnetLink,
+  findVrrpInstanceByAddress,
+  getForwardingMode,
+  getLocalServices,
+  getNodeVrrpInstances,
+  hasAddress,
+  isFtp,
+  isIpvsSysctlEnabled,
+  splitServiceByMode,
+} from '../../../core/model/lookup.ts';
+import type { LabNode } from '../../../core/model/node.ts';
+import type { RealServer, Service } from '../../../core/model/service.ts';
+import { getDirectorSnatRules } from '../../../core/model/snat.ts';
+import { describeMatchingModes, modes } from '../../../core/modes/index.ts';
+import { formatEndpoint } from '../../../core/net/cidr.ts';
+import { scriptCommand, shellCommand } from '../../../core/util/shell.ts';
+import { parseIpAddrOutput, SHOW_ADDRESSES_COMMAND } from '../../base/addresses.ts';
+import {
+  ASYMMETRIC_ROUTING_SYSCTLS,
+  buildHostAddressCommand,
+  EMPTY_NODE_CONFIG,
+  FORWARDING_SYSCTLS,
+  mergeNodeConfigs,
+  type NodeConfig,
+} from '../../base/node-config.ts';
+import { buildKeepalivedSetup, getKeepalivedPidFiles, KEEPALIVED, KEEPALIVED_CONF } from '../../keepalived/conf.ts';
+import type {
+  BalancerAdmin,
+  Driver,
+  DriverLabView,
+  RunInNode,
+  UnsupportedLabSetting,
+  UnsupportedServiceFeature,
+} from '../driver.ts';
+import {
+  mergeTableDetails,
+  parseCounterColumns,
+  parseIpvsadmTable,
+  parseIpvsConnections,
+  parseRealServerRows,
+  parseThresholdColumns,
+  parseTimeouts,
+  parseTunnelColumn,
+} from '../ipvsadm.ts';
+import type { ServiceTable, TableRealServer } from '../service-table.ts';
+import { getListedPort, getServiceModes, getTableEntryKey } from '../table-entry.ts';
+import { checkCustomKeepalived, getIpvsDirectorImage, KEEPALIVED_VERSION_COMMAND } from './custom-keepalived.ts';
+import { IPVS_DIALECT } from './dialect.ts';
+import { configureFullNat, findFullNatConflicts, findLipConflicts } from './full-nat.ts';
+import { configureFwmark } from './marking.ts';
+import { getHashFlags, getIpvsMethod } from './method.ts';
+import { IP_VS, TC_NAT_MODULE } from './module.ts';
+import { configureTcSnat } from './snat.ts';
+import { configureIpvlan, configureVmac } from './vmac.ts';
+
+/** Separates the sections of a script's output. */
+const MARKER = '--lvslab--';
+/** Builds the ipvsadm command that adds, edits or deletes a real server. Adding and editing need a weight. */
+function buildServerCommand(action: string, service: Service, realServer: RealServer, weight?: number): string[] {
+  const baseCommand = [
+    'ipvsadm',
+    action,
+    ...toServiceArgs(service),
+    '-r',
+    formatEndpoint(realServer.address, getListedPort(realServer)),
+  ];
+  if (weight === undefined) return baseCommand;
+  return [
+    ...baseCommand,
+    ...getIpvsMethod({ ...service, mode: getForwardingMode(service, realServer) }).options,
+    '-w',
+    String(weight),
+    ...(realServer.limit ? ['-x', String(realServer.limit.upper), '-y', String(realServer.limit.lower ?? 0)] : []),
+  ];
+}
+
+/** The ipvsadm(8) service option for each protocol. */
+const PROTOCOL_OPTIONS: Readonly<Record<Protocol, string>> = { tcp: '-t', udp: '-u', sctp: '--sctp-service' };
+
+/** How long a closed SCTP association stays in the table (net/netfilter/ipvs/ip_vs_proto_sctp.c). */
+const SCTP_CLOSED_SECONDS = 61;
+
+/** Returns the ipvsadm arguments that identify a service. */
+function toServiceArgs(service: Service): readonly string[] {
+  const { protocol, address, port, family } = getTableEntryKey(service);
+  if (protocol === 'fwm') return ['-f', address, ...(family === 6 ? ['-6'] : [])];
+  return [PROTOCOL_OPTIONS[service.protocol], formatEndpoint(address, port)];
+}
+
+/** Returns the setup that a service's forwarding modes need beyond the VIP and the table entry. */
+function configureForwarding(lab: Lab, service: Service, node: LabNode): NodeConfig {
+  return mergeNodeConfigs([
+    ...splitServiceByMode(service).map((part) => {
+      const { source, replySender } = modes[part.mode].forwardingPath;
+      if (source === 'lip') return configureFullNat(part, node);
+      return {
+        ...EMPTY_NODE_CONFIG,
+        sysctls: replySender === 'director' ? FORWARDING_SYSCTLS : ASYMMETRIC_ROUTING_SYSCTLS,
+      };
+    }),
+    ...(service.entry?.kind === 'mark' ? [configureFwmark(lab, service, service.entry.mark, node)] : []),
+  ]);
+}
+
+/**
+ * Reports FTP configurations that cannot work. IPVS needs persistence to send data connections to the same server as
+ * the control connection (ip_vs_service_find and ip_vs_sched_persist), and this driver's Full-NAT does not translate
+ * the data ports.
+ */
+function checkFtp(service: Service): readonly UnsupportedServiceFeature[] {
+  if (!isFtp(service)) return [];
+  const supportedModes = describeMatchingModes((m) => !m.needsLips, 'or');
+  const mode = getServiceModes(service).find((m) => modes[m].needsLips);
+  if (mode !== undefined) {
+    const reason = `FTP opens data connections to other ports, but the ipvs driver only translates the configured port in ${mode} mode; use ${supportedModes} with persistence`;
+    return [{ key: 'port', reason }];
+  }
+  if (service.persistence !== undefined) return [];
+  const reason = 'FTP opens data connections to other ports: without persistence they go to another real server';
+  return [{ key: 'port', reason }];
+}
+
+/** Rejects port 0 with Full-NAT, whose filters match on the real server's port. */
+function checkWildcardPort({ mode, entry }: Service): readonly UnsupportedServiceFeature[] {
+  if (entry?.kind !== 'ports' || !modes[mode].needsLips) return [];
+  const reason = `the ipvs driver only translates the configured port in ${mode} mode, so it cannot balance all ports; specify a port or use ${describeMatchingModes((m) => !m.needsLips, 'or')}`;
+  return [{ key: 'port', reason }];
+}
+
+/** Adds the kind of tunnel to the forwarding method, if it is not IP in IP. */
+function withTunnel(realServer: TableRealServer): TableRealServer {
+  const { tunnel, forward } = realServer;
+  return tunnel === undefined || tunnel === 'n/a' || tunnel === 'ipip'
+    ? realServer
+    : { ...realServer, forward: `${forward} (${tunnel})` };
+}
+
+async function readTable(run: RunInNode): Promise<ServiceTable> {
+  const output = await run(scriptCommand('ipvs-table', MARKER));
+  const [table = '', stats = '', rate = '', limits = '', tunnels = '', timeoutOutput = ''] = output.split(MARKER);
+  const timeouts = parseTimeouts(timeoutOutput);
+  const joined = mergeTableDetails({ ...parseIpvsadmTable(table), ...(timeouts ? { timeouts } : {}) }, [
+    parseRealServerRows(stats, (tokens) => ({ stats: parseCounterColumns(tokens) })),
+    parseRealServerRows(rate, (tokens) => ({ rate: parseCounterColumns(tokens) })),
+    parseRealServerRows(limits, parseThresholdColumns),
+    parseRealServerRows(tunnels, parseTunnelColumn),
+  ]);
+  return { ...joined, services: joined.services.map((s) => ({ ...s, realServers: s.realServers.map(withTunnel) })) };
+}
+
+/** How often the `table` program polls, and the maximum time between its outputs. */
+const TABLE_WATCH = { intervalMs: 200, heartbeatMs: 1000 };
+
+/** Reads what `table` prints (images/node/src/table/table.c): the table, with new connections per second, and tunnels. */
+function parseWatchedTable(text: string): ServiceTable {
+  const details = parseRealServerRows(text, ([, , , , rate = '', tunnel = '']) => ({
+    rate: parseCounterColumns([rate]),
+    tunnel,
+  }));
+  const { services } = mergeTableDetails(parseIpvsadmTable(text), [details]);
+  return { services: services.map((s) => ({ ...s, realServers: s.realServers.map(withTunnel) })) };
+}
+
+/**
+ * Sums conntrack's failed inserts and drops. /proc/net/stat/nf_conntrack has one line of hexadecimal counters per CPU.
+ */
+async function countPortAllocationFailures(run: RunInNode): Promise<number> {
+  const [head = '', ...lines] = (await run(['cat', '/proc/net/stat/nf_conntrack'])).trim().split('\n');
+  const columns = head.trim().split(/\s+/);
+  const columnIndexes = ['insert_failed', 'drop'].map((name) => columns.indexOf(name));
+  if (columnIndexes.includes(-1)) throw new ObservationError('the director has no conntrack drop counters');
+  return lines.reduce((sum, line) => {
+    const values = line.trim().split(/\s+/);
+    return sum + columnIndexes.reduce((n, i) => n + Number.parseInt(values[i] ?? '0', 16), 0);
+  }, 0);
+}
+
+/** Reports missing sync daemons. A director should run both (see dialect.ts). */
+async function findMissingSyncDaemons(run: RunInNode, lab: Lab, node: LabNode): Promise<readonly string[]> {
+  if (node.keepalived || !getNodeVrrpInstances(lab, node).some((v) => v.syncDaemon)) return [];
+  const output = await run(['ipvsadm', '-L', '--daemon']);
+  return ['master', 'backup']
+    .filter((role) => !output.includes(`${role} sync daemon`))
+    .map((role) => `no ${role} sync daemon`);
+}
+
+function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
+  const director = node.name;
+  const listConnections = async () => parseIpvsConnections(await run(['ipvsadm', '-Lnc']));
+  return {
+    readTable: async () => ({ ...(await readTable(run)), director }),
+    readServers: async () => ({ ...parseIpvsadmTable(await run(['ipvsadm', '-Ln'])), director }),
+    saveCommand: ['ipvsadm', '-Sn'],
+    setWeight: (service, realServer, weight) => buildServerCommand('-e', service, realServer, weight),
+    removeServer: (service, realServer) => buildServerCommand('-d', service, realServer),
+    restoreServer: (service, realServer, weight) =>
+      shellCommand(
+        'program=$1; shift 2; "$program" -a "$@" 2> /dev/null || exec "$program" -e "$@"',
+        ...buildServerCommand('-a', service, realServer, weight),
+      ),
+    restoreWeight: (service, realServer, weight) =>
+      shellCommand(
+        'why=$("$@" 2>&1) || case $why in *"No such destination"*) ;; *) echo "$why" >&2; exit 1 ;; esac',
+        ...buildServerCommand('-e', service, realServer, weight),
+      ),
+    listConnections,
+    listTemplates: async () => (await listConnections()).filter((c) => c.clientPort === 0),
+    listAddresses: async () => parseIpAddrOutput(await run(SHOW_ADDRESSES_COMMAND)),
+    findDifferences: (lab) => findMissingSyncDaemons(run, lab, node),
+    describe: async () =>
+      ['kernel LVS', ...(await run(KEEPALIVED_VERSION_COMMAND)).split('\n').filter((line) => line !== '')].join(', '),
+    countPortAllocationFailures: () => countPortAllocationFailures(run),
+  };
+}
+
+/** Seconds that a closed TCP connection stays in the table (IP_VS_TCP_S_TIME_WAIT). */
+const TIME_WAIT_SECONDS = 120;
+
+/** Returns the lab settings that kernel LVS does not support on this director. */
+function validateDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
+  return [
+    ...(node.kni
+      ? [
+          {
+            path: ['nodes', node.name, 'kni'],
+            reason:
+              'kernel LVS uses kernel interfaces directly and has no KNI devices; add another address to the interface instead',
+          },
+        ]
+      : []),
+    ...getLocalServices(lab, node)
+      .filter((s) =>
+        s.realServers.some(
+          (r) => r.node === node.name && modes[getForwardingMode(s, r)].forwardingPath.source === 'lip',
+        ),
+      )
+      .map((s) => ({
+        path: ['services', s.name, 'reals', node.name],
+        reason: `packets for the director itself are delivered locally, so their source cannot be translated to a LIP; use ${describeMatchingModes((m) => m.forwardingPath.source === 'client', 'or')}`,
+      })),
+    ...lab.snat
+      .filter((rule) => rule.director === node.name && rule.health !== undefined)
+      .map(({ name }) => ({
+        path: ['snat', name, 'health'],
+        reason:
+          'with kernel LVS, SNAT is done by traffic control, so keepalived has no service to check; use driver: dpvs or remove health',
+      })),
+  ];
+}
+
+/** Kernel LVS, managed by keepalived. */
+export const ipvs: Driver = {
+  name: 'ipvs',
+  modes: ['nat', 'fnat', 'dr', 'tun'],
+  families: [4, 6],
+  schedulers: ['rr', 'wrr', 'lc', 'wlc', 'lblc', 'lblcr', 'dh', 'sh', 'sed', 'nq', 'fo', 'ovf', 'mh'],
+  protocols: ['tcp', 'udp', 'sctp'],
+  supportsMultiPortEntries: true,
+  mixedFamilyError:
+    'kernel LVS cannot translate between address families (DPVS can, with nat64), and labs do not support cross-family tunnels',
+  validateService: (service, services) => [
+    ...checkFtp(service),
+    ...checkWildcardPort(service),
+    ...findLipConflicts(service, services).map((reason) => ({ key: 'lips' as const, reason })),
+    ...(modes[service.mode].forwardingPath.source === 'lip' ? findFullNatConflicts(service, services) : []).map(
+      (reason) => ({
+        key: 'mode' as const,
+        reason,
+      }),
+    ),
+  ],
+
+  validateDirector,
+  checkBuild: checkCustomKeepalived,
+  image: getIpvsDirectorImage,
+  supportsGuestKernels: true,
+  announces: 'addresses',
+  getKernelScope: () => ({ interfaces: true, addresses: true, devices: true }),
+  needs: { capabilities: [], devices: [], tmpfs: {}, memoryMb: 0 },
+  getExtraRequirement: () => undefined,
+
+  configureDirector(lab: Lab, node: LabNode): NodeConfig {
+    if (node.manual) return { ...EMPTY_NODE_CONFIG, modules: [IP_VS, TC_NAT_MODULE] };
+    const staticVipCommands = lab.services
+      .filter((s) => !findVrrpInstanceByAddress(lab, s.vip) && !hasAddress(node, s.vip))
+      .map((s) => buildHostAddressCommand(s.vip, findSubnetLink(node, s.vip)?.name ?? 'lo'));
+    const table: NodeConfig = {
+      ...EMPTY_NODE_CONFIG,
+      modules: [IP_VS],
+      ip: staticVipCommands,
+      // A configuration supplied by the user may also run the lab's commands.
+      ...buildKeepalivedSetup(lab, node, IPVS_DIALECT),
+      checks: [{ program: KEEPALIVED, file: KEEPALIVED_CONF, command: scriptCommand('check-keepalived') }],
+      programs: {
+        [KEEPALIVED]: {
+          command: [KEEPALIVED, '--dont-fork', '--log-console', '--log-detail', '--no-syslog'],
+          ready: getKeepalivedPidFiles(lab, node),
+          after: [],
+        },
+      },
+    };
+    return mergeNodeConfigs([
+      ...(lab.services.length > 0 || node.keepalived || getNodeVrrpInstances(lab, node).length > 0 ? [table] : []),
+      ...lab.services.map((s) => configureForwarding(lab, s, node)),
+      configureVmac(lab, node),
+      configureIpvlan(lab, node),
+      ...getDirectorSnatRules(lab.snat, node.name).map(configureTcSnat),
+    ]);
+  },
+
+  explainStartFailure: () => undefined,
+
+  capabilityProbe: {
+    modules: [IP_VS, TC_NAT_MODULE],
+    scripts: [scriptCommand('try-ipvs')[0]],
+    successMessage: 'the IPVS and Full-NAT probes passed',
+    requirementHint: 'the engine must run on x86-64 or on a kernel with ip_vs',
+  },
+
+  // net/netfilter/ipvs/ip_vs_proto_tcp.c and ip_vs_proto_udp.c
+  defaultTimeouts: { tcp: 900, fin: 120, udp: 300 },
+  reportsTimeouts: true,
+  // net/netfilter/ipvs/ip_vs_proto_tcp.c: a director that also sees the replies keeps a connection in TIME_WAIT, whose
+  // timeout `ipvsadm --set` does not change; one that does not see them keeps it in FIN_WAIT
+  connectionLingerMs: (service, { fin, udp }) => {
+    if (service.protocol === 'udp') return service.ops ? 0 : 1000 * udp;
+    if (service.protocol === 'sctp') return 1000 * SCTP_CLOSED_SECONDS;
+    const seesReplies = getServiceModes(service).some((m) => modes[m].forwardingPath.replySender === 'director');
+    return 1000 * (seesReplies ? Math.max(fin, TIME_WAIT_SECONDS) : fin);
+  },
+  // ip_vs_conn_expire in net/netfilter/ipvs/ip_vs_conn.c retries every 60 s.
+  templateExtensionMs: 60_000,
+  // net/netfilter/ipvs/ip_vs_core.c, ip_vs_in_hook
+  reschedulesFlows: (node) => isIpvsSysctlEnabled(node, 'expire_nodest_conn'),
+  persistsToDrainedServers: (node) => !isIpvsSysctlEnabled(node, 'expire_quiescent_template'),
+  tunnelDecrementsTtl: true,
+  // kernel/time/timer.c: the timer wheel's granularity is up to 8/63 of the timeout.
+  maxExpiryDelayMs: (timeoutMs) => Math.max(2500, Math.ceil((timeoutMs * 8) / 63)),
+  // the kernel has neither TOA nor UOA
+  clientOption: () => undefined,
+  getExpectedEntry: (service) => {
+    const flags = getHashFlags(service);
+    return {
+      forward: getIpvsMethod(service).column,
+      flags: [...(flags.length > 0 ? [`(${flags.join(',')})`] : []), ...(service.ops ? ['ops'] : [])],
+    };
+  },
+  getExpectedSnatEntries: () => [],
+  tableWatch: {
+    command: ['table', String(TABLE_WATCH.intervalMs), String(TABLE_WATCH.heartbeatMs)],
+    parse: parseWatchedTable,
+  },
+  createAdmin,
+};

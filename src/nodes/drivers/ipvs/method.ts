@@ -1,0 +1,42 @@
+import type { Service, TunnelOptions } from '../../../core/model/service.ts';
+import { modes } from '../../../core/modes/index.ts';
+import { GUE_PORT } from '../../../core/net/packet.ts';
+import { type ForwardingMethod, getForwardingMethod } from '../methods.ts';
+
+/** How each tool spells an IPVS forwarding method, including its encapsulation. */
+type IpvsMethod = Pick<ForwardingMethod, 'keepalived' | 'column'> & {
+  /** The options of ipvsadm(8). */
+  readonly options: readonly string[];
+};
+
+/** Adds the options for a tunnel type other than IP-in-IP. */
+function withEncapsulation(
+  { keepalived, column, option }: ForwardingMethod,
+  { kind, checksum }: TunnelOptions,
+): IpvsMethod {
+  const port = kind === 'gue' ? [String(GUE_PORT)] : [];
+  return {
+    keepalived: [keepalived, 'type', kind, ...port.map((p) => `port ${p}`), ...(checksum ? ['csum'] : [])].join(' '),
+    column: `${column} (${[kind, ...port, checksum ? '+c' : '-c'].join(':')})`,
+    options: [
+      option,
+      '--tun-type',
+      kind,
+      ...port.flatMap((p) => ['--tun-port', p]),
+      ...(checksum ? ['--tun-csum'] : []),
+    ],
+  };
+}
+
+/** Returns the flags of a hash scheduler, in the order in which ipvsadm prints them. */
+export function getHashFlags({ scheduler, hashesPort, fallsBack }: Service): readonly string[] {
+  return [...(fallsBack ? [`${scheduler}-fallback`] : []), ...(hashesPort ? [`${scheduler}-port`] : [])];
+}
+
+/** Returns the IPVS method for a service's mode. Full-NAT uses NAT, with source translation added separately. */
+export function getIpvsMethod({ mode, tunnel }: Pick<Service, 'mode' | 'tunnel'>): IpvsMethod {
+  const { forwardingPath } = modes[mode];
+  const method = getForwardingMethod({ ...forwardingPath, source: 'client' });
+  if (forwardingPath.outer !== 'none' && tunnel) return withEncapsulation(method, tunnel);
+  return { keepalived: method.keepalived, column: method.column, options: [method.option] };
+}

@@ -1,0 +1,36 @@
+import { MODES, type Mode } from '../../core/model/keywords.ts';
+import { modes } from '../../core/modes/index.ts';
+import type { ForwardingPath } from '../../core/modes/mode.ts';
+
+/** How each tool spells a forwarding method. */
+export interface ForwardingMethod {
+  /** After `lb_kind` and `lvs_method` in keepalived.conf(5). */
+  readonly keepalived: string;
+  /** In the Forward column of `ipvsadm -Ln`. */
+  readonly column: string;
+  /** The short ipvsadm(8) option. */
+  readonly option: string;
+  readonly longOption: string;
+}
+
+const MASQUERADING: ForwardingMethod = {
+  keepalived: 'NAT',
+  column: 'Masq',
+  option: '-m',
+  longOption: '--masquerading',
+};
+const GATEWAYING: ForwardingMethod = { keepalived: 'DR', column: 'Route', option: '-g', longOption: '--gatewaying' };
+const TUNNELLING: ForwardingMethod = { keepalived: 'TUN', column: 'Tunnel', option: '-i', longOption: '--ipip' };
+/** DPVS only (see its `ipvsadm --help`). */
+const FULL_NAT: ForwardingMethod = { keepalived: 'FNAT', column: 'FullNat', option: '-b', longOption: '--fullnat' };
+
+/** Returns the method that implements a forwarding path. */
+export function getForwardingMethod({ source, target, outer }: ForwardingPath): ForwardingMethod {
+  if (target === 'real') return source === 'lip' ? FULL_NAT : MASQUERADING;
+  return outer === 'none' ? GATEWAYING : TUNNELLING;
+}
+
+/** Looks up a mode by any tool's name for its forwarding method. */
+export function findModeByMethodName(name: string): Mode | undefined {
+  return MODES.find((mode) => Object.values(getForwardingMethod(modes[mode].forwardingPath)).includes(name));
+}

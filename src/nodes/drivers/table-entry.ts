@@ -1,0 +1,180 @@
+import type { Mode } from '../../core/model/keywords.ts';
+import { getAddressFamily, getServicesWithSameMark, splitServiceByMode } from '../../core/model/lookup.ts';
+import type { RealServer, Service } from '../../core/model/service.ts';
+import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { findModeByMethodName } from './methods.ts';
+import type { ServiceTable, TableConnection, TableRealServer, TableService } from './service-table.ts';
+
+/** The fields that identify a service in a director's table. */
+export type TableEntryKey = Pick<TableService, 'protocol' | 'address' | 'port' | 'family'>;
+
+/** Returns the table key of a lab service. */
+export function getTableEntryKey({ vip, port, protocol, entry }: Service): TableEntryKey {
+  if (entry?.kind === 'mark')
+    return { protocol: 'fwm', address: String(entry.mark), port: 0, family: getAddressFamily(vip) };
+  return { protocol, address: vip, port: entry ? 0 : port };
+}
+
+/** Formats a key, such as `tcp 10.0.0.100:80` or `fwm 7`. */
+export function formatTableEntryKey({ protocol, address, port, family }: TableEntryKey): string {
+  if (protocol === 'fwm') return `fwm ${address}${family === 6 ? ' IPv6' : ''}`;
+  return `${protocol} ${formatEndpoint(address, port)}`;
+}
+
+/** The inverse of `formatTableEntryKey`. Returns undefined for invalid input. */
+export function parseTableEntryKey(text: string): TableEntryKey | undefined {
+  const [, mark, ipv6Suffix] = /^fwm ([1-9]\d*)( IPv6)?$/.exec(text) ?? [];
+  if (mark !== undefined) return { protocol: 'fwm', address: mark, port: 0, family: ipv6Suffix === undefined ? 4 : 6 };
+  const [, protocol = '', ipv6Address, ipv4Address = '', port] =
+    /^(tcp|udp|sctp) (?:\[([^\]]+)\]|([^:\s]+)):(\d{1,5})$/.exec(text) ?? [];
+  const address = parseAddress(ipv6Address ?? ipv4Address);
+  return address && Number(port) < 65536 ? { protocol, address: address.text, port: Number(port) } : undefined;
+}
+
+/** Returns the port that a real server has in a director's table. */
+export function getListedPort({ port, tablePort }: RealServer): number {
+  return tablePort ?? port;
+}
+
+/** Returns the mode in the table, which may differ from the lab, so that a server can be restored exactly. */
+function getActualMode({ forward }: TableRealServer): Mode | undefined {
+  return findModeByMethodName(forward.split(' ')[0] ?? '');
+}
+
+/** A table entry that handles a service's connections. */
+export interface TableEntryMatch {
+  readonly entry: TableService;
+  /** The service, adjusted to the entry's key and to the real server ports and modes that it lists. */
+  readonly service: Service;
+}
+
+/**
+ * Finds the table entry that handles a service. Without an exact match, a service defined by VIP and port falls back to
+ * the VIP's port 0 entry, or to a firewall mark with the same real servers. The latter is a guess, because the table
+ * does not show which packets are marked.
+ */
+export function findTableEntry(table: ServiceTable, service: Service): TableEntryMatch | undefined {
+  return findCandidateEntries(table, service)[0];
+}
+
+/** Returns all entries that might handle a service, most likely first. */
+export function findCandidateEntries(table: ServiceTable, service: Service): readonly TableEntryMatch[] {
+  const key = formatTableEntryKey(getTableEntryKey(service));
+  const exact = table.services.filter((s) => formatTableEntryKey(s) === key);
+  const fallbacks =
+    service.entry === undefined
+      ? [...findWildcardPortEntries(table, service), ...findFwmarkEntries(table, service)]
+      : [];
+  return (exact.length > 0 ? exact : fallbacks).map((candidate) => {
+    const entry = resolveLoopbackServer(candidate, service, table.director);
+    return { entry, service: alignWithEntry(service, entry) };
+  });
+}
+
+/** Replaces 127.0.0.1 or ::1 with the director's address if the director is itself a real server. */
+function resolveLoopbackServer(entry: TableService, service: Service, director: string | undefined): TableService {
+  const localServer = service.realServers.find((r) => r.node === director);
+  const isLoopbackRow = ({ address }: TableRealServer) => {
+    const parsed = parseAddress(address);
+    return parsed !== undefined && isLoopback(parsed);
+  };
+  if (!localServer || !entry.realServers.some(isLoopbackRow)) return entry;
+  return {
+    ...entry,
+    realServers: entry.realServers.map((row) =>
+      isLoopbackRow(row) ? { ...row, address: localServer.address, loopback: row.address } : row,
+    ),
+  };
+}
+
+function findWildcardPortEntries(table: ServiceTable, { vip, protocol }: Service): readonly TableService[] {
+  return table.services.filter((s) => s.address === vip && s.port === 0 && s.protocol === protocol);
+}
+
+/**
+ * Finds fwmark entries that share real servers with a service, ranked by the number shared and then by matching
+ * scheduler.
+ */
+function findFwmarkEntries(table: ServiceTable, { vip, realServers, scheduler }: Service): readonly TableService[] {
+  const countSharedServers = (s: TableService) =>
+    s.realServers.filter((t) => realServers.some((r) => r.address === t.address)).length;
+  const similarity = (s: TableService) => 2 * countSharedServers(s) + (s.scheduler === scheduler ? 1 : 0);
+  return table.services
+    .filter((s) => s.protocol === 'fwm' && (s.family ?? 4) === getAddressFamily(vip) && countSharedServers(s) > 0)
+    .sort((a, b) => similarity(b) - similarity(a));
+}
+
+function alignWithEntry(service: Service, entry: TableService): Service {
+  const { entry: configuredEntry, ...rest } = service;
+  const entryOverride: Pick<Service, 'entry'> =
+    entry.protocol === 'fwm'
+      ? { entry: { kind: 'mark', mark: Number(entry.address) } }
+      : entry.port === 0
+        ? { entry: configuredEntry ?? { kind: 'ports', requestPorts: [service.port] } }
+        : {};
+  const realServers = service.realServers.map((realServer) => {
+    const row = findRealServerRow(entry, realServer);
+    if (row === undefined) return realServer;
+    const mode = getActualMode(row);
+    const address = row.loopback ?? realServer.address;
+    return { ...realServer, address, tablePort: row.port, ...(mode === undefined ? {} : { mode }) };
+  });
+  return { ...rest, ...entryOverride, realServers };
+}
+
+/**
+ * Returns whether the listed real server port is ignored. A multi-port entry preserves the destination port if the
+ * listed port is 0, the entry is persistent or the method is not NAT (ip_vs_sched_persist in ip_vs_core.c).
+ */
+function preservesDestinationPort({ protocol, port, persistence }: TableService, row: TableRealServer): boolean {
+  if (protocol !== 'fwm' && port !== 0) return false;
+  return row.port === 0 || persistence !== undefined || row.forward !== 'Masq';
+}
+
+/** Finds a real server's row in a table entry. */
+export function findRealServerRow(entry: TableService, realServer: RealServer): TableRealServer | undefined {
+  const rows = entry.realServers.filter(
+    (row) => row.address === realServer.address || row.loopback === realServer.address,
+  );
+  return (
+    rows.find((row) => row.port === getListedPort(realServer)) ??
+    rows.find((row) => preservesDestinationPort(entry, row) || row.port === realServer.port)
+  );
+}
+
+/** Returns the entry's rows with the ports that the real servers actually listen on. */
+export function getRowsWithEffectivePorts({ entry, service }: TableEntryMatch): readonly TableRealServer[] {
+  return entry.realServers.map((row) => {
+    const realServer = service.realServers.find((r) => findRealServerRow(entry, r) === row);
+    return realServer ? { ...row, port: realServer.port } : row;
+  });
+}
+
+/**
+ * Returns whether a connection or persistence template belongs to a service. An fwmark template has the mark in place
+ * of the address (ip_vs_sched_persist in ip_vs_core.c).
+ */
+export function belongsToService({ address, port }: TableConnection, service: Service): boolean {
+  const { entry, vip } = service;
+  if (entry?.kind === 'mark') return port === 0 && address === formatMarkAsAddress(entry.mark, getAddressFamily(vip));
+  return address === vip && port === getTableEntryKey(service).port;
+}
+
+/** Formats a mark as ipvsadm prints it in templates: as the first four bytes of an address. */
+function formatMarkAsAddress(mark: number, family: 4 | 6): string {
+  const bytes = [24, 16, 8, 0].map((shift) => Math.floor(mark / 2 ** shift) % 256);
+  if (family === 4) return bytes.join('.');
+  const [a = 0, b = 0, c = 0, d = 0] = bytes;
+  const groups = [a * 256 + b, c * 256 + d].map((g) => g.toString(16));
+  return `${groups[0]}:${groups[1]}::`;
+}
+
+/** Keeps the first service for each table entry. Services with the same mark share an entry. */
+export function deduplicateByTableEntry(services: readonly Service[]): readonly Service[] {
+  return services.filter((s) => s.entry?.kind !== 'mark' || getServicesWithSameMark(services, s)[0] === s);
+}
+
+/** Returns every forwarding mode of a service's real servers. */
+export function getServiceModes(service: Service): readonly Service['mode'][] {
+  return splitServiceByMode(service).map((s) => s.mode);
+}

@@ -1,0 +1,70 @@
+import { Failure } from '../../core/errors/failure.ts';
+import type { Fault } from '../../core/model/fault.ts';
+import type { FaultKind } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getNode } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { runsCustomCommand } from '../../core/model/step.ts';
+import { didYouMean } from '../../core/text/suggest.ts';
+import { buildNodeConfig } from '../provision/build-node-config.ts';
+import { faultDefinitions } from './index.ts';
+import { parseFault } from './parse.ts';
+import { KERNEL_PROGRAM } from './program-effects.ts';
+
+/** Returns the programs that the lab starts on a node. */
+export function listNodePrograms(lab: Lab, node: LabNode): readonly string[] {
+  return Object.keys(buildNodeConfig(lab, node).programs);
+}
+
+/**
+ * Returns an error message if the fault targets a program that neither lvslab nor a user command can have started on
+ * the node.
+ */
+export function validateFaultProgram(lab: Lab, { kind, node: name, program }: Fault): string | undefined {
+  if (program === undefined || program === KERNEL_PROGRAM) return undefined;
+  const node = getNode(lab, name);
+  const programs = listNodePrograms(lab, node);
+  if (programs.includes(program)) return undefined;
+  // Only supervised programs can be stopped gracefully.
+  if (kind !== 'stop' && (node.setup !== undefined || runsCustomCommand(node, lab.scenario))) return undefined;
+  const available = programs.length === 0 ? 'none' : programs.join(', ');
+  return `the lab does not start a program "${program}" on ${name}${didYouMean(program, programs) || `; available programs: ${available}`}`;
+}
+
+/**
+ * Parses a fault specification and validates it against the lab.
+ * @throws Failure if it is invalid.
+ */
+export function parseFaultOrThrow(lab: Lab, text: string): Fault {
+  const parsed = parseFault(text, lab);
+  if (!parsed.ok) throw new Failure('invalid-fault', { diagnostic: parsed.error });
+  const diagnostic = validateFaultProgram(lab, parsed.value);
+  if (diagnostic !== undefined) throw new Failure('invalid-fault', { diagnostic });
+  return parsed.value;
+}
+
+/** Lists every valid fault of one kind by generating candidates and filtering them through the parser. */
+export function listFaultsOfKind(lab: Lab, kind: FaultKind): readonly string[] {
+  const { amount } = faultDefinitions[kind];
+  const vips = amount && amount.defaultValue === undefined ? [...new Set(lab.services.map((s) => s.vip))] : [];
+  return lab.nodes
+    .flatMap((node) => listTargets(lab, node))
+    .flatMap((target) => [`${kind}:${target}`, ...vips.map((vip) => `${kind}:${target}=${vip}`)])
+    .filter((text) => parseFault(text, lab).ok);
+}
+
+/** Returns every fault that a lab can have. */
+export function listAllFaults(lab: Lab): readonly string[] {
+  return (Object.keys(faultDefinitions) as FaultKind[]).flatMap((kind) => listFaultsOfKind(lab, kind));
+}
+
+/** Lists the possible fault targets on a node. */
+function listTargets(lab: Lab, node: LabNode): readonly string[] {
+  const segments = [...new Set(node.interfaces.map((i) => i.segment))];
+  return [
+    node.name,
+    ...listNodePrograms(lab, node).map((program) => `${node.name}/${program}`),
+    ...segments.map((segment) => `${node.name}@${segment}`),
+    ...lab.nodes.filter((n) => n.kind === 'director' && n !== node).map((n) => `${node.name}+${n.name}`),
+  ];
+}

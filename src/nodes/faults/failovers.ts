@@ -1,0 +1,200 @@
+import type { RoutingDomain } from '../../core/model/bgp.ts';
+import type { Fault } from '../../core/model/fault.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findSubnetLink,
+  getNode,
+  getPreferredMasters,
+  getRoutingDomains,
+  getService,
+  isPointToPoint,
+} from '../../core/model/lookup.ts';
+import type { Interface, LabNode } from '../../core/model/node.ts';
+import type { Service } from '../../core/model/service.ts';
+import type { VrrpInstance, VrrpMember } from '../../core/model/vrrp.ts';
+import type { DataPlane } from '../drivers/driver.ts';
+import { getLinkUpDetection, getTargetedDataPlane } from './data-plane.ts';
+import { faultDefinitions } from './index.ts';
+
+/** The expected failover of a VRRP instance during a fault. */
+export interface VrrpFailover {
+  readonly vrrp: VrrpInstance;
+  readonly from: LabNode;
+  readonly to: LabNode;
+  /** Other directors that may take over instead, because their priority or timer is about the same. */
+  readonly alternatives: readonly LabNode[];
+  /** Whether the original master takes over again after the fault is healed. */
+  readonly failsBack: boolean;
+  /** Whether the original master still sends adverts after the fault is healed, until it hears a preferred master. */
+  readonly yields: boolean;
+  /** Whether the original master's keepalived restarts when the fault is healed. */
+  readonly restarts: boolean;
+  /** The master sends a priority 0 advert, so the backups do not wait for the master down interval. */
+  readonly resigned: boolean;
+  /** Set if the fault targets the master's data plane, whose failure the master must detect itself. */
+  readonly dataPlane?: DataPlane;
+  /** How long the master takes to detect the restored link. Absent if detection is immediate or no link was cut. */
+  readonly linkUpDetection?: DataPlane['detection'];
+}
+
+/**
+ * Returns whether a director still considers itself master when the fault is healed, because it was merely unreachable.
+ */
+function isStillMaster(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
+  const { advertEffect, staysMaster } = faultDefinitions[fault.kind];
+  return advertEffect(fault, vrrp, lab) !== 'resign' && staysMaster(fault, lab);
+}
+
+/** Returns whether healing the fault restarts keepalived. */
+export function restartsKeepalived(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
+  const exits = fault.program !== undefined || faultDefinitions[fault.kind].nodeEffect(fault) === 'ends';
+  return exits && !isStillMaster(lab, fault, vrrp);
+}
+
+/** Timers that expire closer together than this may fire in either order. */
+const TIMER_JITTER_MS = 100;
+
+/**
+ * Returns whether another backup may take over instead of the preferred one: either their priorities are equal, or
+ * preemption is off and their skew times (RFC 5798 §6.1) are close enough to race.
+ */
+function mayWinElection(
+  { preempt, version, advertIntervalMs }: VrrpInstance,
+  best: VrrpMember,
+  other: VrrpMember,
+): boolean {
+  const skewDifferenceMs = ((best.priority - other.priority) / 256) * (version === 3 ? advertIntervalMs : 1000);
+  return skewDifferenceMs === 0 || (!preempt && skewDifferenceMs < TIMER_JITTER_MS);
+}
+
+/**
+ * Returns whether a director leaves an instance because it is the peer on a point-to-point link that the fault cuts.
+ */
+function losesCarrierAsPeer(lab: Lab, fault: Fault, vrrp: VrrpInstance, other: string): boolean {
+  if (!faultDefinitions[fault.kind].dropsPeerCarrier || !getNode(lab, other).carrier) return false;
+  const segments = fault.segments.filter((s) => isPointToPoint(lab, s, [fault.node, other]));
+  return segments.length > 0 && faultDefinitions[fault.kind].advertEffect({ ...fault, segments }, vrrp, lab) === 'stop';
+}
+
+/**
+ * Predicts which VRRP instances fail over during a fault, and to which director. The master is the director with the
+ * highest priority. In a tie it is the fault's target, which is made master beforehand.
+ */
+export function predictFailovers(lab: Lab, fault: Fault): readonly VrrpFailover[] {
+  return lab.vrrp.flatMap((vrrp): VrrpFailover[] => {
+    const best = getPreferredMasters(vrrp).find((m) => m.node === fault.node);
+    const candidates = vrrp.members.filter((m) => m !== best && !losesCarrierAsPeer(lab, fault, vrrp, m.node));
+    const [successor] = candidates;
+    if (!best || !successor) return [];
+    const adverts = faultDefinitions[fault.kind].advertEffect(fault, vrrp, lab);
+    if (adverts !== 'stop' && adverts !== 'resign') return [];
+    const dataPlane = getTargetedDataPlane(lab, fault);
+    const linkUpDetection = faultDefinitions[fault.kind].dropsPeerCarrier ? getLinkUpDetection(lab, fault) : undefined;
+    // A restarted director begins as a backup and only preempts a lower priority. Between two masters, the higher
+    // priority wins, then the higher address (RFC 5798 §6.4.3).
+    const remainsMaster = isStillMaster(lab, fault, vrrp);
+    const failsBack = remainsMaster
+      ? vrrp.members.indexOf(best) < vrrp.members.indexOf(successor)
+      : vrrp.preempt && getPreferredMasters(vrrp).length === 1;
+    return [
+      {
+        ...(dataPlane ? { dataPlane } : {}),
+        ...(linkUpDetection ? { linkUpDetection } : {}),
+        vrrp,
+        from: getNode(lab, best.node),
+        to: getNode(lab, successor.node),
+        alternatives: candidates
+          .filter((m) => m !== successor && mayWinElection(vrrp, successor, m))
+          .map((m) => getNode(lab, m.node)),
+        failsBack,
+        yields: remainsMaster && !failsBack,
+        restarts: restartsKeepalived(lab, fault, vrrp),
+        resigned: adverts === 'resign',
+      },
+    ];
+  });
+}
+
+/**
+ * Returns the instances left without a master during a fault, because their only director fails or both lose their
+ * shared link.
+ */
+export function findMasterlessInstances(lab: Lab, fault: Fault): readonly VrrpInstance[] {
+  return lab.vrrp.filter(
+    (vrrp) =>
+      vrrp.members.every((m) => m.node === fault.node || losesCarrierAsPeer(lab, fault, vrrp, m.node)) &&
+      ['stop', 'resign'].includes(faultDefinitions[fault.kind].advertEffect(fault, vrrp, lab)),
+  );
+}
+
+/** Returns the directors that may take over an instance. */
+export function getPossibleSuccessors({
+  to,
+  alternatives = [],
+}: Pick<VrrpFailover, 'to'> & Partial<Pick<VrrpFailover, 'alternatives'>>): readonly LabNode[] {
+  return [to, ...alternatives];
+}
+
+/** Returns the instances that end up with two masters because the fault blocks adverts between them. */
+export function findSplitBrainInstances(lab: Lab, fault: Fault): readonly VrrpInstance[] {
+  return lab.vrrp.filter((vrrp) => faultDefinitions[fault.kind].advertEffect(fault, vrrp, lab) === 'split');
+}
+
+/** A director that stops announcing a VIP because of a fault. */
+export interface Withdrawal {
+  readonly domain: RoutingDomain;
+  readonly from: string;
+  /** The neighbours are notified; otherwise they must notice the silence. */
+  readonly notified: boolean;
+  /** Whether BFD detects the failure or is notified of it. False if the routing daemon is merely suspended. */
+  readonly detectedByBfd: boolean;
+  /** Set if the fault targets the director's data plane, whose failure the director must detect itself. */
+  readonly dataPlane?: DataPlane;
+  /** The services whose VIPs the director removes because they lose quorum, if any. */
+  readonly quorum?: readonly Service[];
+}
+
+/**
+ * Returns the services that lose quorum because a fault cuts the director off from all their real servers. The effect
+ * on routing is only predictable if the quorum-down commands remove every VIP of the domain, so the list is empty
+ * otherwise.
+ */
+function findServicesLosingQuorum(lab: Lab, fault: Fault, domain: RoutingDomain): readonly Service[] {
+  const definition = faultDefinitions[fault.kind];
+  if (definition.targetKind !== 'wires' || definition.serverEffect(fault) !== 'silent') return [];
+  const node = getNode(lab, fault.node);
+  const services = domain.services.map((s) => getService(lab, s));
+  const isLost = ({ vip, realServers, health, quorum }: Service) =>
+    health !== undefined &&
+    quorum?.down?.includes(vip) === true &&
+    realServers.every((r) => fault.segments.includes(findInterfaceTo(node, r.address)?.segment ?? ''));
+  const lost = services.filter(isLost);
+  return services.every((s) => lost.some(({ vip }) => vip === s.vip)) ? lost : [];
+}
+
+/** Finds the node's interface on the same subnet as an address. */
+function findInterfaceTo(node: LabNode, address: string): Interface | undefined {
+  return node.interfaces.find((i) => i.name === findSubnetLink(node, address)?.name);
+}
+
+/** Predicts the route withdrawals that a fault causes. */
+export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[] {
+  return getRoutingDomains(lab).flatMap((domain): Withdrawal[] => {
+    if (!domain.members.includes(fault.node)) return [];
+    const routing = faultDefinitions[fault.kind].routingEffect(fault, domain, lab);
+    if (routing === 'stays') {
+      const quorum = findServicesLosingQuorum(lab, fault, domain);
+      return quorum.length === 0 ? [] : [{ domain, from: fault.node, notified: true, detectedByBfd: true, quorum }];
+    }
+    const dataPlane = getTargetedDataPlane(lab, fault);
+    return [
+      {
+        ...(dataPlane ? { dataPlane } : {}),
+        domain,
+        from: fault.node,
+        notified: routing === 'notified',
+        detectedByBfd: routing !== 'silent beside BFD',
+      },
+    ];
+  });
+}

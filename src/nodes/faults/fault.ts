@@ -1,0 +1,105 @@
+import type { RoutingDomain } from '../../core/model/bgp.ts';
+import type { Fault } from '../../core/model/fault.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+
+/**
+ * The target of a fault: `NODE`, `NODE/PROGRAM`, `NODE@SEGMENT`, or `NODE+NODE`; an announcer is a director that
+ * announces its VIPs by OSPF.
+ */
+export type FaultTargetKind =
+  | 'node'
+  | 'program'
+  | 'node or program'
+  | 'wires'
+  | 'pair'
+  | 'server'
+  | 'announcer'
+  | 'server or announcer';
+
+/** The value after `=`. */
+export interface FaultParameter {
+  /** A description of valid values, for users. */
+  readonly expects: string;
+  /** The default value; without one, the value is required. */
+  readonly defaultValue?: string;
+  /** The placeholder shown in usage text. Defaults to AMOUNT. */
+  readonly placeholder?: string;
+  readonly isValid: (text: string) => boolean;
+}
+
+/**
+ * The effect of a fault on a director's adverts for one VRRP instance. `split` means that they continue but another
+ * member does not receive them.
+ */
+export type AdvertEffect = 'go on' | 'stop' | 'resign' | 'split';
+
+/**
+ * What a director's routing neighbours observe during a fault: no change, silence, silence while BFD stays up, or an
+ * explicit withdrawal.
+ */
+export type RoutingEffect = 'stays' | 'silent' | 'silent beside BFD' | 'notified';
+
+/**
+ * How a real server appears to health checks and clients during a fault: it `keeps` its connections, `refuses` them, is
+ * `silent`, or `accepts` them without responding. `open` means that no configured timer bounds the effect.
+ */
+export type ServerEffect = 'keeps' | 'refuses' | 'silent' | 'accepts' | 'open';
+
+/** Microseconds on the engine's wall clock, read at the injection point immediately before the fault is injected. */
+export type TimestampUs = number;
+
+/** The interval within which a change took effect. On a busy machine, a command can take seconds to complete. */
+export interface ChangeWindow {
+  readonly startUs: TimestampUs;
+  readonly endUs: TimestampUs;
+}
+
+/** A kind of fault: its syntax, and how to inject, verify and heal it. */
+export interface FaultDefinition {
+  readonly targetKind: FaultTargetKind;
+  readonly amount?: FaultParameter;
+  /** Restricts the fault to these programs on directors. By default it can target any program on any node. */
+  readonly programs?: readonly string[];
+  /** A line for `lab fault --help`. */
+  readonly summary: string;
+  /**
+   * Describes the injection and the recovery as clauses that can follow "when": "lb1 is killed", "lb1 is restarted".
+   */
+  readonly describe: (fault: Fault) => readonly [injected: string, healed: string];
+  /** Returns the netem arguments, for faults that shape a node's outgoing traffic. */
+  readonly netem?: (amount: string) => string;
+  /** Returns its effect on the adverts that its node sends. */
+  readonly advertEffect: (fault: Fault, vrrp: VrrpInstance, lab: Lab) => AdvertEffect;
+  /** Whether the peer on a point-to-point link also loses carrier. */
+  readonly dropsPeerCarrier?: true;
+  /** Returns its effect on an OSPF domain in which its node announces VIPs. */
+  readonly routingEffect: (fault: Fault, domain: RoutingDomain, lab: Lab) => RoutingEffect;
+  /** Returns its effect on its node as a real server. */
+  readonly serverEffect: (fault: Fault) => ServerEffect;
+  /** If set, injecting or healing the fault must not lose any request, for this reason. */
+  readonly losslessReason?: string;
+  /** Whether injecting the fault on a backup director leaves it a backup, so that clients are unaffected. */
+  readonly isHarmlessOnBackup: boolean;
+  /**
+   * Whether the preferred director may send no gratuitous ARP after the fault is healed. The interim master yields on
+   * its first advert, so it may never learn that there was another master.
+   */
+  readonly maySkipGarpOnRecovery: (fault: Fault, lab: Lab) => boolean;
+  /**
+   * Whether a master still considers itself master when the fault is healed, because it kept running and detected
+   * nothing.
+   */
+  readonly staysMaster: (fault: Fault, lab: Lab) => boolean;
+  /**
+   * The effect on the node as a whole. `ends` also clears the node's other faults. A stall caused by the fault is
+   * intentional and does not indicate an overloaded host.
+   */
+  readonly nodeEffect: (fault: Fault) => 'runs' | 'stalls' | 'ends';
+}
+
+/** An active fault and the definition of its kind. */
+export interface FaultWithDefinition {
+  readonly fault: Fault;
+  readonly definition: FaultDefinition;
+}

@@ -1,0 +1,24 @@
+import { KEEPALIVED } from '../../keepalived/conf.ts';
+import type { FaultDefinition } from '../fault.ts';
+
+/** Reloads keepalived, optionally with a different configuration. */
+export const reloadFault: FaultDefinition = {
+  targetKind: 'program',
+  programs: [KEEPALIVED],
+  summary: 'reload keepalived; in a scenario, `with: FILE` supplies a different configuration',
+  describe: ({ node, configFile }) =>
+    configFile
+      ? [
+          `keepalived on ${node} is reloaded with ${configFile.path}`,
+          `keepalived on ${node} is reloaded with its original configuration`,
+        ]
+      : [`keepalived on ${node} is reloaded`, `keepalived on ${node} is reloaded again`],
+  advertEffect: () => 'go on',
+  routingEffect: () => 'stays',
+  serverEffect: () => 'open',
+  losslessReason: 'a reload must not interrupt the service',
+  isHarmlessOnBackup: true,
+  maySkipGarpOnRecovery: () => false,
+  staysMaster: () => true,
+  nodeEffect: () => 'runs',
+};

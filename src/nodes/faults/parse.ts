@@ -1,0 +1,106 @@
+import { fail, ok, type Result } from '../../core/errors/result.ts';
+import type { Fault } from '../../core/model/fault.ts';
+import type { FaultKind } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { didYouMean } from '../../core/text/suggest.ts';
+import { getAnnouncingDomains } from './announcements.ts';
+import type { FaultDefinition, FaultTargetKind } from './fault.ts';
+import { faultDefinitions } from './index.ts';
+
+const TARGET_SYNTAX: Readonly<Record<FaultTargetKind, string>> = {
+  node: 'NODE',
+  program: 'NODE/PROGRAM',
+  'node or program': 'NODE or NODE/PROGRAM',
+  wires: 'NODE or NODE@SEGMENT',
+  pair: 'NODE+NODE',
+  server: 'NODE',
+  announcer: 'DIRECTOR',
+  'server or announcer': 'NODE',
+};
+
+/** Returns the syntax of a kind of fault: `cut:NODE or NODE@SEGMENT`. */
+export function formatFaultSyntax(kind: FaultKind): string {
+  const { targetKind, amount } = faultDefinitions[kind];
+  return `${kind}:${TARGET_SYNTAX[targetKind].replaceAll(' or ', `${formatAmountSyntax(amount)} or ${kind}:`)}${formatAmountSyntax(amount)}`;
+}
+
+function formatAmountSyntax(amount: FaultDefinition['amount']): string {
+  if (amount === undefined) return '';
+  if (amount.defaultValue === undefined) return `=${amount.placeholder ?? 'AMOUNT'}`;
+  return `[=${amount.defaultValue}]`;
+}
+
+const FAULT_PATTERN = /^([a-z]+):([a-z0-9-]+)(?:\+([a-z0-9-]+))?(?:\/([\w.-]+))?(?:@([a-z0-9-]+))?(?:=(\S+))?$/;
+
+/**
+ * Parses a fault such as `kill:lb1` or `loss:lb1@lan=10%` and validates it against the lab. Returns an error message on
+ * failure.
+ */
+export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | 'ospf' | 'bgp'>): Result<Fault, string> {
+  const { nodes, services } = lab;
+  const [, kind = '', name = '', other, program, segment, amount] = FAULT_PATTERN.exec(text) ?? [];
+  const kinds = Object.keys(faultDefinitions) as FaultKind[];
+  if (kind === '') return fail(`invalid fault "${text}"; expected a form such as ${formatFaultSyntax('kill')}`);
+  const faultKind = kinds.find((k) => k === kind);
+  if (!faultKind)
+    return fail(`unknown fault "${kind}"${didYouMean(kind, kinds) || `; available faults: ${kinds.join(', ')}`}`);
+  const definition = faultDefinitions[faultKind];
+  const usageHint = `use ${formatFaultSyntax(faultKind)}`;
+  const node = nodes.find((n) => n.name === name);
+  const missing = [name, ...(other === undefined ? [] : [other])].find((n) => !nodes.some((o) => o.name === n));
+  if (!node || missing !== undefined)
+    return fail(
+      `unknown node "${missing ?? name}"${didYouMean(
+        missing ?? name,
+        nodes.map((n) => n.name),
+      )}`,
+    );
+  const has = { program: program !== undefined, segment: segment !== undefined, other: other !== undefined };
+  const matchesTarget: Readonly<Record<FaultTargetKind, boolean>> = {
+    node: !has.program && !has.segment && !has.other,
+    program: has.program && !has.segment && !has.other,
+    'node or program': !has.segment && !has.other,
+    wires: !has.program && !has.other,
+    pair: has.other && !has.program && !has.segment && other !== name,
+    server: !has.program && !has.segment && !has.other,
+    announcer: !has.program && !has.segment && !has.other,
+    'server or announcer': !has.program && !has.segment && !has.other,
+  };
+  if (!matchesTarget[definition.targetKind]) return fail(`invalid ${faultKind} fault "${text}"; ${usageHint}`);
+  const { programs } = definition;
+  if (programs && (node.kind !== 'director' || !programs.includes(program ?? '')))
+    return fail(
+      `${faultKind} only applies to ${programs.join(' and ')} on a director; use ${faultKind}:DIRECTOR/${programs[0]}`,
+    );
+  const nodeSegments = [...new Set(node.interfaces.map((i) => i.segment))];
+  if (segment !== undefined && !nodeSegments.includes(segment))
+    return fail(`"${name}" has no interface on segment "${segment}"${didYouMean(segment, nodeSegments)}`);
+  const announces = getAnnouncingDomains(lab, name).length > 0;
+  if (definition.targetKind === 'announcer' && !announces)
+    return fail(`"${name}" does not announce any VIP over OSPF or BGP`);
+  const serves = services.some((s) => s.realServers.some((r) => r.node === name));
+  if (
+    (definition.targetKind === 'server' && !serves) ||
+    (definition.targetKind === 'server or announcer' && !serves && !announces)
+  )
+    return fail(`"${name}" is not a real server of any service`);
+  if (amount !== undefined && !definition.amount) return fail(`${faultKind} does not take a value; ${usageHint}`);
+  const effectiveAmount = amount ?? definition.amount?.defaultValue;
+  if (definition.amount && (effectiveAmount === undefined || !definition.amount.isValid(effectiveAmount)))
+    return fail(`${faultKind} needs ${definition.amount.expects} after "="; ${usageHint}`);
+  const targetSegments = segment === undefined ? nodeSegments : [segment];
+  const fault: Fault = {
+    text,
+    kind: faultKind,
+    node: name,
+    segments: definition.targetKind === 'wires' ? targetSegments : [],
+    ...(other === undefined ? {} : { other }),
+    ...(program === undefined ? {} : { program }),
+    ...(effectiveAmount === undefined ? {} : { amount: effectiveAmount }),
+  };
+  if (node.container !== undefined && (program !== undefined || definition.nodeEffect(fault) === 'stalls'))
+    return fail(
+      `${faultKind} cannot affect the programs of "${name}" because it is your own container; act on the container directly`,
+    );
+  return ok(fault);
+}

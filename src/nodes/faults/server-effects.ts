@@ -1,0 +1,23 @@
+import type { Fault } from '../../core/model/fault.ts';
+import { getSchedulableServers } from '../../core/model/scheduling.ts';
+import type { Service } from '../../core/model/service.ts';
+import { getServiceApp } from '../apps/index.ts';
+import { faultDefinitions } from './index.ts';
+import { KERNEL_PROGRAM } from './program-effects.ts';
+
+/** Returns whether a fault targets a program that is not involved in serving the service. */
+export function leavesServerUnaffected(service: Service, { program }: Fault): boolean {
+  return program !== undefined && program !== KERNEL_PROGRAM && program !== getServiceApp(service).program;
+}
+
+/** Returns whether a fault disables the only active real server of a service that has no sorry server. */
+export function disablesLastServer(service: Service, fault: Fault): boolean {
+  const servers = getSchedulableServers(service);
+  const isOnly = servers.length > 0 && servers.every((r) => r.node === fault.node);
+  return (
+    isOnly &&
+    !service.sorry &&
+    !leavesServerUnaffected(service, fault) &&
+    faultDefinitions[fault.kind].serverEffect(fault) !== 'open'
+  );
+}

@@ -1,0 +1,97 @@
+import type { Lab } from '../../core/model/lab.ts';
+import { getAddressFamily } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import type { OspfDomain } from '../../core/model/ospf.ts';
+import { parseSubnet, toNetwork } from '../../core/net/cidr.ts';
+import {
+  type AnnouncementSource,
+  getDomainVips,
+  getOspfNetworkType,
+  ospfRetransmitIntervalMs,
+  type VipAnnouncement,
+} from './domain.ts';
+import { getRouterId } from './router-id.ts';
+
+/** Reference bandwidth of link costs in Mbit/s, as in the DPVS tutorial. */
+export const REFERENCE_BANDWIDTH_MBPS = 1000;
+
+const ROUTER_BLOCK = 'router ospf';
+
+/** Renders ospfd.conf (OSPFv2) with per-interface timers and network statements for the links and VIPs. */
+export function renderOspfConf(
+  lab: Lab,
+  node: LabNode,
+  domains: readonly OspfDomain[],
+  announcements: readonly VipAnnouncement[],
+): string {
+  const links = domains.flatMap((o) =>
+    node.interfaces.filter((i) => o.segments.includes(i.segment)).map((iface) => ({ domain: o, iface })),
+  );
+  const networks = links.flatMap(({ domain, iface }) =>
+    iface.addresses
+      .filter((a) => getAddressFamily(a.address) === 4)
+      .flatMap((a) => {
+        const subnet = parseSubnet(`${a.address}/${a.prefix}`);
+        const network = subnet && toNetwork(subnet);
+        return network ? [` network ${network.address.text}/${network.prefix} area ${domain.area}`] : [];
+      }),
+  );
+  return `${[
+    ...links.flatMap(({ domain, iface }) => [
+      `interface ${iface.name}`,
+      ` ip ospf hello-interval ${domain.helloIntervalMs / 1000}`,
+      ` ip ospf dead-interval ${domain.deadIntervalMs / 1000}`,
+      ` ip ospf retransmit-interval ${ospfRetransmitIntervalMs(domain) / 1000}`,
+      ` ip ospf network ${getOspfNetworkType(domain, iface.segment)}`,
+      ...(domain.bfd ? [' ip ospf bfd', ` ip ospf bfd profile ${domain.name}`] : []),
+    ]),
+    ROUTER_BLOCK,
+    ` ospf router-id ${getRouterId(lab, node)}`,
+    ' log-adjacency-changes',
+    ` auto-cost reference-bandwidth ${REFERENCE_BANDWIDTH_MBPS}`,
+    ...renderThrottleTimers(Math.min(...domains.map((o) => o.throttleMs))),
+    ...networks,
+    ...announcements.filter((a) => a.parentBlocks[0] === ROUTER_BLOCK).map((a) => ` ${a.line}`),
+  ].join('\n')}\n`;
+}
+
+/**
+ * Renders the LSA and SPF throttle timers, unless FRR's default of five seconds applies. MinLSArrival is 0 because FRR
+ * was observed to send two updates 9 ms apart. The receiver would drop the second and wait for its retransmission.
+ */
+function renderThrottleTimers(throttleMs: number): string[] {
+  if (throttleMs >= 5000) return [];
+  return [
+    ` timers throttle lsa all ${throttleMs}`,
+    ' timers lsa min-arrival 0',
+    ` timers throttle spf 0 ${throttleMs} ${throttleMs}`,
+  ];
+}
+
+/** The highest metric of a redistributed route (ospfd and ospf6d of FRR). */
+const MAX_METRIC = 'metric 16777214';
+/** The interface that holds the VIPs, and the maximum link cost. */
+const VIP_INTERFACE_BLOCK = 'interface lo';
+const MAX_COST = 'ip ospf cost 65535';
+
+/** Returns the announcements for a domain's IPv4 VIPs. */
+export function getOspfAnnouncements(
+  lab: Lab,
+  domain: OspfDomain,
+  source: AnnouncementSource,
+): readonly VipAnnouncement[] {
+  if (source === 'routes') return [redistributeKernelRoutes(ROUTER_BLOCK)];
+  return getDomainVips(lab, domain).map((vip) => ({
+    parentBlocks: [ROUTER_BLOCK],
+    line: `network ${vip}/32 area ${domain.area}`,
+    last: [VIP_INTERFACE_BLOCK, MAX_COST],
+    usual: [VIP_INTERFACE_BLOCK, `no ${MAX_COST}`],
+  }));
+}
+
+/** Returns an announcement that redistributes kernel routes. */
+export function redistributeKernelRoutes(router: string): VipAnnouncement {
+  // Metric type 1 includes the path cost, so routers prefer the nearest directors.
+  const line = 'redistribute kernel metric-type 1';
+  return { parentBlocks: [router], line, last: [router, `${line} ${MAX_METRIC}`], usual: [router, line] };
+}

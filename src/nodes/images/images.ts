@@ -1,0 +1,165 @@
+import { createHash } from 'node:crypto';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { LABEL } from '../../core/model/docker-labels.ts';
+import { PACKAGE_ROOT } from '../../core/util/package-root.ts';
+
+/** The base image. Pulled if a registry is reachable, otherwise built from the Debian mirror. */
+export const BASE_TAG = 'lvslab/base:trixie';
+
+/** An lvslab image, built from its folder in images/. */
+export interface Image {
+  readonly name: string;
+  /** Defaults to the base image. */
+  readonly parent?: Image;
+  /**
+   * User-supplied files to add to the build context under `brought/`: a folder, a single file (renamed to the image
+   * name), or a map from file name to path. They are uploaded with the build, so the engine can be remote.
+   */
+  readonly customFiles?: string | Readonly<Record<string, string>>;
+  /** Values for the Dockerfile's `ARG`s other than BASE. They affect the image tag. */
+  readonly arguments?: Readonly<Record<string, string>>;
+  /** Project files and folders to add to the build context under `held/`. */
+  readonly projectFiles?: readonly string[];
+  /** Set if the image contains user-supplied programs from a source other than `customFiles`. */
+  readonly isCustom?: true;
+  /** Labels known only after the build. Maps each label to the file in the image that holds its value. */
+  readonly labels?: Readonly<Record<string, string>>;
+}
+
+/** The script that reports missing shared libraries in images with a custom build. */
+export const LIBRARY_CHECK_FILES = ['images/check-libraries.sh'];
+
+/** The default image for nodes. */
+export const NODE_IMAGE: Image = {
+  name: 'node',
+  labels: { [LABEL.uml]: '/lab/uml-package', [LABEL.software]: '/lab/versions' },
+};
+
+/**
+ * The image that contains the lvslab CLI and runs the tasks of a distributed job. images/pushed.json is excluded,
+ * because the image would otherwise have to contain its own digest.
+ */
+export const CLI_IMAGE: Image = {
+  name: 'lab',
+  projectFiles: ['bin', 'dist', 'images', 'labs', 'package.json', 'lab.schema.json', 'LICENSE'],
+};
+
+/**
+ * Inserts an image below any layers with user-supplied files. Those files may be untrusted, so no build step may run on
+ * top of them.
+ */
+export function insertBelowCustomFiles(image: Image, createLayer: (parent: Image) => Image): Image {
+  return image.customFiles !== undefined && image.parent
+    ? { ...image, parent: insertBelowCustomFiles(image.parent, createLayer) }
+    : createLayer(image);
+}
+
+/** Returns whether an image contains user-supplied programs and therefore must not be shared. */
+export function isCustomImage(image: Image): boolean {
+  return (
+    image.customFiles !== undefined ||
+    image.isCustom === true ||
+    (image.parent !== undefined && isCustomImage(image.parent))
+  );
+}
+
+/** Lists all files of the build context, with their names in the context and their local paths. */
+export function listBuildFiles(image: Image): readonly { readonly name: string; readonly path: string }[] {
+  const imageFiles = listSourceFiles(getImageFolder(image)).map((name) => ({
+    name,
+    path: join(getImageFolder(image), name),
+  }));
+  return [...imageFiles, ...listCustomFiles(image), ...listProjectFiles(image)];
+}
+
+/** Lists the project files in an image's build context. */
+function listProjectFiles({ projectFiles = [] }: Image): readonly { readonly name: string; readonly path: string }[] {
+  return projectFiles
+    .flatMap((projectPath) => {
+      const stats = statSync(join(PACKAGE_ROOT, projectPath), { throwIfNoEntry: false });
+      if (!stats) return [];
+      return stats.isDirectory() ? listFilesRecursively(projectPath) : [projectPath];
+    })
+    .filter((file) => !file.endsWith('.map') && file !== join('images', 'pushed.json'))
+    .map((file) => ({ name: `held/${file}`, path: join(PACKAGE_ROOT, file) }));
+}
+
+/** Lists the files under a project folder, relative to the project root. */
+function listFilesRecursively(folder: string): string[] {
+  return readdirSync(join(PACKAGE_ROOT, folder), { withFileTypes: true })
+    .flatMap((entry) => {
+      const path = join(folder, entry.name);
+      if (entry.isDirectory()) return listFilesRecursively(path);
+      return entry.isFile() ? [path] : [];
+    })
+    .sort();
+}
+
+function getImageFolder(image: Image): string {
+  return join(PACKAGE_ROOT, 'images', image.name);
+}
+
+function listSourceFiles(folder: string, subfolder = ''): string[] {
+  return readdirSync(join(folder, subfolder), { withFileTypes: true })
+    .flatMap((e) => (e.isDirectory() ? listSourceFiles(folder, join(subfolder, e.name)) : [join(subfolder, e.name)]))
+    .filter((f) => !f.endsWith('.md'))
+    .sort();
+}
+
+/** File contents by image folder. See `readImageFiles`. */
+const contentCache = new Map<string, readonly (readonly [string, Buffer])[]>();
+
+/**
+ * Reads the files in an image's folder. The result is cached for the current event loop turn, because a lab computes
+ * the image tags of all its nodes in a row.
+ */
+function readImageFiles(image: Image): readonly (readonly [string, Buffer])[] {
+  const folder = getImageFolder(image);
+  const cached = contentCache.get(folder);
+  if (cached) return cached;
+  if (contentCache.size === 0) setImmediate(() => contentCache.clear());
+  const content = listSourceFiles(folder).map((file) => [file, readFileSync(join(folder, file))] as const);
+  contentCache.set(folder, content);
+  return content;
+}
+
+/**
+ * Computes the content-based tag of an image. User-supplied files can be large, so only their size, modification time
+ * and mode are hashed.
+ */
+export function getImageTag(image: Image): string {
+  const hash = createHash('sha256');
+  const add = (name: string, content: string | Buffer) => hash.update(name).update('\0').update(content).update('\0');
+  if (image.parent) add('on', getImageTag(image.parent));
+  for (const [file, content] of readImageFiles(image)) add(file, content);
+  for (const { path, name } of listCustomFiles(image)) {
+    const { size, mtimeMs, mode } = statSync(path);
+    add(name, `${size} ${mtimeMs} ${mode}`);
+  }
+  for (const { path, name } of listProjectFiles(image)) add(name, readFileSync(path));
+  for (const [name, value] of Object.entries(image.arguments ?? {})) add(`argument ${name}`, value);
+  return `lvslab/${image.name}:${hash.digest('hex').slice(0, 12)}`;
+}
+
+/** Lists the user-supplied files in an image's build context. */
+function listCustomFiles({ name, customFiles }: Image): readonly { readonly name: string; readonly path: string }[] {
+  if (customFiles === undefined) return [];
+  if (typeof customFiles !== 'string')
+    return Object.entries(customFiles).map(([file, path]) => ({ name: `brought/${file}`, path }));
+  if (!statSync(customFiles).isDirectory()) return [{ name: `brought/${name}`, path: customFiles }];
+  // Kernel module trees contain symlinks to the source tree, so keep only regular files.
+  return listSourceFiles(customFiles)
+    .map((file) => ({ name: `brought/${file}`, path: join(customFiles, file) }))
+    .filter(({ path }) => statSync(path, { throwIfNoEntry: false })?.isFile());
+}
+
+/** Returns an image preceded by its ancestors. */
+function withAncestors(image: Image): readonly Image[] {
+  return [...(image.parent ? withAncestors(image.parent) : []), image];
+}
+
+/** Returns the images and their ancestors without duplicates, parents first. */
+export function sortInBuildOrder(images: readonly Image[]): readonly Image[] {
+  return [...new Map(images.flatMap(withAncestors).map((image) => [getImageTag(image), image])).values()];
+}

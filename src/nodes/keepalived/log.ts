@@ -1,0 +1,215 @@
+import type { Service } from '../../core/model/service.ts';
+
+/** What keepalived logged about its configuration at startup. */
+export interface KeepalivedStartup {
+  /** Distinct warnings, verbatim, including the file and line where keepalived reports them. */
+  readonly warnings: readonly string[];
+  /** Whether "Startup complete" was logged, so no more warnings will follow. keepalived 2.0 never logs it. */
+  readonly started: boolean;
+}
+
+/** A timestamped keepalived line in a node's log. */
+const LOG_LINE = /^keepalived: \w{3} \w{3} [ \d]\d \d\d:\d\d:\d\d \d{4}: (.*)$/;
+/** The first and last messages of a startup. */
+const STARTUP_BEGIN = /^Starting Keepalived v/;
+const STARTUP_COMPLETE = /^Startup complete$/;
+
+/**
+ * Messages meaning that part of the configuration was ignored or overridden (report_config_error in lib/parser.c, and
+ * lib/notify.c for scripts; keepalived 2.3).
+ */
+const CONFIG_WARNINGS = [
+  /^\((.+: )?Line \d+\) /,
+  /^WARNING - /,
+  /Warning - /,
+  /\bdisabling\b/i,
+  /\bignoring\b/i,
+  /cannot be accessed/,
+  // keepalived disables a script whose path contains a symlink, such as /bin.
+  /^Wrong file type found/,
+  /\bresetting\b/,
+  /removing second/,
+  /must match being address owner/,
+  /Non-existent interface/,
+  // Substituted values: "hysteresis 1 >= quorum 1; setting hysteresis to 0", "Using default 100".
+  /[-;.,] (setting|clearing|skipping|rounding|using|defaulting)\b/i,
+];
+/**
+ * Warnings that are unrelated to the configuration or do not change its effect: slow track scripts on a busy host, the
+ * kernel version, the script user, deprecated keywords, truncated passwords, duplicates and defaults. A wrong default
+ * is caught when the table is checked.
+ */
+const HARMLESS_WARNINGS = [
+  / expect idle - skipping run$/,
+  / was built for /,
+  /default user '?keepalived_script/,
+  /\bdeprecated\b/,
+  /\bPlease use (global|keyword)\b/,
+  /\bTruncating auth_pass\b/,
+  /: no (scheduler|forwarding method) set, setting default\b/,
+  /\biptables not supported, using nftables instead\b/,
+  /since own interface/,
+  /\bduplicate (track|unicast)_|is a duplicate|VIP duplicates/,
+  /automatically set for vmacs/,
+  /fwmark virtual server .* has port specified - clearing/,
+  /cannot use IPv6 with VRRP version 2; setting version 3/,
+  /unicast with use_vmac requires vmac_xmit_base - setting/,
+  /matches sorry server, but inhibit setting differs/,
+];
+/** keepalived rejects `persistence_timeout 0`, but the result is the intended one: no persistence. */
+const NO_PERSISTENCE = /^.* number '0' outside range .*\n.* persistence_timeout invalid$/gm;
+
+/** Parses keepalived's most recent startup from a node's log. */
+export function parseKeepalivedStartup(log: string): KeepalivedStartup {
+  const lines = log.split(/\r?\n/).flatMap((line) => LOG_LINE.exec(line.replace(/\r$/, ''))?.[1] ?? []);
+  const sinceStart = lines.slice(
+    Math.max(
+      lines.findLastIndex((line) => STARTUP_BEGIN.test(line)),
+      0,
+    ),
+  );
+  const end = sinceStart.findIndex((line) => STARTUP_COMPLETE.test(line));
+  const messages = (end < 0 ? sinceStart : sinceStart.slice(0, end)).map((line) => line.trimEnd());
+  const relevant = messages.join('\n').replaceAll(NO_PERSISTENCE, '').split('\n');
+  const warnings = relevant.filter(
+    (line) => CONFIG_WARNINGS.some((c) => c.test(line)) && !HARMLESS_WARNINGS.some((h) => h.test(line)),
+  );
+  return { warnings: [...new Set(warnings)], started: end >= 0 };
+}
+
+/** Shows that VRRP is running. keepalived 2.0 logs only the state transition. */
+const VRRP_RUNNING = /^Startup complete$| Entering \w+ STATE/;
+/** Logged by the node when keepalived exits. */
+const EXITED = /^keepalived: ended /;
+
+/**
+ * Returns the index of the line where keepalived's latest startup ended, with either VRRP running or an exit. Returns
+ * undefined if it is still starting, and -1 if it never started.
+ */
+export function findStartupEndIndex(lines: readonly string[]): number | undefined {
+  const messages = lines.map((line) => LOG_LINE.exec(line)?.[1]?.trimEnd() ?? '');
+  const beginIndex = messages.findLastIndex((message) => STARTUP_BEGIN.test(message));
+  if (beginIndex < 0) return -1;
+  const endIndex = lines.findIndex(
+    (line, i) => i > beginIndex && (VRRP_RUNNING.test(messages[i] ?? '') || EXITED.test(line)),
+  );
+  return endIndex < 0 ? undefined : endIndex;
+}
+
+/** Logged when a server is added to or removed from the table (check/ipwrapper.c, keepalived 2.3). */
+const TABLE_CHANGE = /\b(Add|Enabl|Remov|Disabl)ing (sorry )?(service|server)\b/;
+/** Captures the action and the endpoints of the real server and the service (perform_svr_state). */
+const REAL_SERVER_CHANGE = /\b(Add|Enabl|Remov|Disabl)ing service \[(.+?)\]:\w+:(\d+) \w+ VS \[(.+?)\]:\w+:(\d+)/;
+
+/** Returns whether a log line reports a table change made by keepalived. */
+export function isTableChangeLine(line: string): boolean {
+  return LOG_LINE.test(line.trimEnd()) && TABLE_CHANGE.test(line);
+}
+
+/** The addition or removal of a real server by a health check. */
+export interface TableChange {
+  readonly inService: boolean;
+  readonly address: string;
+  readonly port: number;
+  readonly vip: string;
+  readonly vipPort: number;
+}
+
+/** Parses a log line about adding or removing a real server. Returns undefined for other lines. */
+export function parseTableChange(line: string): TableChange | undefined {
+  const [, action = '', address = '', port, vip = '', vipPort] = REAL_SERVER_CHANGE.exec(line) ?? [];
+  if (action === '') return undefined;
+  return {
+    inService: action === 'Add' || action === 'Enabl',
+    address,
+    port: Number(port),
+    vip,
+    vipPort: Number(vipPort),
+  };
+}
+
+/** Logged when a track script's exit code changes (vrrp_script_child_thread in vrrp/vrrp_scheduler.c). */
+const SCRIPT_EXIT_CODE = /^Script `(.+)` now returning (\d+)$/;
+
+/** Returns the latest log message for each track script that is currently failing. */
+export function findFailingTrackScripts(log: string): readonly string[] {
+  const latestMessages = new Map<string, string>();
+  for (const line of log.split(/\r?\n/)) {
+    const message = LOG_LINE.exec(line)?.[1]?.trimEnd() ?? '';
+    const [, script, code] = SCRIPT_EXIT_CODE.exec(message) ?? [];
+    if (STARTUP_BEGIN.test(message)) latestMessages.clear();
+    if (script !== undefined && code === '0') latestMessages.delete(script);
+    else if (script !== undefined) latestMessages.set(script, message);
+  }
+  return [...latestMessages.values()];
+}
+
+/** Logged with the reason for FAULT: a tracked item, or the instance's interface or address (vrrp/vrrp_track.c). */
+const ENTERING_FAULT = /^\((.+?)\):? entering FAULT state (\(.+\)|due to .+)$/;
+/** Logged when an instance recovers. */
+const LEAVING_FAULT = /^\((.+?)\) Entering (BACKUP|MASTER) STATE/;
+
+/** Returns the latest log message for each instance that is currently in FAULT state. */
+export function findFaultStateMessages(log: string): readonly string[] {
+  const latestMessages = new Map<string, string>();
+  for (const line of log.split(/\r?\n/)) {
+    const message = LOG_LINE.exec(line)?.[1]?.trimEnd() ?? '';
+    const [, failedInstance] = ENTERING_FAULT.exec(message) ?? [];
+    const [, recoveredInstance] = LEAVING_FAULT.exec(message) ?? [];
+    if (STARTUP_BEGIN.test(message)) latestMessages.clear();
+    if (failedInstance !== undefined) latestMessages.set(failedInstance, message);
+    if (recoveredInstance !== undefined) latestMessages.delete(recoveredInstance);
+  }
+  return [...latestMessages.values()];
+}
+
+/**
+ * Reasons for rejecting an advert (vrrp_check_packet in vrrp/vrrp.c, keepalived 2.0 to 2.3). Two warnings are excluded
+ * because the advert is still accepted: a different VRRPv3 interval ("mismatch ours") and, since 2.3.3, different
+ * addresses ("in advert from").
+ */
+const ADVERT_REJECTED =
+  /^\(.+\) (received an (invalid passwd|unexpected ip number)|received a \d+ auth|wrong (VRRP )?version|invalid version|advertisement interval mismatch (with .+ )?mine|ip address associated with VRID .* not present in MASTER|(Expected|discarding) (un|mult)icast packet|unicast source address .* not a unicast peer|invalid (ttl|TTL)|Invalid (auth type|VRRPv\d checksum)|No AH header|Received AH header)/;
+
+/** Returns the latest message about a rejected advert since keepalived started. */
+export function findAdvertRejection(log: string): string | undefined {
+  const messages = log.split(/\r?\n/).flatMap((line) => LOG_LINE.exec(line.trimEnd())?.[1] ?? []);
+  return messages
+    .slice(messages.findLastIndex((w) => STARTUP_BEGIN.test(w)) + 1)
+    .findLast((w) => ADVERT_REJECTED.test(w));
+}
+
+/**
+ * Returns the latest message about a failed health check taking one of these real servers out of service
+ * (perform_svr_state in check/ipwrapper.c, keepalived 2.3).
+ */
+export function findServerRemovalMessage(lines: readonly string[], realServers: readonly string[]): string | undefined {
+  const messages = lines.flatMap((line) => LOG_LINE.exec(line.trimEnd())?.[1] ?? []);
+  return messages.findLast((w) =>
+    realServers.some((r) => /^(Removing|Disabling) $/.test(w.split(`service [${r}]`)[0] ?? '')),
+  );
+}
+
+/**
+ * Returns a service's latest MISC_CHECK result message if it reports a timeout (misc_check_child_thread in
+ * check/check_misc.c, keepalived 2.3).
+ */
+export function findScriptTimeoutMessage(
+  lines: readonly string[],
+  { vip, protocol, port }: Service,
+): string | undefined {
+  const messages = lines.flatMap((line) => LOG_LINE.exec(line.trimEnd())?.[1] ?? []);
+  const lastResult = messages.findLast(
+    (w) => w.startsWith('Misc check for ') && w.includes(` VS [${vip}]:${protocol}:${port}] `),
+  );
+  return lastResult !== undefined && / timed out /.test(lastResult) ? lastResult : undefined;
+}
+
+/**
+ * Returns the longest timer delay that keepalived logged. It only logs delays over one second (thread_fetch_next_queue
+ * in lib/scheduler.c, keepalived 2.3).
+ */
+export function maxKeepalivedTimerDelayMs(lines: readonly string[]): number {
+  const delaysSeconds = lines.flatMap((line) => /\bA thread timer expired ([\d.]+) seconds ago/.exec(line)?.[1] ?? []);
+  return Math.max(0, ...delaysSeconds.map((s) => 1000 * Number(s)));
+}

@@ -1,0 +1,103 @@
+import { getInitialMac } from '../../core/model/lookup.ts';
+import { DEFAULT_MTU } from '../../core/model/mtu.ts';
+import type { Interface, LabNode } from '../../core/model/node.ts';
+import { buildMtuCommands } from '../base/devices.ts';
+import type { KernelModule } from '../base/modules.ts';
+import type { InterfaceSetup } from './kernel.ts';
+
+/**
+ * Code shared by guest kernels. A guest kernel runs as a process in the node's container and has one NIC per link
+ * (vec1, vec2, ...). vec0 is the management link.
+ */
+
+/** Device names used internally by a guest and its container. */
+export const GUEST_DEVICES = /^(plug\d+|vec\d+|tap\d+|wire\d+|mgmt0)$/;
+
+/**
+ * Returns whether a node stacks devices on its interfaces or monitors their carrier. The guest NIC driver reports
+ * neither speed nor carrier, which LACP needs, so such nodes use veth pairs as interfaces.
+ */
+export function needsVethInterfaces(node: LabNode): boolean {
+  return node.carrier || node.devices.some((d) => d.kind === 'bond' || d.kind === 'vlan' || d.kind === 'bridge');
+}
+
+/** Returns the name of an interface's veth peer. Setting the peer down removes the interface's carrier. */
+function getVethPeerName(index: number): string {
+  return `plug${index}`;
+}
+
+/** Returns the device that controls an interface's carrier, if there is one. */
+export function getCarrierDevice(node: LabNode, iface: Interface): string | undefined {
+  return needsVethInterfaces(node)
+    ? getVethPeerName(node.interfaces.findIndex((i) => i.name === iface.name) + 1)
+    : undefined;
+}
+
+/** Creates an interface as a veth pair, and redirects frames between its peer and the guest NIC. */
+function buildVethInterface(iface: Interface, index: number): InterfaceSetup {
+  const guestNic = `vec${index}`;
+  const peer = getVethPeerName(index);
+  const redirect = (from: string, to: string) => [
+    `qdisc replace dev ${from} clsact`,
+    `filter add dev ${from} ingress prio 1 protocol all matchall action mirred egress redirect dev ${to}`,
+  ];
+  return {
+    ip: [
+      `link add ${iface.name} address ${iface.mac} type veth peer name ${peer}`,
+      ...[guestNic, peer].map((d) => `link set ${d} addrgenmode none promisc on arp off up`),
+      ...buildMtuCommands({ ...iface, name: peer }),
+    ],
+    tc: [...redirect(guestNic, peer), ...redirect(peer, guestNic)],
+    offload: [iface.name, peer],
+  };
+}
+
+/** Returns the commands that create a guest's interfaces. */
+export function buildGuestInterfaces(node: LabNode): InterfaceSetup {
+  const setups = node.interfaces.map((iface, i) =>
+    needsVethInterfaces(node)
+      ? buildVethInterface(iface, i + 1)
+      : {
+          ip: [`link set vec${i + 1} name ${iface.name} address ${iface.mac}`],
+          tc: [],
+          // UML's driver cannot transmit GRO-merged packets: it forwards them with a zeroed payload.
+          offload: [iface.name],
+        },
+  );
+  return {
+    ip: setups.flatMap((p) => p.ip),
+    tc: setups.flatMap((p) => p.tc),
+    offload: setups.flatMap((p) => p.offload),
+  };
+}
+
+/**
+ * Builds the files that boot.sh reads to start a guest: the launch script, the memory size, and each NIC's transport
+ * and MTU. A passthrough NIC also gets its MAC address and one queue per worker.
+ */
+export function buildGuestFiles(
+  node: LabNode,
+  {
+    script,
+    memory,
+    transport,
+    passthrough = false,
+  }: { script: string; memory: string; transport: 'raw' | 'tap'; passthrough?: boolean },
+): Readonly<Record<string, string>> {
+  return {
+    '/lab/kernel': `${script} ${memory}\n`,
+    '/lab/guest': node.interfaces
+      .map(
+        (i) =>
+          `${[transport, i.name, i.mtu ?? DEFAULT_MTU, ...(passthrough ? [getInitialMac(node, i), node.workers ?? 1] : [])].join(' ')}\n`,
+      )
+      .join(''),
+  };
+}
+
+/** Returns the line that loads a module with its dependencies and options. */
+export function buildModprobeCommand({ name, companions, options }: KernelModule): string {
+  return companions
+    ? `modprobe -a ${[name, ...companions].join(' ')}`
+    : `modprobe ${name}${options === undefined ? '' : ` ${options}`}`;
+}

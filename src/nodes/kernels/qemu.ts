@@ -1,0 +1,98 @@
+import { existsSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { KERNEL_VERSION_PATTERN, STOCK_KERNELS } from '../../core/model/keywords.ts';
+import type { CustomBuilds } from '../../core/model/lab.ts';
+import { scriptCommand } from '../../core/util/shell.ts';
+import { type ProgramOverride, resolveProgramOverride } from '../images/custom-build.ts';
+import type { Image } from '../images/images.ts';
+import {
+  buildGuestFiles,
+  buildGuestInterfaces,
+  buildModprobeCommand,
+  GUEST_DEVICES,
+  getCarrierDevice,
+} from './guest.ts';
+import type { Kernel } from './kernel.ts';
+
+const GUEST_MEMORY_MB = 256;
+/** Guest memory with NIC passthrough, excluding huge pages. DPVS uses 75 MB of it. */
+const PASSTHROUGH_MEMORY_MB = 384;
+/** Formats the memory argument of qemu.sh: `TOTAL_MB[,HUGE_PAGES_MB]`. */
+function formatMemoryArg(hugeMb: number | undefined): string {
+  return hugeMb === undefined ? String(GUEST_MEMORY_MB) : `${PASSTHROUGH_MEMORY_MB + hugeMb},${hugeMb}`;
+}
+/** Booting takes 3 to 5 s under TCG on an idle machine, and many times longer on a busy one. */
+const PROBE_TIMEOUT_SECONDS = 120;
+/** A node running DPVS with NIC passthrough takes a minute to boot under TCG. */
+const BOOT_TIMEOUT_MS = 300_000;
+
+function getKernelOverride(builds: CustomBuilds | undefined): ProgramOverride | undefined {
+  return resolveProgramOverride('LAB_QEMU', '--qemu', builds?.qemu);
+}
+
+/**
+ * Returns the image options for the kernel set in LAB_QEMU or the lab file: a Debian kernel version, or a folder with
+ * bzImage or vmlinux and lib/modules/NAME. The default is Debian's latest kernel.
+ */
+function getCustomKernelOptions(builds?: CustomBuilds): Pick<Image, 'arguments' | 'customFiles'> {
+  const override = getKernelOverride(builds);
+  if (!override || validateCustomKernel(builds) !== undefined) return {};
+  if (KERNEL_VERSION_PATTERN.test(override.value)) return { arguments: { KERNEL: override.value } };
+  return { arguments: { KERNEL: 'brought' }, customFiles: resolve(override.value) };
+}
+
+/** Returns an error message if a custom kernel is specified but unusable. */
+function validateCustomKernel(builds?: CustomBuilds): string | undefined {
+  const override = getKernelOverride(builds);
+  if (!override || STOCK_KERNELS.includes(override.value)) return undefined;
+  const stock = `a version available in Debian (${STOCK_KERNELS.join(', ')})`;
+  if (KERNEL_VERSION_PATTERN.test(override.value))
+    return `${override.origin} kernel ${override.value}, which is not in any known Debian release; specify ${stock}, or a folder with a custom kernel`;
+  const folder = resolve(override.value);
+  const has = (name: string) => existsSync(join(folder, name));
+  if ((has('bzImage') || has('vmlinux')) && has('lib/modules')) return undefined;
+  return `${override.origin} ${folder}, which is missing bzImage or lib/modules; specify ${stock}, or a folder with both (make modules_install INSTALL_MOD_PATH=${folder})`;
+}
+
+/** A stock distribution kernel, run by QEMU inside the node's container. */
+export const qemuKernel: Kernel = {
+  name: 'qemu',
+  isGuest: true,
+  supportsPassthrough: true,
+  image: (parent, builds) => ({ name: 'qemu', parent, ...getCustomKernelOptions(builds) }),
+  validateCustomBuild: validateCustomKernel,
+  needs: {
+    // virtiofsd drops its groups and capabilities, and acts for the guest's users
+    capabilities: ['NET_ADMIN', 'NET_RAW', 'SETGID', 'SETPCAP', 'SETUID'],
+    devices: ['/dev/net/tun'],
+    tmpfs: { '/dev/shm': 'exec,size=1g' },
+    writableNetSysctls: true,
+    memoryMb: 640,
+  },
+  estimatedMemoryMb: 250,
+  minBootTimeoutMs: BOOT_TIMEOUT_MS,
+  processName: 'qemu-system',
+  programs: ['/usr/local/bin/qemu-system', '/usr/libexec/virtiofsd', '/boot/vmlinux', '/usr/local/bin/guest-init'],
+  devices: GUEST_DEVICES,
+  version: async (_hostVersion, probeVersion) => probeVersion(),
+  capabilities: (programs) => programs.filter((c) => ['CHOWN', 'DAC_OVERRIDE', 'FOWNER'].includes(c)),
+  buildModuleCommands: (modules) => modules.map(buildModprobeCommand),
+  files: (node, hugeMb) =>
+    buildGuestFiles(node, {
+      script: 'qemu',
+      memory: formatMemoryArg(hugeMb),
+      transport: 'tap',
+      passthrough: hugeMb !== undefined,
+    }),
+  buildInterfaces: buildGuestInterfaces,
+  getCarrierDevice,
+  buildProbeCommand: ({ modules, scripts, hugeMb }) =>
+    scriptCommand(
+      'try-guest',
+      'qemu',
+      formatMemoryArg(hugeMb),
+      String(PROBE_TIMEOUT_SECONDS),
+      scripts.join(' '),
+      ...modules.map(buildModprobeCommand),
+    ),
+};

@@ -1,0 +1,72 @@
+import type { LabNode } from '../../core/model/node.ts';
+import { scriptCommand } from '../../core/util/shell.ts';
+import {
+  buildGuestFiles,
+  buildGuestInterfaces,
+  buildModprobeCommand,
+  GUEST_DEVICES,
+  getCarrierDevice,
+  needsVethInterfaces,
+} from './guest.ts';
+import type { Kernel, NetemHop } from './kernel.ts';
+
+const GUEST_MEMORY_MB = 192;
+/** A netem hop only forwards frames. */
+const HOP_MEMORY_MB = 64;
+const PROBE_TIMEOUT_SECONDS = 10;
+
+const CONTAINER_REQUIREMENTS: Kernel['needs'] = {
+  capabilities: ['NET_ADMIN', 'NET_RAW'],
+  devices: ['/dev/net/tun'],
+  tmpfs: { '/dev/shm': 'exec,size=1g' },
+  writableNetSysctls: true,
+  memoryMb: 512,
+};
+
+const hop: NetemHop = {
+  needs: CONTAINER_REQUIREMENTS,
+  init: scriptCommand('hop-init')[0],
+  command: (init, taps, mtu) =>
+    scriptCommand('uml', String(HOP_MEMORY_MB), init, ...taps.map((tap) => `tap,${tap},${mtu}`)),
+};
+
+/** With hostfs, the guest's file operations run with the container's privileges. */
+const FILE_CAPABILITIES: readonly string[] = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER'];
+
+/**
+ * Chooses how guest NICs attach to their links. A packet socket is fastest, but it receives its own frames, which would
+ * loop through a bridge, and the host kernel strips VLAN tags before it sees them. Nodes that stack devices therefore
+ * use a bridged tap, configured to pass LACP too.
+ */
+function chooseTransport(node: LabNode): 'raw' | 'tap' {
+  return needsVethInterfaces(node) ? 'tap' : 'raw';
+}
+
+/** User-Mode Linux: a guest kernel that runs as a process in the node's container. x86-64 only. */
+export const umlKernel: Kernel = {
+  name: 'uml',
+  isGuest: true,
+  supportsPassthrough: false,
+  needs: CONTAINER_REQUIREMENTS,
+  estimatedMemoryMb: 100,
+  processName: 'linux.uml',
+  programs: ['/usr/bin/linux.uml', '/usr/local/bin/guest-init'],
+  devices: GUEST_DEVICES,
+  version: async (_hostVersion, probeVersion) => probeVersion(),
+  capabilities: (programs) => programs.filter((c) => FILE_CAPABILITIES.includes(c)),
+  buildModuleCommands: (modules) => modules.map(buildModprobeCommand),
+  files: (node) =>
+    buildGuestFiles(node, { script: 'uml', memory: String(GUEST_MEMORY_MB), transport: chooseTransport(node) }),
+  buildInterfaces: buildGuestInterfaces,
+  getCarrierDevice,
+  hop,
+  buildProbeCommand: ({ modules, scripts }) =>
+    scriptCommand(
+      'try-guest',
+      'uml',
+      String(GUEST_MEMORY_MB),
+      String(PROBE_TIMEOUT_SECONDS),
+      scripts.join(' '),
+      ...modules.map(buildModprobeCommand),
+    ),
+};

@@ -1,0 +1,230 @@
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findEgressLink,
+  findNodeByAddress,
+  findRoute,
+  findSubnetLink,
+  getAddressFamily,
+  getLinkSegment,
+  getLinks,
+  getRoutingDomains,
+  getVirtualMacs,
+  hasAddress,
+  type Link,
+} from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { findAddressOwners } from '../../core/model/routing.ts';
+
+const MAX_HOPS = 16;
+
+/** A packet's addresses (with ports where relevant) and its tunnel header, if any. */
+export interface PacketAddresses {
+  readonly src: string;
+  readonly dst: string;
+  readonly outer?: { readonly kind: string; readonly src: string; readonly dst: string };
+}
+
+/** One end of a hop: a node, its link there, and the MAC address of that link. */
+export interface HopEndpoint {
+  readonly node: string;
+  readonly link: string;
+  readonly mac: string;
+}
+
+/** A frame on one segment. */
+export interface Hop {
+  readonly from: HopEndpoint;
+  readonly to: HopEndpoint;
+  /** The segment on which the frame is sent. */
+  readonly segment: string;
+  /** Nodes that bridge the frame to the receiver's segment. */
+  readonly bridged: readonly string[];
+  readonly packet: PacketAddresses;
+  /** Why this next hop is chosen. */
+  readonly reason: string;
+}
+
+/** The path of a packet through a lab, as far as the lab file determines it. */
+export interface TracedPath {
+  readonly hops: readonly Hop[];
+  /** Why the trace is incomplete, if it is. */
+  readonly open?: string;
+  /** Set if the trace stops at a node with no route to the destination. */
+  readonly unrouted?: { readonly node: string; readonly to: string };
+}
+
+/** Run-time state that affects routing, in addition to the static routes. */
+export interface RoutingState {
+  /** The active director, which owns the floating addresses. */
+  readonly active: LabNode | undefined;
+  /** The VIP, which routers may only learn through a routing protocol. */
+  readonly vip: string | undefined;
+}
+
+/** Traces a packet from a node to the owner of the address `to`. */
+export function tracePacket(
+  lab: Lab,
+  state: RoutingState,
+  from: LabNode,
+  to: string,
+  packet: PacketAddresses,
+): TracedPath & { readonly end: LabNode } {
+  const hops: Hop[] = [];
+  let current = from;
+  while (hops.length < MAX_HOPS) {
+    if (findAddressOwner(lab, state, to, current)?.name === current.name) return { hops, end: current };
+    const next = findNextHop(lab, state, current, to);
+    if (!next)
+      return {
+        hops,
+        end: current,
+        open: `the lab file does not define how ${current.name} reaches ${to}; a setup script may add the route`,
+        ...(findEgressLink(current, to) ? {} : { unrouted: { node: current.name, to } }),
+      };
+    const { link, node, address, reason } = next;
+    if ('remote' in link) {
+      const outer = { kind: link.kind, src: link.local, dst: link.remote };
+      const tunnelPath = tracePacket(lab, { active: undefined, vip: undefined }, current, link.remote, {
+        ...packet,
+        outer,
+      });
+      hops.push(
+        ...tunnelPath.hops.map((hop, i) =>
+          i === 0 ? { ...hop, reason: `${reason}, through ${link.name}; ${hop.reason}` } : hop,
+        ),
+      );
+      if (tunnelPath.open !== undefined || tunnelPath.hops.length === 0)
+        return { ...tunnelPath, hops, open: tunnelPath.open ?? '' };
+      current = tunnelPath.end;
+      continue;
+    }
+    const segment = getLinkSegment(current, link);
+    const ingress = findIngressLink(node, segment, address);
+    const mac = findVirtualMac(lab, address) ?? ingress?.mac ?? '';
+    hops.push({
+      from: { node: current.name, link: link.name, mac: link.mac },
+      to: { node: node.name, link: ingress?.name ?? '', mac },
+      segment,
+      bridged: ingress && getLinkSegment(node, ingress) !== segment ? findBridgeNodes(lab, segment) : [],
+      packet,
+      reason,
+    });
+    current = node;
+  }
+  return { hops, end: current, open: `routing loop at ${current.name} on the path to ${to}` };
+}
+
+/** Returns the node that has an address. Among several candidates, prefers the active director, then the first. */
+export function findAddressOwner(
+  lab: Lab,
+  { active, vip }: RoutingState,
+  address: string,
+  sender: LabNode,
+): LabNode | undefined {
+  if (address === vip && active) return active;
+  // A local address wins, even if another subnet reuses it.
+  if (hasAddress(sender, address)) return sender;
+  const owner = findNodeByAddress(lab, address) ?? lab.nodes.find((n) => n.lips.some((l) => l.address === address));
+  if (owner) return owner;
+  const holders = findAddressOwners(lab, address);
+  const holder = holders.length > 1 && active && holders.some((n) => n.name === active.name) ? active : holders[0];
+  const snatRule = lab.snat.find((s) => s.to === address);
+  return holder ?? lab.nodes.find((n) => n.name === snatRule?.director);
+}
+
+interface NextHop {
+  readonly node: LabNode;
+  readonly link: Link;
+  /** The address that is resolved to the destination MAC. */
+  readonly address: string;
+  readonly reason: string;
+}
+
+function findNextHop(lab: Lab, state: RoutingState, current: LabNode, to: string): NextHop | undefined {
+  const connectedLink = findSubnetLink(current, to);
+  const announced = connectedLink ? undefined : findDynamicNextHop(lab, state, current, to);
+  if (announced) return announced;
+  const route = connectedLink ? undefined : findRoute(current, to);
+  const link = connectedLink ?? findEgressLink(current, to);
+  if (!link) return undefined;
+  const address = route?.via ?? to;
+  const node = findAddressOwner(lab, state, address, current);
+  if (!node || node.name === current.name) return undefined;
+  const resolution = getAddressFamily(address) === 4 ? 'ARP' : 'neighbour discovery';
+  const delivery =
+    'remote' in link
+      ? `${node.name} is the remote end of the tunnel`
+      : `${node.name} answers ${resolution} for ${address}`;
+  if (connectedLink) return { node, link, address, reason: `${to} is directly connected; ${delivery}` };
+  const reason =
+    route?.via === undefined
+      ? `the route to ${route?.to} uses ${link.name}; ${delivery}`
+      : `the route to ${route.to} is via ${address}; ${delivery}`;
+  return { node, link, address, reason };
+}
+
+/** Returns the next hop to a VIP on a router that learns it through OSPF or BGP. */
+function findDynamicNextHop(
+  lab: Lab,
+  { active, vip }: RoutingState,
+  current: LabNode,
+  to: string,
+): NextHop | undefined {
+  if (to !== vip || !active) return undefined;
+  const domain = getRoutingDomains(lab).find(
+    (d) => d.routers.includes(current.name) && d.members.includes(active.name),
+  );
+  if (!domain) return undefined;
+  const shared = current.interfaces.find(
+    (i) => domain.segments.includes(i.segment) && active.interfaces.some((o) => o.segment === i.segment),
+  );
+  const link =
+    shared && getLinks(current).find((l) => l.addresses.length > 0 && getLinkSegment(current, l) === shared.segment);
+  if (!link || !shared) return undefined;
+  const family = getAddressFamily(to);
+  const directorLink = findIngressLink(active, shared.segment, undefined);
+  const address = directorLink?.addresses.find((a) => getAddressFamily(a.address) === family)?.address ?? '';
+  let protocol = 'BGP';
+  if (!('as' in domain)) protocol = domain.family === 4 ? 'OSPF' : 'OSPFv3';
+  const others = domain.members.filter((m) => m !== active.name);
+  const ecmpNote = others.length === 0 ? '' : `; the router picks one of ${domain.members.join(', ')} by hash`;
+  return { node: active, link, address, reason: `${active.name} announces ${to} via ${protocol}${ecmpNote}` };
+}
+
+/**
+ * Returns the link on which a node receives a frame for `address`, preferring one on the segment with a matching
+ * subnet. For a node that is only reachable through bridges, matches by subnet alone.
+ */
+function findIngressLink(node: LabNode, segment: string, address: string | undefined): Link | undefined {
+  const segmentLinks = getLinks(node).filter((l) => getLinkSegment(node, l) === segment);
+  const subnetMatch =
+    address === undefined ? undefined : findSubnetLink({ ...node, ...partitionLinks(node, segmentLinks) }, address);
+  const fallback = segmentLinks.find((l) => l.addresses.length > 0) ?? segmentLinks.at(-1);
+  return subnetMatch ?? fallback ?? (address === undefined ? undefined : findSubnetLink(node, address));
+}
+
+/** Returns the nodes that bridge a segment to others. */
+function findBridgeNodes(lab: Lab, segment: string): readonly string[] {
+  return lab.nodes
+    .filter((node) =>
+      node.devices.some(
+        (d) =>
+          d.kind === 'bridge' &&
+          getLinks(node).some((l) => d.over.includes(l.name) && getLinkSegment(node, l) === segment),
+      ),
+    )
+    .map((node) => node.name);
+}
+
+function partitionLinks(node: LabNode, links: readonly Link[]): Pick<LabNode, 'interfaces' | 'devices'> {
+  return {
+    interfaces: node.interfaces.filter((i) => links.includes(i)),
+    devices: node.devices.filter((d) => links.includes(d)),
+  };
+}
+
+/** Returns the virtual MAC for a VRRP address, if its instance uses one. */
+function findVirtualMac(lab: Lab, address: string): string | undefined {
+  const instance = lab.vrrp.find((v) => v.vmac !== undefined && v.addresses.some((a) => a.address === address));
+  return instance && getVirtualMacs(instance)[getAddressFamily(address) === 4 ? 0 : 1];
+}

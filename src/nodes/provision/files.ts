@@ -1,0 +1,151 @@
+import { createHash } from 'node:crypto';
+import type { Lab } from '../../core/model/lab.ts';
+import { getAddressFamily, getLinks, getNodeAddresses } from '../../core/model/lookup.ts';
+import type { LabNode, Route, UserFile } from '../../core/model/node.ts';
+import { buildDevicesConfig, buildMtuCommands } from '../base/devices.ts';
+import { buildAddressCommand, EMPTY_NODE_CONFIG, LATE_SETUP_FILES, type NodeFile } from '../base/node-config.ts';
+import type { KernelNetworkScope } from '../drivers/driver.ts';
+import { getDriver, requiredHugePagesMb } from '../drivers/index.ts';
+import type { Kernel } from '../kernels/kernel.ts';
+import { buildNodeConfig } from './build-node-config.ts';
+
+/** User files are staged here, under their final paths, until the guest kernel has mounted its file systems. */
+const STAGING_FOLDER = '/lab/files';
+/** The path of the user's setup script inside the node. */
+const SETUP_SCRIPT_PATH = '/lab/setup.sh';
+/** The file with the script's name from the lab file, for messages. */
+const SETUP_NAME_PATH = '/lab/setup.name';
+
+/** Returns the sysctls of a node by name: those that its kind needs, overridden by the lab file's. */
+export function getNodeSysctls(lab: Lab, node: LabNode): Readonly<Record<string, string>> {
+  const usesIpv6 = [...getNodeAddresses(node), ...lab.services.map((s) => s.vip), ...node.routes.map((r) => r.to)].some(
+    (a) => getAddressFamily(a) === 6,
+  );
+  const stack = getNetworkStack(lab, node);
+  return {
+    // In a user's container, only change the interfaces that the lab added.
+    ...(node.container === undefined || usesIpv6
+      ? {
+          'net.ipv6.conf.all.disable_ipv6': usesIpv6 ? '0' : '1',
+          'net.ipv6.conf.default.disable_ipv6': usesIpv6 ? '0' : '1',
+        }
+      : Object.fromEntries(node.interfaces.map((i) => [`net/ipv6/conf/${i.name}/disable_ipv6`, '1']))),
+    ...(usesIpv6 ? { 'net.ipv6.conf.all.accept_dad': '0' } : {}),
+    ...(usesIpv6 && (stack.interfaces || stack.addresses) ? getIpv6LinkSysctls(node) : {}),
+    ...buildNodeConfig(lab, node).sysctls,
+    ...node.sysctls,
+  };
+}
+
+/**
+ * Builds all files of a node, keyed by path: the input for images/node/lib/init.sh, the program list, configuration
+ * files and user files.
+ */
+export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonly<Record<string, NodeFile>> {
+  const config = buildNodeConfig(lab, node);
+  const stack = getNetworkStack(lab, node);
+  const deviceConfig = stack.devices ? buildDevicesConfig(node) : EMPTY_NODE_CONFIG;
+  const interfaces = stack.interfaces ? kernel.buildInterfaces(node) : { ip: [], tc: [], offload: [] };
+  const tc = [...interfaces.tc, ...config.tc];
+  const sysctls = getNodeSysctls(lab, node);
+  const names = getLinks(node).map((l) => l.name.replaceAll('.', '\\.'));
+  const perLinkSysctl = new RegExp(`^net[./]ipv[46][./](conf|neigh)[./](${names.join('|')})[./]`);
+  const renderSysctls = (predicate: (name: string) => boolean) =>
+    Object.entries(sysctls)
+      .filter(([name]) => predicate(name))
+      .map(([name, value]) => `${name} = ${value}\n`)
+      .join('');
+  const mtus = stack.interfaces ? node.interfaces.flatMap(buildMtuCommands) : [];
+  const links = ['link set lo up', ...interfaces.ip, ...mtus, ...deviceConfig.ip];
+  const ip = [
+    ...(stack.devices ? getLinks(node) : node.interfaces).flatMap((l) => [
+      `link set dev ${l.name} up`,
+      ...(stack.addresses ? l.addresses.map((a) => buildAddressCommand(a.address, a.prefix, l.name)) : []),
+    ]),
+    ...config.ip,
+    ...(stack.addresses ? node.routes.map(buildRouteCommand) : []),
+  ];
+  return {
+    ...config.files,
+    ...kernel.files(node, requiredHugePagesMb(node)),
+    '/lab/links.batch': `${links.join('\n')}\n`,
+    ...buildLinkSetupFiles(
+      { ip: `${ip.join('\n')}\n`, sysctls: renderSysctls((name) => perLinkSysctl.test(name)) },
+      stack,
+    ),
+    '/lab/tc.batch': tc.map((line) => `${line}\n`).join(''),
+    '/lab/sysctl.conf': renderSysctls((name) => !perLinkSysctl.test(name)),
+    '/lab/services': Object.entries(config.programs)
+      .map(
+        ([name, { after, ready, command }]) => `${[name, after.join(' '), ready.join(' '), ...command].join('\t')}\n`,
+      )
+      .join(''),
+    '/lab/modules': kernel
+      .buildModuleCommands([...new Set([...deviceConfig.modules, ...config.modules])])
+      .map((command) => `${command}\n`)
+      .join(''),
+    '/lab/offload': interfaces.offload.map((device) => `${device}\n`).join(''),
+    '/lab/checks': config.checks.map((c) => `${c.program}\t${c.file}\t${c.command.join(' ')}\n`).join(''),
+    ...(node.setup ? { [SETUP_SCRIPT_PATH]: node.setup, [SETUP_NAME_PATH]: node.setup.path } : {}),
+    ...Object.fromEntries(getFaultFiles(lab, node).map((file) => [getFaultFilePath(file), file])),
+    ...Object.fromEntries(Object.entries(node.files).map(([path, file]) => [`${STAGING_FOLDER}${path}`, file])),
+  };
+}
+
+/** Returns the link setup files, applied either at boot or after a program has created the links. */
+function buildLinkSetupFiles(
+  files: Readonly<Record<keyof typeof LATE_SETUP_FILES, string>>,
+  { interfaces }: KernelNetworkScope,
+): Readonly<Record<string, string>> {
+  const bootFiles = { '/lab/ip.batch': files.ip, '/lab/sysctl-links.conf': files.sysctls };
+  return interfaces
+    ? bootFiles
+    : {
+        '/lab/ip.batch': '',
+        '/lab/sysctl-links.conf': '',
+        [LATE_SETUP_FILES.ip]: files.ip,
+        [LATE_SETUP_FILES.sysctls]: files.sysctls,
+      };
+}
+
+/** Returns the files that the scenario's faults need on a node. */
+function getFaultFiles(lab: Lab, node: LabNode): readonly UserFile[] {
+  return lab.scenario.flatMap((step) =>
+    step.kind === 'fault' && step.fault.node === node.name ? (step.fault.configFile ?? []) : [],
+  );
+}
+
+/** Returns the in-node path of a file supplied with a fault. */
+export function getFaultFilePath({ base64 }: UserFile): string {
+  return `/lab/brought/${createHash('sha256').update(base64).digest('hex').slice(0, 16)}`;
+}
+
+/** Returns whether a node needs kernel modules, and thus a kernel that has them. */
+export function needsModules(lab: Lab, node: LabNode): boolean {
+  const deviceModules = getNetworkStack(lab, node).devices ? buildDevicesConfig(node).modules : [];
+  return deviceModules.length + buildNodeConfig(lab, node).modules.length > 0;
+}
+
+/** Returns which parts of a node's network the kernel manages: all of them, unless its driver takes some over. */
+export function getNetworkStack(lab: Lab, node: LabNode): KernelNetworkScope {
+  return node.driver ? getDriver(node).getKernelScope(lab, node) : { interfaces: true, addresses: true, devices: true };
+}
+
+/**
+ * Returns per-link IPv6 sysctls, which must be set before the link is up. Duplicate address detection is off because it
+ * blocks neighbour resolution for up to two seconds. Redirects are ignored because Linux always sends them when
+ * forwarding out of the incoming interface, and hosts would then bypass a one-arm director.
+ */
+function getIpv6LinkSysctls(node: LabNode): Readonly<Record<string, string>> {
+  return Object.fromEntries(
+    getLinks(node).flatMap((l) => [
+      [`net/ipv6/conf/${l.name}/accept_dad`, '0'],
+      [`net/ipv6/conf/${l.name}/accept_redirects`, '0'],
+    ]),
+  );
+}
+
+function buildRouteCommand(route: Route): string {
+  const nextHop = `${route.via ? ` via ${route.via}` : ''}${route.dev ? ` dev ${route.dev}` : ''}`;
+  return `route replace ${nextHop === '' ? 'blackhole ' : ''}${route.to}${nextHop}`;
+}

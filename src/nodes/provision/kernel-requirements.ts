@@ -1,0 +1,106 @@
+import { OPTIONAL_KERNEL_FEATURES, type OptionalKernelFeature } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { needsModules } from './files.ts';
+
+/** A kernel feature that a node needs in addition to its modules, and the reason. */
+export interface KernelRequirement {
+  readonly need: OptionalKernelFeature;
+  readonly reason: string;
+}
+
+/** Matches a netfilter command that must succeed. Commands guarded by `||`, `&&` or `if` are optional. */
+const NETFILTER_COMMAND = /^\s*(?:sudo\s+)?(?:\/\S*\/)?(ip6?tables(?:-[a-z-]+)?|nft)\s(?!.*(?:\|\||&&))/;
+
+/** Returns whether a node needs modules or features that not every kernel has. */
+export function hasKernelRequirements(lab: Lab, node: LabNode): boolean {
+  return needsModules(lab, node) || getKernelRequirements(lab, node).length > 0;
+}
+
+/**
+ * Collects a node's kernel requirements from its services, its `needs` list, its keepalived configuration and its setup
+ * script.
+ */
+export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelRequirement[] {
+  const requirements: readonly KernelRequirement[] = [
+    ...inferFromServices(lab, node),
+    ...node.needs.map((need) => ({ need, reason: 'the lab file requires it' })),
+    ...inferFromKeepalived(node),
+    // A node without modules runs on the host kernel, and its script has to cope with that kernel's features.
+    ...(needsModules(lab, node) ? inferFromSetupScript(node) : []),
+  ];
+  return requirements.filter((n, i) => requirements.findIndex((umlHint) => umlHint.need === n.need) === i);
+}
+
+/** Errors from ip, tc and nft about a missing kernel feature. */
+const UNSUPPORTED_ERROR = /Unknown device type|Operation not supported|Protocol not supported/;
+
+/** Suggests another kernel if a node's log reports a missing kernel feature. */
+export function getMissingFeatureHint(log: string, { isGuest }: { readonly isGuest: boolean }): string | undefined {
+  const [error] = UNSUPPORTED_ERROR.exec(log) ?? [];
+  if (error === undefined) return undefined;
+  const umlHint = isGuest ? '' : '`kernel: uml` for a guest kernel, or ';
+  return `"${error}": the node's kernel is missing a feature that its script needs. Set ${umlHint}\`kernel: qemu\` for a kernel with all of Debian's modules`;
+}
+
+/** An SCTP service requires SCTP on its clients, directors and real servers. */
+function inferFromServices(lab: Lab, node: LabNode): readonly KernelRequirement[] {
+  const sctpService = lab.services.find((s) => s.protocol === 'sctp');
+  const participates =
+    node.kind === 'client' || node.kind === 'director' || sctpService?.realServers.some((r) => r.node === node.name);
+  const serves = node.serve.some(({ protocol }) => protocol === 'sctp');
+  if (sctpService && participates) return [{ need: 'sctp', reason: `service ${sctpService.name} uses SCTP` }];
+  return serves ? [{ need: 'sctp', reason: 'it serves a port over SCTP' }] : [];
+}
+
+/**
+ * keepalived.conf(5) keywords that have no effect without a kernel feature: netfilter to drop packets to the VIPs, or
+ * process events to track processes.
+ */
+const KEEPALIVED_KEYWORDS: Readonly<Partial<Record<OptionalKernelFeature, RegExp>>> = {
+  netfilter: /^[ \t]*(vrrp_strict|no_accept|strict_mode[ \t]+(?:on|yes|true))\b/m,
+  processes: /^[ \t]*(vrrp_track_process)\b/m,
+};
+
+/** Returns the requirements of a custom keepalived configuration. */
+function inferFromKeepalived({ keepalived, files }: LabNode): readonly KernelRequirement[] {
+  if (!keepalived) return [];
+  const includedFiles = Object.entries(files).flatMap(([path, file]) =>
+    path.startsWith('/etc/keepalived/') ? [file] : [],
+  );
+  const texts = [keepalived, ...includedFiles].map(({ base64 }) => Buffer.from(base64, 'base64').toString('utf8'));
+  return OPTIONAL_KERNEL_FEATURES.flatMap((need) => {
+    const [keyword] = texts.flatMap((text) => KEEPALIVED_KEYWORDS[need]?.exec(text)?.[1] ?? []);
+    return keyword === undefined ? [] : [{ need, reason: `${keepalived.path} uses ${keyword}` }];
+  });
+}
+
+function inferFromSetupScript(node: LabNode): readonly KernelRequirement[] {
+  const [command] = getSetupCommands(node).flatMap((line) => NETFILTER_COMMAND.exec(line)?.[1] ?? []);
+  return command === undefined ? [] : [{ need: 'netfilter', reason: `${node.setup?.path} calls ${command}` }];
+}
+
+/** Returns the lines of a node's setup script, with continuation lines joined. */
+function getSetupCommands({ setup }: LabNode): readonly string[] {
+  return setup ? Buffer.from(setup.base64, 'base64').toString('utf8').replaceAll('\\\n', ' ').split('\n') : [];
+}
+
+/** The parts of an iptables source NAT rule, in order. */
+const SNAT_RULE_PATTERNS = [/\bip6?tables\b/, /\bPOSTROUTING\b/, /-j\s+(?:MASQUERADE|SNAT)\b/];
+/** The VIP to which a rule is limited. */
+const VADDR_OPTION = /--vaddr\s+([0-9a-fA-F.:]+)/;
+
+/** Returns whether a director's setup script applies source NAT to the clients of a VIP. */
+export function masqueradesClients(director: LabNode, vip: string): boolean {
+  return getSetupCommands(director).some((line) => isSnatRule(line) && (VADDR_OPTION.exec(line)?.[1] ?? vip) === vip);
+}
+
+/** Matches the patterns one at a time, because a single regular expression would take cubic time. */
+function isSnatRule(line: string): boolean {
+  let [rest = ''] = line.split('#', 1);
+  return SNAT_RULE_PATTERNS.every((pattern) => {
+    const match = pattern.exec(rest);
+    rest = rest.slice((match?.index ?? 0) + (match?.[0].length ?? 0));
+    return match !== null;
+  });
+}

@@ -1,0 +1,147 @@
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findSubnetLink,
+  getDirectors,
+  getPrimaryClient,
+  getRealServerName,
+  splitServiceByMode,
+} from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { findReturnPathDirectors } from '../../core/model/routing.ts';
+import type { Service } from '../../core/model/service.ts';
+import { getForwardingPath } from '../../core/modes/index.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import { getVipDevice } from '../../nodes/base/realserver.ts';
+
+/**
+ * A topology diagram: nodes are columns, segments are rows, and each cell lists the node's addresses on that segment.
+ */
+export interface Graph {
+  readonly title: string;
+  readonly columns: readonly GraphColumn[];
+  readonly rows: readonly GraphRow[];
+  /** A description of each service's packet path. */
+  readonly paths: readonly GraphPath[];
+}
+
+export interface GraphColumn {
+  readonly name: string;
+  readonly kind: string;
+  /** The node's virtual devices, and addresses that are not on a segment. */
+  readonly notes: readonly string[];
+}
+
+export interface GraphRow {
+  readonly segment: string;
+  readonly subnets: readonly string[];
+  /** The addresses of each column on the segment; undefined if the node is not on it. */
+  readonly cells: readonly (readonly string[] | undefined)[];
+}
+
+export interface GraphPath {
+  readonly title: string;
+  readonly request: string;
+  readonly reply: string;
+}
+
+export function buildGraph(lab: Lab): Graph {
+  return {
+    title: lab.source === '' ? lab.name : `${lab.name}: ${lab.source}`,
+    columns: lab.nodes.map((n) => ({ name: n.name, kind: n.kind, notes: getNodeNotes(lab, n) })),
+    rows: lab.segments.map((s) => ({
+      segment: s.name,
+      subnets: [...s.subnets, ...(s.mtu === undefined ? [] : [`MTU ${s.mtu}`])],
+      cells: lab.nodes.map((n) => getSegmentLabels(lab, n, s.name)),
+    })),
+    paths: [
+      ...lab.services.flatMap(splitServiceByMode).map((s) => describeServicePath(lab, s)),
+      ...lab.snat.map(describeSnatPath),
+    ],
+  };
+}
+
+function getSegmentLabels(lab: Lab, node: LabNode, segment: string): readonly string[] | undefined {
+  const interfaces = node.interfaces.filter((i) => i.segment === segment);
+  if (interfaces.length === 0) return undefined;
+  return interfaces.flatMap((iface) => [
+    ...iface.addresses.map((a) => a.address),
+    ...getLinkVips(lab, node, iface.name).map((vip) => `VIP ${vip}`),
+    ...node.lips.filter((l) => l.interface === iface.name).map((l) => `LIP ${l.address}`),
+    ...node.devices.filter((d) => 'over' in d && d.over.includes(iface.name)).map((d) => d.name),
+  ]);
+}
+
+/** Returns the VIPs that a director holds, or may take over, on a link. */
+function getLinkVips(lab: Lab, node: LabNode, link: string): readonly string[] {
+  if (node.kind !== 'director') return [];
+  return [
+    ...new Set(lab.services.filter((s) => (findSubnetLink(node, s.vip)?.name ?? 'lo') === link).map((s) => s.vip)),
+  ];
+}
+
+function getNodeNotes(lab: Lab, node: LabNode): readonly string[] {
+  const devices = node.devices.map((d) => {
+    const underlay = 'over' in d ? `over ${d.over.join(', ')}` : `${d.local} to ${d.remote}`;
+    const addresses = [
+      ...d.addresses.map((a) => a.address),
+      ...getLinkVips(lab, node, d.name).map((vip) => `VIP ${vip}`),
+      ...node.lips.filter((l) => l.interface === d.name).map((l) => `LIP ${l.address}`),
+    ];
+    return `${d.name} (${d.kind} ${underlay})${addresses.length > 0 ? ` ${addresses.join(', ')}` : ''}`;
+  });
+  const hiddenVips = lab.services
+    .flatMap(splitServiceByMode)
+    .filter((s) => s.realServers.some((r) => r.node === node.name))
+    .flatMap((s) => {
+      const device = getVipDevice(s);
+      return device === undefined ? [] : [`VIP ${s.vip} on ${device}`];
+    });
+  return [...devices, ...getLinkVips(lab, node, 'lo').map((vip) => `VIP ${vip} on lo`), ...new Set(hiddenVips)];
+}
+
+function describeServicePath(lab: Lab, service: Service): GraphPath {
+  const balancers = getDirectors(lab)
+    .map((d) => d.name)
+    .join(' or ');
+  const { entry } = service;
+  const port = entry?.kind === 'ports' ? '*' : service.port;
+  const realServers = service.realServers
+    .map((r) => `${r.node} ${formatEndpoint(r.address, entry?.kind === 'ports' ? port : r.port)}`)
+    .join(', ');
+  const names = service.realServers.map(getRealServerName).join(', ');
+  const client = getPrimaryClient(lab, service).name;
+  const vip = `${formatEndpoint(service.vip, port)}${entry?.kind === 'mark' ? `, mark ${entry.mark}` : ''}`;
+  const lips = [...new Set(getDirectors(lab).flatMap((d) => d.lips.map((l) => l.address)))].join(', ');
+  const { source, target, outer, replySender } = getForwardingPath(service);
+  const sender = { lip: `LIP ${lips}`, director: balancers, client: 'the client' }[source];
+  const destination = target === 'vip' ? `${names}, still to ${service.vip}` : `${realServers}, from ${sender}`;
+  return {
+    title: `${service.name}  ${service.protocol} ${vip}  ${service.mode}, ${service.scheduler}`,
+    request: `${client} → ${balancers} → ${destination}${outer === 'none' ? '' : `, inside ${outer.toUpperCase()}`}`,
+    reply:
+      replySender === 'director' ? `${names} → ${balancers} → ${client}` : describeDirectReplies(lab, service, client),
+  };
+}
+
+/**
+ * Describes replies that real servers send from the VIP, either directly or through a director acting as their gateway.
+ */
+function describeDirectReplies(lab: Lab, service: Service, client: string): string {
+  const nodesByGateway = new Map<string, string[]>();
+  for (const { node } of service.realServers) {
+    const gateway = findReturnPathDirectors(lab, service, node).join(' or ');
+    nodesByGateway.set(gateway, [...(nodesByGateway.get(gateway) ?? []), node]);
+  }
+  const paths = [...nodesByGateway].map(
+    ([gateway, names]) => `${names.join(', ')}${gateway === '' ? '' : ` → ${gateway}`} → ${client}`,
+  );
+  return `${paths.join('; ')}, from ${service.vip}`;
+}
+
+function describeSnatPath(rule: Lab['snat'][number]): GraphPath {
+  return {
+    title: `${rule.name}  ${rule.protocols.join(', ')} from ${rule.from}  snat`,
+    request: `${rule.inside} → ${rule.director} → ${rule.outside}, from ${rule.to}`,
+    reply: `${rule.outside} → ${rule.director} → ${rule.inside}`,
+  };
+}

@@ -1,0 +1,70 @@
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
+import type { EvidencePage, FilePage, TablePage } from './data.ts';
+import { SAVED_TABLE_SCHEMA } from './schemas.ts';
+
+/** File types that can be embedded in the page. */
+const TEXT_EXTENSIONS = /\.(txt|json|diff|xml|log)$/;
+
+/** Files that the page already presents in another form, or that are only meant for tools. */
+const NEVER_EMBEDDED = new Set(['results.json', 'lab.json', 'junit.xml', 'report.html']);
+
+/**
+ * Lists the files in a report folder and embeds small text files. `prefix` is the folder's path relative to the page.
+ */
+export function listReportFiles(folder: string, prefix: string, maxEmbeddedBytes: number): readonly FilePage[] {
+  if (!existsSync(folder)) return []; // the evidence was not saved
+  return readdirSync(folder, { withFileTypes: true })
+    .filter((entry) => entry.isFile() && entry.name !== 'report.html')
+    .map(({ name }) => name)
+    .sort()
+    .map((name) => {
+      const path = join(folder, name);
+      const bytes = statSync(path).size;
+      const shouldEmbed =
+        bytes > 0 && bytes <= maxEmbeddedBytes && TEXT_EXTENSIONS.test(name) && !NEVER_EMBEDDED.has(name);
+      return {
+        name,
+        href: toRelativeHref(prefix, name),
+        bytes,
+        ...(shouldEmbed ? { text: readFileSync(path, 'utf8') } : {}),
+      };
+    });
+}
+
+/** Builds a link relative to the page, encoded so that a file name cannot be interpreted as another URL. */
+export function toRelativeHref(prefix: string, name: string): string {
+  return `./${[...prefix.split('/').filter((part) => part !== ''), name].map(encodeURIComponent).join('/')}`;
+}
+
+/** Parses an evidence reference of the form `FILE` or `FILE (detail)`. */
+export function parseEvidenceReference(text: string, files: ReadonlyMap<string, FilePage>): EvidencePage {
+  const [, name = text, about = ''] = /^(\S+)(?: \((.*)\))?$/s.exec(text) ?? [];
+  const file = files.get(name);
+  return { name, detail: about, ...(file ? { href: file.href } : {}) };
+}
+
+/** Reads the service tables saved in a report folder. */
+export function readReportTables(folder: string, files: readonly FilePage[]): readonly TablePage[] {
+  return files.flatMap(({ name }): TablePage[] => {
+    const [, node] = /^table-(.+)\.json$/.exec(name) ?? [];
+    const table =
+      node === undefined
+        ? undefined
+        : parseJsonWithSchema(SAVED_TABLE_SCHEMA, readFileSync(join(folder, name), 'utf8'));
+    if (node === undefined || !table) return [];
+    return [
+      {
+        node,
+        file: name,
+        services: table.services.map((s) => ({
+          name: `${s.protocol} ${s.port === 0 ? s.address : formatEndpoint(s.address, s.port)}`,
+          scheduler: s.scheduler,
+          servers: s.reals.map((r) => [formatEndpoint(r.address, r.port), r.forward, String(r.weight)] as const),
+        })),
+      },
+    ];
+  });
+}

@@ -1,0 +1,126 @@
+import type { FrameRef } from '../../core/events.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { describeMacOwner } from '../../core/model/lookup.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import type { IpPacket, Packet, TcpPacket } from '../../core/net/packet.ts';
+import type { FramePage } from './data.ts';
+import { getFrameKey } from './packets.ts';
+
+/** Decodes the frames that a check refers to, skipping any that were not captured. */
+export function decodeReferencedFrames(
+  lab: Pick<Lab, 'nodes' | 'vrrp'>,
+  refs: readonly FrameRef[],
+  packets: ReadonlyMap<string, Packet>,
+): readonly FramePage[] {
+  const found = refs.flatMap((ref) => {
+    const packet = packets.get(getFrameKey(ref));
+    return packet ? [{ packet, isUnexpected: ref.unexpected === true }] : [];
+  });
+  const originUs = found[0]?.packet.timeUs ?? 0;
+  return found.map(({ packet, isUnexpected }) => toFramePage(lab, packet, { originUs, isUnexpected }));
+}
+
+/**
+ * Formats a packet for display, with node names for MAC addresses and a time relative to `originUs`. Set `isUnexpected`
+ * if the packet caused a check to fail.
+ */
+export function toFramePage(
+  lab: Pick<Lab, 'nodes' | 'vrrp'>,
+  packet: Packet,
+  { originUs, isUnexpected = false }: { readonly originUs: number; readonly isUnexpected?: boolean },
+): FramePage {
+  return {
+    offsetMs: (packet.timeUs - originUs) / 1000,
+    segment: packet.segment,
+    from: describeMacOwner(lab, packet.srcMac),
+    to: isMulticastMac(packet.dstMac) ? 'all' : describeMacOwner(lab, packet.dstMac),
+    fromMac: packet.srcMac,
+    toMac: packet.dstMac,
+    ...summarizePacket(packet),
+    ...('outer' in packet && packet.outer
+      ? { outer: `${packet.outer.kind.toUpperCase()} ${packet.outer.src} → ${packet.outer.dst}` }
+      : {}),
+    ...describeClientOption(packet),
+    isUnexpected,
+  };
+}
+
+/** Tests the group bit, the lowest bit of the first octet. */
+function isMulticastMac(mac: string): boolean {
+  return Number.parseInt(mac.slice(0, 2), 16) % 2 === 1;
+}
+
+function describeClientOption(packet: Packet): { client?: string } {
+  const client = packet.kind === 'tcp' ? packet.toa : packet.kind === 'udp' ? packet.uoa : undefined;
+  return client
+    ? { client: `${packet.kind === 'tcp' ? 'TOA' : 'UOA'} ${formatEndpoint(client.address, client.port)}` }
+    : {};
+}
+
+type PacketSummary = Pick<FramePage, 'protocol' | 'src' | 'dst' | 'info'>;
+
+function summarizePacket(packet: Packet): PacketSummary {
+  const vlan = packet.vlan === undefined ? '' : `VLAN ${packet.vlan} `;
+  switch (packet.kind) {
+    case 'tcp':
+      return {
+        ...formatEndpoints(packet, packet.srcPort, packet.dstPort),
+        protocol: `${vlan}TCP`,
+        info: describeTcp(packet),
+      };
+    case 'udp':
+      return {
+        ...formatEndpoints(packet, packet.srcPort, packet.dstPort),
+        protocol: `${vlan}UDP`,
+        info: `${packet.payload.length} bytes, TTL ${packet.ttl}`,
+      };
+    case 'sctp':
+      return {
+        ...formatEndpoints(packet, packet.srcPort, packet.dstPort),
+        protocol: `${vlan}SCTP`,
+        info: `${packet.chunk}, TTL ${packet.ttl}`,
+      };
+    case 'icmp':
+      return {
+        ...formatEndpoints(packet),
+        protocol: `${vlan}${packet.family === 4 ? 'ICMP' : 'ICMPv6'}`,
+        info: `type ${packet.type} code ${packet.code}${packet.mtu === undefined ? '' : `, MTU ${packet.mtu}`}`,
+      };
+    case 'vrrp':
+      return {
+        ...formatEndpoints(packet),
+        protocol: `${vlan}VRRPv${packet.version}`,
+        info: `id ${packet.id}, priority ${packet.priority}${packet.priority === 0 ? ' (resigns)' : ''}, ${packet.addresses.join(' ')}`,
+      };
+    case 'arp':
+      return { protocol: `${vlan}ARP`, src: packet.sender, dst: packet.target, info: describeArp(packet) };
+    case 'neighbour':
+      return { protocol: `${vlan}NDP`, src: '', dst: packet.target, info: packet.op };
+    case 'receipt':
+      return { protocol: `${vlan}receipt`, src: '', dst: '', info: `${packet.payload.length} bytes` };
+    case 'mark':
+    case 'other':
+      return { protocol: `${vlan}other`, src: '', dst: '', info: '' };
+  }
+}
+
+function formatEndpoints(packet: IpPacket, srcPort?: number, dstPort?: number): Pick<PacketSummary, 'src' | 'dst'> {
+  return {
+    src: srcPort === undefined ? packet.src : formatEndpoint(packet.src, srcPort),
+    dst: dstPort === undefined ? packet.dst : formatEndpoint(packet.dst, dstPort),
+  };
+}
+
+function describeTcp(packet: TcpPacket): string {
+  const flags = (['syn', 'ack', 'fin', 'rst'] as const).filter((f) => packet[f]).map((f) => f.toUpperCase());
+  return [
+    flags.join(' '),
+    ...(packet.payload.length > 0 ? [`${packet.payload.length} bytes`] : []),
+    `TTL ${packet.ttl}`,
+  ].join(', ');
+}
+
+function describeArp(packet: Packet & { kind: 'arp' }): string {
+  if (packet.sender === packet.target) return 'gratuitous';
+  return packet.op === 'request' ? `who has ${packet.target}?` : `${packet.sender} is at ${packet.senderMac}`;
+}

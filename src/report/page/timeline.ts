@@ -1,0 +1,166 @@
+import type { CheckResult } from '../../core/events.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getNode } from '../../core/model/lookup.ts';
+import type { Packet, VrrpPacket } from '../../core/net/packet.ts';
+import { findMasterIntervals, SCHEDULING_MARGIN_MS } from '../../verify/checks/adverts.ts';
+import { findAddressAnnouncements } from '../../verify/checks/takeover.ts';
+import { isAdvertForInstance, isAdvertSentBy } from '../../verify/checks/vrrp-sender.ts';
+import type { ProbeSample } from '../../verify/scenario/outage.ts';
+import type { LaneData, OutagePage, ProbeLine, Timeline, TimelineMarker } from './data.ts';
+import { buildHealthLanes, type HealthChange } from './health-lanes.ts';
+import type { CaptureTimeRange } from './packets.ts';
+import { packSamples } from './samples.ts';
+
+/** How much time a timeline shows before the fault. */
+const LEAD_IN_MS = 1500;
+
+/** The samples of one probe, taken after the fault was injected (`loss`) or healed (`return`). */
+export interface ProbeFile {
+  readonly name: string;
+  readonly phase: 'loss' | 'return';
+  readonly client: string | undefined;
+  readonly samples: readonly ProbeSample[];
+}
+
+export interface TimelineEvent {
+  readonly timeUs: number;
+  readonly kind: TimelineMarker['kind'];
+  readonly text: string;
+}
+
+/** One run of a fault step: its probes and the results based on them. */
+export interface RecordedFaultRun {
+  readonly probes: readonly ProbeFile[];
+  readonly results: readonly { readonly key: string; readonly result: CheckResult }[];
+}
+
+/** Returns the time range covered by a run's samples, or undefined if there are none. */
+export function getRunTimeRange({ probes }: RecordedFaultRun): CaptureTimeRange | undefined {
+  let startUs = Number.POSITIVE_INFINITY;
+  let endUs = 0;
+  for (const { samples } of probes)
+    for (const s of samples) {
+      startUs = Math.min(startUs, s.at);
+      endUs = Math.max(endUs, s.end);
+    }
+  return endUs > 0 ? { startUs, endUs } : undefined;
+}
+
+/** Returns undefined if the run has no samples. */
+export function buildTimeline(
+  lab: Lab | undefined,
+  run: RecordedFaultRun,
+  events: readonly TimelineEvent[],
+  { announcements, health }: { readonly announcements: readonly Packet[]; readonly health: readonly HealthChange[] },
+  maxSamples: number,
+): Timeline | undefined {
+  const range = getRunTimeRange(run);
+  if (!range) return undefined;
+  const eventsInRange = events.filter((h) => h.timeUs >= range.startUs && h.timeUs <= range.endUs);
+  const fault = eventsInRange.find((h) => h.kind === 'fault');
+  const originUs = fault?.timeUs ?? range.startUs;
+  const toTimelineMs = (timeUs: number) => (timeUs - originUs) / 1000;
+  const startMs = Math.max(toTimelineMs(range.startUs), -LEAD_IN_MS);
+  const inView = announcements.filter((p) => p.timeUs >= originUs + startMs * 1000 && p.timeUs <= range.endUs);
+  return {
+    title: fault?.text ?? 'client impact',
+    startMs,
+    endMs: toTimelineMs(range.endUs),
+    probes: buildProbeLines(run, originUs, startMs, maxSamples),
+    markers: eventsInRange.map(({ timeUs, kind, text }) => ({ timeMs: toTimelineMs(timeUs), kind, text })),
+    lanes: [
+      ...(lab ? buildVrrpLanes(lab, inView, toTimelineMs) : []),
+      ...buildHealthLanes(health, { startUs: originUs + startMs * 1000, endUs: range.endUs }, toTimelineMs),
+    ],
+    outages: run.results.flatMap(({ key, result }) => toOutagePage(run, key, result, toTimelineMs) ?? []),
+  };
+}
+
+function buildProbeLines(
+  { probes }: RecordedFaultRun,
+  originUs: number,
+  startMs: number,
+  maxSamples: number,
+): readonly ProbeLine[] {
+  const clients = [...new Set(probes.map((p) => p.client))];
+  return clients.map((client) => {
+    const samples = probes
+      .filter((p) => p.client === client)
+      .flatMap((p) => p.samples)
+      .filter((s) => (s.at - originUs) / 1000 >= startMs);
+    return {
+      client: client ?? '',
+      newConnections: packSamples(
+        samples.filter((s) => s.kind === 'new'),
+        originUs,
+        maxSamples,
+      ),
+      heldConnections: packSamples(
+        samples.filter((s) => s.kind === 'held' || s.kind === 'stream'),
+        originUs,
+        maxSamples / 2,
+      ),
+    };
+  });
+}
+
+/** Builds a lane for each member of each VRRP instance from captured packets. */
+export function buildVrrpLanes(
+  lab: Lab,
+  packets: readonly Packet[],
+  toTimelineMs: (timeUs: number) => number,
+): readonly LaneData[] {
+  return lab.vrrp.flatMap((vrrp) => {
+    const periods = findMasterIntervals(lab, vrrp, packets);
+    return vrrp.members.map(({ node: name }): LaneData => {
+      const node = getNode(lab, name);
+      const nodeAdverts = packets.filter(
+        (p): p is VrrpPacket => isAdvertForInstance(vrrp, p) && isAdvertSentBy(vrrp, node, p),
+      );
+      return {
+        node: name,
+        instance: vrrp.name,
+        advertTimesMs: nodeAdverts.filter((p) => p.priority > 0).map((p) => toTimelineMs(p.timeUs)),
+        resignTimesMs: nodeAdverts.filter((p) => p.priority === 0).map((p) => toTimelineMs(p.timeUs)),
+        announcements: findAddressAnnouncements(vrrp, node, packets).map((a) => ({
+          timeMs: toTimelineMs(a.timeUs),
+          address: a.address,
+        })),
+        activeIntervals: periods
+          .filter((r) => r.node === name)
+          .map((r) => ({ startMs: toTimelineMs(r.startUs), endMs: toTimelineMs(r.endUs) })),
+      };
+    });
+  });
+}
+
+/** Returns undefined if the check did not measure an outage. */
+function toOutagePage(
+  { probes }: RecordedFaultRun,
+  key: string,
+  { subject, verdict, expected: promised, metrics: figures, evidence }: CheckResult,
+  toTimelineMs: (timeUs: number) => number,
+): OutagePage | undefined {
+  const { outageMs, budgetMs } = figures ?? {};
+  const probe = probes.find((p) => evidence.some((e) => e.startsWith(p.name)));
+  if (outageMs === undefined || !probe) return undefined;
+  const startUs = outageMs > 0 ? findOutageStartUs(probe.samples, outageMs) : undefined;
+  return {
+    check: key,
+    subject,
+    verdict,
+    outageMs,
+    ...(budgetMs === undefined ? {} : { budgetMs }),
+    marginMs: budgetMs === undefined || budgetMs === 0 ? 0 : SCHEDULING_MARGIN_MS,
+    budgetFormula: /\((.*)\), margin/.exec(promised)?.[1] ?? promised,
+    ...(startUs === undefined ? {} : { startMs: toTimelineMs(startUs) }),
+  };
+}
+
+/** Calculates the start of an outage backwards from the first response after the last loss. */
+function findOutageStartUs(samples: readonly ProbeSample[], outageMs: number): number | undefined {
+  const newConnections = samples.filter((s) => s.kind === 'new').sort((a, b) => a.at - b.at);
+  const lastLostIndex = newConnections.findLastIndex((s) => !s.ok);
+  const recovery = newConnections[lastLostIndex + 1];
+  return lastLostIndex < 0 || !recovery ? undefined : recovery.at - outageMs * 1000;
+}

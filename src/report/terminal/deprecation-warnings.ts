@@ -1,0 +1,36 @@
+import type { Diagnostic } from '../../config/diagnostic.ts';
+import { type DeprecationKind, describeDeprecation, getAliases } from '../../core/deprecations.ts';
+import { escapeToSingleLine } from '../../core/text/escape.ts';
+import { printError } from './print.ts';
+
+/** A command may load the same lab many times, and a lab may repeat an alias. */
+const reported = new Set<string>();
+
+/** Prints a one-line deprecation warning on stderr. */
+export function warnDeprecated(oldName: string, newName: string): void {
+  printError(`warning: ${describeDeprecation(oldName, newName)}`);
+}
+
+/** Prints one line per file and deprecated name, with the location of its first use. */
+export function warnDeprecatedInFile(deprecations: readonly Diagnostic[]): void {
+  for (const { file, location: place, message } of deprecations) {
+    const key = `${file} ${message}`;
+    if (reported.has(key)) continue;
+    reported.add(key);
+    const location = place ? `${file}:${place.line}:${place.column}` : file;
+    printError(escapeToSingleLine(`warning: ${location} ${message}`));
+  }
+}
+
+/** Returns the current form of a name from the command line, with a warning if it is deprecated. */
+export function resolveDeprecatedName(kind: DeprecationKind, name: string): string {
+  const newName = getAliases(kind).get(name);
+  if (newName !== undefined) warnDeprecated(name, newName);
+  return newName ?? name;
+}
+
+/** Warns about each deprecated check ID that a `--grep` pattern spells out. */
+export function warnDeprecatedInPattern(pattern: RegExp): void {
+  const text = pattern.source.replaceAll('\\', '').toLowerCase();
+  for (const [oldId, newId] of getAliases('checkId')) if (text.includes(oldId)) warnDeprecated(oldId, newId);
+}

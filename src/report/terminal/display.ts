@@ -1,0 +1,171 @@
+import { createLogUpdate } from 'log-update';
+import type { Event, EventSink } from '../../core/events.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { padToWidth } from '../../core/text/columns.ts';
+import { createEventFormatter, formatCheckLine, sanitizeEvent } from './format.ts';
+import type { OutputChannel } from './print.ts';
+import { createStyle, type Style } from './style.ts';
+
+/** Shows events. `close` restores the terminal. */
+export interface Display {
+  readonly emit: EventSink;
+  close(): void;
+}
+
+export interface DisplayOptions {
+  /** Show the details of passed checks, as non-terminal output always does. */
+  readonly verbose?: boolean | undefined;
+}
+
+/** Opens a live display on a terminal, or plain lines if there is no terminal or CI is set. */
+export function openDisplay(channel: OutputChannel, options: DisplayOptions = {}): Display {
+  return createDisplay(process[channel], options);
+}
+
+/**
+ * Creates a display on a stream. Control characters in events are escaped; only the display itself emits colours and
+ * cursor movement.
+ */
+export function createDisplay(stream: NodeJS.WriteStream, { verbose = false }: DisplayOptions = {}): Display {
+  const style = createStyle(stream);
+  if (stream.isTTY && !process.env['CI']) return new LiveDisplay(stream, style, verbose);
+  const format = createEventFormatter(style);
+  return {
+    emit: (raw) => {
+      for (const line of format(sanitizeEvent(raw))) stream.write(`${line}\n`);
+    },
+    close: () => undefined,
+  };
+}
+
+/** Discards events, for commands with machine-readable output. */
+export const silentDisplay: Display = { emit: () => undefined, close: () => undefined };
+
+interface Row {
+  state: string;
+  startedAtMs: number;
+  finishedAtMs: number | undefined;
+}
+
+const REFRESH_MS = 100;
+
+/** `timeoutMs` is 0 for a check that does not poll. */
+interface RunningCheck {
+  readonly text: string;
+  readonly timeoutMs: number;
+  readonly startedAtMs: number;
+}
+
+/**
+ * Prints permanent lines above a status block that is redrawn in place. The block lists nodes, running checks and the
+ * current wait, with elapsed times and timeouts. Passed checks get one line; others are shown in full.
+ */
+class LiveDisplay implements Display {
+  readonly #stream: NodeJS.WriteStream;
+  readonly #style: Style;
+  readonly #verbose: boolean;
+  readonly #format: ReturnType<typeof createEventFormatter>;
+  readonly #rows = new Map<string, Row>();
+  readonly #checks: RunningCheck[] = [];
+  #waiting: { text: string; startedAtMs: number } | undefined;
+  readonly #liveArea: ReturnType<typeof createLogUpdate>;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(stream: NodeJS.WriteStream, style: Style, verbose: boolean) {
+    this.#stream = stream;
+    // Hiding the cursor would install signal handlers, and the CLI handles signals itself.
+    this.#liveArea = createLogUpdate(stream, { showCursor: true });
+    this.#style = style;
+    this.#verbose = verbose;
+    this.#format = createEventFormatter(style);
+  }
+
+  readonly emit = (raw: Event): void => {
+    const event = sanitizeEvent(raw);
+    this.#liveArea.clear();
+    if (event.type === 'plan')
+      for (const node of event.nodes)
+        this.#rows.set(node, { state: 'planned', startedAtMs: performance.now(), finishedAtMs: undefined });
+    if (event.type === 'node') this.#updateRow(event.node, event.state, event.detail);
+    if (event.type === 'wait') this.#waiting = { text: event.text, startedAtMs: performance.now() };
+    if (event.type === 'check' || event.type === 'summary') this.#waiting = undefined;
+    this.#trackChecks(event);
+    if (event.type === 'lab') {
+      for (const [name, row] of this.#rows) this.#stream.write(`${this.#formatRow(name, row)}\n`);
+      this.#rows.clear();
+    }
+    for (const line of this.#formatEvent(event)) this.#stream.write(`${line}\n`);
+    this.#draw();
+    if ((this.#rows.size > 0 || this.#waiting || this.#checks.length > 0) && !this.#timer) {
+      this.#timer = setInterval(() => this.#draw(), REFRESH_MS);
+      this.#timer.unref();
+    }
+  };
+
+  close(): void {
+    clearInterval(this.#timer);
+    this.#liveArea.clear();
+  }
+
+  /** Updates the list of running checks. A new step or the summary clears it. */
+  #trackChecks(event: Event): void {
+    if (event.type === 'step' || event.type === 'summary') this.#checks.length = 0;
+    if (event.type === 'checking')
+      this.#checks.push({
+        text: `${event.id} ${event.subject}`,
+        timeoutMs: event.timeoutMs,
+        startedAtMs: performance.now(),
+      });
+    if (event.type !== 'check') return;
+    const { id, subject } = event.result;
+    const index = this.#checks.findIndex((c) => c.text === `${id} ${subject}`);
+    if (index >= 0) this.#checks.splice(index, 1);
+  }
+
+  #formatEvent(event: Event): readonly string[] {
+    const lines = this.#format(event);
+    if (event.type === 'node') return [];
+    const brief = event.type === 'check' && event.result.verdict === 'passed' && !this.#verbose;
+    return brief ? [formatCheckLine(event.result, this.#style)] : lines;
+  }
+
+  #updateRow(node: string, state: string, detail: string | undefined): void {
+    const row = this.#rows.get(node) ?? { state, startedAtMs: performance.now(), finishedAtMs: undefined };
+    row.state = detail === undefined ? state : `${state}: ${detail}`;
+    if (state === 'ready' || state === 'failed') row.finishedAtMs = performance.now();
+    this.#rows.set(node, row);
+  }
+
+  #formatRow(name: string, row: Row): string {
+    const time = formatMs((row.finishedAtMs ?? performance.now()) - row.startedAtMs);
+    let mark = '·';
+    if (row.state === 'ready') mark = this.#style.green('✓');
+    else if (row.state.startsWith('failed')) mark = this.#style.red('✗');
+    return `  ${mark} ${padToWidth(name, 12)} ${padToWidth(row.state.slice(0, this.#textWidth), 10)} ${this.#style.dim(time)}`;
+  }
+
+  /** Text is truncated to this width, because a wrapped line would break the redraw. */
+  get #textWidth(): number {
+    return Math.max(10, (this.#stream.columns || 80) - 40);
+  }
+
+  #draw(): void {
+    const lines = [...this.#rows].map(([name, row]) => this.#formatRow(name, row));
+    if (this.#waiting)
+      lines.push(
+        `  … ${this.#waiting.text.slice(0, this.#textWidth)} ${this.#style.dim(formatMs(performance.now() - this.#waiting.startedAtMs))}`,
+      );
+    for (const { text, timeoutMs, startedAtMs } of this.#checks) {
+      const limit = timeoutMs > 0 ? ` of ${formatMs(timeoutMs)}` : '';
+      lines.push(
+        `  · ${text.slice(0, this.#textWidth)} ${this.#style.dim(`${formatMs(performance.now() - startedAtMs)}${limit}`)}`,
+      );
+    }
+    const maxLines = Math.max(1, (this.#stream.rows || 24) - 2);
+    const block =
+      lines.length > maxLines
+        ? [...lines.slice(0, maxLines - 1), `  … and ${lines.length - maxLines + 1} more`]
+        : lines;
+    if (block.length > 0) this.#liveArea(block.join('\n'));
+  }
+}

@@ -1,0 +1,202 @@
+import { unreachable } from '../../core/errors/result.ts';
+import { type CheckResult, type Counts, type Event, sumCounts, type Verdict } from '../../core/events.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { formatColumns } from '../../core/text/columns.ts';
+import { escapeToSingleLine, escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
+import { pluralize } from '../../core/text/pluralize.ts';
+import {
+  buildRunHistory,
+  describeRunHistory,
+  findRunHistory,
+  getWorstRunVerdict,
+  groupReportsByLab,
+} from '../../verify/results/history.ts';
+import type { Report, RunHistory, RunVerdict } from '../../verify/results/report-types.ts';
+import { type OutageStatistics, summarizeOutages } from '../../verify/scenario/outage-statistics.ts';
+import type { Style } from './style.ts';
+
+/** Returns a verdict's coloured label. */
+export function formatVerdict(verdict: Verdict, style: Style): string {
+  switch (verdict) {
+    case 'passed':
+      return style.green('pass');
+    case 'failed':
+      return style.red('FAIL');
+    case 'inconclusive':
+      return style.yellow('????');
+    case 'skipped':
+      return style.dim('skip');
+    default:
+      return unreachable(verdict);
+  }
+}
+
+/** Indents continuation lines of a check's details, so that they cannot be mistaken for other output. */
+const DETAIL_INDENT = ' '.repeat(17);
+
+/** Escapes control characters in an event. Only notes and a check's actual result keep their line breaks. */
+export function sanitizeEvent(event: Event): Event {
+  if (event.type === 'note') return { ...event, text: escapeUnprintable(event.text) };
+  const line = mapStrings(event, escapeToSingleLine);
+  if (event.type !== 'check' || line.type !== 'check') return line;
+  return {
+    ...line,
+    result: { ...line.result, actual: escapeUnprintable(event.result.actual).replaceAll('\n', `\n${DETAIL_INDENT}`) },
+  };
+}
+
+/** Formats a sanitised check result as one line. */
+export function formatCheckLine(result: CheckResult, style: Style): string {
+  return `  ${formatVerdict(result.verdict, style)} ${style.bold(result.id)} ${result.subject}  ${style.dim(formatMs(result.ms))}`;
+}
+
+function formatCheckDetails(result: CheckResult, style: Style): string[] {
+  const lines = [
+    formatCheckLine(result, style),
+    `       promised  ${result.expected}`,
+    `       seen      ${result.actual}`,
+  ];
+  if (result.evidence.length > 0) lines.push(`       evidence  ${style.dim(result.evidence.join(', '))}`);
+  return lines;
+}
+
+/** Formats counts: `12 passed, 0 failed`, and other verdicts if there are any. */
+export function formatCounts(counts: Counts): string {
+  const parts = [`${counts.passed} passed`, `${counts.failed} failed`];
+  if (counts.inconclusive > 0) parts.push(`${counts.inconclusive} inconclusive`);
+  if (counts.skipped > 0) parts.push(`${counts.skipped} skipped`);
+  return parts.join(', ');
+}
+
+const RUN_LABELS: Readonly<Record<RunVerdict, string>> = {
+  passed: 'pass',
+  failed: 'FAIL',
+  inconclusive: '????',
+  error: 'ERROR',
+};
+
+function getLabLabel(runs: readonly Report[]): string {
+  return findRunHistory(runs)?.flaky ? 'FLAKY' : RUN_LABELS[getWorstRunVerdict(runs)];
+}
+
+/** Formats one line per lab, the history of flaky checks, and a total. */
+export function formatLabsSummary(reports: readonly Report[], counts: Counts, elapsedMs: number): string {
+  const labs = groupReportsByLab(reports);
+  const rows = labs.map((runs) => {
+    const history = findRunHistory(runs);
+    return [
+      getLabLabel(runs),
+      runs[0]?.lab ?? '',
+      history ? describeRunHistory(history) : formatCounts(sumCounts(runs.map((r) => r.counts))),
+      formatMs(runs.reduce((sum, r) => sum + r.ms, 0)),
+      runs.find((r) => r.error !== undefined)?.error?.split('\n')[0] ?? '',
+    ];
+  });
+  const flakyLines = labs.flatMap((runs) => formatFlakyChecks(runs[0]?.lab ?? '', findRunHistory(runs)));
+  const passedCount = labs.filter((runs) => getWorstRunVerdict(runs) === 'passed').length;
+  return [
+    formatColumns(rows),
+    ...flakyLines,
+    `${passedCount} of ${pluralize(labs.length, 'lab')} passed: ${formatCounts(counts)} in ${formatMs(elapsedMs)}`,
+  ].join('\n');
+}
+
+/** Formats one line per lab and matrix cell, with the range of measured outages, and a total. */
+export function formatMatrixSummary(reports: readonly Report[], counts: Counts, elapsedMs: number): string {
+  const labs = groupReportsByLab(reports);
+  const skipped = labs.filter((runs) => runs.every(isSkipped));
+  const rows = labs.map((runs) => [
+    skipped.includes(runs) ? 'skip' : getLabLabel(runs),
+    runs[0]?.cell ?? '',
+    runs[0]?.lab ?? '',
+    formatCounts(sumCounts(runs.map((r) => r.counts))),
+    formatOutageRange(summarizeOutages(runs.flatMap((r) => r.results))),
+    runs.find((r) => r.error !== undefined)?.error?.split('\n')[0] ?? '',
+  ]);
+  const passedCount = labs.filter((runs) => getWorstRunVerdict(runs) === 'passed').length;
+  const skippedNote = skipped.length > 0 ? `, ${skipped.length} skipped` : '';
+  const total = `${passedCount} of ${pluralize(labs.length, 'run')} passed${skippedNote}: ${formatCounts(counts)} in ${formatMs(elapsedMs)}`;
+  return [formatColumns(rows), total].join('\n');
+}
+
+/** Whether all checks were skipped, as when a lab cannot run with its matrix cell. */
+function isSkipped({ counts }: Report): boolean {
+  return counts.skipped > 0 && counts.passed + counts.failed + counts.inconclusive === 0;
+}
+
+function formatOutageRange({ measured }: OutageStatistics): string {
+  const outage = measured.find((m) => m.name === 'outage')?.distribution;
+  return outage ? `outage ${[...new Set([outage.min, outage.max].map(formatMs))].join(' to ')}` : '';
+}
+
+/** Summarises repeated runs of one lab. */
+export function formatRunHistory(runs: readonly Report[]): string {
+  const lab = runs[0]?.lab ?? '';
+  const history = buildRunHistory(runs);
+  const errors = runs.flatMap(({ error }, i) => (error === undefined ? [] : [`  run ${i + 1} ended early: ${error}`]));
+  const head = `${lab}${history.flaky ? ' is flaky: it' : ''} ${describeRunHistory(history)}`;
+  return [head, ...formatFlakyChecks(lab, history), ...errors].join('\n');
+}
+
+function formatFlakyChecks(
+  lab: string,
+  { unstableChecks: unsteady }: Pick<RunHistory, 'unstableChecks'> = { unstableChecks: [] },
+): readonly string[] {
+  return unsteady.map(
+    ({ check, step, verdicts }) =>
+      `  ${escapeToSingleLine(`${lab}: ${check} (${step})`)}: ${verdicts.map((v) => v ?? 'not run').join(', ')}`,
+  );
+}
+
+/**
+ * Returns a formatter for sanitised events. When consecutive checks are skipped for the same reason, it prints the
+ * reason once.
+ */
+export function createEventFormatter(style: Style): (event: Event) => readonly string[] {
+  let reason: string | undefined;
+  return (event) => {
+    if (event.type !== 'check') return formatEvent(event, style);
+    const previousReason = reason;
+    reason = event.result.verdict === 'skipped' ? event.result.actual : undefined;
+    return reason !== undefined && reason === previousReason
+      ? [formatCheckLine(event.result, style)]
+      : formatEvent(event, style);
+  };
+}
+
+/** Formats a sanitised event as lines. Returns none for events that only the live display shows. */
+function formatEvent(event: Event, style: Style): readonly string[] {
+  switch (event.type) {
+    case 'retry':
+      return [`${event.lab}: inconclusive: a node was stalled; retrying`];
+    case 'run':
+      return [style.bold(`${event.lab}: run ${event.run}${event.total === undefined ? '' : ` of ${event.total}`}`)];
+    case 'note':
+      return [event.text];
+    case 'plan':
+      return [`${style.bold(event.lab)}: ${pluralize(event.nodes.length, 'node')}`];
+    case 'node':
+      return event.state === 'ready' || event.state === 'failed'
+        ? [`  ${event.node} ${event.state}${event.detail ? `: ${event.detail}` : ''}`]
+        : [];
+    case 'lab':
+      return [`${style.bold(event.lab)} ${event.state}: ${event.detail} ${style.dim(`in ${formatMs(event.ms)}`)}`];
+    case 'step':
+      return [style.bold(event.title)];
+    case 'wait':
+    case 'checking':
+      return [];
+    case 'fault':
+      return [`  ${style.yellow('fault')} ${event.text}`];
+    case 'cleanup-failed':
+      return event.changes.map((change) => `${style.red('not undone')} in ${event.lab}: ${change}`);
+    case 'check':
+      return formatCheckDetails(event.result, style);
+    case 'summary':
+      return [
+        `${style.bold(event.lab)}: ${formatCounts(event.counts)}${event.interrupted ? ', interrupted' : ''} in ${formatMs(event.ms)}`,
+      ];
+    default:
+      return unreachable(event);
+  }
+}

@@ -1,0 +1,30 @@
+import { formatDiagnostic } from '../../config/diagnostic.ts';
+import type { LintWarning } from '../../config/lint/lint.ts';
+import { pluralize } from '../../core/text/pluralize.ts';
+
+/** Formats lint warnings with their source lines and how to disable them. Returns an empty string if there are none. */
+export function formatLintWarnings(warnings: readonly LintWarning[]): string {
+  if (warnings.length === 0) return '';
+  const formatted = warnings.map((a) => formatDiagnostic({ ...a, message: `warning ${a.id}: ${a.message}` }));
+  const disableSettings = [...new Set(warnings.map((a) => a.suppression))];
+  return [
+    ...formatted,
+    ...disableSettings.map((setting) => `  to disable this warning, add \`${setting}\` to the lab file`),
+    `  \`# lint_ignore ${warnings[0]?.id}: the reason\` on a line, or above it, turns it off there`,
+    '  see docs/advice.md for explanations and fixes',
+  ].join('\n');
+}
+
+/** Formats one line per triggered rule. Returns an empty string if there are no warnings. */
+export function summarizeLintWarnings(argument: string, warnings: readonly LintWarning[]): string {
+  if (warnings.length === 0) return '';
+  const lines = [...new Set(warnings.map((a) => a.id))].map((id) => {
+    const [first, ...more] = warnings.filter((a) => a.id === id);
+    const location = first?.location
+      ? `${first.file}:${first.location.line}:${first.location.column}`
+      : (first?.file ?? '');
+    const others = more.length > 0 ? ` (and ${pluralize(more.length, 'more location')})` : '';
+    return `warning ${id}: ${location} ${first?.message ?? ''}${others}`;
+  });
+  return [...lines, `  (run \`lab validate ${argument}\` for details and how to disable warnings)`].join('\n');
+}

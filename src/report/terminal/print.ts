@@ -1,0 +1,102 @@
+import { Writable } from 'node:stream';
+import { StringDecoder } from 'node:string_decoder';
+import { EXIT_CODES } from '../../core/errors/failure.ts';
+import { escapeUnprintable, toPrintableJson } from '../../core/text/escape.ts';
+import { createStyle, type Style } from './style.ts';
+
+/** All CLI output goes through this module, except the streams that `lab exec` passes through. */
+export type OutputChannel = 'stdout' | 'stderr';
+
+function write(channel: OutputChannel, text: string): void {
+  process[channel].write(text.endsWith('\n') ? text : `${text}\n`);
+}
+
+/** Writes to stdout, escaping control characters. */
+export function print(text: string): void {
+  write('stdout', escapeUnprintable(text));
+}
+
+/** Switches to the alternate screen for `redraw`. Returns a function that switches back. */
+export function enterAlternateScreen(): () => void {
+  process.stdout.write('\x1b[?1049h\x1b[?25l');
+  return () => process.stdout.write('\x1b[?25h\x1b[?1049l');
+}
+
+/** Replaces the screen contents with `text`, truncated to the terminal size. */
+export function redraw(text: string, colorize: (line: string, style: Style) => string): void {
+  const { rows = 40, columns = 120 } = process.stdout;
+  const style = createStyle(process.stdout);
+  const lines = escapeUnprintable(text)
+    .split('\n')
+    .slice(0, rows - 1)
+    .map((line) => `${colorize(line.slice(0, columns - 1), style)}\x1b[K`);
+  process.stdout.write(`\x1b[H${lines.join('\n')}\n\x1b[J`);
+}
+
+/** Writes to stderr, escaping control characters. */
+export function printError(text: string): void {
+  write('stderr', escapeUnprintable(text));
+}
+
+/** Writes a value as JSON to stdout. */
+export function printJson(value: unknown): void {
+  write('stdout', toPrintableJson(value, 2));
+}
+
+/** Writes to stdout unchanged: for programs that read it, or users who request raw output. */
+export function printRaw(text: string): void {
+  write('stdout', text);
+}
+
+/** Returns whether the output goes to a terminal. */
+export function isTerminal(channel: OutputChannel): boolean {
+  return process[channel].isTTY === true;
+}
+
+/** Returns a stream that escapes control characters (but not line breaks) if the channel is a terminal. */
+export function createSanitizedStream(channel: OutputChannel): Writable {
+  const target = process[channel];
+  if (!isTerminal(channel)) return target;
+  const decoder = new StringDecoder('utf8');
+  return new Writable({
+    write: (chunk: Buffer, _encoding, done) => {
+      target.write(escapeUnprintable(decoder.write(chunk)), () => done());
+    },
+    final: (done) => {
+      target.write(escapeUnprintable(decoder.end()), () => done());
+    },
+  });
+}
+
+/** Replaces Node's warning handler, which would print control characters unescaped. */
+export function installWarningHandler(): void {
+  process.removeAllListeners('warning');
+  process.on('warning', (warning) => printError(`warning: ${warning.message}`));
+}
+
+/** Whether a write failed with an error other than EPIPE. */
+let writeFailed = false;
+
+/**
+ * Keeps the command running when a write fails, so that a test still cleans up and sets its exit code. A closed pipe
+ * (`lab test | head`) is ignored; other errors, such as a full disk, are reported by `hasOutputFailed`.
+ */
+export function tolerateOutputErrors(): void {
+  for (const channel of ['stdout', 'stderr'] as const)
+    process[channel].on('error', (error: NodeJS.ErrnoException) => {
+      if (error.code === 'EPIPE' || writeFailed) return;
+      writeFailed = true;
+      process.exitCode ||= EXIT_CODES.environment; // the command may already have finished
+      if (channel === 'stdout') printError(`lab: cannot write output: ${error.message}`);
+    });
+}
+
+/** Whether output was lost for a reason other than a closed pipe. */
+export function hasOutputFailed(): boolean {
+  return writeFailed;
+}
+
+/** Exits when stdout is closed, for commands that would otherwise run forever (`lab logs --follow | head`). */
+export function exitOnClosedStdout(): void {
+  process.stdout.once('error', () => process.exit(writeFailed ? EXIT_CODES.environment : EXIT_CODES.ok));
+}

@@ -1,0 +1,353 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { PassThrough, type Readable } from 'node:stream';
+import { finished } from 'node:stream/promises';
+import Docker, { type DockerOptions } from 'dockerode';
+import * as z from 'zod';
+import { Failure } from '../../core/errors/failure.ts';
+import type { ContainerOwner } from '../../core/errors/failure-messages.ts';
+import type { ContainerRequirements, ImageDetails } from '../../core/model/container.ts';
+import { LABEL } from '../../core/model/docker-labels.ts';
+import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
+import { buildCreateOptions, type EngineTraits } from './create-options.ts';
+import { DockerStore } from './docker-store.ts';
+import { type EngineEndpoint, resolveEngineEndpoint } from './endpoint.ts';
+import type {
+  Container,
+  ContainerEvent,
+  ContainerSpec,
+  Engine,
+  EngineInfo,
+  ExecOptions,
+  ExecResult,
+  ExecStream,
+  StreamOptions,
+} from './engine.ts';
+import { hasHttpStatus, toEngineError } from './engine-error.ts';
+import { ExecRunner } from './exec-runner.ts';
+import { forEachLine } from './line-reader.ts';
+import { findFasterRuntime } from './runtime.ts';
+import { SshTunnel } from './ssh-tunnel.ts';
+import { splitLogFrames } from './streams.ts';
+import { Swarm } from './swarm.ts';
+
+interface ApiError {
+  readonly statusCode?: number;
+  readonly code?: string;
+  readonly message: string;
+}
+
+/** Creates a client for the engine that the `docker` CLI would use (see `resolveEngineEndpoint`). Connects lazily. */
+export function createDockerEngine(): Engine {
+  const endpoint = resolveEngineEndpoint(process.env);
+  const { address = 'unix:///var/run/docker.sock' } = endpoint;
+  try {
+    const tunnel = address.startsWith('ssh://') ? new SshTunnel(address) : undefined;
+    return new DockerEngine(new Docker(buildClientOptions(endpoint, tunnel)), address, tunnel);
+  } catch (error) {
+    throw new Failure('invalid-docker-host', { reason: (error as Error).message });
+  }
+}
+
+/** Builds the dockerode options. Returns undefined if dockerode finds the engine by itself, as with DOCKER_HOST. */
+function buildClientOptions(
+  { address, tlsFolder }: EngineEndpoint,
+  tunnel: SshTunnel | undefined,
+): DockerOptions | undefined {
+  if (tunnel) return { socketPath: tunnel.socket, protocol: 'http', host: undefined } as unknown as DockerOptions;
+  if (address === undefined || process.env['DOCKER_HOST']) return undefined;
+  if (!address.startsWith('tcp://')) return { socketPath: address.replace(/^[a-z]+:\/\//, '') };
+  const { hostname, port } = new URL(address);
+  const readPem = (name: string) => {
+    const path = join(tlsFolder ?? '', `${name}.pem`);
+    return tlsFolder !== undefined && existsSync(path) ? { [name]: readFileSync(path) } : {};
+  };
+  const useTls = tlsFolder !== undefined;
+  const connection = {
+    host: hostname,
+    port: port || (useTls ? 2376 : 2375),
+    protocol: useTls ? 'https' : 'http',
+  } as const;
+  return { ...connection, ...readPem('ca'), ...readPem('cert'), ...readPem('key') };
+}
+
+/** The period over which a CPU quota is enforced. */
+const CPU_PERIOD_US = 100_000;
+/** Effectively unlimited. crun rejects the usual value, -1. */
+const UNLIMITED_CPUS = 1000;
+
+/** The fields of a container event that lvslab uses. */
+const EVENT_SCHEMA = z.object({ Action: z.string(), Actor: z.object({ ID: z.string() }) });
+
+/** Error codes of a failed connection: the system's (ECONNREFUSED) and those of Node's HTTP parser. */
+const CONNECTION_ERROR_CODE = /^(E[A-Z]+|HPE_\w+)$/;
+
+class DockerEngine implements Engine {
+  readonly #docker: Docker;
+  /** Aborts running commands on close. The engine does not always terminate the execs of a removed container. */
+  readonly #closing = new AbortController();
+  /** The owner of each container that was listed or created. */
+  readonly #owners = new Map<string, ContainerOwner>();
+  readonly #execs: ExecRunner;
+  readonly #tunnel: SshTunnel | undefined;
+  #traits: EngineTraits | undefined;
+  readonly store: DockerStore;
+  readonly swarm: Swarm;
+  readonly address: string;
+
+  constructor(docker: Docker, address: string, tunnel?: SshTunnel) {
+    this.#docker = docker;
+    this.address = address;
+    this.#tunnel = tunnel;
+    this.store = new DockerStore(docker, (work) => this.#call(work));
+    this.swarm = new Swarm(docker, (work) => this.#call(work));
+    this.#execs = new ExecRunner(docker, (work, container) => this.#call(work, container), this.#closing.signal);
+  }
+
+  /**
+   * Runs an API call and translates engine and connection errors into Failures, naming the container if one is given.
+   */
+  async #call<T>(work: () => Promise<T>, container?: string): Promise<T> {
+    await this.#tunnel?.open();
+    try {
+      return await work();
+    } catch (error) {
+      const { code, statusCode, message } = error as ApiError;
+      if (statusCode !== undefined)
+        throw toEngineError(statusCode, message, container === undefined ? undefined : this.#owners.get(container));
+      if (code !== undefined && CONNECTION_ERROR_CODE.test(code)) {
+        throw new Failure('no-engine', { address: this.address, code });
+      }
+      throw error;
+    }
+  }
+
+  #recordOwner(id: string, labels: Readonly<Record<string, string>>): void {
+    const lab = labels[LABEL.lab];
+    if (lab !== undefined) this.#owners.set(id, { lab, node: labels[LABEL.node] || undefined });
+  }
+
+  async info(): Promise<EngineInfo> {
+    return this.#call(async () => {
+      const [version, info] = await Promise.all([this.#docker.version(), this.#docker.info()]);
+      const podman = isPodman(version);
+      return {
+        // podman generates a new ID for every response
+        id: podman ? `podman ${info.Name}` : String(info.ID),
+        name: podman ? 'podman' : 'Docker',
+        version: version.Version,
+        apiVersion: version.ApiVersion,
+        kernel: version.KernelVersion ?? '',
+        arch: version.Arch,
+        os: String(info.OperatingSystem),
+        address: this.address,
+        cpus: Number(info.NCPU),
+        memory: Number(info.MemTotal),
+      };
+    });
+  }
+
+  async list(label: string): Promise<readonly Container[]> {
+    const containers = await this.#call(() => this.#docker.listContainers({ all: true, filters: { label: [label] } }));
+    for (const c of containers) this.#recordOwner(c.Id, c.Labels);
+    return containers.map((c) => ({
+      id: c.Id,
+      name: (c.Names[0] ?? '').replace(/^\//, ''),
+      labels: c.Labels,
+      ...toContainerState(c.State),
+      createdAtSeconds: c.Created,
+    }));
+  }
+
+  /** Creates a container with options adapted to the connected engine. */
+  async #create(spec: ContainerSpec): Promise<Docker.Container> {
+    this.#traits ??= await this.#call(async () => {
+      const [version, info] = await Promise.all([this.#docker.version(), this.#docker.info()]);
+      const security = (info.SecurityOptions ?? []) as readonly string[];
+      return {
+        podman: isPodman(version),
+        remapsUsers: security.includes('name=userns'),
+        apparmor: security.includes('name=apparmor'),
+        runtime: findFasterRuntime(info, this.address),
+      };
+    });
+    const options = buildCreateOptions(spec, this.#traits);
+    return this.#call(() => this.#docker.createContainer(options));
+  }
+
+  async create(spec: ContainerSpec): Promise<string> {
+    const container = await this.#create(spec);
+    this.#recordOwner(container.id, spec.labels);
+    return container.id;
+  }
+
+  async start(id: string): Promise<void> {
+    await this.#call(() => this.#docker.getContainer(id).start(), id);
+  }
+
+  async kill(id: string): Promise<void> {
+    await this.#call(() => this.#docker.getContainer(id).kill(), id).catch((error: unknown) => {
+      if (!hasHttpStatus(error, 409)) throw error;
+    });
+  }
+
+  async waitForExit(id: string, signal: AbortSignal): Promise<void> {
+    await this.#call(() => this.#docker.getContainer(id).wait({ abortSignal: signal }), id).catch((error: unknown) => {
+      signal.throwIfAborted();
+      if (!hasHttpStatus(error, 404)) throw error;
+    });
+  }
+
+  async watchEvents(label: string, onEvent: (event: ContainerEvent) => void, signal: AbortSignal): Promise<void> {
+    const event = ['start', 'die', 'destroy', 'pause', 'unpause', 'exec_start', 'exec_die'];
+    const filters = { type: ['container' as const], label: [label], event };
+    const events = await this.#call(() => this.#docker.getEvents({ filters, abortSignal: signal }));
+    forEachLine(events as Readable, (line) => {
+      const event = parseJsonWithSchema(EVENT_SCHEMA, line);
+      if (!event) return;
+      const { Action: action, Actor: actor } = event;
+      onEvent({ id: actor.ID, kind: classifyAction(action) });
+    });
+    await finished(events);
+  }
+
+  async remove(id: string): Promise<void> {
+    await this.#call(() => this.#docker.getContainer(id).remove({ force: true, v: true }), id).catch(
+      async (error: unknown) => {
+        if (hasHttpStatus(error, 404)) return;
+        if (!hasHttpStatus(error, 409)) throw error; // another process is already removing it
+        await this.#docker
+          .getContainer(id)
+          .wait({ condition: 'removed' })
+          .catch(() => undefined);
+      },
+    );
+  }
+
+  async pause(id: string): Promise<void> {
+    await this.#call(() => this.#docker.getContainer(id).pause(), id);
+  }
+
+  async unpause(id: string): Promise<void> {
+    await this.#call(() => this.#docker.getContainer(id).unpause(), id);
+  }
+
+  async limitCpu(id: string, share: number): Promise<void> {
+    const quotaUs = Math.max(1000, Math.round((share === 0 ? UNLIMITED_CPUS : share) * CPU_PERIOD_US));
+    const container = this.#docker.getContainer(id);
+    await this.#call(async () => {
+      // crun treats omitted limits as zero and would set the memory limit to 0 bytes (cgroup v1).
+      const { Memory, MemorySwap } = (await container.inspect()).HostConfig;
+      await container.update({ CpuPeriod: CPU_PERIOD_US, CpuQuota: quotaUs, Memory, MemorySwap });
+    }, id);
+  }
+
+  async isRunning(id: string): Promise<boolean> {
+    return (await this.#call(() => this.#docker.getContainer(id).inspect(), id)).State.Running;
+  }
+
+  async getMemoryBytes(id: string): Promise<number> {
+    const stats = await this.#call(() => this.#docker.getContainer(id).stats({ stream: false, 'one-shot': true }), id);
+    const { usage = 0, stats: parts } = stats.memory_stats as { usage?: number; stats?: Record<string, number> };
+    return usage - (parts?.['total_inactive_file'] ?? parts?.['inactive_file'] ?? 0);
+  }
+
+  listCommands(id: string): Promise<readonly (readonly string[])[]> {
+    return this.#execs.listCommands(id);
+  }
+
+  exec(id: string, command: readonly string[], options: ExecOptions = {}): Promise<ExecResult> {
+    return this.#execs.exec(id, command, options);
+  }
+
+  execStream(id: string, command: readonly string[], options: StreamOptions = {}): Promise<ExecStream> {
+    return this.#execs.stream(id, command, options);
+  }
+
+  async logs(
+    id: string,
+    options: { follow: boolean; tail?: number; timestamps: boolean; signal?: AbortSignal },
+  ): Promise<Readable> {
+    const common = {
+      stdout: true,
+      stderr: true,
+      timestamps: options.timestamps,
+      ...(options.tail === undefined ? {} : { tail: options.tail }),
+    };
+    const out = new PassThrough();
+    const container = this.#docker.getContainer(id);
+    if (!options.follow) {
+      const logData = await this.#call(() => container.logs({ ...common, follow: false }), id);
+      for (const frame of splitLogFrames(logData)) out.write(frame);
+      out.end();
+      return out;
+    }
+    const stream = (await this.#call(() => container.logs({ ...common, follow: true }), id)) as unknown as Readable;
+    this.#docker.modem.demuxStream(stream, out, out);
+    stream.once('end', () => out.end());
+    stream.once('close', () => out.end());
+    options.signal?.addEventListener('abort', () => stream.destroy(), { once: true });
+    return out;
+  }
+
+  async runOnce(
+    image: string,
+    command: readonly string[],
+    needs: ContainerRequirements,
+    labels: Readonly<Record<string, string>>,
+  ): Promise<ExecResult> {
+    const spec = { name: '', image, hostname: 'probe', labels, needs, command };
+    const container = await this.#create(spec);
+    try {
+      await this.#call(() => container.start());
+      const { StatusCode: code } = (await this.#call(() => container.wait())) as { StatusCode: number };
+      const text = splitLogFrames(
+        await this.#call(() => container.logs({ stdout: true, stderr: true, follow: false })),
+      ).join('');
+      return { code, stdout: text, stderr: '' };
+    } finally {
+      await this.remove(container.id);
+    }
+  }
+
+  async hasImage(tag: string): Promise<boolean> {
+    return (await this.inspectImage(tag)) !== undefined;
+  }
+
+  async inspectImage(reference: string): Promise<ImageDetails | undefined> {
+    return this.#call(() => this.#docker.getImage(reference).inspect()).then(
+      ({ Id: id, Size: bytes, Config: config, Architecture: arch }) => ({
+        id,
+        bytes,
+        arch,
+        labels: config?.Labels ?? {},
+        env: Object.fromEntries((config?.Env ?? []).map((line) => line.split(/=(.*)/s, 2) as [string, string])),
+      }),
+      (error: unknown) => {
+        if (hasHttpStatus(error, 400, 404)) return undefined; // 400: invalid image reference
+        throw error;
+      },
+    );
+  }
+
+  close(): void {
+    this.#closing.abort();
+    (this.#docker.modem as { agent?: { destroy?: () => void } }).agent?.destroy?.();
+    this.#tunnel?.close();
+  }
+}
+
+function isPodman(version: Docker.DockerVersion): boolean {
+  return (version.Components ?? []).some((c) => /podman/i.test(c.Name));
+}
+
+function toContainerState(state: string): Pick<Container, 'state' | 'running'> {
+  if (state === 'running' || state === 'paused') return { state: 'running', running: true };
+  if (state === 'created' || state === 'initialized') return { state: 'created', running: false };
+  return { state: state === 'removing' || state === 'dead' ? 'going' : 'ended', running: false };
+}
+
+function classifyAction(action: string): 'ended' | 'command' | 'other' {
+  if (action === 'die') return 'ended';
+  return action.startsWith('exec_') ? 'command' : 'other';
+}

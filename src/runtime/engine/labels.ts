@@ -1,0 +1,52 @@
+import { gunzipSync, gzipSync } from 'node:zlib';
+import { LABEL } from '../../core/model/docker-labels.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import type { Container } from './engine.ts';
+
+/** Returns the name of a lab's fabric container, or of a node's container. */
+export function getContainerName(lab: string, node?: string): string {
+  return node === undefined ? `lvslab.${lab}` : `lvslab.${lab}.${node}`;
+}
+
+/** Returns whether a container is the fabric of its lab. */
+export function isFabric(container: Container): boolean {
+  return container.name === getContainerName(container.labels[LABEL.lab] ?? '');
+}
+
+/**
+ * Returns the ID of a container's fabric, or its own ID if it is the fabric. This distinguishes labs with the same
+ * name.
+ */
+export function getFabricId(container: Container): string | undefined {
+  return isFabric(container) ? container.id : container.labels[LABEL.fabric];
+}
+
+/** Serializes a lab into a label value. */
+export function packLab(lab: Lab): string {
+  return gzipSync(JSON.stringify(lab)).toString('base64');
+}
+
+/** Maximum size of a lab after unpacking; a lab of 300 nodes takes a megabyte. */
+const MAX_LAB_BYTES = 64 * 1024 * 1024;
+const REQUIRED_ARRAYS = [
+  'segments',
+  'nodes',
+  'services',
+  'snat',
+  'vrrp',
+  'ospf',
+  'scenario',
+] as const satisfies (keyof Lab)[];
+
+/** Deserializes a lab from a label value. Throws if another version or another program wrote the label. */
+export function unpackLab(text: string): Lab {
+  const json = gunzipSync(Buffer.from(text, 'base64'), { maxOutputLength: MAX_LAB_BYTES });
+  const lab = JSON.parse(json.toString('utf8')) as Lab | null;
+  if (
+    typeof lab?.name !== 'string' ||
+    typeof lab.lab !== 'string' ||
+    !REQUIRED_ARRAYS.every((list) => Array.isArray(lab[list]))
+  )
+    throw new Error('this lab was created by another version');
+  return lab;
+}

@@ -1,0 +1,269 @@
+import { PassThrough, type Readable } from 'node:stream';
+import { finished } from 'node:stream/promises';
+import type Docker from 'dockerode';
+import { Failure } from '../../core/errors/failure.ts';
+import { hasHttpStatus } from './engine-error.ts';
+import { forEachLine } from './line-reader.ts';
+
+/** A machine of a swarm. */
+export interface SwarmNode {
+  readonly id: string;
+  readonly name: string;
+  /** Whether the node is reachable and accepts tasks. */
+  readonly ready: boolean;
+  readonly down: boolean;
+  readonly cpus: number;
+  readonly memoryMb: number;
+}
+
+/** A Swarm secret, readable only by the tasks it is assigned to. */
+export interface SwarmSecret {
+  readonly id: string;
+  readonly name: string;
+}
+
+/** A Swarm job: a service whose tasks run to completion. */
+export interface JobSpec {
+  readonly name: string;
+  readonly image: string;
+  readonly command: readonly string[];
+  readonly env: Readonly<Record<string, string>>;
+  readonly labels: Readonly<Record<string, string>>;
+  /** If omitted, one task runs on each node. */
+  readonly tasks?: { readonly total: number; readonly maxConcurrent: number };
+  /** Resources reserved for each task. */
+  readonly reservations?: { readonly cpus: number; readonly memoryMb: number };
+  /** Name of a node-local volume for packet captures. */
+  readonly volume?: string | undefined;
+  readonly secret?: SwarmSecret | undefined;
+  readonly excludedNodeIds: readonly string[];
+}
+
+/** A task as the scheduler sees it. */
+export interface SwarmTask {
+  readonly id: string;
+  readonly service: string;
+  /** Zero-based. Always 0 in a global job. */
+  readonly slot: number;
+  readonly node: string | undefined;
+  readonly state: string;
+  /** Whether the task is in a terminal state. */
+  readonly isFinished: boolean;
+  /** The engine's explanation of the state. May be empty. */
+  readonly reason: string;
+}
+
+/** An existing Swarm job. */
+export interface SwarmJob {
+  readonly id: string;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly env: Readonly<Record<string, string>>;
+  readonly secret: SwarmSecret | undefined;
+}
+
+const TERMINAL_STATES = ['complete', 'failed', 'rejected', 'shutdown', 'orphaned', 'remove'];
+/** Gives a stopping task time to tear down its lab. */
+const STOP_GRACE_PERIOD_NS = 90e9;
+const SOCKET = '/var/run/docker.sock';
+/** Where a task finds the volume for captures. */
+export const CAPTURES_MOUNT_PATH = '/captures';
+/** Where a task finds its secret. */
+export const SECRET_MOUNT_PATH = '/run/secrets/lvslab';
+
+interface ApiTask {
+  readonly ID: string;
+  readonly ServiceID: string;
+  readonly Slot?: number;
+  readonly NodeID?: string;
+  readonly Status: { readonly State: string; readonly Err?: string; readonly Message?: string };
+}
+
+interface ApiNode {
+  readonly ID: string;
+  readonly Description: { readonly Hostname: string; readonly Resources: { NanoCPUs?: number; MemoryBytes?: number } };
+  readonly Spec: { readonly Availability: string };
+  readonly Status: { readonly State: string };
+}
+
+interface ApiService {
+  readonly ID: string;
+  readonly CreatedAt: string;
+  readonly Spec: {
+    readonly Labels: Readonly<Record<string, string>>;
+    readonly TaskTemplate: {
+      readonly ContainerSpec: {
+        readonly Env?: readonly string[];
+        readonly Secrets?: readonly { readonly SecretID: string; readonly SecretName: string }[];
+      };
+    };
+  };
+}
+
+type ApiCaller = <T>(work: () => Promise<T>) => Promise<T>;
+
+/** Client for the Swarm API. The engine must be a swarm manager. */
+export class Swarm {
+  readonly #docker: Docker;
+  /** Runs an API call and translates engine errors into Failures. */
+  readonly #call: ApiCaller;
+
+  constructor(docker: Docker, call: ApiCaller) {
+    this.#docker = docker;
+    this.#call = call;
+  }
+
+  /** @throws Failure if the engine is not a manager of an active swarm. */
+  async assertManager(): Promise<void> {
+    const { Swarm: swarm } = (await this.#call(() => this.#docker.info())) as {
+      Swarm?: { LocalNodeState?: string; ControlAvailable?: boolean };
+    };
+    if (swarm?.LocalNodeState !== 'active') throw new Failure('no-swarm', {});
+    if (!swarm.ControlAvailable) throw new Failure('no-swarm-manager', {});
+  }
+
+  async listNodes(): Promise<readonly SwarmNode[]> {
+    const items = (await this.#call(() => this.#docker.listNodes())) as readonly ApiNode[];
+    return items.map(({ ID, Description, Spec, Status }) => ({
+      id: ID,
+      name: Description.Hostname,
+      ready: Status.State === 'ready' && Spec.Availability === 'active',
+      down: Status.State === 'down',
+      cpus: (Description.Resources.NanoCPUs ?? 0) / 1e9,
+      memoryMb: (Description.Resources.MemoryBytes ?? 0) / 2 ** 20,
+    }));
+  }
+
+  /** Creates a service; returns its ID. */
+  async create(spec: JobSpec): Promise<string> {
+    const mounts = [
+      { Type: 'bind', Source: SOCKET, Target: SOCKET },
+      ...(spec.volume === undefined ? [] : [{ Type: 'volume', Source: spec.volume, Target: CAPTURES_MOUNT_PATH }]),
+    ];
+    const { reservations, tasks } = spec;
+    const service = {
+      Name: spec.name,
+      Labels: { ...spec.labels },
+      TaskTemplate: {
+        ContainerSpec: {
+          Image: spec.image,
+          Args: [...spec.command],
+          Env: Object.entries(spec.env).map(([name, value]) => `${name}=${value}`),
+          Labels: { ...spec.labels },
+          Mounts: mounts,
+          ...(spec.secret === undefined ? {} : { Secrets: [toSecretReference(spec.secret)] }),
+          StopGracePeriod: STOP_GRACE_PERIOD_NS,
+        },
+        ...(reservations
+          ? {
+              Resources: {
+                Reservations: {
+                  NanoCPUs: Math.round(reservations.cpus * 1e9),
+                  MemoryBytes: reservations.memoryMb * 2 ** 20,
+                },
+              },
+            }
+          : {}),
+        RestartPolicy: { Condition: 'none' },
+        Placement: { Constraints: spec.excludedNodeIds.map((id) => `node.id!=${id}`) },
+        LogDriver: { Name: 'json-file' },
+      },
+      Mode: tasks
+        ? { ReplicatedJob: { MaxConcurrent: tasks.maxConcurrent, TotalCompletions: tasks.total } }
+        : { GlobalJob: {} },
+    };
+    // The dockerode typings predate Swarm jobs.
+    const create = service as unknown as Docker.CreateServiceOptions;
+    const response = (await this.#call(() => this.#docker.createService(create))) as unknown as {
+      readonly id?: string;
+      readonly ID?: string;
+    };
+    return response.id ?? response.ID ?? '';
+  }
+
+  /**
+   * Creates a secret. An environment variable would remain readable in the stopped containers that Swarm leaves behind.
+   */
+  async createSecret(name: string, text: string, labels: Readonly<Record<string, string>>): Promise<SwarmSecret> {
+    const secret = { Name: name, Labels: labels, Data: Buffer.from(text).toString('base64') };
+    const { id } = (await this.#call(() => this.#docker.createSecret(secret))) as { readonly id: string };
+    return { id, name };
+  }
+
+  /** Removes an unused secret. Does nothing if it no longer exists. */
+  async removeSecret({ id }: SwarmSecret): Promise<void> {
+    await this.#ignoreNotFound(() => this.#docker.getSecret(id).remove());
+  }
+
+  /** Returns the services with a label, the oldest first. */
+  async listJobs(label: string): Promise<readonly SwarmJob[]> {
+    const items = (await this.#call(() =>
+      this.#docker.listServices({ filters: { label: [label] } }),
+    )) as unknown as readonly ApiService[];
+    const getFirstSecret = ([first]: NonNullable<ApiService['Spec']['TaskTemplate']['ContainerSpec']['Secrets']>) =>
+      first && { id: first.SecretID, name: first.SecretName };
+    const sorted = items.toSorted((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt));
+    return sorted.map(({ ID, Spec }) => ({
+      id: ID,
+      labels: Spec.Labels,
+      secret: getFirstSecret(Spec.TaskTemplate.ContainerSpec.Secrets ?? []),
+      env: Object.fromEntries(
+        (Spec.TaskTemplate.ContainerSpec.Env ?? []).map((pair) => [
+          pair.slice(0, pair.indexOf('=')),
+          pair.slice(pair.indexOf('=') + 1),
+        ]),
+      ),
+    }));
+  }
+
+  /** Returns the tasks of services, those of services that were removed included. */
+  async listTasks(services: readonly string[]): Promise<readonly SwarmTask[]> {
+    const items = (await this.#call(() => this.#docker.listTasks())) as unknown as readonly ApiTask[];
+    return items
+      .filter((t) => services.includes(t.ServiceID))
+      .map(({ ID, ServiceID, Slot, NodeID, Status }) => ({
+        id: ID,
+        service: ServiceID,
+        slot: Slot ?? 0,
+        node: NodeID || undefined,
+        state: Status.State,
+        isFinished: TERMINAL_STATES.includes(Status.State),
+        reason: (Status.Err ?? '') || (TERMINAL_STATES.includes(Status.State) ? '' : (Status.Message ?? '')),
+      }));
+  }
+
+  /** Streams the stdout of a service's tasks from the beginning, until the stream ends or is aborted. */
+  async followLogs(service: string, onLine: (line: string) => void, signal: AbortSignal): Promise<void> {
+    const stream = (await this.#call(() =>
+      this.#docker.getService(service).logs({ stdout: true, stderr: false, follow: true, timestamps: false }),
+    )) as unknown as Readable;
+    const stop = () => stream.destroy();
+    signal.addEventListener('abort', stop, { once: true });
+    const out = new PassThrough();
+    forEachLine(out, (line) => line !== '' && onLine(line));
+    this.#docker.modem.demuxStream(stream, out, out);
+    try {
+      await finished(stream);
+    } catch (error) {
+      if (!signal.aborted) throw error;
+    } finally {
+      signal.removeEventListener('abort', stop);
+      out.end();
+    }
+  }
+
+  /** Removes a service, which stops its tasks. Does nothing if it no longer exists. */
+  async remove(service: string): Promise<void> {
+    await this.#ignoreNotFound(() => this.#docker.getService(service).remove());
+  }
+
+  async #ignoreNotFound(remove: () => Promise<unknown>): Promise<void> {
+    await this.#call(remove).catch((error: unknown) => {
+      if (!hasHttpStatus(error, 404)) throw error;
+    });
+  }
+}
+
+function toSecretReference({ id, name }: SwarmSecret): object {
+  const file = { Name: SECRET_MOUNT_PATH, UID: '0', GID: '0', Mode: 0o444 };
+  return { SecretID: id, SecretName: name, File: file };
+}

@@ -1,0 +1,137 @@
+import { pack } from 'tar-stream';
+import type { Lab } from '../../core/model/lab.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { getFabricPortName } from '../../core/model/port-name.ts';
+import type { NodeFile } from '../../nodes/base/node-config.ts';
+
+/**
+ * Bridges do not forward link-local frames by default. This bit lets LACP (01:80:c2:00:00:02) through on segments
+ * without a subnet, which model a direct link.
+ */
+const LACP_FORWARD_MASK = 4;
+
+/**
+ * The first of the descriptors by which the batch refers to nodes' network namespaces (WIRE_FD in
+ * images/node/src/nodectl/connect.c).
+ */
+const FIRST_NETNS_FD = 100;
+
+/** A node to connect, with the token that identifies it to the fabric and the files to install, keyed by path. */
+export interface WiringTarget {
+  readonly node: LabNode;
+  readonly token: string;
+  readonly files: Readonly<Record<string, NodeFile>>;
+}
+
+/**
+ * Returns the `ip -batch` input that creates bridges and veth pairs. `bridges` is false when nodes join a running
+ * fabric. Each pair is created with its far end already in the node: no incomplete pair is ever in another namespace.
+ */
+export function buildLinkBatch(
+  lab: Lab,
+  targets: readonly WiringTarget[],
+  { bridges }: { readonly bridges: boolean },
+): string {
+  const lines: string[] = [];
+  if (bridges) {
+    lines.push('link set lo up');
+    for (const segment of lab.segments) {
+      // No snooping: VRRP's multicast must reach every port, as on a plain switch.
+      lines.push(
+        `link add name ${segment.name} type bridge stp_state 0 forward_delay 0 mcast_snooping 0`,
+        `link set dev ${segment.name} up promisc on`,
+      );
+    }
+  }
+  for (const [targetIndex, { node }] of targets.entries()) {
+    for (const [i, iface] of node.interfaces.entries()) {
+      const port = getFabricPortName(node.name, i);
+      const mtu = formatMtuOption(lab, iface.segment);
+      lines.push(
+        `link add ${port}${mtu} type veth peer name ${iface.name} address ${iface.mac}${mtu} netns /proc/self/fd/${FIRST_NETNS_FD + targetIndex}`,
+        `link set ${port} master ${iface.segment} up`,
+      );
+      if (lab.segments.some((s) => s.name === iface.segment && s.subnets.length === 0))
+        lines.push(`link set ${port} type bridge_slave group_fwd_mask ${LACP_FORWARD_MASK}`);
+    }
+  }
+  return `${lines.join('\n')}\n`;
+}
+
+/** Returns the `ip link` MTU option for a segment, or an empty string for the default MTU. */
+function formatMtuOption(lab: Lab, segment: string): string {
+  const mtu = lab.segments.find((s) => s.name === segment)?.mtu;
+  return mtu === undefined ? '' : ` mtu ${mtu}`;
+}
+
+/** The one command that wires a lab: images/node/src/nodectl/connect.c describes it. It reads a job. */
+export const WIRING_COMMAND: readonly string[] = ['nodectl', 'connect'];
+
+/** The line after which the wiring command prints the links. */
+export const LINKS_SEPARATOR = '-- links';
+
+/**
+ * Builds the stdin of the wiring command. `timeoutMs` covers the entire run, until every node has reported its state.
+ */
+export async function buildWiringInput(
+  lab: Lab,
+  targets: readonly WiringTarget[],
+  options: { readonly bridges: boolean; readonly timeoutMs: number },
+): Promise<Buffer> {
+  const batch = Buffer.from(buildLinkBatch(lab, targets, options));
+  const tars = await Promise.all(targets.map((t) => packFiles(t.files)));
+  const ports = targets.flatMap(({ node }) => node.interfaces.map((_, i) => getFabricPortName(node.name, i)));
+  const lines = [
+    [options.timeoutMs, targets.length, ports.length, batch.length].join(' '),
+    ...targets.map(({ node, token }, i) => [node.name, token, tars[i]?.length].join(' ')),
+    ...ports,
+  ];
+  return Buffer.concat([Buffer.from(`${lines.join('\n')}\n`), batch, ...tars]);
+}
+
+/** A node's init process cannot bypass permissions, so it can only install files that their owner can read. */
+const OWNER_READ = 0o400;
+
+/**
+ * Packs files into a tar archive relative to the root. Generated scripts are executable, and user files keep their
+ * mode.
+ */
+async function packFiles(files: Readonly<Record<string, NodeFile>>): Promise<Buffer> {
+  const tar = pack();
+  for (const [path, file] of Object.entries(files)) {
+    const custom = typeof file === 'string' ? undefined : file;
+    const defaultMode = path.endsWith('.sh') ? 0o755 : 0o644;
+    const mode = custom ? custom.mode | OWNER_READ : defaultMode;
+    tar.entry({ name: path.slice(1), mode }, custom ? Buffer.from(custom.base64, 'base64') : String(file));
+  }
+  tar.finalize();
+  const chunks: Buffer[] = [];
+  for await (const chunk of tar) chunks.push(chunk as Buffer);
+  return Buffer.concat(chunks);
+}
+
+interface IpLink {
+  readonly ifname: string;
+  readonly master?: string;
+  readonly flags: readonly string[];
+}
+
+/**
+ * Compares the fabric's `ip -json link` output with the lab. Returns a message for each port that is missing, on the
+ * wrong segment, or without carrier.
+ */
+export function verifyWiring(nodes: readonly LabNode[], json: string): readonly string[] {
+  const links = new Map((JSON.parse(json) as IpLink[]).map((l) => [l.ifname, l]));
+  return nodes.flatMap((node) =>
+    node.interfaces.flatMap((iface, i) => {
+      const link = links.get(getFabricPortName(node.name, i));
+      const endpoint = `${node.name}:${iface.name}`;
+      if (!link) return [`${endpoint} is not connected`];
+      if (link.master !== iface.segment)
+        return [`${endpoint} is connected to ${link.master ?? 'nothing'}, not to ${iface.segment}`];
+      if (!link.flags.includes('LOWER_UP'))
+        return [`${endpoint} is connected to ${iface.segment}, but the interface is down`];
+      return [];
+    }),
+  );
+}

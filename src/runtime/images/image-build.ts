@@ -1,0 +1,156 @@
+import { spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { createReadStream, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { pack } from 'tar-stream';
+import { Failure } from '../../core/errors/failure.ts';
+import type { ContainerRequirements } from '../../core/model/container.ts';
+import { LABEL } from '../../core/model/docker-labels.ts';
+import { BASE_TAG, getImageTag, type Image, isCustomImage, listBuildFiles } from '../../nodes/images/images.ts';
+import type { Engine } from '../engine/engine.ts';
+import { DISK_FULL_PATTERN, EngineError } from '../engine/engine-error.ts';
+
+type LineLogger = (line: string) => void;
+
+const BASE_REFERENCE = 'debian:trixie-slim';
+/** Documentation and locales, excluded as in Debian's slim images. */
+const EXCLUDED_PATHS = ['doc', 'man', 'info', 'locale'].map((folder) => `/usr/share/${folder}/*`);
+/** Enough for a container that only prints a file. */
+const MINIMAL_REQUIREMENTS: ContainerRequirements = {
+  capabilities: [],
+  devices: [],
+  tmpfs: {},
+  writableNetSysctls: false,
+  memoryMb: 64,
+};
+
+/** Matches build output that comes from the engine rather than from a build step. */
+const ENGINE_OUTPUT_LINE = /^(Removing intermediate container| ---> |Step \d)/;
+
+/** Builds an image and removes its intermediate stages. The parent image must already exist. */
+export async function buildImage(engine: Engine, image: Image, log: LineLogger, logDetail: LineLogger): Promise<void> {
+  const tag = getImageTag(image);
+  const base = image.parent ? getImageTag(image.parent) : BASE_TAG;
+  log(`building image ${tag}`);
+  const labels = {
+    [LABEL.digest]: tag,
+    [LABEL.parent]: base,
+    ...(isCustomImage(image) ? { [LABEL.custom]: 'yes' } : {}),
+  };
+  const buildId = randomUUID();
+  const buildArgs = { BASE: base, BUILD: buildId, ...image.arguments };
+  let lastLine = '';
+  let diskFullMessage: string | undefined;
+  const onLine = (line: string) => {
+    if (!ENGINE_OUTPUT_LINE.test(line)) lastLine = line;
+    if (DISK_FULL_PATTERN.test(line)) diskFullMessage ??= line.trim();
+    logDetail(line);
+  };
+  try {
+    await engine.store.build(createBuildContext(image), { tag, labels, arguments: buildArgs }, onLine);
+    if (image.labels)
+      await applyLabels(engine, tag, { ...labels, ...(await readLabelFiles(engine, tag, image.labels)) });
+  } catch (error) {
+    if (diskFullMessage !== undefined) throw new Failure('disk-full', { output: diskFullMessage });
+    if (error instanceof Failure && ['disk-full', 'engine-forbids'].includes(error.reason)) throw error;
+    // The engine only reports which command failed. The cause is in that command's last line of output.
+    const output = `${lastLine}\n${(error as Error).message.trim()}`.trim();
+    throw new Failure('image-not-built', { image: tag, output, isCustom: image.customFiles !== undefined });
+  } finally {
+    await removeStages(engine, `${LABEL.build}=${buildId}`);
+  }
+}
+
+/** Removes leftover build stages that have the label. Returns the number of bytes freed. */
+export async function removeStages(engine: Engine, stageLabel: string): Promise<number> {
+  let bytes = 0;
+  for (const stage of await engine.store.list({ danglingWithLabel: stageLabel }))
+    if (await engine.store.remove(stage.id)) bytes += stage.bytes;
+  return bytes;
+}
+
+/** Reads label values from files inside an image. */
+async function readLabelFiles(engine: Engine, tag: string, files: Readonly<Record<string, string>>) {
+  const texts = Object.entries(files).map(async ([name, file]) => {
+    const { stdout } = await engine.runOnce(tag, ['cat', file], MINIMAL_REQUIREMENTS, { [LABEL.kind]: 'build' });
+    return [name, stdout.trim()] as const;
+  });
+  return Object.fromEntries(await Promise.all(texts));
+}
+
+/** Adds labels to an image, which requires another build. */
+async function applyLabels(engine: Engine, tag: string, labels: Readonly<Record<string, string>>): Promise<void> {
+  const tar = pack();
+  tar.entry({ name: 'Dockerfile' }, `FROM ${tag}\n`);
+  tar.finalize();
+  await engine.store.build(tar as unknown as Readable, { tag, labels, arguments: {} }, () => undefined);
+}
+
+/** Creates the build context as a tar stream. Files are streamed because a custom build may not fit in memory. */
+function createBuildContext(image: Image): Readable {
+  const tar = pack();
+  const send = async () => {
+    for (const { name, path } of listBuildFiles(image)) {
+      const { size, mode } = statSync(path);
+      await pipeline(createReadStream(path), tar.entry({ name, size, mode: mode & 0o777 }));
+    }
+    tar.finalize();
+  };
+  send().catch((error: Error) => tar.destroy(error));
+  return tar as unknown as Readable;
+}
+
+/** Pulls the official Debian image as the base image, or falls back to building it from the Debian mirror. */
+export async function buildBaseImage(engine: Engine, log: LineLogger, logDetail: LineLogger): Promise<void> {
+  log(`pulling ${BASE_REFERENCE}`);
+  try {
+    await engine.store.pull(BASE_REFERENCE);
+    await engine.store.tag(BASE_REFERENCE, BASE_TAG);
+    return;
+  } catch (error) {
+    if (error instanceof Failure && !(error instanceof EngineError)) throw error;
+    log('no registry is reachable; building the base image from the Debian mirror with mmdebstrap');
+  }
+  const folder = mkdtempSync(join(tmpdir(), 'lvslab-base-'));
+  try {
+    const tar = join(folder, 'base.tar');
+    await runMmdebstrap(tar, (await engine.info()).arch, logDetail);
+    await engine.store.importImage(createReadStream(tar), BASE_TAG);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+/**
+ * Writes a minimal Debian root file system to a tar file. Go and Debian use the same names for the common
+ * architectures. A foreign architecture runs under qemu-user-static.
+ */
+async function runMmdebstrap(tar: string, arch: string, logDetail: (line: string) => void): Promise<void> {
+  const dpkgOptions = [
+    ...EXCLUDED_PATHS.map((path) => `path-exclude=${path}`),
+    'path-include=/usr/share/doc/*/copyright',
+  ];
+  const args = ['--variant=minbase', `--architectures=${arch}`, ...dpkgOptions.map((option) => `--dpkgopt=${option}`)];
+  const child = spawn('mmdebstrap', [...args, 'trixie', tar], { stdio: ['ignore', 'ignore', 'pipe'] });
+  let lastLine = '';
+  child.stderr.on('data', (chunk: Buffer) => {
+    for (const line of chunk
+      .toString()
+      .split('\n')
+      .filter((l) => l.trim() !== '')) {
+      lastLine = line;
+      logDetail(line);
+    }
+  });
+  const code = await new Promise<number | undefined>((resolve) => {
+    child.once('error', () => resolve(undefined));
+    child.once('close', (status) => resolve(status ?? 1));
+  });
+  if (code === undefined) {
+    throw new Failure('no-base-image', {});
+  }
+  if (code !== 0) throw new Failure('base-image-not-built', { output: String(lastLine) });
+}

@@ -1,0 +1,152 @@
+import type { Lab } from '../../core/model/lab.ts';
+import { getNode, getNodeMacs } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import type { Packet, TcpPacket } from '../../core/net/packet.ts';
+import type { ClientOption } from '../../nodes/drivers/driver.ts';
+import { getLabDrivers } from '../../nodes/drivers/index.ts';
+import type { CheckSpec } from './check.ts';
+import { selectEvidenceFrames } from './frames.ts';
+import { defineTrafficCheck, getPcapEvidence } from './request-path.ts';
+import { findServerArrivals, REQUESTS_PER_BATCH, type Traffic, type TransportPacket } from './traffic.ts';
+
+/** Message fragments for each option. */
+const OPTION_LABELS: Readonly<Record<ClientOption, { name: string; flowNoun: string; position: string }>> = {
+  toa: { name: 'TOA', flowNoun: 'connection', position: 'in the handshake ACK or the first data segment' },
+  uoa: { name: 'UOA', flowNoun: 'UDP flow', position: 'in the first datagram' },
+};
+
+/** Returns the option that all directors of a lab write for a service, if they agree on one. */
+export function getClientOption(lab: Lab, service: Service): ClientOption | undefined {
+  const [first, ...others] = new Set(getLabDrivers(lab).map((d) => d.clientOption(service)));
+  return others.length === 0 ? first : undefined;
+}
+
+/** A TCP connection or UDP flow that reached a real server. */
+interface ArrivedConnection {
+  readonly from: string;
+  readonly to: string;
+  readonly node: string;
+  /** The client endpoints found in its options. */
+  readonly reportedClients: readonly string[];
+  /** The packet that carries the option, or should have. */
+  readonly packet: TransportPacket;
+}
+
+/** Identifies a connection by its endpoints and, for TCP, its initial sequence number. */
+function getConnectionKey(p: TransportPacket): string {
+  return `${formatEndpoint(p.src, p.srcPort)} ${formatEndpoint(p.dst, p.dstPort)} ${p.kind === 'tcp' ? p.seq : ''}`;
+}
+
+/** Returns the connections that reached the real servers, with the client option each one carried. */
+function findArrivedConnections(lab: Lab, service: Service, batch: Traffic): readonly ArrivedConnection[] {
+  const inOrder = [...batch.packets].sort((a, b) => a.timeUs - b.timeUs);
+  const firstPackets = new Map<string, TransportPacket>();
+  for (const p of findServerArrivals(lab, service, inOrder))
+    if (!firstPackets.has(getConnectionKey(p))) firstPackets.set(getConnectionKey(p), p);
+  return [...firstPackets.values()].map((first) => {
+    const node = service.realServers
+      .map((r) => getNode(lab, r.node))
+      .find((n) => getNodeMacs(n).includes(first.dstMac));
+    const macs = node ? getNodeMacs(node) : [];
+    const candidates =
+      first.kind === 'tcp'
+        ? inOrder.filter((p): p is TransportPacket => macs.includes(p.dstMac) && followsSyn(first, p))
+        : [first];
+    const optionValues = candidates.flatMap(
+      (p) => (p.kind === 'tcp' ? p.toa : p.kind === 'udp' ? p.uoa : undefined) ?? [],
+    );
+    return {
+      from: formatEndpoint(first.src, first.srcPort),
+      to: formatEndpoint(first.dst, first.dstPort),
+      node: node?.name ?? first.dstMac,
+      reportedClients: [...new Set(optionValues.map((c) => formatEndpoint(c.address, c.port)))],
+      packet:
+        candidates.find((p) => (p.kind === 'tcp' && p.toa) || (p.kind === 'udp' && p.uoa)) ?? candidates[0] ?? first,
+    };
+  });
+}
+
+/**
+ * Returns whether a packet's sequence number directly follows the SYN's: it is the handshake ACK or the first data
+ * segment.
+ */
+function followsSyn(syn: TcpPacket, p: Packet): boolean {
+  return (
+    p.kind === 'tcp' &&
+    !p.syn &&
+    p.timeUs >= syn.timeUs &&
+    p.seq === (syn.seq + 1) % 2 ** 32 &&
+    formatEndpoint(p.src, p.srcPort) === formatEndpoint(syn.src, syn.srcPort) &&
+    formatEndpoint(p.dst, p.dstPort) === formatEndpoint(syn.dst, syn.dstPort)
+  );
+}
+
+/**
+ * Checks that a director that rewrites the source address passes the client's address and port in TOA or UOA.
+ * If the response identifies the connection, the option must match that client. Otherwise it may match any client that
+ * no other connection claims. Real servers that decode the option must report the same client.
+ */
+export function buildClientOptionCheck(
+  lab: Lab,
+  service: Service,
+  getTraffic: () => Promise<Traffic>,
+  option: ClientOption,
+): CheckSpec {
+  const { name, flowNoun, position } = OPTION_LABELS[option];
+  return defineTrafficCheck(
+    `${service.mode}.${option}`,
+    service,
+    `every ${flowNoun} to a real server carries the client's address and port as a ${name} option ${position}`,
+    getTraffic,
+    (_testbed, batch) => {
+      const getClientEndpoint = (r: Traffic['requests'][number]) => formatEndpoint(r.source, r.port);
+      const connections = findArrivedConnections(lab, service, batch);
+      const getPossibleClients = (a: ArrivedConnection) => {
+        const matching = batch.requests.filter((r) => r.peerEndpoint === a.from && r.serverEndpoint === a.to);
+        return (matching.length > 0 ? matching : batch.requests).map(getClientEndpoint);
+      };
+      const countOccurrences = (client: string) => connections.filter((a) => a.reportedClients.includes(client)).length;
+      const missing = connections.filter((a) => a.reportedClients.length === 0);
+      const wrong = connections.filter((a) => {
+        const expected = getPossibleClients(a);
+        return (
+          a.reportedClients.some((c) => !expected.includes(c) || countOccurrences(c) > 1) ||
+          a.reportedClients.length > 1
+        );
+      });
+      const decoded = batch.requests.filter((r) => r.optionClient !== '');
+      const misread = decoded.filter((r) => r.optionClient !== getClientEndpoint(r));
+      const correctCount = connections.length - missing.length - wrong.length;
+      return {
+        ok: connections.length > 0 && correctCount === connections.length && misread.length === 0,
+        actual: [
+          `${correctCount} of ${connections.length} identify the correct client`,
+          ...describeProblems('option missing', missing, (a) => `${a.from} at ${a.node}`),
+          ...describeProblems('wrong client', wrong, (a) => `${a.from} at ${a.node} (${a.reportedClients.join(', ')})`),
+          ...(decoded.length > 0
+            ? [
+                `decoded correctly by the real server in ${decoded.length - misread.length} of ${decoded.length} responses`,
+              ]
+            : []),
+          ...describeProblems('misread', misread, (r) => `${getClientEndpoint(r)} by ${r.server} (${r.optionClient})`),
+        ].join('; '),
+        evidence: [
+          ...getPcapEvidence(findServerArrivals(lab, service, batch.packets), lab, service),
+          ...batch.evidence,
+        ],
+        frames: selectEvidenceFrames(
+          connections.map((a) => a.packet),
+          [...missing, ...wrong].map((a) => a.packet),
+        ),
+      };
+    },
+  );
+}
+
+/** Lists the first few items under a label and counts the rest. Returns nothing for an empty list. */
+function describeProblems<T>(label: string, items: readonly T[], describe: (item: T) => string): readonly string[] {
+  if (items.length === 0) return [];
+  const more = items.length > REQUESTS_PER_BATCH ? ` and ${items.length - REQUESTS_PER_BATCH} more` : '';
+  return [`${label}: ${items.slice(0, REQUESTS_PER_BATCH).map(describe).join(', ')}${more}`];
+}

@@ -1,0 +1,105 @@
+import type { EventSink } from '../../core/events.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findRoutingDomain,
+  findVrrpInstanceByAddress,
+  getPrimaryClient,
+  requireDefined,
+} from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
+import { LabExecutor } from '../../deploy/executor.ts';
+import type { RunningLab } from '../../deploy/lab-state.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { SCHEDULING_MARGIN_MS } from './adverts.ts';
+import { waitForKeepalivedStartup } from './keepalived-startup.ts';
+import { getAdjacencyBudget } from './routes.ts';
+import { buildRequestCommand, getServiceUrl } from './traffic.ts';
+
+/**
+ * With more services than this, wait for one service first. Hundreds of polling loops would slow down the VRRP
+ * election.
+ */
+const MAX_CONCURRENT_BEFORE_ELECTION = 8;
+
+/** Time allowed for a service to respond once a director has its VIP. */
+const RESPONSE_TIMEOUT_MS = 2000;
+
+/**
+ * Waits for every service of a newly started lab to respond, and reports each response. A VIP is only up after its
+ * directors have started and elected a master. A timeout is reported rather than thrown, so the lab stays up for
+ * debugging.
+ */
+export async function waitForFirstResponses(
+  engine: Engine,
+  running: RunningLab,
+  emit: EventSink,
+  signal: AbortSignal,
+): Promise<void> {
+  const { lab } = running;
+  const services = lab.services.filter((s) => !getServiceApp(s).oneWay);
+  if (services.length === 0) return;
+  const startMs = performance.now();
+  const members = lab.vrrp.flatMap((vrrp) => vrrp.members.map((m) => m.node));
+  await waitForKeepalivedStartup(new LabExecutor(engine, running, signal), [...new Set(members)]);
+  const report = (service: Service, code: number, output: string) => {
+    const successText = `responded at ${getServiceUrl(service)} after ${formatMs(performance.now() - startMs)}: ${output.trim().replaceAll('\r', ' / ')}`;
+    const timeoutText = `did not respond at ${getServiceUrl(service)} within ${startupTimeoutSeconds(lab, service)} s; run \`lab inspect ${lab.name}\` or \`lab logs ${lab.name}\` for details`;
+    emit({ type: 'note', text: `${service.name} ${code === 0 ? successText : timeoutText}` });
+  };
+  const pollFromClient = async (client: string, targets: readonly Service[]) => {
+    const pollScript = scriptCommand(
+      'run-parallel',
+      ...targets.map((service) => buildPollCommand(lab, service).join('\n')),
+    );
+    const pending = new Set(targets);
+    const onLine = (line: string) => {
+      const [, number, code, output = ''] = /^(\d+) (\d+) (.*)$/s.exec(line) ?? [];
+      const service = targets[Number(number)];
+      if (service && pending.delete(service)) report(service, Number(code), output);
+    };
+    const command = ['nodectl', 'exec', '--tether', '--', ...pollScript];
+    await engine.exec(requireDefined(running.nodes.get(client), client).id, command, { signal, onLine });
+    for (const service of pending) report(service, 1, ''); // the client exited
+  };
+  const pollServices = async (targets: readonly Service[]) => {
+    for (const service of targets)
+      emit({ type: 'wait', lab: lab.name, text: `service ${service.name} to respond at ${getServiceUrl(service)}` });
+    const clients = new Set(targets.map((service) => getPrimaryClient(lab, service).name));
+    const getClientServices = (client: string) =>
+      targets.filter((service) => getPrimaryClient(lab, service).name === client);
+    await Promise.all([...clients].map((client) => pollFromClient(client, getClientServices(client))));
+  };
+  const firstBatchSize = services.length > MAX_CONCURRENT_BEFORE_ELECTION ? 1 : 0;
+  await pollServices(services.slice(0, firstBatchSize));
+  await pollServices(services.slice(firstBatchSize));
+}
+
+/** Returns how long a service may take to respond after its directors have started. */
+function startupTimeoutSeconds(lab: Lab, service: Service): number {
+  const vrrp = findVrrpInstanceByAddress(lab, service.vip);
+  const electionMs = vrrp ? Math.max(...vrrp.members.map((m) => masterDownIntervalMs(vrrp, m.priority))) : 0;
+  const domain = findRoutingDomain(lab, service.name);
+  const announcementMs = domain ? getAdjacencyBudget(domain).ms : 0;
+  return Math.ceil(
+    (electionMs +
+      announcementMs +
+      SCHEDULING_MARGIN_MS +
+      (getServiceApp(service).startTimeoutMs ?? RESPONSE_TIMEOUT_MS)) /
+      1000,
+  );
+}
+
+/** Builds a command that polls a service until it responds. `timeout` stops it even if this process exits. */
+function buildPollCommand(lab: Lab, service: Service): readonly string[] {
+  const loop =
+    getServiceApp(service).buildDemoCommand?.(service) ??
+    shellCommand(
+      `until "$@" | grep '"status":200'; do sleep 0.05; done`,
+      ...buildRequestCommand(service, { count: 1, timeoutMs: 1000 }),
+    );
+  return ['timeout', String(startupTimeoutSeconds(lab, service)), ...loop];
+}

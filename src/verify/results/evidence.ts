@@ -1,0 +1,101 @@
+import { appendFileSync, closeSync, existsSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Event } from '../../core/events.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { listUserFiles } from '../../core/model/lab-secrets.ts';
+import { escapeUnprintable, toPrintableJson } from '../../core/text/escape.ts';
+import { Redactor } from '../../core/text/secrets.ts';
+import {
+  DEFAULT_MODES,
+  isWorldReadable,
+  type OutputModes,
+  openRestricted,
+  PRIVATE_MODES,
+  writeRestricted,
+} from '../../core/util/permissions.ts';
+import { ensureFolder, prepareOutputPath } from '../../core/util/safe-files.ts';
+
+/**
+ * The evidence folder of a test run. Data is written as it arrives, so it survives an interruption. Write errors do not
+ * stop the test; the owner reports `writeError` at the end.
+ */
+export class Evidence {
+  readonly folder: string;
+  /** The first write error, if any. */
+  writeError: unknown;
+  /** Paths of the files that were written, by their names. */
+  readonly #paths = new Map<string, string>();
+  /** Descriptors stay open because a capture arrives in thousands of small chunks. */
+  readonly #openFiles = new Map<string, number>();
+
+  /** Masks the lab's secrets in text files. */
+  readonly redactor: Redactor;
+  readonly #fileMode: number;
+
+  constructor(folder: string, redactor = new Redactor(), modes = DEFAULT_MODES) {
+    this.redactor = redactor;
+    this.#fileMode = modes.file;
+    this.folder = folder;
+    ensureFolder(folder);
+  }
+
+  /** Writes a text file with control characters escaped, and returns its name. */
+  write(name: string, content: string): string {
+    // Structured files are redacted field by field before they are serialized, which keeps their syntax intact.
+    const text = /\.(json|xml)$/.test(name) ? content : this.redactor.redact(content);
+    this.#tryWrite(() => writeRestricted(this.#resolvePath(name), escapeUnprintable(text), this.#fileMode));
+    return name;
+  }
+
+  /** Appends to a file. Text is escaped as in `write`; buffers are written unchanged. */
+  append(name: string, content: string | Buffer): void {
+    this.#tryWrite(() => {
+      const file = this.#openFiles.get(name) ?? openRestricted(this.#resolvePath(name), 'a', this.#fileMode);
+      this.#openFiles.set(name, file);
+      appendFileSync(file, typeof content === 'string' ? escapeUnprintable(content) : content);
+    });
+  }
+
+  /** Closes all files. A later append reopens its file. */
+  close(): void {
+    for (const file of this.#openFiles.values()) this.#tryWrite(() => closeSync(file));
+    this.#openFiles.clear();
+  }
+
+  #resolvePath(name: string): string {
+    const path = this.#paths.get(name) ?? prepareOutputPath(join(this.folder, name));
+    this.#paths.set(name, path);
+    return path;
+  }
+
+  #tryWrite(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.writeError ??= error;
+    }
+  }
+
+  /** Appends bytes to a capture. */
+  readonly appendPacket = (segment: string, bytes: Buffer): void => this.append(getPcapFileName(segment), bytes);
+
+  /** Appends an event to the run's log, one JSON object per line, with its time. */
+  appendEvent(event: Event): void {
+    this.append('events.ndjson', `${toPrintableJson({ at: new Date().toISOString(), ...event })}\n`);
+  }
+}
+
+/** Returns the modes for a lab's report: private if the lab file, or any file that it uses, is private. */
+export function getReportModes(lab: Lab): OutputModes {
+  const modes = listUserFiles(lab).map((file) => file.mode);
+  if (lab.from !== undefined && existsSync(lab.from)) {
+    const inFolder = join(lab.from, 'lab.yaml');
+    modes.push(statSync(existsSync(inFolder) ? inFolder : lab.from).mode);
+  }
+  return modes.every(isWorldReadable) ? DEFAULT_MODES : PRIVATE_MODES;
+}
+
+/** Returns the name of a segment's capture in the evidence folder. */
+export function getPcapFileName(segment: string): string {
+  return `${segment}.pcap`;
+}

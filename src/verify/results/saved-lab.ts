@@ -1,0 +1,32 @@
+import type { Lab } from '../../core/model/lab.ts';
+import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
+import type { UserFile } from '../../core/model/node.ts';
+import { mapStrings } from '../../core/text/escape.ts';
+
+/** The file in a report folder that holds the tested lab. */
+export const SAVED_LAB_FILE = 'lab.json';
+
+/**
+ * Prepares a lab for a report by removing the contents of custom files, the paths of the lab file and custom builds,
+ * and passwords.
+ */
+export function redactLab(lab: Lab): Lab {
+  const withoutContent = (file: UserFile): UserFile => ({ ...file, base64: '' });
+  const { builds: _, from: __, ...rest } = lab;
+  const stripped: Lab = {
+    ...rest,
+    nodes: lab.nodes.map(({ setup, keepalived, ...node }) => ({
+      ...node,
+      ...(setup ? { setup: withoutContent(setup) } : {}),
+      ...(keepalived ? { keepalived: withoutContent(keepalived) } : {}),
+      files: Object.fromEntries(Object.entries(node.files).map(([path, file]) => [path, withoutContent(file)])),
+    })),
+    vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance),
+    scenario: lab.scenario.map((step) =>
+      step.kind === 'fault' && step.fault.configFile
+        ? { ...step, fault: { ...step.fault, configFile: withoutContent(step.fault.configFile) } }
+        : step,
+    ),
+  };
+  return mapStrings(stripped, collectLabSecrets(lab).redact);
+}

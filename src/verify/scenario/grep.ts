@@ -1,0 +1,19 @@
+import { getOldNames } from '../../core/deprecations.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { declareStepChecks } from './run-scenario.ts';
+import { getStepHandler } from './step-handlers.ts';
+
+/**
+ * Returns the lab with only the steps that match a pattern, or undefined if none do. The pattern is tested against `LAB
+ * STEP` and, for each check, `LAB STEP ID SUBJECT`.
+ */
+export function grepLab(lab: Lab, pattern: RegExp): Lab | undefined {
+  const scenario = lab.scenario.filter((step) => {
+    const title = `${lab.name} ${getStepHandler(step).title(lab, step)}`;
+    const checks = declareStepChecks(lab, step).flatMap(({ id, subject }) =>
+      [id, ...getOldNames('checkId', id)].map((name) => `${title} ${name} ${subject}`),
+    );
+    return [title, ...checks].some((text) => pattern.test(text));
+  });
+  return scenario.length > 0 ? { ...lab, scenario } : undefined;
+}

@@ -1,0 +1,34 @@
+import { readFileSync } from 'node:fs';
+import { type LabSource, parseLabSource } from '../../config/source.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getStepHandler } from './step-handlers.ts';
+
+/** Maps step titles to line numbers in the lab file. Empty if the file cannot be read. */
+export function findStepLines(file: string, lab: Lab): ReadonlyMap<string, number> {
+  const lines = new Map<string, number>();
+  const source = tryReadSource(file);
+  if (!source) return lines;
+  const hasScenario = Array.isArray((source.value as { scenario?: unknown } | null)?.scenario);
+  for (const [i, step] of lab.scenario.entries()) {
+    const title = getStepHandler(step).title(lab, step);
+    const path = hasScenario ? ['scenario', i] : getImplicitStepPath(step);
+    const line = source.createDiagnostic(path, '').location?.line;
+    if (line !== undefined && !lines.has(title)) lines.set(title, line);
+  }
+  return lines;
+}
+
+/** Returns the path of the service or SNAT rule that a default step was generated from. */
+function getImplicitStepPath(step: Lab['scenario'][number]): readonly string[] {
+  if (step.kind === 'contract') return ['services', step.service];
+  return step.kind === 'snat' ? ['snat', step.rule] : [];
+}
+
+function tryReadSource(file: string): LabSource | undefined {
+  try {
+    const source = parseLabSource(file, readFileSync(file));
+    return source.ok ? source.value : undefined;
+  } catch {
+    return undefined;
+  }
+}

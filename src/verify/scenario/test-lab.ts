@@ -1,0 +1,348 @@
+import { setMaxListeners } from 'node:events';
+import { mkdtempSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Failure } from '../../core/errors/failure.ts';
+import { type CheckResult, countResults, type EventSink } from '../../core/events.ts';
+import { LABEL } from '../../core/model/docker-labels.ts';
+import type { KernelName } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
+import { getDirectors } from '../../core/model/lookup.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { createRedactingSink } from '../../core/net/pcap.ts';
+import { toPrintableJson } from '../../core/text/escape.ts';
+import { pollUntil } from '../../core/util/poll.ts';
+import { ABORT_GRACE_MS, createUndoFailure, UNDO_TIMEOUT_MS } from '../../deploy/changes.ts';
+import { LabExecutor } from '../../deploy/executor.ts';
+import { describeJournalEntry, readJournal } from '../../deploy/journal.ts';
+import { UnsupportedLabError } from '../../deploy/kernels/choose-kernels.ts';
+import { probeKernel } from '../../deploy/kernels/probe.ts';
+import type { RunningLab } from '../../deploy/lab-state.ts';
+import { bringUp, createTakenDownFailure, takeDown } from '../../deploy/lifecycle.ts';
+import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
+import { getRunningKernels } from '../../deploy/reconcile.ts';
+import { acquireTestLock } from '../../deploy/test-lock.ts';
+import { DEFAULT_DRIVER, drivers, getDriver } from '../../nodes/drivers/index.ts';
+import { applyCustomVersions } from '../../nodes/images/custom-build.ts';
+import { kernels as kinds } from '../../nodes/kernels/index.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { EngineError } from '../../runtime/engine/engine-error.ts';
+import { retryWhileEngineDown } from '../../runtime/engine/retry.ts';
+import { readContainerLog } from '../../runtime/engine/streams.ts';
+import { startPacketCapture } from '../../runtime/fabric/capture.ts';
+import { Testbed } from '../checks/testbed.ts';
+import { Evidence, getPcapFileName, getReportModes } from '../results/evidence.ts';
+import { buildRunHistory } from '../results/history.ts';
+import { redactEvent, redactResult } from '../results/redact.ts';
+import { formatJunit } from '../results/report.ts';
+import type { Report } from '../results/report-types.ts';
+import { redactLab, SAVED_LAB_FILE } from '../results/saved-lab.ts';
+import { runScenario, skipScenario } from './run-scenario.ts';
+
+/** A lab to be tested. */
+export interface TestRun {
+  /** The lab with the scenario to run. */
+  readonly lab: Lab;
+  /** The lab as given on the command line. */
+  readonly argument: string;
+  /** If true, the lab is tested as is and left running. */
+  readonly alreadyRunning: boolean;
+  /** The report folder. Defaults to a temporary one. */
+  readonly report?: string | undefined;
+  readonly keep: boolean;
+  /** Whether the test ends after the first step in which a check fails. */
+  readonly bail: boolean;
+  readonly bootTimeoutMs: number;
+  /** Describes the matrix combination under test. */
+  readonly cell?: string;
+  /** Set if this combination cannot run, in which case all checks are skipped. */
+  readonly skipReason?: Failure | undefined;
+  /** The reports of earlier runs of the same lab, when it is tested several times. */
+  readonly previousReports?: readonly Report[];
+  /** Waits until no other lab of the same test runs. */
+  readonly waitUntilAlone?: () => Promise<void>;
+}
+
+/** A report, and the error that ended the run early, if any. */
+export interface TestOutcome {
+  readonly report: Report;
+  readonly failure?: unknown;
+}
+
+/**
+ * Tests a lab, retrying up to `maxRetries` times if nothing failed but a stall made a check inconclusive. Retries run
+ * alone, since other labs may have caused the stall. Returns the last outcome.
+ */
+export async function testUntilConclusive(
+  engine: Engine,
+  run: TestRun,
+  maxRetries: number,
+  emit: EventSink,
+  signal: AbortSignal,
+): Promise<TestOutcome> {
+  const earlierAttempts: string[] = [];
+  for (;;) {
+    const outcome = await testLab(engine, run, emit, signal, earlierAttempts);
+    const { counts, results } = outcome.report;
+    const stalled = results.filter((r) => r.stalled);
+    if (stalled.length === 0 || counts.failed > 0 || outcome.failure || earlierAttempts.length >= maxRetries)
+      return outcome;
+    earlierAttempts.push(stalled.map((r) => `${r.id} ${r.subject}: ${r.actual}`).join('; '));
+    emit({ type: 'retry', lab: run.lab.name });
+    await run.waitUntilAlone?.();
+  }
+}
+
+/** Maximum time between the removal of a lab's first node and the removal of its fabric. */
+const TEARDOWN_TIMEOUT_MS = 2000;
+const DRIVER_INFO_TIMEOUT_MS = 3000;
+
+/** Starts a lab if needed, runs its scenario and writes the report. Cleans up what it started even on failure. */
+export async function testLab(
+  engine: Engine,
+  run: TestRun,
+  emit: EventSink,
+  signal: AbortSignal,
+  earlierAttempts: readonly string[] = [],
+): Promise<TestOutcome> {
+  const { lab, alreadyRunning } = run;
+  const redactor = collectLabSecrets(lab);
+  const evidence = new Evidence(run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-')), redactor, getReportModes(lab));
+  let failure: unknown;
+  /** Records the first error instead of throwing, so that the remaining stages still run. */
+  const attempt = async (work: () => unknown) => {
+    try {
+      await work();
+    } catch (error) {
+      failure ??= error;
+    }
+  };
+  const record: EventSink = (event) => {
+    const redacted = redactEvent(event, redactor);
+    evidence.appendEvent(redacted);
+    emit(redacted);
+  };
+  evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(lab)));
+  const startMs = performance.now();
+  const started = new Date().toISOString();
+  const results: CheckResult[] = [];
+  const leftoverChanges: string[] = [];
+  let running: RunningLab | undefined;
+  /** Set if this call created the lab. */
+  let createdFabricId: string | undefined;
+  let releaseLock: (() => void) | undefined;
+  const fabricWatch = new AbortController();
+  const labRemoved = new AbortController();
+  await attempt(async () => {
+    if (run.skipReason) throw run.skipReason;
+    while (!releaseLock || !running) {
+      if (alreadyRunning && !running) running = await requireRunningLab(engine, lab.name);
+      else {
+        const up = await bringUp(engine, lab, {
+          emit: record,
+          signal,
+          recreate: false,
+          bootTimeoutMs: run.bootTimeoutMs,
+        });
+        running = up.running;
+        if (up.outcome === 'created') createdFabricId = running.fabric.id;
+      }
+      releaseLock = await acquireTestLock(engine, running, record, signal);
+    }
+    if (alreadyRunning) collectLabSecrets(running.lab, redactor);
+    engine.waitForExit(running.fabric.id, fabricWatch.signal).then(
+      () => labRemoved.abort(createTakenDownFailure(lab.name, 'tested')),
+      () => undefined,
+    );
+    const keepsRunning = createdFabricId === undefined || run.keep;
+    const signals = { signal, labRemoved: labRemoved.signal };
+    await runTest(
+      engine,
+      running,
+      { evidence, emit: record, ...signals },
+      { ...run, keepsRunning },
+      { results, leftoverChanges },
+    );
+  });
+  if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === run.skipReason))
+    results.push(...skipScenario(lab, lab.scenario, record, (failure as Failure).message));
+  const interrupted = signal.aborted;
+  let report: Report = {
+    lab: lab.name,
+    file: run.argument,
+    source: redactor.redact(lab.source),
+    started,
+    ms: 0,
+    interrupted,
+    engine: { version: '', apiVersion: '', kernel: '', address: engine.address },
+    nodes: [],
+    software: [],
+    counts: countResults(results),
+    results: results.map((result) => redactResult(result, redactor)),
+    retryReasons: [...earlierAttempts],
+    cleanupFailures: leftoverChanges,
+  };
+  await attempt(async () => {
+    const observed = running ?? (await inspectDeployment(engine, lab.name));
+    await attempt(() => saveLogs(engine, evidence, observed.nodes));
+    // If the lab is being taken down, its nodes disappear before the fabric and cause misleading engine errors.
+    if (running && failure instanceof EngineError)
+      await pollUntil(() => (labRemoved.signal.aborted ? true : undefined), {
+        timeoutMs: TEARDOWN_TIMEOUT_MS,
+        intervalMs: 20,
+      });
+    const alive = labRemoved.signal.aborted ? undefined : running;
+    report = { ...report, ...(await describeEnvironment(engine, lab, getRunningKernels(observed), alive)) };
+  });
+  fabricWatch.abort();
+  if (labRemoved.signal.aborted) failure = labRemoved.signal.reason;
+  await attempt(async () => {
+    if (createdFabricId !== undefined && !run.keep)
+      await retryWhileEngineDown(() => takeDown(engine, lab.name, record, createdFabricId));
+  });
+  releaseLock?.(); // after teardown, so that the next test does not get a lab that is being removed
+  failure ??= evidence.writeError;
+  if (leftoverChanges.length > 0) {
+    record({ type: 'cleanup-failed', lab: lab.name, changes: leftoverChanges });
+    failure = createUndoFailure(lab.name, leftoverChanges, failure);
+  }
+  report = {
+    ...report,
+    ms: performance.now() - startMs,
+    ...(failure && !interrupted ? describeEarlyExit(failure) : {}),
+  };
+  if (report.error !== undefined) report = { ...report, error: redactor.redact(report.error) };
+  if (run.cell !== undefined) report = { ...report, cell: run.cell };
+  if (run.previousReports !== undefined)
+    report = {
+      ...report,
+      run: run.previousReports.length + 1,
+      history: buildRunHistory([...run.previousReports, report]),
+    };
+  record({ type: 'summary', lab: lab.name, counts: report.counts, ms: report.ms, interrupted });
+  evidence.write('results.json', toPrintableJson(report, 2));
+  evidence.write('junit.xml', formatJunit([report]));
+  record({ type: 'note', text: `report: ${evidence.folder}` });
+  evidence.close();
+  failure ??= evidence.writeError;
+  return { report, ...(failure === undefined ? {} : { failure }) };
+}
+
+/** Returns why a run ended early, for its report. */
+function describeEarlyExit(failure: unknown): Pick<Report, 'error' | 'errorKind'> {
+  return {
+    error: failure instanceof Error ? failure.message : String(failure),
+    errorKind: failure instanceof Failure ? failure.kind : 'environment',
+  };
+}
+
+/** The outputs and abort signals of a test. */
+interface TestSession {
+  readonly evidence: Evidence;
+  readonly emit: EventSink;
+  readonly signal: AbortSignal;
+  /** Aborted if the lab is taken down during the test. */
+  readonly labRemoved: AbortSignal;
+}
+
+/** Runs a lab's scenario. If the lab keeps running, changes that could not be undone are added to `leftoverChanges`. */
+async function runTest(
+  engine: Engine,
+  running: RunningLab,
+  { evidence, emit, signal, labRemoved }: TestSession,
+  { lab, bootTimeoutMs, bail, keepsRunning, alreadyRunning }: TestRun & { readonly keepsRunning: boolean },
+  { results, leftoverChanges }: { readonly results: CheckResult[]; readonly leftoverChanges: string[] },
+): Promise<void> {
+  const combinedSignal = AbortSignal.any([signal, labRemoved]);
+  setMaxListeners(0, combinedSignal); // every concurrent operation adds a listener
+  const segments = running.lab.segments.map((s) => s.name);
+  for (const segment of segments) evidence.write(getPcapFileName(segment), ''); // overwrite any file from an earlier run
+  const savePackets = createRedactingSink(evidence.appendPacket, evidence.redactor);
+  const capture = await startPacketCapture(engine, running.fabric.id, segments, savePackets, {
+    signal: combinedSignal,
+    labRemoved,
+  });
+  const undoTimeoutMs = Math.max(UNDO_TIMEOUT_MS, bootTimeoutMs);
+  const testbed = new Testbed(engine, running, { capture, evidence }, combinedSignal, { labRemoved, undoTimeoutMs });
+  try {
+    const activeChanges = alreadyRunning ? await readJournal(testbed) : [];
+    if (activeChanges.length > 0)
+      emit({
+        type: 'note',
+        text: `testing ${running.name} with active faults or changes (${activeChanges.map(describeJournalEntry).join(', ')}); run \`lab heal ${running.name}\` to undo them`,
+      });
+    await runScenario(testbed, lab.scenario, emit, { bootTimeoutMs, bail }, results);
+  } finally {
+    testbed.stalls.close();
+    const { activeDescriptions } = testbed.changes;
+    if (keepsRunning && activeDescriptions.length > 0) {
+      const text = `changes to be undone: ${activeDescriptions.join(', ')} (up to ${formatMs(ABORT_GRACE_MS + undoTimeoutMs)})`;
+      emit({ type: 'wait', lab: running.name, text });
+      leftoverChanges.push(...(await testbed.changes.undoAll()));
+    }
+    await testbed.release();
+    const droppedPackets = await capture.close(labRemoved);
+    if (droppedPackets > 0)
+      emit({
+        type: 'note',
+        text: `${droppedPackets} packets are missing from the captures of ${running.name}: the machine was too busy`,
+      });
+  }
+}
+
+/** Describes the test environment: the engine, each node's kernel, and the software in the images. */
+async function describeEnvironment(
+  engine: Engine,
+  lab: Lab,
+  kernels: ReadonlyMap<string, KernelName>,
+  running: RunningLab | undefined,
+): Promise<Pick<Report, 'engine' | 'nodes' | 'software'>> {
+  const info = await engine.info();
+  const versions = new Map<KernelName, string>();
+  for (const name of new Set(kernels.values())) {
+    const probeVersion = async () =>
+      (await probeKernel(engine, name, drivers[DEFAULT_DRIVER], { builds: lab.builds })).version;
+    versions.set(name, await kinds[name].version(info.kernel, probeVersion));
+  }
+  const software = (running?.containers ?? []).flatMap((c) => c.labels[LABEL.software]?.split('\n') ?? []);
+  const driverInfo = running ? await describeDrivers(engine, running) : new Map<string, string>();
+  return {
+    engine: { version: info.version, apiVersion: info.apiVersion, kernel: info.kernel, address: info.address },
+    nodes: lab.nodes.map((n) => {
+      const kernel = kernels.get(n.name);
+      return {
+        name: n.name,
+        kind: n.kind,
+        kernel: kernel ?? 'none',
+        kernelVersion: (kernel && versions.get(kernel)) ?? '',
+        ...(driverInfo.has(n.name) ? { driver: driverInfo.get(n.name) ?? '' } : {}),
+      };
+    }),
+    software: applyCustomVersions([...new Set(software)], lab.builds),
+  };
+}
+
+/** Describes the load balancer on each director that responds. */
+async function describeDrivers(engine: Engine, running: RunningLab): Promise<ReadonlyMap<string, string>> {
+  const executor = new LabExecutor(engine, running, AbortSignal.timeout(DRIVER_INFO_TIMEOUT_MS));
+  const described = await Promise.all(
+    getDirectors(running.lab).map(async (d): Promise<readonly [string, string][]> => {
+      const admin = getDriver(d).createAdmin((command) => executor.run(d.name, command), d);
+      return admin.describe().then(
+        (description) => [[d.name, description]],
+        () => [], // it exited or hung, which the check results already show
+      );
+    }),
+  );
+  return new Map(described.flat());
+}
+
+async function saveLogs(engine: Engine, evidence: Evidence, nodes: RunningLab['nodes']): Promise<void> {
+  await Promise.all(
+    [...nodes].map(async ([name, container]) => {
+      const text = await readContainerLog(engine, container.id, { timestamps: true });
+      evidence.write(`log-${name}.txt`, text.replaceAll('\r\n', '\n'));
+    }),
+  );
+}

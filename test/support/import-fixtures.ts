@@ -1,0 +1,78 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterEach } from 'vitest';
+import { type Diagnostic, formatDiagnostic } from '../../src/config/diagnostic.ts';
+import { type ImportResult, importLab } from '../../src/config/import/import.ts';
+import { formatConfigLocation } from '../../src/config/keepalived/notes.ts';
+import { resolveLab } from '../../src/config/resolve/lab.ts';
+import { parseLabSource } from '../../src/config/source.ts';
+import { ok } from '../../src/core/errors/result.ts';
+import type { Lab } from '../../src/core/model/lab.ts';
+
+const folders: string[] = [];
+afterEach(() => {
+  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
+});
+
+/** Writes files to a temporary folder and returns its path. The folder is removed after the test. */
+export function writeTempFiles(files: Readonly<Record<string, string | Buffer>>): string {
+  const folder = mkdtempSync(join(tmpdir(), 'lvslab-import-'));
+  folders.push(folder);
+  for (const [name, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, name)), { recursive: true });
+    writeFileSync(join(folder, name), content);
+  }
+  return folder;
+}
+
+function validateYaml(yaml: string): readonly Diagnostic[] | Lab {
+  const source = parseLabSource('lab.yaml', Buffer.from(yaml));
+  if (!source.ok) return source.error;
+  const lab = resolveLab(source.value, () => ok({ bytes: Buffer.from(''), mode: 0o644 }));
+  return lab.ok ? lab.value : lab.error;
+}
+
+/** A successful import: the lab as YAML and resolved, and the warnings with paths relative to the folder. */
+export interface ImportedFixture extends Omit<ImportResult, 'lost'> {
+  readonly lab: Lab;
+  readonly lost: readonly string[];
+}
+
+/** Writes the files and imports `confs` (default: all of them). Returns the result, or the errors as text. */
+export function tryImportFixture(
+  files: Readonly<Record<string, string | Buffer>>,
+  { confs = Object.keys(files), facts = false }: { readonly confs?: readonly string[]; readonly facts?: boolean } = {},
+): ImportedFixture | string {
+  const folder = writeTempFiles(files);
+  const outcome = importLab(
+    {
+      files: confs.map((c) => join(folder, c)),
+      facts: facts ? join(folder, 'facts') : undefined,
+      lab: 'made',
+      allowOutside: false,
+    },
+    (yaml) => {
+      const result = validateYaml(yaml);
+      return 'nodes' in result ? [] : result;
+    },
+  );
+  const stripFolder = (text: string) => text.replaceAll(`${folder}/`, '');
+  if (!outcome.ok) return stripFolder(outcome.error.map(formatDiagnostic).join('\n'));
+  const lab = validateYaml(outcome.value.yaml);
+  if (!('nodes' in lab)) throw new Error('the import produced an invalid lab');
+  const lost = outcome.value.lost.map((l) =>
+    stripFolder(`${l.location ? formatConfigLocation(l.location) : ''} ${l.text}`),
+  );
+  return { ...outcome.value, lab, lost };
+}
+
+/** Like `tryImportFixture`, but throws if the import fails. */
+export function importFixture(
+  files: Readonly<Record<string, string | Buffer>>,
+  options?: { readonly confs?: readonly string[]; readonly facts?: boolean },
+): ImportedFixture {
+  const result = tryImportFixture(files, options);
+  if (typeof result === 'string') throw new Error(result);
+  return result;
+}

@@ -1,0 +1,91 @@
+import { describe, expect, it } from 'vitest';
+import { cliCommands } from '../../../src/app/cli/commands.ts';
+import { findCompletionTarget } from '../../../src/app/cli/completion/complete-line.ts';
+import {
+  completeCaptureLocations,
+  completeFaults,
+  completeNodeCommand,
+} from '../../../src/app/cli/completion/complete-values.ts';
+import type { CliCommand } from '../../../src/app/cli/define-command.ts';
+import { faultDefinitions } from '../../../src/nodes/faults/index.ts';
+import { parseFault } from '../../../src/nodes/faults/parse.ts';
+import { fnatLab } from '../../support/lab-fixtures.ts';
+
+const completionFor = (...argv: string[]) => findCompletionTarget(argv, cliCommands);
+const suggestionsFor = (...argv: string[]) => {
+  const completion = completionFor(...argv);
+  return completion.kind === 'words' ? completion.words.map((w) => w.word) : [];
+};
+
+describe('command-line completion', () => {
+  it('suggests each command once', () => {
+    expect(suggestionsFor('')).toEqual(cliCommands.map((v) => v.name));
+    expect(suggestionsFor('report', '')).toEqual(['merge', 'open']);
+    expect(new Set(suggestionsFor(''))).toHaveProperty('size', cliCommands.length);
+  });
+
+  const leafCommands: readonly { readonly path: string[]; readonly command: CliCommand }[] = cliCommands.flatMap(
+    (entry) =>
+      'run' in entry
+        ? [{ path: [entry.name], command: entry }]
+        : entry.commands.map((command) => ({ path: [entry.name, command.name], command })),
+  );
+  it.each(leafCommands)('suggests each declared flag of `lab $path` once', ({ path, command }) => {
+    const flags = Object.values(command.flags).map((f) => f.option.long);
+    expect(suggestionsFor(...path, '-')).toEqual([...flags, '--help']);
+    for (const flag of flags) {
+      const { option, completes } = Object.values(command.flags).find((f) => f.option.long === flag) ?? expect.fail();
+      // The value of a flag has a declared kind, has fixed choices, or is free-form.
+      if (option.argChoices) expect(suggestionsFor(...path, flag ?? '', '')).toEqual(option.argChoices);
+      else if (option.required) expect(completionFor(...path, flag ?? '', '')).toMatchObject({ source: completes });
+      else expect(suggestionsFor(...path, flag ?? '', '-')).not.toContain(flag);
+    }
+  });
+
+  it.each([
+    [['up', ''], { source: 'lab', positionals: [] }],
+    [['exec', 'x', ''], { source: 'node', positionals: ['x'] }],
+    [['exec', 'x', 'lb1', '--', 'svc', ''], { source: 'command', positionals: ['x', 'lb1', 'svc'] }],
+    [['down', 'x', ''], { source: 'running lab', positionals: ['x'] }],
+    [['measure', 'x', '--runs', '3', '--fault', 'ki'], { source: 'fault', positionals: ['x'], prefix: '' }],
+    [['measure', 'x', '--fault=ki'], { source: 'fault', positionals: ['x'], prefix: '--fault=' }],
+    [['measure', 'x', '--clients', 'one', ''], { source: 'client', positionals: ['x'] }],
+    [['test', '-j', '2', 'x', ''], { source: 'lab or running lab', positionals: ['x'] }],
+    [['test', '--report', ''], { source: 'folder' }],
+  ] as const)('derives the argument kind for %j from the command definition', (argv, expected) => {
+    expect(completionFor(...argv)).toMatchObject({ kind: 'thing', ...expected });
+  });
+
+  it('suggests nothing after an unknown command, and no flags inside a node command', () => {
+    expect(suggestionsFor('nope', '')).toEqual([]);
+    expect(suggestionsFor('report', 'nope', '')).toEqual([]);
+    expect(completionFor('exec', 'x', 'lb1', '-')).toMatchObject({ source: 'command' });
+  });
+});
+
+describe('completions from a lab', () => {
+  const lab = fnatLab();
+
+  it('suggests all applicable fault kinds, and only faults that `lab fault` accepts', () => {
+    const kinds = completeFaults(lab, '').map((c) => c.word);
+    expect(new Set(kinds).size).toBe(kinds.length);
+    for (const kind of kinds) {
+      const suggestions = completeFaults(lab, kind).map((c) => c.word);
+      expect(suggestions.length, kind).toBeGreaterThan(0);
+      for (const text of suggestions) expect(parseFault(text, lab)).toMatchObject({ ok: true });
+    }
+    // This lab does not announce its VIPs.
+    expect(Object.keys(faultDefinitions).filter((kind) => !kinds.includes(`${kind}:`))).toEqual(['withdraw']);
+    expect(completeFaults(lab, 'ki').map((c) => c.word)).toEqual(['kill:']);
+    expect(completeFaults(lab, 'kill:').map((c) => c.word)).toContain('kill:lb1/keepalived');
+  });
+
+  it("suggests capture locations and a node's programs", () => {
+    const locations = completeCaptureLocations(lab).map((c) => c.word);
+    expect(locations).toEqual(expect.arrayContaining(['lan', 'lb1', 'lb1:eth0']));
+    expect(new Set(locations).size).toBe(locations.length);
+    expect(completeNodeCommand(lab, 'rs1', ['svc', 'stop']).map((c) => c.word)).toContain('nginx');
+    expect(completeNodeCommand(lab, 'rs1', []).map((c) => c.word)).toEqual(['svc']);
+    expect(completeNodeCommand(lab, 'nope', [])).toEqual([]);
+  });
+});

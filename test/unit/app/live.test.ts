@@ -1,0 +1,223 @@
+import { describe, expect, it } from 'vitest';
+import { renderWatchScreen } from '../../../src/app/cli/commands/watch.ts';
+import { buildNodeBadges, describeServiceTraffic } from '../../../src/app/live/badges.ts';
+import { describeStateChanges } from '../../../src/app/live/changes.ts';
+import { GapDetector } from '../../../src/app/live/gaps.ts';
+import type { LiveState } from '../../../src/app/live/messages.ts';
+import { parseUiRequest } from '../../../src/app/live/requests.ts';
+import { renderTimelineText } from '../../../src/app/live/timeline-text.ts';
+import { buildGraph } from '../../../src/report/graph/graph.ts';
+import type { Timeline } from '../../../src/report/page/data.ts';
+import { buildDiagram } from '../../../src/report/page/diagram.ts';
+import { fnatLab } from '../../support/lab-fixtures.ts';
+
+const realServer = (node: string, weight: number) => ({
+  node,
+  address: `${node}:80`,
+  forward: 'Masq',
+  weight,
+  active: 1,
+  inactive: 2,
+  rate: 3,
+});
+const STATE: LiveState = {
+  name: 'mine',
+  status: 'running',
+  nodes: [{ name: 'lb1', kind: 'director', state: 'running' }],
+  masters: [{ instance: 'VI_1', nodes: ['lb1'] }],
+  tables: [
+    {
+      node: 'lb1',
+      services: [
+        {
+          name: 'web',
+          entry: 'tcp 10.0.0.1:80',
+          scheduler: 'rr',
+          realServers: [realServer('rs1', 100), realServer('rs2', 100)],
+        },
+      ],
+    },
+  ],
+  activeChanges: [],
+  probeStatus: 'client asks every 50 ms',
+};
+const withRealServers = (...realServers: ReturnType<typeof realServer>[]): LiveState => ({
+  ...STATE,
+  tables: STATE.tables.map((t) => ({ ...t, services: t.services.map((s) => ({ ...s, realServers })) })),
+});
+const changeTexts = (before: LiveState | undefined, after: LiveState) =>
+  describeStateChanges(before, after).map((c) => c.text);
+
+describe('live state changes', () => {
+  it('reports nothing for an unchanged state', () => expect(changeTexts(STATE, STATE)).toEqual([]));
+
+  it('reports the initial state', () =>
+    expect(changeTexts(undefined, { ...STATE, activeChanges: ['cut:lb2'] })).toEqual([
+      'the lab runs',
+      'lb1 is master of VI_1',
+      'cut:lb2 is active',
+    ]));
+
+  it('reports master changes', () => {
+    const noMaster = { ...STATE, masters: [{ instance: 'VI_1', nodes: [] }] };
+    expect(changeTexts(STATE, noMaster)).toEqual(['VI_1 has no master']);
+    expect(changeTexts(noMaster, { ...STATE, masters: [{ instance: 'VI_1', nodes: ['lb1', 'lb2'] }] })).toEqual([
+      'lb1 and lb2 are masters of VI_1',
+    ]);
+  });
+
+  it('reports an exited node and a new fault', () =>
+    expect(
+      describeStateChanges(STATE, {
+        ...STATE,
+        nodes: [{ name: 'lb1', kind: 'director', state: 'ended' }],
+        activeChanges: ['kill:lb1'],
+      }),
+    ).toEqual([
+      { kind: 'node', text: 'lb1 is ended' },
+      { kind: 'fault', text: 'kill:lb1 is active' },
+    ]));
+
+  it('reports a fault and its healing, with the effect on the lab', () => {
+    const faulted: LiveState = { ...STATE, problem: 'lb1 has ended', activeChanges: ['kill:lb1'] };
+    expect(changeTexts(faulted, STATE)).toEqual(['the lab runs', 'kill:lb1 is healed']);
+    expect(changeTexts(STATE, faulted)).toEqual(['lb1 has ended', 'kill:lb1 is active']);
+  });
+
+  it('reports removed, added and reweighted real servers', () => {
+    expect(changeTexts(STATE, withRealServers(realServer('rs1', 100)))).toEqual(['lb1 takes rs2 out of web']);
+    expect(changeTexts(withRealServers(realServer('rs1', 100)), STATE)).toEqual(['lb1 takes rs2 into web, weight 100']);
+    expect(changeTexts(STATE, withRealServers(realServer('rs1', 0), realServer('rs2', 100)))).toEqual([
+      'lb1 gives rs1 in web weight 0, before 100',
+    ]);
+  });
+
+  it('reports losing and regaining the engine connection', () => {
+    const disconnected: LiveState = {
+      ...STATE,
+      status: 'unknown',
+      problem: 'no engine answers',
+      masters: [],
+      tables: [],
+    };
+    expect(changeTexts(STATE, disconnected)).toEqual(['no engine answers']);
+    expect(changeTexts({ ...disconnected, activeChanges: ['kill:lb1'] }, STATE)).toEqual([
+      'the lab runs',
+      'lb1 is master of VI_1',
+      'kill:lb1 is healed',
+    ]);
+    expect(changeTexts(STATE, { ...STATE, status: 'gone', nodes: [] })).toEqual(['the lab is gone']);
+  });
+});
+
+it('shows traffic for each director and its real servers', () => {
+  expect(describeServiceTraffic(STATE.tables)).toEqual({
+    web: ['→ lb1 (2 open, 6/s) → rs1 (1 open, 3/s), rs2 (1 open, 3/s)'],
+  });
+  expect(buildNodeBadges(STATE)['lb1']).toEqual({ tone: 'master', text: 'master', detail: '2 open, 6/s' });
+});
+
+it('makes a node box wide enough for its name and status', () => {
+  const box = buildDiagram(fnatLab()).boxes.find((b) => b.name === 'rs1');
+  expect(box?.width).toBeGreaterThan(14 + 'rs1'.length * 8.6 + 'weight 100'.length * 7.3 + 12);
+});
+
+describe('gaps', () => {
+  const gapMessages = (pattern: string) => {
+    const gaps = new GapDetector('client');
+    return [...pattern].flatMap((c, i) => gaps.addSample({ at: i * 50_000, ok: c === '.' })?.text ?? []);
+  };
+
+  it('are reported when they start and end', () =>
+    expect(gapMessages('....xxxx....')).toEqual([
+      'client gets no answer',
+      'client is answered again: 4 lost in 200 ms',
+    ]));
+
+  it('start at the second loss and end only after steady responses', () => {
+    expect(gapMessages('..x.......')).toEqual([]);
+    expect(gapMessages('..xx.x..xx...')).toEqual([
+      'client gets no answer',
+      'client is answered again: 5 lost in 400 ms',
+    ]);
+  });
+
+  it('are reported separately', () => expect(gapMessages('.xx...xx...')).toHaveLength(4));
+});
+
+describe('page requests', () => {
+  it('must have a known type and exactly the required fields', () => {
+    expect(parseUiRequest('{"type":"fault","id":1,"lab":"mine","fault":"kill:lb1"}')).toMatchObject({ ok: true });
+    for (const text of [
+      'x',
+      '[]',
+      '{}',
+      '{"type":"exec","id":1,"lab":"mine","command":"id"}',
+      '{"type":"fault","id":1,"lab":"mine"}',
+      '{"type":"fault","id":1,"lab":"mine","fault":"kill:lb1","more":1}',
+      '{"type":"weight","id":1,"lab":"mine","service":"web","real":"rs1","weight":-1}',
+      `{"type":"watch","id":1,"lab":"${'x'.repeat(81)}"}`,
+    ])
+      expect([text, parseUiRequest(text).ok]).toEqual([text, false]);
+  });
+});
+
+const TIMELINE: Timeline = {
+  title: '',
+  startMs: -60_000,
+  endMs: 0,
+  probes: [
+    {
+      client: 'client',
+      newConnections: { startDeltasTenthMs: [-600_000, 10_000, 10_000], durationsTenthMs: [1, 1, 1], lostIndexes: [1] },
+      heldConnections: { startDeltasTenthMs: [], durationsTenthMs: [], lostIndexes: [] },
+    },
+  ],
+  markers: [],
+  lanes: [
+    {
+      node: 'lb1',
+      instance: 'VI_1',
+      advertTimesMs: [],
+      resignTimesMs: [],
+      announcements: [],
+      activeIntervals: [{ startMs: -60_000, endMs: -57_500 }],
+    },
+  ],
+  outages: [],
+};
+
+describe('the terminal view', () => {
+  it('draws the timeline as text', () => {
+    const [, client = '', lb1 = ''] = renderTimelineText(TIMELINE);
+    expect(client.slice(0, 17)).toBe('client       ▂×▂ ');
+    expect(lb1.slice(0, 18)).toBe('lb1          ███··');
+  });
+
+  it('shows status, masters, faults, tables and events', () => {
+    const state = { ...STATE, activeChanges: ['cut:lb2'] };
+    const text = renderWatchScreen(state, undefined, TIMELINE, [{ timeMs: 0, kind: 'told', text: 'hello' }]);
+    for (const part of [
+      'mine  running, 1 of 1 node run',
+      'lb1 is master of VI_1',
+      'active faults: cut:lb2',
+      '-> rs1',
+      'weight 100',
+      'hello',
+    ])
+      expect(text).toContain(part);
+  });
+
+  it('draws the topology with the status of each node', () => {
+    const lab = fnatLab();
+    const nodes = lab.nodes.map(({ name, kind }) => ({ name, kind, state: name === 'lb2' ? 'ended' : 'running' }));
+    const text = renderWatchScreen({ ...STATE, nodes }, buildGraph(lab), undefined, []);
+    expect(text).toContain(`
+                  client   lb1      lb2     rs1          rs2
+                  client   master   ended   weight 100   weight 100
+                  │        │        │       │            │
+lan ──────────────●────────●────────●───────●────────────●────────────
+192.168.100.0/24
+`);
+  });
+});

@@ -1,0 +1,136 @@
+import { describe, expect, it } from 'vitest';
+import { importFixture } from '../../../support/import-fixtures.ts';
+import { collectLabErrors, labFromYaml } from '../../../support/lab-fixtures.ts';
+
+const REAL_SERVERS = 'lb_kind DR\nreal_server 10.0.0.2 { }\nreal_server 10.0.0.3 0 { }\n';
+const CONF = `virtual_server fwmark 7 {\npersistence_timeout 60\n${REAL_SERVERS}}\n`;
+
+/** Returns the services imported from a configuration and firewall rules. */
+function importedServices(rules: string, conf = CONF): readonly string[] {
+  const { lab } = importFixture(
+    { 'k.conf': conf, 'facts/lb1-iptables.txt': rules },
+    { confs: ['k.conf'], facts: true },
+  );
+  return lab.services.map((s) => `${s.protocol} ${s.vip}:${s.port} ${JSON.stringify(s.entry)}`);
+}
+
+const ENTRY = '{"kind":"mark","mark":7}';
+
+describe('importing a fwmark service', () => {
+  it.each([
+    '*mangle\n-A PREROUTING -d 10.0.0.100/32 -p tcp -m multiport --dports 80,443 -j MARK --set-xmark 0x7/0xffffffff\n',
+    'iptables -t mangle -A PREROUTING -p tcp -d 10.0.0.100 --dport 80 -j MARK --set-mark 7\n' +
+      'iptables -t mangle -A PREROUTING -p tcp -d 10.0.0.100 --dport 443 -j MARK --set-mark 7\n',
+    'table ip mangle {\n chain in {\n  ip daddr 10.0.0.100 tcp dport { 80, 443 } meta mark set 0x00000007\n }\n}\n',
+  ])('reads addresses and ports from the rules %j', (rules) => {
+    expect(importedServices(rules)).toEqual([`tcp 10.0.0.100:80 ${ENTRY}`, `tcp 10.0.0.100:443 ${ENTRY}`]);
+  });
+  it('reads rules and addresses from one file and reports a file with nothing usable', () => {
+    const rule = '-A PREROUTING -d 10.0.0.100/32 -p tcp --dport 80 -j MARK --set-mark 7\n';
+    const ipAddrOutput = '2: eth0: <UP> mtu 1500\n    inet 10.0.0.77/24 scope global eth0\n';
+    const { lab, lost } = importFixture(
+      { 'k.conf': CONF, 'facts/lb1.txt': ipAddrOutput + rule, 'facts/lb2.txt': rule.replace('-d 10.0.0.100/32 ', '') },
+      { confs: ['k.conf'], facts: true },
+    );
+    expect(lab.services.map((s) => s.entry)).toEqual([{ kind: 'mark', mark: 7 }]);
+    expect(lab.nodes.find((n) => n.kind === 'director')?.interfaces[0]?.addresses[0]?.address).toBe('10.0.0.77');
+    expect(lost.join('\n')).toMatch(/lb2\.txt:1 .*no mark for packets to an address is/);
+  });
+  it('supports ipvsadm rules and a health check port shared by all services of the mark', () => {
+    const rules = '-A PREROUTING -d 10.0.0.100/32 -p udp -m udp --dport 53:54 -j MARK --set-mark 7\n';
+    expect(importedServices(rules, '-A -f 7 -s rr -p 60\n-a -f 7 -r 10.0.0.2:0 -g -w 1\n')).toEqual([
+      `udp 10.0.0.100:53 ${ENTRY}`,
+      `udp 10.0.0.100:54 ${ENTRY}`,
+    ]);
+    const { lab } = importFixture(
+      {
+        'k.conf': CONF.replaceAll(
+          /real_server (\S+)( 0)? \{ \}/g,
+          'real_server $1 {\nTCP_CHECK {\nconnect_port 80\n}\n}',
+        ),
+        'facts/lb1.txt': rules.replace('udp -m udp --dport 53:54', 'tcp -m multiport --dports 80,443'),
+      },
+      { confs: ['k.conf'], facts: true },
+    );
+    expect(lab.services.map((s) => s.health?.port)).toEqual([80, 80]);
+  });
+  it.each([
+    '-A PREROUTING ! -d 10.0.0.100/32 -p tcp --dport 80 -j MARK --set-mark 7\n',
+    '-A PREROUTING -d 10.0.0.0/24 -p tcp --dport 80 -j MARK --set-mark 7\n',
+    '-A PREROUTING -d 10.0.0.100/32 -p tcp ! --dport 22 -j MARK --set-mark 7\n',
+    '-A PREROUTING -d 10.0.0.100/32 -p tcp --dport 80 -j MARK --set-mark 8\n',
+    '-A PREROUTING -s 10.1.0.0/16 -d 10.0.0.100/32 -p tcp --dport 80 -j MARK --set-mark 7\n',
+  ])('leaves it untested if %j gives no usable address and port', (rules) => {
+    const otherService = 'virtual_server 10.0.0.101 80 {\nprotocol TCP\nlb_kind DR\nreal_server 10.0.0.2 80 { }\n}\n';
+    const { lab, lost } = importFixture(
+      { 'k.conf': CONF + otherService, 'facts/lb1.txt': rules },
+      { confs: ['k.conf'], facts: true },
+    );
+    expect([lab.services.map((s) => s.vip), lab.untestedServices]).toEqual([['10.0.0.101'], ['fwm 7']]);
+    expect(lost.join('\n')).toMatch(/^k\.conf:1 fwmark 7 is not carried over: only rules of the firewall say/m);
+  });
+});
+
+describe('a firewall mark for all ports of an address', () => {
+  const RULE = 'iptables -A PREROUTING -t mangle -d 10.0.0.100/32 -j MARK --set-mark 7\n';
+  const importWarnings = (conf: string, rules = RULE) =>
+    importFixture(
+      { 'k.conf': `${conf}virtual_server 10.0.0.101 80 {\nprotocol TCP\n${REAL_SERVERS}}\n`, 'facts/lb1.txt': rules },
+      { confs: ['k.conf'], facts: true },
+    ).lost.join('\n');
+  it.each([
+    ['real server', CONF.replace('10.0.0.3 0', '10.0.0.3 443')],
+    ['check', CONF.replace('10.0.0.2 { }', '10.0.0.2 {\nTCP_CHECK {\nconnect_port 443\n}\n}')],
+  ])('uses and reports the port of a %s', (_, conf) => {
+    expect(importedServices(RULE, conf)).toEqual([`tcp 10.0.0.100:443 ${ENTRY}`]);
+    expect(importWarnings(conf)).toMatch(
+      /^k\.conf:1 fwmark 7 is for every port of 10\.0\.0\.100; the lab has port 443 of them$/m,
+    );
+  });
+  it('is left untested if no port is specified', () =>
+    expect(importWarnings(CONF)).toMatch(
+      /^k\.conf:1 fwmark 7 is not carried over: the firewall marks packets to every port/m,
+    ));
+  it('is reported at its rule if the port range is too large', () =>
+    expect(
+      importWarnings(CONF, '-A PREROUTING -d 10.0.0.100/32 -p tcp --dport 10000:20000 -j MARK --set-mark 7\n'),
+    ).toMatch(/^facts\/lb1\.txt:1 ports 10000:20000 of mark 7 are not carried over: more than 256 ports/m));
+});
+
+describe('a virtual_server without a protocol', () => {
+  it('defaults to UDP like keepalived and is reported', () => {
+    const { lab, lost } = importFixture({ 'k.conf': `virtual_server 10.0.0.100 80 {\n${REAL_SERVERS}}\n` });
+    expect(lab.services[0]?.protocol).toBe('udp');
+    expect(lost).toEqual([expect.stringMatching(/^k\.conf:1 .* keepalived takes UDP; add protocol TCP/)]);
+  });
+});
+
+describe('untested services', () => {
+  const labYaml = (untested: string) => `lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.0.0.9 }
+  lb: { kind: director, lan: 10.0.0.1 }
+  rs: { kind: realserver, lan: 10.0.0.2 }
+services:
+  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 } }
+untested: ${untested}
+`;
+  it('lists the services that the import omits', () => {
+    const smtp = 'virtual_server 10.0.0.100 25 {\nprotocol TCP\nreal_server 127.0.0.1 25 {\n}\n}\n';
+    const web = `virtual_server 10.0.0.100 80 {\nprotocol TCP\n${REAL_SERVERS}}\n`;
+    expect(importFixture({ 'k.conf': smtp + web }).lab.untestedServices).toEqual(['tcp 10.0.0.100:25']);
+  });
+  it('normalizes entries to the IPVS table format', () => {
+    expect(labFromYaml(labYaml('[tcp 10.0.0.100:25, "udp [fd00:0::1]:53", fwm 7]')).untestedServices).toEqual([
+      'tcp 10.0.0.100:25',
+      'udp [fd00::1]:53',
+      'fwm 7',
+    ]);
+  });
+  it.each([
+    ['[tcp 10.0.0.100:80]', /tcp 10\.0\.0\.100:80 is service "web", which the lab tests/],
+    ['[10.0.0.100:25]', /expected a service as a table has it: tcp 10\.0\.0\.100:25/],
+    ['[]', /expected at least one service/],
+  ])('rejects %s', (untested, expected) => expect(collectLabErrors(labYaml(untested)).join('\n')).toMatch(expected));
+});

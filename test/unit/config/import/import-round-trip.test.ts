@@ -1,0 +1,135 @@
+import { readdirSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { readLab } from '../../../../src/config/read.ts';
+import type { Lab } from '../../../../src/core/model/lab.ts';
+import { getDirectors } from '../../../../src/core/model/lookup.ts';
+import type { Service } from '../../../../src/core/model/service.ts';
+import { formatEndpoint } from '../../../../src/core/net/cidr.ts';
+import { IPVS_DIALECT } from '../../../../src/nodes/drivers/ipvs/dialect.ts';
+import { renderKeepalivedConf } from '../../../../src/nodes/keepalived/conf.ts';
+import { type ImportedFixture, importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
+
+/** Returns the part of a health check that survives an import, which comments out page digests and missing scripts. */
+function comparableHealthCheck({ health }: Service): unknown {
+  if (health?.probe.kind === 'misc') return undefined;
+  if (health?.probe.kind !== 'http') return health && { ...health, port: undefined };
+  const pages = health.probe.pages.map(({ digest, ...page }) =>
+    digest === undefined ? page : { ...page, status: 200 },
+  );
+  return { ...health, port: undefined, probe: { ...health.probe, pages } };
+}
+
+/** Returns the service settings that keepalived.conf expresses. Full-NAT appears there as NAT. */
+function comparableService(service: Service): unknown {
+  const { mode, scheduler, persistence, hashesPort, tunnel, quorum, sorry } = service;
+  const realServers = service.realServers.map((r) => [r.address, r.port, r.weight, r.mode]);
+  return {
+    mode: mode === 'fnat' ? 'nat' : mode,
+    scheduler,
+    persistence,
+    hashesPort,
+    tunnel,
+    reals: realServers,
+    health: comparableHealthCheck(service),
+    quorum: quorum?.weight ?? 1,
+    sorry: sorry?.address,
+  };
+}
+
+/**
+ * Returns the VRRP settings that keepalived.conf expresses. One sync daemon serves all instances on its interface.
+ * Missing tracked scripts are omitted, along with their effect on priorities.
+ */
+function comparableInstances({ vrrp }: Lab) {
+  return vrrp.map(
+    ({
+      id,
+      version,
+      advertIntervalMs,
+      members,
+      addresses,
+      preempt,
+      unicast,
+      garpRefreshMs,
+      syncDaemon,
+      vmac,
+      track,
+    }) => ({
+      id,
+      version,
+      advert: advertIntervalMs,
+      preempt,
+      unicast,
+      refresh: garpRefreshMs,
+      vmac,
+      ...(syncDaemon ? { syncDaemon } : {}),
+      ...(track.length > 0 ? {} : { priorities: members.map((m) => m.priority) }),
+      addresses: addresses.map((a) => a.address).sort(),
+    }),
+  );
+}
+
+const serviceIdentity = (s: Service) => `${s.protocol} ${formatEndpoint(s.vip, s.port)}`;
+
+/** The bundled labs whose keepalived.conf is generated entirely from the lab file. */
+const labs = readdirSync('labs').flatMap((name) => {
+  const result = readLab(`labs/${name}/lab.yaml`);
+  if (!result.ok) throw new Error(`labs/${name} is invalid`);
+  const directorNodes = getDirectors(result.value);
+  const isGenerated = directorNodes.every(
+    (d) => d.driver === 'ipvs' && !d.keepalived && !d.manual && d.setup === undefined,
+  );
+  const confs = directorNodes.map(
+    (d) => [`${d.name}.conf`, renderKeepalivedConf(result.value, d, IPVS_DIALECT)] as const,
+  );
+  const hasServices = result.value.services.length > 0 && confs.some(([, text]) => text.includes('virtual_server '));
+  return isGenerated && hasServices ? [{ name, lab: result.value, confs: Object.fromEntries(confs) }] : [];
+});
+
+describe('importing a generated configuration', () => {
+  it.each(labs)('reproduces $name and reports omissions', ({ lab, confs }) => {
+    const reimported: ImportedFixture = importFixture(confs);
+    for (const service of lab.services) {
+      const match = reimported.lab.services.find((s) => serviceIdentity(s) === serviceIdentity(service));
+      if (match) expect(comparableService(match)).toEqual(comparableService(service));
+      else
+        expect(reimported.lost.join('\n')).toContain(
+          service.entry?.kind === 'mark' ? 'fwmark' : serviceIdentity(service),
+        );
+    }
+    expect(comparableInstances(reimported.lab)).toMatchObject(comparableInstances(lab));
+  });
+});
+
+describe('importing multiple configurations', () => {
+  const virtualServerConf = (target: string) => `virtual_server ${target} {
+  protocol TCP
+  lb_kind DR
+  real_server 10.0.0.2 80 {
+  }
+}
+`;
+
+  it('keeps only the first director without VRRP', () => {
+    const conf = virtualServerConf('10.0.0.100 80');
+    const { lab, lost } = importFixture({ 'a.conf': conf, 'b.conf': conf });
+    expect(getDirectors(lab).map((d) => d.name)).toEqual(['lb1']);
+    expect(lost.join()).toMatch(/b\.conf:1 this director is not carried over: no vrrp_instance/);
+  });
+  it('fails and lists the omissions if nothing can be imported', () => {
+    const conf = virtualServerConf('fwmark 7');
+    expect(tryImportFixture({ 'a.conf': conf, 'b.conf': conf })).toMatch(
+      /fwmark 7 is not carried over[\s\S]*nothing to make a lab of/,
+    );
+  });
+  it('accepts timeouts without an importable service', () => {
+    const vrrp =
+      'vrrp_instance V {\n  interface eth0\n  virtual_router_id 7\n  virtual_ipaddress {\n    10.0.0.100\n  }\n}\n';
+    const conf = `global_defs {\n  lvs_timeouts tcp 60\n}\n${vrrp}${virtualServerConf('fwmark 7')}`;
+    expect(importFixture({ 'a.conf': conf, 'b.conf': conf }).lab.vrrp).toHaveLength(1);
+  });
+  it('reports a sync daemon on an interface without a VRRP instance', () => {
+    const conf = `global_defs {\n  lvs_sync_daemon eth7\n}\n${virtualServerConf('10.0.0.100 80')}`;
+    expect(importFixture({ 'a.conf': conf }).lost.join()).toMatch(/a\.conf:2 lvs_sync_daemon is not carried over/);
+  });
+});

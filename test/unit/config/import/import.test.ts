@@ -1,0 +1,1086 @@
+import { describe, expect, it } from 'vitest';
+import { importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
+
+/** Builds the configuration for one of a pair of two-arm directors with a floating gateway. */
+const clusterConf = (state: string, priority: number, extraLines = '') => `
+global_defs { router_id ${state}
+    vrrp_startup_delay 10 }
+vrrp_sync_group G { group { VI_1 VI_GW } }
+vrrp_instance VI_1 {
+    state ${state}
+    interface ens192
+    virtual_router_id 51
+    priority ${priority}
+    authentication {
+        auth_type PASS
+        auth_pass secret12345
+    }
+    garp_master_refresh 5
+    virtual_ipaddress { 10.1.0.100/24 }
+${extraLines}}
+vrrp_instance VI_GW {
+    state ${state}
+    interface bond0.100
+    virtual_router_id 52
+    priority ${priority}
+    virtual_ipaddress { 172.16.5.1/24 dev bond0.100 label bond0.100:1 }
+}
+virtual_server 10.1.0.100 80 { protocol TCP
+    delay_loop 2
+    lb_algo wlc
+    lb_kind NAT
+    persistence_timeout 60
+    persistence_granularity 255.255.255.0
+    quorum 2
+    sorry_server 172.16.5.99 8080
+    real_server 172.16.5.11 8080 {
+        weight 3
+        HTTP_GET {
+            url { path /health }
+            connect_timeout 1
+            retry 2
+            delay_before_retry 1
+        }
+    }
+    real_server 172.16.5.12 8080 {
+        weight 2
+        HTTP_GET {
+            url { path /health }
+            connect_timeout 1
+            retry 2
+            delay_before_retry 1
+        }
+    }
+}
+`;
+
+describe('importing both configurations of a cluster', () => {
+  const { lab, lost, written, guesses } = importFixture({
+    'a.conf': clusterConf('MASTER', 100),
+    'b.conf': clusterConf('BACKUP', 90),
+  });
+  const node = (name: string) => lab.nodes.find((n) => n.name === name);
+  it('creates two directors with their original interfaces and configurations', () => {
+    expect(node('lb1')?.interfaces.map((i) => i.name)).toEqual(['ens192', 'bond0.100']);
+    expect([node('lb1')?.keepalived?.path, node('lb2')?.keepalived?.path]).toEqual([
+      './lb1/keepalived.conf',
+      './lb2/keepalived.conf',
+    ]);
+    expect(written.map((w) => [w.path, w.bytes.toString()])).toEqual([
+      ['lb1/keepalived.conf', clusterConf('MASTER', 100)],
+      ['lb2/keepalived.conf', clusterConf('BACKUP', 90)],
+    ]);
+  });
+  it('infers segments from the VIPs', () =>
+    expect(lab.segments.map((s) => [s.name, s.subnets])).toEqual([
+      ['front', ['10.1.0.0/24']],
+      ['back', ['172.16.5.0/24']],
+      ['outside', ['198.51.100.0/24']],
+    ]));
+  it('preserves the service settings', () =>
+    expect(lab.services).toEqual([
+      expect.objectContaining({
+        name: 'tcp80',
+        vip: '10.1.0.100',
+        mode: 'nat',
+        scheduler: 'wlc',
+        persistence: { timeoutMs: 60_000, mask: 24 },
+        quorum: { weight: 2 },
+        health: expect.objectContaining({
+          probe: { kind: 'http', pages: [{ path: '/health', status: 200 }] },
+          timeoutMs: 1000,
+          intervalMs: 2000,
+          retry: 2,
+        }),
+        sorry: { node: 'sorry1', address: '172.16.5.99', port: 8080 },
+        realServers: [
+          { node: 'rs1', address: '172.16.5.11', port: 8080, weight: 3 },
+          { node: 'rs2', address: '172.16.5.12', port: 8080, weight: 2 },
+        ],
+      }),
+    ]));
+  it('preserves VRRP members, sync group and password', () =>
+    expect(lab.vrrp).toEqual([
+      expect.objectContaining({
+        name: 'VI_1',
+        segment: 'front',
+        id: 51,
+        password: 'secret12',
+        garpRefreshMs: 5000,
+        startupDelayMs: 10_000,
+        sync: 'G',
+        members: [
+          { node: 'lb1', priority: 100, configuredPriority: 100, device: 'ens192' },
+          { node: 'lb2', priority: 90, configuredPriority: 90, device: 'ens192' },
+        ],
+        addresses: [{ address: '10.1.0.100', prefix: 24 }],
+      }),
+      expect.objectContaining({ name: 'VI_GW', segment: 'back', sync: 'G' }),
+    ]));
+  it('routes NAT real servers through the floating gateway', () =>
+    expect(node('rs1')?.routes).toEqual([{ to: 'default', via: '172.16.5.1' }]));
+  it('reports every guess with its line', () => {
+    expect(guesses.map((g) => g.text)).toContain('lb1’s address on front is not known: 10.1.0.254 is free');
+    expect(guesses.every((g) => g.line > 0)).toBe(true);
+  });
+  it('reports omissions with file and line', () =>
+    expect(lost).toContain('a.conf:12 auth_pass: keepalived uses its first 8 characters, and so does the lab'));
+  it('generates a contract step and a failover step', () =>
+    expect(lab.scenario.map((s) => s.kind)).toEqual(['contract', 'fault']));
+});
+
+describe('health check warmup', () => {
+  it.each([
+    ['the service', 'warmup 12', ''],
+    ['the checker', 'warmup 20', 'warmup 12'],
+    ['neither if it does not exceed the interval', 'warmup 3', ''],
+  ])('is read from %s', (label, service, checker) => {
+    const { lab } = importFixture({
+      'a.conf': `virtual_server 10.1.0.1 80 {
+protocol TCP
+delay_loop 5
+${service}
+real_server 10.2.0.1 80 {
+TCP_CHECK {
+connect_timeout 1
+${checker}
+}
+}
+}`,
+    });
+    expect(lab.services[0]?.health?.warmupMs).toBe(label.startsWith('neither') ? undefined : 12_000);
+  });
+});
+
+describe('health checks that a lab file cannot express', () => {
+  const server = (host: number, checks: string) => `real_server 10.2.0.${host} 80 {\n${checks}\n}`;
+  const TCP = 'TCP_CHECK {\nconnect_timeout 2\nretry 4\n}';
+  const HTTP = 'HTTP_GET {\nurl {\npath /\nstatus_code 200\n}\nconnect_timeout 1\ndelay_before_retry 2\n}';
+  it.each([
+    ['it differs between the real servers', [server(1, TCP), server(2, HTTP)]],
+    ['a real server has several', [server(1, `${TCP}\n${HTTP}`), server(2, HTTP)]],
+    ['some real servers have none', [server(1, `${TCP}\n${HTTP}`), server(2, '')]],
+  ])('preserves timing and dependent settings: %s', (reason, realServers) => {
+    const text = `virtual_server 10.1.0.1 80 {
+protocol TCP
+delay_loop 5
+alpha
+sorry_server 10.2.0.9 80
+${realServers.join('\n')}
+}`;
+    const { lab, lost } = importFixture({ 'a.conf': text });
+    expect(lab.services[0]).toMatchObject({
+      health: { probe: { kind: 'custom' }, intervalMs: 5000, timeoutMs: 2000, retry: 4, retryDelayMs: 2000 },
+      alpha: true,
+      sorry: { address: '10.2.0.9' },
+    });
+    expect(lost.join('\n')).toContain(`health check: ${reason}`);
+  });
+});
+
+const UNICAST = `vrrp_instance A.B {
+    state BACKUP
+    nopreempt
+    interface eth1
+    unicast_src_ip 192.0.2.11
+    unicast_peer {
+        192.0.2.12
+        192.0.2.13
+    }
+    virtual_router_id 7
+    priority 100
+    virtual_ipaddress { 192.0.2.100 }
+}
+virtual_server 192.0.2.100 53 {
+    protocol UDP
+    lb_kind DR
+    lb_algo sh
+    sh-port
+    real_server 192.0.2.21 53 { weight 1 }
+    real_server 192.0.2.22 53 { weight 0 }
+}
+`;
+
+describe('importing a single configuration', () => {
+  it('generates directors for unicast peers', () => {
+    const { lab, guesses } = importFixture({ 'k.conf': UNICAST });
+    const directors = lab.nodes.filter((n) => n.kind === 'director');
+    expect(directors.map((n) => [n.name, n.interfaces[0]?.addresses[0]?.address, n.keepalived !== undefined])).toEqual([
+      ['lb1', '192.0.2.11', true],
+      ['lb2', '192.0.2.12', false],
+      ['lb3', '192.0.2.13', false],
+    ]);
+    expect(lab.vrrp[0]).toMatchObject({ name: 'A_B', unicast: true, preempt: false });
+    expect(lab.vrrp[0]?.members.map((m) => m.priority)).toEqual([100, 90, 80]);
+    expect(lab.services[0]).toMatchObject({ protocol: 'udp', mode: 'dr', scheduler: 'sh', hashesPort: true });
+    expect(guesses.map((g) => g.text).join('\n')).toMatch(
+      /lb2 has priority 90: its configuration is not given, and this one has nopreempt/,
+    );
+  });
+
+  it('creates a director for each @host name', () => {
+    const text = UNICAST.replace(
+      '    unicast_src_ip 192.0.2.11',
+      '    @one unicast_src_ip 192.0.2.11\n    @two unicast_src_ip 192.0.2.12',
+    )
+      .replace('        192.0.2.12\n        192.0.2.13', '        @^one 192.0.2.11\n        @^two 192.0.2.12')
+      .replace('priority 100', '@one priority 100\n    @two priority 90');
+    const { lab, written } = importFixture({ 'k.conf': text });
+    expect(lab.nodes.filter((n) => n.kind === 'director').map((n) => n.name)).toEqual(['one', 'two']);
+    expect(lab.vrrp[0]?.members.map((m) => [m.node, m.priority])).toEqual([
+      ['one', 100],
+      ['two', 90],
+    ]);
+    expect(written.map((w) => w.path)).toEqual(['one/keepalived.conf']);
+  });
+
+  it('copies includes and scripts to their original paths', () => {
+    const { lab, written, lost } = importFixture(
+      {
+        'k.conf': `include conf.d/*.conf
+vrrp_script chk { script "/etc/keepalived/chk.sh web"
+    weight -20
+}
+vrrp_script gone { script /opt/gone.sh }
+vrrp_instance V {
+    interface eth0
+    virtual_router_id 1
+    virtual_ipaddress { 10.0.0.100/24 }
+    track_script { chk
+      gone }
+    notify /usr/local/bin/told.sh
+}`,
+        'conf.d/web.conf':
+          'virtual_server 10.0.0.100 80 { protocol TCP\n lb_kind DR\n real_server 10.0.0.2 80 { }\n}\n',
+        'chk.sh': '#!/bin/sh\n',
+        'told.sh': '#!/bin/sh\n',
+      },
+      { confs: ['k.conf'] },
+    );
+    const lb = lab.nodes.find((n) => n.name === 'lb1');
+    expect(Object.keys(lb?.files ?? {}).sort()).toEqual([
+      '/etc/keepalived/chk.sh',
+      '/etc/keepalived/conf.d/web.conf',
+      '/usr/local/bin/told.sh',
+    ]);
+    expect(written.map((w) => w.path)).toContain('lb1/conf.d/web.conf');
+    expect(lab.vrrp[0]?.track).toEqual([
+      expect.objectContaining({ script: '/etc/keepalived/chk.sh web', weight: -20 }),
+    ]);
+    expect(lost.join('\n')).toMatch(/k\.conf:5 the program \/opt\/gone\.sh is not in the configuration's folder/);
+    expect(lost.join('\n')).toMatch(
+      /k\.conf:11 tracked script "gone" runs \/opt\/gone\.sh, which a node does not have/,
+    );
+  });
+
+  it('expands groups and ranges', () => {
+    const { lab } = importFixture({
+      'k.conf': `virtual_server_group G {
+  10.0.0.100-102 80
+  10.0.0.104/31 81
+  10.0.1.1 82
+}
+virtual_server group G { protocol TCP
+  lb_kind DR
+  real_server 10.0.0.2 { weight 1 }
+}`,
+    });
+    expect(lab.services.map((s) => `${s.name} ${s.vip}:${s.port} ${s.realServers[0]?.port}`)).toEqual([
+      'tcp80 10.0.0.100:80 80',
+      'tcp80-2 10.0.0.101:80 80',
+      'tcp80-3 10.0.0.102:80 80',
+      'tcp81 10.0.0.104:81 81',
+      'tcp81-2 10.0.0.105:81 81',
+      'tcp82 10.0.1.1:82 82',
+    ]);
+  });
+});
+
+describe('importing a VRRP instance', () => {
+  it('preserves per-director IPvlan addresses and promote_secondaries', () => {
+    const conf = (address: string, directive: string) =>
+      `vrrp_instance V { interface eth0
+virtual_router_id 4
+${directive}
+virtual_ipaddress { 10.0.0.100/24 } }`.replace('ADDRESS', address);
+    const importInstance = (directive: string) =>
+      importFixture({ 'a.conf': conf('10.0.0.21', directive), 'b.conf': conf('10.0.0.22', directive) }).lab.vrrp[0];
+    expect(
+      importInstance('use_ipvlan name0 ADDRESS/24')
+        ?.members.map((m) => m.ipvlan)
+        .sort(),
+    ).toEqual(['10.0.0.21', '10.0.0.22']);
+    expect(importInstance('promote_secondaries')).toMatchObject({ promoteSecondaries: true });
+  });
+});
+
+describe('importing a service', () => {
+  it('infers HTTPS or DNS from the health check', () => {
+    const { lab, lost } = importFixture({
+      'k.conf': `virtual_server 10.0.0.100 443 { protocol TCP
+  protocol TCP
+  lb_kind DR
+  real_server 10.0.0.2 443 { SSL_GET { url { path / } } }
+  real_server 10.0.0.3 443 { SSL_GET { url { path / }
+    retry 2 } }
+}
+virtual_server 10.0.0.100 53 { protocol TCP
+  protocol UDP
+  lb_kind DR
+  real_server 10.0.0.2 53 { DNS_CHECK { name www.lab } }
+}`,
+    });
+    expect(lab.services.map((s) => [s.name, s.app])).toEqual([
+      ['tcp443', 'https'],
+      ['udp53', 'dns'],
+    ]);
+    expect(lost.join()).not.toContain('not carried over');
+  });
+
+  it('preserves one-packet scheduling, wildcard ports and per-server forwarding methods', () => {
+    const { lab, lost } = importFixture({
+      'k.conf': `virtual_server 10.0.0.100 53 { protocol TCP
+  protocol UDP
+  ops
+  lb_kind DR
+  real_server 10.0.0.2 53 { }
+}
+virtual_server 10.0.0.101 0 { protocol TCP
+  lb_kind DR
+  persistence_timeout 60
+  real_server 10.0.0.2 0 { }
+}
+virtual_server 10.0.0.100 80 { protocol TCP
+  lb_kind DR
+  real_server 10.0.0.2 80 { }
+  real_server 10.0.0.3 80 {
+    lvs_method NAT
+  }
+}`,
+    });
+    const realServers = (s: (typeof lab.services)[number]) =>
+      s.realServers.map((r) => `${r.address}:${r.port} ${r.mode ?? s.mode}`);
+    expect(lab.services.map((s) => [s.protocol, s.port, s.ops === true, realServers(s)])).toEqual([
+      ['udp', 53, true, ['10.0.0.2:53 dr']],
+      ['tcp', 8080, false, ['10.0.0.2:8080 dr']],
+      ['tcp', 80, false, ['10.0.0.2:80 dr', '10.0.0.3:80 nat']],
+    ]);
+    expect(lab.services[1]?.entry).toBeDefined();
+    expect(lost).toEqual([]);
+  });
+
+  it('falls back to NAT for a lowercase forwarding method and skips the service for an unknown one', () => {
+    const { lab, lost } = importFixture({
+      'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
+  lb_kind dr
+  real_server 10.0.0.2 80 { }
+}
+virtual_server 10.0.0.100 81 { protocol TCP
+  lb_kind LOCAL
+  real_server 10.0.0.2 81 { }
+}
+virtual_server 10.0.0.100 82 { protocol TCP
+  lb_kind
+  real_server 10.0.0.2 82 { }
+}`,
+    });
+    expect(lab.services.map((s) => [s.name, s.mode])).toEqual([
+      ['tcp80', 'nat'],
+      ['tcp82', 'nat'],
+    ]);
+    expect(lost.join()).toMatch(
+      /k\.conf:2 "dr" is no forwarding method of keepalived, which takes NAT instead; did you mean "DR"\?/,
+    );
+    expect(lost.join()).toMatch(
+      /k\.conf:6 service tcp 10\.0\.0\.100:81 is not carried over: "lb_kind LOCAL" names no forwarding method/,
+    );
+  });
+
+  it('maps real server 127.0.0.1 to the director if its address is known', () => {
+    const conf = (localAddress: string, peerAddress: string) => `vrrp_instance VI {
+  interface eth0
+  virtual_router_id 9
+  mcast_src_ip ${localAddress}
+  virtual_ipaddress { 10.0.0.100/32 }
+}
+virtual_server 10.0.0.100 80 { protocol TCP
+  lb_kind DR
+  real_server 127.0.0.1 80 { TCP_CHECK { connect_timeout 1 } }
+  real_server ${peerAddress} 80 { TCP_CHECK { connect_timeout 1 } }
+}`;
+    const { lab, lost } = importFixture({
+      'a.conf': conf('10.0.0.1', '10.0.0.2'),
+      'b.conf': conf('10.0.0.2', '10.0.0.1'),
+    });
+    expect(lab.services[0]?.realServers.map((r) => [r.node, r.address])).toEqual([
+      ['lb1', '10.0.0.1'],
+      ['lb2', '10.0.0.2'],
+    ]);
+    expect(lost).toEqual([]);
+  });
+
+  it('allows a real server to be the sorry server', () => {
+    const { lab, lost } = importFixture({
+      'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
+  lb_kind DR
+  sorry_server 10.0.0.2 80
+  real_server 10.0.0.2 80 { TCP_CHECK { connect_timeout 1 } }
+  real_server 10.0.0.3 80 { TCP_CHECK { connect_timeout 1 } }
+}`,
+    });
+    expect([lab.services[0]?.sorry, lost]).toEqual([{ node: 'rs1', address: '10.0.0.2', port: 80 }, []]);
+  });
+
+  it.each(['DR', 'TUN'])('allows a sorry server that has the VIP: %s', (method) => {
+    const { lab, lost } = importFixture({
+      'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
+  lb_kind ${method}
+  sorry_server 10.0.0.7 8080
+  real_server 10.0.0.2 80 { TCP_CHECK { connect_timeout 1 } }
+}`,
+    });
+    expect([lab.services[0]?.sorry, lost]).toEqual([{ node: 'sorry1', address: '10.0.0.7', port: 80 }, []]);
+    expect(lab.nodes.find((n) => n.name === 'sorry1')?.kind).toBe('realserver');
+  });
+
+  it('allows the director to be the sorry server', () => {
+    const conf = (kind: string) => `virtual_server 10.0.0.100 80 { protocol TCP
+  lb_kind ${kind}
+  sorry_server 127.0.0.1 80
+  real_server 10.0.0.2 80 { TCP_CHECK { connect_timeout 1 } }
+}`;
+    const { lab, lost } = importFixture({ 'k.conf': conf('DR') });
+    expect([lab.services[0]?.sorry?.address, lost]).toEqual(['127.0.0.1', []]);
+    expect(lab.nodes.find((n) => n.kind === 'director')?.serve).toEqual([{ port: 80, protocol: 'tcp' }]);
+    const natResult = importFixture({ 'k.conf': conf('NAT') });
+    expect(natResult.lab.services[0]?.sorry).toBeUndefined();
+    expect(natResult.lost.join()).toMatch(/k\.conf:3 sorry_server 127\.0\.0\.1: in NAT the kernel sends nothing/);
+  });
+
+  it('imports PING_CHECK', () => {
+    const { lab } = importFixture({
+      'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
+  delay_loop 3
+  lb_kind DR
+  real_server 10.0.0.2 80 {
+    PING_CHECK {
+      connect_timeout 2
+      retry 2
+    }
+  }
+}`,
+    });
+    expect(lab.services[0]?.health).toMatchObject({
+      probe: { kind: 'ping' },
+      timeoutMs: 2000,
+      intervalMs: 3000,
+      retry: 2,
+    });
+  });
+});
+
+describe('directives that cannot work in a lab', () => {
+  const { lab, lost, written } = importFixture({
+    'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
+  lb_kind DR
+  real_server 10.0.0.2 80 {
+    uthreshold 1000
+    HTTP_GET {
+      url {
+        path /a.jsp
+        digest 640205b7b0fc66c1ea91c463fac6334d  # ä
+        status_code 200-299
+      }
+      url {
+        path /b
+        regex "^a{2}"
+        status_code 301 302
+      }
+    }
+  }
+}
+`,
+  });
+  it('comments them out in the copy and reports each kind once', () => {
+    const lines = written[0]?.bytes.toString().split('\n') ?? [];
+    expect(lines.flatMap((line, i) => (line.startsWith('#') ? [i + 1] : []))).toEqual([4, 8, 13, 14]);
+    expect(lines[7]).toContain('ä');
+    expect(lost).toEqual([
+      expect.stringMatching(
+        /^k\.conf:4 "uthreshold 1000" is a comment in the lab’s copy: .*would exceed a limit below 10000$/,
+      ),
+      expect.stringMatching(/^k\.conf:8 "digest 6402.*" is a comment .* the digest of a page that only/),
+      expect.stringMatching(/^k\.conf:13 "regex .*" is a comment .* text in a page/),
+      expect.stringMatching(/^k\.conf:14 "status_code 301 302" is a comment .* answer 200$/),
+    ]);
+  });
+  it('keeps the service', () => {
+    expect(lab.services[0]?.health).toMatchObject({
+      probe: { kind: 'http', pages: [{ path: '/a.jsp' }, { path: '/b' }] },
+    });
+  });
+  it.each([
+    ['nb_get_retry 3', /"nb_get_retry" is no known word of TCP_CHECK; did you mean "retry"\?$/],
+    ['retry 3\u3000\u3000', /has no number/],
+    ['重试 3', /is no known word of TCP_CHECK$/],
+  ])('comments out a line that keepalived would reject: %s', (line, reason) => {
+    const {
+      lab: importedLab,
+      lost: warnings,
+      written: copies,
+    } = importFixture({
+      'k.conf': `virtual_server 10.0.0.100 80 {
+  protocol TCP
+  lb_kind DR
+  real_server 10.0.0.2 80 {
+    TCP_CHECK {
+      connect_timeout 1
+      ${line}
+    }
+  }
+}
+}
+`,
+    });
+    const commented = copies[0]?.bytes
+      .toString()
+      .split('\n')
+      .filter((l) => l.startsWith('#'));
+    expect(commented).toEqual([`#      ${line}`, '#}']);
+    expect(warnings).toEqual([
+      expect.stringMatching(/^k\.conf:7 ".*" is a comment in the lab’s copy: /),
+      expect.stringMatching(/^k\.conf:11 "}" is a comment .* this } closes no block/),
+    ]);
+    expect(warnings[0]).toMatch(reason);
+    expect(importedLab.services[0]?.health).toMatchObject({ probe: { kind: 'tcp' } });
+  });
+  it.each([
+    ['"/usr/bin/killall -0 haproxy"', true],
+    ['"pidof haproxy"', true],
+    ['"/usr/bin/pgrep -x keepalived"', false],
+    ['"/usr/bin/killall -0 nginx"', true],
+  ])('comments out a script only if it checks for a process that directors do not run: %s', (script, isOmitted) => {
+    const { written: copies, lost: warnings } = importFixture({
+      'k.conf': `vrrp_script chk {\n  script ${script}\n}\nvrrp_instance V {\n  interface eth0\n  virtual_router_id 5\n  virtual_ipaddress {\n    10.0.0.100/24\n  }\n  track_script {\n    chk\n  }\n}\n`,
+    });
+    const text = copies[0]?.bytes.toString() ?? '';
+    expect([text.includes('#vrrp_script chk'), text.includes('#    chk')]).toEqual([isOmitted, isOmitted]);
+    expect(warnings.some((line) => line.includes('for which it looks'))).toBe(isOmitted);
+  });
+  it.each([
+    ['"/bin/sh -c \'[ $(ps -C haproxy --no-headers | wc -l) -gt 0 ]\'"', undefined],
+    ['/etc/keepalived/chk.sh', '#!/bin/sh\nif ! killall -0 haproxy; then\n  killall keepalived\nfi\n'],
+    ['/etc/keepalived/chk.sh', 'A=`ps -C haproxy --no-header |wc -l`\n'],
+    ['/etc/keepalived/chk.sh', 'num=$(ps -ef | grep -v grep | grep "haproxy" | wc -l)\n'],
+    ['/etc/keepalived/chk.sh', 'pid=$(pidof -s haproxy) || exit 1\n'],
+  ])('comments out %s, which checks for a process that directors do not run: %j', (script, text) => {
+    const conf = (process: string) =>
+      importFixture(
+        {
+          'k.conf': `vrrp_script chk {\n  script ${script.replace('haproxy', process)}\n}\nvrrp_instance V {\n  interface eth0\n  virtual_router_id 5\n  virtual_ipaddress {\n    10.0.0.100/24\n  }\n  track_script {\n    chk\n  }\n}\n`,
+          ...(text === undefined ? {} : { 'chk.sh': text.replace('haproxy', process) }),
+        },
+        { confs: ['k.conf'] },
+      );
+    expect(conf('haproxy').lost.join('\n')).toMatch(
+      /k\.conf:1 "vrrp_script chk" is a comment .*: haproxy, for which it looks/,
+    );
+    expect(conf('keepalived').lost.join('\n')).not.toContain('is a comment');
+  });
+  it('comments out a C-style comment after an opening brace', () => {
+    const { written: copies, lab: importedLab } = importFixture({
+      'k.conf': `vrrp_instance V {
+  interface eth0 // card
+  virtual_router_id 5
+  authentication { // both alike
+    auth_type PASS
+    auth_pass 1111
+  }
+  virtual_ipaddress { //VIP
+    10.0.0.100/24
+  }
+}
+`,
+    });
+    expect(copies[0]?.bytes.toString()).toMatch(
+      /^ {2}authentication \{# \/\/ both alike$[\s\S]*^ {2}virtual_ipaddress \{# \/\/VIP$/m,
+    );
+    expect(importedLab.vrrp[0]).toMatchObject({ password: '1111', addresses: [{ address: '10.0.0.100' }] });
+  });
+  it.each([
+    ['haproxy', 1, true],
+    ['nginx', 1, true],
+    ['/usr/sbin/nginx', 2, false],
+    ['haproxy', 2, true],
+    ['keepalived', 1, false],
+  ])(
+    'comments out a tracked process only if it does not run (%s, %i directors, omitted: %s)',
+    (process, count, isOmitted) => {
+      const text = `vrrp_track_process chk {
+  process ${process}
+}
+vrrp_instance V {
+  interface eth0
+  virtual_router_id 5
+  priority 1
+  virtual_ipaddress {
+    10.0.0.100/24
+  }
+  track_process {
+    chk
+  }
+}
+`;
+      const confs = Object.fromEntries(
+        Array.from({ length: count }, (_, i) => [`${i}.conf`, text.replace('priority 1', `priority ${100 + i}`)]),
+      );
+      const { written: copies } = importFixture(confs);
+      expect(copies).toHaveLength(count);
+      for (const copy of copies) {
+        const content = copy.bytes.toString();
+        expect([content.includes('#vrrp_track_process chk'), content.includes('#    chk')]).toEqual([
+          isOmitted,
+          isOmitted,
+        ]);
+      }
+    },
+  );
+  it.each([
+    [
+      'a host name used as an address',
+      '  mcast_src_ip node1',
+      /^k\.conf:5 "mcast_src_ip node1" is a comment .*"node1" is not an address/,
+    ],
+    [
+      'IPsec authentication',
+      '  authentication {\n    auth_type AH\n    auth_pass x\n  }',
+      /^k\.conf:5 "authentication" is a comment .*IPsec/,
+    ],
+  ])('comments out %s and keeps the rest of the instance', (_, line, reason) => {
+    const {
+      written: copies,
+      lost: warnings,
+      lab,
+    } = importFixture({
+      'k.conf': `vrrp_instance V {\n  interface eth0\n  virtual_router_id 5\n  priority 100\n${line}\n  virtual_ipaddress {\n    10.0.0.100/24\n  }\n}\n`,
+    });
+    expect(copies[0]?.bytes.toString()).toContain(line.replaceAll(/^/gm, '#'));
+    expect(lab.vrrp.map((v) => v.name)).toEqual(['V']);
+    expect(warnings).toEqual(expect.arrayContaining([expect.stringMatching(reason)]));
+  });
+  it.each([
+    ['state MASTER', ['#vrrp_strict', '#vrrp_garp_interval 0', '#vrrp_gna_interval 0']],
+    ['state BACKUP', ['#vrrp_garp_interval 0', '#vrrp_gna_interval 0']],
+  ])('comments out the incompatible global_defs that distributions ship, with %s', (state, comments) => {
+    const { written: copies } = importFixture({
+      'k.conf': `global_defs {
+vrrp_strict
+vrrp_garp_interval 0
+vrrp_gna_interval 0
+}
+vrrp_instance V {
+  ${state}
+  interface eth0
+  virtual_router_id 1
+  virtual_ipaddress { 10.0.0.100/24 }
+}
+`,
+    });
+    expect(`${copies[0]?.bytes}`.split('\n').filter((l) => l.startsWith('#'))).toEqual(comments);
+  });
+  it('comments out entire blocks and reports repeats once', () => {
+    const realServer = (address: string, port: number) => `  real_server ${address} ${port} {
+    SMTP_CHECK {
+      host {
+        connect_port 25
+      }
+    }
+  }
+`;
+    const {
+      lab: mailLab,
+      lost: warnings,
+      written: copies,
+    } = importFixture({
+      'k.conf': `virtual_server 10.0.0.100 25 { protocol TCP
+  lb_kind NAT
+  lb_algo sh
+  flag-3
+${realServer('10.0.0.2', 25)}${realServer('10.0.0.3', 25)}${realServer('10.0.0.3', 25)}}
+`,
+    });
+    expect(mailLab.services[0]?.realServers.map((r) => r.address)).toEqual(['10.0.0.2', '10.0.0.3']);
+    expect(mailLab.services[0]?.health).toBeUndefined();
+    expect(warnings).toEqual([
+      expect.stringMatching(/^k\.conf:4 "flag-3" is a comment/),
+      expect.stringMatching(/^k\.conf:6 "SMTP_CHECK" \(and 2 more in this file\) is a comment .* speaks SMTP$/),
+      expect.stringMatching(/^k\.conf:19 "real_server 10\.0\.0\.3 25" is a comment .* two real servers on one address/),
+    ]);
+    const activeLines = copies[0]?.bytes
+      .toString()
+      .split('\n')
+      .filter((line) => !line.startsWith('#'));
+    expect(activeLines?.join('').replaceAll(/\s+/g, ' ')).toBe(
+      'virtual_server 10.0.0.100 25 { protocol TCP lb_kind NAT lb_algo sh real_server 10.0.0.2 25 { } real_server 10.0.0.3 25 { }}',
+    );
+  });
+});
+
+it.each([
+  [
+    'keepalived.conf',
+    `virtual_server 10.0.0.100 80 { protocol TCP
+lb_kind DR
+lb_algo sh
+sh-fallback
+real_server 10.0.0.2 80 { uthreshold 20000
+lthreshold 15000 }
+real_server 10.0.0.3 80 { uthreshold 20000 }}
+`,
+  ],
+  [
+    'rules',
+    `-A -t 10.0.0.100:80 -s sh -b sh-fallback
+-a -t 10.0.0.100:80 -r 10.0.0.2:80 -g -w 1 -x 20000 -y 15000
+-a -t 10.0.0.100:80 -r 10.0.0.3:80 -g -w 1 -x 20000
+`,
+  ],
+])('imports connection limits and hash fallback from %s', (name, text) => {
+  const { lab, lost } = importFixture({ [name]: text });
+  const [service] = lab.services;
+  expect([service?.fallsBack, service?.realServers.map((r) => r.limit)]).toEqual([
+    true,
+    [{ upper: 20000, lower: 15000 }, { upper: 20000 }],
+  ]);
+  expect(lost).toEqual([]);
+});
+
+it('adds the port to the names of real servers that share an address', () => {
+  const realServer = (address: string, port: number) => `real_server ${address} ${port} { }\n`;
+  const { lab } = importFixture({
+    'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
+lb_kind NAT
+${realServer('10.0.0.2', 8001)}${realServer('10.0.0.2', 8002)}${realServer('10.0.0.3', 80)}}
+`,
+  });
+  expect(lab.services[0]?.realServers.map((r) => [r.name, r.node, r.port])).toEqual([
+    ['rs1:8001', 'rs1', 8001],
+    ['rs1:8002', 'rs1', 8002],
+    [undefined, 'rs2', 80],
+  ]);
+});
+
+describe('an unknown scheduler', () => {
+  it.each([
+    ['RR', /^k\.conf:2 "RR" is no scheduler of keepalived, which takes wlc instead; did you mean "rr"\?$/m],
+    ['loadbalance', /^k\.conf:2 "loadbalance" is no scheduler of keepalived, which takes wlc instead$/m],
+  ])('falls back to wlc like keepalived and is reported: %s', (name, reason) => {
+    const { lab, lost } = importFixture({
+      'k.conf': `virtual_server 10.0.0.100 80 {\nlb_algo ${name}\nprotocol TCP\nlb_kind DR\nreal_server 10.0.0.2 80 { }\n}\n`,
+    });
+    expect(lab.services.map((s) => s.scheduler)).toEqual(['wlc']);
+    expect(lost.join('\n')).toMatch(reason);
+  });
+});
+
+describe('NAT real servers outside the known director subnets', () => {
+  const conf = (priority: number, extraLines = '') => `vrrp_instance V {
+  interface eth0
+  virtual_router_id 5
+  priority ${priority}
+  virtual_ipaddress { 10.0.0.100 }
+}
+virtual_server 10.0.0.100 80 {
+  protocol TCP
+  lb_kind NAT
+  real_server 10.1.0.2 80 { ${extraLines} }
+}
+`;
+  const importConfs = (...confs: readonly string[]) =>
+    importFixture(Object.fromEntries(confs.map((c, i) => [`${i}.conf`, c])));
+  const listRoutes = (lab: ReturnType<typeof importConfs>['lab'], name: string) =>
+    lab.nodes.find((n) => n.name === name)?.routes.map((r) => `${r.to} ${'via' in r ? r.via : ''}`);
+
+  it('reply through a guessed router whose gateway is the floating VIP', () => {
+    const { lab, guesses } = importConfs(conf(100), conf(90));
+    expect(listRoutes(lab, 'inner')).toEqual([expect.stringMatching(/ 10\.0\.0\.100$/)]);
+    expect(listRoutes(lab, 'lb1')?.join()).toContain('10.1.0.0');
+    expect(lab.nodes.find((n) => n.name === 'lb1')?.interfaces).toHaveLength(1);
+    expect(guesses.map((g) => g.text).join('\n')).toMatch(
+      /10\.1\.0\.0\/24 is behind a router, whose gateway is 10\.0\.0\.100/,
+    );
+  });
+  it('reply through one director, which is made master first, if the facts put both on that subnet', () => {
+    const facts = (n: number) =>
+      `2: eth0: <UP> mtu 1500\n    inet 10.0.0.1${n}/24 scope global eth0\n3: eth1: <UP> mtu 1500\n    inet 10.1.0.1${n}/24 scope global eth1\n`;
+    const scenarioKinds = (extraLines: string) =>
+      importFixture(
+        {
+          'a.conf': conf(100).replace('priority', `${extraLines}\n  priority`),
+          'b.conf': conf(90).replace('priority', `${extraLines}\n  priority`),
+          'facts/a.txt': facts(1),
+          'facts/b.txt': facts(2),
+        },
+        { confs: ['a.conf', 'b.conf'], facts: true },
+      ).lab.scenario.map((s) => s.kind);
+    expect(scenarioKinds('nopreempt')).toEqual(['check', 'check', 'contract']);
+    expect(scenarioKinds('')).toEqual(['contract']);
+  });
+  it('are directly connected to a single director', () =>
+    expect(importConfs(conf(100)).lab.nodes.find((n) => n.name === 'lb1')?.interfaces).toHaveLength(2));
+  it('are directly connected to the directors if another service requires it', () => {
+    const { lab } = importConfs(
+      ...[100, 90].map(
+        (p) =>
+          `${conf(p)}${conf(p).slice(conf(p).indexOf('virtual_server')).replaceAll(' 80 {', ' 81 {').replace('NAT', 'DR')}`,
+      ),
+    );
+    expect(lab.nodes.map((n) => n.name)).not.toContain('inner');
+    expect(lab.nodes.find((n) => n.name === 'lb1')?.interfaces).toHaveLength(2);
+  });
+});
+
+describe('director-only segments', () => {
+  const conf = (extraLines: string, priority: number) =>
+    `vrrp_instance V {\ninterface bond0.5\nvirtual_router_id 5\npriority ${priority}\n${extraLines}\nvirtual_ipaddress {\n10.0.0.100/24\n}\n}\n`;
+  const countNodesPerSegment = (extraLines: string) => {
+    const { lab } = importFixture({ 'a.conf': conf(extraLines, 100), 'b.conf': conf(extraLines, 90) });
+    return lab.segments.map(({ name }) => lab.nodes.filter((n) => n.interfaces.some((i) => i.segment === name)).length);
+  };
+  it('get a third node if they carry VIPs or VLANs', () => {
+    expect(countNodesPerSegment('no_accept')).toEqual([3]);
+    expect(countNodesPerSegment('track_interface {\nbond0\n}')).toEqual([3, 3]);
+  });
+  it('stay point-to-point otherwise', () => expect(countNodesPerSegment('track_interface {\neth7\n}')).toEqual([3, 2]));
+});
+
+describe('sub-second advert intervals', () => {
+  const conf = (version: string) =>
+    `vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nadvert_int 0.4\n${version}\nvirtual_ipaddress {\n10.0.0.100/24\n}\n}\n`;
+  it('are rounded for version 2, as in keepalived, and reported', () => {
+    const { lab, lost } = importFixture({ 'k.conf': conf('priority 100') });
+    expect(lab.vrrp.map((v) => v.advertIntervalMs)).toEqual([1000]);
+    expect(lost.join('\n')).toMatch(
+      /^k\.conf:4 advert_int 0\.4: VRRP version 2 has whole seconds, and keepalived takes 1;/m,
+    );
+  });
+  it('are preserved for version 3', () =>
+    expect(importFixture({ 'k.conf': conf('version 3') }).lab.vrrp.map((v) => v.advertIntervalMs)).toEqual([400]));
+});
+
+describe('reports unsupported service settings with their location', () => {
+  const service = (body: string, head = '10.0.0.100 80') =>
+    `virtual_server ${head} { protocol TCP\nlb_kind DR\n${body}\n}\nvirtual_server 10.0.0.100 9 { protocol TCP\nlb_kind DR\nreal_server 10.0.0.9 9 { }\n}\n`;
+  it.each([
+    [
+      'real_server 10.0.0.2 80 { HTTP_GET { url { digest 0 } } }',
+      /k\.conf:3 service tcp 10\.0\.0\.100:80 .*digest of a page/,
+    ],
+    ['real_server 10.0.0.2 80 { HTTP_GET { url { status_code 301 } } }', /k\.conf:3 .*wants status 301/],
+    ['real_server 10.0.0.2 80 { SMTP_CHECK { } }', /k\.conf:3 .*SMTP_CHECK: no server of a lab speaks SMTP/],
+    [
+      'real_server 10.0.0.2 80 { MISC_CHECK { misc_path /opt/x } }',
+      /k\.conf:3 .*MISC_CHECK by \/opt\/x, which is not beside/,
+    ],
+    ['real_server 10.0.0.2 80 { uthreshold 9 }', /k\.conf:3 .*uthreshold/],
+    ['real_server 10.0.0.2 81 { }', /k\.conf:1 .*dr does not change the port/],
+    ['real_server 127.0.0.1 80 { }', /k\.conf:3 .*real_server 127\.0\.0\.1: the director itself/],
+    ['flag-1\nreal_server 10.0.0.2 80 { }', /k\.conf:3 .*flag-1: a lab file cannot say/],
+    ['persistence_engine sip\nreal_server 10.0.0.2 80 { }', /k\.conf:3 .*persistence_engine sip: .* SIP messages only/],
+    ['ops\nreal_server 10.0.0.2 80 { }', /k\.conf:1 ops of service tcp 10\.0\.0\.100:80 is not carried over/],
+    ['lb_algo twos\nreal_server 10.0.0.2 80 { }', /k\.conf:1 .*expected one of rr, wrr/],
+    [
+      'real_sever 10.0.0.2 80 { }',
+      /k\.conf:3 .*"real_sever" is no known word of virtual_server; did you mean "real_server"/,
+    ],
+    [
+      'real_server 10.0.0.2 80 { }\nreal_server 10.0.0.2 81 { }',
+      /two real servers on one address need ports of their own, .* \(10\.0\.0\.2\)/,
+    ],
+    [
+      'real_server 10.0.0.2 80 {\nTCP_CHECK { connect_timeout 1 connect_port 81 }\n}',
+      /k\.conf:4 "connect_port" stands on the line of connect_timeout/,
+    ],
+  ])('%s', (body, expected) => {
+    const { lab, lost } = importFixture({ 'k.conf': service(body) });
+    expect(lost.join('\n')).toMatch(expected);
+    expect(lab.services.map((s) => s.name)).toContain('tcp9');
+  });
+});
+
+describe('importing ipvsadm rules', () => {
+  it('creates a director with a generated configuration', () => {
+    const { lab, lost } = importFixture({
+      rules: `-A -t 10.0.0.1:80 -s wlc -p 300 -M 255.255.255.0
+-a -t 10.0.0.1:80 -r 10.0.0.11:80 -g -w 2
+-a -t 10.0.0.1:80 -r 10.0.0.12:80 -g -w 1
+-A -u [2001:db8::1]:53 -s rr
+-a -u [2001:db8::1]:53 -r [2001:db8::11]:53 -i -w 1
+-A -f 7 -s rr
+-a -f 7 -r 10.0.0.11:0 -m -w 1
+`,
+    });
+    expect(lab.services.map((s) => [s.vip, s.port, s.protocol, s.mode, s.scheduler])).toEqual([
+      ['10.0.0.1', 80, 'tcp', 'dr', 'wlc'],
+      ['2001:db8::1', 53, 'udp', 'tun', 'rr'],
+    ]);
+    expect(lab.services[0]).toMatchObject({ persistence: { timeoutMs: 300_000, mask: 24 } });
+    expect(lab.nodes.find((n) => n.kind === 'director')?.keepalived).toBeUndefined();
+    expect(lost.join('\n')).toMatch(/rules:6 .*only rules of the firewall say which address and port it is/);
+  });
+});
+
+describe('ipvsadm input formats', () => {
+  const EXPECTED_SERVICES = [
+    '10.0.0.1:80 tcp wrr 300000 24 10.0.0.11 dr 3, 10.0.0.12 nat 1',
+    '10.0.0.1:53 udp sh - - 10.0.0.11 tun 1',
+  ];
+  it.each([
+    [
+      'a script with variables',
+      `#!/bin/bash
+VIP=10.0.0.1
+export RIP="10.0.0.11"   # the first
+ifconfig eth0:0 $VIP up
+echo 1 > /proc/sys/net/ipv4/ip_forward
+ipvsadm -A -t $VIP:80 -s wrr -p 300 -M 255.255.255.0
+ipvsadm -a -t $VIP:80 -r $RIP -g -w 3
+/sbin/ipvsadm -a -t \${VIP}:80 -r 10.0.0.12 -m -w 1
+ipvsadm -A -u \${VIP}:53 -s sh -b sh-port
+ipvsadm -a -u $VIP:53 -r \${RIP}:53 -i
+`,
+    ],
+    [
+      'commands with shell prompts',
+      `[root@lvs ~]# ipvsadm -A -t 10.0.0.1:80 -s wrr -p 300 -M 255.255.255.0
+$ sudo ipvsadm -a -t 10.0.0.1:80 -r 10.0.0.11 -g -w 3  # DR
+root@lvs:~# ipvsadm -a -t 10.0.0.1:80 -r 10.0.0.12 -m
+sudo -n ipvsadm -A -u 10.0.0.1:53 -s sh -b sh-port
+# ipvsadm -a -u 10.0.0.1:53 -r 10.0.0.11 -i
+`,
+    ],
+    [
+      'an ipvsadm table listing',
+      `IP Virtual Server version 1.2.1 (size=4096)
+Prot LocalAddress:Port Scheduler Flags
+  -> RemoteAddress:Port           Forward Weight ActiveConn InActConn
+TCP  10.0.0.1:80 wrr persistent 300 mask 255.255.255.0
+  -> 10.0.0.11:80                 Route   3      0          0
+  -> 10.0.0.12:80                 Masq    1      0          12
+UDP  10.0.0.1:53 sh (sh-port)
+  -> 10.0.0.11:53                 Tunnel  1      0          0
+`,
+    ],
+  ])('reads %s', (_, rules) => {
+    const { lab } = importFixture({ rules });
+    const summaries = lab.services.map((s) => {
+      const realServers = s.realServers.map((r) => `${r.address} ${r.mode ?? s.mode} ${r.weight}`).join(', ');
+      return `${s.vip}:${s.port} ${s.protocol} ${s.scheduler} ${s.persistence?.timeoutMs ?? '-'} ${s.persistence?.mask ?? '-'} ${realServers}`;
+    });
+    expect(summaries).toEqual(EXPECTED_SERVICES);
+    expect(lab.services[1]?.hashesPort).toBe(true);
+  });
+  it('reports all irrelevant lines in one message', () => {
+    const { lost } = importFixture({
+      rules: 'modprobe ip_vs\nipvsadm -C\nipvsadm -A -t 10.0.0.1:80 -s rr\nipvsadm -a -t 10.0.0.1:80 -r 10.0.0.2 -g\n',
+    });
+    expect(lost).toEqual([
+      'rules:1 "modprobe ip_vs" and 1 more line add no service and no real server; they are passed over',
+    ]);
+  });
+});
+
+describe('machine facts', () => {
+  const conf = (priority: number) => `vrrp_instance V {
+ interface ens3
+ virtual_router_id 1
+ priority ${priority}
+ virtual_ipaddress { 10.5.0.100 }
+}
+virtual_server 10.5.0.100 80 { protocol TCP
+ lb_kind DR
+ real_server 10.5.7.11 80 { }
+}
+`;
+  const ipAddrOutput = (a: string) =>
+    `1: lo: <LOOPBACK> mtu 65536\n    inet 127.0.0.1/8 scope host lo\n2: ens3: <BROADCAST,UP> mtu 1500\n    link/ether 52:54:00:00:00:01\n    inet ${a}/16 brd 10.5.255.255 scope global ens3\n    inet 10.5.0.100/32 scope global ens3\n    inet6 fe80::1/64 scope link\n`;
+  const { lab, guesses } = importFixture(
+    {
+      'one.conf': conf(100),
+      'two.conf': conf(90),
+      'facts/one.txt': `${ipAddrOutput('10.5.0.11')}default via 10.5.0.1 dev ens3\n`,
+      'facts/two-addr.json': JSON.stringify([
+        { ifname: 'ens3', addr_info: [{ family: 'inet', local: '10.5.0.12', prefixlen: 16 }] },
+      ]),
+      'facts/two-route.json': JSON.stringify([{ dst: 'default', gateway: '10.5.0.1', dev: 'ens3' }]),
+    },
+    { confs: ['one.conf', 'two.conf'], facts: true },
+  );
+  it('replace guessed addresses, subnets and gateway', () => {
+    expect(lab.segments[0]).toEqual({ name: 'lan', subnets: ['10.5.0.0/16'] });
+    expect(lab.nodes.filter((n) => n.kind === 'director').map((n) => n.interfaces[0]?.addresses)).toEqual([
+      [{ address: '10.5.0.11', prefix: 16 }],
+      [{ address: '10.5.0.12', prefix: 16 }],
+    ]);
+    expect(lab.nodes.find((n) => n.name === 'gw')?.interfaces[0]?.addresses[0]?.address).toBe('10.5.0.1');
+    expect(guesses.map((g) => g.text)).toEqual(['where clients are is not known: they are behind a router']);
+  });
+  it('reveal that a director has no address in the VIP subnet', () => {
+    const moveToOtherSubnet = (text: string) =>
+      text.replaceAll('10.5.0.100', '10.9.0.100').replace('10.5.7.11', '10.9.0.21');
+    const files = {
+      'one.conf': moveToOtherSubnet(conf(100)).replace('{ 10.9.0.100 }', '{ 10.9.0.100/24 }'),
+      'facts/one.txt': moveToOtherSubnet(ipAddrOutput('10.5.0.11')),
+    };
+    const texts = importFixture(files, { confs: ['one.conf'], facts: true }).guesses.map((g) => g.text);
+    expect(texts).toContainEqual(expect.stringMatching(/^lb1’s address in 10\.9\.0\.0\/24: ip addr shows none/));
+  });
+});
+
+describe('input that cannot be imported', () => {
+  it.each([
+    [{ 'k.conf': 'global_defs { }\n' }, /^k\.conf:1:1 there is no virtual_server and no vrrp_instance/],
+    [
+      { 'k.conf': 'virtual_server fwmark 1 { }\n' },
+      /k\.conf:1:1 fwmark 1 is not carried over: only rules of the firewall say/,
+    ],
+    [{ 'k.conf': 'virtual_server 10.0.0.1 80 { protocol TCP\n' }, /^k\.conf:1:1 the block .* is not closed/],
+  ])('%j', (files, expected) => expect(tryImportFixture(files)).toMatch(expected));
+  const realServers = (count: number) =>
+    Array.from({ length: count }, (_, i) => `real_server 10.1.${Math.floor(i / 250)}.${(i % 250) + 1} 80 { }\n`).join(
+      '',
+    );
+  const virtualServerConf = (port: number, count: number) =>
+    `virtual_server 10.0.0.1 ${port} { protocol TCP\nlb_kind DR\n${realServers(count)}}\n`;
+  it('rejects more real servers than a lab can have', () =>
+    expect(tryImportFixture({ 'k.conf': virtualServerConf(80, 901) })).toMatch(
+      /^k\.conf:1:1 more than 900 real servers/,
+    ));
+  it('rejects a configuration that exceeds the lab file size limit', () =>
+    expect(
+      tryImportFixture({ 'k.conf': Array.from({ length: 8 }, (_, i) => virtualServerConf(i + 1, 300)).join('') }),
+    ).toBe(
+      'k.conf: the lab would have more than 60,000 YAML tokens; that is the limit for a lab file; import a part of it',
+    ));
+  it('rejects VIPs that leave no free address for the director', () => {
+    const group = 'virtual_server_group g {\n10.0.0.0-255 80\n}\nvirtual_server group g { protocol TCP\nlb_kind DR\n';
+    expect(tryImportFixture({ 'k.conf': `${group}real_server 10.0.0.2 80 { }\n}\n` })).toMatch(
+      /no valid lab can be made/,
+    );
+  });
+  it('rejects a missing file', () =>
+    expect(tryImportFixture({ 'k.conf': '' }, { confs: ['gone.conf'] })).toBe('gone.conf: does not exist'));
+});
+
+it('imports and validates 300 services in under four seconds of CPU time', () => {
+  const services = Array.from(
+    { length: 300 },
+    (_, i) =>
+      `virtual_server 10.0.0.${100 + (i % 10)} ${8000 + i} { protocol TCP\n  delay_loop 5\n  lb_kind NAT\n  real_server 192.168.10.${11 + (i % 4)} 80 {\n    weight 1\n  }\n}\n`,
+  );
+  const before = process.cpuUsage();
+  const { lab } = importFixture({ 'k.conf': services.join('') });
+  expect(lab.services).toHaveLength(300);
+  const { user, system } = process.cpuUsage(before);
+  expect((user + system) / 1e6).toBeLessThan(4); // Covers parsing, generating and validating twice.
+});

@@ -1,0 +1,55 @@
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { lintLab } from '../../../src/config/lint/lint.ts';
+import { readLabFile } from '../../../src/config/read.ts';
+import { matchWithTimeout } from '../../../src/core/text/safe-regex.ts';
+import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
+import { getKernelRequirements } from '../../../src/nodes/provision/kernel-requirements.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'lvslab-text-'));
+
+/** Builds a lab file that references `./text` once. */
+const labYaml = (directorKeys: string, extraYaml = '') => `lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  c: { kind: client, lan: 10.0.0.1 }
+  lb: { kind: director, lan: 10.0.0.2${directorKeys} }
+  rs: { kind: realserver, lan: 10.0.0.3 }
+services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs: 1 } } }
+${extraYaml}`;
+
+describe('a large file referenced by a lab is processed quickly', () => {
+  it.each([
+    ['a setup script', '\t\n', labYaml(', setup: ./text')],
+    ['a setup script', 'iptables POSTROUTING ', labYaml(', setup: ./text')],
+    ['a keepalived.conf', '\t\n', labYaml(', keepalived: ./text')],
+    ['a document', '.', labYaml('', 'scenario: [{ check: { output: { on: lb, command: "true", file: ./text } } }]\n')],
+  ])('as %s of %j', (_label, text, file) => {
+    writeFileSync(join(folder, 'text'), `${text.repeat((256 * 1024) / text.length)}a`);
+    writeFileSync(join(folder, 'lab.yaml'), file);
+    const startCpuUs = process.cpuUsage().user;
+    const parsed = readLabFile(join(folder, 'lab.yaml'));
+    if (!parsed.ok) throw new Error('the lab file is invalid');
+    lintLab(parsed.value);
+    for (const node of parsed.value.lab.nodes) {
+      getKernelRequirements(parsed.value.lab, node);
+      buildNodeConfig(parsed.value.lab, node);
+    }
+    // CPU time in microseconds. A quadratic algorithm would take minutes.
+    expect(process.cpuUsage().user - startCpuUs).toBeLessThan(5_000_000);
+  });
+});
+
+describe('matching command output', () => {
+  it('applies the regular expression line by line', () => {
+    expect(matchWithTimeout('^b$', 'a\nb\n')).toEqual({ ok: true, value: true });
+    expect(matchWithTimeout('^b$', 'ab')).toEqual({ ok: true, value: false });
+  });
+  it('times out on catastrophic backtracking', () =>
+    expect(matchWithTimeout('^(a+)+$', `${'a'.repeat(50)}!`)).toMatchObject({
+      ok: false,
+      error: expect.stringContaining('takes more than 2 s; write it without a repetition in a repetition'),
+    }));
+});

@@ -1,0 +1,872 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, describe, expect, it } from 'vitest';
+import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
+import { listLabNames } from '../../../src/config/discovery.ts';
+import { renderLintReference } from '../../../src/config/lint/index.ts';
+import { lintLab } from '../../../src/config/lint/lint.ts';
+import { findLabFile, readLabFile } from '../../../src/config/read.ts';
+import { LINT_RULE_IDS, type LintRuleId } from '../../../src/core/model/keywords.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'lvslab-advice-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+/** Lints a lab file, with `files` in its folder, and returns the ID and location of each warning. */
+function lintYaml(yaml: string, files: Readonly<Record<string, string>> = {}): readonly string[] {
+  for (const [name, text] of Object.entries({ ...files, 'lab.yaml': yaml })) writeFileSync(join(folder, name), text);
+  const parsed = readLabFile(join(folder, 'lab.yaml'));
+  if (!parsed.ok) throw new Error(parsed.error.map(formatDiagnostic).join('\n'));
+  return lintLab(parsed.value).map((warning) => {
+    const name = warning.file.slice(warning.file.lastIndexOf('/') + 1);
+    const marked = warning.source?.slice((warning.location?.column ?? 1) - 1).slice(0, warning.location?.length);
+    return `${warning.id} ${name}:${warning.location?.line} ${marked}`;
+  });
+}
+
+/** A pair of directors on one segment. */
+const vrrpPairLab = ({
+  vrrp = '',
+  service = '',
+  lb2 = '',
+  priorities = '{ lb1: 100, lb2: 80 }',
+  more: extra = '',
+} = {}) => `lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  c: { kind: client, lan: 10.0.0.9 }
+  lb1: { kind: director, lan: 10.0.0.1 }
+  lb2: { kind: director, lan: 10.0.0.2${lb2} }
+  rs: { kind: realserver, lan: 10.0.0.3 }
+services:
+  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 }${service} }
+vrrp:
+  V: { on: lan, id: 1, priorities: ${priorities}, addresses: [web]${vrrp} }
+${extra}`;
+/** The same pair with a direct link between the directors. */
+const directLinkLab = (vrrp: string) =>
+  vrrpPairLab({ vrrp: `, ${vrrp}`, lb2: ', cable: 10.9.0.2' })
+    .replace('segments: { ', 'segments: { cable: 10.9.0.0/24, ')
+    .replace('lan: 10.0.0.1 ', 'lan: 10.0.0.1, cable: 10.9.0.1 ');
+const trackScript = (weight: number) => `, track: [{ script: "true", weight: ${weight} }]`;
+
+const KEEPALIVED = ', keepalived: ./k.conf';
+const customConf = (instance: string, rest = '') => ({
+  'k.conf': `vrrp_instance V {
+  interface eth0
+  virtual_router_id 1
+  ${instance}
+  virtual_ipaddress { 10.0.0.100 }
+}
+${rest}`,
+});
+const lintCustomConf = (instance: string, rest = '') =>
+  lintYaml(vrrpPairLab({ lb2: KEEPALIVED }), customConf(instance, rest));
+/** An IPv6 pair in which one director has a custom keepalived.conf with the given VIP. */
+const ipv6PairLab = (vip: string, mode = 'dr'): [string, Record<string, string>] => [
+  vrrpPairLab({ lb2: KEEPALIVED, service: ', health: { tcp: 1s, interval: 1s }' })
+    .replace('mode: dr', `mode: ${mode}`)
+    .replaceAll('10.0.0.0/24', '"fd00::/64"')
+    .replace(/10\.0\.0\.(\d+)/g, '"fd00::$1"'),
+  {
+    'k.conf': `vrrp_instance V {\n  interface eth0\n  virtual_ipaddress {\n    ${vip}\n  }\n  virtual_router_id 1\n  priority 80\n}`,
+  },
+];
+const virtualServerWith = (keyword: string) =>
+  `virtual_server 10.0.0.100 80 {\n  ${keyword}\n  protocol TCP\n  real_server 10.0.0.3 80 {\n  }\n}`;
+/** A director that announces its VIP to a router. */
+const ospfLab = (routes = '') => `lab: x
+segments: { net: 10.1.0.0/24, link: 10.2.0.0/30, lan: 10.0.0.0/24 }
+nodes:
+  c: { kind: client, net: 10.1.0.9, routes: { default: 10.1.0.1 } }
+  sw: { kind: switch, net: 10.1.0.1, link: 10.2.0.1 }
+  lb: { kind: director, link: 10.2.0.2, lan: 10.0.0.1${routes} }
+  rs: { kind: realserver, lan: 10.0.0.3, routes: { default: 10.0.0.1 } }
+services:
+  web: { vip: 10.9.0.1, port: 80, mode: nat, reals: { rs: 1 } }
+ospf:
+  O: { on: [link], addresses: [web] }
+`;
+/** Lints directors that are also the real servers. One has a custom keepalived.conf. */
+const lintLocalNodeLab = (instance: string, extra = '') =>
+  lintYaml(
+    vrrpPairLab({ lb2: KEEPALIVED, service: extra }).replace('reals: { rs: 1 }', 'reals: { lb1: 1, lb2: 1 }'),
+    customConf(instance),
+  );
+/** A service with one real server. */
+const virtualServerConf = (method: string, realServer: string) =>
+  `virtual_server 10.0.0.100 80 {
+  lvs_sched rr
+  ${method}
+  protocol TCP
+  real_server ${realServer} 80 {
+  }
+}
+`;
+const lintRealServerPort = (method: string, port: number) =>
+  lintCustomConf(
+    'priority 80',
+    `virtual_server 10.0.0.100 80 {
+  lvs_method ${method}
+  real_server 10.0.0.3 ${port} {
+  }
+}
+`,
+  );
+
+/** Lints a real server with the given port and TCP_CHECK body. */
+const lintTcpCheck = (port: string, lines: string) =>
+  lintCustomConf(
+    'priority 80',
+    `virtual_server 10.0.0.100 80 {
+  protocol TCP
+  real_server 10.0.0.3${port} {
+TCP_CHECK {
+${lines}
+}
+  }
+}
+`,
+  );
+
+/**
+ * Lints a health check defined in both the lab file and a custom keepalived.conf. An empty interval omits it from the
+ * latter.
+ */
+const lintHealthSettings = (lab: string, interval: string) =>
+  lintYaml(
+    vrrpPairLab({ lb2: KEEPALIVED, service: `, health: { tcp: 1s, ${lab} }` }),
+    customConf(
+      'priority 80',
+      `virtual_server 10.0.0.100 80 {
+  lvs_sched rr
+  lvs_method DR
+  protocol TCP
+  ${interval}
+  real_server 10.0.0.3 80 {
+    ${interval === '' ? '' : 'TCP_CHECK {\n      connect_timeout 1\n    }'}
+  }
+}
+`,
+    ),
+  );
+
+/** A NAT director between a client and a real server. */
+const natLab = ({ rs = 'lan: 172.16.0.3, routes: { default: 172.16.0.1 }', service = '' } = {}) => `lab: x
+segments: { net: 10.0.0.0/24, lan: 172.16.0.0/24 }
+nodes:
+  c: { kind: client, net: 10.0.0.9 }
+  lb: { kind: director, net: 10.0.0.1, lan: 172.16.0.1 }
+  gw: { kind: switch, net: 10.0.0.2, lan: 172.16.0.2 }
+  rs: { kind: realserver, ${rs} }
+services:
+  web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs: 1 }${service} }
+`;
+
+/** Two real servers with these weights. */
+const poolLab = (scheduler: string, realServers: string) => `lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  c: { kind: client, lan: 10.0.0.9 }
+  lb: { kind: director, lan: 10.0.0.1 }
+  rs1: { kind: realserver, lan: 10.0.0.3 }
+  rs2: { kind: realserver, lan: 10.0.0.4 }
+services:
+  web: { vip: 10.0.0.100, port: 80, mode: dr, scheduler: ${scheduler}, reals: ${realServers} }
+`;
+
+/** A health check of a page that redirects. */
+const redirectLab = vrrpPairLab({
+  service: ', health: { http: { path: /, status: 301 }, interval: 1s, timeout: 10ms }',
+});
+
+/** A service with a sorry server, and with a command for a lost quorum. */
+const sorryServerLab = (down: string) =>
+  poolLab(
+    'rr',
+    `{ rs1: 1, rs2: 1 }, sorry: rs2, health: { tcp: 1s, interval: 1s }, quorum: { weight: 1, down: ${down} }`,
+  );
+/** A pair whose master is killed, with the given expectation for its clients. */
+const failoverLab = (expected: string, parts: Parameters<typeof vrrpPairLab>[0] = {}) =>
+  vrrpPairLab({ ...parts, more: `scenario:\n  - fault: { inject: kill:lb1, ${expected} }\n` });
+/** A persistent service whose dead real servers stay in the table. */
+const persistentInhibitLab = (director: string) =>
+  poolLab('rr', '{ rs1: 1, rs2: 1 }, persistence: 60s, health: { tcp: 1s, interval: 1s, inhibit: true }').replace(
+    'lan: 10.0.0.1 }',
+    `lan: 10.0.0.1${director} }`,
+  );
+/** A service over UDP with a health check. */
+const udpLab = (check: string) =>
+  poolLab('rr', `{ rs1: 1, rs2: 1 }, protocol: udp, health: { ${check}, interval: 1s }`);
+/** Two directors behind an ECMP router. By default, the real server uses the first one as its gateway. */
+const ecmpLab = (mode: string, gateway = '172.16.0.1') => `lab: x
+segments: { net: 10.0.0.0/24, l1: 10.1.0.0/30, l2: 10.2.0.0/30, lan: 172.16.0.0/24 }
+nodes:
+  c: { kind: client, net: 10.0.0.9, routes: { default: 10.0.0.1 } }
+  gw: { kind: switch, net: 10.0.0.1, l1: 10.1.0.1, l2: 10.2.0.1 }
+  lb1: { kind: director, l1: 10.1.0.2, lan: 172.16.0.1, routes: { default: 10.1.0.1 } }
+  lb2: { kind: director, l2: 10.2.0.2, lan: 172.16.0.2, routes: { default: 10.2.0.1 } }
+  rs: { kind: realserver, lan: 172.16.0.3, routes: { default: ${gateway} } }
+services:
+  web: { vip: 192.0.2.1, port: 80, mode: ${mode}, reals: { rs: 1 } }
+bgp:
+  b: { on: [l1, l2], as: 64512, addresses: [web] }
+vrrp:
+  inside: { on: lan, id: 1, priorities: { lb1: 100, lb2: 90 }, addresses: [172.16.0.100] }
+`;
+/** A NAT pair with a floating VIP and a floating gateway address for the real servers. */
+const twoArmLab = (gateway: string) => `lab: x
+segments: { net: 10.0.0.0/24, lan: 172.16.0.0/24 }
+nodes:
+  c: { kind: client, net: 10.0.0.9 }
+  lb1: { kind: director, net: 10.0.0.1, lan: 172.16.0.1 }
+  rs: { kind: realserver, lan: 172.16.0.3, routes: { default: ${gateway} } }
+  lb2: { kind: director, net: 10.0.0.2, lan: 172.16.0.2 }
+services:
+  web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs: 1 } }
+vrrp:
+  V: { on: net, id: 1, priorities: { lb1: 100, lb2: 80 }, addresses: [web] }
+  G: { on: lan, id: 2, priorities: { lb1: 100, lb2: 80 }, addresses: [172.16.0.100] }
+`;
+/** An FTP service in the given forwarding mode. */
+const ftpLab = (mode: string) =>
+  poolLab('rr', '{ rs1: 1, rs2: 1 }').replace('port: 80, mode: dr', `port: 21, persistence: 300s, mode: ${mode}`);
+/** A tunnel over IPv6 from a segment with this MTU to one of 1500 bytes. */
+const tunnelMtuLab = (mtu: number) => `lab: x
+segments: { net: "fd00:0:0:1::/64", lan: { subnet: "fd00:0:0:2::/64", mtu: ${mtu} }, far: "fd00:0:0:3::/64" }
+nodes:
+  c: { kind: client, net: "fd00:0:0:1::1", routes: { "::/0": "fd00:0:0:1::9" } }
+  gw: { kind: switch, net: "fd00:0:0:1::9", lan: "fd00:0:0:2::9", far: "fd00:0:0:3::9" }
+  lb: { kind: director, lan: "fd00:0:0:2::1", routes: { "::/0": "fd00:0:0:2::9" } }
+  rs: { kind: realserver, far: "fd00:0:0:3::1", routes: { "::/0": "fd00:0:0:3::9" } }
+services:
+  web: { vip: "fd00:0:0:2::100", port: 80, mode: tun, reals: { rs: 1 } }
+`;
+const convertToIpv4 = (lab: string) =>
+  lab
+    .replace(/fd00:0:0:(\d)::\/64/g, '10.0.$1.0/24')
+    .replace(/fd00:0:0:(\d)::(\d+)/g, '10.0.$1.$2')
+    .replaceAll('::/0', 'default');
+
+/** A DR director that may be the gateway of its real server. */
+const drGatewayLab = ({ rs = '172.16.0.1', lb = '' } = {}) => `lab: x
+segments: { net: 10.0.0.0/24, lan: 172.16.0.0/24 }
+nodes:
+  c: { kind: client, net: 10.0.0.9 }
+  # forwards for the real server
+  lb: { kind: director, net: 10.0.0.1, lan: 172.16.0.1${lb} }
+  gw: { kind: switch, net: 10.0.0.2, lan: 172.16.0.2 }
+  rs: { kind: realserver, lan: 172.16.0.3, routes: { default: ${rs} } }
+services:
+  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 } }
+`;
+
+/** For each rule: inputs that trigger it, with the expected location, and similar inputs that do not. */
+const CASES: Readonly<
+  Record<
+    LintRuleId,
+    { invalid: readonly (readonly [() => readonly string[], string])[]; valid: readonly (() => readonly string[])[] }
+  >
+> = {
+  'equal-priorities': {
+    invalid: [
+      [() => lintYaml(vrrpPairLab({ priorities: '{ lb1: 90, lb2: 90 }' })), 'lab.yaml:11 90'],
+      [() => lintCustomConf('priority 100'), 'k.conf:4 priority 100'],
+    ],
+    valid: [() => lintYaml(vrrpPairLab({ priorities: '{ lb1: 90, lb2: 89 }' })), () => lintCustomConf('priority 99')],
+  },
+  'preempt-delay': {
+    invalid: [[() => lintYaml(vrrpPairLab({ vrrp: `, preempt: 10s${trackScript(-50)}` })), 'lab.yaml:11 {']],
+    valid: [
+      () => lintYaml(vrrpPairLab({ vrrp: trackScript(-50) })),
+      () => lintYaml(vrrpPairLab({ vrrp: ', preempt: 10s, track: [{ script: "true" }]' })),
+    ],
+  },
+  'tracked-peer-link': {
+    invalid: [
+      [() => lintYaml(directLinkLab('track: [{ segment: cable }]')), 'lab.yaml:11 {'],
+      [() => lintYaml(directLinkLab('').replace('on: lan', 'on: cable')), 'lab.yaml:11 cable'],
+    ],
+    valid: [
+      () => lintYaml(directLinkLab('track: [{ segment: cable, weight: -50 }]')),
+      () =>
+        lintYaml(
+          directLinkLab('track: [{ segment: cable }]').replace('lan: 10.0.0.3', 'lan: 10.0.0.3, cable: 10.9.0.3'),
+        ),
+      () => lintYaml(directLinkLab('')),
+    ],
+  },
+  'track-weight': {
+    invalid: [
+      [() => lintYaml(vrrpPairLab({ vrrp: trackScript(-20) })), 'lab.yaml:11 {'],
+      [
+        () =>
+          lintCustomConf(
+            'priority 110\n  track_script {\n    s\n  }',
+            'vrrp_script s {\n  script "/bin/true"\n  weight 10\n}\n',
+          ),
+        'k.conf:6 s',
+      ],
+      // Only the master gets the extra weight. On failure it drops to its base priority, which still exceeds the
+      // backup's.
+      [
+        () =>
+          lintCustomConf(
+            'priority 110\n  track_script {\n    s\n  }',
+            'vrrp_script s {\n  script "/bin/true"\n  weight 30\n}\n',
+          ),
+        'k.conf:6 s',
+      ],
+    ],
+    valid: [
+      () => lintYaml(vrrpPairLab({ vrrp: trackScript(-21) })),
+      () => lintYaml(vrrpPairLab({ vrrp: ', track: [{ script: "true" }]' })),
+      () => lintCustomConf('priority 110\n  track_interface {\n    eth0 weight -11\n  }'),
+      // The backup has gained as much as the master loses.
+      () => lintYaml(vrrpPairLab({ vrrp: trackScript(21) })),
+    ],
+  },
+  'nopreempt-weight': {
+    invalid: [[() => lintYaml(vrrpPairLab({ vrrp: `${trackScript(-50)}, preempt: false` })), 'lab.yaml:11 {']],
+    valid: [
+      () => lintYaml(vrrpPairLab({ vrrp: trackScript(-50) })),
+      () => lintYaml(vrrpPairLab({ vrrp: ', track: [{ script: "true" }], preempt: false' })),
+    ],
+  },
+  'nopreempt-master': {
+    invalid: [[() => lintCustomConf('state MASTER\n  priority 80\n  nopreempt'), 'k.conf:6 nopreempt']],
+    valid: [
+      () => lintCustomConf('state BACKUP\n  priority 80\n  nopreempt'),
+      () => lintCustomConf('state MASTER\n  priority 80'),
+    ],
+  },
+  'advert-interval-mismatch': {
+    invalid: [[() => lintCustomConf('priority 80\n  advert_int 2'), 'k.conf:5 advert_int 2']],
+    valid: [() => lintCustomConf('priority 80\n  advert_int 1'), () => lintCustomConf('priority 80')],
+  },
+  'adverts-rejected': {
+    invalid: [
+      [() => lintCustomConf('priority 80\n  virtual_router_id 2'), 'k.conf:5 virtual_router_id 2'],
+      [() => lintCustomConf('priority 80\n  version 3'), 'k.conf:5 version 3'],
+      [
+        () => lintCustomConf('priority 80\n  authentication {\n    auth_type PASS\n    auth_pass x\n  }'),
+        'k.conf:5 authentication {',
+      ],
+      [() => lintCustomConf('priority 80\n  unicast_peer {\n    10.0.0.1\n  }'), 'k.conf:5 unicast_peer {'],
+      // The director lists itself as its peer.
+      [
+        () =>
+          lintYaml(
+            vrrpPairLab({ lb2: KEEPALIVED, vrrp: ', unicast: true' }),
+            customConf('priority 80\n  unicast_peer {\n    10.0.0.2\n  }'),
+          ),
+        'k.conf:5 unicast_peer {',
+      ],
+    ],
+    valid: [
+      () => lintCustomConf('priority 80\n  version 2'),
+      // Without a type the password has no effect.
+      () => lintCustomConf('priority 80\n  authentication {\n    auth_pass x\n  }'),
+      // An IPv6 instance has the same VRID, and the IPv4 instance is named differently than in the lab file.
+      () =>
+        lintYaml(vrrpPairLab({ lb2: KEEPALIVED }), {
+          'k.conf': [
+            ['W6', '2001:db8::100'],
+            ['W4', '10.0.0.100'],
+          ]
+            .map(
+              ([name, vip]) =>
+                `vrrp_instance ${name} {\n  interface eth0\n  virtual_router_id 1\n  priority 80\n  virtual_ipaddress { ${vip} }\n}\n`,
+            )
+            .join(''),
+        }),
+      () =>
+        lintYaml(
+          vrrpPairLab({ lb2: KEEPALIVED, vrrp: ', unicast: true' }),
+          customConf('priority 80\n  unicast_peer {\n    10.0.0.1\n  }'),
+        ),
+    ],
+  },
+  'slow-health': {
+    invalid: [
+      [() => lintYaml(vrrpPairLab({ service: ', health: { tcp: 3s, interval: 1s }' })), 'lab.yaml:9 health'],
+      [() => lintTcpCheck(' 80', 'connect_timeout 3'), 'k.conf:10 TCP_CHECK {'],
+    ],
+    valid: [() => lintYaml(vrrpPairLab({ service: ', health: { tcp: 500ms, interval: 1s, retry: 0 }' }))],
+  },
+  'config-mismatch': {
+    invalid: [
+      [() => lintCustomConf('priority 110'), 'k.conf:4 priority 110'],
+      [
+        () =>
+          lintYaml(vrrpPairLab({ lb2: KEEPALIVED }).replace('lb1: 100, lb2: 80', 'lb2: 80'), customConf('nopreempt')),
+        'k.conf:4 nopreempt',
+      ],
+      [
+        () =>
+          lintYaml(
+            vrrpPairLab({ lb2: KEEPALIVED }).replace('lb1: 100, lb2: 80', 'lb2: 80'),
+            customConf('advert_int 2'),
+          ),
+        'k.conf:4 advert_int 2',
+      ],
+      [
+        () => lintCustomConf('priority 80\n  virtual_ipaddress {\n    10.0.0.101\n  }'),
+        'k.conf:8 virtual_ipaddress { 10.0.0.100 }',
+      ],
+      [
+        () => lintCustomConf('priority 80', virtualServerConf('lvs_method NAT', '10.0.0.3')),
+        'k.conf:7 virtual_server 10.0.0.100 80 {',
+      ],
+      [
+        () => lintCustomConf('priority 80', virtualServerConf('lvs_method DR', '10.0.0.4')),
+        'k.conf:7 virtual_server 10.0.0.100 80 {',
+      ],
+      [
+        () => lintCustomConf('priority 80', virtualServerConf('lvs_method DR\n  persistence_timeout 60', '10.0.0.3')),
+        'k.conf:7 virtual_server 10.0.0.100 80 {',
+      ],
+      [
+        () => lintCustomConf('priority 80', virtualServerConf('lvs_method DR\n  persistence_engine sip', '10.0.0.3')),
+        'k.conf:7 virtual_server 10.0.0.100 80 {',
+      ],
+      [() => lintCustomConf('priority 80', 'global_defs {\n  vrrp_startup_delay 5\n}\n'), 'k.conf:1 vrrp_instance V {'],
+      [
+        () => {
+          const delayedConf = customConf('priority 80', 'global_defs {\n  vrrp_startup_delay 5\n}\n')['k.conf'];
+          return lintYaml(vrrpPairLab({ lb2: KEEPALIVED }), {
+            'k.conf': delayedConf.replace('instance V ', 'instance OTHER '),
+          });
+        },
+        'k.conf:1 vrrp_instance OTHER {',
+      ],
+      [() => lintHealthSettings('interval: 1s', 'delay_loop 5'), 'k.conf:7 virtual_server 10.0.0.100 80 {'],
+      [
+        () => lintHealthSettings('interval: 1s', 'delay_loop 1\n  warmup 12'),
+        'k.conf:7 virtual_server 10.0.0.100 80 {',
+      ],
+      [() => lintHealthSettings('interval: 1s', ''), 'k.conf:7 virtual_server 10.0.0.100 80 {'],
+      ...['inhibit: true', '}, alpha: true, quorum: { weight: 1', '}, quorum: { weight: 1, up: x'].map(
+        (extra) =>
+          [
+            () => lintHealthSettings(`interval: 1s, ${extra}`.replace(', }', ' }'), 'delay_loop 1'),
+            'k.conf:7 virtual_server 10.0.0.100 80 {',
+          ] as const,
+      ),
+      [
+        () => lintCustomConf('priority 80', virtualServerConf('lvs_method DR\n  ops', '10.0.0.3')),
+        'k.conf:7 virtual_server 10.0.0.100 80 {',
+      ],
+      ...[
+        'syncdaemon: true',
+        'vmac: true',
+        'sync: G',
+        'preempt: 5s',
+        'track: [{ script: x }]',
+        'track: [{ segment: lan }]',
+      ].map(
+        (extra) =>
+          [
+            () => lintYaml(vrrpPairLab({ lb2: KEEPALIVED, vrrp: `, ${extra}` }), customConf('priority 80')),
+            'k.conf:1 vrrp_instance V {',
+          ] as const,
+      ),
+    ],
+    valid: [
+      () => lintHealthSettings('interval: 1s, inhibit: true', 'delay_loop 1\n  inhibit_on_failure'),
+      () => lintHealthSettings('interval: 1s }, alpha: true, quorum: { weight: 1', 'delay_loop 1\n  alpha'),
+      () =>
+        lintYaml(
+          vrrpPairLab({ lb2: KEEPALIVED, vrrp: ', syncdaemon: true, vmac: true, preempt: 5s' }),
+          customConf('priority 80\n  use_vmac\n  preempt_delay 5\n  lvs_sync_daemon_interface eth0'),
+        ),
+      () => lintHealthSettings('interval: 5s', 'delay_loop 5'),
+      () => lintHealthSettings('interval: 6s', 'delay_loop 5'),
+      () => lintHealthSettings('interval: 1s, warmup: 12s', 'delay_loop 1\n  warmup 12'),
+      () => lintCustomConf('priority 80\n  nopreempt'),
+      // An excluded address is not advertised, but still fails over.
+      () =>
+        lintYaml(
+          vrrpPairLab({ lb2: KEEPALIVED }).replace('[web]', '[web, 10.0.0.101]'),
+          customConf('priority 80\n  virtual_ipaddress_excluded {\n    10.0.0.101\n  }'),
+        ),
+      () => lintCustomConf('priority 80', virtualServerConf('lvs_method DR', '10.0.0.3')),
+      () => lintCustomConf('priority 80', virtualServerConf('lvs_method NAT', '10.0.0.3').replace(' 80 {', ' 81 {')),
+    ],
+  },
+  'mapped-port': {
+    invalid: [
+      [() => lintRealServerPort('DR', 8080), 'k.conf:9 real_server 10.0.0.3 8080 {'],
+      [() => lintRealServerPort('TUN', 8080), 'k.conf:9 real_server 10.0.0.3 8080 {'],
+    ],
+    valid: [() => lintRealServerPort('DR', 80), () => lintRealServerPort('NAT', 8080)],
+  },
+  'health-port-zero': {
+    invalid: [
+      [() => lintTcpCheck('', 'connect_timeout 1'), 'k.conf:10 TCP_CHECK {'],
+      [() => lintTcpCheck(' 0', 'connect_timeout 1 connect_port 80'), 'k.conf:10 TCP_CHECK {'],
+    ],
+    valid: [() => lintTcpCheck(' 80', 'connect_timeout 1'), () => lintTcpCheck('', 'connect_port 80')],
+  },
+  'multiple-keywords': {
+    invalid: [
+      [() => lintTcpCheck(' 80', 'connect_timeout 1 connect_port 80'), 'k.conf:11 connect_timeout 1 connect_port 80'],
+    ],
+    valid: [() => lintTcpCheck(' 80', 'connect_timeout 1\nconnect_port 80')],
+  },
+  'unknown-keyword': {
+    invalid: [
+      [
+        () => lintCustomConf('priority 80', 'virtual_server 10.0.0.100 80 {\n  real_sever 10.0.0.3 80 {\n  }\n}\n'),
+        'k.conf:8 real_sever 10.0.0.3 80 {',
+      ],
+      [() => lintTcpCheck(' 80', 'connect_timeout 1\n}\nlb_kind DR\nTCP_CHECK {'), 'k.conf:13 lb_kind DR'],
+      // A configuration loaded by a fault.
+      [
+        () =>
+          lintYaml(
+            vrrpPairLab({
+              more: 'scenario: [{ fault: { inject: reload:lb2/keepalived, with: ./k.conf, service: web } }]\n',
+            }),
+            customConf('priorty 80'),
+          ),
+        'k.conf:4 priorty 80',
+      ],
+    ],
+    // The keyword may belong to an unknown keepalived version.
+    valid: [() => lintTcpCheck(' 80', 'brand_new 1')],
+  },
+  'nat-client-segment': {
+    invalid: [
+      [() => lintYaml(natLab({ rs: 'net: 10.0.0.3, routes: { default: 10.0.0.1 }' })), 'lab.yaml:7 rs'],
+      // The real server is also a director, and the other director is master.
+      [
+        () => lintYaml(vrrpPairLab().replace('mode: dr, reals: { rs: 1 }', 'mode: nat, reals: { lb2: 1 }')),
+        'lab.yaml:6 lb2',
+      ],
+    ],
+    valid: [
+      () => lintYaml(natLab()),
+      () => lintYaml(natLab({ rs: 'net: 10.0.0.3, routes: { 10.0.0.9/32: 10.0.0.1 }' })),
+      () => lintYaml(natLab({ rs: 'net: 10.0.0.3', service: ', masquerade: true' })),
+      () => lintYaml(natLab({ rs: 'net: 10.0.0.3' }).replace('mode: nat', 'mode: dr')),
+      () => lintYaml(natLab().replace('reals: { rs: 1 }', 'reals: { lb: 1 }')),
+    ],
+  },
+  'asymmetric-route': {
+    invalid: [
+      [() => lintYaml(natLab({ rs: 'lan: 172.16.0.3, routes: { default: 172.16.0.2 }' })), 'lab.yaml:7 172.16.0.2'],
+      [() => lintYaml(natLab({ rs: 'lan: 172.16.0.3' })), 'lab.yaml:7 rs'],
+      [() => lintYaml(ecmpLab('nat')), 'lab.yaml:8 rs'],
+      // One director at a time has the gateway's address.
+      [() => lintYaml(ecmpLab('nat', '172.16.0.100')), 'lab.yaml:8 rs'],
+      [() => lintYaml(twoArmLab('172.16.0.1')), 'lab.yaml:6 rs'],
+    ],
+    valid: [
+      () => lintYaml(twoArmLab('172.16.0.100')),
+      () => lintYaml(natLab()),
+      () => lintYaml(natLab({ rs: 'lan: 172.16.0.3, routes: { default: 172.16.0.2, 10.0.0.0/24: 172.16.0.1 }' })),
+      () => lintYaml(ecmpLab('nat, masquerade: true')),
+    ],
+  },
+  'quorum-unreachable': {
+    invalid: [
+      [
+        () =>
+          lintCustomConf(
+            'priority 80',
+            virtualServerConf('quorum 3\n  hysteresis 1', '10.0.0.3').replace('80 {\n  }', '80 {\n  weight 3\n  }'),
+          ),
+        'k.conf:10 hysteresis 1',
+      ],
+    ],
+    valid: [
+      () =>
+        lintCustomConf(
+          'priority 80',
+          virtualServerConf('quorum 3\n  hysteresis 0', '10.0.0.3').replace('80 {\n  }', '80 {\n  weight 3\n  }'),
+        ),
+      // keepalived resets these to quorum 1 and hysteresis 0.
+      () => lintCustomConf('priority 80', virtualServerConf('quorum 1\n  hysteresis 1', '10.0.0.3')),
+      () => lintCustomConf('priority 80', virtualServerConf('quorum 2\n  hysteresis 2', '10.0.0.3')),
+    ],
+  },
+  unsynced: {
+    invalid: [
+      [() => lintYaml(failoverLab('flow: survives')), 'lab.yaml:13 flow'],
+      [() => lintYaml(failoverLab('sticky: true', { service: ', persistence: 60s' })), 'lab.yaml:13 sticky'],
+      // The other director did not see the handshakes of these connections.
+      [() => lintYaml(failoverLab('flow: survives', { service: ', scheduler: mh' })), 'lab.yaml:13 flow'],
+    ],
+    valid: [
+      () => lintYaml(failoverLab('flow: breaks')),
+      () => lintYaml(failoverLab('flow: survives', { vrrp: ', syncdaemon: true' })),
+      () => lintYaml(failoverLab('flow: survives', { service: ', protocol: udp, scheduler: sh' })),
+      () =>
+        lintYaml(
+          failoverLab('flow: survives', {
+            service: ', scheduler: mh',
+            lb2: ', sysctls: { net.ipv4.vs.sloppy_tcp: 1 }',
+          }),
+        ),
+    ],
+  },
+  'sorry-unreachable': {
+    invalid: [[() => lintYaml(sorryServerLab('ip addr del 10.0.0.100/32 dev lo')), 'lab.yaml:9 sorry']],
+    valid: [
+      () => lintYaml(sorryServerLab('logger quorum lost')),
+      () => lintYaml(sorryServerLab('ip addr del 110.0.0.100/32 dev lo')),
+    ],
+  },
+  'inhibit-persistent': {
+    invalid: [[() => lintYaml(persistentInhibitLab('')), 'lab.yaml:9 inhibit']],
+    valid: [
+      () => lintYaml(persistentInhibitLab(', sysctls: { net.ipv4.vs.expire_quiescent_template: 1 }')),
+      () => lintYaml(persistentInhibitLab('').replace(', persistence: 60s', '')),
+      () => lintYaml(persistentInhibitLab('').replace(', inhibit: true', '')),
+    ],
+  },
+  'dead-host-undetected': {
+    invalid: [[() => lintYaml(udpLab('udp: 1s')), 'lab.yaml:9 udp']],
+    valid: [() => lintYaml(udpLab('ping: 1s'))],
+  },
+  'hash-drained': {
+    invalid: [
+      [() => lintYaml(poolLab('sh', '{ rs1: 1, rs2: 0 }')), 'lab.yaml:9 rs2'],
+      [() => lintYaml(poolLab('dh', '{ rs1: 1, rs2: 0 }')), 'lab.yaml:9 rs2'],
+      [() => lintYaml(`${poolLab('mh', '{ rs1: 1, rs2: 1 }')}scenario: [fault: drain:rs2]\n`), 'lab.yaml:9 rs2'],
+    ],
+    valid: [
+      () => lintYaml(`${poolLab('rr', '{ rs1: 1, rs2: 1 }')}scenario: [fault: drain:rs2]\n`),
+      () => lintYaml(poolLab('sh', '{ rs1: 1, rs2: 1 }')),
+      () => lintYaml(poolLab('mh', '{ rs1: 1, rs2: 0 }')),
+      () => lintYaml(poolLab('sh', '{ rs1: 0, rs2: 0 }')),
+    ],
+  },
+  'hash-weights': {
+    invalid: [
+      [() => lintYaml(poolLab('sh', '{ rs1: 300, rs2: 300 }')), 'lab.yaml:9 reals'],
+      [() => lintYaml(poolLab('sh', '{ rs1: 200, rs2: 200 }')), 'lab.yaml:9 reals'],
+    ],
+    valid: [
+      () => lintYaml(poolLab('sh', '{ rs1: 100, rs2: 100 }')),
+      () => lintYaml(poolLab('mh', '{ rs1: 300, rs2: 300 }')),
+    ],
+  },
+  'ovf-low-weights': {
+    invalid: [[() => lintYaml(poolLab('ovf', '{ rs1: 1, rs2: 0 }')), 'lab.yaml:9 reals']],
+    valid: [
+      () => lintYaml(poolLab('ovf', '{ rs1: 100, rs2: 0 }')),
+      () => lintYaml(poolLab('fo', '{ rs1: 1, rs2: 0 }')),
+      () => lintYaml(poolLab('ovf', '{ rs1: 0, rs2: 0 }')),
+    ],
+  },
+  'limit-counts-inactive': {
+    invalid: [[() => lintYaml(poolLab('rr', '{ rs1: { weight: 1, limit: 1000 }, rs2: 1 }')), 'lab.yaml:9 rs1']],
+    valid: [() => lintYaml(poolLab('rr', '{ rs1: { weight: 1, limit: 1200 }, rs2: 1 }'))],
+  },
+  'ftp-address': {
+    invalid: [[() => lintYaml(ftpLab('nat')), 'lab.yaml:9 port']],
+    valid: [() => lintYaml(ftpLab('dr')), () => lintYaml(ftpLab('nat').replace('port: 21', 'port: 22'))],
+  },
+  'tunnel-mtu': {
+    invalid: [[() => lintYaml(tunnelMtuLab(9000)), 'lab.yaml:9 web']],
+    valid: [() => lintYaml(tunnelMtuLab(1500)), () => lintYaml(convertToIpv4(tunnelMtuLab(9000)))],
+  },
+  'not-served': {
+    invalid: [
+      [
+        () => lintYaml(vrrpPairLab({ service: ', health: { http: /, port: 8080, interval: 1s, timeout: 10ms }' })),
+        'lab.yaml:9 8080',
+      ],
+      [() => lintYaml(vrrpPairLab({ service: ', app: banner' })), 'lab.yaml:9 banner'],
+      [() => lintYaml(redirectLab), 'lab.yaml:9 {'],
+    ],
+    valid: [
+      () => lintYaml(redirectLab.replace('301', '200')),
+      () =>
+        lintYaml(redirectLab.replace('kind: realserver', 'kind: realserver, files: { /etc/nginx/nginx.conf: ./own }'), {
+          own: 'x',
+        }),
+      () =>
+        lintYaml(
+          vrrpPairLab({ service: ', health: { http: /, port: 8080, interval: 1s, timeout: 10ms }' }).replace(
+            'kind: realserver',
+            'kind: realserver, serve: [8080/tcp]',
+          ),
+        ),
+      () =>
+        lintYaml(
+          vrrpPairLab({
+            service: ', app: banner',
+            more: 'scenario: [{ run: { on: rs, command: sshd } }, { contract: web }]\n',
+          }),
+        ),
+      () =>
+        lintYaml(
+          vrrpPairLab({ service: ', app: banner' }).replace('kind: realserver', 'kind: realserver, setup: ./sshd.sh'),
+          {
+            'sshd.sh': 'sshd',
+          },
+        ),
+    ],
+  },
+  'vip-dropped': {
+    invalid: [
+      [() => lintCustomConf('no_accept'), 'k.conf:4 no_accept'],
+      [() => lintCustomConf('strict_mode on'), 'k.conf:4 strict_mode on'],
+      [() => lintCustomConf('', 'global_defs {\n  vrrp_strict\n}\n'), 'k.conf:8 vrrp_strict'],
+    ],
+    valid: [
+      () => lintCustomConf('accept', 'global_defs {\n  vrrp_strict\n}\n'),
+      () => lintCustomConf('strict_mode off', 'global_defs {\n  vrrp_strict\n}\n'),
+      () => lintCustomConf('priority 255\n  no_accept'),
+    ],
+  },
+  'vip-as-source': {
+    invalid: [
+      [() => lintYaml(...ipv6PairLab('fd00::100/64')), 'k.conf:4 fd00::100/64'],
+      [() => lintYaml(...ipv6PairLab('fd00::100 preferred_lft forever')), 'k.conf:4 fd00::100 preferred_lft forever'],
+    ],
+    valid: [
+      () => lintYaml(...ipv6PairLab('fd00::100')),
+      () => lintYaml(...ipv6PairLab('fd00::100/64 preferred_lft 0')),
+      // In NAT mode, real servers do not have the VIP.
+      () => lintYaml(...ipv6PairLab('fd00::100/64', 'nat')),
+    ],
+  },
+  'balanced-twice': {
+    invalid: [[() => lintLocalNodeLab('priority 80'), 'lab.yaml:9 lb2']],
+    valid: [
+      () => lintLocalNodeLab('priority 80\n  notify "/bin/true"'),
+      () => lintLocalNodeLab('priority 80', ', mark: 7'),
+      () => lintCustomConf('priority 80'),
+      () => lintYaml(vrrpPairLab().replace('reals: { rs: 1 }', 'reals: { lb1: 1, lb2: 1 }')),
+    ],
+  },
+  'suspended-checks': {
+    invalid: [[() => lintCustomConf('', virtualServerWith('ha_suspend')), 'k.conf:8 ha_suspend']],
+    valid: [
+      () => lintCustomConf('', virtualServerWith('alpha')),
+      () =>
+        lintYaml(
+          vrrpPairLab({ lb2: KEEPALIVED, service: ', health: { tcp: 10ms, interval: 1s }, suspend: true' }),
+          customConf('', virtualServerWith('ha_suspend')),
+        ),
+      // Port 0 matches all ports.
+      () =>
+        lintYaml(
+          vrrpPairLab({
+            lb2: KEEPALIVED,
+            service: ', health: { tcp: 10ms, interval: 1s, port: 80 }, suspend: true',
+          }).replace('port: 80, mode', 'port: 0, persistence: 1m, mode'),
+          customConf('', virtualServerWith('ha_suspend').replaceAll(' 80 {', ' 0 {')),
+        ),
+    ],
+  },
+  'no-route': {
+    invalid: [
+      [() => lintYaml(ospfLab()), 'lab.yaml:6 lb'],
+      [() => lintYaml(vrrpPairLab().replace('lan: 10.0.0.3', 'lan: 10.0.0.3/32')), 'lab.yaml:7 rs'],
+      [() => lintYaml(vrrpPairLab().replace('lan: 10.0.0.9', 'lan: 10.0.0.9/29')), 'lab.yaml:4 c'],
+      // Another client can reach the VIP, and no contract sends requests from this one.
+      [
+        () => lintYaml(vrrpPairLab().replace('  c: {', '  d: { kind: client, lan: 10.0.0.8/32 }\n  c: {')),
+        'lab.yaml:4 d',
+      ],
+    ],
+    valid: [
+      () => lintYaml(vrrpPairLab()),
+      () => lintYaml(ospfLab(', routes: { default: 10.2.0.1 }')),
+      () =>
+        lintYaml(vrrpPairLab().replace('lan: 10.0.0.3', 'lan: 10.0.0.3/32, setup: ./routes.sh'), {
+          'routes.sh': 'true',
+        }),
+      () => lintYaml(vrrpPairLab().replace('lan: 10.0.0.3', 'lan: 10.0.0.3/32, manual: true')),
+    ],
+  },
+  'reply-dropped': {
+    invalid: [
+      [() => lintYaml(drGatewayLab()), 'lab.yaml:8 rs'],
+      [() => lintYaml(drGatewayLab({ lb: ', sysctls: { net.ipv4.conf.eth1.accept_local: 1 }' })), 'lab.yaml:8 rs'],
+      [() => lintYaml(drGatewayLab({ lb: ', sysctls: { net.ipv4.ip_forward: 1 }' })), 'lab.yaml:8 rs'],
+    ],
+    valid: [
+      () => lintYaml(drGatewayLab({ rs: '172.16.0.2' })),
+      () => lintYaml(drGatewayLab({ lb: ', sysctls: { net.ipv4.ip_forward: 1, net.ipv4.conf.eth1.accept_local: 1 }' })),
+      () => lintYaml(natLab()),
+    ],
+  },
+};
+
+describe.each(LINT_RULE_IDS)('lint rule %s', (id) => {
+  const filterByRule = (warnings: readonly string[]) => warnings.filter((text) => text.startsWith(`${id} `));
+  it.each(CASES[id].invalid)('reports a warning at the right location (%#)', (runLint, location) =>
+    expect(filterByRule(runLint())).toEqual([`${id} ${location}`]),
+  );
+  it.each(CASES[id].valid)('accepts a similar valid configuration (%#)', (runLint) =>
+    expect(filterByRule(runLint())).toEqual([]),
+  );
+});
+
+describe('linter', () => {
+  it('suppresses only the rules that are disabled with a reason', () => {
+    const suppression = 'lint_ignore: { equal-priorities: whoever is master stays it }\n';
+    const yaml = vrrpPairLab({
+      priorities: '{ lb1: 90, lb2: 90 }',
+      service: ', health: { tcp: 3s, interval: 1s }',
+      more: suppression,
+    });
+    expect(lintYaml(yaml)).toEqual(['slow-health lab.yaml:9 health']);
+  });
+
+  it('suppresses one warning with a comment that gives a reason on or above its line', () => {
+    const yaml = (above = '') =>
+      vrrpPairLab({ priorities: '{ lb1: 90, lb2: 90 }', service: `, health: { tcp: 3s, interval: 1s }` }).replace(
+        '  web:',
+        `${above}  web:`,
+      );
+    const slow = 'slow-health lab.yaml:9 health';
+    const equal = 'equal-priorities lab.yaml:11 90';
+    expect(lintYaml(yaml().replace(' }\nvrrp', ' } # lint_ignore slow-health: never silent\nvrrp'))).toEqual([equal]);
+    expect(lintYaml(yaml('  # lint_ignore slow-health: never\n  # silent\n'))).toEqual([
+      'equal-priorities lab.yaml:13 90',
+    ]);
+    expect(lintYaml(yaml('  # lint_ignore slow-health:\n'))).toHaveLength(2);
+    expect(lintYaml(yaml().replace(' }\nvrrp', ' } # lint_ignore mapped-port: no\nvrrp'))).toEqual([equal, slow]);
+    const suppressedLine = 'priority 100 # lint_ignore equal-priorities: whoever is master stays it';
+    expect(lintCustomConf(suppressedLine)).toEqual([]);
+  });
+
+  it.each([
+    ['equal-priority: x', 'unknown key "equal-priority"; did you mean "equal-priorities"?'],
+    ['equal-priorities: ""', 'expected the reason, in words'],
+  ])('rejects an invalid suppression: %s', (text, message) =>
+    expect(() => lintYaml(vrrpPairLab({ more: `lint_ignore: { ${text} }\n` }))).toThrow(message),
+  );
+
+  it("follows includes into the node's files", () => {
+    const lb2 = `${KEEPALIVED}, files: { /etc/keepalived/conf.d/a.conf: ./a.conf }`;
+    const files = {
+      'k.conf': 'include conf.d/*.conf\n',
+      'a.conf':
+        '@lb1 x\nvrrp_instance V {\n  virtual_router_id 1\n  priority 100\n  virtual_ipaddress { 10.0.0.100 }\n}\n',
+    };
+    expect(lintYaml(vrrpPairLab({ lb2 }), files)).toEqual(['equal-priorities a.conf:4 priority 100']);
+  });
+
+  it('matches the generated rule reference', () =>
+    expect(renderLintReference()).toMatchFileSnapshot('../../../docs/advice.md'));
+});
+
+describe.each(listLabNames())('lab %s', (name) => {
+  const parsed = readLabFile(findLabFile(name));
+  if (!parsed.ok) throw new Error(parsed.error.map(formatDiagnostic).join('\n'));
+  const { lab } = parsed.value;
+  it('has no unsuppressed lint warnings', () => expect(lintLab(parsed.value)).toEqual([]));
+  it('has no unused suppressions', () => {
+    const { lintSuppressions = {}, ...rest } = lab;
+    const reportedIds = new Set(lintLab({ ...parsed.value, lab: rest }).map((warning) => warning.id));
+    expect(Object.keys(lintSuppressions).filter((id) => !reportedIds.has(id as LintRuleId))).toEqual([]);
+  });
+});

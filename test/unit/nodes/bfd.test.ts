@@ -1,0 +1,50 @@
+import { describe, expect, it } from 'vitest';
+import { readLab } from '../../../src/config/read.ts';
+import { getNode } from '../../../src/core/model/lookup.ts';
+import { buildRoutingConfig } from '../../../src/nodes/frr/frr-conf.ts';
+import { buildBfdChecks } from '../../../src/verify/checks/routes.ts';
+import type { Testbed } from '../../../src/verify/checks/testbed.ts';
+
+describe('BFD with BGP', () => {
+  const parsed = readLab('labs/dr-bgp/lab.yaml');
+  if (!parsed.ok) throw new Error('labs/dr-bgp is invalid');
+  const files = (node: string) => buildRoutingConfig(parsed.value, getNode(parsed.value, node), 'addresses').files;
+
+  it('configures static bfdd sessions on a director, so that bgpd does not recreate them', () => {
+    const { '/etc/frr/bfdd.conf': bfdd, '/etc/frr/bgpd.conf': bgpd } = files('lb1');
+    expect(bfdd).toContain(' peer 172.20.0.1 local-address 172.20.0.2 interface eth0\n  profile wan\n exit\n');
+    expect(bgpd).not.toContain('bfd');
+  });
+
+  it('lets bgpd create the sessions on a router', () => {
+    const { '/etc/frr/bfdd.conf': bfdd, '/etc/frr/bgpd.conf': bgpd } = files('switch');
+    expect(bgpd).toContain(' neighbor 172.20.0.2 bfd profile wan\n');
+    expect(bfdd).not.toContain(' peer ');
+  });
+
+  it("fails if a router's receive interval is longer than in the lab file", async () => {
+    const [domain] = parsed.value.bgp ?? [];
+    if (!domain) throw new Error('labs/dr-bgp has no BGP');
+    const fakeRun = (receiveIntervalMs: number) => async () => {
+      const timers = {
+        'receive-interval': receiveIntervalMs,
+        'remote-transmit-interval': 600,
+        'remote-detect-multiplier': 2,
+      };
+      return JSON.stringify(['172.20.0.2', '172.20.0.6'].map((peer) => ({ peer, status: 'up', ...timers })));
+    };
+    const observeBfd = (receiveIntervalMs: number) =>
+      buildBfdChecks(parsed.value, domain)[0]?.observe({
+        lab: parsed.value,
+        run: fakeRun(receiveIntervalMs),
+      } as unknown as Testbed);
+    expect(await observeBfd(600)).toMatchObject({
+      ok: true,
+      actual: 'lb1: every 600 ms, 2 misses; lb2: every 600 ms, 2 misses',
+    });
+    expect(await observeBfd(2400)).toMatchObject({
+      ok: false,
+      actual: expect.stringContaining('lb1: every 2.40 s, 2 misses'),
+    });
+  });
+});

@@ -1,0 +1,108 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterAll, afterEach, describe, expect, it } from 'vitest';
+import { readLab } from '../../../src/config/read.ts';
+import { getNode } from '../../../src/core/model/lookup.ts';
+import { getLabImages, getNodeImage } from '../../../src/deploy/kernels/choose-kernels.ts';
+import { getCustomFrrChecks, validateCustomFrr, withCustomFrr } from '../../../src/nodes/frr/custom-frr.ts';
+import { getImageTag, LIBRARY_CHECK_FILES, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
+import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'lvslab-own-'));
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterEach(() => {
+  delete process.env['LAB_FRR'];
+});
+
+const ELF = '\x7fELF and more';
+/** Writes a fake FRR build, points LAB_FRR at it and returns its folder. */
+function useFakeBuild(name: string, files: Readonly<Record<string, string>>): string {
+  for (const [file, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, name, file)), { recursive: true });
+    writeFileSync(join(folder, name, file), content);
+  }
+  process.env['LAB_FRR'] = join(folder, name);
+  return join(folder, name);
+}
+const COMPLETE_BUILD = { 'sbin/mgmtd': ELF, 'sbin/zebra': ELF, 'sbin/ospfd': ELF, 'lib/libfrr.so.0': ELF };
+
+describe('a custom FRR', () => {
+  it('adds binaries and libraries from any subfolder to the image, but not wrapper scripts', () => {
+    expect(withCustomFrr(NODE_IMAGE)).toBe(NODE_IMAGE);
+    const buildFolder = useFakeBuild('tree', {
+      'zebra/zebra': '#!/bin/sh\n',
+      'zebra/.libs/zebra': ELF,
+      'mgmtd/.libs/mgmtd': ELF,
+      'lib/.libs/libfrr.so.0': ELF,
+      'lib/.libs/libfrr.so.0.0.0': ELF,
+      'lib/.libs/libfrr.a': ELF,
+      'doc/zebra.rst': 'text',
+    });
+    expect(validateCustomFrr()).toBeUndefined();
+    expect(withCustomFrr(NODE_IMAGE)).toEqual({
+      name: 'frr',
+      parent: NODE_IMAGE,
+      customFiles: {
+        'libfrr.so.0': join(buildFolder, 'lib/.libs/libfrr.so.0'),
+        mgmtd: join(buildFolder, 'mgmtd/.libs/mgmtd'),
+        zebra: join(buildFolder, 'zebra/.libs/zebra'),
+      },
+      projectFiles: LIBRARY_CHECK_FILES,
+    });
+    const tag = getImageTag(withCustomFrr(NODE_IMAGE));
+    writeFileSync(join(buildFolder, 'zebra/.libs/zebra'), `${ELF}, built again`);
+    expect(getImageTag(withCustomFrr(NODE_IMAGE))).not.toBe(tag);
+  });
+
+  it('checks the libraries of only the daemons that it provides', () => {
+    expect(getCustomFrrChecks(['mgmtd', 'zebra', 'bgpd'])).toEqual([]);
+    useFakeBuild('whole', COMPLETE_BUILD);
+    expect(getCustomFrrChecks(['mgmtd', 'zebra', 'bgpd']).map((c) => c.file)).toEqual([
+      '/opt/frr/mgmtd',
+      '/opt/frr/zebra',
+    ]);
+  });
+
+  it('uses the Debian package for a version number, without mgmtd before 9.0', () => {
+    const result = readLab('labs/fnat-ospf/lab.yaml');
+    if (!result.ok) throw new Error('the lab file is invalid');
+    const programs = (version: string) => {
+      process.env['LAB_FRR'] = version;
+      expect(validateCustomFrr()).toBeUndefined();
+      expect(withCustomFrr(NODE_IMAGE)).toEqual({
+        name: 'debian',
+        parent: NODE_IMAGE,
+        arguments: { PROGRAM: 'frr', VERSION: version },
+      });
+      return Object.entries(buildNodeConfig(result.value, getNode(result.value, 'switch')).programs).map(([n, p]) => [
+        n,
+        ...p.after,
+      ]);
+    };
+    expect(programs('10.3')).toEqual([['mgmtd'], ['zebra', 'mgmtd'], ['ospfd', 'zebra']]);
+    expect(programs('8.4.4')).toEqual([['zebra'], ['ospfd', 'zebra']]);
+  });
+
+  it('is installed only on nodes that run FRR', () => {
+    const result = readLab('labs/fnat-ospf/lab.yaml');
+    if (!result.ok) throw new Error('the lab file is invalid');
+    const lab = result.value;
+    useFakeBuild('whole', COMPLETE_BUILD);
+    const kindsWithFrr = lab.nodes.filter((n) => getNodeImage(lab, n, 'host').name === 'frr').map((n) => n.kind);
+    expect(new Set(kindsWithFrr)).toEqual(new Set(['director', 'switch']));
+    expect(getLabImages(lab).map((i) => i.name)).toContain('frr');
+  });
+
+  it.each([
+    ['nothing-there', 'which is no folder'],
+    ['whole/sbin/zebra', 'which is no folder'],
+    ['whole/lib', 'in which there is no program mgmtd and no zebra'],
+  ])('reports why the path %s is unusable', (name, reason) => {
+    useFakeBuild('whole', COMPLETE_BUILD);
+    process.env['LAB_FRR'] = join(folder, name);
+    expect(validateCustomFrr()).toContain(`LAB_FRR or --frr names ${join(folder, name)}, ${reason}`);
+    const result = readLab('labs/fnat-ospf/lab.yaml');
+    expect(() => result.ok && getLabImages(result.value)).toThrow(/FRR is not available/);
+  });
+});

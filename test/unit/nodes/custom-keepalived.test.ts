@@ -1,0 +1,66 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, describe, expect, it } from 'vitest';
+import { drivers } from '../../../src/nodes/drivers/index.ts';
+import { getImageTag, LIBRARY_CHECK_FILES, NODE_IMAGE, sortInBuildOrder } from '../../../src/nodes/images/images.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'lvslab-own-'));
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterEach(() => {
+  delete process.env['LAB_KEEPALIVED'];
+});
+const { ipvs } = drivers;
+/** The magic number of an executable; see elf(5). */
+const ELF = '\x7fELF';
+
+describe('a custom keepalived', () => {
+  it('replaces the default director image with one tagged by content', () => {
+    expect(ipvs.image()).toBe(NODE_IMAGE);
+    const tags = ['one', 'other'].map((content) => {
+      const file = join(folder, content);
+      writeFileSync(file, `${ELF}${content}`);
+      process.env['LAB_KEEPALIVED'] = file;
+      expect(ipvs.checkBuild()).toBeUndefined();
+      expect(ipvs.image()).toEqual({
+        name: 'keepalived',
+        parent: NODE_IMAGE,
+        customFiles: { keepalived: file },
+        projectFiles: LIBRARY_CHECK_FILES,
+      });
+      return getImageTag(ipvs.image());
+    });
+    expect(new Set([...tags, getImageTag(NODE_IMAGE)]).size).toBe(3);
+  });
+  it('uses the Debian package for a version number', () => {
+    process.env['LAB_KEEPALIVED'] = '2.2.7';
+    expect(ipvs.checkBuild()).toBeUndefined();
+    const debianImage = { name: 'debian', parent: NODE_IMAGE, arguments: { PROGRAM: 'keepalived', VERSION: '2.2.7' } };
+    expect(ipvs.image()).toEqual(debianImage);
+    expect(
+      sortInBuildOrder([ipvs.image(), { ...debianImage, arguments: { PROGRAM: 'frr', VERSION: '8.4.4' } }]),
+    ).toHaveLength(3);
+  });
+  it('is found in a build folder, along with its libraries', () => {
+    mkdirSync(join(folder, 'tree/usr/sbin'), { recursive: true });
+    const program = join(folder, 'tree/usr/sbin/keepalived');
+    const library = join(folder, 'tree/libmagic.so.1');
+    for (const file of [program, library, join(folder, 'tree/other')]) writeFileSync(file, ELF);
+    writeFileSync(join(folder, 'tree/keepalived'), '#!/bin/sh\n');
+    process.env['LAB_KEEPALIVED'] = join(folder, 'tree');
+    expect(ipvs.checkBuild()).toBeUndefined();
+    expect(ipvs.image().customFiles).toEqual({ keepalived: program, 'libmagic.so.1': library });
+  });
+  it.each([
+    ['nothing-there', 'which does not exist'],
+    ['empty', 'in which there is no program keepalived'],
+    ['script', 'which is a script, or something else that is no program'],
+  ])('reports why the path %s is unusable', (name, reason) => {
+    mkdirSync(join(folder, 'empty'), { recursive: true });
+    writeFileSync(join(folder, 'script'), '#!/bin/sh\nexec keepalived "$@"\n');
+    process.env['LAB_KEEPALIVED'] = join(folder, name);
+    expect(ipvs.checkBuild()).toContain(
+      `LAB_KEEPALIVED or --keepalived names ${join(folder, name)}, ${reason}; name the program`,
+    );
+  });
+});

@@ -1,0 +1,293 @@
+import { describe, expect, it } from 'vitest';
+import { readLab } from '../../../src/config/read.ts';
+import type { Fault } from '../../../src/core/model/fault.ts';
+import type { HealthProbe } from '../../../src/core/model/health.ts';
+import type { FaultKind } from '../../../src/core/model/keywords.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
+import { getNode, getService } from '../../../src/core/model/lookup.ts';
+import type { LabNode } from '../../../src/core/model/node.ts';
+import type { Service } from '../../../src/core/model/service.ts';
+import type { Packet } from '../../../src/core/net/packet.ts';
+import { buildNetemArgs } from '../../../src/deploy/faults/shape.ts';
+import { findSplitBrainInstances, predictFailovers, predictWithdrawals } from '../../../src/nodes/faults/failovers.ts';
+import { faultDefinitions } from '../../../src/nodes/faults/index.ts';
+import { formatFaultSyntax, parseFault } from '../../../src/nodes/faults/parse.ts';
+import { findMasterIntervals, splitBrainDurationMs } from '../../../src/verify/checks/adverts.ts';
+import { hasAnnouncementRace } from '../../../src/verify/checks/takeover.ts';
+import { buildHistogram, computeDistribution } from '../../../src/verify/results/distribution.ts';
+import { extendForAnnouncementRace, getOutageBudget, getUdpFlowBudget } from '../../../src/verify/scenario/budget.ts';
+import { fnatLab } from '../../support/lab-fixtures.ts';
+
+const lab = fnatLab();
+
+function loadBundledLab(name: string): Lab {
+  const result = readLab(`labs/${name}/lab.yaml`);
+  if (!result.ok) throw new Error(`labs/${name} is invalid`);
+  return result.value;
+}
+
+function fault(text: string, testLab: Lab = lab): Fault {
+  const parsed = parseFault(text, testLab);
+  if (!parsed.ok) throw new Error(parsed.error);
+  return parsed.value;
+}
+
+describe('fault syntax', () => {
+  it.each([
+    ['kill:lb1', { kind: 'kill', node: 'lb1', segments: [] }],
+    ['hang:lb1/keepalived', { kind: 'hang', program: 'keepalived' }],
+    ['cut:lb1', { kind: 'cut', segments: ['lan'] }],
+    ['loss:rs1@lan', { kind: 'loss', segments: ['lan'], amount: '10%' }],
+    ['delay:lb1=200ms', { kind: 'delay', amount: '200ms' }],
+    ['partition:lb1+lb2', { kind: 'partition', other: 'lb2' }],
+    ['poison:rs2=192.168.100.254', { kind: 'poison', amount: '192.168.100.254' }],
+  ])('parses %s', (text, expected) => expect(fault(text)).toMatchObject({ text, ...expected }));
+
+  it.each([
+    ['kil:lb1', /there is no fault "kil"; did you mean "kill"\?/],
+    ['kill', /invalid fault "kill"; a fault is written as kill:NODE/],
+    ['kill:lb3', /there is no node "lb3"/],
+    ['pause:lb1/nginx', /invalid form of pause: "pause:lb1\/nginx"; write pause:NODE/],
+    ['hang:lb1', /write hang:NODE\/PROGRAM/],
+    ['cut:lb1@wan', /"lb1" has no card on segment "wan"/],
+    ['partition:lb1', /write partition:NODE\+NODE/],
+    ['loss:lb1=lots', /loss needs a share such as 10%/],
+    ['poison:rs2', /poison needs the IPv4 address that it claims/],
+    ['kill:lb1=5', /kill takes no amount/],
+    ['drain:client', /"client" is a real server of no service/],
+    ['withdraw:lb1', /"lb1" announces no VIP by OSPF/],
+  ])('rejects %s with a helpful message', (text, expected) => {
+    const parsed = parseFault(text, lab);
+    expect(parsed.ok ? '' : parsed.error).toMatch(expected);
+  });
+
+  it('combines netem faults on a link, using the latest of each kind', () => {
+    const activeFaults = ['delay:lb1=50ms', 'duplicate:lb1=5%', 'rate:rs1=1mbit', 'kill:rs2', 'delay:lb1=80ms'].map(
+      (text) => {
+        const parsedFault = fault(text);
+        return { fault: parsedFault, definition: faultDefinitions[parsedFault.kind] };
+      },
+    );
+    expect(buildNetemArgs(activeFaults, 'lb1', 'lan')).toBe('netem limit 10000 duplicate 5% delay 80ms');
+    expect(buildNetemArgs(activeFaults.slice(0, -1), 'lb1', 'lan')).toBe('netem limit 10000 duplicate 5% delay 50ms');
+    expect(buildNetemArgs(activeFaults, 'rs1', 'lan')).toBe('netem limit 10000 rate 1mbit');
+    expect([buildNetemArgs(activeFaults, 'rs2', 'lan'), buildNetemArgs(activeFaults, 'lb1', 'wan')]).toEqual(['', '']);
+  });
+
+  it('has a usage string for every fault kind', () => {
+    for (const kind of Object.keys(faultDefinitions) as FaultKind[])
+      expect(formatFaultSyntax(kind)).toMatch(new RegExp(`^${kind}:[A-Z]`));
+  });
+});
+
+describe('failovers and route withdrawals caused by a fault', () => {
+  const describeFailovers = (text: string, testLab = lab) =>
+    predictFailovers(testLab, fault(text, testLab)).map(
+      (m) => `${m.vrrp.name} ${m.to.name}${m.resigned ? ' at once' : ''}`,
+    );
+  it.each([
+    ['kill:lb1', ['VI_1 lb2']],
+    ['pause:lb1', ['VI_1 lb2']],
+    ['stop:lb1/keepalived', ['VI_1 lb2 at once']],
+    ['cut:lb1@lan', ['VI_1 lb2']],
+    ['kill:lb2', []],
+    ['kill:lb1/nginx', []],
+    ['deaf:lb1', []],
+    ['partition:lb1+lb2', []],
+  ])('%s', (text, expected) => expect(describeFailovers(text)).toEqual(expected));
+  it('fails over a whole sync group, but otherwise only the instance on the cut segment', () => {
+    expect(describeFailovers('cut:director1@wan', loadBundledLab('nat-mysql'))).toEqual([
+      'VI_1 director2',
+      'VI_GATEWAY director2',
+    ]);
+    expect(describeFailovers('cut:lb1@wan', loadBundledLab('nat-keepalived'))).toEqual(['VI_1 lb2']);
+  });
+  it('reports split brain for a partition', () =>
+    expect(findSplitBrainInstances(lab, fault('partition:lb1+lb2')).map((v) => v.name)).toEqual(['VI_1']));
+  it.each([
+    ['kill:lb1', { notified: false, detectedByBfd: true }],
+    ['hang:lb1/ospfd', { notified: false, detectedByBfd: false }],
+    ['withdraw:lb1', { notified: true }],
+  ])('withdraws the OSPF route after %s', (text, expected) => {
+    const testLab = loadBundledLab('fnat-ospf-bfd');
+    expect(predictWithdrawals(testLab, fault(text, testLab))).toMatchObject([{ from: 'lb1', ...expected }]);
+  });
+  it.each([
+    ['hang:lb1/ospf6d', [{ domain: { name: 'wan6' }, notified: false, detectedByBfd: false }]],
+    ['hang:lb1/ospfd', [{ domain: { name: 'wan4' }, notified: false, detectedByBfd: false }]],
+    ['cut:lb1@lan', [{ quorum: [{ name: 'six' }] }, { quorum: [{ name: 'four' }] }]],
+    ['deaf:lb1@lan', [{ notified: true }, { notified: true }]],
+    ['loss:lb1@lan', []],
+    ['cut:rs1', []],
+  ])('withdraws only from the affected routing domains after %s', (text, expected) => {
+    const testLab = loadBundledLab('dr-ospf6');
+    expect(predictWithdrawals(testLab, fault(text, testLab))).toMatchObject(expected);
+  });
+  it('expects a withdrawal on quorum loss only if the director removes every VIP of the domain', () => {
+    const testLab = loadBundledLab('dr-ospf6');
+    const [ipv6Service, ipv4Service] = testLab.services;
+    const countWithdrawals = (quorum?: Service['quorum']) =>
+      predictWithdrawals(
+        { ...testLab, services: [{ ...ipv6Service, quorum } as Service, ipv4Service as Service] },
+        fault('cut:lb1@lan', testLab),
+      ).length;
+    expect([
+      countWithdrawals(ipv6Service?.quorum),
+      countWithdrawals({ weight: 1, down: 'logger lost' }),
+      countWithdrawals(undefined),
+    ]).toEqual([2, 1, 1]);
+    // Removing the VIP of one service also removes it for another service that shares it.
+    const sameVipService = { ...ipv6Service, name: 'twin', quorum: undefined } as unknown as Service;
+    const ospf = testLab.ospf.map((d) => (d.family === 6 ? { ...d, services: [...d.services, 'twin'] } : d));
+    expect(
+      predictWithdrawals(
+        { ...testLab, ospf, services: [...testLab.services, sameVipService] },
+        fault('cut:lb1@lan', testLab),
+      ).length,
+    ).toBe(2);
+  });
+  it.each([
+    ['kill:lb1', { notified: false, detectedByBfd: true }],
+    ['kill:lb1/bgpd', { notified: true }],
+    ['stop:lb1/bgpd', { notified: true }],
+    ['hang:lb1/bgpd', { notified: false, detectedByBfd: false }],
+    ['withdraw:lb1', { notified: true }],
+    ['drain:lb1', { notified: true }],
+  ])('withdraws the BGP route after %s', (text, expected) => {
+    const testLab = loadBundledLab('dr-bgp');
+    expect(predictWithdrawals(testLab, fault(text, testLab))).toMatchObject([{ from: 'lb1', ...expected }]);
+  });
+});
+
+describe('outage budget', () => {
+  const budget = (text: string, testLab = lab, name = testLab.services[0]?.name ?? '') => {
+    const parsedFault = fault(text, testLab);
+    return getOutageBudget(testLab, getService(testLab, name), parsedFault, predictFailovers(testLab, parsedFault));
+  };
+  it.each([
+    ['kill:lb1', 3687.5],
+    ['stop:lb1/keepalived', 687.5],
+    ['kill:lb2', 0],
+    ['drain:rs1', 0],
+    ['stop:rs1/nginx', 3000 + 2 * 1000],
+    ['reset:rs1', 3000 + 2 * 1000],
+    ['kill:rs1', 3000 + 2 * 1000 + 3 * 3000],
+  ])('%s: %d ms', (text, expectedMs) => expect(budget(text)?.ms).toBe(expectedMs));
+  it.each(['loss:lb1', 'starve:lb1', 'halfopen:rs1', 'pause:rs1', 'slow:rs1'])('is unbounded for %s', (text) =>
+    expect(budget(text)).toBeUndefined(),
+  );
+  it.each([
+    ['sh', false, undefined],
+    ['mh', false, undefined],
+    ['mh', true, 0],
+  ] as const)(
+    'is unbounded for a drained server with %s unless fallback is enabled (%s)',
+    (scheduler, hasFallback, expectedMs) => {
+      const overrides = { scheduler, ...(hasFallback ? { fallsBack: true as const } : {}) };
+      expect(budget('drain:rs1', { ...lab, services: lab.services.map((s) => ({ ...s, ...overrides })) })?.ms).toBe(
+        expectedMs,
+      );
+    },
+  );
+  it('is unknown for a hung server with custom health checks, which may only test that it accepts connections', () => {
+    const budgetWithProbeMs = (probe: HealthProbe) => {
+      const services = lab.services.map((s) => ({ ...s, ...(s.health ? { health: { ...s.health, probe } } : {}) }));
+      return budget('hang:rs1/nginx', { ...lab, services })?.ms;
+    };
+    expect([
+      budgetWithProbeMs({ kind: 'http', pages: [{ path: '/' }] }),
+      budgetWithProbeMs({ kind: 'custom', pages: 1 }),
+    ]).toEqual([3000 + 2 * 1000 + 3 * 3000, undefined]);
+  });
+  it('includes throttling and the OSPF dead interval, or the BFD time if BFD detects the fault', () => {
+    expect(budget('kill:lb1', loadBundledLab('fnat-ospf'))?.ms).toBe(40_000 + 2 * 5000);
+    expect(budget('kill:lb1', loadBundledLab('fnat-ospf-bfd'))?.ms).toBe(900 + 2 * 50);
+    expect(budget('hang:lb1/ospfd', loadBundledLab('fnat-ospf-bfd'))?.ms).toBe(4000 + 2 * 50);
+  });
+  it('includes the time to detect quorum loss', () =>
+    expect(budget('cut:lb1@lan', loadBundledLab('dr-ospf6'))?.description).toBe(
+      'quorum lost: every 1.00 s + 1 retry × 1.00 s + 2 timeouts × 1.00 s + LSA and SPF throttle 2 × 50 ms',
+    ));
+  it('uses the BGP hold time, or the BFD time if BFD detects the fault', () => {
+    const bgp = loadBundledLab('dr-bgp');
+    expect(budget('kill:lb1', bgp)?.description).toBe('BFD 2 × 600 ms + BGP tells at once');
+    expect(budget('hang:lb1/bgpd', bgp)?.ms).toBe(6000);
+    expect(budget('withdraw:lb1', bgp)?.ms).toBe(0);
+  });
+  it('is zero for a reload', () => expect(budget('reload:lb1/keepalived')).toMatchObject({ ms: 0, lossless: true }));
+  it('is longer for a UDP flow that the director drops until its connection entry expires', () => {
+    const testLab = loadBundledLab('udp-flow');
+    const udpOutageMs = (sysctl: string, overrides: Partial<Lab> = {}) => {
+      const nodes = testLab.nodes.map((n) => (n.kind === 'director' ? { ...n, sysctls: { [sysctl]: '1' } } : n));
+      const changed = { ...testLab, nodes, ...overrides };
+      const parsedFault = fault('kill:rs1', changed);
+      return getUdpFlowBudget(changed, getService(changed, 'log'), parsedFault, { ms: 100, description: '' }).ms;
+    };
+    expect(udpOutageMs('net.ipv4.vs.expire_nodest_conn')).toBe(100);
+    expect(udpOutageMs('net/ipv4/vs/expire_nodest_conn')).toBe(100);
+    expect(udpOutageMs('net.ipv4.vs.conntrack')).toBe(100 + 300_000 + Math.ceil((300_000 * 8) / 63));
+    expect(udpOutageMs('net.ipv4.vs.conntrack', { timeouts: { tcpMs: 9000, finMs: 9000, udpMs: 5000 } })).toBe(
+      100 + 5000 + 2500,
+    );
+  });
+  it('uses the VRRP instances of the service, with skew in advert intervals for version 3 and in seconds for version 2', () => {
+    const vrrp = loadBundledLab('vrrp');
+    expect(budget('kill:lb1', vrrp, 'quick')?.description).toBe('3 × 200 ms + (256 − 80)/256 × 200 ms');
+    expect(budget('kill:lb1', vrrp, 'unicast')?.description).toBe('3 × 1.00 s + (256 − 80)/256 × 1.00 s');
+  });
+});
+
+describe('VRRP master history', () => {
+  const advert = (node: string, timeMs: number, priority = 100): Packet =>
+    ({
+      kind: 'vrrp',
+      timeUs: timeMs * 1000,
+      segment: 'lan',
+      srcMac: lab.nodes.find((n) => n.name === node)?.interfaces[0]?.mac ?? '',
+      id: 123,
+      priority,
+    }) as Packet;
+  const [vrrp] = lab.vrrp;
+  if (!vrrp) throw new Error('no instance');
+  it('derives master intervals from consecutive adverts', () => {
+    const packets = [0, 1000, 2000].map((timeMs) => advert('lb1', timeMs));
+    packets.push(advert('lb1', 2100, 0), advert('lb2', 5000, 80), advert('lb2', 6000, 80));
+    expect(findMasterIntervals(lab, vrrp, packets)).toEqual([
+      { node: 'lb1', startUs: 0, endUs: 2_000_000 },
+      { node: 'lb2', startUs: 5_000_000, endUs: 6_000_000 },
+    ]);
+    expect(splitBrainDurationMs(findMasterIntervals(lab, vrrp, packets))).toBe(0);
+  });
+  it('extends the budget if the old master sent the last gratuitous ARP', () => {
+    const [lb1, lb2] = ['lb1', 'lb2'].map((n) => getNode(lab, n)) as [LabNode, LabNode];
+    const garp = (node: string, timeMs: number): Packet =>
+      ({ ...advert(node, timeMs), kind: 'arp', sender: '192.168.100.254', target: '192.168.100.254' }) as Packet;
+    expect(hasAnnouncementRace(vrrp, lb2, lb1, [garp('lb2', 1), garp('lb1', 2), garp('lb1', 3)])).toBe(false);
+    expect(hasAnnouncementRace(vrrp, lb2, lb1, [garp('lb2', 1), garp('lb1', 2), garp('lb2', 3)])).toBe(true);
+    expect(hasAnnouncementRace(vrrp, lb2, lb1, [garp('lb2', 1)])).toBe(false);
+    expect(extendForAnnouncementRace({ ms: 1000, description: 'one advert' }, 'lb2')).toEqual({
+      ms: 6000,
+      description: 'one advert + garp_master_delay 5.00 s, because lb2 announced its addresses again after that',
+    });
+  });
+  it('measures how long there were two masters', () => {
+    const packets = [0, 1000, 2000].flatMap((timeMs) => [advert('lb1', timeMs), advert('lb2', timeMs + 500, 80)]);
+    expect(splitBrainDurationMs(findMasterIntervals(lab, vrrp, packets))).toBe(1500);
+  });
+});
+
+describe('distribution statistics', () => {
+  it('computes percentiles by nearest rank', () => {
+    const values = Array.from({ length: 20 }, (_, i) => 20 - i);
+    expect(computeDistribution(values)).toMatchObject({ runs: 20, min: 1, median: 10, p95: 19, max: 20 });
+    expect(computeDistribution([])).toBeUndefined();
+  });
+  it('puts each value in exactly one histogram bin', () => {
+    const stats = computeDistribution([1, 2, 2, 3, 11]);
+    if (!stats) throw new Error('none');
+    const bars = buildHistogram(stats, 10);
+    expect(bars.map((b) => b.count)).toEqual([1, 2, 1, 0, 0, 0, 0, 0, 0, 1]);
+    const constantStats = computeDistribution([5, 5]);
+    expect(constantStats && buildHistogram(constantStats, 10)).toEqual([{ from: 5, to: 5, count: 2 }]);
+  });
+});

@@ -1,0 +1,42 @@
+import { expect, it } from 'vitest';
+import { getNode } from '../../../src/core/model/lookup.ts';
+import { getDirectorSnatRules } from '../../../src/core/model/snat.ts';
+import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
+import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
+
+/** A firewall pair with a floating external address. The external interface is named differently on each. */
+const labYaml = (extraYaml: string, driver = 'ipvs') => `lab: x
+driver: ${driver}
+segments: { wan: 203.0.113.0/24, lan: 10.0.0.0/24 }
+nodes:
+  fw1: { kind: director, wan: 203.0.113.2, lan: 10.0.0.2, interface_names: { wan: wan0 } }
+  fw2: { kind: director, wan: 203.0.113.3, lan: 10.0.0.3 }
+  isp: { kind: host, wan: 203.0.113.1, serve: [80/tcp, 80/udp] }
+  pc: { kind: host, lan: 10.0.0.50, routes: { default: 10.0.0.1 } }
+snat: { out: { from: 10.0.0.0/24, to: 203.0.113.10, out: wan } }
+${extraYaml}`;
+const VRRP = `vrrp:
+  W: { on: wan, id: 1, priorities: { fw1: 50, fw2: 100 }, addresses: [203.0.113.10] }
+  L: { on: lan, id: 2, priorities: { fw1: 50, fw2: 100 }, addresses: [10.0.0.1] }
+`;
+
+it('applies SNAT to a VRRP address on whichever director is master', () => {
+  const lab = labFromYaml(labYaml(VRRP));
+  expect(lab.snat).toMatchObject([{ director: 'fw2', out: 'eth0', backups: [{ director: 'fw1', out: 'wan0' }] }]);
+  for (const [name, device] of [
+    ['fw1', 'wan0'],
+    ['fw2', 'eth0'],
+  ] as const) {
+    expect(getDirectorSnatRules(lab.snat, name)).toMatchObject([{ director: name, out: device }]);
+    expect(ipvs.configureDirector(lab, getNode(lab, name)).tc.join()).toContain(`dev ${device} egress`);
+  }
+  expect(getDirectorSnatRules(lab.snat, 'isp')).toEqual([]);
+});
+
+it('rejects a SNAT address that no director has, and suggests how to assign it', () =>
+  expect(collectLabErrors(labYaml('')).join()).toMatch(
+    /no director has the address 203\.0\.113\.10; .* vrrp instance move it/,
+  ));
+
+it('rejects SNAT to a VRRP address with DPVS', () =>
+  expect(collectLabErrors(labYaml(VRRP, 'dpvs')).join()).toMatch(/SNAT needs them in DPVS/));

@@ -1,0 +1,46 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { DRIVERS, KERNELS, MODES } from '../../../src/core/model/keywords.ts';
+
+/** Files that may name a mode, driver or kernel: its implementation, its registry and the keyword lists. */
+const DEFINING_FILES = /^src\/(modes\/|drivers\/(\w+\/|index\.ts)|kernels\/|model\/words\.ts)/;
+
+/** Locations where the name means something else or is part of an example. */
+const EXCEPTIONS: readonly RegExp[] = [
+  /^src\/commands\/[\w.-]+: '(dpvs|qemu)'$/, // command-line options
+  /^src\/lab\/schema-service\.ts: 'dr'$/, // an example service
+  /^src\/nodes\/modules\.ts: 'tun'$/, // a kernel module
+];
+
+/** `host` is excluded because it is also a node kind. */
+const NAMES = [...MODES, ...DRIVERS, ...KERNELS].filter((name) => name !== 'host').join('|');
+/** Matches a string literal, a registry lookup, or an import from a specific driver or kernel. */
+const NAME_REFERENCE = new RegExp(
+  [
+    `'(?:${NAMES})'`,
+    `\\b(?:modes|drivers|kernels)\\.(?:${NAMES}|host)\\b`,
+    `'[./]+/(?:drivers/\\w+/|kernels/(?:${NAMES}|host)\\.ts)`,
+  ].join('|'),
+  'g',
+);
+
+/** Returns the names of modes, drivers and kernels in the code of a file, without comments and types. */
+function findNameReferences(file: string): readonly string[] {
+  const code = readFileSync(file, 'utf8')
+    .replaceAll(/^ *(?:\/?\*|\/\/).*$/gm, '')
+    .replaceAll(/(?:Pick|Omit)<[^>]*>/g, '');
+  return [...new Set(code.match(NAME_REFERENCE) ?? [])];
+}
+
+describe('modes, drivers and kernels', () => {
+  it('are referenced by name only in their own files and registries', () => {
+    const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
+      .filter((file) => file.endsWith('.ts'))
+      .map((file) => join('src', file))
+      .filter((file) => !DEFINING_FILES.test(file));
+    const found = files.flatMap((file) => findNameReferences(file).map((name) => `${file}: ${name}`));
+    expect(found.length).toBeGreaterThan(0);
+    expect(found.filter((name) => !EXCEPTIONS.some((exception) => exception.test(name)))).toEqual([]);
+  });
+});

@@ -1,0 +1,27 @@
+import { expect, it } from 'vitest';
+import { Failure } from '../../../src/core/errors/failure.ts';
+import { retryWhileEngineDown } from '../../../src/runtime/engine/retry.ts';
+
+const connectionRefused = () => new Failure('no-engine', { address: 'unix:///x', code: 'ECONNREFUSED' });
+
+it('retries until a restarted engine responds', async () => {
+  let attempts = 0;
+  await retryWhileEngineDown(async () => {
+    attempts++;
+    if (attempts < 2) throw connectionRefused();
+  });
+  expect(attempts).toBe(2);
+});
+
+it('times out if the engine stays down, and does not retry other errors', async () => {
+  await expect(retryWhileEngineDown(async () => Promise.reject(connectionRefused()), 0)).rejects.toThrow(
+    'no container engine answers',
+  );
+  let attempts = 0;
+  const pending = retryWhileEngineDown(async () => {
+    attempts++;
+    throw new Error('other');
+  });
+  await expect(pending).rejects.toThrow('other');
+  expect(attempts).toBe(1);
+});

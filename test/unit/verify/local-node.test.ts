@@ -1,0 +1,212 @@
+import { describe, expect, it } from 'vitest';
+import { readLab } from '../../../src/config/read.ts';
+import {
+  describeMacOwner,
+  getNode,
+  getNodeMacs,
+  getPrimaryClient,
+  getService,
+  requireDefined,
+} from '../../../src/core/model/lookup.ts';
+import type { Packet } from '../../../src/core/net/packet.ts';
+import { buildBackupOnlyScript } from '../../../src/nodes/drivers/ipvs/local-node.ts';
+import { predictFailovers } from '../../../src/nodes/faults/failovers.ts';
+import { parseFault } from '../../../src/nodes/faults/parse.ts';
+import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
+import {
+  findLocalConnections,
+  findServerReplies,
+  mapConnectionsToServers,
+  wasServerReached,
+} from '../../../src/verify/checks/connection-attribution.ts';
+import { buildHealthTrafficChecks } from '../../../src/verify/checks/health.ts';
+import { buildLocalNodeChecks } from '../../../src/verify/checks/local-node.ts';
+import { buildModeChecks } from '../../../src/verify/checks/mode.ts';
+import { isFrameFromAny } from '../../../src/verify/checks/request-path.ts';
+import { buildClientReplyCheck } from '../../../src/verify/checks/return-path.ts';
+import type { Testbed } from '../../../src/verify/checks/testbed.ts';
+import type { Traffic, TransportPacket } from '../../../src/verify/checks/traffic.ts';
+import { getOutageBudget } from '../../../src/verify/scenario/budget.ts';
+import { collectLabErrors } from '../../support/lab-fixtures.ts';
+
+const result = readLab('labs/dr-localnode/lab.yaml');
+if (!result.ok) throw new Error('the lab file is invalid');
+const lab = result.value;
+const web = getService(lab, 'web');
+const client = getPrimaryClient(lab, getService(lab, 'web'));
+const lb1 = getNode(lab, 'lb1');
+const lb2 = getNode(lab, 'lb2');
+const CLIENT_ADDRESS = '10.20.0.48';
+
+/** Builds the SYN, or with `isReply` the SYN-ACK, of the connection from a client port. */
+function packet(from: typeof lb1, to: typeof lb1, port: number, isReply = false): Packet {
+  const frameFields = { srcMac: getNodeMacs(from)[0], dstMac: getNodeMacs(to)[0], segment: 'lan', timeUs: port };
+  const requestFields = { src: CLIENT_ADDRESS, srcPort: port, dst: web.vip, dstPort: 80 };
+  const replyFields = { src: web.vip, srcPort: 80, dst: CLIENT_ADDRESS, dstPort: port };
+  return {
+    kind: 'tcp',
+    family: 4,
+    syn: true,
+    ack: isReply,
+    seq: port,
+    ...frameFields,
+    ...(isReply ? replyFields : requestFields),
+  } as never;
+}
+
+function buildTraffic(
+  packets: readonly Packet[],
+  served: readonly (readonly [port: number, by: string])[] = [],
+): Traffic {
+  const requests = served.map(([port, server]) => ({ status: 200, port, source: CLIENT_ADDRESS, server }));
+  const rest = { batches: [{ description: '', requests }], client, sources: [CLIENT_ADDRESS], evidence: [] };
+  return { packets, requests, directors: [lb1], ...rest } as never;
+}
+
+/** Connection 1 stays on lb1; connection 2 goes to lb2. */
+const validPackets = [
+  packet(client, lb1, 1),
+  packet(lb1, client, 1, true),
+  packet(client, lb1, 2),
+  packet(lb1, lb2, 2),
+  packet(lb2, client, 2, true),
+];
+/** lb2 sends connection 3 back. */
+const pingPong = [packet(client, lb1, 3), packet(lb1, lb2, 3), packet(lb2, lb1, 3), packet(lb1, lb2, 3)];
+
+const testbed = { lab, describeMac: (mac: string) => describeMacOwner(lab, mac) } as unknown as Testbed;
+
+describe('a director that is also a real server', () => {
+  it('serves the connections that it does not forward', () => {
+    const traffic = buildTraffic(validPackets);
+    expect(findLocalConnections(lab, web, traffic).map((k) => [k.node, k.firstPacket.srcPort])).toEqual([['lb1', 1]]);
+    expect([...mapConnectionsToServers(lab, web, traffic)]).toEqual([
+      [`${CLIENT_ADDRESS}:1`, 'lb1'],
+      [`${CLIENT_ADDRESS}:2`, 'lb2'],
+    ]);
+    expect(findServerReplies(lab, web, traffic)).toHaveLength(2);
+  });
+  it('does not count as reached by connections that it forwards', () => {
+    const traffic = buildTraffic([packet(client, lb1, 2), packet(lb1, lb2, 2), packet(lb2, client, 2, true)]);
+    expect(web.realServers.map((r) => wasServerReached(lab, web, traffic, r))).toEqual([false, true]);
+  });
+  it('may reply for itself but not for another real server', async () => {
+    const evaluateReplies = (packets: readonly Packet[]) =>
+      buildClientReplyCheck(lab, web, async () => buildTraffic(packets), 'others').observe(testbed);
+    expect(await evaluateReplies(validPackets)).toMatchObject({ ok: true });
+    const replyViaDirector = [packet(client, lb1, 2), packet(lb1, lb2, 2), packet(lb1, client, 2, true)];
+    expect(await evaluateReplies(replyViaDirector)).toMatchObject({ ok: false });
+  });
+});
+
+describe('masquerading directors that are also real servers', () => {
+  const masqueradingService = { ...web, mode: 'nat', masquerades: true } as const;
+  // lb2 sees lb1 as the source instead of the client.
+  const forwardedPacket = { ...packet(lb1, lb2, 2), src: '10.20.0.11', srcPort: 61_000, dst: '10.20.0.12' } as Packet;
+  const traffic = buildTraffic([packet(client, lb1, 1), packet(client, lb1, 2), forwardedPacket]);
+
+  it('serve only connections that were not forwarded from a translated port', () =>
+    expect(findLocalConnections(lab, masqueradingService, traffic).map((k) => [k.node, k.firstPacket.srcPort])).toEqual(
+      [['lb1', 1]],
+    ));
+  it('balance each connection once', async () =>
+    expect(
+      await requireDefined(buildLocalNodeChecks(lab, masqueradingService, async () => traffic)[0], 'check').observe(
+        testbed,
+      ),
+    ).toMatchObject({
+      ok: true,
+      actual: '1 forwarded once; 1 kept by lb1',
+    }));
+  it('may reach each other through a router', () => {
+    const routed = { ...forwardedPacket, srcMac: '02:00:00:00:00:99' } as TransportPacket;
+    expect([isFrameFromAny([lb2], routed), isFrameFromAny([lb1, lb2], routed)]).toEqual([true, false]);
+  });
+  it('translate the source for remote servers but not for local ones', async () => {
+    const source = requireDefined(
+      buildModeChecks(lab, masqueradingService, async () => traffic).find((c) => c.id === 'nat.source'),
+      'check',
+    );
+    expect(await source.observe(testbed)).toMatchObject({ ok: true });
+  });
+});
+
+describe('the check that connections are balanced once', () => {
+  const evaluate = async (traffic: Traffic) =>
+    requireDefined(buildLocalNodeChecks(lab, web, async () => traffic)[0], 'check').observe(testbed);
+  it('passes for connections served locally or forwarded once', async () =>
+    expect(
+      await evaluate(
+        buildTraffic(validPackets, [
+          [1, 'lb1'],
+          [2, 'lb2'],
+        ]),
+      ),
+    ).toMatchObject({
+      ok: true,
+      actual: '1 forwarded once; 1 kept by lb1',
+    }));
+  it('ignores health checks', async () => {
+    const healthCheckPacket = { ...packet(lb2, lb1, 9), src: '10.20.0.12', dst: '10.20.0.11' } as Packet;
+    expect(await evaluate(buildTraffic([...validPackets, healthCheckPacket]))).toMatchObject({ ok: true });
+  });
+  it('detects a forwarding loop', async () =>
+    expect(await evaluate(buildTraffic([...validPackets, ...pingPong]))).toMatchObject({
+      ok: false,
+      actual: expect.stringMatching(/1 forwarded again: 10\.20\.0\.48:3 lb1 to lb2, then lb2 to lb1, then lb1 to lb2/),
+    }));
+  it('fails if a director responds to a connection that it forwarded', async () =>
+    expect(await evaluate(buildTraffic(validPackets, [[2, 'lb1']]))).toMatchObject({ ok: false }));
+  it('is omitted if no director is a real server', () => {
+    const other = readLab('labs/dr-one-arm/lab.yaml');
+    if (!other.ok) throw new Error();
+    expect(buildLocalNodeChecks(other.value, getService(other.value, 'web'), async () => buildTraffic([]))).toEqual([]);
+  });
+});
+
+describe('a lab whose directors are real servers', () => {
+  it('runs the server on them, suppresses ARP for the VIP and switches balancing from keepalived', () => {
+    const part = buildNodeConfig(lab, lb1);
+    expect(Object.keys(part.programs).sort()).toEqual(['keepalived', 'nginx']);
+    expect(part.ip).toContain('addr replace 10.20.0.100/32 dev lo');
+    expect(part.sysctls['net.ipv4.conf.all.arp_ignore']).toBe('1');
+    expect(String(part.files['/etc/keepalived/keepalived.conf'])).toMatch(/notify "\/lab\/scripts\/balance\.sh"/);
+    expect(String(part.files['/etc/keepalived/keepalived.conf'])).toMatch(/lvs_sync_daemon eth0 id 1/);
+    expect(buildBackupOnlyScript(lab, lb1)?.command).toMatch(/backup_only$/);
+  });
+  it('still checks health check traffic', () => {
+    const [check] = buildHealthTrafficChecks(lab, web);
+    expect(check).toBeDefined();
+  });
+  it('budgets for both failover and real server loss', () => {
+    const budget = (text: string) => {
+      const fault = parseFault(text, lab);
+      if (!fault.ok) throw new Error(fault.error);
+      return getOutageBudget(lab, web, fault.value, predictFailovers(lab, fault.value))?.description;
+    };
+    expect(budget('kill:lb1')).toMatch(/timeouts/);
+    expect(budget('kill:lb2')).toMatch(/timeouts/);
+    expect(budget('kill:lb1/keepalived')).toMatch(/^3 × 1\.00 s/);
+    expect(budget('stop:lb1/nginx')).toMatch(/^every 1\.00 s \+ 1 retry/);
+  });
+  it('is rejected with Full-NAT or DPVS', () => {
+    const labYaml = (mode: string, driver: string) => `lab: l
+driver: ${driver}
+segments: { lan: 10.20.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.20.0.48 }
+  lb: { kind: director, lan: 10.20.0.11${mode === 'fnat' ? ', lips: [10.20.0.21]' : ''} }
+  rs: { kind: realserver, lan: 10.20.0.2 }
+services: { web: { vip: 10.20.0.100, port: 80, mode: ${mode}, reals: { lb: 1, rs: 1 } } }
+`;
+    for (const mode of ['dr', 'nat', 'tun'])
+      expect([mode, collectLabErrors(labYaml(mode, 'ipvs'))]).toEqual([mode, []]);
+    expect(collectLabErrors(labYaml('fnat', 'ipvs')).join()).toMatch(
+      /cannot translate their source to a LIP; use nat, dr or tun/,
+    );
+    expect(collectLabErrors(labYaml('dr', 'dpvs')).join()).toMatch(/gives no packet to a program/);
+    expect(collectLabErrors(labYaml('dr', 'ipvs').replace('lb: 1,', 'client: 1,')).join()).toMatch(
+      /is a client; expected a realserver/,
+    );
+  });
+});

@@ -1,0 +1,119 @@
+import { describe, expect, it } from 'vitest';
+import { readLab } from '../../../src/config/read.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
+import { describeMacOwner, getNode, getPrimaryClient } from '../../../src/core/model/lookup.ts';
+import type { Service } from '../../../src/core/model/service.ts';
+import { buildModeChecks } from '../../../src/verify/checks/mode.ts';
+import type { Testbed } from '../../../src/verify/checks/testbed.ts';
+import type { Traffic, TransportPacket } from '../../../src/verify/checks/traffic.ts';
+import { collectLabErrors } from '../../support/lab-fixtures.ts';
+
+function loadBundledLab(name: string): Lab {
+  const result = readLab(`labs/${name}/lab.yaml`);
+  if (!result.ok) throw new Error(`labs/${name} is invalid`);
+  return result.value;
+}
+const LAB = loadBundledLab('nat-masquerade');
+const [SERVICE] = LAB.services as [Service];
+
+/** Builds the packets of a connection that reaches a real server from `sourceAddress`, including the reply. */
+function connection(n: number, sourceAddress: string, options: { isHealthCheck?: true } = {}): TransportPacket[] {
+  const realServer = SERVICE.realServers[n % 2] as Service['realServers'][number];
+  const mac = (node: string, segment: string) =>
+    getNode(LAB, node).interfaces.find((i) => i.segment === segment)?.mac ?? '';
+  const segment = (s: string, from: string, to: string) => ({ segment: s, srcMac: mac(from, s), dstMac: mac(to, s) });
+  const tcp = {
+    kind: 'tcp',
+    timeUs: n,
+    ttl: 63,
+    length: 60,
+    rst: false,
+    fin: false,
+    payload: Buffer.alloc(0),
+  } as const;
+  const synFields = { ...tcp, seq: 1000 + n, syn: true, ack: false, srcPort: 40000 + n };
+  return [
+    ...(options.isHealthCheck
+      ? []
+      : [
+          {
+            ...synFields,
+            ...segment('wan', 'client', 'lb'),
+            src: '10.21.0.48',
+            dst: SERVICE.vip,
+            dstPort: SERVICE.port,
+          },
+        ]),
+    {
+      ...synFields,
+      ...segment('lan', 'lb', realServer.node),
+      src: sourceAddress,
+      dst: realServer.address,
+      dstPort: realServer.port,
+    },
+    {
+      ...tcp,
+      ...segment('lan', realServer.node, 'lb'),
+      seq: 5,
+      syn: true,
+      ack: true,
+      src: realServer.address,
+      srcPort: realServer.port,
+      dst: sourceAddress,
+      dstPort: 40000 + n,
+    },
+  ];
+}
+
+/** Returns whether each packet check passes, by check ID. */
+async function evaluatePackets(packets: readonly TransportPacket[]) {
+  const traffic: Traffic = {
+    requests: [],
+    batches: [{ description: '', from: 0, to: 1, requests: [], directors: ['lb'] }],
+    packets,
+    directors: [getNode(LAB, 'lb')],
+    client: getPrimaryClient(LAB, SERVICE),
+    sources: ['10.21.0.48'],
+    evidence: [],
+  } as unknown as Traffic;
+  const testbed = { lab: LAB, describeMac: (m: string) => describeMacOwner(LAB, m) } as unknown as Testbed;
+  const checks = buildModeChecks(LAB, SERVICE, async () => traffic).filter((c) =>
+    ['nat.source', 'nat.return'].includes(c.id),
+  );
+  const observations = await Promise.all(checks.map((c) => c.observe(testbed)));
+  return Object.fromEntries(checks.map((c, i) => [c.id, observations[i]?.ok]));
+}
+
+describe('checks of a masquerading service', () => {
+  it('pass if real servers see and reply to a director address', async () =>
+    expect(await evaluatePackets([...connection(0, '10.20.0.1'), ...connection(1, '10.20.0.1')])).toEqual({
+      'nat.source': true,
+      'nat.return': true,
+    }));
+  it('fail if a real server sees the client address', async () =>
+    expect(await evaluatePackets([...connection(0, '10.20.0.1'), ...connection(1, '10.21.0.48')])).toEqual({
+      'nat.source': false,
+      'nat.return': false,
+    }));
+  it('do not count connections that originate on the director', async () =>
+    expect(
+      await evaluatePackets([...connection(0, '10.20.0.1'), ...connection(1, '10.20.0.1', { isHealthCheck: true })]),
+    ).toMatchObject({ 'nat.source': false }));
+});
+
+describe('the masquerade key', () => {
+  const labYaml = (service: string) => `lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  c: { kind: client, lan: 10.0.0.9 }
+  lb: { kind: director, lan: 10.0.0.1, lips: [10.0.0.200] }
+  rs: { kind: realserver, lan: 10.0.0.2 }
+services:
+  web: { vip: 10.0.0.99, port: 80, reals: { rs: 1 }, ${service} }
+`;
+  it.each([
+    ['mode: dr, masquerade: true', /in dr replies pass no director/],
+    ['mode: fnat, masquerade: true', /in fnat real servers see a LIP of the director already/],
+    ['mode: nat, masquerade: maybe', /expected true or false/],
+  ])('rejects %s', (service, expected) => expect(collectLabErrors(labYaml(service)).join('\n')).toMatch(expected));
+});

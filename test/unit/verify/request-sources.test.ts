@@ -1,0 +1,84 @@
+import { describe, expect, it } from 'vitest';
+import type { Expectation } from '../../../src/core/model/step.ts';
+import type { Testbed } from '../../../src/verify/checks/testbed.ts';
+import { buildExpectationCheck } from '../../../src/verify/scenario/expectations.ts';
+import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
+
+const yaml = (ops: string, step: string) => `lab: asked
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.0.0.1 }
+  lb: { kind: director, lan: 10.0.0.2 }
+  rs1: { kind: realserver, lan: 10.0.0.3 }
+  rs2: { kind: realserver, lan: 10.0.0.4 }
+services:
+  log: { vip: 10.0.0.10, port: 514, protocol: udp, mode: dr, reals: { rs1: 1, rs2: 1 }${ops} }
+  web: { vip: 10.0.0.10, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 } }
+scenario:
+  - check: ${step}
+`;
+
+/** Observes a service whose requests go to `servers` in turn. Returns the observation and the client command. */
+async function observeService(step: string, servers: readonly string[], ops = '', file = yaml(ops, step)) {
+  const lab = labFromYaml(file);
+  const [first] = lab.scenario;
+  const expectation = (first?.kind === 'check' ? first.expect : undefined) as Expectation;
+  let command: readonly string[] = [];
+  const testbed = {
+    lab,
+    changes: { withChanges: (_: unknown, __: unknown, work: () => unknown) => work() },
+    run: async (_: string, argv: readonly string[]) => {
+      command = argv;
+      return Array.from({ length: Number(argv[argv.indexOf('-n') + 1]) }, (_, i) => {
+        const answer = JSON.stringify({
+          server: servers[i % servers.length],
+          client: '10.0.0.1',
+          address: '10.0.0.10',
+        });
+        return JSON.stringify({ status: 200, port: 9, source: '10.0.0.1', ms: 1, bytes: 9, unsent: 0, answer });
+      }).join('\n');
+    },
+  } as unknown as Testbed;
+  const check = buildExpectationCheck(lab, expectation, 'x');
+  return { ...(await check.observe(testbed)), promise: check.expected, command: command.join(' ') };
+}
+
+describe('request sources', () => {
+  it('expects datagrams from a fixed source port to reach a single real server', async () => {
+    const onePortStep = '{ responds: log, from: one-port }';
+    expect(await observeService(onePortStep, ['rs1'])).toMatchObject({
+      ok: true,
+      command: expect.stringContaining(' -o '),
+      promise: expect.stringContaining('from one port, all of them by one real server'),
+    });
+    expect(await observeService(onePortStep, ['rs1', 'rs2'])).toMatchObject({ ok: false });
+    expect(await observeService(onePortStep, ['rs1', 'rs2'], ', ops: true')).toMatchObject({ ok: true });
+  });
+
+  it('uses the given number of client addresses', async () => {
+    const observation = await observeService('{ responds: web, from: 12 }', ['rs1', 'rs2']);
+    expect(observation).toMatchObject({
+      ok: true,
+      promise: expect.stringContaining('web answers 12 client addresses'),
+    });
+    expect(observation.command.match(/ -s 10\.0\.0\.\d+/g)).toHaveLength(12);
+    expect(await observeService('{ responds: web, from: 12, by: rs1 }', ['rs1', 'rs2'])).toMatchObject({ ok: false });
+  });
+
+  it('explains that a real server received no connections because its weight is 0', async () => {
+    const step = '{ responds: web, by: rs2 }';
+    const zeroWeightLab = yaml('', step).replaceAll('rs2: 1', 'rs2: 0');
+    expect((await observeService(step, ['rs1'], '', zeroWeightLab)).actual).toMatch(
+      /^rs1 ×6 of 6 asked; rs2 has weight 0 in the lab file/,
+    );
+    expect((await observeService(step, ['rs1'])).actual).toBe('rs1 ×6 of 6 asked');
+  });
+
+  it.each([
+    ['{ responds: web, from: one-port }', '"web" is no UDP service'],
+    ['{ responds: web, from: 1 }', 'expected a whole number from 2 to 32, not 1'],
+    ['{ unreachable: web, from: 2 }', '"from" belongs to responds'],
+  ])('rejects an invalid source: %s', (step, reason) =>
+    expect(collectLabErrors(yaml('', step)).join('\n')).toContain(reason),
+  );
+});

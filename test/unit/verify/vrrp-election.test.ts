@@ -1,0 +1,303 @@
+import { describe, expect, it } from 'vitest';
+import { resolveLab } from '../../../src/config/resolve/lab.ts';
+import { parseLabSource } from '../../../src/config/source.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
+import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lookup.ts';
+import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
+import {
+  findMasterlessInstances,
+  findSplitBrainInstances,
+  getPossibleSuccessors,
+  predictFailovers,
+} from '../../../src/nodes/faults/failovers.ts';
+import { parseFault } from '../../../src/nodes/faults/parse.ts';
+import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
+import { buildVrrpMasterCheck } from '../../../src/verify/checks/adverts.ts';
+import { buildNoPreemptionCheck, buildTakeoverCheck } from '../../../src/verify/checks/takeover.ts';
+import type { Testbed } from '../../../src/verify/checks/testbed.ts';
+import { getOutageBudget, getPreemptionBudget, getServiceRecoveryBudget } from '../../../src/verify/scenario/budget.ts';
+import { getRequiredMaster } from '../../../src/verify/scenario/prepare-fault.ts';
+import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
+
+const labYaml = (priorities: string, extra = '', step = '') => `lab: equal
+segments: { lan: 10.20.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.20.0.48 }
+  lb1: { kind: director, lan: 10.20.0.11 }
+  lb2: { kind: director, lan: 10.20.0.12 }
+  lb3: { kind: director, lan: 10.20.0.13 }
+  rs1: { kind: realserver, lan: 10.20.0.2 }
+services: { web: { vip: 10.20.0.100, port: 80, mode: dr, reals: { rs1: 1 } } }
+vrrp: { VI: { on: lan, id: 51, priorities: ${priorities}, addresses: [web]${extra} } }
+${step === '' ? '' : `scenario:\n  - ${step}\n`}`;
+
+function buildTestLab(...args: Parameters<typeof labYaml>): Lab {
+  return parseLabText(labYaml(...args));
+}
+
+function parseLabText(text: string): Lab {
+  const source = parseLabSource('lab.yaml', Buffer.from(text));
+  const lab = source.ok ? resolveLab(source.value, NO_FILES) : source;
+  if (!lab.ok) throw new Error(JSON.stringify(lab.error));
+  return lab.value;
+}
+
+/** Describes the failovers that a fault causes: the old master, its possible successors, and whether it returns. */
+function summarizeMoves(lab: Lab, text: string): readonly string[] {
+  const fault = parseFault(text, lab);
+  if (!fault.ok) throw new Error(fault.error);
+  return predictFailovers(lab, fault.value).map(
+    (m) =>
+      `${m.from.name} to ${getPossibleSuccessors(m)
+        .map((n) => n.name)
+        .join(' or ')}${m.failsBack ? ', and back' : ''}`,
+  );
+}
+
+const twoEqual = buildTestLab('{ lb1: 100, lb2: 100 }');
+const threeEqual = buildTestLab('{ lb1: 100, lb2: 100, lb3: 100 }');
+const equalBackups = buildTestLab('{ lb1: 150, lb2: 100, lb3: 100 }');
+
+describe('sync group', () => {
+  const group = (priorities: string) =>
+    buildTestLab(
+      '{ lb1: 100, lb2: 90 }',
+      `, sync: G }, GW: { on: lan, id: 52, priorities: ${priorities}, addresses: [10.20.0.1], sync: G`,
+    );
+  it.each([
+    ['{ lb1: 150, lb2: 120 }', ['lb1 to lb2, and back', 'lb1 to lb2, and back'], /lb1 is the only director/],
+    // keepalived takes over all instances or none, so lb2 stays master once it has them.
+    [
+      '{ lb1: 150, lb2: 150 }',
+      ['lb1 to lb2', 'lb1 to lb2'],
+      /exactly one of lb1 and lb2 .* comes first in every instance/,
+    ],
+    [
+      '{ lb1: 120, lb2: 150 }',
+      ['lb1 to lb2', 'lb1 to lb2'],
+      /exactly one of lb1 and lb2 .* comes first in every instance/,
+    ],
+  ])(
+    'with %s and { lb1: 100, lb2: 90 }, prefers a director only if it wins every instance',
+    (priorities, expectedMoves, master) => {
+      const lab = group(priorities);
+      expect(summarizeMoves(lab, 'kill:lb1')).toEqual(expectedMoves);
+      expect(buildVrrpMasterCheck(requireDefined(lab.vrrp[0], 'VI')).expected).toMatch(master);
+    },
+  );
+});
+
+describe('preempt delay', () => {
+  const masterTimeoutMs = (extra: string) =>
+    buildVrrpMasterCheck(requireDefined(buildTestLab('{ lb1: 100, lb2: 90 }', extra).vrrp[0], 'VI')).timeoutMs;
+  it('extends the time allowed to become master', () =>
+    expect(masterTimeoutMs(', preempt: 20s') - masterTimeoutMs('')).toBe(20_000));
+});
+
+describe('startup delay', () => {
+  const lab = buildTestLab('{ lb1: 100, lb2: 90 }', ', startup: 12s');
+  const preemptionAfter = (fault: string) => {
+    const parsed = parseFault(fault, lab);
+    if (!parsed.ok) throw new Error(parsed.error);
+    return getPreemptionBudget(requireDefined(predictFailovers(lab, parsed.value)[0], 'move'));
+  };
+  it('appears in keepalived.conf', () =>
+    expect(renderKeepalivedConf(lab, getNode(lab, 'lb2'), IPVS_DIALECT)).toMatch(/vrrp_startup_delay 12$/m));
+  it.each(['kill:lb1', 'stop:lb1', 'kill:lb1/keepalived'])('delays preemption after %s', (fault) =>
+    expect(preemptionAfter(fault).description).toMatch(/ \+ vrrp_startup_delay 12/),
+  );
+  it.each(['pause:lb1', 'mute:lb1'])('does not apply after %s, which restarts nothing', (fault) =>
+    expect(preemptionAfter(fault).description).not.toMatch(/startup/),
+  );
+});
+
+describe('partition', () => {
+  const lab = buildTestLab('{ lb1: 100, lb2: 90, lb3: 80 }');
+  const splitInstances = (text: string) => {
+    const fault = parseFault(text, lab);
+    return fault.ok && findSplitBrainInstances(lab, fault.value).map((v) => v.name);
+  };
+  it('causes split brain if a backup is cut off from the master', () =>
+    expect(splitInstances('partition:lb1+lb3')).toEqual(['VI']));
+  it('selects one of the partitioned pair as master when priorities are equal', () => {
+    const [vrrp] = buildTestLab('{ lb1: 100, lb2: 100, lb3: 80 }').vrrp;
+    const master = (node: string, other: string) => vrrp && getRequiredMaster(vrrp, { node, other });
+    expect([master('lb3', 'lb1'), master('lb3', 'lb2'), master('lb2', 'lb3')]).toEqual(['lb1', 'lb2', 'lb2']);
+  });
+  it('does not cause split brain between two backups that still hear the master', () =>
+    expect(splitInstances('partition:lb2+lb3')).toEqual([]));
+});
+
+describe('tracked direct link between two directors', () => {
+  const trackedLinkLab = (lb3: string, extra = '') =>
+    parseLabText(
+      labYaml('{ lb1: 100, lb2: 90 }', `, track: [{ segment: cable }]${extra}`)
+        .replace('segments: { ', 'segments: { cable: 10.9.0.0/24, ')
+        .replace('10.20.0.11', '10.20.0.11, cable: 10.9.0.11')
+        .replace('10.20.0.12', '10.20.0.12, cable: 10.9.0.12')
+        .replace('10.20.0.13', `10.20.0.13${lb3}`),
+    );
+  it.each(['', ', startup: 12s'])(
+    'leaves the instance without a master from the cut until a new election%s',
+    (extra) => {
+      const lab = trackedLinkLab('', extra);
+      expect(summarizeMoves(lab, 'cut:lb1@cable')).toEqual([]);
+      const fault = parseFault('cut:lb1@cable', lab);
+      expect(
+        fault.ok && getServiceRecoveryBudget(lab, requireDefined(lab.services[0], 'web'), fault.value)?.description,
+      ).toMatch(/^a master again: 3 × [^+]* \+ [^+]*$/);
+    },
+  );
+  it("also affects the master when cut at the backup's end", () => {
+    const lab = trackedLinkLab('');
+    const cut = parseFault('cut:lb2@cable', lab);
+    expect(cut.ok && findMasterlessInstances(lab, cut.value).map((v) => v.name)).toEqual(['VI']);
+    expect(cut.ok && getOutageBudget(lab, requireDefined(lab.services[0], 'web'), cut.value, [])).toBeUndefined();
+  });
+  it('fails over normally if a switch keeps the carrier up for the other director', () =>
+    expect(summarizeMoves(trackedLinkLab(', cable: 10.9.0.13'), 'cut:lb1@cable')).toEqual(['lb1 to lb2, and back']));
+});
+
+describe('positive track weight', () => {
+  const track = (weight: number) => `, track: [{ script: test -e /up, weight: ${weight} }]`;
+  const member = (lab: Lab, name: string) =>
+    requireDefined(
+      lab.vrrp[0]?.members.find((m) => m.node === name),
+      name,
+    );
+  it('is added to the priority by keepalived while the tracked object is healthy', () => {
+    const lab = buildTestLab('{ lb1: 100, lb2: 80 }', track(30));
+    expect(member(lab, 'lb1')).toMatchObject({ priority: 130, configuredPriority: 100 });
+    const conf = renderKeepalivedConf(lab, getNode(lab, 'lb1'), IPVS_DIALECT);
+    expect(conf).toMatch(/priority 100\n/);
+    expect(conf).toMatch(/weight 30\n/);
+  });
+  it('caps the priority at 254, which can cause a tie', () => {
+    const lab = buildTestLab('{ lb1: 250, lb2: 240 }', track(20));
+    expect(lab.vrrp[0]?.members.map((m) => m.priority)).toEqual([254, 254]);
+    expect(summarizeMoves(lab, 'kill:lb1')).toEqual(['lb1 to lb2']);
+  });
+  it('rejects zero', () =>
+    expect(collectLabErrors(labYaml('{ lb1: 100, lb2: 80 }', track(0))).join('\n')).toMatch(
+      /expected a whole number from -253 to -1, or from 1 to 253/,
+    ));
+});
+
+describe('fault on a director with equal priority', () => {
+  it('treats the target as master, and does not fail back', () => {
+    expect(summarizeMoves(twoEqual, 'kill:lb1')).toEqual(['lb1 to lb2']);
+    expect(summarizeMoves(twoEqual, 'kill:lb2')).toEqual(['lb2 to lb1']);
+    expect(summarizeMoves(twoEqual, 'stop:lb2/keepalived')).toEqual(['lb2 to lb1']);
+    expect(summarizeMoves(twoEqual, 'kill:rs1')).toEqual([]);
+  });
+  it('allows any other director to take over', () => {
+    expect(summarizeMoves(threeEqual, 'kill:lb2')).toEqual(['lb2 to lb3 or lb1']);
+    expect(summarizeMoves(equalBackups, 'kill:lb1')).toEqual(['lb1 to lb3 or lb2, and back']);
+    expect(summarizeMoves(equalBackups, 'kill:lb2')).toEqual([]);
+  });
+  it('resolves split brain in favor of the higher address', () => {
+    expect(summarizeMoves(twoEqual, 'mute:lb1')).toEqual(['lb1 to lb2']);
+    expect(summarizeMoves(twoEqual, 'mute:lb2')).toEqual(['lb2 to lb1, and back']);
+    expect(summarizeMoves(twoEqual, 'pause:lb2')).toEqual(['lb2 to lb1, and back']);
+  });
+  it('without preemption, fails back only to a director that never left the master state', () => {
+    const noPreemptLab = buildTestLab('{ lb1: 100, lb2: 80 }', ', preempt: false');
+    expect(summarizeMoves(noPreemptLab, 'kill:lb1')).toEqual(['lb1 to lb2']);
+    expect(summarizeMoves(noPreemptLab, 'mute:lb1')).toEqual(['lb1 to lb2, and back']);
+    expect(summarizeMoves(buildTestLab('{ lb1: 100, lb2: 80 }'), 'kill:lb1')).toEqual(['lb1 to lb2, and back']);
+  });
+});
+
+describe('equal priorities', () => {
+  it('start all directors as backup', () => {
+    for (const name of ['lb1', 'lb2'])
+      expect(renderKeepalivedConf(twoEqual, getNode(twoEqual, name), IPVS_DIALECT)).toMatch(/state BACKUP/);
+    expect(renderKeepalivedConf(equalBackups, getNode(equalBackups, 'lb1'), IPVS_DIALECT)).toMatch(/state MASTER/);
+  });
+  it('expect exactly one master, which can be either director', () => {
+    expect(buildVrrpMasterCheck(requireDefined(twoEqual.vrrp[0], 'VI')).expected).toMatch(
+      /^exactly one of lb2 and lb1 sends adverts/,
+    );
+    expect(buildVrrpMasterCheck(requireDefined(equalBackups.vrrp[0], 'VI')).expected).toMatch(
+      /^lb1 is the only director/,
+    );
+  });
+  it('let a failover target either director, but reject an unpredictable successor', () => {
+    const failoverErrors = (kill: string, to: string, priorities: string) =>
+      collectLabErrors(labYaml(priorities, '', `failover: { service: web, kill: ${kill}, to: ${to} }`)).join('\n');
+    expect(failoverErrors('lb2', 'lb1', '{ lb1: 100, lb2: 100 }')).toBe('');
+    expect(failoverErrors('lb1', 'lb2', '{ lb1: 100, lb2: 100 }')).toBe('');
+    expect(failoverErrors('lb2', 'lb1', '{ lb1: 100, lb2: 100, lb3: 100 }')).toMatch(
+      /have the same priority, and either/,
+    );
+    expect(failoverErrors('lb3', 'lb1', '{ lb1: 100, lb2: 100, lb3: 80 }')).toMatch(/"lb3" is not the master/);
+  });
+});
+
+type AdvertSpec = readonly [by: string, ms: number];
+
+/** Creates a testbed whose capture contains the given adverts and ends at `untilMs`. */
+function createFakeTestbed(lab: Lab, untilMs: number, adverts: readonly AdvertSpec[]): Testbed {
+  const vrrp = requireDefined(lab.vrrp[0], 'VI');
+  const packets = adverts.map(([name, ms]) => {
+    const srcMac = getNodeMacs(getNode(lab, name))[0];
+    return { kind: 'vrrp', timeUs: ms * 1000, segment: 'lan', srcMac, src: '10.20.0.11', id: vrrp.id, priority: 100 };
+  });
+  return { capture: { latestTimeUs: untilMs * 1000, packetsSince: () => packets } } as unknown as Testbed;
+}
+
+describe('former master after a takeover', () => {
+  const fault = parseFault('kill:lb2', twoEqual);
+  if (!fault.ok) throw new Error(fault.error);
+  const check = buildNoPreemptionCheck(
+    'return.nopreempt',
+    requireDefined(predictFailovers(twoEqual, fault.value)[0], 'move'),
+    { startUs: 0, endUs: 2000 },
+  );
+  const observeAdverts = async (untilMs: number, ...adverts: readonly AdvertSpec[]) =>
+    check.observe(createFakeTestbed(twoEqual, untilMs, adverts));
+
+  it('must stay a backup for as long as an election takes', async () => {
+    expect(await observeAdverts(1000, ['lb1', 900])).toMatchObject({ ok: false });
+    expect(await observeAdverts(6700, ['lb1', 900], ['lb1', 6600])).toMatchObject({ ok: true });
+  });
+  it('has its startup time added to that period', async () => {
+    expect(await observeAdverts(4000, ['lb1', 900], ['lb1', 3900])).toMatchObject({ ok: false });
+  });
+  it('must not send an advert', async () =>
+    expect(await observeAdverts(4700, ['lb1', 900], ['lb2', 1200])).toMatchObject({
+      ok: false,
+      final: true,
+      actual: 'lb2 sent an advert after 1.20 s',
+    }));
+  it('fails the check if no other director sends adverts', async () =>
+    expect(await observeAdverts(9000)).toMatchObject({ ok: false }));
+});
+
+describe('takeover with several candidates', () => {
+  const fault = parseFault('kill:lb2', threeEqual);
+  if (!fault.ok) throw new Error(fault.error);
+  const move = requireDefined(predictFailovers(threeEqual, fault.value)[0], 'move');
+  const check = buildTakeoverCheck(
+    'it',
+    move,
+    { startUs: 0, endUs: 0 },
+    { ms: 3000, description: 'three adverts' },
+    { silencesOldMaster: true },
+  );
+  const observeAdverts = async (untilMs: number, ...adverts: readonly AdvertSpec[]) =>
+    check.observe(createFakeTestbed(threeEqual, untilMs, adverts));
+
+  it('accepts any candidate', async () => {
+    expect(check.expected).toMatch(/^lb3 or lb1 becomes the only master/);
+    expect(await observeAdverts(5000, ['lb1', 3000], ['lb1', 4000])).toMatchObject({ ok: true });
+    expect(await observeAdverts(5000, ['lb3', 3000], ['lb3', 4000])).toMatchObject({ ok: true });
+  });
+  it('tolerates two masters only briefly', async () => {
+    expect(await observeAdverts(6000, ['lb1', 3000], ['lb3', 3005], ['lb3', 4000], ['lb3', 5000])).toMatchObject({
+      ok: true,
+    });
+    const both = await observeAdverts(6000, ['lb1', 3000], ['lb3', 3005], ['lb1', 4500], ['lb3', 5000]);
+    expect(both).toMatchObject({ ok: false, actual: expect.stringMatching(/lb1 still sent/) });
+  });
+});

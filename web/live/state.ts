@@ -1,0 +1,87 @@
+import type {
+  EditorDiagnostic,
+  FileView,
+  LiveState,
+  LogEntry,
+  PageMessage,
+  StaticLabInfo,
+  TestView,
+} from '../../src/app/live/messages.ts';
+import type { FramePage, Timeline } from '../../src/report/page/data.ts';
+
+/** Client-side state of the selected lab. */
+export interface LabViewState {
+  readonly name: string;
+  readonly facts?: StaticLabInfo;
+  readonly state?: LiveState;
+  readonly timeline?: Timeline;
+  readonly log: readonly LogEntry[];
+  readonly test?: TestView;
+  readonly packets?: { readonly frames: readonly FramePage[]; readonly isRunning: boolean; readonly file: string };
+  readonly output?: { readonly node: string; readonly requestId: string };
+  readonly file?: FileView;
+  /** The latest validation result and the ID of the request that produced it. */
+  readonly validation?: { readonly requestId: number; readonly diagnostics: readonly EditorDiagnostic[] };
+}
+
+export interface LivePageState {
+  readonly labs?: Extract<PageMessage, { type: 'labs' }>;
+  readonly lab?: LabViewState;
+  /** The result of the most recent request. */
+  readonly lastResult?: { readonly ok: boolean; readonly text: string };
+}
+
+const MAX_LOG_ENTRIES = 300;
+const MAX_PACKETS = 100;
+
+/** Server messages and user actions that change the page state. */
+export type LivePageAction =
+  | Exclude<PageMessage, { type: 'shell' | 'shell-ended' | 'go' }>
+  | { readonly type: 'choose'; readonly lab: string }
+  | { readonly type: 'close-file'; readonly lab: string };
+
+export function reducePageState(state: LivePageState, message: LivePageAction): LivePageState {
+  switch (message.type) {
+    case 'choose':
+      return { ...state, lab: { name: message.lab, log: [] } };
+    case 'labs':
+      return { ...state, labs: message };
+    case 'done':
+      return message.requestId === '' ? state : { ...state, lastResult: { ok: message.ok, text: message.requestId } };
+    default:
+      return state.lab?.name === message.lab ? { ...state, lab: reduceLabState(state.lab, message) } : state;
+  }
+}
+
+function reduceLabState(
+  lab: LabViewState,
+  message: Exclude<LivePageAction, { type: 'labs' | 'done' | 'choose' }>,
+): LabViewState {
+  switch (message.type) {
+    case 'facts':
+      return { ...lab, facts: message.facts };
+    case 'state':
+      return { ...lab, state: message.state };
+    case 'strip':
+      return { ...lab, timeline: message.timeline };
+    case 'log':
+      return { ...lab, log: [...lab.log, ...message.entries].slice(-MAX_LOG_ENTRIES) };
+    case 'test':
+      return { ...lab, test: message.test };
+    case 'packets': {
+      const previousFrames = lab.packets?.isRunning || !message.isRunning ? (lab.packets?.frames ?? []) : []; // a new capture starts empty
+      const frames = [...previousFrames, ...message.frames].slice(-MAX_PACKETS);
+      return { ...lab, packets: { frames, isRunning: message.isRunning, file: message.file } };
+    }
+    case 'output':
+      return { ...lab, output: message };
+    case 'file':
+      return { ...lab, file: message.file };
+    case 'remarks':
+      return { ...lab, validation: message };
+    case 'close-file': {
+      const { file: _, validation: __, ...rest } = lab;
+      return rest;
+    }
+  }
+}
