@@ -21,9 +21,12 @@ export function getFabricId(container: Container): string | undefined {
   return isFabric(container) ? container.id : container.labels[LABEL.fabric];
 }
 
+/** Increment when the `Lab` type changes incompatibly, so that labs started by older versions are not misread. */
+const MODEL_VERSION = 2;
+
 /** Serializes a lab into a label value. */
 export function packLab(lab: Lab): string {
-  return gzipSync(JSON.stringify(lab)).toString('base64');
+  return gzipSync(JSON.stringify({ version: MODEL_VERSION, lab })).toString('base64');
 }
 
 /** Maximum size of a lab after unpacking; a lab of 300 nodes takes a megabyte. */
@@ -41,8 +44,9 @@ const REQUIRED_ARRAYS = [
 /** Deserializes a lab from a label value. Throws if another version or another program wrote the label. */
 export function unpackLab(text: string): Lab {
   const json = gunzipSync(Buffer.from(text, 'base64'), { maxOutputLength: MAX_LAB_BYTES });
-  const lab = JSON.parse(json.toString('utf8')) as Lab | null;
+  const { version, lab } = JSON.parse(json.toString('utf8')) as { version?: number; lab?: Lab | null };
   if (
+    version !== MODEL_VERSION ||
     typeof lab?.name !== 'string' ||
     typeof lab.lab !== 'string' ||
     !REQUIRED_ARRAYS.every((list) => Array.isArray(lab[list]))

@@ -369,6 +369,10 @@ it('the lab file parser returns a source, or diagnostics located within the file
 
 describe('lab stored in a container label', () => {
   it('survives a round trip', () => expect(unpackLab(packLab(fnatLab()))).toEqual(fnatLab()));
+
+  it.each([fnatLab(), { version: 1, lab: fnatLab() }])('rejects a label from an older version (%#)', (content) => {
+    expect(() => unpackLab(gzipSync(JSON.stringify(content)).toString('base64'))).toThrow('another version');
+  });
   it('is rejected if malformed', () => {
     const packed = fc.oneof(
       hostileText,
