@@ -27,17 +27,17 @@ while read -r transport device mtu mac queues; do
     set -- "$@" "raw,$device,$mtu"
     continue
   fi
-  tap=tap$n bridge=wire$n
+  tap=tap$n wire=wire$n
   queue_flag=
   [ "${queues:-1}" = 1 ] || queue_flag=multi_queue
   ip tuntap add dev "$tap" mode tap $queue_flag
-  ip link add "$bridge" type bridge stp_state 0 forward_delay 0 mcast_snooping 0 ageing_time 0
-  ip link set "$tap" addrgenmode none gso_max_segs 1 arp off master "$bridge" up
+  ip link add "$wire" type bridge stp_state 0 forward_delay 0 mcast_snooping 0 ageing_time 0
+  ip link set "$tap" addrgenmode none gso_max_segs 1 arp off master "$wire" up
   # A bridge does not forward frames for its own ports' addresses, and this address is the guest's.
-  ip link set "$device" address "$(printf '02:fe:00:00:00:%02x' "$n")" master "$bridge"
+  ip link set "$device" address "$(printf '02:fe:00:00:00:%02x' "$n")" master "$wire"
   for port in "$tap" "$device"; do ip link set "$port" type bridge_slave group_fwd_mask 4; done
-  for port in "$tap" "$bridge"; do ip link set "$port" mtu "$mtu"; done
-  ip link set "$bridge" addrgenmode none arp off up
+  for port in "$tap" "$wire"; do ip link set "$port" mtu "$mtu"; done
+  ip link set "$wire" addrgenmode none arp off up
   set -- "$@" "tap,$tap,$mtu${mac:+,$mac,$queues}"
 done < /lab/guest
 
