@@ -1,16 +1,18 @@
-// bench/engines: six labs of different kinds on each of many engines, and a table of what came of it.
-//   node bench/engines.mjs [KIND@SUITE]... [NAME=DOCKER_HOST]... [--tls NAME=SOCKET] [--labs LAB,LAB] [--beds FOLDER]
-// KIND@SUITE is an engine of a Debian release, which is started here, beside the machine's own (engines/engine-sandbox.sh; as root, with
-// mmdebstrap): podman-rootless@trixie. Without any, all of ALL. --beds keeps releases in a folder, for the next time. An engine
-// that is named by its DOCKER_HOST needs the images (`lab images build`, or `lab images load FILE`); --tls serves its socket over
-// TCP with TLS, and tests it there. What an engine cannot run is told as `lab test` tells it.
+// Tests six different labs on each of several container engines and prints a table of results.
+//
+// Usage: node bench/engines.mjs [KIND@SUITE]... [NAME=DOCKER_HOST]... [--tls NAME=SOCKET] [--labs LAB,LAB] [--cache DIR]
+//
+// KIND@SUITE, such as podman-rootless@trixie, starts an engine from a Debian release (requires root and mmdebstrap).
+// NAME=DOCKER_HOST uses a running engine, which must have the images (`lab images build` or `lab images load FILE`).
+// --tls serves a socket over TCP with TLS and tests it there. Without any of these, DEFAULT_ENGINES are tested.
+// --cache keeps the unpacked releases for the next run.
 import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
-import { exposeOverSsh, startTestEngine } from './engines/beds.mjs';
+import { exposeOverSsh, startTestEngine } from './engines/sandbox.mjs';
 import { exposeOverTls } from './engines/tls.mjs';
 
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
@@ -18,7 +20,7 @@ const print = (line) => process.stdout.write(`${line}\n`);
 const run = promisify(execFile);
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { tls: { type: 'string', multiple: true }, labs: { type: 'string' }, beds: { type: 'string' } },
+  options: { tls: { type: 'string', multiple: true }, labs: { type: 'string' }, cache: { type: 'string' } },
 });
 const LABS = ['dr-keepalived', 'fnat-ospf', 'fnat-bond', 'snat-gre', 'nat-one-arm', 'dr-one-arm --kernel host'];
 const labs = values.labs?.split(',') ?? LABS;
@@ -131,7 +133,7 @@ try {
     if (!existsSync(images)) throw new Error(`cannot save the images: ${firstLine(saved.stderr)}`);
   }
   for (const name of toStart)
-    await startAndTestEngine(name, values.beds ?? folder, images).catch((error) =>
+    await startAndTestEngine(name, values.cache ?? folder, images).catch((error) =>
       print(`| ${name} | not tried: ${error.message} |${' |'.repeat(labs.length)}`),
     );
 } finally {

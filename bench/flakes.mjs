@@ -2,7 +2,7 @@
 // and keeps the evidence of runs that did not pass. Progress is saved in runs.ndjson, so rerunning with the same folder
 // resumes. Ctrl-C stops the run and removes its labs.
 //
-// Usage: node bench/flakes.mjs [--rounds N] [--for 90m] [--jobs N] [--load N] [--controls|--only-controls] [--out DIR]
+// Usage: node bench/flakes.mjs [--rounds N] [--for 90m] [--jobs N] [--load N] [--negative|--only-negative] [--out DIR]
 // [LAB...]
 import { spawn, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -23,9 +23,9 @@ const { values: options, positionals } = parseArgs({
     jobs: { type: 'string', default: '3' },
     /** Number of busy-loop threads, for testing under CPU load. */
     load: { type: 'string', default: '0' },
-    controls: { type: 'boolean', default: false },
+    negative: { type: 'boolean', default: false },
     /** Run only the negative tests. */
-    'only-controls': { type: 'boolean', default: false },
+    'only-negative': { type: 'boolean', default: false },
     out: { type: 'string', default: 'flakes' },
   },
 });
@@ -102,7 +102,7 @@ async function testLab(lab, folder) {
     }));
   if (code !== 0 && problems.length === 0)
     problems.push({ id: 'lab test', verdict: 'inconclusive', actual: stderr.trim() });
-  return { code, checks: results.length, list: results.map(getCheckKey), wrong: problems };
+  return { code, checks: results.length, list: results.map(getCheckKey), problems };
 }
 
 /** Each negative test breaks a lab in a way that a check must detect. */
@@ -124,13 +124,13 @@ async function runNegativeTests(_, folder) {
     .filter((t) => t.status === 'failed')
     .map((t) => ({ id: t.fullName, verdict: 'failed', actual: t.failureMessages.join('\n') }));
   if (code !== 0 && problems.length === 0)
-    problems.push({ id: 'controls', verdict: 'inconclusive', actual: stderr.trim() });
-  return { code, checks: tests.length, list, wrong: problems };
+    problems.push({ id: 'negative', verdict: 'inconclusive', actual: stderr.trim() });
+  return { code, checks: tests.length, list, problems };
 }
 
 /** Runs a target once and keeps the evidence if anything did not pass. */
 async function recordRun(target, runTest) {
-  const n = runs.filter((r) => r.what === target).length + 1;
+  const n = runs.filter((r) => r.target === target).length + 1;
   const name = `${target.replaceAll('/', '-')}-${n}`;
   const folder = join(outputDir, name);
   rmSync(folder, { recursive: true, force: true });
@@ -138,26 +138,26 @@ async function recordRun(target, runTest) {
   const startMs = Date.now();
   const outcome = await runTest(target, folder);
   if (interrupt.signal.aborted || !outcome) return rmSync(folder, { recursive: true, force: true });
-  const { list, wrong: problems, ...summary } = outcome;
+  const { list, problems, ...summary } = outcome;
   const hash = createHash('sha256').update(list.join('\n')).digest('hex').slice(0, 8);
   writeFileSync(join(outputDir, `list-${target.replaceAll('/', '-')}-${hash}.txt`), `${list.join('\n')}\n`);
   const row = {
-    what: target,
+    target,
     n,
     commit,
     load,
-    at: new Date(startMs).toISOString(),
+    startedAt: new Date(startMs).toISOString(),
     ms: Date.now() - startMs,
     ...summary,
     hash,
-    wrong: problems,
+    problems,
   };
   runs.push(row);
   appendFileSync(RUNS_FILE, `${JSON.stringify(row)}\n`);
   writeFileSync(join(outputDir, 'table.md'), renderTable());
   if (problems.length === 0) rmSync(folder, { recursive: true, force: true });
   const details = problems
-    .map((w) => `\n  ${w.verdict} ${w.id} ${w.subject ?? ''}: ${w.actual.split('\n')[0]}`)
+    .map((p) => `\n  ${p.verdict} ${p.id} ${p.subject ?? ''}: ${p.actual.split('\n')[0]}`)
     .join('');
   process.stdout.write(
     `${problems.length > 0 ? 'LOOK' : 'pass'}  ${name}  ${(row.ms / 1000).toFixed(1)} s${details}\n`,
@@ -166,22 +166,22 @@ async function recordRun(target, runTest) {
 
 /** Renders one row per lab and one for the negative tests. The cause column is filled in manually. */
 function renderTable() {
-  const rows = [...new Set(runs.map((r) => r.what))].sort().map((target) => {
-    const targetRuns = runs.filter((r) => r.what === target);
-    const failed = targetRuns.filter((r) => r.wrong.some((w) => w.verdict === 'failed'));
-    const inconclusive = targetRuns.filter((r) => r.wrong.length > 0 && !failed.includes(r));
+  const rows = [...new Set(runs.map((r) => r.target))].sort().map((target) => {
+    const targetRuns = runs.filter((r) => r.target === target);
+    const failed = targetRuns.filter((r) => r.problems.some((p) => p.verdict === 'failed'));
+    const inconclusive = targetRuns.filter((r) => r.problems.length > 0 && !failed.includes(r));
     // An aborted run has fewer checks, which its verdict already reflects.
     const lists = new Set(targetRuns.filter((r) => r.checks > 0).map((r) => r.hash)).size;
-    const ids = [...new Set(targetRuns.flatMap((r) => r.wrong.map((w) => w.id)))].join(', ');
+    const ids = [...new Set(targetRuns.flatMap((r) => r.problems.map((p) => p.id)))].join(', ');
     return `| ${target} | ${targetRuns.length} | ${failed.length} | ${inconclusive.length} | ${lists} | ${ids} | |`;
   });
   const countRuns = (predicate) => runs.filter(predicate).length;
-  const failed = (r) => r.wrong.some((w) => w.verdict === 'failed');
+  const failed = (r) => r.problems.some((p) => p.verdict === 'failed');
   return `${[
-    '| what | runs | failed | inconclusive | lists of checks | what did not pass | cause |',
+    '| target | runs | failed | inconclusive | distinct check lists | checks that did not pass | cause |',
     '| --- | --- | --- | --- | --- | --- | --- |',
     ...rows,
-    `| all | ${runs.length} | ${countRuns(failed)} | ${countRuns((r) => r.wrong.length > 0 && !failed(r))} | | | |`,
+    `| all | ${runs.length} | ${countRuns(failed)} | ${countRuns((r) => r.problems.length > 0 && !failed(r))} | | | |`,
   ].join('\n')}\n`;
 }
 
@@ -209,15 +209,16 @@ const loadWorkers = Array.from({ length: load }, () => new Worker('for (;;);', {
 const labs = positionals.length > 0 ? positionals : readdirSync('labs');
 try {
   await removeLeftoverLabs();
-  const filterPending = (all, n) => all.filter((target) => runs.filter((r) => r.what === target).length < n);
+  const filterPending = (all, n) => all.filter((target) => runs.filter((r) => r.target === target).length < n);
   for (let n = 1; n <= rounds; n++) {
-    if (!options['only-controls']) await runRound(filterPending(labs, n), testLab, jobs);
+    if (!options['only-negative']) await runRound(filterPending(labs, n), testLab, jobs);
     // Negative tests compare the host state before and after, so no other lab may run at the same time.
-    if (options.controls || options['only-controls'])
-      await runRound(filterPending(['controls'], n), runNegativeTests, 1);
+    if (options.negative || options['only-negative'])
+      await runRound(filterPending(['negative'], n), runNegativeTests, 1);
   }
 } finally {
   await Promise.all(loadWorkers.map((worker) => worker.terminate()));
 }
 process.stdout.write(`\n${renderTable()}`);
-process.exitCode = interrupt.signal.aborted ? 130 : runs.some((r) => r.wrong.length > 0) ? 1 : 0;
+if (interrupt.signal.aborted) process.exitCode = 130;
+else process.exitCode = runs.some((r) => r.problems.length > 0) ? 1 : 0;

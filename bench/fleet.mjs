@@ -30,7 +30,7 @@ if (!values.durations) throw new Error('--durations is required: pass a report f
 
 const outfile = join(projectRoot, `bench/.policy-${process.pid}.mjs`);
 await build({ entryPoints: [join(projectRoot, 'bench/fleet/policy.ts')], outfile, bundle: true, format: 'esm' });
-const { lowerBound, makespan } = await import(pathToFileURL(outfile).href).finally(() => rmSync(outfile));
+const { minMakespanMs, makespanMs } = await import(pathToFileURL(outfile).href).finally(() => rmSync(outfile));
 
 const path = statSync(values.durations).isDirectory() ? join(values.durations, 'durations.json') : values.durations;
 const recordedSeconds = Object.values(JSON.parse(readFileSync(path, 'utf8')));
@@ -51,8 +51,8 @@ print('| machines | lower bound | simulated | ratio | measured |');
 print('| ---: | ---: | ---: | ---: | ---: |');
 for (const machines of [...new Set([1, 2, 3, 4, 8, 16, 32, 64, ...measured.keys()])].sort((a, b) => a - b)) {
   const fleet = { machines, slots, overheadMs };
-  const lowerBoundMs = lowerBound(durationsMs, fleet);
-  const simulatedMs = makespan(durationsMs, fleet);
+  const lowerBoundMs = minMakespanMs(durationsMs, fleet);
+  const simulatedMs = makespanMs(durationsMs, fleet);
   const measuredSeconds = measured.get(machines);
   print(
     `| ${machines} | ${formatDuration(lowerBoundMs)} | ${formatDuration(simulatedMs)} | ${(simulatedMs / lowerBoundMs).toFixed(2)} | ${measuredSeconds === undefined ? '' : formatDuration(measuredSeconds * 1000)} |`,

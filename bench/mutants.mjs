@@ -1,13 +1,13 @@
 // Mutation testing: changes one thing in a running lab, tests the lab, and reports which checks detect the change.
 //
-// Usage: node bench/mutants.mjs [--labs a,b] [--only KIND] [--most N] [--jobs N] [--out FILE] [--again] [--full]
+// Usage: node bench/mutants.mjs [--labs a,b] [--only KIND] [--max N] [--jobs N] [--out FILE] [--survivors] [--full]
 // [--list] [--table]
 //
 // By default only the contracts of each scenario run. After each mutation, the change is undone or the lab is
 // recreated. The unmodified lab must pass after each group of mutations; otherwise the group is repeated on fresh labs.
 //
-// --most N tries N mutations per lab, spread across kinds.
-// --full retries survivors with the complete scenario; --again retries them with the contracts.
+// --max N tries N mutations per lab, spread across kinds.
+// --full retries survivors with the complete scenario; --survivors retries them with the contracts.
 // --out appends results as JSON lines. Mutations already in the file are skipped.
 import { spawn } from 'node:child_process';
 import {
@@ -35,11 +35,11 @@ const { values: options } = parseArgs({
   options: {
     labs: { type: 'string' },
     only: { type: 'string' },
-    most: { type: 'string' },
+    max: { type: 'string' },
     jobs: { type: 'string', default: '2' },
     out: { type: 'string', default: 'mutants.jsonl' },
     full: { type: 'boolean', default: false },
-    again: { type: 'boolean', default: false },
+    survivors: { type: 'boolean', default: false },
     list: { type: 'boolean', default: false },
     table: { type: 'boolean', default: false },
   },
@@ -94,7 +94,7 @@ async function buildLabReader() {
 
 /** Copies a lab folder under a new name. Keeps only the contract steps unless `fullScenario` is set. */
 function copyLab(name, fullScenario) {
-  const copyDir = join(folder, `${fullScenario ? 'whole' : 'contracts'}-${name}`);
+  const copyDir = join(folder, `${fullScenario ? 'full' : 'contracts'}-${name}`);
   cpSync(join('labs', name), copyDir, { recursive: true });
   const path = join(copyDir, 'lab.yaml');
   const file = parse(readFileSync(path, 'utf8'), { merge: true });
@@ -121,37 +121,37 @@ async function testLab({ name }) {
   try {
     report = JSON.parse(stdout);
   } catch {
-    return { result: 'no verdict', by: [], told: stderr.slice(-300) };
+    return { result: 'no verdict', failedChecks: [], details: stderr.slice(-300) };
   }
   const failed = report.results.filter((r) => r.verdict === 'failed');
-  const by = [...new Set(failed.map((r) => r.id))];
-  if (by.length > 0) return { result: 'caught', by };
+  const failedChecks = [...new Set(failed.map((r) => r.id))];
+  if (failedChecks.length > 0) return { result: 'caught', failedChecks };
   const inconclusive = report.results.filter((r) => r.verdict === 'inconclusive').map((r) => `${r.id}: ${r.actual}`);
   return inconclusive.length > 0 || code !== 0
-    ? { result: 'inconclusive', by: [], told: inconclusive.join('; ').slice(0, 300) }
-    : { result: 'survived', by: [] };
+    ? { result: 'inconclusive', failedChecks: [], details: inconclusive.join('; ').slice(0, 300) }
+    : { result: 'survived', failedChecks: [] };
 }
 
 const execInNode = (runningLab, node, line) => runLab('exec', runningLab.name, node, '--', 'sh', '-c', line);
 
 /** Tries one mutation on a running lab, and undoes it; `dirty` means that the lab must be recreated. */
 async function tryMutation(runningLab, mutation) {
-  const applied = await execInNode(runningLab, mutation.node, mutation.make);
+  const applied = await execInNode(runningLab, mutation.node, mutation.apply);
   if (applied.code !== 0)
     return {
-      seen: { result: 'not applicable', by: [], told: applied.stderr.slice(-200) },
+      outcome: { result: 'not applicable', failedChecks: [], details: applied.stderr.slice(-200) },
       dirty: mutation.undo === undefined,
     };
   const outcome = await testLab(runningLab);
   const undone = mutation.undo === undefined ? undefined : await execInNode(runningLab, mutation.node, mutation.undo);
-  return { seen: outcome, dirty: undone?.code !== 0 };
+  return { outcome, dirty: undone?.code !== 0 };
 }
 
 function record(mutation, outcome, stage) {
-  const { make: _make, undo: _undo, ...rest } = mutation;
+  const { apply: _apply, undo: _undo, ...rest } = mutation;
   appendFileSync(options.out, `${JSON.stringify({ ...rest, stage, ...outcome })}\n`);
   print(
-    `${outcome.result.padEnd(14)} ${mutation.id}${outcome.by.length > 0 ? `: ${outcome.by.slice(0, 3).join(', ')}` : ''}`,
+    `${outcome.result.padEnd(14)} ${mutation.id}${outcome.failedChecks.length > 0 ? `: ${outcome.failedChecks.slice(0, 3).join(', ')}` : ''}`,
   );
 }
 
@@ -170,7 +170,7 @@ async function mutate(name, mutations, fullScenario) {
     const group = mutations.slice(i, i + GROUP_SIZE);
     const results = [];
     for (const mutation of group) {
-      const { seen: outcome, dirty } = await tryMutation(runningLab, mutation);
+      const { outcome, dirty } = await tryMutation(runningLab, mutation);
       results.push(outcome);
       if (dirty || fullScenario) await recreateLab(runningLab);
     }
@@ -179,7 +179,7 @@ async function mutate(name, mutations, fullScenario) {
     for (const [j, mutation] of group.entries()) {
       if (!baselinePasses) {
         await recreateLab(runningLab);
-        results[j] = (await tryMutation(runningLab, mutation)).seen;
+        results[j] = (await tryMutation(runningLab, mutation)).outcome;
       }
       record(mutation, results[j], stage);
     }
@@ -197,24 +197,24 @@ async function main() {
     const matching = listMutations(read.value).filter(
       (mutation) => options.only === undefined || mutation.kind.includes(options.only),
     );
-    const all = options.most === undefined ? matching : sampleEvenly(matching, Number(options.most));
+    const all = options.max === undefined ? matching : sampleEvenly(matching, Number(options.max));
     const findLastResult = (mutation) => [...previousResults].reverse().find((k) => k.id === mutation.id);
     const survived = (mutation) =>
       findLastResult(mutation)?.result === 'survived' && findLastResult(mutation).stage === 'contract';
     const pending = all.filter((mutation) =>
-      options.full || options.again ? survived(mutation) : !findLastResult(mutation),
+      options.full || options.survivors ? survived(mutation) : !findLastResult(mutation),
     );
-    return { name, all, open: pending };
+    return { name, all, pending };
   });
   if (options.list) for (const mutation of work.flatMap((w) => w.all)) print(mutation.id);
   print(
-    `${work.flatMap((w) => w.all).length} mutations of ${work.length} labs, ${work.flatMap((w) => w.open).length} to be tried`,
+    `${work.flatMap((w) => w.all).length} mutations of ${work.length} labs, ${work.flatMap((w) => w.pending).length} to be tried`,
   );
   if (options.list) return;
-  const queue = work.filter((w) => w.open.length > 0);
+  const queue = work.filter((w) => w.pending.length > 0);
   const worker = async () => {
     for (let next = queue.shift(); next; next = queue.shift())
-      await mutate(next.name, next.open, options.full).catch((error) => print(`${error.message}`));
+      await mutate(next.name, next.pending, options.full).catch((error) => print(`${error.message}`));
   };
   await Promise.all(Array.from({ length: Number(options.jobs) }, worker));
 }

@@ -47,9 +47,9 @@ function measure(size) {
   const teardownMs = events.find((e) => e.type === 'lab' && e.state === 'down').ms;
   return {
     size,
-    create: (bootingAtMs - plannedAtMs) / size,
-    wire: readyAtMs - bootingAtMs,
-    destroy: teardownMs / size,
+    createMs: (bootingAtMs - plannedAtMs) / size,
+    bootMs: readyAtMs - bootingAtMs,
+    removeMs: teardownMs / size,
   };
 }
 
@@ -60,13 +60,13 @@ try {
     const row = measure(size);
     rows.push(row);
     print(
-      `${String(size).padStart(5)}  ${`${row.create.toFixed(1)} ms`.padStart(21)}  ${`${(row.wire / 1000).toFixed(2)} s`.padStart(20)}  ${`${row.destroy.toFixed(1)} ms`.padStart(15)}`,
+      `${String(size).padStart(5)}  ${`${row.createMs.toFixed(1)} ms`.padStart(21)}  ${`${(row.bootMs / 1000).toFixed(2)} s`.padStart(20)}  ${`${row.removeMs.toFixed(1)} ms`.padStart(15)}`,
     );
   }
   const first = rows[0];
   const last = rows.at(-1);
   print(
-    `ratio of the last to the first: create ${(last.create / first.create).toFixed(2)}, remove ${(last.destroy / first.destroy).toFixed(2)} (at most 1.3)`,
+    `ratio of the last to the first: create ${(last.createMs / first.createMs).toFixed(2)}, remove ${(last.removeMs / first.removeMs).toFixed(2)} (at most 1.3)`,
   );
 } finally {
   rmSync(folder, { recursive: true, force: true });

@@ -188,7 +188,7 @@ try {
   };
   /** Changes a real server's weight and returns the milliseconds until the page shows it. */
   const measureWeightChange = async (page, weight) => {
-    const displayed = waitForEvent(page, `lb1 gives rs1 in web weight ${weight}, before`);
+    const displayed = waitForEvent(page, 'lb1 changed the weight of rs1 in web');
     const change = ['sh', '-c', `ipvsadm -e -t 10.9.0.10:80 -r 10.9.0.3:80 -m -w ${weight} && date +%s%3N`];
     const timeMs = Number(await run('lb1', change));
     return (await displayed) - timeMs;
@@ -200,7 +200,7 @@ try {
   await page.getByRole('heading', { name: 'Labs' }).waitFor();
   const listCpu = await measureIdleCpu();
   await page.goto(`${address}/${LAB}`);
-  await waitForEvent(page, 'the lab runs', true);
+  await waitForEvent(page, 'the lab is running', true);
   const labCpu = await measureIdleCpu();
 
   const pageLoads = [];
@@ -227,24 +227,25 @@ try {
     const { State } = await container.inspect();
     exits.push((await ended) - Date.parse(State.FinishedAt));
 
-    await page.getByText('c0 asks once a second').waitFor();
+    await page.getByText('c0 sends a request once a second').waitFor();
     const lost = waitForLossMarker(page);
-    const logged = waitForEvent(page, 'c0 gets no answer');
+    const logged = waitForEvent(page, 'c0 is getting no response');
     await run('c0', ['ip', 'route', 'add', 'unreachable', '10.9.0.10']);
     await logged;
-    losses.push((await lost) - (await getEventTimeMs(page, 'c0 gets no answer')));
-    const recovered = waitForEvent(page, 'c0 is answered again');
+    losses.push((await lost) - (await getEventTimeMs(page, 'c0 is getting no response')));
+    const recovered = waitForEvent(page, 'c0 is getting responses again');
     await run('c0', ['ip', 'route', 'del', 'unreachable', '10.9.0.10']);
     await recovered;
   }
 
   const checks = [];
   for (let round = 0; round < ROUNDS; round++) {
-    const displayed = waitForEvent(page, 'lb1 gives rs1 in web weight 0');
+    const weight = round === 0 ? 10 + ROUNDS - 1 : 1; // left by the weight measurements, then reset by keepalived
+    const displayed = waitForEvent(page, `lb1 changed the weight of rs1 in web from ${weight} to 0`);
     const sinceMs = Date.now();
     await run('rs1', ['svc', 'stop', 'nginx']);
     checks.push((await displayed) - (await waitForLogLine('lb1', 'Disabling service [10.9.0.3]', sinceMs)));
-    const restored = waitForEvent(page, 'lb1 gives rs1 in web weight 1, before 0');
+    const restored = waitForEvent(page, 'lb1 changed the weight of rs1 in web from 0 to 1');
     await run('rs1', ['svc', 'start', 'nginx']);
     await restored;
   }
@@ -256,7 +257,7 @@ try {
       ['start', 'lb1'],
     ]) {
       // Let the lab settle. An immediate restart would briefly produce two masters.
-      await page.getByText('c0 asks once a second').waitFor();
+      await page.getByText('c0 sends a request once a second').waitFor();
       // Also matches a dual-master event, in case the adverts of the old and new masters overlap.
       const displayed = waitForEvent(page, 'of VI_1');
       const sinceMs = Date.now();

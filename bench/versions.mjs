@@ -68,7 +68,7 @@ function describeResult({ counts, results, error }) {
 function getColumnTitle(axis, value, reports) {
   if (value !== 'image') return `${axis} ${value}`;
   const line = reports.flatMap((r) => r.software).find((s) => s.startsWith('keepalived ')) ?? '';
-  return `${axis} ${/(?:\d+:)?([\d.]+)/.exec(line.slice('keepalived '.length))?.[1] ?? value} (the image’s)`;
+  return `${axis} ${/(?:\d+:)?([\d.]+)/.exec(line.slice('keepalived '.length))?.[1] ?? value} (default)`;
 }
 
 const columns = [];

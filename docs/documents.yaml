@@ -1,8 +1,8 @@
-# Documents that people learn LVS and DPVS from, and the labs that replay them. `there` has the document's own commands, with
-# its addresses; what came out here is in docs/documents/ (scripts/record-documents.mjs). The manual has a page for each.
+# Published LVS and DPVS guides, and the labs that reproduce them. `labs` maps each lab to the guide's original commands.
+# scripts/record-documents.mjs records the labs' output in docs/documents/. The manual has a page for each guide.
 - name: dpvs-tutorial
   title: DPVS tutorial
-  about: The tutorial of DPVS (doc/tutorial.md of its repository) sets up every forwarding mode with dpip and ipvsadm.
+  about: The DPVS tutorial (doc/tutorial.md in its repository) sets up every forwarding mode with dpip and ipvsadm.
   labs:
     fnat-two-arm: |
       dpip addr add 10.0.0.100/32 dev dpdk1
@@ -100,7 +100,7 @@
       rs$ cat /proc/net/uoa_stats
 - name: dpvs-fullnat
   title: DPVS fullnat mode management
-  about: An article on Full-NAT with two arms, from a single card to bonds, IPv6, NAT64 and keepalived.
+  about: An article on two-arm Full-NAT, from a single NIC to bonds, IPv6, NAT64 and keepalived.
   labs:
     fnat-simple: |
       dpip addr add 10.0.96.204/32 dev dpdk2
@@ -203,7 +203,7 @@
       }
 - name: lvs-keepalived
   title: LVS and Keepalived by example
-  about: An article in Chinese on DR, NAT and tunnels with keepalived, and on hosts that answer ARP for each other’s cards.
+  about: An article in Chinese on DR, NAT and tunnels with keepalived, and on ARP flux.
   labs:
     dr-keepalived-persistent: |
       rs$ ip address add 222.33.180.62/32 dev lo:0

@@ -37,7 +37,7 @@ function renderSection(name: string, originalCommands: string): string {
   return `<h2 id="${name}">${name}</h2>
 <p>${escapeHtml(lab.source)}</p>
 ${renderPacketPath({ lab, showHops: false })}
-<div class="beside">
+<div class="side-by-side">
 <section><h3>The document</h3><pre><code>${escapeHtml(originalCommands)}</code></pre></section>
 <section><h3>The lab file</h3><pre><code>${escapeHtml(file)}</code></pre></section>
 </div>

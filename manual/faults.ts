@@ -79,7 +79,7 @@ function renderExample(kind: FaultKind, definition: FaultDefinition, names: read
       `<pre><code>lab up ${name}\nlab fault ${name} ${escapeHtml(text)}\nlab heal ${name}\nlab measure ${name} --fault ${escapeHtml(text)} --runs 10</code></pre>`,
       effects.length > 0 ? `<ul>${effects.map((line) => `<li>${escapeHtml(line)}</li>`).join('')}</ul>` : '',
       expectations.length > 0
-        ? `<h3>What its test proves</h3><ul>${expectations.map((p) => `<li><a href="${getCheckPageName(p.id)}.html">${p.id}</a>: ${escapeHtml(p.expected)}</li>`).join('')}</ul>`
+        ? `<h3>What the test verifies</h3><ul>${expectations.map((p) => `<li><a href="${getCheckPageName(p.id)}.html">${p.id}</a>: ${escapeHtml(p.expected)}</li>`).join('')}</ul>`
         : '',
       '<h3>Packet path before the fault</h3>',
       renderPacketPath({ lab }),

@@ -40,7 +40,7 @@ export function buildSchedulerPages(): readonly ManualPage[] {
       lab &&
       declareStepChecks(lab, { kind: 'contract', service: 'web' }).find((p) => p.id === `scheduler.${scheduler}`);
     const verification = expectation
-      ? `<p>Its contract proves it by <a href="${getCheckPageName(expectation.id)}.html">${expectation.id}</a>: ${escapeHtml(expectation.expected)}.</p>`
+      ? `<p>Verified by <a href="${getCheckPageName(expectation.id)}.html">${expectation.id}</a>: ${escapeHtml(expectation.expected)}.</p>`
       : '<p>The contract of a service with this scheduler records which real server receives each connection.</p>';
     return {
       name: `scheduler-${scheduler}`,

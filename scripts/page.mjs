@@ -21,7 +21,7 @@ export async function bundle(entry, options) {
 }
 
 /** Builds a page with inline script and styles, and a Content Security Policy that blocks everything else. */
-async function buildPage(folder, { title, body, head = '', styles, more: extraDirectives = [] }) {
+async function buildPage(folder, { title, body, head = '', styles, extraDirectives = [] }) {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8'));
   const script = await bundle(`web/${folder}/main.tsx`, {
     format: 'iife',
@@ -78,6 +78,6 @@ export function buildLivePage() {
     head: '<link rel="icon" href="data:,">\n', // prevents a favicon request
     // The terminal and editor inject styles. The policy still prevents styles from loading resources.
     styles: "'unsafe-inline'",
-    more: ["connect-src 'self'", 'img-src data:'],
+    extraDirectives: ["connect-src 'self'", 'img-src data:'],
   });
 }

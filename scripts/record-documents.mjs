@@ -14,7 +14,7 @@ for (const name of process.argv.slice(2)) {
   const directors = Object.keys(nodes).filter((node) => nodes[node].kind === 'director');
   const notes = [];
   const onEvent = (event) => {
-    if (event.type === 'note' && event.text.includes(' answers at ')) notes.push(event.text);
+    if (event.type === 'note' && event.text.includes(' responded at ')) notes.push(event.text);
   };
   const lab = await Lab.up(name, { name: `record-${name}`, onEvent });
   try {

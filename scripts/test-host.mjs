@@ -42,4 +42,5 @@ runOrExit(process.execPath, ['bin/lab', 'ls']);
 process.stdout.write(`${totals.passed} passed, ${totals.failed} failed, ${totals.skipped} skipped\n`);
 if (totals.failed > 0) logStep(`reports of labs that failed: ${reports}`);
 else rmSync(reports, { recursive: true });
-process.exit(totals.failed > 0 ? 1 : totals.passed > 0 ? 0 : 3);
+if (totals.failed > 0) process.exit(1);
+process.exit(totals.passed > 0 ? 0 : 3);

@@ -2,7 +2,7 @@
 # Runs container engines from Debian releases, isolated from the host's engine. Used by bench/engines.mjs; needs root.
 #   engine-sandbox.sh unpack SUITE ROOT   unpack a release with Docker and podman into ROOT
 #   engine-sandbox.sh serve ROOT KIND     run an engine on ROOT/run/engine/docker.sock until killed
-#   engine-sandbox.sh sweep               remove leftover cgroups from the host
+#   engine-sandbox.sh cleanup             remove leftover cgroups from the host
 # DISK=150M gives a `docker` engine an empty disk of that size on each start. Each engine has private mount, PID,
 # network and UTS namespaces and no outside connectivity, so everything stops when its PID 1 exits.
 set -eu
@@ -71,11 +71,11 @@ run() {
 }
 
 # Removes the containers' cgroups, which belong to the host.
-sweep() {
+cleanup() {
   find /sys/fs/cgroup -depth -type d \( -path "*$CGROUP*" -o -path '*/libpod_parent*' \) -exec rmdir {} + 2> /dev/null || true
 }
 
-CGROUP=/lvsbed
+CGROUP=/lvs-sandbox
 command=$1
 shift
 case $command in
@@ -83,5 +83,5 @@ unpack) unpack "$@" ;;
 serve) exec unshare --mount --propagation private --net --uts --pid --fork --kill-child sh "$0" enter "$@" ;;
 enter) enter "$@" ;;
 run) run "$@" ;;
-sweep) sweep ;;
+cleanup) cleanup ;;
 esac

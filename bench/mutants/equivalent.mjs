@@ -3,41 +3,41 @@
 
 export const equivalent = [
   {
-    of: /^arp-problem\/\w+\/(loss|filter)\//,
+    pattern: /^arp-problem\/\w+\/(loss|filter)\//,
     reason: 'the lab only tests ARP, which IP packet filters do not affect',
   },
   {
-    of: /^arp-problem\/pc\/(mac|address gone)\/pc: eth2/,
+    pattern: /^arp-problem\/pc\/(mac|address gone)\/pc: eth2/,
     reason:
       'the lab counts the interfaces that reply for the address of eth0, and eth2 replies regardless of its own addresses',
   },
   {
-    of: /^dr-host-route\/c1\/route gone\//,
+    pattern: /^dr-host-route\/c1\/route gone\//,
     reason: 'as in the source document, the default gateway does not exist, so the default route makes no difference',
   },
   {
-    of: /^dr-host-route\/c2\/(table: stranger service|redirects)\//,
+    pattern: /^dr-host-route\/c2\/(table: extra service|redirects)\//,
     reason: "a custom script sets this director's table and sysctls, so the lab file does not specify them",
   },
   {
-    of: /\/vip gone\/(lb|director)\d: is missing VIP /,
+    pattern: /\/vip gone\/(lb|director)\d: is missing VIP /,
     reason: 'keepalived detects the missing VIP and immediately restores and announces it',
   },
   {
-    of: /^(dpvs-\w+|fnat-nat64|nat64-keepalived)\/lb\d?\/(redirects|forwarding|neighbour)\//,
+    pattern: /^(dpvs-\w+|fnat-nat64|nat64-keepalived)\/lb\d?\/(redirects|forwarding|neighbour)\//,
     reason: 'DPVS has its own forwarding path and neighbour table, so the kernel forwards nothing',
   },
   {
-    of: /^nat-masquerade\/lb\/redirects\//,
+    pattern: /^nat-masquerade\/lb\/redirects\//,
     reason:
       'a custom script may set any sysctl, and no redirect is sent because no packet leaves through its ingress interface',
   },
   {
-    of: /^dr-localnode\/(lb\d)\/neighbour\/\1: .* for \1$/,
+    pattern: /^dr-localnode\/(lb\d)\/neighbour\/\1: .* for \1$/,
     reason: 'a director that is its own real server delivers packets locally',
   },
   {
-    of: /^dr-bgp\/\w+\/bgp hold time\//,
+    pattern: /^dr-bgp\/\w+\/bgp hold time\//,
     reason:
       'both peers use the lower hold time (RFC 4271 §4.2), so a failed director is detected sooner than configured',
   },

@@ -15,7 +15,7 @@ const persistenceArgs = (s) => {
   const { mask } = s.persistence;
   const bits =
     addressBits === 128 ? mask : [24, 16, 8, 0].map((b) => ((0xffffffff << (32 - mask)) >>> b) & 255).join('.');
-  return ` -p ${Math.ceil(s.persistence.time / 1000)}${mask < addressBits ? ` -M ${bits}` : ''}`;
+  return ` -p ${Math.ceil(s.persistence.timeoutMs / 1000)}${mask < addressBits ? ` -M ${bits}` : ''}`;
 };
 const schedulerFlags = (s) => (s.hashesPort ? ` -b ${s.scheduler}-port` : '');
 const serverArgs = (s, r) => `${serviceArgs(s)} -r ${formatEndpoint(r.address, r.port)}`;
@@ -23,7 +23,7 @@ const editService = (s, args) => `ipvsadm -E ${serviceArgs(s)} ${args}`;
 const restoreService = (s) => editService(s, `-s ${s.scheduler}${persistenceArgs(s)}${schedulerFlags(s)}`);
 
 function getTableMutations(lab, director) {
-  const mutation = (kind, description, make, undo) => ({ node: director.name, kind, words: description, make, undo });
+  const mutation = (kind, description, apply, undo) => ({ node: director.name, kind, description, apply, undo });
   return [
     mutation(
       'table: timeouts',
@@ -31,9 +31,9 @@ function getTableMutations(lab, director) {
       'ipvsadm --set 60 5 5',
       `ipvsadm --set ${formatTimeouts(lab)}`,
     ),
-    mutation('table: stranger service', 'an undeclared service', 'ipvsadm -A -f 77 -s rr', 'ipvsadm -D -f 77'),
+    mutation('table: extra service', 'an undeclared service', 'ipvsadm -A -f 77 -s rr', 'ipvsadm -D -f 77'),
     ...lab.services.flatMap((s) => [
-      ...s.reals.flatMap((r) => {
+      ...s.realServers.flatMap((r) => {
         const restoreServer = `ipvsadm -e ${serverArgs(s, r)} ${MODE_FLAG[s.mode]} -w ${r.weight}`;
         return [
           mutation(
@@ -69,10 +69,10 @@ function getTableMutations(lab, director) {
         ];
       }),
       mutation(
-        'table: stranger',
+        'table: extra server',
         `${s.name}: an undeclared real server`,
-        `ipvsadm -a ${serviceArgs(s)} -r ${formatEndpoint(getUnknownAddress(s), s.reals[0].port)} ${MODE_FLAG[s.mode]} -w 1`,
-        `ipvsadm -d ${serviceArgs(s)} -r ${formatEndpoint(getUnknownAddress(s), s.reals[0].port)}`,
+        `ipvsadm -a ${serviceArgs(s)} -r ${formatEndpoint(getUnknownAddress(s), s.realServers[0].port)} ${MODE_FLAG[s.mode]} -w 1`,
+        `ipvsadm -d ${serviceArgs(s)} -r ${formatEndpoint(getUnknownAddress(s), s.realServers[0].port)}`,
       ),
       mutation(
         'table: scheduler',
@@ -91,7 +91,7 @@ function getTableMutations(lab, director) {
             mutation(
               'table: mask',
               `${s.name}: wrong persistence mask`,
-              editService(s, `-s ${s.scheduler} -p ${Math.ceil(s.persistence.time / 1000)} -M 255.255.0.0`),
+              editService(s, `-s ${s.scheduler} -p ${Math.ceil(s.persistence.timeoutMs / 1000)} -M 255.255.0.0`),
               restoreService(s),
             ),
           ]
@@ -121,9 +121,11 @@ function getTableMutations(lab, director) {
   ];
 }
 
-const getUnknownAddress = (s) => (s.reals[0].address.includes(':') ? '2001:db8:ffff::9' : '203.0.113.99');
+const getUnknownAddress = (s) => (s.realServers[0].address.includes(':') ? '2001:db8:ffff::9' : '203.0.113.99');
 const formatTimeouts = ({ timeouts }) =>
-  timeouts ? [timeouts.tcp, timeouts.fin, timeouts.udp].map((ms) => Math.ceil(ms / 1000)).join(' ') : '900 120 300';
+  timeouts
+    ? [timeouts.tcpMs, timeouts.finMs, timeouts.udpMs].map((ms) => Math.ceil(ms / 1000)).join(' ')
+    : '900 120 300';
 
 /** Creates a mutation that sets sysctls and restores their previous values on undo. */
 function createSysctlMutation(node, kind, description, values) {
@@ -135,8 +137,8 @@ function createSysctlMutation(node, kind, description, values) {
   return {
     node,
     kind,
-    words: description,
-    make: `sysctl ${names} > ${backupPath} && sysctl -q -w ${set}`,
+    description,
+    apply: `sysctl ${names} > ${backupPath} && sysctl -q -w ${set}`,
     undo: `sysctl -q -p ${backupPath}`,
   };
 }
@@ -148,18 +150,19 @@ const forAllInterfaces = (node, name, value) =>
 
 /** Returns the network mutations that apply to any node. */
 function getNetworkMutations(lab, node) {
-  const mutation = (kind, description, make, undo) => ({
+  const mutation = (kind, description, apply, undo) => ({
     node: node.name,
     kind,
-    words: `${node.name}: ${description}`,
-    make,
+    description: `${node.name}: ${description}`,
+    apply,
     undo,
   });
   const links = [...node.interfaces, ...node.devices];
   return [
     ...node.routes.map((r) => {
       const ipFlag = familyFlag(r.to === 'default' ? (r.via ?? '') : r.to);
-      const routeSpec = `${r.to}${r.via ? ` via ${r.via}` : r.dev ? ` dev ${r.dev}` : ''}`;
+      const deviceSpec = r.dev ? ` dev ${r.dev}` : '';
+      const routeSpec = `${r.to}${r.via ? ` via ${r.via}` : deviceSpec}`;
       return mutation(
         'route gone',
         `no route to ${r.to}`,
@@ -212,11 +215,11 @@ const hasIpv6 = (lab) => lab.segments.some((s) => s.subnets.some((n) => n.includ
 
 /** Returns the director mutations that do not involve the service table. */
 function getDirectorMutations(lab, node) {
-  const mutation = (kind, description, make, undo) => ({
+  const mutation = (kind, description, apply, undo) => ({
     node: node.name,
     kind,
-    words: `${node.name}: ${description}`,
-    make,
+    description: `${node.name}: ${description}`,
+    apply,
     undo,
   });
   const vips = [...new Set(lab.services.map((s) => s.vip))];
@@ -300,7 +303,7 @@ function getDirectorMutations(lab, node) {
       : []),
     ...lab.services
       .flatMap((s) =>
-        s.reals.map((r) => {
+        s.realServers.map((r) => {
           const iface = node.interfaces.find((i) =>
             lab.nodes.find((n) => n.name === r.node).interfaces.some((o) => o.segment === i.segment),
           );
@@ -319,7 +322,7 @@ function getDirectorMutations(lab, node) {
     mutation('keepalived stopped', 'keepalived is stopped', 'svc stop keepalived', undefined),
     mutation('keepalived killed', 'keepalived is killed: the table stays', 'killall -KILL keepalived', undefined),
     mutation('keepalived hung', 'keepalived hangs', 'killall -STOP keepalived', 'killall -CONT keepalived'),
-    ...(lab.vrrp.some((ipFlag) => ipFlag.members.some((m) => m.node === node.name))
+    ...(lab.vrrp.some((v) => v.members.some((m) => m.node === node.name))
       ? [
           keepalivedMutation('vrrp id', 'wrong virtual router ID', 's/virtual_router_id .*/virtual_router_id 250/'),
           keepalivedMutation(
@@ -349,14 +352,14 @@ function getDirectorMutations(lab, node) {
 }
 
 function getRealServerMutations(lab, node) {
-  const mutation = (kind, description, make, undo) => ({
+  const mutation = (kind, description, apply, undo) => ({
     node: node.name,
     kind,
-    words: `${node.name}: ${description}`,
-    make,
+    description: `${node.name}: ${description}`,
+    apply,
     undo,
   });
-  const services = lab.services.filter((s) => s.reals.some((r) => r.node === node.name));
+  const services = lab.services.filter((s) => s.realServers.some((r) => r.node === node.name));
   const directReturnServices = services.filter((s) => s.mode === 'dr' || s.mode === 'tun');
   const vips = [...new Set(directReturnServices.map((s) => s.vip))];
   const http = services.some((s) => s.app === 'http' && s.protocol === 'tcp');
@@ -454,11 +457,11 @@ const toSeconds = (ms) => ms / 1000;
 
 /** Mutates the running OSPF daemon without changing its configuration files. */
 function getOspfMutations(lab, node, domain) {
-  const mutation = (kind, description, make, undo) => ({
+  const mutation = (kind, description, apply, undo) => ({
     node: node.name,
     kind,
-    words: `${node.name}: ${description}`,
-    make,
+    description: `${node.name}: ${description}`,
+    apply,
     undo,
   });
   const isIpv6 = domain.family === 6;
@@ -473,21 +476,21 @@ function getOspfMutations(lab, node, domain) {
     mutation(
       `ospf ${timerName}`,
       `wrong ${timerName} interval`,
-      `${vtysh(`interface ${iface}`, `${link} ${timerName}-interval ${mutatedSeconds}`)} && sleep ${toSeconds(domain.dead) + 2}`,
+      `${vtysh(`interface ${iface}`, `${link} ${timerName}-interval ${mutatedSeconds}`)} && sleep ${toSeconds(domain.deadIntervalMs) + 2}`,
       vtysh(`interface ${iface}`, `${link} ${timerName}-interval ${toSeconds(originalMs)}`),
     );
   const setSpfThrottle = (delayMs, maxMs) => vtysh(router, `timers throttle spf ${delayMs} ${maxMs} ${maxMs}`);
   return [
     mutation('ospf stopped', 'OSPF is stopped', `svc stop ${isIpv6 ? 'ospf6d' : 'ospfd'}`, undefined),
-    timerMutation('hello', 7, domain.hello),
-    timerMutation('dead', 60, domain.dead),
+    timerMutation('hello', 7, domain.helloIntervalMs),
+    timerMutation('dead', 60, domain.deadIntervalMs),
     ...(domain.routers.includes(node.name)
       ? [
           mutation(
             'ospf throttle',
             'the SPF delay is four times the configured throttle',
-            setSpfThrottle(4 * domain.throttle, 4 * domain.throttle),
-            setSpfThrottle(0, domain.throttle),
+            setSpfThrottle(4 * domain.throttleMs, 4 * domain.throttleMs),
+            setSpfThrottle(0, domain.throttleMs),
           ),
         ]
       : []),
@@ -506,11 +509,11 @@ function getOspfMutations(lab, node, domain) {
 
 /** Mutates the running BGP daemon. */
 function getBgpMutations(lab, node, domain) {
-  const mutation = (kind, description, make, undo) => ({
+  const mutation = (kind, description, apply, undo) => ({
     node: node.name,
     kind,
-    words: `${node.name}: ${description}`,
-    make,
+    description: `${node.name}: ${description}`,
+    apply,
     undo,
   });
   const isMember = domain.members.includes(node.name);
@@ -540,7 +543,7 @@ function getBgpMutations(lab, node, domain) {
       'bgp hold time',
       'wrong hold time',
       setTimers('1 3'),
-      setTimers(`${toSeconds(domain.keepalive)} ${toSeconds(domain.hold)}`),
+      setTimers(`${toSeconds(domain.keepaliveMs)} ${toSeconds(domain.holdTimeMs)}`),
     ),
     ...(isMember
       ? [
@@ -569,11 +572,11 @@ function getBgpMutations(lab, node, domain) {
 
 /** Mutates the BFD sessions that routers use to monitor directors at a negotiated interval. */
 function getBfdMutations(node, { name, bfd, members }) {
-  const mutation = (kind, description, make, undo) => ({
+  const mutation = (kind, description, apply, undo) => ({
     node: node.name,
     kind,
-    words: `${node.name}: ${description}`,
-    make,
+    description: `${node.name}: ${description}`,
+    apply,
     undo,
   });
   const [direction, description] = members.includes(node.name) ? ['transmit', 'sends'] : ['receive', 'expects packets'];
@@ -583,8 +586,8 @@ function getBfdMutations(node, { name, bfd, members }) {
     mutation(
       'bfd timers',
       `${description} four times less often`,
-      setBfdInterval(4 * bfd.every),
-      setBfdInterval(bfd.every),
+      setBfdInterval(4 * bfd.intervalMs),
+      setBfdInterval(bfd.intervalMs),
     ),
   ];
 }
@@ -621,14 +624,16 @@ export function listMutations(lab) {
   const all = lab.nodes.flatMap((node) => [
     ...(node.kind === 'director' && lab.services.length > 0 ? getTableMutations(lab, node) : []),
     ...(node.kind === 'director' ? getDirectorMutations(lab, node) : []),
-    ...(lab.services.some((s) => s.reals.some((r) => r.node === node.name)) ? getRealServerMutations(lab, node) : []),
+    ...(lab.services.some((s) => s.realServers.some((r) => r.node === node.name))
+      ? getRealServerMutations(lab, node)
+      : []),
     ...getRoutingMutations(lab, node),
     ...getNetworkMutations(lab, node),
   ]);
   return [...groupByKind(all)].flatMap(([kind, mutations]) =>
     sampleEvenly(mutations, MAX_PER_KIND).map((m) => ({
-      lab: lab.lab,
-      id: `${lab.lab}/${m.node}/${kind}/${m.words}`,
+      lab: lab.name,
+      id: `${lab.name}/${m.node}/${kind}/${m.description}`,
       ...m,
     })),
   );

@@ -5,7 +5,7 @@ export function classifyResults(results, equivalent) {
   const latestById = new Map(results.map((r) => [r.id, r]));
   return [...latestById.values()].map((r) => ({
     ...r,
-    reason: r.result === 'survived' ? equivalent.find((e) => e.of.test(r.id))?.reason : undefined,
+    reason: r.result === 'survived' ? equivalent.find((e) => e.pattern.test(r.id))?.reason : undefined,
   }));
 }
 
@@ -24,8 +24,8 @@ export function renderMutationTable(results, equivalent) {
     '| --- | --- | --- | --- | --- | --- | --- |',
   ];
   const checks = new Map();
-  for (const id of rows.flatMap((r) => r.by)) checks.set(id, (checks.get(id) ?? 0) + 1);
-  const countSoleDetections = (id) => count(rows, (r) => r.by.length === 1 && r.by[0] === id);
+  for (const id of rows.flatMap((r) => r.failedChecks)) checks.set(id, (checks.get(id) ?? 0) + 1);
+  const countSoleDetections = (id) => count(rows, (r) => r.failedChecks.length === 1 && r.failedChecks[0] === id);
   return [
     ...renderHeader('lab'),
     ...distinctValues('lab').map((l) =>
@@ -52,6 +52,6 @@ export function renderMutationTable(results, equivalent) {
     '| --- | --- |',
     ...rows
       .filter((r) => r.result === 'survived')
-      .map((r) => `| ${r.id.replaceAll('|', '\\|')} | ${r.reason ?? '**hole**'} |`),
+      .map((r) => `| ${r.id.replaceAll('|', '\\|')} | ${r.reason ?? '**coverage gap**'} |`),
   ].join('\n');
 }

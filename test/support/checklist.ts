@@ -12,7 +12,7 @@ const checklistSchema = z.record(
   z.string(),
   z.record(
     z.string(),
-    z.strictObject({ priority: z.int().min(1).max(4), shows: z.string(), open: z.string().optional() }),
+    z.strictObject({ priority: z.int().min(1).max(4), description: z.string(), open: z.string().optional() }),
   ),
 );
 
@@ -21,7 +21,7 @@ export interface ChecklistItem {
   readonly id: string;
   readonly group: string;
   readonly priority: number;
-  readonly shows: string;
+  readonly description: string;
   /** Why no lab covers the item, if known. */
   readonly open?: string | undefined;
 }
@@ -66,18 +66,21 @@ function loadDpvsLab(name: string): Lab | undefined {
   return lab.ok && lab.value.nodes.some((n) => n.driver === 'dpvs') ? lab.value : undefined;
 }
 
-function formatChecklistRow({ id, shows, priority, open }: ChecklistItem, steps: readonly CoveringStep[]): string {
+function formatChecklistRow(
+  { id, description, priority, open }: ChecklistItem,
+  steps: readonly CoveringStep[],
+): string {
   const links = steps
     .filter((c) => c.covers.includes(id))
     .map((c) => `[${c.lab}](../labs/${c.lab}): ${c.title} (${pluralize(c.checks, 'check')})`);
-  return `| ${shows} | P${priority} | ${links.join('; ')} | ${links.length > 0 ? '' : (open ?? 'no lab')} |`;
+  return `| ${description} | P${priority} | ${links.join('; ')} | ${links.length > 0 ? '' : (open ?? 'no lab')} |`;
 }
 
 /** Describes how many items the labs cover. */
 function summarizeCoverage(items: readonly ChecklistItem[], steps: readonly CoveringStep[]): string {
   const covered = items.filter((i) => steps.some((c) => c.covers.includes(i.id)));
   const countPriority1 = (subset: readonly ChecklistItem[]) => subset.filter((i) => i.priority === 1).length;
-  return `${covered.length} of its ${items.length} items are shown by a lab (of those with priority 1, ${countPriority1(covered)} of ${countPriority1(items)})`;
+  return `${covered.length} of the ${items.length} items are covered by a lab (P1: ${countPriority1(covered)} of ${countPriority1(items)})`;
 }
 
 /** Returns the README with an updated table of covered items per group. */
@@ -105,17 +108,17 @@ export function renderChecklist(items: readonly ChecklistItem[], steps: readonly
   const groups = [...new Set(items.map((i) => i.group))];
   return `# DPVS's release checklist
 
-Made by \`npx vitest run test/unit/repo/dpvs-checklist.test.ts -u\` from \`docs/dpvs-checklist.yaml\`, which names the items, and from the
-steps in \`labs/*/lab.yaml\` that say what they show (\`covers\`). The list itself is \`test/release/checklist.md\` in DPVS's
-repository, where each item has a priority from P1 to P4. ${summarizeCoverage(items, steps)}.
+DPVS lists its release tests, with priorities from P1 to P4, in \`test/release/checklist.md\` in its repository.
+${summarizeCoverage(items, steps)}.
 
-An item counts only if all that its name says is checked, with DPVS, in a lab that the tests run.
+An item counts only if the test suite checks all of it with DPVS. This page is generated from \`docs/dpvs-checklist.yaml\` and the
+\`covers\` keys in \`labs/*/lab.yaml\`. To update it, run \`npx vitest run test/unit/repo/dpvs-checklist.test.ts -u\`.
 ${groups
   .map(
     (group) => `
 ## ${group}
 
-| item | priority | shown by | not shown |
+| Item | Priority | Covered by | Reason if not covered |
 | --- | --- | --- | --- |
 ${items
   .filter((i) => i.group === group)

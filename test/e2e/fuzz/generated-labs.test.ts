@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { generateLab } from '../../../bench/strangers/lab.mjs';
+import { generateLab } from '../../../bench/generated-labs/lab.mjs';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { labFileSchema } from '../../../src/config/schema/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';

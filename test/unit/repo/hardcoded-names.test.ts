@@ -4,13 +4,14 @@ import { describe, expect, it } from 'vitest';
 import { DRIVERS, KERNELS, MODES } from '../../../src/core/model/keywords.ts';
 
 /** Files that may name a mode, driver or kernel: its implementation, its registry and the keyword lists. */
-const DEFINING_FILES = /^src\/(modes\/|drivers\/(\w+\/|index\.ts)|kernels\/|model\/words\.ts)/;
+const DEFINING_FILES =
+  /^src\/(core\/modes\/|nodes\/drivers\/(\w+\/|index\.ts)|nodes\/kernels\/|core\/model\/keywords\.ts)/;
 
 /** Locations where the name means something else or is part of an example. */
 const EXCEPTIONS: readonly RegExp[] = [
-  /^src\/commands\/[\w.-]+: '(dpvs|qemu)'$/, // command-line options
-  /^src\/lab\/schema-service\.ts: 'dr'$/, // an example service
-  /^src\/nodes\/modules\.ts: 'tun'$/, // a kernel module
+  /^src\/app\/cli\/commands\/[\w.-]+: '(dpvs|qemu)'$/, // command-line options
+  /^src\/config\/schema\/service\.ts: 'dr'$/, // an example service
+  /^src\/nodes\/base\/modules\.ts: 'tun'$/, // a kernel module
 ];
 
 /** `host` is excluded because it is also a node kind. */
@@ -20,7 +21,7 @@ const NAME_REFERENCE = new RegExp(
   [
     `'(?:${NAMES})'`,
     `\\b(?:modes|drivers|kernels)\\.(?:${NAMES}|host)\\b`,
-    `'[./]+/(?:drivers/\\w+/|kernels/(?:${NAMES}|host)\\.ts)`,
+    `'[./]+/(?:nodes/)?(?:drivers/\\w+/|kernels/(?:${NAMES}|host)\\.ts)`,
   ].join('|'),
   'g',
 );

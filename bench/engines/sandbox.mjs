@@ -54,7 +54,7 @@ export async function startTestEngine(kind, suite, folder) {
     child.kill('SIGKILL');
     await exited;
     plugin?.close();
-    await runLogged(log, 'sh', [ENGINE_SCRIPT, 'sweep']);
+    await runLogged(log, 'sh', [ENGINE_SCRIPT, 'cleanup']);
   };
   const socket = join(root, 'run/engine/docker.sock');
   const deadlineMs = Date.now() + START_TIMEOUT_MS;
@@ -80,12 +80,17 @@ export async function exposeOverSsh({ pid, root }, folder) {
   writeFileSync(join(sshDir, 'authorized_keys'), readFileSync(`${key}.pub`), { mode: 0o600 });
   const initPid = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim();
   const sshd = `nsenter --target ${initPid} --all sh -c "mkdir -p /run/sshd && exec /usr/sbin/sshd -i"`;
-  const settings = ['Host bed', `ProxyCommand ${sshd}`, `IdentityFile ${key}`, `UserKnownHostsFile ${folder}/known`];
+  const settings = [
+    'Host sandbox',
+    `ProxyCommand ${sshd}`,
+    `IdentityFile ${key}`,
+    `UserKnownHostsFile ${folder}/known`,
+  ];
   writeFileSync(
     join(folder, 'config'),
     `${[...settings, 'StrictHostKeyChecking accept-new', 'User root'].join('\n  ')}\n`,
   );
   writeFileSync(join(folder, 'ssh'), `#!/bin/sh\nexec /usr/bin/ssh -F ${folder}/config "$@"\n`);
   chmodSync(join(folder, 'ssh'), 0o755);
-  return { DOCKER_HOST: 'ssh://bed/run/engine/docker.sock', PATH: `${folder}:${process.env.PATH}` };
+  return { DOCKER_HOST: 'ssh://sandbox/run/engine/docker.sock', PATH: `${folder}:${process.env.PATH}` };
 }

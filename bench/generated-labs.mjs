@@ -2,15 +2,15 @@
 // bug in lvslab or a lab error that `lab validate` should have reported. Skips labs that lint warnings show cannot
 // work.
 //
-// Usage: node bench/strangers.mjs [FROM] [TO] [OUT]
+// Usage: node bench/generated-labs.mjs [FROM] [TO] [OUT]
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { stringify } from 'yaml';
-import { generateLab } from './strangers/lab.mjs';
+import { generateLab } from './generated-labs/lab.mjs';
 
-const [from = '1', to = '40', out = 'strangers'] = process.argv.slice(2);
+const [from = '1', to = '40', out = 'generated-labs'] = process.argv.slice(2);
 const folder = resolve(out);
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
 const print = (line) => process.stdout.write(`${line}\n`);
@@ -21,7 +21,7 @@ const FATAL_LINT_RULES = /reply-dropped|hash-drained|asymmetric-route|nat-client
 const labs = [];
 const rejected = [];
 for (let seed = Number(from); seed <= Number(to); seed++) {
-  const path = join(folder, `stranger${seed}`);
+  const path = join(folder, `generated${seed}`);
   mkdirSync(path, { recursive: true });
   writeFileSync(join(path, 'lab.yaml'), stringify(generateLab(seed), { aliasDuplicateObjects: false }));
   const { status, stdout } = runLab('validate', path, '--json');
@@ -29,7 +29,7 @@ for (let seed = Number(from); seed <= Number(to); seed++) {
   else if (status !== 0)
     rejected.push(
       `${path}: ${JSON.parse(stdout)[0]
-        .mistakes.map((m) => m.message)
+        .errors.map((m) => m.message)
         .join('; ')}`,
     );
 }
@@ -45,7 +45,7 @@ for (const path of labs) {
     continue;
   }
   const checks = JSON.parse(readFileSync(results, 'utf8')).results;
-  for (const { verdict, id, subject, expected: promised, actual: seen } of checks)
+  for (const { verdict, id, subject, expected, actual } of checks)
     if (verdict === 'failed' || verdict === 'inconclusive')
-      print(`\n${path}\n  ${verdict} ${id} ${subject}\n  expected  ${promised}\n  actual    ${seen}`);
+      print(`\n${path}\n  ${verdict} ${id} ${subject}\n  expected  ${expected}\n  actual    ${actual}`);
 }

@@ -44,14 +44,14 @@ class Random {
   constructor(gen) {
     this.#gen = gen;
   }
-  of(values) {
+  pick(values) {
     return this.#gen(fc.constantFrom, ...values);
   }
-  from(min, max) {
+  integer(min, max) {
     return this.#gen(fc.integer, { min, max });
   }
   percent(probability) {
-    return this.from(1, 100) <= probability;
+    return this.integer(1, 100) <= probability;
   }
   /** Returns `entry()` with the given probability in percent, or else an empty object. */
   maybe(probability, entry) {
@@ -70,21 +70,26 @@ function buildLab(random, seed) {
   const OUTSIDE = 2;
   const FAR = 3;
   const VIPS = 4;
-  const topology = TOPOLOGIES[random.of(Object.keys(TOPOLOGIES))];
+  const topology = TOPOLOGIES[random.pick(Object.keys(TOPOLOGIES))];
   const { modes, router = false, twoArms = false, far = false, announced = false, local = false } = topology;
   const directors = announced || local || random.percent(50) ? ['lb1', 'lb2'] : ['lb1'];
-  const realServers = local ? directors : ['rs1', 'rs2', 'rs3'].slice(0, random.from(1, 3));
+  const realServers = local ? directors : ['rs1', 'rs2', 'rs3'].slice(0, random.integer(1, 3));
   const outside = twoArms ? 'wan' : 'outside';
   const gateway = directors.length > 1 ? address(LAN, 250) : address(LAN, 11);
+  const frontNet = twoArms ? OUTSIDE : LAN;
+  const getServerRoute = (usesNat, net) => {
+    if (usesNat) return route(gateway);
+    return router ? route(address(net, 254)) : {};
+  };
 
   const services = Object.fromEntries(
-    ['one', 'two', 'three'].slice(0, random.from(1, 3)).map((name, i) => {
-      const vip = address(announced ? VIPS : twoArms ? OUTSIDE : LAN, 100 + random.from(0, 1));
+    ['one', 'two', 'three'].slice(0, random.integer(1, 3)).map((name, i) => {
+      const vip = address(announced ? VIPS : frontNet, 100 + random.integer(0, 1));
       return [
         name,
         {
           vip,
-          ...generateService(random, { mode: random.of(modes), modes, reals: realServers, six: isIpv6, mark: 7 + i }),
+          ...generateService(random, { mode: random.pick(modes), modes, realServers, isIpv6, mark: 7 + i }),
         },
       ];
     }),
@@ -108,7 +113,7 @@ function buildLab(random, seed) {
       ...(twoArms ? { wan: address(OUTSIDE, 11 + i) } : {}),
       ...(router ? route(address(LAN, 254)) : {}),
       ...(usesMode('fnat')
-        ? { lips: [201, 202].slice(0, random.from(1, 2)).map((host) => address(LAN, host + 10 * i)) }
+        ? { lips: [201, 202].slice(0, random.integer(1, 2)).map((host) => address(LAN, host + 10 * i)) }
         : {}),
     };
   for (const [i, name] of (local ? [] : realServers).entries()) {
@@ -120,7 +125,7 @@ function buildLab(random, seed) {
     nodes[name] = {
       kind: 'realserver',
       [far ? 'far' : 'lan']: address(net, 2 + i),
-      ...(usesNat ? route(gateway) : router ? route(address(net, 254)) : {}),
+      ...getServerRoute(usesNat, net),
     };
   }
   const gatewayAddresses = usesMode('nat') ? [gateway] : [];
@@ -128,13 +133,18 @@ function buildLab(random, seed) {
     nodes.sorry = {
       kind: 'host',
       [far ? 'far' : 'lan']: address(far ? FAR : LAN, 30),
-      ...(usesMode('nat') ? route(gateway) : router ? route(address(far ? FAR : LAN, 254)) : {}),
+      ...getServerRoute(usesMode('nat'), far ? FAR : LAN),
       serve: [...new Set(serviceList.filter((s) => s.sorry).map((s) => `${s.port}/${s.protocol}`))],
     };
+  const generateFailover = () => {
+    const serviceNames = Object.keys(services);
+    if (announced) return generateRouting(random, serviceNames);
+    return directors.length > 1 ? generateVrrp(random, { isIpv6, twoArms, local, serviceNames, gatewayAddresses }) : {};
+  };
   return {
-    lab: `stranger${seed}`,
+    lab: `generated${seed}`,
     segments: {
-      lan: random.percent(10) ? { subnet: subnet(LAN), mtu: random.of([9000, 1400]) } : subnet(LAN),
+      lan: random.percent(10) ? { subnet: subnet(LAN), mtu: random.pick([9000, 1400]) } : subnet(LAN),
       ...(router || twoArms
         ? { [outside]: hasSmallSubnet && router ? subnet(OUTSIDE).replace('/24', '/28') : subnet(OUTSIDE) }
         : {}),
@@ -142,11 +152,7 @@ function buildLab(random, seed) {
     },
     nodes,
     services,
-    ...(announced
-      ? generateRouting(random, Object.keys(services))
-      : directors.length > 1
-        ? generateVrrp(random, { six: isIpv6, twoArms, local, moves: Object.keys(services), moved: gatewayAddresses })
-        : {}),
+    ...generateFailover(),
     ...random.maybe(10, () => ({ timeouts: { tcp: '15m', fin: '30s', udp: '1m' } })),
   };
 }
@@ -156,28 +162,28 @@ function generateRouting(random, addresses) {
   const domain = { on: ['lan'], addresses, ...random.maybe(50, () => ({ bfd: { interval: '300ms', multiplier: 3 } })) };
   const scenario = [
     ...addresses.map((contract) => ({ contract })),
-    { fault: { inject: random.of(['kill:lb1', 'withdraw:lb1', 'drain:lb1', 'pause:lb1']), service: addresses[0] } },
+    { fault: { inject: random.pick(['kill:lb1', 'withdraw:lb1', 'drain:lb1', 'pause:lb1']), service: addresses[0] } },
   ];
-  const routing = random.of([
+  const routing = random.pick([
     { ospf: { up: { ...domain, hello: '1s', dead: '4s' } } },
-    { bgp: { up: { ...domain, as: 64512, peer: random.of([64512, 64513]), hold: '6s' } } },
+    { bgp: { up: { ...domain, as: 64512, peer: random.pick([64512, 64513]), hold: '6s' } } },
   ]);
   return { ...routing, ...random.maybe(40, () => ({ scenario })) };
 }
 
-function generateService(random, { mode, modes, reals: realServers, six: isIpv6, mark }) {
-  const protocol = random.percent(3) ? 'sctp' : random.of(['tcp', 'tcp', 'tcp', 'udp']);
+function generateService(random, { mode, modes, realServers, isIpv6, mark }) {
+  const protocol = random.percent(3) ? 'sctp' : random.pick(['tcp', 'tcp', 'tcp', 'udp']);
   const isAllPorts = random.percent(5) && protocol !== 'sctp';
-  const port = isAllPorts ? 0 : random.of(PORTS);
-  const scheduler = random.of(SCHEDULERS);
+  const port = isAllPorts ? 0 : random.pick(PORTS);
+  const scheduler = random.pick(SCHEDULERS);
   const mapped =
     ['nat', 'fnat'].includes(mode) && !isAllPorts && random.percent(30)
-      ? { port: random.of([8081, 81, 8888]) }
+      ? { port: random.pick([8081, 81, 8888]) }
       : undefined;
   const used = realServers.length > 1 && random.percent(30) ? realServers.slice(1) : realServers;
-  const weights = used.map((_, i) => (random.percent(75) ? 1 : random.of(i === 0 ? WEIGHTS.slice(1) : WEIGHTS)));
+  const weights = used.map((_, i) => (random.percent(75) ? 1 : random.pick(i === 0 ? WEIGHTS.slice(1) : WEIGHTS)));
   const health =
-    !isAllPorts && random.percent(40) ? generateHealthCheck(random, { protocol, six: isIpv6, port }) : undefined;
+    !isAllPorts && random.percent(40) ? generateHealthCheck(random, { protocol, isIpv6, port }) : undefined;
   const plain = protocol === 'tcp' && (health === undefined || health.tcp !== undefined || health.ping !== undefined);
   const app = { 443: 'https', 3306: 'mysql' }[port];
   return {
@@ -191,12 +197,14 @@ function generateService(random, { mode, modes, reals: realServers, six: isIpv6,
     reals: Object.fromEntries(
       used.map((name, i) => {
         const overrides =
-          i > 0 && mode !== 'fnat' && random.percent(10) ? { mode: random.of(modes.filter((m) => m !== 'fnat')) } : {};
+          i > 0 && mode !== 'fnat' && random.percent(10)
+            ? { mode: random.pick(modes.filter((m) => m !== 'fnat')) }
+            : {};
         return [name, mapped || overrides.mode ? { weight: weights[i], ...mapped, ...overrides } : weights[i]];
       }),
     ),
     ...random.maybe(isAllPorts ? 100 : 25, () => ({
-      persistence: random.of(['30s', { time: '30s', mask: isIpv6 ? 64 : 24 }]),
+      persistence: random.pick(['30s', { time: '30s', mask: isIpv6 ? 64 : 24 }]),
     })),
     ...(health
       ? {
@@ -206,67 +214,70 @@ function generateService(random, { mode, modes, reals: realServers, six: isIpv6,
       : {}),
     ...(protocol === 'udp' && ['dr', 'tun'].includes(mode) ? random.maybe(40, () => ({ ops: true })) : {}),
     ...(mode === 'tun'
-      ? random.maybe(40, () => ({ tunnel: random.of(['gre', 'gue', { kind: 'gre', checksum: true }]) }))
+      ? random.maybe(40, () => ({ tunnel: random.pick(['gre', 'gue', { kind: 'gre', checksum: true }]) }))
       : {}),
     ...(plain && app ? random.maybe(50, () => ({ app })) : {}),
     ...random.maybe(isAllPorts ? 0 : 10, () => ({ mark })),
   };
 }
 
-function generateHealthCheck(random, { protocol, six: isIpv6, port }) {
-  const every = random.of(['500ms', '1s', '2s']);
-  if (protocol === 'sctp') return { misc: 'request -p {address} {port}', interval: every };
-  if (port === 53 && random.percent(50)) return { dns: { name: 'www.lab' }, interval: every };
+function generateHealthCheck(random, { protocol, isIpv6, port }) {
+  const interval = random.pick(['500ms', '1s', '2s']);
+  if (protocol === 'sctp') return { misc: 'request -p {address} {port}', interval };
+  if (port === 53 && random.percent(50)) return { dns: { name: 'www.lab' }, interval };
   const url = `http://${isIpv6 ? '[{address}]' : '{address}'}:{port}/`;
-  return random.of([
-    { ping: '1s', interval: every },
+  return random.pick([
+    { ping: '1s', interval },
     ...(protocol === 'udp'
-      ? [{ udp: '1s', interval: every }]
+      ? [{ udp: '1s', interval }]
       : [
-          { tcp: '1s', interval: every },
-          { tcp: '1s', interval: every, inhibit: true },
-          { http: '/', interval: every },
-          { http: { path: '/', host: 'www.example.com', status: 200 }, interval: every },
-          { misc: `curl -s -g -m 1 -o /dev/null ${url}`, interval: every },
+          { tcp: '1s', interval },
+          { tcp: '1s', interval, inhibit: true },
+          { http: '/', interval },
+          { http: { path: '/', host: 'www.example.com', status: 200 }, interval },
+          { misc: `curl -s -g -m 1 -o /dev/null ${url}`, interval },
         ]),
   ]);
 }
 
-function generateVrrp(random, { six: isIpv6, twoArms, local, moves: serviceNames, moved: gatewayAddresses }) {
+function generateVrrp(random, { isIpv6, twoArms, local, serviceNames, gatewayAddresses }) {
   const version = isIpv6 || random.percent(40) ? 3 : 2;
   const common = {
     version,
-    advert: random.of(version === 3 ? ['200ms', '500ms', '1s'] : ['1s', '2s']),
+    advert: random.pick(version === 3 ? ['200ms', '500ms', '1s'] : ['1s', '2s']),
     priorities: { lb1: 100, lb2: random.percent(10) ? 100 : 90 },
     ...(version === 2 ? random.maybe(30, () => ({ password: 'secret1' })) : {}),
     ...random.maybe(25, () => ({ unicast: true })),
     ...random.maybe(15, () => ({ preempt: false })),
     ...random.maybe(15, () => ({ refresh: '5s' })),
-    ...random.maybe(20, () => ({ vmac: random.of([true, 'xmit_base']) })),
+    ...random.maybe(20, () => ({ vmac: random.pick([true, 'xmit_base']) })),
   };
   const reversed = { ...common, priorities: { lb1: 90, lb2: 100 } };
   const isActiveActive = serviceNames.length > 1 && !twoArms && random.percent(25);
-  const vrrp = isActiveActive
-    ? {
+  const generateInstances = () => {
+    if (isActiveActive)
+      return {
         ONE: { on: 'lan', id: 10, ...common, addresses: serviceNames.slice(0, 1) },
         TWO: { on: 'lan', id: 20, ...reversed, addresses: [...serviceNames.slice(1), ...gatewayAddresses] },
-      }
-    : twoArms && gatewayAddresses.length > 0 && random.percent(60)
-      ? {
-          VIP: { on: 'wan', id: 51, ...common, addresses: serviceNames, sync: 'G' },
-          GW: { on: 'lan', id: 52, ...common, addresses: gatewayAddresses, sync: 'G' },
-        }
-      : {
-          VI: {
-            on: twoArms ? random.of(['lan', 'wan']) : 'lan',
-            id: random.from(1, 255),
-            ...common,
-            ...random.maybe(20, () => ({ syncdaemon: true })),
-            addresses: [...serviceNames, ...gatewayAddresses],
-          },
-        };
+      };
+    if (twoArms && gatewayAddresses.length > 0 && random.percent(60))
+      return {
+        VIP: { on: 'wan', id: 51, ...common, addresses: serviceNames, sync: 'G' },
+        GW: { on: 'lan', id: 52, ...common, addresses: gatewayAddresses, sync: 'G' },
+      };
+    return {
+      VI: {
+        on: twoArms ? random.pick(['lan', 'wan']) : 'lan',
+        id: random.integer(1, 255),
+        ...common,
+        ...random.maybe(20, () => ({ syncdaemon: true })),
+        addresses: [...serviceNames, ...gatewayAddresses],
+      },
+    };
+  };
+  const vrrp = generateInstances();
   const fault = random
-    .of(random.percent(70) ? DIRECTOR_FAULTS : REAL_SERVER_FAULTS)
+    .pick(random.percent(70) ? DIRECTOR_FAULTS : REAL_SERVER_FAULTS)
     .replace('rs1', local ? 'lb2' : 'rs1');
   const faultOptions = {
     ...random.maybe(15, () => ({ repeat: 2 })),
