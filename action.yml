@@ -1,31 +1,31 @@
 name: lvslab
-description: Starts LVS and DPVS labs in containers, and proves on the wire what they promise
+description: Run LVS and DPVS labs in containers and verify them with packet captures
 author: lvslab
 branding: { icon: activity, color: green }
 
 inputs:
   labs:
-    description: Folders of labs/ and paths to lab files, separated by spaces; all of labs/ if empty
+    description: Space-separated lab names (folders in labs/) or paths to lab files. Defaults to all labs
     default: ''
   shard:
-    description: The part of the labs that this job tests, such as 2/8
+    description: Shard to test, such as 2/8
     default: ''
   args:
-    description: More arguments of `lab test`, separated by spaces
+    description: Extra space-separated arguments for `lab test`
     default: ''
   report:
-    description: The folder of the report, which is uploaded as an artifact
+    description: Folder to write the report to
     default: lvslab-report
   artifact:
-    description: The name of the artifact; nothing is uploaded if it is empty
+    description: Artifact name for the report. If empty, the report is not uploaded
     default: ''
   node-version:
-    description: The version of Node, 20.19 or newer
+    description: Node.js version (20.19 or newer)
     default: '22'
 
 outputs:
   report:
-    description: The folder of the report
+    description: Path to the report folder
     value: ${{ inputs.report }}
 
 runs:

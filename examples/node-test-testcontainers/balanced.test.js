@@ -3,12 +3,12 @@ import { after, before, test } from 'node:test';
 import { TestLab } from 'lvslab/testcontainers';
 import { GenericContainer, Wait } from 'testcontainers';
 
-/** An image with nginx and curl: in place of it, your own application. */
+/** An image with nginx and curl. Replace it with your application. */
 const IMAGE = process.env.APP_IMAGE ?? 'nginx:alpine';
 const VIP = 'http://192.168.100.254';
 
-/** A container as any suite starts it: with a mapped port, and a wait strategy that asks there. */
-const server = (name) =>
+/** Starts an ordinary container with a mapped port and an HTTP wait strategy. */
+const startServer = (name) =>
   new GenericContainer(IMAGE)
     .withCommand(['nginx', '-g', 'daemon off;'])
     .withCopyContentToContainer([
@@ -25,8 +25,8 @@ let first, second, client, lab;
 
 before(async () => {
   [first, second, client] = await Promise.all([
-    server('first'),
-    server('second'),
+    startServer('first'),
+    startServer('second'),
     new GenericContainer(IMAGE).withCommand(['sleep', 'infinity']).start(),
   ]);
   lab = await new TestLab('./lab.yaml').realServer(first).realServer(second).client(client).start();
@@ -37,13 +37,13 @@ after(async () => {
   await Promise.all([first, second, client].map((container) => container?.stop()));
 });
 
-test('both servers answer behind the VIP', async () => {
-  const answers = [];
-  for (let i = 0; i < 4; i++) answers.push((await client.exec(['curl', '-s', '-m', '2', VIP])).output);
-  assert.deepEqual([...new Set(answers)].sort(), ['first', 'second']);
+test('both servers respond behind the VIP', async () => {
+  const responses = [];
+  for (let i = 0; i < 4; i++) responses.push((await client.exec(['curl', '-s', '-m', '2', VIP])).output);
+  assert.deepEqual([...new Set(responses)].sort(), ['first', 'second']);
 });
 
-test('the mode keeps its promises on the wire', async () => {
+test('all direct routing checks pass', async () => {
   const report = await lab.test();
   assert.deepEqual(
     report.results.filter((check) => check.verdict !== 'passed').map((check) => `${check.id}: ${check.actual}`),
@@ -51,7 +51,7 @@ test('the mode keeps its promises on the wire', async () => {
   );
 });
 
-test('mapped ports stay', async () => {
-  const answer = await fetch(`http://${first.getHost()}:${first.getMappedPort(80)}`);
-  assert.equal(await answer.text(), 'first');
+test('mapped ports remain reachable', async () => {
+  const response = await fetch(`http://${first.getHost()}:${first.getMappedPort(80)}`);
+  assert.equal(await response.text(), 'first');
 });

@@ -1,4 +1,4 @@
-# One director in front of two servers, which answer clients directly. The suite's own containers take the places of
+# One director in front of two servers, which respond to clients directly. The test suite's containers replace
 # rs1, rs2 and client.
 lab: example-testcontainers
 

@@ -5,20 +5,20 @@ let lab: Lab;
 
 beforeAll(async () => {
   lab = await Lab.up('./lab.yaml');
-}, 300_000); // the first time, images are built
+}, 300_000); // the first run builds the images
 
 afterAll(() => lab?.[Symbol.asyncDispose](), 60_000);
 
-test('both servers answer behind the VIP', async () => {
-  const answers = new Set<string>();
+test('both servers respond behind the VIP', async () => {
+  const servers = new Set<string>();
   for (let i = 0; i < 4; i++) {
     const { stdout } = await lab.exec('client', 'curl', '-s', '-m', '2', 'http://192.168.100.254/json');
-    answers.add(JSON.parse(stdout).server);
+    servers.add(JSON.parse(stdout).server);
   }
-  expect([...answers].sort()).toEqual(['rs1', 'rs2']);
+  expect([...servers].sort()).toEqual(['rs1', 'rs2']);
 }, 30_000);
 
-test('clients notice the loss of the master no longer than its timers promise', async () => {
+test('the outage stays within budget when the master fails', async () => {
   const { metrics, budgetMs = 0, uncertaintyMs } = await lab.outage({ fault: 'kill:lb1' });
   expect(metrics['outage']?.max).toBeLessThan(budgetMs + uncertaintyMs + 1000);
 }, 180_000);

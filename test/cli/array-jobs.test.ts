@@ -27,7 +27,7 @@ function writeTaskOutput(
   job = 'abc23',
 ): string {
   let text = 'a line of something else\n';
-  const send = createTaskMessageWriter({ job, task, try: file }, (line) => {
+  const send = createTaskMessageWriter({ job, task, attemptId: file }, (line) => {
     text += `${line}\n`;
   });
   send({ type: 'begin', machine: 'm', names });
@@ -56,7 +56,7 @@ describe('lab test --on array', () => {
       '2',
     );
     expect(job.tasks.map((t) => t.name)).toEqual(['tun-one-arm', 'nat-one-arm', 'dr-one-arm']);
-    expect(job.how).toEqual({ timeout: 60_000, retries: 2 });
+    expect(job.options).toEqual({ timeoutMs: 60_000, retries: 2 });
   });
 
   it('creates a task for each lab and matrix combination', async () => {
@@ -109,7 +109,12 @@ describe('flags that do not apply to the chosen backend', () => {
 });
 
 describe('lab task', () => {
-  const job = JSON.stringify({ version: 1, id: 'abc23', tasks: [{ argument: 'x', name: 'x' }], how: { timeout: 1 } });
+  const job = JSON.stringify({
+    version: 1,
+    id: 'abc23',
+    tasks: [{ argument: 'x', name: 'x' }],
+    options: { timeoutMs: 1 },
+  });
 
   it.each([
     [{}, 'LAB_JOB is no job: it is not set'],

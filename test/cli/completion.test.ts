@@ -51,14 +51,14 @@ async function requestCompletions(words: readonly string[], environment: Record<
   const { code, stdout, stderr } = await runLab(['__complete', ...words], { env: environment });
   expect([code, stderr]).toEqual([0, '']);
   const [kind, ...lines] = stdout.trimEnd().split('\n');
-  return { how: kind, words: lines.map((line) => line.split('\t')[0]) };
+  return { mode: kind, words: lines.map((line) => line.split('\t')[0]) };
 }
 
 describe('lab __complete', () => {
   it('offers running labs, nodes, faults and programs, but no names with shell metacharacters', async () => {
-    expect(await requestCompletions(['exec', ''])).toEqual({ how: 'words', words: ['mine'] });
+    expect(await requestCompletions(['exec', ''])).toEqual({ mode: 'words', words: ['mine'] });
     expect((await requestCompletions(['exec', 'mine', 'lb'])).words).toEqual(['lb1', 'lb2']);
-    expect(await requestCompletions(['fault', 'mine', 'ki'])).toEqual({ how: 'parts', words: ['kill:'] });
+    expect(await requestCompletions(['fault', 'mine', 'ki'])).toEqual({ mode: 'parts', words: ['kill:'] });
     expect((await requestCompletions(['fault', 'mine', 'kill:lb1'])).words).toEqual([
       'kill:lb1',
       'kill:lb1/keepalived',
@@ -69,17 +69,17 @@ describe('lab __complete', () => {
   });
 
   it('silently falls back to offline candidates without an engine', async () => {
-    expect(await requestCompletions(['exec', ''], NO_ENGINE)).toEqual({ how: 'words', words: [] });
+    expect(await requestCompletions(['exec', ''], NO_ENGINE)).toEqual({ mode: 'words', words: [] });
     expect((await requestCompletions(['graph', 'dr-one'], NO_ENGINE)).words).toEqual(['dr-one-arm']);
     expect((await requestCompletions(['measure', 'fnat-keepalived', '--fault=kill:lb1/'], NO_ENGINE)).words).toEqual([
       '--fault=kill:lb1/keepalived',
     ]);
-    expect(await requestCompletions(['exec', ''], { DOCKER_HOST: 'no address' })).toEqual({ how: 'words', words: [] });
+    expect(await requestCompletions(['exec', ''], { DOCKER_HOST: 'no address' })).toEqual({ mode: 'words', words: [] });
     expect(await requestCompletions(['measure', 'no-such-lab', '--fault', ''], NO_ENGINE)).toEqual({
-      how: 'words',
+      mode: 'words',
       words: [],
     });
-    expect((await requestCompletions(['report', 'open', ''], NO_ENGINE)).how).toBe('folders');
+    expect((await requestCompletions(['report', 'open', ''], NO_ENGINE)).mode).toBe('folders');
   });
 });
 

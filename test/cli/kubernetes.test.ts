@@ -71,7 +71,7 @@ function fakeCluster(): typeof respond {
       job?.spec.template.spec.containers[0].env.find((e) => e.name === 'LAB_JOB')?.value ?? '',
     );
     const lines: string[] = [];
-    const send = createTaskMessageWriter({ job: id, task: 0, try: 'a' }, (line) => lines.push(line));
+    const send = createTaskMessageWriter({ job: id, task: 0, attemptId: 'a' }, (line) => lines.push(line));
     send({ type: 'begin', machine: 'machine1', names: tasks.map((t) => t.name) });
     send({ type: 'end', report: createPlaceholderReport('dr-one-arm', 'tested') });
     return `${lines.join('\n')}\n`;

@@ -7,7 +7,7 @@ export interface NodesProps {
   readonly lab: string;
   readonly nodes: readonly LiveNode[];
   readonly active: readonly string[];
-  readonly output: { readonly node: string; readonly requestId: string } | undefined;
+  readonly output: { readonly node: string; readonly text: string } | undefined;
   readonly page: PageActions;
 }
 
@@ -63,7 +63,7 @@ export function Nodes({ lab, nodes, active, output, page }: NodesProps) {
           </figcaption>
           {/* biome-ignore lint/a11y/noNoninteractiveTabindex: what scrolls must be reachable by keyboard (WCAG 2.1.1) */}
           <pre class="output" tabIndex={0}>
-            {output.requestId}
+            {output.text}
           </pre>
         </figure>
       )}

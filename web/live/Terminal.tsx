@@ -32,12 +32,11 @@ export function Terminal({ shell, lab, node, terminals, send, isVisible }: Termi
     terminal.open(container.current);
     fit.fit();
     const getSize = () => ({ rows: terminal.rows, columns: terminal.cols });
-    const unsubscribe = terminals.subscribe(shell, ({ type, requestId }) => {
-      if (type === 'shell')
-        terminal.write(requestId, () => send({ type: 'shell-drawn', shell, length: requestId.length }));
+    const unsubscribe = terminals.subscribe(shell, ({ type, text }) => {
+      if (type === 'shell') terminal.write(text, () => send({ type: 'shell-drawn', shell, length: text.length }));
       else {
         terminal.options.disableStdin = true;
-        terminal.write(`\r\n\x1b[2m[${requestId.replace(/\p{Cc}/gu, ' ')}]\x1b[0m\x1b[?25l`);
+        terminal.write(`\r\n\x1b[2m[${text.replace(/\p{Cc}/gu, ' ')}]\x1b[0m\x1b[?25l`);
       }
     });
     send({ type: 'shell', shell, lab, node, ...getSize() });

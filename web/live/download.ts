@@ -16,6 +16,6 @@ export async function download(
     link.click();
     URL.revokeObjectURL(link.href);
   } catch (error) {
-    onError({ type: 'done', id: -1, ok: false, requestId: `${name}: ${(error as Error).message}` });
+    onError({ type: 'done', id: -1, ok: false, text: `${name}: ${(error as Error).message}` });
   }
 }

@@ -18,7 +18,7 @@ export interface LabViewState {
   readonly log: readonly LogEntry[];
   readonly test?: TestView;
   readonly packets?: { readonly frames: readonly FramePage[]; readonly isRunning: boolean; readonly file: string };
-  readonly output?: { readonly node: string; readonly requestId: string };
+  readonly output?: { readonly node: string; readonly text: string };
   readonly file?: FileView;
   /** The latest validation result and the ID of the request that produced it. */
   readonly validation?: { readonly requestId: number; readonly diagnostics: readonly EditorDiagnostic[] };
@@ -47,7 +47,7 @@ export function reducePageState(state: LivePageState, message: LivePageAction): 
     case 'labs':
       return { ...state, labs: message };
     case 'done':
-      return message.requestId === '' ? state : { ...state, lastResult: { ok: message.ok, text: message.requestId } };
+      return message.text === '' ? state : { ...state, lastResult: { ok: message.ok, text: message.text } };
     default:
       return state.lab?.name === message.lab ? { ...state, lab: reduceLabState(state.lab, message) } : state;
   }

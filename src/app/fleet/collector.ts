@@ -110,7 +110,7 @@ export class TaskResultCollector {
   }
 
   #handleMessage({ sender, message }: ReceivedTaskMessage): CompletedTask | undefined {
-    const key = `${sender.task} ${sender.try}`;
+    const key = `${sender.task} ${sender.attemptId}`;
     const attempt = this.#attempts.get(key) ?? { sender, machine: '', events: [], files: new Map<string, string>() };
     this.#attempts.set(key, attempt);
     switch (message.type) {
@@ -136,12 +136,12 @@ export class TaskResultCollector {
 
   #handleEnd(
     attempt: Attempt,
-    { report, cannot, unkept }: Extract<TaskMessage, { type: 'end' }>,
+    { report, unsupported, captureError }: Extract<TaskMessage, { type: 'end' }>,
   ): CompletedTask | undefined {
     const { task } = attempt.sender;
     if (!LAB_NAME.test(report.lab)) return undefined;
     const previous = this.#completed.get(task);
-    if (cannot) {
+    if (unsupported) {
       this.#rejections.set(task, [...(this.#rejections.get(task) ?? []), { attempt, report }]);
       return undefined;
     }
@@ -151,7 +151,7 @@ export class TaskResultCollector {
       );
       return undefined;
     }
-    if (unkept !== undefined) this.#notes.push(unkept);
+    if (captureError !== undefined) this.#notes.push(captureError);
     return this.#complete(attempt, report);
   }
 

@@ -4,6 +4,7 @@ import { Failure } from '../../core/errors/failure.ts';
 import { DRIVERS, KERNEL_CHOICES, PROGRAM_VERSION_PATTERN } from '../../core/model/keywords.ts';
 import { CLI_IMAGE, getImageTag } from '../../nodes/images/images.ts';
 import { findPushedImages, type PushedImage } from '../../runtime/images/registry.ts';
+import { upgradeFleetKeys } from './legacy-keys.ts';
 
 const debianVersionSchema = z.union([z.literal(''), z.string().regex(PROGRAM_VERSION_PATTERN)]);
 
@@ -22,18 +23,20 @@ const taskSchema = z.object({
   frr: debianVersionSchema.exactOptional(),
 });
 
+const jobOptionsSchema = z.object({
+  timeoutMs: z.number(),
+  retries: z.number().exactOptional(),
+  bail: z.boolean().exactOptional(),
+  grep: z.string().exactOptional(),
+});
+
 const jobSchema = z.object({
   version: z.literal(1),
   /** Five letters and digits, unique within the cluster. */
   id: z.string().regex(/^[a-z0-9]{5}$/),
   tasks: z.array(taskSchema).min(1).readonly(),
   /** The `lab test` options applied to every lab. */
-  how: z.object({
-    timeout: z.number(),
-    retries: z.number().exactOptional(),
-    bail: z.boolean().exactOptional(),
-    grep: z.string().exactOptional(),
-  }),
+  options: z.preprocess((value) => upgradeFleetKeys('jobOptions', value), jobOptionsSchema),
   /** The registry from which machines pull missing images. */
   registry: z.string().exactOptional(),
   /** The image digests recorded by `lab images push`. */
@@ -105,7 +108,7 @@ export function parseJob(text: string): FleetJob {
   } catch (error) {
     throw new Failure('no-job', { reason: (error as Error).message });
   }
-  const parsed = jobSchema.safeParse(value);
+  const parsed = jobSchema.safeParse(upgradeFleetKeys('job', value));
   if (parsed.success) return parsed.data;
   const [issue] = parsed.error.issues;
   throw new Failure('no-job', { reason: `${issue?.path.join('.') || 'its content'}: ${issue?.message ?? 'unknown'}` });

@@ -140,7 +140,7 @@ export function buildCleanupPod({ metadata, spec }: IndexedJob, machine: string,
   return {
     apiVersion: 'v1',
     kind: 'Pod',
-    metadata: { name: `${metadata.name}-sweep-${sequence}`, labels: metadata.labels },
+    metadata: { name: `${metadata.name}-cleanup-${sequence}`, labels: metadata.labels },
     // The Secret was deleted with the job, and a pod that refers to it would never start.
     spec: {
       ...pod,

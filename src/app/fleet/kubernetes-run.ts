@@ -361,7 +361,7 @@ export class KubernetesRun implements FleetRun {
     );
     for (const { pod } of cleanups) await this.#cluster.remove('pods', pod.metadata.name);
     return [
-      ...failedPods.map((p) => `${getPodNodeName(p)}: labs of the job may be left: \`lab task cleanup\` failed there`),
+      ...failedPods.map((p) => `${getPodNodeName(p)}: \`lab task cleanup\` failed, so labs from this job may remain`),
       ...(await this.#waitForPodDeletion()),
     ];
   }

@@ -5,6 +5,7 @@ import type { Event } from '../../core/events.ts';
 import { toPrintableJson } from '../../core/text/escape.ts';
 import { REPORT_SCHEMA } from '../../report/read.ts';
 import type { Report } from '../../verify/results/report-types.ts';
+import { upgradeFleetKeys } from './legacy-keys.ts';
 
 /** A message that a task writes to stdout for the collector. */
 export type TaskMessage =
@@ -14,23 +15,33 @@ export type TaskMessage =
   /** A compressed report file. */
   | { readonly type: 'file'; readonly name: string; readonly gz: string }
   /**
-   * The final message, with the verdict. `cannot` means that this machine cannot run the lab but another might.
-   * `unkept` explains why full captures were not saved.
+   * The final message, with the verdict. `unsupported` means that this machine cannot run the lab but another might.
+   * `captureError` explains why full captures were not saved.
    */
-  | { readonly type: 'end'; readonly report: Report; readonly cannot?: true; readonly unkept?: string }
+  | { readonly type: 'end'; readonly report: Report; readonly unsupported?: true; readonly captureError?: string }
   /** The final message of a task that could not run. */
   | { readonly type: 'unable'; readonly reason: string }
   /** The result of a machine's preflight check. */
-  | { readonly type: 'machine'; readonly machine: string; readonly version: string; readonly lacks: readonly string[] };
+  | {
+      readonly type: 'machine';
+      readonly machine: string;
+      readonly version: string;
+      readonly missingImages: readonly string[];
+    };
 
 /** Validates the required fields. Other fields are passed through unchecked. */
 const messageSchema = z.discriminatedUnion('type', [
   z.object({ type: z.literal('begin'), machine: z.string(), names: z.array(z.string()) }),
   z.object({ type: z.literal('event'), at: z.string(), event: z.object({ type: z.string() }) }),
   z.object({ type: z.literal('file'), name: z.string(), gz: z.string() }),
-  z.object({ type: z.literal('end'), report: REPORT_SCHEMA, unkept: z.string().exactOptional() }),
-  z.object({ type: z.literal('unable'), why: z.string() }),
-  z.object({ type: z.literal('machine'), machine: z.string(), version: z.string(), lacks: z.array(z.string()) }),
+  z.object({ type: z.literal('end'), report: REPORT_SCHEMA, captureError: z.string().exactOptional() }),
+  z.object({ type: z.literal('unable'), reason: z.string() }),
+  z.object({
+    type: z.literal('machine'),
+    machine: z.string(),
+    version: z.string(),
+    missingImages: z.array(z.string()),
+  }),
 ]);
 
 /** Identifies the sender of a message. */
@@ -38,7 +49,7 @@ export interface TaskAttemptId {
   readonly job: string;
   readonly task: number;
   /** Distinguishes attempts at the same task. */
-  readonly try: string;
+  readonly attemptId: string;
 }
 
 export interface ReceivedTaskMessage {
@@ -51,7 +62,7 @@ interface Envelope extends TaskAttemptId {
   readonly lvslab: 1;
   readonly seq: number;
   readonly part: number;
-  readonly of: number;
+  readonly partCount: number;
   readonly text: string;
 }
 
@@ -69,7 +80,7 @@ export function createTaskMessageWriter(
     const partCount = Math.max(1, Math.ceil(text.length / CHUNK_LENGTH));
     for (let part = 0; part < partCount; part++) {
       const piece = text.slice(part * CHUNK_LENGTH, (part + 1) * CHUNK_LENGTH);
-      const line: Envelope = { lvslab: 1, ...sender, seq, part, of: partCount, text: piece };
+      const line: Envelope = { lvslab: 1, ...sender, seq, part, partCount, text: piece };
       write(JSON.stringify(line));
     }
     seq++;
@@ -91,9 +102,9 @@ export class TaskMessageReader {
   read(text: string): ReceivedTaskMessage | undefined {
     const line = parseEnvelope(text);
     if (!line) return undefined;
-    const key = `${line.job} ${line.task} ${line.try} ${line.seq}`;
+    const key = `${line.job} ${line.task} ${line.attemptId} ${line.seq}`;
     if (this.#delivered.has(key)) return undefined;
-    const pending = this.#pending.get(key) ?? { parts: [], remaining: line.of };
+    const pending = this.#pending.get(key) ?? { parts: [], remaining: line.partCount };
     this.#pending.set(key, pending);
     if (pending.parts[line.part] === undefined) pending.remaining--;
     pending.parts[line.part] = line.text;
@@ -101,9 +112,9 @@ export class TaskMessageReader {
     this.#pending.delete(key);
     this.#delivered.add(key);
     try {
-      const message = upgradeMessage(JSON.parse(pending.parts.join('')) as TaskMessage);
+      const message = upgradeMessage(upgradeFleetKeys('message', JSON.parse(pending.parts.join(''))) as TaskMessage);
       if (!messageSchema.safeParse(message).success) return undefined;
-      return { sender: { job: line.job, task: line.task, try: line.try }, message };
+      return { sender: { job: line.job, task: line.task, attemptId: line.attemptId }, message };
     } catch {
       return undefined;
     }
@@ -118,10 +129,12 @@ export function parseJobIdFromLine(text: string): string | undefined {
 function parseEnvelope(text: string): Envelope | undefined {
   if (!text.includes('"lvslab":1')) return undefined;
   try {
-    const line = JSON.parse(text.slice(text.indexOf('{'))) as Envelope | null;
-    const numbers = line ? [line.task, line.seq, line.part, line.of] : [];
+    const line = upgradeFleetKeys('envelope', JSON.parse(text.slice(text.indexOf('{')))) as Envelope | null;
+    const numbers = line ? [line.task, line.seq, line.part, line.partCount] : [];
     if (line?.lvslab !== 1 || typeof line.text !== 'string' || typeof line.job !== 'string') return undefined;
-    return numbers.every((n) => Number.isInteger(n) && n >= 0) && line.of <= MAX_PARTS && line.part < line.of
+    return numbers.every((n) => Number.isInteger(n) && n >= 0) &&
+      line.partCount <= MAX_PARTS &&
+      line.part < line.partCount
       ? line
       : undefined;
   } catch {

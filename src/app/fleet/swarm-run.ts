@@ -27,7 +27,7 @@ import {
 
 /** Labels of a job's services. */
 const JOB_LABEL = 'lvslab.job';
-/** A service's action: `run` tests labs, `look` is the preflight check and `sweep` cleans up. */
+/** A service's action: `run`, `preflight` or `cleanup`. */
 const ACTION_LABEL = 'lvslab.does';
 
 /** Limits attempts so that a lab which crashes its machine is not retried forever. */
@@ -130,7 +130,7 @@ export class SwarmRun implements FleetRun {
     const reading = this.#readLogs(service, readerSignal, (line) => {
       const received = reader.read(line);
       if (received?.message.type === 'machine') responses.set(received.message.machine, received.message);
-      if (received?.message.type === 'unable') responses.set(received.sender.try, received.message);
+      if (received?.message.type === 'unable') responses.set(received.sender.attemptId, received.message);
     });
     let tasks: readonly SwarmTask[] | undefined;
     let busy: readonly string[] = [];
@@ -152,7 +152,7 @@ export class SwarmRun implements FleetRun {
     const problems = nodes.flatMap(({ id, name }) => {
       const received = responses.get(name);
       if (received?.type === 'machine')
-        return received.lacks.length > 0 ? [`${name} is missing ${received.lacks.join(', ')}`] : [];
+        return received.missingImages.length > 0 ? [`${name} is missing ${received.missingImages.join(', ')}`] : [];
       if (received?.type === 'unable') return [`${name}: ${received.reason}`];
       const reason = tasks?.find((t) => t.node === id && hasFailed(t))?.reason;
       return [`${name}: ${reason || 'the task produced no output'}`];

@@ -157,11 +157,11 @@ export class Lab implements AsyncDisposable {
     const { lab } = await this.#getRunningLab();
     const step = buildMeasurementStep(lab, spec);
     const report = await this.#runTest({ ...lab, scenario: [step] }, options);
-    const { measured, budgetMs: budget, uncertaintyMs: error } = summarizeOutages(report.results);
+    const { measured, budgetMs, uncertaintyMs } = summarizeOutages(report.results);
     return {
       report,
-      budgetMs: budget,
-      uncertaintyMs: error,
+      budgetMs,
+      uncertaintyMs,
       metrics: Object.fromEntries(measured.map((m) => [m.name, m.distribution])),
     };
   }

@@ -124,7 +124,7 @@ export const uiActions: ActionHandlers = {
     const lines: string[] = [];
     forEachLine(stream, (line) => lines.push(line));
     await new Promise((resolve) => stream.once('close', resolve).once('end', resolve));
-    send({ type: 'output', lab, node, requestId: collectLabSecrets(running.lab).redact(lines.join('\n')) });
+    send({ type: 'output', lab, node, text: collectLabSecrets(running.lab).redact(lines.join('\n')) });
     return `last ${lines.length} log lines of ${node}`;
   },
 

@@ -102,8 +102,7 @@ export class UiHub {
   /** Handles a request from a page and sends the result. */
   async handleMessage(viewer: Viewer, text: string): Promise<void> {
     const parsed = parseUiRequest(text);
-    if (!parsed.ok)
-      return viewer.send({ type: 'done', id: -1, ok: false, requestId: `invalid request: ${parsed.error}` });
+    if (!parsed.ok) return viewer.send({ type: 'done', id: -1, ok: false, text: `invalid request: ${parsed.error}` });
     const { value: request } = parsed;
     if ('shell' in request) return this.#shells.get(viewer)?.handleRequest(request);
     const handling = this.#respond(viewer, request);
@@ -119,7 +118,7 @@ export class UiHub {
       (text) => ({ ok: true, text, note: text }),
       ({ message: text }: Error) => ({ ok: false, text, note: `${type}: ${text}` }),
     );
-    viewer.send({ type: 'done', id, ok: result.ok, requestId: result.text });
+    viewer.send({ type: 'done', id, ok: result.ok, text: result.text });
     if (UNLOGGED_REQUESTS.includes(type)) return;
     this.#watchers.get(lab)?.log('told', result.note);
     this.#watchers.get(lab)?.pollNow();

@@ -97,16 +97,16 @@ export class LabTest {
 }
 
 function toCheckPage(result: CheckResult, index: number): CheckPage {
-  const { id, subject, verdict, expected: promised, actual: seen, ms, metrics: figures } = result;
+  const { id, subject, verdict, expected, actual, ms, metrics } = result;
   return {
     key: String(index),
     id,
     subject,
     verdict,
-    expected: promised,
-    actual: seen,
+    expected,
+    actual,
     durationMs: ms,
-    metrics: figures ?? {},
+    metrics: metrics ?? {},
     evidence: result.evidence.map((name) => ({ name, detail: '' })),
     frames: [],
   };

@@ -124,7 +124,7 @@ export type PageMessage =
   | { readonly type: 'strip'; readonly lab: string; readonly timeline: Timeline }
   | { readonly type: 'log'; readonly lab: string; readonly entries: readonly LogEntry[] }
   | { readonly type: 'test'; readonly lab: string; readonly test: TestView }
-  | { readonly type: 'output'; readonly lab: string; readonly node: string; readonly requestId: string }
+  | { readonly type: 'output'; readonly lab: string; readonly node: string; readonly text: string }
   /** New packets from the page's capture. `file` is the download path of the full pcap. */
   | {
       readonly type: 'packets';
@@ -144,5 +144,5 @@ export type PageMessage =
   /** Navigate to another lab, because the started lab's file gives it a different name. */
   | { readonly type: 'go'; readonly lab: string }
   /** Shell output, or the reason the shell exited or failed to start. */
-  | { readonly type: 'shell' | 'shell-ended'; readonly shell: number; readonly requestId: string }
-  | { readonly type: 'done'; readonly id: number; readonly ok: boolean; readonly requestId: string };
+  | { readonly type: 'shell' | 'shell-ended'; readonly shell: number; readonly text: string }
+  | { readonly type: 'done'; readonly id: number; readonly ok: boolean; readonly text: string };

@@ -67,14 +67,14 @@ export class ShellSessions {
         const output = decoder.write(chunk);
         shell.unrenderedChars += output.length;
         if (shell.unrenderedChars >= MAX_UNRENDERED_CHARS) run.stdout.pause();
-        this.#send({ type: 'shell', shell: shellId, requestId: output });
+        this.#send({ type: 'shell', shell: shellId, text: output });
       });
       exitMessage = `the shell exited with code ${await run.exit}`;
     } catch (error) {
       exitMessage = (error as Error).message;
     }
     this.#shells.delete(shellId);
-    this.#send({ type: 'shell-ended', shell: shellId, requestId: exitMessage });
+    this.#send({ type: 'shell-ended', shell: shellId, text: exitMessage });
   }
 
   async #start({ lab, node }: Extract<ShellRequest, { type: 'shell' }>): Promise<SignalableExec> {

@@ -20,7 +20,7 @@ export function renderTimelineText({ startMs, endMs, probes, lanes }: Timeline):
     ...probes.map(({ client, newConnections }) => {
       const connections = decodeSamples(newConnections);
       const getSymbol = ({ begin, end }: { begin: number; end: number }) => {
-        const inBucket = connections.filter((a) => a.at >= begin && a.at < end);
+        const inBucket = connections.filter((a) => a.timeMs >= begin && a.timeMs < end);
         if (inBucket.some((a) => !a.ok)) return '×';
         return inBucket.length > 0 ? '▂' : ' ';
       };
@@ -37,11 +37,11 @@ export function renderTimelineText({ startMs, endMs, probes, lanes }: Timeline):
 function decodeSamples({
   startDeltasTenthMs,
   lostIndexes,
-}: PackedSamples): readonly { readonly at: number; readonly ok: boolean }[] {
+}: PackedSamples): readonly { readonly timeMs: number; readonly ok: boolean }[] {
   const failed = new Set(lostIndexes);
-  let elapsed = 0;
+  let elapsedTenthMs = 0;
   return startDeltasTenthMs.map((delta, i) => {
-    elapsed += delta;
-    return { at: elapsed / 10, ok: !failed.has(i) };
+    elapsedTenthMs += delta;
+    return { timeMs: elapsedTenthMs / 10, ok: !failed.has(i) };
   });
 }

@@ -33,7 +33,7 @@ describe('commit classification', () => {
     });
     expect(classifyCommit({ results: [], error: 'lb did not come up\nand more' }, 'a')).toEqual({
       verdict: 'skip',
-      reason: 'the lab did not come to a: lb did not come up',
+      reason: 'the test did not reach a: lb did not come up',
     });
   });
   it('for `up`, is bad if the lab failed to start and skips on an environment error', () => {
@@ -79,7 +79,8 @@ describe('Repository', () => {
       const number = Number(/number (\d)$/.exec(repository.describe('HEAD'))?.[1]);
       tried.push(String(number));
       writeFileSync(join(folder, 'number'), 'changed by the build\n');
-      output = repository.mark(number === 4 ? 'skip' : number >= 6 ? 'bad' : 'good');
+      const verdict = number >= 6 ? 'bad' : 'good';
+      output = repository.mark(number === 4 ? 'skip' : verdict);
     }
     expect(repository.describe(parseBisectOutcome(output)?.firstBad ?? '')).toMatch(/ number 6$/);
     expect(tried).toContain('4');

@@ -21,7 +21,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 const JOB: FleetJob = {
   version: 1,
   id: 'abc23',
-  how: { timeout: 60_000 },
+  options: { timeoutMs: 60_000 },
   tasks: ['one', 'two'].map((name) => ({ argument: name, name })),
 };
 const image = { arch: 'amd64', image: 'registry.example.org/lvslab/lab@sha256:0' };
@@ -54,7 +54,7 @@ function createFakeCluster(
         const { message, status } = simulatePod(machine ?? '', task, attempt);
         const name = `${job.metadata.name}-${index}-${attempt}`;
         const lines: string[] = [];
-        const send = createTaskMessageWriter({ job: JOB.id, task, try: name }, (line) => lines.push(line));
+        const send = createTaskMessageWriter({ job: JOB.id, task, attemptId: name }, (line) => lines.push(line));
         send({ type: 'begin', machine: machine ?? '', names: JOB.tasks.map((t) => t.name) });
         if (message) send(message);
         const labels = {
@@ -78,7 +78,7 @@ function createFakeCluster(
         getIndexedJobTasks(job, 2).flatMap((_, i) => (pods.has(`${job.metadata.name}-${i}-2`) ? [i] : []));
       return jobs.map((job) => ({ ...job, status: { failedIndexes: failed(job).join(',') } }));
     },
-    create: async (kind: string, object: IndexedJob, { try: isDryRun = false } = {}) => {
+    create: async (kind: string, object: IndexedJob, { dryRun: isDryRun = false } = {}) => {
       if (kind === 'jobs' && !isDryRun) {
         jobs.push(object);
         createPods(object);
@@ -93,7 +93,7 @@ function createFakeCluster(
 
 const endMessage = (task: number, error?: string): TaskMessage => {
   const report = createPlaceholderReport(JOB.tasks[task]?.name ?? '', error ?? '');
-  return { type: 'end', report, ...(error === undefined ? {} : { cannot: true }) };
+  return { type: 'end', report, ...(error === undefined ? {} : { unsupported: true }) };
 };
 
 async function runToCompletion(
@@ -134,7 +134,7 @@ describe('a task on Kubernetes', () => {
     vi.spyOn(cluster, 'listSchedulableNodes').mockRejectedValueOnce(new KubernetesApiError(0, 'the connection broke'));
     const { abandoned, notices, settled } = await runToCompletion(cluster, 'cannot');
     expect([abandoned, settled]).toEqual([[], ['one on b: ', 'two on b: a: a has no ip_vs\nb: b has no ip_vs']]);
-    expect(notices).toEqual(['one', 'two'].map((name) => `${name} goes to another machine: a: a has no ip_vs`));
+    expect(notices).toEqual(['one', 'two'].map((name) => `moving ${name} to another machine: a: a has no ip_vs`));
   });
 
   it('is not moved again by a caller that attaches to the job', async () => {
@@ -207,12 +207,12 @@ describe('a task on Kubernetes', () => {
       { ...cluster, list } as unknown as KubernetesClient,
       'late',
       (text) => {
-        reportsFailures ||= text.startsWith('two is tried again');
+        reportsFailures ||= text.startsWith('retrying two');
       },
     );
     expect([abandoned, notices.at(-1)]).toEqual([
-      [[1, 'a: its task ended without a verdict']],
-      'two has no verdict: a: its task ended without a verdict',
+      [[1, 'a: the task exited without a verdict']],
+      'two has no verdict: a: the task exited without a verdict',
     ]);
   });
 
@@ -258,7 +258,7 @@ describe('a task on Kubernetes', () => {
       'after',
       () => milestones.add('two is lost'),
     );
-    expect(notices).toEqual(['two has no verdict: a: its task ended without a verdict']);
+    expect(notices).toEqual(['two has no verdict: a: the task exited without a verdict']);
     expect([abandoned, settled]).toEqual([[], ['one on a: ', 'two on a: ']]);
   });
 

@@ -45,18 +45,18 @@ const JOB: FleetJob = {
   version: 1,
   id: 'abc23',
   tasks: ['one', 'two', 'three'].map((name) => ({ argument: name, name })),
-  how: { timeout: 60_000 },
+  options: { timeoutMs: 60_000 },
 };
 const NAMES = JOB.tasks.map((t) => t.name);
 
-function passingReport(lab: string, seen = ''): Report {
+function passingReport(lab: string, actual = ''): Report {
   const passed = {
     id: 'a',
     subject: 's',
     step: 'x',
     verdict: 'passed',
     expected: '',
-    actual: seen,
+    actual,
     evidence: [],
     ms: 1,
   } as const;
@@ -72,7 +72,7 @@ function encodeAttempt(
   job = JOB.id,
 ): readonly string[] {
   const output: string[] = [];
-  const send = createTaskMessageWriter({ job, task, try: attempt }, (line) => output.push(line));
+  const send = createTaskMessageWriter({ job, task, attemptId: attempt }, (line) => output.push(line));
   for (const message of messages) send(message);
   return output;
 }
@@ -93,6 +93,11 @@ describe('fleet job', () => {
     [JSON.stringify({ ...JOB, tasks: [{ argument: 'x', name: '../x' }] }), /LAB_JOB is no job: tasks.0.name/],
   ])('rejects invalid input: %s', (text, reason) => {
     expect(() => parseJob(text)).toThrow(reason);
+  });
+
+  it('accepts the keys of earlier versions', () => {
+    const legacyJob = { version: 1, id: JOB.id, tasks: JOB.tasks, how: { timeout: 5, again: 2, bail: true } };
+    expect(parseJob(JSON.stringify(legacyJob))).toEqual({ ...JOB, options: { timeoutMs: 5, retries: 2, bail: true } });
   });
 
   it('schedules labs of unknown duration first, then the longest', () => {
@@ -156,6 +161,19 @@ describe('task output', () => {
     expect(received).toContainEqual(largeMessage);
   });
 
+  it.each([
+    [{ type: 'unable', why: 'disk full' }, { reason: 'disk full' }],
+    [{ type: 'machine', machine: 'm', version: '1', lacks: ['node'] }, { missingImages: ['node'] }],
+    [
+      { type: 'end', report: passingReport('one'), cannot: true, unkept: 'denied' },
+      { unsupported: true, captureError: 'denied' },
+    ],
+  ])('accepts the keys of earlier versions: $type', (legacyMessage, message) => {
+    const text = JSON.stringify(legacyMessage);
+    const line = JSON.stringify({ lvslab: 1, job: 'a', task: 0, try: 'x', seq: 0, part: 0, of: 1, text });
+    expect(new TaskMessageReader().read(line)).toMatchObject({ sender: { attemptId: 'x' }, message });
+  });
+
   it('ignores unrelated lines', () => {
     const reader = new TaskMessageReader();
     for (const text of ['', 'hello', '{"lvslab":1}', '{"lvslab":1,"job":"a","task":-1,"text":""}', '"lvslab":1'])
@@ -165,14 +183,23 @@ describe('task output', () => {
   it.each(['null', '{"type":"begin"}', '{"type":"end"}', '{"type":"end","report":{"lab":"x"}}', '{"type":"x"}'])(
     'ignores the malformed message %s',
     (text) => {
-      const line = JSON.stringify({ lvslab: 1, job: 'a', task: 0, try: 'x', seq: 0, part: 0, of: 1, text });
+      const line = JSON.stringify({
+        lvslab: 1,
+        job: 'a',
+        task: 0,
+        attemptId: 'x',
+        seq: 0,
+        part: 0,
+        partCount: 1,
+        text,
+      });
       expect(new TaskMessageReader().read(line)).toBeUndefined();
     },
   );
 
   it('reports a missing verdict if the start and end of the output are lost', async () => {
     const lines: string[] = [];
-    createTaskMessageWriter({ job: 'a', task: 2, try: 'x' }, (line) => lines.push(line))({
+    createTaskMessageWriter({ job: 'a', task: 2, attemptId: 'x' }, (line) => lines.push(line))({
       type: 'file',
       name: 'a',
       gz: '',
@@ -193,11 +220,11 @@ describe('task output', () => {
   });
 
   it('reports unsaved captures only for the attempt that counts', () => {
-    const collector = new TaskResultCollector(join(folder, 'unkept'));
+    const collector = new TaskResultCollector(join(folder, 'unsaved'));
     const attemptWithoutCaptures = (attempt: string) =>
       encodeAttempt(0, attempt, [
         beginMessage(attempt),
-        { type: 'end', report: passingReport('one'), unkept: `not kept by ${attempt}` },
+        { type: 'end', report: passingReport('one'), captureError: `not kept by ${attempt}` },
       ]);
     for (const line of [...attemptWithoutCaptures('a'), ...attemptWithoutCaptures('b')]) collector.addLine(line);
     expect(collector.notes).toEqual(['not kept by a', expect.stringContaining('tested on a and again on b')]);
@@ -267,14 +294,14 @@ describe('Swarm machine inspection', () => {
       remove: async () => undefined,
       followLogs: async (_: string, onLine: (line: string) => void) => {
         for (const [from, message] of messages)
-          createTaskMessageWriter({ job: JOB.id, task: 0, try: from }, onLine)(message);
+          createTaskMessageWriter({ job: JOB.id, task: 0, attemptId: from }, onLine)(message);
       },
     }) as unknown as Swarm;
   const machineMessage = (name: string, missingImages: string[] = []): TaskMessage => ({
     type: 'machine',
     machine: name,
     version: '',
-    lacks: missingImages,
+    missingImages,
   });
 
   it('reports why each unusable machine cannot run tasks', async () => {
@@ -419,7 +446,7 @@ describe('a lab that a machine cannot run', () => {
       const refuses = task === 1 || (task === 0 && machine === 'a');
       const error = `${machine} has no ip_vs`;
       return refuses
-        ? { type: 'end', report: { ...passingReport(NAMES[task] ?? ''), error }, cannot: true }
+        ? { type: 'end', report: { ...passingReport(NAMES[task] ?? ''), error }, unsupported: true }
         : { type: 'end', report: passingReport(NAMES[task] ?? '') };
     });
     // A transient engine error must not abort the job.
@@ -433,13 +460,13 @@ describe('a lab that a machine cannot run', () => {
     const settled = [0, 1, 2].map((task) => collector.completed.get(task));
     expect(settled.map((s) => s?.machine)).toEqual(['b', 'b', 'a']);
     expect(settled.map((s) => s?.report.error)).toEqual([undefined, 'a: a has no ip_vs\nb: b has no ip_vs', undefined]);
-    expect(notices).toEqual([0, 1].map((task) => `${NAMES[task]} goes to another machine: a: a has no ip_vs`));
+    expect(notices).toEqual([0, 1].map((task) => `moving ${NAMES[task]} to another machine: a: a has no ip_vs`));
   });
 
   it('is not resubmitted by a caller that attaches to the job', async () => {
     const swarm = createSchedulingSwarm((machine, task) => {
       const refuses = machine === 'a';
-      return { type: 'end', report: passingReport(NAMES[task] ?? ''), ...(refuses ? { cannot: true } : {}) };
+      return { type: 'end', report: passingReport(NAMES[task] ?? ''), ...(refuses ? { unsupported: true } : {}) };
     });
     const createCollector = (name: string) => new TaskResultCollector(join(folder, name), JOB.id);
     const { signal } = new AbortController();

@@ -130,7 +130,7 @@ async function reportFirstBadCommit(
     repository.checkout(revision);
     const actual = await testCurrentCommit();
     if (actual === expected) continue;
-    const description = actual === 'skip' ? 'cannot be evaluated' : actual === 'good' ? 'passes' : 'fails';
+    const description = { good: 'passes', bad: 'fails', skip: 'cannot be evaluated' }[actual];
     print(`no commit found: ${check} ${description} at --${expected} ${revision}`);
     return EXIT_CODES.environment;
   }
@@ -172,13 +172,13 @@ async function testCommit(
  * Classifies a commit from its report: bad if the check failed in any step, skipped if it neither passed nor failed.
  */
 export function classifyCommit(
-  { results, error, errorKind: ending }: Pick<Report, 'results' | 'error' | 'errorKind'>,
+  { results, error, errorKind }: Pick<Report, 'results' | 'error' | 'errorKind'>,
   check: string,
 ): CommitResult {
   const errorSummary = escapeToSingleLine((error ?? '').split('\n')[0] ?? '');
   if (check === STARTUP_CHECK) {
     if (error === undefined) return { verdict: 'good', reason: 'the lab started' };
-    return { verdict: ending === 'failed' ? 'bad' : 'skip', reason: errorSummary };
+    return { verdict: errorKind === 'failed' ? 'bad' : 'skip', reason: errorSummary };
   }
   const checkResults = results.filter((r) => r.id === check);
   const failed = checkResults.find((r) => r.verdict === 'failed');

@@ -34,10 +34,11 @@ export async function runCapture(
     const writeFailure = new Promise<never>((_, reject) => {
       file?.once('error', (error) => reject(new Failure('no-access', { path: write ?? '', output: error.message })));
     });
+    const stdout = write === undefined ? createSanitizedStream('stdout') : file;
     const captured = execAttached(engine, container, argv, {
       tty: false,
       stderr: createSanitizedStream('stderr'),
-      ...(file ? { stdout: file } : write === undefined ? { stdout: createSanitizedStream('stdout') } : {}),
+      ...(stdout ? { stdout } : {}),
     });
     const code = await Promise.race([captured, writeFailure]);
     if (file) await new Promise((done) => file.end(done));

@@ -37,7 +37,7 @@ function getLabNames(reports: readonly Report[]): readonly string[] {
 function formatComparison(
   before: Side,
   after: Side,
-  { changes, unchanged: same, metricsCompared: judged, metricsSkipped: unjudged, setup }: Comparison,
+  { changes, unchanged, metricsCompared, metricsSkipped, setup }: Comparison,
 ): string {
   const sideRow = ([path, reports]: Side) => [
     path,
@@ -58,11 +58,11 @@ function formatComparison(
     ...setup,
     ...(rows.length > 0 ? ['', formatColumns(rows)] : []),
     '',
-    `${pluralize(same, 'check')} unchanged, ${changes.filter((c) => c.kind === 'verdict').length} changed`,
-    `${pluralize(judged, 'metric')} compared (Wilcoxon-Mann-Whitney rank-sum test, false positive rate at most ${SIGNIFICANCE_LEVEL * 100}%)`,
-    ...(unjudged > 0
+    `${pluralize(unchanged, 'check')} unchanged, ${changes.filter((c) => c.kind === 'verdict').length} changed`,
+    `${pluralize(metricsCompared, 'metric')} compared (Wilcoxon-Mann-Whitney rank-sum test, false positive rate at most ${SIGNIFICANCE_LEVEL * 100}%)`,
+    ...(metricsSkipped > 0
       ? [
-          `${pluralize(unjudged, 'metric')} not compared: too few runs for a significant result; collect more with \`lab measure --runs 20 --report DIR\``,
+          `${pluralize(metricsSkipped, 'metric')} not compared: too few runs for a significant result; collect more with \`lab measure --runs 20 --report DIR\``,
         ]
       : []),
   ].join('\n');
@@ -78,22 +78,14 @@ function describeLabChange({ before, after }: LabChange): string {
   return `${before ?? 'tested'}, now ${after ?? 'tested'}`;
 }
 
-function describeVerdictChange({ before, after, actual: seen }: VerdictChange): string {
+function describeVerdictChange({ before, after, actual }: VerdictChange): string {
   const transition = after === undefined ? `${before}, now absent` : `${before ?? 'absent'}, now ${after}`;
-  return after === undefined || after === 'passed' ? transition : `${transition}: ${seen}`;
+  return after === undefined || after === 'passed' ? transition : `${transition}: ${actual}`;
 }
 
-function describeMetricChange({
-  metric: figure,
-  unit,
-  before,
-  after,
-  runs,
-  pValue: chance,
-  uncertainty: error,
-}: MetricChange): string {
+function describeMetricChange({ metric, unit, before, after, runs, pValue, uncertainty }: MetricChange): string {
   const formatValue = (n: number) => (unit === 'ms' ? formatMs(n) : String(n));
-  const uncertainty = error > 0 ? `, each ± ${formatMs(error)}` : '';
-  const pValueText = chance < 1e-4 ? 'p < 0.0001' : `p = ${chance.toFixed(4)}`;
-  return `${figure}: median ${formatValue(before)} over ${pluralize(runs[0], 'run')}, now ${formatValue(after)} over ${runs[1]} (${pValueText}${uncertainty})`;
+  const uncertaintyText = uncertainty > 0 ? `, each ± ${formatMs(uncertainty)}` : '';
+  const pValueText = pValue < 1e-4 ? 'p < 0.0001' : `p = ${pValue.toFixed(4)}`;
+  return `${metric}: median ${formatValue(before)} over ${pluralize(runs[0], 'run')}, now ${formatValue(after)} over ${runs[1]} (${pValueText}${uncertaintyText})`;
 }

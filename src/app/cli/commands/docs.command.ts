@@ -4,9 +4,9 @@ export const docsCommand = defineCommand({
   name: 'docs',
   summary: 'Open the manual in a browser (prints the URL if there is no terminal)',
   arguments: {
-    word: optionalArgument('[word]', 'Mode, scheduler, fault, check, lab or other page to open', 'nothing'),
+    topic: optionalArgument('[topic]', 'Mode, scheduler, fault, check, lab or other page to open', 'nothing'),
   },
   flags: {},
   examples: ['lab docs', 'lab docs dr', 'lab docs kill', 'lab docs failover.outage'],
-  run: async ({ word }) => (await import('./docs.ts')).runDocs(word),
+  run: async ({ topic }) => (await import('./docs.ts')).runDocs(topic),
 });

@@ -6,6 +6,7 @@ import type { KernelName } from '../../../core/model/keywords.ts';
 import { formatColumns } from '../../../core/text/columns.ts';
 import { explainKernels, getLabImages } from '../../../deploy/kernels/choose-kernels.ts';
 import { getImageWithKernel, probeKernel } from '../../../deploy/kernels/probe.ts';
+import type { Driver } from '../../../nodes/drivers/driver.ts';
 import { DEFAULT_DRIVER, drivers, listAvailableImages } from '../../../nodes/drivers/index.ts';
 import { getImageTag, type Image, NODE_IMAGE } from '../../../nodes/images/images.ts';
 import { HOST_KERNEL, kernels } from '../../../nodes/kernels/index.ts';
@@ -30,7 +31,7 @@ export async function runLabDoctor(argument: string, options: LabOptions & { jso
     return [...chosen].map(([node, { kernel, reason }]) => ({ node, kernel, reason }));
   });
   if (options.json) printJson(rows);
-  else print(formatColumns([['NODE', 'KERNEL', 'WHY'], ...rows.map((r) => [r.node, r.kernel, r.reason])]));
+  else print(formatColumns([['NODE', 'KERNEL', 'REASON'], ...rows.map((r) => [r.node, r.kernel, r.reason])]));
   return EXIT_CODES.ok;
 }
 
@@ -48,20 +49,12 @@ export async function runDoctor(options: { json?: boolean; refresh?: boolean; dp
     const choices = [];
     for (const [driver, name] of Object.values(drivers).flatMap((d) => names.map((n) => [d, n] as const))) {
       if (kernels[name].isGuest && !driver.supportsGuestKernels) continue;
-      const missing = driver.checkBuild() ?? kernels[name].validateCustomBuild?.();
-      choices.push({
-        name,
-        driver: driver.name,
-        ...(missing !== undefined
-          ? { usable: false, version: '', reason: missing }
-          : (await engine.hasImage(getImageTag(getImageWithKernel(name, driver))))
-            ? await probeKernel(engine, name, driver, { skipCache: options.refresh ?? false })
-            : { usable: false, version: '', reason: 'not probed: its image is not built (`lab images build --all`)' }),
-      });
+      const support = await checkKernelSupport(engine, name, driver, { skipCache: options.refresh ?? false });
+      choices.push({ name, driver: driver.name, ...support });
     }
     const disk = statfsSync(tmpdir());
     return {
-      refused: engineError,
+      engineError,
       engine: info,
       images,
       umlPackage: (await engine.inspectImage(getImageTag(NODE_IMAGE)))?.labels[LABEL.uml],
@@ -74,7 +67,7 @@ export async function runDoctor(options: { json?: boolean; refresh?: boolean; dp
       disk: { path: tmpdir(), freeGb: Math.round((disk.bavail * disk.bsize) / 1e8) / 10 },
     };
   });
-  const { refused: engineError, ...output } = diagnosis;
+  const { engineError, ...output } = diagnosis;
   if (options.json) printJson(output);
   else {
     const { engine } = diagnosis;
@@ -111,6 +104,20 @@ export async function runDoctor(options: { json?: boolean; refresh?: boolean; dp
   }
   if (engineError) throw engineError;
   return diagnosis.auto === undefined ? EXIT_CODES.environment : EXIT_CODES.ok;
+}
+
+/** Probes a kernel with a driver, unless a required build or image is missing. */
+async function checkKernelSupport(
+  engine: Engine,
+  name: KernelName,
+  driver: Driver,
+  options: { readonly skipCache: boolean },
+) {
+  const buildProblem = driver.checkBuild() ?? kernels[name].validateCustomBuild?.();
+  if (buildProblem !== undefined) return { usable: false, version: '', reason: buildProblem };
+  if (!(await engine.hasImage(getImageTag(getImageWithKernel(name, driver)))))
+    return { usable: false, version: '', reason: 'not probed: its image is not built (`lab images build --all`)' };
+  return probeKernel(engine, name, driver, options);
 }
 
 /**

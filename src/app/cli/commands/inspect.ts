@@ -57,24 +57,24 @@ interface NodeView {
  * @throws EngineError after printing the container states, if the engine forbids exec.
  */
 export async function runInspect(name: string, options: { json?: boolean }): Promise<number> {
-  const { refused, ...view } = await withSession({ quiet: true }, async ({ engine, signal }) => {
+  const { accessError, ...view } = await withSession({ quiet: true }, async ({ engine, signal }) => {
     const running = await inspectDeployment(engine, name);
     if (running.containers.length === 0) await requireRunningLab(engine, name); // throws an error that lists the running labs
-    const { holder, unfinished, refused } = await peekIfAllowed(engine, running);
+    const { holder, unfinished, accessError } = await peekIfAllowed(engine, running);
     const usableLab =
-      running.lab && running.fabric?.running && !refused
+      running.lab && running.fabric?.running && !accessError
         ? { ...running, lab: running.lab, fabric: running.fabric }
         : undefined;
     const vrrpStates = usableLab ? detectVrrpMasters(engine, usableLab, signal) : Promise.resolve([]);
     const [nodes, brokenLinks, changes] = await Promise.all([
-      running.lab && !refused
+      running.lab && !accessError
         ? Promise.all(running.lab.nodes.map((n) => inspectNode(engine, running, n, vrrpStates)))
         : [...running.nodes.values()].map(toNodeView),
       usableLab && holder === undefined ? findBrokenLinks(engine, usableLab) : [],
       usableLab ? readJournal(new LabExecutor(engine, usableLab, signal)) : [],
     ]);
     return {
-      refused,
+      accessError,
       name: running.name,
       lab: running.lab?.lab ?? '',
       source: running.lab?.source ?? '',
@@ -98,8 +98,8 @@ export async function runInspect(name: string, options: { json?: boolean }): Pro
     if (view.lockedBy !== undefined) print(escapeToSingleLine(`being brought up by ${view.lockedBy}`));
     if (view.activeChanges.length > 0)
       print(escapeToSingleLine(`active: ${view.activeChanges.join(', ')} (\`lab heal ${view.name}\` undoes it)`));
-    for (const { problem: what, fix: mend } of view.broken)
-      print(`BROKEN: ${escapeToSingleLine(what)}\n        ${escapeToSingleLine(mend)}`);
+    for (const { problem, fix } of view.broken)
+      print(`BROKEN: ${escapeToSingleLine(problem)}\n        ${escapeToSingleLine(fix)}`);
     print(
       formatColumns([
         ['NODE', 'KIND', 'KERNEL', 'STATE', 'MEMORY', 'ADDRESSES', 'PROGRAMS'],
@@ -117,7 +117,7 @@ export async function runInspect(name: string, options: { json?: boolean }): Pro
           `\n${node.name}${node.masterOf.length > 0 ? ` is master of ${node.masterOf.join(', ')}` : ' is backup'}\n${formatServiceTable(node.table)}`,
         );
   }
-  if (refused) throw refused;
+  if (accessError) throw accessError;
   return 0;
 }
 
@@ -125,11 +125,11 @@ export async function runInspect(name: string, options: { json?: boolean }): Pro
 async function peekIfAllowed(
   engine: Engine,
   running: LabDeployment,
-): Promise<Awaited<ReturnType<typeof peekLabLock>> & { readonly refused?: EngineError }> {
+): Promise<Awaited<ReturnType<typeof peekLabLock>> & { readonly accessError?: EngineError }> {
   try {
     return await peekLabLock(engine, running);
   } catch (error) {
-    if (hasHttpStatus(error, 403)) return { refused: error };
+    if (hasHttpStatus(error, 403)) return { accessError: error };
     throw error;
   }
 }
@@ -138,8 +138,8 @@ async function findBrokenLinks(engine: Engine, running: RunningLab): Promise<rea
   const { name, lab, fabric, nodes } = running;
   const { stdout } = await engine.exec(fabric.id, ['ip', '-json', 'link', 'show']);
   const runningNodes = lab.nodes.filter((n) => nodes.get(n.name)?.running);
-  return verifyWiring(runningNodes, stdout).map((what) => ({
-    problem: what,
+  return verifyWiring(runningNodes, stdout).map((problem) => ({
+    problem,
     fix: `run \`lab heal ${name}\` if a fault is active, otherwise \`${formatUpCommand(running)} --recreate\``,
   }));
 }

@@ -4,9 +4,9 @@ export const taskCommand = defineCommand({
   name: 'task',
   summary: 'Run one task of a `lab test --on` job (called by a scheduler)',
   arguments: {
-    work: optionalArgument(
-      '[work]',
-      'run (default): test a lab; preflight: tell what this machine lacks; cleanup: remove what the job left',
+    action: optionalArgument(
+      '[action]',
+      'run (default): test a lab; preflight: check this machine for missing images; cleanup: remove leftover labs of the job',
     ),
   },
   flags: {},
@@ -19,5 +19,5 @@ export const taskCommand = defineCommand({
     'Exit codes: 0 the task reached a verdict (even a failing one); 2 or 3 no verdict; 130 interrupted.',
   ],
   examples: ['lab task', 'lab task preflight', 'lab task cleanup'],
-  run: async ({ work }) => (await import('./task.ts')).runTaskCommand(work),
+  run: async ({ action }) => (await import('./task.ts')).runTaskCommand(action),
 });

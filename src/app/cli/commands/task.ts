@@ -33,14 +33,14 @@ const ACTIONS: readonly string[] = ['run', 'preflight', 'cleanup'];
 type SendMessage = (message: TaskMessage) => void;
 
 /** `lab task`: runs one task of a job and prints its messages as JSON lines. */
-export async function runTaskCommand(action = 'run'): Promise<number> {
-  const work = resolveDeprecatedName('taskAction', action);
-  if (!ACTIONS.includes(work)) throw new Failure('no-such-work', { given: work, taskTypes: ACTIONS });
+export async function runTaskCommand(input = 'run'): Promise<number> {
+  const action = resolveDeprecatedName('taskAction', input);
+  if (!ACTIONS.includes(action)) throw new Failure('no-such-work', { given: action, taskTypes: ACTIONS });
   const job = readJob();
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-task-'));
   try {
     useRegistry(job, folder);
-    if (work !== 'run') return await prepareOrCleanUp(job, work === 'preflight');
+    if (action !== 'run') return await prepareOrCleanUp(job, action === 'preflight');
     const captures = getCaptureDestination(process.env, getMachineName());
     let code: number = EXIT_CODES.ok;
     for (const index of getAssignedTasks(process.env, job.tasks.length))
@@ -97,7 +97,7 @@ async function runTask(
 ): Promise<number> {
   const task = job.tasks[index] as FleetTask;
   const attemptId = randomUUID().replaceAll('-', '');
-  const send = createTaskMessageWriter({ job: job.id, task: index, try: attemptId }, print);
+  const send = createTaskMessageWriter({ job: job.id, task: index, attemptId }, print);
   send({ type: 'begin', machine: getMachineName(), names: job.tasks.map((t) => t.name) });
   return withErrorReporting(send, () =>
     withSession({ quiet: true }, async (session) => {
@@ -112,8 +112,8 @@ async function runTask(
       send({
         type: 'end',
         report: result,
-        ...(failure instanceof UnsupportedLabError ? { cannot: true } : {}),
-        ...(upload?.failed ? { unkept: upload.text } : {}),
+        ...(failure instanceof UnsupportedLabError ? { unsupported: true } : {}),
+        ...(upload?.failed ? { captureError: upload.text } : {}),
       });
       return EXIT_CODES.ok;
     }),
@@ -135,7 +135,7 @@ async function testTaskLab(
   send: SendMessage,
 ): Promise<TestOutcome> {
   const { argument, name: originalName, cell, ...options } = attempt.task;
-  const { timeout, retries = 0, bail = false, grep } = job.how;
+  const { timeoutMs, retries = 0, bail = false, grep } = job.options;
   applyBuildOverrides(options);
   const emit = (event: Event) =>
     send({
@@ -146,11 +146,11 @@ async function testTaskLab(
   const note = (text: string) => emit({ type: 'note', text });
   const { lab, alreadyRunning } = await resolveLabToTest(
     { engine, emit, signal },
-    { ...options, argument, name: attempt.name, timeout },
-    grep === undefined ? { timeout } : { timeout, grep: new RegExp(grep, 'i') },
+    { ...options, argument, name: attempt.name, timeout: timeoutMs },
+    grep === undefined ? { timeout: timeoutMs } : { timeout: timeoutMs, grep: new RegExp(grep, 'i') },
   );
   await ensureImages(engine, getPrerequisiteImages(lab), note);
-  const run = { lab, alreadyRunning, argument, report: attempt.report, keep: false, bail, bootTimeoutMs: timeout };
+  const run = { lab, alreadyRunning, argument, report: attempt.report, keep: false, bail, bootTimeoutMs: timeoutMs };
   const result = await testUntilConclusive(engine, run, retries, emit, signal);
   return { ...result, report: { ...result.report, lab: originalName, ...(cell === undefined ? {} : { cell }) } };
 }
@@ -159,7 +159,7 @@ async function testTaskLab(
  * Before a job, removes orphaned labs and checks the images on this machine. After a job, removes its remaining labs.
  */
 async function prepareOrCleanUp(job: FleetJob, isPreparing: boolean): Promise<number> {
-  const send = createTaskMessageWriter({ job: job.id, task: 0, try: getMachineName() }, print);
+  const send = createTaskMessageWriter({ job: job.id, task: 0, attemptId: getMachineName() }, print);
   return withErrorReporting(send, () =>
     withSession({ quiet: true }, async ({ engine }) => {
       const silent = () => undefined;
@@ -179,7 +179,7 @@ async function prepareOrCleanUp(job: FleetJob, isPreparing: boolean): Promise<nu
         for (const tag of new Set(images.map(getImageTag))) if (!(await engine.hasImage(tag))) missingImages.push(tag);
       }
       const { version } = await engine.info();
-      send({ type: 'machine', machine: getMachineName(), version, lacks: missingImages });
+      send({ type: 'machine', machine: getMachineName(), version, missingImages });
       return EXIT_CODES.ok;
     }),
   );

@@ -56,7 +56,7 @@ export async function testRemotely(
   assertEmptyFolder(options.report);
   const captures = resolveCaptureStorage(options.captures, job.id);
   const resources = getTaskResources(job);
-  if (target === 'kubernetes') return testOnKubernetes(job, { room: resources, captures }, options);
+  if (target === 'kubernetes') return testOnKubernetes(job, { resources, captures }, options);
   return followJob(options, async ({ engine, signal }, note) => {
     const { swarm } = engine;
     await swarm.assertManager();
@@ -82,7 +82,7 @@ function getTaskResources(job: FleetJob): TaskResources {
 /** Runs a job on the current `kubectl` cluster and follows it. With `--dry-run`, only prints the Indexed Job. */
 async function testOnKubernetes(
   job: FleetJob,
-  { room: resources, captures }: { readonly room: TaskResources; readonly captures: CaptureStorageOptions },
+  { resources, captures }: { readonly resources: TaskResources; readonly captures: CaptureStorageOptions },
   options: TestCommandOptions,
 ): Promise<number> {
   const { registry } = job;
@@ -266,7 +266,7 @@ function buildJob(labs: readonly TestTarget[], options: TestCommandOptions): Fle
     version: 1,
     id: generateJobId(),
     tasks: sortTasksLongestFirst(tasks, loadLabDurations(options.durations)),
-    how: { timeout, ...omitUndefined({ retries, bail, grep: grep?.source }) },
+    options: { timeoutMs: timeout, ...omitUndefined({ retries, bail, grep: grep?.source }) },
     ...(registry === undefined ? {} : { registry, pushed: readPushedDigests() }),
   };
 }

@@ -40,8 +40,9 @@ async function getCompletions(target: CompletionTarget, typed: string): Promise<
   const candidates = await lookUpCandidates(target, value);
   const isPath = (source === 'lab' || source === 'lab or running lab') && /[./]/.test(value);
   const unused = candidates.filter(({ word }) => !positionals.includes(word));
+  const wordMode = unused.some(({ word }) => word.endsWith(':')) ? 'parts' : 'words';
   return {
-    mode: isPath ? 'files' : unused.some(({ word }) => word.endsWith(':')) ? 'parts' : 'words',
+    mode: isPath ? 'files' : wordMode,
     candidates: unused.map(({ word, help }) => ({ word: `${prefix}${word}`, help })),
   };
 }
