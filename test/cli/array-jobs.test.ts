@@ -80,13 +80,13 @@ describe('lab test --on array', () => {
   });
 
   it.each([
-    [['./labs/dr-one-arm'], 'is a file of this machine'],
-    [['dr-one-arm', '--keep'], '--keep cannot be given with --on'],
-    [['dr-one-arm', '--until-failure'], '--until-failure cannot be given with --on'],
-    [['dr-one-arm', '--matrix', 'keepalived=image,./mine'], '--matrix keepalived=FILE cannot be given'],
-    [['dr-one-arm', '--keepalived', './mine'], '--keepalived FILE cannot be given'],
-    [['dr-one-arm', '--qemu', './linux'], '--qemu FILE cannot be given'],
-    [['dr-one-arm', '--attach', 'abc23'], '--attach takes up a job as it is'],
+    [['./labs/dr-one-arm'], 'is a local file'],
+    [['dr-one-arm', '--keep'], '--keep cannot be used with --on'],
+    [['dr-one-arm', '--until-failure'], '--until-failure cannot be used with --on'],
+    [['dr-one-arm', '--matrix', 'keepalived=image,./mine'], '--matrix keepalived=FILE cannot be used'],
+    [['dr-one-arm', '--keepalived', './mine'], '--keepalived FILE cannot be used'],
+    [['dr-one-arm', '--qemu', './linux'], '--qemu FILE cannot be used'],
+    [['dr-one-arm', '--attach', 'abc23'], '--attach follows an existing job'],
   ])('rejects arguments that cannot work on other machines: %j', async (args, expectedMessage) => {
     const { code, stderr } = await runLab(['test', ...args, '--on', 'array']);
     expect([code, stderr]).toEqual([2, expect.stringContaining(expectedMessage)]);
@@ -117,18 +117,18 @@ describe('lab task', () => {
   });
 
   it.each([
-    [{}, 'LAB_JOB is no job: it is not set'],
-    [{ LAB_JOB: '/none' }, 'LAB_JOB is no job: ENOENT'],
-    [{ LAB_JOB: job }, 'nothing says which task'],
-    [{ LAB_JOB: job, SLURM_ARRAY_TASK_ID: '1' }, 'SLURM_ARRAY_TASK_ID=1 names no task'],
+    [{}, 'LAB_JOB is not a valid job: it is not set'],
+    [{ LAB_JOB: '/none' }, 'LAB_JOB is not a valid job: ENOENT'],
+    [{ LAB_JOB: job }, 'the task index is not set'],
+    [{ LAB_JOB: job, SLURM_ARRAY_TASK_ID: '1' }, 'SLURM_ARRAY_TASK_ID=1 is not a valid task index'],
   ])('reports missing or invalid scheduler variables: %j', async (env, expectedMessage) => {
     const { code, stderr } = await runLab(['task'], { env });
     expect([code, stderr]).toEqual([2, expect.stringContaining(expectedMessage)]);
   });
 
   it.each([
-    ['s3://', 'address of the store for captures is malformed'],
-    ['s3://captures', 'needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY'],
+    ['s3://', 'invalid object store URL for captures'],
+    ['s3://captures', 'requires AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY'],
   ])('starts nothing, alone or on a swarm, if captures cannot be stored at %s', async (captures, expectedMessage) => {
     const noCredentials = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' };
     const task = await runLab(['task'], {
@@ -141,7 +141,7 @@ describe('lab task', () => {
 
   it('rejects an unknown action', async () => {
     const { code, stderr } = await runLab(['task', 'cleanupp'], { env: { LAB_JOB: job } });
-    expect([code, stderr]).toEqual([2, expect.stringMatching(/there is no work "cleanupp".*did you mean "cleanup"/)]);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/unknown task type "cleanupp".*did you mean "cleanup"/)]);
   });
 
   it('reports why it has no verdict, so that the caller does not wait forever', async () => {
@@ -152,7 +152,7 @@ describe('lab task', () => {
     const merged = await runLab(['report', 'merge', file, '--out', join(folder, 'unable')]);
     expect(merged).toMatchObject({
       code: 3,
-      stdout: expect.stringMatching(/ERROR +x .*(no lab "x"|no container engine)/),
+      stdout: expect.stringMatching(/ERROR +x .*(unknown lab "x"|cannot connect to the container engine)/),
     });
   });
 });
@@ -168,7 +168,7 @@ describe('lab report merge with task outputs', () => {
     const reports = JSON.parse(readFileSync(join(out, 'results.json'), 'utf8')) as { lab: string; error?: string }[];
     expect(reports.map((r) => [r.lab, r.error])).toEqual([
       ['one', undefined],
-      ['two', expect.stringContaining('no output has a verdict of its task')],
+      ['two', expect.stringContaining('no output file contains a verdict for this task')],
     ]);
     // A log collector may deliver the same output twice. That counts as one attempt.
     const allOutputs = [first, first, writeTaskOutput('c', 1, names, endMessage('two'))];
@@ -183,12 +183,12 @@ describe('lab report merge with task outputs', () => {
     const mixedJobs = await runLab(['report', 'merge', ...files, '--out', join(folder, 'differ')]);
     expect([mixedJobs.code, mixedJobs.stderr]).toEqual([
       2,
-      expect.stringContaining('has no output of a task of job abc23'),
+      expect.stringContaining('contains no task output from job abc23'),
     ]);
     const unrelatedFile = await runLab(['report', 'merge', 'package.json', '--out', join(folder, 'none')]);
     expect([unrelatedFile.code, unrelatedFile.stderr]).toEqual([
       2,
-      expect.stringContaining('it has no output of a task of a job'),
+      expect.stringContaining('it contains no task output from any job'),
     ]);
   });
 });
@@ -211,8 +211,11 @@ describe('lab test --on kubernetes --dry-run', () => {
   });
 
   it.each([
-    [{ LAB_REGISTRY: '' }, 'pods take their images from a registry'],
-    [{ LAB_REGISTRY: 'registry.example.org', LAB_PUSHED: join(folder, 'none') }, 'nothing records that it was pushed'],
+    [{ LAB_REGISTRY: '' }, 'pods pull their images from a registry'],
+    [
+      { LAB_REGISTRY: 'registry.example.org', LAB_PUSHED: join(folder, 'none') },
+      'there is no record that it was pushed',
+    ],
   ])('requires a pushed image: %j', async (env, expectedMessage) => {
     const { code, stderr } = await runLab(['test', 'dr-one-arm', '--on', 'kubernetes'], { env });
     expect([code, stderr]).toEqual([2, expect.stringContaining(expectedMessage)]);

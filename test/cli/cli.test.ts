@@ -72,7 +72,7 @@ describe('lab', () => {
   it('fault without a lab lists every fault and its syntax', async () => {
     const { code, stdout } = await runLab(['fault']);
     expect(code).toBe(0);
-    expect(stdout).toMatch(/^kill:NODE or kill:NODE\/PROGRAM +a power failure/m);
+    expect(stdout).toMatch(/^kill:NODE or kill:NODE\/PROGRAM +power off the node/m);
     expect(stdout).toMatch(/^loss:NODE\[=10%\] or loss:NODE@SEGMENT\[=10%\] +/m);
   });
 
@@ -87,13 +87,13 @@ describe('lab', () => {
     [
       'an unknown lab',
       ['validate', 'fnat-keepalivd'],
-      /there is no lab "fnat-keepalivd"; did you mean "fnat-keepalived"\?/,
+      /unknown lab "fnat-keepalivd"; did you mean "fnat-keepalived"\?/,
     ],
-    ['an unknown path', ['validate', './nope/lab.yaml'], /there is no lab file at \.\/nope\/lab\.yaml/],
+    ['an unknown path', ['validate', './nope/lab.yaml'], /no lab file found at \.\/nope\/lab\.yaml/],
     ['a bad name', ['up', 'fnat-keepalived', '--name', 'A B'], /invalid lab name "A B"/],
     ['an unknown kernel', ['up', 'fnat-keepalived', '--kernel', 'vms'], /Allowed choices are auto, host, uml/],
-    ['an invalid duration', ['up', 'fnat-keepalived', '--timeout', 'soon'], /expected a time such as/],
-    ['down without a lab', ['down'], /no lab is named/],
+    ['an invalid duration', ['up', 'fnat-keepalived', '--timeout', 'soon'], /expected a duration such as/],
+    ['down without a lab', ['down'], /no lab specified/],
     ['measure without a fault', ['measure', 'fnat-keepalived'], /required option '--fault <fault>' not specified/],
   ])('rejects %s with exit code 2 and a hint', async (_label, args, expected) => {
     const { code, stderr } = await runLab(args, NO_ENGINE);
@@ -115,7 +115,9 @@ describe('lab', () => {
     writeFileSync(file, 'lab: x\nsegments: { lan: 10.0.0.0/8 }\nnodes: {}\nservices: { web: 1 }\n');
     const { code, stdout } = await runLab(['validate', file, '--json']);
     expect(code).toBe(2);
-    expect(JSON.parse(stdout)).toMatchObject([{ ok: false, errors: [{ place: { line: 3 } }, { place: { line: 4 } }] }]);
+    expect(JSON.parse(stdout)).toMatchObject([
+      { ok: false, errors: [{ location: { line: 3 } }, { location: { line: 4 } }] },
+    ]);
   });
 
   it('suggests the path when a lab name matches a local folder', async () => {
@@ -123,7 +125,7 @@ describe('lab', () => {
     writeFileSync(join(folder, 'near', 'lab.yaml'), '');
     expect(await runLab(['validate', 'near'], { cwd: folder })).toMatchObject({
       code: 2,
-      stderr: expect.stringContaining('there is no lab "near" in labs/; did you mean ./near?'),
+      stderr: expect.stringContaining('lab "near" not found in labs/; did you mean ./near?'),
     });
   });
 
@@ -137,7 +139,7 @@ describe('lab', () => {
     expect((await runLab(['validate', dir], NO_ENGINE)).code).toBe(0);
     expect(await runLab(['init', 'made', '--dir', dir])).toMatchObject({
       code: 2,
-      stderr: expect.stringContaining('exists already'),
+      stderr: expect.stringContaining('already exists'),
     });
     expect(await runLab(['init', 'made', '--mode', 'snat', '--ha', 'vrrp', '--dir', join(folder, 'no')])).toMatchObject(
       {
@@ -166,7 +168,7 @@ describe('lab', () => {
   });
 
   it('test requires either lab names or --all', async () => {
-    expect(await runLab(['test'])).toMatchObject({ code: 2, stderr: expect.stringContaining('no lab is named') });
+    expect(await runLab(['test'])).toMatchObject({ code: 2, stderr: expect.stringContaining('no lab specified') });
     expect((await runLab(['test', 'snat', '--all'])).code).toBe(2);
     expect((await runLab(['test', 'snat', 'vlan', '--name', 'x'])).code).toBe(2);
   });
@@ -214,7 +216,7 @@ describe('lab', () => {
     const fullDisk = run('node bin/lab schema > /dev/full');
     expect([fullDisk.status, fullDisk.stderr]).toEqual([
       3,
-      expect.stringMatching(/^lab: the output cannot be written: .*ENOSPC/),
+      expect.stringMatching(/^lab: cannot write output: .*ENOSPC/),
     ]);
   });
 
@@ -222,7 +224,7 @@ describe('lab', () => {
     const { code, stderr } = await runLab(['init', 'mine', '--dir', '/proc/mine'], NO_ENGINE);
     expect([code, stderr]).toEqual([
       3,
-      expect.stringMatching(/^lab: \/proc\/mine: no such file or directory\n +check its/),
+      expect.stringMatching(/^lab: \/proc\/mine: no such file or directory\n +check the permissions/),
     ]);
   });
 

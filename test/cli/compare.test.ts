@@ -47,8 +47,8 @@ const compare = (before: string, after: string, ...extraArgs: string[]) =>
 describe('lab compare', () => {
   it('exits with 0 when nothing changed', async () => {
     const { code, stdout } = await compare('before', 'before/run/results.json');
-    expect([code, stdout]).toEqual([0, expect.stringContaining('1 check as before, 0 not')]);
-    expect(stdout).toContain('1 figure compared by ranks');
+    expect([code, stdout]).toEqual([0, expect.stringContaining('1 check unchanged, 0 changed')]);
+    expect(stdout).toContain('1 metric compared (Wilcoxon-Mann-Whitney rank-sum test');
     expect(stdout).not.toContain('worse');
   });
 
@@ -57,7 +57,7 @@ describe('lab compare', () => {
     expect(code).toBe(1);
     expect(stdout).toContain('keepalived: 2.2.7, now 2.3.3');
     expect(stdout).toMatch(
-      /^worse +vrrp +fault\.outage web \(lb1 is killed\) +outage: median 3\.00 s of 10 runs, now 3\.30 s of 10 \(p < 0\.0001, each ± 27 ms\)$/m,
+      /^worse +vrrp +fault\.outage web \(lb1 is killed\) +outage: median 3\.00 s over 10 runs, now 3\.30 s over 10 \(p < 0\.0001, each ± 27 ms\)$/m,
     );
     expect((await compare('slower', 'before')).code).toBe(0);
   });
@@ -72,10 +72,10 @@ describe('lab compare', () => {
   });
 
   it.each([
-    ['nothing', /nothing is no report: there is nothing/],
-    ['empty', /empty is no report: the folder has no results\.json/],
-    ['text.json', /text\.json is no report: it is no JSON/],
-    ['other.json', /other\.json is no report: it is not what `lab test --json` or `--report` writes/],
+    ['nothing', /nothing is not a report: no such file or folder/],
+    ['empty', /empty is not a report: the folder has no results\.json/],
+    ['text.json', /text\.json is not a report: not valid JSON/],
+    ['other.json', /other\.json is not a report: not in the format written by `lab test --json` or `--report`/],
   ])('rejects %s with a hint', async (path, expectedMessage) => {
     const { code, stderr } = await compare('before', path);
     expect([code, stderr]).toEqual([2, expect.stringMatching(expectedMessage)]);

@@ -115,15 +115,15 @@ describe.runIf(isInstalled('bash'))('bash', () => {
         env: { ...env, XDG_DATA_HOME: join(folder, "d'a") },
       });
     writeFileSync(rc, 'alias x=y');
-    expect((await run()).stdout).toContain(`${rc} loads it, by the lines at its end`);
+    expect((await run()).stdout).toContain(`updated ${rc} to load it`);
     const afterFirstInstall = readFileSync(rc, 'utf8');
-    expect((await run()).stdout).toContain(`${rc} loads it already`);
+    expect((await run()).stdout).toContain(`${rc} already loads it`);
     expect(readFileSync(rc, 'utf8')).toBe(afterFirstInstall);
     expect(await runShell('bash', '--norc', '-c', `source ${rc}; complete -p lab`)).toEqual(['complete -F _lab lab']);
-    expect((await run('--uninstall')).stdout).toContain(`removed the lines in ${rc}`);
+    expect((await run('--uninstall')).stdout).toContain(`removed the completion lines from ${rc}`);
     expect(readFileSync(rc, 'utf8')).toBe('alias x=y\n');
     expect(existsSync(join(folder, "d'a", 'lvslab', 'lab.bash'))).toBe(false);
-    expect((await run('--uninstall')).stdout).toBe('nothing is installed\n');
+    expect((await run('--uninstall')).stdout).toBe('completion is not installed\n');
   });
 });
 
@@ -151,5 +151,5 @@ describe.runIf(isInstalled('zsh'))('zsh', () => {
 
 it('install rejects an unsupported shell', async () => {
   const result = await runLab(['completion', 'install'], { env: { ...NO_ENGINE, SHELL: '/bin/tcsh' } });
-  expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining('there is no completion for tcsh') });
+  expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining('completion is not available for tcsh') });
 });

@@ -17,7 +17,7 @@ async function effectiveRegistry(
   extraEnv: Record<string, string> = {},
 ): Promise<string | undefined> {
   const { stderr } = await runLab(['images', 'push', ...args], { env: { ...env, ...extraEnv } });
-  return /"(.*)" is no name of a registry/.exec(stderr)?.[1];
+  return /invalid registry name "(.*)"/.exec(stderr)?.[1];
 }
 
 describe('lab config', () => {
@@ -36,12 +36,12 @@ describe('lab config', () => {
   it('warns about an environment override, but not about the previous value', async () => {
     await runLabOk(['config', 'set', 'registry', 'localhost:1'], { env });
     expect((await runLabOk(['config', 'set', 'registry', 'localhost:2'], { env })).stdout).not.toContain(
-      'goes before it',
+      'overridden by',
     );
     const overridden = await runLabOk(['config', 'set', 'registry', 'localhost:3'], {
       env: { ...env, LAB_REGISTRY: 'localhost' },
     });
-    expect(overridden.stdout).toContain('here $LAB_REGISTRY goes before it');
+    expect(overridden.stdout).toContain('currently overridden by $LAB_REGISTRY');
   });
 
   it('resolves a relative path against the current folder', async () => {
@@ -52,12 +52,12 @@ describe('lab config', () => {
 
   it.each([
     ['keepalived', './none', 'none, which does not exist'],
-    ['dpvs', './none', 'none, which is no folder'],
-    ['qemu', '5.9', 'kernel 5.9, which no Debian release is known to carry'],
+    ['dpvs', './none', 'none, which is not a folder'],
+    ['qemu', '5.9', 'kernel 5.9, which is not in any known Debian release'],
   ])('rejects a build or kernel that does not exist: %s %s', async (name, value, expectedMessage) => {
     const { code, stderr } = await runLab(['config', 'set', name, value], { env });
     expect([code, stderr]).toEqual([2, expect.stringContaining(expectedMessage)]);
-    expect(stderr).toContain(`lab: ${name} is not set: `);
+    expect(stderr).toContain(`lab: cannot set ${name}: `);
   });
 
   it('prefers flags to the environment, and the environment to the file', async () => {
@@ -78,7 +78,7 @@ describe('lab config', () => {
   });
 
   it.each([
-    [['set', 'registry', 'http://x'], 'is no name of a registry'],
+    [['set', 'registry', 'http://x'], 'invalid registry name'],
     [['set', 'registri', 'x'], 'did you mean "registry"'],
     [['get', 'x'], 'settings: registry'],
     [['set', 'qemu', ''], 'qemu needs a value'],
@@ -89,10 +89,10 @@ describe('lab config', () => {
   });
 
   it.each([
-    ['{', 'cannot be used'],
-    ['[]', 'it is no JSON object'],
-    ['{"x":"y"}', 'there is no setting "x"'],
-    ['{"qemu":6}', 'qemu is no text'],
+    ['{', 'cannot use the settings'],
+    ['[]', 'expected a JSON object'],
+    ['{"x":"y"}', 'unknown setting "x"'],
+    ['{"qemu":6}', 'qemu must be a string'],
   ])('fails commands other than --help when the file contains %s', async (text, expectedMessage) => {
     await runLabOk(['config', 'set', 'qemu', '6.1'], { env });
     writeFileSync(file, text);

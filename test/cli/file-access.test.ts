@@ -80,8 +80,8 @@ describe('a file referenced by a lab', () => {
     ['socket', /is a socket, not a file/],
     ['folder', /is a folder, not a file/],
     ['.', /is a folder, not a file/],
-    ['large', /has 5120 MB; the limit is 1 MB/],
-    ['link-of-links', /is a symbolic link that leads in a circle/],
+    ['large', /is 5120 MB; the limit is 1 MB/],
+    ['link-of-links', /is a symbolic link loop/],
     ['nowhere', /does not exist/],
     ['good.sh/more', /does not exist/],
     ['a\0b', /cannot be read/],
@@ -128,7 +128,7 @@ describe('a file referenced by a lab', () => {
     writeFileSync(join(labDir, 'half'), Buffer.alloc(512 * 1024));
     expect((await runLab(['validate', writeLabWithFiles(Array(16).fill('half'))], RUN_OPTIONS)).code).toBe(0);
     const { stderr } = await runLab(['validate', writeLabWithFiles(Array(17).fill('half'))], RUN_OPTIONS);
-    expect(stderr).toMatch(/lab\.yaml:21:.*exceeds the limit for all files of a lab, 8 MB/);
+    expect(stderr).toMatch(/lab\.yaml:21:.*exceeds the total size limit for a lab's files \(8 MB\)/);
   });
 
   it.skipIf(process.getuid?.() === 0)('must be readable', async () => {
@@ -145,7 +145,7 @@ describe('a lab file', () => {
     ['fifo.yaml', /fifo\.yaml: the lab file is a FIFO, not a file/],
     ['zero.yaml', /the lab file is outside the lab's folder, at \/dev\/zero/],
     ['mine/secret.yaml', /the lab file is outside the lab's folder/],
-    ['mine/large', /has 5120 MB; the limit is 1 MB/],
+    ['mine/large', /is 5120 MB; the limit is 1 MB/],
     ['mine/socket', /the lab file is a socket, not a file/],
   ])('at %s is rejected immediately', async (name, expectedMessage) => {
     const { code, stderr } = await runLab(['validate', join(folder, name)], RUN_OPTIONS);

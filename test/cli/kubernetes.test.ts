@@ -94,7 +94,7 @@ describe('lab test --on kubernetes', () => {
       requestLine.startsWith('DELETE') ? [500, { message: 'etcd is full' }] : cluster(requestLine, body);
     const report = join(folder, 'report');
     const { stdout } = await runLab([...args, '--report', report], { env });
-    expect(stdout).toMatch(/job \w{5} could not be removed, and --attach \w{5} takes it up: etcd is full/);
+    expect(stdout).toMatch(/cannot remove job \w{5} \(reattach with --attach \w{5}\): etcd is full/);
     expect([stdout, existsSync(join(report, 'results.json'))]).toEqual([
       expect.stringMatching(/dr-one-arm.*tested/),
       true,
@@ -102,8 +102,8 @@ describe('lab test --on kubernetes', () => {
   });
 
   it.each([
-    [403, 'the cluster refuses: jobs are not yours', 'kubectl auth can-i'],
-    [502, 'no cluster answers `kubectl`: jobs are not yours', 'kubectl config get-contexts'],
+    [403, 'the cluster denied the request: jobs are not yours', 'kubectl auth can-i'],
+    [502, '`kubectl` cannot reach the cluster: jobs are not yours', 'kubectl config get-contexts'],
   ])('explains why attaching to a job failed: status %i', async (status, expectedMessage, hint) => {
     respond = () => [status, { message: 'jobs are not yours' }];
     const { code, stderr } = await runLab(['test', '--on', 'kubernetes', '--attach', 'abcde'], { env });

@@ -30,19 +30,19 @@ function writeEarlierReport(name: string, failed: number): void {
 describe('lab test', () => {
   it('documents its exit codes', async () => {
     expect((await runLabTest(['--help'])).stdout).toMatch(
-      /^Exit codes: 0 everything passed[\s\S]* 1 a check failed[\s\S]*130/m,
+      /^Exit codes: 0 all checks passed[\s\S]* 1 a check failed[\s\S]*130/m,
     );
   });
 
   it.each([
-    [['dr-one-arm', '--shard', '3/2'], /expected a part of all, such as 1\/4/],
-    [['dr-one-arm', '--repeat', '0'], /expected a whole number, 1 or more/],
+    [['dr-one-arm', '--shard', '3/2'], /expected INDEX\/TOTAL with INDEX from 1 to TOTAL, such as 1\/4/],
+    [['dr-one-arm', '--repeat', '0'], /expected a positive integer/],
     [['dr-one-arm', '--grep', '('], /expected a regular expression: /],
     [['dr-one-arm', '--grep', 'no such step'], /--grep no such step matches no step of the lab/],
     [['dr-one-arm', 'vrrp', '--grep', 'no such step'], /matches no step of the 2 labs/],
-    [['dr-one-arm', '--durations', 'x'], /--durations is for --shard/],
+    [['dr-one-arm', '--durations', 'x'], /--durations requires --shard/],
     [['dr-one-arm', '--shard', '1/1', '--durations', 'labs/vrrp/lab.yaml'], /lab\.yaml has no durations: /],
-    [['--failed-in', './no-such-report'], /no-such-report is no report: there is nothing/],
+    [['--failed-in', './no-such-report'], /no-such-report is not a report: no such file or folder/],
   ])('rejects %j with exit code 2 and a hint', async (args, expectedMessage) => {
     const { code, stderr } = await runLabTest(args);
     expect([code, stderr]).toEqual([2, expect.stringMatching(expectedMessage)]);
@@ -51,7 +51,7 @@ describe('lab test', () => {
   it('reports an empty shard, records it and exits with 0', async () => {
     const dir = join(folder, 'shard');
     const { code, stdout } = await runLabTest(['vrrp', 'dr-one-arm', '--shard', '3/3', '--report', dir]);
-    expect([code, stdout]).toEqual([0, 'shard 3 of 3 has no lab: there are 2 in all\n']);
+    expect([code, stdout]).toEqual([0, 'shard 3 of 3 has no labs (2 in total)\n']);
     expect(JSON.parse(readFileSync(join(dir, 'shard.json'), 'utf8'))).toEqual({
       shard: { index: 3, of: 3 },
       labs: [],
@@ -64,7 +64,7 @@ describe('lab test', () => {
     const dir = join(folder, 'divided');
     mkdirSync(join(dir, 'labs'), { recursive: true });
     const labs = ['dr-one-arm', 'dr-two-arm', 'tun-one-arm', 'vrrp'];
-    const args = [...labs, '--grep', 'fulfils', '--shard', '1/2', '--report', 'report'];
+    const args = [...labs, '--grep', 'forwards traffic', '--shard', '1/2', '--report', 'report'];
     const labsInShard = async (extraArgs: readonly string[] = []) => {
       await runLabTest([...args, ...extraArgs], dir);
       return JSON.parse(readFileSync(join(dir, 'report', 'shard.json'), 'utf8')).labs as string[];
@@ -86,7 +86,7 @@ describe('lab test', () => {
     writeLastRuns({ vrrp: true, 'dr-one-arm': false });
     expect((await runLabTest(['--last-failed', 'vrrp'], folder)).code).toBe(0);
     expect((await runLabTest(['--last-failed'], folder)).code).toBe(3); // there is no engine to test it
-    expect((await runLabTest(['--last-failed', '--shard', '2/2'], folder)).stdout).toContain('there is 1 in all');
+    expect((await runLabTest(['--last-failed', '--shard', '2/2'], folder)).stdout).toContain('(1 in total)');
   });
 
   it('--failed-in selects the labs that did not pass in a report', async () => {

@@ -26,14 +26,17 @@ vrrp:
     addresses: [web]
 `,
 );
-const EXPECTED_WARNING = 'lab.yaml:14:24 advice equal-priorities: lb2 and lb1 have priority 90 in V: the first master';
+const EXPECTED_WARNING =
+  'lab.yaml:14:24 warning equal-priorities: lb2 and lb1 have priority 90 in V: whichever becomes master first';
 
 describe('lint warnings', () => {
   it('are shown by validate with their location and how to suppress them, without failing', async () => {
     const { code, stdout } = await runLab(['validate', './lab.yaml'], NO_ENGINE);
     expect(code).toBe(0);
-    expect(stdout).toContain(`${EXPECTED_WARNING} stays it\n        priorities: { lb1: 90, lb2: 90 }\n`);
-    expect(stdout).toContain('`lint_ignore: { equal-priorities: "the reason" }` in the lab file turns it off');
+    expect(stdout).toContain(`${EXPECTED_WARNING} keeps the role\n        priorities: { lb1: 90, lb2: 90 }\n`);
+    expect(stdout).toContain(
+      'to disable this warning, add `lint_ignore: { equal-priorities: "the reason" }` to the lab file',
+    );
   });
 
   it('are included in validate --json', async () => {
@@ -46,7 +49,7 @@ describe('lint warnings', () => {
           {
             id: 'equal-priorities',
             file: 'lab.yaml',
-            place: { line: 14, column: 24, length: 2 },
+            location: { line: 14, column: 24, length: 2 },
             reason: expect.stringContaining('RFC 5798'),
             suppression: 'lint_ignore: { equal-priorities: "the reason" }',
           },
@@ -58,8 +61,8 @@ describe('lint warnings', () => {
   it('are shown by up in two lines on stderr', async () => {
     const { stderr } = await runLab(['up', './lab.yaml', '--name', 'advised'], NO_ENGINE);
     expect(stderr.split('\n').slice(0, 2)).toEqual([
-      expect.stringMatching(/^advice equal-priorities: lab\.yaml:14:24 lb2 and lb1 have priority 90 in V/),
-      '  (`lab validate ./lab.yaml` shows it in full, and how to turn it off)',
+      expect.stringMatching(/^warning equal-priorities: lab\.yaml:14:24 lb2 and lb1 have priority 90 in V/),
+      '  (run `lab validate ./lab.yaml` for details and how to disable warnings)',
     ]);
   });
 
@@ -80,7 +83,7 @@ virtual_server 10.0.0.100 80 {
     const { code, stdout } = await runLab(['import', 'a.conf', 'b.conf', '--dir', 'made'], NO_ENGINE);
     expect(code).toBe(0);
     expect(stdout).toContain(
-      'made/lb2/keepalived.conf:5:3 advice advert-interval-mismatch: lb2 sends adverts of V every 3.00 s',
+      'made/lb2/keepalived.conf:5:3 warning advert-interval-mismatch: lb2 sends V adverts every 3.00 s',
     );
   });
 });

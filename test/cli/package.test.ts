@@ -20,10 +20,10 @@ const run = (file: string, args: readonly string[]) =>
 const PROGRAM = `import { type Event, Failure, Lab } from 'lvslab';
 import { TestLab } from 'lvslab/testcontainers';
 try {
-  const told: Event[] = [];
+  const events: Event[] = [];
   const container = { getId: () => 'id', getLabels: () => ({}) };
   await new TestLab('no-such-lab').realServer(container).start();
-  const lab = await Lab.up('no-such-lab', { onEvent: (event) => told.push(event) });
+  const lab = await Lab.up('no-such-lab', { onEvent: (event) => events.push(event) });
   const { metrics } = await lab.outage({ fault: 'kill:lb1', runs: 3 });
   const median: number | undefined = metrics['outage']?.median;
   for await (const event of lab.events()) if (event.type === 'summary') break;

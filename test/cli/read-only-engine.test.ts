@@ -54,8 +54,8 @@ describe('a read-only engine', () => {
     const { code, stderr } = await runCli(...args);
     expect(code).toBe(3);
     expect(stderr.trim().split('\n').slice(-2)).toEqual([
-      `lab: the container engine’s authorisation refuses what labs need: ${DENIAL_MESSAGE}`,
-      expect.stringContaining('ask its administrators'),
+      `lab: the container engine denied a request: ${DENIAL_MESSAGE}`,
+      expect.stringContaining('ask its administrator for permission'),
     ]);
   });
 
@@ -69,7 +69,7 @@ describe('a read-only engine', () => {
     expect(await runCli('inspect', 'mine')).toMatchObject({
       code: 3,
       stdout: expect.stringMatching(/^rs1 .*running/m),
-      stderr: expect.stringContaining(`refuses what the fabric of lab "mine" needs: ${DENIAL_MESSAGE}`),
+      stderr: expect.stringContaining(`denied a request for the fabric of lab "mine": ${DENIAL_MESSAGE}`),
     });
   });
 });

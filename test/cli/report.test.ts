@@ -90,7 +90,7 @@ describe('lab report merge', () => {
     writeRun('twice/1/a', 'a', { verdict: 'failed', started: '11:00' });
     const { code, stdout, read } = await merge('twice/2', 'twice/1');
     expect(code).toBe(0);
-    expect(stdout).toContain('a was tested 2 times; the test of 2026-01-01T12:00:00.000Z counts');
+    expect(stdout).toContain('a was tested 2 times; using the latest test, started 2026-01-01T12:00:00.000Z');
     expect(stdout).toMatch(/^FLAKY {2}a {2}passed in 1 of 2 runs \(failed, passed\)/m);
     expect(JSON.parse(read('results.json'))).toMatchObject([
       { lab: 'a', counts: { passed: 1, failed: 0 }, history: { runs: ['failed', 'passed'], flaky: true } },
@@ -112,9 +112,9 @@ describe('lab report merge', () => {
     writeRun('part/1/a', 'a');
     const { code, stdout, read } = await merge('part');
     expect(code).toBe(3);
-    expect(stdout).toContain('no folder of shard 2 of 2');
-    expect(stdout).toMatch(/^ERROR {2}b .*no shard has a report of it; missing are 2 of 2$/m);
-    expect(stdout).toMatch(/^ERROR {2}c .*shard 1 of 2 has no report of it$/m);
+    expect(stdout).toContain('no report folder for shard 2 of 2');
+    expect(stdout).toMatch(/^ERROR {2}b .*no report for this lab; missing shards: 2 of 2$/m);
+    expect(stdout).toMatch(/^ERROR {2}c .*shard 1 of 2 has no report for this lab$/m);
     expect(read('junit.xml')).toContain('errors="2"');
   });
 
@@ -129,15 +129,17 @@ describe('lab report merge', () => {
   });
 
   it.each([
-    ['shards with different shard counts', 3, ['b'], ALL_LABS, /shard 1 is one of 2, shard 2 one of 3/],
-    ['shards of different lab sets', 2, ['b'], ['a', 'b'], /shards 1 and 2 divide different labs/],
-    ['overlapping shards', 2, ['a', 'b'], ALL_LABS, /shards 1 and 2 both have a/],
+    ['shards with different shard counts', 3, ['b'], ALL_LABS, /shards 1\/2 and 2\/3 have different shard counts/],
+    ['shards of different lab sets', 2, ['b'], ['a', 'b'], /shards 1 and 2 were split from different sets of labs/],
+    ['overlapping shards', 2, ['a', 'b'], ALL_LABS, /shards 1 and 2 both contain a/],
   ])('rejects %s', async (label, shardCount, labs, all, expectedMessage) => {
     writeShardFile(`${label}/1`, 1, ['a', 'c']);
     writeShardFile(`${label}/2`, 2, labs, shardCount, all);
     const { code, stderr } = await merge(label);
     expect([code, stderr]).toEqual([2, expect.stringMatching(expectedMessage)]);
-    expect(stderr).toContain('the same --durations on every machine');
+    expect(stderr).toContain(
+      'every machine must use the same labs, the same N in --shard I/N, and the same --durations',
+    );
   });
 
   it('rejects a folder without a report, path traversal in a lab name, and a non-empty --out', async () => {
@@ -147,7 +149,7 @@ describe('lab report merge', () => {
     writeRun('evil', '../evil');
     expect(await merge('evil')).toMatchObject({
       code: 2,
-      stderr: expect.stringContaining('"../evil" is no lab’s name'),
+      stderr: expect.stringContaining('"../evil" is not a valid lab name'),
     });
     writeRun('full', 'a');
     const full = await runLab(['report', 'merge', join(folder, 'full'), '--out', join(folder, 'full')], NO_ENGINE);

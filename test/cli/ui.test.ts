@@ -85,19 +85,19 @@ describe('lab ui', () => {
     if (!(page instanceof WebSocket)) throw new Error(`refused with ${page}`);
     expect(await waitForMessage(page, 'labs')).toMatchObject({
       labs: [],
-      trouble: expect.stringContaining('no container engine'),
+      problem: expect.stringContaining('cannot connect to the container engine'),
     });
     page.send('{"type":"exec"}');
     expect(await waitForMessage(page, 'done')).toMatchObject({
       ok: false,
-      text: expect.stringContaining('not understood'),
+      text: expect.stringContaining('invalid request'),
     });
     page.close();
   });
 
   it('reports a port that is in use', async () => {
     const { code, stderr } = await runLab(['ui', '--no-open', '--port', port], NO_ENGINE);
-    expect([code, stderr]).toEqual([3, expect.stringContaining(`at port ${port} (EADDRINUSE)`)]);
+    expect([code, stderr]).toEqual([3, expect.stringContaining(`cannot listen on port ${port} (EADDRINUSE)`)]);
   });
 
   it('exits on the first signal', async () => {
@@ -109,6 +109,6 @@ describe('lab ui', () => {
 describe('lab watch', () => {
   it('reports an unreachable engine', async () => {
     const { code, stderr } = await runLab(['watch', 'x'], NO_ENGINE);
-    expect([code, stderr]).toEqual([3, expect.stringContaining('no container engine answers')]);
+    expect([code, stderr]).toEqual([3, expect.stringContaining('cannot connect to the container engine')]);
   });
 });

@@ -97,7 +97,7 @@ describe('Repository', () => {
   it('rejects an unknown revision, uncommitted changes and a missing repository', () => {
     expect(() => new GitRepository(folder).start('nowhere', 'main')).toThrow(/git cannot bisect \S+: .*nowhere/s);
     writeFileSync(join(folder, 'number'), 'changed\n');
-    expect(() => new GitRepository(folder)).toThrow(/has changes: M number/);
-    expect(() => new GitRepository(join(folder, 'none'))).toThrow(/is no git repository/);
+    expect(() => new GitRepository(folder)).toThrow(/has uncommitted changes: M number/);
+    expect(() => new GitRepository(join(folder, 'none'))).toThrow(/is not a git repository/);
   });
 });

@@ -69,23 +69,23 @@ describe('store URL', () => {
   });
 
   it.each([
-    ['s3://', CREDENTIALS, /address of the store for captures is malformed/],
-    ['s3:/captures', CREDENTIALS, /malformed/],
-    ['s3://Captures', CREDENTIALS, /malformed/],
-    ['s3://somebody:a-secret@captures', CREDENTIALS, /malformed/],
-    ['s3://captures/../x', CREDENTIALS, /malformed/],
-    ['gs://captures', CREDENTIALS, /malformed/],
-    ['s3://captures', {}, /needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, which are not set/],
+    ['s3://', CREDENTIALS, /invalid object store URL for captures/],
+    ['s3:/captures', CREDENTIALS, /invalid object store URL/],
+    ['s3://Captures', CREDENTIALS, /invalid object store URL/],
+    ['s3://somebody:a-secret@captures', CREDENTIALS, /invalid object store URL/],
+    ['s3://captures/../x', CREDENTIALS, /invalid object store URL/],
+    ['gs://captures', CREDENTIALS, /invalid object store URL/],
+    ['s3://captures', {}, /requires AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, which are missing/],
     [
       's3://captures',
       { ...CREDENTIALS, AWS_SECRET_ACCESS_KEY: 'a-secret\n' },
-      /needs AWS_SECRET_ACCESS_KEY, which is not set or mal/,
+      /requires AWS_SECRET_ACCESS_KEY, which is missing or invalid/,
     ],
-    ['s3://captures', { ...CREDENTIALS, AWS_ENDPOINT_URL: 'store:9000' }, /needs AWS_ENDPOINT_URL,/],
+    ['s3://captures', { ...CREDENTIALS, AWS_ENDPOINT_URL: 'store:9000' }, /requires AWS_ENDPOINT_URL,/],
     [
       's3://captures',
       { ...CREDENTIALS, AWS_ENDPOINT_URL_S3: 'http://somebody:a-secret@x' },
-      /needs AWS_ENDPOINT_URL_S3,/,
+      /requires AWS_ENDPOINT_URL_S3,/,
     ],
   ])('is rejected without leaking credentials: %s %j', (location, env, expectedMessage) => {
     let thrown: unknown;
@@ -123,14 +123,14 @@ describe('failed uploads', () => {
     });
     expect(result).toEqual({
       failed: true,
-      text: 'whole captures of mine are not kept: the store refuses s3://captures/mine/lan.pcap: AccessDenied; allow the owner of AWS_ACCESS_KEY_ID to write there',
+      text: 'could not save the full captures of mine: the object store rejected s3://captures/mine/lan.pcap: AccessDenied; grant write access to the owner of AWS_ACCESS_KEY_ID',
     });
   });
 
   it('time out', async () => {
     expect(await saveToFakeStore((request) => request.resume(), 100)).toMatchObject({
       failed: true,
-      text: expect.stringMatching(/the store at http:\S+ does not answer: .*timeout; AWS_ENDPOINT_URL names it/),
+      text: expect.stringMatching(/the object store at http:\S+ did not respond: .*timeout; check AWS_ENDPOINT_URL/),
     });
   });
 
@@ -141,7 +141,7 @@ describe('failed uploads', () => {
       undefined,
       interrupt.signal,
     );
-    expect(result?.text).toBe('whole captures of mine are not kept: interrupted');
+    expect(result?.text).toBe('could not save the full captures of mine: interrupted');
   });
 
   it('are retried in full when the store is busy', async () => {
@@ -158,14 +158,16 @@ describe('failed uploads', () => {
 it('copies captures intact to a folder, or reports why it could not', async () => {
   const LAB_CAPTURES = join(folder, 'kept');
   expect(await saveWithEnv({ LAB_CAPTURES })).toEqual({
-    text: `whole captures of mine: ${LAB_CAPTURES}/mine on node7`,
+    text: `full captures of mine: ${LAB_CAPTURES}/mine on node7`,
     failed: false,
   });
   expect(readFileSync(join(LAB_CAPTURES, 'mine', 'lan.pcap')).equals(capture)).toBe(true);
   const volume = getCaptureDestination({ LAB_CAPTURES: '/captures/abc23', LAB_VOLUME: 'kept' }, 'node7');
-  expect(volume?.describe('mine')).toBe('abc23/mine in volume kept of node7');
+  expect(volume?.describe('mine')).toBe('abc23/mine in volume kept on node7');
   expect(await saveWithEnv({ LAB_CAPTURES: join(report, 'lan.pcap') })).toEqual({
-    text: expect.stringMatching(/are not kept: the folder for captures cannot be used: .*; LAB_CAPTURES names it/),
+    text: expect.stringMatching(
+      /could not save the full captures of mine: cannot use the capture folder: .*; check LAB_CAPTURES/,
+    ),
     failed: true,
   });
 });
@@ -202,7 +204,7 @@ it('uploads captures intact to MinIO and gives a hint for each error', async ({ 
     expect((await client.fetch(`${AWS_ENDPOINT_URL}/captures`, { method: 'PUT' })).status).toBe(200);
 
     const env = { ...CREDENTIALS, AWS_ENDPOINT_URL, LAB_CAPTURES: 's3://captures/a b/c+d=100%(é)' };
-    expect(await saveWithEnv(env)).toEqual({ text: `whole captures of mine: ${env.LAB_CAPTURES}/mine`, failed: false });
+    expect(await saveWithEnv(env)).toEqual({ text: `full captures of mine: ${env.LAB_CAPTURES}/mine`, failed: false });
     const isUploaded = async (name: string) => {
       const path = ['a b', 'c+d=100%(é)', 'mine', name].map(encodeURIComponent).join('/');
       const response = await client.fetch(`${AWS_ENDPOINT_URL}/captures/${path}`);
@@ -222,14 +224,14 @@ it('uploads captures intact to MinIO and gives a hint for each error', async ({ 
       ].map(async (overrides) => (await saveWithEnv({ ...env, ...overrides }))?.text),
     );
     expect(errors).toEqual([
-      expect.stringContaining('NoSuchBucket; create the bucket, or name another one'),
+      expect.stringContaining('NoSuchBucket; create the bucket, or specify another one'),
       expect.stringContaining('SignatureDoesNotMatch; check AWS_ACCESS_KEY_ID'),
       expect.stringContaining('InvalidAccessKeyId; check AWS_ACCESS_KEY_ID'),
     ]);
     expect(errors.join()).not.toMatch(SECRETS);
     child.kill();
     await exited;
-    expect((await saveWithEnv(env))?.text).toMatch(/does not answer: .*ECONNREFUSED/);
+    expect((await saveWithEnv(env))?.text).toMatch(/did not respond: .*ECONNREFUSED/);
   } finally {
     child.kill();
     await exited;

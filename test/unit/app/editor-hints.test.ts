@@ -30,7 +30,7 @@ it.each([
 
 it('describes a key with YAML examples', () => {
   expect(describeSchemaPath(schema, ['services', 'web', 'persistence'])).toEqual([
-    expect.stringContaining('A client stays with its real server'),
+    expect.stringContaining('a client stays with the same real server'),
     'persistence: 60s',
     'persistence: { time: 60s, mask: 24 }',
   ]);

@@ -86,11 +86,11 @@ describe('fleet job', () => {
   });
 
   it.each([
-    ['gz:AAAA', /LAB_JOB is no job/],
-    ['{', /LAB_JOB is no job/],
-    ['{}', /LAB_JOB is no job: version/],
-    [JSON.stringify({ ...JOB, tasks: [] }), /LAB_JOB is no job: tasks/],
-    [JSON.stringify({ ...JOB, tasks: [{ argument: 'x', name: '../x' }] }), /LAB_JOB is no job: tasks.0.name/],
+    ['gz:AAAA', /LAB_JOB is not a valid job/],
+    ['{', /LAB_JOB is not a valid job/],
+    ['{}', /LAB_JOB is not a valid job: version/],
+    [JSON.stringify({ ...JOB, tasks: [] }), /LAB_JOB is not a valid job: tasks/],
+    [JSON.stringify({ ...JOB, tasks: [{ argument: 'x', name: '../x' }] }), /LAB_JOB is not a valid job: tasks.0.name/],
   ])('rejects invalid input: %s', (text, reason) => {
     expect(() => parseJob(text)).toThrow(reason);
   });
@@ -138,10 +138,10 @@ describe('task selection', () => {
   });
 
   it.each([
-    [{}, /nothing says which task/],
-    [{ LAB_TASK: '3' }, /LAB_TASK=3 names no task/],
-    [{ LAB_TASK: 'x' }, /LAB_TASK=x names no task/],
-    [{ LAB_SLOT: '2', LAB_TASKS: '0' }, /LAB_SLOT=2 names no task/],
+    [{}, /the task index is not set/],
+    [{ LAB_TASK: '3' }, /LAB_TASK=3 is not a valid task index/],
+    [{ LAB_TASK: 'x' }, /LAB_TASK=x is not a valid task index/],
+    [{ LAB_SLOT: '2', LAB_TASKS: '0' }, /LAB_SLOT=2 is not a valid task index/],
   ])('rejects a missing or invalid task: %j', (env, reason) => {
     expect(() => getAssignedTasks(env, 3)).toThrow(reason);
   });
@@ -206,7 +206,7 @@ describe('task output', () => {
     });
     writeFileSync(join(folder, 'output'), lines.join('\n'));
     const { missing } = await readTaskOutputs([join(folder, 'output')], folder);
-    expect(missing).toMatchObject([{ lab: 'task-2', error: 'no output has a verdict of its task' }]);
+    expect(missing).toMatchObject([{ lab: 'task-2', error: 'no output file contains a verdict for this task' }]);
   });
 
   it('keeps the first verdict if a task runs twice', () => {
@@ -314,7 +314,7 @@ describe('Swarm machine inspection', () => {
       () => undefined,
     );
     await expect(run.preflight(new AbortController().signal)).rejects.toThrow(
-      /nothing was started\na: the disk is full\nb lacks lvslab\/node:1/,
+      /nothing was started\na: the disk is full\nb is missing lvslab\/node:1/,
     );
   });
   it('returns the usable machines', async () => {

@@ -30,9 +30,9 @@ describe('lab files in the live page', () => {
     'rejects the path "%s" as a lab name',
     (name) => {
       const files = new LabFiles([]);
-      expect(() => files.read(name)).toThrow('there is no lab');
-      expect(() => files.save(name, 'x', '')).toThrow('there is no lab');
-      expect(() => files.check(name, 'x')).toThrow('there is no lab');
+      expect(() => files.read(name)).toThrow('not found in labs/');
+      expect(() => files.save(name, 'x', '')).toThrow('not found in labs/');
+      expect(() => files.check(name, 'x')).toThrow('not found in labs/');
     },
   );
 
@@ -72,7 +72,7 @@ describe('lab files in the live page', () => {
     const saved = files.save('mine', `${LAB}# one\n`, version);
     expect(readFileSync(path, 'utf8')).toBe(`${LAB}# one\n`);
     appendFileSync(path, '# two\n');
-    expect(() => files.save('mine', LAB, saved.version)).toThrow('has changed since it was opened here');
+    expect(() => files.save('mine', LAB, saved.version)).toThrow('has changed on disk since you opened it');
     expect(readFileSync(path, 'utf8')).toBe(`${LAB}# one\n# two\n`);
   });
 });

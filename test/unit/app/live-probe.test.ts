@@ -50,7 +50,7 @@ afterEach(() => {
 });
 
 it('probes once a second, and more often on demand', async () => {
-  expect([activeProbeArgs(), probe.status]).toEqual([[['1000', '1']], 'client asks once a second']);
+  expect([activeProbeArgs(), probe.status]).toEqual([[['1000', '1']], 'client sends a request once a second']);
   probe.setFastMode(true);
   probe.setFastMode(true);
   await advanceTime(10);
@@ -59,14 +59,14 @@ it('probes once a second, and more often on demand', async () => {
       ['1000', '1'],
       ['200', '0'],
     ],
-    'client asks every 200 ms',
+    'client sends a request every 200 ms',
   ]);
   emitResponse(processes[1]);
   await advanceTime(1);
   expect(onSample).toHaveBeenCalledOnce();
   probe.setFastMode(false);
   await advanceTime(1);
-  expect([activeProbeArgs(), probe.status]).toEqual([[['1000', '1']], 'client asks once a second']);
+  expect([activeProbeArgs(), probe.status]).toEqual([[['1000', '1']], 'client sends a request once a second']);
 });
 
 it('probes only from a running client that can reach the VIP', async () => {
@@ -90,7 +90,7 @@ services:
   expect(otherProbe.client).toBe('b');
   otherProbe.stop('over');
   await otherProbe.ensureRunning(withRunningNodes(['a']) as unknown as LabExecutor, undefined);
-  expect(otherProbe.status).toBe('no client of web runs');
+  expect(otherProbe.status).toBe('no client of web is running');
 });
 
 it('reports a connection as late before it is lost', async () => {

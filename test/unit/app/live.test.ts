@@ -39,7 +39,7 @@ const STATE: LiveState = {
     },
   ],
   activeChanges: [],
-  probeStatus: 'client asks every 50 ms',
+  probeStatus: 'client sends a request every 50 ms',
 };
 const withRealServers = (...realServers: ReturnType<typeof realServer>[]): LiveState => ({
   ...STATE,
@@ -53,7 +53,7 @@ describe('live state changes', () => {
 
   it('reports the initial state', () =>
     expect(changeTexts(undefined, { ...STATE, activeChanges: ['cut:lb2'] })).toEqual([
-      'the lab runs',
+      'the lab is running',
       'lb1 is master of VI_1',
       'cut:lb2 is active',
     ]));
@@ -80,15 +80,17 @@ describe('live state changes', () => {
 
   it('reports a fault and its healing, with the effect on the lab', () => {
     const faulted: LiveState = { ...STATE, problem: 'lb1 has ended', activeChanges: ['kill:lb1'] };
-    expect(changeTexts(faulted, STATE)).toEqual(['the lab runs', 'kill:lb1 is healed']);
+    expect(changeTexts(faulted, STATE)).toEqual(['the lab is running', 'kill:lb1 is healed']);
     expect(changeTexts(STATE, faulted)).toEqual(['lb1 has ended', 'kill:lb1 is active']);
   });
 
   it('reports removed, added and reweighted real servers', () => {
-    expect(changeTexts(STATE, withRealServers(realServer('rs1', 100)))).toEqual(['lb1 takes rs2 out of web']);
-    expect(changeTexts(withRealServers(realServer('rs1', 100)), STATE)).toEqual(['lb1 takes rs2 into web, weight 100']);
+    expect(changeTexts(STATE, withRealServers(realServer('rs1', 100)))).toEqual(['lb1 removed rs2 from web']);
+    expect(changeTexts(withRealServers(realServer('rs1', 100)), STATE)).toEqual([
+      'lb1 added rs2 to web with weight 100',
+    ]);
     expect(changeTexts(STATE, withRealServers(realServer('rs1', 0), realServer('rs2', 100)))).toEqual([
-      'lb1 gives rs1 in web weight 0, before 100',
+      'lb1 changed the weight of rs1 in web from 100 to 0',
     ]);
   });
 
@@ -102,11 +104,11 @@ describe('live state changes', () => {
     };
     expect(changeTexts(STATE, disconnected)).toEqual(['no engine answers']);
     expect(changeTexts({ ...disconnected, activeChanges: ['kill:lb1'] }, STATE)).toEqual([
-      'the lab runs',
+      'the lab is running',
       'lb1 is master of VI_1',
       'kill:lb1 is healed',
     ]);
-    expect(changeTexts(STATE, { ...STATE, status: 'gone', nodes: [] })).toEqual(['the lab is gone']);
+    expect(changeTexts(STATE, { ...STATE, status: 'gone', nodes: [] })).toEqual(['the lab was removed']);
   });
 });
 
@@ -130,15 +132,15 @@ describe('gaps', () => {
 
   it('are reported when they start and end', () =>
     expect(gapMessages('....xxxx....')).toEqual([
-      'client gets no answer',
-      'client is answered again: 4 lost in 200 ms',
+      'client is getting no response',
+      'client is getting responses again: 4 lost in 200 ms',
     ]));
 
   it('start at the second loss and end only after steady responses', () => {
     expect(gapMessages('..x.......')).toEqual([]);
     expect(gapMessages('..xx.x..xx...')).toEqual([
-      'client gets no answer',
-      'client is answered again: 5 lost in 400 ms',
+      'client is getting no response',
+      'client is getting responses again: 5 lost in 400 ms',
     ]);
   });
 
@@ -198,7 +200,7 @@ describe('the terminal view', () => {
     const state = { ...STATE, activeChanges: ['cut:lb2'] };
     const text = renderWatchScreen(state, undefined, TIMELINE, [{ timeMs: 0, kind: 'told', text: 'hello' }]);
     for (const part of [
-      'mine  running, 1 of 1 node run',
+      'mine  running, 1 of 1 node running',
       'lb1 is master of VI_1',
       'active faults: cut:lb2',
       '-> rs1',

@@ -44,17 +44,20 @@ describe('a test matrix', () => {
       ['kernel=uml', { kernel: 'uml' }],
       ['kernel=5.10', { kernel: 'qemu', qemu: '5.10' }],
     ]);
-    expect(() => expandMatrix(axes('kernel=uml,5.10', 'qemu=6.1'), {})).toThrow('both name versions of the kernel');
+    expect(() => expandMatrix(axes('kernel=uml,5.10', 'qemu=6.1'), {})).toThrow('both specify kernel versions');
   });
 
   it.each([
-    ['colour=red', /^expected AXIS=VALUE,VALUE with one of kernel, driver, qemu, keepalived, frr/],
-    ['kernel', /^each value of kernel is one of host, uml, qemu/],
-    ['kernel=linux', /^each value of kernel is one of host, uml, qemu, 5.10, 6.1, 6.12$/],
-    ['kernel=5.9', /^each value of kernel is one of host, uml, qemu, 5.10/],
+    [
+      'colour=red',
+      /^expected AXIS=VALUE,VALUE, such as qemu=5.10,6.1, where AXIS is one of kernel, driver, qemu, keepalived, frr/,
+    ],
+    ['kernel', /^each value of kernel must be one of host, uml, qemu/],
+    ['kernel=linux', /^each value of kernel must be one of host, uml, qemu, 5.10, 6.1, 6.12$/],
+    ['kernel=5.9', /^each value of kernel must be one of host, uml, qemu, 5.10/],
     [
       'keepalived=image,',
-      /^each value of keepalived is `image` for the image’s own, a version that Debian carries, such as 2.2.7, or a program/,
+      /^each value of keepalived must be `image` for the bundled version, a version packaged by Debian, such as 2.2.7, or the path to a binary/,
     ],
   ])('rejects %s and lists the valid values', (spec, expected) => expect(parseAxis(spec)).toMatch(expected));
 
