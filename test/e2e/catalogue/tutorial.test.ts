@@ -10,7 +10,7 @@ const folder = setUpLabSuite('tutorial', (name) => name === 'first');
 const EXPECTED_OUTPUT = [
   'fnat-keepalived up',
   'VIP 192.168.100.100',
-  'proved by vip.arp',
+  'verified by vip.arp',
   'first up: 5 nodes',
   'I am rs',
   'TCP  192.168.100.100:80 rr',
