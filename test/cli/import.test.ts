@@ -32,36 +32,38 @@ describe('lab import', () => {
       NO_ENGINE,
     );
     expect([code, stdout]).toEqual([0, expect.stringContaining('wrote Mine_1/lab.yaml: 2 directors, 1 service')]);
-    expect(stdout).toMatch(/Mine_1\/lab\.yaml:\d+ lb1’s address on lan is not known: 10\.0\.0\.254 is free/);
-    expect(stdout).toMatch(/^ {2}b\.conf:9 service tcp 10\.0\.0\.100:80 is not carried over: .*digest/m);
+    expect(stdout).toMatch(
+      /Mine_1\/lab\.yaml:\d+ lb1's address on lan is unknown; using the free address 10\.0\.0\.254/,
+    );
+    expect(stdout).toMatch(/^ {2}b\.conf:9 service tcp 10\.0\.0\.100:80 was not imported: .*digest/m);
     const yaml = readFileSync(join(folder, 'Mine_1/lab.yaml'), 'utf8');
     expect(yaml).toMatch(/^lab: mine-1$/m);
     expect(yaml).toMatch(/priorities: \{ lb1: 100, lb2: 90 \}/);
-    expect(yaml).toMatch(/# guess: lb1’s address on lan/);
+    expect(yaml).toMatch(/# guess: lb1's address on lan/);
     expect(readFileSync(join(folder, 'Mine_1/lb1/keepalived.conf'), 'utf8')).toBe(conf(100));
     expect((await runLab(['validate', 'Mine_1/lab.yaml'], NO_ENGINE)).code).toBe(0);
   });
 
   it('does not overwrite an existing lab', async () => {
     const { code, stderr } = await runLab(['import', 'a.conf', '--dir', 'Mine_1'], NO_ENGINE);
-    expect([code, stderr]).toEqual([2, expect.stringContaining('Mine_1/lab.yaml exists already')]);
+    expect([code, stderr]).toEqual([2, expect.stringContaining('Mine_1/lab.yaml already exists')]);
   });
 
   it('writes nothing outside its folder, despite path traversal and symlinks', async () => {
-    const untrustedDir = join(folder, 'stranger');
+    const untrustedDir = join(folder, 'untrusted');
     mkdirSync(join(untrustedDir, 'links'), { recursive: true });
     writeFileSync(join(folder, 'victim'), 'mine');
     writeFileSync(join(untrustedDir, 'victim'), 'theirs');
     const traversal = '/..'.repeat(20);
     const script = (path: string) => `vrrp_script c { script "${path}" }\n`;
     writeFileSync(join(untrustedDir, 'up.conf'), `${script(`${traversal}${folder}/victim`)}${conf(100)}`);
-    expect((await runLab(['import', 'stranger/up.conf', '--dir', 'inside'], NO_ENGINE)).code).toBe(0);
+    expect((await runLab(['import', 'untrusted/up.conf', '--dir', 'inside'], NO_ENGINE)).code).toBe(0);
     expect(readFileSync(join(folder, 'inside/lb1', folder, 'victim'), 'utf8')).toBe('theirs');
     symlinkSync(folder, join(untrustedDir, 'links/lb1'));
-    const linked = await runLab(['import', 'stranger/up.conf', '--dir', 'stranger/links'], NO_ENGINE);
-    expect([linked.code, linked.stderr]).toEqual([2, expect.stringContaining('stranger/links/lb1 exists already')]);
+    const linked = await runLab(['import', 'untrusted/up.conf', '--dir', 'untrusted/links'], NO_ENGINE);
+    expect([linked.code, linked.stderr]).toEqual([2, expect.stringContaining('untrusted/links/lb1 already exists')]);
     symlinkSync(join(folder, 'victim'), join(untrustedDir, 'lab.yaml'));
-    expect((await runLab(['import', 'stranger/up.conf', '--dir', 'stranger'], NO_ENGINE)).code).toBe(2);
+    expect((await runLab(['import', 'untrusted/up.conf', '--dir', 'untrusted'], NO_ENGINE)).code).toBe(2);
     expect(readFileSync(join(folder, 'victim'), 'utf8')).toBe('mine');
     expect(existsSync(join(folder, 'keepalived.conf'))).toBe(false);
   });

@@ -12,7 +12,7 @@ import { isProgramMissing } from './health.ts';
 import type { CopiedFiles } from './input.ts';
 
 /** A file that the import writes next to the lab file. */
-export interface Written {
+export interface ImportedFile {
   readonly path: string;
   readonly bytes: Buffer;
   /** The path of the original on this machine. */
@@ -22,9 +22,9 @@ export interface Written {
 }
 
 /** The copies of a director's files: their locations in the lab folder, and their contents. */
-export interface Taken {
+export interface DirectorFiles {
   readonly copies: CopiedFiles;
-  readonly written: readonly Written[];
+  readonly written: readonly ImportedFile[];
   /** The copied scripts by their production path, each with the name of the process it checks for, if any. */
   readonly programs: ReadonlyMap<string, string | undefined>;
 }
@@ -39,16 +39,16 @@ const MAX_CONFIG_MODE = 0o644;
  * looked up in the configuration's folder, by full path and then by file name. `folder` is the subfolder of the lab that
  * receives the copies.
  */
-export function takeCopies(
+export function collectDirectorFiles(
   conf: PreprocessedConfig,
   director: DirectorConfig,
   { folder: targetFolder, allowOutside }: { readonly folder: string; readonly allowOutside: boolean },
   notes: ImportNotes,
-): Taken {
+): DirectorFiles {
   const [main, ...included] = conf.files;
   const folder = resolveConfigFolder(director.file);
   const files: Record<string, string> = {};
-  const written: Written[] = [];
+  const written: ImportedFile[] = [];
   let remainingBytes = MAX_TOTAL_BYTES;
   const addCopy = (nodePath: string, original: string, bytes: Buffer, mode: number): string => {
     remainingBytes -= bytes.length;

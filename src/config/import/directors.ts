@@ -256,7 +256,10 @@ function reportDifferences(a: VrrpInstanceConfig, b: VrrpInstanceConfig, notes: 
   compare('advert_int', a.advertIntervalMs / 1000, b.advertIntervalMs / 1000);
   compare('version', a.version ?? 2, b.version ?? 2);
   if (a.password !== b.password)
-    notes.warn(b.location, `instance "${b.name}": auth_pass differs between the directors; the lab uses the first`);
+    notes.warn(
+      b.location,
+      `instance "${b.name}": auth_pass differs between the directors; using the first director's setting`,
+    );
   compare('nopreempt', !a.preempt, !b.preempt);
   const formatVips = (i: VrrpInstanceConfig) =>
     i.vips

@@ -3,7 +3,7 @@ import { isLocalOnlyService, isUnconfiguredPeer } from './directors.ts';
 import { findFailingHealthCheck } from './health.ts';
 import {
   describeVirtualServer,
-  type GeneratedLine,
+  type EntrySource,
   getOriginKey,
   type ImportExclusions,
   type ImportInput,
@@ -12,7 +12,7 @@ import { findDuplicateServers } from './omissions.ts';
 
 /** Finds the instances and services that cannot be imported at all, with the reason for each. */
 export function findInitialExclusions(input: ImportInput): ImportExclusions {
-  const exclusions = new Map<string, { location: GeneratedLine['location']; text: string }>();
+  const exclusions = new Map<string, { location: EntrySource['location']; text: string }>();
   for (const { name, instance } of input.sharedInstances) {
     const reason =
       instance.importBlocker ??

@@ -1,9 +1,9 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { HealthCheck } from '../../core/model/health.ts';
 import type { App } from '../../core/model/keywords.ts';
 import { isLoopback } from '../../core/net/cidr.ts';
 import type {
   CheckerConfig,
-  CheckerUrl,
   DirectorConfig,
   RealServerConfig,
   ReferencedProgram,
@@ -13,6 +13,7 @@ import type { ImportNotes } from '../keepalived/notes.ts';
 import type { ConfigLocation } from '../keepalived/source-location.ts';
 import { getCommandProgram } from '../keepalived/statements.ts';
 import { formatLabDuration } from '../keepalived/time-format.ts';
+import { unwrapSingle } from './document.ts';
 
 /** Programs in the node image that a configuration may call. A Docker test verifies this list. */
 export const NODE_IMAGE_PROGRAMS =
@@ -72,10 +73,10 @@ export function explainCheckerFailure(
 }
 
 /**
- * Formats a service's health check as YAML, if it has one. A lab file supports a single check shared by all real
+ * Builds a service's `health` value, if it has a check. A lab file supports a single check shared by all real
  * servers. Anything else becomes a custom check with only its timing, and a warning explains why.
  */
-export function formatImportedHealth(service: VirtualServerConfig, notes: ImportNotes): string | undefined {
+export function buildImportedHealth(service: VirtualServerConfig, notes: ImportNotes): object | undefined {
   const [first, ...others] = service.realServers;
   const checks = service.realServers.flatMap((r) => r.checkers);
   const [check] = checks;
@@ -85,31 +86,38 @@ export function formatImportedHealth(service: VirtualServerConfig, notes: Import
       check.statement.location,
       `health check: ${reason}; only its timing was imported, and its requests are not verified`,
     );
-    return formatCustomHealth(service, checks);
+    return buildCustomHealth(service, checks);
   };
   if (service.realServers.some((r) => r.checkers.length === 0)) return fallBackToCustom('some real servers have none');
   if (service.realServers.some((r) => r.checkers.length > 1)) return fallBackToCustom('a real server has several');
-  const text = formatChecker(check, service, first);
-  if (others.some((realServer) => realServer.checkers.some((c) => formatChecker(c, service, realServer) !== text)))
+  const health = buildChecker(check, service, first);
+  if (
+    others.some((realServer) =>
+      realServer.checkers.some((c) => !isDeepStrictEqual(buildChecker(c, service, realServer), health)),
+    )
+  )
     return fallBackToCustom('it differs between the real servers');
-  return text;
+  return health;
 }
 
 /** Summarizes differing checks using the slowest timings. */
-function formatCustomHealth(service: VirtualServerConfig, checks: readonly CheckerConfig[]): string {
+function buildCustomHealth(service: VirtualServerConfig, checks: readonly CheckerConfig[]): object {
   const maxOf = (getValue: (check: CheckerConfig) => number) => Math.max(...checks.map(getValue));
   const inhibit = service.realServers.every((r) => r.inhibit);
   const timeout = formatLabDuration(maxOf((c) => c.timeoutMs));
   const pages = maxOf((c) => c.pages.length);
-  return `{ custom: ${pages > 1 ? `{ timeout: ${timeout}, pages: ${pages} }` : timeout}, ${formatCommonFields(
-    {
-      intervalMs: maxOf((c) => c.intervalMs ?? service.intervalMs),
-      retry: maxOf((c) => c.retry),
-      retryDelayMs: maxOf((c) => c.retryDelayMs),
-      warmupMs: maxOf((c) => c.warmupMs ?? 0),
-    },
-    { inhibit, port: undefined },
-  )} }`;
+  return {
+    custom: pages > 1 ? { timeout, pages } : timeout,
+    ...buildCommonFields(
+      {
+        intervalMs: maxOf((c) => c.intervalMs ?? service.intervalMs),
+        retry: maxOf((c) => c.retry),
+        retryDelayMs: maxOf((c) => c.retryDelayMs),
+        warmupMs: maxOf((c) => c.warmupMs ?? 0),
+      },
+      { inhibit, port: undefined },
+    ),
+  };
 }
 
 /**
@@ -120,38 +128,38 @@ export function listHealthCheckPorts(service: VirtualServerConfig, realServer: R
   return realServer.checkers.flatMap((check) => getExtraPort(check, service, realServer));
 }
 
+const CHECKER_PROTOCOLS: Partial<Record<CheckerConfig['kind'], string>> = { ssl: 'tls', dns: 'dns', udp: 'udp' };
+
 function getExtraPort(
   check: CheckerConfig,
   service: VirtualServerConfig,
   realServer: RealServerConfig,
 ): readonly string[] {
   const port = check.port ?? realServer.port;
-  const protocol = check.kind === 'ssl' ? 'tls' : check.kind === 'dns' ? 'dns' : check.kind === 'udp' ? 'udp' : 'tcp';
+  const protocol = CHECKER_PROTOCOLS[check.kind] ?? 'tcp';
   const isServicePort =
     port === realServer.port && (protocol === service.protocol || (protocol === 'tls' && service.protocol === 'tcp'));
   return check.kind === 'misc' || check.kind === 'ping' || isServicePort ? [] : [`${port}/${protocol}`];
 }
 
-function formatChecker(check: CheckerConfig, service: VirtualServerConfig, realServer: RealServerConfig): string {
+function buildChecker(check: CheckerConfig, service: VirtualServerConfig, realServer: RealServerConfig): object {
   const overTcp = ['tcp', 'http', 'ssl'].includes(check.kind) && service.protocol !== 'tcp';
   // Services with the same mark share one check, which may use the port of any of them.
   const hasExplicitPort = check.port !== undefined && (check.port !== realServer.port || service.mark !== undefined);
-  const port = hasExplicitPort ? check.port : overTcp ? realServer.port : undefined;
-  const fields = [
-    formatProbe(check, realServer),
-    ...(check.kind === 'tcp' || check.kind === 'udp' || check.kind === 'ping'
-      ? []
-      : [`timeout: ${formatLabDuration(check.timeoutMs)}`]),
-    formatCommonFields(
+  const defaultPort = overTcp ? realServer.port : undefined;
+  const port = hasExplicitPort ? check.port : defaultPort;
+  return {
+    ...buildProbe(check, realServer),
+    timeout: ['tcp', 'udp', 'ping'].includes(check.kind) ? undefined : formatLabDuration(check.timeoutMs),
+    ...buildCommonFields(
       { ...check, intervalMs: check.intervalMs ?? service.intervalMs, warmupMs: check.warmupMs ?? 0 },
       { inhibit: realServer.inhibit, port },
     ),
-  ];
-  return `{ ${fields.join(', ')} }`;
+  };
 }
 
-/** Formats the fields common to all health checks, omitting defaults. */
-function formatCommonFields(
+/** Builds the fields common to all health checks, omitting defaults. */
+function buildCommonFields(
   {
     intervalMs,
     retry,
@@ -159,28 +167,30 @@ function formatCommonFields(
     warmupMs = 0,
   }: Pick<HealthCheck, 'intervalMs' | 'retry' | 'retryDelayMs' | 'warmupMs'>,
   { inhibit, port }: { readonly inhibit: boolean; readonly port: number | undefined },
-): string {
-  return [
-    `interval: ${formatLabDuration(intervalMs)}`,
-    ...(port === undefined ? [] : [`port: ${port}`]),
-    ...(retry === 1 ? [] : [`retry: ${retry}`]),
-    ...(retryDelayMs === 1000 ? [] : [`retry_delay: ${formatLabDuration(retryDelayMs)}`]),
-    ...(warmupMs <= intervalMs ? [] : [`warmup: ${formatLabDuration(warmupMs)}`]),
-    ...(inhibit ? ['inhibit: true'] : []),
-  ].join(', ');
+): object {
+  return {
+    interval: formatLabDuration(intervalMs),
+    port,
+    retry: retry === 1 ? undefined : retry,
+    retry_delay: retryDelayMs === 1000 ? undefined : formatLabDuration(retryDelayMs),
+    warmup: warmupMs <= intervalMs ? undefined : formatLabDuration(warmupMs),
+    inhibit: inhibit || undefined,
+  };
 }
 
-function formatProbe(check: CheckerConfig, realServer: RealServerConfig): string {
+function buildProbe(check: CheckerConfig, realServer: RealServerConfig): object {
   switch (check.kind) {
     case 'tcp':
     case 'udp':
     case 'ping':
-      return `${check.kind}: ${formatLabDuration(check.timeoutMs)}`;
+      return { [check.kind]: formatLabDuration(check.timeoutMs) };
     case 'http':
     case 'ssl':
-      return `${check.kind}: ${formatList(check.pages.map(formatPage))}`;
+      return {
+        [check.kind]: unwrapSingle(check.pages.map(({ path, host }) => (host === undefined ? path : { path, host }))),
+      };
     case 'dns':
-      return `dns: { name: ${quoteYamlScalar(check.target)}, type: ${quoteYamlScalar(check.type)} }`;
+      return { dns: { name: check.target, type: check.type } };
     default: {
       const command = check.target
         .split(/(\s+)/)
@@ -190,26 +200,9 @@ function formatProbe(check: CheckerConfig, realServer: RealServerConfig): string
             .replace(new RegExp(`(^|:)${realServer.port}$`), '$1{port}'),
         )
         .join('');
-      return `misc: ${check.dynamic ? `{ script: ${quoteYamlScalar(command)}, dynamic: true }` : quoteYamlScalar(command)}`;
+      return { misc: check.dynamic ? { script: command, dynamic: true } : command };
     }
   }
-}
-
-function formatPage({ path, host }: CheckerUrl): string {
-  return host === undefined
-    ? quoteYamlScalar(path)
-    : `{ path: ${quoteYamlScalar(path)}, host: ${quoteYamlScalar(host)} }`;
-}
-
-function formatList(items: readonly string[]): string {
-  return items.length === 1 ? items.join('') : `[${items.join(', ')}]`;
-}
-
-/** Formats a string so that it is safe anywhere in YAML, with JSON quoting where needed. */
-export function quoteYamlScalar(text: string): string {
-  return /^[A-Za-z/][A-Za-z0-9/_.-]*$/.test(text) && !/^(true|false|null|yes|no|on|off)$/i.test(text)
-    ? text
-    : JSON.stringify(text);
 }
 
 /**

@@ -10,20 +10,20 @@ import { type PreprocessedConfig, preprocessConfig } from '../keepalived/preproc
 import { readDirectorConfig } from '../keepalived/read-director.ts';
 import type { Omission } from '../keepalived/syntax-tree.ts';
 import { findLimitViolation } from '../limits.ts';
-import { takeCopies, type Written } from './copies.ts';
+import { buildLabDocument } from './build-lab.ts';
+import { collectDirectorFiles, type ImportedFile } from './copies.ts';
 import { buildImportedDirectors, groupVrrpInstances, isLocalOnlyService, isUnconfiguredPeer } from './directors.ts';
 import { findInitialExclusions } from './exclusions.ts';
 import { readMachineFacts } from './facts.ts';
 import {
   type CopiedFiles,
   describeVirtualServer,
-  type GeneratedLine,
+  type EntrySource,
   getOriginKey,
   type ImportExclusions,
   type ImportInput,
   type NamedVirtualServer,
 } from './input.ts';
-import { linesOf } from './lines.ts';
 import { findOmissions } from './omissions.ts';
 import { containsIpvsadmRules, readIpvsadmRules, tryReadConfigText } from './read-rules.ts';
 
@@ -41,7 +41,7 @@ export interface ImportResult {
   readonly yaml: string;
   /** The paths of the files that the lab is derived from. */
   readonly inputs: readonly string[];
-  readonly written: readonly Written[];
+  readonly written: readonly ImportedFile[];
   /** Guesses, each with the line of the lab file. */
   readonly guesses: readonly { readonly line: number; readonly text: string }[];
   readonly lost: readonly ImportWarning[];
@@ -50,7 +50,7 @@ export interface ImportResult {
 }
 
 /** Validates a lab file, given the files that will be written next to it. */
-export type LabFileValidator = (yaml: string, written: readonly Written[]) => readonly Diagnostic[];
+export type LabFileValidator = (yaml: string, written: readonly ImportedFile[]) => readonly Diagnostic[];
 
 /** Maximum number of validate-and-exclude rounds. Each round reports up to 50 errors. */
 const MAX_ROUNDS = 40;
@@ -80,41 +80,42 @@ export function importLab(
 
 function buildImportedLab(
   request: ImportRequest,
-  check: LabFileValidator,
+  validate: LabFileValidator,
   notes: ImportNotes,
-  given: ParsedInput | undefined,
+  parsed: ParsedInput | undefined,
 ): Result<ImportResult, readonly Diagnostic[]> {
-  if (!given || notes.diagnostics.count > 0) return fail(notes.diagnostics.list());
-  const dropped = new Map(findInitialExclusions(given.input));
+  if (!parsed || notes.diagnostics.count > 0) return fail(notes.diagnostics.list());
+  const exclusions = new Map(findInitialExclusions(parsed.input));
   for (let round = 0; ; round++) {
-    const fresh = new ImportNotes();
-    const out = linesOf(given.input, dropped, fresh);
-    const { yaml, lines, guesses } = renderLines(out);
-    const excess = findLimitViolation(yaml);
-    if (excess)
-      return failImport(request, dropped, `the lab would have ${excess.message}; import a subset of the configuration`);
-    const diagnostics = check(yaml, given.written);
+    const roundNotes = new ImportNotes();
+    const document = buildLabDocument(parsed.input, exclusions, roundNotes);
+    const yaml = document.toString();
+    const violation = findLimitViolation(yaml);
+    if (violation) return failImport(request, exclusions, `${violation.message}; import a subset of the configuration`);
+    const diagnostics = validate(yaml, parsed.written);
+    const sourceMap = document.buildSourceMap();
     if (diagnostics.length === 0) {
-      for (const { location, text } of [...fresh.getWarnings(), ...dropped.values()]) notes.warn(location, text);
-      const services = given.input.services.filter((s) =>
-        lines.some((l) => l?.origin.kind === 'service' && l.origin.name === s.name),
-      ).length;
+      for (const { location, text } of [...roundNotes.getWarnings(), ...exclusions.values()])
+        notes.warn(location, text);
+      const serviceOrigins = [...sourceMap.values()].map((s) => s.origin).filter((o) => o.kind === 'service');
+      const services = new Set(serviceOrigins.map((o) => o.name)).size;
+      const guesses = [...sourceMap].flatMap(([line, source]) => source.guesses?.map((text) => ({ line, text })) ?? []);
       return ok({
         yaml,
-        inputs: [...notes.inputs.keys(), ...given.written.map((copy) => copy.original)],
-        written: given.written,
+        inputs: [...notes.inputs.keys(), ...parsed.written.map((copy) => copy.original)],
+        written: parsed.written,
         guesses,
         lost: notes.getWarnings(),
         services,
-        directors: given.input.directors.length,
+        directors: parsed.input.directors.length,
       });
     }
-    const before = dropped.size;
-    for (const diagnostic of diagnostics) excludeInvalidPart(diagnostic, lines, given.input, dropped);
-    if (dropped.size === before || round === MAX_ROUNDS)
+    const previousCount = exclusions.size;
+    for (const diagnostic of diagnostics) excludeInvalidPart(diagnostic, sourceMap, parsed.input, exclusions);
+    if (exclusions.size === previousCount || round === MAX_ROUNDS)
       return failImport(
         request,
-        dropped,
+        exclusions,
         `cannot generate a valid lab from this configuration: ${diagnostics[0]?.message}`,
       );
   }
@@ -135,57 +136,28 @@ function failImport(
 /** Excludes the part of the lab that contains an error, or the entire entry if the line is not in an optional part. */
 function excludeInvalidPart(
   diagnostic: Diagnostic,
-  lines: readonly (GeneratedLine | undefined)[],
+  sourceMap: ReadonlyMap<number, EntrySource>,
   input: ImportInput,
   exclusions: Map<string, { location: ImportWarning['location']; text: string }>,
 ): void {
-  const generated = lines[(diagnostic.location?.line ?? 0) - 1];
-  if (!generated || (generated.origin.kind === 'lab' && generated.origin.part === undefined)) return;
-  const { kind, name } = generated.origin;
-  const service = input.services.find((s) => s.name === name)?.config;
-  const instance = input.sharedInstances.find((s) => s.name === name)?.instance;
-  const place =
-    generated.location ??
-    (kind === 'service' ? service?.location : kind === 'instance' ? instance?.location : undefined);
-  const describeEntry = (): string => {
-    if (kind === 'service' && service) return describeVirtualServer(service);
-    if (kind === 'instance') return `instance "${instance?.name ?? name}"`;
-    if (kind === 'real') return `the address ${name}`;
-    return name;
-  };
-  const subject = describeEntry();
-  const part = generated.origin.part?.replace(/[:].*/, '');
-  exclusions.set(getOriginKey(generated.origin), {
-    location: place,
+  const source = sourceMap.get(diagnostic.location?.line ?? 0);
+  if (!source || (source.origin.kind === 'lab' && source.origin.part === undefined)) return;
+  const { kind, name } = source.origin;
+  const service = kind === 'service' ? input.services.find((s) => s.name === name)?.config : undefined;
+  const instance = kind === 'instance' ? input.sharedInstances.find((s) => s.name === name)?.instance : undefined;
+  let subject = kind === 'real' ? `the address ${name}` : name;
+  if (service) subject = describeVirtualServer(service);
+  if (instance) subject = `instance "${instance.name}"`;
+  const part = source.origin.part?.replace(/[:].*/, '');
+  exclusions.set(getOriginKey(source.origin), {
+    location: source.location ?? service?.location ?? instance?.location,
     text: `${part === undefined ? subject : `${part} of ${subject}`} was not imported: ${diagnostic.message}`,
   });
 }
 
-/** Renders the YAML with each guess as a comment above its line. `lines` maps each output line back to its origin. */
-function renderLines(generated: readonly GeneratedLine[]): {
-  readonly yaml: string;
-  readonly lines: readonly (GeneratedLine | undefined)[];
-  readonly guesses: ImportResult['guesses'];
-} {
-  const lines: (GeneratedLine | undefined)[] = [];
-  const texts: string[] = [];
-  const guesses: { line: number; text: string }[] = [];
-  for (const generatedLine of generated) {
-    const indent = /^ */.exec(generatedLine.text)?.[0] ?? '';
-    for (const guess of generatedLine.guesses) {
-      texts.push(`${indent}# guess: ${guess}`);
-      lines.push(undefined);
-    }
-    texts.push(generatedLine.text);
-    lines.push(generatedLine);
-    for (const text of generatedLine.guesses) guesses.push({ line: texts.length, text });
-  }
-  return { yaml: `${texts.join('\n')}\n`, lines, guesses };
-}
-
 interface ParsedInput {
   readonly input: ImportInput;
-  readonly written: readonly Written[];
+  readonly written: readonly ImportedFile[];
 }
 
 /**
@@ -231,7 +203,7 @@ function readAll(request: ReadOptions, notes: ImportNotes): ParsedInput | undefi
     machines,
   );
   const copies = new Map<string, CopiedFiles>();
-  const written: Written[] = [];
+  const written: ImportedFile[] = [];
   const programs = new Set<string>();
   const watchedProcesses = new Map<string, string>();
   const folders = new Map<string, string>();
@@ -240,7 +212,12 @@ function readAll(request: ReadOptions, notes: ImportNotes): ParsedInput | undefi
     if (!director || !source.conf || director.generated) continue;
     const folder = folders.get(source.director.file) ?? director.name;
     folders.set(source.director.file, folder);
-    const copied = takeCopies(source.conf, source.director, { folder, allowOutside: request.allowOutside }, notes);
+    const copied = collectDirectorFiles(
+      source.conf,
+      source.director,
+      { folder, allowOutside: request.allowOutside },
+      notes,
+    );
     copies.set(director.name, copied.copies);
     written.push(...copied.written.filter((w) => !written.some((o) => o.path === w.path)));
     for (const [path, process] of copied.programs) {

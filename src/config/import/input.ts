@@ -30,20 +30,20 @@ export interface ImportInput {
   readonly copies: ReadonlyMap<string, CopiedFiles>;
 }
 
-/** The lab entry that a generated line belongs to. A `part` can be excluded without excluding the entry. */
-export interface LineOrigin {
+/** The lab entry that a generated value belongs to. A `part` can be excluded without excluding the entry. */
+export interface EntryOrigin {
   readonly kind: 'service' | 'instance' | 'real' | 'director' | 'lab';
   readonly name: string;
   readonly part?: string | undefined;
 }
 
-/** A line of the lab file. */
-export interface GeneratedLine {
-  readonly text: string;
-  readonly origin: LineOrigin;
+/** Where a key or list item of the generated lab file came from. */
+export interface EntrySource {
+  readonly origin: EntryOrigin;
+  /** Defaults to the location of the enclosing service or instance. */
   readonly location?: ConfigLocation | undefined;
-  /** Explanations of any values on this line that were guessed. */
-  readonly guesses: readonly string[];
+  /** Explanations of any values that were guessed. */
+  readonly guesses?: readonly string[];
 }
 
 /** The reason each excluded entry or part was left out, keyed by `getOriginKey`. */
@@ -53,7 +53,7 @@ export type ImportExclusions = ReadonlyMap<
 >;
 
 /** Returns the key of an entry or of its part. */
-export function getOriginKey({ kind, name, part }: LineOrigin): string {
+export function getOriginKey({ kind, name, part }: EntryOrigin): string {
   return `${kind}:${name}${part === undefined ? '' : `.${part}`}`;
 }
 

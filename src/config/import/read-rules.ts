@@ -65,24 +65,24 @@ export function readIpvsadmRules(
 ): DirectorConfig {
   const services: ServicesByKey = new Map();
   const lips: Address[] = [];
-  const ignoredLines: { readonly place: ConfigLocation; readonly line: string }[] = [];
+  const ignoredLines: { readonly location: ConfigLocation; readonly line: string }[] = [];
   for (const { line: number, text: command } of normalizeRuleLines(text)) {
-    const place = { file, line: number };
+    const location = { file, line: number };
     const line = stripConfigComment(command).trim();
     const [, action] = RULE.exec(line) ?? [];
     const tokens = tokenizeConfigLine(line).tokens.flatMap((t) => ('word' in t ? [t.word] : []));
     if (action === undefined) {
-      if (line !== '') ignoredLines.push({ place, line });
-    } else if (action === '-A' || action === '--add-service') addService(tokens, place, { services, marks }, notes);
+      if (line !== '') ignoredLines.push({ location, line });
+    } else if (action === '-A' || action === '--add-service') addService(tokens, location, { services, marks }, notes);
     else if (action === '--add-laddr') {
       const lip = parseAddress(getOptionValue(tokens, '-z', '--laddr') ?? '');
       if (lip && !lips.some((l) => l.text === lip.text)) lips.push(lip);
-    } else addRealServer(tokens, place, services, notes);
+    } else addRealServer(tokens, location, services, notes);
   }
   const [first, ...more] = ignoredLines;
   if (first)
     notes.warn(
-      first.place,
+      first.location,
       more.length === 0
         ? `ignored "${first.line.slice(0, 60)}": it does not add a service or real server`
         : `ignored "${first.line.slice(0, 60)}" and ${pluralize(more.length, 'more line')}: they do not add a service or real server`,
@@ -143,7 +143,7 @@ function resolveEndpoints(
 
 function addService(
   tokens: readonly string[],
-  place: ConfigLocation,
+  location: ConfigLocation,
   { services, marks }: { readonly services: ServicesByKey; readonly marks: readonly FirewallMark[] },
   notes: ImportNotes,
 ): void {
@@ -155,7 +155,7 @@ function addService(
       : UNKNOWN_MARK_REASON;
     const reason =
       serviceKey?.protocol === 'mark' ? markReason : 'expected a numeric -t ADDRESS:PORT (use ipvsadm-save -n)';
-    notes.warn(place, `${tokens.join(' ')} was not imported: ${reason}`);
+    notes.warn(location, `${tokens.join(' ')} was not imported: ${reason}`);
     return;
   }
   const persistentIndex = tokens.findIndex((w) => w === '-p' || w === '--persistent');
@@ -165,10 +165,10 @@ function addService(
   const hasFlag = (flag: string) => flags.some((f) => f === `sh-${flag}` || f === `mh-${flag}`);
   const unsupportedFlag = flags.find((f) => !/^[sm]h-(port|fallback)$/.test(f));
   if (unsupportedFlag !== undefined)
-    notes.warn(place, `${unsupportedFlag} was not imported: lab files do not support this flag yet`);
-  if (tokens.includes('--pe')) notes.warn(place, '--pe was not imported: the lab identifies connections by address');
+    notes.warn(location, `${unsupportedFlag} was not imported: lab files do not support this flag yet`);
+  if (tokens.includes('--pe')) notes.warn(location, '--pe was not imported: the lab identifies connections by address');
   const common = {
-    location: place,
+    location,
     scheduler: getOptionValue(tokens, '-s', '--scheduler') ?? 'wlc',
     hashesPort: hasFlag('port'),
     fallsBack: hasFlag('fallback'),
@@ -198,7 +198,7 @@ function addService(
 
 function addRealServer(
   tokens: readonly string[],
-  place: ConfigLocation,
+  location: ConfigLocation,
   services: ServicesByKey,
   notes: ImportNotes,
 ): void {
@@ -207,7 +207,7 @@ function addRealServer(
   const endpoint = parseEndpoint(getOptionValue(tokens, '-r', '--real-server') ?? '');
   if (!matchingServices || !endpoint) {
     notes.warn(
-      place,
+      location,
       `${tokens.join(' ')}: ${matchingServices ? 'the real server is not an IP address' : 'its service was not imported'}`,
     );
     return;
@@ -218,9 +218,9 @@ function addRealServer(
     getOptionValue(tokens, '-y', '--l-threshold'),
   ].map((w) => Number(w ?? 0));
   const limit = toConnectionLimit(upper, lower);
-  if (upper && !limit) notes.warn(place, `-x ${upper} was not imported: ${LIMIT_TOO_LOW_REASON}`);
+  if (upper && !limit) notes.warn(location, `-x ${upper} was not imported: ${LIMIT_TOO_LOW_REASON}`);
   const realServer = {
-    statement: { tokens, location: place, endLine: place.line },
+    statement: { tokens, location, endLine: location.line },
     address: endpoint.address,
     declaredPort: endpoint.port,
     weight: Number.isInteger(weight) ? weight : 1,
@@ -240,7 +240,7 @@ function addRealServer(
       service.realServers.some((r) => isDuplicateServer(r, { ...realServer, port: getServerPort(service) })),
     )
   ) {
-    notes.warn(place, `${tokens.join(' ')} was not imported: ${DUPLICATE_SERVER_REASON} (${endpoint.address.text})`);
+    notes.warn(location, `${tokens.join(' ')} was not imported: ${DUPLICATE_SERVER_REASON} (${endpoint.address.text})`);
     return;
   }
   for (const service of matchingServices) service.realServers.push({ ...realServer, port: getServerPort(service) });

@@ -40,7 +40,7 @@ export function findInferredSegment(
   segments: readonly InferredSegment[],
   address: Address,
 ): InferredSegment | undefined {
-  return segments.find((w) => inferredSegmentContains(w, address));
+  return segments.find((seg) => inferredSegmentContains(seg, address));
 }
 
 /** Guesses the subnet of an address, shrinking it to avoid overlap with known subnets. */
@@ -169,7 +169,7 @@ function groupBySegment(attachments: readonly Attachment[]): readonly (readonly 
 
 /** Returns the first candidate that does not overlap any segment. */
 export function findUnusedSubnet(candidates: readonly string[], segments: readonly InferredSegment[]): Subnet {
-  const used = segments.flatMap((w) => w.subnets);
+  const used = segments.flatMap((seg) => seg.subnets);
   const unused = candidates.flatMap((c) => parseSubnet(c) ?? []).find((s) => !used.some((o) => subnetsOverlap(o, s)));
   if (!unused) throw new Error('every candidate overlaps a subnet of the lab');
   return unused;

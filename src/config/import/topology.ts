@@ -119,7 +119,7 @@ class TopologyBuilder {
     );
     this.#placeVips();
     this.#placeServers();
-    for (const segment of this.#segments.filter((w) => w.subnets.length === 0)) {
+    for (const segment of this.#segments.filter((seg) => seg.subnets.length === 0)) {
       const subnet = findUnusedSubnet(FALLBACK_SUBNETS, this.#segments);
       segment.subnets.push(subnet);
       segment.guesses.push(`${formatInferredSubnet(subnet)}: no addresses on this segment are known`);
@@ -174,14 +174,14 @@ class TopologyBuilder {
 
   /** Connects a director to a segment using its first unused ethN name. */
   #attachDirector(segment: InferredSegment, director: ImportedDirector): void {
-    const taken = this.#segments.flatMap((w) => w.devices.get(director.name) ?? []);
+    const taken = this.#segments.flatMap((seg) => seg.devices.get(director.name) ?? []);
     const free = Array.from({ length: taken.length + 1 }, (_, i) => `eth${i}`).find((n) => !taken.includes(n));
     segment.devices.set(director.name, free ?? 'eth99');
   }
 
   #guessSubnet(segment: InferredSegment, address: Address, label: string): void {
     const fact = this.#input.machines.flatMap((m) => m.addresses).find((a) => a.address.text === address.text);
-    const known = this.#segments.flatMap((w) => w.subnets);
+    const known = this.#segments.flatMap((seg) => seg.subnets);
     const exact = fact && toNetwork({ address, prefix: fact.prefix });
     const subnet = exact && !known.some((s) => subnetContains(s, exact.address)) ? exact : guessSubnet(address, known);
     segment.subnets.push(subnet);
@@ -200,7 +200,7 @@ class TopologyBuilder {
       ]) {
         if (findInferredSegment(this.#segments, address)) continue;
         const isTunnelled = modes[mode].forwardingPath.outer !== 'none';
-        const emptySegment = isTunnelled ? undefined : this.#segments.find((w) => w.subnets.length === 0);
+        const emptySegment = isTunnelled ? undefined : this.#segments.find((seg) => seg.subnets.length === 0);
         const via = isTunnelled || emptySegment ? undefined : this.#findFloatingGateway(service, address, mode);
         const segment = emptySegment ?? this.#addSegment(isTunnelled || via ? [] : this.#input.directors);
         this.#guessSubnet(segment, address, 'the real server');
@@ -259,10 +259,10 @@ class TopologyBuilder {
     return front ? [{ front, back, via }] : [];
   }
 
-  #locate(address: Address, guess = false): AddressAssignment[] {
+  #locate(address: Address, isGuessed = false): AddressAssignment[] {
     const segment = findInferredSegment(this.#segments, address);
     const subnet = segment?.subnets.find((s) => subnetContains(s, address));
-    return segment && subnet ? [{ segment, subnet, address, isGuessed: guess }] : [];
+    return segment && subnet ? [{ segment, subnet, address, isGuessed }] : [];
   }
 
   /** Returns a director's known addresses, and allocates any others that it needs. */
@@ -277,7 +277,7 @@ class TopologyBuilder {
     for (const address of known)
       if (!assignments.some((p) => p.address.text === address.text))
         assignments.push(...this.#locate(address).filter((p) => p.segment.devices.has(director.name)));
-    for (const segment of this.#segments.filter((w) => w.devices.has(director.name)))
+    for (const segment of this.#segments.filter((seg) => seg.devices.has(director.name)))
       for (const subnet of segment.subnets) {
         const { family } = subnet.address;
         if (assignments.some((p) => p.subnet === subnet)) continue;
@@ -366,19 +366,19 @@ class TopologyBuilder {
   }
 
   /**
-   * Allocates an address for a third node on each director-only segment that cannot be a direct cable, because it
+   * Allocates an address for a third node on each director-only segment that cannot be a point-to-point link, because it
    * carries VIPs or VLANs. `populated` holds the segments that already have other nodes.
    */
   #populateSwitchedSegments(populated: ReadonlySet<InferredSegment>): readonly AddressAssignment[] {
-    const names = this.#segments.flatMap((w) => [...w.devices.values()]);
-    const isTrunk = (w: InferredSegment) =>
-      [...w.devices.values()].some((dev) => names.some((n) => n.startsWith(`${dev}.`)));
+    const names = this.#segments.flatMap((seg) => [...seg.devices.values()]);
+    const isTrunk = (seg: InferredSegment) =>
+      [...seg.devices.values()].some((dev) => names.some((n) => n.startsWith(`${dev}.`)));
     return this.#segments
       .filter(
-        (w) =>
-          w.devices.size > 1 &&
-          !populated.has(w) &&
-          (isTrunk(w) || this.#vips.some((v) => inferredSegmentContains(w, v))),
+        (seg) =>
+          seg.devices.size > 1 &&
+          !populated.has(seg) &&
+          (isTrunk(seg) || this.#vips.some((v) => inferredSegmentContains(seg, v))),
       )
       .flatMap((segment) => {
         const [subnet] = segment.subnets;
@@ -447,11 +447,11 @@ class TopologyBuilder {
 
   /** Names each segment `front` (has VIPs), `back` or `far` (has no directors). A single segment is named `lan`. */
   #nameSegments(): void {
-    const unnamed = this.#segments.filter((w) => w.name === '');
-    const isFront = (w: InferredSegment) =>
+    const unnamed = this.#segments.filter((seg) => seg.name === '');
+    const isFront = (seg: InferredSegment) =>
       this.#vips.some(
         (v) =>
-          inferredSegmentContains(w, v) &&
+          inferredSegmentContains(seg, v) &&
           (this.#services.length === 0 || this.#services.some((s) => s.vip.text === v.text)),
       );
     const count = { front: 0, back: 0, far: 0 };
@@ -467,10 +467,4 @@ class TopologyBuilder {
 function formatHostAddress(subnet: Subnet, host: bigint): string {
   const { text } = toNetwork(subnet).address;
   return text.includes(':') ? `${text}${host.toString(16)}` : text.replace(/\d+$/, String(host));
-}
-
-/** Formats a subnet for YAML. */
-export function formatYamlSubnet(subnet: Subnet): string {
-  const text = formatInferredSubnet(subnet);
-  return text.includes(':') ? `"${text}"` : text;
 }

@@ -20,7 +20,7 @@ export interface DirectorConfig {
   readonly gateways: readonly Address[];
   /** Local addresses of Full-NAT (DPVS). */
   readonly lips: readonly Address[];
-  readonly timeouts?: { readonly tcp: number; readonly fin: number; readonly udp: number } | undefined;
+  readonly timeouts?: { readonly tcpMs: number; readonly finMs: number; readonly udpMs: number } | undefined;
   /** One entry for each reference to a program. */
   readonly programs: readonly ReferencedProgram[];
   /** The keepalived fork that this configuration requires. Undefined if Debian's keepalived accepts it. */

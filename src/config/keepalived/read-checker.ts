@@ -77,7 +77,8 @@ function readChecker(
   notes: ImportNotes,
 ): CheckerConfig {
   const intervalMs = readDurationArgMs(block, notes, 'delay_loop') ?? defaults.intervalMs;
-  const defaultRetryDelayMs = kind === 'dns' ? intervalMs : isWeb(kind) ? 3000 : 1000;
+  const fixedRetryDelayMs = isWeb(kind) ? 3000 : 1000;
+  const defaultRetryDelayMs = kind === 'dns' ? intervalMs : fixedRetryDelayMs;
   const urls = findStatements(block, 'url');
   return {
     kind,

@@ -87,7 +87,7 @@ export function readDirectorConfig(
     lips: readLips(tree),
     timeouts:
       timeouts.length > 0
-        ? { tcp: readTimeoutMs('tcp', 900), fin: readTimeoutMs('tcpfin', 120), udp: readTimeoutMs('udp', 300) }
+        ? { tcpMs: readTimeoutMs('tcp', 900), finMs: readTimeoutMs('tcpfin', 120), udpMs: readTimeoutMs('udp', 300) }
         : undefined,
     programs: findReferencedPrograms(tree),
     requiredFork: Object.values(drivers)

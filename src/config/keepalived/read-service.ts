@@ -335,7 +335,7 @@ function resolveEndpoints(
 ): readonly ServiceEndpoint[] {
   const { tokens, location, block = [] } = statement;
   const [, first = '', second] = tokens;
-  if (first === 'fwmark') return resolveMarkEndpoints(Number(second), { place: location, block }, marks, notes);
+  if (first === 'fwmark') return resolveMarkEndpoints(Number(second), { location, block }, marks, notes);
   if (first === 'match') {
     notes.warn(location, 'virtual_server match was not imported: define it under snat in the lab file');
     return [];
@@ -348,7 +348,7 @@ function resolveEndpoints(
   }
   return (group.block ?? []).flatMap((s) =>
     s.tokens[0] === 'fwmark'
-      ? resolveMarkEndpoints(Number(s.tokens[1]), { place: s.location, block }, marks, notes)
+      ? resolveMarkEndpoints(Number(s.tokens[1]), { location: s.location, block }, marks, notes)
       : parseEndpoints(s.tokens, s, notes),
   );
 }
@@ -356,7 +356,7 @@ function resolveEndpoints(
 /** Resolves a firewall mark to endpoints, taking the default port and protocol from the service's block. */
 function resolveMarkEndpoints(
   mark: number,
-  { place, block }: { readonly place: ConfigLocation; readonly block: readonly ConfigStatement[] },
+  { location, block }: { readonly location: ConfigLocation; readonly block: readonly ConfigStatement[] },
   marks: readonly FirewallMark[],
   notes: ImportNotes,
 ): readonly ServiceEndpoint[] {
@@ -372,12 +372,12 @@ function resolveMarkEndpoints(
   const allPortMarks = marks.filter((m) => m.mark === mark && m.port === undefined);
   if (endpoints.length === 0)
     notes.warn(
-      place,
+      location,
       `fwmark ${mark} was not imported: ${allPortMarks.length > 0 ? ALL_PORTS_MARK_REASON : UNKNOWN_MARK_REASON}`,
     );
   else if (allPortMarks.length > 0)
     notes.warn(
-      place,
+      location,
       `fwmark ${mark} covers all ports of ${allPortMarks[0]?.vip.text}; the lab uses only port ${port}`,
     );
   return endpoints.map((marked) => ({ address: marked.vip, port: marked.port, marked }));

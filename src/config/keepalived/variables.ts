@@ -79,10 +79,14 @@ function expandList([names = '', ...values]: readonly string[]): Repetition['rou
   return values.length > 0 && keys.every((k) => /^[A-Za-z_]\w*$/.test(k)) ? rounds : undefined;
 }
 
+/** Parses a signed decimal or hexadecimal integer. Returns NaN for anything else. */
+function parseInteger(text: string): number {
+  if (!/^-?(0x[0-9a-f]+|\d+)$/i.test(text)) return Number.NaN;
+  return text.startsWith('-') ? -Number(text.slice(1)) : Number(text);
+}
+
 function expandSequence([name = '', ...args]: readonly string[], base: 10 | 16): Repetition['rounds'] | undefined {
-  const numbers = args.map((n) =>
-    /^-?(0x[0-9a-f]+|\d+)$/i.test(n) ? (n.startsWith('-') ? -Number(n.slice(1)) : Number(n)) : Number.NaN,
-  );
+  const numbers = args.map(parseInteger);
   if (!/^[A-Za-z_]\w*$/.test(name) || numbers.length < 1 || numbers.length > 3 || numbers.some(Number.isNaN))
     return undefined;
   const end = numbers.at(-1) ?? 0;

@@ -1,7 +1,7 @@
 import { lstatSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve, sep } from 'node:path';
 import { type Diagnostic, formatDiagnostic } from '../../../config/diagnostic.ts';
-import type { Written } from '../../../config/import/copies.ts';
+import type { ImportedFile } from '../../../config/import/copies.ts';
 import { importLab } from '../../../config/import/import.ts';
 import { formatConfigLocation } from '../../../config/keepalived/notes.ts';
 import { lintLab } from '../../../config/lint/lint.ts';
@@ -90,7 +90,7 @@ function deriveLabName(dir: string): string {
 }
 
 /** Validates a generated lab file and its companion files before they are written. */
-function validateGeneratedLab(file: string, yaml: string, written: readonly Written[]): readonly Diagnostic[] {
+function validateGeneratedLab(file: string, yaml: string, written: readonly ImportedFile[]): readonly Diagnostic[] {
   const source = parseLabSource(file, Buffer.from(yaml));
   if (!source.ok) return source.error;
   const filesByPath = new Map(written.map((w) => [`./${w.path}`, w]));

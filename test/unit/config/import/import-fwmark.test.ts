@@ -34,7 +34,7 @@ describe('importing a fwmark service', () => {
     );
     expect(lab.services.map((s) => s.entry)).toEqual([{ kind: 'mark', mark: 7 }]);
     expect(lab.nodes.find((n) => n.kind === 'director')?.interfaces[0]?.addresses[0]?.address).toBe('10.0.0.77');
-    expect(lost.join('\n')).toMatch(/lb2\.txt:1 .*no mark for packets to an address is/);
+    expect(lost.join('\n')).toMatch(/lb2\.txt:1 .*contains no .* destination-based firewall marks/);
   });
   it('supports ipvsadm rules and a health check port shared by all services of the mark', () => {
     const rules = '-A PREROUTING -d 10.0.0.100/32 -p udp -m udp --dport 53:54 -j MARK --set-mark 7\n';
@@ -67,7 +67,9 @@ describe('importing a fwmark service', () => {
       { confs: ['k.conf'], facts: true },
     );
     expect([lab.services.map((s) => s.vip), lab.untestedServices]).toEqual([['10.0.0.101'], ['fwm 7']]);
-    expect(lost.join('\n')).toMatch(/^k\.conf:1 fwmark 7 is not carried over: only rules of the firewall say/m);
+    expect(lost.join('\n')).toMatch(
+      /^k\.conf:1 fwmark 7 was not imported: its address and port are defined only by firewall rules/m,
+    );
   });
 });
 
@@ -84,24 +86,24 @@ describe('a firewall mark for all ports of an address', () => {
   ])('uses and reports the port of a %s', (_, conf) => {
     expect(importedServices(RULE, conf)).toEqual([`tcp 10.0.0.100:443 ${ENTRY}`]);
     expect(importWarnings(conf)).toMatch(
-      /^k\.conf:1 fwmark 7 is for every port of 10\.0\.0\.100; the lab has port 443 of them$/m,
+      /^k\.conf:1 fwmark 7 covers all ports of 10\.0\.0\.100; the lab uses only port 443$/m,
     );
   });
   it('is left untested if no port is specified', () =>
     expect(importWarnings(CONF)).toMatch(
-      /^k\.conf:1 fwmark 7 is not carried over: the firewall marks packets to every port/m,
+      /^k\.conf:1 fwmark 7 was not imported: the firewall marks packets to all ports/m,
     ));
   it('is reported at its rule if the port range is too large', () =>
     expect(
       importWarnings(CONF, '-A PREROUTING -d 10.0.0.100/32 -p tcp --dport 10000:20000 -j MARK --set-mark 7\n'),
-    ).toMatch(/^facts\/lb1\.txt:1 ports 10000:20000 of mark 7 are not carried over: more than 256 ports/m));
+    ).toMatch(/^facts\/lb1\.txt:1 ports 10000:20000 of mark 7 were not imported: more than 256 ports/m));
 });
 
 describe('a virtual_server without a protocol', () => {
   it('defaults to UDP like keepalived and is reported', () => {
     const { lab, lost } = importFixture({ 'k.conf': `virtual_server 10.0.0.100 80 {\n${REAL_SERVERS}}\n` });
     expect(lab.services[0]?.protocol).toBe('udp');
-    expect(lost).toEqual([expect.stringMatching(/^k\.conf:1 .* keepalived takes UDP; add protocol TCP/)]);
+    expect(lost).toEqual([expect.stringMatching(/^k\.conf:1 .* keepalived defaults to UDP; add protocol TCP/)]);
   });
 });
 
@@ -129,8 +131,8 @@ untested: ${untested}
     ]);
   });
   it.each([
-    ['[tcp 10.0.0.100:80]', /tcp 10\.0\.0\.100:80 is service "web", which the lab tests/],
-    ['[10.0.0.100:25]', /expected a service as a table has it: tcp 10\.0\.0\.100:25/],
+    ['[tcp 10.0.0.100:80]', /tcp 10\.0\.0\.100:80 is already tested as service "web"/],
+    ['[10.0.0.100:25]', /expected a virtual service such as tcp 10\.0\.0\.100:25/],
     ['[]', /expected at least one service/],
   ])('rejects %s', (untested, expected) => expect(collectLabErrors(labYaml(untested)).join('\n')).toMatch(expected));
 });

@@ -38,13 +38,13 @@ virtual_server 10.0.0.37 53 {
 `,
     });
     expect(lab.nodes.find((n) => n.kind === 'switch')?.interfaces[0]?.addresses[0]?.address).toBe('10.0.0.1');
-    expect(guesses.join()).not.toMatch(/router’s address/);
+    expect(guesses.map((g) => g.text).join()).not.toMatch(/router's address/);
   });
 
   it('imports an IPv6 VIP on a different interface than the adverts (OpenStack Neutron)', () => {
     const { lab, lost } = importFixture({ 'k.conf': neutronConf('2001:db8::1/64 dev qr-1') });
     expect(lab.vrrp[0]?.addresses.map((a) => a.address)).toEqual(['169.254.0.1', '10.0.0.1', '2001:db8::1']);
-    expect(lost.join()).not.toMatch(/not carried over/);
+    expect(lost.join()).not.toMatch(/not imported/);
   });
 
   it('expects no particular master when priorities are equal', () => {
@@ -62,9 +62,7 @@ virtual_server 10.0.0.37 53 {
       { fault: { text: 'kill:lb2' } },
     ]);
     expect(importPair(50).lab.scenario).toMatchObject([{ fault: { text: 'kill:lb1' } }]);
-    expect(importPair(50).lost.join()).toMatch(
-      /a\.conf:1 which director is master of "V" is not tested: lb1 and lb2 have/,
-    );
+    expect(importPair(50).lost.join()).toMatch(/a\.conf:1 the master of "V" is not checked: lb1 and lb2 have/);
   });
 
   it('tests a VIP without virtual servers by having the directors serve requests', () => {
@@ -95,7 +93,7 @@ virtual_server 10.0.0.37 53 {
     ]);
     // The first address determines the family; keepalived ignores addresses of the other family.
     expect(importPair().lost.join()).toMatch(
-      /a\.conf:9 .*keepalived ignores this address, as the first one is of IPv6/,
+      /a\.conf:9 .*keepalived ignores this address because the first one is IPv6/,
     );
     // With no_accept the director drops packets to the VIP, so it cannot respond.
     expect(importPair('no_accept').lab.scenario.map((s) => s.kind)).toEqual(['check']);
@@ -145,7 +143,7 @@ virtual_server 10.0.0.200 3306 {
     expect(importPair('10.0.0.12').lab.scenario).toMatchObject([{ kind: 'check' }, { fault: { text: 'kill:lb1' } }]);
     expect(importPair('10.0.0.12').lost).toEqual([
       expect.stringMatching(
-        /^a\.conf:7 service tcp 10\.0\.0\.200:3306 is not carried over: each director gives it to another machine/,
+        /^a\.conf:7 service tcp 10\.0\.0\.200:3306 was not imported: each director forwards it to a different single server/,
       ),
     ]);
     expect(importPair('10.0.0.11').lab.services).toHaveLength(1);
@@ -181,7 +179,7 @@ virtual_server 10.0.0.200 3306 {
 `,
     });
     expect(lab.services.map((s) => s.vip)).toEqual(['10.96.0.10']);
-    expect(lost.join()).toMatch(/127\.0\.0\.1:30080 is not carried over/);
+    expect(lost.join()).toMatch(/127\.0\.0\.1:30080 was not imported/);
   });
 
   it('skips and reports a director with nothing to import', () => {
@@ -194,7 +192,7 @@ virtual_server 10.0.0.200 3306 {
     const { lab, lost } = importFixture({ 'a.conf': conf('virtual_router_id 1'), 'b.conf': conf('') });
     expect(lab.nodes.map((n) => n.name)).toEqual(['lb1']);
     expect(lost.join()).toMatch(
-      /b\.conf:1 there is no virtual_server and no vrrp_instance .* its director is left out/,
+      /b\.conf:1 this file has no supported virtual_server or vrrp_instance; its director was not imported/,
     );
   });
 
@@ -216,7 +214,7 @@ virtual_server 10.0.0.200 3306 {
     ]);
     const copy = String(written.find((w) => w.path.endsWith('keepalived.conf'))?.bytes);
     expect(copy).toMatch(/^ {2}@lb1 priority 150\n {2}@\^lb1 priority 90\n {2}@lb02 garp/m);
-    expect(lost.join()).toMatch(/"LB-Prod-EU-West-01" is "lb1" in the lab/);
+    expect(lost.join()).toMatch(/renamed "LB-Prod-EU-West-01" to "lb1" in the lab/);
   });
 
   it('keeps director names unique across files and peers', () => {
@@ -243,7 +241,7 @@ virtual_server 10.0.0.200 3306 {
     const copy = conf(1, `@lb2 priority 9\n  ${hosts}`);
     expect(directorNames({ 'a/k.conf': copy, 'b/k.conf': copy })).toEqual(['lb2', 'lb1', 'lb3']);
     expect(importFixture({ 'a/k.conf': copy, 'b/k.conf': copy }).lost.join()).toMatch(
-      /b\/k.conf:1 lb2 and .* as an earlier file/,
+      /b\/k.conf:1 already configured by an earlier file, so ignored here: lb2 and /,
     );
     expect(directorNames({ 'a.conf': conf(1, ''), 'b.conf': conf(2, '@lb1 priority 9') })).toEqual(['lb2', 'lb1']);
     expect(directorNames({ 'a.conf': conf(1, '@lb2 priority 9\n  unicast_peer { 10.0.1.3 }') })).toEqual([

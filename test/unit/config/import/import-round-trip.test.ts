@@ -29,7 +29,7 @@ function comparableService(service: Service): unknown {
     persistence,
     hashesPort,
     tunnel,
-    reals: realServers,
+    realServers,
     health: comparableHealthCheck(service),
     quorum: quorum?.weight ?? 1,
     sorry: sorry?.address,
@@ -57,10 +57,10 @@ function comparableInstances({ vrrp }: Lab) {
     }) => ({
       id,
       version,
-      advert: advertIntervalMs,
+      advertIntervalMs,
       preempt,
       unicast,
-      refresh: garpRefreshMs,
+      garpRefreshMs,
       vmac,
       ...(syncDaemon ? { syncDaemon } : {}),
       ...(track.length > 0 ? {} : { priorities: members.map((m) => m.priority) }),
@@ -114,12 +114,12 @@ describe('importing multiple configurations', () => {
     const conf = virtualServerConf('10.0.0.100 80');
     const { lab, lost } = importFixture({ 'a.conf': conf, 'b.conf': conf });
     expect(getDirectors(lab).map((d) => d.name)).toEqual(['lb1']);
-    expect(lost.join()).toMatch(/b\.conf:1 this director is not carried over: no vrrp_instance/);
+    expect(lost.join()).toMatch(/b\.conf:1 this director was not imported: it shares no vrrp_instance/);
   });
   it('fails and lists the omissions if nothing can be imported', () => {
     const conf = virtualServerConf('fwmark 7');
     expect(tryImportFixture({ 'a.conf': conf, 'b.conf': conf })).toMatch(
-      /fwmark 7 is not carried over[\s\S]*nothing to make a lab of/,
+      /fwmark 7 was not imported[\s\S]*nothing to import/,
     );
   });
   it('accepts timeouts without an importable service', () => {
@@ -130,6 +130,6 @@ describe('importing multiple configurations', () => {
   });
   it('reports a sync daemon on an interface without a VRRP instance', () => {
     const conf = `global_defs {\n  lvs_sync_daemon eth7\n}\n${virtualServerConf('10.0.0.100 80')}`;
-    expect(importFixture({ 'a.conf': conf }).lost.join()).toMatch(/a\.conf:2 lvs_sync_daemon is not carried over/);
+    expect(importFixture({ 'a.conf': conf }).lost.join()).toMatch(/a\.conf:2 lvs_sync_daemon was not imported/);
   });
 });

@@ -1,0 +1,195 @@
+import { MODES } from '../../core/model/keywords.ts';
+import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
+import { type Address, isLoopback, subnetContains } from '../../core/net/cidr.ts';
+import type { VirtualServerConfig } from '../keepalived/config-model.ts';
+import { toServedProtocol } from '../resolve/app.ts';
+import type { ImportContext } from './context.ts';
+import { findHighestPriorityMember, type ImportedDirector, isUnconfiguredPeer } from './directors.ts';
+import { type ImportSection, toYamlMap, unwrapSingle } from './document.ts';
+import { inferAppFromCheckers, listHealthCheckPorts } from './health.ts';
+import { formatInferredSubnet } from './segments.ts';
+import type { AddressAssignment, InferredServer } from './topology.ts';
+
+/** The port on which directors respond to the client if there are no services. */
+const PROBE_PORT = '80/tcp';
+
+type RouteEntry = readonly [destination: string, gateway: string];
+
+/** Adds the client, routers, directors and servers to the `nodes` section. */
+export function addImportedNodes(nodes: ImportSection, context: ImportContext): void {
+  const { client, router, backendRouters, servers, directors } = context.topology;
+  const clientRoutes = router.filter((a) => a.segment === client[0]?.segment).map((a) => toDefaultRoute(a.address));
+  if (client.length > 0)
+    nodes.add(
+      'client',
+      { kind: 'client', ...buildInterfaces(client), routes: toYamlMap(clientRoutes) },
+      { guesses: describeGuessedAddresses(client, 'the client') },
+    );
+  if (router.length > 0)
+    nodes.add(
+      'gw',
+      { kind: 'switch', ...buildInterfaces(router) },
+      { guesses: describeGuessedAddresses(router, 'the router') },
+    );
+  for (const [i, { front, back, via }] of backendRouters.entries()) {
+    const subnets = back.map((a) => formatInferredSubnet(a.subnet)).join(' and ');
+    const guesses = [
+      `${subnets} is behind a router whose gateway is ${via.text}: no VRRP instance has an address there`,
+      ...describeGuessedAddresses([front, ...back], 'this router'),
+    ];
+    const node = { kind: 'switch', ...buildInterfaces([front, ...back]), routes: toYamlMap([toDefaultRoute(via)]) };
+    nodes.add(`inner${i === 0 ? '' : i + 1}`, node, { guesses });
+  }
+  for (const director of context.input.directors) addDirector(nodes, director, context);
+  for (const server of new Set(servers.values())) if (!directors.has(server.name)) addServer(nodes, server, context);
+}
+
+function addDirector(nodes: ImportSection, director: ImportedDirector, context: ImportContext): void {
+  const { input, topology, services, probeTarget } = context;
+  const { name, generated } = director;
+  const assignments = topology.directors.get(name) ?? [];
+  const guesses = describeGuessedAddresses(assignments, name);
+  if (isUnconfiguredPeer(director, input.directors))
+    guesses.unshift(`no configuration was provided for ${name}, so the lab generates one`);
+  const node = nodes.addSection(name, { origin: { kind: 'director', name }, guesses });
+  node.add('kind', 'director');
+  const interfaces = buildInterfaces(assignments);
+  const segments = topology.segments.filter((s) => s.name in interfaces);
+  for (const segment of segments) node.add(segment.name, interfaces[segment.name]);
+  const devices = segments.filter((s) => s.devices.has(name)).map((s) => [s.name, s.devices.get(name)] as const);
+  if (!generated) node.addOptional('interface_names', toYamlMap(devices));
+  node.addOptional('routes', toYamlMap(listDirectorRoutes(director, context)));
+  const lips = (topology.lips.get(name) ?? []).map((lip) => lip.text);
+  if (lips.length > 0) node.add('lips', lips);
+  const ports = services.flatMap(({ config }) =>
+    config.sorry && isLoopback(config.sorry.address) ? listSorryPorts(config) : [],
+  );
+  if (probeTarget?.shared.members.some((m) => m.director === name)) ports.push(PROBE_PORT);
+  if (ports.length > 0) node.addOptional('serve', new Set(ports));
+  const copies = input.copies.get(name);
+  if (!copies || generated) return;
+  node.add('keepalived', copies.keepalived);
+  if (Object.keys(copies.files).length === 0) return;
+  const files = node.addSection('files');
+  for (const [path, copy] of Object.entries(copies.files)) files.addOptional(path, copy, undefined, `files:${path}`);
+}
+
+function listDirectorRoutes({ name, machine }: ImportedDirector, { topology }: ImportContext): readonly RouteEntry[] {
+  const subnets = (topology.directors.get(name) ?? []).map((a) => a.subnet);
+  const routes = [
+    ...[4, 6]
+      .flatMap((family) => topology.router.find((a) => a.address.family === family && subnets.includes(a.subnet)) ?? [])
+      .map((a) => toDefaultRoute(a.address)),
+    ...topology.backendRouters.flatMap(({ front, back }) =>
+      back.map((a): RouteEntry => [formatInferredSubnet(a.subnet), front.address.text]),
+    ),
+    ...(machine?.routes ?? [])
+      .filter((r) => r.to !== 'default' && subnets.some((subnet) => subnetContains(subnet, r.via)))
+      .map((r): RouteEntry => [r.to, r.via.text]),
+  ];
+  return [...new Map(routes.map((route) => [route.join(), route])).values()];
+}
+
+function addServer(nodes: ImportSection, server: InferredServer, context: ImportContext): void {
+  const services = context.services.map((s) => s.config);
+  const findRealServers = (s: VirtualServerConfig) => s.realServers.filter((r) => hasAddress(server, r.address));
+  const sorryServices = services.filter((s) => s.sorry && hasAddress(server, s.sorry.address));
+  const isRealServer = services.some((s) => findRealServers(s).length > 0);
+  const ports = isRealServer
+    ? services.flatMap((s) => findRealServers(s).flatMap((r) => listHealthCheckPorts(s, r)))
+    : sorryServices.flatMap(listSorryPorts);
+  // A sorry server that receives packets addressed to the VIP must be set up like a real server.
+  const needsVip = sorryServices.some((s) => modes[s.mode].forwardingPath.target === 'vip');
+  const { routes, guesses } = inferReturnRoutes(server, context);
+  const node = {
+    kind: isRealServer || needsVip ? 'realserver' : 'host',
+    ...buildInterfaces(server.assignments),
+    routes: toYamlMap(routes),
+    serve: ports.length > 0 ? new Set(ports) : undefined,
+  };
+  nodes.add(server.name, node, { origin: { kind: 'real', name: server.assignments[0]?.address.text ?? '' }, guesses });
+}
+
+/** Chooses a server's default routes from the machine facts, or else from the forwarding modes of its services. */
+function inferReturnRoutes(
+  server: InferredServer,
+  { input, topology, services, instances, pinnedServers }: ImportContext,
+): { readonly routes: readonly RouteEntry[]; readonly guesses: readonly string[] } {
+  const machine = input.machines.find((m) => m.addresses.some((a) => hasAddress(server, a.address)));
+  const masters = instances.flatMap((s) => findHighestPriorityMember(s)?.director ?? []);
+  const directorAddresses = [...masters, ...topology.directors.keys()].flatMap((d) => topology.directors.get(d) ?? []);
+  const vips = instances.flatMap((s) => s.instance.vips.map((v) => v.address));
+  const usedModes = MODES.filter((m) => server.modes.has(m));
+  const directReplyMode = usedModes.find((m) => modes[m].forwardingPath.replySender === 'others');
+  const lips = usedModes.some((m) => modes[m].needsLips) ? [...topology.lips.values()].flat() : [];
+  const gateways = new Map<number, Address>();
+  const guesses: string[] = [];
+  for (const { subnet, address } of server.assignments) {
+    if (gateways.has(address.family)) continue;
+    const findOnSubnet = (list: readonly AddressAssignment[]) => list.find((a) => a.subnet === subnet)?.address;
+    const director = findOnSubnet(directorAddresses);
+    const router = findOnSubnet(topology.router);
+    const localVips = vips.filter((vip) => subnetContains(subnet, vip));
+    const actualGateway = machine?.routes.find((r) => r.to === 'default' && subnetContains(subnet, r.via))?.via;
+    let gateway = [...localVips, director, router].find((a) => a && a.text === actualGateway?.text);
+    // NAT replies must pass through the director, and so must replies to a LIP on another subnet.
+    const repliesViaDirector =
+      usedModes.some((m) => requiresDirectorAsGateway(modes[m].forwardingPath)) ||
+      lips.some((lip) => lip.family === address.family && !subnetContains(subnet, lip));
+    if (!gateway && repliesViaDirector) {
+      const failoverGateway =
+        localVips.find((vip) => !services.some((s) => s.config.vip.text === vip.text)) ??
+        localVips[0] ??
+        findOnSubnet(topology.backendRouters.flatMap((r) => r.back));
+      gateway = failoverGateway ?? director;
+      if (!gateway) continue;
+      if (!failoverGateway && input.directors.length > 1) {
+        pinnedServers.add(server);
+        guesses.push(
+          `${server.name}'s gateway is a director's fixed address, which does not fail over: no VRRP instance has an address in ${formatInferredSubnet(subnet)}`,
+        );
+      }
+      if (directReplyMode)
+        guesses.push(
+          `${server.name} serves both NAT and ${directReplyMode.toUpperCase()}, so its replies go through the director`,
+        );
+    }
+    if (directReplyMode) gateway ??= router;
+    if (gateway) gateways.set(address.family, gateway);
+  }
+  return { routes: [...gateways.values()].map(toDefaultRoute), guesses };
+}
+
+function hasAddress(server: InferredServer, address: Address): boolean {
+  return server.assignments.some((a) => a.address.text === address.text);
+}
+
+function toDefaultRoute(gateway: Address): RouteEntry {
+  return [gateway.family === 4 ? 'default' : '::/0', gateway.text];
+}
+
+/** Returns the sorry server's port as `PORT/PROTOCOL`, if the service has one. */
+function listSorryPorts(service: VirtualServerConfig): readonly string[] {
+  const { sorry, protocol } = service;
+  return sorry ? [`${sorry.port}/${toServedProtocol(inferAppFromCheckers(service) ?? 'http', protocol)}`] : [];
+}
+
+/** Groups a node's addresses by segment name. */
+function buildInterfaces(assignments: readonly AddressAssignment[]): Record<string, unknown> {
+  return Object.fromEntries(
+    assignments.map(({ segment }) => [
+      segment.name,
+      unwrapSingle(assignments.filter((a) => a.segment === segment).map((a) => a.address.text)),
+    ]),
+  );
+}
+
+function describeGuessedAddresses(assignments: readonly AddressAssignment[], owner: string): string[] {
+  return assignments
+    .filter((a) => a.isGuessed)
+    .map(({ segment, subnet, address, isAbsentOnMachine }) =>
+      isAbsentOnMachine
+        ? `${owner}'s address in ${formatInferredSubnet(subnet)}: ip addr shows none, so the lab assigns ${address.text}; otherwise health checks would come from the VIP and get no reply in dr and tun modes`
+        : `${owner}'s address on ${segment.name} is unknown; using the free address ${address.text}`,
+    );
+}
