@@ -34,9 +34,9 @@ function validateYaml(yaml: string): readonly Diagnostic[] | Lab {
 }
 
 /** A successful import: the lab as YAML and resolved, and the warnings with paths relative to the folder. */
-export interface ImportedFixture extends Omit<ImportResult, 'lost'> {
+export interface ImportedFixture extends Omit<ImportResult, 'warnings'> {
   readonly lab: Lab;
-  readonly lost: readonly string[];
+  readonly warnings: readonly string[];
 }
 
 /** Writes the files and imports `confs` (default: all of them). Returns the result, or the errors as text. */
@@ -61,10 +61,10 @@ export function tryImportFixture(
   if (!outcome.ok) return stripFolder(outcome.error.map(formatDiagnostic).join('\n'));
   const lab = validateYaml(outcome.value.yaml);
   if (!('nodes' in lab)) throw new Error('the import produced an invalid lab');
-  const lost = outcome.value.lost.map((l) =>
+  const warnings = outcome.value.warnings.map((l) =>
     stripFolder(`${l.location ? formatConfigLocation(l.location) : ''} ${l.text}`),
   );
-  return { ...outcome.value, lab, lost };
+  return { ...outcome.value, lab, warnings };
 }
 
 /** Like `tryImportFixture`, but throws if the import fails. */

@@ -1,4 +1,15 @@
-import { Document, isCollection, isNode, isPair, LineCounter, Pair, parseDocument, YAMLMap, YAMLSeq } from 'yaml';
+import {
+  Document,
+  isCollection,
+  isNode,
+  isPair,
+  LineCounter,
+  Pair,
+  parseDocument,
+  Scalar,
+  YAMLMap,
+  YAMLSeq,
+} from 'yaml';
 import { formatConfigLocation } from '../keepalived/notes.ts';
 import type { ConfigLocation } from '../keepalived/source-location.ts';
 import { type EntryOrigin, type EntrySource, getOriginKey, type ImportExclusions } from './input.ts';
@@ -118,7 +129,12 @@ export class ImportSection {
 export function toYamlMap(entries: readonly (readonly [string, unknown])[]): YAMLMap | undefined {
   if (entries.length === 0) return undefined;
   const map = new YAMLMap();
-  map.items = entries.map(([key, value]) => new Pair(key, value));
+  map.items = entries.map(([key, value]) => {
+    const keyNode = new Scalar(key);
+    // YAML 1.1 parsers reject an unquoted `::/0` in a flow mapping.
+    if (key.includes(':')) keyNode.type = Scalar.QUOTE_DOUBLE;
+    return new Pair(keyNode, value);
+  });
   return map;
 }
 

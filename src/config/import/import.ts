@@ -44,7 +44,7 @@ export interface ImportResult {
   readonly written: readonly ImportedFile[];
   /** Guesses, each with the line of the lab file. */
   readonly guesses: readonly { readonly line: number; readonly text: string }[];
-  readonly lost: readonly ImportWarning[];
+  readonly warnings: readonly ImportWarning[];
   readonly services: number;
   readonly directors: number;
 }
@@ -74,7 +74,7 @@ export function importLab(
   return ok({
     ...result.value,
     guesses: result.value.guesses.map(redactNote),
-    lost: result.value.lost.map(redactNote),
+    warnings: result.value.warnings.map(redactNote),
   });
 }
 
@@ -105,7 +105,7 @@ function buildImportedLab(
         inputs: [...notes.inputs.keys(), ...parsed.written.map((copy) => copy.original)],
         written: parsed.written,
         guesses,
-        lost: notes.getWarnings(),
+        warnings: notes.getWarnings(),
         services,
         directors: parsed.input.directors.length,
       });

@@ -100,8 +100,8 @@ describe('importing tunnels', () => {
   const conf = (kind: string, realServer = '') =>
     `virtual_server 10.0.0.100 80 { protocol TCP\nlb_kind ${kind}\nreal_server 10.1.0.2 80 { }\nreal_server 10.1.0.3 80 {\n${realServer}\n}\n}\n`;
   const importTunnel = (files: Readonly<Record<string, string>>) => {
-    const { lab, lost } = importFixture(files);
-    return [lab.services[0]?.tunnel, lost.filter((t) => t.includes('tunnel'))];
+    const { lab, warnings } = importFixture(files);
+    return [lab.services[0]?.tunnel, warnings.filter((t) => t.includes('tunnel'))];
   };
   it('carries the tunnel options over to the lab', () => {
     const gre = { kind: 'gre', checksum: true };
@@ -118,7 +118,7 @@ describe('importing tunnels', () => {
     'reports a tunnel that a lab file cannot express: %j',
     (text) => {
       const other = 'virtual_server 10.0.0.100 81 { protocol TCP\nlb_kind DR\nreal_server 10.0.0.2 81 { }\n}\n';
-      expect(importFixture({ 'k.conf': text + other }).lost.join()).toMatch(
+      expect(importFixture({ 'k.conf': text + other }).warnings.join()).toMatch(
         /k\.conf:1 .*a lab file has one tunnel for a service/,
       );
     },

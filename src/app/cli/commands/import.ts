@@ -34,7 +34,7 @@ export async function runImport(
     printError(imported.error.map(formatDiagnostic).join('\n'));
     return EXIT_CODES.usage;
   }
-  const { yaml, written, guesses, lost, services, directors } = imported.value;
+  const { yaml, written, guesses, warnings, services, directors } = imported.value;
   for (const { path } of written) assertNewPath(options.dir, path);
   const modes = getDerivedModes(imported.value.inputs, options.dir);
   for (const { path, bytes, mode } of written) {
@@ -49,11 +49,11 @@ export async function runImport(
   print(`wrote ${file}: ${pluralize(directors, 'director')}, ${pluralize(services, 'service')}`);
   if (guesses.length > 0) print(`\nassumptions (${guesses.length}); review them in the lab file:`);
   for (const { line, text } of guesses) print(`  ${file}:${line} ${text}`);
-  if (lost.length > 0) print('\nnot imported or not checked:');
-  for (const { location, text } of lost) print(`  ${location ? `${formatConfigLocation(location)} ` : ''}${text}`);
+  if (warnings.length > 0) print('\nnot imported or not checked:');
+  for (const { location, text } of warnings) print(`  ${location ? `${formatConfigLocation(location)} ` : ''}${text}`);
   const loaded = readLabFile(file);
-  const warnings = loaded.ok ? lintLab(loaded.value) : [];
-  if (warnings.length > 0) print(`\n${formatLintWarnings(warnings)}`);
+  const lintWarnings = loaded.ok ? lintLab(loaded.value) : [];
+  if (lintWarnings.length > 0) print(`\n${formatLintWarnings(lintWarnings)}`);
   print(`\n  lab up ${file}     start the lab\n  lab test ${file}   test the lab`);
   return EXIT_CODES.ok;
 }

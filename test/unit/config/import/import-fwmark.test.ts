@@ -28,13 +28,13 @@ describe('importing a fwmark service', () => {
   it('reads rules and addresses from one file and reports a file with nothing usable', () => {
     const rule = '-A PREROUTING -d 10.0.0.100/32 -p tcp --dport 80 -j MARK --set-mark 7\n';
     const ipAddrOutput = '2: eth0: <UP> mtu 1500\n    inet 10.0.0.77/24 scope global eth0\n';
-    const { lab, lost } = importFixture(
+    const { lab, warnings } = importFixture(
       { 'k.conf': CONF, 'facts/lb1.txt': ipAddrOutput + rule, 'facts/lb2.txt': rule.replace('-d 10.0.0.100/32 ', '') },
       { confs: ['k.conf'], facts: true },
     );
     expect(lab.services.map((s) => s.entry)).toEqual([{ kind: 'mark', mark: 7 }]);
     expect(lab.nodes.find((n) => n.kind === 'director')?.interfaces[0]?.addresses[0]?.address).toBe('10.0.0.77');
-    expect(lost.join('\n')).toMatch(/lb2\.txt:1 .*contains no .* destination-based firewall marks/);
+    expect(warnings.join('\n')).toMatch(/lb2\.txt:1 .*contains no .* destination-based firewall marks/);
   });
   it('supports ipvsadm rules and a health check port shared by all services of the mark', () => {
     const rules = '-A PREROUTING -d 10.0.0.100/32 -p udp -m udp --dport 53:54 -j MARK --set-mark 7\n';
@@ -62,12 +62,12 @@ describe('importing a fwmark service', () => {
     '-A PREROUTING -s 10.1.0.0/16 -d 10.0.0.100/32 -p tcp --dport 80 -j MARK --set-mark 7\n',
   ])('leaves it untested if %j gives no usable address and port', (rules) => {
     const otherService = 'virtual_server 10.0.0.101 80 {\nprotocol TCP\nlb_kind DR\nreal_server 10.0.0.2 80 { }\n}\n';
-    const { lab, lost } = importFixture(
+    const { lab, warnings } = importFixture(
       { 'k.conf': CONF + otherService, 'facts/lb1.txt': rules },
       { confs: ['k.conf'], facts: true },
     );
     expect([lab.services.map((s) => s.vip), lab.untestedServices]).toEqual([['10.0.0.101'], ['fwm 7']]);
-    expect(lost.join('\n')).toMatch(
+    expect(warnings.join('\n')).toMatch(
       /^k\.conf:1 fwmark 7 was not imported: its address and port are defined only by firewall rules/m,
     );
   });
@@ -79,7 +79,7 @@ describe('a firewall mark for all ports of an address', () => {
     importFixture(
       { 'k.conf': `${conf}virtual_server 10.0.0.101 80 {\nprotocol TCP\n${REAL_SERVERS}}\n`, 'facts/lb1.txt': rules },
       { confs: ['k.conf'], facts: true },
-    ).lost.join('\n');
+    ).warnings.join('\n');
   it.each([
     ['real server', CONF.replace('10.0.0.3 0', '10.0.0.3 443')],
     ['check', CONF.replace('10.0.0.2 { }', '10.0.0.2 {\nTCP_CHECK {\nconnect_port 443\n}\n}')],
@@ -101,9 +101,9 @@ describe('a firewall mark for all ports of an address', () => {
 
 describe('a virtual_server without a protocol', () => {
   it('defaults to UDP like keepalived and is reported', () => {
-    const { lab, lost } = importFixture({ 'k.conf': `virtual_server 10.0.0.100 80 {\n${REAL_SERVERS}}\n` });
+    const { lab, warnings } = importFixture({ 'k.conf': `virtual_server 10.0.0.100 80 {\n${REAL_SERVERS}}\n` });
     expect(lab.services[0]?.protocol).toBe('udp');
-    expect(lost).toEqual([expect.stringMatching(/^k\.conf:1 .* keepalived defaults to UDP; add protocol TCP/)]);
+    expect(warnings).toEqual([expect.stringMatching(/^k\.conf:1 .* keepalived defaults to UDP; add protocol TCP/)]);
   });
 });
 

@@ -42,9 +42,9 @@ virtual_server 10.0.0.37 53 {
   });
 
   it('imports an IPv6 VIP on a different interface than the adverts (OpenStack Neutron)', () => {
-    const { lab, lost } = importFixture({ 'k.conf': neutronConf('2001:db8::1/64 dev qr-1') });
+    const { lab, warnings } = importFixture({ 'k.conf': neutronConf('2001:db8::1/64 dev qr-1') });
     expect(lab.vrrp[0]?.addresses.map((a) => a.address)).toEqual(['169.254.0.1', '10.0.0.1', '2001:db8::1']);
-    expect(lost.join()).not.toMatch(/not imported/);
+    expect(warnings.join()).not.toMatch(/not imported/);
   });
 
   it('expects no particular master when priorities are equal', () => {
@@ -62,7 +62,7 @@ virtual_server 10.0.0.37 53 {
       { fault: { text: 'kill:lb2' } },
     ]);
     expect(importPair(50).lab.scenario).toMatchObject([{ fault: { text: 'kill:lb1' } }]);
-    expect(importPair(50).lost.join()).toMatch(/a\.conf:1 the master of "V" is not checked: lb1 and lb2 have/);
+    expect(importPair(50).warnings.join()).toMatch(/a\.conf:1 the master of "V" is not checked: lb1 and lb2 have/);
   });
 
   it('tests a VIP without virtual servers by having the directors serve requests', () => {
@@ -92,7 +92,7 @@ virtual_server 10.0.0.37 53 {
       ['lb2', [80]],
     ]);
     // The first address determines the family; keepalived ignores addresses of the other family.
-    expect(importPair().lost.join()).toMatch(
+    expect(importPair().warnings.join()).toMatch(
       /a\.conf:9 .*keepalived ignores this address because the first one is IPv6/,
     );
     // With no_accept the director drops packets to the VIP, so it cannot respond.
@@ -141,7 +141,7 @@ virtual_server 10.0.0.200 3306 {
     const importPair = (secondRealServer: string) =>
       importFixture({ 'a.conf': conf(100, '10.0.0.11'), 'b.conf': conf(90, secondRealServer) });
     expect(importPair('10.0.0.12').lab.scenario).toMatchObject([{ kind: 'check' }, { fault: { text: 'kill:lb1' } }]);
-    expect(importPair('10.0.0.12').lost).toEqual([
+    expect(importPair('10.0.0.12').warnings).toEqual([
       expect.stringMatching(
         /^a\.conf:7 service tcp 10\.0\.0\.200:3306 was not imported: each director forwards it to a different single server/,
       ),
@@ -159,11 +159,11 @@ virtual_server 10.0.0.200 3306 {
   }
 }
 `;
-    const { lab, lost } = importFixture({
+    const { lab, warnings } = importFixture({
       'a.conf': `${instanceConf(1)}${instanceConf(2)}`,
       'b.conf': `${instanceConf(1)}${instanceConf(2)}`,
     });
-    expect(lost.filter((text) => text.includes('instance'))).toEqual([]);
+    expect(warnings.filter((text) => text.includes('instance'))).toEqual([]);
     expect(lab.vrrp.map((v) => [v.members[0]?.device, v.addresses.map((a) => a.address)])).toEqual([
       ['eth1', ['fe80::1', '2001:db8:1::1']],
       ['eth2', ['fe80::1', '2001:db8:2::1']],
@@ -171,7 +171,7 @@ virtual_server 10.0.0.200 3306 {
   });
 
   it('skips services on loopback addresses (kube-proxy)', () => {
-    const { lab, lost } = importFixture({
+    const { lab, warnings } = importFixture({
       'rules.txt': `-A -t 10.96.0.10:53 -s rr
 -a -t 10.96.0.10:53 -r 10.244.0.5:53 -m -w 1
 -A -t 127.0.0.1:30080 -s rr
@@ -179,7 +179,7 @@ virtual_server 10.0.0.200 3306 {
 `,
     });
     expect(lab.services.map((s) => s.vip)).toEqual(['10.96.0.10']);
-    expect(lost.join()).toMatch(/127\.0\.0\.1:30080 was not imported/);
+    expect(warnings.join()).toMatch(/127\.0\.0\.1:30080 was not imported/);
   });
 
   it('skips and reports a director with nothing to import', () => {
@@ -189,15 +189,15 @@ virtual_server 10.0.0.200 3306 {
   virtual_ipaddress { 10.0.0.37/24 }
 }
 `;
-    const { lab, lost } = importFixture({ 'a.conf': conf('virtual_router_id 1'), 'b.conf': conf('') });
+    const { lab, warnings } = importFixture({ 'a.conf': conf('virtual_router_id 1'), 'b.conf': conf('') });
     expect(lab.nodes.map((n) => n.name)).toEqual(['lb1']);
-    expect(lost.join()).toMatch(
+    expect(warnings.join()).toMatch(
       /b\.conf:1 this file has no supported virtual_server or vrrp_instance; its director was not imported/,
     );
   });
 
   it('renames hosts whose names are not valid node names', () => {
-    const { lab, lost, written } = importFixture({
+    const { lab, warnings, written } = importFixture({
       'k.conf': `vrrp_instance V {
   interface eth0
   virtual_router_id 1
@@ -214,7 +214,7 @@ virtual_server 10.0.0.200 3306 {
     ]);
     const copy = String(written.find((w) => w.path.endsWith('keepalived.conf'))?.bytes);
     expect(copy).toMatch(/^ {2}@lb1 priority 150\n {2}@\^lb1 priority 90\n {2}@lb02 garp/m);
-    expect(lost.join()).toMatch(/renamed "LB-Prod-EU-West-01" to "lb1" in the lab/);
+    expect(warnings.join()).toMatch(/renamed "LB-Prod-EU-West-01" to "lb1" in the lab/);
   });
 
   it('keeps director names unique across files and peers', () => {
@@ -240,7 +240,7 @@ virtual_server 10.0.0.200 3306 {
     ]);
     const copy = conf(1, `@lb2 priority 9\n  ${hosts}`);
     expect(directorNames({ 'a/k.conf': copy, 'b/k.conf': copy })).toEqual(['lb2', 'lb1', 'lb3']);
-    expect(importFixture({ 'a/k.conf': copy, 'b/k.conf': copy }).lost.join()).toMatch(
+    expect(importFixture({ 'a/k.conf': copy, 'b/k.conf': copy }).warnings.join()).toMatch(
       /b\/k.conf:1 already configured by an earlier file, so ignored here: lb2 and /,
     );
     expect(directorNames({ 'a.conf': conf(1, ''), 'b.conf': conf(2, '@lb1 priority 9') })).toEqual(['lb2', 'lb1']);

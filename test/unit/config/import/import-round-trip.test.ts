@@ -93,7 +93,7 @@ describe('importing a generated configuration', () => {
       const match = reimported.lab.services.find((s) => serviceIdentity(s) === serviceIdentity(service));
       if (match) expect(comparableService(match)).toEqual(comparableService(service));
       else
-        expect(reimported.lost.join('\n')).toContain(
+        expect(reimported.warnings.join('\n')).toContain(
           service.entry?.kind === 'mark' ? 'fwmark' : serviceIdentity(service),
         );
     }
@@ -112,9 +112,9 @@ describe('importing multiple configurations', () => {
 
   it('keeps only the first director without VRRP', () => {
     const conf = virtualServerConf('10.0.0.100 80');
-    const { lab, lost } = importFixture({ 'a.conf': conf, 'b.conf': conf });
+    const { lab, warnings } = importFixture({ 'a.conf': conf, 'b.conf': conf });
     expect(getDirectors(lab).map((d) => d.name)).toEqual(['lb1']);
-    expect(lost.join()).toMatch(/b\.conf:1 this director was not imported: it shares no vrrp_instance/);
+    expect(warnings.join()).toMatch(/b\.conf:1 this director was not imported: it shares no vrrp_instance/);
   });
   it('fails and lists the omissions if nothing can be imported', () => {
     const conf = virtualServerConf('fwmark 7');
@@ -130,6 +130,6 @@ describe('importing multiple configurations', () => {
   });
   it('reports a sync daemon on an interface without a VRRP instance', () => {
     const conf = `global_defs {\n  lvs_sync_daemon eth7\n}\n${virtualServerConf('10.0.0.100 80')}`;
-    expect(importFixture({ 'a.conf': conf }).lost.join()).toMatch(/a\.conf:2 lvs_sync_daemon was not imported/);
+    expect(importFixture({ 'a.conf': conf }).warnings.join()).toMatch(/a\.conf:2 lvs_sync_daemon was not imported/);
   });
 });

@@ -55,7 +55,7 @@ virtual_server 10.1.0.100 80 { protocol TCP
 `;
 
 describe('importing both configurations of a cluster', () => {
-  const { lab, lost, written, guesses } = importFixture({
+  const { lab, warnings, written, guesses } = importFixture({
     'a.conf': clusterConf('MASTER', 100),
     'b.conf': clusterConf('BACKUP', 90),
   });
@@ -126,7 +126,9 @@ describe('importing both configurations of a cluster', () => {
     expect(guesses.every((g) => g.line > 0)).toBe(true);
   });
   it('reports omissions with file and line', () =>
-    expect(lost).toContain('a.conf:12 auth_pass: keepalived uses only the first 8 characters, and so does the lab'));
+    expect(warnings).toContain(
+      'a.conf:12 auth_pass: keepalived uses only the first 8 characters, and so does the lab',
+    ));
   it('generates a contract step and a failover step', () =>
     expect(lab.scenario.map((s) => s.kind)).toEqual(['contract', 'fault']));
 });
@@ -170,13 +172,13 @@ alpha
 sorry_server 10.2.0.9 80
 ${realServers.join('\n')}
 }`;
-    const { lab, lost } = importFixture({ 'a.conf': text });
+    const { lab, warnings } = importFixture({ 'a.conf': text });
     expect(lab.services[0]).toMatchObject({
       health: { probe: { kind: 'custom' }, intervalMs: 5000, timeoutMs: 2000, retry: 4, retryDelayMs: 2000 },
       alpha: true,
       sorry: { address: '10.2.0.9' },
     });
-    expect(lost.join('\n')).toContain(`health check: ${reason}`);
+    expect(warnings.join('\n')).toContain(`health check: ${reason}`);
   });
 });
 
@@ -237,7 +239,7 @@ describe('importing a single configuration', () => {
   });
 
   it('copies includes and scripts to their original paths', () => {
-    const { lab, written, lost } = importFixture(
+    const { lab, written, warnings } = importFixture(
       {
         'k.conf': `include conf.d/*.conf
 vrrp_script chk { script "/etc/keepalived/chk.sh web"
@@ -269,8 +271,8 @@ vrrp_instance V {
     expect(lab.vrrp[0]?.track).toEqual([
       expect.objectContaining({ script: '/etc/keepalived/chk.sh web', weight: -20 }),
     ]);
-    expect(lost.join('\n')).toMatch(/k\.conf:5 the program \/opt\/gone\.sh is not in the configuration's folder/);
-    expect(lost.join('\n')).toMatch(
+    expect(warnings.join('\n')).toMatch(/k\.conf:5 the program \/opt\/gone\.sh is not in the configuration's folder/);
+    expect(warnings.join('\n')).toMatch(
       /k\.conf:11 tracked script "gone" runs \/opt\/gone\.sh, which is not in the node image/,
     );
   });
@@ -318,7 +320,7 @@ virtual_ipaddress { 10.0.0.100/24 } }`.replace('ADDRESS', address);
 
 describe('importing a service', () => {
   it('infers HTTPS or DNS from the health check', () => {
-    const { lab, lost } = importFixture({
+    const { lab, warnings } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 443 { protocol TCP
   protocol TCP
   lb_kind DR
@@ -336,11 +338,11 @@ virtual_server 10.0.0.100 53 { protocol TCP
       ['tcp443', 'https'],
       ['udp53', 'dns'],
     ]);
-    expect(lost.join()).not.toContain('not imported');
+    expect(warnings.join()).not.toContain('not imported');
   });
 
   it('preserves one-packet scheduling, wildcard ports and per-server forwarding methods', () => {
-    const { lab, lost } = importFixture({
+    const { lab, warnings } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 53 { protocol TCP
   protocol UDP
   ops
@@ -368,11 +370,11 @@ virtual_server 10.0.0.100 80 { protocol TCP
       ['tcp', 80, false, ['10.0.0.2:80 dr', '10.0.0.3:80 nat']],
     ]);
     expect(lab.services[1]?.entry).toBeDefined();
-    expect(lost).toEqual([]);
+    expect(warnings).toEqual([]);
   });
 
   it('falls back to NAT for a lowercase forwarding method and skips the service for an unknown one', () => {
-    const { lab, lost } = importFixture({
+    const { lab, warnings } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind dr
   real_server 10.0.0.2 80 { }
@@ -390,10 +392,10 @@ virtual_server 10.0.0.100 82 { protocol TCP
       ['tcp80', 'nat'],
       ['tcp82', 'nat'],
     ]);
-    expect(lost.join()).toMatch(
+    expect(warnings.join()).toMatch(
       /k\.conf:2 unknown forwarding method "dr", so keepalived uses NAT instead; did you mean "DR"\?/,
     );
-    expect(lost.join()).toMatch(
+    expect(warnings.join()).toMatch(
       /k\.conf:6 service tcp 10\.0\.0\.100:81 was not imported: "lb_kind LOCAL" does not specify a known forwarding method/,
     );
   });
@@ -410,7 +412,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
   real_server 127.0.0.1 80 { TCP_CHECK { connect_timeout 1 } }
   real_server ${peerAddress} 80 { TCP_CHECK { connect_timeout 1 } }
 }`;
-    const { lab, lost } = importFixture({
+    const { lab, warnings } = importFixture({
       'a.conf': conf('10.0.0.1', '10.0.0.2'),
       'b.conf': conf('10.0.0.2', '10.0.0.1'),
     });
@@ -418,11 +420,11 @@ virtual_server 10.0.0.100 80 { protocol TCP
       ['lb1', '10.0.0.1'],
       ['lb2', '10.0.0.2'],
     ]);
-    expect(lost).toEqual([]);
+    expect(warnings).toEqual([]);
   });
 
   it('allows a real server to be the sorry server', () => {
-    const { lab, lost } = importFixture({
+    const { lab, warnings } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind DR
   sorry_server 10.0.0.2 80
@@ -430,18 +432,18 @@ virtual_server 10.0.0.100 80 { protocol TCP
   real_server 10.0.0.3 80 { TCP_CHECK { connect_timeout 1 } }
 }`,
     });
-    expect([lab.services[0]?.sorry, lost]).toEqual([{ node: 'rs1', address: '10.0.0.2', port: 80 }, []]);
+    expect([lab.services[0]?.sorry, warnings]).toEqual([{ node: 'rs1', address: '10.0.0.2', port: 80 }, []]);
   });
 
   it.each(['DR', 'TUN'])('allows a sorry server that has the VIP: %s', (method) => {
-    const { lab, lost } = importFixture({
+    const { lab, warnings } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind ${method}
   sorry_server 10.0.0.7 8080
   real_server 10.0.0.2 80 { TCP_CHECK { connect_timeout 1 } }
 }`,
     });
-    expect([lab.services[0]?.sorry, lost]).toEqual([{ node: 'sorry1', address: '10.0.0.7', port: 80 }, []]);
+    expect([lab.services[0]?.sorry, warnings]).toEqual([{ node: 'sorry1', address: '10.0.0.7', port: 80 }, []]);
     expect(lab.nodes.find((n) => n.name === 'sorry1')?.kind).toBe('realserver');
   });
 
@@ -451,12 +453,12 @@ virtual_server 10.0.0.100 80 { protocol TCP
   sorry_server 127.0.0.1 80
   real_server 10.0.0.2 80 { TCP_CHECK { connect_timeout 1 } }
 }`;
-    const { lab, lost } = importFixture({ 'k.conf': conf('DR') });
-    expect([lab.services[0]?.sorry?.address, lost]).toEqual(['127.0.0.1', []]);
+    const { lab, warnings } = importFixture({ 'k.conf': conf('DR') });
+    expect([lab.services[0]?.sorry?.address, warnings]).toEqual(['127.0.0.1', []]);
     expect(lab.nodes.find((n) => n.kind === 'director')?.serve).toEqual([{ port: 80, protocol: 'tcp' }]);
     const natResult = importFixture({ 'k.conf': conf('NAT') });
     expect(natResult.lab.services[0]?.sorry).toBeUndefined();
-    expect(natResult.lost.join()).toMatch(
+    expect(natResult.warnings.join()).toMatch(
       /k\.conf:3 sorry_server 127\.0\.0\.1: in NAT mode the kernel does not forward/,
     );
   });
@@ -484,7 +486,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
 });
 
 describe('directives that cannot work in a lab', () => {
-  const { lab, lost, written } = importFixture({
+  const { lab, warnings, written } = importFixture({
     'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind DR
   real_server 10.0.0.2 80 {
@@ -509,7 +511,7 @@ describe('directives that cannot work in a lab', () => {
     const lines = written[0]?.bytes.toString().split('\n') ?? [];
     expect(lines.flatMap((line, i) => (line.startsWith('#') ? [i + 1] : []))).toEqual([4, 8, 13, 14]);
     expect(lines[7]).toContain('ä');
-    expect(lost).toEqual([
+    expect(warnings).toEqual([
       expect.stringMatching(
         /^k\.conf:4 "uthreshold 1000" is commented out in the lab's copy: .*would exceed a limit below 10000$/,
       ),
@@ -530,7 +532,7 @@ describe('directives that cannot work in a lab', () => {
   ])('comments out a line that keepalived would reject: %s', (line, reason) => {
     const {
       lab: importedLab,
-      lost: warnings,
+      warnings,
       written: copies,
     } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 80 {
@@ -564,7 +566,7 @@ describe('directives that cannot work in a lab', () => {
     ['"/usr/bin/pgrep -x keepalived"', false],
     ['"/usr/bin/killall -0 nginx"', true],
   ])('comments out a script only if it checks for a process that directors do not run: %s', (script, isOmitted) => {
-    const { written: copies, lost: warnings } = importFixture({
+    const { written: copies, warnings } = importFixture({
       'k.conf': `vrrp_script chk {\n  script ${script}\n}\nvrrp_instance V {\n  interface eth0\n  virtual_router_id 5\n  virtual_ipaddress {\n    10.0.0.100/24\n  }\n  track_script {\n    chk\n  }\n}\n`,
     });
     const text = copies[0]?.bytes.toString() ?? '';
@@ -586,10 +588,10 @@ describe('directives that cannot work in a lab', () => {
         },
         { confs: ['k.conf'] },
       );
-    expect(conf('haproxy').lost.join('\n')).toMatch(
+    expect(conf('haproxy').warnings.join('\n')).toMatch(
       /k\.conf:1 "vrrp_script chk" is commented out .*: it checks for haproxy/,
     );
-    expect(conf('keepalived').lost.join('\n')).not.toContain('is commented out');
+    expect(conf('keepalived').warnings.join('\n')).not.toContain('is commented out');
   });
   it('comments out a C-style comment after an opening brace', () => {
     const { written: copies, lab: importedLab } = importFixture({
@@ -663,7 +665,7 @@ vrrp_instance V {
   ])('comments out %s and keeps the rest of the instance', (_, line, reason) => {
     const {
       written: copies,
-      lost: warnings,
+      warnings,
       lab,
     } = importFixture({
       'k.conf': `vrrp_instance V {\n  interface eth0\n  virtual_router_id 5\n  priority 100\n${line}\n  virtual_ipaddress {\n    10.0.0.100/24\n  }\n}\n`,
@@ -703,7 +705,7 @@ vrrp_instance V {
 `;
     const {
       lab: mailLab,
-      lost: warnings,
+      warnings,
       written: copies,
     } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 25 { protocol TCP
@@ -754,13 +756,13 @@ real_server 10.0.0.3 80 { uthreshold 20000 }}
 `,
   ],
 ])('imports connection limits and hash fallback from %s', (name, text) => {
-  const { lab, lost } = importFixture({ [name]: text });
+  const { lab, warnings } = importFixture({ [name]: text });
   const [service] = lab.services;
   expect([service?.fallsBack, service?.realServers.map((r) => r.limit)]).toEqual([
     true,
     [{ upper: 20000, lower: 15000 }, { upper: 20000 }],
   ]);
-  expect(lost).toEqual([]);
+  expect(warnings).toEqual([]);
 });
 
 it('adds the port to the names of real servers that share an address', () => {
@@ -783,11 +785,11 @@ describe('an unknown scheduler', () => {
     ['RR', /^k\.conf:2 unknown scheduler "RR", so keepalived uses wlc instead; did you mean "rr"\?$/m],
     ['loadbalance', /^k\.conf:2 unknown scheduler "loadbalance", so keepalived uses wlc instead$/m],
   ])('falls back to wlc like keepalived and is reported: %s', (name, reason) => {
-    const { lab, lost } = importFixture({
+    const { lab, warnings } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 80 {\nlb_algo ${name}\nprotocol TCP\nlb_kind DR\nreal_server 10.0.0.2 80 { }\n}\n`,
     });
     expect(lab.services.map((s) => s.scheduler)).toEqual(['wlc']);
-    expect(lost.join('\n')).toMatch(reason);
+    expect(warnings.join('\n')).toMatch(reason);
   });
 });
 
@@ -866,9 +868,9 @@ describe('sub-second advert intervals', () => {
   const conf = (version: string) =>
     `vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nadvert_int 0.4\n${version}\nvirtual_ipaddress {\n10.0.0.100/24\n}\n}\n`;
   it('are rounded for version 2, as in keepalived, and reported', () => {
-    const { lab, lost } = importFixture({ 'k.conf': conf('priority 100') });
+    const { lab, warnings } = importFixture({ 'k.conf': conf('priority 100') });
     expect(lab.vrrp.map((v) => v.advertIntervalMs)).toEqual([1000]);
-    expect(lost.join('\n')).toMatch(
+    expect(warnings.join('\n')).toMatch(
       /^k\.conf:4 advert_int 0\.4: VRRP version 2 only supports whole seconds, so keepalived uses 1;/m,
     );
   });
@@ -910,15 +912,15 @@ describe('reports unsupported service settings with their location', () => {
       /k\.conf:4 "connect_port" is on the same line as connect_timeout/,
     ],
   ])('%s', (body, expected) => {
-    const { lab, lost } = importFixture({ 'k.conf': service(body) });
-    expect(lost.join('\n')).toMatch(expected);
+    const { lab, warnings } = importFixture({ 'k.conf': service(body) });
+    expect(warnings.join('\n')).toMatch(expected);
     expect(lab.services.map((s) => s.name)).toContain('tcp9');
   });
 });
 
 describe('importing ipvsadm rules', () => {
   it('creates a director with a generated configuration', () => {
-    const { lab, lost } = importFixture({
+    const { lab, warnings } = importFixture({
       rules: `-A -t 10.0.0.1:80 -s wlc -p 300 -M 255.255.255.0
 -a -t 10.0.0.1:80 -r 10.0.0.11:80 -g -w 2
 -a -t 10.0.0.1:80 -r 10.0.0.12:80 -g -w 1
@@ -934,7 +936,7 @@ describe('importing ipvsadm rules', () => {
     ]);
     expect(lab.services[0]).toMatchObject({ persistence: { timeoutMs: 300_000, mask: 24 } });
     expect(lab.nodes.find((n) => n.kind === 'director')?.keepalived).toBeUndefined();
-    expect(lost.join('\n')).toMatch(/rules:6 .*its address and port are defined only by firewall rules/);
+    expect(warnings.join('\n')).toMatch(/rules:6 .*its address and port are defined only by firewall rules/);
   });
 });
 
@@ -989,10 +991,10 @@ UDP  10.0.0.1:53 sh (sh-port)
     expect(lab.services[1]?.hashesPort).toBe(true);
   });
   it('reports all irrelevant lines in one message', () => {
-    const { lost } = importFixture({
+    const { warnings } = importFixture({
       rules: 'modprobe ip_vs\nipvsadm -C\nipvsadm -A -t 10.0.0.1:80 -s rr\nipvsadm -a -t 10.0.0.1:80 -r 10.0.0.2 -g\n',
     });
-    expect(lost).toEqual([
+    expect(warnings).toEqual([
       'rules:1 ignored "modprobe ip_vs" and 1 more line: they do not add a service or real server',
     ]);
   });
