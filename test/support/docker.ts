@@ -41,7 +41,7 @@ function hasFailed(task: Readonly<RunnerTask>): boolean {
  *
  * `ownsLab` identifies the file's labs. Test files run concurrently, so each must use its own lab names; host-state.ts
  * checks the host as a whole at the end. If a test fails, the folder is retained with its reports and captures (see
- * temporary.ts).
+ * temp-dir.ts).
  */
 export function setUpLabSuite(name: string, ownsLab: (lab: string, isRunning: boolean) => boolean): string {
   const folder = mkdtempSync(join(tmpdir(), `lvslab-${name}-`));

@@ -16,7 +16,7 @@ export interface NegativeTest {
   /** The check that must fail. */
   readonly caughtBy: string;
   /** Must match the failed check's message. It should identify the cause rather than a symptom. */
-  readonly seen: RegExp;
+  readonly actual: RegExp;
   /** The node or nodes to break. */
   readonly node?: string | readonly string[];
   /** A setup script that runs after the node's generated setup. */
@@ -123,8 +123,8 @@ async function recordFixtures(folder: string, testCase: NegativeTest, name: stri
     service.name,
     `${service.mode}-${testCase.broken.toLowerCase().replace(/[^a-z0-9]+/g, '-')}`,
   );
-  const { lab: labName, broken: description, caughtBy, seen } = testCase;
-  const intactPath = writeBrokenLab(folder, { lab: labName, broken: description, caughtBy, seen }, `${name}-whole`);
+  const { lab: labName, broken: description, caughtBy, actual } = testCase;
+  const intactPath = writeBrokenLab(folder, { lab: labName, broken: description, caughtBy, actual }, `${name}-intact`);
   await runAndCollectChecks(intactPath, []);
   saveRecording(`${intactPath}-report`, intactPath, service.name, `${service.mode}-${testCase.lab}`);
 }
@@ -142,7 +142,7 @@ export function defineNegativeTests(folder: string, prefix: string, testCases: r
       ]);
       const caught = outcome.results.filter((r) => r.id === testCase.caughtBy && r.verdict === 'failed');
       expect(caught, outcome.output).not.toHaveLength(0);
-      expect(caught.map((r) => r.actual).join('\n'), outcome.output).toMatch(testCase.seen);
+      expect(caught.map((r) => r.actual).join('\n'), outcome.output).toMatch(testCase.actual);
       const failed = outcome.results.filter((r) => r.verdict === 'failed').map((r) => r.id);
       expect(failed).toEqual(expect.arrayContaining([...(testCase.alsoFails ?? [])]));
       expect(outcome.code).toBe(1);

@@ -36,7 +36,7 @@ async function callWorker(args: readonly string[], { cwd, env, timeoutMs }: CliR
 }
 
 /**
- * Like `runLab` in lab.ts, but reuses one process. Starting Node takes about a third of a second of CPU time, ten times
+ * Like `runLab` in cli.ts, but reuses one process. Starting Node takes about a third of a second of CPU time, ten times
  * more than most calls need.
  * Use it to test arguments, files and messages, but not signals, stdin or cleanup on exit.
  */

@@ -17,7 +17,8 @@ export function formatModeMatrix(cells: readonly ModeMatrixResult[]): string {
     const match = cells.find(
       (o) => `${o.mode}, ${o.arm}-arm` === row && `IPv${o.family} ${o.protocol.toUpperCase()}` === column,
     );
-    return match ? `${match.passed ? 'passed' : 'FAILED'} (${match.checks})` : '';
+    if (!match) return '';
+    return `${match.passed ? 'passed' : 'FAILED'} (${match.checks})`;
   };
   return [
     `| mode | ${columns.join(' | ')} |`,

@@ -16,7 +16,7 @@ const build = getConfiguredDpvsBuild();
 const buildFolder = build.kind === 'folder' ? build.folder : undefined;
 const skipReason = buildFolder === undefined ? 'the build is not a folder' : checkDpvsBuild();
 const BARE_IMAGE = 'lvslab-test/dpvs:bare';
-const FULL_IMAGE = 'lvslab-test/dpvs:whole';
+const FULL_IMAGE = 'lvslab-test/dpvs:full';
 const NAME = 'dpvs-image';
 
 setUpLabSuite(NAME, (name) => name === NAME);
@@ -86,9 +86,9 @@ describe.skipIf(skipReason !== undefined)(`a DPVS build in an image (${skipReaso
       JSON.parse((await runLabOk(['doctor', '--json', '--dpvs', image])).stdout) as DoctorOutput;
     const { Id: id } = await docker.getImage(image).inspect();
     await runLabOk(['images', 'build'], { env: { LAB_DPVS: image } });
-    const { builds: brought, kernels } = await getDoctorOutput();
-    expect(brought).toEqual([
-      { driver: 'dpvs', from: expect.stringContaining(`image ${image} of the engine (${id.slice(0, 19)}`) },
+    const { builds, kernels } = await getDoctorOutput();
+    expect(builds).toEqual([
+      { driver: 'dpvs', from: expect.stringContaining(`image ${image} on the engine (${id.slice(0, 19)}`) },
     ]);
     expect(kernels.find((k) => k.driver === 'dpvs')).toMatchObject({ usable: true });
   });
@@ -108,7 +108,7 @@ describe.skipIf(skipReason !== undefined)(`a DPVS build in an image (${skipReaso
     });
     expect([code, stderr]).toEqual([
       3,
-      expect.stringMatching(/names lvslab-test\/none:1, which is neither .*docker load/),
+      expect.stringMatching(/is set to lvslab-test\/none:1, which is neither .*docker load/),
     ]);
     const { results } = JSON.parse(stdout) as { results: { verdict: string }[] };
     expect(new Set(results.map((r) => r.verdict))).toEqual(new Set(['skipped']));

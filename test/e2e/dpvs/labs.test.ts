@@ -55,7 +55,7 @@ describe('a DPVS lab without a DPVS build', () => {
       env: { LAB_DPVS: missingPath },
     });
     rmSync(join(missingPath, '..'), { recursive: true });
-    const reason = `there is no build of DPVS: LAB_DPVS or --dpvs names ${missingPath}, which is no folder`;
+    const reason = `no DPVS build found: LAB_DPVS or --dpvs is set to ${missingPath}, which is not a folder`;
     expect([code, stderr]).toEqual([3, expect.stringContaining(reason)]);
     const { results, counts } = JSON.parse(stdout) as { results: { verdict: string }[]; counts: object };
     expect(results.every((r) => r.verdict === 'skipped')).toBe(true);

@@ -9,8 +9,8 @@ import type { ReportedCheck } from '../../support/negative.ts';
 /** Set if no DPVS build is available. */
 const skipReason = drivers.dpvs.checkBuild();
 
-const NAME = 'controls-dpvs';
-const KEEPALIVED_LAB = 'controls-dpvs-kept';
+const NAME = 'negative-dpvs';
+const KEEPALIVED_LAB = 'negative-dpvs-vrrp';
 const folder = setUpLabSuite(NAME, (name) => name === NAME || name === KEEPALIVED_LAB);
 
 interface Report {
@@ -23,7 +23,7 @@ interface DpvsNegativeTest {
   readonly breakCommand: string;
   readonly repairCommand: string;
   readonly caughtBy: string;
-  readonly seen: RegExp;
+  readonly actual: RegExp;
 }
 
 const SERVICE = '-t 10.0.0.100:80';
@@ -33,112 +33,112 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
     breakCommand: 'dpip addr del 10.0.0.100/32 dev dpdk0',
     repairCommand: 'dpip addr add 10.0.0.100/32 dev dpdk0',
     caughtBy: 'vip.arp',
-    seen: /^no node answered/,
+    actual: /^no node replied/,
   },
   {
     broken: 'the VIP is on the LAN port',
     breakCommand: 'dpip addr del 10.0.0.100/32 dev dpdk0 && dpip addr add 10.0.0.100/32 dev dpdk1',
     repairCommand: 'dpip addr del 10.0.0.100/32 dev dpdk1 && dpip addr add 10.0.0.100/32 dev dpdk0',
     caughtBy: 'nodes.config',
-    seen: /dpdk0 lacks 10\.0\.0\.100\/32/,
+    actual: /dpdk0 is missing 10\.0\.0\.100\/32/,
   },
   {
     broken: 'the service has no LIP',
     breakCommand: `ipvsadm --del-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
     repairCommand: `ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
     caughtBy: 'fnat.lip',
-    seen: /192\.168\.100\.200: no answer/,
+    actual: /192\.168\.100\.200: no reply/,
   },
   {
     broken: 'the LIP is on the wrong port',
     breakCommand: `ipvsadm --del-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1 && ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk0`,
     repairCommand: `ipvsadm --del-laddr -z 192.168.100.200 ${SERVICE} -F dpdk0 && ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
     caughtBy: 'fnat.lip',
-    seen: /192\.168\.100\.200: no answer/,
+    actual: /192\.168\.100\.200: no reply/,
   },
   {
     broken: 'the service also has the LIP of another service',
     breakCommand: `ipvsadm --add-laddr -z 192.168.100.201 ${SERVICE} -F dpdk1`,
     repairCommand: `ipvsadm --del-laddr -z 192.168.100.201 ${SERVICE} -F dpdk1`,
     caughtBy: 'fnat.source',
-    seen: /192\.168\.100\.201 to 192\.168\.100/,
+    actual: /192\.168\.100\.201 to 192\.168\.100/,
   },
   {
     broken: 'DPVS has no route to the real servers',
     breakCommand: 'dpip route del 192.168.100.0/24 dev dpdk1',
     repairCommand: 'dpip route add 192.168.100.0/24 dev dpdk1',
     caughtBy: 'service.responds',
-    seen: /0 answered/,
+    actual: /0 succeeded/,
   },
   {
     broken: 'a real server is added without its port',
     breakCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2 -b -w 1`,
     repairCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:0 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
     caughtBy: 'table.servers',
-    seen: /192\.168\.100\.2:0/,
+    actual: /192\.168\.100\.2:0/,
   },
   {
     broken: 'a real server is missing',
     breakCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80`,
     repairCommand: `ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
     caughtBy: 'table.servers',
-    seen: /^192\.168\.100\.3:80 on lb/,
+    actual: /^192\.168\.100\.3:80 on lb/,
   },
   {
     broken: 'a real server has the wrong weight',
     breakCommand: `ipvsadm -e ${SERVICE} -r 192.168.100.2:80 -b -w 5`,
     repairCommand: `ipvsadm -e ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
     caughtBy: 'table.weight',
-    seen: /192\.168\.100\.2:80 5/,
+    actual: /192\.168\.100\.2:80 5/,
   },
   {
     broken: 'a real server uses NAT forwarding',
     breakCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -m -w 1`,
     repairCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
     caughtBy: 'table.forward',
-    seen: /192\.168\.100\.2:80 Masq/,
+    actual: /192\.168\.100\.2:80 Masq/,
   },
   {
     broken: 'the service uses the wrong scheduler',
     breakCommand: `ipvsadm -E ${SERVICE} -s wlc`,
     repairCommand: `ipvsadm -E ${SERVICE} -s rr`,
     caughtBy: 'table.scheduler',
-    seen: /^wlc on lb/,
+    actual: /^wlc on lb/,
   },
   {
     broken: 'the service is persistent',
     breakCommand: `ipvsadm -E ${SERVICE} -s rr -p 30`,
     repairCommand: `ipvsadm -D ${SERVICE} && ipvsadm -A ${SERVICE} -s rr && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1 && ipvsadm -a ${SERVICE} -r 192.168.100.3:80 -b -w 1 && ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
     caughtBy: 'table.persistence',
-    seen: /30/,
+    actual: /30/,
   },
   {
     broken: 'the director has an extra service',
     breakCommand: 'ipvsadm -A -t 10.0.0.100:81 -s rr',
     repairCommand: 'ipvsadm -D -t 10.0.0.100:81',
     caughtBy: 'table.services',
-    seen: /10\.0\.0\.100:81/,
+    actual: /10\.0\.0\.100:81/,
   },
   {
     broken: 'the client is on the deny list',
     breakCommand: `ipvsadm -U ${SERVICE} -k 10.0.0.48`,
     repairCommand: `ipvsadm -V ${SERVICE} -k 10.0.0.48`,
     caughtBy: 'service.responds',
-    seen: /0 answered/,
+    actual: /0 succeeded/,
   },
   {
     broken: 'DPVS also has the address of a real server',
     breakCommand: 'dpip addr add 192.168.100.2/32 dev dpdk1',
     repairCommand: 'dpip addr del 192.168.100.2/32 dev dpdk1',
     caughtBy: 'nodes.config',
-    seen: /dpdk1 has 192\.168\.100\.2\/32, which is not its own/,
+    actual: /dpdk1 has 192\.168\.100\.2\/32, which belongs to another node/,
   },
   {
     broken: 'the kernel also responds on the VIP',
     breakCommand: 'ip addr add 10.0.0.100/16 dev eth0 && ip link set eth0 arp on',
     repairCommand: 'ip link set eth0 arp off && ip addr del 10.0.0.100/16 dev eth0',
     caughtBy: 'traffic.errors',
-    seen: /reset from lb/,
+    actual: /reset from lb/,
   },
 ];
 
@@ -151,13 +151,13 @@ describe.skipIf(skipReason !== undefined)('a broken DPVS director', () => {
     await runLabOk(['down', NAME]);
   });
 
-  it.each(NEGATIVE_TESTS)('$caughtBy fails when $broken', async ({ breakCommand, repairCommand, caughtBy, seen }) => {
+  it.each(NEGATIVE_TESTS)('$caughtBy fails when $broken', async ({ breakCommand, repairCommand, caughtBy, actual }) => {
     await runLabOk(['exec', NAME, 'lb', '--', 'sh', '-ec', breakCommand]);
     const { stdout } = await runLab(['test', NAME, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
     await runLabOk(['exec', NAME, 'lb', '--', 'sh', '-ec', repairCommand]);
     const { results } = JSON.parse(stdout) as Report;
     const failedCheck = results.find((r) => r.id === caughtBy && r.verdict === 'failed');
-    expect(failedCheck?.actual ?? '', stdout).toMatch(seen);
+    expect(failedCheck?.actual ?? '', stdout).toMatch(actual);
   });
 
   it('large responses time out when offloads are enabled on the real servers and the director link', async () => {
@@ -210,7 +210,7 @@ describe.skipIf(skipReason !== undefined)('a DPVS director whose keepalived is n
     await runLabOk(['down', KEEPALIVED_LAB]);
     const { results } = JSON.parse(stdout) as Report;
     expect(results.find((r) => r.id === 'vip.arp' && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(
-      /^no node answered/,
+      /^no node replied/,
     );
   });
 });
@@ -277,7 +277,7 @@ function buildTwoArmLab() {
     vrrp: {},
     scenario: [
       { contract: 'web' },
-      { run: { on: 'client', command: DOWNLOADS, title: 'five times 60,000 bytes arrive' } },
+      { run: { on: 'client', command: DOWNLOADS, title: 'five 60,000-byte downloads complete' } },
     ],
   };
 }

@@ -10,8 +10,8 @@ import type { ReportedCheck } from '../../support/negative.ts';
 /** Set if no DPVS build is available. */
 const skipReason = drivers.dpvs.checkBuild();
 
-const BROKEN_LAB = 'controls-snat';
-const HOOKS_LAB = 'controls-hooks';
+const BROKEN_LAB = 'negative-snat';
+const HOOKS_LAB = 'negative-hooks';
 const folder = setUpLabSuite('dpvs-snat', (name) => name === BROKEN_LAB || name === HOOKS_LAB);
 
 /** Returns a renamed copy of the lab in which keepalived sets up SNAT. */
@@ -26,7 +26,7 @@ interface SnatNegativeTest {
   readonly breakCommand: string;
   readonly repairCommand: string;
   readonly caughtBy: string;
-  readonly seen: RegExp;
+  readonly actual: RegExp;
 }
 
 const TCP_MATCH = '-H proto=tcp,src-range=192.168.100.1-192.168.100.254,oif=dpdk0';
@@ -40,35 +40,35 @@ const NEGATIVE_TESTS: readonly SnatNegativeTest[] = [
     breakCommand: `ipvsadm -E ${TCP_MATCH} -s wlc`,
     repairCommand: `ipvsadm -E ${TCP_MATCH} -s rr`,
     caughtBy: 'table.snat',
-    seen: /oif=dpdk0 wlc →/,
+    actual: /oif=dpdk0 wlc →/,
   },
   {
     broken: 'the director also translates another network',
     breakCommand: `ipvsadm -A -s rr ${OTHER_MATCH}`,
     repairCommand: `ipvsadm -D ${OTHER_MATCH}`,
     caughtBy: 'table.services',
-    seen: /from=192\.168\.7\.1-192\.168\.7\.254/,
+    actual: /from=192\.168\.7\.1-192\.168\.7\.254/,
   },
   {
     broken: 'the SNAT address has no port pool (sapool)',
     breakCommand: 'dpip addr del 123.1.2.3/24 dev dpdk0 && dpip addr add 123.1.2.3/24 dev dpdk0',
     repairCommand: 'dpip addr del 123.1.2.3/24 dev dpdk0 && dpip addr add 123.1.2.3/24 dev dpdk0 sapool',
     caughtBy: 'nodes.config',
-    seen: /123\.1\.2\.3\/24 on dpdk0 has no ports to give/,
+    actual: /123\.1\.2\.3\/24 on dpdk0 has no port pool/,
   },
   {
     broken: 'the SNAT address is unhealthy',
     breakCommand: `touch /run/aside && ${buildWaitCommand('! ipvsadm -ln | grep -q SNAT')}`,
     repairCommand: `rm /run/aside && ${WAIT_FOR_SNAT}`,
     caughtBy: 'table.snat',
-    seen: /oif=dpdk0 rr → no address/,
+    actual: /oif=dpdk0 rr → no address/,
   },
   {
     broken: 'keepalived is stopped',
     breakCommand: 'svc stop keepalived',
     repairCommand: `svc start keepalived && ${WAIT_FOR_SNAT}`,
     caughtBy: 'table.snat',
-    seen: /^no such service/,
+    actual: /^no such service/,
   },
 ];
 
@@ -85,12 +85,12 @@ describe.skipIf(skipReason !== undefined)(`SNAT configured by keepalived (${skip
     await runLabOk(['down', BROKEN_LAB]);
   });
 
-  it.each(NEGATIVE_TESTS)('$caughtBy fails when $broken', async ({ breakCommand, repairCommand, caughtBy, seen }) => {
+  it.each(NEGATIVE_TESTS)('$caughtBy fails when $broken', async ({ breakCommand, repairCommand, caughtBy, actual }) => {
     await runLabOk(['exec', BROKEN_LAB, 'lb', '--', 'sh', '-ec', breakCommand]);
     const { stdout } = await runLab(['test', BROKEN_LAB, '--json', '--report', createReportFolder()]);
     await runLabOk(['exec', BROKEN_LAB, 'lb', '--', 'sh', '-ec', repairCommand]);
     const { results } = JSON.parse(stdout) as Report;
-    expect(results.find((r) => r.id === caughtBy && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(seen);
+    expect(results.find((r) => r.id === caughtBy && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(actual);
   });
 
   it('passes again after all repairs', async () => {

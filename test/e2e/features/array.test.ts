@@ -29,7 +29,7 @@ it('a task tests its lab and prints output that merges into a report', async () 
     .trim()
     .split('\n');
   expect(
-    events.filter((line) => line.includes(`whole captures of dr-one-arm: ${captures}/dr-one-arm on `)),
+    events.filter((line) => line.includes(`full captures of dr-one-arm: ${captures}/dr-one-arm on `)),
   ).toHaveLength(1);
   const labs = events.flatMap((line) => (JSON.parse(line) as { lab?: string }).lab ?? []);
   expect([...new Set(labs)]).toEqual(['dr-one-arm']);
@@ -51,15 +51,15 @@ it('a failed capture upload is reported once and does not affect verdicts', asyn
       AWS_ENDPOINT_URL: `http://127.0.0.1:${await findFreePort()}`,
     },
   });
-  const file = join(folder, 'unkept.out');
+  const file = join(folder, 'upload-failed.out');
   writeFileSync(file, task.stdout);
-  const merged = await runLabOk(['report', 'merge', file, '--out', join(folder, 'unkept')]);
+  const merged = await runLabOk(['report', 'merge', file, '--out', join(folder, 'upload-failed')]);
   expect(merged.stdout).toMatch(/pass +dr-one-arm +\d+ passed, 0 failed/);
-  expect(merged.stdout.match(/whole captures of dr-one-arm are not kept: .*ECONNREFUSED/g)).toHaveLength(1);
+  expect(merged.stdout.match(/could not save the full captures of dr-one-arm: .*ECONNREFUSED/g)).toHaveLength(1);
   expect(task.stdout + task.stderr + merged.stdout).not.toMatch(/somebody|a-secret/);
 });
 
-it('a task removes its lab on SIGTERM, and `lab task sweep` cleans up after SIGKILL', async () => {
+it('a task removes its lab on SIGTERM, and `lab task cleanup` cleans up after SIGKILL', async () => {
   const { stdout: job } = await runLabOk(['test', 'dr-one-arm', '--on', 'array']);
   const { id } = parseJob(job);
   const env = { LAB_JOB: job, LAB_TASK: '0' };
@@ -75,6 +75,6 @@ it('a task removes its lab on SIGTERM, and `lab task sweep` cleans up after SIGK
       expect(stdout).toContain('interrupted');
     }
   }
-  const swept = await runLab(['task', 'cleanup'], { env });
-  expect([swept.code, await listJobContainers(id)]).toEqual([0, []]);
+  const cleanup = await runLab(['task', 'cleanup'], { env });
+  expect([cleanup.code, await listJobContainers(id)]).toEqual([0, []]);
 });

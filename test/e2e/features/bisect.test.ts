@@ -45,14 +45,14 @@ it('finds the first commit that fails a check and skips commits that do not buil
   const args = ['--check', 'expect.responds', '--good', 'HEAD~5', '--repo', repository, '--keepalived', binaryPath];
 
   const { code, stdout } = await runLab(['bisect', file, ...args, '--bad', 'main', '--', 'sh', 'build.sh']);
-  expect([code, stdout]).toEqual([3, expect.stringMatching(/is among those that were skipped\n$/)]);
-  expect(stdout).toMatch(/^skip {2}[0-9a-f]+ change 3: sh ended with 1, so there is no build$/m);
+  expect([code, stdout]).toEqual([3, expect.stringMatching(/is one of the skipped commits\n$/)]);
+  expect(stdout).toMatch(/^skip {2}[0-9a-f]+ change 3: build failed: sh exited with 1$/m);
   expect(stdout).toMatch(/^bad {3}[0-9a-f]+ change 4: web: /m);
 
   // Once the skipped commit builds, it is identified as the first bad one.
-  git('checkout', '-q', '-b', 'mended');
+  git('checkout', '-q', '-b', 'fixed');
   writeFileSync(join(folder, 'none'), brokenProgram);
-  const secondRun = await runLabOk(['bisect', file, ...args, '--bad', 'mended', '--', 'sh', 'build.sh']);
-  expect(secondRun.stdout).toMatch(/expect\.responds fails from this commit on: [0-9a-f]+ change 3\n$/);
-  expect(git('rev-parse', '--abbrev-ref', 'HEAD')).toBe('mended\n');
+  const secondRun = await runLabOk(['bisect', file, ...args, '--bad', 'fixed', '--', 'sh', 'build.sh']);
+  expect(secondRun.stdout).toMatch(/first commit that fails expect\.responds: [0-9a-f]+ change 3\n$/);
+  expect(git('rev-parse', '--abbrev-ref', 'HEAD')).toBe('fixed\n');
 }, 600_000);

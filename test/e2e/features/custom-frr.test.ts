@@ -6,11 +6,11 @@ import { parse } from 'yaml';
 import { type LabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { docker, setUpLabSuite } from '../../support/docker.ts';
 
-const folder = setUpLabSuite('own-frr', (name) => name.startsWith('own-frr'));
+const folder = setUpLabSuite('custom-frr', (name) => name.startsWith('custom-frr'));
 const writeTestLab = (overrides: Partial<LabFile> = {}) =>
   writeLab(folder, {
     ...(parse(readFileSync('labs/fnat-ospf/lab.yaml', 'utf8')) as LabFile),
-    lab: 'own-frr',
+    lab: 'custom-frr',
     scenario: [{ contract: 'web' }],
     ...overrides,
   });
@@ -22,12 +22,12 @@ const programs = new Map<string, Buffer>();
 beforeAll(async () => {
   await runLabOk(['up', writeTestLab()]);
   const read = (path: string) =>
-    execFileSync(process.execPath, ['bin/lab', 'exec', 'own-frr', 'lb1', '--', 'cat', path], {
+    execFileSync(process.execPath, ['bin/lab', 'exec', 'custom-frr', 'lb1', '--', 'cat', path], {
       maxBuffer: 64 * 1024 * 1024,
     });
   for (const name of ['mgmtd', 'zebra', 'ospfd']) programs.set(name, read(`/usr/lib/frr/${name}`));
   programs.set('vtysh', read('/usr/bin/vtysh'));
-  await runLabOk(['down', 'own-frr']);
+  await runLabOk(['down', 'custom-frr']);
 });
 afterAll(async () => {
   // Every custom build creates an image, even if it only serves as the base of a kernel image.
@@ -48,12 +48,12 @@ function writeCustomBuild(name: string, change: (program: Buffer, name: string) 
 
 describe('a custom FRR build', () => {
   it('runs on the FRR nodes when set in the lab file', async () => {
-    writeCustomBuild('own-frr/mine', (program) => Buffer.concat([program, Buffer.from('built a minute ago')]));
-    await runLabOk(['up', writeTestLab({ builds: { frr: './mine' } })]);
-    const { stdout } = await runLabOk(['exec', 'own-frr', 'lb1', '--', 'tail', '-c', '18', '/usr/lib/frr/ospfd']);
+    writeCustomBuild('custom-frr/custom', (program) => Buffer.concat([program, Buffer.from('built a minute ago')]));
+    await runLabOk(['up', writeTestLab({ builds: { frr: './custom' } })]);
+    const { stdout } = await runLabOk(['exec', 'custom-frr', 'lb1', '--', 'tail', '-c', '18', '/usr/lib/frr/ospfd']);
     expect(stdout).toBe('built a minute ago');
-    await runLabOk(['test', 'own-frr', '--retries', '2']);
-    await runLabOk(['down', 'own-frr']);
+    await runLabOk(['test', 'custom-frr', '--retries', '2']);
+    await runLabOk(['down', 'custom-frr']);
   });
 
   it('is rejected before any node starts if a library is missing, naming the library', async () => {
@@ -68,6 +68,6 @@ describe('a custom FRR build', () => {
 
   it('skips the lab if the build does not exist', async () => {
     const { code, stderr } = await runLab(['test', writeTestLab(), '--frr', join(folder, 'none')]);
-    expect([code, stderr]).toEqual([3, expect.stringContaining('which is no folder')]);
+    expect([code, stderr]).toEqual([3, expect.stringContaining('which is not a folder')]);
   });
 });

@@ -6,7 +6,7 @@ import { parse } from 'yaml';
 import { type LabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
-const folder = setUpLabSuite('own-keepalived', (name) => name.startsWith('own-keepalived'));
+const folder = setUpLabSuite('custom-keepalived', (name) => name.startsWith('custom-keepalived'));
 const writeTestLab = (name: string) =>
   writeLab(folder, { ...(parse(readFileSync('labs/dr-one-arm/lab.yaml', 'utf8')) as LabFile), lab: name });
 /** A library that keepalived needs, and a nonexistent one with a name of the same length. */
@@ -16,14 +16,14 @@ let program: Buffer;
 let library: Buffer;
 
 beforeAll(async () => {
-  await runLabOk(['up', writeTestLab('own-keepalived')]);
+  await runLabOk(['up', writeTestLab('custom-keepalived')]);
   const read = (path: string) => {
-    const argv = ['bin/lab', 'exec', 'own-keepalived', 'lb', '--', 'sh', '-c', `cat ${path}`];
+    const argv = ['bin/lab', 'exec', 'custom-keepalived', 'lb', '--', 'sh', '-c', `cat ${path}`];
     return execFileSync(process.execPath, argv, { maxBuffer: 64 * 1024 * 1024 });
   };
   program = read('/usr/sbin/keepalived');
   library = read(`/usr/lib/*/${EXISTING_LIBRARY}`);
-  await runLabOk(['down', 'own-keepalived']);
+  await runLabOk(['down', 'custom-keepalived']);
 });
 /** Writes a custom binary and returns its path. */
 function writeBinary(name: string, content: Buffer): string {
@@ -34,10 +34,10 @@ function writeBinary(name: string, content: Buffer): string {
 
 describe('a custom keepalived build', () => {
   it('runs on the directors and appears in the report', async () => {
-    const customBinary = writeBinary('mine', Buffer.concat([program, Buffer.from('built a minute ago')]));
+    const customBinary = writeBinary('custom', Buffer.concat([program, Buffer.from('built a minute ago')]));
     const { stdout } = await runLabOk([
       'test',
-      writeTestLab('own-keepalived'),
+      writeTestLab('custom-keepalived'),
       '--keepalived',
       customBinary,
       '--retries',
@@ -55,7 +55,7 @@ describe('a custom keepalived build', () => {
     broken.write(MISSING_LIBRARY, offset);
     const { code, stderr } = await runLab([
       'up',
-      writeTestLab('own-keepalived'),
+      writeTestLab('custom-keepalived'),
       '--keepalived',
       writeBinary('broken', broken),
     ]);
@@ -70,14 +70,14 @@ describe('a custom keepalived build', () => {
     writeFileSync(join(build, 'keepalived'), patched);
     library.write(MISSING_LIBRARY, library.indexOf(`${EXISTING_LIBRARY}\0`)); // patch the SONAME, which the loader looks up
     writeFileSync(join(build, 'lib', MISSING_LIBRARY), library);
-    await runLabOk(['up', writeTestLab('own-keepalived'), '--keepalived', build]);
-    await runLabOk(['down', 'own-keepalived']);
+    await runLabOk(['up', writeTestLab('custom-keepalived'), '--keepalived', build]);
+    await runLabOk(['down', 'custom-keepalived']);
   });
 
   it('skips the lab if the build does not exist', async () => {
     const { code, stderr } = await runLab([
       'test',
-      writeTestLab('own-keepalived'),
+      writeTestLab('custom-keepalived'),
       '--keepalived',
       join(folder, 'none'),
     ]);

@@ -38,27 +38,22 @@ describe('the library', () => {
 
       const earliestMs = Date.now() - 60_000;
       expect((await lab.fault('stop:rs1/nginx')).getTime()).toBeGreaterThan(earliestMs);
-      expect(await lab.heal('stop:rs1/nginx')).toEqual([expect.stringContaining('nginx on rs1 started again')]);
+      expect(await lab.heal('stop:rs1/nginx')).toEqual([expect.stringContaining('nginx on rs1 is restarted')]);
       expect(await lab.heal()).toEqual(['no active faults']);
 
-      const {
-        metrics: figures,
-        budgetMs: budget,
-        uncertaintyMs: error,
-        report,
-      } = await lab.outage({ fault: 'kill:lb1', runs: 2 });
-      expect(figures['outage']?.runs).toBe(2);
-      expect(budget).toBeGreaterThan(3000);
-      expect(error).toBeGreaterThan(0);
+      const { metrics, budgetMs, uncertaintyMs, report } = await lab.outage({ fault: 'kill:lb1', runs: 2 });
+      expect(metrics['outage']?.runs).toBe(2);
+      expect(budgetMs).toBeGreaterThan(3000);
+      expect(uncertaintyMs).toBeGreaterThan(0);
       expect(report.results.map((r) => r.id)).toContain('failover.outage');
 
       const testReport = await lab.test();
       expect(testReport.counts.passed).toBeGreaterThan(10);
-      const stopped = { type: 'fault', lab: 'library', text: 'nginx on rs1 stopped' };
+      const stopped = { type: 'fault', lab: 'library', text: 'nginx on rs1 is stopped' };
       expect((await eventStream.next()).value).toMatchObject(stopped);
       expect((await eventStream.next()).value).toMatchObject({
         ...stopped,
-        text: 'nginx on rs1 started again',
+        text: 'nginx on rs1 is restarted',
         healed: true,
       });
       expect((await eventStream.next()).value).toMatchObject({ type: 'step' });

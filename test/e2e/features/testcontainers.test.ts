@@ -83,7 +83,9 @@ describe('Testcontainers integration', () => {
     await expect(createTestLab().realServer(app).realServer(app).realServer(app).start()).rejects.toThrow(
       /no real server left/,
     );
-    await expect(createTestLab().realServer(app, 'lb').start()).rejects.toThrow(/can be lb .*: it is a director/);
+    await expect(createTestLab().realServer(app, 'lb').start()).rejects.toThrow(
+      /cannot replace lb .*: it is a director/,
+    );
     await expect(createTestLab().client(app, 'clint').start()).rejects.toThrow(/did you mean "client"/);
   });
 });

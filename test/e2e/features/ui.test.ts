@@ -120,13 +120,13 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await first.page.locator('.way-words-now').filter({ hasText: trafficPattern }).waitFor();
 
     // The client probes slowly while the lab is idle and speeds up once a fault is injected.
-    await first.page.getByText('client asks once a second').waitFor();
+    await first.page.getByText('client sends a request once a second').waitFor();
     await first.page.getByRole('button', { name: 'kill:lb1' }).click();
-    await first.page.getByText('client asks every 200 ms').waitFor();
+    await first.page.getByText('client sends a request every 200 ms').waitFor();
     for (const { page } of [first, second]) {
       await waitForLogEvent(page, 'kill:lb1 is active');
       await waitForLogEvent(page, 'lb2 is master of VI_1');
-      await waitForLogEvent(page, /client is answered again: \d+ lost in /);
+      await waitForLogEvent(page, /client is getting responses again: \d+ lost in /);
       await page.locator('.event-fault').first().waitFor({ state: 'attached' });
     }
     // The probe timeline shows the outage, and the topology shows the new master.
@@ -159,15 +159,15 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     const field = page.getByLabel('Weight of rs1 in web on lb1');
     await field.fill('7');
     await field.press('Enter');
-    await waitForLogEvent(page, 'lb1 gives rs1 in web weight 7, before 100');
-    await waitForLogEvent(page, 'lb2 gives rs1 in web weight 7, before 100');
+    await waitForLogEvent(page, 'lb1 changed the weight of rs1 in web from 100 to 7');
+    await waitForLogEvent(page, 'lb2 changed the weight of rs1 in web from 100 to 7');
     await page.getByRole('button', { name: 'Heal all' }).click();
-    await waitForLogEvent(page, 'lb2 gives rs1 in web weight 100, before 7');
+    await waitForLogEvent(page, 'lb2 changed the weight of rs1 in web from 7 to 100');
     await page.getByRole('button', { name: 'Logs of rs1' }).click();
     await page.getByRole('figure', { name: 'Output of rs1' }).waitFor();
     await page.getByLabel('Fault to inject').fill('kil:lb1');
     await page.getByRole('button', { name: 'Inject' }).click();
-    await page.getByRole('status').filter({ hasText: 'there is no fault "kil"; did you mean "kill"?' }).waitFor();
+    await page.getByRole('status').filter({ hasText: 'unknown fault "kil"; did you mean "kill"?' }).waitFor();
     await close();
   });
 
@@ -180,9 +180,9 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     const terminal = page.locator('.terminal:not([hidden]) .xterm-rows');
     await terminal.filter({ hasText: 'root@rs1' }).waitFor();
     await page.keyboard.type('svc stop nginx\n');
-    await waitForLogEvent(page, /lb1 (gives rs1 in web weight 0|takes rs1 out of web)/);
+    await waitForLogEvent(page, /lb1 (changed the weight of rs1 in web from \d+ to 0|removed rs1 from web)/);
     await page.keyboard.type('svc start nginx\n');
-    await waitForLogEvent(page, /lb1 (gives rs1 in web weight 100, before 0|takes rs1 into web)/);
+    await waitForLogEvent(page, /lb1 (changed the weight of rs1 in web from 0 to 100|added rs1 to web)/);
     await close();
   });
 
@@ -209,7 +209,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await page.getByRole('button', { name: 'Shell in client' }).click();
     await terminal.filter({ hasText: 'root@client' }).waitFor();
     await page.keyboard.type('exit 3\n');
-    await terminal.filter({ hasText: 'the shell has ended with 3' }).waitFor();
+    await terminal.filter({ hasText: 'the shell exited with code 3' }).waitFor();
     const isSleepRunning = async () =>
       (await runLab(['exec', LAB, 'rs1', '--', 'pgrep', '-fx', 'sleep 4321'])).code === 0;
     expect(await isSleepRunning()).toBe(true);
@@ -219,7 +219,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
 
   it('offers completions and hover help in the lab file editor', { timeout: 300_000 }, async () => {
     const { page, close } = await openLabPage();
-    await page.getByRole('button', { name: 'Edit the file' }).click();
+    await page.getByRole('button', { name: 'Edit file' }).click();
     await page.getByRole('textbox', { name: `Lab file of ${LAB}` }).click();
     await page.keyboard.press('Control+Home');
     await page.keyboard.type('driv');
@@ -233,7 +233,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
 
   it('shows errors inline and saves the lab file', { timeout: 300_000 }, async () => {
     const { page, close } = await openLabPage();
-    await page.getByRole('button', { name: 'Edit the file' }).click();
+    await page.getByRole('button', { name: 'Edit file' }).click();
     const editor = page.getByRole('textbox', { name: `Lab file of ${LAB}` });
     await editor.click();
     await page.keyboard.press('Control+Home');
@@ -254,16 +254,16 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
 
   it('shows decoded packets live', { timeout: 300_000 }, async () => {
     const { page, close } = await openLabPage();
-    await page.getByLabel('Filter of packets').fill('tcp[tcpflags] & tcp-syn != 0 and host 192.168.100.2');
+    await page.getByLabel('Packet filter').fill('tcp[tcpflags] & tcp-syn != 0 and host 192.168.100.2');
     await page.getByRole('button', { name: 'Capture', exact: true }).click();
     await page.locator('.packets td').filter({ hasText: 'SYN ACK' }).first().waitFor();
-    await page.getByRole('button', { name: 'End the capture' }).click();
-    await page.getByRole('button', { name: 'End the capture' }).and(page.locator(':disabled')).waitFor();
+    await page.getByRole('button', { name: 'Stop capture' }).click();
+    await page.getByRole('button', { name: 'Stop capture' }).and(page.locator(':disabled')).waitFor();
     const frames = new PcapReader().push(await clickAndDownload(page, 'Download'));
     expect(frames.length).toBeGreaterThan(0);
-    await page.getByLabel('Filter of packets').fill('no such filter');
+    await page.getByLabel('Packet filter').fill('no such filter');
     await page.getByRole('button', { name: 'Capture', exact: true }).click();
-    await page.getByRole('status').filter({ hasText: 'lan cannot be captured' }).waitFor();
+    await page.getByRole('status').filter({ hasText: 'cannot capture on segment lan' }).waitFor();
     await close();
   });
 
@@ -288,7 +288,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
   it('runs the test and shows check results as they arrive', { timeout: 600_000 }, async () => {
     const { page, close } = await openLabPage();
     await waitForLogEvent(page, 'is master of VI_1');
-    await page.getByRole('button', { name: 'Run the test' }).click();
+    await page.getByRole('button', { name: 'Run test' }).click();
     await page.locator('.check').first().waitFor();
     await page.getByRole('heading', { name: /\d+ passed, \d+ failed/ }).waitFor({ timeout: 300_000 });
     const report = await clickAndDownload(page, 'Report');
@@ -308,7 +308,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     const { page, close } = await openLabPage();
     await waitForLogEvent(page, 'is master of VI_1');
     await proxy.stop();
-    await waitForLogEvent(page, 'no container engine answers');
+    await waitForLogEvent(page, 'cannot connect to the container engine');
     await proxy.start();
     await page.getByText('running', { exact: true }).first().waitFor();
     await page.locator('.sign-master').first().waitFor();
@@ -318,13 +318,13 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     watch.child.stdout?.on('data', (chunk: Buffer) => (lines += chunk.toString()));
     await expect.poll(() => lines, { timeout: UI_TIMEOUT_MS, interval: 200 }).toContain('is master of VI_1');
     await page.getByRole('button', { name: 'Take down' }).click();
-    await waitForLogEvent(page, 'the lab is gone');
-    await expect.poll(() => lines, { timeout: UI_TIMEOUT_MS, interval: 200 }).toContain('the lab is gone');
+    await waitForLogEvent(page, 'the lab was removed');
+    await expect.poll(() => lines, { timeout: UI_TIMEOUT_MS, interval: 200 }).toContain('the lab was removed');
     watch.child.kill('SIGINT');
     expect((await watch.done).code).toBe(0);
     await expect.poll(() => listLabContainerNames(LAB), { timeout: UI_TIMEOUT_MS }).toEqual([]);
 
-    await page.getByRole('button', { name: 'Edit the file' }).click();
+    await page.getByRole('button', { name: 'Edit file' }).click();
     await page.getByRole('button', { name: 'Start', exact: true }).last().click();
     await waitForLogEvent(page, `${LAB} is up`);
     await close();

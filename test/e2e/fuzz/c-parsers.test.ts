@@ -107,7 +107,7 @@ describe('parsers of the node utilities', () => {
 });
 
 describe('User-Mode Linux', () => {
-  it('misses no news of a packet (images/node/src/preload/umlwake.c)', async () => {
+  it('never misses a packet wakeup (images/node/src/preload/umlwake.c)', async () => {
     const build = `gcc -o /tmp/wakes /test/fuzz/uml-wakeups.c && gcc -shared -fPIC -o /tmp/umlwake.so /${SOURCES}/preload/umlwake.c`;
     const run = async (envPrefix: string) =>
       (await engine.exec(container, ['sh', '-c', `${build} && ${envPrefix} /tmp/wakes`])).stdout.trim().split('\n');
@@ -165,7 +165,7 @@ describe('node utilities under sanitizers', () => {
     expect(code).not.toBe(0);
   });
 
-  it('`ask` sends a path of any length', async () => {
+  it('`request` sends a path of any length', async () => {
     const { code, stdout, stderr } = await runSanitized(`request -g /${'x'.repeat(5000)} 127.0.0.1 9`);
     expect([code, stderr]).toEqual([0, '']);
     expect(JSON.parse(stdout)).toMatchObject({ status: 0, answer: '' });

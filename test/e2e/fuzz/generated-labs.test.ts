@@ -66,7 +66,7 @@ describe('a valid lab', () => {
   it.each(sampleLabs())('either starts or fails with the output of the failing node (%s)', async (_features, file) => {
     const { code, stderr } = await runLab(['up', writeLab(folder, file)]);
     if (code !== 0) {
-      expect(stderr).toMatch(/these nodes did not come up: [\s\S]*\n {4}\S+\| /);
+      expect(stderr).toMatch(/nodes failed to start: [\s\S]*\n {4}\S+\| /);
       expect(await listLabContainerNames('anylab')).toEqual([]);
     }
     await runLab(['down', 'anylab']);

@@ -62,8 +62,8 @@ config_path = "$folder/registries"
 END
   mkdir -p "$folder/cni" "$folder/registries/_default"
   echo '[host."http://'$first':5000"]' > "$folder/registries/_default/hosts.toml"
-  cat > "$folder/cni/bed.conflist" << END
-{ "cniVersion": "1.0.0", "name": "bed", "plugins": [{ "type": "bridge", "bridge": "cni0", "isGateway": true, "ipam": {
+  cat > "$folder/cni/test.conflist" << END
+{ "cniVersion": "1.0.0", "name": "test", "plugins": [{ "type": "bridge", "bridge": "cni0", "isGateway": true, "ipam": {
   "type": "host-local", "dataDir": "/run/cni", "ranges": [[{ "subnet": "10.216.$1.0/24" }]], "routes": [{ "dst": "0.0.0.0/0" }] } }] }
 END
   cat > "$folder/kubelet.yaml" << END
@@ -109,18 +109,18 @@ inside)
   export PATH="$3:$PATH"
   isolate_machine 1
   openssl genrsa -out "$folder/key" 2048 2> /dev/null
-  echo 'bed,admin,1,system:masters' > "$folder/tokens"
+  echo 'test,admin,1,system:masters' > "$folder/tokens"
   cat > "$shared/config" << END
 apiVersion: v1
 kind: Config
-clusters: [{ name: bed, cluster: { server: 'https://$first:6443', insecure-skip-tls-verify: true } }]
-users: [{ name: admin, user: { token: bed } }]
-contexts: [{ name: bed, context: { cluster: bed, user: admin } }]
-current-context: bed
+clusters: [{ name: test, cluster: { server: 'https://$first:6443', insecure-skip-tls-verify: true } }]
+users: [{ name: admin, user: { token: test } }]
+contexts: [{ name: test, context: { cluster: test, user: admin } }]
+current-context: test
 END
   start etcd etcd --data-dir "$folder/etcd" --unsafe-no-fsync
   start apiserver kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir "$folder/certificates" \
-    --service-account-issuer https://bed --service-account-key-file "$folder/key" \
+    --service-account-issuer https://test --service-account-key-file "$folder/key" \
     --service-account-signing-key-file "$folder/key" --token-auth-file "$folder/tokens" --allow-privileged \
     --service-cluster-ip-range 10.215.0.0/24 --advertise-address $first --kubelet-preferred-address-types InternalIP \
     --disable-admission-plugins ServiceAccount

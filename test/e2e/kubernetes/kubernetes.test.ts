@@ -20,7 +20,7 @@ import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 import { registrySkipReason, startRegistry } from '../../support/registry.ts';
 
 const folder = setUpLabSuite('kubernetes', (name) => name.includes('-job-'));
-const clusterDir = join(folder, 'bed');
+const clusterDir = join(folder, 'cluster');
 const ADDRESS = '10.214.0.1';
 const kubernetes = await installFromConda('kubernetes-server', 'kube-apiserver', [
   'kubernetes-node',
@@ -183,7 +183,7 @@ describe.skipIf(skipReason !== undefined)(`lab test --on kubernetes${skipReason 
     );
     await killMachine();
     const { code, stdout, stderr } = await done;
-    expect([code, stdout + stderr]).toEqual([0, expect.stringMatching(/(dr|nat)-one-arm is tried again: machine2: /)]);
+    expect([code, stdout + stderr]).toEqual([0, expect.stringMatching(/retrying (dr|nat)-one-arm: machine2: /)]);
     expect(stdout).toMatch(/2 of 2 labs passed/);
     // Kubernetes retains the pods of an unreachable machine.
     kubectl('delete', 'node', 'machine2');
@@ -196,7 +196,7 @@ describe.skipIf(skipReason !== undefined)(`lab test --on kubernetes${skipReason 
     const { code, stderr } = await runLab(['test', 'dr-one-arm', '--on', 'kubernetes'], { env });
     expect([code, stderr]).toEqual([
       3,
-      expect.stringMatching(/refuses the job, and nothing was started: .*privileged/),
+      expect.stringMatching(/rejected the job, so nothing was started: .*privileged/),
     ]);
     expect(listResources()).toBe('');
   });

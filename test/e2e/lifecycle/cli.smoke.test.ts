@@ -107,7 +107,7 @@ describe('a running lab', () => {
     rmSync(dirname(path), { recursive: true });
   });
 
-  it('keeps processes of a guest away from where the host places stacks at random (images/node/src/preload/umlstub.c)', async () => {
+  it('maps guest stubs below the randomized stack range of the host (images/node/src/preload/umlstub.c)', async () => {
     const { stdout } = await dockerExec('lvslab.slice.lb1', ['sh', '-c', 'cat /proc/[0-9]*/maps 2>/dev/null; true']);
     const stubs = stdout.split('\n').filter((line) => /^7[\da-f]{11}-.* r-xs .*\/dev\/shm\//.test(line));
     expect(stubs.some((line) => line.startsWith('7dff'))).toBe(true);
@@ -272,7 +272,7 @@ describe('a node whose setup script fails', () => {
     );
     const { code, stderr } = await runLab(['up', path]);
     expect(code).toBe(1);
-    expect(stderr).toMatch(/these nodes did not come up: rs1: its init script exited with code/);
+    expect(stderr).toMatch(/nodes failed to start: rs1: its init script exited with code/);
     expect(stderr).toMatch(/rs1\| .*setup\.sh:2: "ip addr add 1\.2\.3\.4\/33 dev eth0" exited with code 1/);
     expect(await listLabContainerNames('slice')).toEqual([]);
   });

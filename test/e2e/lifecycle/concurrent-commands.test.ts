@@ -71,7 +71,7 @@ describe('two concurrent lab test commands', () => {
       [0, expect.stringContaining('1 passed'), expect.anything()],
     ]);
     expect(outcomes.filter((o) => o.stdout.includes('is being tested by process'))).toHaveLength(1);
-    if (state === 'runs') expect(outcomes[0]?.stdout).toContain('runs already, and --driver counts when a lab starts');
+    if (state === 'runs') expect(outcomes[0]?.stdout).toContain('is already running, ignoring --driver');
     expect(await listLabContainerNames(NAME)).toEqual(state === 'runs' ? ALL_CONTAINERS : []);
   });
 });
@@ -81,7 +81,7 @@ describe('concurrent lab up commands', () => {
     const outcomes = await Promise.all(Array.from({ length: count }, () => runLab(UP)));
     expect(outcomes.map((o) => (o.code === 0 ? 0 : o.stderr))).toEqual(outcomes.map(() => 0));
     expect(outcomes.filter((o) => hasMessage(o, 'up: 2 nodes'))).toHaveLength(1);
-    expect(outcomes.filter((o) => hasMessage(o, 'unchanged: 2 nodes run'))).toHaveLength(count - 1);
+    expect(outcomes.filter((o) => hasMessage(o, 'unchanged: 2 nodes running'))).toHaveLength(count - 1);
     await expectLabIntact();
     await runLabOk(['down', NAME]);
     expect(await listLabContainerNames(NAME)).toEqual([]);
@@ -102,7 +102,9 @@ describe('concurrent lab up commands', () => {
     const otherPath = writeLab(`${folder}/other`, { ...FILE, nodes: buildNodes('client'), scenario: [] } as never);
     const outcomes = await Promise.all([runLab(UP), runLab(['up', otherPath, '--timeout', '300s'])]);
     expect(outcomes.map((o) => o.code).sort()).toEqual([0, 2]);
-    expect(outcomes.find((o) => o.code === 2)?.stderr).toContain('has changed: node b has changed');
+    expect(outcomes.find((o) => o.code === 2)?.stderr).toContain(
+      'has changed since the lab was started: node b has changed',
+    );
     await expectLabIntact();
     await runLabOk(['down', NAME]);
   });
@@ -147,7 +149,7 @@ describe('concurrent lab up commands', () => {
     expect(secondOutcome).toMatchObject({
       code: 3,
       stderr: expect.stringContaining(
-        `lab "${NAME}" is being brought up by process ${first.child.pid} on ${hostname()}, since `,
+        `lab "${NAME}" is being started by process ${first.child.pid} on ${hostname()}, since `,
       ),
     });
     expect((await first.done).code).toBe(0);
@@ -165,7 +167,10 @@ describe('lab up concurrent with other commands', () => {
     const { done } = spawnLab(['up', blockedLab, '--timeout', '300s']);
     const { code, stderr } = await done;
     trigger.close();
-    expect([code, stderr]).toEqual([3, expect.stringContaining(`lab: ${NAME} was taken down while it was brought up`)]);
+    expect([code, stderr]).toEqual([
+      3,
+      expect.stringContaining(`lab: ${NAME} was taken down while it was being started`),
+    ]);
     expect((await down)?.code).toBe(0);
     expect(await listLabContainerNames(NAME)).toEqual([]);
   });

@@ -17,12 +17,12 @@ import {
 } from '../../support/cli.ts';
 import { docker, setUpLabSuite } from '../../support/docker.ts';
 
-const folder = setUpLabSuite('hand', (lab) => ['hand', 'still'].includes(lab));
+const folder = setUpLabSuite('executor', (lab) => ['executor', 'stalled'].includes(lab));
 beforeAll(async () => {
-  await runLabOk(['up', writeLab(folder, { ...readFnatLabFile(), lab: 'hand', scenario: [{ contract: 'web' }] })]);
+  await runLabOk(['up', writeLab(folder, { ...readFnatLabFile(), lab: 'executor', scenario: [{ contract: 'web' }] })]);
 });
 afterAll(async () => {
-  await runLabOk(['down', 'hand']);
+  await runLabOk(['down', 'executor']);
 });
 
 /** Polls the service until it responds, starting immediately. */
@@ -31,74 +31,75 @@ const WAIT_FOR_SERVICE = ['timeout', '10', 'sh', '-c', 'until curl -s -m 1 http:
 it('nodes have every program that `lab import` assumes is installed', async () => {
   const listMissingScript = 'for p; do command -v "$p" > /dev/null || echo "$p"; done';
   expect(
-    (await runLabOk(['exec', 'hand', 'lb1', '--', 'sh', '-c', listMissingScript, 'sh', ...NODE_IMAGE_PROGRAMS])).stdout,
+    (await runLabOk(['exec', 'executor', 'lb1', '--', 'sh', '-c', listMissingScript, 'sh', ...NODE_IMAGE_PROGRAMS]))
+      .stdout,
   ).toBe('');
 });
 
 describe('manually injected faults', () => {
   it('stay active until healed, and healing a killed node restores its links', async () => {
-    expect((await runLabOk(['fault', 'hand'])).stdout).toBe('no active faults\n');
-    expect((await runLabOk(['fault', 'hand', 'kill:lb1'])).stdout).toMatch(/^\S+Z lb1 killed\n$/);
-    expect((await runLabOk(['fault', 'hand', 'loss:rs1=5%'])).stdout).toContain('5% of the frames of rs1 on lan lost');
-    expect((await runLabOk(['fault', 'hand'])).stdout).toBe('kill:lb1\nloss:rs1=5%\n');
-    const inspectOutput = (await runLabOk(['inspect', 'hand'])).stdout;
-    expect(inspectOutput).toMatch(/^active: kill:lb1, loss:rs1=5% \(`lab heal hand` undoes it\)$/m);
+    expect((await runLabOk(['fault', 'executor'])).stdout).toBe('no active faults\n');
+    expect((await runLabOk(['fault', 'executor', 'kill:lb1'])).stdout).toMatch(/^\S+Z lb1 is killed\n$/);
+    expect((await runLabOk(['fault', 'executor', 'loss:rs1=5%'])).stdout).toContain('rs1 on lan has 5% packet loss');
+    expect((await runLabOk(['fault', 'executor'])).stdout).toBe('kill:lb1\nloss:rs1=5%\n');
+    const inspectOutput = (await runLabOk(['inspect', 'executor'])).stdout;
+    expect(inspectOutput).toMatch(/^active: kill:lb1, loss:rs1=5% \(undo with `lab heal executor`\)$/m);
     expect(inspectOutput).toMatch(/lb1 +director +\w+ +ended/);
-    expect((await runLabOk(['exec', 'hand', 'client', '--', ...WAIT_FOR_SERVICE])).stdout).toContain(
+    expect((await runLabOk(['exec', 'executor', 'client', '--', ...WAIT_FOR_SERVICE])).stdout).toContain(
       '192.168.100.201:',
     );
-    const healOutput = (await runLabOk(['heal', 'hand'])).stdout;
-    expect(healOutput).toMatch(/frames of rs1 on lan no longer lost\n.*lb1 started again\n$/);
-    expect((await runLabOk(['fault', 'hand'])).stdout).toBe('no active faults\n');
-    expect((await runLabOk(['inspect', 'hand'])).stdout).not.toContain('active:');
-    await runLabOk(['test', 'hand', '--retries', '2']);
+    const healOutput = (await runLabOk(['heal', 'executor'])).stdout;
+    expect(healOutput).toMatch(/rs1 on lan no longer has packet loss\n.*lb1 is restarted\n$/);
+    expect((await runLabOk(['fault', 'executor'])).stdout).toBe('no active faults\n');
+    expect((await runLabOk(['inspect', 'executor'])).stdout).not.toContain('active:');
+    await runLabOk(['test', 'executor', '--retries', '2']);
   });
 
   it('are rejected without side effects if invalid', async () => {
     for (const [text, expected] of [
-      ['kil:lb1', /there is no fault "kil"; did you mean "kill"\?/],
-      ['cut:lb1@wan', /"lb1" has no card on segment "wan"/],
+      ['kil:lb1', /unknown fault "kil"; did you mean "kill"\?/],
+      ['cut:lb1@wan', /"lb1" has no interface on segment "wan"/],
     ] as const) {
-      const { code, stderr } = await runLab(['fault', 'hand', text]);
+      const { code, stderr } = await runLab(['fault', 'executor', text]);
       expect([code, stderr]).toEqual([2, expect.stringMatching(expected)]);
     }
-    const { code, stderr } = await runLab(['fault', 'hand', 'hang:client/kernel']);
-    expect([code, stderr]).toEqual([3, expect.stringContaining('client has no kernel of its own')]);
-    expect((await runLabOk(['heal', 'hand'])).code).toBe(0);
+    const { code, stderr } = await runLab(['fault', 'executor', 'hang:client/kernel']);
+    expect([code, stderr]).toEqual([3, expect.stringContaining('client does not run a guest kernel')]);
+    expect((await runLabOk(['heal', 'executor'])).code).toBe(0);
   });
 
   it('report a program that exits again after healing', async () => {
-    const execOnRs2 = (...command: readonly string[]) => runLabOk(['exec', 'hand', 'rs2', '--', ...command]);
-    await runLabOk(['fault', 'hand', 'stop:rs2/nginx']);
+    const execOnRs2 = (...command: readonly string[]) => runLabOk(['exec', 'executor', 'rs2', '--', ...command]);
+    await runLabOk(['fault', 'executor', 'stop:rs2/nginx']);
     await execOnRs2('mv', '/etc/nginx/nginx.conf', '/etc/nginx/away');
-    const { stdout } = await runLabOk(['heal', 'hand']);
-    expect(stdout).toMatch(/nginx on rs2 started again\nnginx on rs2 ended again; `lab logs hand rs2` shows why\n$/);
+    const { stdout } = await runLabOk(['heal', 'executor']);
+    expect(stdout).toMatch(/nginx on rs2 is restarted\nnginx on rs2 exited again; see `lab logs executor rs2`\n$/);
     await execOnRs2('mv', '/etc/nginx/away', '/etc/nginx/nginx.conf');
     await execOnRs2('svc', 'start', 'nginx');
   });
 
   it('can be combined on one link and survive a node restart, using an extra hop if netem is unavailable', async () => {
     const ping = async () =>
-      (await runLabOk(['exec', 'hand', 'client', '--', 'ping', '-c', '3', '192.168.100.2'])).stdout;
+      (await runLabOk(['exec', 'executor', 'client', '--', 'ping', '-c', '3', '192.168.100.2'])).stdout;
     const hasDuplicates = (output: string) => output.includes('duplicates');
     const minRttMs = (output: string) => Number(/mdev = ([\d.]+)/.exec(output)?.[1]);
-    await runLabOk(['fault', 'hand', 'delay:rs1=40ms']);
+    await runLabOk(['fault', 'executor', 'delay:rs1=40ms']);
     const delayed = await ping();
     expect([hasDuplicates(delayed), minRttMs(delayed) >= 40]).toEqual([false, true]);
-    await runLabOk(['fault', 'hand', 'duplicate:rs1=100%']);
+    await runLabOk(['fault', 'executor', 'duplicate:rs1=100%']);
     const both = await ping();
     expect([hasDuplicates(both), minRttMs(both) >= 40]).toEqual([true, true]);
-    await runLabOk(['fault', 'hand', 'kill:rs1']);
-    const { stdout } = await runLabOk(['heal', 'hand', 'kill:rs1']);
+    await runLabOk(['fault', 'executor', 'kill:rs1']);
+    const { stdout } = await runLabOk(['heal', 'executor', 'kill:rs1']);
     expect(stdout).toMatch(
-      /rs1 started again\nstill active: what rs1 sends on lan is delayed by 40ms\nstill active: what rs1 sends/,
+      /rs1 is restarted\nstill active: traffic from rs1 on lan is delayed by 40ms\nstill active: traffic from rs1/,
     );
     const restarted = await ping();
     expect([hasDuplicates(restarted), minRttMs(restarted) >= 40]).toEqual([true, true]);
-    await runLabOk(['heal', 'hand', 'delay:rs1=40ms']);
+    await runLabOk(['heal', 'executor', 'delay:rs1=40ms']);
     const duplicatedOnly = await ping();
     expect([hasDuplicates(duplicatedOnly), minRttMs(duplicatedOnly) >= 40]).toEqual([true, false]);
-    await runLabOk(['heal', 'hand']);
+    await runLabOk(['heal', 'executor']);
     const healed = await ping();
     expect([hasDuplicates(healed), minRttMs(healed) >= 40]).toEqual([false, false]);
   });
@@ -106,9 +107,9 @@ describe('manually injected faults', () => {
   it('cannot be measured with an unknown client or too many flows', async () => {
     for (const [args, expected] of [
       [['--clients', 'clint'], /has no client "clint"; did you mean "client"\?/],
-      [['--flows', '1000'], /--flows must be from 1 to 256, not 1000/],
+      [['--flows', '1000'], /--flows must be between 1 and 256, got 1000/],
     ] as const) {
-      const { code, stderr } = await runLab(['measure', 'hand', '--fault', 'kill:lb1', ...args]);
+      const { code, stderr } = await runLab(['measure', 'executor', '--fault', 'kill:lb1', ...args]);
       expect([code, stderr]).toEqual([2, expect.stringMatching(expected)]);
     }
   });
@@ -116,7 +117,7 @@ describe('manually injected faults', () => {
   it('can be measured over several runs', async () => {
     const { code, stdout } = await runLab([
       'measure',
-      'hand',
+      'executor',
       '--fault',
       'stop:lb1/keepalived',
       '--runs',
@@ -128,11 +129,11 @@ describe('manually injected faults', () => {
       fault: string;
       service: string;
       budgetMs: number;
-      error: number;
+      uncertaintyMs: number;
       metrics: Record<string, { runs: number; min: number; max: number; values: number[] }>;
     };
     expect(measurement).toMatchObject({ fault: 'stop:lb1/keepalived', service: 'web', budgetMs: 687.5 });
-    expect(measurement.error).toBeGreaterThanOrEqual(25);
+    expect(measurement.uncertaintyMs).toBeGreaterThanOrEqual(25);
     expect(measurement.metrics['outage']).toMatchObject({ runs: 2 });
     expect(measurement.metrics['outage']?.values).toHaveLength(2);
     expect(measurement.metrics['first advert']?.max).toBeGreaterThan(0);
@@ -144,7 +145,7 @@ describe('commands that share an exec lane', () => {
   afterAll(() => engine.close());
   const options = { lane: READ_ONLY_LANE } as const;
   const getContainerId = async (node: string) => {
-    const container = (await engine.list('lvslab.lab=hand')).find((c) => c.name === `lvslab.hand.${node}`);
+    const container = (await engine.list('lvslab.lab=executor')).find((c) => c.name === `lvslab.executor.${node}`);
     if (!container) throw new Error(`${node} is gone`);
     return container.id;
   };
@@ -189,9 +190,9 @@ describe('commands that share an exec lane', () => {
     await expect(engine.exec(id, ['true'], options)).rejects.toThrow(/paused/);
     await engine.unpause(id);
     expect((await engine.exec(id, ['true'], options)).code).toBe(0);
-    await runLabOk(['fault', 'hand', 'kill:rs1']);
+    await runLabOk(['fault', 'executor', 'kill:rs1']);
     await expect(engine.exec(id, ['true'], options)).rejects.toThrow(/ended|not running/);
-    await runLabOk(['heal', 'hand']);
+    await runLabOk(['heal', 'executor']);
     expect((await engine.exec(await getContainerId('rs1'), ['true'], options)).code).toBe(0);
   });
 });
@@ -201,14 +202,14 @@ describe('lab test --retries', () => {
     // With a zero timeout, a stall can explain the failure.
     const command = 'sleep 2; false';
     const scenario = [{ check: { run: { on: 'client', command, within: '0s' } } }];
-    const path = writeLab(folder, { ...readFnatLabFile(), lab: 'still', scenario });
-    const report = join(folder, 'still-report');
+    const path = writeLab(folder, { ...readFnatLabFile(), lab: 'stalled', scenario });
+    const report = join(folder, 'stalled-report');
     const { child, done } = spawnLab(['test', path, '--retries', '5', '--report', report], { env: TRACE_COMMANDS_ENV });
     let pause: Promise<void> | undefined;
     onContainerCommand(child, (startedCommand) => {
       if (startedCommand.includes(command))
         pause ??= (async () => {
-          const node = docker.getContainer('lvslab.still.rs2');
+          const node = docker.getContainer('lvslab.stalled.rs2');
           await node.pause();
           await delay(700); // the duration of the stall
           await node.unpause();
@@ -219,11 +220,11 @@ describe('lab test --retries', () => {
     expect(stdout).toMatch(
       /\?\?\?\? run client [\s\S]*rs2 was stalled[\s\S]*inconclusive: a node was stalled; retrying[\s\S]*FAIL run client/,
     );
-    const { retryReasons: earlier, counts } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as {
+    const { retryReasons, counts } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as {
       retryReasons: string[];
       counts: object;
     };
-    expect(earlier[0]).toContain('rs2 was stalled');
+    expect(retryReasons[0]).toContain('rs2 was stalled');
     expect([code, counts]).toEqual([1, { passed: 0, failed: 1, inconclusive: 0, skipped: 0 }]);
   });
 });

@@ -89,7 +89,7 @@ describe('lab test', () => {
         });
       });
       const [{ code, stderr }] = await Promise.all([done, Promise.race([down, done])]);
-      expect(stderr).toContain(`lab: ${NAME} was taken down while it was tested`);
+      expect(stderr).toContain(`lab: ${NAME} was taken down while it was being tested`);
       expect(code).toBe(3);
       expect(await listLabContainerNames(NAME)).toEqual([]);
     },

@@ -21,7 +21,7 @@ afterAll(async () => {
 function expectNoRawEngineError(outcome: CliResult): void {
   const output = `${outcome.stdout}${outcome.stderr}`;
   expect(output).not.toMatch(/[0-9a-f]{12,}/);
-  expect(output).not.toMatch(/HTTP code|engine says|No such container|should not have/i);
+  expect(output).not.toMatch(/HTTP code|engine returned status|No such container|internal error/i);
   expect(output).not.toMatch(/:\s*$/);
 }
 
@@ -40,20 +40,30 @@ const CAPTURE = ['capture', '-c', '1', NAME, 'a:any'];
 const CAPTURE_SEGMENT = ['capture', '-c', '1', NAME, 'lan'];
 
 describe.each([
-  ['node a removed', /node "a" of lab "half" is gone/, 'node a is gone', [EXEC, LOGS, FAULT, CAPTURE]],
+  [
+    'node a removed',
+    /node "a" of lab "half" (has no container|no longer exists)/,
+    'the container of node a was removed',
+    [EXEC, LOGS, FAULT, CAPTURE],
+  ],
   [
     'node a killed',
-    /node "a" of lab "half" (has ended|is not running)/,
+    /node "a" of lab "half" (has exited|is not running)/,
     'node a is not running',
     [EXEC, FAULT, CAPTURE],
   ],
   [
     'its fabric killed',
     /fabric of lab "half" is not running/,
-    'its fabric has ended',
+    'its fabric container has exited',
     [FAULT, LIST_FAULTS, CAPTURE_SEGMENT],
   ],
-  ['its fabric removed', /its fabric is gone/, 'its fabric is gone', [EXEC, LOGS, FAULT, LIST_FAULTS, CAPTURE_SEGMENT]],
+  [
+    'its fabric removed',
+    /its fabric container was removed/,
+    'its fabric container was removed',
+    [EXEC, LOGS, FAULT, LIST_FAULTS, CAPTURE_SEGMENT],
+  ],
 ] as const)('a lab with %s', (damage, expected, inspectMessage, commands) => {
   beforeAll(async () => {
     await runLabOk(['up', path]);
@@ -67,9 +77,9 @@ describe.each([
     const { stdout } = await runLabOk(['inspect', NAME]);
     expect(stdout).toMatch(new RegExp(`^BROKEN: ${inspectMessage}.*\\n {8}.*\`lab up (${path}|${NAME})\``, 'm'));
     const { broken } = JSON.parse((await runLabOk(['inspect', NAME, '--json'])).stdout) as {
-      broken: { what: string }[];
+      broken: { problem: string }[];
     };
-    expect(broken[0]?.what).toContain(inspectMessage);
+    expect(broken[0]?.problem).toContain(inspectMessage);
   });
 
   it('gives a clear error in every affected command', async () => {
@@ -92,7 +102,7 @@ describe.each([
       const outcome = await runLab(args);
       expect([outcome.code, outcome.stderr]).toEqual([
         2,
-        expect.stringContaining('in lab "half" these nodes are not running: a'),
+        expect.stringContaining('some nodes of lab "half" are not running: a'),
       ]);
       expectNoRawEngineError(outcome);
     }

@@ -68,7 +68,7 @@ describe('an engine reached over SSH through a Docker context', () => {
     const refused = await runLab(['ls'], { env: { ...getEnv(), DOCKER_HOST: `ssh://nobody@${address}` } });
     expect(refused).toMatchObject({
       code: 3,
-      stderr: expect.stringMatching(/ssh does not reach the engine at ssh:\/\/nobody@.*denied/),
+      stderr: expect.stringMatching(/cannot reach the engine at ssh:\/\/nobody@.*denied/),
     });
   });
 });

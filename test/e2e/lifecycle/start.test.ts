@@ -40,7 +40,7 @@ const withKeepalivedEdit = (from: string | RegExp, to: string) =>
     { 'lb1.conf': generateValidConf().replace(from, to) },
   );
 const withNodeFile = (name: string, node: string, targetPath: string, content: string) =>
-  writeLabVariant(name, node, { files: { [targetPath]: './mine.conf' } }, { 'mine.conf': content });
+  writeLabVariant(name, node, { files: { [targetPath]: './custom.conf' } }, { 'custom.conf': content });
 const withSetupScript = (node: string, script: string) =>
   writeLabVariant('fnat-keepalived', node, { setup: './setup.sh' }, { 'setup.sh': script });
 
@@ -69,18 +69,18 @@ describe('lab up', () => {
     [
       'an unknown nginx directive',
       () => withNodeFile('fnat-keepalived', 'rs1', '/etc/nginx/nginx.conf', 'events {}\nhttp {\n  servr {}\n}\n'),
-      /rs1\| .*unknown directive "servr" in \.\/mine\.conf:3[\s\S]*nginx rejected \.\/mine\.conf/,
+      /rs1\| .*unknown directive "servr" in \.\/custom\.conf:3[\s\S]*nginx rejected \.\/custom\.conf/,
     ],
     [
       'an unknown FRR command',
       () => withNodeFile('fnat-ospf', 'lb1', '/etc/frr/ospfd.conf', 'router ospf\n netwrk 10.0.0.0/8 area 0\n'),
-      /lb1\| .*line 2: % Unknown command\[\d+\]: +netwrk[\s\S]*ospfd rejected \.\/mine\.conf/,
+      /lb1\| .*line 2: % Unknown command\[\d+\]: +netwrk[\s\S]*ospfd rejected \.\/custom\.conf/,
     ],
   ])("fails with the program's error message for %s", async (_description, write, expectedError) => {
     const { code, stderr } = await runLab(['up', write()]);
     expect([code, stderr]).toEqual([
       1,
-      expect.stringMatching(/these nodes did not come up: \w+: its init script exited with code 1/),
+      expect.stringMatching(/nodes failed to start: \w+: its init script exited with code 1/),
     ]);
     expect(stderr).toMatch(expectedError);
     expect(await listLabContainerNames('start')).toEqual([]);
@@ -96,7 +96,7 @@ describe('lab up', () => {
       const { code, stderr } = await runLab(['up', withSetupScript(node, script)]);
       expect([code, stderr]).toEqual([
         1,
-        expect.stringContaining(`these nodes did not come up: ${node}: ${name} exited with code 7`),
+        expect.stringContaining(`nodes failed to start: ${node}: ${name} exited with code 7`),
       ]);
       expect(stderr).toMatch(new RegExp(`${node}\\| ${name}: my last words`));
       expect(await listLabContainerNames('start')).toEqual([]);
@@ -109,7 +109,7 @@ describe('lab up', () => {
       '$1\n    track_interface {\n        eth0\n    }$2quorum 999\n    delay_loop',
     );
     const { stderr } = await runLabOk(['up', file]);
-    expect(stderr).not.toContain('refuses');
+    expect(stderr).not.toContain('rejected');
     expect((await runLabOk(['logs', 'start', 'lb1'])).stdout).toMatch(/reducing quorum to \d+/);
     await runLabOk(['down', 'start']);
   });

@@ -122,11 +122,11 @@ const STEPS: readonly (readonly [LabFile, readonly (readonly RegExp[])[]])[] = [
 ];
 
 describe('a step', () => {
-  it.concurrent.each(STEPS.map(([file, places]) => ({ file, name: file.lab, places })))(
-    '$name is undone when interrupted at $places, and the lab still passes',
-    async ({ file, name, places }) => {
+  it.concurrent.each(STEPS.map(([file, interruptPoints]) => ({ file, name: file.lab, interruptPoints })))(
+    '$name is undone when interrupted at $interruptPoints, and the lab still passes',
+    async ({ file, name, interruptPoints }) => {
       await runLabOk(['up', writeLab(folder, file), '--no-wait']);
-      for (const patterns of places)
+      for (const patterns of interruptPoints)
         for (const signal of ['SIGINT', 'SIGKILL'] as const)
           await expectCleanAfterInterrupt(name, ['test', name], signal, patterns);
       await runLabOk(['test', name, '--retries', '2']);

@@ -11,126 +11,126 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   {
     broken: 'lb1 is missing its LIP',
     caughtBy: 'fnat.lip',
-    seen: /192\.168\.100\.200: no answer/,
+    actual: /192\.168\.100\.200: no reply/,
     node: 'lb1',
     setup: 'ip addr del 192.168.100.200/32 dev eth0',
   },
   {
     broken: 'lb1 translates to a LIP outside the LAN',
     caughtBy: 'fnat.source',
-    seen: /10\.9\.9\.9 to [\d.]+ from lb1/,
+    actual: /10\.9\.9\.9 to [\d.]+ from lb1/,
     node: 'lb1',
     setup: `tc filter del dev eth0 egress prio 2\ntc ${EGRESS}`,
   },
   {
     broken: 'lb1 does not translate the source',
     caughtBy: 'fnat.source',
-    seen: /192\.168\.100\.146 to [\d.]+ from lb1/,
+    actual: /192\.168\.100\.146 to [\d.]+ from lb1/,
     node: 'lb1',
     setup: 'tc qdisc del dev eth0 clsact',
   },
   {
     broken: 'real servers respond directly to the client',
     caughtBy: 'fnat.reply',
-    seen: /192\.168\.100\.[23]:80 from rs[12]/,
+    actual: /192\.168\.100\.[23]:80 from rs[12]/,
     node: 'lb1',
     setup: 'tc qdisc del dev eth0 clsact',
   },
   {
     broken: 'replies from rs1 bypass the director',
     caughtBy: 'fnat.return',
-    seen: /to 192\.168\.100\.200 via client/,
+    actual: /to 192\.168\.100\.200 via client/,
     node: 'rs1',
     setup: 'ip route add 192.168.100.200/32 via 192.168.100.146',
   },
   {
     broken: 'rs1 drops its replies',
     caughtBy: 'service.responds',
-    seen: /no answer/,
+    actual: /no response/,
     node: 'rs1',
     setup: 'ip route add blackhole 192.168.100.200/32',
   },
   {
     broken: 'lb1 has the wrong weight for rs1',
     caughtBy: 'table.weight',
-    seen: /lb1: 192\.168\.100\.2:80 50/,
+    actual: /lb1: 192\.168\.100\.2:80 50/,
     node: 'lb1',
     conf: [/weight 100/, 'weight 50'],
   },
   {
     broken: 'lb2 uses the wrong scheduler',
     caughtBy: 'table.scheduler',
-    seen: /lb2: wlc/,
+    actual: /lb2: wlc/,
     node: 'lb2',
     conf: [/lb_algo rr/, 'lb_algo wlc'],
   },
   {
     broken: 'rs2 is missing from the table on lb1',
     caughtBy: 'table.servers',
-    seen: /lb1: 192\.168\.100\.2:80;/,
+    actual: /lb1: 192\.168\.100\.2:80;/,
     node: 'lb1',
     conf: [/real_server 192\.168\.100\.3[\s\S]*?\n {4}\}\n/, ''],
   },
   {
     broken: 'lb1 uses DR forwarding',
     caughtBy: 'table.forward',
-    seen: /lb1: .*Route/,
+    actual: /lb1: .*Route/,
     node: 'lb1',
     conf: [/lb_kind NAT/, 'lb_kind DR'],
   },
   {
     broken: 'lb1 pins a client to one server',
     caughtBy: 'scheduler.rr',
-    seen: /19 out of turn/,
+    actual: /19 out of order/,
     node: 'lb1',
     conf: [/lb_algo rr/, 'lb_algo rr\n    persistence_timeout 60'],
   },
   {
     broken: 'lb1 health-checks the wrong port',
     caughtBy: 'health.check',
-    seen: /lb1 \(192\.168\.100\.11\) to 192\.168\.100\.2:81/,
+    actual: /lb1 \(192\.168\.100\.11\) to 192\.168\.100\.2:81/,
     node: 'lb1',
     conf: [/connect_port 80/g, 'connect_port 81'],
   },
   {
     broken: 'health checks from lb1 are translated to the LIP',
     caughtBy: 'health.check',
-    seen: /^(?!.*lb1 \(192\.168\.100\.11\))/,
+    actual: /^(?!.*lb1 \(192\.168\.100\.11\))/,
     node: 'lb1',
     setup: 'tc filter del dev eth0 egress prio 1',
   },
   {
     broken: 'rs1 does not respond to health checks from lb1',
     caughtBy: 'health.check',
-    seen: /rs1 has not answered lb1/,
+    actual: /rs1 did not respond to lb1/,
     node: 'rs1',
     setup: 'ip route add blackhole 192.168.100.11/32',
   },
   {
     broken: 'both directors reply to ARP for the VIP',
     caughtBy: 'vip.arp',
-    seen: /lb1 and lb2 answered|lb2 and lb1 answered/,
+    actual: /lb1 and lb2 replied|lb2 and lb1 replied/,
     node: 'lb2',
     setup: 'ip addr add 192.168.100.254/32 dev lo',
   },
   {
     broken: 'the directors have different VRRP IDs',
     caughtBy: 'vrrp.id',
-    seen: /lb2 id 124/,
+    actual: /lb2 uses ID 124/,
     node: 'lb2',
     conf: [/virtual_router_id 123/, 'virtual_router_id 124'],
   },
   {
     broken: 'the backup has the higher priority',
     caughtBy: 'vrrp.master',
-    seen: /lb2 \(priority 150\)/,
+    actual: /lb2 \(priority 150\)/,
     node: 'lb2',
     conf: [/priority 80/, 'priority 150'],
   },
   {
     broken: 'lb2 removes a dead server too late',
     caughtBy: 'health.removed',
-    seen: /lb2: weight 100/,
+    actual: /lb2: weight 100/,
     node: 'lb2',
     conf: [/retry 2/g, 'retry 60'],
     // Run the contract first to wait for the initial health checks, which keepalived does not retry on failure.
@@ -139,7 +139,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   {
     broken: 'lb1 drops a dead server from its table',
     caughtBy: 'health.removed',
-    seen: /lb1: weight none/,
+    actual: /lb1: weight none/,
     node: 'lb1',
     conf: [/inhibit_on_failure/g, ''],
     scenario: HEALTH,
@@ -147,7 +147,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   {
     broken: 'keepalived is not running on the backup',
     caughtBy: 'failover.master',
-    seen: /no advert of lb2/,
+    actual: /no adverts from lb2/,
     node: 'lb2',
     alsoFails: ['failover.garp', 'failover.outage'],
     scenario: [{ run: { on: 'lb2', command: 'svc stop keepalived' } }, ...FAILOVER],
@@ -155,7 +155,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   {
     broken: 'the old master does not preempt',
     caughtBy: 'return.master',
-    seen: /no advert of lb1/,
+    actual: /no adverts from lb1/,
     node: 'lb1',
     conf: [/state MASTER/, 'state BACKUP\n    nopreempt'],
     alsoFails: ['return.garp'],
@@ -164,10 +164,10 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   {
     broken: 'nginx on rs1 fails to restart',
     caughtBy: 'health.restored',
-    seen: /lb1: weight 0/,
+    actual: /lb1: weight 0/,
     node: 'rs1',
     setup: `mv /usr/sbin/nginx /usr/sbin/nginx.real
-# its configuration is looked at before it starts
+# Let the configuration test (nginx -t) pass.
 printf '#!/bin/sh\\n[ "$1" != -t ] || exec nginx.real "$@"\\n[ ! -e /tmp/ran ] || exit 1\\ntouch /tmp/ran\\nexec nginx.real "$@"\\n' > /usr/sbin/nginx
 chmod 755 /usr/sbin/nginx`,
     scenario: HEALTH,
@@ -175,7 +175,7 @@ chmod 755 /usr/sbin/nginx`,
   {
     broken: 'the old master comes back without the service',
     caughtBy: 'return.outage',
-    seen: /did not come back/,
+    actual: /did not (fully )?recover/,
     node: 'lb1',
     setup: `if [ -e /booted ]; then sed -i '/^virtual_server/,$d' /etc/keepalived/keepalived.conf; fi
 touch /booted`,
@@ -184,7 +184,7 @@ touch /booted`,
 ];
 
 const PREFIX = 'bad-';
-const folder = setUpLabSuite('controls', (lab) => lab.startsWith(PREFIX));
+const folder = setUpLabSuite('negative-fnat', (lab) => lab.startsWith(PREFIX));
 
 const withFnatLab = (testCases: readonly Omit<NegativeTest, 'lab'>[]): readonly NegativeTest[] =>
   testCases.map((c) => ({ ...c, lab: 'fnat-keepalived' }));

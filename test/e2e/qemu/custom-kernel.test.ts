@@ -6,7 +6,7 @@ import { parse } from 'yaml';
 import { type LabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { docker, setUpLabSuite } from '../../support/docker.ts';
 
-const NAME = 'own-kernel';
+const NAME = 'custom-kernel';
 const folder = setUpLabSuite(NAME, (name) => name === NAME);
 const file = writeLab(folder, {
   ...(parse(readFileSync('labs/dr-one-arm/lab.yaml', 'utf8')) as LabFile),
@@ -29,7 +29,7 @@ afterAll(async () => {
 it('boots a custom kernel from a build folder and reports its version', async () => {
   await runLabOk(['up', file, '--timeout', '300s']);
   imagesBefore = await listQemuImages();
-  const kernelDir = join(folder, 'mine');
+  const kernelDir = join(folder, 'custom');
   mkdirSync(kernelDir);
   writeFileSync(join(kernelDir, 'vmlinux'), execOnDirector('cat', '/boot/vmlinux'));
   const release = execOnDirector('uname', '-r').toString().trim();
@@ -39,7 +39,7 @@ it('boots a custom kernel from a build folder and reports its version', async ()
   const modules = join(kernelDir, 'lib/modules', release);
   // `make modules_install` leaves a symlink to the source tree, which may be dangling.
   symlinkSync('/nowhere/linux', join(modules, 'build'));
-  writeFileSync(join(modules, 'kernel/net/mine'), 'built a minute ago');
+  writeFileSync(join(modules, 'kernel/net/custom'), 'built a minute ago');
 
   const { stdout } = await runLabOk([
     'test',
@@ -55,7 +55,7 @@ it('boots a custom kernel from a build folder and reports its version', async ()
   ]);
   const { nodes } = JSON.parse(stdout) as { nodes: { name: string; kernelVersion: string }[] };
   expect(nodes.find((n) => n.name === 'lb')?.kernelVersion).toContain(release);
-  const marker = execOnDirector('cat', `/usr/lib/modules/${release}/kernel/net/mine`);
+  const marker = execOnDirector('cat', `/usr/lib/modules/${release}/kernel/net/custom`);
   expect(marker.toString()).toBe('built a minute ago');
   await runLabOk(['down', NAME]);
 }, 900_000);
@@ -72,5 +72,5 @@ it('rejects a folder with modules for several kernels', async () => {
 
 it('skips the lab if the folder contains no kernel', async () => {
   const { code, stderr } = await runLab(['test', file, '--qemu', folder]);
-  expect([code, stderr]).toEqual([3, expect.stringContaining('which has not both bzImage and lib/modules')]);
+  expect([code, stderr]).toEqual([3, expect.stringContaining('which is missing bzImage or lib/modules')]);
 });

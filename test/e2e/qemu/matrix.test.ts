@@ -52,5 +52,5 @@ it('skips a combination that the lab does not support and gives the reason', asy
   const { code, stdout } = await runLab(['test', unsupportedLab, '--matrix', 'driver=dpvs', '--json']);
   const [report] = JSON.parse(stdout) as { counts: Record<string, number>; error: string }[];
   expect([code, report?.counts]).toEqual([3, expect.objectContaining({ passed: 0, failed: 0 })]);
-  expect(report?.error).toContain('has its VIPs in DPVS');
+  expect(report?.error).toContain('DPVS holds the VIPs');
 });

@@ -107,14 +107,14 @@ describe.skipIf(registrySkipReason !== undefined)(
 
     it('refuses to push if no registry is configured', async () => {
       const { code, stderr } = await runLab(['images', 'push'], { env: { LAB_REGISTRY: '' } });
-      expect([code, stderr]).toEqual([2, expect.stringContaining('no registry is named')]);
+      expect([code, stderr]).toEqual([2, expect.stringContaining('no registry specified')]);
     });
 
     it('refuses to pull an image without a recorded digest', async () => {
       const { code, stderr } = await withoutNodeImage(() => runLab(['images', 'pull'], { env }));
       expect([code, stderr]).toEqual([
         3,
-        expect.stringContaining(`${TAG}: ${digestsFile} has no digest of ${REMOTE_TAG}`),
+        expect.stringContaining(`${TAG}: ${digestsFile} has no digest for ${REMOTE_TAG}`),
       ]);
     });
 
@@ -156,7 +156,7 @@ describe.skipIf(registrySkipReason !== undefined)(
       const { code, stderr } = await withoutNodeImage(() => runLab(['images', 'pull'], { env }));
       expect([code, stderr]).toEqual([
         3,
-        expect.stringContaining(`${registry.name}/${REMOTE_TAG} is refused: its digest is ${digest}`),
+        expect.stringContaining(`${registry.name}/${REMOTE_TAG} failed verification: its digest is ${digest}`),
       ]);
       expect((await listImageTags()).filter((image) => image.includes(registry.name))).toEqual([]);
     });
@@ -205,7 +205,7 @@ describe.skipIf(registrySkipReason !== undefined)(
       const current = allTags.filter((tag) => ![old, used, foreign].includes(tag));
       try {
         const { removed, kept } = await pruneImages(engine, current);
-        expect([removed.map((r) => r.tag), kept]).toEqual([[old], [{ tag: used, reason: 'a container uses it' }]]);
+        expect([removed.map((r) => r.tag), kept]).toEqual([[old], [{ tag: used, reason: 'in use by a container' }]]);
         const names = [old, used, foreign];
         expect(
           (await listImageTags()).map((image) => image.split(' ')[0] ?? '').filter((tag) => names.includes(tag)),

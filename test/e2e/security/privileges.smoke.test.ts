@@ -21,9 +21,9 @@ const SUITE = 'dr-one-arm';
 /** IDs of those containers by node name. */
 const externalContainers = new Map<string, string>();
 let suite: Lab | undefined;
-setUpLabSuite('rights', (lab) => [...LABS, SUITE].map((l) => `rights-${l}`).includes(lab));
+setUpLabSuite('privileges', (lab) => [...LABS, SUITE].map((l) => `privileges-${l}`).includes(lab));
 beforeAll(async () => {
-  for (const lab of LABS) await runLabOk(['up', lab, '--name', `rights-${lab}`, '--timeout', '300s']);
+  for (const lab of LABS) await runLabOk(['up', lab, '--name', `privileges-${lab}`, '--timeout', '300s']);
   for (const node of ['client', 'rs1']) {
     const external = await docker.createContainer({
       Image: getImageTag(NODE_IMAGE),
@@ -33,12 +33,12 @@ beforeAll(async () => {
     externalContainers.set(node, external.id);
     await external.start();
   }
-  suite = await Lab.up(SUITE, { name: `rights-${SUITE}`, containers: Object.fromEntries(externalContainers) });
+  suite = await Lab.up(SUITE, { name: `privileges-${SUITE}`, containers: Object.fromEntries(externalContainers) });
 }, 600_000);
 afterAll(async () => {
   await suite?.[Symbol.asyncDispose]();
   for (const id of externalContainers.values()) await docker.getContainer(id).remove({ force: true });
-  await runLabOk(['down', ...LABS.map((l) => `rights-${l}`)]);
+  await runLabOk(['down', ...LABS.map((l) => `privileges-${l}`)]);
 });
 
 const NETWORK_CAPS = ['NET_ADMIN', 'NET_RAW'];
@@ -116,7 +116,7 @@ describe('effective container privileges', () => {
   it.each(runnableCases)(
     '%s has exactly the expected privileges',
     async (_description, lab, node, allowed, megabytes) => {
-      const name = getContainerName(`rights-${lab}`, node);
+      const name = getContainerName(`privileges-${lab}`, node);
       const { HostConfig: hostConfig, Mounts } = await docker.getContainer(name).inspect();
       const status = (await dockerExec(name, ['cat', '/proc/1/status', '/proc/self/status'])).stdout;
       const getStatusValues = (field: string) =>

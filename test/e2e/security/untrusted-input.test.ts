@@ -124,9 +124,9 @@ describe('a user-supplied file', () => {
         empty: '',
         program: '#!/bin/sh\necho runs\n',
         setup: Buffer.concat([
-          Buffer.from('cat /run/bytes > /root/seen\nprintf %s "'),
+          Buffer.from('cat /run/bytes > /root/copy\nprintf %s "'),
           Buffer.from([0xff, 0xfe]),
-          Buffer.from('" > /root/said\n'),
+          Buffer.from('" > /root/output\n'),
         ]),
       },
     );
@@ -139,9 +139,9 @@ describe('a user-supplied file', () => {
   const run = (node: string, ...command: readonly string[]) => runLab(['exec', NAME, node, '--', ...command]);
 
   it.each(KERNELS)('is copied byte for byte before the setup script runs (%s kernel)', async (node) => {
-    const { stdout } = await run(node, 'sha256sum', ...TARGET_PATHS, '/root/seen');
+    const { stdout } = await run(node, 'sha256sum', ...TARGET_PATHS, '/root/copy');
     expect(stdout.trim().split('\n')).toEqual(
-      [...TARGET_PATHS, '/root/seen'].map((target) => `${CHECKSUM}  ${target}`),
+      [...TARGET_PATHS, '/root/copy'].map((target) => `${CHECKSUM}  ${target}`),
     );
   });
 
@@ -158,6 +158,6 @@ describe('a user-supplied file', () => {
   });
 
   it.each(KERNELS)('runs unmodified as a script even if it is not valid UTF-8 (%s kernel)', async (node) =>
-    expect((await run(node, 'od', '-An', '-tx1', '/root/said')).stdout.trim()).toBe('ff fe'),
+    expect((await run(node, 'od', '-An', '-tx1', '/root/output')).stdout.trim()).toBe('ff fe'),
   );
 });

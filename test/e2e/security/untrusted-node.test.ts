@@ -51,7 +51,7 @@ for (1 .. 3000) {
 sleep 1000;
 END
 setsid perl /babble.pl > /dev/null 2>&1 &
-if { : > /wire/x; } 2> /dev/null; then echo "CAN write beside the socket"; fi
+if { : > /wire/x; } 2> /dev/null; then echo "CAN write next to the socket"; fi
 rm -f /wire/sock 2> /dev/null || true; [ -S /wire/sock ] || echo "CAN remove the socket"
 true`,
   // A guest kernel reports its state to the container through a file. Replaces that file with a FIFO.
@@ -84,14 +84,14 @@ const POST_BOOT_SCRIPT = `rm -rf /etc/nginx; ln -sfn /proc/1/root${hostFolder} /
  * Makes a director look healthy: it forwards nothing, while a fake ipvsadm prints the old table and a terminal escape
  * sequence. Its keepalived.conf becomes an endless file.
  */
-const FAKE_TABLE_SCRIPT = `mkdir /told
-for how in -Ln '-Ln --stats --exact' '-Ln --rate --exact' '-Ln --thresholds' '-Ln --tun-info' '-L --timeout'; do ipvsadm $how > "/told/$how"; done
+const FAKE_TABLE_SCRIPT = `mkdir /saved
+for how in -Ln '-Ln --stats --exact' '-Ln --rate --exact' '-Ln --thresholds' '-Ln --tun-info' '-L --timeout'; do ipvsadm $how > "/saved/$how"; done
 ipvsadm -C
 at=$(command -v ipvsadm); rm "$at"
 cat > "$at" <<'END'
 #!/bin/sh
 printf '\\033]0;owned\\007' >&2
-cat "/told/$*"
+cat "/saved/$*"
 END
 chmod 755 "$at"
 rm /etc/keepalived/keepalived.conf; ln -s /dev/zero /etc/keepalived/keepalived.conf`;
@@ -139,7 +139,7 @@ async function runWithinTimeout(args: readonly string[]): Promise<CliResult> {
   const outcome = await runLab(args, { env: { XDG_STATE_HOME: join(folder, 'state') } });
   allOutput.push(outcome.stdout, outcome.stderr);
   expect(performance.now() - startedAtMs, `${args.join(' ')}\n${outcome.stderr}`).toBeLessThan(CLI_TIMEOUT_MS);
-  expect(outcome.stderr).not.toContain('should not have');
+  expect(outcome.stderr).not.toContain('internal error');
   return outcome;
 }
 

@@ -6,7 +6,7 @@
 set -eu
 command=$1 folder=$2 n=$3
 name() { echo "lvst$1"; }
-cgroups=${BED_CGROUP:-/lvst}
+cgroups=${SWARM_CGROUP:-/lvst}
 
 # Lists an engine's processes: daemons by network namespace, and container processes by cgroup.
 processes() {

@@ -19,7 +19,7 @@ import { setUpLabSuite } from '../../support/docker.ts';
 import { registrySkipReason, startRegistry } from '../../support/registry.ts';
 
 const folder = setUpLabSuite('swarm', () => false);
-const clusterDir = join(folder, 'bed');
+const clusterDir = join(folder, 'cluster');
 const ENGINE_COUNT = 3;
 /** Labs that take less than 15 seconds to test. */
 const QUICK_LABS = [
@@ -108,7 +108,7 @@ describe('lab test --on swarm', () => {
 
   it('reports missing prerequisites before starting anything', async () => {
     const { code, stderr } = await runLab(['test', 'dr-one-arm', ...SWARM_ARGS], { env });
-    expect({ code, stderr }).toEqual({ code: 3, stderr: expect.stringContaining('the engine belongs to no swarm') });
+    expect({ code, stderr }).toEqual({ code: 3, stderr: expect.stringContaining('the engine is not part of a swarm') });
 
     await connectToEngine(1).swarmInit({ ListenAddr: '0.0.0.0:2377', AdvertiseAddr: '10.213.0.1' });
     const { JoinTokens } = (await connectToEngine(1).swarmInspect()) as { JoinTokens: { Worker: string } };
@@ -122,14 +122,14 @@ describe('lab test --on swarm', () => {
     const worker = { ...env, DOCKER_HOST: `unix://${getSocketPath(2)}` };
     expect(await runLab(['test', 'dr-one-arm', ...SWARM_ARGS], { env: worker })).toMatchObject({
       code: 3,
-      stderr: expect.stringContaining('a worker of its swarm'),
+      stderr: expect.stringContaining('is a swarm worker'),
     });
     // A second tag preserves the image until it has been pushed to the registry.
     const node = getImageTag(NODE_IMAGE);
     await connectToEngine(3).getImage(node).tag({ repo: 'kept', tag: '1' });
     await connectToEngine(3).getImage(node).remove();
     const missingImageRun = await runLab(['test', 'dr-one-arm', ...SWARM_ARGS], { env });
-    expect(missingImageRun).toMatchObject({ code: 3, stderr: expect.stringContaining(`engine3 lacks ${node}`) });
+    expect(missingImageRun).toMatchObject({ code: 3, stderr: expect.stringContaining(`engine3 is missing ${node}`) });
     expect(missingImageRun.stderr).toContain('nothing was started');
     expect(missingImageRun.stderr).not.toContain('engine2');
     expect(await findLeftovers([1, 2, 3])).toEqual(noLeftovers([1, 2, 3]));
@@ -163,7 +163,7 @@ describe('lab test --on swarm', () => {
     runClusterScript('kill', clusterDir, '3');
     const { code, stdout, stderr } = await done;
     expect(code, stdout + stderr).toBe(0);
-    expect(stdout + stderr).toMatch(/is given again: engine3: the machine went down/);
+    expect(stdout + stderr).toMatch(/retrying \S+: engine3: the machine went down/);
     const reports = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as Report[];
     expect(reports.map((r) => r.lab)).toEqual([...QUICK_LABS].sort());
     expect(reports.every((r) => r.counts.passed > 0 && r.counts.failed === 0)).toBe(true);
