@@ -250,7 +250,7 @@ wait
       (await runSanitized(`grep held /tmp/${name}`)).stdout
         .trim()
         .split('\n')
-        .map((line) => JSON.parse(line) as { n: number; ok: boolean; reason?: string; server: string });
+        .map((line) => JSON.parse(line) as { n: number; ok: boolean; why?: string; server: string });
     for (const protocol of ['websocket', 'download']) {
       const samples = await readHeldSamples(protocol);
       expect(samples.filter((s) => !s.ok || s.server !== 'rs2')).toEqual([]);
@@ -258,7 +258,7 @@ wait
     }
     const broken = (await readHeldSamples('broken')).filter((s) => !s.ok);
     expect(broken.map((s) => s.n).sort()).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
-    expect(broken.every((s) => s.reason === 'reset' || s.reason === 'closed')).toBe(true);
+    expect(broken.every((s) => s.why === 'reset' || s.why === 'closed')).toBe(true);
   });
 
   it('init runs hundreds of services, lists them all and rejects unknown names', async () => {
