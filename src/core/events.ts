@@ -17,11 +17,11 @@ export type Event =
       readonly ms: number;
     }
   | { readonly type: 'retry'; readonly lab: string }
-  /** Starts one run of a repeated test. `of` is the total number of runs, if known. */
+  /** Starts one run of a repeated test. `total` is the total number of runs, if known. */
   | { readonly type: 'run'; readonly lab: string; readonly run: number; readonly total?: number }
   | { readonly type: 'step'; readonly lab: string; readonly title: string }
   | { readonly type: 'wait'; readonly lab: string; readonly text: string }
-  /** A fault was injected or, with `over`, healed. `at` is in microseconds on the engine's wall clock. */
+  /** A fault was injected or healed. `timeUs` is in microseconds on the engine's wall clock. */
   | {
       readonly type: 'fault';
       readonly lab: string;
@@ -31,7 +31,7 @@ export type Event =
     }
   /** Changes of a run that could not be undone. */
   | { readonly type: 'cleanup-failed'; readonly lab: string; readonly changes: readonly string[] }
-  /** A check has started. `within` is its timeout in milliseconds, or 0 if it is evaluated only once. */
+  /** A check has started. `timeoutMs` is 0 if it is evaluated only once. */
   | {
       readonly type: 'checking';
       readonly lab: string;

@@ -37,11 +37,11 @@ export function buildReplayableChecks(
   service: Service,
   traffic: () => Promise<Traffic>,
 ): readonly CheckSpec[] {
-  const again = () => Promise.reject(new Error('a recorded contract cannot resend traffic'));
+  const sendAgain = () => Promise.reject(new Error('a recorded contract cannot resend traffic'));
   return [
     ...buildModeChecks(lab, service, traffic),
     buildReachabilityCheck(lab, service, traffic),
-    ...buildNetworkErrorChecks(lab, service.name, { traffic, sendAgain: again }),
+    ...buildNetworkErrorChecks(lab, service.name, { traffic, sendAgain }),
     ...buildRoundRobinChecks(lab, service, traffic),
   ];
 }

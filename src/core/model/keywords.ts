@@ -90,7 +90,7 @@ export const APPS = ['http', 'https', 'dns', 'banner', 'mysql', 'toa', 'websocke
 export type App = (typeof APPS)[number];
 
 /**
- * Health check types. Each is a keepalived checker (keepalived.conf(5)), except `own`, which stands for the checks in a
+ * Health check types. Each is a keepalived checker (keepalived.conf(5)), except `custom`, which stands for the checks in a
  * custom keepalived.conf.
  */
 export const HEALTH_PROBES = ['tcp', 'http', 'ssl', 'misc', 'dns', 'udp', 'ping', 'custom'] as const;

@@ -132,7 +132,7 @@ export interface MarkPacket extends PacketBase {
   readonly number: number;
 }
 
-/** A frame by which a server of the lab confirms a datagram that it does not answer (images/node/src/udp-server/udp-server.c, -w). */
+/** A server's confirmation that it received a one-way datagram (images/node/src/udp-server/udp-server.c, -w). */
 export interface ReceiptPacket extends PacketBase {
   readonly kind: 'receipt';
   /** The payload of the datagram. */

@@ -18,7 +18,7 @@ export function escapeUnprintable(text: string): string {
 
 /** Like `escapeUnprintable`, but also escapes newlines and replaces tabs with spaces. */
 export function escapeToSingleLine(text: string): string {
-  return text.replaceAll(UNPRINTABLE, (c) => (c === '\t' ? ' ' : c === '\n' ? '\\n' : escapeCharacter(c)));
+  return escapeUnprintable(text).replaceAll('\t', ' ').replaceAll('\n', '\\n');
 }
 
 /** Serializes a value as JSON that is safe to print and parses back to the same value. */

@@ -42,7 +42,7 @@ export async function runCheck(spec: CheckSpec, testbed: Testbed, step: string):
     actual: observation.actual,
     evidence: observation.evidence ?? [],
     ms: performance.now() - startMs,
-    ...(observation.figures ? { metrics: observation.figures } : {}),
+    ...(observation.metrics ? { metrics: observation.metrics } : {}),
     ...(observation.frames && observation.frames.length > 0 ? { frames: observation.frames } : {}),
     ...(verdict === 'inconclusive' && observation.stall !== undefined ? { stalled: true } : {}),
   });

@@ -2,7 +2,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getNodeMacs } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import type { Packet, TcpPacket } from '../../core/net/packet.ts';
+import type { ClientAddress, Packet, TcpPacket } from '../../core/net/packet.ts';
 import type { ClientOption } from '../../nodes/drivers/driver.ts';
 import { getLabDrivers } from '../../nodes/drivers/index.ts';
 import type { CheckSpec } from './check.ts';
@@ -38,6 +38,11 @@ function getConnectionKey(p: TransportPacket): string {
   return `${formatEndpoint(p.src, p.srcPort)} ${formatEndpoint(p.dst, p.dstPort)} ${p.kind === 'tcp' ? p.seq : ''}`;
 }
 
+function readClientOption(packet: TransportPacket): ClientAddress | undefined {
+  if (packet.kind === 'tcp') return packet.toa;
+  return packet.kind === 'udp' ? packet.uoa : undefined;
+}
+
 /** Returns the connections that reached the real servers, with the client option each one carried. */
 function findArrivedConnections(lab: Lab, service: Service, batch: Traffic): readonly ArrivedConnection[] {
   const inOrder = [...batch.packets].sort((a, b) => a.timeUs - b.timeUs);
@@ -53,16 +58,13 @@ function findArrivedConnections(lab: Lab, service: Service, batch: Traffic): rea
       first.kind === 'tcp'
         ? inOrder.filter((p): p is TransportPacket => macs.includes(p.dstMac) && followsSyn(first, p))
         : [first];
-    const optionValues = candidates.flatMap(
-      (p) => (p.kind === 'tcp' ? p.toa : p.kind === 'udp' ? p.uoa : undefined) ?? [],
-    );
+    const optionValues = candidates.flatMap((p) => readClientOption(p) ?? []);
     return {
       from: formatEndpoint(first.src, first.srcPort),
       to: formatEndpoint(first.dst, first.dstPort),
       node: node?.name ?? first.dstMac,
       reportedClients: [...new Set(optionValues.map((c) => formatEndpoint(c.address, c.port)))],
-      packet:
-        candidates.find((p) => (p.kind === 'tcp' && p.toa) || (p.kind === 'udp' && p.uoa)) ?? candidates[0] ?? first,
+      packet: candidates.find(readClientOption) ?? candidates[0] ?? first,
     };
   });
 }

@@ -29,13 +29,13 @@ export function buildConfigurationChecks(lab: Lab, subject: string): readonly Ch
         testbed.observeCached('configurations', async () => {
           startMs ??= performance.now();
           const logs = await Promise.all(nodes.map((n) => readStartupWarnings(testbed, n)));
-          const complaints = logs.flatMap((t) => t.complaints);
+          const warnings = logs.flatMap((t) => t.warnings);
           const timedOut = performance.now() - startMs >= STARTUP_LOG_TIMEOUT_MS;
           return {
-            ok: complaints.length === 0 && (timedOut || logs.every((t) => t.started)),
-            actual: complaints.join('; ') || 'no warnings',
+            ok: warnings.length === 0 && (timedOut || logs.every((t) => t.started)),
+            actual: warnings.join('; ') || 'no warnings',
             evidence: nodes.map((n) => `keepalived-${n.name}.txt`),
-            final: complaints.length > 0 && logs.every((t) => t.started),
+            final: warnings.length > 0 && logs.every((t) => t.started),
           };
         }),
     },
@@ -46,9 +46,9 @@ export function buildConfigurationChecks(lab: Lab, subject: string): readonly Ch
 async function readStartupWarnings(
   testbed: Testbed,
   node: LabNode,
-): Promise<{ complaints: readonly string[]; started: boolean }> {
+): Promise<{ warnings: readonly string[]; started: boolean }> {
   const log = await testbed.readLog(node.name, { timestamps: false });
   const { warnings, started } = parseKeepalivedStartup(restoreSourcePaths(node, log));
   testbed.evidence.write(`keepalived-${node.name}.txt`, `${warnings.join('\n') || 'no warnings'}\n`);
-  return { complaints: warnings.map((warning) => `${node.name}: ${warning}`), started };
+  return { warnings: warnings.map((warning) => `${node.name}: ${warning}`), started };
 }

@@ -87,7 +87,7 @@ export const sourceHashCheck: IsolatedCheck = {
     const lost = requests.filter((r) => r.status !== 200).length;
     const responders = [...groupServersBySource(requests).values()];
     const unstableClients = responders.filter((clientServers) => new Set(clientServers).size > 1).length;
-    const first = responders.flatMap((own) => own.slice(0, 1));
+    const first = responders.flatMap((servers) => servers.slice(0, 1));
     return {
       ok:
         lost === 0 &&

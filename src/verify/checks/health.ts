@@ -33,9 +33,9 @@ function countCheckedPages({ probe }: HealthCheck): number {
  * check/check_http.c.
  */
 export function getServerRecoveryBudget(health: HealthCheck): Budget {
-  const { intervalMs, retryDelayMs: pause } = health;
+  const { intervalMs } = health;
   const pages = countCheckedPages(health);
-  const retryDelayMs = pages > 0 && pause > intervalMs ? pause : 0;
+  const retryDelayMs = pages > 0 && health.retryDelayMs > intervalMs ? health.retryDelayMs : 0;
   const intervals = retryDelayMs > 0 ? pages : pages + 1;
   return {
     ms: retryDelayMs + intervals * intervalMs,

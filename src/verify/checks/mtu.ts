@@ -122,13 +122,18 @@ function evaluateTooBigForwarding(testbed: Testbed, service: Service, packets: r
       ),
     );
     const message = `ICMP "too big" (MTU ${p.mtu}) from ${p.src}`;
-    if (reached) return { ok: true, words: `${message} reached ${reached.name}` };
+    if (reached) return { ok: true, description: `${message} reached ${reached.name}` };
     const detail = quotedPacket ? ` (for a packet to ${formatEndpoint(quotedPacket.dst, quotedPacket.dstPort)})` : '';
-    return { ok: false, words: `${message} did not reach ${candidates.map((n) => n.name).join(' or ')}${detail}` };
+    return {
+      ok: false,
+      description: `${message} did not reach ${candidates.map((n) => n.name).join(' or ')}${detail}`,
+    };
   });
   return {
     ok: results.every((w) => w.ok),
     description:
-      results.length === 0 ? `no ICMP "too big" was sent to ${service.vip}` : formatTally(results.map((w) => w.words)),
+      results.length === 0
+        ? `no ICMP "too big" was sent to ${service.vip}`
+        : formatTally(results.map((w) => w.description)),
   };
 }

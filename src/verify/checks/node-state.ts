@@ -182,8 +182,8 @@ function describeDeviceProblems({ name, mtu }: Device, states: readonly LinkStat
 }
 
 function describeRouteProblems({ to, via, dev }: Route, output: string): readonly string[] {
-  const nextHop = via ? ` via ${via} ` : dev ? ` dev ${dev} ` : '';
-  const exists =
-    nextHop === '' ? output.startsWith('blackhole') : ` ${output.replaceAll('\n', ' ')} `.includes(nextHop);
-  return exists ? [] : [`no route to ${to}${nextHop.trimEnd()}`];
+  if (!via && !dev) return output.startsWith('blackhole') ? [] : [`no route to ${to}`];
+  const nextHop = via ? `via ${via}` : `dev ${dev}`;
+  const exists = ` ${output.replaceAll('\n', ' ')} `.includes(` ${nextHop} `);
+  return exists ? [] : [`no route to ${to} ${nextHop}`];
 }

@@ -5,7 +5,7 @@ export interface Observation {
   readonly ok: boolean;
   readonly actual: string;
   readonly evidence?: readonly string[];
-  readonly figures?: Readonly<Record<string, number>>;
+  readonly metrics?: Readonly<Record<string, number>>;
   /** The frames that determined the outcome; see `selectEvidenceFrames`. */
   readonly frames?: readonly FrameRef[];
   /** Set if polling again cannot change the outcome, so there is no need to wait for the timeout. */

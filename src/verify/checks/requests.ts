@@ -60,7 +60,7 @@ export function getServerNameByPort({ realServers }: Service, node: string, port
   return realServers.find((r) => r.node === node && r.port === port)?.name ?? node;
 }
 
-/** Parses the output of `ask`; ignores lines that are not from `ask`. */
+/** Parses the output of the `request` program, ignoring any other lines. */
 export function parseRequests(output: string): RequestResult[] {
   return output.split('\n').flatMap((line): RequestResult[] => {
     const parsed = parseJsonWithSchema(REQUEST_SCHEMA, line);

@@ -174,7 +174,7 @@ export function buildNextHopsCheck(
         ok: routesMatch && up.every((u) => members.every((m) => u.includes(m))),
         final: timedOut && !routesMatch,
         actual: `${routes.map((s) => `${s.router}: ${s.vip} to ${s.to || 'none'}`).join('; ')}${up.map((u) => `, BFD with ${[...u].sort().join(', ') || 'none'}`).join('')}, after ${formatMs(elapsedMs)}`,
-        figures: { convergenceMs: elapsedMs },
+        metrics: { convergenceMs: elapsedMs },
       };
     },
   };

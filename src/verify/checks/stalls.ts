@@ -42,7 +42,8 @@ interface Heartbeat {
 }
 
 /**
- * Watches whether nodes are stalled (starved of CPU, or paused): each node has its own pulse (images/node/src/heartbeat/heartbeat.c).
+ * Detects stalled (CPU-starved or paused) nodes by running a heartbeat process in each
+ * (images/node/src/heartbeat/heartbeat.c).
  */
 export class StallMonitor {
   readonly #executor: LabExecutor;

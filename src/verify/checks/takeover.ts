@@ -106,7 +106,7 @@ export function buildTakeoverCheck(
         stall: isAmbiguous
           ? `the change took up to ${formatMs((endUs - effectiveUs) / 1000)} to take effect on this machine`
           : undefined,
-        figures: { firstAdvertMs: takeoverMs },
+        metrics: { firstAdvertMs: takeoverMs },
         frames: selectEvidenceFrames(
           [...(lastOldAdvert ? [lastOldAdvert] : []), firstAdvert, ...(lastRivalAdvert ? [lastRivalAdvert] : [])],
           tooLate && lastRivalAdvert ? [lastRivalAdvert] : [],

@@ -63,7 +63,7 @@ export interface RequestOptions {
   readonly timeoutMs?: number;
 }
 
-/** Builds the command line for the test client (images/node/src/ask.c). */
+/** Builds the command line for the test client (images/node/src/request/request.c). */
 export function buildRequestCommand(service: Service, options: RequestOptions): readonly string[] {
   return [
     'request',

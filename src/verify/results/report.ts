@@ -6,7 +6,7 @@ import type { Report } from './report-types.ts';
 function buildTestCase(lab: string, result: CheckResult, runs: readonly (Verdict | null)[]): XmlElement {
   const passed = runs.filter((v) => v === 'passed').length;
   const flaky = passed > 0 ? `flaky, passed in ${passed} of ${runs.length} runs: ` : '';
-  const details = `promised: ${result.expected}\nseen: ${result.actual}`;
+  const details = `expected: ${result.expected}\nactual: ${result.actual}`;
   const outcome = {
     passed: [],
     failed: [createXmlElement('failure', { message: `${flaky}${result.actual}` }, details)],

@@ -167,9 +167,9 @@ export function getHandoverBudget(lab: Lab, fault: Fault, instances: readonly Vr
   const advert = { ms: slowest.advertIntervalMs, description: `advert interval ${formatMs(slowest.advertIntervalMs)}` };
   if (!faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab)) return advert;
   const refreshed = instances.every((v) => v.garpRefreshMs > 0)
-    ? { ms: slowest.garpRefreshMs, words: `garp_master_refresh ${formatMs(slowest.garpRefreshMs)}` }
-    : { ms: NEIGHBOUR_LIFETIME_MS, words: `neighbour entry lifetime ${formatMs(NEIGHBOUR_LIFETIME_MS)}` };
-  return { ms: advert.ms + refreshed.ms, description: `${advert.description} + ${refreshed.words}` };
+    ? { ms: slowest.garpRefreshMs, description: `garp_master_refresh ${formatMs(slowest.garpRefreshMs)}` }
+    : { ms: NEIGHBOUR_LIFETIME_MS, description: `neighbour entry lifetime ${formatMs(NEIGHBOUR_LIFETIME_MS)}` };
+  return { ms: advert.ms + refreshed.ms, description: `${advert.description} + ${refreshed.description}` };
 }
 
 /** Returns how long an instance that the fault left without a master may take to elect one. */

@@ -94,7 +94,7 @@ function getInstanceNames(lab: Lab, expectation: Expectation & { kind: 'master' 
  * Builds a check that polls until the expectation is met, then verifies that it stays met for the required duration.
  */
 export function buildExpectationCheck(lab: Lab, expectation: Expectation, slug: string): CheckSpec {
-  const { id, subject, expected, look, diagnose } = createObserver(lab, expectation, slug);
+  const { id, subject, expected, observe, diagnose } = createObserver(lab, expectation, slug);
   const timeoutText = expectation.timeoutMs > 0 ? ` within ${formatMs(expectation.timeoutMs)}` : '';
   const durationText = expectation.durationMs > 0 ? `, for ${formatMs(expectation.durationMs)}` : '';
   return {
@@ -107,11 +107,11 @@ export function buildExpectationCheck(lab: Lab, expectation: Expectation, slug: 
     ...(diagnose ? { diagnose } : {}),
     observe: async (testbed) => {
       const startMs = performance.now();
-      let observation = await look(testbed);
+      let observation = await observe(testbed);
       if (!observation.ok) return observation;
       while (performance.now() - startMs < expectation.durationMs) {
         await delay(expectation.intervalMs, undefined, { signal: testbed.signal });
-        observation = await look(testbed);
+        observation = await observe(testbed);
         if (!observation.ok)
           return { ...observation, final: true, actual: `${observation.actual} (the expectation was met at first)` };
       }
@@ -121,7 +121,7 @@ export function buildExpectationCheck(lab: Lab, expectation: Expectation, slug: 
 }
 
 interface ExpectationObserver extends Pick<CheckSpec, 'id' | 'subject' | 'expected' | 'diagnose'> {
-  readonly look: (testbed: Testbed) => Promise<Observation>;
+  readonly observe: (testbed: Testbed) => Promise<Observation>;
 }
 
 function createObserver(lab: Lab, expectation: Expectation, slug: string): ExpectationObserver {
@@ -135,7 +135,7 @@ function createObserver(lab: Lab, expectation: Expectation, slug: string): Expec
         subject: instances.map((v) => v.name).join(', '),
         expected,
         diagnose: (testbed) => diagnoseElection(testbed, [...new Set(instances.flatMap(getVrrpMemberNames))]),
-        look: async (testbed) => {
+        observe: async (testbed) => {
           const observations = await Promise.all(observers.map((observe) => observe(testbed)));
           return {
             ok: observations.every((s) => s.ok),
@@ -151,7 +151,7 @@ function createObserver(lab: Lab, expectation: Expectation, slug: string): Expec
         id: `expect.${expectation.kind}`,
         subject: expectation.service,
         expected,
-        look: async (testbed) => {
+        observe: async (testbed) => {
           const requests = await sendPlannedRequests(testbed, expectation);
           const responders = requests.filter((r) => r.status === 200).map((r) => r.server);
           const hasUnexpectedServer =
@@ -178,7 +178,7 @@ function createObserver(lab: Lab, expectation: Expectation, slug: string): Expec
         id: 'expect.weight',
         subject: expectation.service,
         expected,
-        look: async (testbed) => {
+        observe: async (testbed) => {
           const weights = await readServerWeights(
             testbed,
             service,
@@ -229,7 +229,7 @@ function createCommandObserver(run: RunCommand, slug: string): ExpectationObserv
     id: 'run',
     subject: run.node,
     expected: `\`${run.command}\` on ${run.node} returns ${expected.join(' and ')}`,
-    look: async (testbed) => {
+    observe: async (testbed) => {
       const { code, stdout, stderr } = await testbed.tryRun(run.node, userShellCommand(run.command));
       const output = `${stdout}${stderr}`;
       const file = testbed.evidence.write(`${slug}.txt`, output);
@@ -256,7 +256,7 @@ function createOutputObserver(
     id: 'expect.output',
     subject: node,
     expected,
-    look: async (testbed) => {
+    observe: async (testbed) => {
       const { code, stdout, stderr } = await testbed.tryRun(node, userShellCommand(command));
       const { matches, summary, diff } = diffOutputLines(lines, normalizeOutputLines(stdout));
       const evidence = [

@@ -46,7 +46,7 @@ function buildHealthChecks(lab: Lab, step: HealthStep, slug: string) {
       budgetMs: removalMs,
       matches: (weight) => weight === (inhibit ? 0 : 'none'),
     }),
-    returned: buildWeightCheck(service, realServer, slug, {
+    restored: buildWeightCheck(service, realServer, slug, {
       id: 'health.restored',
       expected: `${realServer.node} has weight ${realServer.weight} again within ${formatMs(recovery.ms)} (${recovery.description}), ${margin}`,
       budgetMs: recovery.ms,
@@ -56,8 +56,8 @@ function buildHealthChecks(lab: Lab, step: HealthStep, slug: string) {
 }
 
 function declareHealthChecks(lab: Lab, step: HealthStep): readonly CheckExpectation[] {
-  const { removed, returned } = buildHealthChecks(lab, step, '');
-  return [removed, returned].map(toCheckExpectation);
+  const { removed, restored } = buildHealthChecks(lab, step, '');
+  return [removed, restored].map(toCheckExpectation);
 }
 
 /** Checks that a stopped real server leaves the service within the health check's budget, and comes back. */
@@ -66,7 +66,7 @@ async function runHealthStep(context: StepContext, step: HealthStep): Promise<vo
   const program = getServiceApp(getService(testbed.lab, step.service)).program;
   if (program === undefined)
     throw new ObservationError(`cannot stop the server of ${step.service}: it is run by a custom script`);
-  const { ready, removed, returned } = buildHealthChecks(testbed.lab, step, context.slug);
+  const { ready, removed, restored } = buildHealthChecks(testbed.lab, step, context.slug);
   context.reportWaiting(`${step.stop} to be in the table`);
   const precondition = await runCheck(ready, testbed, context.title);
   if (precondition.verdict !== 'passed') {
@@ -81,7 +81,7 @@ async function runHealthStep(context: StepContext, step: HealthStep): Promise<vo
   const restartedUs = await healFault(testbed, stop, context.bootTimeoutMs);
   context.reportRecovery(`${program} started on ${step.stop}`, restartedUs);
   context.reportWaiting(`the health check to restore ${step.stop}`);
-  await context.runChecks([returned]);
+  await context.runChecks([restored]);
 }
 
 interface WeightExpectation {
@@ -133,7 +133,7 @@ export function buildWeightCheck(
         throw new MissedObservationError(
           `${descriptions.join(', ')}; polling was too slow to confirm the ${formatMs(timeoutMs)} limit`,
         );
-      return { ok, actual: descriptions.join(', '), evidence, figures: Object.fromEntries(matchedAfterMs) };
+      return { ok, actual: descriptions.join(', '), evidence, metrics: Object.fromEntries(matchedAfterMs) };
     },
   };
 }

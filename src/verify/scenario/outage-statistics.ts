@@ -4,7 +4,7 @@ import { Probe } from './probe.ts';
 
 interface MetricDefinition {
   readonly ids: readonly string[];
-  readonly figure: string;
+  readonly metric: string;
   readonly name: string;
   /** The metric that this one is a percentage of. Omitted for durations. */
   readonly denominator?: string;
@@ -12,21 +12,21 @@ interface MetricDefinition {
 
 /** The metrics collected from each run, and the checks that report them. */
 const METRICS: readonly MetricDefinition[] = [
-  { ids: ['failover.master'], figure: 'firstAdvertMs', name: 'first advert' },
-  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'firstLossMs', name: 'first loss' },
-  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'outageMs', name: 'outage' },
-  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'splitBrainMs', name: 'two masters' },
+  { ids: ['failover.master'], metric: 'firstAdvertMs', name: 'first advert' },
+  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], metric: 'firstLossMs', name: 'first loss' },
+  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], metric: 'outageMs', name: 'outage' },
+  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], metric: 'splitBrainMs', name: 'two masters' },
   {
     ids: ['failover.outage', 'fault.outage', 'fault.impact'],
-    figure: 'flowsBroken',
+    metric: 'flowsBroken',
     denominator: 'flows',
     name: 'held connections broken',
   },
-  { ids: ['return.master'], figure: 'firstAdvertMs', name: 'first advert on failback' },
-  { ids: ['return.outage', 'heal.outage'], figure: 'outageMs', name: 'outage on recovery' },
+  { ids: ['return.master'], metric: 'firstAdvertMs', name: 'first advert on failback' },
+  { ids: ['return.outage', 'heal.outage'], metric: 'outageMs', name: 'outage on recovery' },
   {
     ids: ['return.outage', 'heal.outage'],
-    figure: 'flowsBroken',
+    metric: 'flowsBroken',
     denominator: 'flows',
     name: 'held broken on recovery',
   },
@@ -49,8 +49,8 @@ export interface OutageStatistics {
 
 /** Computes the distribution of each metric from the results of repeated runs. */
 export function summarizeOutages(results: readonly CheckResult[]): OutageStatistics {
-  const measured = METRICS.flatMap(({ ids, figure, denominator, name }): MetricDistribution[] => {
-    const values = collectMetric(results, ids, figure);
+  const measured = METRICS.flatMap(({ ids, metric, denominator, name }): MetricDistribution[] => {
+    const values = collectMetric(results, ids, metric);
     const totals = denominator === undefined ? undefined : collectMetric(results, ids, denominator);
     const summary = computeDistribution(totals ? values.map((v, i) => (100 * v) / (totals[i] ?? 1)) : values);
     return summary ? [{ name, unit: denominator === undefined ? 'ms' : '%', distribution: summary }] : [];
@@ -67,6 +67,6 @@ export function summarizeOutages(results: readonly CheckResult[]): OutageStatist
   };
 }
 
-function collectMetric(results: readonly CheckResult[], ids: readonly string[], figure: string): number[] {
-  return results.filter((r) => ids.includes(r.id)).flatMap((r) => r.metrics?.[figure] ?? []);
+function collectMetric(results: readonly CheckResult[], ids: readonly string[], metric: string): number[] {
+  return results.filter((r) => ids.includes(r.id)).flatMap((r) => r.metrics?.[metric] ?? []);
 }

@@ -122,7 +122,7 @@ export async function evaluateOutage(
   }));
   const parts = [
     ...describeOutage(outage),
-    ...masterHistory.map(({ vrrp, intervals: r }) => `${vrrp.name}: ${describeMasterIntervals(r, sinceUs)}`),
+    ...masterHistory.map(({ vrrp, intervals }) => `${vrrp.name}: ${describeMasterIntervals(intervals, sinceUs)}`),
     ...(outage.recovered
       ? []
       : moves.flatMap((m) => describeStaleNeighbour(testbed.lab, m.vrrp, testbed.capture.packetsSince(sinceUs)) ?? [])),

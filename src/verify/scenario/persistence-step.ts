@@ -48,8 +48,8 @@ function getExpectations(lab: Lab, service: Service) {
     );
   });
   return {
-    time: timeoutMs,
-    sticks: toExpectation(
+    timeoutMs,
+    sticky: toExpectation(
       'persistence.sticky',
       `${REQUEST_COUNT} connections from one client go to the same real server`,
     ),
@@ -63,18 +63,21 @@ function getExpectations(lab: Lab, service: Service) {
               `${other} is in the same /${mask} as ${clientAddress} and gets the same real server`,
             ),
           },
-    moves: toExpectation('persistence.rescheduled', 'the next connection is rescheduled to a different real server'),
+    rescheduled: toExpectation(
+      'persistence.rescheduled',
+      'the next connection is rescheduled to a different real server',
+    ),
   };
 }
 
 function declarePersistenceChecks(lab: Lab, name: string): readonly CheckExpectation[] {
   const service = getService(lab, name);
-  const { sticks, shared, moves } = getExpectations(lab, service);
+  const { sticky, shared, rescheduled } = getExpectations(lab, service);
   return [
-    sticks,
+    sticky,
     ...(shared ? [shared.expectation] : []),
     toCheckExpectation(buildExpiryCheck(lab, service, 0)),
-    moves,
+    rescheduled,
   ];
 }
 
@@ -85,19 +88,19 @@ function declarePersistenceChecks(lab: Lab, name: string): readonly CheckExpecta
 async function runPersistenceStep(context: StepContext, name: string): Promise<void> {
   const { testbed } = context;
   const service = getService(testbed.lab, name);
-  const { time, sticks, shared, moves } = getExpectations(testbed.lab, service);
+  const { timeoutMs, sticky, shared, rescheduled } = getExpectations(testbed.lab, service);
   context.reportWaiting(`${name} to respond`);
   await waitForServiceResponse(testbed, service);
   await waitForTemplateExpiry(context, service);
   let requestedAtMs = performance.now();
   const first = await sendAndListServers(context, service, {});
   const server = first[0] ?? NO_SERVER;
-  context.report(sticks, allServedBy(first, server) ? 'passed' : 'failed', formatTally(first));
+  context.report(sticky, allServedBy(first, server) ? 'passed' : 'failed', formatTally(first));
   if (shared) {
     requestedAtMs = performance.now();
     const responders = await sendAndListServers(context, service, { sources: [shared.other] });
     const elapsedMs = performance.now() - requestedAtMs;
-    if (!allServedBy(responders, server) && elapsedMs > time)
+    if (!allServedBy(responders, server) && elapsedMs > timeoutMs)
       throw new MissedObservationError(`the requests took ${formatMs(elapsedMs)}, longer than the persistence timeout`);
     context.report(
       shared.expectation,
@@ -105,11 +108,11 @@ async function runPersistenceStep(context: StepContext, name: string): Promise<v
       `${formatTally(responders)}; previously ${server}`,
     );
   }
-  context.reportWaiting(`the persistence timeout (${formatMs(time)}) to expire`);
+  context.reportWaiting(`the persistence timeout (${formatMs(timeoutMs)}) to expire`);
   await context.runChecks([buildExpiryCheck(testbed.lab, service, requestedAtMs)]);
   const [next] = await sendAndListServers(context, service, { count: 1 });
   const moved = next !== undefined && next !== NO_SERVER && next !== server;
-  context.report(moves, moved ? 'passed' : 'failed', `it went to ${next ?? NO_SERVER}; previously ${server}`);
+  context.report(rescheduled, moved ? 'passed' : 'failed', `it went to ${next ?? NO_SERVER}; previously ${server}`);
 }
 
 /**
@@ -119,11 +122,11 @@ async function runPersistenceStep(context: StepContext, name: string): Promise<v
  */
 async function waitForTemplateExpiry(context: StepContext, service: Service): Promise<void> {
   const { testbed } = context;
-  const { timeoutMs: time } = requireDefined(service.persistence, `persistence of ${service.name}`);
+  const { timeoutMs: persistenceMs } = requireDefined(service.persistence, `persistence of ${service.name}`);
   const timeoutMs = Math.max(
     ...getLabDrivers(testbed.lab).map((d) => {
       const extensionMs = d.templateExtensionMs;
-      return time + d.maxExpiryDelayMs(time) + extensionMs + d.maxExpiryDelayMs(extensionMs);
+      return persistenceMs + d.maxExpiryDelayMs(persistenceMs) + extensionMs + d.maxExpiryDelayMs(extensionMs);
     }),
   );
   context.reportWaiting(`old persistence templates of ${service.name} to expire`);
@@ -185,7 +188,7 @@ function buildExpiryCheck(lab: Lab, service: Service, requestedAtMs: number): Ch
         ok: !exists && !early,
         final: early,
         actual: `${exists ? 'still present' : 'expired'} after ${formatMs(elapsedMs)}`,
-        ...(exists ? {} : { figures: { expiryMs: elapsedMs } }),
+        ...(exists ? {} : { metrics: { expiryMs: elapsedMs } }),
       };
     },
   };

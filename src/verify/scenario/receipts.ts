@@ -5,7 +5,7 @@ import type { Testbed } from '../checks/testbed.ts';
 import { findReceivedDatagrams, isServiceRequest, type TransportPacket } from '../checks/traffic.ts';
 import type { ProbeSample } from './outage.ts';
 
-/** A line of the probe that nobody answers: it says its kind and its number (images/node/src/probe/probe.c). */
+/** Matches the kind and sequence number in a one-way probe datagram (images/node/src/probe/probe.c). */
 const PAYLOAD_PATTERN = /lvslab \d+ - - (new|stream) (\d+)$/;
 
 /** How far one segment's capture can lag behind another's, so that datagrams and receipts appear out of order. */

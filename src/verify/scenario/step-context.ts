@@ -184,7 +184,7 @@ export class StepContext {
 
   /** Records a result that the caller has already evaluated. */
   report(
-    { id, subject, expected: promised }: CheckExpectation,
+    { id, subject, expected }: CheckExpectation,
     verdict: Verdict,
     actual: string,
     details: Partial<Pick<CheckResult, 'evidence' | 'metrics' | 'ms' | 'stalled'>> = {},
@@ -194,7 +194,7 @@ export class StepContext {
       subject,
       step: this.title,
       verdict,
-      expected: promised,
+      expected,
       actual,
       evidence: details.evidence ?? [],
       ms: details.ms ?? 0,

@@ -91,7 +91,7 @@ describe('packet parsing', () => {
     }
   });
   it('rejects data that is not pcap', () =>
-    expect(() => new PcapReader().push(Buffer.alloc(24, 1))).toThrow('no pcap'));
+    expect(() => new PcapReader().push(Buffer.alloc(24, 1))).toThrow('not a pcap stream'));
   it('parses a gratuitous ARP', () => {
     expect(parsePacket({ timeUs: 1, bytes: arp }, 'lan')).toMatchObject({
       kind: 'arp',

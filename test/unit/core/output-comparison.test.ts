@@ -23,7 +23,7 @@ describe('comparing documented and actual output', () => {
   it('ignores order, spacing, counters and version', () =>
     expect(compare(DOCUMENTED_OUTPUT, ACTUAL_OUTPUT)).toMatchObject({
       matches: true,
-      summary: '6 lines, all as in the document',
+      summary: '6 lines, all matching the document',
     }));
 
   it.each([
@@ -68,7 +68,7 @@ describe('comparing documented and actual output', () => {
   });
 
   it('summarizes a long list of differences', () =>
-    expect(compare('a\nb\nc\nd\ne\n', 'a\n').summary).toBe('missing: "b", "c", "d" and 1 line more'));
+    expect(compare('a\nb\nc\nd\ne\n', 'a\n').summary).toBe('missing: "b", "c", "d" and 1 more line'));
 
   it('produces a diff that includes unchanged lines', () =>
     expect(compare('a\nb\n  c 1\n', 'b\na\nd\n').diff).toBe('  a\n  b\n- b | c 1\n+ d\n'));

@@ -122,7 +122,7 @@ describe('pcap parser', () => {
           try {
             for (const f of reader.push(b.subarray(offset, offset + chunkSize))) frameBytes += f.bytes.length;
           } catch (error) {
-            expect((error as Error).message).toMatch(/no pcap stream|link type/);
+            expect((error as Error).message).toMatch(/not a pcap stream|link type/);
             return;
           }
         }
@@ -133,7 +133,7 @@ describe('pcap parser', () => {
   it('immediately rejects a frame that claims to be gigabytes long', () => {
     const oversized = record(0);
     oversized.writeUInt32LE(0xf0000000, 8);
-    expect(() => new PcapReader().push(Buffer.concat([fileHeader, oversized]))).toThrow(/no pcap stream/);
+    expect(() => new PcapReader().push(Buffer.concat([fileHeader, oversized]))).toThrow(/not a pcap stream/);
   });
 });
 

@@ -117,7 +117,7 @@ services:
     const expectations = persistenceStepHandler
       .declareChecks(lab, { kind: 'persistence', service: 'web' })
       .map((p) => p.expected);
-    expect(expectations).toContain('10.2.0.49 shares 24 leading bits with 10.2.0.48, and so its real server');
+    expect(expectations).toContain('10.2.0.49 is in the same /24 as 10.2.0.48 and gets the same real server');
   });
 });
 
@@ -148,7 +148,7 @@ services:
   one: { vip: 10.1.0.100, port: 80, mode: dr, reals: { rs: 1 } }
 `);
     expect(buildClientsChecks(lab, getService(lab, 'one')).map((c) => c.expected)).toEqual([
-      'every request of lost is answered, as those of a are',
+      'the service responds to every request from lost as well as a',
     ]);
   });
 });

@@ -23,7 +23,7 @@ async function runScriptedCheck(
     const outcome = outcomes[Math.min(looks++, outcomes.length - 1)];
     await delay(pollDurationMs);
     if (outcome === 'nothing') throw new ObservationError('the node is gone');
-    if (outcome === 'late') throw new MissedObservationError('the look took too long');
+    if (outcome === 'late') throw new MissedObservationError('the poll took too long');
     return { ok: outcome === true, actual: `look ${looks}`, ...(outcome === 'final' ? { final: true } : {}) };
   };
   const spec = { id: 'it', subject: 'web', expected: 'it holds', timeoutMs, intervalMs: 10, observe };
@@ -58,14 +58,14 @@ describe('runCheck', () => {
   it('is inconclusive and stalled when observing takes too long', async () => {
     expect(await runScriptedCheck(20, 1, [false, 'late'])).toMatchObject({
       verdict: 'inconclusive',
-      words: 'cannot be observed: the look took too long',
+      words: 'could not be checked: the poll took too long',
       stalled: true,
     });
   });
   it('is inconclusive when it cannot observe', async () => {
     expect(await runScriptedCheck(20, 1, ['nothing'])).toMatchObject({
       verdict: 'inconclusive',
-      words: 'cannot be observed: the node is gone',
+      words: 'could not be checked: the node is gone',
     });
   });
 });

@@ -182,7 +182,7 @@ describe('TOA', () => {
     expect(await evaluateOption(connections)).toMatchObject({
       id: 'fnat.toa',
       ok: true,
-      seen: '4 of 4 name their client',
+      seen: '4 of 4 identify the correct client',
     }),
   );
   it('passes if every connection carries it and the real servers read it', async () =>
@@ -192,16 +192,16 @@ describe('TOA', () => {
       ),
     ).toMatchObject({
       ok: true,
-      seen: '4 of 4 name their client; read by real servers in 4 of 4 answers',
+      seen: '4 of 4 identify the correct client; decoded correctly by the real server in 4 of 4 responses',
     }));
   it('describes its expectation', async () =>
     expect((await evaluateOption(fourConnections(onAck))).promise).toBe(
-      'every connection that arrives at a real server carries the client’s own address and port in TOA, on the ACK of its handshake or on its first data',
+      "every connection to a real server carries the client's address and port as a TOA option in the handshake ACK or the first data segment",
     ));
 
-  const missingMessage = '3 of 4 name their client; without the option: 192.168.100.200:1026 at rs2';
+  const missingMessage = '3 of 4 identify the correct client; option missing: 192.168.100.200:1026 at rs2';
   const wrongClientMessage = (named: string) =>
-    `3 of 4 name their client; with another client: 192.168.100.200:1026 at rs2 (${named})`;
+    `3 of 4 identify the correct client; wrong client: 192.168.100.200:1026 at rs2 (${named})`;
   it.each<[string, readonly ConnectionSpec[], string]>([
     ['is missing from one connection', fourConnectionsExcept(1, {}, onBoth), missingMessage],
     [
@@ -235,7 +235,7 @@ describe('TOA', () => {
         ...onBoth(i),
         readByServer: formatEndpoint(CLIENT, 40_000 + i),
       })),
-      '4 of 4 name their client; read by real servers in 3 of 4 answers; misread: 10.0.0.48:40001 by rs2 (none)',
+      '4 of 4 identify the correct client; decoded correctly by the real server in 3 of 4 responses; misread: 10.0.0.48:40001 by rs2 (none)',
     ],
   ])('fails if it %s', async (_what, connections, seen) => {
     const result = await evaluateOption(connections);
@@ -246,7 +246,7 @@ describe('TOA', () => {
     const swapped = fourConnections((i) => ({ on: { ack: clientEndpoint(i < 2 ? 1 - i : i) } }));
     expect(await evaluateOption(swapped)).toMatchObject({
       ok: false,
-      seen: expect.stringContaining('2 of 4 name their client'),
+      seen: expect.stringContaining('2 of 4 identify the correct client'),
     });
   });
   it('fails if all connections carry the same value, even when no response identifies the client', async () =>
@@ -255,15 +255,15 @@ describe('TOA', () => {
     ).toMatchObject({
       ok: false,
       seen: expect.stringContaining(
-        '0 of 4 name their client; with another client: 192.168.100.200:1025 at rs1 (10.0.0.48:40000)',
+        '0 of 4 identify the correct client; wrong client: 192.168.100.200:1025 at rs1 (10.0.0.48:40000)',
       ),
     }));
   it('fails if no connection carries it, or if nothing arrived', async () => {
     expect(await evaluateOption(fourConnections(() => ({})))).toMatchObject({
       ok: false,
-      seen: `0 of 4 name their client; without the option: ${[1025, 1026, 1027, 1028].map((p, i) => `192.168.100.200:${p} at rs${1 + (i % 2)}`).join(', ')}`,
+      seen: `0 of 4 identify the correct client; option missing: ${[1025, 1026, 1027, 1028].map((p, i) => `192.168.100.200:${p} at rs${1 + (i % 2)}`).join(', ')}`,
     });
-    expect(await evaluateOption([])).toMatchObject({ ok: false, seen: '0 of 0 name their client' });
+    expect(await evaluateOption([])).toMatchObject({ ok: false, seen: '0 of 0 identify the correct client' });
   });
 });
 
@@ -276,23 +276,23 @@ describe('TOA over IPv6', () => {
     expect(await evaluateOption(fourConnections(makeConnection), ipv6)).toMatchObject({
       id: 'fnat.toa',
       ok: true,
-      seen: '4 of 4 name their client',
+      seen: '4 of 4 identify the correct client',
     }));
   it('fails if it is missing or wrong on one connection', async () => {
     expect(await evaluateOption(fourConnectionsExcept(3, {}, makeConnection), ipv6)).toMatchObject({
       ok: false,
-      seen: '3 of 4 name their client; without the option: [2407::201]:1028 at rs2',
+      seen: '3 of 4 identify the correct client; option missing: [2407::201]:1028 at rs2',
     });
     const other = { on: { ack: { address: '2408::2', port: 40_003 } } };
     expect(await evaluateOption(fourConnectionsExcept(3, other, makeConnection), ipv6)).toMatchObject({
       ok: false,
-      seen: '3 of 4 name their client; with another client: [2407::201]:1028 at rs2 ([2408::2]:40003)',
+      seen: '3 of 4 identify the correct client; wrong client: [2407::201]:1028 at rs2 ([2408::2]:40003)',
     });
   });
   it('passes for an IPv6 client with IPv4 servers', async () =>
     expect(await evaluateOption(fourConnections(makeConnection), { client: CLIENT6 })).toMatchObject({
       ok: true,
-      seen: '4 of 4 name their client',
+      seen: '4 of 4 identify the correct client',
     }));
 });
 
@@ -306,22 +306,22 @@ describe('UOA', () => {
     expect(await evaluateOption(fourConnections(makeConnection), udp)).toMatchObject({
       id: 'fnat.uoa',
       ok: true,
-      seen: '4 of 4 name their client; read by real servers in 4 of 4 answers',
+      seen: '4 of 4 identify the correct client; decoded correctly by the real server in 4 of 4 responses',
       promise:
-        'every exchange of datagrams that arrives at a real server carries the client’s own address and port in UOA, on its first datagram',
+        "every UDP flow to a real server carries the client's address and port as a UOA option in the first datagram",
     }));
   it('fails if it is missing or wrong on one datagram', async () => {
     expect(await evaluateOption(fourConnectionsExcept(0, { readByServer: 'none' }, makeConnection), udp)).toMatchObject(
       {
         ok: false,
-        seen: '3 of 4 name their client; without the option: 192.168.100.200:1025 at rs1; read by real servers in 3 of 4 answers; misread: 10.0.0.48:40000 by rs1 (none)',
+        seen: '3 of 4 identify the correct client; option missing: 192.168.100.200:1025 at rs1; decoded correctly by the real server in 3 of 4 responses; misread: 10.0.0.48:40000 by rs1 (none)',
       },
     );
     expect(
       await evaluateOption(fourConnectionsExcept(0, { on: { data: clientEndpoint(9) } }, makeConnection), udp),
     ).toMatchObject({
       ok: false,
-      seen: expect.stringContaining('with another client: 192.168.100.200:1025 at rs1 (10.0.0.48:40009)'),
+      seen: expect.stringContaining('wrong client: 192.168.100.200:1025 at rs1 (10.0.0.48:40009)'),
     });
   });
 });

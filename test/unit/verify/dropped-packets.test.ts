@@ -49,19 +49,19 @@ async function collectDropReasons(
 describe('dropped request diagnosis', () => {
   it('reports drops by reverse path filtering, firewall rules and firewall policy', async () =>
     expect(await collectDropReasons(IPTABLES_SAVE)).toEqual([
-      'lb has dropped 4 packets that came in by another device than answers to them would leave by (rp_filter)',
-      'the firewall of fw has dropped 12 packets: -P INPUT DROP',
-      'the firewall of fw has dropped 5 packets: -A INPUT -m conntrack --ctstate INVALID -j DROP',
-      'the firewall of fw has dropped 2 packets: -A FORWARD -p tcp -j REJECT --reject-with tcp-reset',
+      'lb dropped 4 packets that arrived on a different interface than the route back to their source (rp_filter)',
+      'the firewall on fw dropped 12 packets: -P INPUT DROP',
+      'the firewall on fw dropped 5 packets: -A INPUT -m conntrack --ctstate INVALID -j DROP',
+      'the firewall on fw dropped 2 packets: -A FORWARD -p tcp -j REJECT --reject-with tcp-reset',
     ]));
   it('reports a node that treats the entire network as local', async () =>
     expect(await collectDropReasons('', { route: 'local 10.0.0.48 dev lo src 10.0.0.100 uid 0' })).toContain(
-      'fw takes 10.0.0.48 for an address of its own (ip route get)',
+      'fw treats 10.0.0.48 as a local address (ip route get)',
     ));
   it('reports IPv6 firewall drops on a manually configured node', async () => {
     const options = { saveCommand: 'ip6tables-save', nodeOptions: { manual: true } };
     expect(await collectDropReasons(IPTABLES_SAVE, options)).toContain(
-      'the firewall of fw has dropped 12 packets: -P INPUT DROP',
+      'the firewall on fw dropped 12 packets: -P INPUT DROP',
     );
   });
   it('reports no firewall drops if the kernel has no firewall', async () =>

@@ -206,12 +206,12 @@ describe('table that differs from the lab', () => {
     const observeCheck = async (id: string) => checks.find((c) => c.id === id)?.observe(testbed);
     expect(await observeCheck('table.services')).toMatchObject({
       ok: false,
-      actual: expect.stringMatching(/; lb has tcp 192\.168\.100\.254:81, which the lab does not have$/),
+      actual: expect.stringMatching(/; lb has tcp 192\.168\.100\.254:81, which is not in the lab file$/),
     });
     expect(await observeCheck('table.servers')).toMatchObject({
       ok: false,
       actual: expect.stringMatching(
-        /; lb has 192\.168\.100\.4:80, which the lab does not have; lb lacks 192\.168\.100\.3:80$/,
+        /; lb has 192\.168\.100\.4:80, which is not in the lab file; lb is missing 192\.168\.100\.3:80$/,
       ),
     });
     expect(await observeCheck('table.persistence')).toMatchObject({ ok: true, actual: 'none on lb' });
@@ -235,12 +235,12 @@ describe('table that differs from the lab', () => {
     };
     expect(await observeCheck([marked])).toMatchObject({
       ok: true,
-      actual: 'tcp 192.168.100.254:80 on lb; fwm 7 of lb takes tcp 192.168.100.254:80',
+      actual: 'tcp 192.168.100.254:80 on lb; fwm 7 on lb covers tcp 192.168.100.254:80',
     });
     expect(await observeCheck([marked, { ...marked, address: '9' }])).toMatchObject({
       ok: false,
       actual: expect.stringMatching(
-        /; lb has fwm 9, which the lab does not have; fwm 7 of lb takes tcp 192\.168\.100\.254:80$/,
+        /; lb has fwm 9, which is not in the lab file; fwm 7 on lb covers tcp 192\.168\.100\.254:80$/,
       ),
     });
   });
@@ -316,11 +316,11 @@ describe('captured health checks', () => {
     expect(sent?.matchers.map((matcher) => matcher(request('/status', '10.0.0.2'), realServer))).toEqual([false, true]);
   });
   it.each([
-    ['every 1.00 s', 1000, 1000, { kind: 'tcp' }],
-    ['2 × every 1.00 s', 1000, 1000, { kind: 'http', pages: [{ path: '/' }] }],
-    ['4 × every 1.00 s', 1000, 1000, { kind: 'ssl', pages: [{ path: '/' }, { path: '/a' }, { path: '/b' }] }],
-    ['pause 3.00 s + every 1.00 s', 1000, 3000, { kind: 'http', pages: [{ path: '/' }] }],
-    ['pause 3.00 s + 2 × every 1.00 s', 1000, 3000, { kind: 'custom', pages: 2 }],
+    ['interval 1.00 s', 1000, 1000, { kind: 'tcp' }],
+    ['2 × interval 1.00 s', 1000, 1000, { kind: 'http', pages: [{ path: '/' }] }],
+    ['4 × interval 1.00 s', 1000, 1000, { kind: 'ssl', pages: [{ path: '/' }, { path: '/a' }, { path: '/b' }] }],
+    ['retry delay 3.00 s + interval 1.00 s', 1000, 3000, { kind: 'http', pages: [{ path: '/' }] }],
+    ['retry delay 3.00 s + 2 × interval 1.00 s', 1000, 3000, { kind: 'custom', pages: 2 }],
   ] as const)('re-adds a server after %s', (description, intervalMs, pauseMs, probe) => {
     expect(getServerRecoveryBudget({ ...makeHealthCheck(probe), intervalMs, retryDelayMs: pauseMs }).description).toBe(
       description,

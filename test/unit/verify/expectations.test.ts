@@ -66,15 +66,15 @@ scenario: [${step}]
   it('allows time to re-add real servers after healing a fault that took the service down', () => {
     const health = ', health: { http: /, interval: 2s, retry: 1, retry_delay: 500ms, timeout: 1s }';
     expect(expectationsFor('{ fault: { inject: kill:rs1, outage: until-healed } }', health)).toContain(
-      'heal.outage: outage at most 5.50 s (real servers are added again: 5.50 s), margin 1.00 s',
+      'heal.outage: outage at most 5.50 s (real server recovery 5.50 s), margin 1.00 s',
     );
     expect(expectationsFor('{ fault: { inject: kill:rs1, outage: until-healed } }').at(-1)).toContain(
-      'takes nothing away',
+      'should not interrupt traffic',
     );
   });
   it('allows time for a backup to take over after links are cut', () => {
     const [cut] = expectationsFor('{ cut: { service: web, node: lb1, links: [lan], expect: responds } }');
-    expect(cut).toContain('are answered within 6.65 s');
+    expect(cut).toContain('succeed within 6.65 s');
   });
   it('expects no failover from a muted director if backups still hear another instance of its sync group', () => {
     const failoverExpectations = (segmentSuffix: string) =>
@@ -128,9 +128,11 @@ describe('part of a step', () => {
     expect(late[1]).toMatchObject({ verdict: 'inconclusive', stalled: true });
   });
   it('throws on an undeclared, duplicate or missing result', async () => {
-    await expect(runPart(['first', 'third'])).rejects.toThrow('third of web was not announced by "a step"');
-    await expect(runPart(['first', 'first'])).rejects.toThrow('first of web was not announced');
-    await expect(runPart(['first'])).rejects.toThrow('second of web was announced by "a step" and has no result');
+    await expect(runPart(['first', 'third'])).rejects.toThrow('step "a step" reported undeclared check third for web');
+    await expect(runPart(['first', 'first'])).rejects.toThrow('step "a step" reported undeclared check first for web');
+    await expect(runPart(['first'])).rejects.toThrow(
+      'step "a step" declared check second for web but reported no result',
+    );
   });
 });
 
@@ -145,7 +147,7 @@ describe('packet retention across steps and repetitions', () => {
     const createContext = (vrrp: readonly object[]) =>
       new StepContext({ lab: { vrrp }, capture } as unknown as Testbed, () => undefined, options, []);
     createContext([]).beginRepetition();
-    const slowInstance = { version: 2, advert: 20_000, members: [{ node: 'lb1', priority: 256 }] };
+    const slowInstance = { version: 2, advertIntervalMs: 20_000, members: [{ node: 'lb1', priority: 256 }] };
     createContext([slowInstance]);
     expect(cutoffsSeconds).toEqual([90, 90, 39]);
   });

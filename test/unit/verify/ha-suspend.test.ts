@@ -39,7 +39,7 @@ function healthCheckPackets(name: string, timeMs: number) {
   const node = getNode(lab, name);
   const mac = getNodeMacs(node)[0];
   const src = node.interfaces[0]?.addresses[0]?.address;
-  const tcp = { kind: 'tcp', at: timeMs * 1000, segment: 'lan', family: 4, rst: false };
+  const tcp = { kind: 'tcp', timeUs: timeMs * 1000, segment: 'lan', family: 4, rst: false };
   return [
     { ...tcp, srcMac: mac, src, srcPort: 9, dst: '10.0.0.3', dstPort: 80, syn: true, ack: false },
     { ...tcp, src: '10.0.0.3', srcPort: 80, dst: src, dstPort: 9, syn: true, ack: true },
@@ -50,7 +50,7 @@ function healthCheckPackets(name: string, timeMs: number) {
 function fakeTestbed(...extraPackets: readonly object[]): Testbed {
   const adverts = [0, 1, 2, 3, 4, 5].map((s) => ({
     kind: 'vrrp',
-    at: s * 1e6,
+    timeUs: s * 1e6,
     segment: 'lan',
     srcMac: getNodeMacs(getNode(lab, 'lb1'))[0],
     src: '10.0.0.1',
@@ -99,7 +99,7 @@ describe('a service that notify scripts load only on the master', () => {
     );
     return observations.filter((l) => !l.ok).map((l) => l.id);
   };
-  const completeEntry = { ...entry, reals: [{ ...realServers[0], upper: 0, lower: 0 }] };
+  const completeEntry = { ...entry, realServers: [{ ...realServers[0], upper: 0, lower: 0 }] };
 
   it("is expected in the master's table but not in a backup's", async () => {
     expect(await failedCheckIds(undefined, { lb1: [completeEntry], lb2: [] })).toEqual([]);
@@ -112,7 +112,7 @@ describe('a service that notify scripts load only on the master', () => {
     const parsed = parseVariant();
     const expectation =
       parsed.ok && buildTableChecks(parsed.value, getService(parsed.value, 'web'), 0).at(-1)?.expected;
-    expect(expectation).toBe('services (beside web, which only a master has) on lb1 and lb2: none');
+    expect(expectation).toBe('services (ignoring master-only: web) on lb1 and lb2: none');
   });
   it('does not mask an unexpected service', async () =>
     expect(await failedCheckIds(undefined, { lb1: [completeEntry, { ...completeEntry, port: 81 }], lb2: [] })).toEqual([
@@ -121,7 +121,7 @@ describe('a service that notify scripts load only on the master', () => {
   it('requires directors that load their own tables', () => {
     const parsed = parseVariant('');
     expect(parsed.ok ? '' : parsed.error.map(formatDiagnostic).join()).toMatch(
-      /give each one keepalived: or manual: true/,
+      /set keepalived: or manual: true on each director/,
     );
   });
 });
@@ -139,7 +139,7 @@ describe('ha_suspend', () => {
     expect(await evaluateHealthTraffic(healthCheckPackets('lb1', 4500), healthCheckPackets('lb2', 4600))).toMatchObject(
       {
         ok: false,
-        actual: expect.stringMatching(/lb2 checks rs without the VIP/),
+        actual: expect.stringMatching(/lb2 checks rs although it does not have the VIP/),
       },
     );
     expect(await evaluateHealthTraffic(healthCheckPackets('lb2', 100))).toMatchObject({ ok: false });
@@ -159,7 +159,7 @@ describe('ha_suspend', () => {
       getOutageBudget(lab, service, kill.value, predictFailovers(lab, kill.value))?.description;
     expect(budget(web)).not.toMatch(/alpha/);
     expect(budget({ ...unsuspended, alpha: true })).not.toMatch(/alpha/);
-    expect(budget({ ...web, alpha: true })).toMatch(/ \+ first check, because of alpha, 1\.00 s$/);
+    expect(budget({ ...web, alpha: true })).toMatch(/ \+ first health check \(alpha\) 1\.00 s$/);
   });
 
   it('defers reading real server state until there is a master', async () => {
@@ -199,7 +199,7 @@ describe('ha_suspend', () => {
       /nothing to suspend/,
     );
     expect(collectLabErrors(labYaml(', suspend: true, mark: 7')).join()).toMatch(
-      /checks its real servers all the time/,
+      /never suspends the checks of a firewall-mark service/,
     );
   });
 });

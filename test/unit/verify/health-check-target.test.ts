@@ -57,7 +57,7 @@ it('the outage is unbounded for persistent clients of a dead real server that st
 it('rejects a health step whose check targets another program, and names both programs', () => {
   const step = 'scenario: [{ health: { service: db, stop: db1 } }]';
   expect(collectLabErrors(databaseLab(SIDECAR_CHECK, step)).join()).toMatch(
-    /port 9200, where nginx answers on db1 also without maria/,
+    /port 9200, where nginx keeps responding on db1 after maria/,
   );
   expect(collectLabErrors(databaseLab('{ tcp: 1s, interval: 1s }', step))).toEqual([]);
   expect(collectLabErrors(databaseLab(SIDECAR_CHECK, step).replaceAll('mysql', 'http'))).toEqual([]);

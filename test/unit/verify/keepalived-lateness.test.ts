@@ -31,7 +31,7 @@ const cpuPressure = (avg60: string) =>
 describe('late keepalived timers', () => {
   it('explain a failure under CPU pressure', async () =>
     expect(await detectStarvedKeepalived(createLateTestbed(cpuPressure('50.43')), 0, 5000)).toBe(
-      'lb2 was short of processor time: its keepalived was late by 7.62 s',
+      'lb2 was starved of CPU: keepalived ran 7.62 s late',
     ));
   it('are not inferred from CPU pressure alone', async () => {
     const testbedWithoutLogs = {

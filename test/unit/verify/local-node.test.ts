@@ -116,7 +116,7 @@ describe('masquerading directors that are also real servers', () => {
       ),
     ).toMatchObject({
       ok: true,
-      actual: '1 forwarded once; 1 kept by lb1',
+      actual: '1 forwarded once; 1 served locally by lb1',
     }));
   it('may reach each other through a router', () => {
     const routed = { ...forwardedPacket, srcMac: '02:00:00:00:00:99' } as TransportPacket;
@@ -144,7 +144,7 @@ describe('the check that connections are balanced once', () => {
       ),
     ).toMatchObject({
       ok: true,
-      actual: '1 forwarded once; 1 kept by lb1',
+      actual: '1 forwarded once; 1 served locally by lb1',
     }));
   it('ignores health checks', async () => {
     const healthCheckPacket = { ...packet(lb2, lb1, 9), src: '10.20.0.12', dst: '10.20.0.11' } as Packet;
@@ -187,7 +187,7 @@ describe('a lab whose directors are real servers', () => {
     expect(budget('kill:lb1')).toMatch(/timeouts/);
     expect(budget('kill:lb2')).toMatch(/timeouts/);
     expect(budget('kill:lb1/keepalived')).toMatch(/^3 × 1\.00 s/);
-    expect(budget('stop:lb1/nginx')).toMatch(/^every 1\.00 s \+ 1 retry/);
+    expect(budget('stop:lb1/nginx')).toMatch(/^interval 1\.00 s \+ 1 retry/);
   });
   it('is rejected with Full-NAT or DPVS', () => {
     const labYaml = (mode: string, driver: string) => `lab: l
@@ -202,9 +202,9 @@ services: { web: { vip: 10.20.0.100, port: 80, mode: ${mode}, reals: { lb: 1, rs
     for (const mode of ['dr', 'nat', 'tun'])
       expect([mode, collectLabErrors(labYaml(mode, 'ipvs'))]).toEqual([mode, []]);
     expect(collectLabErrors(labYaml('fnat', 'ipvs')).join()).toMatch(
-      /cannot translate their source to a LIP; use nat, dr or tun/,
+      /their source cannot be translated to a LIP; use nat, dr or tun/,
     );
-    expect(collectLabErrors(labYaml('dr', 'dpvs')).join()).toMatch(/gives no packet to a program/);
+    expect(collectLabErrors(labYaml('dr', 'dpvs')).join()).toMatch(/does not deliver packets to programs/);
     expect(collectLabErrors(labYaml('dr', 'ipvs').replace('lb: 1,', 'client: 1,')).join()).toMatch(
       /is a client; expected a realserver/,
     );

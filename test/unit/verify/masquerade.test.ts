@@ -112,8 +112,8 @@ services:
   web: { vip: 10.0.0.99, port: 80, reals: { rs: 1 }, ${service} }
 `;
   it.each([
-    ['mode: dr, masquerade: true', /in dr replies pass no director/],
-    ['mode: fnat, masquerade: true', /in fnat real servers see a LIP of the director already/],
+    ['mode: dr, masquerade: true', /in dr mode replies bypass the director/],
+    ['mode: fnat, masquerade: true', /in fnat mode the real servers already see a LIP/],
     ['mode: nat, masquerade: maybe', /expected true or false/],
   ])('rejects %s', (service, expected) => expect(collectLabErrors(labYaml(service)).join('\n')).toMatch(expected));
 });

@@ -58,7 +58,7 @@ describe('replies after a NAT failover', () => {
       await evaluate(forwardedSyn('lb2', rs1, 1000), synAckToClient(1000), forwardedSyn('lb2', rs2, 1001)),
     ).toMatchObject({
       ok: false,
-      actual: 'rs1 replied, rs2 was asked, and no reply came',
+      actual: 'rs1 replied, rs2 received requests but no reply arrived',
     });
   });
   it('ignores requests that the previous master forwarded', async () =>

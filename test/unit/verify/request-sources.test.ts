@@ -49,7 +49,7 @@ describe('request sources', () => {
     expect(await observeService(onePortStep, ['rs1'])).toMatchObject({
       ok: true,
       command: expect.stringContaining(' -o '),
-      promise: expect.stringContaining('from one port, all of them by one real server'),
+      promise: expect.stringContaining('from one port using a single real server'),
     });
     expect(await observeService(onePortStep, ['rs1', 'rs2'])).toMatchObject({ ok: false });
     expect(await observeService(onePortStep, ['rs1', 'rs2'], ', ops: true')).toMatchObject({ ok: true });
@@ -59,7 +59,7 @@ describe('request sources', () => {
     const observation = await observeService('{ responds: web, from: 12 }', ['rs1', 'rs2']);
     expect(observation).toMatchObject({
       ok: true,
-      promise: expect.stringContaining('web answers 12 client addresses'),
+      promise: expect.stringContaining('web responds to 12 client addresses'),
     });
     expect(observation.command.match(/ -s 10\.0\.0\.\d+/g)).toHaveLength(12);
     expect(await observeService('{ responds: web, from: 12, by: rs1 }', ['rs1', 'rs2'])).toMatchObject({ ok: false });
@@ -69,15 +69,15 @@ describe('request sources', () => {
     const step = '{ responds: web, by: rs2 }';
     const zeroWeightLab = yaml('', step).replaceAll('rs2: 1', 'rs2: 0');
     expect((await observeService(step, ['rs1'], '', zeroWeightLab)).actual).toMatch(
-      /^rs1 ×6 of 6 asked; rs2 has weight 0 in the lab file/,
+      /^6 of 6 requests succeeded \(rs1 ×6\); rs2 has weight 0 in the lab file/,
     );
-    expect((await observeService(step, ['rs1'])).actual).toBe('rs1 ×6 of 6 asked');
+    expect((await observeService(step, ['rs1'])).actual).toBe('6 of 6 requests succeeded (rs1 ×6)');
   });
 
   it.each([
-    ['{ responds: web, from: one-port }', '"web" is no UDP service'],
-    ['{ responds: web, from: 1 }', 'expected a whole number from 2 to 32, not 1'],
-    ['{ unreachable: web, from: 2 }', '"from" belongs to responds'],
+    ['{ responds: web, from: one-port }', '"web" is not a UDP service'],
+    ['{ responds: web, from: 1 }', 'expected an integer from 2 to 32, not 1'],
+    ['{ unreachable: web, from: 2 }', '"from" applies only to responds'],
   ])('rejects an invalid source: %s', (step, reason) =>
     expect(collectLabErrors(yaml('', step)).join('\n')).toContain(reason),
   );

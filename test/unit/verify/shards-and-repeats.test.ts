@@ -12,7 +12,13 @@ import { getStepHandler } from '../../../src/verify/scenario/step-handlers.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 
 function fakeResult(verdict: Verdict, subject = 'web'): CheckResult {
-  const defaults = { id: 'dr.source', step: 'web fulfils the contract', expected: 'the client', evidence: [], ms: 1 };
+  const defaults = {
+    id: 'dr.source',
+    step: 'web forwards traffic the contract',
+    expected: 'the client',
+    evidence: [],
+    ms: 1,
+  };
   return { ...defaults, subject, verdict, actual: `it ${verdict}` };
 }
 
@@ -69,9 +75,9 @@ describe('--grep', () => {
 
   it('matches a lab, a step and a check, in the order in which they are printed', () => {
     expect(grepLab(lab, new RegExp(`^${lab.name} `, 'i'))).toEqual(lab);
-    expect(grepLab(lab, /fulfils/i)?.scenario).toEqual([lab.scenario[0]]);
+    expect(grepLab(lab, /forwards traffic/i)?.scenario).toEqual([lab.scenario[0]]);
     expect(grepLab(lab, /FNAT\.SOURCE web$/i)?.scenario).toEqual([lab.scenario[0]]);
-    expect(titles[0]).toMatch(/fulfils/);
+    expect(titles[0]).toMatch(/forwards traffic/);
   });
 
   it('excludes a lab with no matches', () => {
@@ -91,7 +97,7 @@ describe('a lab that is tested several times', () => {
       runs: ['passed', 'failed', 'passed'],
       flaky: true,
       unstableChecks: [
-        { check: 'dr.source web', step: 'web fulfils the contract', verdicts: ['passed', 'failed', 'passed'] },
+        { check: 'dr.source web', step: 'web forwards traffic the contract', verdicts: ['passed', 'failed', 'passed'] },
       ],
     });
   });
@@ -115,7 +121,7 @@ describe('a lab that is tested several times', () => {
   it('is reported with its history', () => {
     expect(formatRunHistory(runs)).toBe(
       'x is flaky: it passed in 2 of 3 runs (passed, failed, passed)\n' +
-        '  x: dr.source web (web fulfils the contract): passed, failed, passed',
+        '  x: dr.source web (web forwards traffic the contract): passed, failed, passed',
     );
     const text = formatLabsSummary([...runs, fakeReport([fakeResult('passed')], { lab: 'y' })], countResults([]), 10);
     expect(text).toMatch(/^FLAKY {2}x {2}passed in 2 of 3 runs \(passed, failed, passed\) {2}4\.50 s$/m);

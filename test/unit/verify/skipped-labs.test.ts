@@ -50,7 +50,7 @@ describe('a lab whose directors cannot run on this engine', () => {
     expect(counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, skipped: expectations.length });
     for (const { actual: seen } of results)
       expect(seen).toBe(
-        'no kernel here can run a director (uml: ip_vs: no such module; host: ip_vs: no such module; qemu: ip_vs: no such module)',
+        'no available kernel can run a director (uml: ip_vs: no such module; host: ip_vs: no such module; qemu: ip_vs: no such module)',
       );
     expect(outcome.failure).toMatchObject({ reason: 'no-usable-kernel', hint: expect.stringContaining('ip_vs') });
     expect(events.filter((e) => e.type === 'check')).toHaveLength(expectations.length);

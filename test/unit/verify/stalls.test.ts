@@ -84,7 +84,7 @@ describe('stalls', () => {
     await monitor.watch();
     nowUs = 5_000_000;
     for (const node of heartbeats.keys()) if (node !== 'rs2') await sendHeartbeat(node, 5_100_000, 0);
-    expect(await monitor.describeWorstSince(4_000_000)).toBe('rs2 stalled, and did not resume within 30 ms');
+    expect(await monitor.describeWorstSince(4_000_000)).toBe('rs2 stalled and did not resume within 30 ms');
   });
   it('are ignored on an intentionally paused node until it is watched again', async () => {
     stalls.unwatch('lb1');

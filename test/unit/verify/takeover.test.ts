@@ -53,36 +53,38 @@ describe('takeover check', () => {
     const packets = adverts.map(([name, timeMs, priority = 100]) => {
       const mac = getNodeMacs(getNode(lab, name))[0];
       const from = { segment: vrrp?.segment, srcMac: mac, src: '192.168.100.11' };
-      return { kind: 'vrrp', at: timeMs * 1000, ...from, id: vrrp?.id, priority };
+      return { kind: 'vrrp', timeUs: timeMs * 1000, ...from, id: vrrp?.id, priority };
     });
-    const capture = { newest: untilMs * 1000, since: () => packets } as never;
+    const capture = { latestTimeUs: untilMs * 1000, packetsSince: () => packets } as never;
     const budget = { ms: 3000, description: 'three adverts' };
     const span = { startUs: 0, endUs: faultDelayMs * 1000 };
     const check = buildTakeoverCheck('it', { vrrp: vrrp as never, to: lb1, from: lb2 }, span, budget, {
       silencesOldMaster: silences,
     });
-    const { ok, final, stall, actual: description } = await check.observe({ capture } as Partial<Testbed> as Testbed);
-    return `${ok ? 'holds' : stall ? `unknown (${stall})` : final ? 'never' : 'not yet'}: ${description}`;
+    const { ok, final, stall, actual } = await check.observe({ capture } as Partial<Testbed> as Testbed);
+    if (ok) return `passed: ${actual}`;
+    if (stall) return `inconclusive (${stall}): ${actual}`;
+    return `${final ? 'failed' : 'pending'}: ${actual}`;
   }
   const evaluate = (untilMs: number, ...adverts: readonly Transmission[]) =>
     evaluateDelayed(0, false, untilMs, ...adverts);
   it('passes at the first advert if the old master is silent', async () => {
-    expect(await evaluate(2100, ['lb2', 500], ['lb1', 2000])).toBe('holds: first advert of lb1 after 2.00 s');
-    expect(await evaluate(2200, ['lb1', 2000], ['lb2', 2090])).toBe('holds: first advert of lb1 after 2.00 s');
+    expect(await evaluate(2100, ['lb2', 500], ['lb1', 2000])).toBe('passed: first advert from lb1 after 2.00 s');
+    expect(await evaluate(2200, ['lb1', 2000], ['lb2', 2090])).toBe('passed: first advert from lb1 after 2.00 s');
   });
   it('tolerates a late advert from the old master once it goes silent', async () => {
-    const description = 'first advert of lb1 after 2.00 s, and lb2 still sent 174 ms later';
-    expect(await evaluate(3000, ['lb1', 2000], ['lb2', 2174])).toBe(`not yet: ${description}`);
-    expect(await evaluate(3700, ['lb1', 2000], ['lb2', 2174], ['lb1', 3000])).toBe(`holds: ${description}`);
+    const description = 'first advert from lb1 after 2.00 s, and lb2 was still sending 174 ms later';
+    expect(await evaluate(3000, ['lb1', 2000], ['lb2', 2174])).toBe(`pending: ${description}`);
+    expect(await evaluate(3700, ['lb1', 2000], ['lb2', 2174], ['lb1', 3000])).toBe(`passed: ${description}`);
   });
   it('fails if the old master keeps sending adverts', async () => {
-    const description = 'first advert of lb1 after 2.00 s, and lb2 still sent 1.50 s later';
-    expect(await evaluate(9000, ['lb1', 2000], ['lb2', 2500], ['lb2', 3500])).toBe(`never: ${description}`);
+    const description = 'first advert from lb1 after 2.00 s, and lb2 was still sending 1.50 s later';
+    expect(await evaluate(9000, ['lb1', 2000], ['lb2', 2500], ['lb2', 3500])).toBe(`failed: ${description}`);
   });
   it('allows a delay up to the margin', async () => {
-    expect(await evaluate(4100, ['lb1', 3990])).toMatch('holds');
-    expect(await evaluate(4100, ['lb1', 4010])).toMatch('never');
-    expect(await evaluate(4100, ['lb2', 4010])).toBe('not yet: no advert of lb1');
+    expect(await evaluate(4100, ['lb1', 3990])).toMatch('passed');
+    expect(await evaluate(4100, ['lb1', 4010])).toMatch('failed');
+    expect(await evaluate(4100, ['lb2', 4010])).toBe('pending: no adverts from lb1');
   });
   it('fails if the takeover happens before preempt_delay expires', async () => {
     const captureWithAdvert = (timeMs: number) => {
@@ -102,32 +104,32 @@ describe('takeover check', () => {
     expect(await evaluateAdvertAt(1900)).toMatchObject({
       ok: false,
       final: true,
-      actual: 'first advert of lb1 after 1.90 s: it does not wait for 4.00 s',
+      actual: 'first advert from lb1 after 1.90 s: it should have waited 4.00 s',
     });
     expect(await evaluateAdvertAt(4100)).toMatchObject({ ok: true });
   });
   it("measures from the old master's last advert when the fault is slow to silence it", async () => {
-    const description = 'first advert of lb1 after 3.40 s (the fault took 1.60 s to silence lb2)';
+    const description = 'first advert from lb1 after 3.40 s (the fault took 1.60 s to silence lb2)';
     expect(await evaluateDelayed(1900, true, 5100, ['lb2', 600], ['lb2', 1600], ['lb1', 5000])).toBe(
-      `holds: ${description}`,
+      `passed: ${description}`,
     );
-    expect(await evaluateDelayed(1900, true, 7100, ['lb2', 1600], ['lb1', 7000])).toMatch('never');
+    expect(await evaluateDelayed(1900, true, 7100, ['lb2', 1600], ['lb1', 7000])).toMatch('failed');
   });
   it('measures from a late priority-0 advert', async () => {
     expect(await evaluateDelayed(1900, true, 5500, ['lb2', 1600, 0], ['lb1', 5400])).toMatch(
-      'holds: first advert of lb1 after 3.80 s',
+      'passed: first advert from lb1 after 3.80 s',
     );
   });
   it('does not measure from an advert sent after the fault took effect', async () => {
-    expect(await evaluateDelayed(100, true, 5200, ['lb2', 2000], ['lb1', 5100])).toMatch('never');
+    expect(await evaluateDelayed(100, true, 5200, ['lb2', 2000], ['lb1', 5100])).toMatch('failed');
   });
   it('measures from the change if the old master continues until it receives an advert', async () => {
-    expect(await evaluateDelayed(100, false, 5200, ['lb2', 4900], ['lb1', 5100])).toMatch('never');
+    expect(await evaluateDelayed(100, false, 5200, ['lb2', 4900], ['lb1', 5100])).toMatch('failed');
   });
   it('is inconclusive when a slow host may have caused the delay', async () => {
     const description =
-      'unknown (this machine took up to 2.00 s until the change had effect): first advert of lb1 after 5.10 s';
+      'inconclusive (the change took up to 2.00 s to take effect on this machine): first advert from lb1 after 5.10 s';
     expect(await evaluateDelayed(2000, false, 5200, ['lb2', 4900], ['lb1', 5100])).toBe(description);
-    expect(await evaluateDelayed(2000, false, 9900, ['lb1', 5100], ['lb2', 9000])).toMatch('never');
+    expect(await evaluateDelayed(2000, false, 9900, ['lb1', 5100], ['lb2', 9000])).toMatch('failed');
   });
 });

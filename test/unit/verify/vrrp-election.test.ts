@@ -70,12 +70,12 @@ describe('sync group', () => {
     [
       '{ lb1: 150, lb2: 150 }',
       ['lb1 to lb2', 'lb1 to lb2'],
-      /exactly one of lb1 and lb2 .* comes first in every instance/,
+      /exactly one of lb1 and lb2 .* has the highest priority in every instance/,
     ],
     [
       '{ lb1: 120, lb2: 150 }',
       ['lb1 to lb2', 'lb1 to lb2'],
-      /exactly one of lb1 and lb2 .* comes first in every instance/,
+      /exactly one of lb1 and lb2 .* has the highest priority in every instance/,
     ],
   ])(
     'with %s and { lb1: 100, lb2: 90 }, prefers a director only if it wins every instance',
@@ -145,7 +145,7 @@ describe('tracked direct link between two directors', () => {
       const fault = parseFault('cut:lb1@cable', lab);
       expect(
         fault.ok && getServiceRecoveryBudget(lab, requireDefined(lab.services[0], 'web'), fault.value)?.description,
-      ).toMatch(/^a master again: 3 × [^+]* \+ [^+]*$/);
+      ).toMatch(/^master election: 3 × [^+]* \+ [^+]*$/);
     },
   );
   it("also affects the master when cut at the backup's end", () => {
@@ -179,7 +179,7 @@ describe('positive track weight', () => {
   });
   it('rejects zero', () =>
     expect(collectLabErrors(labYaml('{ lb1: 100, lb2: 80 }', track(0))).join('\n')).toMatch(
-      /expected a whole number from -253 to -1, or from 1 to 253/,
+      /expected an integer from -253 to -1, or from 1 to 253/,
     ));
 });
 
@@ -228,7 +228,7 @@ describe('equal priorities', () => {
     expect(failoverErrors('lb2', 'lb1', '{ lb1: 100, lb2: 100 }')).toBe('');
     expect(failoverErrors('lb1', 'lb2', '{ lb1: 100, lb2: 100 }')).toBe('');
     expect(failoverErrors('lb2', 'lb1', '{ lb1: 100, lb2: 100, lb3: 100 }')).toMatch(
-      /have the same priority, and either/,
+      /have the same priority, so either/,
     );
     expect(failoverErrors('lb3', 'lb1', '{ lb1: 100, lb2: 100, lb3: 80 }')).toMatch(/"lb3" is not the master/);
   });
@@ -298,6 +298,6 @@ describe('takeover with several candidates', () => {
       ok: true,
     });
     const both = await observeAdverts(6000, ['lb1', 3000], ['lb3', 3005], ['lb1', 4500], ['lb3', 5000]);
-    expect(both).toMatchObject({ ok: false, actual: expect.stringMatching(/lb1 still sent/) });
+    expect(both).toMatchObject({ ok: false, actual: expect.stringMatching(/lb1 was still sending/) });
   });
 });

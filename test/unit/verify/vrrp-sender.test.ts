@@ -171,17 +171,17 @@ vrrp: { V: { on: lan, id: 1, priorities: { lb1: 9, lb2: 8 }, addresses: [web], $
     expect(sysctls['net/ipv4/conf/eth0/arp_ignore']).toBe('1');
   });
   it.each([
-    ['ipvlan: { lb1: 10.20.0.21 }', '"lb2" has no address here'],
+    ['ipvlan: { lb1: 10.20.0.21 }', '"lb2" has no IPvlan address'],
     ['ipvlan: { lb1: 10.20.0.21, lb2: 10.21.0.22 }', '10.21.0.22 is outside segment "lan"'],
-    ['ipvlan: { lb1: 10.20.0.21, lb2: 10.20.0.21 }', '10.20.0.21 is taken already'],
+    ['ipvlan: { lb1: 10.20.0.21, lb2: 10.20.0.21 }', '10.20.0.21 is already in use'],
     ['ipvlan: { lb1: 10.20.0.21, lb2: "fd00::1" }', 'expected an IPv4 address'],
-    [`${validIpvlan}, vmac: true`, 'leave out vmac'],
+    [`${validIpvlan}, vmac: true`, 'remove vmac'],
     [
       `${validIpvlan} }, W: { on: lan, id: 2, priorities: { lb1: 9 }, addresses: [10.20.0.99], vmac: true`,
-      'Linux allows one',
+      'Linux does not allow both',
     ],
-    [`${validIpvlan}, unicast: true`, 'leave out unicast'],
-    [`${validIpvlan}, promote: true`, 'keepalived does so by itself'],
+    [`${validIpvlan}, unicast: true`, 'remove unicast'],
+    [`${validIpvlan}, promote: true`, 'keepalived already promotes'],
   ])('is rejected with %s', (extraKeys, expectedMessage) =>
     expect(collectLabErrors(labYaml(extraKeys)).join('\n')).toContain(expectedMessage),
   );
@@ -220,7 +220,7 @@ services: { web: { vip: 10.20.0.100, port: 80, mode: fnat, reals: { rs1: 1 } } }
 vrrp: { V: { on: lan, id: 1, priorities: { lb1: 9, lb2: 8 }, addresses: [web], vmac: ${value} } }
 `;
     expect(collectLabErrors(labYaml('true', 'ipvs'))).toEqual([]);
-    expect(collectLabErrors(labYaml('true', 'dpvs')).join()).toMatch(/has its VIPs in DPVS/);
+    expect(collectLabErrors(labYaml('true', 'dpvs')).join()).toMatch(/DPVS holds the VIPs/);
     expect(collectLabErrors(labYaml('ipvlan', 'ipvs')).join()).toMatch(/expected true, false or xmit_base/);
   });
 });
