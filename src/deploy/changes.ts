@@ -32,7 +32,7 @@ export function createUndoFailure(lab: string, remaining: readonly string[], cau
   return new Failure('not-undone', {
     lab,
     remaining,
-    cause: { message, ending: cause instanceof Failure ? cause.kind : 'environment' },
+    cause: { message, kind: cause instanceof Failure ? cause.kind : 'environment' },
   });
 }
 

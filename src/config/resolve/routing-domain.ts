@@ -55,7 +55,7 @@ export function resolveAnnouncedServices({ addresses }: RawDomain, services: rea
 
 /** Resolves a domain's BFD settings, if any. */
 export function resolveBfd({ bfd }: RawDomain): { readonly bfd?: Bfd } {
-  return bfd ? { bfd: { intervalMs: durationToMs(bfd.interval ?? '300ms'), misses: bfd.multiplier ?? 3 } } : {};
+  return bfd ? { bfd: { intervalMs: durationToMs(bfd.interval ?? '300ms'), multiplier: bfd.multiplier ?? 3 } } : {};
 }
 
 /** Returns the domains declared before `name` in a section. */

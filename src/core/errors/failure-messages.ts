@@ -240,9 +240,9 @@ const FAILURE_MESSAGES = {
   'not-undone': (facts: {
     lab: string;
     remaining: readonly string[];
-    cause?: { message: string; ending: FailureCategory };
+    cause?: { message: string; kind: FailureCategory };
   }) => ({
-    ending: facts.cause?.ending ?? 'environment',
+    kind: facts.cause?.kind ?? 'environment',
     message: `${facts.cause === undefined ? '' : `${facts.cause.message}; `}could not undo changes in ${facts.lab}: ${facts.remaining.join('; ')}`,
     hint: `run \`lab heal ${facts.lab}\` to undo them, or \`lab fault ${facts.lab}\` to list them`,
   }),
@@ -251,7 +251,7 @@ const FAILURE_MESSAGES = {
     output: string;
     reason?: string | undefined;
   }): FailureDescription => ({
-    ending: 'failed',
+    kind: 'failed',
     message: `nodes failed to start: ${facts.nodes.join('; ')}\n${facts.output}`,
     hint: facts.reason ?? "see the output above, fix the node's setup script or configuration, and try again",
   }),
@@ -423,7 +423,7 @@ const FAILURE_MESSAGES = {
           DOCTOR_HINT,
         ),
 
-  interrupted: (): FailureDescription => ({ ending: 'interrupted', message: 'interrupted' }),
+  interrupted: (): FailureDescription => ({ kind: 'interrupted', message: 'interrupted' }),
 } satisfies Record<string, (facts: never) => FailureDescription>;
 
 /** Identifies why a command failed. */

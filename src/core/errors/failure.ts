@@ -24,11 +24,11 @@ export class Failure<R extends FailureReason = FailureReason> extends Error {
   readonly hint: string | undefined;
 
   constructor(reason: R, facts: FailureFacts<R>) {
-    const { ending, message, hint } = describeFailureReason(reason, facts);
+    const { kind, message, hint } = describeFailureReason(reason, facts);
     super(message);
     this.reason = reason;
     this.details = facts;
-    this.kind = ending;
+    this.kind = kind;
     this.hint = hint;
   }
 

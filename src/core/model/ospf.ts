@@ -23,5 +23,5 @@ export interface OspfDomain {
 /** BFD settings (RFC 5880): the transmit interval, and how many consecutive missed packets bring the session down. */
 export interface Bfd {
   readonly intervalMs: number;
-  readonly misses: number;
+  readonly multiplier: number;
 }

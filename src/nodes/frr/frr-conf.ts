@@ -130,7 +130,7 @@ function renderBfdConf(lab: Lab, node: LabNode): string {
     bfd
       ? [
           ` profile ${name}`,
-          `  detect-multiplier ${bfd.misses}`,
+          `  detect-multiplier ${bfd.multiplier}`,
           `  receive-interval ${bfd.intervalMs}`,
           `  transmit-interval ${bfd.intervalMs}`,
           ' exit',

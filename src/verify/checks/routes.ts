@@ -136,8 +136,8 @@ export function getNeighbourTimeoutBudget(domain: RoutingDomain): Budget {
  * Returns how long BFD can take to recover after routes are restored. A new session sends once a second until timers
  * are negotiated (RFC 5880 §6.8.3), and a peer that responded to the old session first waits for it to time out.
  */
-function bfdRecoveryMs({ misses }: Bfd): number {
-  return (misses + 3) * 1000;
+function bfdRecoveryMs({ multiplier }: Bfd): number {
+  return (multiplier + 3) * 1000;
 }
 
 /** Checks that every router has exactly these directors as next hops for each VIP, with BFD up if configured. */
@@ -244,7 +244,7 @@ export function buildBfdChecks(lab: Lab, domain: RoutingDomain): readonly CheckS
   const { bfd, routers } = domain;
   const members = filterNodesWithLabTimers(lab, domain.members);
   if (!bfd || members.length === 0) return [];
-  const expectedTimers = `interval ${formatMs(bfd.intervalMs)}, multiplier ${bfd.misses}`;
+  const expectedTimers = `interval ${formatMs(bfd.intervalMs)}, multiplier ${bfd.multiplier}`;
   return [
     {
       id: `${getRoutingProtocol(domain)}.bfd`,

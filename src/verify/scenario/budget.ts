@@ -103,7 +103,7 @@ export function minFailureDetectionMs(lab: Lab, service: Service): number {
   return Math.min(
     ...getServiceVrrpInstances(lab, service).flatMap((v) => v.members.map((m) => masterDownIntervalMs(v, m.priority))),
     ...(domain
-      ? [getNeighbourTimeoutBudget(domain).ms, ...(domain.bfd ? [domain.bfd.misses * domain.bfd.intervalMs] : [])]
+      ? [getNeighbourTimeoutBudget(domain).ms, ...(domain.bfd ? [domain.bfd.multiplier * domain.bfd.intervalMs] : [])]
       : []),
   );
 }
@@ -114,7 +114,7 @@ function getRouteRemovalBudget({ domain, notified, detectedByBfd }: Withdrawal):
   if (notified) return propagation;
   if (bfd && detectedByBfd)
     return addBudgets(
-      { ms: bfd.misses * bfd.intervalMs, description: `BFD ${bfd.misses} × ${formatMs(bfd.intervalMs)}` },
+      { ms: bfd.multiplier * bfd.intervalMs, description: `BFD ${bfd.multiplier} × ${formatMs(bfd.intervalMs)}` },
       propagation,
     );
   return addBudgets(getNeighbourTimeoutBudget(domain), propagation);

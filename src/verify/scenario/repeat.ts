@@ -15,7 +15,7 @@ export interface RepeatOptions {
   /** Stop after the first failed run. */
   readonly untilFailure: boolean;
   /** How many times to retry a run that a stall made inconclusive. */
-  readonly again: number;
+  readonly retries: number;
 }
 
 /** Decides when to stop testing early, across all labs. */
@@ -47,7 +47,7 @@ export async function testRepeatedly(
   { signal, onRunEnd, shouldStop }: StopCondition & { readonly signal: AbortSignal },
 ): Promise<readonly TestOutcome[]> {
   if (!isRepeated(options) && !shouldStop()) {
-    const outcome = await testUntilConclusive(engine, run, options.again, emit, signal);
+    const outcome = await testUntilConclusive(engine, run, options.retries, emit, signal);
     onRunEnd(outcome);
     return [outcome];
   }
@@ -63,7 +63,13 @@ export async function testRepeatedly(
     });
     const report = prepareOutputPath(join(folder, `run-${runNumber}`));
     const previousReports: readonly Report[] = outcomes.map((t) => t.report);
-    const outcome = await testUntilConclusive(engine, { ...run, report, previousReports }, options.again, emit, signal);
+    const outcome = await testUntilConclusive(
+      engine,
+      { ...run, report, previousReports },
+      options.retries,
+      emit,
+      signal,
+    );
     outcomes.push(outcome);
     onRunEnd(outcome);
     if (run.report === undefined && getRunVerdict(outcome.report) === 'passed')

@@ -106,7 +106,7 @@ describe('JUnit', () => {
             { passed: undefined, failed: 'failure', inconclusive: 'error', skipped: 'skipped' }[result.verdict],
           );
           if (result.verdict === 'failed' || result.verdict === 'inconclusive')
-            expect(outcome?.text).toBe(expectedText(`promised: ${result.expected}\nseen: ${result.actual}`));
+            expect(outcome?.text).toBe(expectedText(`expected: ${result.expected}\nactual: ${result.actual}`));
           if (result.verdict === 'failed')
             expect(outcome?.attributes['message']).toBe(expectedAttribute(result.actual));
           const output = children.find((c) => c.name === 'system-out')?.text ?? '';

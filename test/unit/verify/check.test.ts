@@ -18,33 +18,33 @@ async function runScriptedCheck(
   pollDurationMs: number,
   outcomes: readonly (boolean | 'nothing' | 'late' | 'final')[],
 ) {
-  let looks = 0;
+  let polls = 0;
   const observe = async (): Promise<Observation> => {
-    const outcome = outcomes[Math.min(looks++, outcomes.length - 1)];
+    const outcome = outcomes[Math.min(polls++, outcomes.length - 1)];
     await delay(pollDurationMs);
     if (outcome === 'nothing') throw new ObservationError('the node is gone');
     if (outcome === 'late') throw new MissedObservationError('the poll took too long');
-    return { ok: outcome === true, actual: `look ${looks}`, ...(outcome === 'final' ? { final: true } : {}) };
+    return { ok: outcome === true, actual: `poll ${polls}`, ...(outcome === 'final' ? { final: true } : {}) };
   };
   const spec = { id: 'it', subject: 'web', expected: 'it holds', timeoutMs, intervalMs: 10, observe };
-  const { verdict, actual: words, stalled } = await runCheck(spec, testbed, 'a step');
-  return { verdict, words, looks, ...(stalled ? { stalled } : {}) };
+  const { verdict, actual, stalled } = await runCheck(spec, testbed, 'a step');
+  return { verdict, actual, polls, ...(stalled ? { stalled } : {}) };
 }
 
 describe('runCheck', () => {
   it('polls once when there is no timeout', async () => {
-    expect(await runScriptedCheck(0, 1, [false])).toEqual({ verdict: 'failed', words: 'look 1', looks: 1 });
+    expect(await runScriptedCheck(0, 1, [false])).toEqual({ verdict: 'failed', actual: 'poll 1', polls: 1 });
   });
   it('passes as soon as the expectation is met', async () => {
     expect(await runScriptedCheck(60_000, 1, [false, 'nothing', true])).toEqual({
       verdict: 'passed',
-      words: 'look 3',
-      looks: 3,
+      actual: 'poll 3',
+      polls: 3,
     });
   });
   it('polls again if a poll spans the deadline, because its result is stale', async () => {
-    expect(await runScriptedCheck(20, 40, [false, true])).toEqual({ verdict: 'passed', words: 'look 2', looks: 2 });
-    expect(await runScriptedCheck(20, 40, [false])).toEqual({ verdict: 'failed', words: 'look 2', looks: 2 });
+    expect(await runScriptedCheck(20, 40, [false, true])).toEqual({ verdict: 'passed', actual: 'poll 2', polls: 2 });
+    expect(await runScriptedCheck(20, 40, [false])).toEqual({ verdict: 'failed', actual: 'poll 2', polls: 2 });
   });
   it('considers all packets that arrived before the deadline', async () => {
     packetCount = 0;
@@ -53,19 +53,19 @@ describe('runCheck', () => {
     expect(await runCheck(spec, testbed, 'a step')).toMatchObject({ verdict: 'passed', actual: '1 packets' });
   });
   it('stops immediately on a final observation', async () => {
-    expect(await runScriptedCheck(60_000, 1, ['final'])).toEqual({ verdict: 'failed', words: 'look 1', looks: 1 });
+    expect(await runScriptedCheck(60_000, 1, ['final'])).toEqual({ verdict: 'failed', actual: 'poll 1', polls: 1 });
   });
   it('is inconclusive and stalled when observing takes too long', async () => {
     expect(await runScriptedCheck(20, 1, [false, 'late'])).toMatchObject({
       verdict: 'inconclusive',
-      words: 'could not be checked: the poll took too long',
+      actual: 'could not be checked: the poll took too long',
       stalled: true,
     });
   });
   it('is inconclusive when it cannot observe', async () => {
     expect(await runScriptedCheck(20, 1, ['nothing'])).toMatchObject({
       verdict: 'inconclusive',
-      words: 'could not be checked: the node is gone',
+      actual: 'could not be checked: the node is gone',
     });
   });
 });

@@ -147,14 +147,14 @@ const onBoth = (i: number): ConnectionSpec => ({ on: { ack: clientEndpoint(i), d
 async function evaluateOption(
   connections: readonly ConnectionSpec[],
   { lab = V4, client = CLIENT, protocol = 'tcp' as 'tcp' | 'udp' } = {},
-): Promise<{ id: string; promise: string; ok: boolean; seen: string }> {
+): Promise<{ id: string; expected: string; ok: boolean; actual: string }> {
   const service: Service = { ...(lab.services[0] as Service), protocol };
   const option = protocol === 'tcp' ? 'toa' : 'uoa';
   const checks = checksWith(lab, service, option, buildTraffic(lab, protocol, connections, client));
   const check = checks.find((c) => c.id.endsWith(`.${option}`)) as CheckSpec;
   const testbed = { lab, describeMac: (mac: string) => describeMacOwner(lab, mac) } as unknown as Testbed;
   const { ok, actual } = await check.observe(testbed);
-  return { id: check.id, promise: check.expected, ok, seen: actual };
+  return { id: check.id, expected: check.expected, ok, actual };
 }
 
 describe('client address option', () => {
@@ -182,7 +182,7 @@ describe('TOA', () => {
     expect(await evaluateOption(connections)).toMatchObject({
       id: 'fnat.toa',
       ok: true,
-      seen: '4 of 4 identify the correct client',
+      actual: '4 of 4 identify the correct client',
     }),
   );
   it('passes if every connection carries it and the real servers read it', async () =>
@@ -192,10 +192,10 @@ describe('TOA', () => {
       ),
     ).toMatchObject({
       ok: true,
-      seen: '4 of 4 identify the correct client; decoded correctly by the real server in 4 of 4 responses',
+      actual: '4 of 4 identify the correct client; decoded correctly by the real server in 4 of 4 responses',
     }));
   it('describes its expectation', async () =>
-    expect((await evaluateOption(fourConnections(onAck))).promise).toBe(
+    expect((await evaluateOption(fourConnections(onAck))).expected).toBe(
       "every connection to a real server carries the client's address and port as a TOA option in the handshake ACK or the first data segment",
     ));
 
@@ -237,16 +237,16 @@ describe('TOA', () => {
       })),
       '4 of 4 identify the correct client; decoded correctly by the real server in 3 of 4 responses; misread: 10.0.0.48:40001 by rs2 (none)',
     ],
-  ])('fails if it %s', async (_what, connections, seen) => {
+  ])('fails if it %s', async (_what, connections, actual) => {
     const result = await evaluateOption(connections);
     expect(result.ok).toBe(false);
-    expect(result.seen).toContain(seen);
+    expect(result.actual).toContain(actual);
   });
   it('fails if it is swapped between two connections', async () => {
     const swapped = fourConnections((i) => ({ on: { ack: clientEndpoint(i < 2 ? 1 - i : i) } }));
     expect(await evaluateOption(swapped)).toMatchObject({
       ok: false,
-      seen: expect.stringContaining('2 of 4 identify the correct client'),
+      actual: expect.stringContaining('2 of 4 identify the correct client'),
     });
   });
   it('fails if all connections carry the same value, even when no response identifies the client', async () =>
@@ -254,16 +254,16 @@ describe('TOA', () => {
       await evaluateOption(fourConnections(() => ({ on: { ack: clientEndpoint(0) }, identifiesEndpoints: false }))),
     ).toMatchObject({
       ok: false,
-      seen: expect.stringContaining(
+      actual: expect.stringContaining(
         '0 of 4 identify the correct client; wrong client: 192.168.100.200:1025 at rs1 (10.0.0.48:40000)',
       ),
     }));
   it('fails if no connection carries it, or if nothing arrived', async () => {
     expect(await evaluateOption(fourConnections(() => ({})))).toMatchObject({
       ok: false,
-      seen: `0 of 4 identify the correct client; option missing: ${[1025, 1026, 1027, 1028].map((p, i) => `192.168.100.200:${p} at rs${1 + (i % 2)}`).join(', ')}`,
+      actual: `0 of 4 identify the correct client; option missing: ${[1025, 1026, 1027, 1028].map((p, i) => `192.168.100.200:${p} at rs${1 + (i % 2)}`).join(', ')}`,
     });
-    expect(await evaluateOption([])).toMatchObject({ ok: false, seen: '0 of 0 identify the correct client' });
+    expect(await evaluateOption([])).toMatchObject({ ok: false, actual: '0 of 0 identify the correct client' });
   });
 });
 
@@ -276,23 +276,23 @@ describe('TOA over IPv6', () => {
     expect(await evaluateOption(fourConnections(makeConnection), ipv6)).toMatchObject({
       id: 'fnat.toa',
       ok: true,
-      seen: '4 of 4 identify the correct client',
+      actual: '4 of 4 identify the correct client',
     }));
   it('fails if it is missing or wrong on one connection', async () => {
     expect(await evaluateOption(fourConnectionsExcept(3, {}, makeConnection), ipv6)).toMatchObject({
       ok: false,
-      seen: '3 of 4 identify the correct client; option missing: [2407::201]:1028 at rs2',
+      actual: '3 of 4 identify the correct client; option missing: [2407::201]:1028 at rs2',
     });
     const other = { on: { ack: { address: '2408::2', port: 40_003 } } };
     expect(await evaluateOption(fourConnectionsExcept(3, other, makeConnection), ipv6)).toMatchObject({
       ok: false,
-      seen: '3 of 4 identify the correct client; wrong client: [2407::201]:1028 at rs2 ([2408::2]:40003)',
+      actual: '3 of 4 identify the correct client; wrong client: [2407::201]:1028 at rs2 ([2408::2]:40003)',
     });
   });
   it('passes for an IPv6 client with IPv4 servers', async () =>
     expect(await evaluateOption(fourConnections(makeConnection), { client: CLIENT6 })).toMatchObject({
       ok: true,
-      seen: '4 of 4 identify the correct client',
+      actual: '4 of 4 identify the correct client',
     }));
 });
 
@@ -306,22 +306,23 @@ describe('UOA', () => {
     expect(await evaluateOption(fourConnections(makeConnection), udp)).toMatchObject({
       id: 'fnat.uoa',
       ok: true,
-      seen: '4 of 4 identify the correct client; decoded correctly by the real server in 4 of 4 responses',
-      promise:
+      actual: '4 of 4 identify the correct client; decoded correctly by the real server in 4 of 4 responses',
+      expected:
         "every UDP flow to a real server carries the client's address and port as a UOA option in the first datagram",
     }));
   it('fails if it is missing or wrong on one datagram', async () => {
     expect(await evaluateOption(fourConnectionsExcept(0, { readByServer: 'none' }, makeConnection), udp)).toMatchObject(
       {
         ok: false,
-        seen: '3 of 4 identify the correct client; option missing: 192.168.100.200:1025 at rs1; decoded correctly by the real server in 3 of 4 responses; misread: 10.0.0.48:40000 by rs1 (none)',
+        actual:
+          '3 of 4 identify the correct client; option missing: 192.168.100.200:1025 at rs1; decoded correctly by the real server in 3 of 4 responses; misread: 10.0.0.48:40000 by rs1 (none)',
       },
     );
     expect(
       await evaluateOption(fourConnectionsExcept(0, { on: { data: clientEndpoint(9) } }, makeConnection), udp),
     ).toMatchObject({
       ok: false,
-      seen: expect.stringContaining('wrong client: 192.168.100.200:1025 at rs1 (10.0.0.48:40009)'),
+      actual: expect.stringContaining('wrong client: 192.168.100.200:1025 at rs1 (10.0.0.48:40009)'),
     });
   });
 });

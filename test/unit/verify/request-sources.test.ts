@@ -40,7 +40,7 @@ async function observeService(step: string, servers: readonly string[], ops = ''
     },
   } as unknown as Testbed;
   const check = buildExpectationCheck(lab, expectation, 'x');
-  return { ...(await check.observe(testbed)), promise: check.expected, command: command.join(' ') };
+  return { ...(await check.observe(testbed)), expected: check.expected, command: command.join(' ') };
 }
 
 describe('request sources', () => {
@@ -49,7 +49,7 @@ describe('request sources', () => {
     expect(await observeService(onePortStep, ['rs1'])).toMatchObject({
       ok: true,
       command: expect.stringContaining(' -o '),
-      promise: expect.stringContaining('from one port using a single real server'),
+      expected: expect.stringContaining('from one port using a single real server'),
     });
     expect(await observeService(onePortStep, ['rs1', 'rs2'])).toMatchObject({ ok: false });
     expect(await observeService(onePortStep, ['rs1', 'rs2'], ', ops: true')).toMatchObject({ ok: true });
@@ -59,7 +59,7 @@ describe('request sources', () => {
     const observation = await observeService('{ responds: web, from: 12 }', ['rs1', 'rs2']);
     expect(observation).toMatchObject({
       ok: true,
-      promise: expect.stringContaining('web responds to 12 client addresses'),
+      expected: expect.stringContaining('web responds to 12 client addresses'),
     });
     expect(observation.command.match(/ -s 10\.0\.0\.\d+/g)).toHaveLength(12);
     expect(await observeService('{ responds: web, from: 12, by: rs1 }', ['rs1', 'rs2'])).toMatchObject({ ok: false });

@@ -95,11 +95,11 @@ describe('a check that failed while a node was stalled', () => {
   });
   it('is inconclusive only if its custom explanation applies, when it has one', async () => {
     expect(await runStalledCheck({ stallMs: 20, excuse: async () => undefined })).toMatchObject({ verdict: 'failed' });
-    const seen = 'not yet; lb1 and lb2 were master';
+    const actual = 'not yet; lb1 and lb2 were master';
     expect(await runStalledCheck({ stallMs: 0, excuse: async () => 'lb1 and lb2 were master' })).toMatchObject({
       verdict: 'inconclusive',
       stalled: true,
-      actual: seen,
+      actual,
     });
   });
 });

@@ -53,7 +53,7 @@ export function getRepeatPolicy({ repeat, untilFailure, retries }: TestCommandOp
   return {
     times: repeat ?? (untilFailure ? Number.POSITIVE_INFINITY : 1),
     untilFailure: untilFailure ?? false,
-    again: retries ?? 0,
+    retries: retries ?? 0,
   };
 }
 
