@@ -221,7 +221,7 @@ try {
     faults.push((await injected) - Number.parseInt(noted, 10));
     await run('fabric', ['sh', '-c', journal('remove')]);
 
-    const ended = waitForEvent(page, `c${round + 1} is ended`);
+    const ended = waitForEvent(page, `c${round + 1} is exited`);
     const container = docker.getContainer(`lvslab.${LAB}.c${round + 1}`);
     await container.kill();
     const { State } = await container.inspect();

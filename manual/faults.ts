@@ -10,17 +10,17 @@ import { renderPacketPath } from './PacketPath.tsx';
 import { escapeHtml, getCheckPageName, type ManualPage } from './page.ts';
 
 const ADVERT_EFFECTS = {
-  'go on': 'continue',
+  continue: 'continue',
   stop: 'stop, and the backup takes over after the master down interval',
   resign: 'end with a priority 0 advert, and the backup takes over immediately',
   split: 'continue but do not reach another member, which can result in two masters',
 } as const;
 const SERVING_EFFECTS = {
-  keeps: 'keeps its connections',
-  refuses: 'refuses connections, which health checks and clients detect immediately',
+  draining: 'keeps its connections',
+  refusing: 'refuses connections, which health checks and clients detect immediately',
   silent: 'does not respond, so health checks and clients time out',
-  accepts: 'accepts connections but never responds, so a connect-only health check still passes',
-  open: 'responds late or not at all, and no timer in the lab bounds the delay',
+  unresponsive: 'accepts connections but never responds, so a connect-only health check still passes',
+  unbounded: 'responds late or not at all, and no timer in the lab bounds the delay',
 } as const;
 
 /** Labs to use for examples, in order of preference. */

@@ -18,7 +18,7 @@ export function withContainers(lab: Lab, containers: ContainersByNode): Lab {
     const node = lab.nodes.find((n) => n.name === name);
     if (!node) throw new Failure('no-node', { lab: lab.name, node: name, nodes: lab.nodes.map((n) => n.name) });
     const reason = getUnsupportedReason(lab, node);
-    if (reason !== undefined) throw new Failure('no-place-for-container', { lab: lab.name, node: name, reason });
+    if (reason !== undefined) throw new Failure('node-not-replaceable', { lab: lab.name, node: name, reason });
   }
   return {
     ...lab,

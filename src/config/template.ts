@@ -97,7 +97,7 @@ function renderBalancedLab(template: LabTemplate, mode: ModeDefinition, plan: Ad
   const clientSide = template.arm === 'two' || routed ? 'wan' : 'lan';
   const clientSegment = template.arm === 'two' ? 'wan' : 'lan';
   const vip = hostAddress(clientSide, HOST_NUMBERS.vip);
-  const repliesDirectly = mode.forwardingPath.replySender === 'others';
+  const repliesDirectly = mode.forwardingPath.replySender === 'real-server';
   const needsGateway = template.arm === 'two' && repliesDirectly;
   const renderDirector = (name: string, host: number, lip: number) => {
     const addresses =

@@ -27,9 +27,9 @@ export interface UndoableChange<Runner> {
  * preserved.
  */
 export function createUndoFailure(lab: string, remaining: readonly string[], cause?: unknown): Failure {
-  if (cause === undefined) return new Failure('not-undone', { lab, remaining });
+  if (cause === undefined) return new Failure('undo-failed', { lab, remaining });
   const message = cause instanceof Error ? cause.message : String(cause);
-  return new Failure('not-undone', {
+  return new Failure('undo-failed', {
     lab,
     remaining,
     cause: { message, kind: cause instanceof Failure ? cause.kind : 'environment' },

@@ -22,7 +22,7 @@ export function findDeploymentProblems(
   const recreateHint = `run ${up} to recreate the lab, or \`lab down ${name}\` to remove it`;
   if (!fabric) return [{ problem: 'its fabric container was removed, so all links are down', fix: recreateHint }];
   if (!lab) return [{ problem: 'it was created by another version of lvslab', fix: recreateHint }];
-  if (fabric.state === 'ended' || fabric.state === 'going')
+  if (fabric.state === 'exited' || fabric.state === 'removing')
     return [{ problem: 'its fabric container has exited, so all links are down', fix: recreateHint }];
   if (unfinished === 'all')
     return [

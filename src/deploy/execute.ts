@@ -191,11 +191,11 @@ export class PlanRunner {
         this.#reportProgress(op.target, 'starting');
         await this.#engine.start(this.#getContainerId(op.target));
         return;
-      case 'hold':
+      case 'lock':
         await this.#engine.start(this.#getContainerId(op.target));
         this.lock = await LabLock.acquireAsCreator(this.#engine, this.#getContainerId(op.target));
         return;
-      case 'wire':
+      case 'connect':
         await this.#connectNodes(op.nodes, op);
         return;
       default:
@@ -245,13 +245,14 @@ export class PlanRunner {
         onLine,
       }),
     );
-    if (result.code !== 0) throw new Failure('no-wires', { output: result.stderr.trim() || result.stdout.trim() });
+    if (result.code !== 0)
+      throw new Failure('link-setup-failed', { output: result.stderr.trim() || result.stdout.trim() });
     if (failed.length > 0) throw await this.#createStartupFailure(failed);
     const problems = verifyWiring(
       targets.map((t) => t.node),
       links.join('\n'),
     );
-    if (problems.length > 0) throw new Failure('wrong-wires', { problems });
+    if (problems.length > 0) throw new Failure('link-mismatch', { problems });
   }
 
   /** Runs `work`, but throws as soon as a node's container exits, because the other nodes cannot detect that. */

@@ -14,10 +14,10 @@ import { inspectDeployment } from './observe.ts';
  * How long an unlocked lab may go without container changes before it counts as abandoned, depending on whether its
  * creator is alive. A creator in a container with this machine's hostname appears to have exited.
  */
-const ABANDONED_AFTER_MS = { runs: Number.POSITIVE_INFINITY, ended: 3000, unknown: 20_000 };
+const ABANDONED_AFTER_MS = { running: Number.POSITIVE_INFINITY, exited: 3000, unknown: 20_000 };
 const POLL_INTERVAL_MS = 100;
 
-const FABRIC_EXITED = new Failure('fabric-ended', {});
+const FABRIC_EXITED = new Failure('fabric-exited', {});
 
 /** Identifies this process to other processes by PID, host and time. */
 export function describeCurrentProcess(): string {
@@ -33,9 +33,9 @@ export function getProcessLiveness(identity: string): keyof typeof ABANDONED_AFT
   if (pid === undefined || host !== hostname()) return 'unknown';
   try {
     process.kill(Number(pid), 0);
-    return 'runs';
+    return 'running';
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'EPERM' ? 'runs' : 'ended';
+    return (error as NodeJS.ErrnoException).code === 'EPERM' ? 'running' : 'exited';
   }
 }
 
@@ -120,7 +120,7 @@ export async function acquireLabLock(engine: Engine, name: string, options: LabL
   const deadlineMs = performance.now() + options.timeoutMs;
   const reported = new Set<string>();
   const onWait = (holder: string) => {
-    if (performance.now() >= deadlineMs) throw new Failure('being-brought-up', { lab: name, holder });
+    if (performance.now() >= deadlineMs) throw new Failure('lab-starting', { lab: name, holder });
     const [identity = holder] = holder.split(', since '); // the fabric label and the lock carry different times for the same process
     if (!reported.has(identity)) options.emit({ type: 'note', text: `${name} is being started by ${holder}; waiting` });
     reported.add(identity);
@@ -131,7 +131,7 @@ export async function acquireLabLock(engine: Engine, name: string, options: LabL
     signal?.throwIfAborted();
     const running = await inspectDeployment(engine, name);
     const { fabric } = running;
-    if (!fabric || !running.lab || fabric.state === 'ended') return { running, unfinished: [] };
+    if (!fabric || !running.lab || fabric.state === 'exited') return { running, unfinished: [] };
     const acquired = fabric.running
       ? await waitForLock(engine, running, fabric.id, { deadlineMs, onWait, signal })
       : undefined;

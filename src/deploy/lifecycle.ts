@@ -145,7 +145,7 @@ async function executePlan(
     await runner.run(plan);
     await (isNewLab ? runner.lock : state.lock)?.commit();
     const up = await requireRunningLab(engine, lab.name);
-    if (up.fabric.id !== getCurrentFabricId()) throw createTakenDownFailure(lab.name, 'brought up');
+    if (up.fabric.id !== getCurrentFabricId()) throw createTakenDownFailure(lab.name, 'started');
     return { outcome: isNewLab ? 'created' : 'completed', running: up };
   } catch (error) {
     const fabric = getCurrentFabricId();
@@ -155,7 +155,7 @@ async function executePlan(
       !options.signal?.aborted &&
       (await isBeingTakenDown(engine, lab.name, fabric, nodes, error));
     if (isNewLab) await rollBack(engine, runner.createdIds);
-    throw wasRemoved ? createTakenDownFailure(lab.name, 'brought up') : error;
+    throw wasRemoved ? createTakenDownFailure(lab.name, 'started') : error;
   } finally {
     runner.lock?.release();
   }
@@ -167,8 +167,8 @@ function getRetainedContainers(running: LabDeployment, plan: DeploymentPlan): re
   return running.containers.map((c) => c.id).filter((id) => !removed.has(id));
 }
 
-/** Returns the failure for a lab that was taken down while it was `brought up`, or `tested`. */
-export function createTakenDownFailure(name: string, activity: 'brought up' | 'tested'): Failure {
+/** Returns the failure for a lab that was taken down while it was `started`, or `tested`. */
+export function createTakenDownFailure(name: string, activity: 'started' | 'tested'): Failure {
   return new Failure('taken-down', { lab: name, activity });
 }
 
@@ -191,11 +191,14 @@ export async function isBeingTakenDown(
 ): Promise<boolean> {
   const getStates = async (ids: readonly string[]) => {
     const { containers } = await inspectDeployment(engine, name);
-    return ids.map((id) => containers.find((c) => c.id === id)?.state ?? 'going');
+    return ids.map((id) => containers.find((c) => c.id === id)?.state ?? 'removing');
   };
   const waitForRemoval = (ids: readonly string[], timeoutMs: number) =>
-    pollUntil(async () => ((await getStates(ids)).includes('going') ? true : undefined), { timeoutMs, intervalMs: 50 });
-  const mayBeStale = error instanceof EngineError || (await getStates(nodes)).includes('ended');
+    pollUntil(async () => ((await getStates(ids)).includes('removing') ? true : undefined), {
+      timeoutMs,
+      intervalMs: 50,
+    });
+  const mayBeStale = error instanceof EngineError || (await getStates(nodes)).includes('exited');
   if (!(await waitForRemoval([fabric, ...nodes], mayBeStale ? REMOVAL_STATE_LAG_MS : 0))) return false;
   return (await waitForRemoval([fabric], FABRIC_REMOVAL_TIMEOUT_MS)) ?? false;
 }
@@ -242,7 +245,7 @@ export async function takeDown(engine: Engine, name: string, emit: EventSink, fa
     intervalMs: 20,
   });
   // A busy engine can use up the timeout in one sweep, so check once more whether containers really reappear.
-  if (!empty && !(await sweep())) throw new Failure('not-removed', { lab: name });
+  if (!empty && !(await sweep())) throw new Failure('removal-failed', { lab: name });
   if (isIncomplete) {
     for (const deadlineMs = performance.now() + LATE_CONTAINER_WINDOW_MS; performance.now() < deadlineMs; ) {
       await pollUntil(async () => ((await sweep()) ? undefined : true), {

@@ -7,7 +7,7 @@ import { getContainerName, isFabric } from '../runtime/engine/labels.ts';
 import type { LabDeployment, UnfinishedNodes } from './lab-state.ts';
 
 /**
- * An engine operation and the reason for it. `target` is a node name, or a container name for a removal. `hold` starts
+ * An engine operation and the reason for it. `target` is a node name, or a container name for a removal. `lock` starts
  * the fabric and takes the lab lock.
  */
 export type PlanOperation =
@@ -15,9 +15,9 @@ export type PlanOperation =
   | { readonly op: 'create'; readonly target: string; readonly kernel: KernelName; readonly cause: string }
   | { readonly op: 'create-fabric'; readonly target: string; readonly cause: string }
   | { readonly op: 'start'; readonly target: string; readonly cause: string }
-  | { readonly op: 'hold'; readonly target: string; readonly cause: string }
+  | { readonly op: 'lock'; readonly target: string; readonly cause: string }
   | {
-      readonly op: 'wire';
+      readonly op: 'connect';
       readonly target: string;
       readonly nodes: readonly string[];
       readonly bridges: boolean;
@@ -97,7 +97,7 @@ export function reconcile(
       ),
       [
         {
-          op: 'wire',
+          op: 'connect',
           target: getContainerName(lab.name),
           nodes: toStart,
           bridges: false,
@@ -112,11 +112,11 @@ export function reconcile(
     // Create the fabric first, so that everything else can be found and removed through it.
     [{ op: 'create-fabric', target: getContainerName(lab.name), cause: 'new' }],
     [
-      { op: 'hold', target: getContainerName(lab.name), cause: 'new' },
+      { op: 'lock', target: getContainerName(lab.name), cause: 'new' },
       ...names.map((n): PlanOperation => ({ op: 'create', target: n, kernel: getKernel(kernels, n), cause: 'new' })),
     ],
     names.map((n): PlanOperation => ({ op: 'start', target: n, cause: 'new' })),
-    [{ op: 'wire', target: getContainerName(lab.name), nodes: names, bridges: true, cause: 'new' }],
+    [{ op: 'connect', target: getContainerName(lab.name), nodes: names, bridges: true, cause: 'new' }],
   ];
   return stages.filter((stage) => stage.length > 0);
 }

@@ -44,7 +44,7 @@ export function buildGithubAnnotations(
           kind,
           locate(run, step),
           `${run.lab}: ${check}`,
-          `${prefix}${step}\npromised: ${result.expected}\nseen: ${result.actual}`,
+          `${prefix}${step}\nexpected: ${result.expected}\nactual: ${result.actual}`,
         ),
       ];
     });

@@ -62,7 +62,7 @@ function formatFailures(report: Report): readonly string[] {
     .filter((r) => r.verdict === 'failed' || r.verdict === 'inconclusive')
     .map((r) => {
       const head = `${ICONS[r.verdict === 'failed' ? 'failed' : 'inconclusive']} <b>${escapeMarkdown(report.lab)}</b>${run}: ${escapeMarkdown(`${r.id} ${r.subject}`)}`;
-      const lines = [`step: ${r.step}`, `promised: ${r.expected}`, `seen: ${r.actual}`].map((l) =>
+      const lines = [`step: ${r.step}`, `expected: ${r.expected}`, `actual: ${r.actual}`].map((l) =>
         l.slice(0, MAX_LINE_LENGTH),
       );
       return `<details><summary>${head}</summary>\n\n${lines.map(escapeMarkdown).join('<br>\n')}\n\n</details>\n`;

@@ -34,7 +34,7 @@ export function App() {
   useEffect(() => {
     const onMessage = (message: PageMessage) => {
       if ('shell' in message) terminals.dispatch(message);
-      else if (message.type === 'go') location.hash = `${token}/${message.lab}`;
+      else if (message.type === 'navigate') location.hash = `${token}/${message.lab}`;
       else dispatch(message);
     };
     const onConnectionChange = (connected: boolean) => {
@@ -47,7 +47,7 @@ export function App() {
   useEffect(() => {
     document.title = `${lab ?? 'Labs'} – lvslab`;
     if (lab === undefined || !isConnected) return;
-    dispatch({ type: 'choose', lab });
+    dispatch({ type: 'select', lab });
     connection.current?.send({ type: 'watch', lab });
   }, [lab, isConnected]);
 

@@ -83,7 +83,7 @@ export function Editor({ lab, file, validation, canStart, send, onClose }: Edito
     editor.dispatch({ selection: { anchor: toDocumentOffset(editor.state.doc, diagnostic) }, scrollIntoView: true });
     editor.focus();
   };
-  const errorCount = diagnostics.filter((r) => r.kind === 'mistake').length;
+  const errorCount = diagnostics.filter((r) => r.kind === 'error').length;
   const isDirty = text !== file.text;
   return (
     <section aria-labelledby="file-title">

@@ -33,7 +33,7 @@ export function Terminal({ shell, lab, node, terminals, send, isVisible }: Termi
     fit.fit();
     const getSize = () => ({ rows: terminal.rows, columns: terminal.cols });
     const unsubscribe = terminals.subscribe(shell, ({ type, text }) => {
-      if (type === 'shell') terminal.write(text, () => send({ type: 'shell-drawn', shell, length: text.length }));
+      if (type === 'shell') terminal.write(text, () => send({ type: 'shell-ack', shell, length: text.length }));
       else {
         terminal.options.disableStdin = true;
         terminal.write(`\r\n\x1b[2m[${text.replace(/\p{Cc}/gu, ' ')}]\x1b[0m\x1b[?25l`);
@@ -41,8 +41,8 @@ export function Terminal({ shell, lab, node, terminals, send, isVisible }: Termi
     });
     send({ type: 'shell', shell, lab, node, ...getSize() });
     terminal.attachCustomKeyEventHandler(({ key }) => key !== 'F6'); // lets keyboard users leave the terminal
-    terminal.onData((text) => send({ type: 'shell-keys', shell, text }));
-    terminal.onResize(() => send({ type: 'shell-size', shell, ...getSize() }));
+    terminal.onData((text) => send({ type: 'shell-input', shell, text }));
+    terminal.onResize(() => send({ type: 'shell-resize', shell, ...getSize() }));
     const observer = new ResizeObserver(() => {
       if (container.current?.offsetParent) fit.fit();
     });

@@ -12,6 +12,6 @@ export function toCodeMirrorDiagnostics(text: Text, diagnostics: readonly Editor
   return diagnostics.map((diagnostic) => {
     const from = toDocumentOffset(text, diagnostic);
     const to = toDocumentOffset(text, { line: diagnostic.line, column: diagnostic.column + diagnostic.length });
-    return { from, to, severity: diagnostic.kind === 'mistake' ? 'error' : 'info', message: diagnostic.message };
+    return { from, to, severity: diagnostic.kind === 'error' ? 'error' : 'info', message: diagnostic.message };
   });
 }

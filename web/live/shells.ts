@@ -25,6 +25,6 @@ export class Terminals {
 
   /** Marks all shells as ended after the server connection is lost. */
   notifyDisconnected(): void {
-    for (const [shell, listener] of this.#listeners) listener({ type: 'shell-ended', shell, text: 'connection lost' });
+    for (const [shell, listener] of this.#listeners) listener({ type: 'shell-exited', shell, text: 'connection lost' });
   }
 }

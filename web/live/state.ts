@@ -36,13 +36,13 @@ const MAX_PACKETS = 100;
 
 /** Server messages and user actions that change the page state. */
 export type LivePageAction =
-  | Exclude<PageMessage, { type: 'shell' | 'shell-ended' | 'go' }>
-  | { readonly type: 'choose'; readonly lab: string }
+  | Exclude<PageMessage, { type: 'shell' | 'shell-exited' | 'navigate' }>
+  | { readonly type: 'select'; readonly lab: string }
   | { readonly type: 'close-file'; readonly lab: string };
 
 export function reducePageState(state: LivePageState, message: LivePageAction): LivePageState {
   switch (message.type) {
-    case 'choose':
+    case 'select':
       return { ...state, lab: { name: message.lab, log: [] } };
     case 'labs':
       return { ...state, labs: message };
@@ -55,14 +55,14 @@ export function reducePageState(state: LivePageState, message: LivePageAction): 
 
 function reduceLabState(
   lab: LabViewState,
-  message: Exclude<LivePageAction, { type: 'labs' | 'done' | 'choose' }>,
+  message: Exclude<LivePageAction, { type: 'labs' | 'done' | 'select' }>,
 ): LabViewState {
   switch (message.type) {
-    case 'facts':
-      return { ...lab, facts: message.facts };
+    case 'lab-info':
+      return { ...lab, facts: message.info };
     case 'state':
       return { ...lab, state: message.state };
-    case 'strip':
+    case 'timeline':
       return { ...lab, timeline: message.timeline };
     case 'log':
       return { ...lab, log: [...lab.log, ...message.entries].slice(-MAX_LOG_ENTRIES) };
@@ -77,7 +77,7 @@ function reduceLabState(
       return { ...lab, output: message };
     case 'file':
       return { ...lab, file: message.file };
-    case 'remarks':
+    case 'diagnostics':
       return { ...lab, validation: message };
     case 'close-file': {
       const { file: _, validation: __, ...rest } = lab;

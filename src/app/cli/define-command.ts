@@ -9,14 +9,14 @@ export type CompletionSource =
   | 'running lab'
   | 'lab or running lab'
   | 'node'
-  | 'place'
+  | 'capture-point'
   | 'fault'
   | 'service'
   | 'client'
   | 'command'
   | 'file'
   | 'folder'
-  | 'nothing';
+  | 'none';
 
 /** A command-line flag. `T` is the type of its parsed value. */
 export class Flag<T> {
@@ -30,7 +30,7 @@ export class Flag<T> {
     option: Option,
     {
       required = false,
-      completes = 'nothing',
+      completes = 'none',
     }: { readonly required?: boolean; readonly completes?: CompletionSource | undefined } = {},
   ) {
     this.option = option;
@@ -205,7 +205,7 @@ export class Argument<T> {
   readonly completes: CompletionSource;
   declare readonly valueType: T;
 
-  constructor(syntax: string, help: string, completes: CompletionSource = 'nothing') {
+  constructor(syntax: string, help: string, completes: CompletionSource = 'none') {
     this.syntax = syntax;
     this.help = help;
     this.completes = completes;

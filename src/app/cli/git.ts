@@ -10,8 +10,8 @@ export class GitRepository {
     this.folder = folder;
     const { status, stdout, stderr, error } = this.#git(['status', '--porcelain', '--untracked-files=no']);
     if (error || status !== 0) throw new Failure('no-repository', { folder, output: error?.message ?? stderr.trim() });
-    if (stdout !== '') throw new Failure('repository-changed', { folder, files: stdout.trimEnd().split('\n') });
-    if (this.#git(['bisect', 'log']).status === 0) throw new Failure('repository-bisected', { folder });
+    if (stdout !== '') throw new Failure('uncommitted-changes', { folder, files: stdout.trimEnd().split('\n') });
+    if (this.#git(['bisect', 'log']).status === 0) throw new Failure('bisect-in-progress', { folder });
   }
 
   /**
@@ -61,7 +61,7 @@ export class GitRepository {
     const { status, stdout, stderr } = this.#git(['bisect', ...args]);
     // git exits with 2 when only skipped commits are left.
     if (status !== 0 && !stdout.includes(ONLY_SKIPPED))
-      throw new Failure('not-bisected', { folder: this.folder, output: `${stderr}${stdout}`.trim() });
+      throw new Failure('bisect-failed', { folder: this.folder, output: `${stderr}${stdout}`.trim() });
     return stdout;
   }
 

@@ -74,7 +74,7 @@ export function expandMatrix(
     [[]],
   );
   if (combinations.some((pairs) => pairs.some(isKernelVersion) && pairs.some(([name]) => name === CUSTOMIZABLE_KERNEL)))
-    throw new Failure('kernel-version-twice', {});
+    throw new Failure('conflicting-kernel-versions', {});
   return combinations.map((pairs, i) => {
     const options = Object.fromEntries(
       pairs.map((pair): readonly [string, string] => {

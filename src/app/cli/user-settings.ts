@@ -18,13 +18,13 @@ export const SETTINGS = {
   dpvs: {
     env: 'LAB_DPVS',
     description: 'custom DPVS build: its bin folder, or a container image',
-    path: 'if like one',
+    path: 'if-path-like',
   },
   keepalived: { env: 'LAB_KEEPALIVED', description: 'custom keepalived build', path: 'always' },
   qemu: {
     env: 'LAB_QEMU',
     description: 'kernel for QEMU nodes: 5.10, 6.1, 6.12, or a folder with a custom kernel',
-    path: 'if like one',
+    path: 'if-path-like',
   },
   frr: { env: 'LAB_FRR', description: 'folder with a custom FRR build', path: 'always' },
 } as const;

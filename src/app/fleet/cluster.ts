@@ -38,7 +38,7 @@ export function toClusterFailure(error: unknown): unknown {
   // The proxy returns 502 when the cluster does not respond.
   return status === 0 || status >= 500
     ? new Failure('no-cluster', { output: detail })
-    : new Failure('cluster-forbids', { output: detail });
+    : new Failure('cluster-access-denied', { output: detail });
 }
 
 /**

@@ -124,7 +124,7 @@ export class TaskResultCollector {
       case 'file':
         if (SAFE_FILE_NAME.test(message.name)) attempt.files.set(message.name, message.gz);
         return undefined;
-      case 'unable':
+      case 'error':
         this.#errors.set(sender.task, message.reason);
         return undefined;
       case 'end':

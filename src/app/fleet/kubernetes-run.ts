@@ -115,7 +115,7 @@ export class KubernetesRun implements FleetRun {
       if (store) await this.#createStoreSecret(uid, store);
     } catch (error) {
       if (error instanceof KubernetesApiError && error.status > 0)
-        throw new Failure('cluster-refuses', { output: error.message });
+        throw new Failure('cluster-rejected-job', { output: error.message });
       throw error;
     }
   }

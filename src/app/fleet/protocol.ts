@@ -20,7 +20,7 @@ export type TaskMessage =
    */
   | { readonly type: 'end'; readonly report: Report; readonly unsupported?: true; readonly captureError?: string }
   /** The final message of a task that could not run. */
-  | { readonly type: 'unable'; readonly reason: string }
+  | { readonly type: 'error'; readonly reason: string }
   /** The result of a machine's preflight check. */
   | {
       readonly type: 'machine';
@@ -35,7 +35,7 @@ const messageSchema = z.discriminatedUnion('type', [
   z.object({ type: z.literal('event'), at: z.string(), event: z.object({ type: z.string() }) }),
   z.object({ type: z.literal('file'), name: z.string(), gz: z.string() }),
   z.object({ type: z.literal('end'), report: REPORT_SCHEMA, captureError: z.string().exactOptional() }),
-  z.object({ type: z.literal('unable'), reason: z.string() }),
+  z.object({ type: z.literal('error'), reason: z.string() }),
   z.object({
     type: z.literal('machine'),
     machine: z.string(),
@@ -156,7 +156,8 @@ export function unpackFile(gz: string): Buffer {
 }
 
 /** Saved task output may have been written by an earlier version. */
-function upgradeMessage(message: TaskMessage): TaskMessage {
+function upgradeMessage(message: TaskMessage | { type: 'unable'; reason: string }): TaskMessage {
+  if (message.type === 'unable') return { ...message, type: 'error' };
   if (message.type === 'end') return { ...message, report: upgradeReport(message.report) as Report };
   if (message.type === 'event') return { ...message, event: upgradeEvent(message.event) as Event };
   return message;

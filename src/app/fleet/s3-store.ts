@@ -100,14 +100,14 @@ export class S3Store {
       // Report only the error code, because the body may echo the request.
       const [, code] = /<Code>(\w+)<\/Code>/.exec(await response.text()) ?? [];
       if (!response.ok)
-        throw new Failure('store-refuses', {
+        throw new Failure('store-request-failed', {
           address: this.getUri(...names),
           code: code ?? `status ${response.status}`,
         });
     } catch (error) {
       if (error instanceof Failure) throw error;
       const { message, cause } = error as Error & { readonly cause?: NodeJS.ErrnoException };
-      throw new Failure('store-silent', {
+      throw new Failure('store-unreachable', {
         endpoint: new URL(url).origin,
         reason: cause?.message || cause?.code || message,
       });

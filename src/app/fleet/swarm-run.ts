@@ -111,7 +111,7 @@ export class SwarmRun implements FleetRun {
     const ready = (await this.#swarm.listNodes()).filter((n) => n.ready);
     const activeJobs = [...new Set((await this.#swarm.listJobs(JOB_LABEL)).map((j) => j.labels[JOB_LABEL] ?? ''))];
     const problems = await this.#runOnEachNode('preflight', { LAB_ALIVE: activeJobs.join(',') }, ready, signal);
-    if (problems.length > 0) throw new Failure('machines-lack', { problems, image: this.#image });
+    if (problems.length > 0) throw new Failure('preflight-failed', { problems, image: this.#image });
     return ready;
   }
 
@@ -123,14 +123,14 @@ export class SwarmRun implements FleetRun {
     signal: AbortSignal,
   ): Promise<readonly string[]> {
     const service = await this.#swarm.create(this.#buildSpec(action, { excludedNodeIds: [], env }));
-    const responses = new Map<string, Extract<TaskMessage, { type: 'machine' | 'unable' }>>();
+    const responses = new Map<string, Extract<TaskMessage, { type: 'machine' | 'error' }>>();
     const reader = new TaskMessageReader();
     const stop = new AbortController();
     const readerSignal = AbortSignal.any([signal, stop.signal]);
     const reading = this.#readLogs(service, readerSignal, (line) => {
       const received = reader.read(line);
       if (received?.message.type === 'machine') responses.set(received.message.machine, received.message);
-      if (received?.message.type === 'unable') responses.set(received.sender.attemptId, received.message);
+      if (received?.message.type === 'error') responses.set(received.sender.attemptId, received.message);
     });
     let tasks: readonly SwarmTask[] | undefined;
     let busy: readonly string[] = [];
@@ -153,7 +153,7 @@ export class SwarmRun implements FleetRun {
       const received = responses.get(name);
       if (received?.type === 'machine')
         return received.missingImages.length > 0 ? [`${name} is missing ${received.missingImages.join(', ')}`] : [];
-      if (received?.type === 'unable') return [`${name}: ${received.reason}`];
+      if (received?.type === 'error') return [`${name}: ${received.reason}`];
       const reason = tasks?.find((t) => t.node === id && hasFailed(t))?.reason;
       return [`${name}: ${reason || 'the task produced no output'}`];
     });

@@ -114,7 +114,7 @@ export class Lab implements AsyncDisposable {
     const executor = await this.#createExecutor();
     const { running } = await requireNodeContainer(executor.running, node);
     if (!running)
-      throw new Failure('node-ended', { lab: this.name, node, upCommand: formatUpCommand(executor.running) });
+      throw new Failure('node-exited', { lab: this.name, node, upCommand: formatUpCommand(executor.running) });
     return executor.tryRun(node, command);
   }
 

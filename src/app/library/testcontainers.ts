@@ -98,6 +98,7 @@ async function assertListening(lab: Lab, { services }: LabModel, nodes: readonly
     for (const realServer of service.realServers.filter((r) => nodes.includes(r.node)))
       for (const port of getRealServerPorts(service, realServer).map((p) => `${service.protocol}:${p}`)) {
         const { code } = await lab.exec(realServer.node, 'timeout', LISTEN_TIMEOUT_SECONDS, 'nodectl', 'await', port);
-        if (code !== 0) throw new Failure('container-silent', { node: realServer.node, port, service: service.name });
+        if (code !== 0)
+          throw new Failure('container-not-listening', { node: realServer.node, port, service: service.name });
       }
 }

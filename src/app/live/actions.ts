@@ -104,7 +104,7 @@ export const uiActions: ActionHandlers = {
     const { engine, signal, files, load, send, withWatchPaused } = context;
     const model = load(files.resolveArgument(name));
     const emit = createLogEmitter(model.name, context);
-    if (model.name !== name) send({ type: 'go', lab: model.name });
+    if (model.name !== name) send({ type: 'navigate', lab: model.name });
     const { outcome, running } = await withWatchPaused(model.name, () =>
       startLab(engine, model, { emit, signal, recreate: false, bootTimeoutMs: BOOT_TIMEOUT_MS }),
     );
@@ -134,7 +134,7 @@ export const uiActions: ActionHandlers = {
   },
 
   check: async ({ lab, id, text }, { files, send }) => {
-    send({ type: 'remarks', lab, requestId: id, diagnostics: files.check(lab, text) });
+    send({ type: 'diagnostics', lab, requestId: id, diagnostics: files.check(lab, text) });
     return '';
   },
 
@@ -150,7 +150,7 @@ function createLogEmitter(lab: string, { log }: ActionContext): EventSink {
   return (event: Event) => {
     if (event.type === 'node' && (event.state === 'ready' || event.state === 'failed'))
       log(lab, 'node', `${event.node} is ${event.state}${event.detail === undefined ? '' : `: ${event.detail}`}`);
-    if (event.type === 'note' || event.type === 'wait') log(lab, 'told', event.text);
+    if (event.type === 'note' || event.type === 'wait') log(lab, 'info', event.text);
     if (event.type === 'lab') log(lab, 'lab', `${lab} is ${event.state}: ${event.detail}`);
   };
 }

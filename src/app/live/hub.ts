@@ -120,7 +120,7 @@ export class UiHub {
     );
     viewer.send({ type: 'done', id, ok: result.ok, text: result.text });
     if (UNLOGGED_REQUESTS.includes(type)) return;
-    this.#watchers.get(lab)?.log('told', result.note);
+    this.#watchers.get(lab)?.log('info', result.note);
     this.#watchers.get(lab)?.pollNow();
     this.#pollTimer.wake();
   }

@@ -53,9 +53,9 @@ export class LabFiles {
   check(name: string, text: string): readonly EditorDiagnostic[] {
     const parsed = readLabFile(findLabFile(this.resolveArgument(name)), { bytes: Buffer.from(text) });
     if (!parsed.ok)
-      return parsed.error.map((diagnostic) => toEditorDiagnostic('mistake', diagnostic, diagnostic.message));
+      return parsed.error.map((diagnostic) => toEditorDiagnostic('error', diagnostic, diagnostic.message));
     return lintLab(parsed.value).map((warning) =>
-      toEditorDiagnostic('advice', warning, `${warning.message}: ${warning.reason}. ${warning.fix}`),
+      toEditorDiagnostic('warning', warning, `${warning.message}: ${warning.reason}. ${warning.fix}`),
     );
   }
 

@@ -24,7 +24,7 @@ export interface StaticLabInfo {
 export interface LiveNode {
   readonly name: string;
   readonly kind: string;
-  /** `running`, `ended`, `gone` or `not responding`. */
+  /** `running`, `exited`, `gone` or `not responding`. */
   readonly state: string;
 }
 
@@ -78,7 +78,7 @@ export interface LiveState {
 /** An event log entry. `timeMs` uses the engine's wall clock. */
 export interface LogEntry {
   readonly timeMs: number;
-  readonly kind: 'fault' | 'heal' | 'master' | 'gap' | 'table' | 'node' | 'lab' | 'told';
+  readonly kind: 'fault' | 'heal' | 'master' | 'gap' | 'table' | 'node' | 'lab' | 'info';
   readonly text: string;
 }
 
@@ -96,7 +96,7 @@ export interface TestView {
 
 /** An error or lint warning in a lab file. Lines and columns are 1-based. */
 export interface EditorDiagnostic {
-  readonly kind: 'mistake' | 'advice';
+  readonly kind: 'error' | 'warning';
   readonly line: number;
   readonly column: number;
   readonly length: number;
@@ -119,9 +119,9 @@ export type PageMessage =
       readonly available: readonly string[];
       readonly problem?: string;
     }
-  | { readonly type: 'facts'; readonly lab: string; readonly facts: StaticLabInfo }
+  | { readonly type: 'lab-info'; readonly lab: string; readonly info: StaticLabInfo }
   | { readonly type: 'state'; readonly lab: string; readonly state: LiveState }
-  | { readonly type: 'strip'; readonly lab: string; readonly timeline: Timeline }
+  | { readonly type: 'timeline'; readonly lab: string; readonly timeline: Timeline }
   | { readonly type: 'log'; readonly lab: string; readonly entries: readonly LogEntry[] }
   | { readonly type: 'test'; readonly lab: string; readonly test: TestView }
   | { readonly type: 'output'; readonly lab: string; readonly node: string; readonly text: string }
@@ -136,13 +136,13 @@ export type PageMessage =
   | { readonly type: 'file'; readonly lab: string; readonly file: FileView }
   /** Diagnostics for the editor text sent in request `requestId`. */
   | {
-      readonly type: 'remarks';
+      readonly type: 'diagnostics';
       readonly lab: string;
       readonly requestId: number;
       readonly diagnostics: readonly EditorDiagnostic[];
     }
   /** Navigate to another lab, because the started lab's file gives it a different name. */
-  | { readonly type: 'go'; readonly lab: string }
+  | { readonly type: 'navigate'; readonly lab: string }
   /** Shell output, or the reason the shell exited or failed to start. */
-  | { readonly type: 'shell' | 'shell-ended'; readonly shell: number; readonly text: string }
+  | { readonly type: 'shell' | 'shell-exited'; readonly shell: number; readonly text: string }
   | { readonly type: 'done'; readonly id: number; readonly ok: boolean; readonly text: string };

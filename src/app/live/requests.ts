@@ -38,9 +38,9 @@ const SIZE_FIELDS = { rows: z.int().min(1).max(1000), columns: z.int().min(1).ma
 
 const SHELL_REQUEST = z.discriminatedUnion('type', [
   z.strictObject({ type: z.literal('shell'), ...SHELL_FIELDS, lab: NAME, node: NAME, ...SIZE_FIELDS }),
-  z.strictObject({ type: z.literal('shell-keys'), ...SHELL_FIELDS, text: z.string() }),
-  z.strictObject({ type: z.literal('shell-size'), ...SHELL_FIELDS, ...SIZE_FIELDS }),
-  z.strictObject({ type: z.literal('shell-drawn'), ...SHELL_FIELDS, length: z.int().nonnegative() }),
+  z.strictObject({ type: z.literal('shell-input'), ...SHELL_FIELDS, text: z.string() }),
+  z.strictObject({ type: z.literal('shell-resize'), ...SHELL_FIELDS, ...SIZE_FIELDS }),
+  z.strictObject({ type: z.literal('shell-ack'), ...SHELL_FIELDS, length: z.int().nonnegative() }),
   z.strictObject({ type: z.literal('shell-close'), ...SHELL_FIELDS }),
 ]);
 

@@ -39,13 +39,13 @@ export class ShellSessions {
     const run = await shell?.run.catch(() => undefined); // the startup error was already sent to the page
     if (!shell || !run) return;
     switch (request.type) {
-      case 'shell-keys':
+      case 'shell-input':
         run.stdin.write(request.text);
         break;
-      case 'shell-size':
+      case 'shell-resize':
         await resize(run, request);
         break;
-      case 'shell-drawn':
+      case 'shell-ack':
         shell.unrenderedChars -= request.length;
         if (shell.unrenderedChars < MAX_UNRENDERED_CHARS) run.stdout.resume();
         break;
@@ -74,7 +74,7 @@ export class ShellSessions {
       exitMessage = (error as Error).message;
     }
     this.#shells.delete(shellId);
-    this.#send({ type: 'shell-ended', shell: shellId, text: exitMessage });
+    this.#send({ type: 'shell-exited', shell: shellId, text: exitMessage });
   }
 
   async #start({ lab, node }: Extract<ShellRequest, { type: 'shell' }>): Promise<SignalableExec> {

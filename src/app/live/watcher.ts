@@ -97,7 +97,7 @@ export class LabWatcher {
   getInitialMessages(): readonly PageMessage[] {
     const lab = this.name;
     return [
-      ...(this.#labInfo ? [{ type: 'facts', lab, facts: this.#labInfo } as const] : []),
+      ...(this.#labInfo ? [{ type: 'lab-info', lab, info: this.#labInfo } as const] : []),
       ...(this.#lastObserved ? [{ type: 'state', lab, state: this.#state } as const] : []),
       { type: 'log', lab, entries: this.#log },
     ];
@@ -128,7 +128,7 @@ export class LabWatcher {
   log(kind: LogEntry['kind'], text: string, timeUs?: number): void {
     const timeMs = (timeUs ?? this.#nowUs()) / 1000;
     const entry = { timeMs, kind, text };
-    if (kind !== 'told') this.markBusy();
+    if (kind !== 'info') this.markBusy();
     this.#log.push(entry);
     this.#log.splice(0, Math.max(0, this.#log.length - MAX_LOG_ENTRIES));
     this.#options.send({ type: 'log', lab: this.name, entries: [entry] });
@@ -190,7 +190,7 @@ export class LabWatcher {
     this.#isSubscribed = true;
     const label = `${LABEL.lab}=${this.name}`;
     const onEvent = ({ id, kind }: ContainerEvent) => {
-      if (kind === 'ended') this.#handleContainerExit(id);
+      if (kind === 'exited') this.#handleContainerExit(id);
       this.pollNow();
     };
     const startMs = performance.now();
@@ -204,14 +204,14 @@ export class LabWatcher {
     const container = this.#containers.get(id);
     if (!container || this.#state.status !== 'running') return;
     container.exitedAtMs = performance.now();
-    const nodes = this.#state.nodes.map((n) => (n.name === container.node ? { ...n, state: 'ended' } : n));
+    const nodes = this.#state.nodes.map((n) => (n.name === container.node ? { ...n, state: 'exited' } : n));
     this.#setState({ ...this.#state, nodes });
   }
 
   /** Corrects a poll result for nodes that exited after the poll started. */
   #applyRecentExits(nodes: readonly LiveNode[], startMs: number): readonly LiveNode[] {
     const exitedNodes = [...this.#containers.values()].filter((c) => (c.exitedAtMs ?? 0) > startMs).map((c) => c.node);
-    return nodes.map((n) => (exitedNodes.includes(n.name) ? { ...n, state: 'ended' } : n));
+    return nodes.map((n) => (exitedNodes.includes(n.name) ? { ...n, state: 'exited' } : n));
   }
 
   /** Returns the changes recorded after a poll started, which it may have missed. */
@@ -246,7 +246,7 @@ export class LabWatcher {
         faults: listAllFaults(executor.lab),
         segments: executor.lab.segments.map((s) => s.name),
       };
-      this.#options.send({ type: 'facts', lab: this.name, facts: this.#labInfo });
+      this.#options.send({ type: 'lab-info', lab: this.name, info: this.#labInfo });
     }
     const { session, tables } = this.#connection;
     for (const [node, { id }] of executor.running.nodes)
@@ -373,7 +373,7 @@ export class LabWatcher {
     session.probe.setFastMode(performance.now() < this.#busyUntilMs);
     if (this.#state.status === 'running')
       this.#setState({ ...this.#withLatestTables(this.#state), probeStatus: session.probe.status });
-    this.#options.send({ type: 'strip', lab: this.name, timeline: session.buildTimeline(this.#marks) });
+    this.#options.send({ type: 'timeline', lab: this.name, timeline: session.buildTimeline(this.#marks) });
   }
 
   async #close(lab: { readonly gone: boolean }): Promise<void> {

@@ -120,7 +120,7 @@ function inferReturnRoutes(
   const directorAddresses = [...masters, ...topology.directors.keys()].flatMap((d) => topology.directors.get(d) ?? []);
   const vips = instances.flatMap((s) => s.instance.vips.map((v) => v.address));
   const usedModes = MODES.filter((m) => server.modes.has(m));
-  const directReplyMode = usedModes.find((m) => modes[m].forwardingPath.replySender === 'others');
+  const directReplyMode = usedModes.find((m) => modes[m].forwardingPath.replySender === 'real-server');
   const lips = usedModes.some((m) => modes[m].needsLips) ? [...topology.lips.values()].flat() : [];
   const gateways = new Map<number, Address>();
   const guesses: string[] = [];

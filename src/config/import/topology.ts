@@ -219,7 +219,7 @@ class TopologyBuilder {
         const segment = findInferredSegment(this.#segments, address);
         if (!segment) continue;
         const { outer, replySender } = modes[mode].forwardingPath;
-        if (replySender === 'others') this.#routed.add(segment);
+        if (replySender === 'real-server') this.#routed.add(segment);
         if (outer !== 'none' || this.#backendGateways.has(segment)) continue;
         for (const director of this.#input.directors)
           if (!segment.devices.has(director.name)) this.#attachDirector(segment, director);

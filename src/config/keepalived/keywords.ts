@@ -197,7 +197,7 @@ export function reportUnsupportedKeywords(
       : undefined;
     if (extraKeyword !== undefined)
       notes.rejectKeyword(
-        'second',
+        'multiple',
         statement.location,
         `"${extraKeyword}" is on the same line as ${keyword}; keepalived reads one keyword per line and ignores it`,
       );

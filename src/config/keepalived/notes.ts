@@ -17,7 +17,7 @@ export function formatConfigLocation({ file, line }: ConfigLocation): string {
  * Why keepalived does not accept a keyword: it is the second on its line and silently ignored, or it is unknown in its
  * block.
  */
-export type KeywordRejection = 'second' | 'unknown';
+export type KeywordRejection = 'multiple' | 'unknown';
 
 /** Collects an import's fatal errors and its warnings about what was left out. */
 export class ImportNotes {

@@ -374,7 +374,7 @@ function resolveLocalSorryServer(
       path,
       `"${notListening.name}" does not serve port ${raw.port}; add serve: [${raw.port}/${servedProtocol}] to it`,
     );
-  return { node: 'each director itself', address, port: raw.port };
+  return { node: 'localhost', address, port: raw.port };
 }
 
 /** Returns a node's port as a real server of the service, or undefined if it is not one. */

@@ -133,7 +133,7 @@ export function validateOnePacketScheduling(resolver: Resolver, name: string, ra
   if (mode !== undefined && sendsReplies)
     resolver.reportError(
       path,
-      `one-packet scheduling keeps no connection entry, which ${mode} needs to translate replies; use ${describeMatchingModes((m) => m.forwardingPath.replySender === 'others', 'or')}`,
+      `one-packet scheduling keeps no connection entry, which ${mode} needs to translate replies; use ${describeMatchingModes((m) => m.forwardingPath.replySender === 'real-server', 'or')}`,
     );
 }
 

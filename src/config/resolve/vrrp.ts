@@ -108,7 +108,7 @@ export function resolveVrrp(
     ...(raw.group === undefined ? {} : { group: raw.group }),
     ...(raw.sync === undefined ? {} : { sync: raw.sync }),
     ...(raw.promote ? { promoteSecondaries: true } : {}),
-    ...(raw.vmac ? { vmac: raw.vmac === true ? 'whole' : raw.vmac } : {}),
+    ...(raw.vmac ? { vmac: raw.vmac === true ? 'full' : raw.vmac } : {}),
   };
 }
 

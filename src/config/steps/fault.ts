@@ -129,7 +129,7 @@ export function resolve(
   const outage = parseAllowedOutage(
     options.outage ?? (disablesLastServer(service, parsed.value) ? 'until-healed' : 'budget'),
   );
-  if (options.flow !== undefined && outage === 'lasts')
+  if (options.flow !== undefined && outage === 'until-healed')
     resolver.reportError(
       [...path, 'flow'],
       'established connections are not checked when the outage lasts until the fault is healed; remove flow',
@@ -215,6 +215,5 @@ function resolveAddressService(
 }
 
 function parseAllowedOutage(outage: string): AllowedOutage {
-  if (outage === 'until-healed') return 'lasts';
-  return outage === 'budget' ? outage : durationToMs(outage);
+  return outage === 'budget' || outage === 'until-healed' ? outage : durationToMs(outage);
 }

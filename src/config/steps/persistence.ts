@@ -35,7 +35,7 @@ export function resolve(
       const exceedsWithZeroTimeouts =
         driver.connectionLingerMs(service, { tcp: 0, fin: 0, udp: 0 }) > service.persistence.timeoutMs;
       const modeHint = exceedsWithZeroTimeouts
-        ? ` and mode ${describeMatchingModes((m) => m.forwardingPath.replySender === 'others', 'or')}`
+        ? ` and mode ${describeMatchingModes((m) => m.forwardingPath.replySender === 'real-server', 'or')}`
         : '';
       if (lingerMs > service.persistence.timeoutMs)
         resolver.reportError(

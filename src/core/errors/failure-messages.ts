@@ -42,31 +42,31 @@ const FAILURE_MESSAGES = {
           'an argument is only treated as a path if it contains a slash',
         ),
   'invalid-lab-file': (facts: { diagnostics: string; summary: string }) => usageError(facts.diagnostics, facts.summary),
-  'no-lab-named': (facts: { command: 'test' | 'down' }) =>
+  'no-lab-specified': (facts: { command: 'test' | 'down' }) =>
     usageError(
       'no lab specified',
       `use \`lab ${facts.command} NAME\` or \`lab ${facts.command} --all\`${facts.command === 'down' ? '; `lab ls` lists running labs' : ''}`,
     ),
-  'all-and-named': () => usageError('--all cannot be combined with lab names'),
-  'kernel-version-twice': () =>
+  'all-with-lab-names': () => usageError('--all cannot be combined with lab names'),
+  'conflicting-kernel-versions': () =>
     usageError('--matrix kernel=VERSION and --matrix qemu both specify kernel versions', 'use only one of them'),
-  'name-for-several': () =>
+  'name-with-multiple-labs': () =>
     usageError('--name can only be used with a single lab', 'several labs cannot share one name'),
   'no-repository': (facts: { folder: string; output: string }) =>
     usageError(
       `${facts.folder} is not a git repository: ${facts.output}`,
       'name the repository of the program with --repo',
     ),
-  'repository-changed': (facts: { folder: string; files: readonly string[] }) =>
+  'uncommitted-changes': (facts: { folder: string; files: readonly string[] }) =>
     usageError(
       `${facts.folder} has uncommitted changes: ${facts.files.map((file) => file.trim()).join(', ')}`,
       'commit or stash them first, because bisecting checks out other commits',
     ),
-  'repository-bisected': (facts: { folder: string }) =>
+  'bisect-in-progress': (facts: { folder: string }) =>
     usageError(`a git bisect is already in progress in ${facts.folder}`, 'run `git bisect reset` to end it'),
-  'not-bisected': (facts: { folder: string; output: string }) =>
+  'bisect-failed': (facts: { folder: string; output: string }) =>
     usageError(`git cannot bisect ${facts.folder}: ${facts.output}`),
-  'nothing-bisected': (facts: { lab: string }) =>
+  'bisect-build-unused': (facts: { lab: string }) =>
     usageError(
       `no node in ${facts.lab} uses the build that is being bisected`,
       'specify the build output with --keepalived, --frr, --dpvs or --qemu; it does not have to exist yet',
@@ -81,14 +81,14 @@ const FAILURE_MESSAGES = {
       `no step of ${facts.lab} has check ${facts.check}${facts.suggestion === undefined ? '' : `; did you mean ${facts.suggestion}?`}`,
       `available checks: ${facts.available.join(', ')}; use \`up\` for lab start-up`,
     ),
-  'bisected-lab-runs': (facts: { lab: string }) =>
+  'bisect-lab-running': (facts: { lab: string }) =>
     usageError(
       `lab ${facts.lab} is already running and would not use the new builds`,
       `run \`lab down ${facts.lab}\`, or test a separate instance with --name`,
     ),
-  'lab-named-twice': (facts: { lab: string }) => usageError(`lab "${facts.lab}" is specified twice`),
-  'two-pictures': () => usageError('--svg and --mermaid cannot be used together'),
-  'bad-choices': (facts: { reason: string }) => usageError(`incompatible options: ${facts.reason}`),
+  'duplicate-lab': (facts: { lab: string }) => usageError(`lab "${facts.lab}" is specified twice`),
+  'conflicting-formats': () => usageError('--svg and --mermaid cannot be used together'),
+  'incompatible-options': (facts: { reason: string }) => usageError(`incompatible options: ${facts.reason}`),
   'bad-setting': (facts: { name: string; reason: string }) => usageError(`cannot set ${facts.name}: ${facts.reason}`),
   disposed: (facts: { lab: string }) =>
     usageError(`the Lab object for "${facts.lab}" has been disposed`, 'get a new one with Lab.up or Lab.running'),
@@ -174,12 +174,12 @@ const FAILURE_MESSAGES = {
       `lab "${facts.lab}" has no node "${facts.node}"${didYouMean(facts.node, facts.nodes)}`,
       `available nodes: ${facts.nodes.join(', ')}`,
     ),
-  'no-place-for-container': (facts: { lab: string; node: string; reason: string }) =>
+  'node-not-replaceable': (facts: { lab: string; node: string; reason: string }) =>
     usageError(
       `cannot replace ${facts.node} of lab "${facts.lab}" with a container: ${facts.reason}`,
       'a container can only replace a real server or client that has nothing but interfaces, addresses and routes',
     ),
-  'container-silent': (facts: { node: string; port: string; service: string }) =>
+  'container-not-listening': (facts: { node: string; port: string; service: string }) =>
     usageError(
       `the container for ${facts.node} is not listening on port ${facts.port}, which service ${facts.service} forwards to`,
       "make it listen on that port on 0.0.0.0, or change the real server's port in the lab file",
@@ -218,26 +218,26 @@ const FAILURE_MESSAGES = {
       `node "${facts.node}" of lab "${facts.lab}" has no container: it was removed or has not been created yet`,
       `\`lab inspect ${facts.lab}\` shows what is broken, and how to repair it`,
     ),
-  'node-ended': (facts: { lab: string; node: string; upCommand: string }) =>
+  'node-exited': (facts: { lab: string; node: string; upCommand: string }) =>
     usageError(`node "${facts.node}" of lab "${facts.lab}" has exited`, `run \`${facts.upCommand}\` to restart it`),
-  'being-brought-up': (facts: { lab: string; holder: string }) =>
+  'lab-starting': (facts: { lab: string; holder: string }) =>
     environmentError(
       `lab "${facts.lab}" is being started by ${facts.holder}`,
       `wait for it, or stop it with \`lab down ${facts.lab}\``,
     ),
-  'taken-down': (facts: { lab: string; activity: 'brought up' | 'tested' }) =>
+  'taken-down': (facts: { lab: string; activity: 'started' | 'tested' }) =>
     environmentError(
       `${facts.lab} was taken down while it was being ${facts.activity}`,
       'try again; use a unique `--name` to avoid conflicts with other runs',
     ),
-  'not-removed': (facts: { lab: string }) =>
+  'removal-failed': (facts: { lab: string }) =>
     environmentError(
       `cannot remove lab "${facts.lab}": its containers keep reappearing`,
       'another `lab up` may be running',
     ),
-  'fabric-ended': () =>
+  'fabric-exited': () =>
     environmentError("the lab's fabric container exited", '`lab inspect` shows what is left of the lab'),
-  'not-undone': (facts: {
+  'undo-failed': (facts: {
     lab: string;
     remaining: readonly string[];
     cause?: { message: string; kind: FailureCategory };
@@ -255,15 +255,16 @@ const FAILURE_MESSAGES = {
     message: `nodes failed to start: ${facts.nodes.join('; ')}\n${facts.output}`,
     hint: facts.reason ?? "see the output above, fix the node's setup script or configuration, and try again",
   }),
-  'no-wires': (facts: { output: string }) =>
+  'link-setup-failed': (facts: { output: string }) =>
     environmentError(`cannot create the lab's links: ${facts.output}`, DOCTOR_HINT),
-  'wrong-wires': (facts: { problems: readonly string[] }) =>
+  'link-mismatch': (facts: { problems: readonly string[] }) =>
     environmentError(`the links do not match the lab definition: ${facts.problems.join('; ')}`),
   'no-capture': (facts: { segment: string; output: string }) =>
     environmentError(`cannot capture on segment ${facts.segment}: ${facts.output || 'tcpdump printed nothing'}`),
-  'not-observed': (facts: { message: string; hint?: string | undefined }) =>
+  'observation-failed': (facts: { message: string; hint?: string | undefined }) =>
     environmentError(facts.message, facts.hint),
-  overrun: (facts: { violation: string }) => environmentError(`a command in a container ${facts.violation}`),
+  'command-limit-exceeded': (facts: { violation: string }) =>
+    environmentError(`a command in a container ${facts.violation}`),
 
   // Limits of the machine and its engine.
   'kernel-not-usable': (facts: { node: string; kernel: string; reason: string }) =>
@@ -271,7 +272,7 @@ const FAILURE_MESSAGES = {
       `node "${facts.node}" needs kernel ${facts.kernel}, which does not work on this engine: ${facts.reason}`,
       '`lab doctor` shows every kernel; `--kernel auto` chooses one that works',
     ),
-  'no-extra': (facts: { node: string; key: string; reason: string; wanted: string }) =>
+  'kernel-feature-unavailable': (facts: { node: string; key: string; reason: string; wanted: string }) =>
     environmentError(
       `node "${facts.node}" uses \`${facts.key}\`, which does not work on this engine: ${facts.reason}`,
       facts.wanted,
@@ -288,7 +289,7 @@ const FAILURE_MESSAGES = {
       `driver ${facts.driver} is not available: ${facts.reason}`,
       '`lab doctor` shows every driver and kernel',
     ),
-  'no-routing': (facts: { program: string; reason: string }) =>
+  'custom-build-unavailable': (facts: { program: string; reason: string }) =>
     environmentError(
       `the custom build of ${facts.program} is not available: ${facts.reason}`,
       'omit it to use the FRR bundled in the node image',
@@ -347,7 +348,7 @@ const FAILURE_MESSAGES = {
       `cannot read the image digest file ${facts.file}: ${facts.reason}`,
       'it is written by `lab images push`; set LAB_PUSHED to use another file',
     ),
-  'image-refused': (facts: { image: string; reason: string }) =>
+  'image-verification-failed': (facts: { image: string; reason: string }) =>
     environmentError(
       `${facts.image} failed verification: ${facts.reason}`,
       'the tag was overwritten or the digest file is out of date; run `lab images push` on a trusted machine to update both',
@@ -395,7 +396,7 @@ const FAILURE_MESSAGES = {
       `${describeOwner(facts.owner)} no longer exists: its container was removed${describeLinkLoss(facts.owner)}`,
       `${getRestartHint(facts.owner)}; \`lab ls\` lists running labs`,
     ),
-  'container-ended': (facts: { owner: ContainerOwner }) =>
+  'container-exited': (facts: { owner: ContainerOwner }) =>
     environmentError(
       `${describeOwner(facts.owner)} is not running: its container has exited${describeLinkLoss(facts.owner)}`,
       `${getRestartHint(facts.owner)}; ${formatLogsCommand(facts.owner)} shows its last output`,
@@ -405,17 +406,17 @@ const FAILURE_MESSAGES = {
       `${describeOwner(facts.owner)} is paused`,
       `run \`lab heal ${facts.owner.lab}\` if a fault paused it, or \`docker unpause\` if it was paused manually`,
     ),
-  'container-going': (facts: { owner: ContainerOwner }) =>
+  'container-removing': (facts: { owner: ContainerOwner }) =>
     environmentError(
       `${describeOwner(facts.owner)} is being removed`,
       'the lab may be shutting down; `lab ls` lists running labs',
     ),
-  'engine-forbids': (facts: { output: string; owner?: ContainerOwner | undefined }) =>
+  'engine-access-denied': (facts: { output: string; owner?: ContainerOwner | undefined }) =>
     environmentError(
       `the container engine denied a request${facts.owner === undefined ? '' : ` for ${describeOwner(facts.owner)}`}: ${facts.output}`,
       'ask its administrator for permission to create, start, exec into and remove containers, or point DOCKER_HOST at another engine',
     ),
-  'engine-refuses': (facts: { status: number; output: string; owner?: ContainerOwner | undefined }) =>
+  'engine-request-failed': (facts: { status: number; output: string; owner?: ContainerOwner | undefined }) =>
     facts.owner === undefined
       ? environmentError(`the container engine returned status ${facts.status}: ${facts.output}`)
       : environmentError(

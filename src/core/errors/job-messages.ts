@@ -18,7 +18,7 @@ export const JOB_FAILURE_MESSAGES = {
       `LAB_JOB is not a valid job: ${facts.reason}`,
       'set it to the output of `lab test --all --on array`, or to the path of a file with that output',
     ),
-  'no-such-work': (facts: { given: string; taskTypes: readonly string[] }) =>
+  'unknown-task-action': (facts: { given: string; taskTypes: readonly string[] }) =>
     usageError(
       `unknown task type "${facts.given}"${didYouMean(facts.given, facts.taskTypes)}`,
       `task types: ${facts.taskTypes.join(', ')}`,
@@ -33,12 +33,12 @@ export const JOB_FAILURE_MESSAGES = {
       `${facts.name}=${facts.given} is not a valid task index`,
       `this job's task indexes range from 0 to ${facts.count - 1}`,
     ),
-  'not-with-on': (facts: { flags: readonly string[] }) =>
+  'flag-not-supported-remotely': (facts: { flags: readonly string[] }) =>
     usageError(
       `${facts.flags.join(', ')} cannot be used with --on`,
       'remote tasks only have the bundled labs and images, and cannot access local files',
     ),
-  'not-in-labs': (facts: { argument: string }) =>
+  'lab-not-available-remotely': (facts: { argument: string }) =>
     usageError(
       `${facts.argument} is a local file, which other machines cannot access`,
       'with --on, specify labs from labs/ by name',
@@ -53,12 +53,12 @@ export const JOB_FAILURE_MESSAGES = {
       `uploading captures requires ${facts.names.join(' and ')}, which ${facts.names.length === 1 ? 'is' : 'are'} missing or invalid`,
       'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; for a store other than AWS, also set AWS_ENDPOINT_URL to http(s)://HOST:PORT',
     ),
-  'store-refuses': (facts: { address: string; code: string }) =>
+  'store-request-failed': (facts: { address: string; code: string }) =>
     environmentError(
       `the object store rejected ${facts.address}: ${facts.code}`,
       STORE_HINTS.find(([codes]) => codes.test(facts.code))?.[1],
     ),
-  'store-silent': (facts: { endpoint: string; reason: string }) =>
+  'store-unreachable': (facts: { endpoint: string; reason: string }) =>
     environmentError(
       `the object store at ${facts.endpoint} did not respond: ${facts.reason}`,
       'check AWS_ENDPOINT_URL; it must be reachable from every machine that runs labs',
@@ -85,24 +85,24 @@ export const JOB_FAILURE_MESSAGES = {
       `\`kubectl\` cannot reach the cluster: ${facts.output}`,
       'check the current context with `kubectl config get-contexts`',
     ),
-  'cluster-forbids': (facts: { output: string }) =>
+  'cluster-access-denied': (facts: { output: string }) =>
     environmentError(
       `the cluster denied the request: ${facts.output}`,
       'check your permissions with `kubectl auth can-i --list`',
     ),
-  'cluster-refuses': (facts: { output: string }) =>
+  'cluster-rejected-job': (facts: { output: string }) =>
     environmentError(
       `the cluster rejected the job, so nothing was started: ${facts.output}`,
       "each pod runs its own container engine and must be privileged; `--engine socket` uses the host's engine instead",
     ),
   'job-gone': (facts: { job: string }) =>
     environmentError(`job ${facts.job} was removed from the cluster while it was running`),
-  'flag-does-not-fit': (facts: { flag: string; target: string; validTargets: readonly string[] }) =>
+  'flag-not-applicable': (facts: { flag: string; target: string; validTargets: readonly string[] }) =>
     usageError(
       `${facts.flag} has no effect ${facts.target === '' ? 'without --on' : `with ${facts.target}`}`,
       `remove it, or use it with ${facts.validTargets.join(' or ')}`,
     ),
-  'attach-alone': () =>
+  'attach-conflict': () =>
     usageError('--attach follows an existing job and cannot be combined with lab names or --on array'),
   'no-such-job': (facts: { job: string; target: string }) =>
     usageError(
@@ -119,12 +119,12 @@ export const JOB_FAILURE_MESSAGES = {
       'the engine is a swarm worker, and only managers can schedule tasks',
       'point DOCKER_HOST at a manager, or promote this node with `docker node promote`',
     ),
-  'no-room': (facts: { cpus: number; memoryMb: number }) =>
+  'insufficient-resources': (facts: { cpus: number; memoryMb: number }) =>
     environmentError(
       `no ready swarm node has the ${facts.cpus} CPUs and ${facts.memoryMb} MB that a task requires`,
       'check the nodes with `docker node ls`',
     ),
-  'machines-lack': (facts: { problems: readonly string[]; image: string }) =>
+  'preflight-failed': (facts: { problems: readonly string[]; image: string }) =>
     environmentError(
       `some machines cannot run tasks, so nothing was started\n${facts.problems.join('\n')}`,
       `set LAB_REGISTRY and run \`lab images push\`, or copy ${facts.image} and the other images to each machine with \`lab images save\` and \`load\`; to exclude a machine, run \`docker node update --availability drain NODE\``,

@@ -178,7 +178,7 @@ export type FaultKind = (typeof FAULT_KINDS)[number];
  * How a VRRP master uses the virtual MAC device: for both addresses and adverts, or for addresses only, with adverts
  * sent from the base interface (`xmit_base`).
  */
-export const VMAC_MODES = ['whole', 'xmit_base'] as const;
+export const VMAC_MODES = ['full', 'xmit_base'] as const;
 export type VmacMode = (typeof VMAC_MODES)[number];
 
 /** Steps of a scenario, by their keys in a lab file. */

@@ -53,7 +53,7 @@ export interface FaultStep {
  * The outage that clients may see: a budget derived from the fault and the lab's timers, an outage that lasts until the
  * fault is healed, or a maximum in milliseconds.
  */
-export type AllowedOutage = 'budget' | 'lasts' | number;
+export type AllowedOutage = 'budget' | 'until-healed' | number;
 
 /** Maximum number of connections that a client holds open (images/node/src/probe/probe.c). */
 export const MAX_FLOWS = 256;

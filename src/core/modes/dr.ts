@@ -5,7 +5,7 @@ import type { ModeDefinition } from './mode.ts';
  * ARP for it, share a segment with the director, and reply directly to the client.
  */
 export const dr: ModeDefinition = {
-  forwardingPath: { source: 'client', target: 'vip', outer: 'none', replyTo: 'client', replySender: 'others' },
+  forwardingPath: { source: 'client', target: 'vip', outer: 'none', replyTo: 'client', replySender: 'real-server' },
   needsLips: false,
   needsSegment: true,
   mapsPorts: false,

@@ -13,8 +13,8 @@ export interface ForwardingPath {
   readonly outer: 'none' | TunnelKind;
   /** The address to which a real server replies. */
   readonly replyTo: 'client' | 'lip' | 'director';
-  /** Which node sends the reply to the client. With `others`, the reply bypasses all directors. */
-  readonly replySender: 'director' | 'others';
+  /** Which node sends the reply to the client. With `real-server`, the reply bypasses all directors. */
+  readonly replySender: 'director' | 'real-server';
 }
 
 /**

@@ -6,7 +6,7 @@ import type { ModeDefinition } from './mode.ts';
  * the client.
  */
 export const tun: ModeDefinition = {
-  forwardingPath: { source: 'client', target: 'vip', outer: 'ipip', replyTo: 'client', replySender: 'others' },
+  forwardingPath: { source: 'client', target: 'vip', outer: 'ipip', replyTo: 'client', replySender: 'real-server' },
   needsLips: false,
   needsSegment: false,
   mapsPorts: false,

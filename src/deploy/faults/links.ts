@@ -19,7 +19,7 @@ export async function setLinkState(
   executor: LabExecutor,
   node: string,
   segments: readonly string[],
-  targetState: 'cut' | 'mended',
+  targetState: 'cut' | 'restored',
 ): Promise<TimestampUs> {
   const state = targetState === 'cut' ? 'down' : 'up';
   const endpoints = executor.lab.nodes.flatMap((n) =>
@@ -45,11 +45,11 @@ export async function setLinkState(
     .trim()
     .split('\n')
     .map((flags) => (Number(flags) & 1) === 1);
-  if (portsUp.some((u) => u !== (targetState === 'mended')))
+  if (portsUp.some((u) => u !== (targetState === 'restored')))
     throw new ObservationError(`failed to set the links of ${node} ${state}`);
   // A link is not restored until the guest has carrier, even if the fabric port is up.
   const timesUs = nodeEndpoints.map((e) => carrierChanges.find((p) => p.endpoint === e)?.timeUs ?? startedAtUs);
-  return targetState === 'mended' ? Math.min(...timesUs) : startedAtUs;
+  return targetState === 'restored' ? Math.min(...timesUs) : startedAtUs;
 }
 
 /** Sets the carrier of an interface and returns the time, or undefined if the node's kernel does not control it. */

@@ -27,6 +27,6 @@ export function buildVipCommands(lab: Lab, node: string, prefix: string): string
 }
 
 /** Builds the FRR commands that make a director's routes the least preferred, or restore their usual preference. */
-export function buildPreferenceCommands(lab: Lab, node: string, level: 'last' | 'usual'): string[] {
+export function buildPreferenceCommands(lab: Lab, node: string, level: 'last' | 'normal'): string[] {
   return getNodeAnnouncements(lab, node).flatMap((a) => a[level]);
 }

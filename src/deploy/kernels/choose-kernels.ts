@@ -26,7 +26,7 @@ import { getImageWithKernel, probeKernel } from './probe.ts';
 
 /** Thrown when this engine has no kernel or driver that can run a lab, so the lab cannot be tested. */
 export class UnsupportedLabError extends Failure<
-  'kernel-not-usable' | 'no-usable-kernel' | 'no-driver' | 'no-routing' | 'no-extra'
+  'kernel-not-usable' | 'no-usable-kernel' | 'no-driver' | 'custom-build-unavailable' | 'kernel-feature-unavailable'
 > {}
 
 /** Builds an image if the engine does not have it. */
@@ -55,7 +55,7 @@ export function getLabImages(lab: Lab): readonly Image[] {
   const images = getLabDrivers(lab).map((driver) => getDriverImage(driver, lab.builds));
   const usesRouting = lab.nodes.some((n) => getNodeDomains(lab, n).length > 0);
   const reason = usesRouting ? validateCustomFrr(lab.builds) : undefined;
-  if (reason !== undefined) throw new UnsupportedLabError('no-routing', { program: 'FRR', reason });
+  if (reason !== undefined) throw new UnsupportedLabError('custom-build-unavailable', { program: 'FRR', reason });
   return [NODE_IMAGE, ...images, ...lab.nodes.map((node) => getNodeImage(lab, node, HOST_KERNEL))];
 }
 
@@ -230,7 +230,7 @@ async function probeExtraFeature(
     builds,
   );
   if (!usable)
-    throw new UnsupportedLabError('no-extra', {
+    throw new UnsupportedLabError('kernel-feature-unavailable', {
       node: node.name,
       key: extra.name,
       reason,

@@ -47,7 +47,7 @@ function isStillMaster(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
 
 /** Returns whether healing the fault restarts keepalived. */
 export function restartsKeepalived(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
-  const exits = fault.program !== undefined || faultDefinitions[fault.kind].nodeEffect(fault) === 'ends';
+  const exits = fault.program !== undefined || faultDefinitions[fault.kind].nodeEffect(fault) === 'exited';
   return exits && !isStillMaster(lab, fault, vrrp);
 }
 
@@ -161,7 +161,7 @@ export interface Withdrawal {
  */
 function findServicesLosingQuorum(lab: Lab, fault: Fault, domain: RoutingDomain): readonly Service[] {
   const definition = faultDefinitions[fault.kind];
-  if (definition.targetKind !== 'wires' || definition.serverEffect(fault) !== 'silent') return [];
+  if (definition.targetKind !== 'links' || definition.serverEffect(fault) !== 'silent') return [];
   const node = getNode(lab, fault.node);
   const services = domain.services.map((s) => getService(lab, s));
   const isLost = ({ vip, realServers, health, quorum }: Service) =>
@@ -182,7 +182,7 @@ export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[
   return getRoutingDomains(lab).flatMap((domain): Withdrawal[] => {
     if (!domain.members.includes(fault.node)) return [];
     const routing = faultDefinitions[fault.kind].routingEffect(fault, domain, lab);
-    if (routing === 'stays') {
+    if (routing === 'unchanged') {
       const quorum = findServicesLosingQuorum(lab, fault, domain);
       return quorum.length === 0 ? [] : [{ domain, from: fault.node, notified: true, detectedByBfd: true, quorum }];
     }
@@ -193,7 +193,7 @@ export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[
         domain,
         from: fault.node,
         notified: routing === 'notified',
-        detectedByBfd: routing !== 'silent beside BFD',
+        detectedByBfd: routing !== 'silent-bfd-up',
       },
     ];
   });

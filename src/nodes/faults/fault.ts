@@ -11,7 +11,7 @@ export type FaultTargetKind =
   | 'node'
   | 'program'
   | 'node or program'
-  | 'wires'
+  | 'links'
   | 'pair'
   | 'server'
   | 'announcer'
@@ -32,19 +32,20 @@ export interface FaultParameter {
  * The effect of a fault on a director's adverts for one VRRP instance. `split` means that they continue but another
  * member does not receive them.
  */
-export type AdvertEffect = 'go on' | 'stop' | 'resign' | 'split';
+export type AdvertEffect = 'continue' | 'stop' | 'resign' | 'split';
 
 /**
  * What a director's routing neighbours observe during a fault: no change, silence, silence while BFD stays up, or an
  * explicit withdrawal.
  */
-export type RoutingEffect = 'stays' | 'silent' | 'silent beside BFD' | 'notified';
+export type RoutingEffect = 'unchanged' | 'silent' | 'silent-bfd-up' | 'notified';
 
 /**
- * How a real server appears to health checks and clients during a fault: it `keeps` its connections, `refuses` them, is
- * `silent`, or `accepts` them without responding. `open` means that no configured timer bounds the effect.
+ * How a real server appears to health checks and clients during a fault. `draining`: it keeps its connections;
+ * `refusing`: it rejects them; `silent`: it sends nothing; `unresponsive`: it accepts them but never responds;
+ * `unbounded`: no configured timer bounds the effect.
  */
-export type ServerEffect = 'keeps' | 'refuses' | 'silent' | 'accepts' | 'open';
+export type ServerEffect = 'draining' | 'refusing' | 'silent' | 'unresponsive' | 'unbounded';
 
 /** Microseconds on the engine's wall clock, read at the injection point immediately before the fault is injected. */
 export type TimestampUs = number;
@@ -92,10 +93,10 @@ export interface FaultDefinition {
    */
   readonly staysMaster: (fault: Fault, lab: Lab) => boolean;
   /**
-   * The effect on the node as a whole. `ends` also clears the node's other faults. A stall caused by the fault is
+   * The effect on the node as a whole. `exited` also clears the node's other faults. A stall caused by the fault is
    * intentional and does not indicate an overloaded host.
    */
-  readonly nodeEffect: (fault: Fault) => 'runs' | 'stalls' | 'ends';
+  readonly nodeEffect: (fault: Fault) => 'running' | 'stalled' | 'exited';
 }
 
 /** An active fault and the definition of its kind. */

@@ -19,12 +19,12 @@ export function getBlockedLinkAdvertEffect(
   { vrrp: instances }: Pick<Lab, 'vrrp'>,
 ): AdvertEffect {
   const group = instances.filter((v) => v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync));
-  return group.every((v) => fault.segments.includes(v.segment)) ? 'stop' : 'go on';
+  return group.every((v) => fault.segments.includes(v.segment)) ? 'stop' : 'continue';
 }
 
 /** Returns the effect of a failed link on a director in a routing domain. */
 export function getLinkRoutingEffect(fault: Fault, domain: RoutingDomain): RoutingEffect {
-  return fault.segments.some((s) => domain.segments.includes(s)) ? 'silent' : 'stays';
+  return fault.segments.some((s) => domain.segments.includes(s)) ? 'silent' : 'unchanged';
 }
 
 /**
@@ -40,7 +40,7 @@ export function getCarrierLossAdvertEffect(
     fault.segments.includes(v.segment) ||
     v.track.some((t) => 'segment' in t && t.weight === 0 && fault.segments.includes(t.segment));
   const group = instances.filter((v) => v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync));
-  return group.some(isAffected) ? 'stop' : 'go on';
+  return group.some(isAffected) ? 'stop' : 'continue';
 }
 
 /** Creates a fault that cuts one link of a node. */

@@ -12,20 +12,20 @@ interface ShapingOptions {
 /** Defines a fault that shapes a node's outgoing traffic. */
 export function defineShapingFault({ summary, amount, effectTemplate, netem }: ShapingOptions): FaultDefinition {
   return {
-    targetKind: 'wires',
+    targetKind: 'links',
     amount,
     summary,
     describe: (f) => [
       `traffic from ${f.node} on ${f.segments.join(' and ')} ${effectTemplate.replace('%', f.amount ?? '')}`,
       `traffic from ${f.node} on ${f.segments.join(' and ')} is no longer shaped`,
     ],
-    advertEffect: () => 'go on',
-    routingEffect: () => 'stays',
-    serverEffect: () => 'open',
+    advertEffect: () => 'continue',
+    routingEffect: () => 'unchanged',
+    serverEffect: () => 'unbounded',
     isHarmlessOnBackup: false,
     maySkipGarpOnRecovery: () => false,
     staysMaster: () => true,
-    nodeEffect: () => 'runs',
+    nodeEffect: () => 'running',
     netem,
   };
 }

@@ -11,7 +11,7 @@ const TARGET_SYNTAX: Readonly<Record<FaultTargetKind, string>> = {
   node: 'NODE',
   program: 'NODE/PROGRAM',
   'node or program': 'NODE or NODE/PROGRAM',
-  wires: 'NODE or NODE@SEGMENT',
+  links: 'NODE or NODE@SEGMENT',
   pair: 'NODE+NODE',
   server: 'NODE',
   announcer: 'DIRECTOR',
@@ -60,7 +60,7 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
     node: !has.program && !has.segment && !has.other,
     program: has.program && !has.segment && !has.other,
     'node or program': !has.segment && !has.other,
-    wires: !has.program && !has.other,
+    links: !has.program && !has.other,
     pair: has.other && !has.program && !has.segment && other !== name,
     server: !has.program && !has.segment && !has.other,
     announcer: !has.program && !has.segment && !has.other,
@@ -93,12 +93,12 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
     text,
     kind: faultKind,
     node: name,
-    segments: definition.targetKind === 'wires' ? targetSegments : [],
+    segments: definition.targetKind === 'links' ? targetSegments : [],
     ...(other === undefined ? {} : { other }),
     ...(program === undefined ? {} : { program }),
     ...(effectiveAmount === undefined ? {} : { amount: effectiveAmount }),
   };
-  if (node.container !== undefined && (program !== undefined || definition.nodeEffect(fault) === 'stalls'))
+  if (node.container !== undefined && (program !== undefined || definition.nodeEffect(fault) === 'stalled'))
     return fail(
       `${faultKind} cannot affect the programs of "${name}" because it is your own container; act on the container directly`,
     );

@@ -26,7 +26,7 @@ export function getProgramAdvertEffect(
   const { program: name } = fault;
   if (name === undefined || name === KEEPALIVED || name === KERNEL_PROGRAM) return effect.direct;
   const dataPlane = getTargetedDataPlane(lab, fault);
-  if (!dataPlane) return 'go on';
+  if (!dataPlane) return 'continue';
   return dataPlane.detection ? effect.dataPlane : 'stop';
 }
 
@@ -55,7 +55,7 @@ export function getProgramRoutingEffect(
   const dataPlane = getTargetedDataPlane(lab, fault);
   if (dataPlane) return dataPlane.detection ? 'notified' : 'silent';
   const daemon = getRoutingDaemon(domain);
-  if (fault.program !== daemon) return fault.program === 'zebra' && !isBgp(domain) ? daemonEffect : 'stays';
+  if (fault.program !== daemon) return fault.program === 'zebra' && !isBgp(domain) ? daemonEffect : 'unchanged';
   // When bgpd exits, the kernel closes its connections.
   return isBgp(domain) && daemonEffect === 'silent' ? 'notified' : daemonEffect;
 }

@@ -128,7 +128,7 @@ export function getBgpAnnouncements(
   const common = {
     parentBlocks: [router, familyBlock(domain.family)],
     last: [router, 'bgp graceful-shutdown'],
-    usual: [router, 'no bgp graceful-shutdown'],
+    normal: [router, 'no bgp graceful-shutdown'],
   };
   if (source === 'routes') return [{ ...common, line: 'redistribute kernel' }];
   return getDomainVips(lab, domain).map((vip) => ({

@@ -40,10 +40,10 @@ export interface VipAnnouncement {
   readonly parentBlocks: readonly string[];
   readonly line: string;
   /**
-   * `last` makes the director the least preferred next hop for these VIPs, and `usual` restores its normal preference.
+   * `last` makes the director the least preferred next hop for these VIPs, and `normal` restores its normal preference.
    */
   readonly last: readonly string[];
-  readonly usual: readonly string[];
+  readonly normal: readonly string[];
 }
 
 /** Returns the unique VIPs that a domain announces. */

@@ -85,7 +85,7 @@ export function getOspfAnnouncements(
     parentBlocks: [ROUTER_BLOCK],
     line: `network ${vip}/32 area ${domain.area}`,
     last: [VIP_INTERFACE_BLOCK, MAX_COST],
-    usual: [VIP_INTERFACE_BLOCK, `no ${MAX_COST}`],
+    normal: [VIP_INTERFACE_BLOCK, `no ${MAX_COST}`],
   }));
 }
 
@@ -93,5 +93,5 @@ export function getOspfAnnouncements(
 export function redistributeKernelRoutes(router: string): VipAnnouncement {
   // Metric type 1 includes the path cost, so routers prefer the nearest directors.
   const line = 'redistribute kernel metric-type 1';
-  return { parentBlocks: [router], line, last: [router, `${line} ${MAX_METRIC}`], usual: [router, line] };
+  return { parentBlocks: [router], line, last: [router, `${line} ${MAX_METRIC}`], normal: [router, line] };
 }

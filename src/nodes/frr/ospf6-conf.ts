@@ -76,6 +76,6 @@ export function getOspf6Announcements(
       parentBlocks: [block],
       line: `ipv6 ospf6 area ${domain.area}`,
       last: [block, MAX_COST],
-      usual: [block, `no ${MAX_COST}`],
+      normal: [block, `no ${MAX_COST}`],
     }));
 }

@@ -26,7 +26,7 @@ import { type Hop, type RoutingState, type TracedPath, tracePacket } from './rou
 /** A part of a packet's path over which its addresses do not change. */
 export interface PathLeg extends TracedPath {
   readonly name: string;
-  readonly direction: 'there' | 'back';
+  readonly direction: 'request' | 'reply';
   /** What the first node does with the packet, and why. */
   readonly action: string;
   /** The contract checks that verify this leg. */
@@ -126,14 +126,14 @@ function buildWalkthrough(
     {
       ...pickPathFields(requestPath),
       name: 'request',
-      direction: 'there',
+      direction: 'request',
       action: `${client.name} sends a request to ${vip}${describeVipOwner(lab, service, director)}`,
       checks: selectChecks('vip.arp', 'ospf.nexthops', 'bgp.nexthops', 'ospf.spread', 'bgp.spread', 'service.responds'),
     },
     {
       ...pickPathFields(forwardPath),
       name: 'forwarded',
-      direction: 'there',
+      direction: 'request',
       action: isLocal
         ? `${director.name} is also the real server and handles the request locally`
         : describeForwarding(service, director, sources, forwarding),
@@ -145,17 +145,22 @@ function buildWalkthrough(
     legs.push({
       ...pickPathFields(replyPath),
       name: 'reply',
-      direction: 'back',
+      direction: 'reply',
       action: bypassesDirector
         ? `${server.name} replies to ${replyDestination}, bypassing ${director.name}, so the source is not rewritten to ${vip}: ${client.name} has no connection to ${forwardedDestination} and rejects the packet`
         : describeReply(service, server, realServer, forwarding, replyDestination),
-      checks: selectChecks('.return', '.bypass', '.lip', ...(forwarding.replySender === 'others' ? ['.reply'] : [])),
+      checks: selectChecks(
+        '.return',
+        '.bypass',
+        '.lip',
+        ...(forwarding.replySender === 'real-server' ? ['.reply'] : []),
+      ),
     });
   if (!isOneWay && !bypassesDirector && (isLocal || forwarding.replySender === 'director'))
     legs.push({
       ...pickPathFields(responsePath),
       name: 'answer',
-      direction: 'back',
+      direction: 'reply',
       action: isLocal ? `${director.name} responds from ${vip}` : describeReverseNat(director, vip, forwarding),
       checks: selectChecks('.reply'),
     });
@@ -223,7 +228,7 @@ function describeReply(
     replyTo
   ];
   const action = `${reception} and replies ${recipient}`;
-  if (replySender === 'others') return `${action}, directly from the VIP`;
+  if (replySender === 'real-server') return `${action}, directly from the VIP`;
   if (replyTo === 'client') return `${action}; the reply must be routed through the director`;
   return `${action}, which belongs to the director`;
 }

@@ -53,7 +53,7 @@ export function buildSnatWalkthrough(lab: Lab, rule: SnatRule): PacketWalkthroug
   const leg = (name: string, description: string, path: TracedPath, ids: readonly string[]): PathLeg => ({
     ...pickPathFields(path),
     name,
-    direction: name === 'reply' || name === 'answer' ? 'back' : 'there',
+    direction: name === 'reply' || name === 'answer' ? 'reply' : 'request',
     action: description,
     checks: selectChecks(...ids),
   });

@@ -22,8 +22,8 @@ export function getRoundTripHops(lab: Lab): readonly RoundTripHops[] {
   const services = lab.services.flatMap((s) => traceServicePaths(lab, s)).map((walks) => walks.flatMap((w) => w.legs));
   const rules = lab.snat.map((rule) => buildSnatWalkthrough(lab, rule).legs);
   return [...services, ...rules].map((legs) => ({
-    requests: collectHops(lab, legs, 'there'),
-    replies: collectHops(lab, legs, 'back'),
+    requests: collectHops(lab, legs, 'request'),
+    replies: collectHops(lab, legs, 'reply'),
   }));
 }
 

@@ -53,8 +53,8 @@ export function formatCheckLine(result: CheckResult, style: Style): string {
 function formatCheckDetails(result: CheckResult, style: Style): string[] {
   const lines = [
     formatCheckLine(result, style),
-    `       promised  ${result.expected}`,
-    `       seen      ${result.actual}`,
+    `       expected  ${result.expected}`,
+    `       actual    ${result.actual}`,
   ];
   if (result.evidence.length > 0) lines.push(`       evidence  ${style.dim(result.evidence.join(', '))}`);
   return lines;

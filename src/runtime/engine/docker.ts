@@ -344,10 +344,10 @@ function isPodman(version: Docker.DockerVersion): boolean {
 function toContainerState(state: string): Pick<Container, 'state' | 'running'> {
   if (state === 'running' || state === 'paused') return { state: 'running', running: true };
   if (state === 'created' || state === 'initialized') return { state: 'created', running: false };
-  return { state: state === 'removing' || state === 'dead' ? 'going' : 'ended', running: false };
+  return { state: state === 'removing' || state === 'dead' ? 'removing' : 'exited', running: false };
 }
 
-function classifyAction(action: string): 'ended' | 'command' | 'other' {
-  if (action === 'die') return 'ended';
+function classifyAction(action: string): 'exited' | 'command' | 'other' {
+  if (action === 'die') return 'exited';
   return action.startsWith('exec_') ? 'command' : 'other';
 }

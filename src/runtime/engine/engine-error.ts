@@ -29,8 +29,8 @@ export function toEngineError(status: number, text: string, owner?: ContainerOwn
   if (owner && state) return new EngineError(status, `container-${state}`, { owner });
   if (DISK_FULL_PATTERN.test(message)) return new EngineError(status, 'disk-full', { output: message });
   // A proxy that guards the engine socket responds with an HTML page.
-  if (status === 403) return new EngineError(status, 'engine-forbids', { output: stripHtmlTags(message), owner });
-  return new EngineError(status, 'engine-refuses', { status, output: message, owner });
+  if (status === 403) return new EngineError(status, 'engine-access-denied', { output: stripHtmlTags(message), owner });
+  return new EngineError(status, 'engine-request-failed', { status, output: message, owner });
 }
 
 const stripHtmlTags = (text: string) =>
@@ -40,12 +40,12 @@ const stripHtmlTags = (text: string) =>
     .trim();
 
 /** Infers a container's state from a Docker or podman error message. */
-function inferContainerState(status: number, message: string): 'paused' | 'going' | 'gone' | 'ended' | undefined {
+function inferContainerState(status: number, message: string): 'paused' | 'removing' | 'gone' | 'exited' | undefined {
   if (/\bis paused\b/i.test(message)) return 'paused';
-  if (/marked for removal|removal .*in progress|being removed/i.test(message)) return 'going';
+  if (/marked for removal|removal .*in progress|being removed/i.test(message)) return 'removing';
   if (status === 404 && /no such (container|exec)|no container with/i.test(message)) return 'gone';
   if (status === 409 && /is not running|not running|stopped|can only create exec sessions on running/i.test(message))
-    return 'ended';
+    return 'exited';
   return undefined;
 }
 

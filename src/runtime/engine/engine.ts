@@ -24,15 +24,15 @@ export interface Container {
   readonly id: string;
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
-  /** `created`: never started; `going`: being removed. */
-  readonly state: 'created' | 'running' | 'ended' | 'going';
+  /** `created`: never started; `removing`: being removed. */
+  readonly state: 'created' | 'running' | 'exited' | 'removing';
   readonly running: boolean;
   /** Unix time. */
   readonly createdAtSeconds: number;
 }
 
 /** The lane (see `ExecOptions.lane`) for commands that do not modify the lab. */
-export const READ_ONLY_LANE = 'look';
+export const READ_ONLY_LANE = 'read-only';
 
 export interface ExecOptions {
   readonly signal?: AbortSignal | undefined;
@@ -77,7 +77,7 @@ export interface ExecStream {
 /** A container state change, or the start or exit of a command in the container. */
 export interface ContainerEvent {
   readonly id: string;
-  readonly kind: 'ended' | 'command' | 'other';
+  readonly kind: 'exited' | 'command' | 'other';
 }
 
 export interface EngineInfo {
@@ -96,12 +96,12 @@ export interface EngineInfo {
 }
 
 /** Thrown when a command exceeds its output limit or timeout. */
-export class CommandLimitError extends Failure<'overrun'> {
+export class CommandLimitError extends Failure<'command-limit-exceeded'> {
   /** A verb phrase that follows the command in a message, such as "timed out after 5 s". */
   readonly violation: string;
 
   constructor(what: string) {
-    super('overrun', { violation: what });
+    super('command-limit-exceeded', { violation: what });
     this.violation = what;
   }
 }

@@ -51,7 +51,7 @@ async function tryPull(engine: Engine, tag: string, registry: string, log: LineL
     if (reason !== undefined) log(`cannot pull ${tag} from ${registry}: ${reason}`);
     return reason === undefined;
   } catch (error) {
-    if (!(error instanceof Failure) || error.reason !== 'image-refused') throw error;
+    if (!(error instanceof Failure) || error.reason !== 'image-verification-failed') throw error;
     log(`${error.message}; building it locally`);
     return false;
   }

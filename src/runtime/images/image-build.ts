@@ -55,7 +55,7 @@ export async function buildImage(engine: Engine, image: Image, log: LineLogger, 
       await applyLabels(engine, tag, { ...labels, ...(await readLabelFiles(engine, tag, image.labels)) });
   } catch (error) {
     if (diskFullMessage !== undefined) throw new Failure('disk-full', { output: diskFullMessage });
-    if (error instanceof Failure && ['disk-full', 'engine-forbids'].includes(error.reason)) throw error;
+    if (error instanceof Failure && ['disk-full', 'engine-access-denied'].includes(error.reason)) throw error;
     // The engine only reports which command failed. The cause is in that command's last line of output.
     const output = `${lastLine}\n${(error as Error).message.trim()}`.trim();
     throw new Failure('image-not-built', { image: tag, output, isCustom: image.customFiles !== undefined });

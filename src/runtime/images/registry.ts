@@ -104,7 +104,7 @@ export async function pushImage(engine: Engine, tag: string, registry: string, l
 /**
  * Pulls an image and verifies it against the recorded digest. Returns undefined on success, or the reason why it is
  * unavailable.
- * @throws Failure `image-refused` if the digest or label does not match. The image is discarded.
+ * @throws Failure `image-verification-failed` if the digest or label does not match. The image is discarded.
  */
 export async function pullImage(
   engine: Engine,
@@ -123,7 +123,8 @@ export async function pullImage(
     return `the registry did not respond: ${(error as Error).message.trim()}`;
   }
   if (remoteDigest === undefined) return 'image not found in the registry';
-  const createRejection = (reason: string) => new Failure('image-refused', { image: `${registry}/${name}`, reason });
+  const createRejection = (reason: string) =>
+    new Failure('image-verification-failed', { image: `${registry}/${name}`, reason });
   if (remoteDigest !== expectedDigest)
     throw createRejection(`its digest is ${remoteDigest}, but ${getDigestFilePath()} expects ${expectedDigest}`);
   const remoteReference = `${registry}/${getRepository(tag)}@${expectedDigest}`;

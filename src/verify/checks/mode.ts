@@ -77,7 +77,7 @@ function buildReturnPathChecks(
   const { replySender, replyTo } = getForwardingPath(service);
   const expected = `real servers reply ${REPLY_DESTINATIONS[replyTo]} through the active director`;
   return [
-    ...(replySender === 'others'
+    ...(replySender === 'real-server'
       ? buildDirectReturnChecks(lab, service, traffic)
       : [buildReturnCheck(lab, service, traffic, { expected, to })]),
     buildClientReplyCheck(lab, service, traffic, replySender),

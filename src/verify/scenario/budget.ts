@@ -290,8 +290,8 @@ function getServerOutageBudget(lab: Lab, service: Service, fault: Fault): Budget
 function getFailureDetectionBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
   const serving = faultDefinitions[fault.kind].serverEffect(fault);
   // Whether the test client is among those affected is random.
-  if (serving === 'keeps' && dropsClientsWhenDrained(service)) return undefined;
-  if (serving === 'keeps') return { ms: 0, description: 'a drained server keeps its connections' };
+  if (serving === 'draining' && dropsClientsWhenDrained(service)) return undefined;
+  if (serving === 'draining') return { ms: 0, description: 'a drained server keeps its connections' };
   const { health } = service;
   if (!health || (fault.program !== undefined && fault.program !== getServiceApp(service).program)) return undefined;
   // The health check targets a different program, which keeps running.
@@ -300,11 +300,11 @@ function getFailureDetectionBudget(lab: Lab, service: Service, fault: Fault): Bu
   // The kernel replies to pings as long as the node and its link are up.
   if (health.probe.kind === 'ping' && serving !== 'silent') return undefined;
   // UDP_CHECK treats silence as success (udp_check_thread in keepalived's check/check_udp.c).
-  if (health.probe.kind === 'udp' && serving !== 'refuses') return undefined;
-  if (serving === 'refuses') return getRefusingServerBudget(health);
+  if (health.probe.kind === 'udp' && serving !== 'refusing') return undefined;
+  if (serving === 'refusing') return getRefusingServerBudget(health);
   // TCP_CHECK passes as long as the kernel accepts connections, and a custom check may do the same.
-  const undetected = serving === 'accepts' && ['tcp', 'custom'].includes(health.probe.kind);
-  if (serving === 'open' || undetected) return undefined;
+  const undetected = serving === 'unresponsive' && ['tcp', 'custom'].includes(health.probe.kind);
+  if (serving === 'unbounded' || undetected) return undefined;
   return getSilentServerBudget(health);
 }
 

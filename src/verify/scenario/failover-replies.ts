@@ -16,7 +16,12 @@ const REPLY_TIMEOUT_MS = 4000;
  */
 export function buildFailoverReplyChecks({ lab, service, step, moves }: FaultCase, sinceUs = 0): readonly CheckSpec[] {
   const path = getForwardingPath(service);
-  if (step.outage === 'lasts' || moves.length === 0 || service.protocol !== 'tcp' || !requiresDirectorAsGateway(path))
+  if (
+    step.outage === 'until-healed' ||
+    moves.length === 0 ||
+    service.protocol !== 'tcp' ||
+    !requiresDirectorAsGateway(path)
+  )
     return [];
   const successors = [...new Set(moves.flatMap((m) => getPossibleSuccessors(m)))];
   const clients = step.clients.map((name) => getNode(lab, name));

@@ -55,7 +55,7 @@ export function getFaultBudget({ lab, step, service, moves }: FaultCase): Budget
 }
 
 export function hasOutageLimit(faultCase: FaultCase): boolean {
-  return faultCase.step.outage !== 'lasts' && getFaultBudget(faultCase) !== undefined;
+  return faultCase.step.outage !== 'until-healed' && getFaultBudget(faultCase) !== undefined;
 }
 
 /** The check ID depends on whether the fault causes a failover. */

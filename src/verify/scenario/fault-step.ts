@@ -123,7 +123,12 @@ function declareRecoveryChecks(faultCase: FaultCase): readonly CheckExpectation[
  */
 function buildFailoverClientsChecks({ lab, service, step, moves }: FaultCase): readonly CheckSpec[] {
   const { node } = step.fault;
-  if (step.outage === 'lasts' || moves.length === 0 || !schedulesBySource(service) || getServiceApp(service).oneWay)
+  if (
+    step.outage === 'until-healed' ||
+    moves.length === 0 ||
+    !schedulesBySource(service) ||
+    getServiceApp(service).oneWay
+  )
     return [];
   if (service.realServers.some((r) => r.node === node)) return [];
   // With a persistence mask, all client addresses count as one client.
@@ -246,7 +251,7 @@ async function injectAndVerify(run: FaultRun, probes: readonly Probe[]): Promise
   if (step.flow === 'survives') await waitForConnectionSync(run);
   // A stall since the preparation may have changed the master, which would make the fault harmless.
   await Promise.all(moves.map(({ vrrp, from }) => waitForSoleMaster(testbed, vrrp, from.name)));
-  if (faultDefinitions[fault.kind].nodeEffect(fault) !== 'runs') testbed.stalls.unwatch(fault.node);
+  if (faultDefinitions[fault.kind].nodeEffect(fault) !== 'running') testbed.stalls.unwatch(fault.node);
   const injection = await measureChangeWindow(testbed, injectFault(testbed, fault));
   const { startUs } = injection;
   context.reportFault(faultDefinitions[fault.kind].describe(fault)[0], startUs);
@@ -256,7 +261,7 @@ async function injectAndVerify(run: FaultRun, probes: readonly Probe[]): Promise
       `${describeSuccessors([moves[0]])} to take over (up to ${formatMs(getTakeoverBudget(moves[0]).ms)})`,
     );
   for (const checks of buildInjectionChecks(run, slug, injection)) await context.runChecks(checks);
-  if (step.outage === 'lasts') {
+  if (step.outage === 'until-healed') {
     await Promise.all(probes.map((probe) => verifyServiceDown(run, probe, startUs)));
     return;
   }
@@ -389,7 +394,8 @@ async function healAndVerify(run: FaultRun, probes: readonly Probe[]): Promise<v
   context.reportRecovery(faultDefinitions[step.fault.kind].describe(step.fault)[1], readyUs);
   if (failbacks.length > 0) context.reportWaiting(`${failbacks[0]?.from.name} to preempt`);
   // A restarted node may become master and announce its addresses before it is reported ready.
-  const announcedSinceUs = faultDefinitions[step.fault.kind].nodeEffect(step.fault) === 'ends' ? healStartUs : readyUs;
+  const announcedSinceUs =
+    faultDefinitions[step.fault.kind].nodeEffect(step.fault) === 'exited' ? healStartUs : readyUs;
   for (const checks of buildRecoveryChecks(run, slug, healed, announcedSinceUs)) await context.runChecks(checks);
   const takeoverUs = Math.max(readyUs, ...failbacks.map((move) => firstAdvertTimeUs(testbed, move, readyUs)));
   // If the outage has no limit, losses up to the end of healing are attributed to the fault.
@@ -465,7 +471,7 @@ function buildMastersCheck(lab: Lab, vrrp: VrrpInstance, nodes: readonly string[
 function describeFaultStep(step: FaultStep, moves: readonly VrrpFailover[]): string {
   const [faultDescription] = faultDefinitions[step.fault.kind].describe(step.fault);
   const repeatSuffix = step.repeat > 1 ? ` (${step.repeat} runs)` : '';
-  if (step.outage === 'lasts')
+  if (step.outage === 'until-healed')
     return `${step.service} goes down when ${faultDescription}, then recovers${repeatSuffix}`;
   return moves.length > 0
     ? `${step.service} stays available when ${faultDescription}: ${describeSuccessors(moves)} takes over${repeatSuffix}`

@@ -21,7 +21,7 @@ import { Probe } from './probe.ts';
 export function declareFaultImpactCheck(faultCase: FaultCase, client: string): CheckExpectation {
   const { step } = faultCase;
   const subject = getOutageSubject(faultCase, client);
-  if (step.outage === 'lasts')
+  if (step.outage === 'until-healed')
     return { id: 'fault.unreachable', subject, expected: `no responses while ${step.fault.text} is active` };
   const budget = getFaultBudget(faultCase);
   if (budget) return declareOutageCheck(faultCase, 'fault', budget, client);

@@ -35,7 +35,7 @@ export async function prepareForFault(run: FaultRun): Promise<void> {
     return to !== undefined && !isSoleMaster(testbed, vrrp, to) ? [{ vrrp, to }] : [];
   });
   if (handovers.length > 0) await handOver(run, handovers);
-  if (faultDefinitions[step.fault.kind].targetKind === 'wires')
+  if (faultDefinitions[step.fault.kind].targetKind === 'links')
     await waitForFirstHealthChecks(testbed, service, step.fault.node);
   const domains = getRoutingDomains(lab).filter((o) => o.services.includes(service.name));
   await Promise.all(domains.map((domain) => waitForRoutes(testbed, domain)));

@@ -44,7 +44,7 @@ describe('manually injected faults', () => {
     expect((await runLabOk(['fault', 'executor'])).stdout).toBe('kill:lb1\nloss:rs1=5%\n');
     const inspectOutput = (await runLabOk(['inspect', 'executor'])).stdout;
     expect(inspectOutput).toMatch(/^active: kill:lb1, loss:rs1=5% \(undo with `lab heal executor`\)$/m);
-    expect(inspectOutput).toMatch(/lb1 +director +\w+ +ended/);
+    expect(inspectOutput).toMatch(/lb1 +director +\w+ +exited/);
     expect((await runLabOk(['exec', 'executor', 'client', '--', ...WAIT_FOR_SERVICE])).stdout).toContain(
       '192.168.100.201:',
     );

@@ -14,7 +14,7 @@ import { fnatLab } from '../../support/lab-fixtures.ts';
 const completionFor = (...argv: string[]) => findCompletionTarget(argv, cliCommands);
 const suggestionsFor = (...argv: string[]) => {
   const completion = completionFor(...argv);
-  return completion.kind === 'words' ? completion.words.map((w) => w.word) : [];
+  return completion.kind === 'static' ? completion.words.map((w) => w.word) : [];
 };
 
 describe('command-line completion', () => {
@@ -53,7 +53,7 @@ describe('command-line completion', () => {
     [['test', '-j', '2', 'x', ''], { source: 'lab or running lab', positionals: ['x'] }],
     [['test', '--report', ''], { source: 'folder' }],
   ] as const)('derives the argument kind for %j from the command definition', (argv, expected) => {
-    expect(completionFor(...argv)).toMatchObject({ kind: 'thing', ...expected });
+    expect(completionFor(...argv)).toMatchObject({ kind: 'dynamic', ...expected });
   });
 
   it('suggests nothing after an unknown command, and no flags inside a node command', () => {

@@ -149,7 +149,7 @@ describe('task selection', () => {
 
 describe('task output', () => {
   it('splits messages into lines short enough for log drivers and reassembles them despite reordering and duplicates', () => {
-    const largeMessage: TaskMessage = { type: 'unable', reason: 'ä"\n'.repeat(20_000) };
+    const largeMessage: TaskMessage = { type: 'error', reason: 'ä"\n'.repeat(20_000) };
     const output = encodeAttempt(1, 'x', [beginMessage('m'), largeMessage]);
     expect(Math.max(...output.map((line) => Buffer.byteLength(line)))).toBeLessThan(16_384);
     const reader = new TaskMessageReader();
@@ -162,7 +162,10 @@ describe('task output', () => {
   });
 
   it.each([
-    [{ type: 'unable', why: 'disk full' }, { reason: 'disk full' }],
+    [
+      { type: 'unable', why: 'disk full' },
+      { type: 'error', reason: 'disk full' },
+    ],
     [{ type: 'machine', machine: 'm', version: '1', lacks: ['node'] }, { missingImages: ['node'] }],
     [
       { type: 'end', report: passingReport('one'), cannot: true, unkept: 'denied' },
@@ -307,7 +310,7 @@ describe('Swarm machine inspection', () => {
   it('reports why each unusable machine cannot run tasks', async () => {
     const run = new SwarmRun(
       swarmWithOutput(
-        ['a', { type: 'unable', reason: 'the disk is full' }],
+        ['a', { type: 'error', reason: 'the disk is full' }],
         ['b', machineMessage('b', ['lvslab/node:1'])],
       ),
       JOB,

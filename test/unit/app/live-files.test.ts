@@ -51,8 +51,8 @@ describe('lab files in the live page', () => {
     const files = new LabFiles([path]);
     const invalidYaml = LAB.replace(/kind: client/, 'kind: cleint');
     const line = invalidYaml.split('\n').findIndex((text) => text.includes('cleint')) + 1;
-    expect(files.check('mine', LAB).filter((r) => r.kind === 'mistake')).toEqual([]);
-    expect(files.check('mine', invalidYaml)).toMatchObject([{ kind: 'mistake', line, length: 6 }]);
+    expect(files.check('mine', LAB).filter((r) => r.kind === 'error')).toEqual([]);
+    expect(files.check('mine', invalidYaml)).toMatchObject([{ kind: 'error', line, length: 6 }]);
     expect(readFileSync(path, 'utf8')).toBe(LAB);
   });
 

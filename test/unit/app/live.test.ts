@@ -70,11 +70,11 @@ describe('live state changes', () => {
     expect(
       describeStateChanges(STATE, {
         ...STATE,
-        nodes: [{ name: 'lb1', kind: 'director', state: 'ended' }],
+        nodes: [{ name: 'lb1', kind: 'director', state: 'exited' }],
         activeChanges: ['kill:lb1'],
       }),
     ).toEqual([
-      { kind: 'node', text: 'lb1 is ended' },
+      { kind: 'node', text: 'lb1 is exited' },
       { kind: 'fault', text: 'kill:lb1 is active' },
     ]));
 
@@ -198,7 +198,7 @@ describe('the terminal view', () => {
 
   it('shows status, masters, faults, tables and events', () => {
     const state = { ...STATE, activeChanges: ['cut:lb2'] };
-    const text = renderWatchScreen(state, undefined, TIMELINE, [{ timeMs: 0, kind: 'told', text: 'hello' }]);
+    const text = renderWatchScreen(state, undefined, TIMELINE, [{ timeMs: 0, kind: 'info', text: 'hello' }]);
     for (const part of [
       'mine  running, 1 of 1 node running',
       'lb1 is master of VI_1',
@@ -212,13 +212,13 @@ describe('the terminal view', () => {
 
   it('draws the topology with the status of each node', () => {
     const lab = fnatLab();
-    const nodes = lab.nodes.map(({ name, kind }) => ({ name, kind, state: name === 'lb2' ? 'ended' : 'running' }));
+    const nodes = lab.nodes.map(({ name, kind }) => ({ name, kind, state: name === 'lb2' ? 'exited' : 'running' }));
     const text = renderWatchScreen({ ...STATE, nodes }, buildGraph(lab), undefined, []);
     expect(text).toContain(`
-                  client   lb1      lb2     rs1          rs2
-                  client   master   ended   weight 100   weight 100
-                  │        │        │       │            │
-lan ──────────────●────────●────────●───────●────────────●────────────
+                  client   lb1      lb2      rs1          rs2
+                  client   master   exited   weight 100   weight 100
+                  │        │        │        │            │
+lan ──────────────●────────●────────●────────●────────────●────────────
 192.168.100.0/24
 `);
   });

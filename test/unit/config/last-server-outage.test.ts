@@ -22,7 +22,7 @@ scenario:
 
 it.each(['kill:rs1', 'cut:rs1', 'stop:rs1/nginx', 'drain:rs1', '{ inject: kill:rs1, outage: until-healed }'])(
   'expects an outage until healed when %s removes the only real server',
-  (fault) => expect(resolveAllowedOutage(fault)).toBe('lasts'),
+  (fault) => expect(resolveAllowedOutage(fault)).toBe('until-healed'),
 );
 
 it('otherwise derives the allowed outage from timers unless the lab sets it', () => {

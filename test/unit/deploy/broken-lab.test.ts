@@ -48,7 +48,7 @@ describe('broken lab detection', () => {
   it.each([
     ['its fabric is gone', runningLabWithout('fabric', 'lab')],
     ['it was created by another version of lvslab', runningLabWithout('lab')],
-    ['its fabric has ended', makeRunningLab({ fabric: makeContainer(undefined, 'ended') })],
+    ['its fabric has ended', makeRunningLab({ fabric: makeContainer(undefined, 'exited') })],
   ] as const)('suggests a repair when %s', (problem, broken) =>
     expect(findDeploymentProblems(broken)).toEqual([
       {
@@ -70,7 +70,7 @@ describe('broken lab detection', () => {
   it('reports each stopped or missing node', () => {
     const nodes = new Map(makeRunningLab().nodes);
     nodes.delete('rs2');
-    nodes.set('rs1', makeContainer('rs1', 'ended'));
+    nodes.set('rs1', makeContainer('rs1', 'exited'));
     expect(findDeploymentProblems(makeRunningLab({ nodes, name: 'second' }))).toEqual([
       {
         problem: 'node rs1 is not running',

@@ -32,10 +32,10 @@ function fakeExecutor(
 describe('link state timing', () => {
   it('a guest link is restored when its first plug connects, not when the fabric port comes up', async () => {
     const executor = fakeExecutor('uml', '0x1003', { plug1: 4, plug2: 3 });
-    expect(await setLinkState(executor, 'c2', ['lan'], 'mended')).toBe(3e6);
+    expect(await setLinkState(executor, 'c2', ['lan'], 'restored')).toBe(3e6);
   });
   it('a link without a plug is restored when the fabric port comes up', async () => {
-    expect(await setLinkState(fakeExecutor('host', '0x1003', {}), 'c2', ['lan'], 'mended')).toBe(1e6);
+    expect(await setLinkState(fakeExecutor('host', '0x1003', {}), 'c2', ['lan'], 'restored')).toBe(1e6);
   });
   it('a link is cut when the fabric port goes down', async () => {
     expect(await setLinkState(fakeExecutor('uml', '0x1002', {}), 'c2', ['lan'], 'cut')).toBe(1e6);

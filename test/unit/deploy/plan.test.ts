@@ -16,7 +16,7 @@ function fakeContainer(node: string | undefined, running = true): Container {
     id: `id-${node ?? 'fabric'}`,
     name,
     running,
-    state: running ? 'running' : 'ended',
+    state: running ? 'running' : 'exited',
     createdAtSeconds: 0,
     labels: { [LABEL.lab]: lab.name, [LABEL.node]: node ?? '', ...(node ? { [LABEL.fabric]: 'id-fabric' } : {}) },
   };
@@ -43,7 +43,7 @@ describe('deployment plan', () => {
     expect(
       formatPlan(reconcile(lab, kernels, fakeRunningLab([], { fabric: false }))),
     ).toBe(`1 create-fabric lvslab.fnat-keepalived  (new)
-2 hold lvslab.fnat-keepalived  (new)
+2 lock lvslab.fnat-keepalived  (new)
 2 create client kernel=host  (new)
 2 create lb1 kernel=uml  (new)
 2 create lb2 kernel=uml  (new)
@@ -54,7 +54,7 @@ describe('deployment plan', () => {
 3 start lb2  (new)
 3 start rs1  (new)
 3 start rs2  (new)
-4 wire lvslab.fnat-keepalived client,lb1,lb2,rs1,rs2  (new)`);
+4 connect lvslab.fnat-keepalived client,lb1,lb2,rs1,rs2  (new)`);
   });
 
   it('is empty for a running lab', () => expect(reconcile(lab, kernels, fakeRunningLab(ALL_NODES))).toEqual([]));
@@ -63,7 +63,7 @@ describe('deployment plan', () => {
     expect(
       formatPlan(reconcile(lab, kernels, fakeRunningLab(ALL_NODES, { ended: ['lb1'] }))),
     ).toBe(`1 start lb1  (it had ended)
-2 wire lvslab.fnat-keepalived lb1  (their wires are gone with their network namespaces)`);
+2 connect lvslab.fnat-keepalived lb1  (their wires are gone with their network namespaces)`);
   });
 
   it('recreates a node whose container was removed', () => {
@@ -71,7 +71,7 @@ describe('deployment plan', () => {
       formatPlan(reconcile(lab, kernels, fakeRunningLab(ALL_NODES.filter((n) => n !== 'rs1')))),
     ).toBe(`1 create rs1 kernel=host  (its container is gone)
 2 start rs1  (new)
-3 wire lvslab.fnat-keepalived rs1  (their wires are gone with their network namespaces)`);
+3 connect lvslab.fnat-keepalived rs1  (their wires are gone with their network namespaces)`);
   });
 
   it('recreates the lab when the fabric has exited, because its links are lost', () => {
@@ -86,7 +86,7 @@ describe('deployment plan', () => {
     ).toBe(`1 remove lvslab.fnat-keepalived.rs1  (its start was interrupted)
 2 create rs1 kernel=host  (its start was interrupted)
 3 start rs1  (new)
-4 wire lvslab.fnat-keepalived rs1  (their wires are gone with their network namespaces)`);
+4 connect lvslab.fnat-keepalived rs1  (their wires are gone with their network namespaces)`);
   });
 
   it('recreates the lab when its deployment was interrupted', () => {

@@ -61,7 +61,7 @@ describe('packet traces of the bundled labs', () => {
       }
       const hops = legs.flatMap((leg) => leg.hops);
       // The trace ends where it began, unless the protocol is one-way.
-      const hasResponse = legs.some((leg) => leg.direction === 'back');
+      const hasResponse = legs.some((leg) => leg.direction === 'reply');
       expect(hasResponse, head).toBe(!head.startsWith('logs: '));
       if (hasResponse && !SCRIPT_ROUTED_LABS.includes(name))
         expect(hops.at(-1)?.to.node, head).toBe(hops[0]?.from.node);

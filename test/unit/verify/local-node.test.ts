@@ -92,7 +92,7 @@ describe('a director that is also a real server', () => {
   });
   it('may reply for itself but not for another real server', async () => {
     const evaluateReplies = (packets: readonly Packet[]) =>
-      buildClientReplyCheck(lab, web, async () => buildTraffic(packets), 'others').observe(testbed);
+      buildClientReplyCheck(lab, web, async () => buildTraffic(packets), 'real-server').observe(testbed);
     expect(await evaluateReplies(validPackets)).toMatchObject({ ok: true });
     const replyViaDirector = [packet(client, lb1, 2), packet(lb1, lb2, 2), packet(lb1, client, 2, true)];
     expect(await evaluateReplies(replyViaDirector)).toMatchObject({ ok: false });

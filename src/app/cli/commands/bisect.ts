@@ -53,7 +53,7 @@ const STARTUP_CHECK = 'up';
 export async function runBisect(argument: string, command: readonly string[], flags: BisectOptions): Promise<number> {
   const options = { ...flags, check: resolveDeprecatedName('checkId', flags.check) };
   const lab = truncateScenario(loadLab(argument, options), options.check); // report lab file errors first
-  if (!usesCustomBuild(lab)) throw new Failure('nothing-bisected', { lab: lab.name });
+  if (!usesCustomBuild(lab)) throw new Failure('bisect-build-unused', { lab: lab.name });
   const repository = new GitRepository(resolve(options.repo ?? '.'));
   const job = { argument, command, folder: repository.folder, options };
   return withSession({ quiet: true }, async (session) => {
@@ -150,7 +150,7 @@ async function testCommit(
   const found = await findLab(session, argument, options);
   const lab = truncateScenario(found.lab, options.check);
   const { alreadyRunning } = found;
-  if (alreadyRunning) throw new Failure('bisected-lab-runs', { lab: lab.name });
+  if (alreadyRunning) throw new Failure('bisect-lab-running', { lab: lab.name });
   for (const tag of getCustomImageTags(lab)) if (!(await session.engine.hasImage(tag))) images.add(tag);
   const report = mkdtempSync(join(tmpdir(), 'lvslab-bisect-'));
   try {

@@ -8,7 +8,7 @@ export const captureCommand = defineCommand({
     where: requiredArgument(
       '<where>',
       'Node, segment, or NODE:DEVICE (DEVICE is an interface, a segment, tunl0, bond1, ...)',
-      'place',
+      'capture-point',
     ),
     filter: variadicArgument('[filter...]', 'Filter expression in tcpdump syntax (default: all packets)'),
   },

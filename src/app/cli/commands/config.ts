@@ -75,7 +75,7 @@ export async function runConfigSet(input: string, value: string): Promise<number
   if (name === 'registry') resolveRegistry(value);
   const { env, path } = SETTINGS[name];
   const storedValue =
-    path === 'always' || (path === 'if like one' && /^\.{0,2}\//.test(value)) ? resolve(value) : value;
+    path === 'always' || (path === 'if-path-like' && /^\.{0,2}\//.test(value)) ? resolve(value) : value;
   const isOverridden = getEffectiveSettings().some((s) => s.name === name && s.from === env);
   const reason = validateSetting(name, storedValue);
   if (reason !== undefined) throw new Failure('bad-setting', { name, reason });

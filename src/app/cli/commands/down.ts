@@ -6,7 +6,7 @@ import { withSession } from '../session.ts';
 
 /** `lab down`: removes running labs by name. It is not an error if a lab is not running. */
 export async function runDown(names: readonly string[], options: { all?: boolean }): Promise<number> {
-  if (names.length === 0 && !options.all) throw new Failure('no-lab-named', { command: 'down' });
+  if (names.length === 0 && !options.all) throw new Failure('no-lab-specified', { command: 'down' });
   await withSession({}, async ({ engine, emit }) => {
     const running = (await listDeployments(engine)).map((r) => r.name);
     const targets = options.all ? running : names;

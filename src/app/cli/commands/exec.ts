@@ -18,7 +18,7 @@ export async function runExec(name: string, node: string, command: readonly stri
   try {
     const running = await requireRunningLab(engine, name);
     const container = await requireNodeContainer(running, node);
-    if (!container.running) throw new Failure('node-ended', { lab: name, node, upCommand: formatUpCommand(running) });
+    if (!container.running) throw new Failure('node-exited', { lab: name, node, upCommand: formatUpCommand(running) });
     const tty = process.stdin.isTTY === true && process.stdout.isTTY === true;
     const argv = command[0] === '--' ? command.slice(1) : command;
     return await execAttached(engine, container.id, ['nodectl', 'exec', '--', ...argv], { tty });

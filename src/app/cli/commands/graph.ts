@@ -14,7 +14,7 @@ export async function runGraph(
   name: string,
   options: LabOptions & { svg?: boolean; mermaid?: boolean },
 ): Promise<number> {
-  if (options.svg && options.mermaid) throw new Failure('two-pictures', {});
+  if (options.svg && options.mermaid) throw new Failure('conflicting-formats', {});
   const graph = buildGraph(await findLabDefinition(name, options));
   if (options.svg) print(renderGraphSvg(graph));
   else if (options.mermaid) print(renderGraphMermaid(graph));

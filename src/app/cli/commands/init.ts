@@ -12,7 +12,7 @@ export async function runInit(name: string, options: Omit<LabTemplate, 'name'> &
   if (!/^[a-z][a-z0-9-]{0,40}$/.test(name)) throw new Failure('invalid-lab-name', { name });
   const template: LabTemplate = { ...options, name };
   const reason = validateTemplate(template);
-  if (reason !== undefined) throw new Failure('bad-choices', { reason });
+  if (reason !== undefined) throw new Failure('incompatible-options', { reason });
   const folder = options.dir ?? join('labs', name);
   const file = join(folder, 'lab.yaml');
   if (lstatSync(file, { throwIfNoEntry: false })) throw new Failure('file-exists', { file });

@@ -35,7 +35,7 @@ type SendMessage = (message: TaskMessage) => void;
 /** `lab task`: runs one task of a job and prints its messages as JSON lines. */
 export async function runTaskCommand(input = 'run'): Promise<number> {
   const action = resolveDeprecatedName('taskAction', input);
-  if (!ACTIONS.includes(action)) throw new Failure('no-such-work', { given: action, taskTypes: ACTIONS });
+  if (!ACTIONS.includes(action)) throw new Failure('unknown-task-action', { given: action, taskTypes: ACTIONS });
   const job = readJob();
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-task-'));
   try {
@@ -83,7 +83,7 @@ async function withErrorReporting(send: SendMessage, work: () => Promise<number>
   try {
     return await work();
   } catch (error) {
-    send({ type: 'unable', reason: error instanceof Error ? error.message : String(error) });
+    send({ type: 'error', reason: error instanceof Error ? error.message : String(error) });
     throw error;
   }
 }

@@ -150,7 +150,7 @@ async function testAll(
     })),
   );
   const duplicates = runs.filter((r, i) => runs.findIndex((o) => o.lab.name === r.lab.name) !== i);
-  if (duplicates[0]) throw new Failure('lab-named-twice', { lab: duplicates[0].lab.name });
+  if (duplicates[0]) throw new Failure('duplicate-lab', { lab: duplicates[0].lab.name });
   for (const run of runs) run.skipReason ??= await prepareImages(session, run);
   const capacity = await measureCapacity(engine, options.jobs);
   emit({ type: 'note', text: `${shardPrefix}${pluralize(runs.length, 'lab')}, ${capacity.description}` });

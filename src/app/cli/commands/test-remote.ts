@@ -64,7 +64,7 @@ export async function testRemotely(
     const run = new SwarmRun(swarm, job, note, captures);
     const nodes = await run.preflight(signal);
     const parallelism = Math.min(options.jobs || Number.POSITIVE_INFINITY, countTaskSlots(nodes, resources));
-    if (parallelism === 0) throw new Failure('no-room', resources);
+    if (parallelism === 0) throw new Failure('insufficient-resources', resources);
     await run.start(parallelism, resources);
     note(
       `job ${job.id}: ${pluralize(job.tasks.length, 'task')} on ${pluralize(nodes.length, 'machine')}, ${parallelism} in parallel; reattach with \`lab test --attach ${job.id}\``,
@@ -309,7 +309,7 @@ function assertCanRunRemotely(labs: readonly TestTarget[], options: TestCommandO
     ...pathFlags.map((flag) => `--${flag} FILE`),
     ...axes.map(({ name }) => `--matrix ${name}=FILE`),
   ];
-  if (unsupported.length > 0) throw new Failure('not-with-on', { flags: unsupported });
+  if (unsupported.length > 0) throw new Failure('flag-not-supported-remotely', { flags: unsupported });
   const localLab = labs.find(({ argument }) => isLabPath(argument));
-  if (localLab) throw new Failure('not-in-labs', { argument: localLab.argument });
+  if (localLab) throw new Failure('lab-not-available-remotely', { argument: localLab.argument });
 }

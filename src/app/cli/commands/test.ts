@@ -31,17 +31,17 @@ import { createStopCondition, getRepeatPolicy, resolveLabToTest, type TestComman
 export async function runTest(args: readonly string[], options: TestCommandOptions): Promise<number> {
   validateFlagsForMode(options);
   if (options.attach !== undefined) {
-    if (args.length > 0 || options.all || options.on === 'array') throw new Failure('attach-alone', {});
+    if (args.length > 0 || options.all || options.on === 'array') throw new Failure('attach-conflict', {});
     return (await import('./test-remote.ts')).attachToJob(options.attach, options);
   }
   const failed = findPreviousFailures(options);
   let labArguments = args;
   if (options.all) labArguments = listLabNames();
   else if (args.length === 0) labArguments = failed?.map((run) => run.argument) ?? [];
-  if (labArguments.length === 0 && !failed) throw new Failure('no-lab-named', { command: 'test' });
-  if (options.all && args.length > 0) throw new Failure('all-and-named', {});
+  if (labArguments.length === 0 && !failed) throw new Failure('no-lab-specified', { command: 'test' });
+  if (options.all && args.length > 0) throw new Failure('all-with-lab-names', {});
   if ((labArguments.length > 1 || options.matrix) && options.name !== undefined)
-    throw new Failure('name-for-several', {});
+    throw new Failure('name-with-multiple-labs', {});
   const { driver, ...rest } = options;
   const requested = labArguments.flatMap((argument) =>
     driver === 'both'
@@ -86,7 +86,7 @@ function validateFlagsForMode(options: TestCommandOptions): void {
   for (const flag of Object.keys(MODES_BY_FLAG) as (keyof typeof MODES_BY_FLAG)[]) {
     const validModes: readonly string[] = MODES_BY_FLAG[flag];
     if (options[flag] !== undefined && !validModes.includes(mode))
-      throw new Failure('flag-does-not-fit', {
+      throw new Failure('flag-not-applicable', {
         flag: toFlagName(flag),
         target: mode,
         validTargets: validModes.filter((f) => f !== ''),

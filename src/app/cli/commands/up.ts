@@ -33,7 +33,7 @@ export async function runUp(argument: string, options: UpCommandOptions): Promis
       if (signal.aborted && outcome === 'created') await takeDown(engine, lab.name, emit, fabric);
       const nodes = [...running.nodes.values()].map((c) => c.id);
       if (!signal.aborted && (await isBeingTakenDown(engine, lab.name, fabric, nodes, error)))
-        throw createTakenDownFailure(lab.name, 'brought up');
+        throw createTakenDownFailure(lab.name, 'started');
       throw error;
     }
   });

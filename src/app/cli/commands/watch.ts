@@ -27,14 +27,14 @@ export async function runWatch(name: string, { probe }: { readonly probe: boolea
     let state: LiveState | undefined;
     let timeline: Timeline | undefined;
     const onMessage = (message: PageMessage) => {
-      if (message.type === 'facts') graph = message.facts.graph;
+      if (message.type === 'lab-info') graph = message.info.graph;
       if (message.type === 'state') state = message.state;
-      if (message.type === 'strip') timeline = message.timeline;
+      if (message.type === 'timeline') timeline = message.timeline;
       if (message.type === 'log') {
         log.push(...message.entries);
         if (!isFullScreen) for (const entry of message.entries) print(formatLogEntry(entry));
       }
-      if (isFullScreen && !signal.aborted && state && message.type !== 'facts')
+      if (isFullScreen && !signal.aborted && state && message.type !== 'lab-info')
         redraw(renderWatchScreen(state, graph, timeline, log.slice(-MAX_VISIBLE_EVENTS)), colorize);
     };
     const restoreScreen = isFullScreen ? enterAlternateScreen() : undefined;

@@ -10,17 +10,17 @@ export interface CompletionCandidate {
 /** What can complete the last word of a command line. */
 export type CompletionTarget =
   /** One of a fixed list of words. */
-  | { readonly kind: 'words'; readonly words: readonly CompletionCandidate[] }
+  | { readonly kind: 'static'; readonly words: readonly CompletionCandidate[] }
   /** A value to look up in a lab or the file system. `prefix` precedes it in the same word, as in `--fault=`. */
   | {
-      readonly kind: 'thing';
+      readonly kind: 'dynamic';
       readonly source: CompletionSource;
       /** The positional arguments typed so far. */
       readonly positionals: readonly string[];
       readonly prefix: string;
     };
 
-const NOTHING: CompletionTarget = { kind: 'words', words: [] };
+const NOTHING: CompletionTarget = { kind: 'static', words: [] };
 
 /**
  * Determines what can complete a command line. `words` are the words after `lab`; the last is incomplete and may be
@@ -32,12 +32,12 @@ export function findCompletionTarget(
 ): CompletionTarget {
   const [first = '', ...rest] = words;
   if (rest.length === 0)
-    return { kind: 'words', words: [...commands.map(toCandidate), ...(first.startsWith('-') ? HELP : [])] };
+    return { kind: 'static', words: [...commands.map(toCandidate), ...(first.startsWith('-') ? HELP : [])] };
   const found = commands.find((v) => v.name === first);
   if (!found) return NOTHING;
   if ('run' in found) return findTargetInCommand(found, rest);
   const [second = '', ...more] = rest;
-  if (more.length === 0) return { kind: 'words', words: found.commands.map(toCandidate) };
+  if (more.length === 0) return { kind: 'static', words: found.commands.map(toCandidate) };
   const command = found.commands.find((v) => v.name === second);
   return command ? findTargetInCommand(command, more) : NOTHING;
 }
@@ -78,13 +78,13 @@ function findTargetInCommand(command: CliCommand, words: readonly string[]): Com
     const [name, value] = last.split('=', 2);
     const flag = value === undefined ? undefined : flags.find((f) => f.option.long === name);
     if (flag && takesValue(flag)) return getFlagValueTarget(flag, state.positionals, `${name}=`);
-    return { kind: 'words', words: [...getUnusedFlags(flags, state.flags), ...HELP] };
+    return { kind: 'static', words: [...getUnusedFlags(flags, state.flags), ...HELP] };
   }
   const declared: readonly Argument<unknown>[] = Object.values(command.arguments);
   const next =
     declared[state.positionals.length] ?? (declared.at(-1)?.syntax.includes('...') ? declared.at(-1) : undefined);
-  if (!next) return { kind: 'words', words: getUnusedFlags(flags, state.flags) };
-  return { kind: 'thing', source: next.completes, positionals: state.positionals, prefix: '' };
+  if (!next) return { kind: 'static', words: getUnusedFlags(flags, state.flags) };
+  return { kind: 'dynamic', source: next.completes, positionals: state.positionals, prefix: '' };
 }
 
 function consumeWord(command: CliCommand, flags: readonly Flag<unknown>[], state: ParseState, word: string): void {
@@ -130,6 +130,6 @@ function getFlagValueTarget(
   prefix: string,
 ): CompletionTarget {
   if (option.argChoices)
-    return { kind: 'words', words: option.argChoices.map((word) => ({ word: `${prefix}${word}`, help: '' })) };
-  return { kind: 'thing', source: completes, positionals, prefix };
+    return { kind: 'static', words: option.argChoices.map((word) => ({ word: `${prefix}${word}`, help: '' })) };
+  return { kind: 'dynamic', source: completes, positionals, prefix };
 }

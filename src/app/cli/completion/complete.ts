@@ -32,7 +32,7 @@ interface Completions {
 }
 
 async function getCompletions(target: CompletionTarget, typed: string): Promise<Completions> {
-  if (target.kind === 'words') return { mode: 'words', candidates: target.words };
+  if (target.kind === 'static') return { mode: 'words', candidates: target.words };
   const { source, positionals, prefix } = target;
   const value = typed.slice(prefix.length);
   if (source === 'file' || source === 'folder')
@@ -48,10 +48,10 @@ async function getCompletions(target: CompletionTarget, typed: string): Promise<
 }
 
 async function lookUpCandidates(
-  { source, positionals }: CompletionTarget & { kind: 'thing' },
+  { source, positionals }: CompletionTarget & { kind: 'dynamic' },
   typed: string,
 ): Promise<readonly CompletionCandidate[]> {
-  if (source === 'nothing') return [];
+  if (source === 'none') return [];
   const running =
     source === 'lab' ? [] : await (await import('../../../runtime/engine/quick-list.ts')).listRunningLabsQuickly();
   const names = running.map(({ name }) => ({ word: name, help: 'running' }));
@@ -71,7 +71,7 @@ async function lookUpCandidates(
       return values.completeNodes(lab).filter(({ help }) => help === 'client');
     case 'service':
       return lab.services.map(({ name, vip }) => ({ word: name, help: vip }));
-    case 'place':
+    case 'capture-point':
       return values.completeCaptureLocations(lab);
     case 'fault':
       return values.completeFaults(lab, typed);

@@ -15,7 +15,7 @@ export const secondKeywordRule: LintRule = {
   reason:
     'Each line holds one keyword and its values, and a brace starts a new line. keepalived treats a second keyword as extra values and silently ignores it: `TCP_CHECK { connect_timeout 1 connect_port 80 }` does not set a port. *Evidence:* keepalived 2.3.3 lists the check with the port of the real server.',
   instead: 'Put each keyword on a separate line.',
-  find: createKeywordFinder('second'),
+  find: createKeywordFinder('multiple'),
 };
 
 export const unknownKeywordRule: LintRule = {

@@ -152,7 +152,7 @@ export const replyDroppedRule: LintRule = {
     dedupeByNode(
       lab.services
         .flatMap(splitServiceByMode)
-        .filter((s) => getForwardingPath(s).replySender === 'others')
+        .filter((s) => getForwardingPath(s).replySender === 'real-server')
         .flatMap((service) =>
           service.realServers.flatMap(({ node }) =>
             findReturnPathDirectors(lab, service, node)

@@ -29,7 +29,7 @@ export const tunnelMtuRule: LintRule = {
           isTunnelled(parts[i] ?? service) ? modePaths : [],
         );
         const blocked = paths.find(({ legs }) => {
-          const [requestLeg, tunnelLeg] = legs.filter((leg) => leg.direction === 'there');
+          const [requestLeg, tunnelLeg] = legs.filter((leg) => leg.direction === 'request');
           const [firstHop, ...laterHops] = tunnelLeg?.hops ?? [];
           if (!requestLeg || !firstHop || laterHops.length === 0) return false;
           const pathMtu = getPathMtu(lab, laterHops);

@@ -15,7 +15,7 @@ export const drainInjector: FaultInjector = {
       : updateServerWeight(executor, node, (admin, service, realServer) => admin.setWeight(service, realServer, 0)),
   heal: (executor, { node }) =>
     getAnnouncingDomains(executor.lab, node).length > 0
-      ? configureFrr(executor, node, buildPreferenceCommands(executor.lab, node, 'usual'))
+      ? configureFrr(executor, node, buildPreferenceCommands(executor.lab, node, 'normal'))
       : updateServerWeight(executor, node, (admin, service, realServer) =>
           admin.restoreWeight(service, realServer, realServer.weight),
         ),

@@ -18,7 +18,7 @@ import { addBridgeRules, getFabricPorts, getFaultTableName, removeBridgeRules, s
 
 export const cutInjector: FaultInjector = {
   inject: (executor, f) => setLinkState(executor, f.node, f.segments, 'cut'),
-  heal: (executor, f) => setLinkState(executor, f.node, f.segments, 'mended'),
+  heal: (executor, f) => setLinkState(executor, f.node, f.segments, 'restored'),
 };
 
 export const muteInjector: FaultInjector = {

@@ -4,7 +4,7 @@ import { describeFaultLinks, getCarrierLossAdvertEffect, getLinkRoutingEffect } 
 
 /** Takes a link down in both directions. */
 export const cutFault: FaultDefinition = {
-  targetKind: 'wires',
+  targetKind: 'links',
   summary: 'take the link down in both directions',
   describe: (f) => [`the link of ${describeFaultLinks(f)} is cut`, `the link of ${describeFaultLinks(f)} is restored`],
   advertEffect: (f, vrrp, lab) => getCarrierLossAdvertEffect(f, vrrp, lab.vrrp),
@@ -14,5 +14,5 @@ export const cutFault: FaultDefinition = {
   isHarmlessOnBackup: true,
   maySkipGarpOnRecovery: (f, lab) => !getNode(lab, f.node).carrier,
   staysMaster: (f, lab) => !getNode(lab, f.node).carrier,
-  nodeEffect: () => 'runs',
+  nodeEffect: () => 'running',
 };

@@ -3,17 +3,17 @@ import { describeFaultLinks, getLinkRoutingEffect } from '../link-effects.ts';
 
 /** Drops a node's incoming traffic. */
 export const deafFault: FaultDefinition = {
-  targetKind: 'wires',
+  targetKind: 'links',
   summary: 'drop all traffic to the node; outgoing traffic is unaffected',
   describe: (f) => [
     `traffic to ${describeFaultLinks(f)} is dropped`,
     `traffic to ${describeFaultLinks(f)} is restored`,
   ],
-  advertEffect: () => 'go on',
+  advertEffect: () => 'continue',
   routingEffect: getLinkRoutingEffect,
   serverEffect: () => 'silent',
   isHarmlessOnBackup: false,
   maySkipGarpOnRecovery: () => true,
   staysMaster: () => true,
-  nodeEffect: () => 'runs',
+  nodeEffect: () => 'running',
 };

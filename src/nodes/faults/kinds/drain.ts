@@ -8,11 +8,11 @@ export const drainFault: FaultDefinition = {
   summary:
     'set a real server to weight 0 on every director, keeping open connections; or give a director the maximum OSPF metric',
   describe: ({ node }) => [`${node} is drained`, `${node} is returned to service`],
-  advertEffect: () => 'go on',
+  advertEffect: () => 'continue',
   routingEffect: () => 'notified',
-  serverEffect: () => 'keeps',
+  serverEffect: () => 'draining',
   isHarmlessOnBackup: false,
   maySkipGarpOnRecovery: () => false,
   staysMaster: () => true,
-  nodeEffect: () => 'runs',
+  nodeEffect: () => 'running',
 };

@@ -13,10 +13,10 @@ export const hangFault: FaultDefinition = {
   describe: (f) => [`${describeFaultTarget(f)} hangs`, `${describeFaultTarget(f)} resumes`],
   // keepalived blocks on a hung data plane, so it goes silent instead of resigning.
   advertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'stop', dataPlane: 'stop' }),
-  routingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'silent beside BFD'),
-  serverEffect: () => 'accepts',
+  routingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'silent-bfd-up'),
+  serverEffect: () => 'unresponsive',
   isHarmlessOnBackup: true,
   maySkipGarpOnRecovery: () => false,
   staysMaster: () => true,
-  nodeEffect: (f) => (f.program === KERNEL_PROGRAM ? 'stalls' : 'runs'),
+  nodeEffect: (f) => (f.program === KERNEL_PROGRAM ? 'stalled' : 'running'),
 };

@@ -13,9 +13,9 @@ export const killFault: FaultDefinition = {
   describe: (f) => [`${describeFaultTarget(f)} is killed`, `${describeFaultTarget(f)} is restarted`],
   advertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'stop', dataPlane: 'resign' }),
   routingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'silent'),
-  serverEffect: (f) => (f.program === undefined ? 'silent' : 'refuses'),
+  serverEffect: (f) => (f.program === undefined ? 'silent' : 'refusing'),
   isHarmlessOnBackup: true,
   maySkipGarpOnRecovery: () => false,
   staysMaster: () => false,
-  nodeEffect: (f) => (targetsEntireNode(f) ? 'ends' : 'runs'),
+  nodeEffect: (f) => (targetsEntireNode(f) ? 'exited' : 'running'),
 };

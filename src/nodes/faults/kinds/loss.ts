@@ -3,7 +3,7 @@ import { describeFaultLinks } from '../link-effects.ts';
 
 /** Drops a percentage of the frames to and from a node. */
 export const lossFault: FaultDefinition = {
-  targetKind: 'wires',
+  targetKind: 'links',
   amount: {
     expects: 'a percentage such as 10%',
     defaultValue: '10%',
@@ -14,11 +14,11 @@ export const lossFault: FaultDefinition = {
     `${describeFaultLinks(f)} has ${f.amount} packet loss`,
     `${describeFaultLinks(f)} no longer has packet loss`,
   ],
-  advertEffect: () => 'go on',
-  routingEffect: () => 'stays',
-  serverEffect: () => 'open',
+  advertEffect: () => 'continue',
+  routingEffect: () => 'unchanged',
+  serverEffect: () => 'unbounded',
   isHarmlessOnBackup: false,
   maySkipGarpOnRecovery: () => false,
   staysMaster: () => true,
-  nodeEffect: () => 'runs',
+  nodeEffect: () => 'running',
 };

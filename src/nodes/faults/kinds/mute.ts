@@ -3,7 +3,7 @@ import { describeFaultLinks, getBlockedLinkAdvertEffect, getLinkRoutingEffect } 
 
 /** Drops a node's outgoing traffic. */
 export const muteFault: FaultDefinition = {
-  targetKind: 'wires',
+  targetKind: 'links',
   summary: 'drop all traffic from the node; incoming traffic is unaffected',
   describe: (f) => [
     `traffic from ${describeFaultLinks(f)} is dropped`,
@@ -15,5 +15,5 @@ export const muteFault: FaultDefinition = {
   isHarmlessOnBackup: true,
   maySkipGarpOnRecovery: () => true,
   staysMaster: () => true,
-  nodeEffect: () => 'runs',
+  nodeEffect: () => 'running',
 };

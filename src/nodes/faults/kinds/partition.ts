@@ -9,12 +9,12 @@ export const partitionFault: FaultDefinition = {
   advertEffect: (f, vrrp) => {
     const pair = vrrp.members.filter((m) => [f.node, f.other].includes(m.node));
     // Two partitioned backups both still receive the master's adverts.
-    return pair.length === 2 && getPreferredMasters(vrrp).some((m) => pair.includes(m)) ? 'split' : 'go on';
+    return pair.length === 2 && getPreferredMasters(vrrp).some((m) => pair.includes(m)) ? 'split' : 'continue';
   },
-  routingEffect: () => 'stays',
-  serverEffect: () => 'open',
+  routingEffect: () => 'unchanged',
+  serverEffect: () => 'unbounded',
   isHarmlessOnBackup: false,
   maySkipGarpOnRecovery: () => true,
   staysMaster: () => true,
-  nodeEffect: () => 'runs',
+  nodeEffect: () => 'running',
 };

@@ -7,10 +7,10 @@ export const pauseFault: FaultDefinition = {
   describe: ({ node }) => [`${node} is paused`, `${node} is resumed`],
   advertEffect: () => 'stop',
   routingEffect: () => 'silent',
-  serverEffect: () => 'accepts',
+  serverEffect: () => 'unresponsive',
   isHarmlessOnBackup: true,
   // Client traffic can fill a frozen node's receive queue, so the other master's adverts may be dropped.
   maySkipGarpOnRecovery: () => true,
   staysMaster: () => true,
-  nodeEffect: () => 'stalls',
+  nodeEffect: () => 'stalled',
 };

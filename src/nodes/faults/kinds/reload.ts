@@ -13,12 +13,12 @@ export const reloadFault: FaultDefinition = {
           `keepalived on ${node} is reloaded with its original configuration`,
         ]
       : [`keepalived on ${node} is reloaded`, `keepalived on ${node} is reloaded again`],
-  advertEffect: () => 'go on',
-  routingEffect: () => 'stays',
-  serverEffect: () => 'open',
+  advertEffect: () => 'continue',
+  routingEffect: () => 'unchanged',
+  serverEffect: () => 'unbounded',
   losslessReason: 'a reload must not interrupt the service',
   isHarmlessOnBackup: true,
   maySkipGarpOnRecovery: () => false,
   staysMaster: () => true,
-  nodeEffect: () => 'runs',
+  nodeEffect: () => 'running',
 };
