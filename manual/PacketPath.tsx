@@ -26,7 +26,7 @@ function PacketPathView({ lab, checkId, showHops = true }: PacketPathProps) {
     ...lab.snat.map((rule) => buildSnatWalkthrough(lab, rule)),
   ];
   return (
-    <div class="walked">
+    <div class="walkthrough">
       <TopologyDiagram diagram={buildDiagram(lab)} name={lab.name} />
       {showHops && traces.map((trace) => <Hops trace={trace} checkId={checkId} />)}
     </div>
@@ -67,9 +67,9 @@ function Hops({ trace, checkId }: { trace: PacketWalkthrough; checkId: string | 
                 <span class="muted"> ({reason})</span>
               </p>
             ))}
-            {leg.checks.map(({ id, expected: promised }) => (
+            {leg.checks.map(({ id, expected }) => (
               <p class="proof">
-                verified by <a href={`${getCheckPageName(id)}.html`}>{id}</a>: {promised}
+                verified by <a href={`${getCheckPageName(id)}.html`}>{id}</a>: {expected}
               </p>
             ))}
           </li>

@@ -14,12 +14,12 @@ interface CheckUsage {
 function collectCheckUsage(): ReadonlyMap<string, CheckUsage> {
   const usageById = new Map<string, { expectations: string[]; labs: string[] }>();
   for (const [name, lab] of catalogue)
-    for (const { id, expected: promised } of lab.scenario.flatMap((step) => declareStepChecks(lab, step))) {
+    for (const { id, expected } of lab.scenario.flatMap((step) => declareStepChecks(lab, step))) {
       const entry = usageById.get(id) ?? { expectations: [], labs: [] };
       usageById.set(id, entry);
       if (entry.labs.at(-1) !== name) {
         entry.labs.push(name);
-        entry.expectations.push(promised);
+        entry.expectations.push(expected);
       }
     }
   return new Map([...usageById].sort(([a], [b]) => a.localeCompare(b)));

@@ -235,16 +235,16 @@ interface MetricSamples {
   readonly uncertainty: number;
 }
 
-function collectSamples(checkPair: CheckPair, figure: MetricKey, probeIntervalMs: number): MetricSamples | undefined {
-  const values = (results: readonly CheckResult[]) => results.flatMap((r) => r.metrics?.[figure] ?? []);
+function collectSamples(checkPair: CheckPair, metric: MetricKey, probeIntervalMs: number): MetricSamples | undefined {
+  const values = (results: readonly CheckResult[]) => results.flatMap((r) => r.metrics?.[metric] ?? []);
   const a = values(checkPair.before);
   const b = values(checkPair.after);
   if (a.length === 0 || b.length === 0) return undefined;
   const lagMs = Math.max(0, ...[...checkPair.before, ...checkPair.after].flatMap((r) => r.metrics?.['maxLagMs'] ?? []));
-  const { probed }: MetricDefinition = METRICS[figure];
+  const { probed }: MetricDefinition = METRICS[metric];
   return {
     checkPair,
-    metric: figure,
+    metric,
     beforeValues: a,
     afterValues: b,
     uncertainty: probed ? probeIntervalMs + lagMs : 0,
@@ -252,7 +252,7 @@ function collectSamples(checkPair: CheckPair, figure: MetricKey, probeIntervalMs
 }
 
 function detectMetricChange(
-  { checkPair, metric: figure, beforeValues, afterValues, uncertainty: error }: MetricSamples,
+  { checkPair, metric, beforeValues, afterValues, uncertainty }: MetricSamples,
   threshold: number,
 ): MetricChange | undefined {
   const [before, after] = [beforeValues, afterValues].map((values) => computeDistribution(values)?.median ?? 0) as [
@@ -260,19 +260,19 @@ function detectMetricChange(
     number,
   ];
   const pValue = rankSumPValue(beforeValues, afterValues);
-  if (pValue > threshold || Math.abs(after - before) <= error) return undefined;
+  if (pValue > threshold || Math.abs(after - before) <= uncertainty) return undefined;
   return {
     kind: 'metric',
     lab: checkPair.lab,
     check: checkPair.check,
-    metric: METRICS[figure].name,
-    unit: METRICS[figure].unit,
+    metric: METRICS[metric].name,
+    unit: METRICS[metric].unit,
     direction: after > before ? 'worse' : 'better',
     before,
     after,
     runs: [beforeValues.length, afterValues.length],
     pValue,
-    uncertainty: error,
+    uncertainty,
   };
 }
 

@@ -9,6 +9,7 @@ import { formatJunit } from '../verify/results/report.ts';
 import type { Report } from '../verify/results/report-types.ts';
 import { DURATIONS_FILE, formatDurations, getLabDurationsMs } from './durations.ts';
 import {
+  compareStrings,
   findInvalidLabNames,
   findShardMismatch,
   getReportSubfolder,
@@ -74,9 +75,7 @@ function getEvidenceFolder(folder: string, report: Report, isMerged: boolean): s
 export function writeMergedFolder(out: string, { stored, missing }: MergedReports): readonly Report[] {
   const entries = existsSync(out) ? readdirSync(out) : [];
   if (entries.length > 0) throw new Failure('folder-not-empty', { folder: out });
-  const reports = [...stored.map((k) => k.report), ...missing].sort((a, b) =>
-    a.lab < b.lab ? -1 : a.lab > b.lab ? 1 : 0,
-  );
+  const reports = [...stored.map((k) => k.report), ...missing].sort((a, b) => compareStrings(a.lab, b.lab));
   // A merged report that was saved without evidence has its results in the parent folder.
   const sources = stored.flatMap(({ folder }) => listRegularFiles(existsSync(folder) ? folder : dirname(folder)));
   const modes = getDerivedModes(sources, out);
@@ -104,7 +103,7 @@ function mergeEventLogs(stored: readonly StoredReport[]): string {
       .flatMap((line) => parseEventLine(line, getReportSubfolder(report).replaceAll(sep, '/')));
   });
   return lines
-    .sort((a, b) => (a.at < b.at ? -1 : a.at > b.at ? 1 : 0))
+    .sort((a, b) => compareStrings(a.at, b.at))
     .map((line) => `${toPrintableJson(line)}\n`)
     .join('');
 }

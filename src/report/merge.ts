@@ -65,8 +65,10 @@ function groupTestsByLab(found: readonly StoredReport[]): ReadonlyMap<string, re
   return new Map([...labs].sort(([a], [b]) => compareStrings(a, b)));
 }
 
-function compareStrings(a: string, b: string): number {
-  return a === b ? 0 : a < b ? -1 : 1;
+/** Orders strings by code unit, so that the result does not depend on the locale. */
+export function compareStrings(a: string, b: string): number {
+  if (a === b) return 0;
+  return a < b ? -1 : 1;
 }
 
 /** The runs of a repeated test share a parent folder. */

@@ -53,8 +53,8 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.
 
   it('opens from a file without network requests or console errors', async () => {
     const { page, events, close } = await open('#fnat-keepalived');
-    await page.hover('.ways button');
-    expect(await page.locator('.way').count()).toBe(6);
+    await page.hover('.paths button');
+    expect(await page.locator('.path').count()).toBe(6);
     await page.hover('.timeline svg');
     expect(await page.locator('.readout').textContent()).toMatch(/^[+−]\d+\.\d{3} s: /);
     expect(events.filter((line) => !line.startsWith('file:'))).toEqual([]);

@@ -30,12 +30,12 @@ function expandAll({ document }: JsdomPage): void {
 describe('multi-lab report', () => {
   it('starts with the verdict, the counts and the reasons for failures', async () => {
     const page = await open(data);
-    expect(getTexts(page, 'h1')).toEqual(['Promises are broken (failed)']);
+    expect(getTexts(page, 'h1')).toEqual(['Some checks failed (failed)']);
     expect(getTexts(page, '.tile-failed')).toEqual(['failed5']);
     expect(getTexts(page, '.problem')[1]).toMatch(
-      /dr-one-arm › dr\.bypass web192\.168\.100\.254 to .*; promised: real servers reply from 192\.168\.100\.254 directly/,
+      /dr-one-arm › dr\.bypass web192\.168\.100\.254 to .*; expected: real servers reply from 192\.168\.100\.254 directly/,
     );
-    expect(getTexts(page, '.facts')[0]).toContain('Load balancerskernel LVS (3 nodes)');
+    expect(getTexts(page, '.environment')[0]).toContain('Load balancerskernel LVS (3 nodes)');
     expect(getTexts(page, '.labs tbody th a')).toEqual(['failed: dr-one-arm', 'passed: fnat-keepalived']);
     expect(getTexts(page, '.dot-row')[0]).toContain('fnat-keepalived: lb1 killed');
   });
@@ -63,8 +63,8 @@ describe('multi-lab report', () => {
 
   it('shows the packets of a check and marks the offending ones', async () => {
     const page = await open(data, '#dr-one-arm');
-    expect(getTexts(page, '.frames caption')).toContain('6 of the frames that decided it, 3 not as promised');
-    expect(new Set(getTexts(page, '.frames tr.wrong td:first-child'))).toEqual(new Set(['wrong']));
+    expect(getTexts(page, '.frames caption')).toContain('6 of the frames used as evidence, 3 unexpected');
+    expect(new Set(getTexts(page, '.frames tr.unexpected td:first-child'))).toEqual(new Set(['unexpected']));
   });
 
   it('links to search results from all labs', async () => {
@@ -88,21 +88,21 @@ describe('multi-lab report', () => {
 describe('single-lab report', () => {
   it('shows the diagram, annotated timeline, steps, tables and files on one page', async () => {
     const page = await open(singleLabData);
-    expect(getTexts(page, 'h1')).toEqual(['All promises hold (passed)']);
+    expect(getTexts(page, 'h1')).toEqual(['All checks passed (passed)']);
     expect(getTexts(page, '.box-name')).toEqual(['client', 'lb1', 'lb2', 'rs1', 'rs2']);
-    expect(getTexts(page, '.outage-words')[0]).toMatch(
-      /^failover\.outage web: \d\.\d\d s of at most 3\.69 s = 3 × 1\.00 s \+ \(256 − 80\)\/256 × 1\.00 s, margin 1\.00 s$/,
+    expect(getTexts(page, '.outage-summary')[0]).toMatch(
+      /^failover\.outage web: \d\.\d\d s, budget 3\.69 s = 3 × 1\.00 s \+ \(256 − 80\)\/256 × 1\.00 s, margin 1\.00 s$/,
     );
     expect(getTexts(page, '.event')).toEqual(['lb1 killed', 'lb1 started again']);
-    expect(getTexts(page, '.fold > summary')).toContain('Service tables (2)');
+    expect(getTexts(page, '.collapsible > summary')).toContain('Service tables (2)');
     const links = [...page.document.querySelectorAll('.files a')].map((a) => a.getAttribute('href'));
     expect(links).toContain('./fnat-keepalived/lan.pcap');
   });
 
   it('shows the packet path while its button is focused or pressed', async () => {
     const page = await open(singleLabData);
-    const button = page.document.querySelector('.ways button') as HTMLButtonElement;
-    const pathCount = () => page.document.querySelectorAll('.way').length;
+    const button = page.document.querySelector('.paths button') as HTMLButtonElement;
+    const pathCount = () => page.document.querySelectorAll('.path').length;
     expect(pathCount()).toBe(0);
     button.focus();
     await page.waitForRender();

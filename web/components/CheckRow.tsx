@@ -22,7 +22,7 @@ export function CheckRow({ check, anchor, open, current }: CheckRowProps) {
           <VerdictMark verdict={check.verdict} />
           <code class="check-id">{check.id}</code>
           <span class="check-subject">{check.subject}</span>
-          <span class="check-seen">{check.actual}</span>
+          <span class="check-actual">{check.actual}</span>
           <span class="check-ms">{formatMs(check.durationMs)}</span>
         </summary>
         <div class="check-body">
@@ -33,7 +33,7 @@ export function CheckRow({ check, anchor, open, current }: CheckRowProps) {
             </div>
             <div>
               <dt>Actual</dt>
-              <dd class="seen">{check.actual}</dd>
+              <dd class="actual">{check.actual}</dd>
             </div>
             {check.evidence.length > 0 && (
               <div>
@@ -67,7 +67,7 @@ export function CheckRow({ check, anchor, open, current }: CheckRowProps) {
 /** Metrics that are counts. All others are durations. */
 const COUNT_METRICS = new Set(['lost', 'attempts', 'flaps', 'flows', 'flowsBroken', 'streamLost', 'streamDuplicates']);
 
-/** Converts `firstLossAfter` to `first loss after`. */
+/** Converts `firstLossMs` to `first loss`. */
 function humanize(name: string): string {
   return name.replace(/Ms$/, '').replace(/[A-Z]/g, (c) => ` ${c.toLowerCase()}`);
 }
@@ -79,7 +79,7 @@ function Metrics({ metrics }: Pick<CheckPage, 'metrics'>) {
     <div>
       <dt>Metrics</dt>
       <dd>
-        <ul class="figures">
+        <ul class="metrics">
           {entries.map(([name, value]) => (
             <li>
               <span class="muted">{humanize(name)}</span> {COUNT_METRICS.has(name) ? value : formatMs(value)}

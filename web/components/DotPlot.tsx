@@ -46,14 +46,14 @@ export function DotPlot({ rows }: { rows: readonly DotRow[] }) {
                 <text class="lane-name" x="8" y={y - 2}>
                   {truncate(row.name, 44)}
                 </text>
-                <text class="lane-about" x="8" y={y + 12}>
+                <text class="lane-details" x="8" y={y + 12}>
                   {truncate(row.description, 52)}
                 </text>
                 <text class="outage-label" x={RIGHT + 10} y={y + 4}>
                   {formatRange(row)}
                 </text>
               </a>
-              <line class="base" x1={LEFT} x2={RIGHT} y1={y} y2={y} />
+              <line class="baseline" x1={LEFT} x2={RIGHT} y1={y} y2={y} />
               {row.budgetMs !== undefined && (
                 <>
                   <rect

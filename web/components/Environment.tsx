@@ -14,7 +14,7 @@ export function Environment({
   return (
     <section aria-labelledby="environment">
       <h2 id="environment">Environment</h2>
-      <dl class="facts">
+      <dl class="environment">
         {entries.map(({ label, values }) => (
           <div>
             <dt>{label}</dt>
@@ -25,7 +25,7 @@ export function Environment({
         ))}
       </dl>
       {software.length > 0 && (
-        <details class="fold">
+        <details class="collapsible">
           <summary>Programs in the image ({software.length})</summary>
           <ul class="software">
             {software.map((line) => (

@@ -45,7 +45,7 @@ export function Frames({ frames, name, caption }: FramesProps) {
           </thead>
           <tbody>
             {frames.map((frame) => (
-              <tr class={frame.isUnexpected ? 'wrong' : undefined}>
+              <tr class={frame.isUnexpected ? 'unexpected' : undefined}>
                 {unexpectedCount > 0 && (
                   <td>
                     <VerdictMark verdict={frame.isUnexpected ? 'failed' : 'passed'} label={false} />

@@ -34,7 +34,7 @@ export function Problems({ id, title, problems, showLabNames }: ProblemsProps) {
                 <code>{problem.name}</code>
               </a>
               {problem.count > 1 && <span class="muted"> and {problem.count - 1} more</span>}
-              <p class="why">{problem.reason}</p>
+              <p class="reason">{problem.reason}</p>
             </div>
           </li>
         ))}

@@ -18,12 +18,12 @@ export function TimelineLane({ lane, x, top, right }: TimelineLaneProps) {
   return (
     <g class="lane">
       <text class="lane-name" x="8" y={middle + 4}>
-        {lane.node} <tspan class="lane-about">{lane.instance}</tspan>
+        {lane.node} <tspan class="lane-details">{lane.instance}</tspan>
       </text>
-      <line class="base" x1="132" x2={right} y1={middle} y2={middle} />
+      <line class="baseline" x1="132" x2={right} y1={middle} y2={middle} />
       {lane.activeIntervals.map((r) => (
         <rect
-          class={lane.isRealServer ? 'reign reign-serves' : 'reign'}
+          class={lane.isRealServer ? 'interval interval-serving' : 'interval'}
           x={px(x(r.startMs))}
           y={middle - 7}
           width={px(Math.max(2, x(r.endMs) - x(r.startMs)))}

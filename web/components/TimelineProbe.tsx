@@ -19,12 +19,12 @@ export function TimelineProbe({ probe, x, top, right }: TimelineProbeProps) {
       <text class="lane-name" x="8" y={baseline - 22}>
         {probe.client === '' ? 'client' : probe.client}
       </text>
-      <text class="lane-about" x="8" y={baseline - 7}>
+      <text class="lane-details" x="8" y={baseline - 7}>
         new connections
       </text>
-      <line class="base" x1="132" x2={right} y1={baseline} y2={baseline} />
+      <line class="baseline" x1="132" x2={right} y1={baseline} y2={baseline} />
       <path
-        class="answered"
+        class="responded"
         d={drawLatencyBars(
           newAttempts.filter((a) => a.ok),
           x,
@@ -43,11 +43,11 @@ export function TimelineProbe({ probe, x, top, right }: TimelineProbeProps) {
       />
       {heldAttempts.length > 0 && (
         <>
-          <text class="lane-about" x="8" y={baseline + 16}>
+          <text class="lane-details" x="8" y={baseline + 16}>
             held connections
           </text>
           <path
-            class="answered"
+            class="responded"
             d={drawVerticalLines(
               heldAttempts.filter((a) => a.ok).map((a) => a.timeMs),
               x,

@@ -102,7 +102,7 @@ export function TimelineView({ timeline, name }: { timeline: Timeline; name: str
 function OutageSummary({ outage }: { outage: OutagePage }) {
   const checkId = outage.check.split(':')[0] ?? '';
   return (
-    <span class="outage-words">
+    <span class="outage-summary">
       <code>{checkId}</code> {outage.subject}:{' '}
       <strong class={`text-${outage.verdict}`}>{formatMs(outage.outageMs)}</strong>
       {outage.budgetMs === undefined
@@ -117,7 +117,7 @@ function Legend({ lanes, tables, outage }: { lanes: boolean; tables: boolean; ou
   return (
     <ul class="legend" aria-label="Legend">
       <li>
-        <i class="key key-answered" /> response (height shows latency)
+        <i class="key key-responded" /> response (height shows latency)
       </li>
       <li>
         <i class="key key-lost" /> lost
@@ -130,7 +130,7 @@ function Legend({ lanes, tables, outage }: { lanes: boolean; tables: boolean; ou
       {lanes && (
         <>
           <li>
-            <i class="key key-reign" /> master
+            <i class="key key-master" /> master
           </li>
           <li>
             <i class="key key-advert" /> advert
@@ -142,7 +142,7 @@ function Legend({ lanes, tables, outage }: { lanes: boolean; tables: boolean; ou
       )}
       {tables && (
         <li>
-          <i class="key key-serves" /> real server in the table
+          <i class="key key-serving" /> real server in the table
         </li>
       )}
     </ul>

@@ -32,20 +32,20 @@ export function Topology({ diagram, name, badges = {}, flows = {}, initialPath }
           aria-label={describeTopology(diagram, badges)}
         >
           {diagram.segments.map((segment) => (
-            <g class="wire">
+            <g class="segment">
               <line x1={segment.from} x2={segment.to} y1={segment.y} y2={segment.y} />
-              <text class="wire-name" x="20" y={segment.y - 2}>
+              <text class="segment-name" x="20" y={segment.y - 2}>
                 {segment.name}
               </text>
               {segment.details.map((line, i) => (
-                <text class="wire-about" x="20" y={segment.y + 13 + i * 14}>
+                <text class="segment-details" x="20" y={segment.y + 13 + i * 14}>
                   {line}
                 </text>
               ))}
             </g>
           ))}
           {diagram.links.map((link) => (
-            <g class="stem">
+            <g class="link">
               <line x1={link.x} x2={link.x} y1={link.from} y2={link.to} />
               <circle cx={link.x} cy={link.to} r="4" />
               {link.labels.map((label, i) => (
@@ -54,10 +54,10 @@ export function Topology({ diagram, name, badges = {}, flows = {}, initialPath }
             </g>
           ))}
           {activePath?.requests.map((line) => (
-            <path class="way way-request" d={toSvgPath(line, -3)} />
+            <path class="path path-request" d={toSvgPath(line, -3)} />
           ))}
           {activePath?.replies.map((line) => (
-            <path class="way way-reply" d={toSvgPath(line, 3)} />
+            <path class="path path-reply" d={toSvgPath(line, 3)} />
           ))}
           {diagram.boxes.map((box) => (
             <g class={`box box-${box.kind}`}>
@@ -67,7 +67,7 @@ export function Topology({ diagram, name, badges = {}, flows = {}, initialPath }
               </text>
               {badges[box.name] && (
                 <text
-                  class={`box-sign sign-${badges[box.name]?.tone}`}
+                  class={`box-badge badge-${badges[box.name]?.tone}`}
                   text-anchor="end"
                   x={box.x + box.width - 12}
                   y={box.y + 18}
@@ -86,7 +86,7 @@ export function Topology({ diagram, name, badges = {}, flows = {}, initialPath }
         </svg>
       </Scroll>
       {diagram.paths.length > 0 && (
-        <ul class="ways" aria-label="Packet paths">
+        <ul class="paths" aria-label="Packet paths">
           {diagram.paths.map((path, i) => (
             <li>
               <button
@@ -100,10 +100,10 @@ export function Topology({ diagram, name, badges = {}, flows = {}, initialPath }
                 onClick={() => setPinned(pinned === i ? undefined : i)}
               >
                 <strong>{path.title}</strong>
-                <span class="way-words way-words-request">{path.request}</span>
-                <span class="way-words way-words-reply">{path.reply}</span>
+                <span class="path-text path-text-request">{path.request}</span>
+                <span class="path-text path-text-reply">{path.reply}</span>
                 {flows[path.service]?.map((flow) => (
-                  <span class="way-words way-words-now">{flow}</span>
+                  <span class="path-text path-text-traffic">{flow}</span>
                 ))}
               </button>
             </li>

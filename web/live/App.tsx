@@ -75,7 +75,7 @@ export function App() {
           {error ?? state.lastResult?.text ?? (isConnected ? 'connected' : 'connecting')}
         </span>
       </header>
-      <div class="frame frame-several">
+      <div class="layout layout-with-sidebar">
         <LabList
           labs={state.labs?.labs ?? []}
           availableLabs={state.labs?.available ?? []}

@@ -20,7 +20,7 @@ export function Dock({ shells, terminals, send, onClose }: DockProps) {
     <section class="dock" aria-label="Shells">
       <ul class="dock-tabs">
         {shells.map(({ shell, lab, node }) => (
-          <li key={shell} class={shell === visibleShell ? 'dock-tab seen' : 'dock-tab'}>
+          <li key={shell} class={shell === visibleShell ? 'dock-tab active' : 'dock-tab'}>
             <button type="button" aria-pressed={shell === visibleShell} onClick={() => setSelected(shell)}>
               {node} <span class="muted">{lab}</span>
             </button>

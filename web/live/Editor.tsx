@@ -5,6 +5,7 @@ import { keymap } from '@codemirror/view';
 import { basicSetup, EditorView } from 'codemirror';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { EditorDiagnostic, FileView } from '../../src/app/live/messages.ts';
+import { formatCountWithNoun } from '../components/format.ts';
 import type { LiveConnection } from './connection.ts';
 import { toCodeMirrorDiagnostics, toDocumentOffset } from './diagnostics.ts';
 import { labFileHighlighting } from './highlight.ts';
@@ -113,12 +114,12 @@ export function Editor({ lab, file, validation, canStart, send, onClose }: Edito
       )}
       <div class="editor" ref={container} />
       <p class={errorCount > 0 ? 'state-bad' : 'muted'} role="status">
-        {errorCount === 0 ? 'valid' : errorCount === 1 ? '1 error' : `${errorCount} errors`}
+        {errorCount === 0 ? 'valid' : formatCountWithNoun(errorCount, 'error')}
       </p>
-      <ul class="remarks">
+      <ul class="diagnostics">
         {diagnostics.map((diagnostic) => (
           <li key={`${diagnostic.line}:${diagnostic.column} ${diagnostic.message}`}>
-            <button type="button" class={`remark remark-${diagnostic.kind}`} onClick={() => jumpTo(diagnostic)}>
+            <button type="button" class={`diagnostic diagnostic-${diagnostic.kind}`} onClick={() => jumpTo(diagnostic)}>
               <span class="muted">line {diagnostic.line}</span> {diagnostic.message}
             </button>
           </li>

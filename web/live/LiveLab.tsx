@@ -20,7 +20,7 @@ export interface LiveLabProps {
 
 /** The live view of a lab: topology, client traffic, service tables, faults, events, tests and the file editor. */
 export function LiveLab({ lab, hasLabFile, page }: LiveLabProps) {
-  const { name, facts, state, timeline, log, test, output, packets, file, validation } = lab;
+  const { name, info, state, timeline, log, test, output, packets, file, validation } = lab;
   const { send } = page;
   const isRunning = state?.status === 'running';
   const isDown = state?.status === 'gone';
@@ -54,7 +54,7 @@ export function LiveLab({ lab, hasLabFile, page }: LiveLabProps) {
           )}
         </span>
       </div>
-      {facts && <p class="muted">{facts.source}</p>}
+      {info && <p class="muted">{info.source}</p>}
       {state?.problem !== undefined && <p class="notice">{state.problem}</p>}
       {file && (
         <Editor
@@ -67,7 +67,7 @@ export function LiveLab({ lab, hasLabFile, page }: LiveLabProps) {
           onClose={page.closeFile}
         />
       )}
-      {!isDown && facts && state && (
+      {!isDown && info && state && (
         <>
           <section aria-labelledby="strip-title">
             <h2 id="strip-title">
@@ -78,18 +78,18 @@ export function LiveLab({ lab, hasLabFile, page }: LiveLabProps) {
             )}
           </section>
           <Topology
-            diagram={facts.picture}
+            diagram={info.picture}
             name={name}
             badges={buildNodeBadges(state)}
             flows={describeServiceTraffic(state.tables)}
           />
-          <Faults lab={name} faults={facts.faults} active={state.activeChanges} send={send} />
+          <Faults lab={name} faults={info.faults} active={state.activeChanges} send={send} />
           <Nodes lab={name} nodes={state.nodes} active={state.activeChanges} output={output} page={page} />
           <Tables lab={name} tables={state.tables} send={send} />
         </>
       )}
       <TestPanel lab={name} test={test} enabled={isRunning} page={page} />
-      <Capture lab={name} segments={facts?.segments ?? []} packets={packets} enabled={isRunning} page={page} />
+      <Capture lab={name} segments={info?.segments ?? []} packets={packets} enabled={isRunning} page={page} />
       <Log log={log} />
     </div>
   );

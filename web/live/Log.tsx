@@ -5,7 +5,7 @@ export function Log({ log }: { log: readonly LogEntry[] }) {
   return (
     <section aria-labelledby="log-title">
       <h2 id="log-title">Events</h2>
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: what scrolls must be reachable by keyboard (WCAG 2.1.1) */}
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a scrollable region must be reachable by keyboard (WCAG 2.1.1) */}
       <ul class="log" tabIndex={0} aria-labelledby="log-title">
         {[...log].reverse().map((entry) => (
           <li>

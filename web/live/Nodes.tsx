@@ -61,7 +61,7 @@ export function Nodes({ lab, nodes, active, output, page }: NodesProps) {
           <figcaption>
             Output of <strong>{output.node}</strong>
           </figcaption>
-          {/* biome-ignore lint/a11y/noNoninteractiveTabindex: what scrolls must be reachable by keyboard (WCAG 2.1.1) */}
+          {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a scrollable region must be reachable by keyboard (WCAG 2.1.1) */}
           <pre class="output" tabIndex={0}>
             {output.text}
           </pre>

@@ -71,11 +71,12 @@ export function getCursorContext(text: string): CursorContext {
     }
     scanFlowCollections(rest, open);
   }
-  const inner = open.flatMap(({ isList, key }) => (isList ? ['-'] : key === undefined ? [] : [key]));
+  const inner = open.flatMap(({ isList, key }) => (isList ? ['-'] : (key ?? [])));
   const last = open.at(-1);
+  const isValueNext = last ? last.isList || last.key !== undefined : expectsValue;
   return {
     path: [...block.map((b) => b.key), ...inner],
-    next: last ? (last.isList || last.key !== undefined ? 'value' : 'key') : expectsValue ? 'value' : 'key',
+    next: isValueNext ? 'value' : 'key',
   };
 }
 
@@ -133,7 +134,8 @@ export function getCompletionHints(schema: EditorSchema, { path, next }: CursorC
         description: child.description ?? '',
         suffix: ': ',
       }));
-    const values = s.enum ?? (s.const !== undefined ? [s.const] : s.type === 'boolean' ? [true, false] : []);
+    const typeValues = s.type === 'boolean' ? [true, false] : [];
+    const values = s.enum ?? (s.const === undefined ? typeValues : [s.const]);
     return values.map((value) => ({ label: `${value}`, description: '', suffix: '' }));
   });
   return [...new Map(hints.map((hint) => [hint.label, hint])).values()];

@@ -1,6 +1,6 @@
 import type { LiveConnection } from './connection.ts';
 
-/** What a lab's view can have done by the page around it. */
+/** Actions that the page provides to a lab view. */
 export interface PageActions extends Pick<LiveConnection, 'send'> {
   readonly download: (path: string, name: string) => void;
   readonly openShell: (node: string) => void;

@@ -12,7 +12,7 @@ import type { FramePage, Timeline } from '../../src/report/page/data.ts';
 /** Client-side state of the selected lab. */
 export interface LabViewState {
   readonly name: string;
-  readonly facts?: StaticLabInfo;
+  readonly info?: StaticLabInfo;
   readonly state?: LiveState;
   readonly timeline?: Timeline;
   readonly log: readonly LogEntry[];
@@ -59,7 +59,7 @@ function reduceLabState(
 ): LabViewState {
   switch (message.type) {
     case 'lab-info':
-      return { ...lab, facts: message.info };
+      return { ...lab, info: message.info };
     case 'state':
       return { ...lab, state: message.state };
     case 'timeline':

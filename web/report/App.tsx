@@ -44,7 +44,7 @@ export function App({ data }: { data: PageData }) {
         </a>
         <FilterBar filter={filter} counts={sumCounts(visibleLabs)} onChange={setFilter} />
       </header>
-      <div class={hasMultipleLabs ? 'frame frame-several' : 'frame'}>
+      <div class={hasMultipleLabs ? 'layout layout-with-sidebar' : 'layout'}>
         {hasMultipleLabs && <Sidebar labs={data.labs.filter((l) => labMatchesFilter(filter, l))} current={lab?.name} />}
         <main id="main" ref={main} tabIndex={-1}>
           {hasMultipleLabs && lab && (

@@ -51,12 +51,12 @@ export function LabView({ lab, filter, route, isOnlyLab }: LabViewProps) {
       </div>
       {!isOnlyLab && <Environment entries={getEnvironmentEntries([lab])} software={lab.software} />}
       {lab.tables.length > 0 && (
-        <details class="fold">
+        <details class="collapsible">
           <summary>Service tables ({lab.tables.length})</summary>
           <ServiceTables tables={lab.tables} />
         </details>
       )}
-      <details class="fold">
+      <details class="collapsible">
         <summary>Logs and raw files ({lab.files.length})</summary>
         <Files files={lab.files} />
       </details>

@@ -7,7 +7,8 @@ import type { Hop, HopEndpoint, PacketAddresses } from '../../nodes/paths/route.
 /** Renders a packet's path as a sequence diagram, followed by a description of each hop. */
 export function renderWalkthrough(raw: PacketWalkthrough): string {
   const walkthrough = mapStrings(raw, escapeToSingleLine);
-  const similar = walkthrough.similarNodes.length > 0 ? [`  the same to ${walkthrough.similarNodes.join(', ')}`] : [];
+  const similar =
+    walkthrough.similarNodes.length > 0 ? [`  also applies to ${walkthrough.similarNodes.join(', ')}`] : [];
   return [
     walkthrough.title,
     ...similar,
@@ -69,12 +70,12 @@ function describeHops({ legs }: PacketWalkthrough): readonly string[] {
       return [
         `  ${hopNumber}  ${formatEndpoint(hop.from)} → ${formatEndpoint(hop.to)}${location}`,
         `     packet  ${formatPacket(hop.packet)}`,
-        `     why     ${hop.reason}`,
+        `     reason  ${hop.reason}`,
       ];
     }),
     ...(leg.open === undefined ? [] : [`     ${leg.open}`]),
     ...(leg.checks.length === 0 ? ['     not verified by any contract check'] : []),
-    ...leg.checks.map(({ id, expected: promised }) => `     verified by ${id}: ${promised}`),
+    ...leg.checks.map(({ id, expected }) => `     verified by ${id}: ${expected}`),
     '',
   ]);
 }

@@ -3,7 +3,7 @@ import { dirname, join, relative, sep } from 'node:path';
 import { Failure } from '../../core/errors/failure.ts';
 import { escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
 import type { Report } from '../../verify/results/report-types.ts';
-import { findInvalidLabNames, getReportSubfolder } from '../merge.ts';
+import { compareStrings, findInvalidLabNames, getReportSubfolder } from '../merge.ts';
 import { findResultsFiles, readReportFile } from '../read.ts';
 import type { PageData } from './data.ts';
 import { buildLabPage, type PageLimits } from './lab-page.ts';
@@ -37,7 +37,7 @@ export function buildPageData(folder: string, generatedAt: string, limits: PageL
       ...(flaky !== undefined && isLast ? { flaky } : {}),
     };
   });
-  const sorted = distinct.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0));
+  const sorted = distinct.sort((a, b) => compareStrings(a.name, b.name));
   return mapStrings({ generatedAt, labs: sorted }, escapeUnprintable);
 }
 

@@ -83,12 +83,8 @@ export function buildDiagram(lab: Lab): Diagram {
     );
     const lowerLabelCount = maxOverNodes((d) => countLabels(d, band, true));
     labelYs.push(y + LABEL_GAP);
-    y +=
-      upperLabelCount > 0
-        ? upperLabelCount * LINE_HEIGHT + 2 * LABEL_GAP
-        : boxHeight > 0 && band > 0
-          ? 2 * LABEL_GAP
-          : 0;
+    if (upperLabelCount > 0) y += upperLabelCount * LINE_HEIGHT + 2 * LABEL_GAP;
+    else if (boxHeight > 0 && band > 0) y += 2 * LABEL_GAP;
     boxYs.push(y);
     y += boxHeight;
     if (band === graph.rows.length) break;

@@ -41,9 +41,9 @@ export function toRelativeHref(prefix: string, name: string): string {
 
 /** Parses an evidence reference of the form `FILE` or `FILE (detail)`. */
 export function parseEvidenceReference(text: string, files: ReadonlyMap<string, FilePage>): EvidencePage {
-  const [, name = text, about = ''] = /^(\S+)(?: \((.*)\))?$/s.exec(text) ?? [];
+  const [, name = text, detail = ''] = /^(\S+)(?: \((.*)\))?$/s.exec(text) ?? [];
   const file = files.get(name);
-  return { name, detail: about, ...(file ? { href: file.href } : {}) };
+  return { name, detail, ...(file ? { href: file.href } : {}) };
 }
 
 /** Reads the service tables saved in a report folder. */
@@ -62,7 +62,7 @@ export function readReportTables(folder: string, files: readonly FilePage[]): re
         services: table.services.map((s) => ({
           name: `${s.protocol} ${s.port === 0 ? s.address : formatEndpoint(s.address, s.port)}`,
           scheduler: s.scheduler,
-          servers: s.reals.map((r) => [formatEndpoint(r.address, r.port), r.forward, String(r.weight)] as const),
+          servers: s.realServers.map((r) => [formatEndpoint(r.address, r.port), r.forward, String(r.weight)] as const),
         })),
       },
     ];

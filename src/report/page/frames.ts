@@ -51,7 +51,8 @@ function isMulticastMac(mac: string): boolean {
 }
 
 function describeClientOption(packet: Packet): { client?: string } {
-  const client = packet.kind === 'tcp' ? packet.toa : packet.kind === 'udp' ? packet.uoa : undefined;
+  if (packet.kind !== 'tcp' && packet.kind !== 'udp') return {};
+  const client = packet.kind === 'tcp' ? packet.toa : packet.uoa;
   return client
     ? { client: `${packet.kind === 'tcp' ? 'TOA' : 'UOA'} ${formatEndpoint(client.address, client.port)}` }
     : {};

@@ -156,7 +156,7 @@ function readTimelineEvents(folder: string, started: string): readonly TimelineE
     const event = parseJsonWithSchema(TIMELINE_EVENT_SCHEMA, line);
     if (!event) return [];
     const timeUs = event.type === 'fault' ? event.timeUs : Date.parse(event.at) * 1000;
-    const kind = event.type === 'wait' ? 'wait' : event.healed ? 'heal' : 'fault';
+    const kind = event.type === 'fault' && event.healed ? 'heal' : event.type;
     return timeUs >= startUs ? [{ timeUs, kind, text: event.text }] : [];
   });
 }

@@ -23,8 +23,8 @@ export interface ReportPackets {
 }
 
 /** Identifies a frame by segment and timestamp. */
-export function getFrameKey({ segment, timeUs: at }: Pick<FrameRef, 'segment' | 'timeUs'>): string {
-  return `${segment} ${at}`;
+export function getFrameKey({ segment, timeUs }: Pick<FrameRef, 'segment' | 'timeUs'>): string {
+  return `${segment} ${timeUs}`;
 }
 
 /**

@@ -1,7 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getLinkSegment, getLinks, getNode } from '../../core/model/lookup.ts';
 import type { PathLeg } from '../../nodes/paths/packet-path.ts';
-import type { Hop as Walked } from '../../nodes/paths/route.ts';
+import type { Hop } from '../../nodes/paths/route.ts';
 import { buildSnatWalkthrough, traceServicePaths } from '../graph/walkthrough.ts';
 
 /** A hop from one node to the next across a segment. */
@@ -19,7 +19,9 @@ export interface RoundTripHops {
 
 /** Returns the hops of each service (per mode) and each SNAT rule, in the same order as the paths of the lab graph. */
 export function getRoundTripHops(lab: Lab): readonly RoundTripHops[] {
-  const services = lab.services.flatMap((s) => traceServicePaths(lab, s)).map((walks) => walks.flatMap((w) => w.legs));
+  const services = lab.services
+    .flatMap((s) => traceServicePaths(lab, s))
+    .map((walkthroughs) => walkthroughs.flatMap((w) => w.legs));
   const rules = lab.snat.map((rule) => buildSnatWalkthrough(lab, rule).legs);
   return [...services, ...rules].map((legs) => ({
     requests: collectHops(lab, legs, 'request'),
@@ -35,7 +37,7 @@ function collectHops(lab: Lab, legs: readonly PathLeg[], direction: PathLeg['dir
 }
 
 /** Splits a hop in two if a bridge carries the frame to another segment. */
-function toDiagramHops(lab: Lab, { from, to, segment, bridged }: Walked): readonly DiagramHop[] {
+function toDiagramHops(lab: Lab, { from, to, segment, bridged }: Hop): readonly DiagramHop[] {
   const [bridge] = bridged;
   const node = getNode(lab, to.node);
   const link = getLinks(node).find((l) => l.name === to.link);

@@ -2,13 +2,14 @@ import * as z from 'zod';
 import { upgradeEvent } from '../../core/deprecations.ts';
 import { DEVICE_KINDS, MODES, NODE_KINDS, PROTOCOLS, SCHEDULERS } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { upgradeSavedLab, upgradeSavedServices } from './legacy-keys.ts';
 
 const address = z.looseObject({ address: z.string(), prefix: z.number() });
 const link = z.looseObject({ name: z.string(), addresses: z.array(address), mac: z.string() });
 const member = z.looseObject({ node: z.string(), priority: z.number() });
 
 /** The parts of lab.json needed to draw the lab and classify its packets. */
-export const SAVED_LAB_SCHEMA = z.looseObject({
+const labSchema = z.looseObject({
   name: z.string(),
   source: z.string(),
   segments: z.array(z.looseObject({ name: z.string(), subnets: z.array(z.string()) })),
@@ -30,7 +31,7 @@ export const SAVED_LAB_SCHEMA = z.looseObject({
       protocol: z.enum(PROTOCOLS),
       mode: z.enum(MODES),
       scheduler: z.enum(SCHEDULERS),
-      reals: z.array(
+      realServers: z.array(
         z.looseObject({ node: z.string(), address: z.string(), port: z.number(), mode: z.enum(MODES).optional() }),
       ),
     }),
@@ -51,24 +52,32 @@ export const SAVED_LAB_SCHEMA = z.looseObject({
       name: z.string(),
       segment: z.string(),
       id: z.number(),
-      advert: z.number(),
+      advertIntervalMs: z.number(),
       members: z.array(member).min(1),
       addresses: z.array(address),
       services: z.array(z.string()),
     }),
   ),
-}) as unknown as z.ZodType<Lab>;
+});
 
-/** table-NODE.json. */
+/** lab.json of any version. */
+export const SAVED_LAB_SCHEMA = z.preprocess(upgradeSavedLab, labSchema) as unknown as z.ZodType<Lab>;
+
+/** table-NODE.json of any version. */
 export const SAVED_TABLE_SCHEMA = z.object({
-  services: z.array(
-    z.looseObject({
-      protocol: z.string(),
-      address: z.string(),
-      port: z.number(),
-      scheduler: z.string(),
-      reals: z.array(z.looseObject({ address: z.string(), port: z.number(), forward: z.string(), weight: z.number() })),
-    }),
+  services: z.preprocess(
+    upgradeSavedServices,
+    z.array(
+      z.looseObject({
+        protocol: z.string(),
+        address: z.string(),
+        port: z.number(),
+        scheduler: z.string(),
+        realServers: z.array(
+          z.looseObject({ address: z.string(), port: z.number(), forward: z.string(), weight: z.number() }),
+        ),
+      }),
+    ),
   ),
 });
 

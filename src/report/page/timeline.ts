@@ -138,10 +138,10 @@ export function buildVrrpLanes(
 function toOutagePage(
   { probes }: RecordedFaultRun,
   key: string,
-  { subject, verdict, expected: promised, metrics: figures, evidence }: CheckResult,
+  { subject, verdict, expected, metrics, evidence }: CheckResult,
   toTimelineMs: (timeUs: number) => number,
 ): OutagePage | undefined {
-  const { outageMs, budgetMs } = figures ?? {};
+  const { outageMs, budgetMs } = metrics ?? {};
   const probe = probes.find((p) => evidence.some((e) => e.startsWith(p.name)));
   if (outageMs === undefined || !probe) return undefined;
   const startUs = outageMs > 0 ? findOutageStartUs(probe.samples, outageMs) : undefined;
@@ -152,7 +152,7 @@ function toOutagePage(
     outageMs,
     ...(budgetMs === undefined ? {} : { budgetMs }),
     marginMs: budgetMs === undefined || budgetMs === 0 ? 0 : SCHEDULING_MARGIN_MS,
-    budgetFormula: /\((.*)\), margin/.exec(promised)?.[1] ?? promised,
+    budgetFormula: /\((.*)\), margin/.exec(expected)?.[1] ?? expected,
     ...(startUs === undefined ? {} : { startMs: toTimelineMs(startUs) }),
   };
 }

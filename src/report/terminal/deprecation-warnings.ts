@@ -13,12 +13,12 @@ export function warnDeprecated(oldName: string, newName: string): void {
 
 /** Prints one line per file and deprecated name, with the location of its first use. */
 export function warnDeprecatedInFile(deprecations: readonly Diagnostic[]): void {
-  for (const { file, location: place, message } of deprecations) {
+  for (const { file, location, message } of deprecations) {
     const key = `${file} ${message}`;
     if (reported.has(key)) continue;
     reported.add(key);
-    const location = place ? `${file}:${place.line}:${place.column}` : file;
-    printError(escapeToSingleLine(`warning: ${location} ${message}`));
+    const position = location ? `${file}:${location.line}:${location.column}` : file;
+    printError(escapeToSingleLine(`warning: ${position} ${message}`));
   }
 }
 

@@ -140,9 +140,9 @@ export function formatRunHistory(runs: readonly Report[]): string {
 
 function formatFlakyChecks(
   lab: string,
-  { unstableChecks: unsteady }: Pick<RunHistory, 'unstableChecks'> = { unstableChecks: [] },
+  { unstableChecks }: Pick<RunHistory, 'unstableChecks'> = { unstableChecks: [] },
 ): readonly string[] {
-  return unsteady.map(
+  return unstableChecks.map(
     ({ check, step, verdicts }) =>
       `  ${escapeToSingleLine(`${lab}: ${check} (${step})`)}: ${verdicts.map((v) => v ?? 'not run').join(', ')}`,
   );

@@ -10,7 +10,7 @@ export function formatLintWarnings(warnings: readonly LintWarning[]): string {
   return [
     ...formatted,
     ...disableSettings.map((setting) => `  to disable this warning, add \`${setting}\` to the lab file`),
-    `  \`# lint_ignore ${warnings[0]?.id}: the reason\` on a line, or above it, turns it off there`,
+    `  to disable it for one line, add \`# lint_ignore ${warnings[0]?.id}: the reason\` on or above that line`,
     '  see docs/advice.md for explanations and fixes',
   ].join('\n');
 }

@@ -113,11 +113,11 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
   it('shows an injected failover and the recovery in two browsers', { timeout: 600_000 }, async () => {
     const first = await openLabPage();
     const second = await openLabPage('dark');
-    await first.page.locator('.sign-master').first().waitFor();
+    await first.page.locator('.badge-master').first().waitFor();
     await waitForLogEvent(first.page, 'lb1 is master of VI_1');
-    await first.page.locator('.probe path.answered[d^="M"]').first().waitFor({ state: 'attached' });
+    await first.page.locator('.probe path.responded[d^="M"]').first().waitFor({ state: 'attached' });
     const trafficPattern = /→ lb1 \(\d+ open, \d+\/s\) → rs\d \(\d+ open, \d+\/s\), rs\d /;
-    await first.page.locator('.way-words-now').filter({ hasText: trafficPattern }).waitFor();
+    await first.page.locator('.path-text-traffic').filter({ hasText: trafficPattern }).waitFor();
 
     // The client probes slowly while the lab is idle and speeds up once a fault is injected.
     await first.page.getByText('client sends a request once a second').waitFor();
@@ -311,7 +311,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await waitForLogEvent(page, 'cannot connect to the container engine');
     await proxy.start();
     await page.getByText('running', { exact: true }).first().waitFor();
-    await page.locator('.sign-master').first().waitFor();
+    await page.locator('.badge-master').first().waitFor();
 
     const watch = spawnLab(['watch', LAB]);
     let lines = '';

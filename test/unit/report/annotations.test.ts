@@ -28,8 +28,8 @@ describe('GitHub annotations', () => {
       makeResult('passed', ''),
     ];
     expect(buildGithubAnnotations([makeReport('x', results)], locateStep)).toEqual([
-      '::error file=labs/x%2Cx%3Ay/lab.yaml,line=7,title=x%3A dr.source web::web, fulfils: it%0Apromised: 100 %25%0Aseen: lines%0D%0A::error::of 50 %25',
-      '::warning file=labs/x%2Cx%3Ay/lab.yaml,line=7,title=x%3A dr.source dns::inconclusive: web, fulfils: it%0Apromised: 100 %25%0Aseen: a stall',
+      '::error file=labs/x%2Cx%3Ay/lab.yaml,line=7,title=x%3A dr.source web::web, fulfils: it%0Aexpected: 100 %25%0Aactual: lines%0D%0A::error::of 50 %25',
+      '::warning file=labs/x%2Cx%3Ay/lab.yaml,line=7,title=x%3A dr.source dns::inconclusive: web, fulfils: it%0Aexpected: 100 %25%0Aactual: a stall',
     ]);
   });
 
@@ -41,7 +41,7 @@ describe('GitHub annotations', () => {
     ];
     const early = makeReport('y', [], { error: 'no engine' });
     expect(buildGithubAnnotations([...runs, early], () => undefined)).toEqual([
-      expect.stringMatching(/^::error title=x%3A dr\.source web::.*seen: a$/),
+      expect.stringMatching(/^::error title=x%3A dr\.source web::.*actual: a$/),
       '::error title=y ended early::no engine',
       '::warning title=x is flaky::runs: failed, failed, passed',
     ]);

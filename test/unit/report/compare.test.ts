@@ -40,7 +40,7 @@ describe('rank-sum test', () => {
   });
 });
 
-function makeResult(verdict: Verdict, figures?: Record<string, number>): CheckResult {
+function makeResult(verdict: Verdict, metrics?: Record<string, number>): CheckResult {
   const defaults = {
     id: 'fault.outage',
     subject: 'web',
@@ -49,7 +49,7 @@ function makeResult(verdict: Verdict, figures?: Record<string, number>): CheckRe
     evidence: [],
     ms: 1,
   };
-  return { ...defaults, verdict, actual: `it ${verdict}`, ...(figures ? { metrics: figures } : {}) };
+  return { ...defaults, verdict, actual: `it ${verdict}`, ...(metrics ? { metrics } : {}) };
 }
 
 function makeReport(results: readonly CheckResult[], software = 'keepalived 2.2.7'): Report {

@@ -213,7 +213,7 @@ describe('output sanitization', () => {
 
 describe('source code', () => {
   // exec.ts passes raw streams through by design.
-  const ALLOWED_PATHS = ['src/output/', 'src/app/cli/commands/exec.ts'];
+  const ALLOWED_PATHS = ['src/report/terminal/', 'src/app/cli/commands/exec.ts'];
   const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
     .filter((f) => f.endsWith('.ts'))
     .map((f) => join('src', f));

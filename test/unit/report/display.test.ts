@@ -35,7 +35,7 @@ const EVENTS: readonly Event[] = [
   { type: 'checking', lab: 'x', id: 'dr.source', subject: 'web', timeoutMs: 3000 },
   { type: 'checking', lab: 'x', id: 'traffic.errors', subject: 'web', timeoutMs: 0 },
 ];
-const DETAIL_LINES = ['       promised  much', '       seen      little'];
+const DETAIL_LINES = ['       expected  much', '       actual    little'];
 
 async function renderEvents(options: DisplayOptions, isTTY = true) {
   const { stream, visibleLines } = createFakeTerminal(isTTY);

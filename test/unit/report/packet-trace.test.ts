@@ -111,7 +111,7 @@ describe('sequence diagram', () => {
         .slice(0, 8),
     ).toEqual([
       'web: tcp 10.0.0.100:80, dr, to rs1',
-      '  the same to rs2 (192.168.100.3)',
+      '  also applies to rs2 (192.168.100.3)',
       '',
       'client      lb          rs1         gw',
       '│─── 1 ────▶│           │           │             10.0.0.48 → 10.0.0.100:80',
@@ -135,7 +135,7 @@ services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs: 1 } } }
     const [walk] = traceAll(labFromYaml(file));
     expect(walk?.legs.map((l) => l.name)).toEqual(['request', 'forwarded', 'reply']);
     expect(walk?.legs.at(-1)?.action).toMatch(
-      /past lb, which cannot put back 10\.0\.0\.100:80: c never asked 10\.0\.0\.3:80/,
+      /bypassing lb, so the source is not rewritten to 10\.0\.0\.100:80: c has no connection to 10\.0\.0\.3:80/,
     );
     const [manual] = traceAll(labFromYaml(file.replace('lan: 10.0.0.3', 'lan: 10.0.0.3, manual: true')));
     expect(manual?.legs.map((l) => l.name)).toEqual(['request', 'forwarded', 'reply', 'answer']);

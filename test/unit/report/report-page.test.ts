@@ -1,4 +1,5 @@
 /** Tests the report page against a recorded report with one passing lab and one broken lab. */
+
 import { randomBytes } from 'node:crypto';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,7 +15,9 @@ import type { Diagram, PageData } from '../../../src/report/page/data.ts';
 import { buildDiagram } from '../../../src/report/page/diagram.ts';
 import { toRelativeHref } from '../../../src/report/page/files.ts';
 import { getRoundTripHops } from '../../../src/report/page/paths.ts';
+import { SAVED_LAB_SCHEMA } from '../../../src/report/page/schemas.ts';
 import { writeHtml } from '../../../src/report/page/write.ts';
+import { redactLab } from '../../../src/verify/results/saved-lab.ts';
 
 const RECORDED_REPORT = 'test/report';
 const LIMITS = { maxFileBytes: 64 * 1024, maxSamples: 2000 };
@@ -195,6 +198,37 @@ describe('report page data', () => {
   });
 });
 
+describe('saved models and tables', () => {
+  const loadModel = (name: string) => {
+    const parsed = readLab(join('labs', name, 'lab.yaml'));
+    if (!parsed.ok) throw new Error(name);
+    return parsed.value;
+  };
+
+  it.each(listLabNames())('%s: lab.json is read back unchanged', (name) => {
+    const saved: unknown = JSON.parse(JSON.stringify(redactLab(loadModel(name))));
+    expect(SAVED_LAB_SCHEMA.parse(saved)).toEqual(saved);
+  });
+
+  it('shows the same page for the old keys of the recorded report as for current keys', () => {
+    const name = 'fnat-keepalived';
+    const readRecorded = (file: string) => readFileSync(join(RECORDED_REPORT, name, file), 'utf8');
+    expect(readRecorded('lab.json')).toContain('"reals"');
+    expect(readRecorded('table-lb1.json')).toContain('"reals"');
+    const folder = copyReport();
+    writeFileSync(join(folder, name, 'lab.json'), JSON.stringify(redactLab(loadModel(name))));
+    writeFileSync(
+      join(folder, name, 'table-lb1.json'),
+      readRecorded('table-lb1.json').replace('"reals"', '"realServers"'),
+    );
+
+    const { diagram, steps, tables } = getPageLab(loadPage(folder), name);
+    expect(diagram).toBeDefined();
+    expect(tables).toHaveLength(2);
+    expect(getPageLab(loadPage(), name)).toMatchObject({ diagram, steps, tables });
+  });
+});
+
 describe('fault timeline', () => {
   const [timeline, ...others] = getPageLab(loadPage(), 'fnat-keepalived').steps.flatMap((s) => s.timelines);
 
@@ -243,29 +277,29 @@ describe('fault timeline', () => {
 });
 
 describe('lab diagram', () => {
-  const pictures = listLabNames().map((name): [string, Diagram] => {
+  const diagrams = listLabNames().map((name): [string, Diagram] => {
     const parsed = readLab(join('labs', name, 'lab.yaml'));
     if (!parsed.ok) throw new Error(name);
     return [name, buildDiagram(parsed.value)];
   });
 
-  it.each(pictures)('%s: nodes stay in bounds and do not overlap other nodes or connectors', (_, picture) => {
-    const { boxes, links, segments, paths } = picture;
+  it.each(diagrams)('%s: nodes stay in bounds and do not overlap other nodes or connectors', (_, diagram) => {
+    const { boxes, links, segments, paths } = diagram;
     for (const [i, a] of boxes.entries())
       for (const b of boxes.slice(i + 1))
         expect(
           a.x + a.width <= b.x || b.x + b.width <= a.x || a.y + a.height <= b.y || b.y + b.height <= a.y,
           `${a.name} and ${b.name}`,
         ).toBe(true);
-    for (const stem of links)
+    for (const link of links)
       for (const box of boxes) {
-        const top = Math.min(stem.from, stem.to);
-        const bottom = Math.max(stem.from, stem.to);
-        const intersects = stem.x > box.x && stem.x < box.x + box.width && top < box.y + box.height && bottom > box.y;
-        expect(intersects, `${stem.node} through ${box.name}`).toBe(false);
+        const top = Math.min(link.from, link.to);
+        const bottom = Math.max(link.from, link.to);
+        const intersects = link.x > box.x && link.x < box.x + box.width && top < box.y + box.height && bottom > box.y;
+        expect(intersects, `${link.node} through ${box.name}`).toBe(false);
       }
     for (const { x, y, width, height } of boxes)
-      expect(x >= 0 && y >= 0 && x + width <= picture.width && y + height <= picture.height).toBe(true);
+      expect(x >= 0 && y >= 0 && x + width <= diagram.width && y + height <= diagram.height).toBe(true);
     for (const segment of segments) expect(segment.to).toBeGreaterThan(segment.from);
     for (const path of paths) for (const line of path.requests) expect(line.length).toBeGreaterThan(1);
   });
