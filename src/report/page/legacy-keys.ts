@@ -22,7 +22,7 @@ const RENAMED_KEYS: Readonly<Record<string, Readonly<Record<string, string>>>> =
   track: { every: 'intervalMs' },
   ospf: { shared: 'multiAccessSegments', hello: 'helloIntervalMs', dead: 'deadIntervalMs', throttle: 'throttleMs' },
   bgp: { keepalive: 'keepaliveMs', hold: 'holdTimeMs' },
-  bfd: { every: 'intervalMs' },
+  bfd: { every: 'intervalMs', misses: 'multiplier' },
 };
 
 /** Returns a parsed lab.json of any version with current names. */
