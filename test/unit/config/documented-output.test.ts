@@ -70,19 +70,22 @@ describe('documented output check', () => {
   });
 
   it.each([
-    ['on: lb, command: x', /has no "file": expected a path relative to the lab file/],
+    ['on: lb, command: x', /is missing "file": expected a path relative to the lab file/],
     ['on: lb, command: x, file: tabel.txt', /the file "tabel\.txt" does not exist/],
-    ['on: lb, command: x, file: blank.txt', /the file "blank\.txt" has no line to compare/],
-    ['on: lb, command: x, file: picture.png', /the file "picture\.png" is no text in UTF-8/],
+    ['on: lb, command: x, file: blank.txt', /the file "blank\.txt" has no lines to compare/],
+    ['on: lb, command: x, file: picture.png', /the file "picture\.png" is not UTF-8 text/],
     ['on: lb9, command: x, file: table.txt', /there is no node "lb9"; did you mean "lb"\?/],
     ['on: rs1, command: x, file: table.txt, driver: dpvs', /"rs1" is a realserver; expected a director/],
     ['on: lb, command: x, file: table.txt, driver: lvs', /expected one of ipvs, dpvs, not "lvs"/],
-    ['on: lb, command: x, file: table.txt, rename: { dpdk0: eth0 }', /the file "table\.txt" has no name "dpdk0"/],
+    [
+      'on: lb, command: x, file: table.txt, rename: { dpdk0: eth0 }',
+      /the file "table\.txt" does not contain the name "dpdk0"/,
+    ],
     ['on: lb, command: x, file: table.txt, rename: { TCP: "a b" }', /expected a name without spaces, not "a b"/],
     ['on: lb, command: x, file: table.txt, missing_lines: UDP 1', /the file "table\.txt" has no line "UDP 1"/],
     [
       'on: lb, command: x, file: table.txt, extra_lines: "TCP 10.0.0.100:80 rr"',
-      /the file "table\.txt" has this line, too: "TCP 10\.0\.0\.100:80 rr"/,
+      /the file "table\.txt" already contains the line "TCP 10\.0\.0\.100:80 rr"/,
     ],
     ['on: lb, command: x, file: table.txt, extra_lines: " "', /expected one or more lines of output/],
     ['on: lb, command: x, file: table.txt, matches: a', /unknown key "matches"/],

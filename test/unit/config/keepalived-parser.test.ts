@@ -65,10 +65,10 @@ describe('blocks', () => {
   it('reports and skips an extra closing brace', () => {
     const { tree, warnings } = parseSingleFile('a { b }\n}\nc d\n');
     expect(tree).toBe('a { b }; c d');
-    expect(warnings).toEqual([expect.stringMatching(/^k\.conf:2 this } closes no block/)]);
+    expect(warnings).toEqual([expect.stringMatching(/^k\.conf:2 unmatched }/)]);
   });
   it('rejects a block without a name', () =>
-    expect(parseSingleFile('{ a }').mistakes).toMatch(/^k\.conf:1:1 this { follows no name/));
+    expect(parseSingleFile('{ a }').mistakes).toMatch(/^k\.conf:1:1 expected a block name before {/));
   it.each(['interface {{ card }}', 'a {\n{% if x %}\nb\n}'])('detects template syntax: %j', (text) =>
     expect(parseSingleFile(text).mistakes).toMatch(/this is a template, not a configuration/),
   );
@@ -76,10 +76,10 @@ describe('blocks', () => {
     expect(parseSingleFile('script "docker inspect -f \'{{.State.Running}}\' web"').mistakes).toBe(''));
   it('limits the nesting depth', () =>
     expect(parseSingleFile('a {\n'.repeat(IMPORT_LIMITS.depth + 1)).mistakes).toMatch(
-      /k\.conf:33:1 more than 32 blocks/,
+      /k\.conf:33:1 more than 32 nested blocks/,
     ));
   it('reports an unterminated quote', () =>
-    expect(parseSingleFile('script "x\n').warnings[0]).toMatch(/k\.conf:1 a quote does not end/));
+    expect(parseSingleFile('script "x\n').warnings[0]).toMatch(/k\.conf:1 unterminated quote/));
 });
 
 describe('conditions', () => {
@@ -121,7 +121,7 @@ describe('parameters', () => {
   it('limits the length of an expansion', () => {
     const doubling = Array.from({ length: 30 }, (_, i) => `$A${i + 1}=\${A${i}}\${A${i}}`).join('\n');
     expect(parseSingleFile(`$A0=xxxxxxxx\n${doubling}\ny \${A30}\n`).mistakes).toMatch(
-      /k\.conf:32:1 a parameter contains itself, or the line grows/,
+      /k\.conf:32:1 a parameter refers to itself, or the expanded line is too long/,
     );
   });
   it('limits the number of generated lines', () =>
@@ -159,7 +159,7 @@ describe('includes', () => {
   ])('rejects a cycle: %j', (files, expected) => expect(parseFiles(files).mistakes).toMatch(expected));
   it('reports a missing file', () =>
     expect(parseFiles({ 'k.conf': 'x\ninclude /etc/keepalived/more.conf\n' }).warnings[0]).toMatch(
-      /^k\.conf:2 include \/etc\/keepalived\/more\.conf: there is no such file at more\.conf/,
+      /^k\.conf:2 include \/etc\/keepalived\/more\.conf: file not found at more\.conf/,
     ));
   it('supports any number of wildcards', () => {
     const longName = 'a'.repeat(200);
@@ -171,14 +171,14 @@ describe('includes', () => {
   });
   it('rejects a file outside the configuration folder', () =>
     expect(parseFiles({ 'k.conf': 'include /etc/hostname\n' }).mistakes).toMatch(
-      /^k\.conf:1:1 \/etc\/hostname is outside the folder of the configuration; --allow-outside/,
+      /^k\.conf:1:1 \/etc\/hostname is outside the configuration folder; use --allow-outside/,
     ));
   it('limits the include depth', () => {
     const includeChain = Object.fromEntries(
       Array.from({ length: 20 }, (_, i) => [`${i}.conf`, `include ${i + 1}.conf\n`]),
     );
     expect(parseFiles({ ...includeChain, '20.conf': '' }).mistakes).toMatch(
-      /15?6?\.conf:1:1 more than 16 files that include one another/,
+      /15?6?\.conf:1:1 more than 16 nested includes/,
     );
   });
 });
@@ -189,5 +189,5 @@ describe('invalid files', () => {
       'k.conf: is a binary file, not a configuration',
     ));
   it('rejects an oversized file', () =>
-    expect(parseSingleFile('x\n'.repeat(600_000)).mistakes).toBe('k.conf: has 1.1 MB; the limit is 1 MB'));
+    expect(parseSingleFile('x\n'.repeat(600_000)).mistakes).toBe('k.conf: is 1.1 MB; the limit is 1 MB'));
 });

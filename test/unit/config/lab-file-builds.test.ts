@@ -108,7 +108,7 @@ describe('custom kernels and builds in a lab file', () => {
       /:2:23 "..\/secret" is outside the lab's folder, at /,
     );
     expect(errorsWith('kernel: { qemu: ./leaky }')).toMatch(
-      /has a link that leads outside the lab's folder, .*bzImage; /,
+      /contains a symlink that points outside the lab's folder \(.*bzImage\); /,
     );
     expect(errorsWith('builds: { frr: ./none }')).toContain('"./none" does not exist');
     const lab = labWith('builds: { keepalived: ../secret }', { allowOutside: true });
@@ -116,7 +116,7 @@ describe('custom kernels and builds in a lab file', () => {
   });
 
   it('rejects an invalid or oversized build and reports its location', () => {
-    expect(errorsWith('kernel: { qemu: "5.9" }')).toContain(':2:17 no Debian release is known to carry kernel 5.9');
+    expect(errorsWith('kernel: { qemu: "5.9" }')).toContain(':2:17 no known Debian release ships kernel 5.9');
     expect(errorsWith('builds: { keepalived: /dev/null }')).toContain('is outside the lab');
     expect(labWith('builds: { keepalived: ./kernel }').builds).toEqual({ keepalived: join(folder, 'kernel') });
     expect(errorsWith('builds: { frr: ./keepalived }')).toContain(':2:16 "./keepalived" is a file, not a folder');
@@ -124,7 +124,7 @@ describe('custom kernels and builds in a lab file', () => {
     writeFileSync(join(folder, 'kernel/large.ko'), '');
     truncateSync(join(folder, 'kernel/large.ko'), 5 * 1024 ** 3);
     expect(errorsWith('kernel: { qemu: ./kernel }')).toContain(
-      '"./kernel" has more than 4096 MB, the limit for a build',
+      '"./kernel" exceeds the size limit for a build (4096 MB)',
     );
     rmSync(join(folder, 'kernel/large.ko'));
   });
@@ -139,7 +139,7 @@ describe('custom kernels and builds in a lab file', () => {
   });
 
   it('rejects an unquoted version that YAML truncates as a number', () => {
-    expect(errorsWith('builds: { frr: 10.10 }')).toContain('in quotation marks a version');
-    expect(errorsWith('kernel: { qemu: 5.10 }')).toContain('"5.10" (in quotation marks)');
+    expect(errorsWith('builds: { frr: 10.10 }')).toContain('a quoted version');
+    expect(errorsWith('kernel: { qemu: 5.10 }')).toContain('"5.10" (quoted)');
   });
 });

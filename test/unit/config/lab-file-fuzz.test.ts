@@ -17,7 +17,7 @@ import { buildLinkBatch } from '../../../src/runtime/fabric/wiring.ts';
 import { arbitraryFromSchema, arbitraryMutation } from '../../support/lab-arbitrary.ts';
 
 /** The last entry of a truncated error list. It has no location. */
-const TRUNCATION_NOTICE = /^\d+ more mistakes?, not shown$/;
+const TRUNCATION_NOTICE = /^\d+ more errors? not shown$/;
 
 /** Parses a lab file as if every file that it references existed. */
 function parseLabText(text: string): Result<Lab, readonly Diagnostic[]> {

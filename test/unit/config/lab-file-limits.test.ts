@@ -35,48 +35,52 @@ describe('lab file limits', () => {
     [
       '60,000 keys',
       repeatLines(60_000, (i) => `k${i}: 1`),
-      /^lab\.yaml:1001:1 more than 1,000 entries in one mapping or list/,
+      /^lab\.yaml:1001:1 the lab file exceeds the limit of 1,000 entries in one mapping or list/,
     ],
     [
       '50,000 keys of a node',
       labYaml('', `  n: { kind: host, ${repeatLines(50_000, (i) => `k${i}: 10.0.0.1`, ', ')} }`),
-      /^lab\.yaml:6:\d+ more than 1,000 entries/,
+      /^lab\.yaml:6:\d+ the lab file exceeds the limit of 1,000 entries/,
     ],
     [
       '100,000 aliases in lists',
       `a: &a 1\nb:\n${repeatLines(200, () => `- [${'*a,'.repeat(500)}]`)}`,
-      /^lab\.yaml:5:.* more than 1,000 aliases/,
+      /^lab\.yaml:5:.* limit of 1,000 aliases/,
     ],
     [
       '100,000 aliases in one list',
       `a: &a 1\nb: [${'*a,'.repeat(100_000)}]`,
-      /^lab\.yaml:2:.* more than 1,000 (entries|aliases)/,
+      /^lab\.yaml:2:.* limit of 1,000 (entries|aliases)/,
     ],
-    ['nested lists', '['.repeat(500_000), /^lab\.yaml:1:33 more than 32 levels of nested mappings and lists/],
-    ['nested mappings', '{a: '.repeat(200_000), /more than 32 levels of nested mappings and lists/],
-    ['nested blocks', '- '.repeat(500_000), /more than 32 levels of nested mappings and lists/],
-    ['nested keys', '? '.repeat(500_000), /more than 32 levels of nested mappings and lists/],
+    [
+      'nested lists',
+      '['.repeat(500_000),
+      /^lab\.yaml:1:33 the lab file exceeds the limit of 32 levels of nested mappings and lists/,
+    ],
+    ['nested mappings', '{a: '.repeat(200_000), /limit of 32 levels of nested mappings and lists/],
+    ['nested blocks', '- '.repeat(500_000), /limit of 32 levels of nested mappings and lists/],
+    ['nested keys', '? '.repeat(500_000), /limit of 32 levels of nested mappings and lists/],
     [
       'many small mappings',
       `x:\n${repeatLines(900, () => `- [${'{a: 1}, '.repeat(100)}]`)}`,
-      /more than 60,000 YAML tokens/,
+      /limit of 60,000 YAML tokens/,
     ],
-    ['comments', '#\n'.repeat(400_000), /more than 60,000 YAML tokens/],
-    ['empty lines', '\n'.repeat(400_000), /more than 60,000 YAML tokens/],
-    ['documents', '---\n'.repeat(200_000), /more than 60,000 YAML tokens/],
-    ['commas', `[${','.repeat(900_000)}`, /more than 60,000 YAML tokens/],
-    ['anchors', '&a '.repeat(300_000), /more than 60,000 YAML tokens/],
+    ['comments', '#\n'.repeat(400_000), /limit of 60,000 YAML tokens/],
+    ['empty lines', '\n'.repeat(400_000), /limit of 60,000 YAML tokens/],
+    ['documents', '---\n'.repeat(200_000), /limit of 60,000 YAML tokens/],
+    ['commas', `[${','.repeat(900_000)}`, /limit of 60,000 YAML tokens/],
+    ['anchors', '&a '.repeat(300_000), /limit of 60,000 YAML tokens/],
     [
       'values multiplied by aliases',
       repeatLines(5, (i) => `a${i}: &a${i} [${i === 0 ? '1,'.repeat(99) : `*a${i - 1},`.repeat(10)}]`),
-      /more than 20,000 keys and values, with its aliases followed/,
+      /limit of 20,000 keys and values \(with aliases expanded\)/,
     ],
     [
       'merges of merges',
       repeatLines(20, (i) => `a${i}: &a${i} { ${i === 0 ? 'k: 1' : `<<: [${`*a${i - 1},`.repeat(10)}]`} }`),
-      /more than 20,000 keys and values, with its aliases followed/,
+      /limit of 20,000 keys and values \(with aliases expanded\)/,
     ],
-    ['bytes', 'x'.repeat(LAB_FILE_LIMITS.bytes + 1), /the file has 1 MB; a lab file has at most 1 MB/],
+    ['bytes', 'x'.repeat(LAB_FILE_LIMITS.bytes + 1), /the file is 1 MB; the limit for a lab file is 1 MB/],
   ])('quickly rejects %s and names the limit', (_label, text, expected) =>
     expect(validateInTime(text)[0]).toMatch(expected),
   );
@@ -127,7 +131,7 @@ describe('lab file limits', () => {
     ],
   ])('accepts %s up to the limit', (_label, buildYaml) => {
     expect(validateInTime(buildYaml(900))).toEqual([]);
-    expect(validateInTime(buildYaml(1100))[0]).toMatch(/more than 1,000 entries/);
+    expect(validateInTime(buildYaml(1100))[0]).toMatch(/limit of 1,000 entries/);
   });
 });
 
@@ -168,7 +172,7 @@ describe('a file with very many errors', () => {
   ])('quickly reports the first %s errors and counts the rest', (_label, text) => {
     const errors = validateInTime(text);
     expect(errors).toHaveLength(51);
-    expect(errors.at(-1)).toMatch(/^lab\.yaml: [\d,]+ more mistakes, not shown$/);
+    expect(errors.at(-1)).toMatch(/^lab\.yaml: [\d,]+ more errors not shown$/);
     for (const error of errors.slice(0, -1)) expect(error).toMatch(/^lab\.yaml:\d+:\d+ /);
   });
 });

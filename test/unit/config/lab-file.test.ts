@@ -22,10 +22,10 @@ describe('lab file validation', () => {
     const validateRealServers = (text: string) =>
       diagnostics(replaceInLab('reals: { rs1: 100, rs2: 100 }', `reals: { ${text} }`)).join('\n');
     expect(validateRealServers('rs1:8001: 1, rs1:8002: 1, rs1: 2')).toBe('');
-    expect(validateRealServers('rs1:8001: 1, rs1:8001: 1')).toMatch(/given twice/);
-    expect(validateRealServers('rs1:80: 1, rs1: 1')).toMatch(/192\.168\.100\.2:80 is a real server already/);
+    expect(validateRealServers('rs1:8001: 1, rs1:8001: 1')).toMatch(/duplicate key/);
+    expect(validateRealServers('rs1:80: 1, rs1: 1')).toMatch(/192\.168\.100\.2:80 is already a real server/);
     expect(validateRealServers('rs1:8001: { weight: 1, port: 8002 }')).toMatch(
-      /the name "rs1:8001" says the port already/,
+      /the name "rs1:8001" already includes a port/,
     );
     expect(validateRealServers('rs1:99999: 1')).toMatch(/invalid name "rs1:99999"/);
     expect(validateRealServers('rs9:80: 1')).toMatch(/there is no node "rs9"/);
@@ -39,11 +39,11 @@ describe('lab file validation', () => {
 
   it.each([
     ['an unknown key', replaceInLab('    mode: fnat', '    mod: fnat'), /unknown key "mod"; did you mean "mode"\?/],
-    ['a missing key', replaceInLab('    port: 80\n', ''), /has no "port": expected a whole number from 0 to 65535/],
+    ['a missing key', replaceInLab('    port: 80\n', ''), /is missing "port": expected an integer from 0 to 65535/],
     [
       'a wrong type',
       replaceInLab('    port: 80\n', '    port: eighty\n'),
-      /expected a whole number from 0 to 65535, not "eighty"/,
+      /expected an integer from 0 to 65535, not "eighty"/,
     ],
     [
       'a misspelled mode',
@@ -54,7 +54,7 @@ describe('lab file validation', () => {
     [
       'a misspelled segment on a node',
       replaceInLab('lan: 192.168.100.146', 'lam: 192.168.100.146'),
-      /"lam" is neither a segment of this lab nor a key of nodes; did you mean "lan"\?/,
+      /"lam" is neither a segment name nor a valid node key; did you mean "lan"\?/,
     ],
     [
       'an invalid address',
@@ -77,16 +77,20 @@ describe('lab file validation', () => {
       replaceInLab('lan: 192.168.100.146', 'lan: 192.168.101.146'),
       /192\.168\.101\.146 is outside segment "lan"/,
     ],
-    ['a broadcast address', replaceInLab('lan: 192.168.100.146', 'lan: 192.168.100.255'), /no node can have it/],
+    [
+      'a broadcast address',
+      replaceInLab('lan: 192.168.100.146', 'lan: 192.168.100.255'),
+      /cannot be assigned to a node/,
+    ],
     [
       'a duplicate address',
       replaceInLab('lan: 192.168.100.3', 'lan: 192.168.100.2'),
-      /192\.168\.100\.2 is taken already[\s\S]*it is the address of node "rs1" \(line 12\)/,
+      /192\.168\.100\.2 is already in use[\s\S]*it is the address of node "rs1" \(line 12\)/,
     ],
     [
       'a VIP already used by a node',
       replaceInLab('vip: 192.168.100.254', 'vip: 192.168.100.2'),
-      /192\.168\.100\.2 is taken already/,
+      /192\.168\.100\.2 is already in use/,
     ],
     ['an unreachable VIP', replaceInLab('vip: 192.168.100.254', 'vip: 10.0.0.1'), /outside every segment/],
     [
@@ -102,7 +106,7 @@ describe('lab file validation', () => {
     [
       'fnat without a LIP',
       replaceInLab(', lips: [192.168.100.201]', ''),
-      /director "lb2" has no LIP, and service "web" is fnat/,
+      /director "lb2" has no LIP, but service "web" uses fnat/,
     ],
     [
       'a LIP outside the LAN',
@@ -135,13 +139,13 @@ describe('lab file validation', () => {
       replaceInLab('kind: client, ', 'kind: client, setup: ./nope.sh, '),
       /the file ".\/nope\.sh" is not there/,
     ],
-    ['broken YAML', replaceInLab('lab: fnat-keepalived\n', 'lab: [fnat\n'), /^lab\.yaml:\d+:\d+ this is not YAML/],
-    ['a duplicate key', replaceInLab('  rs1:    { kind', '  rs2:    { kind'), /this key is given twice/],
+    ['broken YAML', replaceInLab('lab: fnat-keepalived\n', 'lab: [fnat\n'), /^lab\.yaml:\d+:\d+ invalid YAML/],
+    ['a duplicate key', replaceInLab('  rs1:    { kind', '  rs2:    { kind'), /duplicate key/],
     ['a tab', replaceInLab('  lan: 192', '\tlan: 192'), /lab\.yaml:6:1 a tab is used for indentation/],
     [
       'an alias without an anchor',
       replaceInLab('lan: 192.168.100.0/24', 'lan: *net'),
-      /"\*net" refers to no anchor above it/,
+      /alias "\*net" has no preceding anchor/,
     ],
     ['a cycle of aliases', `${VALID_LAB}\nloop: &a\n  - *a\n`, /is inside the value that it refers to/],
     [
@@ -151,28 +155,28 @@ describe('lab file validation', () => {
     ],
     ['an empty file', '', /the file is empty/],
     ['a file with only a comment', '# nothing\n', /the file is empty/],
-    ['CR-only line endings', '# x\rlab: x\r', /lines end with CR alone/],
+    ['CR-only line endings', '# x\rlab: x\r', /has CR line endings/],
     ['a top-level list', '- a\n- b\n', /expected a lab/],
-    ['a 10 MB file', Buffer.alloc(10 * 1024 * 1024, 'a: 1\n'), /has 10 MB; a lab file has at most 1 MB/],
+    ['a 10 MB file', Buffer.alloc(10 * 1024 * 1024, 'a: 1\n'), /is 10 MB; the limit for a lab file is 1 MB/],
     ['a binary file', Buffer.from([0x7f, 0x45, 0x4c, 0x46, 0, 1, 2]), /binary file/],
-    ['text that is not UTF-8', Buffer.from([0x61, 0x3a, 0xff, 0xfe]), /not UTF-8/],
+    ['text that is not UTF-8', Buffer.from([0x61, 0x3a, 0xff, 0xfe]), /invalid UTF-8/],
   ])('rejects %s', (_label, text, expected) => {
     expect(diagnostics(text).join('\n')).toMatch(expected);
   });
 
   it.each([
-    ['a duplicate key', 'port: 80\n', 'port: 80\n    port: 80\n', ['clint', 'twice', 'rrr', 'lb3']],
-    ['an unclosed brace', 'lan: 192.168.100.2 }', 'lan: 192.168.100.2', ['clint', 'not YAML', 'rrr']],
-    ['an unclosed quote', 'mode: fnat', 'mode: "fnat', ['clint', 'not YAML']],
-    ['an unclosed bracket', '    addresses: [web]', '    addresses: [web', ['clint', 'rrr', 'not YAML']],
+    ['a duplicate key', 'port: 80\n', 'port: 80\n    port: 80\n', ['clint', 'duplicate key', 'rrr', 'lb3']],
+    ['an unclosed brace', 'lan: 192.168.100.2 }', 'lan: 192.168.100.2', ['clint', 'invalid YAML', 'rrr']],
+    ['an unclosed quote', 'mode: fnat', 'mode: "fnat', ['clint', 'invalid YAML']],
+    ['an unclosed bracket', '    addresses: [web]', '    addresses: [web', ['clint', 'rrr', 'invalid YAML']],
     [
       'an unclosed bracket in the segments',
       'lan: 192.168.100.0/24',
       'lan: [192.168.100.0/24',
-      ['not YAML', 'clint', 'rrr'],
+      ['invalid YAML', 'clint', 'rrr'],
     ],
-    ['an unknown tag', 'mode: fnat', 'mode: !special fnat', ['clint', 'no tags', 'rrr', 'lb3']],
-    ['a second document', '\nvrrp:', '\n---\nvrrp:', ['clint', 'rrr', 'a second document']],
+    ['an unknown tag', 'mode: fnat', 'mode: !special fnat', ['clint', 'tags are not supported', 'rrr', 'lb3']],
+    ['a second YAML document', '\nvrrp:', '\n---\nvrrp:', ['clint', 'rrr', 'a second YAML document']],
   ])('reports the other errors despite %s', (_label, from, to, expected) => {
     const labWithErrors = replaceInLab('kind: client', 'kind: clint')
       .replace('scheduler: rr', 'scheduler: rrr')
@@ -195,34 +199,38 @@ describe('lab file validation', () => {
     const errors = diagnostics(replaceInLab(from, to));
     expect(errors).toHaveLength(2);
     expect(errors.join('\n')).toMatch(/not "relserver"; did you mean "realserver"/);
-    expect(errors.join('\n')).toMatch(/given twice|not YAML/);
+    expect(errors.join('\n')).toMatch(/duplicate key|invalid YAML/);
   });
 
   it('reports only syntax errors inside an unclosed bracket', () => {
     const errors = diagnostics(replaceInLab('lan: 192.168.100.2 }', 'lan: [192.168.100.2, routes: 5 }'));
     expect(errors).not.toEqual([]);
-    for (const diagnostic of errors) expect(diagnostic).toMatch(/not YAML/);
+    for (const diagnostic of errors) expect(diagnostic).toMatch(/invalid YAML/);
   });
 
   it.each([
     [
       'lan: 192.168.100.2 }',
       'lan: 192.168.100.2 manual: true }',
-      '12:36 .*between entries in { } or \\[ ] stands a comma',
+      '12:36 .*separate entries in { } or \\[ ] with commas',
     ],
     ['lan: 192.168.100.2 }', 'lan: 192.168.100.2', '12:11 .*this { is not closed'],
-    ['lan: 192.168.100.2 }', 'lan: 192.168.100.2 } }', '12:52 .*this } closes nothing'],
+    ['lan: 192.168.100.2 }', 'lan: 192.168.100.2 } }', '12:52 .*unmatched }'],
     ['[web]', '[web', '31:16 .*this \\[ is not closed'],
     ['source: ', 'source: "', '3:9 .*this " is not closed'],
-    ['source: DPVS', 'source: DPVS:', '3:9 .*a text with a colon and a space needs quotation marks'],
-    ['  - contract: web', '  contract: web', '\\d+:1 .*a list and keys stand beside each other'],
-    ['    mode: fnat', '     mode: fnat', '18:\\d+ .*a text with a colon'],
+    ['source: DPVS', 'source: DPVS:', '3:9 .*a value that contains ": " must be quoted'],
+    ['  - contract: web', '  contract: web', '\\d+:1 .*list items and keys are mixed at the same level'],
+    ['    mode: fnat', '     mode: fnat', '18:\\d+ .*a value that contains ": "'],
     [
       '  - contract: web\n',
       '  - contract:web\n',
-      '\\d+:5 expected a step: .*"contract:web"; .* a space: "contract: web"',
+      '\\d+:5 expected a step: .*"contract:web"; add a space after the colon: "contract: web"',
     ],
-    ['interval: 3s', 'interval: 3s, port:8080', '22:\\d+ unknown key "port:8080"; .* a space: "port: 8080"'],
+    [
+      'interval: 3s',
+      'interval: 3s, port:8080',
+      '22:\\d+ unknown key "port:8080"; add a space after the colon: "port: 8080"',
+    ],
     ['lan: 192.168.100.146', 'lan: 192.168.101.146', '9:\\d+ 192.168.101.146 is outside segment "lan"'],
     ['lan: 192.168.100.0/24', 'lan: 192.168.100.0', '6:8 expected a subnet'],
   ])('reports one error with its location when "%s" becomes "%s"', (from, to, expected) => {
@@ -238,14 +246,14 @@ describe('lab file validation', () => {
       const current = String.fromCharCode(97 + i);
       lines.push(`${current}: &${current} [${Array(10).fill(`*${previous}`).join(',')}]`);
     }
-    expect(diagnostics(lines.join('\n')).join()).toMatch(/more than 20,000 keys and values, with its aliases followed/);
+    expect(diagnostics(lines.join('\n')).join()).toMatch(/limit of 20,000 keys and values \(with aliases expanded\)/);
   });
 
   it('reports all errors with location, source line and underline', () => {
     const errors = diagnostics(replaceInLab('port: 80', 'port: 70000').replace('id: 123', 'id: 999'));
     expect(errors).toHaveLength(2);
     expect(errors[0]).toBe(
-      'lab.yaml:18:11 expected a whole number from 0 to 65535, not 70000\n        port: 70000\n              ~~~~~',
+      'lab.yaml:18:11 expected an integer from 0 to 65535, not 70000\n        port: 70000\n              ~~~~~',
     );
   });
 
@@ -286,12 +294,12 @@ ${extraYaml}`;
     [
       'nat64',
       labYaml('{ vip: "2001:db8::100", port: 80, mode: nat, reals: { rs1: 1 } }'),
-      /does not translate between families \(that is nat64, which DPVS can\)/,
+      /cannot translate between address families \(DPVS can, with nat64\)/,
     ],
     [
       'FTP over fnat',
       labYaml('{ vip: 10.0.0.100, port: 21, mode: fnat, persistence: 60s, reals: { rs1: 1 } }'),
-      /fnat translates port by port here; use nat, dr or tun with persistence/,
+      /only translates the configured port in fnat mode; use nat, dr or tun with persistence/,
     ],
     [
       'FTP over dr without persistence',
@@ -318,7 +326,7 @@ ${extraYaml}`;
     [
       'fnat over IPv6 without an IPv6 LIP',
       labYaml('{ vip: "2001:db8::100", port: 80, mode: fnat, reals: { rs1: 1 } }'),
-      /has no LIP of IPv6/,
+      /has no IPv6 LIP/,
     ],
     [
       'fnat and nat to the same port',
@@ -326,7 +334,7 @@ ${extraYaml}`;
         '{ vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs1: 1 } }',
         '  b: { vip: 10.0.0.101, port: 80, mode: nat, reals: { rs1: 1 } }',
       ),
-      /cannot tell which source to translate/,
+      /cannot determine which packets need source translation/,
     ],
     [
       'a persistence step with a scheduler that may pick the same server',
@@ -334,7 +342,7 @@ ${extraYaml}`;
         '{ vip: 10.0.0.100, port: 80, mode: nat, scheduler: sh, persistence: 3s, reals: { rs1: 1, rs2: 1 } }',
         'scenario: [{ persistence: web }]',
       ),
-      /a client is sure to move only with scheduler rr, or wrr with equal weights/,
+      /a client is guaranteed to move only with scheduler rr, or wrr with equal weights/,
     ],
     [
       'a persistence step where closed connections outlast persistence',
@@ -342,7 +350,7 @@ ${extraYaml}`;
         '{ vip: 10.0.0.100, port: 80, mode: nat, persistence: 3s, reals: { rs1: 1, rs2: 1 } }',
         'scenario: [{ persistence: web }]',
       ),
-      /driver ipvs keeps ended connections of nat for 120\.00 s, .* longer than the persistence of 3\.00 s/,
+      /driver ipvs retains closed nat connections .* for 120\.00 s, longer than the persistence timeout of 3\.00 s/,
     ],
     [
       'a persistence step where the FIN timeout outlasts persistence',
@@ -350,7 +358,7 @@ ${extraYaml}`;
         '{ vip: 10.0.0.100, port: 80, mode: dr, persistence: 3s, reals: { rs1: 1, rs2: 1 } }',
         'scenario: [{ persistence: web }]',
       ),
-      /driver ipvs keeps ended connections of dr for 120\.00 s/,
+      /driver ipvs retains closed dr connections .* for 120\.00 s/,
     ],
     [
       'SNAT to an unassigned address',
@@ -366,7 +374,7 @@ ${extraYaml}`;
         'lan: 192.168.100.2 }',
         'lan: 192.168.100.2, routes: { default: 10.9.9.9 } }',
       ),
-      /gateway 10\.9\.9\.9 is in no subnet that "rs1" is on/,
+      /gateway 10\.9\.9\.9 is not on any subnet of "rs1"/,
     ],
     [
       'a bond without slaves',
@@ -390,7 +398,7 @@ ${extraYaml}`;
         '{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }',
         'scenario: [{ cut: { service: web, node: rs1, links: [wan], expect: unreachable } }]',
       ),
-      /"rs1" has no card on segment "wan"/,
+      /"rs1" has no interface on segment "wan"/,
     ],
     [
       'an invalid regular expression',
@@ -429,7 +437,7 @@ ${extraYaml}`;
       (_, end) => `192.168.100.${end === '254' ? 14 : '0/28'}`,
     );
     expect(diagnostics(smallSubnetLab).join()).toMatch(
-      /takes 32 more addresses of the client, and its subnet has room for 8;/,
+      /needs 32 extra client addresses, but the subnet has room for 8;/,
     );
   });
   it.each([
@@ -446,19 +454,19 @@ ${extraYaml}`;
     [
       'rejects a multicast group with unicast',
       vrrp(', unicast: true, group: 224.0.0.99'),
-      /unicast adverts use no multicast group/,
+      /unicast adverts do not use a multicast group/,
     ],
-    ['rejects an address already in use', vrrp('', '[web, 192.168.100.2]'), /192\.168\.100\.2 is taken already/],
+    ['rejects an address already in use', vrrp('', '[web, 192.168.100.2]'), /192\.168\.100\.2 is already in use/],
     ['rejects an unreachable address', vrrp('', '[web, 10.9.9.9]'), /10\.9\.9\.9 is outside every segment/],
     [
       'rejects tracking a segment that a director is not on',
       vrrp(', track: [{ segment: link }]'),
-      /director "lb2" is not on a segment "link"/,
+      /director "lb2" is not on segment "link"/,
     ],
     [
       'rejects tracking a segment twice',
       vrrp(', track: [{ segment: lan, weight: -5 }, { segment: lan, weight: -20 }]'),
-      /"lan" is tracked already; keepalived ignores the second one/,
+      /"lan" is already tracked; keepalived ignores the duplicate/,
     ],
     ['accepts the same ID for an IPv4 and an IPv6 instance', vrrp('').replace('id: 2', 'id: 1'), /^$/],
     [
@@ -474,7 +482,7 @@ ${extraYaml}`;
     [
       'rejects an unknown program',
       step('{ fault: stop:lb1/keepalivd }'),
-      /:15:21 the lab starts no program "keepalivd" on lb1; did you mean "keepalived"\?$/m,
+      /:15:21 the lab does not start a program "keepalivd" on lb1; did you mean "keepalived"\?$/m,
     ],
     [
       'rejects a health step for a real server of another service',
@@ -483,17 +491,17 @@ ${extraYaml}`;
         `  b: { vip: 192.168.100.253, port: 80, mode: dr, reals: { rs2: 1 }, health: { tcp: 1s, interval: 1s } }
 vrrp:`,
       )}scenario: [{ health: { service: b, stop: rs1 } }]\n`,
-      /"rs1" is no real server of "b"; did you mean "rs2"\?$/m,
+      /"rs1" is not a real server of "b"; did you mean "rs2"\?$/m,
     ],
     [
       'rejects ARP for an IPv6 address',
       step('{ arp: { address: "2001:db8::254", from: c, replies: 1 } }'),
-      /ARP is for IPv4 addresses/,
+      /ARP applies only to IPv4/,
     ],
     [
       'rejects an SNAT rule named like a service',
       `${vrrp('')}snat: { web: { from: 192.168.100.0/24, to: 172.10.0.2, out: link } }`,
-      /"web" is a service already; a step `contract: web` can mean only one of them/,
+      /"web" is already the name of a service, so `contract: web` would be ambiguous/,
     ],
     [
       'rejects a reserved AS number',
@@ -505,8 +513,8 @@ vrrp:`,
       vrrp(', track: [{ segment: lan, script: x }]'),
       /expected exactly one of script, segment/,
     ],
-    ['rejects an unknown fault', step('{ fault: kil:lb1 }'), /there is no fault "kil"; did you mean "kill"\?/],
-    ['rejects a fault on an unknown node', step('{ fault: kill:lb9 }'), /there is no node "lb9"/],
+    ['rejects an unknown fault', step('{ fault: kil:lb1 }'), /unknown fault "kil"; did you mean "kill"\?/],
+    ['rejects a fault on an unknown node', step('{ fault: kill:lb9 }'), /unknown node "lb9"/],
     [
       'rejects a failover from the backup',
       step('{ failover: { service: web, kill: lb2, to: lb1 } }'),
@@ -530,12 +538,12 @@ vrrp:`,
     [
       'rejects probing an address that VRRP does not manage',
       step('{ fault: { inject: kill:lb1, vip: 192.168.100.77 } }'),
-      /no VRRP instance moves 192\.168\.100\.77; they move 192\.168\.100\.254/,
+      /no VRRP instance manages 192\.168\.100\.77; the VRRP addresses are 192\.168\.100\.254/,
     ],
     [
       'rejects probing a VIP with no listener',
       `${vrrp('', '[web, 192.168.100.77]')}scenario: [{ fault: { inject: kill:lb1, vip: 192.168.100.77 } }]`,
-      /lb1 and lb2 serve no TCP port in common, so nobody answers at 192\.168\.100\.77; add serve: \[80\/tcp\] to each/,
+      /lb1 and lb2 serve no common TCP port, so nothing responds on 192\.168\.100\.77; add serve: \[80\/tcp\] to each/,
     ],
     [
       'rejects probing a service by its VIP',
@@ -543,14 +551,14 @@ vrrp:`,
         'kind: director',
         'kind: director, serve: [80/tcp]',
       ),
-      /real servers of "web" answer at 192\.168\.100\.254, not its directors; write service: web/,
+      /192\.168\.100\.254 is served by the real servers of "web", not by the directors; use service: web/,
     ],
     [
       'rejects probing both a VIP and a service',
       step('{ fault: { inject: kill:lb1, service: web, vip: 192.168.100.254 } }'),
-      /it is probed in place of a service; leave out service, or vip/,
+      /vip and service are mutually exclusive; remove one of them/,
     ],
-    ['rejects zero flows', step('{ fault: { inject: kill:lb1, flows: 0 } }'), /expected a whole number from 1 to 256/],
+    ['rejects zero flows', step('{ fault: { inject: kill:lb1, flows: 0 } }'), /expected an integer from 1 to 256/],
     [
       'rejects port hashing with a non-hashing scheduler',
       `  odd: { vip: 192.168.100.253, port: 80, mode: dr, hash: port, reals: { rs1: 1 } }\n${vrrp('')}`,
@@ -575,7 +583,7 @@ vrrp:`,
     [
       'rejects a flow expectation for an outage that lasts until healed',
       `${vrrp('')}scenario: [{ fault: { inject: kill:rs1, service: web, outage: until-healed, flow: breaks } }]`,
-      /open connections are not looked at; leave out flow/,
+      /established connections are not checked .*; remove flow/,
     ],
     [
       'rejects a dead interval below two hello intervals',

@@ -50,6 +50,6 @@ describe('matching command output', () => {
   it('times out on catastrophic backtracking', () =>
     expect(matchWithTimeout('^(a+)+$', `${'a'.repeat(50)}!`)).toMatchObject({
       ok: false,
-      error: expect.stringContaining('takes more than 2 s; write it without a repetition in a repetition'),
+      error: expect.stringContaining('took more than 2 s; rewrite it without nested quantifiers'),
     }));
 });

@@ -9,7 +9,7 @@ import { lintLab } from '../../../src/config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../../src/config/read.ts';
 import { LINT_RULE_IDS, type LintRuleId } from '../../../src/core/model/keywords.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'lvslab-advice-'));
+const folder = mkdtempSync(join(tmpdir(), 'lvslab-lint-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
 /** Lints a lab file, with `files` in its folder, and returns the ID and location of each warning. */
@@ -840,7 +840,7 @@ describe('linter', () => {
 
   it.each([
     ['equal-priority: x', 'unknown key "equal-priority"; did you mean "equal-priorities"?'],
-    ['equal-priorities: ""', 'expected the reason, in words'],
+    ['equal-priorities: ""', 'expected a short explanation'],
   ])('rejects an invalid suppression: %s', (text, message) =>
     expect(() => lintYaml(vrrpPairLab({ more: `lint_ignore: { ${text} }\n` }))).toThrow(message),
   );

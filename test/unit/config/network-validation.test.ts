@@ -18,19 +18,19 @@ describe('unassignable addresses', () => {
     ['224.0.0.18', /a multicast address/],
     ['239.255.0.1', /a multicast address/],
     ['0.0.0.0', /the unspecified address/],
-    ['0.0.0.7', /this network/],
+    ['0.0.0.7', /the reserved block 0\.0\.0\.0\/8/],
     ['127.0.0.1', /a loopback address/],
     ['127.9.9.9', /a loopback address/],
     ['255.255.255.255', /the broadcast address/],
     ['ff02::1', /a multicast address/],
     ['::', /the unspecified address/],
     ['::1', /a loopback address/],
-    ['::ffff:10.0.0.5', /mapped into IPv6/],
+    ['::ffff:10.0.0.5', /IPv4-mapped IPv6 address/],
   ];
   const reserved: readonly (readonly [address: string, expected: RegExp])[] = [
-    ['10.0.0.0', /the network’s own address of segment "lan"/],
+    ['10.0.0.0', /the network address of segment "lan"/],
     ['10.0.0.255', /the broadcast address of segment "lan"/],
-    ['fd00::', /the routers’ anycast address of segment "lan"/],
+    ['fd00::', /the subnet-router anycast address of segment "lan"/],
   ];
   const usages: readonly (readonly [
     where: string,
@@ -61,11 +61,11 @@ describe('unassignable addresses', () => {
     expect(collectLabErrors(VALID_LAB_YAML + vrrp).join('\n')).toMatch(expected);
   });
   it.each([
-    ['10.0.7.127/25', /the broadcast address of its own subnet \/25/],
-    ['10.0.7.128/25', /the network’s own address of its own subnet \/25/],
-    ['fd07::/64', /the routers’ anycast address of its own subnet/],
-    ['10.0.7.1/0', /a prefix of 0/],
-    ['fd07::1/0', /a prefix of 0/],
+    ['10.0.7.127/25', /the broadcast address of its \/25 subnet/],
+    ['10.0.7.128/25', /the network address of its \/25 subnet/],
+    ['fd07::/64', /the subnet-router anycast address of its \/64 subnet/],
+    ['10.0.7.1/0', /a prefix length of 0/],
+    ['fd07::1/0', /a prefix length of 0/],
   ])('rejects %s because of its prefix', (address, expected) =>
     expect(errorsAfterEdit('bare: none }', `bare: "${address}" }`)).toMatch(expected),
   );
@@ -89,27 +89,27 @@ describe('routes', () => {
     ['fd09::1/64', 'fd00::9', /host bits set; the network is fd09::\/64/],
     ['10.9.0.1/16', 'blackhole', /host bits set/],
     ['default', '10.0.0.255', /gateway 10\.0\.0\.255 is the broadcast address/],
-    ['default', '10.0.0.0', /gateway 10\.0\.0\.0 is the network’s own address/],
+    ['default', '10.0.0.0', /gateway 10\.0\.0\.0 is the network address/],
     ['default', '255.255.255.255', /is the broadcast address/],
     ['default', '224.0.0.1', /is a multicast address/],
     ['default', '0.0.0.0', /is the unspecified address/],
     ['default', '127.0.0.1', /is a loopback address/],
     ['default', '::1', /is a loopback address/],
-    ['::/0', 'fd00::', /is the routers’ anycast address/],
+    ['::/0', 'fd00::', /is the subnet-router anycast address/],
     ['::/0', 'ff02::1', /is a multicast address/],
-    ['default', '10.0.0.2', /gateway 10\.0\.0\.2 is "rs" itself/],
-    ['::/0', 'fd00::2', /gateway fd00::2 is "rs" itself/],
-    ['default', '172.16.0.1', /in no subnet that "rs" is on/],
-    ['10.0.0.0/24', '10.0.0.9', /"rs" is itself on 10\.0\.0\.0\/24 by eth1/],
-    ['fd00::/64', 'blackhole', /"rs" is itself on fd00::\/64/],
+    ['default', '10.0.0.2', /gateway 10\.0\.0\.2 belongs to "rs" itself/],
+    ['::/0', 'fd00::2', /gateway fd00::2 belongs to "rs" itself/],
+    ['default', '172.16.0.1', /not on any subnet of "rs"/],
+    ['10.0.0.0/24', '10.0.0.9', /"rs" is directly connected to 10\.0\.0\.0\/24 on eth1/],
+    ['fd00::/64', 'blackhole', /"rs" is directly connected to fd00::\/64/],
     ['127.0.0.0/8', '10.0.0.9', /never routed/],
     ['::1', 'fd00::9', /never routed/],
   ])('rejects %s via %s', (to, gateway, expected) => expect(routeErrors(to, gateway)).toMatch(expected));
   it.each([
-    ['default: 10.0.0.9, 0.0.0.0/0: blackhole', /0\.0\.0\.0\/0 has a route already: "default"/],
-    ['10.9.9.9: 10.0.0.9, 10.9.9.9/32: 10.0.0.1', /10\.9\.9\.9\/32 has a route already/],
-    ['"fd09::/64": "fd00::9", "FD09:0::/64": "fd00::1"', /FD09:0::\/64 has a route already: "fd09::\/64"/],
-    ['default: "fd00::9", "::/0": "fd00::1"', /::\/0 has a route already: "default"/],
+    ['default: 10.0.0.9, 0.0.0.0/0: blackhole', /duplicate route to 0\.0\.0\.0\/0: "default"/],
+    ['10.9.9.9: 10.0.0.9, 10.9.9.9/32: 10.0.0.1', /duplicate route to 10\.9\.9\.9\/32/],
+    ['"fd09::/64": "fd00::9", "FD09:0::/64": "fd00::1"', /duplicate route to FD09:0::\/64: "fd09::\/64"/],
+    ['default: "fd00::9", "::/0": "fd00::1"', /duplicate route to ::\/0: "default"/],
   ])('rejects duplicates: %s', (routes, expected) =>
     expect(errorsAfterEdit(NODE, realServerWith(`routes: { ${routes} }`))).toMatch(expected),
   );
@@ -130,13 +130,13 @@ describe('routes', () => {
       collectLabErrors(
         `${editValidLab(NODE, NODE).text}vrrp:\n${instanceYaml('A', 1, 'lan')}${instanceYaml('B', 2, segment)}`,
       );
-    expect(errorsOnSegment('lan').join()).toMatch(/fe80::1%lan is taken already/);
-    expect(errorsOnSegment('wan').join()).not.toMatch(/taken/);
+    expect(errorsOnSegment('lan').join()).toMatch(/fe80::1%lan is already in use/);
+    expect(errorsOnSegment('wan').join()).not.toMatch(/already in use/);
   });
   it('requires a subnet if a link-local gateway is ambiguous', () =>
     expect(
       errorsAfterEdit('wan: [172.16.0.1, "fd01::1"]', 'wan: [172.16.0.1, "fd01::1"], routes: { default: "fe80::1" }'),
-    ).toMatch(/write fe80::\/64 as a subnet/));
+    ).toMatch(/add fe80::\/64 to the intended segment/));
   it.each(['224.0.0.0/4: lan', '"ff00::/8": lan', '10.9.0.0/16: blackhole', '10.0.0.77: 10.0.0.9'])(
     'accepts %s',
     (route) => expect(collectLabErrors(editValidLab(NODE, realServerWith(`routes: { ${route} }`)).text)).toEqual([]),
@@ -147,7 +147,7 @@ describe('empty lists', () => {
   it.each([
     ['bare: none }', 'bare: [] }', /expected at least one address, or none/],
     ['bare: none,', 'bare: [],', /expected at least one subnet, or none/],
-    ['bare: none }', 'bare: none, devices: { b: { bridge: true, over: [] } } }', /expected at least one of them/],
+    ['bare: none }', 'bare: none, devices: { b: { bridge: true, over: [] } } }', /expected at least one item/],
   ])('rejects replacing %s with %s', (from, to, expected) => expect(errorsAfterEdit(from, to)).toMatch(expected));
 });
 
@@ -155,21 +155,21 @@ describe('device validation', () => {
   const deviceNameErrors = (name: string) =>
     errorsAfterEdit(NODE, realServerWith(`devices: { ${name}: { bridge: true } }`));
   it.each(['eth0', 'eth17', 'plug1', 'vec1', 'tap1', 'wire1', 'mgmt0'])('rejects the reserved name %s', (name) =>
-    expect(deviceNameErrors(name)).toMatch(/reserved for lab’s own devices/),
+    expect(deviceNameErrors(name)).toMatch(/reserved for devices that lvslab creates/),
   );
   it.each(['lo', 'tunl0', 'gre0', 'gretap0', 'erspan0', 'sit0', 'ip6tnl0', 'ip6gre0'])(
     'rejects the kernel device name %s',
-    (name) => expect(deviceNameErrors(name)).toMatch(/the kernel has a device of this name/),
+    (name) => expect(deviceNameErrors(name)).toMatch(/the kernel already has a device with this name/),
   );
   it.each(['all', 'default'])('rejects the sysctl wildcard name %s', (name) =>
-    expect(deviceNameErrors(name)).toMatch(/means all devices/),
+    expect(deviceNameErrors(name)).toMatch(/refers to all devices/),
   );
   it.each(['all', 'lo', 'tunl0', 'wire1'])('rejects a segment named %s', (name) =>
-    expect(errorsAfterEdit('{ bare: none,', `{ bare: none, ${name}: none,`)).toMatch(/a segment cannot be called/),
+    expect(errorsAfterEdit('{ bare: none,', `{ bare: none, ${name}: none,`)).toMatch(/a segment cannot be named/),
   );
   it.each(['ip_vti0', 'bonding_masters'])('rejects an interface named %s', (name) =>
     expect(errorsAfterEdit('bare: none }', `bare: none, interface_names: { bare: ${name} } }`)).toMatch(
-      /the kernel has a device of this name/,
+      /the kernel already has a device with this name/,
     ),
   );
   it('rejects a device named like a segment of its node', () =>
@@ -205,7 +205,7 @@ describe('device validation', () => {
     [
       'an interface in two bonds',
       'a: { bond: 1, over: bare }, b: { bond: 1, over: bare }',
-      /the card on segment "bare" is already part of bond "a"/,
+      /the interface on segment "bare" is already part of bond "a"/,
     ],
     [
       'an interface in a bond and a bridge',
@@ -224,7 +224,11 @@ describe('device validation', () => {
       'a: { bridge: true, over: lan }',
       /has the address 10\.0\.0\.2, which does not work/,
     ],
-    ['a tunnel over a device', 'a: { gre: { local: 10.0.0.2, remote: 10.0.0.9 }, over: lan }', /takes no over/],
+    [
+      'a tunnel over a device',
+      'a: { gre: { local: 10.0.0.2, remote: 10.0.0.9 }, over: lan }',
+      /does not accept "over"/,
+    ],
     [
       'a tunnel in a bridge',
       'a: { gre: { local: 10.0.0.2, remote: 10.0.0.9 } }, b: { bridge: true, over: a }',
@@ -269,15 +273,15 @@ describe('interfaces', () => {
       ).toEqual([]),
   );
   it.each([
-    ['wan: ens192, lan: ens192', /"lb" has a card "ens192" already, on segment "lan"/],
-    ['wan: eth0', /"eth0" is what the card on segment "lan" is called; name that card, too/],
+    ['wan: ens192, lan: ens192', /"lb" already has an interface "ens192" on segment "lan"/],
+    ['wan: eth0', /"eth0" is the default name of the interface on segment "lan"; rename that interface too/],
     ['wan: lan', /"lan" is also a segment that "lb" is on/],
-    ['wan: lo', /a card cannot be called "lo": the kernel has a device/],
-    ['wan: plug1', /a card cannot be called "plug1": reserved/],
+    ['wan: lo', /an interface cannot be named "lo": the kernel already has a device/],
+    ['wan: plug1', /an interface cannot be named "plug1": reserved/],
     ['wan: "a b"', /expected a name of at most 15 letters/],
     ['wan: abcdefghijklmnop', /expected a name of at most 15 letters/],
     ['wann: ens1', /there is no segment "wann"; did you mean "wan"\?/],
-    ['bare: ens1', /"lb" has no address on segment "bare", so no card there; add bare: ADDRESS to it/],
+    ['bare: ens1', /"lb" has no interface on segment "bare"; add bare: ADDRESS to the node/],
   ])('rejects the names %s', (interfaces, expected) => expect(interfaceNameErrors(interfaces)).toMatch(expected));
   it('rejects a name shared with a device', () =>
     expect(
@@ -285,18 +289,18 @@ describe('interfaces', () => {
         WAN_ADDRESSES,
         `${WAN_ADDRESSES}, interface_names: { wan: br0 }, devices: { br0: { bridge: true } }`,
       ),
-    ).toMatch(/"br0" is already the name of a card of "lb"/));
+    ).toMatch(/"lb" already has an interface named "br0"/));
   it('rejects duplicate names in an interface list', () =>
     expect(
       errorsAfterEdit(WAN_ADDRESSES, `${WAN_ADDRESSES}, interfaces: [{ on: wan, name: a }, { on: wan, name: a }]`),
-    ).toMatch(/"lb" has a card "a" already, on segment "wan"/));
+    ).toMatch(/"lb" already has an interface "a" on segment "wan"/));
   const interfaces = (n: number) => `interfaces: [${Array(n).fill('{ on: bare }').join(', ')}]`;
   const labWithLongNodeName = (n: number) =>
     editValidLab('  c: {', `  twelve-chars: { kind: host, ${interfaces(n)} }\n  c: {`).text;
   it('limits their number by the length of the node name', () => {
     expect(collectLabErrors(labWithLongNodeName(100))).toEqual([]);
     expect(collectLabErrors(labWithLongNodeName(101)).join()).toMatch(
-      /lab\.yaml:4:3 node "twelve-chars" has 101 cards, and a name of this length allows only 100/,
+      /lab\.yaml:4:3 node "twelve-chars" has 101 interfaces, but a name of this length allows only 100/,
     );
   });
 });
@@ -309,14 +313,14 @@ describe('file destination paths', () => {
     ['/', /a directory/],
     ['//', /a directory/],
     ['/usr/local/bin', /a directory/],
-    ['/lab', /reserved for lab’s own files/],
-    ['/lab/init.sh', /reserved for lab’s own files/],
-    ['/lab//init.sh', /reserved for lab’s own files/],
-    ['/x/../lab/state', /reserved for lab’s own files/],
-    ['/proc/sys/kernel/core_pattern', /the kernel’s/],
-    ['/sys/x', /the kernel’s/],
-    ['/dev/null', /the kernel’s/],
-    ['/dev/shm', /a directory|the kernel’s/],
+    ['/lab', /reserved for lvslab files/],
+    ['/lab/init.sh', /reserved for lvslab files/],
+    ['/lab//init.sh', /reserved for lvslab files/],
+    ['/x/../lab/state', /reserved for lvslab files/],
+    ['/proc/sys/kernel/core_pattern', /reserved for the kernel/],
+    ['/sys/x', /reserved for the kernel/],
+    ['/dev/null', /reserved for the kernel/],
+    ['/dev/shm', /a directory|reserved for the kernel/],
     ['/root/x/', /ends with a slash/],
     ['/root/../x', /write it as \/x/],
     ['/root/./x', /write it as \/root\/x/],
@@ -324,9 +328,9 @@ describe('file destination paths', () => {
     ['/root/..', /a directory/],
     ['/root/a\nb', /a control character/],
     ['/root/a\u0000', /a control character/],
-    ['/usr/local/bin/nodectl', /a program of lab/],
-    [`/root/${'é'.repeat(128)}`, /a name in it 255/],
-    [`/${'x/'.repeat(2050)}y`, /at most 4000 bytes/],
+    ['/usr/local/bin/nodectl', /would overwrite an lvslab program/],
+    [`/root/${'é'.repeat(128)}`, /each component to 255/],
+    [`/${'x/'.repeat(2050)}y`, /limited to 4000 bytes/],
   ])('%j', (path, expected) => expect(filePathErrors(path)).toMatch(expected));
   it('rejects a path below another file', () =>
     expect(errorsAfterEdit(NODE, realServerWith('files: { /root/a: ./x, /root/a/b: ./x }'))).toMatch(
@@ -343,7 +347,7 @@ describe('file destination paths', () => {
   ])('accepts %s', (path) =>
     expect(
       collectLabErrors(editValidLab(NODE, realServerWith(`files: { ${JSON.stringify(path)}: ./x }`)).text).join(),
-    ).not.toMatch(/no file can be/),
+    ).not.toMatch(/invalid path/),
   );
 });
 
@@ -358,9 +362,9 @@ describe('served ports', () => {
     ['8080/tcp, 8080/tls', /tls and tcp both need port 8080 of "rs"/],
     ['53/udp, 53/dns', /dns and udp both need port 53/],
     ['53/dns, 53/tcp', /tcp and dns both need port 53/],
-    ['53/dns, 5353/dns', /"rs" runs only one name server/],
-    [Array.from({ length: 65 }, (_, i) => `${1000 + i}/udp`).join(), /serves 65 UDP ports; at most 64/],
-    [Array.from({ length: 400 }, (_, i) => `${1000 + i}/tls`).join(), /serves 402 TCP ports; at most 400/],
+    ['53/dns, 5353/dns', /"rs" can run only one name server/],
+    [Array.from({ length: 65 }, (_, i) => `${1000 + i}/udp`).join(), /serves 65 UDP ports; the maximum is 64/],
+    [Array.from({ length: 400 }, (_, i) => `${1000 + i}/tls`).join(), /serves 402 TCP ports; the maximum is 400/],
   ])('%s', (ports, expected) => expect(portErrors(ports)).toMatch(expected));
   it.each(['80/tcp', '80/tls', '53/tcp, 53/udp', '65535/tcp', '80/udp'])('accepts %s', (ports) =>
     expect(collectLabErrors(editValidLab(NODE, realServerWith(`serve: [${ports}]`)).text)).toEqual([]),
@@ -369,24 +373,24 @@ describe('served ports', () => {
     const database = (name: string, port: number) =>
       `  ${name}: { vip: 10.0.0.101, port: ${port}, app: mysql, mode: nat, reals: { rs: 1 } }\n`;
     expect(collectLabErrors(VALID_LAB_YAML + database('d1', 3306) + database('d2', 3307)).join('\n')).toMatch(
-      /^lab\.yaml:12:\d+ "rs" runs only one database, on one port; port 3306 is given already[\s\S]*3306 is given here \(line 11\)$/,
+      /^lab\.yaml:12:\d+ "rs" can run only one database, on one port; it already uses port 3306[\s\S]*3306 is given here \(line 11\)$/,
     );
   });
 });
 
 describe('MTU', () => {
   it.each([
-    ['lan: [10.0.0.0/24, "fd00::/64"]', 'lan: { subnet: 10.0.0.0/24, mtu: 90 }', /a whole number from 576 to 9216/],
+    ['lan: [10.0.0.0/24, "fd00::/64"]', 'lan: { subnet: 10.0.0.0/24, mtu: 90 }', /an integer from 576 to 9216/],
     [
       'lan: [10.0.0.0/24, "fd00::/64"]',
       'lan: { subnet: 10.0.0.0/24, mtu: big }',
-      /expected a whole number from 576 to 9216, not "big"/,
+      /expected an integer from 576 to 9216, not "big"/,
     ],
     ['lan: [10.0.0.0/24, "fd00::/64"]', 'lan: { mtu: 9000 }', /mtu: 9000 \}/],
     [
       'lan: [10.0.0.0/24, "fd00::/64"]',
       'lan: { subnet: [10.0.0.0/24, "fd00::/64"], mtu: 1279 }',
-      /IPv6 needs an MTU of/,
+      /MTU 1279 is too small .* IPv6 needs at least 1280/,
     ],
     ['lan: [10.0.0.0/24, "fd00::/64"]', 'lan: { subnet: [10.0.0.0/24, 10.0.0.0/25, "fd00::/64"] }', /overlaps/],
     [
@@ -394,13 +398,21 @@ describe('MTU', () => {
       'lan: { subnet: [10.0.0.0/24, "fd00::/64"], mtus: 9000 }',
       /unknown key "mtus"/,
     ],
-    ['bare: none }', 'interfaces: [{ on: lan, mtu: 9000 }] }', /segment "lan" carries packets of at most 1500 bytes/],
-    ['bare: none }', 'interfaces: [{ on: lan, address: "fd00::7", mtu: 600 }] }', /IPv6 needs an MTU of at least 1280/],
-    ['bare: none }', 'bare: none, devices: { b: { bond: 1, over: bare, mtu: 1600 } } }', /with an MTU of 1500/],
+    ['bare: none }', 'interfaces: [{ on: lan, mtu: 9000 }] }', /segment "lan" has an MTU of 1500/],
+    [
+      'bare: none }',
+      'interfaces: [{ on: lan, address: "fd00::7", mtu: 600 }] }',
+      /MTU 600 is too small .* IPv6 needs at least 1280/,
+    ],
+    [
+      'bare: none }',
+      'bare: none, devices: { b: { bond: 1, over: bare, mtu: 1600 } } }',
+      /cannot exceed 1500, the MTU of the underlying/,
+    ],
     [
       'lips: [10.0.0.200]',
       'lips: [10.0.0.200], driver: dpvs, devices: { t: { vlan: 3, over: wan, mtu: 1400 } }',
-      /no MTU here/,
+      /does not support setting the MTU/,
     ],
   ])('rejects replacing %s with %s', (from, to, expected) =>
     expect(collectLabErrors(VALID_LAB_YAML.replace(from, to)).join('\n')).toMatch(expected),
@@ -428,9 +440,9 @@ describe('reload fault validation', () => {
     collectLabErrors(`${VALID_LAB_YAML}scenario: [{ fault: { inject: ${inject}${extraYaml} } }]\n`).join();
   it.each([
     ['reload:lb/keepalived', '', /^$/],
-    ['reload:lb/nginx', '', /reload is for keepalived of a director; write reload:DIRECTOR\/keepalived/],
-    ['reload:lb', '', /invalid form of reload/],
-    ['reload:rs/keepalived', '', /for keepalived of a director/],
+    ['reload:lb/nginx', '', /reload only applies to keepalived on a director; use reload:DIRECTOR\/keepalived/],
+    ['reload:lb', '', /invalid reload fault/],
+    ['reload:rs/keepalived', '', /only applies to keepalived on a director/],
     ['reload:lb/keepalived', ', with: ./new.conf', /the file ".\/new.conf" is not there/],
     ['kill:lb', ', with: ./new.conf', /kill takes no file; only reload does/],
   ])('%s%s', (inject, extraYaml, expected) => expect(stepErrors(inject, extraYaml)).toMatch(expected));

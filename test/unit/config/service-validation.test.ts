@@ -45,7 +45,9 @@ const TOO_LONG_OR_INVALID = DURATION_KEYS.flatMap(([where, text, , max]) =>
 
 describe('durations', () => {
   it.each([...TOO_SHORT, ...TOO_LONG_OR_INVALID])('rejects $time for $where', ({ text, time }) =>
-    expect(serviceErrors(text.replace('T', `"${time}"`))).toMatch(/expected a time such as .*, from \d+\w+ to \d+m/),
+    expect(serviceErrors(text.replace('T', `"${time}"`))).toMatch(
+      /expected a duration such as .*, from \d+\w+ to \d+m/,
+    ),
   );
   it.each(DURATION_KEYS.flatMap(([where, text, ...bounds]) => bounds.map((time) => ({ where, text, time }))))(
     'accepts $time for $where',
@@ -53,10 +55,13 @@ describe('durations', () => {
   );
   it.each([
     ['persistence: 1.5s', /in steps of 1s/],
-    ['health: { tcp: 1s, timeout: 2s, interval: 1s }', /tcp: 1s sets the time already/],
+    ['health: { tcp: 1s, timeout: 2s, interval: 1s }', /tcp: 1s already sets the timeout/],
     ['health: { http: [], interval: 1s }', /expected one to 100 pages/],
-    ['health: { custom: 1s, interval: 1s }', /no director has a configuration of its own, whose checks these would be/],
-    ['health: { custom: 1s, interval: 1s, port: 81 }', /own configurations say which ports they check; leave it out/],
+    ['health: { custom: 1s, interval: 1s }', /no director has a custom keepalived\.conf to define these checks/],
+    [
+      'health: { custom: 1s, interval: 1s, port: 81 }',
+      /custom keepalived\.conf determines which ports are checked; remove the port/,
+    ],
   ])('%s', (text, expected) => expect(serviceErrors(text)).toMatch(expected));
 });
 
@@ -67,15 +72,13 @@ describe('real server connection limits', () => {
     );
   it.each([
     ['few', /expected a number of connections, or \{ upper: 1000, lower: 800 \}, not "few"/],
-    ['0', /expected a whole number from 1 to 2147483647, not 0/],
-    ['{ upper: 9 }', /"services\.old\.reals\.rs\.limit" has no "lower"/],
-    ['{ upper: 9, lower: 10 }', /it cannot be more than the upper limit, 9/],
+    ['0', /expected an integer from 1 to 2147483647, not 0/],
+    ['{ upper: 9 }', /"services\.old\.reals\.rs\.limit" is missing "lower"/],
+    ['{ upper: 9, lower: 10 }', /the lower limit cannot exceed the upper limit \(9\)/],
   ])('rejects a limit of %s', (limit, expected) => expect(limitErrors(limit)).toMatch(expected));
   it('accepts equal upper and lower limits', () => expect(limitErrors('{ upper: 9, lower: 9 }')).toBe(''));
   it('allows fallback only with a hashing scheduler', () => {
-    expect(serviceErrors('fallback: true')).toMatch(
-      /only sh and mh keep clients at a real server that takes no more; rr/,
-    );
+    expect(serviceErrors('fallback: true')).toMatch(/fallback applies only to the sh and mh schedulers; rr/);
     expect(validateServiceKeys('fallback: true, scheduler: mh')).toEqual([]);
   });
 });
@@ -87,11 +90,11 @@ describe('a director address used as the VIP', () => {
   it('is rejected if the real servers also have the VIP', () =>
     expect(
       errorsAfterEdit(`${natServicePrefix} port: 81, mode: nat`, 'old: { vip: 10.0.0.1, port: 81, mode: dr'),
-    ).toMatch(/10\.0\.0\.1 is the address of "lb" itself: in dr real servers have the VIP, too/));
+    ).toMatch(/10\.0\.0\.1 is the address of "lb": in dr mode the real servers also have the VIP/));
   it('is rejected with two directors', () => {
     const twoDirectors = VALID_LAB_YAML.replace('  rs: {', '  lb2: { kind: director, lan: 10.0.0.3 }\n  rs: {');
     expect(collectLabErrors(twoDirectors.replace(natServicePrefix, 'old: { vip: 10.0.0.1,')).join()).toContain(
-      '10.0.0.1 is taken already',
+      '10.0.0.1 is already in use',
     );
   });
 });
@@ -108,8 +111,12 @@ describe('the director as sorry server', () => {
     expect(sorryServerErrors('mode: dr, sorry: 127.0.0.1', ', serve: [81/tcp]')).toBe(''));
   it.each([
     ['mode: dr, sorry: 127.0.0.1', '', /"lb" does not serve port 81; add serve: \[81\/tcp\] to it/],
-    ['mode: nat, sorry: 127.0.0.1', ', serve: [81/tcp]', /in nat a director sends nothing to 127\.0\.0\.1; use dr/],
-    ['mode: dr, sorry: "::1"', ', serve: [81/tcp]', /::1 is not of the VIP’s family/],
+    [
+      'mode: nat, sorry: 127.0.0.1',
+      ', serve: [81/tcp]',
+      /in nat mode a director cannot forward to 127\.0\.0\.1; use dr/,
+    ],
+    ['mode: dr, sorry: "::1"', ', serve: [81/tcp]', /::1 does not match the VIP's address family/],
   ])('rejects %s%s', (extraYaml, serve, expected) => expect(sorryServerErrors(extraYaml, serve)).toMatch(expected));
 });
 
@@ -184,11 +191,11 @@ describe('service validation', () => {
       'a duplicate VIP in another notation',
       'services:\n',
       'services:\n  b: { vip: "FD00:0::100", port: 80, mode: dr, reals: { rs: 1 } }\n',
-      /service "b" already has fd00::100 port 80/,
+      /service "b" already uses fd00::100 port 80/,
     ],
-    ['a VIP already used by a node', 'vip: 10.0.0.100', 'vip: 10.0.0.2', /10\.0\.0\.2 is taken already/],
-    ['a VIP that is a LIP', 'vip: 10.0.0.100', 'vip: 10.0.0.200', /10\.0\.0\.200 is taken already/],
-    ['a VIP used by a node in another notation', '"fd00::100"', '"fd00:0:0::2"', /fd00::2 is taken already/],
+    ['a VIP already used by a node', 'vip: 10.0.0.100', 'vip: 10.0.0.2', /10\.0\.0\.2 is already in use/],
+    ['a VIP that is a LIP', 'vip: 10.0.0.100', 'vip: 10.0.0.200', /10\.0\.0\.200 is already in use/],
+    ['a VIP used by a node in another notation', '"fd00::100"', '"fd00:0:0::2"', /fd00::2 is already in use/],
     [
       'a mask wider than an address',
       SERVICE,
@@ -199,7 +206,7 @@ describe('service validation', () => {
       'a real server of the other address family',
       SERVICE,
       'mode: nat, reals: { rs: { weight: 1, address: "fd00::2" } } }',
-      /of different families/,
+      /in different address families/,
     ],
     [
       'an unreachable quorum',
@@ -211,7 +218,7 @@ describe('service validation', () => {
       'LIPs that no service uses',
       'lips: [10.0.0.200]',
       'lips: [10.0.0.200, "fd00::200"]',
-      /no service is fnat over IPv6/,
+      /no service uses fnat over IPv6/,
     ],
   ])('rejects %s', (_label, from, to, expected) =>
     expect(collectLabErrors(editValidLab(from, to).text).join('\n')).toMatch(expected),
@@ -221,10 +228,10 @@ describe('service validation', () => {
       collectLabErrors(
         'lab: x\nsegments: { lan: 10.0.0.0/24 }\nnodes: { a: { kind: host, lan: 10.0.0.1 } }\ntimeouts: { tcp: 1s, fin: 1s, udp: 1s }\n',
       ).join(),
-    ).toMatch(/^lab\.yaml:4:1 the lab has no service/));
+    ).toMatch(/^lab\.yaml:4:1 timeouts have no effect: the lab has no service/));
   it.each(['900ms', '44641m', '0s'])('rejects a connection timeout of %s', (time) =>
     expect(collectLabErrors(`${VALID_LAB_YAML}timeouts: { tcp: 1s, fin: ${time}, udp: 1s }\n`).join()).toMatch(
-      /^lab\.yaml:11:\d+ expected a time/,
+      /^lab\.yaml:11:\d+ expected a duration/,
     ),
   );
   it('rejects an SNAT source with host bits set', () =>
@@ -246,7 +253,7 @@ describe('VRRP', () => {
     ).join('\n');
   it.each([
     ['a correct configuration', '', '', /^$/],
-    ['a zero advert interval', ', version: 3, advert: 0s', '', /expected a time .* from 10ms to 255s/],
+    ['a zero advert interval', ', version: 3, advert: 0s', '', /expected a duration .* from 10ms to 255s/],
     ['a 5 ms advert interval', ', version: 3, advert: 5ms', '', /from 10ms to 255s, in steps of 10ms/],
     ['a 255 ms advert interval', ', version: 3, advert: 255ms', '', /in steps of 10ms/],
     [
@@ -270,26 +277,26 @@ describe('VRRP', () => {
       'a VIP in two instances',
       '',
       '  Y: { on: lan, id: 4, priorities: { lb: 9, lb2: 8 }, addresses: [web] }\n',
-      /instance "V" already moves 10\.0\.0\.100/,
+      /instance "V" already manages 10\.0\.0\.100/,
     ],
     [
       'a VIP in two instances, once as an address',
       ', unicast: true',
       '  Y: { on: lan, id: 4, priorities: { lb: 9, lb2: 8 }, addresses: [10.0.0.100/32] }\n',
-      /instance "V" already moves 10\.0\.0\.100/,
+      /instance "V" already manages 10\.0\.0\.100/,
     ],
-    ['a multicast group set on only one instance', ', group: 224.0.0.99', '', /instance "W" has another group/],
+    ['a multicast group set on only one instance', ', group: 224.0.0.99', '', /instance "W" uses a different group/],
     [
       'an address with a zero prefix length',
       '',
       '  Y: { on: lan, id: 4, priorities: { lb: 9, lb2: 8 }, addresses: [10.0.0.77/0] }\n',
-      /a prefix of 0 means that all addresses are on this wire/,
+      /a prefix length of 0 makes every address on-link/,
     ],
     [
       'a director that is not on the segment',
       '',
       '  Y: { on: wan, id: 4, priorities: { lb: 9, lb2: 8 }, addresses: [172.16.0.77] }\n',
-      /"lb2" is not on segment "wan", and VRRP moves addresses within one segment; .* announce VIPs by ospf or bgp/,
+      /"lb2" is not on segment "wan", and VRRP works only within one segment; use ospf or bgp/,
     ],
     [
       'a service listed twice',
@@ -368,13 +375,13 @@ describe('OSPF', () => {
     ['o: { on: [wan, wan], addresses: [web] }', /is listed twice/],
     [
       'o: { on: [wan], addresses: [web, six] }',
-      /VIP fd00::100 is IPv6, and the VIPs before it are IPv4; write a domain/,
+      /VIP fd00::100 is IPv6, but the preceding VIPs are IPv4; use one domain/,
     ],
     ['o: { on: [wan], addresses: [web] }, p: { on: [wan], throttle: 1s, addresses: [six] }', /^$/],
-    ['o: { on: [wan], addresses: [web] }, p: { on: [wan], addresses: [old] }', /already a link of domain "o"/],
+    ['o: { on: [wan], addresses: [web] }, p: { on: [wan], addresses: [old] }', /already belongs to domain "o"/],
     [
       'o: { on: [wan], addresses: [web] }, p: { on: [lan], throttle: 1s, addresses: [old] }',
-      /one throttle for all its domains/,
+      /the same throttle in all domains/,
     ],
     ['o: { on: [wan], area: "999.1.2.3", addresses: [web] }', /expected an area/],
     ['o: { on: [wan], area: "4294967296", addresses: [web] }', /expected an area/],
@@ -386,11 +393,11 @@ describe('OSPF', () => {
 describe('step validation', () => {
   const stepErrors = (text: string) => collectLabErrors(`${VALID_LAB_YAML}scenario: [${text}]\n`).join('\n');
   it.each([
-    ['{ check: { responds: web, instance: V } }', /"instance" belongs to master/],
-    ['{ check: { unreachable: web, by: rs } }', /"by" belongs to responds/],
-    ['{ check: { responds: web, real: rs } }', /"real" belongs to weight/],
-    ['{ check: { responds: web, service: web } }', /"service" belongs to weight/],
-    ['{ check: { run: { on: rs, command: x, within: 1s }, within: 2s } }', /the run sets within already/],
+    ['{ check: { responds: web, instance: V } }', /"instance" applies only to master/],
+    ['{ check: { unreachable: web, by: rs } }', /"by" applies only to responds/],
+    ['{ check: { responds: web, real: rs } }', /"real" applies only to weight/],
+    ['{ check: { responds: web, service: web } }', /"service" applies only to weight/],
+    ['{ check: { run: { on: rs, command: x, within: 1s }, within: 2s } }', /"within" is already set inside run/],
     ['{ check: { responds: web, interval: 0s } }', /from 10ms to 60m/],
     ['{ check: { responds: web, for: 100000m } }', /from 0s to 1440m/],
     ['{ run: { on: rs, command: "" } }', /expected a command/],
@@ -409,7 +416,7 @@ services: { web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 } } }
 `;
   it('requires the director to reach the real server directly', () =>
     expect(collectLabErrors(labYaml('')).join()).toMatch(
-      /"lb" is in no subnet of rs \(10\.0\.1\.2\), .* or a route: \{ 10\.0\.1\.2\/32: lan \}/,
+      /"lb" is not on the subnet of rs \(10\.0\.1\.2\) .* or a route: \{ 10\.0\.1\.2\/32: lan \}/,
     ));
   it.each([', routes: { 10.0.1.2/32: lan }', ', routes: { 10.0.1.0/24: lan }'])('accepts %s', (route) =>
     expect(collectLabErrors(labYaml(route))).toEqual([]),
@@ -419,7 +426,7 @@ services: { web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 } } }
       'segments: {',
       'segments: { wan: 10.0.2.0/24,',
     );
-    expect(collectLabErrors(routedElsewhere).join()).toMatch(/"lb" is in no subnet of rs/);
+    expect(collectLabErrors(routedElsewhere).join()).toMatch(/"lb" is not on the subnet of rs/);
   });
   it('rejects a route through a router', () =>
     expect(collectLabErrors(labYaml(', routes: { 10.0.1.0/24: 10.0.0.48 }')).join()).toMatch(/to a router/));
@@ -435,9 +442,9 @@ describe('sysctl validation', () => {
     ['kernel.panic: 1', /expected a sysctl under net\./],
     ['net.ipv4.conf.eth7.rp_filter: 1', /"\w+" has no device "eth7"; it has eth0/],
     ['net/ipv4/conf/eth0.100/rp_filter: 1', /has no device "eth0\.100"/],
-    ['net.ipv4.ip_forward: banana', /expected a whole number from -2147483648 to 2147483647, not banana/],
-    ['net.ipv4.conf.all.rp_filter: 99999999999', /expected a whole number/],
-    ['net.ipv4.vs.conntrack: ""', /expected a whole number .*, not nothing/],
+    ['net.ipv4.ip_forward: banana', /expected an integer from -2147483648 to 2147483647, not banana/],
+    ['net.ipv4.conf.all.rp_filter: 99999999999', /expected an integer/],
+    ['net.ipv4.vs.conntrack: ""', /expected an integer .*, not nothing/],
   ])('%s', (sysctl, expected) =>
     expect(errorsAfterEdit(NODE, `bare: none, sysctls: { ${sysctl} } }`)).toMatch(expected),
   );
@@ -457,9 +464,9 @@ describe('BGP', () => {
   const bgpErrors = (domains: string) => collectLabErrors(`${ROUTED}bgp: { ${domains} }\n`).join('\n');
   it.each([
     ['o: { on: [wan], as: 64512, addresses: [web] }', /^$/],
-    ['o: { on: [wan], addresses: [web] }', /has no "as"/],
+    ['o: { on: [wan], addresses: [web] }', /is missing "as"/],
     ['o: { on: [wan], as: 0, addresses: [web] }', /from 1 to 4294967294/],
-    ['o: { on: [wan], as: 64512, addresses: [web, six] }', /write a domain for each family/],
+    ['o: { on: [wan], as: 64512, addresses: [web, six] }', /use one domain per address family/],
     ['o: { on: [wan], as: 64512, addresses: [six] }', /"sw" has no IPv6 address on "wan"/],
     ['o: { on: [wan], as: 64512, hold: 6s, keepalive: 3s, addresses: [web] }', /at least three keepalive intervals/],
     ['o: { on: [wan], as: 64512, hold: 2s, addresses: [web] }', /from 3s to 65535s/],
@@ -468,11 +475,11 @@ describe('BGP', () => {
     ['o: { on: [wan], as: 64512, addresses: [wob] }', /there is no service "wob"; did you mean "web"/],
     [
       'o: { on: [wan], as: 64512, addresses: [web] }, p: { on: [wan], as: 64512, addresses: [old] }',
-      /already a link of domain "o"/,
+      /already belongs to domain "o"/,
     ],
     [
       'o: { on: [wan], as: 64512, addresses: [web] }, p: { on: [lan], as: 64513, addresses: [old] }',
-      /has other autonomous systems/,
+      /uses different AS numbers/,
     ],
     ['o: { on: [wan], as: 64512, dead: 3s, addresses: [web] }', /unknown key "dead"/],
   ])('%s', (domains, expected) => expect(bgpErrors(domains)).toMatch(expected));

@@ -17,10 +17,10 @@ it('accepts an address owner with priority 255', () =>
   ]));
 
 it.each([
-  ['priorities: { lb1: 255, lb2: 255 }', /"lb1" has priority 255 already, and addresses have one owner/],
-  ['priorities: { lb1: 255, lb2: 9 }, preempt: false', /"lb1" takes the addresses back at once/],
-  ['priorities: { lb1: 255, lb2: 9 }, preempt: 5s', /"lb1" takes the addresses back at once/],
-  ['priorities: { lb1: 255, lb2: 9 }, track: [{ script: "true", weight: -50 }]', /a weight changes nothing/],
+  ['priorities: { lb1: 255, lb2: 255 }', /"lb1" already has priority 255, and there can be only one address owner/],
+  ['priorities: { lb1: 255, lb2: 9 }, preempt: false', /"lb1" has priority 255, so it always preempts immediately/],
+  ['priorities: { lb1: 255, lb2: 9 }, preempt: 5s', /"lb1" has priority 255, so it always preempts immediately/],
+  ['priorities: { lb1: 255, lb2: 9 }, track: [{ script: "true", weight: -50 }]', /which weights do not affect/],
 ])('rejects settings that conflict with an address owner: %s', (vrrp, expected) =>
   expect(collectLabErrors(labYaml(vrrp)).join('\n')).toMatch(expected),
 );
