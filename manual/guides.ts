@@ -19,7 +19,7 @@ const GUIDES: Readonly<Record<string, ManualPage['section']>> = {
   'docs/many-machines.md': 'Guides',
   'docs/where.md': 'Guides',
   'docs/lab-file.md': 'Reference',
-  'docs/advice.md': 'Reference',
+  'docs/lint.md': 'Reference',
   'docs/deprecations.md': 'Reference',
   'docs/dpvs-checklist.md': 'Reference',
   'ARCHITECTURE.md': 'About lvslab',

@@ -74,21 +74,21 @@ export function renderLintReference(): string {
     const { title, reason, instead } = lintRules[id];
     return `## ${id}\n\n${title.charAt(0).toUpperCase()}${title.slice(1)}.\n\n${reason}\n\n**Fix:** ${instead}\n`;
   });
-  return `# Advice
+  return `# Lint rules
 
-\`lab validate\`, \`lab import\`, and \`lab up\` and \`lab test\` at their beginning tell what is valid in a lab file, or in the
-keepalived.conf of its directors, but hardly what its author wants. Advice is no mistake: it changes no exit code.
-A lab for which it is right as it is turns it off by its ID, with the reason:
+\`lab validate\`, \`lab import\`, \`lab up\` and \`lab test\` warn about settings in a lab file or a director's
+keepalived.conf that are valid but probably unintended. Warnings do not affect the exit code.
+To suppress a rule for the whole lab, list its ID with a reason:
 
     lint_ignore:
-      equal-priorities: the first master stays it, which this lab shows
+      equal-priorities: this lab shows that the first master keeps the role
 
-At one place only, a comment turns it off, in the lab file as in a keepalived.conf: on its line, or right above it.
+To suppress a single warning in either file, add a comment on the same line or the line above:
 
-    # lint_ignore slow-health: these servers are never silent
+    # lint_ignore slow-health: these servers never time out
     health: { tcp: 3s, interval: 1s }
 
-This page is written from the rules in \`src/advice/\`: \`npx vitest run test/unit/config/lint.test.ts -u\`.
+This page is generated from the rules in \`src/config/lint/\` by \`npx vitest run test/unit/config/lint.test.ts -u\`.
 
 ${sections.join('\n')}`;
 }

@@ -10,7 +10,7 @@ function validateIpv6Mtu(resolver: Resolver, mtu: number, addresses: readonly Ho
   if (ipv6 && mtu < MIN_IPV6_MTU)
     resolver.reportError(
       path,
-      `MTU ${mtu} is too small for ${ipv6.address}: IPv6 needs at least ${MIN_IPV6_MTU} (RFC 8200)`,
+      `MTU ${mtu} is too small for ${ipv6.address}; IPv6 needs at least ${MIN_IPV6_MTU} (RFC 8200)`,
     );
 }
 

@@ -163,7 +163,7 @@ export const labFileSchema = z
         .meta({ description: 'BGP domains, in which all directors announce VIPs' })
         .optional(),
       lint_ignore: lintSuppressionsSchema
-        .meta({ description: 'Lint rules to suppress, each with a reason (docs/advice.md)' })
+        .meta({ description: 'Lint rules to suppress, each with a reason (docs/lint.md)' })
         .optional(),
       scenario: z
         .array(stepSchema, expecting('a list of steps'))

@@ -339,7 +339,7 @@ export const serviceSchema = z
         vip: '10.0.0.100',
         port: 80,
         mode: 'dr',
-        realServers: { rs1: 1, rs2: 1 },
+        reals: { rs1: 1, rs2: 1 },
         health: { tcp: '1s', interval: '3s' },
       },
     ],

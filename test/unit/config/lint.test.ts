@@ -856,7 +856,7 @@ describe('linter', () => {
   });
 
   it('matches the generated rule reference', () =>
-    expect(renderLintReference()).toMatchFileSnapshot('../../../docs/advice.md'));
+    expect(renderLintReference()).toMatchFileSnapshot('../../../docs/lint.md'));
 });
 
 describe.each(listLabNames())('lab %s', (name) => {

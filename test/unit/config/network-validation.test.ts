@@ -373,7 +373,7 @@ describe('served ports', () => {
     const database = (name: string, port: number) =>
       `  ${name}: { vip: 10.0.0.101, port: ${port}, app: mysql, mode: nat, reals: { rs: 1 } }\n`;
     expect(collectLabErrors(VALID_LAB_YAML + database('d1', 3306) + database('d2', 3307)).join('\n')).toMatch(
-      /^lab\.yaml:12:\d+ "rs" can run only one database, on one port; it already uses port 3306[\s\S]*3306 is given here \(line 11\)$/,
+      /^lab\.yaml:12:\d+ "rs" can run only one database, on one port; it already uses port 3306[\s\S]*3306 is declared here \(line 11\)$/,
     );
   });
 });
