@@ -38,7 +38,7 @@ virtual_server 10.0.0.37 53 {
 `,
     });
     expect(lab.nodes.find((n) => n.kind === 'switch')?.interfaces[0]?.addresses[0]?.address).toBe('10.0.0.1');
-    expect(guesses.map((g) => g.text).join()).not.toMatch(/router's address/);
+    expect(guesses.map((g) => g.text).join()).not.toMatch(/(the|this) router/);
   });
 
   it('imports an IPv6 VIP on a different interface than the adverts (OpenStack Neutron)', () => {
