@@ -16,7 +16,7 @@ export interface Diagnostic {
   readonly message: string;
   /** Absent if the error concerns the entire file (missing, binary, too large). */
   readonly location?: SourceLocation;
-  /** The source line at `place`. */
+  /** The source line at `location`. */
   readonly source?: string;
   /** A related location, such as "first used here". */
   readonly related?: { readonly message: string; readonly line: number };

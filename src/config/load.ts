@@ -185,12 +185,12 @@ function stripPrototypes<T>(value: T): T {
 function removeInvalidEntries(
   value: unknown,
   issues: readonly Issue[],
-  unread: ReadonlySet<string>,
+  unparsedPaths: ReadonlySet<string>,
 ): { value: unknown; dropped: ReadonlySet<string> } {
   const copy = structuredClone(value);
-  const dropped = new Set<string>(unread);
+  const dropped = new Set<string>(unparsedPaths);
   const steps = new Set<number>();
-  for (const part of unread) if (/^scenario\.\d/.test(part)) steps.add(Number(part.slice('scenario.'.length)));
+  for (const part of unparsedPaths) if (/^scenario\.\d/.test(part)) steps.add(Number(part.slice('scenario.'.length)));
   for (const issue of issues) {
     const path = issue.path as YamlPath;
     const owner = issue.code === 'unrecognized_keys' ? getValueAt(copy, path) : undefined;

@@ -126,8 +126,8 @@ class YamlSource implements LabSource {
     this.#secrets ??= findSourceSecrets(this.#text, this.#document);
     const source = this.#secrets.maskedLines[line - 1] ?? '';
     const length = to.line === from.line ? to.col - from.col : source.length - column + 1;
-    const place: SourceLocation = { line, column, length: Math.max(1, length) };
-    const diagnostic = { file: this.file, message, location: place, source, ...(related ? { related } : {}) };
+    const location: SourceLocation = { line, column, length: Math.max(1, length) };
+    const diagnostic = { file: this.file, message, location, source, ...(related ? { related } : {}) };
     return redactDiagnostic(diagnostic, this.#secrets.redactor);
   }
 

@@ -4,28 +4,28 @@ import type { LintRule } from './rule.ts';
 import { advertIntervalMismatchRule } from './rules/advert-interval-mismatch.ts';
 import { advertsRejectedRule } from './rules/adverts-rejected.ts';
 import { balancedTwiceRule } from './rules/balanced-twice.ts';
-import { checkedPortRule } from './rules/checked-port.ts';
 import { configMismatchRule } from './rules/config-mismatch.ts';
+import { deadHostUndetectedRule } from './rules/dead-host-undetected.ts';
 import { equalPrioritiesRule } from './rules/equal-priorities.ts';
-import { fewConnectionsRule } from './rules/few-connections.ts';
 import { ftpAddressRule } from './rules/ftp-address.ts';
 import { hashDrainedRule, hashWeightsRule } from './rules/hash-table.ts';
+import { healthPortZeroRule } from './rules/health-port-zero.ts';
 import { inhibitPersistentRule } from './rules/inhibit-persistent.ts';
-import { limitClosedRule } from './rules/limit-closed.ts';
+import { limitCountsInactiveRule } from './rules/limit-counts-inactive.ts';
 import { mappedPortRule } from './rules/mapped-port.ts';
 import { noRouteRule } from './rules/no-route.ts';
 import { nopreemptMasterRule, nopreemptWeightRule, preemptDelayRule } from './rules/nopreempt.ts';
 import { notServedRule } from './rules/not-served.ts';
+import { ovfLowWeightsRule } from './rules/ovf-low-weights.ts';
 import { quorumUnreachableRule } from './rules/quorum-unreachable.ts';
-import { secondKeywordRule, unknownKeywordRule } from './rules/rejected-keywords.ts';
-import { natClientSegmentRule, replyDroppedRule, routeAroundRule } from './rules/return-path.ts';
+import { multipleKeywordsRule, unknownKeywordRule } from './rules/rejected-keywords.ts';
+import { asymmetricRouteRule, natClientSegmentRule, replyDroppedRule } from './rules/return-path.ts';
 import { slowHealthRule } from './rules/slow-health.ts';
 import { sorryUnreachableRule } from './rules/sorry-unreachable.ts';
 import { suspendedChecksRule } from './rules/suspended-checks.ts';
 import { trackWeightRule } from './rules/track-weight.ts';
-import { trackedDirectLinkRule } from './rules/tracked-direct-link.ts';
+import { trackedPeerLinkRule } from './rules/tracked-peer-link.ts';
 import { tunnelMtuRule } from './rules/tunnel-mtu.ts';
-import { undetectedFailureRule } from './rules/undetected-failure.ts';
 import { unsyncedRule } from './rules/unsynced.ts';
 import { vipAsSourceRule } from './rules/vip-as-source.ts';
 import { vipDroppedRule } from './rules/vip-dropped.ts';
@@ -34,21 +34,21 @@ import { vipDroppedRule } from './rules/vip-dropped.ts';
 export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   'equal-priorities': equalPrioritiesRule,
   'track-weight': trackWeightRule,
-  'tracked-peer-link': trackedDirectLinkRule,
+  'tracked-peer-link': trackedPeerLinkRule,
   'nopreempt-weight': nopreemptWeightRule,
   'nopreempt-master': nopreemptMasterRule,
   'preempt-delay': preemptDelayRule,
   'advert-interval-mismatch': advertIntervalMismatchRule,
   'adverts-rejected': advertsRejectedRule,
   'slow-health': slowHealthRule,
-  'dead-host-undetected': undetectedFailureRule,
+  'dead-host-undetected': deadHostUndetectedRule,
   'config-mismatch': configMismatchRule,
   'mapped-port': mappedPortRule,
-  'health-port-zero': checkedPortRule,
-  'multiple-keywords': secondKeywordRule,
+  'health-port-zero': healthPortZeroRule,
+  'multiple-keywords': multipleKeywordsRule,
   'unknown-keyword': unknownKeywordRule,
   'nat-client-segment': natClientSegmentRule,
-  'asymmetric-route': routeAroundRule,
+  'asymmetric-route': asymmetricRouteRule,
   'no-route': noRouteRule,
   'reply-dropped': replyDroppedRule,
   'vip-dropped': vipDroppedRule,
@@ -61,8 +61,8 @@ export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   'inhibit-persistent': inhibitPersistentRule,
   'hash-drained': hashDrainedRule,
   'hash-weights': hashWeightsRule,
-  'ovf-low-weights': fewConnectionsRule,
-  'limit-counts-inactive': limitClosedRule,
+  'ovf-low-weights': ovfLowWeightsRule,
+  'limit-counts-inactive': limitCountsInactiveRule,
   'tunnel-mtu': tunnelMtuRule,
   'not-served': notServedRule,
   'ftp-address': ftpAddressRule,
@@ -71,8 +71,8 @@ export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
 /** Generates the Markdown reference of all lint rules. */
 export function renderLintReference(): string {
   const sections = LINT_RULE_IDS.map((id) => {
-    const { title, reason, instead } = lintRules[id];
-    return `## ${id}\n\n${title.charAt(0).toUpperCase()}${title.slice(1)}.\n\n${reason}\n\n**Fix:** ${instead}\n`;
+    const { title, reason, fix } = lintRules[id];
+    return `## ${id}\n\n${title.charAt(0).toUpperCase()}${title.slice(1)}.\n\n${reason}\n\n**Fix:** ${fix}\n`;
   });
   return `# Lint rules
 

@@ -23,21 +23,21 @@ export interface LintWarning extends Diagnostic {
  * lab.
  */
 export function lintLab({ lab, source, folder }: LabFile): readonly LintWarning[] {
-  const confs = readCustomConfigs(lab, folder);
-  const subject = { lab, configs: confs.directors, rejectedKeywords: confs.rejectedKeywords };
+  const configs = readCustomConfigs(lab, folder);
+  const subject = { lab, configs: configs.directors, rejectedKeywords: configs.rejectedKeywords };
   const redactor = collectLabSecrets(lab);
   return LINT_RULE_IDS.filter((id) => lab.lintSuppressions?.[id] === undefined).flatMap((id) => {
-    const { reason, instead, find } = lintRules[id];
-    const off = `lint_ignore: { ${id}: "the reason" }`;
+    const { reason, fix, find } = lintRules[id];
+    const suppression = `lint_ignore: { ${id}: "the reason" }`;
     const warnings = find(subject).flatMap(({ location, message }) => {
       const isInLabFile = 'path' in location;
       const diagnostic = isInLabFile
         ? source.createDiagnostic(location.path, message, location.anchor)
-        : createLineDiagnostic(confs, location.place, message);
-      const lines = isInLabFile ? source.lines : getConfigLines(confs, location.place.file);
+        : createLineDiagnostic(configs, location.configLine, message);
+      const lines = isInLabFile ? source.lines : getConfigLines(configs, location.configLine.file);
       return isSuppressedInline(lines, diagnostic.location?.line ?? 0, id)
         ? []
-        : [{ ...redactDiagnostic(diagnostic, redactor), id, reason, fix: instead, suppression: off }];
+        : [{ ...redactDiagnostic(diagnostic, redactor), id, reason, fix, suppression }];
     });
     // Members of a virtual_server_group share source lines, so remove duplicates.
     const toKey = ({ file, location, message }: LintWarning) =>
@@ -65,8 +65,8 @@ function getConfigLines({ files }: CustomConfigs, file: string): readonly string
 }
 
 /** Creates a diagnostic that spans one line of a keepalived configuration. */
-function createLineDiagnostic(confs: CustomConfigs, { file, line }: ConfigLocation, message: string): Diagnostic {
-  const text = getConfigLines(confs, file)[line - 1]?.trimEnd() ?? '';
+function createLineDiagnostic(configs: CustomConfigs, { file, line }: ConfigLocation, message: string): Diagnostic {
+  const text = getConfigLines(configs, file)[line - 1]?.trimEnd() ?? '';
   const indent = text.length - text.trimStart().length;
   return {
     file: toDisplayPath(file),
@@ -78,12 +78,12 @@ function createLineDiagnostic(confs: CustomConfigs, { file, line }: ConfigLocati
 
 /** Finds deprecated names in a lab file, and in the suppression comments of it and its keepalived configurations. */
 export function findDeprecations({ lab, source, folder }: LabFile): readonly Diagnostic[] {
-  const confs = readCustomConfigs(lab, folder);
+  const configs = readCustomConfigs(lab, folder);
   return [
     ...source.deprecations,
     ...findDeprecatedComments(source.file, source.lines),
-    ...confs.files.flatMap(({ localPath }) =>
-      findDeprecatedComments(toDisplayPath(localPath), getConfigLines(confs, localPath)),
+    ...configs.files.flatMap(({ localPath }) =>
+      findDeprecatedComments(toDisplayPath(localPath), getConfigLines(configs, localPath)),
     ),
   ];
 }

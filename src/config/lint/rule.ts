@@ -17,7 +17,7 @@ export interface LintSubject {
 /** Where a finding is: in the lab file, or on a line of a keepalived.conf. */
 export type LintLocation =
   | { readonly path: YamlPath; readonly anchor: 'key' | 'value' }
-  | { readonly place: ConfigLocation };
+  | { readonly configLine: ConfigLocation };
 
 /** One violation of a lint rule. */
 export interface LintFinding {
@@ -33,8 +33,8 @@ export interface LintRule {
   readonly title: string;
   /** Why the problem matters, with a source. */
   readonly reason: string;
-  /** What to do instead. */
-  readonly instead: string;
+  /** How to fix the problem. */
+  readonly fix: string;
   find(subject: LintSubject): readonly LintFinding[];
 }
 

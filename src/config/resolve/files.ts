@@ -84,7 +84,7 @@ export function resolveFiles(resolver: Resolver, node: string, raw: RawLab['node
 
 /** Returns the reason that an absolute path is not a valid target, or undefined if it is valid. */
 function validateTargetPath(path: string): string | undefined {
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern detects control characters
   if (/[\x00-\x1f\x7f]/.test(path)) return 'it contains a control character';
   const normalized = posix.resolve('/', path);
   const reserved = Object.keys(RESERVED_FOLDERS).find(

@@ -74,7 +74,7 @@ function resolveHealthCheck(raw: RawHealth): HealthCheck {
   };
 }
 
-function resolveProbe({ http, ssl, misc, dns, udp, ping, custom: own }: RawHealth): HealthProbe {
+function resolveProbe({ http, ssl, misc, dns, udp, ping, custom }: RawHealth): HealthProbe {
   const web = http ?? ssl;
   if (web !== undefined) {
     const pages = Array.isArray(web) ? web : [web];
@@ -84,7 +84,7 @@ function resolveProbe({ http, ssl, misc, dns, udp, ping, custom: own }: RawHealt
     return { kind: 'misc', ...(typeof misc === 'string' ? { script: misc, dynamic: false } : misc) };
   if (dns !== undefined) return { kind: 'dns', name: dns.name, type: dns.type ?? 'A' };
   if (ping !== undefined) return { kind: 'ping' };
-  if (own !== undefined) return { kind: 'custom', pages: typeof own === 'object' ? own.pages : 1 };
+  if (custom !== undefined) return { kind: 'custom', pages: typeof custom === 'object' ? custom.pages : 1 };
   return { kind: udp === undefined ? 'tcp' : 'udp' };
 }
 

@@ -61,7 +61,7 @@ function collectInterfaceSpecs(resolver: Resolver, node: string, raw: RawNode): 
     specs.push({ segment, value: raw[segment], path: ['nodes', node, segment], customName });
   }
   for (const [segment] of Object.entries(raw.interface_names ?? {}))
-    if (!specs.some((w) => w.segment === segment) && !resolver.isDropped(`segments.${segment}`))
+    if (!specs.some((spec) => spec.segment === segment) && !resolver.isDropped(`segments.${segment}`))
       resolver.reportError(
         ['nodes', node, 'interface_names', segment],
         resolver.segments.has(segment)
@@ -100,7 +100,9 @@ function validateNames(
     if (!customName) continue;
     const { name, path } = customName;
     const reservedReason = getInterfaceNameConflict(name);
-    const duplicateIndex = specs.findIndex((w, n) => n !== i && (w.customName?.name ?? getDefaultName(n)) === name);
+    const duplicateIndex = specs.findIndex(
+      (spec, n) => n !== i && (spec.customName?.name ?? getDefaultName(n)) === name,
+    );
     const other = specs[duplicateIndex];
     if (reservedReason !== undefined)
       resolver.reportError(path, `an interface cannot be named "${name}": ${reservedReason}`);
@@ -111,7 +113,7 @@ function validateNames(
         path,
         `"${name}" is the default name of the interface on segment "${other.segment}"; rename that interface too`,
       );
-    else if (segment !== name && specs.some((w) => w.segment === name))
+    else if (segment !== name && specs.some((spec) => spec.segment === name))
       resolver.reportError(path, `"${name}" is also a segment that "${node}" is on; choose another name`);
   }
 }

@@ -52,8 +52,8 @@ export function validateNodePorts(resolver: Resolver, node: LabNode, services: r
 }
 
 function validatePortLimit(resolver: Resolver, node: string, claims: readonly PortClaim[], limit: PortLimit): void {
-  if ('alone' in limit) {
-    validateSinglePort(resolver, node, claims, limit.alone, limit.label);
+  if ('singlePortKind' in limit) {
+    validateSinglePort(resolver, node, claims, limit.singlePortKind, limit.label);
     return;
   }
   const ports = new Set(

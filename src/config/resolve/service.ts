@@ -38,7 +38,7 @@ export function resolveService(resolver: Resolver, name: string, nodes: readonly
       other < name &&
       s.port === raw.port &&
       (s.protocol ?? 'tcp') === protocol &&
-      // only an IPv6 address can be written in several ways
+      // Only IPv6 addresses have more than one spelling.
       (s.vip === raw.vip || (vip.family === 6 && parseAddress(s.vip)?.text === vip.text)),
   );
   if (duplicate) {

@@ -22,7 +22,7 @@ function resolveStep(
   step: RawStep,
   stepPath: YamlPath,
 ): Step | undefined {
-  const keyword = STEP_KEYWORDS.find((w) => step[w] !== undefined);
+  const keyword = STEP_KEYWORDS.find((key) => step[key] !== undefined);
   if (keyword === undefined) return undefined;
   const resolve = stepDefinitions[keyword].resolve as (
     resolver: Resolver,

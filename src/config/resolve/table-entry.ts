@@ -74,7 +74,7 @@ function chooseRequestPorts(
       );
     return common.length > 0 ? common : CANDIDATE_PORTS.slice(0, 1);
   }
-  if (app.program === undefined || app.portLimits.some((b) => 'alone' in b))
+  if (app.program === undefined || app.portLimits.some((limit) => 'singlePortKind' in limit))
     resolver.reportError(
       [...path, raw.app === undefined ? 'port' : 'app'],
       `port 0 is tested on several ports, but ${raw.app} cannot listen on more than one; use http, or specify a port`,

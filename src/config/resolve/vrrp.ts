@@ -43,7 +43,7 @@ export function resolveVrrp(
   const first = addresses[0] && getAddressFamily(addresses[0].address);
   const family = first === 6 && (raw.version === 3 || !families.has(4)) ? 6 : 4;
   const version = raw.version === 3 || (raw.version === undefined && family === 6) ? 3 : 2;
-  // An IPv4 and an IPv6 instance are two virtual routers, whatever their ids (RFC 5798 §5.2.3).
+  // An IPv4 and an IPv6 instance are two virtual routers, even with the same ID (RFC 5798 §5.2.3).
   const duplicate = Object.entries(resolver.raw.vrrp ?? {}).find(
     ([other, v]) => other < name && v.on === raw.on && v.id === raw.id && getAdvertFamily(v, services) === family,
   );
@@ -362,8 +362,8 @@ function resolveTrack(
     if (raw.segment !== undefined && raw[key] !== undefined)
       resolver.reportError([...path, key], `a segment is watched continuously; \`${key}\` is for scripts only`, 'key');
   if (raw.script !== undefined) {
-    const { script, interval: every, rise = 1, fall = 1 } = raw;
-    return { weight, script, intervalMs: durationToMs(every ?? '1s'), rise, fall };
+    const { script, interval, rise = 1, fall = 1 } = raw;
+    return { weight, script, intervalMs: durationToMs(interval ?? '1s'), rise, fall };
   }
   const { segment } = raw;
   if (segment === undefined) return undefined;

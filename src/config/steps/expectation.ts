@@ -180,7 +180,7 @@ export function resolveExpectation(
     return documentedOutput && { kind: 'output', documentedOutput, ...resolveTiming(DEFAULT_TIMEOUT_MS) };
   }
   if (raw.run === undefined) return undefined;
-  const { on, command, title, exit_code: exits, matches: prints, within } = raw.run;
+  const { on, command, title, exit_code: exitCode = 0, matches, within } = raw.run;
   resolver.resolveNodeName(context.nodes, on, undefined, [...path, 'run', 'on']);
   return {
     kind: 'run',
@@ -188,8 +188,8 @@ export function resolveExpectation(
       node: on,
       command,
       title: title ?? `${on}: ${command}`,
-      exitCode: exits ?? 0,
-      ...(prints === undefined ? {} : { outputPattern: prints }),
+      exitCode,
+      ...(matches === undefined ? {} : { outputPattern: matches }),
     },
     ...resolveTiming(within === undefined ? 0 : durationToMs(within)),
   };

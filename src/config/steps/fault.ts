@@ -15,10 +15,10 @@ import {
   durationSchema,
   enumSchema,
   expecting,
-  pathSchema as filePath,
   integerSchema,
   nodeNameSchema,
   oneOrMore,
+  pathSchema,
   stringSchema,
 } from '../schema/primitives.ts';
 import type { YamlPath } from '../source.ts';
@@ -53,7 +53,7 @@ export const shape = z
       faultSchema,
       z.strictObject({
         inject: faultSchema,
-        with: filePath('The new configuration for a reload fault (default: the current one)').optional(),
+        with: pathSchema('The new configuration for a reload fault (default: the current one)').optional(),
         service: serviceNameSchema('The service that is probed (default: the first)').optional(),
         vip: addressSchema(
           'A VRRP address to probe instead of a service. The directors respond on it themselves (`serve`), as a proxy or router would',

@@ -23,7 +23,7 @@ export interface ServerPort {
  */
 export type PortLimit =
   | { readonly max: number; readonly portKinds: readonly PortKind[]; readonly label: string }
-  | { readonly alone: PortKind; readonly label: string };
+  | { readonly singlePortKind: PortKind; readonly label: string };
 
 /** Server software that listens on a node's service ports and the ports in its `serve` list. */
 export interface ServerDefinition {

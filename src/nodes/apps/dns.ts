@@ -38,7 +38,7 @@ const server: Omit<AppDefinition, 'client'> = {
       },
     };
   },
-  portLimits: [{ alone: 'dns', label: 'one name server' }],
+  portLimits: [{ singlePortKind: 'dns', label: 'one name server' }],
   identifiesServer: true,
   clientClosesEarly: false,
   countPersistentFlows: () => 0,

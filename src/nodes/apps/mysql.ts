@@ -26,7 +26,7 @@ export const mysqlApp: AppDefinition = {
       },
     };
   },
-  portLimits: [{ alone: 'mysql', label: 'one database, on one port' }],
+  portLimits: [{ singlePortKind: 'mysql', label: 'one database, on one port' }],
   startTimeoutMs: 30_000,
   // On a new connection, only the banner is read.
   client: { requestArgs: ['-l'], probeMode: 'banner' },

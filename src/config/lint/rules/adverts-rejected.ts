@@ -1,14 +1,13 @@
 import { getNode, getNodeAddresses } from '../../../core/model/lookup.ts';
+import { type ElectionCandidate, getVrrpElections } from '../elections.ts';
 import type { LintFinding, LintRule, LintSubject } from '../rule.ts';
-import { type ElectionCandidate, getVrrpElections } from './elections.ts';
 
 export const advertsRejectedRule: LintRule = {
   id: 'adverts-rejected',
   title: "directors that reject each other's adverts",
   reason:
     "keepalived accepts adverts only from a director with the same virtual_router_id, version and (in version 2) auth_pass, and only if all directors use unicast or all use the same multicast group (vrrp_check_packet in keepalived's vrrp.c). Otherwise each director assumes it is alone, becomes master and claims the addresses.",
-  instead:
-    "Use the same settings on every director of an instance, and list the other directors' addresses in unicast_peer.",
+  fix: "Use the same settings on every director of an instance, and list the other directors' addresses in unicast_peer.",
   find: (subject) =>
     getVrrpElections(subject).flatMap(({ name, candidates: [best, ...others] }) =>
       !best

@@ -13,8 +13,7 @@ export const balancedTwiceRule: LintRule = {
   title: 'a backup director that is also a real server and balances packets again',
   reason:
     'In DR and TUN a packet arrives at a real server with the VIP in it. A director has the same service in its table, and balances the packet once more while it is backup: it may go back to the master, and again, until its hop limit ends it (ipvs-sysctl.rst, backup_only). *Evidence:* lab dr-localnode with a keepalived.conf that does nothing about it: `dr.localnode` shows a connection that goes to and fro 60 times.',
-  instead:
-    'Run the sync daemon and use a `notify` script to set /proc/sys/net/ipv4/vs/backup_only to 1 on backups and 0 on the master, as the generated configuration does. Alternatively, balance on a firewall mark that is not applied to packets from the other director.',
+  fix: 'Run the sync daemon and use a `notify` script to set /proc/sys/net/ipv4/vs/backup_only to 1 on backups and 0 on the master, as the generated configuration does. Alternatively, balance on a firewall mark that is not applied to packets from the other director.',
   find: ({ lab, configs }) =>
     [...configs].flatMap(([name, conf]) => {
       const node = getNode(lab, name);

@@ -7,15 +7,15 @@ import { getSilentServerBudget } from '../../../nodes/faults/health-budget.ts';
 import type { RealServerConfig, VirtualServerConfig } from '../../keepalived/config-model.ts';
 import { formatLabDuration } from '../../keepalived/time-format.ts';
 import { matchesLabService } from '../custom-configs.ts';
+import { buildCandidateFromLab, getVrrpElections, type VrrpElection } from '../elections.ts';
 import type { LintFinding, LintRule, LintSubject } from '../rule.ts';
-import { buildCandidateFromLab, getVrrpElections, type VrrpElection } from './elections.ts';
 
 export const configMismatchRule: LintRule = {
   id: 'config-mismatch',
   title: 'keepalived.conf does not match the lab file',
   reason:
     'A director with a custom keepalived.conf runs the services and instances defined there, but contracts verify them against the lab file and fail on any difference. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
-  instead: "Keep the lab file and every director's keepalived.conf consistent.",
+  fix: "Keep the lab file and every director's keepalived.conf consistent.",
   find: (subject) => {
     const elections = getVrrpElections(subject);
     return [
@@ -48,7 +48,7 @@ function compareInstance({ name, vrrp, candidates: [best] }: VrrpElection): read
     if (value === expectedValue) return [];
     return [
       {
-        at: location,
+        location,
         text: secret
           ? `the ${label} does not match the lab file`
           : `the ${label} is ${value}, but ${expectedValue} in the lab file`,
@@ -63,7 +63,7 @@ function compareInstance({ name, vrrp, candidates: [best] }: VrrpElection): read
       ? []
       : [
           {
-            at: best.locations.priority,
+            location: best.locations.priority,
             text: `it has the highest priority, but the lab file gives that to ${expectedMasters.join(' and ')}`,
           },
         ]),
@@ -71,7 +71,7 @@ function compareInstance({ name, vrrp, candidates: [best] }: VrrpElection): read
       ? []
       : [
           {
-            at: best.locations.advert,
+            location: best.locations.advert,
             text: `the advert interval is ${formatMs(best.advertIntervalMs)}, but ${formatMs(expected.advertIntervalMs)} in the lab file`,
           },
         ]),
@@ -79,13 +79,13 @@ function compareInstance({ name, vrrp, candidates: [best] }: VrrpElection): read
       ? []
       : [
           {
-            at: best.locations.preempt,
+            location: best.locations.preempt,
             text: preempts
               ? 'preemption is enabled, but the lab file disables it'
               : 'preemption is disabled, but the lab file enables it',
           },
         ]),
-  ].map(({ at, text }) => ({ location: at, message: `${name} on ${best.node}: ${text}` }));
+  ].map(({ location, text }) => ({ location, message: `${name} on ${best.node}: ${text}` }));
 }
 
 /** Finds virtual addresses that appear only in keepalived.conf or only in the lab file. */
@@ -114,7 +114,7 @@ function compareStartupDelay({ lab, configs }: LintSubject): readonly LintFindin
     const description = `${node} waits ${formatMs(configured.startupDelayMs)} after startup (vrrp_startup_delay)`;
     return [
       {
-        location: { place: configured.location },
+        location: { configLine: configured.location },
         message: `${description}; set startup: ${formatLabDuration(configured.startupDelayMs)}`,
       },
     ];
@@ -130,7 +130,7 @@ function compareServices({ lab, configs }: LintSubject): readonly LintFinding[] 
       return configured && differences.length > 0
         ? [
             {
-              location: { place: configured.location },
+              location: { configLine: configured.location },
               message: `${service.name} on ${node}: ${differences.join('; ')}`,
             },
           ]

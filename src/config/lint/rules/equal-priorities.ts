@@ -1,12 +1,12 @@
+import { getVrrpElections } from '../elections.ts';
 import type { LintRule } from '../rule.ts';
-import { getVrrpElections } from './elections.ts';
 
 export const equalPrioritiesRule: LintRule = {
   id: 'equal-priorities',
   title: 'directors with equal priorities',
   reason:
     'A backup preempts a running master only if its priority is higher. With equal priorities, the first master keeps the role; the higher address breaks the tie only between two masters (RFC 5798 §6.4.3). Backups with equal priorities take over simultaneously, and both announce the addresses.',
-  instead: 'Give each director a different priority, unless it does not matter which one is master.',
+  fix: 'Give each director a different priority, unless it does not matter which one is master.',
   find: (subject) =>
     getVrrpElections(subject).flatMap(({ name, candidates }) =>
       candidates.flatMap(({ node, priority, locations }, i) => {

@@ -8,8 +8,7 @@ export const ftpAddressRule: LintRule = {
   title: 'FTP servers behind NAT',
   reason:
     'An FTP server tells the client over the control connection where to open the data connection. By default it advertises its own address. A NAT director rewrites that address only if the ip_vs_ftp module is loaded.',
-  instead:
-    'Configure the FTP servers to advertise the VIP (`pasv_address` in vsftpd, `MasqueradeAddress` in ProFTPD), or use DR or tunnel mode, where they accept connections on the VIP.',
+  fix: 'Configure the FTP servers to advertise the VIP (`pasv_address` in vsftpd, `MasqueradeAddress` in ProFTPD), or use DR or tunnel mode, where they accept connections on the VIP.',
   find: ({ lab }) =>
     lab.services
       .filter((s) => isFtp(s) && getServiceModes(s).some((m) => modes[m].forwardingPath.target === 'real'))

@@ -11,7 +11,7 @@ export const hashDrainedRule: LintRule = {
   title: 'a drained real server with sh, dh or mh',
   reason:
     'The sh and dh hash tables include every real server, even those with weight 0. Traffic that hashes to such a server gets no response, because the kernel does not try another one (ip_vs_sh.c and ip_vs_dh.c). The mh table omits servers that are added with weight 0, but keeps those whose weight later drops to 0 (`last_weight` in ip_vs_ctl.c).',
-  instead: 'Add `fallback: true` for sh and mh, or remove the server from the table instead of draining it.',
+  fix: 'Add `fallback: true` for sh and mh, or remove the server from the table instead of draining it.',
   find: ({ lab }) => {
     const drained = lab.scenario.flatMap((s) => (s.kind === 'fault' && s.fault.kind === 'drain' ? [s.fault.node] : []));
     return lab.services
@@ -22,10 +22,10 @@ export const hashDrainedRule: LintRule = {
           const isLeftOut = s.scheduler === 'mh' && r.weight === 0;
           if (isLeftOut || (r.weight > 0 && !drained.includes(r.node))) return [];
           const state = r.weight === 0 ? 'has weight 0' : 'is drained in the scenario';
-          const at = locateKey('services', s.name, 'reals', getRealServerName(r));
+          const location = locateKey('services', s.name, 'reals', getRealServerName(r));
           return [
             {
-              location: at,
+              location,
               message: `${r.node} ${state} but stays in the ${s.scheduler} hash table: ${affected} no response`,
             },
           ];
@@ -38,7 +38,7 @@ export const hashWeightsRule: LintRule = {
   id: 'hash-weights',
   title: 'weights too large for the sh hash table',
   reason: `The kernel fills a table of ${HASH_ENTRIES} buckets by giving each real server in turn as many buckets as its weight (ip_vs_sh.c). If the weights add up to more than that, the last servers get few buckets or none.`,
-  instead: 'Divide the weights by their greatest common divisor: use 1 and 2 instead of 100 and 200.',
+  fix: 'Divide the weights by their greatest common divisor: use 1 and 2 instead of 100 and 200.',
   find: ({ lab }) =>
     lab.services
       .filter((s) => s.scheduler === 'sh')

@@ -6,7 +6,7 @@ export const inhibitPersistentRule: LintRule = {
   title: 'a failed real server that keeps its persistent clients',
   reason:
     'With inhibit_on_failure (`inhibit: true`), a failed server stays in the table with weight 0. The kernel keeps sending its persistent clients to it, and every retry renews the persistence template. They move to another server only with `net.ipv4.vs.expire_quiescent_template: 1` (ipvs-sysctl.rst).',
-  instead: 'Set that sysctl on the directors, or remove `inhibit`.',
+  fix: 'Set that sysctl on the directors, or remove `inhibit`.',
   find: ({ lab }) =>
     lab.services
       .filter((s) => pinsClientsToDeadServers(lab, s))

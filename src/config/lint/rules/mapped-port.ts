@@ -7,14 +7,14 @@ export const mappedPortRule: LintRule = {
   title: 'port mapping in a mode that does not rewrite ports',
   reason:
     'In DR and TUN modes the director does not modify the packet, so it arrives with its original destination port. A real_server port that differs from the virtual_server port affects only health checks (ipvsadm(8), -r).',
-  instead: 'Make the real server listen on the service port, or use NAT, which maps ports.',
+  fix: 'Make the real server listen on the service port, or use NAT, which maps ports.',
   find: ({ configs }) =>
     [...configs].flatMap(([node, { services }]) =>
       services.flatMap(({ vip, port, realServers }) =>
         realServers
           .filter((realServer) => port !== 0 && realServer.port !== port && !modes[realServer.mode].mapsPorts)
           .map((realServer) => ({
-            location: { place: realServer.statement.location },
+            location: { configLine: realServer.statement.location },
             message: `${node} forwards ${formatEndpoint(vip.text, port)} to port ${realServer.port} of ${realServer.address.text} in ${realServer.mode.toUpperCase()} mode, which does not rewrite ports: packets arrive on port ${port}`,
           })),
       ),

@@ -38,7 +38,7 @@ export const noRouteRule: LintRule = {
   title: 'a node without a route',
   reason:
     'A node drops packets whose destination matches neither a connected subnet nor a route. A /32 address does not create a connected subnet.',
-  instead: "Use the segment's prefix length for the address, or add a route.",
+  fix: "Use the segment's prefix length for the address, or add a route.",
   find: ({ lab }) => {
     const unrouted = lab.services
       .flatMap((service) => buildWalkthroughsByMode(lab, service, []).flat())

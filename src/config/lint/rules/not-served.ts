@@ -10,15 +10,14 @@ export const notServedRule: LintRule = {
   title: 'a port or a page that nothing serves',
   reason:
     "The built-in servers listen on service ports and on the ports in a node's `serve` list; `app: banner` requires a custom server. Connections to any other port are refused, so a health check on that port removes every real server and the service stops responding. The built-in web servers return status 200 for every path, so a check that expects another status, such as a redirect, also fails.",
-  instead:
-    "Add the port to the node's `serve` list, or start a server in its `setup` script. Expect status 200, or provide custom pages with an nginx.conf in `files`.",
+  fix: "Add the port to the node's `serve` list, or start a server in its `setup` script. Expect status 200, or provide custom pages with an nginx.conf in `files`.",
   find: ({ lab }) =>
     lab.services.flatMap((service) => {
-      const stockServers = service.realServers.filter((realServer) => runsOnlyBuiltInServers(lab, realServer));
+      const builtInServers = service.realServers.filter((realServer) => runsOnlyBuiltInServers(lab, realServer));
       return [
-        ...findUnservedCheckPort(lab, service, stockServers),
-        ...findStatusMismatch(lab, service, stockServers),
-        ...findUnstartedServer(service, stockServers),
+        ...findUnservedCheckPort(lab, service, builtInServers),
+        ...findStatusMismatch(lab, service, builtInServers),
+        ...findUnstartedServer(service, builtInServers),
       ];
     }),
 };
@@ -32,11 +31,11 @@ function runsOnlyBuiltInServers(lab: Lab, { node }: RealServer): boolean {
 function findUnservedCheckPort(
   lab: Lab,
   { name, health }: Service,
-  stockServers: readonly RealServer[],
+  builtInServers: readonly RealServer[],
 ): readonly LintFinding[] {
   const { port } = health ?? {};
   if (!health || port === undefined) return [];
-  const notListening = stockServers.filter(
+  const notListening = builtInServers.filter(
     (realServer) => !listensOn(lab, realServer, getHealthCheckPort(health, realServer)),
   );
   if (notListening.length === 0) return [];
@@ -52,13 +51,13 @@ function findUnservedCheckPort(
 function findStatusMismatch(
   lab: Lab,
   { name, health }: Service,
-  stockServers: readonly RealServer[],
+  builtInServers: readonly RealServer[],
 ): readonly LintFinding[] {
   const probe = health?.probe;
   if (probe?.kind !== 'http' && probe?.kind !== 'ssl') return [];
   const mismatchedPage = probe.pages.find((page) => page.status !== undefined && page.status !== 200);
   // Custom files may provide the page.
-  const withoutFiles = stockServers.filter(({ node }) => Object.keys(getNode(lab, node).files).length === 0);
+  const withoutFiles = builtInServers.filter(({ node }) => Object.keys(getNode(lab, node).files).length === 0);
   if (!mismatchedPage || withoutFiles.length === 0) return [];
   return [
     {
@@ -80,12 +79,12 @@ function listensOn(lab: Lab, { node }: RealServer, port: number): boolean {
 }
 
 /** Finds an app that needs a custom server which no script starts. */
-function findUnstartedServer(service: Service, stockServers: readonly RealServer[]): readonly LintFinding[] {
-  if (getServiceApp(service).program !== undefined || stockServers.length === 0) return [];
+function findUnstartedServer(service: Service, builtInServers: readonly RealServer[]): readonly LintFinding[] {
+  if (getServiceApp(service).program !== undefined || builtInServers.length === 0) return [];
   return [
     {
       location: locateValue('services', service.name, 'app'),
-      message: `${service.app} requires a custom server, but nothing starts one on ${stockServers.map(getRealServerName).join(' and ')}; remove \`app\` to use the built-in server`,
+      message: `${service.app} requires a custom server, but nothing starts one on ${builtInServers.map(getRealServerName).join(' and ')}; remove \`app\` to use the built-in server`,
     },
   ];
 }

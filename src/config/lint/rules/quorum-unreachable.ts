@@ -7,7 +7,7 @@ export const quorumUnreachableRule: LintRule = {
   title: 'a quorum that real servers cannot reach',
   reason:
     'keepalived adds real servers to the table once the total weight of the healthy ones reaches `quorum` plus `hysteresis` (keepalived.conf(5)). If all servers together weigh less, only the sorry server ever responds, if there is one. *Evidence:* with two servers of weight 1, `quorum 2` and `hysteresis 1`, keepalived 2.3.3 lists only the sorry server.',
-  instead: 'Keep quorum plus hysteresis at or below the total weight of the real servers.',
+  fix: 'Keep quorum plus hysteresis at or below the total weight of the real servers.',
   find: ({ configs }) =>
     [...configs].flatMap(([node, { services }]) =>
       services.flatMap((service) => {
@@ -19,7 +19,7 @@ export const quorumUnreachableRule: LintRule = {
           return [];
         return [
           {
-            location: { place: hysteresis.location },
+            location: { configLine: hysteresis.location },
             message: `${formatEndpoint(vip.text, port)} on ${node} needs a weight of ${requiredWeight} to gain quorum, but its real servers add up to ${totalWeight}`,
           },
         ];

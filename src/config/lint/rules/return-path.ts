@@ -58,7 +58,7 @@ export const natClientSegmentRule: LintRule = {
   title: "NAT with real servers on the client's segment",
   reason:
     "A NAT director can translate only the replies that pass through it. A real server on the client's subnet replies directly, from an address that the client never contacted, so the connection is reset.",
-  instead: 'Put the real servers on a separate subnet behind the director, or use Full-NAT or `masquerade`.',
+  fix: 'Put the real servers on a separate subnet behind the director, or use Full-NAT or `masquerade`.',
   find: ({ lab }) =>
     dedupeByNode(
       getNatReturnPaths(lab)
@@ -74,13 +74,12 @@ export const natClientSegmentRule: LintRule = {
     ),
 };
 
-export const routeAroundRule: LintRule = {
+export const asymmetricRouteRule: LintRule = {
   id: 'asymmetric-route',
   title: 'a default route that bypasses the director',
   reason:
     "A NAT director can translate only the replies that pass through it. If a real server has no route to the client through the director, its replies keep the real server's address and the client discards them. The same problem occurs when routers spread connections over several directors (`ospf`, `bgp`), or when VRRP moves the VIP but not the gateway address.",
-  instead:
-    "Use the director, or a VRRP address that fails over with it, as the real servers' gateway. Behind ECMP routers, use Full-NAT or `masquerade`.",
+  fix: "Use the director, or a VRRP address that fails over with it, as the real servers' gateway. Behind ECMP routers, use Full-NAT or `masquerade`.",
   find: ({ lab }) =>
     dedupeByNode([
       ...getNatReturnPaths(lab)
@@ -126,10 +125,10 @@ export const routeAroundRule: LintRule = {
 /** Sysctls that a director needs to forward a packet whose source is one of its own addresses (ip-sysctl). */
 const FORWARDING_SYSCTLS = {
   4: [
-    { name: 'net.ipv4.ip_forward', set: /^net\.ipv4\.(ip_forward|conf\..+\.forwarding)$/ },
-    { name: 'accept_local', set: /^net\.ipv4\.conf\..+\.accept_local$/ },
+    { name: 'net.ipv4.ip_forward', pattern: /^net\.ipv4\.(ip_forward|conf\..+\.forwarding)$/ },
+    { name: 'accept_local', pattern: /^net\.ipv4\.conf\..+\.accept_local$/ },
   ],
-  6: [{ name: 'net.ipv6.conf.all.forwarding', set: /^net\.ipv6\.conf\..+\.forwarding$/ }],
+  6: [{ name: 'net.ipv6.conf.all.forwarding', pattern: /^net\.ipv6\.conf\..+\.forwarding$/ }],
 } as const;
 
 /** Returns the forwarding sysctls that a director is missing. Assumes that a setup script sets them. */
@@ -138,7 +137,9 @@ function findMissingSysctls(lab: Lab, director: LabNode, family: 4 | 6): readonl
   const sysctls = Object.entries({ ...buildNodeConfig(lab, director).sysctls, ...director.sysctls })
     .filter(([, value]) => value !== '0')
     .map(([key]) => key.replaceAll('/', '.'));
-  return FORWARDING_SYSCTLS[family].filter(({ set }) => !sysctls.some((key) => set.test(key))).map(({ name }) => name);
+  return FORWARDING_SYSCTLS[family]
+    .filter(({ pattern }) => !sysctls.some((key) => pattern.test(key)))
+    .map(({ name }) => name);
 }
 
 export const replyDroppedRule: LintRule = {
@@ -146,8 +147,7 @@ export const replyDroppedRule: LintRule = {
   title: 'replies from the VIP routed through the director that has it',
   reason:
     'In DR and TUN modes, a real server replies from the VIP. If its gateway is the director, IP forwarding must be enabled there explicitly. Because the director also has the VIP, it drops such IPv4 packets as martians unless `accept_local` is set (ip-sysctl).',
-  instead:
-    "Use a router as the real servers' gateway. Alternatively, set `net.ipv4.ip_forward: 1`, `net.ipv4.conf.INTERFACE.accept_local: 1` and `net.ipv4.conf.all.rp_filter: 0` on the director, or `net.ipv6.conf.all.forwarding: 1` for IPv6.",
+  fix: "Use a router as the real servers' gateway. Alternatively, set `net.ipv4.ip_forward: 1`, `net.ipv4.conf.INTERFACE.accept_local: 1` and `net.ipv4.conf.all.rp_filter: 0` on the director, or `net.ipv6.conf.all.forwarding: 1` for IPv6.",
   find: ({ lab }) =>
     dedupeByNode(
       lab.services

@@ -11,8 +11,7 @@ export const slowHealthRule: LintRule = {
   title: 'a health check slower than the failover',
   reason:
     'An unresponsive real server stays in the table for the check interval, plus the retries and the timeout of each attempt. If that exceeds the VRRP failover time, losing one server disrupts its clients for longer than losing a director.',
-  instead:
-    'Use a shorter interval, a shorter timeout or fewer retries, or accept the delay if servers rarely stop responding.',
+  fix: 'Use a shorter interval, a shorter timeout or fewer retries, or accept the delay if servers rarely stop responding.',
   find: ({ lab, configs }) =>
     lab.services.flatMap((service) => {
       const vrrp = findVrrpInstanceByAddress(lab, service.vip);
@@ -39,7 +38,7 @@ function getCheckTimers(
   { name, health, vip, port, protocol }: Service,
   configs: LintSubject['configs'],
 ): readonly { readonly location: LintLocation; readonly timers: HealthTimers }[] {
-  // A UDP check never detects an unresponsive server; see `undetectedFailureRule`.
+  // A UDP check never detects an unresponsive server; see `deadHostUndetectedRule`.
   if (health?.probe.kind === 'udp') return [];
   if (health) return [{ location: locateKey('services', name, 'health'), timers: health }];
   return [...configs.values()].flatMap(({ services }) => {
@@ -48,7 +47,7 @@ function getCheckTimers(
     return configured && first
       ? [
           {
-            location: { place: first.statement.location },
+            location: { configLine: first.statement.location },
             timers: { ...first, intervalMs: first.intervalMs ?? configured.intervalMs },
           },
         ]

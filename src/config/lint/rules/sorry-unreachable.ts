@@ -10,8 +10,7 @@ export const sorryUnreachableRule: LintRule = {
   title: 'a sorry server behind a VIP that quorum_down removes',
   reason:
     'When quorum is lost, keepalived adds the sorry server to the table and runs quorum_down. If that command removes the VIP from the director, traffic stops arriving and the sorry server is unreachable.',
-  instead:
-    'Remove the sorry server if another director should take over, or keep the VIP if clients should reach the sorry server.',
+  fix: 'Remove the sorry server if another director should take over, or keep the VIP if clients should reach the sorry server.',
   find: ({ lab }) =>
     lab.services
       .filter((s) => s.sorry !== undefined && mentionsAddress(s.quorum?.down, s.vip))

@@ -7,8 +7,7 @@ export const suspendedChecksRule: LintRule = {
   title: 'backups that run no health checks',
   reason:
     'With `ha_suspend`, a director checks real servers only while it has their VIP (keepalived.conf(5)), so its table is stale after a takeover. A server that failed in the meantime receives traffic until its checks fail, and with `alpha` no server is available until the checks pass. Contracts expect health checks from every director unless the service has `suspend: true`.',
-  instead:
-    'Remove ha_suspend, since a check every few seconds is cheap. If it is intentional, set `suspend: true` in the lab file.',
+  fix: 'Remove ha_suspend, since a check every few seconds is cheap. If it is intentional, set `suspend: true` in the lab file.',
   find: ({ lab, configs }) =>
     [...configs].flatMap(([node, { services, instances }]) =>
       instances.length === 0
@@ -19,7 +18,7 @@ export const suspendedChecksRule: LintRule = {
               ? []
               : [
                   {
-                    location: { place: service.haSuspendLocation },
+                    location: { configLine: service.haSuspendLocation },
                     message: `${node} does not check the real servers of ${formatEndpoint(service.vip.text, service.port)} while it is a backup`,
                   },
                 ],

@@ -19,7 +19,7 @@ export const tunnelMtuRule: LintRule = {
   title: 'an IPv6 tunnel with a smaller MTU beyond the director',
   reason:
     'A director tells clients the packet size that fits its own link after encapsulation. If a later link has a smaller MTU, a router notifies the director, but over IPv6 the kernel does not relay that to the client (ip_vs_in_icmp_v6 in ip_vs_core.c does not handle tunnels). Small requests work and large ones hang.',
-  instead: "Set the MTU of the director's segment to the smallest MTU on the path to its real servers.",
+  fix: "Set the MTU of the director's segment to the smallest MTU on the path to its real servers.",
   find: ({ lab }) =>
     lab.services
       .filter((s) => getAddressFamily(s.vip) === 6 && splitServiceByMode(s).some(isTunnelled))

@@ -20,17 +20,16 @@ export const unsyncedRule: LintRule = {
   title: 'connections that are not synchronized between directors',
   reason:
     'A director knows only the connections it scheduled. Unless the sync daemon replicates them (ipvsadm(8), --start-daemon), the new master resets established connections after a failover, and persistent clients may reach a different real server. Without the daemon, connections survive only with a hashing scheduler and `net.ipv4.vs.sloppy_tcp: 1` (ipvs-sysctl.rst).',
-  instead:
-    'Set `syncdaemon: true` on the VRRP instance (supported by IPVS but not DPVS), or expect connections to break.',
+  fix: 'Set `syncdaemon: true` on the VRRP instance (supported by IPVS but not DPVS), or expect connections to break.',
   find: ({ lab }) =>
     lab.vrrp.some((v) => v.syncDaemon)
       ? []
       : lab.scenario.flatMap((step, i): readonly LintFinding[] => {
           if (step.kind !== 'fault') return [];
           const service = lab.services.find((s) => s.name === step.service);
-          const expectationKey =
-            step.flow === 'survives' ? 'flow' : step.expectsSameServer && service?.persistence ? 'sticky' : undefined;
-          if (!service || expectationKey === undefined) return [];
+          const expectsPersistence = step.expectsSameServer && service?.persistence !== undefined;
+          if (!service || (step.flow !== 'survives' && !expectsPersistence)) return [];
+          const expectationKey = step.flow === 'survives' ? 'flow' : 'sticky';
           const successors = predictFailovers(lab, step.fault)
             .filter((m) => m.vrrp.addresses.some((a) => a.address === service.vip))
             .flatMap(getPossibleSuccessors)

@@ -10,7 +10,7 @@ export const vipAsSourceRule: LintRule = {
   title: 'an IPv6 VIP that the master uses as its source address',
   reason:
     'A node uses its most recently added IPv6 address as the source for that subnet, unless the address is deprecated. keepalived automatically deprecates only /128 VIPs (keepalived.conf(5), preferred_lft), so the master sends health checks from the VIP. In dr and tun modes the real servers also have that address and reply to themselves, so the master removes them all. *Evidence:* with `2001:db8:10::80/64`, keepalived 2.3.3 sends its checks from the VIP and gets no response.',
-  instead: 'Omit the prefix length from the VIP, or add `preferred_lft 0` after it.',
+  fix: 'Omit the prefix length from the VIP, or add `preferred_lft 0` after it.',
   find: ({ lab, configs }) =>
     [...configs].flatMap(([name, { instances }]) =>
       instances.flatMap((instance) =>
@@ -18,7 +18,7 @@ export const vipAsSourceRule: LintRule = {
           const server = findServerCheckedFromVip(lab, getNode(lab, name), instance, vip);
           if (server === undefined) return [];
           const message = `as master, ${name} checks ${server} from ${vip.address.text}, which ${server} also has: the replies never reach the director`;
-          return [{ location: { place: vip.location }, message }];
+          return [{ location: { configLine: vip.location }, message }];
         }),
       ),
     ),

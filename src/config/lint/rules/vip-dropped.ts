@@ -8,7 +8,7 @@ export const vipDroppedRule: LintRule = {
   title: 'a VIP whose packets keepalived drops',
   reason:
     'With `vrrp_strict` or `no_accept`, the master installs nftables or iptables rules that drop packets to the virtual addresses. It does not respond to pings or clients, and forwards nothing (keepalived.conf(5), accept). *Evidence:* in a contract on a kernel with netfilter, no request gets a response.',
-  instead: 'Remove vrrp_strict, or add accept to the instance.',
+  fix: 'Remove vrrp_strict, or add accept to the instance.',
   find: ({ configs }) =>
     [...configs].flatMap(([node, { instances }]) =>
       instances.flatMap(({ name, noAcceptLocation, priority }) =>
@@ -16,7 +16,7 @@ export const vipDroppedRule: LintRule = {
           ? []
           : [
               {
-                location: { place: noAcceptLocation },
+                location: { configLine: noAcceptLocation },
                 message: `${node} drops packets to the addresses of ${name} while it is master`,
               },
             ],

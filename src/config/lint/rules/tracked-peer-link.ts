@@ -1,13 +1,12 @@
 import { isPointToPoint } from '../../../core/model/lookup.ts';
 import { type LintRule, locateValue } from '../rule.ts';
 
-export const trackedDirectLinkRule: LintRule = {
+export const trackedPeerLinkRule: LintRule = {
   id: 'tracked-peer-link',
   title: 'a direct link between two directors that both depend on',
   reason:
     'When two directors are connected back to back, both lose carrier if either loses power or the link breaks. An instance that runs on that link, or tracks it without a weight, enters the FAULT state on both (keepalived.conf(5), track_interface), so neither has the addresses. *Evidence:* keepalived 2.3.3 tracking such a segment has no master until the link is restored.',
-  instead:
-    "Put a switch between the directors, or run the instance on the clients' segment. Track the link with a weight, or not at all.",
+  fix: "Put a switch between the directors, or run the instance on the clients' segment. Track the link with a weight, or not at all.",
   find: ({ lab }) =>
     lab.vrrp.flatMap((vrrp) => {
       const { name, segment, members, track } = vrrp;

@@ -1,8 +1,8 @@
-import { getAddressFamily } from '../../../core/model/lookup.ts';
-import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../../../core/model/vrrp.ts';
-import type { DirectorConfig, TrackedItemConfig, VrrpInstanceConfig } from '../../keepalived/config-model.ts';
-import { stripDeviceAlias } from '../../keepalived/device-name.ts';
-import { type LintLocation, type LintSubject, locateKey, locateValue } from '../rule.ts';
+import { getAddressFamily } from '../../core/model/lookup.ts';
+import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../../core/model/vrrp.ts';
+import type { DirectorConfig, TrackedItemConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
+import { stripDeviceAlias } from '../keepalived/device-name.ts';
+import { type LintLocation, type LintSubject, locateKey, locateValue } from './rule.ts';
 
 /** A tracked script or interface that changes a director's priority. */
 export interface WeightedTrack {
@@ -168,7 +168,7 @@ function buildCandidateFromConfig(
   { scripts }: DirectorConfig,
 ): Omit<ElectionCandidate, 'missingKeywords'> {
   const locate = (keyword: string): LintLocation => ({
-    place: instance.keywordLocations.get(keyword) ?? instance.location,
+    configLine: instance.keywordLocations.get(keyword) ?? instance.location,
   });
   const family = instance.vips[0]?.address.family ?? 4;
   // keepalived automatically uses version 3 for IPv6.
@@ -192,13 +192,13 @@ function buildCandidateFromConfig(
       // (keepalived.conf(5)).
       const priorityDrop = Math.abs(getWeight(tracked));
       const label = kind === 'script' ? `script "${name}"` : `interface "${name}"`;
-      return priorityDrop === 0 ? [] : [{ label, priorityDrop, location: { place: location } }];
+      return priorityDrop === 0 ? [] : [{ label, priorityDrop, location: { configLine: location } }];
     }),
     advertSettings: getAdvertSettings({ ...instance, version, family, unicast: instance.peers.length > 0 }, locate),
     addresses: instance.vips.map((v) => v.address.text),
     peers: instance.peers.map(({ address }) => address.text),
     locations: {
-      instance: { place: instance.location },
+      instance: { configLine: instance.location },
       priority: locate('priority'),
       advert: locate('advert_int'),
       preempt: locate('nopreempt'),
