@@ -18,8 +18,8 @@ export interface ServerPort {
 }
 
 /**
- * Limits a server's ports on one node, either to a maximum or (`alone`) to a single port. `label` is used in the error
- * message.
+ * Limits a server's ports on one node, either to a maximum or (`singlePortKind`) to a single port. `label` is used in
+ * the error message.
  */
 export type PortLimit =
   | { readonly max: number; readonly portKinds: readonly PortKind[]; readonly label: string }
