@@ -39,10 +39,7 @@ export function getProcessLiveness(identity: string): keyof typeof ABANDONED_AFT
   }
 }
 
-/**
- * The right to change a lab, which one process has at a time (images/node/lib/lock-lab.sh). It ends with this process,
- * however the process ends.
- */
+/** An exclusive lock for modifying a lab (images/node/lib/lock-lab.sh). Released when this process exits. */
 export class LabLock {
   readonly #lockProcess: ExecStream;
   readonly #lines: AsyncIterator<string>;
@@ -174,7 +171,7 @@ function parseUnfinishedNodes(text: string): UnfinishedNodes {
 /** `deadlineMs` is a `performance.now()` time. `onWait` is called with the current lock holder. */
 interface WaitOptions {
   readonly deadlineMs: number;
-  readonly onWait: (by: string) => void;
+  readonly onWait: (holder: string) => void;
   readonly signal: AbortSignal | undefined;
 }
 

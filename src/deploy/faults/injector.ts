@@ -8,12 +8,12 @@ export interface FaultInjector {
    * Injects the fault alongside the other active faults.
    * @throws ObservationError if it has no effect.
    */
-  inject(executor: LabExecutor, fault: Fault, beside: readonly FaultWithDefinition[]): Promise<TimestampUs>;
+  inject(executor: LabExecutor, fault: Fault, otherFaults: readonly FaultWithDefinition[]): Promise<TimestampUs>;
   /** Heals the fault, leaving the other active faults in place. Safe to call if it is not active. */
   heal(
     executor: LabExecutor,
     fault: Fault,
-    beside: readonly FaultWithDefinition[],
-    bootDeadline: number,
+    otherFaults: readonly FaultWithDefinition[],
+    bootTimeoutMs: number,
   ): Promise<TimestampUs>;
 }

@@ -1,11 +1,11 @@
-import type { App as AppWord, Protocol, ServedProtocol } from '../../core/model/keywords.ts';
+import type { App as AppName, Protocol, ServedProtocol } from '../../core/model/keywords.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
 import { EMPTY_NODE_CONFIG, type NodeConfig } from '../base/node-config.ts';
 import type { Image } from '../images/images.ts';
 
 /** What a port serves: a protocol from the node's `serve` list (`443/tls`), or the app of a service. */
-export type PortKind = ServedProtocol | AppWord;
+export type PortKind = ServedProtocol | AppName;
 
 /** A port that a server listens on. */
 export interface ServerPort {
@@ -42,7 +42,7 @@ export interface ServerDefinition {
 
 /** How the client tools talk to an app: by HTTP request, DNS query or datagram, or by just reading its banner. */
 export interface AppClientOptions {
-  /** Arguments for `ask` (images/node/src/request/request.c). */
+  /** Arguments for `request` (images/node/src/request/request.c). */
   readonly requestArgs: readonly string[];
   /** Mode argument for `probe` (images/node/src/probe/probe.c). */
   readonly probeMode:
@@ -79,7 +79,7 @@ export interface AppDefinition extends ServerDefinition {
   readonly clientClosesEarly: boolean;
   /**
    * Returns a client command that prints one response as a user would see it, retrying until it succeeds. Defaults to
-   * the `ask` tool.
+   * the `request` tool.
    */
   buildDemoCommand?(service: Service): readonly string[];
   /** Size of the `/big` response, if there is one. It spans many packets to exercise the path MTU. */

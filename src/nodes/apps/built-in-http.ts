@@ -1,14 +1,14 @@
 import { type AppClientOptions, type AppDefinition, buildBuiltInServerConfig, type PortKind } from './app.ts';
 import { httpApp } from './http.ts';
 
-/** Maximum number of ports: each is looked at for every request (images/node/src/toa/toa.c). */
+/** The server scans all its ports for every request (images/node/src/toa/toa.c). */
 const MAX_PORTS = 64;
 
 type BuiltInHttpApp = AppDefinition & { readonly program: string };
 
 /**
- * Returns an app that the lab's own HTTP server answers (images/node/src/toa/toa.c): `called` names its ports, `probe` is how
- * clients hold connections to it. New connections are asked as those of `http`.
+ * Defines an app served by the built-in HTTP server (images/node/src/toa/toa.c). `label` names its ports in messages,
+ * and `probeMode` selects the kind of long-lived connection. New connections use plain HTTP.
  */
 export function defineBuiltInHttpApp(
   portKind: PortKind,

@@ -14,7 +14,7 @@ const LENIENT_PROBE_MODES: Readonly<Partial<Record<AppClientOptions['probeMode']
  * receiver. Built-in real servers of the same service are unchanged.
  */
 export function adaptForCustomServer(builtIn: AppDefinition): AppDefinition {
-  const { buildDemoCommand: _show, largeResponseBytes: _big, buildPersistentCommand: _hold, ...app } = builtIn;
+  const { buildDemoCommand: _demo, largeResponseBytes: _large, buildPersistentCommand: _persistent, ...app } = builtIn;
   const probeMode = LENIENT_PROBE_MODES[app.client.probeMode];
   const client = probeMode ? { requestArgs: [...app.client.requestArgs, '-a'], probeMode } : app.client;
   return {

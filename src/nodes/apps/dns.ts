@@ -4,9 +4,9 @@ import { type AppDefinition, getListenCondition } from './app.ts';
 const PROGRAM = 'dnsmasq';
 
 /**
- * A name server in which every name has an address of each family and no other record, because health checks ask for what the
- * real one has; names in .invalid do not exist (RFC 2606). It tells its own name as the text of server.lab, by which clients know
- * who answered (images/node/src/common/dns.h).
+ * A DNS server that resolves every name to one A and one AAAA record, so that production health checks pass. Names
+ * under .invalid do not exist (RFC 2606). The TXT record of server.lab identifies the node
+ * (images/node/src/common/dns.h).
  */
 const server: Omit<AppDefinition, 'client'> = {
   transports: ['udp', 'tcp'],

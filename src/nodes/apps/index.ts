@@ -1,4 +1,4 @@
-import type { App as AppWord, Protocol, ServedProtocol } from '../../core/model/keywords.ts';
+import type { App as AppName, Protocol, ServedProtocol } from '../../core/model/keywords.ts';
 import type { Service } from '../../core/model/service.ts';
 import type { AppDefinition, ServerDefinition } from './app.ts';
 import { bannerApp } from './banner.ts';
@@ -15,7 +15,7 @@ import { uoaApp } from './uoa.ts';
 import { websocketApp } from './websocket.ts';
 
 /** Apps by their name in the lab file. */
-const APPS_BY_NAME: Readonly<Record<AppWord, AppDefinition>> = {
+const APPS_BY_NAME: Readonly<Record<AppName, AppDefinition>> = {
   http: httpApp,
   https: httpsApp,
   dns: dnsApp,
@@ -27,7 +27,7 @@ const APPS_BY_NAME: Readonly<Record<AppWord, AppDefinition>> = {
   syslog: syslogApp,
 };
 /** Variants of the apps for transports other than TCP. */
-const APPS_BY_TRANSPORT: Readonly<Record<Exclude<Protocol, 'tcp'>, Readonly<Partial<Record<AppWord, AppDefinition>>>>> =
+const APPS_BY_TRANSPORT: Readonly<Record<Exclude<Protocol, 'tcp'>, Readonly<Partial<Record<AppName, AppDefinition>>>>> =
   {
     udp: { http: echoApp, dns: dnsOverUdpApp, toa: uoaApp },
     sctp: { http: sctpApp },

@@ -25,10 +25,7 @@ export interface NodeConfig {
   readonly checks: readonly ConfigCheck[];
 }
 
-/**
- * A program of a node; the node's first process decides when it starts, both at boot and by `svc start`
- * (images/node/src/nodectl/init.c).
- */
+/** A program supervised by the node's init process (images/node/src/nodectl/init.c), started at boot or by `svc start`. */
 export interface NodeProgram {
   readonly command: readonly string[];
   /**

@@ -52,7 +52,7 @@ export type DriverLabView = Pick<Lab, 'nodes' | 'services' | 'snat' | 'vrrp' | '
 
 /** How the driver's admin tool is expected to list a service. */
 export interface ExpectedTableEntry {
-  /** How packets are forwarded to each real server (`TableReal.forward`). */
+  /** How packets are forwarded to each real server (`TableRealServer.forward`). */
   readonly forward: string;
   /** `TableService.flags`. */
   readonly flags: readonly string[];

@@ -104,14 +104,15 @@ function findFwmarkEntries(table: ServiceTable, { vip, realServers, scheduler }:
     .sort((a, b) => similarity(b) - similarity(a));
 }
 
+/** Returns the `entry` field that a service needs to match a firewall mark or port 0 entry. */
+function getEntryOverride(service: Service, entry: TableService): Pick<Service, 'entry'> {
+  if (entry.protocol === 'fwm') return { entry: { kind: 'mark', mark: Number(entry.address) } };
+  if (entry.port === 0) return { entry: service.entry ?? { kind: 'ports', requestPorts: [service.port] } };
+  return {};
+}
+
 function alignWithEntry(service: Service, entry: TableService): Service {
-  const { entry: configuredEntry, ...rest } = service;
-  const entryOverride: Pick<Service, 'entry'> =
-    entry.protocol === 'fwm'
-      ? { entry: { kind: 'mark', mark: Number(entry.address) } }
-      : entry.port === 0
-        ? { entry: configuredEntry ?? { kind: 'ports', requestPorts: [service.port] } }
-        : {};
+  const { entry: _configuredEntry, ...rest } = service;
   const realServers = service.realServers.map((realServer) => {
     const row = findRealServerRow(entry, realServer);
     if (row === undefined) return realServer;
@@ -119,7 +120,7 @@ function alignWithEntry(service: Service, entry: TableService): Service {
     const address = row.loopback ?? realServer.address;
     return { ...realServer, address, tablePort: row.port, ...(mode === undefined ? {} : { mode }) };
   });
-  return { ...rest, ...entryOverride, realServers };
+  return { ...rest, ...getEntryOverride(service, entry), realServers };
 }
 
 /**

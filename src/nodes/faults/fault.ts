@@ -56,7 +56,7 @@ export interface ChangeWindow {
   readonly endUs: TimestampUs;
 }
 
-/** A kind of fault: its syntax, and how to inject, verify and heal it. */
+/** A kind of fault: its syntax and its expected effects. */
 export interface FaultDefinition {
   readonly targetKind: FaultTargetKind;
   readonly amount?: FaultParameter;

@@ -68,7 +68,7 @@ function getLocalAs(node: LabNode, domain: BgpDomain): number {
   return domain.members.includes(node.name) ? domain.as : domain.peer;
 }
 
-function familyBlock(family: 4 | 6): string {
+function formatFamilyBlock(family: 4 | 6): string {
   return `address-family ipv${family} unicast`;
 }
 
@@ -82,13 +82,13 @@ export function renderBgpConf(
   const [first] = domains;
   if (!first) return '';
   const sessions = domains.flatMap((domain) => getSessions(lab, node, domain));
-  const router = routerBlock(getLocalAs(node, first));
+  const router = formatRouterBlock(getLocalAs(node, first));
   const families = [...new Set(domains.map((o) => o.family))];
   return `${[
     router,
     ` bgp router-id ${getRouterId(lab, node)}`,
     ' bgp log-neighbor-changes',
-    // Filters are not what a lab is about (RFC 8212 would require them).
+    // Labs have no route policies, which RFC 8212 requires by default.
     ' no bgp ebgp-requires-policy',
     ' no bgp default ipv4-unicast',
     ' bgp network import-check',
@@ -102,9 +102,9 @@ export function renderBgpConf(
         : []),
     ]),
     ...families.flatMap((family) => [
-      ` ${familyBlock(family)}`,
+      ` ${formatFamilyBlock(family)}`,
       ...announcements
-        .filter(({ parentBlocks }) => parentBlocks[0] === router && parentBlocks[1] === familyBlock(family))
+        .filter(({ parentBlocks }) => parentBlocks[0] === router && parentBlocks[1] === formatFamilyBlock(family))
         .map((a) => `  ${a.line}`),
       ...sessions.filter((s) => s.domain.family === family).map((s) => `  neighbor ${s.neighbour} activate`),
       `  maximum-paths ${MAX_ECMP_PATHS}`,
@@ -114,7 +114,7 @@ export function renderBgpConf(
   ].join('\n')}\n`;
 }
 
-function routerBlock(as: number): string {
+function formatRouterBlock(as: number): string {
   return `router bgp ${as}`;
 }
 
@@ -124,9 +124,9 @@ export function getBgpAnnouncements(
   domain: BgpDomain,
   source: AnnouncementSource,
 ): readonly VipAnnouncement[] {
-  const router = routerBlock(domain.as);
+  const router = formatRouterBlock(domain.as);
   const common = {
-    parentBlocks: [router, familyBlock(domain.family)],
+    parentBlocks: [router, formatFamilyBlock(domain.family)],
     last: [router, 'bgp graceful-shutdown'],
     normal: [router, 'no bgp graceful-shutdown'],
   };

@@ -29,7 +29,7 @@ export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelR
     // A node without modules runs on the host kernel, and its script has to cope with that kernel's features.
     ...(needsModules(lab, node) ? inferFromSetupScript(node) : []),
   ];
-  return requirements.filter((n, i) => requirements.findIndex((umlHint) => umlHint.need === n.need) === i);
+  return requirements.filter((n, i) => requirements.findIndex((other) => other.need === n.need) === i);
 }
 
 /** Errors from ip, tc and nft about a missing kernel feature. */

@@ -52,8 +52,8 @@ export function fitsInFrame(command: readonly string[]): boolean {
 }
 
 /**
- * `nodectl serve` in a container (images/node/src/nodectl/serve.c): many commands through one command of the engine, because
- * the engine takes a tenth of a second of a processor to start one.
+ * Client for `nodectl serve` (images/node/src/nodectl/serve.c), which multiplexes many commands over one engine exec.
+ * Starting an exec costs the engine about 100 ms of CPU time.
  */
 export class CommandServer {
   readonly #stream: ExecStream;

@@ -100,9 +100,9 @@ export class CommandLimitError extends Failure<'command-limit-exceeded'> {
   /** A verb phrase that follows the command in a message, such as "timed out after 5 s". */
   readonly violation: string;
 
-  constructor(what: string) {
-    super('command-limit-exceeded', { violation: what });
-    this.violation = what;
+  constructor(violation: string) {
+    super('command-limit-exceeded', { violation });
+    this.violation = violation;
   }
 }
 

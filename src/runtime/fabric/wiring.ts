@@ -11,8 +11,8 @@ import type { NodeFile } from '../../nodes/base/node-config.ts';
 const LACP_FORWARD_MASK = 4;
 
 /**
- * The first of the descriptors by which the batch refers to nodes' network namespaces (WIRE_FD in
- * images/node/src/nodectl/connect.c).
+ * The batch refers to node network namespaces by file descriptor, starting at this one. Must match
+ * images/node/src/nodectl/connect.c.
  */
 const FIRST_NETNS_FD = 100;
 
@@ -64,7 +64,7 @@ function formatMtuOption(lab: Lab, segment: string): string {
   return mtu === undefined ? '' : ` mtu ${mtu}`;
 }
 
-/** The one command that wires a lab: images/node/src/nodectl/connect.c describes it. It reads a job. */
+/** Creates all links of a lab (images/node/src/nodectl/connect.c). Reads the output of `buildWiringInput` on stdin. */
 export const WIRING_COMMAND: readonly string[] = ['nodectl', 'connect'];
 
 /** The line after which the wiring command prints the links. */

@@ -46,24 +46,24 @@ describe('broken lab detection', () => {
   it('reports nothing for an intact lab', () => expect(findDeploymentProblems(makeRunningLab())).toEqual([]));
 
   it.each([
-    ['its fabric is gone', runningLabWithout('fabric', 'lab')],
+    ['its fabric container was removed', runningLabWithout('fabric', 'lab')],
     ['it was created by another version of lvslab', runningLabWithout('lab')],
-    ['its fabric has ended', makeRunningLab({ fabric: makeContainer(undefined, 'exited') })],
+    ['its fabric container has exited', makeRunningLab({ fabric: makeContainer(undefined, 'exited') })],
   ] as const)('suggests a repair when %s', (problem, broken) =>
     expect(findDeploymentProblems(broken)).toEqual([
       {
         problem: expect.stringContaining(problem),
-        fix: expect.stringMatching(/`lab up .* starts the lab over.*`lab down/),
+        fix: expect.stringMatching(/`lab up .* to recreate the lab.*`lab down/),
       },
     ]),
   );
 
   it('reports an interrupted start', () => {
     expect(findDeploymentProblems(makeRunningLab(), 'all')[0]?.problem).toBe(
-      'it was never finished: process 1 on here started it, and has ended',
+      'its start-up did not finish: process 1 on here started it and then exited',
     );
     expect(findDeploymentProblems(makeRunningLab(), ['rs1']).map((b) => b.problem)).toEqual([
-      'the start of node rs1 was interrupted',
+      'node rs1 was interrupted during start-up',
     ]);
   });
 
@@ -77,8 +77,8 @@ describe('broken lab detection', () => {
         fix: expect.stringContaining('`lab logs second rs1` shows its last output'),
       },
       {
-        problem: 'node rs2 is gone: its container was removed',
-        fix: '`lab up fnat-keepalived --name second` recreates it',
+        problem: 'the container of node rs2 was removed',
+        fix: 'run `lab up fnat-keepalived --name second` to recreate it',
       },
     ]);
   });

@@ -106,7 +106,7 @@ describe('changes to a running lab', () => {
     await executor.changes.apply([a, b, c], async () => undefined);
     broken.add('undo-b');
     expect(await executor.changes.undoAll()).toEqual([
-      expect.stringMatching(/^b done \(n: `undo-b` ended with 1: no way\)$/),
+      expect.stringMatching(/^b done \(n: `undo-b` exited with code 1: no way\)$/),
     ]);
     expect(journal).toEqual([serializeJournalEntry(b.change)]);
     broken.clear();
@@ -140,12 +140,12 @@ describe('changes that could not be undone', () => {
     const remaining = ['cut:lb1 (no way)'];
     expect(createUndoFailure('x', remaining)).toMatchObject({
       exitCode: 3,
-      message: 'not undone in x: cut:lb1 (no way)',
+      message: 'could not undo changes in x: cut:lb1 (no way)',
     });
     expect(createUndoFailure('x', remaining, new Failure('interrupted', {}))).toMatchObject({
       exitCode: 130,
-      message: 'interrupted; not undone in x: cut:lb1 (no way)',
-      hint: '`lab heal x` undoes it; `lab fault x` lists it',
+      message: 'interrupted; could not undo changes in x: cut:lb1 (no way)',
+      hint: 'run `lab heal x` to undo them, or `lab fault x` to list them',
     });
   });
 });

@@ -30,7 +30,7 @@ describe('a timed command', () => {
 
   it('reports the command, exit code and stderr on failure', async () => {
     await expect(executor.runTimedInFabric(['sh', '-c', 'echo no way >&2; exit 3'])).rejects.toThrow(
-      /^fabric: `sh -c .*` ended with 3: no way$/,
+      /^fabric: `sh -c .*` exited with code 3: no way$/,
     );
   });
 });

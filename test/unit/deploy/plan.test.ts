@@ -62,36 +62,36 @@ describe('deployment plan', () => {
   it('starts and reconnects only the node that exited', () => {
     expect(
       formatPlan(reconcile(lab, kernels, fakeRunningLab(ALL_NODES, { ended: ['lb1'] }))),
-    ).toBe(`1 start lb1  (it had ended)
-2 connect lvslab.fnat-keepalived lb1  (their wires are gone with their network namespaces)`);
+    ).toBe(`1 start lb1  (container exited)
+2 connect lvslab.fnat-keepalived lb1  (links were lost with the network namespaces)`);
   });
 
   it('recreates a node whose container was removed', () => {
     expect(
       formatPlan(reconcile(lab, kernels, fakeRunningLab(ALL_NODES.filter((n) => n !== 'rs1')))),
-    ).toBe(`1 create rs1 kernel=host  (its container is gone)
+    ).toBe(`1 create rs1 kernel=host  (container is missing)
 2 start rs1  (new)
-3 connect lvslab.fnat-keepalived rs1  (their wires are gone with their network namespaces)`);
+3 connect lvslab.fnat-keepalived rs1  (links were lost with the network namespaces)`);
   });
 
   it('recreates the lab when the fabric has exited, because its links are lost', () => {
     const plan = formatPlan(reconcile(lab, kernels, fakeRunningLab(ALL_NODES, { fabricEnded: true })));
-    expect(plan).toContain('1 remove lvslab.fnat-keepalived.lb1  (its fabric had ended, and the wires with it)');
+    expect(plan).toContain('1 remove lvslab.fnat-keepalived.lb1  (fabric container exited)');
     expect(plan).toContain('3 create-fabric');
   });
 
   it('recreates nodes whose startup was interrupted', () => {
     expect(
       formatPlan(reconcile(lab, kernels, fakeRunningLab(ALL_NODES), { unfinished: ['rs1'] })),
-    ).toBe(`1 remove lvslab.fnat-keepalived.rs1  (its start was interrupted)
-2 create rs1 kernel=host  (its start was interrupted)
+    ).toBe(`1 remove lvslab.fnat-keepalived.rs1  (start-up was interrupted)
+2 create rs1 kernel=host  (start-up was interrupted)
 3 start rs1  (new)
-4 connect lvslab.fnat-keepalived rs1  (their wires are gone with their network namespaces)`);
+4 connect lvslab.fnat-keepalived rs1  (links were lost with the network namespaces)`);
   });
 
   it('recreates the lab when its deployment was interrupted', () => {
     expect(formatPlan(reconcile(lab, kernels, fakeRunningLab(ALL_NODES), { unfinished: 'all' }))).toContain(
-      '1 remove lvslab.fnat-keepalived.rs1  (it was never finished)',
+      '1 remove lvslab.fnat-keepalived.rs1  (start-up did not finish)',
     );
   });
 
@@ -124,7 +124,7 @@ describe('deployment plan', () => {
       scenario: [],
     };
     expect(diffLabs(lab, modified)).toEqual([
-      'node client is gone',
+      'node client was removed',
       'service web has changed',
       'the scenario has changed',
     ]);
@@ -150,12 +150,12 @@ link set client.0 master lan up
 
   it.each([
     ['nothing for a correct link', linkJson({}), []],
-    ['a missing link', '[]', ['client:eth0 has no wire']],
+    ['a missing link', '[]', ['client:eth0 is not connected']],
     ['a link on the wrong segment', linkJson({ master: 'wan' }), ['client:eth0 is connected to wan, not to lan']],
     [
       'a link whose peer is down',
       linkJson({ flags: ['UP'] }),
-      ['client:eth0 is on lan, but its end in the node is down'],
+      ['client:eth0 is connected to lan, but the interface is down'],
     ],
   ])('reports %s', (_label, json, expected) => expect(verifyWiring([client as never], json)).toEqual(expected));
 });

@@ -66,13 +66,13 @@ describe('apps', () => {
     );
     expect(collectLabErrors(withServices(['port: 514, protocol: udp, app: syslog, ops: true'])).join('\n')).toBe('');
     expect(collectLabErrors(withServices(['port: 514, protocol: udp, ops: true'])).join('\n')).toMatch(
-      /translate a reply/,
+      /translate replies/,
     );
     const local = withServices(['port: 514, protocol: udp, app: syslog']).replace(
       'mode: fnat, reals: { rs: 1 }',
       'mode: dr, reals: { lb: 1 }',
     );
-    expect(collectLabErrors(local).join('\n')).toMatch(/"lb" is a director: what it keeps for itself is on no wire/);
+    expect(collectLabErrors(local).join('\n')).toMatch(/"lb" is a director: locally delivered packets cannot be captured/);
   });
   it('starts service apps before programs listed only in serve, which health checks may query', () => {
     const lab = buildTestLab(['port: 514, protocol: udp'], ', serve: [80/tcp]');
@@ -108,7 +108,7 @@ describe('apps', () => {
     const withToaPorts = (n: number) =>
       withServices(Array.from({ length: n }, (_, i) => `port: ${1000 + i}, app: toa`));
     expect(collectLabErrors(withToaPorts(64))).toEqual([]);
-    expect(collectLabErrors(withToaPorts(65)).join('\n')).toMatch(/serves 65 TOA ports; at most 64/);
+    expect(collectLabErrors(withToaPorts(65)).join('\n')).toMatch(/serves 65 TOA ports; the maximum is 64/);
   });
   it('infers the app from what the real servers serve on the port', () => {
     const inferredApp = (service: string, serve: string) =>
@@ -139,12 +139,18 @@ describe('apps', () => {
       /tls and tcp both need port 443 of "rs"/,
     );
     expect(collectLabErrors(withServices(['port: 53, app: dns', 'port: 54, app: dns'])).join('\n')).toMatch(
-      /"rs" runs only one name server/,
+      /"rs" can run only one name server/,
     );
   });
   it.each([
-    ['app: http, health: { ssl: /, interval: 1s }', /ssl speaks TLS, and .* answer http on that port; use app: https/],
-    ['app: https, health: { http: /, interval: 1s }', /http speaks plain HTTP, and .* answer https .* use app: http\b/],
+    [
+      'app: http, health: { ssl: /, interval: 1s }',
+      /ssl health check uses TLS, but .* serve http on that port; use app: https/,
+    ],
+    [
+      'app: https, health: { http: /, interval: 1s }',
+      /http health check uses plain HTTP, but .* serve https .* use app: http\b/,
+    ],
     ['app: https, protocol: udp', /https needs TCP/],
   ])('rejects an incompatible health check or protocol: %s', (service, message) =>
     expect(collectLabErrors(withServices([`port: 443, ${service}`])).join('\n')).toMatch(message),

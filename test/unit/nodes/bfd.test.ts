@@ -40,11 +40,11 @@ describe('BFD with BGP', () => {
       } as unknown as Testbed);
     expect(await observeBfd(600)).toMatchObject({
       ok: true,
-      actual: 'lb1: every 600 ms, 2 misses; lb2: every 600 ms, 2 misses',
+      actual: 'lb1: interval 600 ms, multiplier 2; lb2: interval 600 ms, multiplier 2',
     });
     expect(await observeBfd(2400)).toMatchObject({
       ok: false,
-      actual: expect.stringContaining('lb1: every 2.40 s, 2 misses'),
+      actual: expect.stringContaining('lb1: interval 2.40 s, multiplier 2'),
     });
   });
 });

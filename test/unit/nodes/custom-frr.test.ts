@@ -95,13 +95,13 @@ describe('a custom FRR', () => {
   });
 
   it.each([
-    ['nothing-there', 'which is no folder'],
-    ['whole/sbin/zebra', 'which is no folder'],
-    ['whole/lib', 'in which there is no program mgmtd and no zebra'],
+    ['nothing-there', 'which is not a folder'],
+    ['whole/sbin/zebra', 'which is not a folder'],
+    ['whole/lib', 'which does not contain mgmtd or zebra'],
   ])('reports why the path %s is unusable', (name, reason) => {
     useFakeBuild('whole', COMPLETE_BUILD);
     process.env['LAB_FRR'] = join(folder, name);
-    expect(validateCustomFrr()).toContain(`LAB_FRR or --frr names ${join(folder, name)}, ${reason}`);
+    expect(validateCustomFrr()).toContain(`LAB_FRR or --frr specifies ${join(folder, name)}, ${reason}`);
     const result = readLab('labs/fnat-ospf/lab.yaml');
     expect(() => result.ok && getLabImages(result.value)).toThrow(/FRR is not available/);
   });

@@ -53,14 +53,14 @@ describe('a custom keepalived', () => {
   });
   it.each([
     ['nothing-there', 'which does not exist'],
-    ['empty', 'in which there is no program keepalived'],
-    ['script', 'which is a script, or something else that is no program'],
+    ['empty', 'which contains no keepalived executable'],
+    ['script', 'which is not a binary executable (scripts are not supported)'],
   ])('reports why the path %s is unusable', (name, reason) => {
     mkdirSync(join(folder, 'empty'), { recursive: true });
     writeFileSync(join(folder, 'script'), '#!/bin/sh\nexec keepalived "$@"\n');
     process.env['LAB_KEEPALIVED'] = join(folder, name);
     expect(ipvs.checkBuild()).toContain(
-      `LAB_KEEPALIVED or --keepalived names ${join(folder, name)}, ${reason}; name the program`,
+      `LAB_KEEPALIVED or --keepalived specifies ${join(folder, name)}, ${reason}; specify the executable`,
     );
   });
 });

@@ -43,14 +43,14 @@ describe('the QEMU guest kernel', () => {
   it('rejects a version that no Debian release ships', () => {
     process.env['LAB_QEMU'] = '5.9';
     expect(qemu.validateCustomBuild?.()).toMatch(
-      /^LAB_QEMU or --qemu names kernel 5\.9, which no Debian release is known to carry/,
+      /^LAB_QEMU or --qemu specifies kernel 5\.9, which is not in any known Debian release/,
     );
   });
 
   it.each(['nothing-there', '.'])('reports why the path %s is unusable and requests no custom image', (name) => {
     process.env['LAB_QEMU'] = join(mkdtempSync(join(folder, 'empty-')), name);
     expect(qemu.validateCustomBuild?.()).toMatch(
-      /^LAB_QEMU or --qemu names \S+, which has not both bzImage and lib\/modules; name /,
+      /^LAB_QEMU or --qemu specifies \S+, which is missing bzImage or lib\/modules; specify /,
     );
     expect(qemu.image?.(NODE_IMAGE)).toEqual(DEFAULT_IMAGE);
   });

@@ -58,7 +58,7 @@ describe('DPVS build', () => {
     delete process.env['LAB_DPVS'];
     expect(getConfiguredDpvsBuild()).toEqual({ kind: 'folder', folder: '/opt/dpvs/bin' });
     expect(checkDpvsBuild({ kind: 'folder', folder: join(folder, 'none') })).toBe(
-      `there is no build of DPVS: ${folder}/none is no folder; set LAB_DPVS or --dpvs to the bin folder of your own build, or to an image that has it`,
+      `no DPVS build found: ${folder}/none is not a folder; set LAB_DPVS or --dpvs to the bin folder of your build or to an image that contains it`,
     );
   });
   it.each<[string, () => void]>([
@@ -73,7 +73,7 @@ describe('DPVS build', () => {
   ])('is unavailable if the folder %s', (_what, breakBuild) => {
     breakBuild();
     expect(dpvs.checkBuild()).toBe(
-      `there is no build of DPVS: LAB_DPVS or --dpvs names ${build}, which is no folder; set LAB_DPVS or --dpvs to the bin folder of your own build, or to an image that has it`,
+      `no DPVS build found: LAB_DPVS or --dpvs is set to ${build}, which is not a folder; set LAB_DPVS or --dpvs to the bin folder of your build or to an image that contains it`,
     );
   });
   it('maps missing libraries to package names', () => {
@@ -87,7 +87,7 @@ describe('DPVS build', () => {
     rmSync(join(build, 'dpip'));
     rmSync(join(build, 'keepalived'));
     mkdirSync(join(build, 'keepalived'));
-    expect(dpvs.checkBuild()).toBe(`the build of DPVS in ${build} has no dpip, keepalived`);
+    expect(dpvs.checkBuild()).toBe(`the DPVS build in ${build} is missing dpip, keepalived`);
   });
 });
 
@@ -129,7 +129,7 @@ describe('DPVS build from an image', () => {
   it('suggests a fix if the engine does not have the image', async () => {
     await inspectDpvsBuild(engine(undefined));
     expect(dpvs.checkBuild()).toBe(
-      'there is no build of DPVS: LAB_DPVS or --dpvs names mine/dpvs:1.10.2, which is neither a folder here nor an image of the engine; load the image (docker load, docker pull), or name the bin folder of your own build',
+      'no DPVS build found: LAB_DPVS or --dpvs is set to mine/dpvs:1.10.2, which is neither a local folder nor an image on the engine; load the image (docker load, docker pull) or specify the bin folder of your build',
     );
     expect(listAvailableImages([drivers.dpvs])).toEqual([NODE_IMAGE]);
   });
@@ -158,7 +158,7 @@ describe('DPVS build from an image', () => {
   });
   it('describes an image by name, digest and size, and a folder by its path', async () => {
     await inspectDpvsBuild(engine(image));
-    expect(dpvs.describeBuild?.()).toBe('image mine/dpvs:1.10.2 of the engine (sha256:111111111111, 30 MB)');
+    expect(dpvs.describeBuild?.()).toBe('image mine/dpvs:1.10.2 on the engine (sha256:111111111111, 30 MB)');
     process.env['LAB_DPVS'] = build;
     expect(dpvs.describeBuild?.()).toBe(`folder ${build}`);
   });
@@ -217,7 +217,7 @@ describe('lab without a DPVS build', () => {
   it('fails to resolve its images', () => {
     expect(() => getLabImages(loadDpvsLab('fnat-two-arm'))).toThrow(UnsupportedLabError);
     expect(() => getLabImages(loadDpvsLab('fnat-two-arm'))).toThrow(
-      /driver dpvs is not available: there is no build of DPVS/,
+      /driver dpvs is not available: no DPVS build found/,
     );
   });
 
@@ -241,7 +241,7 @@ describe('lab without a DPVS build', () => {
     expect(tested.report.counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, skipped: expectedChecks.length });
     for (const { actual: seen } of tested.report.results)
       expect(seen).toBe(
-        `driver dpvs is not available: there is no build of DPVS: LAB_DPVS or --dpvs names ${build}, which is no folder; set LAB_DPVS or --dpvs to the bin folder of your own build, or to an image that has it`,
+        `driver dpvs is not available: no DPVS build found: LAB_DPVS or --dpvs is set to ${build}, which is not a folder; set LAB_DPVS or --dpvs to the bin folder of your build or to an image that contains it`,
       );
     expect(tested.failure).toBeInstanceOf(UnsupportedLabError);
     expect(tested.failure).toMatchObject({ reason: 'no-driver', hint: expect.stringContaining('lab doctor') });

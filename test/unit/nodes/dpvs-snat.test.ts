@@ -184,7 +184,7 @@ describe('SNAT rule validation', () => {
     [
       'a TCP health check',
       `  o: { ${RULE}, health: { tcp: 3s, interval: 3s } }`,
-      /snat\.o\.health" has no "misc".*SNAT has no port/,
+      /snat\.o\.health" is missing "misc".*SNAT has no port/,
     ],
     [
       'a quorum without a check',
@@ -194,30 +194,30 @@ describe('SNAT rule validation', () => {
     [
       'alpha without a check',
       `  o: { ${RULE}, alpha: true }`,
-      /without a health check no address waits for its first one/,
+      /alpha keeps each address down until its first health check, but none is configured/,
     ],
     [
       'omega without a command',
       `  o: { ${RULE}, ${HEALTH}, omega: true }`,
-      /run the command for a lost quorum when it stops/,
+      /runs the quorum-down command when keepalived stops/,
     ],
     [
       'an unreachable quorum',
       `  o: { ${RULE}, ${HEALTH}, quorum: { weight: 101 } }`,
-      /add up to 100; this quorum can never be/,
+      /add up to 100, so this quorum can never be/,
     ],
     ['an unknown ingress segment', `  o: { ${RULE}, in: net }`, /director "lb" has no segment or device "net"/],
-    ['the same segment for ingress and egress', `  o: { ${RULE}, in: wan }`, /packets leave by "wan"/],
+    ['the same segment for ingress and egress', `  o: { ${RULE}, in: wan }`, /"wan" is the outgoing link/],
     ['a network with host bits', `  o: { ${RULE}, destination: 123.1.2.9/24 }`, /the network is 123\.1\.2\.0\/24/],
     [
       'a network of another family',
       `  o: { ${RULE}, destination: "fd00:2::/64", outside: www }`,
-      /of different families/,
+      /in different address families/,
     ],
     [
       'a destination network without a server',
       `  o: { ${RULE}, destination: 8.8.8.0/24 }`,
-      /no node outside in 8\.8\.8\.0\/24 serves/,
+      /no outside node in 8\.8\.8\.0\/24 serves/,
     ],
     [
       'an outside node that serves nothing',
@@ -232,7 +232,7 @@ describe('SNAT rule validation', () => {
     [
       'conflicting rules for the same packets',
       `  o: { ${RULE}, ${HEALTH} }\n  p: { ${RULE} }`,
-      /rule "o" is for the same packets/,
+      /rule "o" matches the same packets/,
     ],
   ])('rejects %s', (_what, rules, message) => expect(errorsWith(rules)).toMatch(message));
 
@@ -244,6 +244,6 @@ describe('SNAT rule validation', () => {
 
   it('rejects a health check with kernel LVS and points to it', () =>
     expect(errorsWith(`  o: { ${RULE},\n    ${HEALTH} }`, 'ipvs')).toMatch(
-      /lab\.yaml:12:5 kernel LVS has no SNAT, so keepalived has no service to check/,
+      /lab\.yaml:12:5 with kernel LVS, SNAT is done by traffic control, so keepalived has no service to check/,
     ));
 });

@@ -121,9 +121,9 @@ TCP  [2001::201]:80 rr
 
   it.each([
     ['address', TABLE.replace('10.0.0.100:80', 'nowhere'), /"nowhere" where ADDRESS:PORT/],
-    ['weight', TABLE.replace('FullNat 1 ', 'FullNat x '), /"x" where a whole number/],
-    ['connection count', TABLE.replace(/FullNat 1 .*/, 'FullNat 1'), /"" where a whole number/],
-    ['timeout', TABLE.replace('80 rr', '80 rr persistent soon'), /"soon" where a whole number/],
+    ['weight', TABLE.replace('FullNat 1 ', 'FullNat x '), /"x" where an integer/],
+    ['connection count', TABLE.replace(/FullNat 1 .*/, 'FullNat 1'), /"" where an integer/],
+    ['timeout', TABLE.replace('80 rr', '80 rr persistent soon'), /"soon" where an integer/],
   ])('throws on an invalid %s', (_what, output, expected) => {
     expect(() => parseIpvsadmTable(output)).toThrow(ObservationError);
     expect(() => parseIpvsadmTable(output)).toThrow(expected);
@@ -260,7 +260,7 @@ inet 192.168.100.200/32 scope global dpdk0
     expect(() => sumPortAllocationFailures(parseDpvsAddresses(output.replace(/ sa_used.*/, '')))).toThrow(
       ObservationError,
     );
-    expect(() => sumPortAllocationFailures(parseDpvsAddresses(''))).toThrow(/no LIP/);
+    expect(() => sumPortAllocationFailures(parseDpvsAddresses(''))).toThrow(/no port counters for any LIP/);
   });
   it("does not attribute one address's counter to another", () => {
     const linkLocal = 'inet6 fe80::1/64 scope link dpdk0\n     valid_lft forever preferred_lft forever sa_miss 9\n';

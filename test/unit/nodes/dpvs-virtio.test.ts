@@ -104,7 +104,7 @@ describe('keepalived tracking DPVS', () => {
     moves('kill:lb1/dpvs', dpvsPorts).map((move) => [move.resigned, getTakeoverBudget(move).description]);
   it('resigns when DPVS is killed', () =>
     expect(takeoverAfterKill('af_packet')).toEqual([
-      [true, expect.stringMatching(/^check of DPVS every 1 s, timeout 1 s \+ resigned/)],
+      [true, expect.stringMatching(/^DPVS liveness check every 1 s, timeout 1 s \+ resigned/)],
     ]));
   it('goes silent when a DPVS with virtio ports is killed', () =>
     expect(takeoverAfterKill('virtio')).toEqual([[false, expect.stringMatching(/^3 × 1\.00 s \+ /)]]));
@@ -112,7 +112,7 @@ describe('keepalived tracking DPVS', () => {
     const preemptionAfterCut = (dpvsPorts: PortBackend) =>
       moves('cut:lb1', dpvsPorts).map((move) => getPreemptionBudget(move).description);
     expect(preemptionAfterCut('af_packet')).toEqual([
-      expect.stringMatching(/^check of DPVS every 1 s, timeout 1 s \+ 3 × 1\.00 s/),
+      expect.stringMatching(/^DPVS liveness check every 1 s, timeout 1 s \+ 3 × 1\.00 s/),
     ]);
     expect(preemptionAfterCut('virtio')).toEqual([expect.stringMatching(/^3 × 1\.00 s/)]);
   });
@@ -135,20 +135,27 @@ const vrrp = (key: string) =>
 
 describe('virtio port validation', () => {
   it.each<[string, string, string, RegExp]>([
-    ['on a kernel that cannot pass NICs to DPVS', 'kernel: uml', '', /kernel uml gives no cards to DPVS; leave it out/],
-    ['when VRRP must detect link failure', '', vrrp('sync: G'), /does not notice that a wire is dead/],
-    ['with a segment that VRRP tracks', '', vrrp('track: [{ segment: lan }]'), /does not notice that a wire is dead/],
+    [
+      'on a kernel that cannot pass NICs to DPVS',
+      'kernel: uml',
+      '',
+      /kernel uml cannot pass NICs to DPVS; remove this key/,
+    ],
+    ['when VRRP must detect link failure', '', vrrp('sync: G'), /cannot detect a link failure/],
+    ['with a segment that VRRP tracks', '', vrrp('track: [{ segment: lan }]'), /cannot detect a link failure/],
   ])('rejects virtio ports %s', (_label, directorKeys, extraYaml, expectedMessage) =>
     expect(diagnosticsFor(directorKeys, extraYaml)).toMatch(expectedMessage),
   );
   it('rejects virtio ports with keepalived and IPv6', () =>
     expect(diagnosticsFor('interfaces: [{ on: lan, address: "fd00::1" }]', vrrp('advert: 1s'))).toMatch(
-      /needs IPv4 addresses/,
+      /requires IPv4 addresses/,
     ));
   it('rejects virtio ports on IPVS directors and other kinds of node', () => {
     const labYaml = (node: string) =>
       `lab: x\nsegments: { lan: 10.0.0.0/24 }\nnodes: { n: { ${node}, lan: 10.0.0.9 } }\n`;
-    expect(collectLabErrors(labYaml('kind: director, ports: virtio')).join()).toMatch(/driver ipvs has no ports/);
+    expect(collectLabErrors(labYaml('kind: director, ports: virtio')).join()).toMatch(
+      /driver ipvs does not support ports/,
+    );
     expect(collectLabErrors(labYaml('kind: client, ports: virtio')).join()).toMatch(
       /only a director has ports; "n" is a client/,
     );
@@ -178,14 +185,14 @@ describe('kernel selection for virtio ports', () => {
     const chosen = await explainKernels(fakeEngine(true), loadVirtioLab('fnat-two-arm'), async () => undefined);
     expect(chosen.get('lb')).toEqual({
       kernel: 'qemu',
-      reason: 'it gives its cards to dpvs, which has them for itself (ports: virtio)',
+      reason: 'it passes its NICs through to dpvs (ports: virtio)',
     });
   });
   it('fails with the reason if the probe fails', async () => {
     const chosen = explainKernels(fakeEngine(false), loadVirtioLab('fnat-two-arm'), async () => undefined);
     await expect(chosen).rejects.toThrow(UnsupportedLabError);
     await expect(chosen).rejects.toThrow(
-      'node "lb" has `ports: virtio`, which does not work on this engine: DPVS does not start',
+      'node "lb" uses `ports: virtio`, which does not work on this engine: DPVS does not start',
     );
   });
 });

@@ -365,7 +365,7 @@ inet 192.168.100.200/32 scope global dpdk1
   it('reports nothing when they match', async () => expect(await differences()).toEqual([]));
   it('reports a missing address', async () =>
     expect(await differences((text) => text.replace(/inet 10\.0\.0\.100.*\n/, ''))).toEqual([
-      'dpdk0 lacks 10.0.0.100/32',
+      'dpdk0 is missing 10.0.0.100/32',
     ]));
   it('reports a wrong LIP', async () =>
     expect(await differences((text) => text.replace('200      0 ', '201      0 '))).toEqual([
@@ -390,7 +390,7 @@ inet 192.168.100.1/24 scope global dpdk1
       return dpvs.createAdmin(run, getNode(snat, 'lb')).findDifferences(snat);
     };
     expect(await snatDifferences(ports)).toEqual([]);
-    expect(await snatDifferences('')).toEqual(['123.1.2.3/24 on dpdk0 has no ports to give (sapool)']);
+    expect(await snatDifferences('')).toEqual(['123.1.2.3/24 on dpdk0 has no port pool (sapool)']);
   });
   it('ignores the LIPs of a missing service, which the table check reports', async () =>
     expect(await differences((text) => text.replace(/10\.0\.0\.100:80[\s\S]*?4 +\n/, ''))).toEqual([]));
@@ -590,7 +590,7 @@ describe('features unsupported by DPVS', () => {
     ).join('\n');
   it('rejects address family translation outside Full-NAT', () => {
     expect(mixedFamilyErrors('2001::201', 'fnat', 'rs4', LIP4)).toBe('');
-    expect(mixedFamilyErrors('2001::201', 'fnat', 'rs4', LIP6)).toMatch(/has no LIP, and service "web" is fnat/);
+    expect(mixedFamilyErrors('2001::201', 'fnat', 'rs4', LIP6)).toMatch(/has no LIP, but service "web" uses fnat/);
     expect(mixedFamilyErrors('2001::201', 'nat', 'rs4')).toMatch(/IPv6 to IPv4 in Full-NAT only, not in nat/);
   });
   it('rejects translation from IPv4 to IPv6', () =>
@@ -614,16 +614,26 @@ describe('features unsupported by DPVS', () => {
       'a setup script',
       'services: {}',
       'lan: 192.168.100.1, manual: true',
-      /a script of a director runs before DPVS starts/,
+      /a director's script runs before DPVS starts/,
     ],
     [
       'more LIPs than fit in memory',
       'services: {}',
       `lan: 192.168.100.1, lips: [${Array.from({ length: 41 }, (_, i) => `192.168.100.${150 + i}`).join(', ')}]`,
-      /memory for 40 LIPs here, not for 41/,
+      /memory for at most 40 LIPs, but 41 are configured/,
     ],
-    ['a guest kernel', 'services: {}', 'lan: 192.168.100.1, kernel: uml', /DPVS runs on the engine’s kernel/],
-    ['a bridge', 'services: {}', 'devices: { b: { bridge: true, over: [lan] } }, lan: none', /DPVS has no bridges/],
+    [
+      'a guest kernel',
+      'services: {}',
+      'lan: 192.168.100.1, kernel: uml',
+      /DPVS uses packet sockets on the host kernel/,
+    ],
+    [
+      'a bridge',
+      'services: {}',
+      'devices: { b: { bridge: true, over: [lan] } }, lan: none',
+      /DPVS does not support bridges/,
+    ],
     [
       'a sync daemon',
       'services: {}\nvrrp: { V: { on: lan, id: 1, priorities: { lb: 9 }, addresses: [192.168.100.250], syncdaemon: true } }',
@@ -638,7 +648,7 @@ describe('features unsupported by DPVS', () => {
     const errors = collectLabErrors(
       labYaml(`services: { web: { vip: 10.0.0.100, port: 80, mode: nat, ${realServers} } }`),
     );
-    expect(errors.join('\n')).toMatch(/DPVS has no connection limits here/);
+    expect(errors.join('\n')).toMatch(/the dpvs driver does not support connection limits/);
   });
   it('rejects unsupported schedulers and hash options', () => {
     const errorsWith = (settings: string) =>
@@ -646,8 +656,8 @@ describe('features unsupported by DPVS', () => {
         labYaml(`services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs4: 1 }, ${settings} } }`),
       ).join('\n');
     expect(errorsWith('scheduler: mh')).toBe('');
-    expect(errorsWith('scheduler: mh, hash: port')).toMatch(/DPVS does not hash the client’s port here/);
-    expect(errorsWith('scheduler: mh, fallback: true')).toMatch(/DPVS has no fallback here/);
+    expect(errorsWith('scheduler: mh, hash: port')).toMatch(/the dpvs driver does not support hashing the client port/);
+    expect(errorsWith('scheduler: mh, fallback: true')).toMatch(/the dpvs driver does not support scheduler fallback/);
     expect(errorsWith('scheduler: sh')).toMatch(
       /driver dpvs cannot do scheduler sh; it can do rr, wrr, wlc, conhash, mh, fo/,
     );

@@ -60,17 +60,21 @@ describe('driver key in a lab file', () => {
     [
       'rejects a driver in a lab without directors',
       'lab: x\ndriver: ipvs\nsegments: { lan: 10.0.0.0/24 }\nnodes: { c: { kind: client, lan: 10.0.0.9 } }\n',
-      /:2:.*the lab has no director to run it/,
+      /:2:.*driver has no effect: the lab has no director/,
     ],
   ])('%s', (_what, text, expected) => expect(collectLabErrors(text).join('\n')).toMatch(expected));
 });
 
 describe('unsupported driver features', () => {
   it.each<[string, Partial<Driver>, RegExp]>([
-    ['a mode', { modes: ['nat', 'dr'] }, /:8:43 driver ipvs cannot do mode fnat; it can do nat, dr/],
-    ['a scheduler', { schedulers: ['rr', 'wlc'] }, /:8:60 driver ipvs cannot do scheduler wrr; it can do rr, wlc/],
-    ['an address family', { families: [6] }, /:8:15 driver ipvs cannot do IPv4; it can do 6/],
-    ['a transport', { protocols: ['udp'] }, /driver ipvs cannot do tcp; it can do udp/],
+    ['a mode', { modes: ['nat', 'dr'] }, /:8:43 driver ipvs does not support mode fnat; it supports nat, dr/],
+    [
+      'a scheduler',
+      { schedulers: ['rr', 'wlc'] },
+      /:8:60 driver ipvs does not support scheduler wrr; it supports rr, wlc/,
+    ],
+    ['an address family', { families: [6] }, /:8:15 driver ipvs does not support IPv4; it supports 6/],
+    ['a transport', { protocols: ['udp'] }, /driver ipvs does not support tcp; it supports udp/],
     [
       'a driver-specific restriction',
       { validateService: () => [{ key: 'port', reason: 'port 80 is not for it' }] },
@@ -87,7 +91,7 @@ describe('unsupported driver features', () => {
       'rs: { kind: realserver, lan: "2001::2" }',
     );
     expect(collectLabErrors(mixedFamilyLab).join('\n')).toMatch(
-      /only IPv6 addresses and VIP 10.0.0.100 is IPv4: kernel LVS does not translate/,
+      /only IPv6 addresses and VIP 10.0.0.100 is IPv4: kernel LVS cannot translate/,
     );
     const ipv6LipLab = mixedFamilyLab
       .replace('lips: [10.0.0.200]', 'lips: ["2001::200"]')

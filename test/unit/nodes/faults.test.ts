@@ -44,18 +44,18 @@ describe('fault syntax', () => {
   ])('parses %s', (text, expected) => expect(fault(text)).toMatchObject({ text, ...expected }));
 
   it.each([
-    ['kil:lb1', /there is no fault "kil"; did you mean "kill"\?/],
-    ['kill', /invalid fault "kill"; a fault is written as kill:NODE/],
-    ['kill:lb3', /there is no node "lb3"/],
-    ['pause:lb1/nginx', /invalid form of pause: "pause:lb1\/nginx"; write pause:NODE/],
-    ['hang:lb1', /write hang:NODE\/PROGRAM/],
-    ['cut:lb1@wan', /"lb1" has no card on segment "wan"/],
-    ['partition:lb1', /write partition:NODE\+NODE/],
-    ['loss:lb1=lots', /loss needs a share such as 10%/],
-    ['poison:rs2', /poison needs the IPv4 address that it claims/],
-    ['kill:lb1=5', /kill takes no amount/],
-    ['drain:client', /"client" is a real server of no service/],
-    ['withdraw:lb1', /"lb1" announces no VIP by OSPF/],
+    ['kil:lb1', /unknown fault "kil"; did you mean "kill"\?/],
+    ['kill', /invalid fault "kill"; expected a form such as kill:NODE/],
+    ['kill:lb3', /unknown node "lb3"/],
+    ['pause:lb1/nginx', /invalid pause fault "pause:lb1\/nginx"; use pause:NODE/],
+    ['hang:lb1', /use hang:NODE\/PROGRAM/],
+    ['cut:lb1@wan', /"lb1" has no interface on segment "wan"/],
+    ['partition:lb1', /use partition:NODE\+NODE/],
+    ['loss:lb1=lots', /loss needs a percentage such as 10%/],
+    ['poison:rs2', /poison needs the IPv4 address to claim/],
+    ['kill:lb1=5', /kill does not take a value/],
+    ['drain:client', /"client" is not a real server of any service/],
+    ['withdraw:lb1', /"lb1" does not announce any VIP over OSPF/],
   ])('rejects %s with a helpful message', (text, expected) => {
     const parsed = parseFault(text, lab);
     expect(parsed.ok ? '' : parsed.error).toMatch(expected);
@@ -206,11 +206,11 @@ describe('outage budget', () => {
   });
   it('includes the time to detect quorum loss', () =>
     expect(budget('cut:lb1@lan', loadBundledLab('dr-ospf6'))?.description).toBe(
-      'quorum lost: every 1.00 s + 1 retry × 1.00 s + 2 timeouts × 1.00 s + LSA and SPF throttle 2 × 50 ms',
+      'quorum lost: interval 1.00 s + 1 retry × 1.00 s + 2 timeouts × 1.00 s + LSA and SPF throttle 2 × 50 ms',
     ));
   it('uses the BGP hold time, or the BFD time if BFD detects the fault', () => {
     const bgp = loadBundledLab('dr-bgp');
-    expect(budget('kill:lb1', bgp)?.description).toBe('BFD 2 × 600 ms + BGP tells at once');
+    expect(budget('kill:lb1', bgp)?.description).toBe('BFD 2 × 600 ms + immediate BGP update');
     expect(budget('hang:lb1/bgpd', bgp)?.ms).toBe(6000);
     expect(budget('withdraw:lb1', bgp)?.ms).toBe(0);
   });
@@ -267,7 +267,8 @@ describe('VRRP master history', () => {
     expect(hasAnnouncementRace(vrrp, lb2, lb1, [garp('lb2', 1)])).toBe(false);
     expect(extendForAnnouncementRace({ ms: 1000, description: 'one advert' }, 'lb2')).toEqual({
       ms: 6000,
-      description: 'one advert + garp_master_delay 5.00 s, because lb2 announced its addresses again after that',
+      description:
+        'one advert + garp_master_delay 5.00 s, because lb2 announced the addresses after the new master did',
     });
   });
   it('measures how long there were two masters', () => {

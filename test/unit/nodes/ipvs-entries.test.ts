@@ -78,17 +78,17 @@ describe('wildcard-port service', () => {
     ).toEqual([8080, 8000]);
   });
   it.each([
-    [ALL_PORTS.replace('persistence: 60s, ', ''), '', '', /takes only with persistence; add persistence: 60s/],
-    [ALL_PORTS.replace('rs1: 1', 'rs1: { weight: 1, port: 81 }'), '', '', /leave its port out/],
-    [ALL_PORTS.replace('mode: dr', 'mode: fnat'), ', lips: [10.0.0.200]', '', /translates port by port/],
-    [ALL_PORTS.replace('mode: dr', 'mode: dr, app: mysql'), '', '', /mysql does not listen on several/],
-    [ALL_PORTS.replace('mode: dr', 'mode: dr, mark: 7'), '', '', /one service with this mark for each of them/],
-    [ALL_PORTS, ', driver: dpvs', '', /takes no port 0 here/],
+    [ALL_PORTS.replace('persistence: 60s, ', ''), '', '', /allows only with persistence; add persistence: 60s/],
+    [ALL_PORTS.replace('rs1: 1', 'rs1: { weight: 1, port: 81 }'), '', '', /remove the real server's port/],
+    [ALL_PORTS.replace('mode: dr', 'mode: fnat'), ', lips: [10.0.0.200]', '', /only translates the configured port/],
+    [ALL_PORTS.replace('mode: dr', 'mode: dr, app: mysql'), '', '', /mysql cannot listen on more than one/],
+    [ALL_PORTS.replace('mode: dr', 'mode: dr, mark: 7'), '', '', /one service with this mark for each port/],
+    [ALL_PORTS, ', driver: dpvs', '', /does not support port 0/],
   ])('rejects %s', (services, lb, rs, message) => expect(errorsWith(services, lb, rs)).toMatch(message));
   it('is rejected if its real servers have no port in common', () =>
     expect(
       collectLabErrors(labHeader('', ', serve: [21/tcp]').replace('21/tcp', '22/tcp') + ALL_PORTS).join('\n'),
-    ).toMatch(/no tcp port that all of them serve/));
+    ).toMatch(/no tcp port is both served by all real servers and unused/));
 });
 
 describe('services that share a firewall mark', () => {
@@ -116,11 +116,11 @@ describe('services that share a firewall mark', () => {
     ]));
   it('must have the same settings', () => {
     expect(errorsWith(markedService('a', 80) + markedService('b', 81, `mode: dr, ${REAL_SERVERS}`))).toMatch(
-      /"a" has other persistence/,
+      /"a" has a different persistence setting/,
     );
     expect(
       errorsWith(markedService('a', 80) + markedService('b', 81, 'mode: dr, persistence: 60s, reals: { rs1: 1 }')),
-    ).toMatch(/"a" has other real servers/);
+    ).toMatch(/"a" has different real servers/);
   });
   it('can share a sorry server that listens on all their ports', () => {
     const settings = 'mode: dr, reals: { rs1: 1 }, health: { tcp: 1s, interval: 1s, port: 80 }, sorry: rs2';
@@ -135,7 +135,7 @@ describe('services that share a firewall mark', () => {
     const mapped = (extra: string) =>
       markedService('a', 80, `mode: nat, ${extra}reals: { rs1: { weight: 1, port: 8080 } }`);
     expect(lbConf(buildTestLab(mapped('')))).toContain('real_server 10.0.0.2 8080');
-    expect(errorsWith(mapped('persistence: 9s, '))).toMatch(/leaves the port of a packet \(80\) as it is/);
+    expect(errorsWith(mapped('persistence: 9s, '))).toMatch(/does not rewrite the destination port \(80\)/);
   });
   it('are rejected for DPVS', () =>
     expect(errorsWith(markedService('a', 80), ', driver: dpvs')).toMatch(/without a firewall mark/));
@@ -265,9 +265,13 @@ describe('per-server forwarding modes', () => {
   });
   it.each([
     [serviceYaml('rs1: 1, rs3: { weight: 1, mode: dr }'), '', /:1[0-9]:\d+ in dr .* shares no segment with rs3/],
-    [serviceYaml('rs1: { weight: 1, mode: fnat }'), ', lips: [10.0.0.200]', /Full-NAT is for a whole service/],
+    [
+      serviceYaml('rs1: { weight: 1, mode: fnat }'),
+      ', lips: [10.0.0.200]',
+      /Full-NAT cannot be mixed with other modes/,
+    ],
     [serviceYaml('rs1: { weight: 1, mode: dr, port: 81 }', 'nat'), '', /dr does not change the port \(80\)/],
-    [serviceYaml('rs1: { weight: 1, mode: dr }, rs2: 1'), ', driver: dpvs', /a service has one mode here/],
+    [serviceYaml('rs1: { weight: 1, mode: dr }, rs2: 1'), ', driver: dpvs', /supports one mode per service/],
   ])('rejects %s', (services, lb, message) => expect(errorsWith(services, lb)).toMatch(message));
 });
 
@@ -306,8 +310,8 @@ describe('one-packet scheduling', () => {
     [
       logService('protocol: udp, mode: nat'),
       '',
-      /keeps no connection by which it could translate a reply, and nat needs that; use dr or tun/,
+      /keeps no connection entry, which nat needs to translate replies; use dr or tun/,
     ],
-    [logService('protocol: udp, mode: dr'), ', driver: dpvs', /no one-packet scheduling here/],
+    [logService('protocol: udp, mode: dr'), ', driver: dpvs', /does not support one-packet scheduling/],
   ])('rejects %s', (services, lb, message) => expect(errorsWith(services, lb)).toMatch(message));
 });

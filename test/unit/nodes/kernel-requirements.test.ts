@@ -78,13 +78,13 @@ describe('a custom keepalived.conf', () => {
     });
   };
   it.each(['vrrp_strict', 'no_accept', 'strict_mode on'])('requires netfilter for %s', (directive) => {
-    const expected = [{ need: 'netfilter', reason: `./k.conf has ${directive}` }];
+    const expected = [{ need: 'netfilter', reason: `./k.conf uses ${directive}` }];
     expect(listRequirements(`global_defs {\n  ${directive}\n}`)).toEqual(expected);
     expect(listRequirements('include part.conf', directive)).toEqual(expected);
   });
   it('requires process events to track a process', () =>
     expect(listRequirements('vrrp_track_process web {\n  process nginx\n}\n')).toEqual([
-      { need: 'processes', reason: './k.conf has vrrp_track_process' },
+      { need: 'processes', reason: './k.conf uses vrrp_track_process' },
     ]));
   it.each(['# vrrp_strict', 'strict_mode off', 'accept', '#vrrp_track_process web {'])(
     'requires nothing for %s',
@@ -96,8 +96,8 @@ describe('explicit kernel requirements', () => {
   it('are listed once even if also inferred', () => {
     const node: LabNode = { ...withScript('iptables -F'), needs: ['netfilter', 'sctp'] };
     expect(getKernelRequirements(lab, node)).toEqual([
-      { need: 'netfilter', reason: 'the lab file says so' },
-      { need: 'sctp', reason: 'the lab file says so' },
+      { need: 'netfilter', reason: 'the lab file requires it' },
+      { need: 'sctp', reason: 'the lab file requires it' },
     ]);
   });
 });

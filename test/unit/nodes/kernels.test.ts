@@ -39,7 +39,7 @@ describe('a newly registered kernel', () => {
   });
 
   it('reserves its device names', () => {
-    expect(getDeviceNameConflict('virt3')).toBe('reserved for lab’s own devices');
+    expect(getDeviceNameConflict('virt3')).toBe('reserved for devices that lvslab creates');
     delete registry['stranger'];
     expect(getDeviceNameConflict('virt3')).toBeUndefined();
   });

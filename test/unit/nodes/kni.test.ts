@@ -77,15 +77,20 @@ describe('a director with KNI addresses', () => {
 
 describe('KNI address validation', () => {
   it.each<[string, string, string, RegExp]>([
-    ['KNI on kernel LVS', 'lan: 10.0.0.1, kni: [10.0.0.20]', 'ipvs', /cards of kernel LVS are the kernel’s own/],
+    ['KNI on kernel LVS', 'lan: 10.0.0.1, kni: [10.0.0.20]', 'ipvs', /kernel LVS uses kernel interfaces directly/],
     [
       'an address outside the interface subnets',
       'lan: 10.0.0.1, kni: [10.7.0.20]',
       'dpvs',
-      /10\.7\.0\.20 is on the subnet of no card of "lb"/,
+      /10\.7\.0\.20 is not on the subnet of any interface of "lb"/,
     ],
-    ['an IPv6 address', 'lan: [10.0.0.1, "fd00::1"], kni: ["fd00::20"]', 'dpvs', /KNI addresses are IPv4 here/],
-    ['the address of the director', 'lan: 10.0.0.1, kni: [10.0.0.1]', 'dpvs', /10\.0\.0\.1 is taken already/],
+    [
+      'an IPv6 address',
+      'lan: [10.0.0.1, "fd00::1"], kni: ["fd00::20"]',
+      'dpvs',
+      /only IPv4 KNI addresses are supported/,
+    ],
+    ['the address of the director', 'lan: 10.0.0.1, kni: [10.0.0.1]', 'dpvs', /10\.0\.0\.1 is already in use/],
     ['an empty list', 'lan: 10.0.0.1, kni: []', 'dpvs', /expected at least one address/],
   ])('rejects %s', (_label, node, driver, expected) => expect(validateDirector(node, '', driver)).toMatch(expected));
   it('rejects KNI addresses combined with keepalived', () =>
@@ -94,7 +99,7 @@ describe('KNI address validation', () => {
         'lan: 10.0.0.1, lips: [10.0.0.200], kni: [10.0.0.20]',
         'services: { web: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s } } }',
       ),
-    ).toMatch(/beside keepalived or OSPF the kernel has the cards’ own addresses/));
+    ).toMatch(/with keepalived or OSPF, the kernel already has the interface addresses/));
   it('rejects KNI on a node that is not a director', () =>
     expect(
       collectLabErrors(
@@ -128,7 +133,7 @@ describe('a lab with KNI on packet sockets', () => {
     const chosen = chooseKernels(engineWith(['/dev/net/tun']).engine, loadPacketSocketLab());
     await expect(chosen).rejects.toThrow(UnsupportedLabError);
     await expect(chosen).rejects.toThrow(
-      'node "lb" has `kni`, which does not work on this engine: the engine’s machine has no /dev/vhost-net',
+      'node "lb" uses `kni`, which does not work on this engine: /dev/vhost-net does not exist on the engine\'s host',
     );
   });
   it('runs after a KNI probe if both devices exist', async () => {

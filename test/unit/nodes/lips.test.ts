@@ -81,7 +81,7 @@ local_address_group laddr_g3 {
       /: 192\.168\.100\.201 on lb1, 192\.168\.100\.203 on lb2$/,
     );
     expect(expectations.map((p) => p.expected)).toContainEqual(
-      expect.stringMatching(/come from a LIP of the service, 192\.168\.100\.201 or 192\.168\.100\.203,/),
+      expect.stringMatching(/coming from one of the service's LIPs \(192\.168\.100\.201 or 192\.168\.100\.203\)/),
     );
   });
 
@@ -115,7 +115,7 @@ local_address_group laddr_g3 {
       ['80', '192.168.200.201'],
     ]);
     expect(validateServices(services('{ weight: 1, port: 80 }'), 'ipvs')).toMatch(
-      /service "app" sends to rs1 port 80 too, from 192\.168\.100\.202, 192\.168\.100\.204; the director cannot tell which LIP/,
+      /service "app" also forwards to rs1 port 80, from 192\.168\.100\.202, 192\.168\.100\.204, so the director cannot determine which LIP/,
     );
   });
 });
@@ -160,25 +160,29 @@ describe('service LIP validation', () => {
     [
       'a LIP that no director has',
       '[192.168.100.99]',
-      /192\.168\.100\.99 is no LIP of a director; the LIPs are 192\.168\.100\.201,/,
+      /192\.168\.100\.99 is not a LIP of any director; the LIPs are 192\.168\.100\.201,/,
     ],
-    ['a LIP of the wrong family', '["2001::200"]', /2001::200 is not of the family of the real servers, IPv4/],
+    [
+      'a LIP of the wrong family',
+      '["2001::200"]',
+      /2001::200 does not match the real servers' address family \(IPv4\)/,
+    ],
     [
       'LIPs that cover only one director',
       '[192.168.100.201]',
-      /director "lb2" has none of these LIPs; each director uses its own/,
+      /director "lb2" has none of these LIPs; list at least one LIP of each director/,
     ],
     ['an empty list', '[]', /expected at least one LIP/],
     ['an invalid address', '[lb1]', /expected an address such as/],
   ])('rejects %s', (_label, lips, expected) => expect(validateLips(lips)).toMatch(expected));
   it('rejects LIPs in a mode that does not use them', () =>
     expect(validateLips('[192.168.100.201]', 'port: 80, mode: dr, reals: { rs1: 1 }')).toMatch(
-      /dr uses no LIP; only fnat does/,
+      /dr does not use LIPs; only fnat does/,
     ));
   it('reports a LIP that no service uses', () =>
     expect(
       validateServices(
         `  web: { vip: 10.0.0.100, ${FNAT}, reals: { rs1: 1 }, lips: [192.168.100.201, 192.168.100.203] }`,
       ),
-    ).toMatch(/every service has other LIPs of its own: the LIP 192\.168\.100\.202 is never used/));
+    ).toMatch(/every service lists other LIPs, so LIP 192\.168\.100\.202 is never used/));
 });

@@ -81,7 +81,7 @@ describe('an optional application server image', () => {
   it('is listed as deferred by `lab images build`', () => {
     const states = ['node', 'mariadb', 'qemu'].map((name) => ({ name, tag: name, present: name === 'node', bytes: 0 }));
     expect(describeDeferredImages(states)).toEqual([
-      expect.stringMatching(/: mariadb, qemu; `lab images build --all` makes them now/),
+      expect.stringMatching(/: mariadb, qemu; run `lab images build --all` to build them now/),
     ]);
     expect(describeDeferredImages(states.slice(0, 1))).toEqual([]);
   });

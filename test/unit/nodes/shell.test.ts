@@ -103,7 +103,7 @@ describe('shell scripts', () => {
   it('in the images match the ones that are called', () => {
     const sources = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((f) => f.endsWith('.ts'));
     const called = sources.flatMap((f) =>
-      [...readFileSync(join('src', f), 'utf8').matchAll(/\bscript\(\s*'([^']+)'/g)].map(([, name]) => name ?? ''),
+      [...readFileSync(join('src', f), 'utf8').matchAll(/\bscriptCommand\(\s*'([^']+)'/g)].map(([, name]) => name ?? ''),
     );
     // boot.sh executes the script for the kernel named in /lab/kernel.
     const booted = Object.values(kernels)
@@ -123,7 +123,7 @@ describe('shell scripts', () => {
   it('are passed to `sh -c` in only one module', () => {
     const sources = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((f) => f.endsWith('.ts'));
     const shellCallers = sources.filter((f) => /'(ba|da)?sh',\s*'-\w*c'/.test(readFileSync(join('src', f), 'utf8')));
-    expect(shellCallers.sort()).toEqual(['shell.ts']);
+    expect(shellCallers.sort()).toEqual(['core/util/shell.ts']);
   });
 });
 

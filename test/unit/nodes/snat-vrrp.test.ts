@@ -35,7 +35,7 @@ it('applies SNAT to a VRRP address on whichever director is master', () => {
 
 it('rejects a SNAT address that no director has, and suggests how to assign it', () =>
   expect(collectLabErrors(labYaml('')).join()).toMatch(
-    /no director has the address 203\.0\.113\.10; .* vrrp instance move it/,
+    /no director has the address 203\.0\.113\.10; assign it to a director or a vrrp instance/,
   ));
 
 it('rejects SNAT to a VRRP address with DPVS', () =>

@@ -54,15 +54,15 @@ describe('tunnel options', () => {
   );
 
   it.each([
-    [labYaml(', tunnel: gre', 'dr'), /in dr packets are not wrapped; use tun/],
-    [labYaml(', tunnel: { kind: ipip, checksum: true }'), /ipip is a plain IP header, without a checksum/],
+    [labYaml(', tunnel: gre', 'dr'), /dr mode does not encapsulate packets; use tun/],
+    [labYaml(', tunnel: { kind: ipip, checksum: true }'), /ipip does not support a payload checksum/],
     [labYaml(', tunnel: vxlan'), /expected one of ipip, gre, gue/],
-    [labYaml(', tunnel: gre', 'tun', 'lab: x\ndriver: dpvs'), /DPVS wraps packets in IP only/],
+    [labYaml(', tunnel: gre', 'tun', 'lab: x\ndriver: dpvs'), /DPVS only supports IP-in-IP encapsulation/],
     [
       labYaml(', tunnel: gre')
         .replace('fd00::100", port: 80', '10.0.0.100", port: 81')
         .replace(/gre }\n$/, '{ kind: gre, checksum: true } }\n'),
-      /rs gets GRE without a checksum for service "web", and its tunnel drops what differs/,
+      /rs receives GRE without a checksum for service "web" and drops packets that do not match/,
     ],
   ])('rejects an invalid tunnel', (lab, expectedMessage) =>
     expect(collectLabErrors(lab).join('\n')).toMatch(expectedMessage),
@@ -119,7 +119,7 @@ describe('importing tunnels', () => {
     (text) => {
       const other = 'virtual_server 10.0.0.100 81 { protocol TCP\nlb_kind DR\nreal_server 10.0.0.2 81 { }\n}\n';
       expect(importFixture({ 'k.conf': text + other }).warnings.join()).toMatch(
-        /k\.conf:1 .*a lab file has one tunnel for a service/,
+        /k\.conf:1 .*a lab file supports one tunnel type per service/,
       );
     },
   );

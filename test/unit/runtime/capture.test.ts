@@ -100,13 +100,13 @@ describe('packet capture', () => {
       },
     } as unknown as Engine;
     await expect(startPacketCapture(engine, 'fabric', ['lan'], () => undefined)).rejects.toThrow(
-      `segment lan cannot be captured: ${reason}`,
+      `cannot capture on segment lan: ${reason}`,
     );
   });
 
   it('reports that a marker cannot be sent', async () => {
     const { capture, engine } = await openFakeCapture(['lan'], () => 1);
-    expect(await capture.catchUp(engine, 'fabric')).toBe('no marker frame can be sent on the wires: no such device');
+    expect(await capture.catchUp(engine, 'fabric')).toBe('cannot send a marker frame on the segments: no such device');
   });
 
   it('names the segment whose capture falls behind', async () => {
@@ -114,7 +114,7 @@ describe('packet capture', () => {
       streams.get('wan')?.write(pcapRecord(9_000_000, number));
       return 0;
     });
-    expect(await capture.catchUp(engine, 'fabric', undefined, 100)).toMatch(/^the capture of lan does not keep up/);
+    expect(await capture.catchUp(engine, 'fabric', undefined, 100)).toMatch(/^packet capture on lan cannot keep up/);
   });
 
   it('counts dropped packets', async () => {
@@ -142,7 +142,7 @@ describe('packet capture', () => {
     const { capture, streams, engine } = await openFakeCapture(['lan'], () => 0);
     streams.get('lan')?.write(pcapRecords(1_000_000, PACKET_LIMIT + 1));
     expect(await capture.catchUp(engine, 'fabric')).toContain(
-      `ended after ${PACKET_LIMIT} packets; does the lab have a loop?`,
+      `stopped after ${PACKET_LIMIT} packets; does the lab have a forwarding loop?`,
     );
     expect(capture.packetsSince(0)).toHaveLength(PACKET_LIMIT);
   });

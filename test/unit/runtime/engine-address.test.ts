@@ -42,7 +42,7 @@ describe('engine address', () => {
   });
 
   it('rejects an unknown context', () =>
-    expect(() => resolveWith({ DOCKER_CONTEXT: 'farr' })).toThrow('DOCKER_CONTEXT names the Docker context "farr"'));
+    expect(() => resolveWith({ DOCKER_CONTEXT: 'farr' })).toThrow('Docker context "farr" (set in DOCKER_CONTEXT)'));
 
   it('is resolved the same way by npm start before it installs an engine', () => {
     writeFileSync(join(folder, 'config.json'), '{"currentContext":"safe"}');

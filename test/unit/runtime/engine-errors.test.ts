@@ -16,43 +16,43 @@ describe('engine error messages', () => {
       404,
       `(HTTP code 404) no such container - No such container: ${CONTAINER_ID}`,
       rs1,
-      'node "rs1" of lab "mine" is gone: its container was removed',
+      'node "rs1" of lab "mine" no longer exists: its container was removed',
     ],
     [
       404,
       `(HTTP code 404) no such exec instance - No such exec instance: ${CONTAINER_ID}`,
       rs1,
-      'node "rs1" of lab "mine" is gone: its container was removed',
+      'node "rs1" of lab "mine" no longer exists: its container was removed',
     ],
     [
       404,
       `(HTTP code 404) no such container - no container with name or ID "${CONTAINER_ID}" found: no such container`,
       rs1,
-      'node "rs1" of lab "mine" is gone: its container was removed',
+      'node "rs1" of lab "mine" no longer exists: its container was removed',
     ],
     [
       404,
       `(HTTP code 404) no such container - No such container: ${CONTAINER_ID}`,
       fabric,
-      'the fabric of lab "mine" is gone, and the lab’s wires with it: its container was removed',
+      'the fabric of lab "mine" no longer exists: its container was removed, so all links are down',
     ],
     [
       409,
       `(HTTP code 409) container stopped/paused - container ${CONTAINER_ID} is not running`,
       rs1,
-      'node "rs1" of lab "mine" is not running: its container has ended',
+      'node "rs1" of lab "mine" is not running: its container has exited',
     ],
     [
       409,
       '(HTTP code 409) container stopped/paused - ',
       rs1,
-      'node "rs1" of lab "mine" is not running: its container has ended',
+      'node "rs1" of lab "mine" is not running: its container has exited',
     ],
     [
       409,
       `(HTTP code 409) conflict - can only create exec sessions on running containers: container state improper`,
       rs1,
-      'node "rs1" of lab "mine" is not running: its container has ended',
+      'node "rs1" of lab "mine" is not running: its container has exited',
     ],
     [
       409,
@@ -70,32 +70,32 @@ describe('engine error messages', () => {
       500,
       '(HTTP code 500) server error - no space left on device',
       rs1,
-      'the engine’s disk is full: no space left on device',
+      "the engine's disk is full: no space left on device",
     ],
     [
       500,
       '(HTTP code 500) server error - ',
       rs1,
-      'the container engine refuses what node "rs1" of lab "mine" needs, with status 500: server error',
+      'the container engine returned status 500 for node "rs1" of lab "mine": server error',
     ],
     [
       403,
       '(HTTP code 403) unexpected - authorization denied by plugin readers: request rejected by administrative policy',
       undefined,
-      'the container engine’s authorisation refuses what labs need: authorization denied by plugin readers: request rejected by administrative policy',
+      'the container engine denied a request: authorization denied by plugin readers: request rejected by administrative policy',
     ],
     [
       403,
       '(HTTP code 403) unexpected - <html><body><h1>403 Forbidden</h1>\nRequest forbidden by administrative rules.\n</body></html>\n',
       rs1,
-      'the container engine’s authorisation refuses what node "rs1" of lab "mine" needs: 403 Forbidden Request forbidden by administrative rules.',
+      'the container engine denied a request for node "rs1" of lab "mine": 403 Forbidden Request forbidden by administrative rules.',
     ],
-    [500, '', undefined, 'the container engine refuses, with status 500: no reason given'],
+    [500, '', undefined, 'the container engine returned status 500: no reason given'],
     [
       404,
       '(HTTP code 404) no such image - No such image: x',
       undefined,
-      'the container engine refuses, with status 404: No such image: x',
+      'the container engine returned status 404: No such image: x',
     ],
   ] as const)('%i %s', (status, text, owner, expected) => {
     const error = toEngineError(status, text, owner);
@@ -149,13 +149,17 @@ describe('failed engine calls', () => {
   ];
   it.each(calls)('%s names the node, not its container', async (_label, call) => {
     for (const [status, text, expected] of [
-      [404, JSON.stringify({ message: `No such container: ${CONTAINER_ID}` }), /^node "rs1" of lab "mine" is gone/],
+      [
+        404,
+        JSON.stringify({ message: `No such container: ${CONTAINER_ID}` }),
+        /^node "rs1" of lab "mine" no longer exists/,
+      ],
       [
         409,
         JSON.stringify({ message: `Container ${CONTAINER_ID} is not running` }),
         /^node "rs1" of lab "mine" is not running/,
       ],
-      [500, '', /node "rs1" of lab "mine" needs, with status 500: \S/],
+      [500, '', /status 500 for node "rs1" of lab "mine": \S/],
     ] as const) {
       errorResponse = [status, text];
       const error = (await call(engine).catch((e: unknown) => e)) as Error;

@@ -15,7 +15,7 @@ it('retries until a restarted engine responds', async () => {
 
 it('times out if the engine stays down, and does not retry other errors', async () => {
   await expect(retryWhileEngineDown(async () => Promise.reject(connectionRefused()), 0)).rejects.toThrow(
-    'no container engine answers',
+    'cannot connect to the container engine',
   );
   let attempts = 0;
   const pending = retryWhileEngineDown(async () => {

@@ -104,13 +104,13 @@ describe('a missing image', () => {
 
   it('is not pulled without a recorded digest', async () => {
     const { calls, output } = await runEnsureImages({ held: DIGEST, label: TAG }, REGISTRY);
-    expect([calls, output]).toEqual([BUILD_CALLS, expect.stringContaining(`has no digest of ${TAG}-amd64`)]);
+    expect([calls, output]).toEqual([BUILD_CALLS, expect.stringContaining(`has no digest for ${TAG}-amd64`)]);
   });
 
-  it('is built if the registry does not have it', async () => {
+  it('is built if image not found in the registry', async () => {
     recordDigest(DIGEST);
     const { calls, output } = await runEnsureImages({}, REGISTRY);
-    expect([calls, output]).toEqual([BUILD_CALLS, expect.stringContaining('the registry does not have it')]);
+    expect([calls, output]).toEqual([BUILD_CALLS, expect.stringContaining('image not found in the registry')]);
   });
 
   it('is built if its tag in the registry points to a different digest', async () => {
@@ -118,14 +118,14 @@ describe('a missing image', () => {
     const { calls, output } = await runEnsureImages({ held: OTHER_DIGEST, label: TAG }, REGISTRY);
     expect([calls, output]).toEqual([
       BUILD_CALLS,
-      expect.stringContaining(`is refused: its digest is ${OTHER_DIGEST}`),
+      expect.stringContaining(`failed verification: its digest is ${OTHER_DIGEST}`),
     ]);
   });
 
   it.each([
-    ['the wrong label', { label: 'lvslab/node:000000000000' }, 'is refused: its label'],
+    ['the wrong label', { label: 'lvslab/node:000000000000' }, 'failed verification: its label'],
     ['no label', {}, 'is missing'],
-    ['the wrong architecture', { label: TAG, arch: 'arm64' }, 'it is for arm64'],
+    ['the wrong architecture', { label: TAG, arch: 'arm64' }, 'the image is for arm64'],
   ])('is built if the pulled image has %s', async (_, remoteImage, expectedMessage) => {
     recordDigest(DIGEST);
     const { calls, output } = await runEnsureImages({ held: DIGEST, ...remoteImage }, REGISTRY);
@@ -159,7 +159,7 @@ describe('registry names', () => {
   );
   it.each(['https://registry.example.org', 'me', 'registry.example.org/', 'Registry.example.org', 'a.b/c:5', '-x.y'])(
     'rejects %s',
-    (name) => expect(() => resolveRegistry(name)).toThrow('is no name of a registry'),
+    (name) => expect(() => resolveRegistry(name)).toThrow('invalid registry name'),
   );
 });
 

@@ -279,7 +279,10 @@ export const dpvs: Driver = {
   maxWorkers: 4,
   supportsGuestKernels: false,
   needs: { capabilities: [], devices: [], tmpfs: {}, memoryMb: 900 },
-  getExtraRequirement: (node) => (isVirtio(node) ? getVirtioRequirement(node) : node.kni ? KNI_REQUIREMENT : undefined),
+  getExtraRequirement(node) {
+    if (isVirtio(node)) return getVirtioRequirement(node);
+    return node.kni ? KNI_REQUIREMENT : undefined;
+  },
   dataPlane: (node) => (isVirtio(node) ? VIRTIO_DATA_PLANE : AF_PACKET_DATA_PLANE),
   announces: 'routes',
   getKernelScope: (lab, node) => ({
@@ -340,10 +343,10 @@ export const dpvs: Driver = {
   reportsTimeouts: false,
   connectionLingerMs: ({ protocol }, { fin, udp }) => 1000 * (protocol === 'udp' ? udp : fin),
   templateExtensionMs: 60_000,
-  // src/ipvs/ip_vs_xmit.c: xmit_ttl is off by default
   reschedulesFlows: () => false,
   // conn_expire_quiescent_template in its ipvs/ip_vs_conn.c is false.
   persistsToDrainedServers: () => true,
+  // src/ipvs/ip_vs_xmit.c: xmit_ttl is off by default
   tunnelDecrementsTtl: false,
   maxExpiryDelayMs: () => 2500,
   // `uoa_mode ipo` (conf.ts) is for IPv4

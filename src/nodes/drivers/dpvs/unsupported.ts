@@ -183,12 +183,11 @@ export function validateDpvsDirector(lab: DriverLabView, node: LabNode): readonl
         ]
       : []),
     ...node.devices.flatMap((device) => {
+      if (!kernelOwnsAddresses && device.kind !== 'bridge') return [];
       const reason = kernelOwnsAddresses
         ? 'with keepalived or OSPF, DPVS shares interfaces with the kernel, but it cannot share a bond, VLAN or tunnel'
-        : device.kind === 'bridge'
-          ? 'DPVS does not support bridges'
-          : undefined;
-      return reason === undefined ? [] : [{ path: ['nodes', node.name, 'devices', device.name], reason }];
+        : 'DPVS does not support bridges';
+      return [{ path: ['nodes', node.name, 'devices', device.name], reason }];
     }),
     ...lab.services
       .filter((s) => kernelOwnsAddresses && modes[s.mode].forwardingPath.source === 'client')

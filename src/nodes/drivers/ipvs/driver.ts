@@ -155,7 +155,7 @@ async function readTable(run: RunInNode): Promise<ServiceTable> {
 /** How often the `table` program polls, and the maximum time between its outputs. */
 const TABLE_WATCH = { intervalMs: 200, heartbeatMs: 1000 };
 
-/** Reads what `table` prints (images/node/src/table/table.c): the table, with new connections per second, and tunnels. */
+/** Parses the output of images/node/src/table/table.c, which includes connection rates and tunnel types. */
 function parseWatchedTable(text: string): ServiceTable {
   const details = parseRealServerRows(text, ([, , , , rate = '', tunnel = '']) => ({
     rate: parseCounterColumns([rate]),
