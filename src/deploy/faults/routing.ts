@@ -28,5 +28,5 @@ export function buildVipCommands(lab: Lab, node: string, prefix: string): string
 
 /** Builds the FRR commands that make a director's routes the least preferred, or restore their usual preference. */
 export function buildPreferenceCommands(lab: Lab, node: string, level: 'last' | 'normal'): string[] {
-  return getNodeAnnouncements(lab, node).flatMap((a) => a[level]);
+  return getNodeAnnouncements(lab, node).flatMap((a) => (level === 'last' ? a.drainCommands : a.restoreCommands));
 }

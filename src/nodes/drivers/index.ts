@@ -25,7 +25,7 @@ export function getDriver(node: LabNode): Driver {
  * them.
  */
 export function requiredHugePagesMb(node: LabNode): number | undefined {
-  return node.driver ? getDriver(node).getExtraRequirement(node)?.capabilityProbe.hugeMb : undefined;
+  return node.driver ? getDriver(node).getExtraRequirement(node)?.capabilityProbe.hugePagesMb : undefined;
 }
 
 /** Returns the drivers of a lab's directors, without duplicates. */

@@ -127,8 +127,8 @@ export function getBgpAnnouncements(
   const router = formatRouterBlock(domain.as);
   const common = {
     parentBlocks: [router, formatFamilyBlock(domain.family)],
-    last: [router, 'bgp graceful-shutdown'],
-    normal: [router, 'no bgp graceful-shutdown'],
+    drainCommands: [router, 'bgp graceful-shutdown'],
+    restoreCommands: [router, 'no bgp graceful-shutdown'],
   };
   if (source === 'routes') return [{ ...common, line: 'redistribute kernel' }];
   return getDomainVips(lab, domain).map((vip) => ({

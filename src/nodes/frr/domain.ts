@@ -39,11 +39,10 @@ export type AnnouncementSource = 'addresses' | 'routes';
 export interface VipAnnouncement {
   readonly parentBlocks: readonly string[];
   readonly line: string;
-  /**
-   * `last` makes the director the least preferred next hop for these VIPs, and `normal` restores its normal preference.
-   */
-  readonly last: readonly string[];
-  readonly normal: readonly string[];
+  /** Commands that make the director the least preferred next hop for these VIPs. */
+  readonly drainCommands: readonly string[];
+  /** Commands that restore its normal preference. */
+  readonly restoreCommands: readonly string[];
 }
 
 /** Returns the unique VIPs that a domain announces. */

@@ -84,8 +84,8 @@ export function getOspfAnnouncements(
   return getDomainVips(lab, domain).map((vip) => ({
     parentBlocks: [ROUTER_BLOCK],
     line: `network ${vip}/32 area ${domain.area}`,
-    last: [VIP_INTERFACE_BLOCK, MAX_COST],
-    normal: [VIP_INTERFACE_BLOCK, `no ${MAX_COST}`],
+    drainCommands: [VIP_INTERFACE_BLOCK, MAX_COST],
+    restoreCommands: [VIP_INTERFACE_BLOCK, `no ${MAX_COST}`],
   }));
 }
 
@@ -93,5 +93,10 @@ export function getOspfAnnouncements(
 export function redistributeKernelRoutes(router: string): VipAnnouncement {
   // Metric type 1 includes the path cost, so routers prefer the nearest directors.
   const line = 'redistribute kernel metric-type 1';
-  return { parentBlocks: [router], line, last: [router, `${line} ${MAX_METRIC}`], normal: [router, line] };
+  return {
+    parentBlocks: [router],
+    line,
+    drainCommands: [router, `${line} ${MAX_METRIC}`],
+    restoreCommands: [router, line],
+  };
 }

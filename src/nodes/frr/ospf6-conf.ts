@@ -75,7 +75,7 @@ export function getOspf6Announcements(
     .map((block) => ({
       parentBlocks: [block],
       line: `ipv6 ospf6 area ${domain.area}`,
-      last: [block, MAX_COST],
-      normal: [block, `no ${MAX_COST}`],
+      drainCommands: [block, MAX_COST],
+      restoreCommands: [block, `no ${MAX_COST}`],
     }));
 }

@@ -32,7 +32,7 @@ export interface CapabilityProbe {
   /** Tells the user what is required if the probe fails. */
   readonly requirementHint: string;
   /** Huge page memory for a program that takes over the node's NICs. Absent if the kernel drives them. */
-  readonly hugeMb?: number;
+  readonly hugePagesMb?: number;
 }
 
 /** What a kernel is probed for: a driver, a node's requirements, or both. */
@@ -95,7 +95,7 @@ export interface Kernel {
   /** Returns the commands that load kernel modules. Arguments contain no spaces. */
   buildModuleCommands(modules: readonly KernelModule[]): readonly string[];
   /** Returns the files needed to boot the kernel. See `CapabilityProbe` for huge pages. */
-  files(node: LabNode, hugeMb?: number): Readonly<Record<string, string>>;
+  files(node: LabNode, hugePagesMb?: number): Readonly<Record<string, string>>;
   /** Returns the commands that create a node's interfaces. */
   buildInterfaces(node: LabNode): InterfaceSetup;
   /**

@@ -18,8 +18,8 @@ const GUEST_MEMORY_MB = 256;
 /** Guest memory with NIC passthrough, excluding huge pages. DPVS uses 75 MB of it. */
 const PASSTHROUGH_MEMORY_MB = 384;
 /** Formats the memory argument of qemu.sh: `TOTAL_MB[,HUGE_PAGES_MB]`. */
-function formatMemoryArg(hugeMb: number | undefined): string {
-  return hugeMb === undefined ? String(GUEST_MEMORY_MB) : `${PASSTHROUGH_MEMORY_MB + hugeMb},${hugeMb}`;
+function formatMemoryArg(hugePagesMb: number | undefined): string {
+  return hugePagesMb === undefined ? String(GUEST_MEMORY_MB) : `${PASSTHROUGH_MEMORY_MB + hugePagesMb},${hugePagesMb}`;
 }
 /** Booting takes 3 to 5 s under TCG on an idle machine, and many times longer on a busy one. */
 const PROBE_TIMEOUT_SECONDS = 120;
@@ -77,20 +77,20 @@ export const qemuKernel: Kernel = {
   version: async (_hostVersion, probeVersion) => probeVersion(),
   capabilities: (programs) => programs.filter((c) => ['CHOWN', 'DAC_OVERRIDE', 'FOWNER'].includes(c)),
   buildModuleCommands: (modules) => modules.map(buildModprobeCommand),
-  files: (node, hugeMb) =>
+  files: (node, hugePagesMb) =>
     buildGuestFiles(node, {
       script: 'qemu',
-      memory: formatMemoryArg(hugeMb),
+      memory: formatMemoryArg(hugePagesMb),
       transport: 'tap',
-      passthrough: hugeMb !== undefined,
+      passthrough: hugePagesMb !== undefined,
     }),
   buildInterfaces: buildGuestInterfaces,
   getCarrierDevice,
-  buildProbeCommand: ({ modules, scripts, hugeMb }) =>
+  buildProbeCommand: ({ modules, scripts, hugePagesMb }) =>
     scriptCommand(
       'try-guest',
       'qemu',
-      formatMemoryArg(hugeMb),
+      formatMemoryArg(hugePagesMb),
       String(PROBE_TIMEOUT_SECONDS),
       scripts.join(' '),
       ...modules.map(buildModprobeCommand),

@@ -10,7 +10,7 @@ export interface EnsureImagesOptions {
   /** The registry to pull from. Defaults to LAB_REGISTRY. */
   readonly registry?: string | undefined;
   /** Receives every line of a build. */
-  readonly detail?: LineLogger;
+  readonly logDetail?: LineLogger;
 }
 
 /** Pulls missing images from the configured registry if possible, and builds them otherwise. */
@@ -18,7 +18,7 @@ export async function ensureImages(
   engine: Engine,
   images: readonly Image[],
   log: LineLogger,
-  { registry, detail = () => undefined }: EnsureImagesOptions = {},
+  { registry, logDetail = () => undefined }: EnsureImagesOptions = {},
 ): Promise<void> {
   const sourceRegistry = resolveRegistry(registry);
   const ensureImage = async (image: Image): Promise<void> => {
@@ -28,9 +28,9 @@ export async function ensureImages(
       return;
     if (!image.parent && !(await engine.hasImage(BASE_TAG))) {
       const pulled = sourceRegistry !== undefined && (await tryPull(engine, BASE_TAG, sourceRegistry, log));
-      if (!pulled) await buildBaseImage(engine, log, detail);
+      if (!pulled) await buildBaseImage(engine, log, logDetail);
     }
-    await buildImage(engine, image, log, detail);
+    await buildImage(engine, image, log, logDetail);
   };
   for (const image of sortInBuildOrder(images)) {
     const tag = getImageTag(image);

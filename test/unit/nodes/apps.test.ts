@@ -72,7 +72,9 @@ describe('apps', () => {
       'mode: fnat, reals: { rs: 1 }',
       'mode: dr, reals: { lb: 1 }',
     );
-    expect(collectLabErrors(local).join('\n')).toMatch(/"lb" is a director: locally delivered packets cannot be captured/);
+    expect(collectLabErrors(local).join('\n')).toMatch(
+      /"lb" is a director: locally delivered packets cannot be captured/,
+    );
   });
   it('starts service apps before programs listed only in serve, which health checks may query', () => {
     const lab = buildTestLab(['port: 514, protocol: udp'], ', serve: [80/tcp]');

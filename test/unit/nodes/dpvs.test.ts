@@ -659,7 +659,7 @@ describe('features unsupported by DPVS', () => {
     expect(errorsWith('scheduler: mh, hash: port')).toMatch(/the dpvs driver does not support hashing the client port/);
     expect(errorsWith('scheduler: mh, fallback: true')).toMatch(/the dpvs driver does not support scheduler fallback/);
     expect(errorsWith('scheduler: sh')).toMatch(
-      /driver dpvs cannot do scheduler sh; it can do rr, wrr, wlc, conhash, mh, fo/,
+      /driver dpvs does not support scheduler sh; it supports rr, wrr, wlc, conhash, mh, fo/,
     );
   });
 });

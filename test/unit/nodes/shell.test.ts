@@ -103,7 +103,9 @@ describe('shell scripts', () => {
   it('in the images match the ones that are called', () => {
     const sources = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((f) => f.endsWith('.ts'));
     const called = sources.flatMap((f) =>
-      [...readFileSync(join('src', f), 'utf8').matchAll(/\bscriptCommand\(\s*'([^']+)'/g)].map(([, name]) => name ?? ''),
+      [...readFileSync(join('src', f), 'utf8').matchAll(/\bscriptCommand\(\s*'([^']+)'/g)].map(
+        ([, name]) => name ?? '',
+      ),
     );
     // boot.sh executes the script for the kernel named in /lab/kernel.
     const booted = Object.values(kernels)

@@ -51,7 +51,7 @@ export function runImagesBuild(options: { all?: boolean; verbose?: boolean; regi
   return runTimed(async (engine, log) => {
     await ensureImages(engine, options.all ? listAllImages() : listAvailableImages(), log, {
       registry: options.registry,
-      ...(options.verbose ? { detail: log } : {}),
+      ...(options.verbose ? { logDetail: log } : {}),
     });
     for (const line of describeDeferredImages(await getImageStates(engine, listAllImages()))) log(line);
     return 'images are ready';

@@ -253,7 +253,7 @@ function getVirtioRequirement(node: LabNode): DirectorRequirement {
       requirementHint:
         'ports: virtio requires an x86-64 engine host with /dev/net/tun, and a DPVS build that starts on it',
       // One VIP and one LIP use 315 pages of 2 MB. Each additional worker uses 36 more.
-      hugeMb: 704 + 80 * (getWorkerCount(node) - 1),
+      hugePagesMb: 704 + 80 * (getWorkerCount(node) - 1),
     },
   };
 }
