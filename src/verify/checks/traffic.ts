@@ -153,15 +153,23 @@ export interface BatchMetadata {
 }
 
 /**
- * Drops packets of connections opened before the batch, which a fault may have left open. Matches by port only, so that
- * packets with wrongly translated addresses are retained.
+ * Drops packets of connections opened before the batch, which a fault may have left open. The port alone does not
+ * identify a TCP connection: DPVS directors allocate the same ports on their LIPs. A reply to a wrongly translated
+ * address is retained, because the handshake reply goes there too.
  */
-function dropEarlierConnections(packets: readonly Packet[]): readonly Packet[] {
-  const opened = new Set(
+export function dropEarlierConnections(packets: readonly Packet[]): readonly Packet[] {
+  const openedPorts = new Set(
     packets.flatMap((p) => ('srcPort' in p && opensConnection(p) ? [`${p.kind} ${p.srcPort}`] : [])),
   );
+  const handshakeEndpoints = new Set(
+    packets.flatMap((p) =>
+      p.kind === 'tcp' && p.syn ? [formatEndpoint(p.src, p.srcPort), formatEndpoint(p.dst, p.dstPort)] : [],
+    ),
+  );
+  const wasOpened = (kind: string, address: string, port: number) =>
+    openedPorts.has(`${kind} ${port}`) && (kind !== 'tcp' || handshakeEndpoints.has(formatEndpoint(address, port)));
   const belongsToBatch = (p: TransportPacket) =>
-    opened.has(`${p.kind} ${p.srcPort}`) || opened.has(`${p.kind} ${p.dstPort}`);
+    wasOpened(p.kind, p.src, p.srcPort) || wasOpened(p.kind, p.dst, p.dstPort);
   return packets.filter((p) => (p.kind !== 'tcp' && p.kind !== 'sctp') || belongsToBatch(p));
 }
 
