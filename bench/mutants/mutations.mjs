@@ -617,7 +617,7 @@ function getRoutingMutations(lab, node) {
 }
 
 /** Per lab. Mutations of the same kind are very similar. */
-export const MAX_PER_KIND = 2;
+const MAX_PER_KIND = 2;
 
 /** Returns up to MAX_PER_KIND mutations of each kind, spread across the lab's nodes and services. */
 export function listMutations(lab) {

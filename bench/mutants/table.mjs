@@ -1,7 +1,7 @@
 // Formats the results of bench/mutants as the table of docs/mutants.md.
 
 /** Returns the latest result of each mutation, with a reason if it is a known equivalent. */
-export function classifyResults(results, equivalent) {
+function classifyResults(results, equivalent) {
   const latestById = new Map(results.map((r) => [r.id, r]));
   return [...latestById.values()].map((r) => ({
     ...r,

@@ -46,9 +46,9 @@ export interface ReadOptions extends LabOverrides {
 }
 
 /** Size limit for each referenced file, since files are copied into the running lab. */
-export const MAX_USER_FILE_BYTES = 1024 * 1024;
+const MAX_USER_FILE_BYTES = 1024 * 1024;
 /** Size limit for all referenced files together. A file counts once for each node that uses it. */
-export const MAX_TOTAL_USER_FILE_BYTES = 8 * 1024 * 1024;
+const MAX_TOTAL_USER_FILE_BYTES = 8 * 1024 * 1024;
 
 /**
  * Reads, validates and resolves a lab file. Referenced files must be inside its folder unless `allowOutside` is set. On

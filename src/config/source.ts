@@ -54,7 +54,7 @@ export interface LabSource {
 }
 
 /** The file parsed with the first value of each duplicate key, so that errors in those values are reported too. */
-export interface ShadowedValues {
+interface ShadowedValues {
   readonly source: LabSource;
   /** Returns whether a diagnostic lies in a shadowed value. The main pass finds all others. */
   has(diagnostic: Diagnostic): boolean;

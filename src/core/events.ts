@@ -48,15 +48,7 @@ export type Event =
       readonly interrupted: boolean;
     };
 
-export type NodeProgress =
-  | 'creating'
-  | 'created'
-  | 'starting'
-  | 'booting'
-  | 'ready'
-  | 'failed'
-  | 'removing'
-  | 'removed';
+type NodeProgress = 'creating' | 'created' | 'starting' | 'booting' | 'ready' | 'failed' | 'removing' | 'removed';
 
 /** Receives events as they happen. `at` is added by the code that stores them. */
 export type EventSink = (event: Event) => void;

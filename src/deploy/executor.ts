@@ -4,8 +4,8 @@ import { pollUntil } from '../core/util/poll.ts';
 import { shellCommand } from '../core/util/shell.ts';
 import {
   CommandLimitError,
+  type ContainerExecResult,
   type Engine,
-  type ExecResult,
   type ExecStream,
   READ_ONLY_LANE,
 } from '../runtime/engine/engine.ts';
@@ -23,7 +23,7 @@ const COMMAND_TIMEOUT_MS = 180_000;
 const RELEASE_TIMEOUT_MS = 10_000;
 
 /** A command result with its start time. */
-export interface TimedExecResult extends ExecResult {
+export interface TimedExecResult extends ContainerExecResult {
   /** Read from the engine's wall clock inside the node, immediately before the command starts. */
   readonly startedAtUs: number;
 }
@@ -92,7 +92,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
    * Runs a command in a node and returns its result regardless of the exit code.
    * @throws ObservationError if the node is not running.
    */
-  async tryRun(node: string, command: readonly string[]): Promise<ExecResult> {
+  async tryRun(node: string, command: readonly string[]): Promise<ContainerExecResult> {
     return this.#exec(this.getContainerId(node), this.#wrapCommand(command), node);
   }
 
@@ -162,7 +162,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
     return ['nodectl', 'exec', '--tether', '--', ...this.addChangeMarker(command)];
   }
 
-  async #exec(container: string, command: readonly string[], location: string): Promise<ExecResult> {
+  async #exec(container: string, command: readonly string[], location: string): Promise<ContainerExecResult> {
     const options = { signal: this.signal, timeoutMs: COMMAND_TIMEOUT_MS, lane: this.#lane };
     return this.engine.exec(container, command, options).catch((error: unknown) => {
       if (error instanceof EngineError) throw new ObservationError(error.message, error.hint);
@@ -218,12 +218,12 @@ function withTimestamp(command: readonly string[]): readonly string[] {
   return shellCommand('date +%s%6N; exec "$@"', ...command);
 }
 
-function parseTimedResult(result: ExecResult): TimedExecResult {
+function parseTimedResult(result: ContainerExecResult): TimedExecResult {
   const end = result.stdout.indexOf('\n');
   return { ...result, startedAtUs: Number(result.stdout.slice(0, end)), stdout: result.stdout.slice(end + 1) };
 }
 
-function assertSuccess<R extends ExecResult>(location: string, command: readonly string[], result: R): R {
+function assertSuccess<R extends ContainerExecResult>(location: string, command: readonly string[], result: R): R {
   if (result.code === 0) return result;
   throw new ObservationError(
     `${location}: \`${command.join(' ').slice(0, 80)}\` exited with code ${result.code}: ${result.stderr.trim() || result.stdout.trim()}`,

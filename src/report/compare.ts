@@ -27,7 +27,7 @@ type MetricKey = keyof typeof METRICS;
 export const SIGNIFICANCE_LEVEL = 0.01;
 
 /** `other` means neither better nor worse, such as a check that became inconclusive. */
-export type ChangeDirection = 'worse' | 'better' | 'other';
+type ChangeDirection = 'worse' | 'better' | 'other';
 
 /** A check whose verdict changed. */
 export interface VerdictChange {

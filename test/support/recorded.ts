@@ -32,11 +32,7 @@ const batchSchema = z.strictObject({
 });
 
 /** Returns the contract checks that depend only on captured traffic. */
-export function buildReplayableChecks(
-  lab: Lab,
-  service: Service,
-  traffic: () => Promise<Traffic>,
-): readonly CheckSpec[] {
+function buildReplayableChecks(lab: Lab, service: Service, traffic: () => Promise<Traffic>): readonly CheckSpec[] {
   const sendAgain = () => Promise.reject(new Error('a recorded contract cannot resend traffic'));
   return [
     ...buildModeChecks(lab, service, traffic),

@@ -2,7 +2,7 @@ import type { ComponentChildren } from 'preact';
 import { Scroll } from './Scroll.tsx';
 
 /** A director's service table. Each server row holds the address, forwarding method, weight and any extra columns. */
-export interface DirectorTable {
+interface DirectorTable {
   readonly node: string;
   readonly services: readonly {
     readonly name: string;

@@ -4,7 +4,7 @@ import { Logo } from '../components/Logo.tsx';
 import { connectToLiveServer, type LiveConnection } from './connection.ts';
 import { Dock } from './Dock.tsx';
 import { download } from './download.ts';
-import { LabList } from './LabList.tsx';
+import { LiveLabList } from './LabList.tsx';
 import { LiveLab } from './LiveLab.tsx';
 import type { PageActions } from './page-props.ts';
 import { type OpenShell, Terminals } from './shells.ts';
@@ -17,7 +17,7 @@ function parseLocation(): { readonly token: string; readonly lab: string | undef
 }
 
 /** The live page: a list of running labs and the current state of the selected one. */
-export function App() {
+export function LiveApp() {
   const [{ token, lab }, setLocation] = useState(parseLocation);
   const [state, dispatch] = useReducer(reducePageState, {});
   const [isConnected, setConnected] = useState<boolean>();
@@ -76,7 +76,7 @@ export function App() {
         </span>
       </header>
       <div class="layout layout-with-sidebar">
-        <LabList
+        <LiveLabList
           labs={state.labs?.labs ?? []}
           availableLabs={state.labs?.available ?? []}
           current={lab}

@@ -13,7 +13,7 @@ export interface CaptureProps {
 }
 
 /** Shows a segment's packets as they arrive, newest last. */
-export function Capture({ lab, segments, packets, enabled, page }: CaptureProps) {
+export function CapturePanel({ lab, segments, packets, enabled, page }: CaptureProps) {
   const { send, download } = page;
   const [segment, setSegment] = useState<string>();
   const [filter, setFilter] = useState('');

@@ -11,7 +11,7 @@ export interface LabListProps {
 }
 
 /** Lists running labs, with a form to start or view another one. */
-export function LabList({ labs, availableLabs, current, token, send }: LabListProps) {
+export function LiveLabList({ labs, availableLabs, current, token, send }: LabListProps) {
   const stoppedLabs = availableLabs.filter((name) => !labs.some((l) => l.name === name));
   const [selected, setSelected] = useState('');
   return (

@@ -1,7 +1,7 @@
 import { buildNodeBadges, describeServiceTraffic } from '../../src/app/live/badges.ts';
 import { TimelineView } from '../components/TimelineView.tsx';
 import { Topology } from '../components/Topology.tsx';
-import { Capture } from './Capture.tsx';
+import { CapturePanel } from './Capture.tsx';
 import { Editor } from './Editor.tsx';
 import { Faults } from './Faults.tsx';
 import { Log } from './Log.tsx';
@@ -89,7 +89,7 @@ export function LiveLab({ lab, hasLabFile, page }: LiveLabProps) {
         </>
       )}
       <TestPanel lab={name} test={test} enabled={isRunning} page={page} />
-      <Capture lab={name} segments={info?.segments ?? []} packets={packets} enabled={isRunning} page={page} />
+      <CapturePanel lab={name} segments={info?.segments ?? []} packets={packets} enabled={isRunning} page={page} />
       <Log log={log} />
     </div>
   );

@@ -2,7 +2,7 @@ import type { PageMessage } from '../../src/app/live/messages.ts';
 import type { ShellRequest, UiRequest } from '../../src/app/live/requests.ts';
 
 /** A request before the connection assigns its ID. Shell requests use the shell ID instead. */
-export type OutgoingRequest =
+type OutgoingRequest =
   | (UiRequest extends infer A ? (A extends UiRequest ? Omit<A, 'id'> : never) : never)
   | ShellRequest;
 

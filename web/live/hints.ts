@@ -109,7 +109,7 @@ function flattenSchema(schema: EditorSchema): readonly EditorSchema[] {
 }
 
 /** Returns the schemas that apply to the value at a path. */
-export function findSchemasAt(schema: EditorSchema, path: readonly string[]): readonly EditorSchema[] {
+function findSchemasAt(schema: EditorSchema, path: readonly string[]): readonly EditorSchema[] {
   return path.reduce<readonly EditorSchema[]>(
     (schemas, key) =>
       schemas.flatMap((s): readonly EditorSchema[] => {

@@ -14,7 +14,7 @@ import { sumCounts } from './sum.ts';
 declare const VERSION: string;
 
 /** The root component of the HTML report. */
-export function App({ data }: { data: PageData }) {
+export function ReportApp({ data }: { data: PageData }) {
   const [filter, setFilter] = useState<CheckFilter>({ verdict: undefined, text: '' });
   const [route, setRoute] = useState<ReportRoute>(() => parseFragment(location.hash));
   const main = useRef<HTMLElement>(null);

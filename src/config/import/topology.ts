@@ -34,7 +34,7 @@ export interface InferredServer {
 }
 
 /** A router between the directors and NAT real servers that sends replies to the current master. */
-export interface BackendRouter {
+interface BackendRouter {
   /** The address facing the directors. */
   readonly front: AddressAssignment;
   /** The addresses facing the real servers. */

@@ -5,7 +5,7 @@ import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import { type LintLocation, type LintSubject, locateKey, locateValue } from './rule.ts';
 
 /** A tracked script or interface that changes a director's priority. */
-export interface WeightedTrack {
+interface WeightedTrack {
   readonly label: string;
   /** How much lower the priority is when it fails. */
   readonly priorityDrop: number;
@@ -13,7 +13,7 @@ export interface WeightedTrack {
 }
 
 /** A setting that must match between directors for them to accept each other's adverts. */
-export interface AdvertSetting {
+interface AdvertSetting {
   readonly label: string;
   readonly value: string;
   /** Whether the value must be kept out of messages. */

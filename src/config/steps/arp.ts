@@ -6,18 +6,18 @@ import type { YamlPath } from '../source.ts';
 import type { StepResolveContext } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-export const shape = z
+const shape = z
   .strictObject(
     {
       address: addressSchema('The address to resolve'),
       from: nodeNameSchema('The node that sends the request'),
       replies: integerSchema('Expected number of replies to one request', 0, 64),
     },
-    expecting('{ of: ADDRESS, from: NODE, replies: 1 }'),
+    expecting('{ address: ADDRESS, from: NODE, replies: 1 }'),
   )
   .meta({ description: 'Sends one ARP request for an address and counts the captured replies' });
 
-export function resolve(
+function resolve(
   resolver: StepResolver,
   context: StepResolveContext,
   raw: z.infer<typeof shape>,
@@ -31,3 +31,5 @@ export function resolve(
     );
   return { kind: 'arp', address: raw.address, from: raw.from, replies: raw.replies };
 }
+
+export const arpStepDefinition = { shape, resolve };

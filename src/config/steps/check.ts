@@ -5,9 +5,9 @@ import { expectationSchema, resolveExpectation } from './expectation.ts';
 import type { StepResolveContext } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-export const shape = expectationSchema;
+const shape = expectationSchema;
 
-export function resolve(
+function resolve(
   resolver: StepResolver,
   context: StepResolveContext,
   raw: z.infer<typeof shape>,
@@ -16,3 +16,5 @@ export function resolve(
   const expect = resolveExpectation(resolver, context, raw, path);
   return expect && { kind: 'check', expect };
 }
+
+export const checkStepDefinition = { shape, resolve };

@@ -4,16 +4,11 @@ import type { YamlPath } from '../source.ts';
 import { type StepResolveContext, serviceNameSchema } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-export const shape = serviceNameSchema(
+const shape = serviceNameSchema(
   'Uses packet captures to verify that a service or SNAT rule forwards traffic as its mode requires',
 );
 
-export function resolve(
-  resolver: StepResolver,
-  context: StepResolveContext,
-  name: string,
-  path: YamlPath,
-): Step | undefined {
+function resolve(resolver: StepResolver, context: StepResolveContext, name: string, path: YamlPath): Step | undefined {
   if (context.snat.some((s) => s.name === name) || resolver.isDropped(`snat.${name}`))
     return { kind: 'snat', rule: name };
   const isService = context.services.some((s) => s.name === name);
@@ -22,3 +17,5 @@ export function resolve(
     resolver.reportError(path, `there is no service "${name}"${didYouMean(name, names)}`);
   return isService ? { kind: 'contract', service: name } : undefined;
 }
+
+export const contractStepDefinition = { shape, resolve };

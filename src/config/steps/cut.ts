@@ -5,7 +5,7 @@ import type { YamlPath } from '../source.ts';
 import { resolveServiceName, type StepResolveContext, serviceNameSchema } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-export const shape = z
+const shape = z
   .strictObject(
     {
       service: serviceNameSchema('The service to probe while the links are down'),
@@ -20,7 +20,7 @@ export const shape = z
   )
   .meta({ description: "Cuts a node's links, checks the service, and restores the links" });
 
-export function resolve(
+function resolve(
   resolver: StepResolver,
   context: StepResolveContext,
   raw: z.infer<typeof shape>,
@@ -43,3 +43,5 @@ export function resolve(
     }
   );
 }
+
+export const cutStepDefinition = { shape, resolve };

@@ -3,11 +3,11 @@ import { getPreferredMasters } from '../../core/model/lookup.ts';
 import type { Step } from '../../core/model/step.ts';
 import { expecting, nodeNameSchema } from '../schema/primitives.ts';
 import type { YamlPath } from '../source.ts';
-import { resolve as resolveFault } from './fault.ts';
+import { faultStepDefinition } from './fault.ts';
 import { resolveServiceName, type StepResolveContext, serviceNameSchema } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-export const shape = z
+const shape = z
   .strictObject(
     {
       service: serviceNameSchema('The service that is probed'),
@@ -21,7 +21,7 @@ export const shape = z
   });
 
 /** A failover is a fault that kills the master. */
-export function resolve(
+function resolve(
   resolver: StepResolver,
   context: StepResolveContext,
   raw: z.infer<typeof shape>,
@@ -62,5 +62,7 @@ export function resolve(
       [...path, 'to'],
       `"${to}" will not take over: "${successor.node}" has the next highest priority`,
     );
-  return resolveFault(resolver, context, { inject: `kill:${kill}`, service }, path);
+  return faultStepDefinition.resolve(resolver, context, { inject: `kill:${kill}`, service }, path);
 }
+
+export const failoverStepDefinition = { shape, resolve };

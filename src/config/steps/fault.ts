@@ -47,7 +47,7 @@ const PASS_THROUGH_MODE = requireDefined(
 /** Minimum number of clients needed to verify that clients stay on their real servers. */
 const MIN_AFFINITY_CLIENTS = 4;
 
-export const shape = z
+const shape = z
   .union(
     [
       faultSchema,
@@ -93,7 +93,7 @@ export const shape = z
   )
   .meta({ description: 'Injects a fault, measures its impact on clients, heals it: a fault, or `{ inject, ... }`' });
 
-export function resolve(
+function resolve(
   resolver: StepResolver,
   context: StepResolveContext,
   raw: z.infer<typeof shape>,
@@ -217,3 +217,5 @@ function resolveAddressService(
 function parseAllowedOutage(outage: string): AllowedOutage {
   return outage === 'budget' || outage === 'until-healed' ? outage : durationToMs(outage);
 }
+
+export const faultStepDefinition = { shape, resolve };

@@ -8,7 +8,7 @@ import type { YamlPath } from '../source.ts';
 import { resolveServiceName, type StepResolveContext, serviceNameSchema } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-export const shape = z
+const shape = z
   .strictObject(
     {
       service: serviceNameSchema('The service'),
@@ -21,7 +21,7 @@ export const shape = z
       'Stops a real server’s program: the health check must remove the server within its budget, and add it again',
   });
 
-export function resolve(
+function resolve(
   resolver: StepResolver,
   context: StepResolveContext,
   raw: z.infer<typeof shape>,
@@ -51,3 +51,5 @@ export function resolve(
     );
   return service && { kind: 'health', ...raw };
 }
+
+export const healthStepDefinition = { shape, resolve };

@@ -6,16 +6,11 @@ import type { YamlPath } from '../source.ts';
 import { resolveServiceName, type StepResolveContext, serviceNameSchema } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-export const shape = serviceNameSchema(
+const shape = serviceNameSchema(
   'Checks that a client stays with its real server for the persistence time, and moves afterwards',
 );
 
-export function resolve(
-  resolver: StepResolver,
-  context: StepResolveContext,
-  name: string,
-  path: YamlPath,
-): Step | undefined {
+function resolve(resolver: StepResolver, context: StepResolveContext, name: string, path: YamlPath): Step | undefined {
   const service = resolveServiceName(resolver, context, name, path);
   if (service && !service.persistence) resolver.reportError(path, `service "${name}" has no persistence`);
   const isRoundRobin = service && ['rr', 'wrr'].includes(service.scheduler);
@@ -47,3 +42,5 @@ export function resolve(
     resolver.reportError(path, `service "${name}" has only one real server, so a client cannot move`);
   return service && { kind: 'persistence', service: name };
 }
+
+export const persistenceStepDefinition = { shape, resolve };

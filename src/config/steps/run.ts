@@ -5,10 +5,10 @@ import { resolveExpectation, runCommandSchema } from './expectation.ts';
 import type { StepResolveContext } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-export const shape = runCommandSchema;
+const shape = runCommandSchema;
 
 /** A `run` step is shorthand for a `check` step with a `run` expectation. */
-export function resolve(
+function resolve(
   resolver: StepResolver,
   context: StepResolveContext,
   raw: z.infer<typeof shape>,
@@ -17,3 +17,5 @@ export function resolve(
   const expect = resolveExpectation(resolver, context, { run: raw }, path.slice(0, -1));
   return expect && { kind: 'check', expect };
 }
+
+export const runStepDefinition = { shape, resolve };

@@ -43,7 +43,7 @@ export type PortBackend = (typeof PORT_BACKENDS)[number];
 export const DEVICE_KINDS = ['bond', 'vlan', 'bridge', 'gre', 'ipip'] as const;
 export type DeviceKind = (typeof DEVICE_KINDS)[number];
 /** Bonding modes. 0: round robin; 1: active and backup; 4: LACP (IEEE 802.3ad). */
-export const BOND_MODES = [0, 1, 4] as const;
+const BOND_MODES = [0, 1, 4] as const;
 export type BondMode = (typeof BOND_MODES)[number];
 
 /** Forwarding modes of a service. SNAT has no service: see snat.ts. */
@@ -178,7 +178,7 @@ export type FaultKind = (typeof FAULT_KINDS)[number];
  * How a VRRP master uses the virtual MAC device: for both addresses and adverts, or for addresses only, with adverts
  * sent from the base interface (`xmit_base`).
  */
-export const VMAC_MODES = ['full', 'xmit_base'] as const;
+const VMAC_MODES = ['full', 'xmit_base'] as const;
 export type VmacMode = (typeof VMAC_MODES)[number];
 
 /** Steps of a scenario, by their keys in a lab file. */

@@ -52,7 +52,7 @@ export interface CustomBuilds {
   readonly frr?: string;
 }
 
-export interface Segment {
+interface Segment {
   readonly name: string;
   /** Networks in CIDR form with host bits cleared. Empty for a segment without addresses. */
   readonly subnets: readonly string[];

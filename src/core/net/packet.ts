@@ -38,7 +38,7 @@ export interface IpPacket extends PacketBase {
   readonly outer?: OuterHeader;
 }
 
-export interface ArpPacket extends PacketBase {
+interface ArpPacket extends PacketBase {
   readonly kind: 'arp';
   readonly op: 'request' | 'reply';
   readonly senderMac: string;
@@ -47,7 +47,7 @@ export interface ArpPacket extends PacketBase {
 }
 
 /** An IPv6 neighbour solicitation or advertisement for `target` (RFC 4861). */
-export interface NeighbourPacket extends PacketBase {
+interface NeighbourPacket extends PacketBase {
   readonly kind: 'neighbour';
   readonly op: 'solicitation' | 'advertisement';
   readonly target: string;
@@ -127,19 +127,19 @@ export interface VrrpPacket extends IpPacket {
 }
 
 /** A marker frame that lvslab injects to detect when a capture has caught up. */
-export interface MarkPacket extends PacketBase {
+interface MarkPacket extends PacketBase {
   readonly kind: 'mark';
   readonly number: number;
 }
 
 /** A server's confirmation that it received a one-way datagram (images/node/src/udp-server/udp-server.c, -w). */
-export interface ReceiptPacket extends PacketBase {
+interface ReceiptPacket extends PacketBase {
   readonly kind: 'receipt';
   /** The payload of the datagram. */
   readonly payload: Buffer;
 }
 
-export interface OtherPacket extends PacketBase {
+interface OtherPacket extends PacketBase {
   readonly kind: 'other';
 }
 

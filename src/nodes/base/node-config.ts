@@ -38,7 +38,7 @@ export interface NodeProgram {
 }
 
 /** A command that validates a program's configuration file and fails with the program's error message. */
-export interface ConfigCheck {
+interface ConfigCheck {
   readonly program: string;
   readonly file: string;
   /** Arguments must not contain spaces or glob patterns. */

@@ -51,7 +51,7 @@ export interface UnsupportedLabSetting {
 export type DriverLabView = Pick<Lab, 'nodes' | 'services' | 'snat' | 'vrrp' | 'ospf' | 'bgp'>;
 
 /** How the driver's admin tool is expected to list a service. */
-export interface ExpectedTableEntry {
+interface ExpectedTableEntry {
   /** How packets are forwarded to each real server (`TableRealServer.forward`). */
   readonly forward: string;
   /** `TableService.flags`. */

@@ -45,7 +45,7 @@ export type RoutingEffect = 'unchanged' | 'silent' | 'silent-bfd-up' | 'notified
  * `refusing`: it rejects them; `silent`: it sends nothing; `unresponsive`: it accepts them but never responds;
  * `unbounded`: no configured timer bounds the effect.
  */
-export type ServerEffect = 'draining' | 'refusing' | 'silent' | 'unresponsive' | 'unbounded';
+type ServerEffect = 'draining' | 'refusing' | 'silent' | 'unresponsive' | 'unbounded';
 
 /** Microseconds on the engine's wall clock, read at the injection point immediately before the fault is injected. */
 export type TimestampUs = number;

@@ -146,7 +146,7 @@ function buildSyncGroupBlocks(instances: readonly VrrpInstance[]): ConfigBlock[]
 }
 
 /** By default keepalived manages all services and no SNAT rules. */
-export function getDefaultKeepalivedScope(lab: Lab): KeepalivedScope {
+function getDefaultKeepalivedScope(lab: Lab): KeepalivedScope {
   return { services: lab.services, snat: [] };
 }
 

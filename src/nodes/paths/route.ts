@@ -115,7 +115,7 @@ export function tracePacket(
 }
 
 /** Returns the node that has an address. Among several candidates, prefers the active director, then the first. */
-export function findAddressOwner(
+function findAddressOwner(
   lab: Lab,
   { active, vip }: RoutingState,
   address: string,

@@ -24,21 +24,21 @@ export interface Graph {
   readonly paths: readonly GraphPath[];
 }
 
-export interface GraphColumn {
+interface GraphColumn {
   readonly name: string;
   readonly kind: string;
   /** The node's virtual devices, and addresses that are not on a segment. */
   readonly notes: readonly string[];
 }
 
-export interface GraphRow {
+interface GraphRow {
   readonly segment: string;
   readonly subnets: readonly string[];
   /** The addresses of each column on the segment; undefined if the node is not on it. */
   readonly cells: readonly (readonly string[] | undefined)[];
 }
 
-export interface GraphPath {
+interface GraphPath {
   readonly title: string;
   readonly request: string;
   readonly reply: string;

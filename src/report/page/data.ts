@@ -36,7 +36,7 @@ export interface LabPage {
 }
 
 /** The kernel and driver that a node used. */
-export interface NodeEnvironment {
+interface NodeEnvironment {
   readonly name: string;
   readonly kind: string;
   readonly kernel: string;
@@ -188,7 +188,7 @@ export interface Diagram {
   readonly paths: readonly DiagramPath[];
 }
 
-export interface DiagramSegment {
+interface DiagramSegment {
   readonly name: string;
   /** The subnets, and the MTU if it is not the default. */
   readonly details: readonly string[];
@@ -197,7 +197,7 @@ export interface DiagramSegment {
   readonly to: number;
 }
 
-export interface DiagramNode {
+interface DiagramNode {
   readonly name: string;
   readonly kind: string;
   readonly x: number;

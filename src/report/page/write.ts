@@ -24,7 +24,7 @@ const LIMITS: readonly (PageLimits & { readonly notice?: string })[] = [
 ];
 
 /** Reads the HTML template produced by the build. */
-export function readPageTemplate(): string {
+function readPageTemplate(): string {
   return readFileSync(join(PACKAGE_ROOT, 'dist', PAGE_FILE), 'utf8');
 }
 

@@ -16,7 +16,7 @@ import { type OutageStatistics, summarizeOutages } from '../../verify/scenario/o
 import type { Style } from './style.ts';
 
 /** Returns a verdict's coloured label. */
-export function formatVerdict(verdict: Verdict, style: Style): string {
+function formatVerdict(verdict: Verdict, style: Style): string {
   switch (verdict) {
     case 'passed':
       return style.green('pass');
@@ -61,7 +61,7 @@ function formatCheckDetails(result: CheckResult, style: Style): string[] {
 }
 
 /** Formats counts: `12 passed, 0 failed`, and other verdicts if there are any. */
-export function formatCounts(counts: Counts): string {
+function formatCounts(counts: Counts): string {
   const parts = [`${counts.passed} passed`, `${counts.failed} failed`];
   if (counts.inconclusive > 0) parts.push(`${counts.inconclusive} inconclusive`);
   if (counts.skipped > 0) parts.push(`${counts.skipped} skipped`);

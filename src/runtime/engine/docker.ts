@@ -15,11 +15,11 @@ import { type EngineEndpoint, resolveEngineEndpoint } from './endpoint.ts';
 import type {
   Container,
   ContainerEvent,
+  ContainerExecResult,
   ContainerSpec,
   Engine,
   EngineInfo,
   ExecOptions,
-  ExecResult,
   ExecStream,
   StreamOptions,
 } from './engine.ts';
@@ -256,7 +256,7 @@ class DockerEngine implements Engine {
     return this.#execs.listCommands(id);
   }
 
-  exec(id: string, command: readonly string[], options: ExecOptions = {}): Promise<ExecResult> {
+  exec(id: string, command: readonly string[], options: ExecOptions = {}): Promise<ContainerExecResult> {
     return this.#execs.exec(id, command, options);
   }
 
@@ -295,7 +295,7 @@ class DockerEngine implements Engine {
     command: readonly string[],
     needs: ContainerRequirements,
     labels: Readonly<Record<string, string>>,
-  ): Promise<ExecResult> {
+  ): Promise<ContainerExecResult> {
     const spec = { name: '', image, hostname: 'probe', labels, needs, command };
     const container = await this.#create(spec);
     try {

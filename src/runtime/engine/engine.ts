@@ -57,7 +57,7 @@ export interface StreamOptions {
   readonly lane?: string;
 }
 
-export interface ExecResult {
+export interface ContainerExecResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
@@ -137,7 +137,7 @@ export interface Engine extends ImageInspector {
   getMemoryBytes(id: string): Promise<number>;
   /** Returns the argv of every exec running in a container, or an empty list if the container no longer exists. */
   listCommands(id: string): Promise<readonly (readonly string[])[]>;
-  exec(id: string, command: readonly string[], options?: ExecOptions): Promise<ExecResult>;
+  exec(id: string, command: readonly string[], options?: ExecOptions): Promise<ContainerExecResult>;
   execStream(id: string, command: readonly string[], options?: StreamOptions): Promise<ExecStream>;
   /** Streams the container's log. With `follow`, the stream stays open until the container exits. */
   logs(
@@ -150,7 +150,7 @@ export interface Engine extends ImageInspector {
     command: readonly string[],
     needs: ContainerRequirements,
     labels: Readonly<Record<string, string>>,
-  ): Promise<ExecResult>;
+  ): Promise<ContainerExecResult>;
   hasImage(tag: string): Promise<boolean>;
   close(): void;
 }

@@ -4,7 +4,13 @@ import { debuglog } from 'node:util';
 import type Docker from 'dockerode';
 import { Failure } from '../../core/errors/failure.ts';
 import { type CommandHandle, CommandServer, fitsInFrame } from './command-server.ts';
-import { CommandLimitError, type ExecOptions, type ExecResult, type ExecStream, type StreamOptions } from './engine.ts';
+import {
+  CommandLimitError,
+  type ContainerExecResult,
+  type ExecOptions,
+  type ExecStream,
+  type StreamOptions,
+} from './engine.ts';
 import { hasHttpStatus } from './engine-error.ts';
 import { raceWithAbort, readStreamText } from './streams.ts';
 
@@ -60,7 +66,7 @@ export class ExecRunner {
     ];
   }
 
-  async exec(id: string, command: readonly string[], options: ExecOptions): Promise<ExecResult> {
+  async exec(id: string, command: readonly string[], options: ExecOptions): Promise<ContainerExecResult> {
     const { timeoutMs } = options;
     if (timeoutMs === undefined) return this.#exec(id, command, options);
     const timeout = new AbortController();
@@ -76,7 +82,7 @@ export class ExecRunner {
     }
   }
 
-  async #exec(id: string, command: readonly string[], options: ExecOptions): Promise<ExecResult> {
+  async #exec(id: string, command: readonly string[], options: ExecOptions): Promise<ContainerExecResult> {
     options.signal?.throwIfAborted();
     const starting = this.#start(id, command, options);
     const run = await raceWithAbort(starting, options.signal).catch((error: unknown) => {

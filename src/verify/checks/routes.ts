@@ -42,7 +42,7 @@ function parseRouterList<T>(schema: z.ZodType<T[]>, router: string, text: string
 }
 
 /** Returns the directors that are next hops for a VIP in a router's kernel routing table (ip-route(8)). */
-export async function readNextHops(testbed: Testbed, router: string, vip: string): Promise<readonly string[]> {
+async function readNextHops(testbed: Testbed, router: string, vip: string): Promise<readonly string[]> {
   const routes = parseRouterList(
     ROUTES,
     router,

@@ -284,7 +284,7 @@ export function buildTableChecks(lab: Lab, service: Service, timeoutMs: number):
  * Returns the services that may not be in the table yet during the contract of `subject`, because a command runs on a
  * director with a custom configuration before their own first contract.
  */
-export function findServicesAddedLater(lab: Lab, subject: string): readonly Service[] {
+function findServicesAddedLater(lab: Lab, subject: string): readonly Service[] {
   const findContractIndex = (name: string) =>
     lab.scenario.findIndex((s) => s.kind === 'contract' && s.service === name);
   const customDirectors = getDirectors(lab).filter((d) => d.keepalived !== undefined);

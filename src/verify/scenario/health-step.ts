@@ -95,12 +95,7 @@ interface WeightExpectation {
  * Checks that a real server reaches the expected weight on every director that monitors it. The timeout starts at the
  * first poll.
  */
-export function buildWeightCheck(
-  service: Service,
-  realServer: RealServer,
-  slug: string,
-  rule: WeightExpectation,
-): CheckSpec {
+function buildWeightCheck(service: Service, realServer: RealServer, slug: string, rule: WeightExpectation): CheckSpec {
   const matchedAfterMs = new Map<string, number>();
   const timeoutMs = rule.budgetMs + SCHEDULING_MARGIN_MS;
   let startMs: number | undefined;

@@ -49,7 +49,7 @@ export interface Outage {
  * Consecutive successes needed to call a service steady. One is not enough, since it may be losing every other
  * connection.
  */
-export const STEADY_SAMPLE_COUNT = 10;
+const STEADY_SAMPLE_COUNT = 10;
 
 /**
  * Returns whether the latest `STEADY_SAMPLE_COUNT` consecutive connections after `afterUs`, and any later ones, match a

@@ -43,7 +43,7 @@ export function kernelHasAddresses(lab: DriverLabView, node: LabNode): boolean {
 }
 
 /** keepalived configures a service if it has a floating VIP, a health check, a quorum or a sorry server. */
-export function isManagedByKeepalived(lab: DriverLabView, service: Service): boolean {
+function isManagedByKeepalived(lab: DriverLabView, service: Service): boolean {
   const { health, quorum, sorry } = service;
   return (
     findVrrpInstanceByAddress(lab, service.vip) !== undefined ||

@@ -78,7 +78,7 @@ function formatListedMatch({ protocolName, source, destination, iif, oif }: Matc
 }
 
 /** keepalived manages the rules that have a health check. */
-export function isKeepalivedSnatRule({ health }: SnatRule): boolean {
+function isKeepalivedSnatRule({ health }: SnatRule): boolean {
   return health !== undefined;
 }
 
