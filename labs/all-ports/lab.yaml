@@ -8,7 +8,7 @@ segments:
 nodes:
   client: { kind: client, lan: 10.20.0.48 }
   lb: { kind: director, lan: 10.20.0.1 }
-  # the ports that clients ask of `all`, but for 443, which `own` has
+  # ports used to test `all`, except 443, which belongs to `own`
   rs1: { kind: realserver, lan: 10.20.0.2, serve: [80/tcp, 8080/tcp] }
   rs2: { kind: realserver, lan: 10.20.0.3, serve: [80/tcp, 8080/tcp] }
 

@@ -9,22 +9,22 @@ nodes:
 services:
   # https, because the real servers serve 443 as tls
   tls:   { vip: 10.20.0.100, port: 443, mode: dr, reals: &both { rs1: 1, rs2: 1 }, health: { ssl: /, timeout: 1s, interval: 1s } }
-  # the virtual host for which the checker asks
+  # the virtual host that the health check requests
   shop:
     vip: 10.20.0.100
     port: 80
     mode: dr
     reals: *both
     health: { http: { path: /healthz, host: shop.example.com, status: 200 }, timeout: 1s, interval: 1s }
-  # dns, by datagrams and by connections
+  # DNS over UDP and TCP
   names: { vip: 10.20.0.53, port: 53, protocol: udp, mode: dr, reals: *both, health: { dns: { name: www.lab }, timeout: 1s, interval: 1s } }
   zones: { vip: 10.20.0.53, port: 53, mode: dr, reals: *both, health: { ping: 1s, interval: 1s } }
-  # datagrams that nobody answers
+  # one-way datagrams
   logs: { vip: 10.20.0.54, port: 514, protocol: udp, app: syslog, mode: dr, reals: *both, health: { ping: 1s, interval: 1s } }
 scenario:
   - contract: tls
   - run: { on: client, command: 'curl -sk -m 3 https://10.20.0.100/', matches: I am rs }
-  # one connection for many requests at once: all of them reach one real server
+  # concurrent requests share one connection, so they all reach the same real server
   - run: { on: client, command: "curl -sk --http2 -m 3 -o /dev/null -w '%{http_version}' https://10.20.0.100/", matches: '^2$' }
   - contract: shop
   - contract: names

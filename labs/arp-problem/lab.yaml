@@ -7,7 +7,7 @@ segments:
 
 nodes:
   client: { kind: client, lan: 192.168.18.9 }
-  # three cards on one subnet
+  # three interfaces on one subnet
   pc:
     kind: host
     interfaces:

@@ -11,18 +11,18 @@ nodes:
   rs1:    { kind: realserver, lan: 192.168.100.2 }
   rs2:    { kind: realserver, lan: 192.168.100.3 }
 
-# a closed connection counts towards a limit until it is forgotten: here after a second
+# closed connections count toward the limit until they expire, here after one second
 timeouts: { tcp: 900s, fin: 1s, udp: 300s }
 
 services:
-  # what rs1 does not take goes to rs2
+  # connections over rs1's limit go to rs2
   web:
     vip: 192.168.100.100
     port: 80
     mode: dr
     reals: { rs1: { weight: 1, limit: { upper: 60, lower: 50 } }, rs2: 1 }
     health: { tcp: 1s, interval: 1s }
-  # both are full: who comes then gets no answer
+  # once both servers are full, new clients get no response
   full:
     vip: 192.168.100.101
     port: 80
@@ -30,7 +30,7 @@ services:
     scheduler: wlc
     reals: { rs1: { weight: 1, limit: 80 }, rs2: { weight: 1, limit: 60 } }
     health: { tcp: 1s, interval: 1s }
-  # a client stays with its real server, unless that one takes no more
+  # a client stays on its real server unless that server is unavailable
   sticky:
     vip: 192.168.100.102
     port: 80

@@ -46,7 +46,7 @@ scenario:
   - contract: web
   - fault: kill:lb1/dpvs
   - fault: hang:lb1/dpvs
-  # OSPF does not know DPVS: the route stays where nothing withdraws it
+  # OSPF does not monitor DPVS, so the route remains unless something withdraws it
   - run: { on: lb1, command: svc stop dpvs-setup; svc stop dpvs, title: DPVS ends on lb1 while nothing looks after it }
   - run:
       on: client

@@ -8,10 +8,10 @@ segments:
   wan: 10.0.0.0/16
 
 nodes:
-  # its own kernel can delay what it sends
+  # a guest kernel can delay outgoing packets
   client: { kind: client,     wan: 10.0.0.48, kernel: uml, sysctls: { net.ipv4.tcp_fastopen: 1 } }
   lb:     { kind: director,   lan: 192.168.100.1, wan: 10.0.0.1, lips: [192.168.100.200] }
-  # TCP Fast Open for servers (2), also for those that do not ask for it (1024)
+  # enable TCP Fast Open for servers (2), including those that do not request it (1024)
   rs1:    { kind: realserver, lan: 192.168.100.2, sysctls: { net.ipv4.tcp_fastopen: 1026 } }
 
 services:
@@ -20,7 +20,7 @@ services:
 scenario:
   - contract: web
   - fault:
-      # the answer is on its way before the ACK of the handshake arrives
+      # the response is sent before the handshake ACK arrives
       inject: delay:client=100ms
       during:
         - run:

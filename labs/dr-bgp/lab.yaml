@@ -19,7 +19,7 @@ nodes:
 services:
   web: { vip: 198.51.100.7, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 } }
 
-# BFD: a router that has answered a session of a director which is gone waits `multiplier` seconds for it
+# BFD: if a director fails after the router replies to its session, the router waits `multiplier` seconds
 bgp:
   wan: { on: [link1, link2], as: 64512, peer: 64513, hold: 6s, bfd: { interval: 600ms, multiplier: 2 }, addresses: [web] }
 

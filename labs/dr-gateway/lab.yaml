@@ -12,7 +12,7 @@ nodes:
     kind: director
     dmz: 10.20.0.11
     lan: 10.30.0.1
-    # replies come back to the director from its own VIP: without these it takes them for forged ones
+    # replies have the director's VIP as their source and would otherwise be dropped as spoofed
     sysctls:
       net.ipv4.ip_forward: 1
       net.ipv4.conf.eth1.accept_local: 1

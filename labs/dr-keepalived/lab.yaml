@@ -7,7 +7,7 @@ segments:
 
 nodes:
   c1: { kind: client, lan: 10.1.1.242, routes: { 10.0.0.100: lan } }
-  # two cards, one bond
+  # two bonded interfaces
   c2:
     kind: director
     interfaces: [{ on: lan }, { on: lan }]
@@ -45,7 +45,7 @@ scenario:
   - contract: web
   # 3.3.2 of the document: keepalived stopped on the master
   - fault: stop:c2/keepalived
-  # 3.3.3: httpd stopped on c3: refused only until the check removes it, none after, back when it returns
+  # 3.3.3: httpd stopped on c3; connections are refused until the check removes c3, which is restored on recovery
   - fault:
       inject: stop:c3/nginx
       during:

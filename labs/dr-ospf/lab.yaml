@@ -51,7 +51,7 @@ nodes:
   rs3: { kind: realserver, lan: 192.168.100.4, routes: { default: 192.168.100.1 } }
 
 services:
-  # each director chooses real servers by itself
+  # each director chooses real servers independently
   rr: { vip: 123.1.2.3, port: 80, mode: dr, scheduler: rr, reals: { rs1: 1, rs2: 1, rs3: 1 } }
   # every director chooses the same real server for the same connection
   mh: { vip: 123.1.2.4, port: 80, mode: dr, scheduler: mh, hash: port, reals: { rs1: 1, rs2: 1, rs3: 1 } }

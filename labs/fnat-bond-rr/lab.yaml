@@ -5,7 +5,7 @@ source: DPVS fullnat mode management, 2. bonding configuration, mode 0 (round ro
 segments:
   wan: 10.0.96.0/24
   lan: 192.168.229.0/24
-  # bare wires between director and switch, two for each bond
+  # direct links between the director and the switch, two per bond
   dpdk0: none
   dpdk1: none
   dpdk2: none

@@ -5,7 +5,7 @@ source: DPVS fullnat mode management, 2. bonding configuration, mode 4 (LACP)
 segments:
   wan: 10.0.96.0/24
   lan: 192.168.229.0/24
-  # bare wires between director and switch, two for each bond
+  # direct links between the director and the switch, two per bond
   dpdk0: none
   dpdk1: none
   dpdk2: none
@@ -43,7 +43,7 @@ services:
   web: { vip: 10.0.96.204, port: 80, mode: fnat, scheduler: rr, reals: { rs1: 1, rs2: 1 } }
 
 scenario:
-  # a director with DPVS asks for slow messages: 61
+  # DPVS requests the slow LACP rate, so its state is 61
   - run:
       on: switch
       command: cat /proc/net/bonding/bond1 /proc/net/bonding/bond2 | grep -c 'port state. 6[13]$'

@@ -25,8 +25,8 @@ services:
 scenario:
   - contract: web
     covers: [fnat-tcp-6to6, toa-6to6]
-  # With DPVS: what the document prints, on cards in place of its bonds. Beside it there are the director’s own addresses: they
-  # bring the routes, which then name their source.
+  # DPVS only: compare with the documented output, using plain interfaces instead of bonds. The director's
+  # addresses are extra, and the routes they create include a source address.
   - check: { output: { on: lb, command: ipvsadm -Ln, file: ipvsadm-Ln.txt, driver: dpvs } }
   - check:
       output:

@@ -45,7 +45,7 @@ scenario:
     covers: ka-two-ports
   - contract: vip202-80
   - contract: vip202-443
-  # With DPVS: what the document prints, on cards in place of its bonds, and without VI_2.
+  # DPVS only: compare with the documented output, using plain interfaces instead of bonds and omitting VI_2.
   - check:
       output:
         on: lb1

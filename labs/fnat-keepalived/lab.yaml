@@ -36,7 +36,7 @@ lint_ignore:
 scenario:
   - contract: web
     covers: [ka-group, ka-laddr-group]
-  # With DPVS: what the tutorial prints. Its director has both LIPs, here each director has one.
+  # DPVS only: compare with the tutorial's output. Its director has both LIPs; here each director has one.
   - check: { output: { on: lb1, command: ipvsadm -ln, file: ipvsadm-ln.txt, driver: dpvs } }
   - check:
       output:

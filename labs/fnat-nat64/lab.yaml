@@ -39,8 +39,8 @@ scenario:
       command: curl -s -g -6 "http://[2001::201]:8080"
       title: a real server that reads TOA sees the LIP and the client
       matches: 'Your ip:port : \[2408::1\]:\d+\nremote_addr : 192\.168\.229\.201:\d+\ntoa_remote_addr : \[2408::1\]:'
-  # What the document prints, on cards in place of its bonds. Beside it there are the service on port 8080, and the director’s
-  # own addresses: they bring the routes, which then name their source.
+  # Compare with the documented output, using plain interfaces instead of bonds. The service on port 8080 is
+  # extra, as are the director's addresses, whose routes include a source address.
   - check:
       output:
         on: lb

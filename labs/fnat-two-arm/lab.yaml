@@ -18,8 +18,8 @@ services:
 scenario:
   - contract: web
     covers: [fnat-tcp-4to4, toa-4to4]
-  # With DPVS: what the tutorial prints. Its WAN port is dpdk1, here the first card, which is dpdk0. Beside it there are the
-  # director’s own addresses: they bring the routes, which then name their source.
+  # DPVS only: compare with the tutorial's output. Its WAN port is dpdk1; here it is the first interface, dpdk0.
+  # The director's addresses are extra, and the routes they create include a source address.
   - check: { output: { on: lb, command: ipvsadm -ln, file: ipvsadm-ln.txt, driver: dpvs } }
   - check: { output: { on: lb, command: ipvsadm -G, file: ipvsadm-G.txt, driver: dpvs } }
   - check:

@@ -12,9 +12,9 @@ nodes:
     kind: director
     lan: 192.168.100.1
     lips: [192.168.100.200]
-    # DPVS has the card for itself, as in the tutorial: the kernel of a virtual machine makes KNI devices
+    # DPVS owns the NIC, as in the tutorial; the virtual machine's kernel provides KNI devices
     ports: virtio
-    # on dpdk0.kni: the kernel answers pings there, and a server on the port of ssh
+    # on dpdk0.kni, where the kernel responds to pings and a server listens on the SSH port
     kni: [192.168.100.28]
     serve: [22/tcp]
   rs1: { kind: realserver, lan: 192.168.100.2 }

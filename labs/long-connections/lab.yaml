@@ -23,9 +23,9 @@ vrrp:
 scenario:
   - contract: chat
   - contract: files
-  # all of them go on after the failover, and after the master is back
+  # all connections survive both failover and failback
   - fault: { inject: kill:lb1, service: chat, flows: 8, flow: survives }
   - fault: { inject: kill:lb1, service: files, flows: 8, flow: survives }
   - fault: { inject: pause:lb1, service: files, flow: survives }
-  # a real server takes its connections with it
+  # connections break when their real server fails
   - fault: { inject: kill:rs1, service: files, flows: 8, flow: breaks }

@@ -6,7 +6,7 @@ segments: { wan: 10.21.0.0/24, lan: 10.20.0.0/24 }
 
 nodes:
   client: { kind: client,     wan: 10.21.0.48 }
-  # the script needs iptables: a kernel is chosen that has it
+  # the script needs iptables, so lvslab selects a kernel that supports it
   lb:     { kind: director,   wan: 10.21.0.1, lan: 10.20.0.1, sysctls: { net.ipv4.vs.conntrack: 1 }, setup: ./masquerade.sh }
   # no route back to the client
   rs1:    { kind: realserver, lan: 10.20.0.2 }

@@ -47,7 +47,7 @@ lint_ignore:
 
 scenario:
   - contract: db
-  # What the document prints, with numbers in place of names.
+  # Compare with the documented output, using port numbers instead of names.
   - check:
       output:
         on: director1
@@ -59,9 +59,9 @@ scenario:
       command: mariadb -h 172.17.42.200 -N -e 'select @@report_host, user()'
       title: a real MariaDB answers behind the VIP, and sees the client itself
       matches: rs2\slab@172\.17\.42\.110
-  # the sync daemon gives the backup the master's connections
+  # the sync daemon replicates the master's connections to the backup
   - fault: { inject: 'kill:director1', flow: survives }
-  # no promise for open connections: a packet between the flush of the table and the removal of the VIP gets a reset
+  # open connections may break: a packet that arrives between the table flush and VIP removal gets a reset
   - fault: stop:director1/keepalived
   - fault: { inject: 'cut:director1@wan', flow: survives }
   - fault: { inject: 'pause:director1', flow: survives }

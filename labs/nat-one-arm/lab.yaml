@@ -3,7 +3,7 @@ lab: nat-one-arm
 source: DPVS tutorial, NAT mode (one-arm)
 
 segments:
-  # one wire, two subnets: the director has an address in each
+  # one segment, two subnets: the director has an address in each
   lan: [192.168.0.0/24, 10.140.16.0/20]
 
 nodes:

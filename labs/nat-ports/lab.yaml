@@ -11,7 +11,7 @@ nodes:
   rs2:    { kind: realserver, lan: 10.21.0.3, routes: { default: 10.21.0.1 } }
 
 services:
-  # rs1 is two real servers
+  # rs1 hosts two real servers
   web:
     vip: 10.20.0.100
     port: 80
@@ -23,7 +23,7 @@ services:
 scenario:
   - contract: web
   - contract: full
-  # the machine takes both away
+  # a node failure takes down both of its real servers
   - fault:
       inject: kill:rs1
       service: web

@@ -60,7 +60,7 @@ scenario:
   - contract: vip202-80
   - contract: vip6-201-443
   - contract: vip6-202-80
-  # What the document prints, on cards in place of its bonds.
+  # Compare with the documented output, using plain interfaces instead of bonds.
   - check: { output: { on: lb1, command: ipvsadm -ln, file: ipvsadm-ln.txt } }
   - check:
       output:

@@ -6,7 +6,7 @@ segments:
   lan: 10.20.0.0/24
   back: 10.21.0.0/24
 
-# no kernel here but a stock one has SCTP: every node that speaks it has its own, in QEMU
+# only the stock kernel supports SCTP, so each SCTP node runs it under QEMU
 nodes:
   client: { kind: client,     lan: 10.20.0.48 }
   lb:     { kind: director,   lan: 10.20.0.1, back: 10.21.0.1, lips: [10.21.0.11, 10.21.0.12] }
@@ -15,7 +15,7 @@ nodes:
   rs3:    { kind: realserver, lan: 10.20.0.2 }
 
 services:
-  # keepalived has no check for SCTP: a script asks
+  # keepalived has no SCTP checker, so a script sends the request
   diameter:
     vip: 10.20.0.100
     port: 3868
@@ -32,7 +32,7 @@ scenario:
   - contract: sigtran
   - contract: direct
   - contract: tunnel
-  # refused only until the check removes it, none after, back when it returns
+  # connections are refused until the check removes the server, which is restored on recovery
   - fault:
       inject: stop:rs2/sctp
       during:

@@ -22,7 +22,7 @@ snat:
     out: wan
     protocols: [tcp, udp]
     inside: host1
-    # nobody has set the address aside
+    # healthy unless /run/aside exists
     health:
       misc: test ! -e /run/aside
       timeout: 10s

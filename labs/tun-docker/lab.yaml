@@ -10,7 +10,7 @@ segments:
 nodes:
   client: { kind: client,   lan: 172.17.42.9 }
   lb:     { kind: director, lan: 172.17.42.1 }
-  # the end of the tunnel; forwards packets for the VIP to the container
+  # the tunnel endpoint; forwards packets for the VIP to the container
   docker1:
     kind: realserver
     lan: 172.17.42.40

@@ -20,7 +20,7 @@ nodes:
     setup: ./start.sh
   rs2: { <<: *rs, lan: 172.16.0.13 }
 
-# closed connections expire at once, so that persistence ends with the persistence time
+# expire closed connections quickly so that they do not extend the persistence timeout
 timeouts: { tcp: 900s, fin: 1s, udp: 300s }
 
 services:

@@ -53,7 +53,7 @@ lint_ignore:
 
 scenario:
   - contract: db
-  # What the document prints, with numbers in place of names.
+  # Compare with the documented output, using port numbers instead of names.
   - check:
       output:
         on: director1

@@ -6,7 +6,7 @@ segments: { wan: 10.21.0.0/24, lan: 10.20.0.0/24 }
 
 nodes:
   client: { kind: client, wan: 10.21.0.48 }
-  # as soon as a real server has left the table, its flows go to another one
+  # reschedule flows as soon as their real server is removed from the table
   lb: { kind: director, wan: 10.21.0.1, lan: 10.20.0.1, sysctls: { net.ipv4.vs.expire_nodest_conn: 1 } }
   rs1: { kind: realserver, lan: 10.20.0.2, routes: { default: 10.20.0.1 }, serve: [80/tcp] }
   rs2: { kind: realserver, lan: 10.20.0.3, routes: { default: 10.20.0.1 }, serve: [80/tcp] }

@@ -7,7 +7,7 @@ segments:
   v101: 10.101.0.0/24
   v102: 10.102.0.0/24
   v103: 10.103.0.0/24
-  # bare wires between director and switch: tagged frames
+  # direct links between the director and the switch, carrying tagged frames
   trunk0: none
   trunk1: none
   dpdk2: none

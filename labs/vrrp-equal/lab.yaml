@@ -21,7 +21,7 @@ lint_ignore:
 
 scenario:
   - contract: web
-  # the director that a fault names is made master before
+  # the target director is made master before each fault
   - fault: { inject: kill:lb2/keepalived }
-  # two masters that meet again: the higher address wins
+  # after a split brain, the master with the higher address wins
   - fault: { inject: mute:lb2 }

@@ -8,7 +8,7 @@ segments:
 
 nodes:
   client: { kind: client, wan: 10.21.0.48 }
-  # speaks BFD with both directors
+  # BFD peer of both directors
   gw:  { kind: host, wan: 10.21.0.254, setup: ./bfd.sh, files: { /etc/keepalived/keepalived.conf: ./gw.conf } }
   lb1:
     kind: director
@@ -32,13 +32,13 @@ scenario:
   - run: { on: lb1, command: ip rule show, matches: from 10.21.0.100 lookup 98, within: 5s, title: and the rule }
   - run: { on: lb2, command: "! ip route show | grep 10.98.0.0 && ! ip rule show | grep 10.21.0.100", within: 5s, title: the backup has neither }
   - run: { on: lb2, command: ip addr show dev eth0, matches: 10.21.0.22/24, title: a static address is there on the backup as well }
-  # a file with a number
+  # track_file: the number in the file lowers the priority
   - run: { on: lb1, command: echo 50 > /run/drain, title: lb1 is drained by a file }
   - check: { master: lb2 }
   - run: { on: lb2, command: cat /run/states, matches: "VI MASTER 90", within: 2s, title: a program is told of it through a FIFO }
   - run: { on: lb1, command: echo 0 > /run/drain, title: and not any more }
   - check: { master: lb1 }
-  # BFD: the card and VRRP notice nothing of a way that is dead behind the first switch
+  # BFD: neither link state nor VRRP detects a path failure beyond the first switch
   - fault:
       inject: mute:lb1@wan
       service: web

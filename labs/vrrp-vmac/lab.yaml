@@ -18,9 +18,9 @@ services:
   six:    { vip: "2001:db8:20::103", port: 80, mode: dr, reals: { rs1: 1, rs2: 1 } }
 
 vrrp:
-  # the VIP and the adverts come from 00:00:5e:00:01:01, from every master
+  # every master uses 00:00:5e:00:01:01 for the VIP and for adverts
   OWN:    { on: lan, id: 1, version: 3, advert: 200ms, priorities: { lb1: 100, lb2: 80 }, addresses: [own], vmac: true }
-  # the VIP does, adverts come from the card
+  # the VIP uses the virtual MAC address; adverts use the interface's address
   BASE:   { on: lan, id: 2, version: 3, advert: 200ms, priorities: { lb1: 100, lb2: 80 }, addresses: [base], vmac: xmit_base }
   # 00:00:5e:00:02:03
   SIX:    { on: lan, id: 3, version: 3, advert: 200ms, priorities: { lb1: 100, lb2: 80 }, addresses: [six], vmac: true }

@@ -21,7 +21,7 @@ services:
   script:  { vip: 192.168.100.104, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 } }
   card:    { vip: 192.168.100.105, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 } }
   dns:     { vip: 192.168.100.107, port: 53, protocol: udp, mode: dr, reals: { rs1: 1, rs2: 1 } }
-  # the backup also knows the clients (sync daemon)
+  # the sync daemon replicates client assignments to the backup
   sticky:  { vip: 192.168.100.108, port: 80, mode: dr, persistence: 60s, reals: { rs1: 1, rs2: 1 } }
   stays:   { vip: 192.168.100.106, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 } }
 
@@ -47,7 +47,7 @@ vrrp:
     addresses: [192.168.100.109]
     track: [{ script: test ! -e /tmp/down, weight: 30, interval: 1s }]
   STICKY: { <<: *quick, id: 8, syncdaemon: true, addresses: [sticky] }
-  # Slower than the others: when all of them move at once, keepalived on a busy machine is silent for most of a second.
+  # Slower than the others: when all instances fail over together on a busy host, keepalived stalls for most of a second.
   STAYS: { <<: *quick, id: 7, advert: 500ms, preempt: false, addresses: [stays] }
 
 scenario:
