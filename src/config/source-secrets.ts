@@ -22,7 +22,10 @@ export function findSourceSecrets(text: string, document: Document): SourceSecre
       const node = isAlias(value) ? value.resolve(document) : value;
       if (!isNode(node) || !node.range) return;
       if (isScalar(node) && node.value !== null) redactor.addSecret(String(node.value).trim());
-      for (let i = node.range[0]; i < node.range[1]; i++) if (/[^\s"']/.test(text.charAt(i))) characters[i] = '*';
+      // An unescaped quote ends the YAML value early, but what follows it is still part of the password.
+      let end = node.range[1];
+      if (/["']/.test(text.charAt(end - 1))) while (/[^\s,}\]]/.test(text.charAt(end))) end++;
+      for (let i = node.range[0]; i < end; i++) if (/[^\s"']/.test(text.charAt(i))) characters[i] = '*';
     },
   });
   return { redactor, maskedLines: characters.join('').split(/\r?\n/) };

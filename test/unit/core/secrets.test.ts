@@ -52,6 +52,8 @@ describe('diagnostics', () => {
     `{ pasword: Zq7x }`,
     `{ password:Zq7x }`,
     `{ password: "Zq7x }`,
+    `{ password: 'a'Zq7x' }`,
+    `\n    password: "a"Zq7x`,
     `{ password: *${SECRET} }`,
     `\n    password:\n      Zq7x$`,
   ])('hide the password in the lab file entry %j', (entry) => {
