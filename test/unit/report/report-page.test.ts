@@ -210,6 +210,17 @@ describe('saved models and tables', () => {
     expect(SAVED_LAB_SCHEMA.parse(saved)).toEqual(saved);
   });
 
+  it('omits the configuration of a reload fault from lab.json', () => {
+    const lab = loadModel('reload');
+    const configFiles = lab.scenario.flatMap((step) => (step.kind === 'fault' ? (step.fault.configFile ?? []) : []));
+    expect(configFiles).not.toHaveLength(0);
+    const saved = JSON.stringify(redactLab(lab));
+    for (const { path, base64 } of configFiles) {
+      expect(saved).toContain(path);
+      expect(saved).not.toContain(base64);
+    }
+  });
+
   it('shows the same page for the old keys of the recorded report as for current keys', () => {
     const name = 'fnat-keepalived';
     const readRecorded = (file: string) => readFileSync(join(RECORDED_REPORT, name, file), 'utf8');
