@@ -141,7 +141,7 @@ describe('lab task', () => {
 
   it('rejects an unknown action', async () => {
     const { code, stderr } = await runLab(['task', 'cleanupp'], { env: { LAB_JOB: job } });
-    expect([code, stderr]).toEqual([2, expect.stringMatching(/unknown task type "cleanupp".*did you mean "cleanup"/)]);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/unknown action "cleanupp".*did you mean "cleanup"/)]);
   });
 
   it('reports why it has no verdict, so that the caller does not wait forever', async () => {

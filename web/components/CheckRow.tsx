@@ -1,10 +1,10 @@
-import type { CheckPage } from '../../src/report/page/data.ts';
+import type { CheckViewModel } from '../../src/report/page/data.ts';
 import { Frames } from './Frames.tsx';
 import { formatMs } from './format.ts';
 import { VerdictMark } from './VerdictMark.tsx';
 
 export interface CheckRowProps {
-  readonly check: CheckPage;
+  readonly check: CheckViewModel;
   /** Element ID for deep links. Omit on pages that have none. */
   readonly anchor?: string;
   readonly open: boolean;
@@ -72,7 +72,7 @@ function humanize(name: string): string {
   return name.replace(/Ms$/, '').replace(/[A-Z]/g, (c) => ` ${c.toLowerCase()}`);
 }
 
-function Metrics({ metrics }: Pick<CheckPage, 'metrics'>) {
+function Metrics({ metrics }: Pick<CheckViewModel, 'metrics'>) {
   const entries = Object.entries(metrics);
   if (entries.length === 0) return null;
   return (

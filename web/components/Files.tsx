@@ -1,9 +1,9 @@
-import type { FilePage } from '../../src/report/page/data.ts';
+import type { FileViewModel } from '../../src/report/page/data.ts';
 import { formatBytes } from './format.ts';
 import { Scroll } from './Scroll.tsx';
 
 /** Lists a report's raw files. Small text files expand inline. */
-export function Files({ files }: { files: readonly FilePage[] }) {
+export function Files({ files }: { files: readonly FileViewModel[] }) {
   return (
     <ul class="files">
       {files.map((file) => (

@@ -1,9 +1,9 @@
-import type { FramePage } from '../../src/report/page/data.ts';
+import type { FrameViewModel } from '../../src/report/page/data.ts';
 import { Scroll } from './Scroll.tsx';
 import { VerdictMark } from './VerdictMark.tsx';
 
 export interface FramesProps {
-  readonly frames: readonly FramePage[];
+  readonly frames: readonly FrameViewModel[];
   /** Name of the check or lab that the frames belong to. */
   readonly name: string;
   /** Replaces the default caption and hides the segment column, so it should name the segment. */

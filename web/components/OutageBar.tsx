@@ -1,9 +1,9 @@
-import type { OutagePage } from '../../src/report/page/data.ts';
+import type { OutageViewModel } from '../../src/report/page/data.ts';
 import { formatMs } from './format.ts';
 import { px, type Scale } from './scale.ts';
 
 export interface OutageBarProps {
-  readonly outage: OutagePage;
+  readonly outage: OutageViewModel;
   readonly x: Scale;
   readonly top: number;
   readonly right: number;

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { OutagePage, Timeline } from '../../src/report/page/data.ts';
+import type { OutageViewModel, Timeline } from '../../src/report/page/data.ts';
 import { formatMs } from './format.ts';
 import { OutageBar } from './OutageBar.tsx';
 import { Scroll } from './Scroll.tsx';
@@ -99,7 +99,7 @@ export function TimelineView({ timeline, name }: { timeline: Timeline; name: str
 }
 
 /** Shows an outage, its budget, and how the budget is calculated. */
-function OutageSummary({ outage }: { outage: OutagePage }) {
+function OutageSummary({ outage }: { outage: OutageViewModel }) {
   const checkId = outage.check.split(':')[0] ?? '';
   return (
     <span class="outage-summary">

@@ -7,7 +7,7 @@ import type {
   StaticLabInfo,
   TestView,
 } from '../../src/app/live/messages.ts';
-import type { FramePage, Timeline } from '../../src/report/page/data.ts';
+import type { FrameViewModel, Timeline } from '../../src/report/page/data.ts';
 
 /** Client-side state of the selected lab. */
 export interface LabViewState {
@@ -17,7 +17,7 @@ export interface LabViewState {
   readonly timeline?: Timeline;
   readonly log: readonly LogEntry[];
   readonly test?: TestView;
-  readonly packets?: { readonly frames: readonly FramePage[]; readonly isRunning: boolean; readonly file: string };
+  readonly packets?: { readonly frames: readonly FrameViewModel[]; readonly isRunning: boolean; readonly file: string };
   readonly output?: { readonly node: string; readonly text: string };
   readonly file?: FileView;
   /** The latest validation result and the ID of the request that produced it. */

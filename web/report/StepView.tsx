@@ -1,4 +1,4 @@
-import type { CheckPage, LabPage, StepPage } from '../../src/report/page/data.ts';
+import type { CheckViewModel, LabPage, StepViewModel } from '../../src/report/page/data.ts';
 import { CheckRow } from '../components/CheckRow.tsx';
 import { DotPlot } from '../components/DotPlot.tsx';
 import type { CheckFilter } from '../components/FilterBar.tsx';
@@ -19,7 +19,7 @@ export interface StepViewProps {
 }
 
 /** Shows a single timeline directly. For repeated runs, shows an outage plot and collapsible timelines. */
-function Timelines({ step, lab, index }: { step: StepPage } & Pick<StepViewProps, 'lab' | 'index'>) {
+function Timelines({ step, lab, index }: { step: StepViewModel } & Pick<StepViewProps, 'lab' | 'index'>) {
   const [first, ...rest] = step.timelines;
   if (!first) return null;
   if (rest.length === 0) return <TimelineView timeline={first} name={step.title} />;
@@ -49,7 +49,7 @@ export function StepView({ lab, index, filter, route, heading: Heading }: StepVi
   const checks = step.checks.filter((check) => checkMatchesFilter(filter, lab, step.title, check));
   if (checks.length === 0) return null;
   const anchor = toFragment({ lab: lab.name, step: index + 1 });
-  const isCurrent = (check: CheckPage) => route.step === index + 1 && route.check === check.key;
+  const isCurrent = (check: CheckViewModel) => route.step === index + 1 && route.check === check.key;
   const counts = countVerdicts(step.checks);
   return (
     <section class="step" id={anchor} aria-label={step.title}>

@@ -1,8 +1,8 @@
-import type { CheckPage, LabPage } from '../../src/report/page/data.ts';
+import type { CheckViewModel, LabPage } from '../../src/report/page/data.ts';
 import type { CheckFilter } from '../components/FilterBar.tsx';
 
 /** A check matches if it has the selected verdict and contains every search term. */
-export function checkMatchesFilter(filter: CheckFilter, lab: LabPage, step: string, check: CheckPage): boolean {
+export function checkMatchesFilter(filter: CheckFilter, lab: LabPage, step: string, check: CheckViewModel): boolean {
   if (filter.verdict !== undefined && check.verdict !== filter.verdict) return false;
   const terms = getSearchTerms(filter);
   if (terms.length === 0) return true;

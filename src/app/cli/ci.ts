@@ -53,9 +53,9 @@ function createStepLocator(): (report: Report, step: string | undefined) => Anno
   const files = new Map<string, { readonly file: string; readonly lines: ReadonlyMap<string, number> } | undefined>();
   const root = process.env['GITHUB_WORKSPACE'] ?? resolve();
   return (report, step) => {
-    const { file: argument } = report;
-    if (!files.has(argument)) files.set(argument, locateLabFile(argument, root));
-    const labFile = files.get(argument);
+    const { file } = report;
+    if (!files.has(file)) files.set(file, locateLabFile(file, root));
+    const labFile = files.get(file);
     return labFile && { file: labFile.file, line: step === undefined ? 1 : labFile.lines.get(step) };
   };
 }

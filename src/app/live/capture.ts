@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { createRedactingSink } from '../../core/net/pcap.ts';
 import { requireRunningLab } from '../../deploy/observe.ts';
-import type { FramePage } from '../../report/page/data.ts';
+import type { FrameViewModel } from '../../report/page/data.ts';
 import { toFramePage } from '../../report/page/frames.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { type PacketCapture, startPacketCapture } from '../../runtime/fabric/capture.ts';
@@ -40,7 +40,7 @@ export class LiveCapture {
     { segment, filter }: { readonly segment: string; readonly filter: string },
     onPackets: (batch: {
       readonly id: string;
-      readonly frames: readonly FramePage[];
+      readonly frames: readonly FrameViewModel[];
       readonly isRunning: boolean;
     }) => void,
   ): Promise<LiveCapture> {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Failure } from '../../core/errors/failure.ts';
 import type { CheckResult, Event } from '../../core/events.ts';
 import { requireRunningLab } from '../../deploy/observe.ts';
-import type { CheckPage } from '../../report/page/data.ts';
+import type { CheckViewModel } from '../../report/page/data.ts';
 import { writeHtml } from '../../report/page/write.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { testLab } from '../../verify/scenario/test-lab.ts';
@@ -96,7 +96,7 @@ export class LabTest {
   }
 }
 
-function toCheckPage(result: CheckResult, index: number): CheckPage {
+function toCheckPage(result: CheckResult, index: number): CheckViewModel {
   const { id, subject, verdict, expected, actual, ms, metrics } = result;
   return {
     key: String(index),

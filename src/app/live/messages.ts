@@ -1,5 +1,5 @@
 import type { Graph } from '../../report/graph/graph.ts';
-import type { CheckPage, Diagram, FramePage, Timeline } from '../../report/page/data.ts';
+import type { CheckViewModel, Diagram, FrameViewModel, Timeline } from '../../report/page/data.ts';
 
 /** An entry in the list of deployed labs. */
 export interface LabRow {
@@ -87,7 +87,7 @@ export interface TestView {
   readonly isRunning: boolean;
   /** The current step. */
   readonly step: string;
-  readonly checks: readonly CheckPage[];
+  readonly checks: readonly CheckViewModel[];
   /** Absent while the test is running. */
   readonly outcome?: string;
   /** Whether its report can be downloaded. */
@@ -129,7 +129,7 @@ export type PageMessage =
   | {
       readonly type: 'packets';
       readonly lab: string;
-      readonly frames: readonly FramePage[];
+      readonly frames: readonly FrameViewModel[];
       readonly isRunning: boolean;
       readonly file: string;
     }

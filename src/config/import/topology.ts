@@ -95,9 +95,9 @@ class TopologyBuilder {
 
   build(): InferredTopology {
     const { directors, sharedInstances, machines, services } = this.#input;
-    const serverAddresses = services.flatMap(({ config: v }) => [
-      ...v.realServers.map((r) => r.address),
-      ...(v.sorry && !isLoopback(v.sorry.address) ? [v.sorry.address] : []),
+    const serverAddresses = services.flatMap(({ config }) => [
+      ...config.realServers.map((r) => r.address),
+      ...(config.sorry && !isLoopback(config.sorry.address) ? [config.sorry.address] : []),
     ]);
     this.#allocator.reserve([
       ...this.#vips,

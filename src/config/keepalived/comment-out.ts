@@ -76,16 +76,16 @@ function commentOutAfterBrace(line: string, { tokens, location, endLine, block }
 }
 
 /** Returns whether these latin1 lines contain only the statement and its block. */
-function occupiesEntireLines(lines: readonly string[], { tokens: words }: ConfigStatement): boolean {
+function occupiesEntireLines(lines: readonly string[], statement: ConfigStatement): boolean {
   const tokens = lines.flatMap((line) => tokenizeConfigLine(stripConfigComment(line)).tokens);
   const [first] = tokens;
-  if (words[0] === '}') return tokens.length === 1;
+  if (statement.tokens[0] === '}') return tokens.length === 1;
   let depth = 0;
   const earlyClosings = tokens.filter((token, i) => {
     if ('brace' in token) depth += token.brace === '{' ? 1 : -1;
     return 'brace' in token && depth === 0 && i < tokens.length - 1;
   });
   const startsWithKeyword =
-    first !== undefined && 'word' in first && Buffer.from(first.word, 'latin1').toString() === words[0];
+    first !== undefined && 'word' in first && Buffer.from(first.word, 'latin1').toString() === statement.tokens[0];
   return startsWithKeyword && depth === 0 && earlyClosings.length === 0;
 }

@@ -100,7 +100,7 @@ export const labFileSchema = z
     {
       lab: stringSchema(
         'a name of at most 41 lower-case letters, digits and hyphens that begins with a letter',
-        'The lab’s name',
+        "The lab's name",
         () => true,
         /^[a-z][a-z0-9-]{0,40}$/,
       ),
@@ -123,7 +123,7 @@ export const labFileSchema = z
           examples: [{ wan: '10.0.0.0/24', lan: '192.168.100.0/24' }, { lan: { subnet: '10.0.0.0/24', mtu: 9000 } }],
         }),
       nodes: z.record(nodeNameSchema('A node'), nodeSchema, expecting('nodes, each with its kind and addresses')).meta({
-        description: 'The lab’s nodes',
+        description: "The lab's nodes",
         examples: [{ client: { kind: 'client', wan: '10.0.0.48' }, lb: { kind: 'director', wan: '10.0.0.1' } }],
       }),
       services: z

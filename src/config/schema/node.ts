@@ -220,7 +220,7 @@ export const nodeSchema = z
         'Skip automatic service setup (IPVS table, VIPs, sysctls, tunnels) and leave it to your setup script',
       ).optional(),
       setup: pathSchema(
-        'Your shell script; it runs after the node’s addresses are set and before its services start',
+        "Your shell script; it runs after the node's addresses are set and before its services start",
       ).optional(),
       keepalived: pathSchema('Your keepalived.conf, used unchanged in place of the generated one').optional(),
       files: z

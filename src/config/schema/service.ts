@@ -142,11 +142,11 @@ const healthSchema = z
         '60m',
       ).optional(),
       interval: durationSchema('Interval between checks of a real server (delay_loop)', '10ms', '60m'),
-      port: integerSchema('Port to check (default: the real server’s)', 1, 65535).optional(),
+      port: integerSchema("Port to check (default: the real server's)", 1, 65535).optional(),
       retry: integerSchema('Retries before the server counts as down (default 1)', 0, 100).optional(),
       retry_delay: durationSchema('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
       warmup: durationSchema(
-        'The first check after a start waits at random, at most this long (warmup, default: `interval`)',
+        'Maximum random delay before the first check after startup (warmup, default: `interval`)',
         '0s',
         '60m',
       ).optional(),
@@ -275,7 +275,7 @@ export const serviceSchema = z
       mode: enumSchema('Forwarding mode', MODES),
       tunnel: tunnelSchema.optional(),
       scheduler: enumSchema('Scheduler of the service (default rr)', SCHEDULERS).optional(),
-      hash: enumSchema('For sh and mh: what is hashed in addition to the client’s address (sh-port, mh-port)', [
+      hash: enumSchema("For sh and mh: what is hashed in addition to the client's address (sh-port, mh-port)", [
         'port',
       ]).optional(),
       fallback: booleanSchema(

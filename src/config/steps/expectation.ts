@@ -77,14 +77,14 @@ export const expectationSchema = z
       interval: durationSchema('Polling interval (default 50ms)', '10ms', '60m').optional(),
       for: durationSchema('How long the condition must keep holding', ...WAIT_RANGE).optional(),
     },
-    expecting(`what must hold: one of ${EXPECTATION_KINDS.join(', ')}, with within, interval, for`),
+    expecting(`an expectation: one of ${EXPECTATION_KINDS.join(', ')}, optionally with "within", "interval" or "for"`),
   )
   .refine((e) => EXPECTATION_KINDS.filter((k) => e[k] !== undefined).length === 1, {
     error: `expected exactly one of ${EXPECTATION_KINDS.join(', ')}`,
   })
   .meta({
     description:
-      'An expectation: one of `master`, `responds`, `unreachable`, `weight`, `run`, `output`, with its times',
+      'An expectation: one of `master`, `responds`, `unreachable`, `weight`, `run`, `output`, with optional timing',
   });
 
 type RawExpectation = z.infer<typeof expectationSchema>;

@@ -64,7 +64,7 @@ const shape = z
           })
           .meta({
             description:
-              'Outage budget (default: derived from the configuration’s timers), or `until-healed`: the outage lasts until the fault is healed (default for the only real server)',
+              'Outage budget (default: derived from the configured timers), or `until-healed` if the outage continues until the fault is healed (default for a fault on the only real server)',
           })
           .optional(),
         clients: oneOrMore(

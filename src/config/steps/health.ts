@@ -18,7 +18,7 @@ const shape = z
   )
   .meta({
     description:
-      'Stops a real server’s program: the health check must remove the server within its budget, and add it again',
+      "Stops a real server's program: the health check must remove the server within its budget, and add it again",
   });
 
 function resolve(

@@ -55,7 +55,7 @@ const FAILURE_MESSAGES = {
   'no-repository': (facts: { folder: string; output: string }) =>
     usageError(
       `${facts.folder} is not a git repository: ${facts.output}`,
-      'name the repository of the program with --repo',
+      "specify the program's repository with --repo",
     ),
   'uncommitted-changes': (facts: { folder: string; files: readonly string[] }) =>
     usageError(

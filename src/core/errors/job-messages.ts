@@ -20,8 +20,8 @@ export const JOB_FAILURE_MESSAGES = {
     ),
   'unknown-task-action': (facts: { given: string; taskTypes: readonly string[] }) =>
     usageError(
-      `unknown task type "${facts.given}"${didYouMean(facts.given, facts.taskTypes)}`,
-      `task types: ${facts.taskTypes.join(', ')}`,
+      `unknown action "${facts.given}"${didYouMean(facts.given, facts.taskTypes)}`,
+      `valid actions: ${facts.taskTypes.join(', ')}`,
     ),
   'no-task-index': (facts: { names: readonly string[] }) =>
     usageError(

@@ -1,7 +1,7 @@
 import stringWidth from 'fast-string-width';
 import { escapeToSingleLine } from './escape.ts';
 
-/** Pads text with blanks, or `fill`, to a width in terminal columns. */
+/** Pads text with spaces, or `fill`, to a width in terminal columns. */
 export function padToWidth(text: string, width: number, fill = ' '): string {
   return text + fill.repeat(Math.max(0, width - stringWidth(text)));
 }

@@ -49,8 +49,8 @@ export function getImageWithKernel(
   builds?: CustomBuilds,
 ): Image {
   const image = target.image(builds);
-  const { image: withKernel } = kernels[name];
-  return withKernel ? insertBelowCustomFiles(image, (parent) => withKernel(parent, builds)) : image;
+  const { image: addKernelLayer } = kernels[name];
+  return addKernelLayer ? insertBelowCustomFiles(image, (parent) => addKernelLayer(parent, builds)) : image;
 }
 
 /**

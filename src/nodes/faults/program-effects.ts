@@ -23,21 +23,21 @@ export function getProgramAdvertEffect(
   fault: Fault,
   effect: { readonly direct: AdvertEffect; readonly dataPlane: AdvertEffect },
 ): AdvertEffect {
-  const { program: name } = fault;
-  if (name === undefined || name === KEEPALIVED || name === KERNEL_PROGRAM) return effect.direct;
+  const { program } = fault;
+  if (program === undefined || program === KEEPALIVED || program === KERNEL_PROGRAM) return effect.direct;
   const dataPlane = getTargetedDataPlane(lab, fault);
   if (!dataPlane) return 'continue';
   return dataPlane.detection ? effect.dataPlane : 'stop';
 }
 
-export function describeFaultTarget({ node, program: name }: Fault): string {
-  if (name === undefined) return node;
-  return name === KERNEL_PROGRAM ? `the kernel of ${node}` : `${name} on ${node}`;
+export function describeFaultTarget({ node, program }: Fault): string {
+  if (program === undefined) return node;
+  return program === KERNEL_PROGRAM ? `the kernel of ${node}` : `${program} on ${node}`;
 }
 
 /** Returns whether a fault targets a whole node, not only a program on it. */
-export function targetsEntireNode({ program: name }: Fault): boolean {
-  return name === undefined || name === KERNEL_PROGRAM;
+export function targetsEntireNode({ program }: Fault): boolean {
+  return program === undefined || program === KERNEL_PROGRAM;
 }
 
 /**

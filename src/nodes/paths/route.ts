@@ -156,10 +156,11 @@ function findNextHop(lab: Lab, state: RoutingState, current: LabNode, to: string
       ? `${node.name} is the remote end of the tunnel`
       : `${node.name} answers ${resolution} for ${address}`;
   if (connectedLink) return { node, link, address, reason: `${to} is directly connected; ${delivery}` };
+  const routeLabel = route?.to === 'default' ? 'the default route' : `the route to ${route?.to}`;
   const reason =
     route?.via === undefined
-      ? `the route to ${route?.to} uses ${link.name}; ${delivery}`
-      : `the route to ${route.to} is via ${address}; ${delivery}`;
+      ? `${routeLabel} uses ${link.name}; ${delivery}`
+      : `${routeLabel} goes via ${address}; ${delivery}`;
   return { node, link, address, reason };
 }
 

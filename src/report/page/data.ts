@@ -29,10 +29,10 @@ export interface LabPage {
   readonly software: readonly string[];
   readonly earlierAttempts: readonly string[];
   readonly unrevertedChanges: readonly string[];
-  readonly steps: readonly StepPage[];
+  readonly steps: readonly StepViewModel[];
   readonly diagram?: Diagram;
-  readonly tables: readonly TablePage[];
-  readonly files: readonly FilePage[];
+  readonly tables: readonly TableViewModel[];
+  readonly files: readonly FileViewModel[];
 }
 
 /** The kernel and driver that a node used. */
@@ -45,14 +45,14 @@ interface NodeEnvironment {
 }
 
 /** A scenario step and its checks, in result order. */
-export interface StepPage {
+export interface StepViewModel {
   readonly title: string;
-  readonly checks: readonly CheckPage[];
+  readonly checks: readonly CheckViewModel[];
   /** One timeline per fault injection. */
   readonly timelines: readonly Timeline[];
 }
 
-export interface CheckPage {
+export interface CheckViewModel {
   /** Identifies the check in deep links. Unique within the step. */
   readonly key: string;
   readonly id: string;
@@ -60,21 +60,21 @@ export interface CheckPage {
   readonly verdict: Verdict;
   readonly expected: string;
   readonly actual: string;
-  readonly evidence: readonly EvidencePage[];
+  readonly evidence: readonly EvidenceViewModel[];
   readonly durationMs: number;
   readonly metrics: Readonly<Record<string, number>>;
-  readonly frames: readonly FramePage[];
+  readonly frames: readonly FrameViewModel[];
 }
 
 /** An evidence file of a check. `href` is relative to the page, and absent if the file is missing. */
-export interface EvidencePage {
+export interface EvidenceViewModel {
   readonly name: string;
   readonly detail: string;
   readonly href?: string;
 }
 
 /** A decoded frame that a verdict is based on. */
-export interface FramePage {
+export interface FrameViewModel {
   /** Milliseconds after the first frame of the check. */
   readonly offsetMs: number;
   readonly segment: string;
@@ -104,7 +104,7 @@ export interface Timeline {
   readonly probes: readonly ProbeLine[];
   readonly markers: readonly TimelineMarker[];
   readonly lanes: readonly LaneData[];
-  readonly outages: readonly OutagePage[];
+  readonly outages: readonly OutageViewModel[];
 }
 
 /** The probe samples of one client. */
@@ -144,7 +144,7 @@ export interface LaneData {
 }
 
 /** An outage and its budget. */
-export interface OutagePage {
+export interface OutageViewModel {
   /** Key of the check that evaluated the outage. */
   readonly check: string;
   readonly subject: string;
@@ -160,7 +160,7 @@ export interface OutagePage {
 }
 
 /** The latest snapshot of a director's service table. */
-export interface TablePage {
+export interface TableViewModel {
   readonly node: string;
   readonly file: string;
   readonly services: readonly {
@@ -170,7 +170,7 @@ export interface TablePage {
   }[];
 }
 
-export interface FilePage {
+export interface FileViewModel {
   readonly name: string;
   readonly href: string;
   readonly bytes: number;

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
-import type { EvidencePage, FilePage, TablePage } from './data.ts';
+import type { EvidenceViewModel, FileViewModel, TableViewModel } from './data.ts';
 import { SAVED_TABLE_SCHEMA } from './schemas.ts';
 
 /** File types that can be embedded in the page. */
@@ -14,7 +14,7 @@ const NEVER_EMBEDDED = new Set(['results.json', 'lab.json', 'junit.xml', 'report
 /**
  * Lists the files in a report folder and embeds small text files. `prefix` is the folder's path relative to the page.
  */
-export function listReportFiles(folder: string, prefix: string, maxEmbeddedBytes: number): readonly FilePage[] {
+export function listReportFiles(folder: string, prefix: string, maxEmbeddedBytes: number): readonly FileViewModel[] {
   if (!existsSync(folder)) return []; // the evidence was not saved
   return readdirSync(folder, { withFileTypes: true })
     .filter((entry) => entry.isFile() && entry.name !== 'report.html')
@@ -40,15 +40,15 @@ export function toRelativeHref(prefix: string, name: string): string {
 }
 
 /** Parses an evidence reference of the form `FILE` or `FILE (detail)`. */
-export function parseEvidenceReference(text: string, files: ReadonlyMap<string, FilePage>): EvidencePage {
+export function parseEvidenceReference(text: string, files: ReadonlyMap<string, FileViewModel>): EvidenceViewModel {
   const [, name = text, detail = ''] = /^(\S+)(?: \((.*)\))?$/s.exec(text) ?? [];
   const file = files.get(name);
   return { name, detail, ...(file ? { href: file.href } : {}) };
 }
 
 /** Reads the service tables saved in a report folder. */
-export function readReportTables(folder: string, files: readonly FilePage[]): readonly TablePage[] {
-  return files.flatMap(({ name }): TablePage[] => {
+export function readReportTables(folder: string, files: readonly FileViewModel[]): readonly TableViewModel[] {
+  return files.flatMap(({ name }): TableViewModel[] => {
     const [, node] = /^table-(.+)\.json$/.exec(name) ?? [];
     const table =
       node === undefined

@@ -3,7 +3,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { describeMacOwner } from '../../core/model/lookup.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { IpPacket, Packet, TcpPacket } from '../../core/net/packet.ts';
-import type { FramePage } from './data.ts';
+import type { FrameViewModel } from './data.ts';
 import { getFrameKey } from './packets.ts';
 
 /** Decodes the frames that a check refers to, skipping any that were not captured. */
@@ -11,7 +11,7 @@ export function decodeReferencedFrames(
   lab: Pick<Lab, 'nodes' | 'vrrp'>,
   refs: readonly FrameRef[],
   packets: ReadonlyMap<string, Packet>,
-): readonly FramePage[] {
+): readonly FrameViewModel[] {
   const found = refs.flatMap((ref) => {
     const packet = packets.get(getFrameKey(ref));
     return packet ? [{ packet, isUnexpected: ref.unexpected === true }] : [];
@@ -28,7 +28,7 @@ export function toFramePage(
   lab: Pick<Lab, 'nodes' | 'vrrp'>,
   packet: Packet,
   { originUs, isUnexpected = false }: { readonly originUs: number; readonly isUnexpected?: boolean },
-): FramePage {
+): FrameViewModel {
   return {
     offsetMs: (packet.timeUs - originUs) / 1000,
     segment: packet.segment,
@@ -58,7 +58,7 @@ function describeClientOption(packet: Packet): { client?: string } {
     : {};
 }
 
-type PacketSummary = Pick<FramePage, 'protocol' | 'src' | 'dst' | 'info'>;
+type PacketSummary = Pick<FrameViewModel, 'protocol' | 'src' | 'dst' | 'info'>;
 
 function summarizePacket(packet: Packet): PacketSummary {
   const vlan = packet.vlan === undefined ? '' : `VLAN ${packet.vlan} `;

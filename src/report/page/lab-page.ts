@@ -7,7 +7,7 @@ import { describeRunHistory } from '../../verify/results/history.ts';
 import type { Report, RunHistory } from '../../verify/results/report-types.ts';
 import { SAVED_LAB_FILE } from '../../verify/results/saved-lab.ts';
 import { type ProbeSample, parseProbeSample } from '../../verify/scenario/outage.ts';
-import type { CheckPage, LabPage, StepPage } from './data.ts';
+import type { CheckViewModel, LabPage, StepViewModel } from './data.ts';
 import { buildDiagram } from './diagram.ts';
 import { listReportFiles, parseEvidenceReference, readReportTables } from './files.ts';
 import { decodeReferencedFrames } from './frames.ts';
@@ -47,7 +47,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     ? parseHealthChanges(lab, (node) => parseFileIfExists(join(folder, `log-${node}.txt`), (text) => text) ?? '')
     : [];
   const observations = { announcements: packets.announcements, health };
-  const toCheckPage = ({ key, result }: KeyedResult): CheckPage => ({
+  const toCheckPage = ({ key, result }: KeyedResult): CheckViewModel => ({
     key,
     id: result.id,
     subject: result.subject,
@@ -74,7 +74,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     earlierAttempts: report.retryReasons,
     unrevertedChanges: report.cleanupFailures,
     steps: steps.map(
-      ({ title, checks, runs }): StepPage => ({
+      ({ title, checks, runs }): StepViewModel => ({
         title,
         checks: checks.map(toCheckPage),
         timelines: runs.flatMap((run) => buildTimeline(lab, run, events, observations, limits.maxSamples) ?? []),

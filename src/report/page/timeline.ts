@@ -6,7 +6,7 @@ import { findMasterIntervals, SCHEDULING_MARGIN_MS } from '../../verify/checks/a
 import { findAddressAnnouncements } from '../../verify/checks/takeover.ts';
 import { isAdvertForInstance, isAdvertSentBy } from '../../verify/checks/vrrp-sender.ts';
 import type { ProbeSample } from '../../verify/scenario/outage.ts';
-import type { LaneData, OutagePage, ProbeLine, Timeline, TimelineMarker } from './data.ts';
+import type { LaneData, OutageViewModel, ProbeLine, Timeline, TimelineMarker } from './data.ts';
 import { buildHealthLanes, type HealthChange } from './health-lanes.ts';
 import type { CaptureTimeRange } from './packets.ts';
 import { packSamples } from './samples.ts';
@@ -140,7 +140,7 @@ function toOutagePage(
   key: string,
   { subject, verdict, expected, metrics, evidence }: CheckResult,
   toTimelineMs: (timeUs: number) => number,
-): OutagePage | undefined {
+): OutageViewModel | undefined {
   const { outageMs, budgetMs } = metrics ?? {};
   const probe = probes.find((p) => evidence.some((e) => e.startsWith(p.name)));
   if (outageMs === undefined || !probe) return undefined;

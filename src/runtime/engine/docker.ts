@@ -248,8 +248,8 @@ class DockerEngine implements Engine {
 
   async getMemoryBytes(id: string): Promise<number> {
     const stats = await this.#call(() => this.#docker.getContainer(id).stats({ stream: false, 'one-shot': true }), id);
-    const { usage = 0, stats: parts } = stats.memory_stats as { usage?: number; stats?: Record<string, number> };
-    return usage - (parts?.['total_inactive_file'] ?? parts?.['inactive_file'] ?? 0);
+    const { usage = 0, stats: breakdown } = stats.memory_stats as { usage?: number; stats?: Record<string, number> };
+    return usage - (breakdown?.['total_inactive_file'] ?? breakdown?.['inactive_file'] ?? 0);
   }
 
   listCommands(id: string): Promise<readonly (readonly string[])[]> {

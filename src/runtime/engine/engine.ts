@@ -31,7 +31,7 @@ export interface Container {
   readonly createdAtSeconds: number;
 }
 
-/** The lane (see `ExecOptions.lane`) for commands that do not modify the lab. */
+/** Name of the in-container command server (`ExecOptions.lane`) shared by commands that do not modify the lab. */
 export const READ_ONLY_LANE = 'read-only';
 
 export interface ExecOptions {

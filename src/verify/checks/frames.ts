@@ -12,9 +12,13 @@ export function selectEvidenceFrames(
   observed: readonly FrameLocation[],
   wrong: readonly FrameLocation[] = [],
 ): readonly FrameRef[] {
-  const bad = new Set(wrong);
-  const selected = [...bad, ...observed.filter((p) => !bad.has(p))].slice(0, MAX_FRAMES);
+  const wrongFrames = new Set(wrong);
+  const selected = [...wrongFrames, ...observed.filter((p) => !wrongFrames.has(p))].slice(0, MAX_FRAMES);
   return selected
-    .map((p) => ({ segment: p.segment, timeUs: p.timeUs, ...(bad.has(p) ? { unexpected: true as const } : {}) }))
+    .map((p) => ({
+      segment: p.segment,
+      timeUs: p.timeUs,
+      ...(wrongFrames.has(p) ? { unexpected: true as const } : {}),
+    }))
     .sort((a, b) => a.timeUs - b.timeUs);
 }

@@ -112,8 +112,8 @@ export function buildNetworkErrorChecks(
           const { packets, requests } = await (batchNumber === 1 ? traffic() : sendAgain());
           const retransmissions = findRetransmissions(packets.filter((p) => !isDirectorTraffic(lab, p)));
           const descriptions = retransmissions.map(
-            ({ packet: p }) =>
-              `${describeEndpoints(p)} retransmitted by ${testbed.describeMac(p.srcMac)} on ${p.segment}`,
+            ({ packet }) =>
+              `${describeEndpoints(packet)} retransmitted by ${testbed.describeMac(packet.srcMac)} on ${packet.segment}`,
           );
           const ok = descriptions.length === 0 && packets.length > 0;
           tallies.push(descriptions.length > 0 ? formatTally(descriptions) : `none in ${packets.length} packets`);

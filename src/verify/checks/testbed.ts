@@ -51,8 +51,8 @@ export class Testbed extends LabExecutor {
   readonly #tables = new Map<string, CachedTable>();
   readonly #passedObservations = new Map<string, { readonly expiresAtMs: number; readonly observation: Observation }>();
   /**
-   * When the current sequence of contract steps began (`performance.now()`). Contracts do not change the lab. Infinity
-   * during any other step.
+   * When the current sequence of `contract` steps began (`performance.now()`). These steps verify forwarding and leave
+   * the lab unchanged. Infinity during any other step.
    */
   #unchangedSinceMs = Number.POSITIVE_INFINITY;
 

@@ -146,6 +146,7 @@ export async function sendBatch(
  * the captures, this is enough to re-evaluate the batch offline.
  */
 export interface BatchMetadata {
+  /** How the batch was sent, such as "directly". */
   readonly words: string;
   readonly from: number;
   readonly to: number;
@@ -177,13 +178,13 @@ export function dropEarlierConnections(packets: readonly Packet[]): readonly Pac
 export function buildTraffic(
   lab: Lab,
   service: Service,
-  { words, directors }: BatchMetadata,
+  { words: description, directors }: BatchMetadata,
   { output, packets }: { readonly output: string; readonly packets: readonly Packet[] },
 ): Omit<Traffic, 'evidence'> {
   const requests = resolveRequests(lab, service, output, packets);
   return {
     requests,
-    batches: [{ description: words, requests }],
+    batches: [{ description, requests }],
     packets: dropEarlierConnections(packets),
     directors: directors.map((name) => getNode(lab, name)),
     client: getPrimaryClient(lab, service),

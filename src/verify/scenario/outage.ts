@@ -17,6 +17,7 @@ export interface ProbeSample {
   /** How late it started relative to the probe's schedule. */
   readonly lag: number;
   readonly ok: boolean;
+  /** The reason for a failure. */
   readonly why?: string;
   readonly server?: string;
 }

@@ -95,9 +95,9 @@ export async function runInspect(name: string, options: { json?: boolean }): Pro
   if (options.json) printJson(view);
   else {
     print(`${escapeToSingleLine(`${view.name}  ${view.source}`)}`);
-    if (view.lockedBy !== undefined) print(escapeToSingleLine(`being brought up by ${view.lockedBy}`));
+    if (view.lockedBy !== undefined) print(escapeToSingleLine(`being started by ${view.lockedBy}`));
     if (view.activeChanges.length > 0)
-      print(escapeToSingleLine(`active: ${view.activeChanges.join(', ')} (\`lab heal ${view.name}\` undoes it)`));
+      print(escapeToSingleLine(`active: ${view.activeChanges.join(', ')} (undo with \`lab heal ${view.name}\`)`));
     for (const { problem, fix } of view.broken)
       print(`BROKEN: ${escapeToSingleLine(problem)}\n        ${escapeToSingleLine(fix)}`);
     print(

@@ -71,9 +71,11 @@ function formatMeasurement(
   },
   measured: readonly MetricDistribution[],
 ): string {
-  const rows = measured.map(({ name, unit, distribution: d }) => [
+  const rows = measured.map(({ name, unit, distribution }) => [
     name,
-    ...[d.min, d.median, d.p95, d.max].map((v) => (unit === 'ms' ? formatMs(v) : `${Math.round(v)} %`)),
+    ...[distribution.min, distribution.median, distribution.p95, distribution.max].map((v) =>
+      unit === 'ms' ? formatMs(v) : `${Math.round(v)} %`,
+    ),
     name === 'outage' && summary.budgetMs !== undefined ? formatMs(summary.budgetMs) : '',
   ]);
   const outage = measured.find((m) => m.name === 'outage');
@@ -83,7 +85,7 @@ function formatMeasurement(
   return [
     `${summary.lab}, ${summary.fault}, ${pluralize(runs, 'run')}, as observed by ${observers} of ${summary.service}`,
     formatColumns([['', 'min', 'median', 'p95', 'max', 'budget'], ...rows]),
-    `each ± ${formatMs(summary.uncertaintyMs)} (a connection every ${Probe.defaultIntervalMs} ms, plus the longest delay of the probe itself)`,
+    `accuracy ± ${formatMs(summary.uncertaintyMs)} (${Probe.defaultIntervalMs} ms probe interval plus the probe's longest delay)`,
     ...(outage ? ['', 'outage', ...formatHistogram(outage.distribution)] : []),
   ].join('\n');
 }

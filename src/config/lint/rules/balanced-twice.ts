@@ -12,7 +12,7 @@ export const balancedTwiceRule: LintRule = {
   id: 'balanced-twice',
   title: 'a backup director that is also a real server and balances packets again',
   reason:
-    'In DR and TUN a packet arrives at a real server with the VIP in it. A director has the same service in its table, and balances the packet once more while it is backup: it may go back to the master, and again, until its hop limit ends it (ipvs-sysctl.rst, backup_only). *Evidence:* lab dr-localnode with a keepalived.conf that does nothing about it: `dr.localnode` shows a connection that goes to and fro 60 times.',
+    'In DR and TUN modes, packets reach a real server still addressed to the VIP. A backup director has the same service in its table, so it balances them a second time. A packet can bounce between master and backup until its hop limit expires (ipvs-sysctl.rst, backup_only). *Evidence:* in lab dr-localnode with a keepalived.conf that does not prevent this, `dr.localnode` shows a connection bouncing 60 times.',
   fix: 'Run the sync daemon and use a `notify` script to set /proc/sys/net/ipv4/vs/backup_only to 1 on backups and 0 on the master, as the generated configuration does. Alternatively, balance on a firewall mark that is not applied to packets from the other director.',
   find: ({ lab, configs }) =>
     [...configs].flatMap(([name, conf]) => {

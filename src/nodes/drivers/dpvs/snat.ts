@@ -142,7 +142,7 @@ export function findConflictingSnatRules(rules: readonly SnatRule[], node: LabNo
       .filter((o) => isKeepalivedSnatRule(o) || isKeepalivedSnatRule(rule))
       .find((o) => buildMatches(node, o).some((m) => texts.includes(formatMatchOption(m))));
     if (!earlier || serializeAction(earlier) === serializeAction(rule)) return [];
-    const reason = `rule "${earlier.name}" matches the same packets, and keepalived configures each match only once; give both rules the same to, health, quorum, alpha and omega, or match different packets`;
+    const reason = `rule "${earlier.name}" matches the same packets, and keepalived configures each match only once; give both rules the same "to", "health", "quorum", "alpha" and "omega" settings, or match different packets`;
     return [{ path: ['snat', rule.name], reason }];
   });
 }
