@@ -169,7 +169,7 @@ describe('lab up concurrent with other commands', () => {
     trigger.close();
     expect([code, stderr]).toEqual([
       3,
-      expect.stringContaining(`lab: ${NAME} was taken down while it was being brought up`),
+      expect.stringContaining(`lab: ${NAME} was taken down while it was being started`),
     ]);
     expect((await down)?.code).toBe(0);
     expect(await listLabContainerNames(NAME)).toEqual([]);

@@ -16,9 +16,6 @@ import {
   upgradeReport,
 } from '../../../src/core/deprecations.ts';
 import { readReports } from '../../../src/report/read.ts';
-import { print, printError, printJson } from '../../../src/report/terminal/print.ts';
-
-vi.mock('../../../src/report/terminal/print.ts');
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-deprecations-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -40,11 +37,18 @@ function parseLab(value: unknown) {
   return source.value;
 }
 
-async function runCli(...args: string[]) {
-  vi.clearAllMocks();
-  const code = await main(args);
-  return { code, stdout: vi.mocked(print).mock.calls.join('\n'), stderr: vi.mocked(printError).mock.calls.join('\n') };
+async function captureOutput(action: () => Promise<unknown>) {
+  const spies = [process.stdout, process.stderr].map((stream) => vi.spyOn(stream, 'write').mockReturnValue(true));
+  try {
+    const code = await action();
+    const [stdout = '', stderr = ''] = spies.map((spy) => spy.mock.calls.join('').trimEnd());
+    return { code, stdout, stderr };
+  } finally {
+    for (const spy of spies) spy.mockRestore();
+  }
 }
+
+const runCli = (...args: string[]) => captureOutput(() => main(args));
 
 interface JsonSchema {
   readonly properties?: Record<string, JsonSchema>;
@@ -140,14 +144,14 @@ describe('deprecated arguments', () => {
   });
 
   it('selects steps by an old check ID', async () => {
-    const { stderr } = await runCli('test', 'dr-one-arm', '--on', 'array', '--grep', 'wire\\.twice');
+    const { stdout, stderr } = await runCli('test', 'dr-one-arm', '--on', 'array', '--grep', 'wire\\.twice');
     expect(stderr).toContain('"wire.twice" is deprecated');
-    expect(vi.mocked(printJson).mock.lastCall?.[0]).toHaveProperty('tasks.length', 1);
+    expect(JSON.parse(stdout)).toHaveProperty('tasks.length', 1);
   });
 
   it('warns about the library option `start`, and rejects it next to its replacement', async () => {
-    await expect(Lab.running('not-running', { start: 1 })).rejects.toThrow();
-    expect(printError).toHaveBeenCalledWith(`warning: ${describeDeprecation('start', 'startTimeoutMs')}`);
+    const { stderr } = await captureOutput(() => expect(Lab.running('not-running', { start: 1 })).rejects.toThrow());
+    expect(stderr).toBe(`warning: ${describeDeprecation('start', 'startTimeoutMs')}`);
     await expect(Lab.running('not-running', { start: 1, startTimeoutMs: 1 })).rejects.toThrow('deprecated alias');
   });
 });
