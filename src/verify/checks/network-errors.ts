@@ -35,6 +35,9 @@ const ICMP_ERROR_NAMES: Readonly<Record<4 | 6, Readonly<Record<number, string>>>
   6: { 1: 'unreachable', 2: 'packet too big', 3: 'time exceeded', 4: 'parameter problem', 137: 'redirect' },
 };
 
+/** ICMP codes for network unreachable, host unreachable and administratively prohibited (RFC 1812, section 5.2.7.1). */
+const NO_ROUTE_CODES = [0, 1, 13];
+
 /** The captured packets and request results of one batch. */
 interface CapturedBatch {
   readonly packets: readonly Packet[];
@@ -47,8 +50,8 @@ interface BatchSource {
   /** Sends another batch. */
   readonly sendAgain: () => Promise<CapturedBatch>;
   /**
-   * Redirects are counted from this time rather than from the start of the batch. Linux backs off (20 ms, 40 ms, 80 ms,
-   * ...) and stops after nine, so earlier requests may have used them all up (ip_rt_send_redirect in net/ipv4/route.c).
+   * Routing errors are counted from this time rather than from the start of the batch. Linux rate-limits them, so
+   * earlier requests may have used them all up (ip_rt_send_redirect and ip_error in net/ipv4/route.c).
    */
   readonly startUs?: number;
 }
@@ -64,7 +67,7 @@ interface BatchSource {
 export function buildNetworkErrorChecks(
   lab: Lab,
   subject: string,
-  { traffic, sendAgain, startUs: redirectsSinceUs }: BatchSource,
+  { traffic, sendAgain, startUs }: BatchSource,
 ): readonly CheckSpec[] {
   const common = { subject, timeoutMs: 0, intervalMs: 0 };
   const overSctp = lab.services.some((s) => s.name === subject && s.protocol === 'sctp');
@@ -78,9 +81,7 @@ export function buildNetworkErrorChecks(
       observe: async (testbed) => {
         const { packets } = await traffic();
         const earlier =
-          redirectsSinceUs === undefined
-            ? []
-            : findEarlierRedirects(await testbed.packetsSince(redirectsSinceUs), packets);
+          startUs === undefined ? [] : findEarlierRoutingErrors(await testbed.packetsSince(startUs), packets);
         const errors = findErrorPackets(testbed, subject, [...earlier, ...packets]);
         return {
           ok: errors.length === 0 && packets.length > 0,
@@ -143,11 +144,14 @@ export function buildNetworkErrorChecks(
   ];
 }
 
-/** Returns the redirects captured outside the batch. */
-function findEarlierRedirects(all: readonly Packet[], batch: readonly Packet[]): readonly Packet[] {
-  return all.filter(
-    (p) => p.kind === 'icmp' && ICMP_ERROR_NAMES[p.family][p.type] === 'redirect' && !batch.includes(p),
-  );
+/** Returns the redirects and "no route" errors captured outside the batch. */
+function findEarlierRoutingErrors(all: readonly Packet[], batch: readonly Packet[]): readonly Packet[] {
+  return all.filter((p) => p.kind === 'icmp' && isRoutingError(p) && !batch.includes(p));
+}
+
+function isRoutingError({ family, type, code }: IcmpPacket): boolean {
+  const name = ICMP_ERROR_NAMES[family][type];
+  return name === 'redirect' || (family === 4 && name === 'unreachable' && NO_ROUTE_CODES.includes(code));
 }
 
 interface ErrorPacket {
