@@ -21,7 +21,7 @@ scenario:
   - run:
       on: lb
       command: ipvsadm -E -u 10.0.0.100:6000 -s rr -o && ipvsadm -Z && ipvsadm -ln
-      title: DPVS takes one-packet scheduling, and lists it
+      title: DPVS accepts and lists one-packet scheduling
       matches: '^UDP  10\.0\.0\.100:6000 rr ops'
   - run:
       on: client
@@ -40,7 +40,7 @@ scenario:
         && ipvsadm -a -u 10.0.0.100:6000 -r 192.168.100.2:6000 -b -w 1
         && ipvsadm -a -u 10.0.0.100:6000 -r 192.168.100.3:6000 -b -w 1
         && ipvsadm --add-laddr -z 192.168.100.200 -u 10.0.0.100:6000 -F dpdk0
-      title: the service is made anew, without it
+      title: the service is recreated without one-packet scheduling
   - run:
       on: client
       command: request -u -n 4 10.0.0.100 6000 | grep -c '"status":200'

@@ -47,7 +47,7 @@ scenario:
   - fault: kill:lb1/dpvs
   - fault: hang:lb1/dpvs
   # OSPF does not monitor DPVS, so the route remains unless something withdraws it
-  - run: { on: lb1, command: svc stop dpvs-setup; svc stop dpvs, title: DPVS ends on lb1 while nothing looks after it }
+  - run: { on: lb1, command: svc stop dpvs-setup; svc stop dpvs, title: DPVS exits on lb1 while nothing monitors it }
   - run:
       on: client
       command: seq 40 | xargs -P 40 -I @ curl -s -m 2 http://123.1.2.3/?@ | grep -c asked

@@ -50,9 +50,9 @@ scenario:
   - run:
       on: c2
       command: sh /root/vs.sh stop
-      title: the script takes the service away
+      title: the script removes the service
   - check: { output: { on: c2, command: ipvsadm -Ln, file: ipvsadm-Ln-stopped.txt } }
   - run:
       on: c2
       command: sh /root/vs.sh start
-      title: the script brings the service back
+      title: the script restores the service

@@ -33,7 +33,7 @@ scenario:
   - run:
       on: lb
       command: dpip route show
-      title: DPVS gives packets to this address to the kernel
+      title: DPVS passes packets for this address to the kernel
       matches: ^inet 192\.168\.100\.28/32 .* dev dpdk0 .* scope kni_host
   - run:
       on: client

@@ -18,4 +18,4 @@ scenario:
       during:
         - run: { on: client, command: curl -s -m 1 10.20.0.100:81, matches: rs1, within: 10s, title: the service on port 81 is there }
       healed:
-        - run: { on: client, command: curl -s -m 1 10.20.0.100:81, exit_code: 7, within: 10s, title: and gone again }
+        - run: { on: client, command: curl -s -m 1 10.20.0.100:81, exit_code: 7, within: 10s, title: the service on port 81 is removed }

@@ -69,7 +69,7 @@ scenario:
       title: the hook has removed the WAN address, and no service has it any more
       matches: ^0\n0$
       exit_code: 1
-  - run: { on: host1, command: curl -s -m 1 203.0.113.80, title: hosts inside reach nobody outside, exit_code: 28 }
+  - run: { on: host1, command: curl -s -m 1 203.0.113.80, title: inside hosts cannot reach the outside, exit_code: 28 }
   - run: { on: lb, command: rm /run/aside /run/quorum, title: the checks succeed again }
   - run:
       on: lb

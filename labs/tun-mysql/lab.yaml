@@ -67,7 +67,7 @@ scenario:
   - run:
       on: client
       command: for i in 1 2 3; do mariadb -h 172.17.42.200 -N -e 'select @@report_host'; done | sort -u | wc -l
-      title: a client keeps to one of the databases
+      title: a client stays on one database
       matches: ^1$
   - fault: { inject: 'kill:director1', flow: breaks }
   - fault: stop:director1/keepalived

@@ -29,14 +29,14 @@ vrrp:
 scenario:
   - contract: web
   - run: { on: lb1, command: ip route show 10.98.0.0/24, matches: via 10.21.0.254, within: 5s, title: the master has the route that moves with the VIP }
-  - run: { on: lb1, command: ip rule show, matches: from 10.21.0.100 lookup 98, within: 5s, title: and the rule }
-  - run: { on: lb2, command: "! ip route show | grep 10.98.0.0 && ! ip rule show | grep 10.21.0.100", within: 5s, title: the backup has neither }
+  - run: { on: lb1, command: ip rule show, matches: from 10.21.0.100 lookup 98, within: 5s, title: the master has the routing rule }
+  - run: { on: lb2, command: "! ip route show | grep 10.98.0.0 && ! ip rule show | grep 10.21.0.100", within: 5s, title: the backup has neither the route nor the rule }
   - run: { on: lb2, command: ip addr show dev eth0, matches: 10.21.0.22/24, title: a static address is there on the backup as well }
   # track_file: the number in the file lowers the priority
   - run: { on: lb1, command: echo 50 > /run/drain, title: lb1 is drained by a file }
   - check: { master: lb2 }
-  - run: { on: lb2, command: cat /run/states, matches: "VI MASTER 90", within: 2s, title: a program is told of it through a FIFO }
-  - run: { on: lb1, command: echo 0 > /run/drain, title: and not any more }
+  - run: { on: lb2, command: cat /run/states, matches: "VI MASTER 90", within: 2s, title: a program is notified through a FIFO }
+  - run: { on: lb1, command: echo 0 > /run/drain, title: lb1 is no longer drained }
   - check: { master: lb1 }
   # BFD: neither link state nor VRRP detects a path failure beyond the first switch
   - fault:
