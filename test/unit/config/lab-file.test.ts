@@ -6,7 +6,7 @@ import { collectLabErrors as diagnostics } from '../../support/lab-fixtures.ts';
 
 /** A valid lab, minus the steps that depend on expected-output files next to it. */
 const VALID_LAB = readFileSync('labs/fnat-keepalived/lab.yaml', 'utf8').replace(
-  / {2}- check:[\s\S]*?(?= {2}- health)/,
+  / {2}#.*\n {2}- check:[\s\S]*?(?= {2}- health)/,
   '',
 );
 
