@@ -5,6 +5,8 @@ import { runLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
 const PREFIX = 'smoke-';
+/** fnat-ospf waits about 90 s for OSPF timers. */
+const LAB_TIMEOUT_MS = 300_000;
 const folder = setUpLabSuite('smoke', (lab) => lab.startsWith(PREFIX));
 
 // Full-NAT with a VRRP failover is in ../lifecycle/cli.smoke.test.ts.
@@ -16,7 +18,7 @@ it.concurrent.each([
   { feature: 'Full-NAT', lab: 'fnat-two-arm', checkId: 'fnat.source' },
   { feature: 'TUN', lab: 'tun-one-arm', checkId: 'tun.source' },
   { feature: 'SNAT', lab: 'snat', checkId: 'snat.source' },
-])('$feature works in $lab', async ({ lab, checkId }) => {
+])('$feature works in $lab', { timeout: LAB_TIMEOUT_MS }, async ({ lab, checkId }) => {
   const { code, stdout, stderr } = await runLab([
     'test',
     lab,
