@@ -56,8 +56,8 @@ const firstLine = (text) => (text ?? '').trim().split('\n')[0];
 
 function describeResult({ counts, ms, error }) {
   if (counts.passed + counts.failed === 0 && error) return firstLine(error);
-  const others = counts.inconclusive + counts.skipped;
-  const summary = `${counts.passed} passed${counts.failed ? `, ${counts.failed} FAILED` : ''}${others ? `, ${others} inconclusive or skipped` : ''}`;
+  const others = counts.inconclusive + counts.blocked + counts.skipped;
+  const summary = `${counts.passed} passed${counts.failed ? `, ${counts.failed} FAILED` : ''}${others ? `, ${others} inconclusive, blocked or skipped` : ''}`;
   return `${summary}, ${(ms / 1000).toFixed(1)} s${error ? `: ${firstLine(error)}` : ''}`;
 }
 

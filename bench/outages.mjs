@@ -67,7 +67,7 @@ const formatPercent = (share) => `${Math.round(share)} %`;
 
 /** Reports the result of a row on stderr. */
 function report(row, result, summary) {
-  const notPassed = result.counts.failed + result.counts.inconclusive;
+  const notPassed = result.counts.failed + result.counts.inconclusive + result.counts.blocked;
   process.stderr.write(`${row.join(' ')}: ${summary}${notPassed > 0 ? `, ${notPassed} checks did not pass` : ''}\n`);
 }
 
@@ -75,6 +75,10 @@ const queue = [
   ...ROWS.map((row, i) => async () => {
     const [lab, fault] = row;
     const result = await measure(lab, fault, `outages-${i}`);
+    if (result.unrecovered > 0 || !result.metrics.outage) {
+      outages[i] = `| ${lab} | \`${fault}\` | no recovery observed in some runs | | | | |`;
+      return report(row, result, 'no recovery observed');
+    }
     const { min, median, max } = result.metrics.outage;
     const budget = result.budgetMs === undefined ? '' : formatDuration(result.budgetMs);
     outages[i] =

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { declareStepChecks } from '../src/verify/scenario/run-scenario.ts';
+import { declareStepChecks } from '../src/verify/steps/plan.ts';
 import { catalogue, renderLabLinks } from './labs.ts';
 import { renderPacketPath } from './PacketPath.tsx';
 import { escapeHtml, getCheckPageName, type ManualPage } from './page.ts';

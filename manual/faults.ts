@@ -4,7 +4,7 @@ import type { Lab } from '../src/core/model/lab.ts';
 import type { FaultDefinition } from '../src/nodes/faults/fault.ts';
 import { faultDefinitions } from '../src/nodes/faults/index.ts';
 import { formatFaultSyntax, parseFault } from '../src/nodes/faults/parse.ts';
-import { declareStepChecks } from '../src/verify/scenario/run-scenario.ts';
+import { declareStepChecks } from '../src/verify/steps/plan.ts';
 import { catalogue, filterCatalogue, renderLabLinks } from './labs.ts';
 import { renderPacketPath } from './PacketPath.tsx';
 import { escapeHtml, getCheckPageName, type ManualPage } from './page.ts';

@@ -9,6 +9,8 @@ const GUIDES: Readonly<Record<string, ManualPage['section']>> = {
   'docs/tutorial.md': 'Start',
   'README.md': 'Start',
   'docs/writing.md': 'Guides',
+  'docs/verdicts.md': 'Guides',
+  'docs/diagnosis.md': 'Guides',
   'docs/kernels.md': 'Guides',
   'docs/dpvs.md': 'Guides',
   'docs/images.md': 'Guides',

@@ -1,6 +1,6 @@
 import { SCHEDULERS, type Scheduler } from '../src/core/model/keywords.ts';
 import type { Lab } from '../src/core/model/lab.ts';
-import { declareStepChecks } from '../src/verify/scenario/run-scenario.ts';
+import { declareStepChecks } from '../src/verify/steps/plan.ts';
 import { createTemplateLab, filterCatalogue, renderLabLinks } from './labs.ts';
 import { renderPacketPath } from './PacketPath.tsx';
 import { escapeHtml, getCheckPageName, type ManualPage } from './page.ts';

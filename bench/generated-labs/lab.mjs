@@ -137,9 +137,8 @@ function buildLab(random, seed) {
       serve: [...new Set(serviceList.filter((s) => s.sorry).map((s) => `${s.port}/${s.protocol}`))],
     };
   const generateFailover = () => {
-    const serviceNames = Object.keys(services);
-    if (announced) return generateRouting(random, serviceNames);
-    return directors.length > 1 ? generateVrrp(random, { isIpv6, twoArms, local, serviceNames, gatewayAddresses }) : {};
+    if (announced) return generateRouting(random, Object.keys(services));
+    return directors.length > 1 ? generateVrrp(random, { isIpv6, twoArms, local, services, gatewayAddresses }) : {};
   };
   return {
     lab: `generated${seed}`,
@@ -240,7 +239,19 @@ function generateHealthCheck(random, { protocol, isIpv6, port }) {
   ]);
 }
 
-function generateVrrp(random, { isIpv6, twoArms, local, serviceNames, gatewayAddresses }) {
+/** Returns whether a fault disables one of several real servers, and the service keeps sending clients to it. */
+function keepsDeadServer({ reals, health, persistence, scheduler }, fault) {
+  const [kind, node] = fault.split(/[:@]/);
+  const servers = Object.keys(reals).filter((name) => (reals[name].weight ?? reals[name]) > 0);
+  if (!servers.includes(node) || servers.length < 2 || ['drain', 'slow'].includes(kind)) return false;
+  if (!health || (health.inhibit && (persistence || ['sh', 'mh', 'dh'].includes(scheduler)))) return true;
+  // The kernel still replies to pings and, unless it resets them, accepts connections.
+  if (health.ping) return ['pause', 'halfopen', 'reset'].includes(kind);
+  return health.tcp !== undefined && ['pause', 'halfopen'].includes(kind);
+}
+
+function generateVrrp(random, { isIpv6, twoArms, local, services, gatewayAddresses }) {
+  const serviceNames = Object.keys(services);
   const version = isIpv6 || random.percent(40) ? 3 : 2;
   const common = {
     version,
@@ -279,7 +290,11 @@ function generateVrrp(random, { isIpv6, twoArms, local, serviceNames, gatewayAdd
   const fault = random
     .pick(random.percent(70) ? DIRECTOR_FAULTS : REAL_SERVER_FAULTS)
     .replace('rs1', local ? 'lb2' : 'rs1');
+  // A master that loses the real servers keeps the VIP for as long as its adverts still get out.
+  const isStranded = fault.startsWith('deaf:') || (fault.endsWith('@lan') && vrrp.VI?.on === 'wan');
   const faultOptions = {
+    ...(keepsDeadServer(services[serviceNames[0]], fault) ? { outage: 'partial' } : {}),
+    ...(isStranded ? { outage: 'until-healed' } : {}),
     ...random.maybe(15, () => ({ repeat: 2 })),
     ...random.maybe(15, () => ({ flows: 8 })),
   };

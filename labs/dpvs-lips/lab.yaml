@@ -50,6 +50,7 @@ scenario:
       on: lb
       command: ipvsadm --del-laddr -z 192.168.100.202 -t 10.0.0.100:8080 -F dpdk0
       title: one LIP is removed
+    probe: false
   - run:
       on: client
       command: for i in $(seq 20); do curl -s -m 2 http://10.0.0.100:8080; done | grep -o '192\.168\.100\.20[0-2]' | sort | uniq -c

@@ -23,16 +23,19 @@ scenario:
       command: ipvsadm -E -u 10.0.0.100:6000 -s rr -o && ipvsadm -Z && ipvsadm -ln
       title: DPVS accepts and lists one-packet scheduling
       matches: '^UDP  10\.0\.0\.100:6000 rr ops'
+    probe: false
   - run:
       on: client
       command: request -u -n 3 10.0.0.100 6000 | grep -c '"status":0'
       title: no datagram is answered
       matches: '^3$'
+    probe: false
   - run:
       on: lb
       command: ipvsadm -ln --stats
       title: the datagrams went to the real servers, and no answer came back through DPVS
       matches: '^UDP  10\.0\.0\.100:6000 +3 +3 +0 +\d+ +0'
+    probe: false
   - run:
       on: lb
       command: >-
@@ -41,6 +44,7 @@ scenario:
         && ipvsadm -a -u 10.0.0.100:6000 -r 192.168.100.3:6000 -b -w 1
         && ipvsadm --add-laddr -z 192.168.100.200 -u 10.0.0.100:6000 -F dpdk0
       title: the service is recreated without one-packet scheduling
+    probe: false
   - run:
       on: client
       command: request -u -n 4 10.0.0.100 6000 | grep -c '"status":200'

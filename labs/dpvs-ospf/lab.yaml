@@ -48,10 +48,13 @@ scenario:
   - fault: hang:lb1/dpvs
   # OSPF does not monitor DPVS, so the route remains unless something withdraws it
   - run: { on: lb1, command: svc stop dpvs-setup; svc stop dpvs, title: DPVS exits on lb1 while nothing monitors it }
+    probe: false
   - run:
       on: client
       command: seq 40 | xargs -P 40 -I @ curl -s -m 2 http://123.1.2.3/?@ | grep -c asked
       title: connections through lb1 get no answer
       matches: '^[123]?\d$'
+    probe: false
   - run: { on: lb1, command: svc start dpvs-setup; svc start dpvs, title: both start again }
+    probe: false
   - check: { responds: web, within: 10s, for: 1s }

@@ -37,8 +37,10 @@ scenario:
       on: lb
       command: sed -i '/redirect on/d' /etc/dpvs.conf; svc stop dpvs; svc start dpvs
       title: DPVS starts again without redirection
+    probe: false
   - run:
       on: client
       command: seq 40 | xargs -P 40 -I @ curl -s -m 2 http://10.0.0.100/?@ | grep -c asked
       title: some of forty connections get no answer
       matches: '^[123]?\d$'
+    probe: false

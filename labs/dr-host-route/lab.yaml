@@ -46,13 +46,16 @@ scenario:
       command: for i in 1 2 3 4; do curl -s -m 2 http://10.0.0.100 | grep -o 'I am c[34]'; done | tr '\n' ' '
       title: with the host route, the real servers alternate
       matches: '(I am c4 I am c3 ){2}|(I am c3 I am c4 ){2}'
+    probe: false
   - contract: web
   - run:
       on: c2
       command: sh /root/vs.sh stop
       title: the script removes the service
+    probe: false
   - check: { output: { on: c2, command: ipvsadm -Ln, file: ipvsadm-Ln-stopped.txt } }
   - run:
       on: c2
       command: sh /root/vs.sh start
       title: the script restores the service
+    probe: false

@@ -110,9 +110,13 @@ scenario:
   - run: { on: lb, command: echo 12 > /tmp/weight-192.168.100.2, title: the check script of one real server exits with 12 }
   - check: { weight: 10, real: rs1, service: weights }
   - run: { on: rs1, command: svc stop nginx, title: both real servers stop }
+    probe: false
   - run: { on: rs2, command: svc stop nginx, title: both real servers stop }
+    probe: false
   - check: { responds: quorate, by: sorry, within: 5s, for: 1s }
   - run: { on: rs2, command: svc start nginx, title: one comes back; the quorum is still not reached }
+    probe: false
   - check: { responds: quorate, by: sorry, for: 3s }
   - run: { on: rs1, command: svc start nginx, title: both are back }
+    probe: false
   - check: { responds: quorate, by: [rs1, rs2], within: 5s }

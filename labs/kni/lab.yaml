@@ -25,25 +25,30 @@ services:
 
 scenario:
   - contract: web
+  # Commands and table readings share the emulated CPU with DPVS, and can delay requests beyond their timeout.
   - run:
       on: lb
       command: ip -brief addr show dev dpdk0.kni
       title: the kernel has its address on the KNI device
       matches: ^dpdk0\.kni .* 192\.168\.100\.28/24
+    probe: false
   - run:
       on: lb
       command: dpip route show
       title: DPVS passes packets for this address to the kernel
       matches: ^inet 192\.168\.100\.28/32 .* dev dpdk0 .* scope kni_host
+    probe: false
   - run:
       on: client
       command: ping -c3 -i 0.2 -w 5 192.168.100.28
       title: the kernel answers pings
       matches: 3 received
+    probe: false
   - run:
       on: client
       command: curl -s http://192.168.100.28:22/
       title: a program of the director answers on the port of ssh
       matches: "I am lb"
+    probe: false
     covers: kni
   - contract: web

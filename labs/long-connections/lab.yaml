@@ -28,4 +28,4 @@ scenario:
   - fault: { inject: kill:lb1, service: files, flows: 8, flow: survives }
   - fault: { inject: pause:lb1, service: files, flow: survives }
   # connections break when their real server fails
-  - fault: { inject: kill:rs1, service: files, flows: 8, flow: breaks }
+  - fault: { inject: kill:rs1, service: files, outage: partial, flows: 8, flow: breaks }

@@ -34,9 +34,11 @@ scenario:
   - run: { on: lb2, command: ip addr show dev eth0, matches: 10.21.0.22/24, title: a static address is there on the backup as well }
   # track_file: the number in the file lowers the priority
   - run: { on: lb1, command: echo 50 > /run/drain, title: lb1 is drained by a file }
+    probe: false
   - check: { master: lb2 }
   - run: { on: lb2, command: cat /run/states, matches: "VI MASTER 90", within: 2s, title: a program is notified through a FIFO }
   - run: { on: lb1, command: echo 0 > /run/drain, title: lb1 is no longer drained }
+    probe: false
   - check: { master: lb1 }
   # BFD: neither link state nor VRRP detects a path failure beyond the first switch
   - fault:

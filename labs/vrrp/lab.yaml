@@ -61,10 +61,12 @@ scenario:
   - contract: sticky
   - contract: stays
   - run: { on: lb1, command: touch /tmp/down, title: the tracked script fails on lb1 }
+    probe: false
   - check: { master: lb2, instance: SCRIPT }
   - check: { master: lb2, instance: WELL }
   - check: { master: lb1, instance: QUICK }
   - run: { on: lb1, command: rm /tmp/down, title: the tracked script succeeds again on lb1 }
+    probe: false
   - check: { master: lb1, instance: SCRIPT }
   - check: { master: lb1, instance: WELL }
   - fault:

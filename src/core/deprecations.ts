@@ -105,6 +105,7 @@ export const DEPRECATIONS = {
         'fault.lasts': 'fault.unreachable',
         'fault.effect': 'fault.impact',
         'failover.return': 'failover.replies',
+        'failover.clients': 'failover.requests',
         'return.stays': 'return.nopreempt',
         'health.returned': 'health.restored',
         'persistence.sticks': 'persistence.sticky',

@@ -53,7 +53,25 @@ type NodeProgress = 'creating' | 'created' | 'starting' | 'booting' | 'ready' | 
 /** Receives events as they happen. `at` is added by the code that stores them. */
 export type EventSink = (event: Event) => void;
 
-export type Verdict = 'passed' | 'failed' | 'inconclusive' | 'skipped';
+/**
+ * `inconclusive`: the recording proves neither a pass nor a failure. `blocked`: a prerequisite of the check failed.
+ * `measured`: a figure without a limit, which does not count as a pass. `skipped`: the machine cannot run the lab.
+ */
+export type Verdict = 'passed' | 'failed' | 'inconclusive' | 'blocked' | 'measured' | 'skipped';
+
+/** The cause of a failed run. */
+export interface Diagnosis {
+  /** Identifies the kind of cause, such as `health-check-port`. */
+  readonly cause: string;
+  /** The nodes on which something is wrong. */
+  readonly nodes: readonly string[];
+  /** One sentence that says what is wrong and names the setting responsible. */
+  readonly summary: string;
+  /** The observations that support it, one sentence each. */
+  readonly evidence: readonly string[];
+  /** The usual fix. */
+  readonly fix: string;
+}
 
 /** The result of a check: the expected and actual behaviour, and the evidence. */
 export interface CheckResult {
@@ -65,7 +83,11 @@ export interface CheckResult {
   readonly verdict: Verdict;
   readonly expected: string;
   readonly actual: string;
-  /** Names of files in the report's folder. */
+  /** The measured value in a few words, such as `outage 3.21 s`. */
+  readonly value?: string;
+  /** A shell command that reproduces a failure. */
+  readonly reproduce?: string;
+  /** Names of files in the report's folder. A capture may be followed by a tshark display filter in parentheses. */
   readonly evidence: readonly string[];
   readonly ms: number;
   /** Machine-readable metrics, such as outage times in milliseconds. */
@@ -83,6 +105,8 @@ export function countResults(results: readonly Pick<CheckResult, 'verdict'>[]): 
     passed: count('passed'),
     failed: count('failed'),
     inconclusive: count('inconclusive'),
+    blocked: count('blocked'),
+    measured: count('measured'),
     skipped: count('skipped'),
   };
 }
@@ -103,13 +127,10 @@ export function sumCounts(counts: readonly Counts[]): Counts {
     passed: sum((c) => c.passed),
     failed: sum((c) => c.failed),
     inconclusive: sum((c) => c.inconclusive),
+    blocked: sum((c) => c.blocked),
+    measured: sum((c) => c.measured),
     skipped: sum((c) => c.skipped),
   };
 }
 
-export interface Counts {
-  readonly passed: number;
-  readonly failed: number;
-  readonly inconclusive: number;
-  readonly skipped: number;
-}
+export type Counts = Readonly<Record<Verdict, number>>;

@@ -15,6 +15,7 @@ import { pollUntil } from '../core/util/poll.ts';
 import { scriptCommand } from '../core/util/shell.ts';
 import { getDriver } from '../nodes/drivers/index.ts';
 import { getImageTag, type Image, NODE_IMAGE } from '../nodes/images/images.ts';
+import { restoreSourcePaths } from '../nodes/keepalived/source-paths.ts';
 import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
 import { buildNodeConfig } from '../nodes/provision/build-node-config.ts';
 import { buildNodeFiles } from '../nodes/provision/files.ts';
@@ -33,7 +34,6 @@ import { getNodeImage } from './kernels/choose-kernels.ts';
 import { describeCurrentProcess, LabLock } from './lab-lock.ts';
 import type { LabDeployment } from './lab-state.ts';
 import type { DeploymentPlan, PlanOperation } from './reconcile.ts';
-import { restoreSourcePaths } from './source-paths.ts';
 
 export interface ExecuteOptions {
   readonly emit: EventSink;

@@ -1,4 +1,4 @@
-import { MissedObservationError, ObservationError } from '../core/errors/observation-error.ts';
+import { ObservationError } from '../core/errors/observation-error.ts';
 import type { Lab } from '../core/model/lab.ts';
 import { pollUntil } from '../core/util/poll.ts';
 import { shellCommand } from '../core/util/shell.ts';
@@ -15,7 +15,7 @@ import { ChangeTracker, UNDO_TIMEOUT_MS } from './changes.ts';
 import type { AbortableRunner } from './command-runner.ts';
 import type { RunningLab } from './lab-state.ts';
 
-export { MissedObservationError, ObservationError };
+export { ObservationError };
 
 /** No built-in command takes this long, but a user-supplied replacement might never exit. */
 const COMMAND_TIMEOUT_MS = 180_000;

@@ -1,7 +1,9 @@
+import { isDeepStrictEqual } from 'node:util';
 import { LABEL } from '../core/model/docker-labels.ts';
 import type { KernelName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import { requireDefined } from '../core/model/lookup.ts';
+import type { LabNode } from '../core/model/node.ts';
 import type { Container } from '../runtime/engine/engine.ts';
 import { getContainerName, isFabric } from '../runtime/engine/labels.ts';
 import type { LabDeployment, UnfinishedNodes } from './lab-state.ts';
@@ -30,25 +32,40 @@ export type DeploymentPlan = readonly (readonly PlanOperation[])[];
 /** Describes each difference between the running lab and the desired one. */
 export function diffLabs(running: Lab, desired: Lab): readonly string[] {
   const changes: string[] = [];
-  const compare = (kind: string, a: readonly { name: string }[], b: readonly { name: string }[]) => {
+  const compare = <T extends { name: string }>(
+    kind: string,
+    a: readonly T[],
+    b: readonly T[],
+    describe?: (before: T, after: T) => string,
+  ) => {
     for (const name of new Set([...a, ...b].map((x) => x.name))) {
       const before = a.find((x) => x.name === name);
       const after = b.find((x) => x.name === name);
       if (!before) changes.push(`${kind} ${name} was added`);
       else if (!after) changes.push(`${kind} ${name} was removed`);
-      else if (JSON.stringify(before) !== JSON.stringify(after)) changes.push(`${kind} ${name} has changed`);
+      else if (JSON.stringify(before) !== JSON.stringify(after))
+        changes.push(`${kind} ${name} has changed${describe?.(before, after) ?? ''}`);
     }
   };
   compare('segment', running.segments, desired.segments);
-  compare('node', running.nodes, desired.nodes);
+  compare('node', running.nodes, desired.nodes, describeChangedFiles);
   compare('service', running.services, desired.services);
   compare('SNAT rule', running.snat, desired.snat);
   compare('vrrp instance', running.vrrp, desired.vrrp);
   compare('ospf domain', running.ospf, desired.ospf);
   compare('bgp domain', running.bgp ?? [], desired.bgp ?? []);
   if (JSON.stringify(running.timeouts) !== JSON.stringify(desired.timeouts)) changes.push('the timeouts have changed');
+  if (JSON.stringify(running.builds) !== JSON.stringify(desired.builds)) changes.push('the custom builds have changed');
   if (JSON.stringify(running.scenario) !== JSON.stringify(desired.scenario)) changes.push('the scenario has changed');
   return changes;
+}
+
+/** Names a node's new or edited files in parentheses. Returns an empty string if there are none. */
+function describeChangedFiles(before: LabNode, after: LabNode): string {
+  const listFiles = (node: LabNode) =>
+    [node.keepalived, node.setup, ...Object.values(node.files)].flatMap((file) => file ?? []);
+  const changed = listFiles(after).filter((file) => !listFiles(before).some((old) => isDeepStrictEqual(old, file)));
+  return changed.length > 0 ? ` (${changed.map((file) => file.path).join(', ')})` : '';
 }
 
 /**

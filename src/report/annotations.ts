@@ -1,4 +1,10 @@
-import { findRunHistory, groupReportsByLab, groupVerdictsByCheck } from '../verify/results/history.ts';
+import {
+  findRunHistory,
+  findUntestedFailure,
+  groupReportsByLab,
+  groupVerdictsByCheck,
+} from '../verify/results/history.ts';
+import { listDiagnosisDetails, listResultDetails } from '../verify/results/report.ts';
 import type { Report } from '../verify/results/report-types.ts';
 
 /** A path relative to the repository, and a 1-based line. */
@@ -8,8 +14,8 @@ export interface AnnotationLocation {
 }
 
 /**
- * Returns GitHub workflow commands that annotate lab files: errors for failed checks and aborted runs, warnings for
- * inconclusive checks and flaky labs. `locate` finds a step, or the lab itself, in its file.
+ * Returns GitHub workflow commands that annotate lab files: errors for diagnoses, failed checks and aborted runs,
+ * warnings for inconclusive checks and flaky labs. `locate` finds a step, or the lab itself, in its file.
  */
 export function buildGithubAnnotations(
   reports: readonly Report[],
@@ -33,9 +39,10 @@ export function buildGithubAnnotations(
     // Annotate each check once, even if it fails in several runs.
     const checkAnnotations = [...verdicts.values()].flatMap(({ check, step, verdicts: runVerdicts }) => {
       const kind = getSeverity(runVerdicts);
-      const run = kind && runs[runVerdicts.indexOf(kind === 'error' ? 'failed' : 'inconclusive')];
+      const verdict = kind === 'error' ? 'failed' : 'inconclusive';
+      const run = runs[runVerdicts.indexOf(verdict)];
       const result = run?.results.find(
-        (r) => r.step === step && `${r.id} ${r.subject}` === check && r.verdict !== 'passed',
+        (r) => r.step === step && `${r.id} ${r.subject}` === check && r.verdict === verdict,
       );
       if (!kind || !run || !result) return [];
       const prefix = kind === 'error' ? '' : 'inconclusive: ';
@@ -44,16 +51,26 @@ export function buildGithubAnnotations(
           kind,
           locate(run, step),
           `${run.lab}: ${check}`,
-          `${prefix}${step}\nexpected: ${result.expected}\nactual: ${result.actual}`,
+          [`${prefix}${step}`, ...listResultDetails(result)].join('\n'),
         ),
       ];
     });
-    const runErrors = runs.flatMap((run) =>
-      run.error === undefined
-        ? []
-        : formatWorkflowCommand('error', locate(run, undefined), `${run.lab} ended early`, run.error),
-    );
-    return [...runErrors.slice(0, 1), ...checkAnnotations, ...flaky];
+    const annotateFirstRun = (title: string, describe: (run: Report) => string | undefined) =>
+      runs
+        .flatMap((run) => {
+          const message = describe(run);
+          return message === undefined
+            ? []
+            : formatWorkflowCommand('error', locate(run, undefined), `${run.lab} ${title}`, message);
+        })
+        .slice(0, 1);
+    return [
+      ...annotateFirstRun('diagnosis', ({ diagnoses: [cause] }) => cause && listDiagnosisDetails(cause).join('\n')),
+      ...annotateFirstRun('ended early', (run) => run.error),
+      ...annotateFirstRun('was not tested', (run) => findUntestedFailure(run)?.message),
+      ...checkAnnotations,
+      ...flaky,
+    ];
   });
   // GitHub shows only the first ten annotations of each kind per step.
   return [...annotations].sort((a, b) => Number(b.startsWith('::error')) - Number(a.startsWith('::error')));

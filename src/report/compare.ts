@@ -201,7 +201,7 @@ function pairChecks({ lab, before, after }: LabPair): readonly CheckPair[] {
 }
 
 /** From best to worst. */
-const VERDICTS: readonly Verdict[] = ['passed', 'skipped', 'inconclusive', 'failed'];
+const VERDICTS: readonly Verdict[] = ['passed', 'measured', 'skipped', 'blocked', 'inconclusive', 'failed'];
 
 function findWorstResult(results: readonly CheckResult[]): CheckResult | undefined {
   return VERDICTS.toReversed()
@@ -219,8 +219,8 @@ function detectVerdictChange({ lab, check, interrupted, before, after }: CheckPa
 }
 
 /**
- * A passing check that disappears is a regression, because coverage is lost. Becoming skipped or inconclusive is
- * neutral.
+ * A passing check that disappears is a regression, because coverage is lost. A change to any verdict other than
+ * passed or failed is neutral.
  */
 function getVerdictDirection(before: Verdict | undefined, after: Verdict | undefined): ChangeDirection {
   if (after === 'failed' || (before === 'passed' && after === undefined)) return 'worse';
@@ -240,14 +240,17 @@ function collectSamples(checkPair: CheckPair, metric: MetricKey, probeIntervalMs
   const a = values(checkPair.before);
   const b = values(checkPair.after);
   if (a.length === 0 || b.length === 0) return undefined;
-  const lagMs = Math.max(0, ...[...checkPair.before, ...checkPair.after].flatMap((r) => r.metrics?.['maxLagMs'] ?? []));
+  // Older reports state the probe's lag instead of the total error.
+  const getErrorMs = ({ metrics }: CheckResult) =>
+    metrics?.['errorMs'] ?? probeIntervalMs + (metrics?.['maxLagMs'] ?? 0);
+  const errorMs = Math.max(...[...checkPair.before, ...checkPair.after].map(getErrorMs));
   const { probed }: MetricDefinition = METRICS[metric];
   return {
     checkPair,
     metric,
     beforeValues: a,
     afterValues: b,
-    uncertainty: probed ? probeIntervalMs + lagMs : 0,
+    uncertainty: probed ? errorMs : 0,
   };
 }
 

@@ -1,3 +1,4 @@
+import { countResults } from '../core/events.ts';
 import { buildRunHistory, groupReportsByLab } from '../verify/results/history.ts';
 import type { Report } from '../verify/results/report-types.ts';
 import type { ShardManifest } from './shard-file.ts';
@@ -112,8 +113,9 @@ export function createPlaceholderReport(lab: string, reason: string): Report {
     engine: { version: '', apiVersion: '', kernel: '', address: '' },
     nodes: [],
     software: [],
-    counts: { passed: 0, failed: 0, inconclusive: 0, skipped: 0 },
+    counts: countResults([]),
     results: [],
+    diagnoses: [],
     retryReasons: [],
     cleanupFailures: [],
   };

@@ -11,7 +11,7 @@ export const MAX_REPORT_DEPTH = 4;
 /** The report of the largest lab is about 1 MiB. */
 const MAX_FILE_BYTES = 64 * 1024 * 1024;
 
-const verdictSchema = z.enum(['passed', 'failed', 'inconclusive', 'skipped']);
+const verdictSchema = z.enum(['passed', 'failed', 'inconclusive', 'blocked', 'measured', 'skipped']);
 const resultSchema = z.looseObject({
   id: z.string(),
   subject: z.string(),
@@ -19,6 +19,8 @@ const resultSchema = z.looseObject({
   verdict: verdictSchema,
   expected: z.string().default(''),
   actual: z.string(),
+  value: z.string().optional(),
+  reproduce: z.string().optional(),
   evidence: z.array(z.string()).default([]),
   ms: z.number().default(0),
   metrics: z.record(z.string(), z.number()).optional(),
@@ -26,8 +28,15 @@ const resultSchema = z.looseObject({
     .array(z.object({ segment: z.string(), timeUs: z.number(), unexpected: z.literal(true).optional() }))
     .optional(),
 });
+const diagnosisSchema = z.object({
+  cause: z.string(),
+  nodes: z.array(z.string()),
+  summary: z.string(),
+  evidence: z.array(z.string()),
+  fix: z.string(),
+});
 /** The fields common to reports of all versions. */
-export const REPORT_SCHEMA = z.looseObject({
+const attemptSchema = z.looseObject({
   lab: z.string(),
   file: z.string().optional(),
   source: z.string().default(''),
@@ -53,11 +62,12 @@ export const REPORT_SCHEMA = z.looseObject({
   ),
   software: z.array(z.string()),
   results: z.array(resultSchema),
+  diagnoses: z.array(diagnosisSchema).default([]),
   cell: z.string().optional(),
   run: z.int().min(1).optional(),
   history: z
     .object({
-      runs: z.array(z.enum(['passed', 'failed', 'inconclusive', 'error'])),
+      runs: z.array(z.enum(['passed', 'failed', 'inconclusive', 'error', 'untested'])),
       flaky: z.boolean(),
       unstableChecks: z.array(
         z.object({ check: z.string(), step: z.string(), verdicts: z.array(verdictSchema.nullable()) }),
@@ -67,16 +77,18 @@ export const REPORT_SCHEMA = z.looseObject({
   retryReasons: z.array(z.string()).default([]),
   cleanupFailures: z.array(z.string()).default([]),
 });
+
 /** Counts are recomputed from the results rather than trusted. */
-const normalizedReportSchema = REPORT_SCHEMA.transform((report) => ({
-  ...report,
-  file: report.file ?? report.lab,
-  counts: countResults(report.results),
-}));
-const reportFileSchema = z.union([
-  normalizedReportSchema.transform((report) => [report]),
-  z.array(normalizedReportSchema),
-]);
+function normalizeReport(report: z.infer<typeof attemptSchema>): Report {
+  // The cast is safe because JSON has no undefined values. Unknown keys are passed through.
+  return { ...report, file: report.file ?? report.lab, counts: countResults(report.results) } as Report;
+}
+
+/** Validates a report and fills in the fields that earlier versions did not write. */
+export const REPORT_SCHEMA = attemptSchema
+  .extend({ attempts: z.array(attemptSchema.transform(normalizeReport)).optional() })
+  .transform(normalizeReport);
+const reportFileSchema = z.union([REPORT_SCHEMA.transform((report) => [report]), z.array(REPORT_SCHEMA)]);
 
 /**
  * Reads reports from saved `lab test --json` output, a results.json, or a folder tree of reports.
@@ -117,7 +129,6 @@ export function readReportFile(path: string): readonly Report[] {
     throw new Failure('no-report', { path, reason: 'not valid JSON' });
   }
   const parsed = reportFileSchema.safeParse(Array.isArray(value) ? value.map(upgradeReport) : upgradeReport(value));
-  // The cast is safe because JSON has no undefined values. Unknown keys are passed through.
-  if (parsed.success) return parsed.data as readonly unknown[] as readonly Report[];
+  if (parsed.success) return parsed.data;
   throw new Failure('no-report', { path, reason: 'not in the format written by `lab test --json` or `--report`' });
 }

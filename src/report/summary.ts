@@ -8,28 +8,26 @@ import {
   getWorstRunVerdict,
   groupReportsByLab,
 } from '../verify/results/history.ts';
+import { listDiagnosisDetails, listResultDetails } from '../verify/results/report.ts';
 import type { Report } from '../verify/results/report-types.ts';
+import { listOtherCounts, summarizeRunErrors } from './terminal/format.ts';
 
 /** GitHub limits a step summary to 1 MiB. */
 const MAX_LINE_LENGTH = 400;
 const MAX_CHECKS = 100;
 
-const ICONS = { passed: '✅', failed: '❌', error: '💥', inconclusive: '❔' } as const;
+const ICONS = { passed: '✅', failed: '❌', error: '💥', inconclusive: '❔', untested: '🚫' } as const;
 
 /** Formats reports as Markdown: one row per lab, then the checks that did not pass. Text from nodes is escaped. */
 export function formatMarkdownSummary(reports: readonly Report[]): string {
   const labs = groupReportsByLab(reports);
   const counts = sumCounts(reports.map((r) => r.counts));
   const passedCount = labs.filter((runs) => getWorstRunVerdict(runs) === 'passed').length;
-  const rest = [
-    ...(counts.inconclusive > 0 ? [`${counts.inconclusive} inconclusive`] : []),
-    ...(counts.skipped > 0 ? [`${counts.skipped} skipped`] : []),
-  ];
-  const failures = reports.flatMap((report) => formatFailures(report));
+  const failures = [...reports.flatMap(formatRunDiagnoses), ...reports.flatMap(formatFailures)];
   return [
     `### ${passedCount} of ${pluralize(labs.length, 'lab')} passed`,
     '',
-    [`${pluralize(counts.passed, 'check')} passed`, `${counts.failed} failed`, ...rest].join(', '),
+    [`${pluralize(counts.passed, 'check')} passed`, `${counts.failed} failed`, ...listOtherCounts(counts)].join(', '),
     '',
     '| | lab | checks | time | |',
     '| --- | --- | --- | --- | --- |',
@@ -42,17 +40,22 @@ export function formatMarkdownSummary(reports: readonly Report[]): string {
 
 function formatRow(runs: readonly Report[]): string {
   const history = findRunHistory(runs);
-  const { passed, failed, inconclusive } = sumCounts(runs.map((r) => r.counts));
+  const { passed, failed, inconclusive, blocked } = sumCounts(runs.map((r) => r.counts));
   const cells = [
     history?.flaky ? '⚠️ flaky' : ICONS[getWorstRunVerdict(runs)],
     escapeMarkdown(runs[0]?.lab ?? ''),
-    `${passed} / ${passed + failed + inconclusive}`,
+    `${passed} / ${passed + failed + inconclusive + blocked}`,
     formatMs(runs.reduce((sum, r) => sum + r.ms, 0)),
-    history
-      ? describeRunHistory(history)
-      : escapeMarkdown(runs.find((r) => r.error !== undefined)?.error?.split('\n')[0] ?? ''),
+    history ? describeRunHistory(history) : escapeMarkdown(summarizeRunErrors(runs)),
   ];
   return `| ${cells.join(' | ')} |`;
+}
+
+function formatRunDiagnoses({ lab, diagnoses }: Report): readonly string[] {
+  return diagnoses.map((diagnosis) => {
+    const lines = listDiagnosisDetails(diagnosis).map((line) => escapeMarkdown(line.slice(0, MAX_LINE_LENGTH)));
+    return `<b>Diagnosis of ${escapeMarkdown(lab)}</b>: ${lines.join('<br>\n')}\n`;
+  });
 }
 
 /** Formats each failed or inconclusive check as a collapsible section. */
@@ -62,9 +65,7 @@ function formatFailures(report: Report): readonly string[] {
     .filter((r) => r.verdict === 'failed' || r.verdict === 'inconclusive')
     .map((r) => {
       const head = `${ICONS[r.verdict === 'failed' ? 'failed' : 'inconclusive']} <b>${escapeMarkdown(report.lab)}</b>${run}: ${escapeMarkdown(`${r.id} ${r.subject}`)}`;
-      const lines = [`step: ${r.step}`, `expected: ${r.expected}`, `actual: ${r.actual}`].map((l) =>
-        l.slice(0, MAX_LINE_LENGTH),
-      );
+      const lines = [`step: ${r.step}`, ...listResultDetails(r)].map((l) => l.slice(0, MAX_LINE_LENGTH));
       return `<details><summary>${head}</summary>\n\n${lines.map(escapeMarkdown).join('<br>\n')}\n\n</details>\n`;
     });
 }

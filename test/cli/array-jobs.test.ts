@@ -39,7 +39,11 @@ function writeTaskOutput(
 
 const endMessage = (name: string): TaskMessage => ({
   type: 'end',
-  report: { ...createPlaceholderReport(name, 'x'), error: undefined } as never,
+  report: {
+    ...createPlaceholderReport(name, 'x'),
+    error: undefined,
+    results: [{ id: 'run', subject: 'client', step: 'run', verdict: 'passed', actual: '' }],
+  } as never,
 });
 
 describe('lab test --on array', () => {

@@ -48,10 +48,10 @@ describe('lab test', () => {
     expect([code, stderr]).toEqual([2, expect.stringMatching(expectedMessage)]);
   });
 
-  it('reports an empty shard, records it and exits with 0', async () => {
+  it('reports an empty shard, records it and exits with 2', async () => {
     const dir = join(folder, 'shard');
-    const { code, stdout } = await runLabTest(['vrrp', 'dr-one-arm', '--shard', '3/3', '--report', dir]);
-    expect([code, stdout]).toEqual([0, 'shard 3 of 3 has no labs (2 in total)\n']);
+    const { code, stderr } = await runLabTest(['vrrp', 'dr-one-arm', '--shard', '3/3', '--report', dir]);
+    expect([code, stderr]).toEqual([2, 'lab: nothing to test: shard 3 of 3 has no labs (2 in total)\n']);
     expect(JSON.parse(readFileSync(join(dir, 'shard.json'), 'utf8'))).toEqual({
       shard: { index: 3, of: 3 },
       labs: [],
@@ -77,23 +77,23 @@ describe('lab test', () => {
     expect(await labsInShard()).toEqual(['tun-one-arm']);
   });
 
-  it('--last-failed selects the labs that did not pass, and exits with 0 if there are none', async () => {
+  it('--last-failed selects the labs that did not pass, and exits with 2 if there are none', async () => {
     writeLastRuns({ vrrp: true, 'dr-one-arm': true });
     expect(await runLabTest(['--last-failed'], folder)).toMatchObject({
-      code: 0,
-      stdout: 'nothing to test: every lab passed when it was last tested\n',
+      code: 2,
+      stderr: 'lab: nothing to test: no lab failed when it was last tested\n',
     });
     writeLastRuns({ vrrp: true, 'dr-one-arm': false });
-    expect((await runLabTest(['--last-failed', 'vrrp'], folder)).code).toBe(0);
+    expect((await runLabTest(['--last-failed', 'vrrp'], folder)).code).toBe(2);
     expect((await runLabTest(['--last-failed'], folder)).code).toBe(3); // there is no engine to test it
-    expect((await runLabTest(['--last-failed', '--shard', '2/2'], folder)).stdout).toContain('(1 in total)');
+    expect((await runLabTest(['--last-failed', '--shard', '2/2'], folder)).stderr).toContain('(1 in total)');
   });
 
   it('--failed-in selects the labs that did not pass in a report', async () => {
     writeEarlierReport('vrrp', 0);
     writeEarlierReport('dr-one-arm', 1);
     const args = ['--failed-in', join(folder, 'earlier'), '--shard', '2/2', '--report', join(folder, 'rest')];
-    expect((await runLabTest(args)).code).toBe(0);
+    expect((await runLabTest(args)).code).toBe(2);
     expect(JSON.parse(readFileSync(join(folder, 'rest', 'shard.json'), 'utf8'))).toMatchObject({ all: ['dr-one-arm'] });
   });
 });

@@ -4,8 +4,7 @@ import { z } from 'zod';
 import { readLab } from '../../src/config/read.ts';
 import type { Lab } from '../../src/core/model/lab.ts';
 import { pluralize } from '../../src/core/text/pluralize.ts';
-import { declareStepChecks } from '../../src/verify/scenario/run-scenario.ts';
-import { getStepHandler } from '../../src/verify/scenario/step-handlers.ts';
+import { declareStepChecks, getStepHandler } from '../../src/verify/steps/plan.ts';
 import { DPVS_LABS } from './dpvs-labs.ts';
 
 const checklistSchema = z.record(

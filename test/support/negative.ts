@@ -1,22 +1,35 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { readLab } from '../../src/config/read.ts';
+import type { Diagnosis } from '../../src/core/events.ts';
 import { getNode } from '../../src/core/model/lookup.ts';
 import { IPVS_DIALECT } from '../../src/nodes/drivers/ipvs/dialect.ts';
 import { renderKeepalivedConf } from '../../src/nodes/keepalived/conf.ts';
+import { diagnoseRun } from '../../src/verify/diagnosis/diagnose-run.ts';
+import { loadSavedRun } from '../../src/verify/recording/saved-run.ts';
+import { replayRun } from '../../src/verify/scenario/replay.ts';
 import { type LabFile, runLab, writeLab } from './cli.ts';
-import { saveRecording } from './recorded.ts';
 
-/** A way to break a catalogue lab using ordinary lab-file settings, and the check that must detect it. */
-export interface NegativeTest {
-  readonly lab: string;
+/** What a test of a broken lab must report. */
+export interface ExpectedFailure {
   readonly broken: string;
+  /** The first diagnosis: its node, by default the broken ones, and a pattern for the setting in its summary. */
+  readonly diagnosis: { readonly node?: string; readonly setting: RegExp };
   /** The check that must fail. */
   readonly caughtBy: string;
-  /** Must match the failed check's message. It should identify the cause rather than a symptom. */
+  /** Must match the failed check's message. */
   readonly actual: RegExp;
+  /** Other checks that must fail for the same reason. */
+  readonly alsoFails?: readonly string[];
+}
+
+export type NegativeTest = BrokenLab & ExpectedFailure;
+
+/** A way to break a catalogue lab using ordinary lab-file settings. */
+interface BrokenLab {
+  readonly lab: string;
   /** The node or nodes to break. */
   readonly node?: string | readonly string[];
   /** A setup script that runs after the node's generated setup. */
@@ -27,8 +40,6 @@ export interface NegativeTest {
   readonly routes?: Readonly<Record<string, string>>;
   /** A pattern and replacement to apply to the node's keepalived.conf. */
   readonly conf?: readonly [RegExp, string];
-  /** Other checks that must fail for the same reason. */
-  readonly alsoFails?: readonly string[];
   /** Replaces the lab's scenario. Defaults to the contract of the service `web`. */
   readonly scenario?: readonly unknown[];
 }
@@ -43,7 +54,7 @@ export interface ReportedCheck {
 }
 
 /** Writes a modified copy of a catalogue lab and its supporting files. Returns the path of the lab file. */
-export function writeBrokenLab(folder: string, testCase: NegativeTest, name: string): string {
+export function writeBrokenLab(folder: string, testCase: BrokenLab, name: string): string {
   const file = parse(readFileSync(`labs/${testCase.lab}/lab.yaml`, 'utf8')) as LabFile;
   file.lab = name;
   file.scenario = [...(testCase.scenario ?? [{ contract: 'web' }])];
@@ -73,10 +84,7 @@ export function writeBrokenLab(folder: string, testCase: NegativeTest, name: str
   return writeLab(folder, file, extraFiles);
 }
 
-/** Maximum number of runs of a lab when stalls make the result inconclusive. */
-const MAX_LAB_ATTEMPTS = 3;
-/** Timeout for all attempts together. */
-export const NEGATIVE_TEST_TIMEOUT_MS = MAX_LAB_ATTEMPTS * 120_000;
+export const NEGATIVE_TEST_TIMEOUT_MS = 300_000;
 
 /** Number of log lines to show per node when a negative test fails. */
 const LOG_TAIL_LINES = 60;
@@ -84,22 +92,19 @@ const LOG_TAIL_LINES = 60;
 export interface LabTestOutput {
   readonly code: number | null;
   readonly results: readonly ReportedCheck[];
+  readonly diagnoses: readonly Diagnosis[];
+  /** The report folder. */
+  readonly report: string;
   /** Stderr, results and node logs, for use in assertion messages. */
   readonly output: string;
 }
 
-/**
- * Tests a lab and returns its check results. Retries only if a stall made one of the checks in `ids` inconclusive,
- * never after a pass or failure.
- */
-export async function runAndCollectChecks(path: string, ids: readonly string[]): Promise<LabTestOutput> {
-  const report = `${path}-report`;
-  for (let attempt = 1; ; attempt++) {
-    const { code, stdout, stderr } = await runLab(['test', path, '--json', '--report', report]);
-    const { results } = JSON.parse(stdout || '{"results":[]}') as { results: ReportedCheck[] };
-    if (attempt === MAX_LAB_ATTEMPTS || !results.some((r) => r.stalled && ids.includes(r.id)))
-      return { code, results, output: `${stderr}\n${JSON.stringify(results, null, 1)}\n${readLogTails(report)}` };
-  }
+/** Tests a lab once. */
+export async function runAndCollectChecks(path: string, report = `${path}-report`): Promise<LabTestOutput> {
+  const { code, stdout, stderr } = await runLab(['test', path, '--json', '--report', report]);
+  const { results = [], diagnoses = [] } = JSON.parse(stdout || '{}') as Partial<LabTestOutput>;
+  const lines = results.map(({ verdict, id, subject, actual }) => `${verdict} ${id} ${subject}: ${actual}`);
+  return { code, results, diagnoses, report, output: [stderr, ...lines, readLogTails(report)].join('\n') };
 }
 
 /** Returns the last lines of each node's log. */
@@ -110,23 +115,47 @@ function readLogTails(report: string): string {
     .join('\n');
 }
 
-/** Records the contracts of the broken and the intact lab as fixtures for the replay tests. See CONTRIBUTING.md. */
-async function recordFixtures(folder: string, testCase: NegativeTest, name: string): Promise<void> {
-  if (testCase.scenario) return;
-  const path = join(folder, name, 'lab.yaml');
-  const loaded = readLab(path);
-  const service = loaded.ok ? loaded.value.services.find((s) => s.name === 'web') : undefined;
-  if (!service) return;
-  saveRecording(
-    `${path}-report`,
-    path,
-    service.name,
-    `${service.mode}-${testCase.broken.toLowerCase().replace(/[^a-z0-9]+/g, '-')}`,
-  );
-  const { lab: labName, broken: description, caughtBy, actual } = testCase;
-  const intactPath = writeBrokenLab(folder, { lab: labName, broken: description, caughtBy, actual }, `${name}-intact`);
-  await runAndCollectChecks(intactPath, []);
-  saveRecording(`${intactPath}-report`, intactPath, service.name, `${service.mode}-${testCase.lab}`);
+/** With LAB_RECORD=DIR, copies a report to DIR/`name`. */
+export function keepReport(report: string, name: string, expected?: object): void {
+  const recordFolder = process.env['LAB_RECORD'];
+  if (!recordFolder || !existsSync(report)) return;
+  rmSync(join(recordFolder, name), { recursive: true, force: true });
+  cpSync(report, join(recordFolder, name), { recursive: true });
+  if (expected) writeFileSync(join(recordFolder, name, 'expected.json'), JSON.stringify(expected));
+}
+
+/** Asserts the verdicts and the diagnosis, live and in a replay. Keeps the report as `name`. */
+export function expectFailure(
+  outcome: LabTestOutput,
+  testCase: ExpectedFailure & Pick<BrokenLab, 'node'>,
+  name: string,
+): void {
+  const { results, diagnoses, report, output } = outcome;
+  const { broken, caughtBy, actual, alsoFails = [], diagnosis } = testCase;
+  const nodes = [diagnosis.node ?? testCase.node ?? []].flat();
+  keepReport(report, name, {
+    broken,
+    caughtBy,
+    actual: actual.source,
+    alsoFails,
+    nodes,
+    setting: diagnosis.setting.source,
+  });
+
+  const failed = results.filter((r) => r.verdict === 'failed');
+  expect(
+    failed.map((r) => r.id),
+    output,
+  ).toEqual(expect.arrayContaining([caughtBy, ...alsoFails]));
+  expect(failed.flatMap((r) => (r.id === caughtBy ? r.actual : [])).join('\n'), output).toMatch(actual);
+  expect(outcome.code).toBe(1);
+
+  const run = loadSavedRun(report);
+  const replayed = replayRun(run);
+  const toVerdict = ({ id, subject, verdict }: ReportedCheck) => `${verdict} ${id} ${subject}`;
+  expect(replayed.map(toVerdict)).toEqual(results.map(toVerdict));
+  for (const [first] of [diagnoses, diagnoseRun(run, replayed)])
+    expect(first, output).toMatchObject({ nodes, summary: expect.stringMatching(diagnosis.setting) });
 }
 
 /**
@@ -136,17 +165,8 @@ export function defineNegativeTests(folder: string, prefix: string, testCases: r
   it.concurrent.each(testCases.map((c, i) => ({ ...c, name: `${prefix}${i}-${c.lab}` })))(
     '$lab: $caughtBy fails when $broken',
     async (testCase) => {
-      const outcome = await runAndCollectChecks(writeBrokenLab(folder, testCase, testCase.name), [
-        testCase.caughtBy,
-        ...(testCase.alsoFails ?? []),
-      ]);
-      const caught = outcome.results.filter((r) => r.id === testCase.caughtBy && r.verdict === 'failed');
-      expect(caught, outcome.output).not.toHaveLength(0);
-      expect(caught.map((r) => r.actual).join('\n'), outcome.output).toMatch(testCase.actual);
-      const failed = outcome.results.filter((r) => r.verdict === 'failed').map((r) => r.id);
-      expect(failed).toEqual(expect.arrayContaining([...(testCase.alsoFails ?? [])]));
-      expect(outcome.code).toBe(1);
-      if (process.env['LAB_RECORD']) await recordFixtures(folder, testCase, testCase.name);
+      const path = writeBrokenLab(folder, testCase, testCase.name);
+      expectFailure(await runAndCollectChecks(path), testCase, testCase.name);
     },
     NEGATIVE_TEST_TIMEOUT_MS,
   );

@@ -1,149 +1,173 @@
-import { copyFileSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
-import { gunzipSync, gzipSync } from 'node:zlib';
-import { z } from 'zod';
-import { readLab } from '../../src/config/read.ts';
-import type { Lab } from '../../src/core/model/lab.ts';
-import { describeMacOwner, getService } from '../../src/core/model/lookup.ts';
-import type { Service } from '../../src/core/model/service.ts';
+/** Turns the reports of real runs into the small recordings that test/unit/verify/replay.test.ts evaluates. */
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import type { CheckResult } from '../../src/core/events.ts';
 import type { Packet } from '../../src/core/net/packet.ts';
-import { parsePacket } from '../../src/core/net/parse-packet.ts';
-import { PcapReader } from '../../src/core/net/pcap.ts';
-import type { CheckSpec } from '../../src/verify/checks/check.ts';
-import { buildModeChecks } from '../../src/verify/checks/mode.ts';
-import { buildNetworkErrorChecks } from '../../src/verify/checks/network-errors.ts';
-import { buildReachabilityCheck } from '../../src/verify/checks/reachability.ts';
-import { buildRoundRobinChecks } from '../../src/verify/checks/scheduler.ts';
-import type { Testbed } from '../../src/verify/checks/testbed.ts';
-import { buildTraffic, mergeTraffic, type Traffic } from '../../src/verify/checks/traffic.ts';
+import { PacketStore } from '../../src/core/net/packet-store.ts';
+import { encodePcap, PcapReader } from '../../src/core/net/pcap.ts';
+import { readReports } from '../../src/report/read.ts';
+import { findRunFolders } from '../../src/report/replay.ts';
+import { RECORDING_FILE, type RecordingEntry } from '../../src/verify/recording/entries.ts';
+import { packetHistoryUs } from '../../src/verify/recording/recording.ts';
+import { loadSavedRun, type SavedRun } from '../../src/verify/recording/saved-run.ts';
+import { SAVED_LAB_FILE } from '../../src/verify/results/saved-lab.ts';
+import { replayRun } from '../../src/verify/scenario/replay.ts';
 
-/** Recorded contracts of intact and broken labs, with their packet captures and verdicts. */
 export const RECORDINGS_FOLDER = 'test/recorded';
+export const RESULTS_FILE = 'results.snap';
 
-/** The verdicts of the recorded checks. */
-const verdictsSchema = z.array(z.object({ id: z.string(), verdict: z.enum(['passed', 'failed']), actual: z.string() }));
-type Verdicts = z.infer<typeof verdictsSchema>;
+/** Smaller amounts of unneeded data stay, since ignoring them is part of what a check must do. */
+const MIN_REMOVED_PACKETS = 200;
+const MIN_REMOVED_ENTRY_BYTES = 20_000;
+/** What a recording costs apart from its packets, in packets. */
+const BASE_COST = 500;
 
-const batchSchema = z.strictObject({
-  words: z.string(),
-  from: z.number(),
-  to: z.number(),
-  directors: z.array(z.string()),
-});
-
-/** Returns the contract checks that depend only on captured traffic. */
-function buildReplayableChecks(lab: Lab, service: Service, traffic: () => Promise<Traffic>): readonly CheckSpec[] {
-  const sendAgain = () => Promise.reject(new Error('a recorded contract cannot resend traffic'));
-  return [
-    ...buildModeChecks(lab, service, traffic),
-    buildReachabilityCheck(lab, service, traffic),
-    ...buildNetworkErrorChecks(lab, service.name, { traffic, sendAgain }),
-    ...buildRoundRobinChecks(lab, service, traffic),
-  ];
+export function formatResults(results: readonly CheckResult[]): string {
+  return results.map((result) => `${JSON.stringify(result)}\n`).join('');
 }
 
-/**
- * Saves the first contract in a report as a recording: the lab file and its supporting files, captures, requests and
- * the verdicts of the replayable checks. Returns false if the report has no such contract.
- */
-export function saveRecording(report: string, labFile: string, serviceName: string, name: string): boolean {
-  const reportFiles = readdirSync(report);
-  const batchFiles = reportFiles.filter((f) =>
-    /^(traffic|requests)-1-contract(-(?!again|more)[\w-]+)?\.(json|txt)$/.test(f),
-  );
-  const loaded = readLab(labFile);
-  if (batchFiles.length === 0 || !loaded.ok) return false;
-  const replayableIds = buildReplayableChecks(loaded.value, getService(loaded.value, serviceName), () =>
-    Promise.reject(new Error()),
-  ).map((c) => c.id);
-  const { results } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as {
-    results: (Verdicts[number] & { subject: string; verdict: string })[];
-  };
-  const verdicts = verdictsSchema.safeParse(
-    results
-      .filter((r) => r.subject === serviceName && replayableIds.includes(r.id) && !r.actual.includes('; then '))
-      .map(({ id, verdict, actual }) => ({ id, verdict, actual })),
-  );
-  if (!verdicts.success) return false;
-  const folder = join(RECORDINGS_FOLDER, name);
-  mkdirSync(folder, { recursive: true });
-  for (const f of readdirSync(dirname(labFile)).filter((f) => f !== `${basename(labFile)}-report`))
-    cpSync(join(dirname(labFile), f), join(folder, f), { recursive: true });
-  for (const f of batchFiles) copyFileSync(join(report, f), join(folder, f));
-  for (const f of reportFiles.filter((f) => f.endsWith('.pcap')))
-    writeFileSync(join(folder, `${f}.gz`), gzipSync(readFileSync(join(report, f)), { level: 9 }));
-  writeFileSync(
-    join(folder, 'verdicts.json'),
-    `${JSON.stringify({ service: serviceName, verdicts: verdicts.data }, null, 1)}\n`,
-  );
-  return true;
+/** Names what a result is an example of, such as `vrrp.master failed`. */
+export function toExample({ id, verdict }: Pick<CheckResult, 'id' | 'verdict'>): string {
+  return `${id} ${verdict}`;
 }
 
-/** The original verdicts of a recorded contract, and a function that evaluates it again. */
-export interface RecordedContract {
-  readonly verdicts: Verdicts;
-  readonly replay: () => Promise<Verdicts>;
+/** One step of a run. `stepUs` is its start. */
+interface Candidate {
+  readonly folder: string;
+  readonly stepUs: number;
+  readonly examples: readonly string[];
+  readonly cost: number;
 }
 
-/** Reads a recorded contract. Throws if its lab file is no longer valid. */
-export function loadRecording(name: string): RecordedContract {
-  const folder = join(RECORDINGS_FOLDER, name);
-  const loaded = readLab(join(folder, 'lab.yaml'));
-  if (!loaded.ok) throw new Error(`${folder}: the lab file is invalid`);
-  const lab = loaded.value;
-  const saved = JSON.parse(readFileSync(join(folder, 'verdicts.json'), 'utf8')) as {
-    service: string;
-    verdicts: unknown;
-  };
-  const verdicts = verdictsSchema.parse(saved.verdicts);
-  const service = getService(lab, saved.service);
-  const packets = lab.segments
-    .flatMap(({ name: segment }) => readRecordedPackets(folder, segment))
-    .sort((a, b) => a.timeUs - b.timeUs);
-  const batches = readdirSync(folder)
-    .filter((f) => f.startsWith('traffic-'))
-    .map((f) => ({ f, batch: batchSchema.parse(JSON.parse(readFileSync(join(folder, f), 'utf8'))) }))
-    .sort((a, b) => a.batch.from - b.batch.from)
-    .map(({ f, batch }): Traffic => {
-      const file = f.replace('traffic-', 'requests-').replace('.json', '.txt');
-      const batchPackets = packets.filter((p) => p.timeUs >= batch.from && p.timeUs <= batch.to);
-      return {
-        ...buildTraffic(lab, service, batch, {
-          output: readFileSync(join(folder, file), 'utf8'),
-          packets: batchPackets,
-        }),
-        evidence: [file],
-      };
+/** Adds few and small recordings that provide every example in the reports, except for those in `covered`. */
+export function addRecordings(paths: readonly string[], covered: Set<string>, log: (line: string) => void): void {
+  const candidates = paths
+    .flatMap((path) => findRunFolders(path))
+    .flatMap((folder) => {
+      try {
+        return listCandidates(folder);
+      } catch (error) {
+        log(`skipped ${folder}: ${(error as Error).message}`);
+        return [];
+      }
     });
-  const [first, ...rest] = batches;
-  if (!first) throw new Error(`${folder}: no traffic`);
-  const traffic = mergeTraffic(first, rest);
-  const testbed = {
-    lab,
-    describeMac: (mac: string) => describeMacOwner(lab, mac),
-    capture: { latestTimeUs: 0 },
-    stalls: { describeWorstSince: () => Promise.resolve(undefined) },
-  } as unknown as Testbed;
-  const ids = verdicts.map((v) => v.id);
-  return {
-    verdicts,
-    replay: async () => {
-      const checks = buildReplayableChecks(lab, getService(lab, saved.service), () => Promise.resolve(traffic));
-      return Promise.all(
-        checks
-          .filter((c) => ids.includes(c.id))
-          .map(async (c) => {
-            const { ok, actual } = await c.observe(testbed);
-            return { id: c.id, verdict: ok ? ('passed' as const) : ('failed' as const), actual };
-          }),
-      );
-    },
-  };
+  const findNew = ({ examples }: Candidate) => examples.filter((example) => !covered.has(example));
+  for (;;) {
+    const best = candidates.sort((a, b) => findNew(b).length / b.cost - findNew(a).length / a.cost).shift();
+    const wanted = best ? findNew(best) : [];
+    if (!best || wanted.length === 0) return;
+    const name = `${wanted.find((e) => e.endsWith(' failed')) ?? wanted[0]}`.replace(' ', '-');
+    const results = writeRecording(join(RECORDINGS_FOLDER, name), best.folder, trimRun(best, wanted));
+    for (const result of results) covered.add(toExample(result));
+    log(`${name} from ${basename(best.folder)}: ${wanted.filter((example) => covered.has(example)).join(', ')}`);
+  }
 }
 
-/** Returns the packets of a segment of a recorded contract. */
-export function readRecordedPackets(folder: string, segment: string): readonly Packet[] {
-  const file = join(folder, `${segment}.pcap.gz`);
-  if (!existsSync(file)) return [];
-  return new PcapReader().push(gunzipSync(readFileSync(file))).map((frame) => parsePacket(frame, segment));
+/** Replays a run, and pairs each result with its place in the recording. */
+function locateResults(run: SavedRun) {
+  let stepUs = 0;
+  const places = run.entries.flatMap((entry) => {
+    if (entry.kind === 'step') stepUs = entry.timeUs;
+    return entry.kind === 'checkpoint' ? entry.checks.map((key) => ({ key, stepUs, checkpoint: entry })) : [];
+  });
+  const results = replayRun(run);
+  if (results.length !== places.length) throw new Error('the scenario now has other checks');
+  return places.map((place, i) => ({ ...place, result: results[i] as CheckResult }));
+}
+
+type LocatedResult = ReturnType<typeof locateResults>[number];
+
+function listCandidates(folder: string): readonly Candidate[] {
+  const run = loadSavedRun(folder);
+  const located = locateResults(run);
+  const saved = readReports(folder)[0]?.results ?? [];
+  if (located.some(({ result }, i) => result.verdict !== 'blocked' && result.verdict !== saved[i]?.verdict))
+    throw new Error('the replay differs from the saved verdicts');
+  const decided = located.filter(({ result }) => ['passed', 'failed', 'measured'].includes(result.verdict));
+  return groupBy(decided, (check) => check.stepUs).map((checks) => {
+    const { stepUs, checkpoint } = checks.at(-1) as LocatedResult;
+    const examples = [...new Set(checks.map(({ result }) => toExample(result)))];
+    return { folder, stepUs, examples, cost: BASE_COST + run.capture.packetsSince(stepUs, checkpoint.timeUs).length };
+  });
+}
+
+/** Removes what the wanted results do not depend on. Other checks of the step stay if their results are unaffected. */
+function trimRun({ folder, stepUs }: Candidate, wanted: readonly string[]): SavedRun {
+  const run = loadSavedRun(folder);
+  const checks = locateResults(run).filter((check) => check.stepUs === stepUs);
+  const needed = checks.filter((c) => wanted.some((e) => c === checks.find(({ result }) => toExample(result) === e)));
+  const last = (needed.at(-1) as LocatedResult).checkpoint;
+  const entries = run.entries.slice(0, run.entries.indexOf(last) + 1);
+  const packets = run.capture.packetsSince(stepUs - packetHistoryUs(run.lab), last.timeUs);
+  const removed = new Set<RecordingEntry | Packet>();
+
+  const buildRun = (selected: readonly LocatedResult[]): SavedRun => {
+    const capture = new PacketStore();
+    for (const packet of packets) if (!removed.has(packet)) capture.add(packet);
+    const remaining = entries.flatMap((entry): RecordingEntry[] => {
+      if (entry.kind !== 'checkpoint') return removed.has(entry) ? [] : [entry];
+      return [{ ...entry, checks: selected.filter((c) => c.checkpoint === entry).map((c) => c.key) }];
+    });
+    return { lab: run.lab, entries: remaining, capture };
+  };
+  const isReproduced = (selected: readonly LocatedResult[]) =>
+    formatResults(replayRun(buildRun(selected))) === formatResults(selected.map((check) => check.result));
+  const tryRemove = (items: readonly (RecordingEntry | Packet)[]) => {
+    for (const item of items) removed.add(item);
+    if (isReproduced(needed)) return true;
+    for (const item of items) removed.delete(item);
+    return false;
+  };
+  const removeByHalves = (part: readonly Packet[]) => {
+    if (part.length < Math.max(MIN_REMOVED_PACKETS, packets.length / 40) || tryRemove(part)) return;
+    removeByHalves(part.slice(0, part.length >> 1));
+    removeByHalves(part.slice(part.length >> 1));
+  };
+
+  for (const group of groupBy(
+    packets,
+    (p) => `${p.segment} ${p.kind} ${p.kind === 'tcp' && [p.syn, p.payload.length > 0]}`,
+  ))
+    removeByHalves(group);
+  const optional = entries.filter(({ kind }) => kind !== 'step');
+  for (const group of groupBy(optional, (e) => (e.timeUs < stepUs ? e.kind : `${e.kind} ${'name' in e && e.name}`)))
+    if (JSON.stringify(group).length >= MIN_REMOVED_ENTRY_BYTES) tryRemove(group);
+  return buildRun(checks.filter((check) => isReproduced([check])));
+}
+
+/** Writes a trimmed run, with the frames of the report in `source`. Returns the results of replaying the files. */
+function writeRecording(folder: string, source: string, { lab, entries, capture }: SavedRun): readonly CheckResult[] {
+  rmSync(folder, { recursive: true, force: true });
+  mkdirSync(folder, { recursive: true });
+  const write = (name: string, content: string | Buffer) =>
+    writeFileSync(join(folder, `${name}.gz`), gzipSync(content, { level: 9 }));
+  const frames: Record<string, number> = {};
+  for (const { name } of lab.segments) {
+    const numbers = new Set(capture.packetsSince(0).flatMap((p) => (p.segment === name ? [p.frameNumber] : [])));
+    const all = new PcapReader().push(readFileSync(join(source, `${name}.pcap`)));
+    write(`${name}.pcap`, encodePcap(all.filter((_, i) => numbers.has(i + 1))));
+    frames[name] = numbers.size;
+  }
+  const end: RecordingEntry = { kind: 'end', timeUs: entries.at(-1)?.timeUs ?? 0, entries: entries.length, frames };
+  const toLine = (value: unknown) =>
+    `${JSON.stringify(value)}\n`
+      .replaceAll(`${process.cwd()}/`, '')
+      .replaceAll(new RegExp(`${tmpdir()}(/lvslab-[\\w-]+)+/`, 'g'), '');
+  write(SAVED_LAB_FILE, toLine(lab));
+  write(RECORDING_FILE, [...entries, end].map(toLine).join(''));
+  const results = replayRun(loadSavedRun(folder));
+  writeFileSync(join(folder, RESULTS_FILE), formatResults(results));
+  return results;
+}
+
+function groupBy<T>(items: readonly T[], getKey: (item: T) => unknown): T[][] {
+  const groups = new Map<unknown, T[]>();
+  for (const item of items) {
+    const group = groups.get(getKey(item)) ?? [];
+    groups.set(getKey(item), group);
+    group.push(item);
+  }
+  return [...groups.values()];
 }

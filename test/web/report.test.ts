@@ -91,7 +91,7 @@ describe('single-lab report', () => {
     expect(getTexts(page, 'h1')).toEqual(['All checks passed (passed)']);
     expect(getTexts(page, '.box-name')).toEqual(['client', 'lb1', 'lb2', 'rs1', 'rs2']);
     expect(getTexts(page, '.outage-summary')[0]).toMatch(
-      /^failover\.outage web: \d\.\d\d s, budget 3\.69 s = 3 × 1\.00 s \+ \(256 − 80\)\/256 × 1\.00 s, margin 1\.00 s$/,
+      /^failover\.outage web: \d\.\d\d s · expected: outage at most 3\.69 s \(3 × 1\.00 s \+ \(256 − 80\)\/256 × 1\.00 s\), margin 1\.00 s$/,
     );
     expect(getTexts(page, '.event')).toEqual(['lb1 killed', 'lb1 started again']);
     expect(getTexts(page, '.collapsible > summary')).toContain('Service tables (2)');

@@ -23,7 +23,7 @@ export function CheckRow({ check, anchor, open, current }: CheckRowProps) {
           <code class="check-id">{check.id}</code>
           <span class="check-subject">{check.subject}</span>
           <span class="check-actual">{check.actual}</span>
-          <span class="check-ms">{formatMs(check.durationMs)}</span>
+          <span class="check-value">{check.value}</span>
         </summary>
         <div class="check-body">
           <dl class="outcome">
@@ -35,6 +35,14 @@ export function CheckRow({ check, anchor, open, current }: CheckRowProps) {
               <dt>Actual</dt>
               <dd class="actual">{check.actual}</dd>
             </div>
+            {check.reproduce !== undefined && check.verdict !== 'passed' && (
+              <div>
+                <dt>Reproduce</dt>
+                <dd>
+                  <code>{check.reproduce}</code>
+                </dd>
+              </div>
+            )}
             {check.evidence.length > 0 && (
               <div>
                 <dt>Evidence</dt>
@@ -64,9 +72,6 @@ export function CheckRow({ check, anchor, open, current }: CheckRowProps) {
   );
 }
 
-/** Metrics that are counts. All others are durations. */
-const COUNT_METRICS = new Set(['lost', 'attempts', 'flaps', 'flows', 'flowsBroken', 'streamLost', 'streamDuplicates']);
-
 /** Converts `firstLossMs` to `first loss`. */
 function humanize(name: string): string {
   return name.replace(/Ms$/, '').replace(/[A-Z]/g, (c) => ` ${c.toLowerCase()}`);
@@ -82,7 +87,7 @@ function Metrics({ metrics }: Pick<CheckViewModel, 'metrics'>) {
         <ul class="metrics">
           {entries.map(([name, value]) => (
             <li>
-              <span class="muted">{humanize(name)}</span> {COUNT_METRICS.has(name) ? value : formatMs(value)}
+              <span class="muted">{humanize(name)}</span> {name.endsWith('Ms') ? formatMs(value) : value}
             </li>
           ))}
         </ul>

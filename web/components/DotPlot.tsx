@@ -9,7 +9,7 @@ export interface DotRow {
   readonly href: string;
   readonly dots: readonly { readonly outageMs: number; readonly verdict: Verdict }[];
   readonly budgetMs?: number;
-  readonly marginMs: number;
+  readonly toleranceMs: number;
 }
 
 const WIDTH = 1040;
@@ -22,7 +22,7 @@ const TOP = 12;
 export function DotPlot({ rows }: { rows: readonly DotRow[] }) {
   const maxMs = Math.max(
     100,
-    ...rows.flatMap((r) => [...r.dots.map((d) => d.outageMs), (r.budgetMs ?? 0) + r.marginMs]),
+    ...rows.flatMap((r) => [...r.dots.map((d) => d.outageMs), (r.budgetMs ?? 0) + r.toleranceMs]),
   );
   const x = createLinearScale(0, maxMs, LEFT, RIGHT);
   const bottom = TOP + rows.length * ROW_HEIGHT;
@@ -60,7 +60,7 @@ export function DotPlot({ rows }: { rows: readonly DotRow[] }) {
                     class="margin"
                     x={px(x(row.budgetMs))}
                     y={y - 10}
-                    width={px(x(row.budgetMs + row.marginMs) - x(row.budgetMs))}
+                    width={px(x(row.budgetMs + row.toleranceMs) - x(row.budgetMs))}
                     height="20"
                   />
                   <line class="budget" x1={px(x(row.budgetMs))} x2={px(x(row.budgetMs))} y1={y - 12} y2={y + 12} />

@@ -1,8 +1,10 @@
 import type { Counts, Verdict } from '../../src/core/events.ts';
 import { CountsBar } from './CountsBar.tsx';
-import { formatMs } from './format.ts';
+import { formatMs, VERDICTS } from './format.ts';
 import { Scroll } from './Scroll.tsx';
 import { VerdictMark } from './VerdictMark.tsx';
+
+const OTHER_VERDICTS = VERDICTS.filter((verdict) => verdict !== 'passed');
 
 export interface LabResultRow {
   readonly name: string;
@@ -51,10 +53,10 @@ export function LabList({ labs }: { labs: readonly LabResultRow[] }) {
               </td>
               <td class="number">{lab.counts.passed}</td>
               <td class="number">
-                {lab.counts.failed + lab.counts.inconclusive + lab.counts.skipped === 0 ? (
+                {OTHER_VERDICTS.every((v) => lab.counts[v] === 0) ? (
                   <span class="muted">–</span>
                 ) : (
-                  (['failed', 'inconclusive', 'skipped'] as const).map(
+                  OTHER_VERDICTS.map(
                     (v) =>
                       lab.counts[v] > 0 && (
                         <span class={`text-${v}`}>

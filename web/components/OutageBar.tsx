@@ -9,13 +9,13 @@ export interface OutageBarProps {
   readonly right: number;
 }
 
-/** Draws an outage as a bar, with its budget line and margin. */
+/** Draws an outage as a bar, with its budget line and tolerance. */
 export function OutageBar({ outage, x, top, right }: OutageBarProps) {
   const startMs = outage.startMs ?? 0;
   const deadlineMs = outage.budgetMs === undefined ? undefined : startMs + outage.budgetMs;
   const toClippedX = (value: number) => px(Math.min(right, x(value)));
   const labelX =
-    toClippedX(Math.max(startMs + outage.outageMs, deadlineMs === undefined ? 0 : deadlineMs + outage.marginMs)) + 6;
+    toClippedX(Math.max(startMs + outage.outageMs, deadlineMs === undefined ? 0 : deadlineMs + outage.toleranceMs)) + 6;
   const isLabelInside = labelX > right - 190;
   return (
     <g class={`outage outage-${outage.verdict}`}>
@@ -27,7 +27,7 @@ export function OutageBar({ outage, x, top, right }: OutageBarProps) {
           class="margin"
           x={toClippedX(deadlineMs)}
           y={top + 8}
-          width={px(Math.max(0, toClippedX(deadlineMs + outage.marginMs) - toClippedX(deadlineMs)))}
+          width={px(Math.max(0, toClippedX(deadlineMs + outage.toleranceMs) - toClippedX(deadlineMs)))}
           height="24"
         />
       )}

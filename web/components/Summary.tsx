@@ -7,6 +7,8 @@ const HEADLINES: Readonly<Record<Verdict, string>> = {
   passed: 'All checks passed',
   failed: 'Some checks failed',
   inconclusive: 'Some results are inconclusive',
+  blocked: 'Some checks were blocked',
+  measured: 'Only measurements were taken',
   skipped: 'All checks were skipped',
 };
 
@@ -41,12 +43,15 @@ export function Summary({ verdict, flaky, counts, total, noun, passedCount, star
         </div>
       </div>
       <dl class="tiles">
-        {[...VERDICTS].reverse().map((v) => (
-          <div class={`tile tile-${v}${counts[v] === 0 ? ' tile-none' : ''}`}>
-            <dt>{v}</dt>
-            <dd>{counts[v].toLocaleString('en')}</dd>
-          </div>
-        ))}
+        {[...VERDICTS]
+          .reverse()
+          .filter((v) => counts[v] > 0 || (v !== 'blocked' && v !== 'measured'))
+          .map((v) => (
+            <div class={`tile tile-${v}${counts[v] === 0 ? ' tile-none' : ''}`}>
+              <dt>{v}</dt>
+              <dd>{counts[v].toLocaleString('en')}</dd>
+            </div>
+          ))}
       </dl>
       <CountsBar counts={counts} />
     </section>

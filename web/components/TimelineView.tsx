@@ -105,10 +105,11 @@ function OutageSummary({ outage }: { outage: OutageViewModel }) {
     <span class="outage-summary">
       <code>{checkId}</code> {outage.subject}:{' '}
       <strong class={`text-${outage.verdict}`}>{formatMs(outage.outageMs)}</strong>
-      {outage.budgetMs === undefined
-        ? ` (${outage.budgetFormula})`
-        : `, budget ${formatMs(outage.budgetMs)} = ${outage.budgetFormula}`}
-      {outage.marginMs > 0 && `, margin ${formatMs(outage.marginMs)}`}
+      <span class="muted">
+        {' '}
+        · expected: {outage.expected}
+        {outage.toleranceMs > 0 && `, tolerance ${formatMs(outage.toleranceMs)}`}
+      </span>
     </span>
   );
 }
@@ -124,7 +125,7 @@ function Legend({ lanes, tables, outage }: { lanes: boolean; tables: boolean; ou
       </li>
       {outage && (
         <li>
-          <i class="key key-budget" /> budget and margin
+          <i class="key key-budget" /> budget and tolerance
         </li>
       )}
       {lanes && (

@@ -4,7 +4,8 @@ import type { Counts, Verdict } from '../../src/core/events.ts';
 export function formatMs(ms: number): string {
   if (ms < 999.5) return `${ms < 10 && ms > 0 ? ms.toFixed(1) : Math.round(ms)} ms`;
   if (ms < 120_000) return `${(ms / 1000).toFixed(2)} s`;
-  return `${Math.floor(ms / 60_000)} min ${Math.round((ms % 60_000) / 1000)} s`;
+  const seconds = Math.round(ms / 1000);
+  return `${Math.floor(seconds / 60)} min ${seconds % 60} s`;
 }
 
 /** Formats a number of bytes: `512 B`, `1.7 MB`. */
@@ -34,22 +35,13 @@ export function formatCountWithNoun(n: number, noun: string): string {
 }
 
 /** All verdicts, most severe first. */
-export const VERDICTS: readonly Verdict[] = ['failed', 'inconclusive', 'skipped', 'passed'];
+export const VERDICTS: readonly Verdict[] = ['failed', 'inconclusive', 'blocked', 'skipped', 'measured', 'passed'];
 
-/** Returns the most severe verdict, except that `skipped` only applies if every check was skipped. */
+/** Returns the most severe verdict, except that `skipped` and `measured` only apply if no check passed. */
 export function summarizeVerdict(counts: Counts, isIncomplete = false): Verdict {
   if (counts.failed > 0) return 'failed';
   if (counts.inconclusive > 0 || isIncomplete) return 'inconclusive';
-  return counts.passed === 0 && counts.skipped > 0 ? 'skipped' : 'passed';
-}
-
-/** Counts checks by their verdicts. */
-export function countVerdicts(checks: readonly { readonly verdict: Verdict }[]): Counts {
-  const count = (verdict: Verdict) => checks.filter((c) => c.verdict === verdict).length;
-  return {
-    passed: count('passed'),
-    failed: count('failed'),
-    inconclusive: count('inconclusive'),
-    skipped: count('skipped'),
-  };
+  if (counts.blocked > 0) return 'blocked';
+  if (counts.passed > 0) return 'passed';
+  return counts.measured > 0 ? 'measured' : 'skipped';
 }

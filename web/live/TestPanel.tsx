@@ -1,5 +1,7 @@
 import type { TestView } from '../../src/app/live/messages.ts';
+import { CheckList } from '../components/CheckList.tsx';
 import { CheckRow } from '../components/CheckRow.tsx';
+import { Diagnoses } from '../components/Diagnoses.tsx';
 import type { PageActions } from './page-props.ts';
 
 export interface TestPanelProps {
@@ -52,12 +54,14 @@ export function TestPanel({ lab, test, enabled, page }: TestPanelProps) {
           )}
         </span>
       </div>
+      <Diagnoses diagnoses={test?.diagnoses ?? []} />
       {test && test.checks.length > 0 && (
-        <ul class="checks">
-          {test.checks.map((check) => (
+        <CheckList
+          checks={test.checks}
+          renderCheck={(check) => (
             <CheckRow key={check.key} check={check} open={check.verdict === 'failed'} current={false} />
-          ))}
-        </ul>
+          )}
+        />
       )}
     </section>
   );

@@ -1,4 +1,5 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { sumCounts } from '../../src/core/events.ts';
 import type { PageData } from '../../src/report/page/data.ts';
 import { type CheckFilter, FilterBar } from '../components/FilterBar.tsx';
 import { formatDate } from '../components/format.ts';
@@ -8,7 +9,6 @@ import { LabView } from './LabView.tsx';
 import { Overview } from './Overview.tsx';
 import { parseFragment, type ReportRoute, toFragment } from './route.ts';
 import { Sidebar } from './Sidebar.tsx';
-import { sumCounts } from './sum.ts';
 
 /** The lvslab version, injected at build time. */
 declare const VERSION: string;
@@ -42,7 +42,7 @@ export function ReportApp({ data }: { data: PageData }) {
         <a class="brand" href="#/">
           <Logo /> lvslab <span class="muted">test report</span>
         </a>
-        <FilterBar filter={filter} counts={sumCounts(visibleLabs)} onChange={setFilter} />
+        <FilterBar filter={filter} counts={sumCounts(visibleLabs.map((l) => l.counts))} onChange={setFilter} />
       </header>
       <div class={hasMultipleLabs ? 'layout layout-with-sidebar' : 'layout'}>
         {hasMultipleLabs && <Sidebar labs={data.labs.filter((l) => labMatchesFilter(filter, l))} current={lab?.name} />}

@@ -1,5 +1,6 @@
 import type { LabPage } from '../../src/report/page/data.ts';
 import { CountsBar } from '../components/CountsBar.tsx';
+import { Diagnoses } from '../components/Diagnoses.tsx';
 import { Environment } from '../components/Environment.tsx';
 import { Files } from '../components/Files.tsx';
 import type { CheckFilter } from '../components/FilterBar.tsx';
@@ -34,15 +35,23 @@ export function LabView({ lab, filter, route, isOnlyLab }: LabViewProps) {
           {!isOnlyLab && ` · ${formatDate(lab.started)} · ${formatMs(lab.durationMs)}`}
         </p>
         {!isOnlyLab && <CountsBar counts={lab.counts} />}
-        {lab.abortReason !== undefined && <p class="notice">The run ended early: {lab.abortReason}</p>}
+        {lab.abortReason !== undefined && (
+          <p class="notice">
+            {lab.verdict !== 'untested' && 'The run ended early: '}
+            {lab.abortReason}
+          </p>
+        )}
         {lab.flaky !== undefined && <p class="notice">Flaky: {lab.flaky}</p>}
         {lab.unrevertedChanges.map((change) => (
           <p class="notice">Change not reverted: {change}</p>
         ))}
-        {lab.earlierAttempts.map((reason) => (
-          <p class="notice">An earlier run was inconclusive: {reason}</p>
+        {lab.earlierAttempts.map((reason, i) => (
+          <p class="notice">
+            Attempt {i + 1} was inconclusive: {reason}
+          </p>
         ))}
       </header>
+      {!isOnlyLab && <Diagnoses diagnoses={lab.diagnoses} />}
       {lab.diagram && <Topology diagram={lab.diagram} name={lab.name} />}
       <div class="steps">
         {lab.steps.map((_, index) => (

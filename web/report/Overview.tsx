@@ -1,4 +1,6 @@
+import { sumCounts } from '../../src/core/events.ts';
 import type { PageData } from '../../src/report/page/data.ts';
+import { Diagnoses } from '../components/Diagnoses.tsx';
 import { DotPlot } from '../components/DotPlot.tsx';
 import { Environment } from '../components/Environment.tsx';
 import type { CheckFilter } from '../components/FilterBar.tsx';
@@ -15,14 +17,13 @@ import {
   getOutageRows,
   searchChecks,
 } from './selectors.ts';
-import { sumCounts } from './sum.ts';
 
 const MAX_SEARCH_RESULTS = 50;
 
-/** The report overview: verdict, problems, labs, outages and environment. */
+/** The report overview: diagnoses, verdict, problems, labs, outages and environment. */
 export function Overview({ data, filter }: { data: PageData; filter: CheckFilter }) {
   const { labs } = data;
-  const counts = sumCounts(labs);
+  const counts = sumCounts(labs.map((lab) => lab.counts));
   const startTimes = labs.map((lab) => lab.started).sort();
   const endTimesMs = labs.map((lab) => Date.parse(lab.started) + lab.durationMs);
   const outages = getOutageRows(labs);
@@ -33,6 +34,12 @@ export function Overview({ data, filter }: { data: PageData; filter: CheckFilter
   );
   return (
     <>
+      {labs.map(({ name, diagnoses }) => (
+        <Diagnoses
+          diagnoses={hasMultipleLabs ? diagnoses.slice(0, 1) : diagnoses}
+          lab={hasMultipleLabs ? { name, href: `#${toFragment({ lab: name })}` } : undefined}
+        />
+      ))}
       <Summary
         verdict={summarizeVerdict(
           counts,

@@ -1,8 +1,10 @@
+import { countResults } from '../../src/core/events.ts';
 import type { CheckViewModel, LabPage, StepViewModel } from '../../src/report/page/data.ts';
+import { CheckList } from '../components/CheckList.tsx';
 import { CheckRow } from '../components/CheckRow.tsx';
 import { DotPlot } from '../components/DotPlot.tsx';
 import type { CheckFilter } from '../components/FilterBar.tsx';
-import { countVerdicts, formatMs, summarizeVerdict } from '../components/format.ts';
+import { formatMs, summarizeVerdict } from '../components/format.ts';
 import { TimelineView } from '../components/TimelineView.tsx';
 import { VerdictMark } from '../components/VerdictMark.tsx';
 import { checkMatchesFilter, isFiltering } from './filter.ts';
@@ -27,7 +29,7 @@ function Timelines({ step, lab, index }: { step: StepViewModel } & Pick<StepView
     <>
       <DotPlot rows={getStepOutageRows(lab, index)} />
       {step.timelines.map((timeline, i) => (
-        <details class="run" open={timeline.outages.some((o) => o.verdict !== 'passed')}>
+        <details class="run" open={timeline.outages.some((o) => o.verdict !== 'passed' && o.verdict !== 'measured')}>
           <summary>
             Run {i + 1}: {timeline.title}
             <span class="muted">
@@ -50,7 +52,7 @@ export function StepView({ lab, index, filter, route, heading: Heading }: StepVi
   if (checks.length === 0) return null;
   const anchor = toFragment({ lab: lab.name, step: index + 1 });
   const isCurrent = (check: CheckViewModel) => route.step === index + 1 && route.check === check.key;
-  const counts = countVerdicts(step.checks);
+  const counts = countResults(step.checks);
   return (
     <section class="step" id={anchor} aria-label={step.title}>
       <Heading class="step-head">
@@ -62,8 +64,10 @@ export function StepView({ lab, index, filter, route, heading: Heading }: StepVi
         </span>
       </Heading>
       <Timelines step={step} lab={lab} index={index} />
-      <ul class="checks">
-        {checks.map((check) => (
+      <CheckList
+        checks={checks}
+        expandBlocked={isFiltering(filter) || checks.some((check) => check.verdict === 'blocked' && isCurrent(check))}
+        renderCheck={(check) => (
           <CheckRow
             key={check.key}
             check={check}
@@ -71,8 +75,8 @@ export function StepView({ lab, index, filter, route, heading: Heading }: StepVi
             open={check.verdict === 'failed' || check.verdict === 'inconclusive' || isCurrent(check)}
             current={isCurrent(check)}
           />
-        ))}
-      </ul>
+        )}
+      />
     </section>
   );
 }

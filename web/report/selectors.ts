@@ -8,14 +8,14 @@ import { checkMatchesFilter } from './filter.ts';
 import { toFragment } from './route.ts';
 
 /**
- * Lists everything that did not pass, most severe first. A lab's skipped or inconclusive checks are grouped by reason.
+ * Lists everything that did not pass, most severe first. A lab's checks that did not fail are grouped by reason.
  */
 export function collectReportProblems({ labs }: PageData): readonly ReportProblem[] {
   const problems = labs.flatMap((lab) => {
     const problemsByKey = new Map<string, ReportProblem>();
     for (const [i, step] of lab.steps.entries())
       for (const check of step.checks) {
-        if (check.verdict === 'passed') continue;
+        if (check.verdict === 'passed' || check.verdict === 'measured') continue;
         const groupKey = `${check.verdict} ${check.actual}`;
         const existing = problemsByKey.get(groupKey);
         const reason = check.verdict === 'failed' ? `${check.actual}; expected: ${check.expected}` : check.actual;
@@ -67,7 +67,9 @@ function getRunProblems(lab: LabPage): readonly ReportProblem[] {
     count: 1,
   });
   return [
-    ...(lab.abortReason === undefined ? [] : [createProblem('the run ended early', lab.abortReason)]),
+    ...(lab.abortReason === undefined
+      ? []
+      : [createProblem(lab.verdict === 'untested' ? 'not tested' : 'the run ended early', lab.abortReason)]),
     ...lab.unrevertedChanges.map((change) => createProblem('change not reverted', change)),
     ...(lab.flaky === undefined ? [] : [createProblem('flaky', lab.flaky)]),
   ];
@@ -117,7 +119,7 @@ export function getStepOutageRows(lab: LabPage, index: number): readonly DotRow[
         href: `#${toFragment({ lab: lab.name, step: index + 1 })}`,
         dots,
         ...(outage.budgetMs === undefined ? {} : { budgetMs: outage.budgetMs }),
-        marginMs: outage.marginMs,
+        toleranceMs: outage.toleranceMs,
       });
     }
   return [...rows.values()];
@@ -126,5 +128,5 @@ export function getStepOutageRows(lab: LabPage, index: number): readonly DotRow[
 /** Returns the verdict of a lab, or of one of its runs. */
 export function getLabVerdict(lab: LabPage) {
   const isFlaky = lab.flaky !== undefined && lab.runs === undefined;
-  return summarizeVerdict(lab.counts, lab.abortReason !== undefined || lab.unrevertedChanges.length > 0 || isFlaky);
+  return summarizeVerdict(lab.counts, lab.verdict !== 'passed' || lab.unrevertedChanges.length > 0 || isFlaky);
 }

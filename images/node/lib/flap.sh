@@ -3,8 +3,6 @@
 #
 #   flap.sh on FLAG_FILE SECONDS PORT...   alternate between SECONDS down and SECONDS up
 #   flap.sh off FLAG_FILE PORT...          stop, leaving the ports up
-#
-# The loop exits within one cycle after FLAG_FILE is removed.
 set -eu
 
 set_ports() {
@@ -23,8 +21,9 @@ case $command in
   loop)
     pause_seconds=$1
     shift
-    exec 9> "$flag_file.runs"
+    exec 9>> "$flag_file.runs"
     flock -n 9 || exit 0
+    echo $$ > "$flag_file.runs"
     while [ -e "$flag_file" ]; do
       set_ports down "$@"
       sleep "$pause_seconds"
@@ -34,7 +33,9 @@ case $command in
     ;;
   off)
     rm -f "$flag_file"
-    [ ! -e "$flag_file.runs" ] || flock -w 10 "$flag_file.runs" rm -f "$flag_file.runs"
+    # The loop may be in a long sleep. Its process group holds the lock for as long as it runs.
+    flock -n "$flag_file.runs" true || kill -s TERM -- "-$(cat "$flag_file.runs")" || true
+    flock -w 10 "$flag_file.runs" rm -f "$flag_file.runs"
     set_ports up "$@"
     ;;
 esac

@@ -26,6 +26,8 @@ fi
 xargs -r -L 1 env < /lab/modules > /dev/null
 
 step sysctls
+# Defaults that older kernels may reject.
+[ ! -e /etc/sysctl-optional.conf ] || sysctl -q -p /etc/sysctl-optional.conf 2> /dev/null || true
 sysctl -q -p /lab/sysctl.conf
 step links
 ip -batch /lab/links.batch

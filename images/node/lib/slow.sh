@@ -3,8 +3,6 @@
 #
 #   slow.sh on SECONDS PROGRAM...   suspend them for SECONDS at a time
 #   slow.sh off PROGRAM...          resume them
-#
-# The loop exits within one cycle after its flag file is removed.
 set -eu
 flag_file=/run/fault-slow
 
@@ -28,8 +26,9 @@ case $command in
   loop)
     pause_seconds=$1
     shift
-    exec 9> "$flag_file.runs"
+    exec 9>> "$flag_file.runs"
     flock -n 9 || exit 0
+    echo $$ > "$flag_file.runs"
     while [ -e "$flag_file" ]; do
       signal_all STOP "$@" || true
       sleep "$pause_seconds"
@@ -39,7 +38,9 @@ case $command in
     ;;
   off)
     rm -f "$flag_file"
-    [ ! -e "$flag_file.runs" ] || flock -w 10 "$flag_file.runs" rm -f "$flag_file.runs"
+    # The loop may be in a long sleep. Its process group holds the lock for as long as it runs.
+    flock -n "$flag_file.runs" true || kill -s TERM -- "-$(cat "$flag_file.runs")" || true
+    flock -w 10 "$flag_file.runs" rm -f "$flag_file.runs"
     signal_all CONT "$@" || true
     ;;
 esac

@@ -1,5 +1,5 @@
 #!/bin/sh
-# PID 1 of a QEMU guest. Renames its interfaces to match the other guest kernels, sets the clock from the host and
+# PID 1 of a QEMU guest. Renames its interfaces to match the other guest kernels and
 # executes $LAB_INIT. With LAB_NIC_OWNER=program, binds all NICs except the first (the management link) to
 # uio_pci_generic for DPDK.
 set -eu
@@ -22,7 +22,4 @@ for path in /sys/class/net/eth*; do
   nic=${path##*/}
   echo "link set $nic name vec${nic#eth}"
 done | ip -batch -
-# File timestamps come from the host. The guest's clock is only accurate to a second.
-touch /lab/clock
-date -s "$(stat -c @%.Y /lab/clock)" > /dev/null
 exec "$LAB_INIT"

@@ -54,7 +54,11 @@ export const cliCommands: readonly (CliCommand | CommandGroup)[] = [
   measureCommand,
   compareCommand,
   bisectCommand,
-  { name: 'report', summary: 'Manage test reports', commands: [report.reportMergeCommand, report.reportOpenCommand] },
+  {
+    name: 'report',
+    summary: 'Manage test reports',
+    commands: [report.reportMergeCommand, report.reportOpenCommand, report.reportReplayCommand],
+  },
   validateCommand,
   initCommand,
   importCommand,

@@ -1,5 +1,5 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { Event } from '../../core/events.ts';
 import { toPrintableJson } from '../../core/text/escape.ts';
 import type { StoredReport } from '../../report/merge.ts';
@@ -28,8 +28,8 @@ export interface CompletedTask extends StoredReport {
   readonly events: readonly Event[];
 }
 
-/** Rejects paths and hidden files. */
-const SAFE_FILE_NAME = /^[A-Za-z0-9_][A-Za-z0-9._-]{0,120}$/;
+/** Rejects hidden files, and paths other than the folder of a retried attempt. */
+const SAFE_FILE_NAME = /^(attempt-\d{1,4}\/)?(?!attempt-)[A-Za-z0-9_][A-Za-z0-9._-]{0,120}$/;
 /** Lab names are validated because they become folder names. */
 const LAB_NAME = /^[a-z][a-z0-9-]{0,60}$/;
 
@@ -174,7 +174,10 @@ export class TaskResultCollector {
   /** Writes the folder of a report as `lab test --report` does. */
   #writeReport(folder: string, attempt: Attempt, report: Report): void {
     mkdirSync(folder, { recursive: true });
-    for (const [name, gz] of attempt.files) writeFileSync(join(folder, name), unpackFile(gz));
+    for (const [name, gz] of attempt.files) {
+      mkdirSync(dirname(join(folder, name)), { recursive: true });
+      writeFileSync(join(folder, name), unpackFile(gz));
+    }
     const events = attempt.events.map(({ at, event }) => `${toPrintableJson({ at, ...event })}\n`);
     writeFileSync(join(folder, 'events.ndjson'), events.join(''));
     writeFileSync(join(folder, 'results.json'), toPrintableJson(report, 2));

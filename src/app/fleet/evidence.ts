@@ -1,32 +1,57 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { encodePcap, PcapReader } from '../../core/net/pcap.ts';
+import { toExcerptName } from '../../report/page/packets.ts';
 import type { Report } from '../../verify/results/report-types.ts';
+import { MAX_ATTACHMENT_BYTES, packFile } from './protocol.ts';
 
-/** Size limit for each file that a task sends. Captures are filtered before it applies. */
-const MAX_FILE_BYTES = 4 * 1024 * 1024;
+/** Limit on the packed size of a task's files. Kubernetes rotates a container's log at 10 MiB by default. */
+const MAX_PACKED_BYTES = 8 * 1024 * 1024;
+const SENT_SEPARATELY = ['results.json', 'junit.xml', 'events.ndjson'];
 
-/** A report file that a task sends to the collector. */
+/** A packed report file that a task sends to the collector. */
 export interface ReportAttachment {
   readonly name: string;
-  readonly bytes: Buffer;
+  readonly gz: string;
 }
 
 /**
- * Collects the report files to send, skipping any that are too large. Captures are reduced to the frames that checks
- * refer to, which the HTML report displays. Results and events are sent separately.
+ * Packs the report files of all attempts, and lists those that do not fit. Captures have the lowest priority: one that
+ * does not fit is reduced to the frames that checks refer to, which is enough for the HTML report but not for a replay.
  */
-export function collectReportAttachments(folder: string, report: Report): readonly ReportAttachment[] {
-  const sentSeparately = ['results.json', 'junit.xml', 'events.ndjson'];
-  return readdirSync(folder, { withFileTypes: true })
-    .filter((e) => e.isFile() && !sentSeparately.includes(e.name))
-    .flatMap(({ name }) => {
-      const bytes = readFileSync(join(folder, name));
-      const content = name.endsWith('.pcap')
-        ? filterCaptureByTime(bytes, getReferencedFrameTimesUs(report, name.slice(0, -5)))
-        : bytes;
-      return content.length <= MAX_FILE_BYTES ? [{ name, bytes: content }] : [];
-    });
+export function collectReportAttachments(
+  folder: string,
+  report: Report,
+  maxPackedBytes = MAX_PACKED_BYTES,
+): { readonly attachments: readonly ReportAttachment[]; readonly omitted: readonly string[] } {
+  const files = [report, ...(report.attempts ?? [])].flatMap((attempt, i) => {
+    const prefix = i === 0 ? '' : `attempt-${i}/`;
+    return readdirSync(join(folder, prefix), { withFileTypes: true })
+      .filter((entry) => entry.isFile() && !SENT_SEPARATELY.includes(prefix + entry.name))
+      .map(({ name }) => ({ attempt, name: prefix + name, isCapture: name.endsWith('.pcap') }));
+  });
+  const attachments: ReportAttachment[] = [];
+  const omitted: string[] = [];
+  let remainingBytes = maxPackedBytes;
+  const tryAttach = (name: string, bytes: Buffer) => {
+    if (bytes.length > MAX_ATTACHMENT_BYTES) return false;
+    const gz = packFile(bytes);
+    if (gz.length > remainingBytes) return false;
+    remainingBytes -= gz.length;
+    attachments.push({ name, gz });
+    return true;
+  };
+  for (const { attempt, name, isCapture } of files.sort((a, b) => Number(a.isCapture) - Number(b.isCapture))) {
+    const bytes = readFileSync(join(folder, name));
+    if (tryAttach(name, bytes)) continue;
+    omitted.push(name);
+    if (isCapture)
+      tryAttach(
+        toExcerptName(name),
+        filterCaptureByTime(bytes, getReferencedFrameTimesUs(attempt, basename(name, '.pcap'))),
+      );
+  }
+  return { attachments, omitted };
 }
 
 /** Returns the timestamps of the frames on a segment that checks refer to. */

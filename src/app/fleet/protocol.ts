@@ -148,17 +148,17 @@ export function packFile(bytes: Buffer): string {
 }
 
 /** Maximum size of a file after unpacking, in bytes. */
-const MAX_FILE_BYTES = 64 * 1024 * 1024;
+export const MAX_ATTACHMENT_BYTES = 64 * 1024 * 1024;
 
 /** Returns the bytes of a file in a message. */
 export function unpackFile(gz: string): Buffer {
-  return gunzipSync(Buffer.from(gz, 'base64'), { maxOutputLength: MAX_FILE_BYTES });
+  return gunzipSync(Buffer.from(gz, 'base64'), { maxOutputLength: MAX_ATTACHMENT_BYTES });
 }
 
 /** Saved task output may have been written by an earlier version. */
 function upgradeMessage(message: TaskMessage | { type: 'unable'; reason: string }): TaskMessage {
   if (message.type === 'unable') return { ...message, type: 'error' };
-  if (message.type === 'end') return { ...message, report: upgradeReport(message.report) as Report };
+  if (message.type === 'end') return { ...message, report: REPORT_SCHEMA.parse(upgradeReport(message.report)) };
   if (message.type === 'event') return { ...message, event: upgradeEvent(message.event) as Event };
   return message;
 }

@@ -1,9 +1,10 @@
 /** lvslab as a library: `import { Lab } from 'lvslab'`. */
 
 export { Failure } from '../../core/errors/failure.ts';
-export type { CheckResult, Counts, Event, Verdict } from '../../core/events.ts';
+export type { CheckResult, Counts, Diagnosis, Event, Verdict } from '../../core/events.ts';
 export type { Distribution } from '../../verify/results/distribution.ts';
-export type { Report } from '../../verify/results/report-types.ts';
+export { getRunVerdict } from '../../verify/results/history.ts';
+export type { Report, RunVerdict } from '../../verify/results/report-types.ts';
 export { Lab } from './lab.ts';
 export type {
   Capture,

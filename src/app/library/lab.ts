@@ -20,9 +20,10 @@ import { faultDefinitions } from '../../nodes/faults/index.ts';
 import { warnDeprecated } from '../../report/terminal/deprecation-warnings.ts';
 import { createDockerEngine } from '../../runtime/engine/docker.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import { waitForFirstResponses } from '../../verify/checks/first-response.ts';
+import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
+import { findUntestedFailure } from '../../verify/results/history.ts';
+import { summarizeOutages } from '../../verify/results/outage-statistics.ts';
 import type { Report } from '../../verify/results/report-types.ts';
-import { summarizeOutages } from '../../verify/scenario/outage-statistics.ts';
 import { testLab } from '../../verify/scenario/test-lab.ts';
 import { waitForCaptureStart } from './capture.ts';
 import { buildTcpdumpCommand } from './capture-command.ts';
@@ -39,6 +40,7 @@ import {
   type TestOptions,
   type UpOptions,
 } from './options.ts';
+import { reloadRunningLab } from './reload-lab.ts';
 
 const DEFAULT_BOOT_TIMEOUT_MS = 60_000;
 
@@ -118,10 +120,16 @@ export class Lab implements AsyncDisposable {
     return executor.tryRun(node, command);
   }
 
-  /** Runs the lab's scenario and returns the report. Does not throw if checks fail. */
+  /**
+   * Runs the scenario in the lab file and returns the report. Does not throw if checks fail: use `getRunVerdict`.
+   * @throws Failure if there is nothing to test, or the lab differs from its files in more than the scenario.
+   */
   async test(options: TestOptions = {}): Promise<Report> {
     const { lab } = await this.#getRunningLab();
-    return this.#runTest(lab, options);
+    const report = await this.#runTest(reloadRunningLab(lab, this.#events.send), options);
+    const failure = findUntestedFailure(report);
+    if (failure) throw failure;
+    return report;
   }
 
   /** Injects a fault, such as `kill:lb1`, which stays active until `heal`. Returns the time at which it took effect. */

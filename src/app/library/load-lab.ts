@@ -70,9 +70,15 @@ export function loadLab(argument: string, options: LabOptions = {}, { printWarni
   warnDeprecatedInFile(printWarnings ? findDeprecations(result.value) : result.value.source.deprecations);
   const warnings = printWarnings ? summarizeLintWarnings(argument, lintLab(result.value)) : '';
   if (warnings !== '') printError(warnings);
-  const lab = { ...result.value.lab, ...(listLabNames().includes(argument) ? {} : { from: resolve(argument) }) };
   // `--qemu` implies `--kernel qemu`.
   const kernel = options.kernel ?? (options.qemu === undefined ? undefined : CUSTOMIZABLE_KERNEL);
+  const { driver, dpvsPorts, allowOutside = false } = options;
+  const overrides = { ...(kernel && { kernel }), ...(driver && { driver }), ...(dpvsPorts && { dpvsPorts }) };
+  const lab: Lab = {
+    ...result.value.lab,
+    ...(listLabNames().includes(argument) ? {} : { from: resolve(argument) }),
+    origin: { file: resolve(file), allowOutside, overrides },
+  };
   if (kernel === undefined) return lab;
   // `--kernel` applies to nodes that need a kernel. It does not override a kernel set in the lab file, or one required
   // to pass NICs to a userspace program.

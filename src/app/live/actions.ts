@@ -15,7 +15,7 @@ import { faultDefinitions } from '../../nodes/faults/index.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { forEachLine } from '../../runtime/engine/line-reader.ts';
-import { waitForFirstResponses } from '../../verify/checks/first-response.ts';
+import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
 import type { LabFiles } from './lab-files.ts';
 import type { LogEntry, PageMessage } from './messages.ts';
 import type { UiRequest } from './requests.ts';

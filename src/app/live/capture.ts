@@ -56,7 +56,7 @@ export class LiveCapture {
       let count = 0;
       let nextUs = 0;
       while (!signal.aborted && !source.ended && count < MAX_PACKETS) {
-        const packets = source.packetsSince(nextUs).filter((p) => p.kind !== 'mark');
+        const packets = source.packetsSince(nextUs);
         originUs ||= packets[0]?.timeUs ?? 0;
         nextUs = source.latestTimeUs + 1;
         source.discardBefore(nextUs);

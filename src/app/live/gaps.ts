@@ -1,5 +1,5 @@
 import { formatMs } from '../../core/net/duration.ts';
-import type { ProbeSample } from '../../verify/scenario/outage.ts';
+import type { ProbeSample } from '../../verify/recording/probe-sample.ts';
 
 /** The consecutive failures that start a gap, and the consecutive successes that end it. */
 const FAILURE_THRESHOLD = 2;

@@ -6,8 +6,11 @@ import type { CheckResult, Event } from '../../core/events.ts';
 import { requireRunningLab } from '../../deploy/observe.ts';
 import type { CheckViewModel } from '../../report/page/data.ts';
 import { writeHtml } from '../../report/page/write.ts';
+import { formatCounts } from '../../report/terminal/format.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
+import { findUntestedFailure } from '../../verify/results/history.ts';
 import { testLab } from '../../verify/scenario/test-lab.ts';
+import { reloadRunningLab } from '../library/reload-lab.ts';
 import type { TestView } from './messages.ts';
 
 const BOOT_TIMEOUT_MS = 60_000;
@@ -41,7 +44,9 @@ export class LabTest {
     let outcome: string;
     let hasReport = false;
     try {
-      const { lab } = await requireRunningLab(engine, name);
+      const running = await requireRunningLab(engine, name);
+      const notes: string[] = [];
+      const lab = reloadRunningLab(running.lab, (event) => event.type === 'note' && notes.push(event.text));
       const folder = mkdtempSync(join(tmpdir(), 'lvslab-ui-'));
       this.#folder = folder;
       const run = {
@@ -59,16 +64,17 @@ export class LabTest {
         (event) => this.#handleEvent(event),
         this.#abortController.signal,
       );
-      const { passed, failed, inconclusive, skipped } = report.counts;
-      const counts = `${passed} passed, ${failed} failed, ${inconclusive} inconclusive, ${skipped} skipped`;
+      this.#view = { ...this.#view, diagnoses: report.diagnoses };
+      const counts = findUntestedFailure(report)?.message ?? formatCounts(report.counts);
       const reason = this.#abortController.signal.aborted
         ? ' by request'
         : `: ${(failure as Error | undefined)?.message}`;
-      outcome = failure === undefined ? counts : `${counts}; ended early${reason}`;
+      if (failure !== undefined) notes.push(`ended early${reason}`);
+      outcome = [counts, ...notes].join('; ');
       writeHtml(folder);
       hasReport = true;
     } catch (error) {
-      outcome = (error as Error).message;
+      outcome = error instanceof Failure && error.hint ? `${error.message}; ${error.hint}` : (error as Error).message;
     }
     this.#setView({ ...this.#view, isRunning: false, step: '', outcome, hasReport });
     return outcome;
@@ -97,7 +103,7 @@ export class LabTest {
 }
 
 function toCheckPage(result: CheckResult, index: number): CheckViewModel {
-  const { id, subject, verdict, expected, actual, ms, metrics } = result;
+  const { id, subject, verdict, expected, actual, value, reproduce, metrics } = result;
   return {
     key: String(index),
     id,
@@ -105,7 +111,8 @@ function toCheckPage(result: CheckResult, index: number): CheckViewModel {
     verdict,
     expected,
     actual,
-    durationMs: ms,
+    value,
+    reproduce,
     metrics: metrics ?? {},
     evidence: result.evidence.map((name) => ({ name, detail: '' })),
     frames: [],

@@ -1,3 +1,4 @@
+import type { Diagnosis } from '../../core/events.ts';
 import type { Graph } from '../../report/graph/graph.ts';
 import type { CheckViewModel, Diagram, FrameViewModel, Timeline } from '../../report/page/data.ts';
 
@@ -90,6 +91,7 @@ export interface TestView {
   readonly checks: readonly CheckViewModel[];
   /** Absent while the test is running. */
   readonly outcome?: string;
+  readonly diagnoses?: readonly Diagnosis[];
   /** Whether its report can be downloaded. */
   readonly hasReport?: boolean;
 }

@@ -5,8 +5,8 @@ import type { LabExecutor } from '../../deploy/executor.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { forEachLine } from '../../runtime/engine/line-reader.ts';
 import { isFullCaptureCommand } from '../../runtime/fabric/capture.ts';
-import { type ProbeSample, parseProbeSample } from '../../verify/scenario/outage.ts';
-import { buildProbeCommands } from '../../verify/scenario/probe.ts';
+import { buildProbeCommands } from '../../verify/actions/probe.ts';
+import { type ProbeSample, parseProbeSample } from '../../verify/recording/probe-sample.ts';
 
 /**
  * Intervals between probe connections. Probing is the main cost of an open page, so it slows down while the lab is

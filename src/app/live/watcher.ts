@@ -13,7 +13,7 @@ import { buildGraph } from '../../report/graph/graph.ts';
 import type { TimelineMarker } from '../../report/page/data.ts';
 import { buildDiagram } from '../../report/page/diagram.ts';
 import type { ContainerEvent, Engine } from '../../runtime/engine/engine.ts';
-import type { ProbeSample } from '../../verify/scenario/outage.ts';
+import type { ProbeSample } from '../../verify/recording/probe-sample.ts';
 import { ChangeListener } from './change-listener.ts';
 import { describeStateChanges } from './changes.ts';
 import { GapDetector } from './gaps.ts';

@@ -18,8 +18,13 @@ export function buildImportedScenario(context: ImportContext): readonly ImportLi
   for (const { name } of services) steps.push({ key: 'contract', value: name, origin: { kind: 'service', name } });
   const candidates = listServices(shared);
   const service = candidates.find((s) => !hasPinnedServer(s));
-  if (service) steps.push(buildFailoverStep(shared, { service: service.name }));
-  else if (candidates.length > 0)
+  if (service) {
+    const step = buildFailoverStep(shared, { service: service.name });
+    // Services whose gateway goes down with the master cannot be expected to respond.
+    steps.push(
+      services.some(hasPinnedServer) ? { value: { fault: step.value, probe: false }, origin: step.origin } : step,
+    );
+  } else if (candidates.length > 0)
     notes.warn(
       shared.instance.location,
       "failover is not tested: the real servers' guessed gateway would go down with the master",
@@ -51,7 +56,7 @@ function buildElectionSteps(shared: SharedVrrpInstance): ImportListItem[] {
   const command = 'svc stop keepalived && svc start keepalived';
   const backups = shared.members.filter((m) => m !== preferred);
   return [
-    ...backups.map((m) => ({ key: 'run', value: { on: m.director, command }, origin })),
+    ...backups.map((m) => ({ value: { run: { on: m.director, command }, probe: false }, origin })),
     buildMasterCheck(shared),
   ];
 }

@@ -8,7 +8,7 @@ import { configMismatchRule } from './rules/config-mismatch.ts';
 import { deadHostUndetectedRule } from './rules/dead-host-undetected.ts';
 import { equalPrioritiesRule } from './rules/equal-priorities.ts';
 import { ftpAddressRule } from './rules/ftp-address.ts';
-import { hashDrainedRule, hashWeightsRule } from './rules/hash-table.ts';
+import { hashDrainedRule, hashRemapRule, hashWeightsRule } from './rules/hash-table.ts';
 import { healthPortZeroRule } from './rules/health-port-zero.ts';
 import { inhibitPersistentRule } from './rules/inhibit-persistent.ts';
 import { limitCountsInactiveRule } from './rules/limit-counts-inactive.ts';
@@ -61,6 +61,7 @@ export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   'inhibit-persistent': inhibitPersistentRule,
   'hash-drained': hashDrainedRule,
   'hash-weights': hashWeightsRule,
+  'hash-remap': hashRemapRule,
   'ovf-low-weights': ovfLowWeightsRule,
   'limit-counts-inactive': limitCountsInactiveRule,
   'tunnel-mtu': tunnelMtuRule,

@@ -8,7 +8,7 @@ import type { Resolver } from './resolver.ts';
 
 type RawService = NonNullable<RawLab['services']>[string];
 
-/** The app for each `serve` protocol that is not plain HTTP. */
+/** A service's `app` is its application protocol. This maps the protocols in a node's `serve` list, except HTTP, to it. */
 const APP_BY_PROTOCOL: Readonly<Partial<Record<ServedProtocol, App>>> = { tls: 'https', dns: 'dns' };
 
 /** Returns the `serve` protocol that provides an app. A sorry server can only provide the app through `serve`. */

@@ -28,15 +28,15 @@ export function crossCheck(
   services: readonly Service[],
   { snat, vrrp, ospf, bgp = [] }: Pick<DriverLabView, 'snat' | 'vrrp' | 'ospf' | 'bgp'>,
 ): void {
-  const allAnnouncers = [...vrrp, ...ospf, ...bgp];
+  const allFailoverGroups = [...vrrp, ...ospf, ...bgp];
   const directorNodes = nodes.filter((n) => n.kind === 'director');
   for (const service of services) {
     const path = ['services', service.name];
-    const announcers = allAnnouncers.filter((v) => v.services.includes(service.name));
+    const failoverGroups = allFailoverGroups.filter((v) => v.services.includes(service.name));
     if (directorNodes.length === 0 && !resolver.isIncomplete('nodes'))
       resolver.reportError(path, `service "${service.name}" has no director; add a node of kind director`, 'key');
     if (
-      announcers.length === 0 &&
+      failoverGroups.length === 0 &&
       directorNodes.length > 1 &&
       !['vrrp', 'ospf', 'bgp'].some((section) => resolver.isIncomplete(section))
     ) {

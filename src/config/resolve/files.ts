@@ -16,9 +16,18 @@ const RESERVED_FOLDERS: Readonly<Record<string, string>> = {
 /** The only folder below /dev that may hold the user's files. */
 const SHARED_MEMORY_DIR = '/dev/shm/';
 /** lvslab's programs in a node (images/node/Dockerfile), excluding kernel-specific ones. */
-const PROGRAMS = ['nodectl', 'svc', 'probe', 'heartbeat', 'request', 'ask', 'udp-server', 'answer', 'tcp-reset'].map(
-  (p) => `/usr/local/bin/${p}`,
-);
+const PROGRAMS = [
+  'nodectl',
+  'svc',
+  'probe',
+  'heartbeat',
+  'monitor',
+  'request',
+  'ask',
+  'udp-server',
+  'answer',
+  'tcp-reset',
+].map((p) => `/usr/local/bin/${p}`);
 /** Directories that exist in every node and cannot be replaced by a file. */
 const DIRECTORIES = [
   '/',

@@ -31,5 +31,11 @@ function resolveStep(
     path: YamlPath,
   ) => Step | undefined;
   const resolved = resolve(resolver, context, step[keyword], [...stepPath, keyword]);
-  return resolved && step.covers !== undefined ? { ...resolved, covers: [step.covers].flat() } : resolved;
+  return (
+    resolved && {
+      ...resolved,
+      ...(step.covers === undefined ? {} : { covers: [step.covers].flat() }),
+      ...(step.probe === false ? { pausesProbe: true } : {}),
+    }
+  );
 }

@@ -120,10 +120,11 @@ export function resolveTablePort(
 export function validateOnePacketScheduling(resolver: Resolver, name: string, raw: RawService): void {
   if (!raw.ops) return;
   const path = ['services', name, 'ops'];
-  if ((raw.protocol ?? 'tcp') !== 'udp')
+  const { protocol = 'tcp' } = raw;
+  if (protocol !== 'udp')
     resolver.reportError(
       path,
-      `one-packet scheduling applies only to UDP, but service "${name}" is TCP; add protocol: udp`,
+      `one-packet scheduling applies only to UDP, but service "${name}" is ${protocol.toUpperCase()}; set protocol: udp`,
     );
   const usedModes = Object.values(raw.reals).map((realServer) =>
     typeof realServer === 'number' ? raw.mode : (realServer.mode ?? raw.mode),

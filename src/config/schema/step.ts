@@ -1,17 +1,20 @@
 import * as z from 'zod';
 import { STEP_KEYWORDS, type StepKeyword } from '../../core/model/keywords.ts';
 import { stepDefinitions } from '../steps/index.ts';
-import { expecting, identifierSchema, oneOrMore } from './primitives.ts';
+import { booleanSchema, expecting, identifierSchema, oneOrMore } from './primitives.ts';
 
 type StepSchemas = { readonly [K in StepKeyword]: z.ZodOptional<(typeof stepDefinitions)[K]['shape']> };
 
-/** A scenario step: exactly one step keyword, plus optional `covers` labels. */
+/** A scenario step: exactly one step keyword, plus optional `covers` labels and `probe`. */
 export const stepSchema = z
   .strictObject(
     {
       ...(Object.fromEntries(
         STEP_KEYWORDS.map((keyword) => [keyword, stepDefinitions[keyword].shape.optional()]),
       ) as unknown as StepSchemas),
+      probe: booleanSchema(
+        'Set to false to pause the background probe, in a step that interrupts a service on purpose or counts its connections',
+      ).optional(),
       covers: oneOrMore(
         identifierSchema('An item'),
         'a name',

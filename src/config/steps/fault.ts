@@ -59,12 +59,12 @@ const shape = z
           'A VRRP address to probe instead of a service. The directors respond on it themselves (`serve`), as a proxy or router would',
         ).optional(),
         outage: z
-          .union([z.literal('until-healed'), durationSchema('Maximum outage', ...WAIT_RANGE)], {
-            error: `expected ${describeDurationRange(...WAIT_RANGE)}, or until-healed`,
+          .union([z.enum(['until-healed', 'partial']), durationSchema('Maximum outage', ...WAIT_RANGE)], {
+            error: `expected ${describeDurationRange(...WAIT_RANGE)}, until-healed or partial`,
           })
           .meta({
             description:
-              'Outage budget (default: derived from the configured timers), or `until-healed` if the outage continues until the fault is healed (default for a fault on the only real server)',
+              'Outage budget (default: derived from the configured timers), `partial` if some requests keep failing, or `until-healed` if the outage continues until the fault is healed (default for a fault on the only real server)',
           })
           .optional(),
         clients: oneOrMore(
@@ -215,7 +215,7 @@ function resolveAddressService(
 }
 
 function parseAllowedOutage(outage: string): AllowedOutage {
-  return outage === 'budget' || outage === 'until-healed' ? outage : durationToMs(outage);
+  return outage === 'budget' || outage === 'until-healed' || outage === 'partial' ? outage : durationToMs(outage);
 }
 
 export const faultStepDefinition = { shape, resolve };

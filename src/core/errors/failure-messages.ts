@@ -101,6 +101,11 @@ const FAILURE_MESSAGES = {
     ),
   'file-exists': (facts: { file: string }) =>
     usageError(`${facts.file} already exists`, 'nothing was changed; choose another name or --dir'),
+  'cannot-replay': (facts: { folder: string; reason: string }) =>
+    usageError(
+      `cannot replay ${facts.folder}: ${facts.reason}`,
+      'specify a complete folder created by `lab test --report` with this version of lvslab',
+    ),
   'no-report': (facts: { path: string; reason: string }) =>
     usageError(
       `${facts.path} is not a report: ${facts.reason}`,
@@ -137,6 +142,22 @@ const FAILURE_MESSAGES = {
     usageError(
       `${facts.path} has no durations: ${facts.reason}`,
       'specify a report folder, or a durations.json written by `lab report merge`',
+    ),
+  'nothing-to-test': (facts: { lab: string; measurements: number }) =>
+    facts.measurements > 0
+      ? usageError(
+          `nothing to test: the scenario of "${facts.lab}" only has measurements, which cannot fail`,
+          'set a limit such as `outage: 5s`, or use `lab measure`',
+        )
+      : usageError(
+          `nothing to test: the scenario of "${facts.lab}" has no checks`,
+          'add a step to `scenario`, or use `lab up` to start the lab without testing it',
+        ),
+  'no-labs-selected': (facts: { reason: string }) => usageError(`nothing to test: ${facts.reason}`),
+  'stale-lab': (facts: { lab: string; file: string; changed: readonly string[]; upCommand: string }) =>
+    usageError(
+      `the running lab "${facts.lab}" differs from ${facts.file}: ${facts.changed.join(', ')}`,
+      `nothing was tested; run \`${facts.upCommand} --recreate\` or \`lab down ${facts.lab}\`, then test again`,
     ),
   'nothing-matches': (facts: { pattern: string; labs: number }) =>
     usageError(

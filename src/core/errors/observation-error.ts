@@ -6,6 +6,3 @@ export class ObservationError extends Failure<'observation-failed'> {
     super('observation-failed', { message, hint });
   }
 }
-
-/** The machine was too busy to make an observation in time. A re-run may reach a verdict. */
-export class MissedObservationError extends ObservationError {}

@@ -7,6 +7,8 @@ export type CheckExpectation = Pick<CheckResult, 'id' | 'subject' | 'expected'>;
 export interface Budget {
   readonly ms: number;
   readonly description: string;
+  /** The user set this limit, so it gets no tolerance. */
+  readonly exact?: true;
   /** No request may be lost, regardless of any margin. */
   readonly lossless?: true;
 }

@@ -140,6 +140,7 @@ export const LINT_RULE_IDS = [
   'inhibit-persistent',
   'hash-drained',
   'hash-weights',
+  'hash-remap',
   'ovf-low-weights',
   'limit-counts-inactive',
   'tunnel-mtu',

@@ -1,5 +1,5 @@
 import type { BgpDomain } from './bgp.ts';
-import type { LintRuleId } from './keywords.ts';
+import type { DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
 import type { LabNode } from './node.ts';
 import type { OspfDomain } from './ospf.ts';
 import type { IpvsTimeouts, Service } from './service.ts';
@@ -18,6 +18,7 @@ export interface Lab {
   readonly lab: string;
   /** The lab file path that identifies the lab on the command line. Absent if the name is enough. */
   readonly from?: string;
+  readonly origin?: LabOrigin;
   readonly source: string;
   readonly segments: readonly Segment[];
   readonly nodes: readonly LabNode[];
@@ -40,6 +41,18 @@ export interface Lab {
   readonly labels?: Readonly<Record<string, string>>;
   /** Suppressed lint rules, each with the reason. */
   readonly lintSuppressions?: Readonly<Partial<Record<LintRuleId, string>>>;
+}
+
+/** How a lab was loaded, so that a running lab can be compared with its files. */
+interface LabOrigin {
+  /** The absolute path of the lab file. */
+  readonly file: string;
+  readonly allowOutside: boolean;
+  readonly overrides: {
+    readonly kernel?: KernelChoice;
+    readonly driver?: DriverName;
+    readonly dpvsPorts?: PortBackend;
+  };
 }
 
 /** Replacements for the kernel and programs in the images. Paths are absolute. */

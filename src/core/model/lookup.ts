@@ -230,8 +230,8 @@ export function getServiceClients(lab: Pick<Lab, 'nodes'>, { vip }: Pick<Service
 
 /** Returns the clients that cannot reach any VIP, which indicates a configuration error. */
 export function findUnusedClients(lab: Pick<Lab, 'nodes' | 'services'>): readonly LabNode[] {
-  const usedClients = lab.services.flatMap((service) => getServiceClients(lab, service));
-  return lab.nodes.filter((n) => n.kind === 'client' && !usedClients.includes(n));
+  const isUsed = (client: LabNode) => lab.services.some((service) => getServiceClients(lab, service).includes(client));
+  return lab.nodes.filter((n) => n.kind === 'client' && !isUsed(n));
 }
 
 /** Returns the first client of a service, which sends the test requests. */

@@ -14,6 +14,15 @@ export function dropsClientsWhenDrained({ scheduler, fallsBack }: Service): bool
   return ['sh', 'dh', 'mh'].includes(scheduler) && !fallsBack;
 }
 
+/**
+ * Returns whether draining a real server also moves clients of the other servers. sh gives a server as many consecutive
+ * buckets as its weight, but at least one, so all later buckets shift (ip_vs_sh_reassign in ip_vs_sh.c). mh keeps using
+ * the last non-zero weight.
+ */
+export function remapsOthersWhenDrained({ scheduler }: Service, { weight }: RealServer): boolean {
+  return scheduler === 'sh' && weight > 1;
+}
+
 /** Returns the connections that each real server gets per scheduling round. The kernel divides weights by their GCD. */
 export function getConnectionsPerRound({ realServers }: Service): ReadonlyMap<string, number> {
   const divisor = realServers.map((r) => r.weight).reduce(gcd, 0) || 1;

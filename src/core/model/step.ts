@@ -3,7 +3,7 @@ import type { ExpectationKind, FlowOutcome } from './keywords.ts';
 import type { Service } from './service.ts';
 
 /** A scenario step. `covers` holds the author's labels for what the step demonstrates. */
-export type Step = { readonly covers?: readonly string[] } & (
+export type Step = { readonly covers?: readonly string[]; readonly pausesProbe?: true } & (
   | { readonly kind: 'contract'; readonly service: string }
   | { readonly kind: 'snat'; readonly rule: string }
   | { readonly kind: 'health'; readonly service: string; readonly stop: string }
@@ -51,9 +51,9 @@ export interface FaultStep {
 
 /**
  * The outage that clients may see: a budget derived from the fault and the lab's timers, an outage that lasts until the
- * fault is healed, or a maximum in milliseconds.
+ * fault is healed (for all requests, or `partial` for some), or a maximum in milliseconds.
  */
-export type AllowedOutage = 'budget' | 'until-healed' | number;
+export type AllowedOutage = 'budget' | 'until-healed' | 'partial' | number;
 
 /** Maximum number of connections that a client holds open (images/node/src/probe/probe.c). */
 export const MAX_FLOWS = 256;

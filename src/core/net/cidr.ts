@@ -164,3 +164,10 @@ export function toAddressRanges(
   }
   return merged.map(({ first, last }) => ({ first, last }));
 }
+
+/** Returns whether an address is in a network such as `10.0.0.0/24`. Returns false if either is invalid. */
+export function isInNetwork(address: string, network: string): boolean {
+  const parsed = parseAddress(address);
+  const subnet = parseSubnet(network);
+  return parsed !== undefined && subnet !== undefined && subnetContains(subnet, parsed);
+}

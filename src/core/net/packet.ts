@@ -4,6 +4,8 @@ export interface PacketBase {
   readonly timeUs: number;
   /** The segment on which it was captured. */
   readonly segment: string;
+  /** Its position in the segment's pcap file, counted from 1 as in Wireshark. */
+  readonly frameNumber?: number;
   readonly srcMac: string;
   readonly dstMac: string;
   /** 802.1Q VLAN, if the frame had a tag. */
@@ -64,6 +66,10 @@ export interface TcpPacket extends IpPacket {
   readonly srcPort: number;
   readonly dstPort: number;
   readonly seq: number;
+  /** The acknowledgement number, if the ACK flag is set. */
+  readonly ackSeq?: number;
+  /** What the first SACK block reports: data beyond a gap (RFC 2018), or data that arrived twice (RFC 2883). */
+  readonly sack?: 'gap' | 'duplicate';
   readonly syn: boolean;
   readonly ack: boolean;
   readonly rst: boolean;

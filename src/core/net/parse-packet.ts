@@ -35,6 +35,7 @@ const SCTP_CHUNKS: Readonly<Record<number, SctpPacket['chunk']>> = { 0: 'data', 
 const OPTION_TOA = 254;
 /** IP option with the client's address (DPVS, `uoa_mode ipo`). */
 const OPTION_UOA = 31;
+const OPTION_SACK = 5;
 
 /** Returns `length` bytes; throws a RangeError, like Buffer's own readers, if there are not enough. */
 function readBytes(bytes: Buffer, offset: number, length: number): Buffer {
@@ -79,7 +80,13 @@ function readIpv6(bytes: Buffer, offset: number): string {
 }
 
 /** Parses a frame as far as the checks need it; a truncated or unknown frame becomes `other`. */
-export function parsePacket(frame: Frame, segment: string): Packet {
+export function parsePacket(frame: Frame, segment: string, frameNumber?: number): Packet {
+  const packet: Writable<Packet> = parseFrame(frame, segment);
+  if (frameNumber !== undefined) packet.frameNumber = frameNumber;
+  return packet;
+}
+
+function parseFrame(frame: Frame, segment: string): Packet {
   const { bytes } = frame;
   const common: PacketBase = {
     timeUs: frame.timeUs,
@@ -233,22 +240,25 @@ function parseTunnel(protocol: number, data: Buffer, ip: IpHeader): Packet | und
   return parseInner(inner, data.subarray(headerLength), ip, { kind: 'gre', ...checksum });
 }
 
-/**
- * Reads the client port and IPv4 or IPv6 address from a TOA or UOA option. IP and TCP options share a format: kind 0
- * ends the list, 1 is padding, and all others have a length. Returns undefined if the list ends or is malformed before
- * a match.
- */
+/** Reads the client port and IPv4 or IPv6 address from a TOA or UOA option. */
 function parseClientOption(options: Buffer, optionKind: number): ClientAddress | undefined {
+  const option = findOption(options, optionKind, [8, 20]);
+  if (!option) return undefined;
+  return { address: option.length === 8 ? readIpv4(option, 4) : readIpv6(option, 4), port: option.readUInt16BE(2) };
+}
+
+/**
+ * Finds an option with one of the given lengths. IP and TCP options share a format: kind 0 ends the list, 1 is padding,
+ * and all others have a length. Returns undefined if the list ends or is malformed before a match.
+ */
+function findOption(options: Buffer, optionKind: number, lengths: readonly number[]): Buffer | undefined {
   let length: number;
   for (let offset = 0; offset < options.length; offset += length) {
     const kind = options.readUInt8(offset);
     if (kind === 0) return undefined;
     length = kind === 1 ? 1 : (options[offset + 1] ?? 0);
     if ((kind !== 1 && length < 2) || offset + length > options.length) return undefined;
-    if (kind === optionKind && (length === 8 || length === 20)) {
-      const address = length === 8 ? readIpv4(options, offset + 4) : readIpv6(options, offset + 4);
-      return { address, port: options.readUInt16BE(offset + 2) };
-    }
+    if (kind === optionKind && lengths.includes(length)) return options.subarray(offset, offset + length);
   }
   return undefined;
 }
@@ -279,7 +289,8 @@ function parseSctp(data: Buffer, ip: IpHeader): Packet {
 function parseTcp(data: Buffer, ip: IpHeader): Packet {
   const flags = data.readUInt8(13);
   const headerLength = (data.readUInt8(12) >> 4) << 2;
-  const toa = parseClientOption(data.subarray(20, headerLength), OPTION_TOA);
+  const options = data.subarray(20, headerLength);
+  const toa = parseClientOption(options, OPTION_TOA);
   const tcp: Writable<TcpPacket> = {
     timeUs: ip.timeUs,
     segment: ip.segment,
@@ -302,6 +313,10 @@ function parseTcp(data: Buffer, ip: IpHeader): Packet {
   if (ip.vlan !== undefined) tcp.vlan = ip.vlan;
   if (ip.outer) tcp.outer = ip.outer;
   if (toa) tcp.toa = toa;
+  if (!tcp.ack) return tcp;
+  tcp.ackSeq = data.readUInt32BE(8);
+  const sack = findOption(options, OPTION_SACK, [10, 18, 26, 34]);
+  if (sack) tcp.sack = ((sack.readUInt32BE(2) - tcp.ackSeq) | 0) < 0 ? 'duplicate' : 'gap';
   return tcp;
 }
 

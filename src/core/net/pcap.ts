@@ -5,6 +5,8 @@ import { redactFrame } from './redact-frame.ts';
 export interface Frame {
   readonly timeUs: number;
   readonly bytes: Buffer;
+  /** The length on the wire, if only the start of the frame was captured. */
+  readonly originalLength?: number;
 }
 
 const FILE_HEADER_BYTES = 24;
@@ -18,7 +20,7 @@ export class PcapReader {
   #format: { little: boolean; nano: boolean } | undefined;
 
   /**
-   * Consumes a chunk and returns the frames that it completes.
+   * Consumes a chunk and returns the frames that it completes. They may share its memory.
    * @throws Error if the data is not a pcap stream.
    */
   push(chunk: Buffer): Frame[] {
@@ -42,7 +44,8 @@ export class PcapReader {
       const fraction = readUint32(offset + 4);
       frames.push({
         timeUs: readUint32(offset) * 1e6 + (nano ? Math.floor(fraction / 1000) : fraction),
-        bytes: Buffer.from(data.subarray(offset + RECORD_HEADER_BYTES, offset + RECORD_HEADER_BYTES + length)),
+        bytes: data.subarray(offset + RECORD_HEADER_BYTES, offset + RECORD_HEADER_BYTES + length),
+        ...(readUint32(offset + 12) > length ? { originalLength: readUint32(offset + 12) } : {}),
       });
       offset += RECORD_HEADER_BYTES + length;
     }
@@ -70,15 +73,22 @@ export function encodePcap(frames: readonly Frame[]): Buffer {
   header.writeUInt16LE(4, 6);
   header.writeUInt32LE(MAX_FRAME_BYTES, 16);
   header.writeUInt32LE(1, 20); // Ethernet
-  const records = frames.flatMap(({ timeUs, bytes }) => {
-    const recordHeader = Buffer.alloc(RECORD_HEADER_BYTES);
-    recordHeader.writeUInt32LE(Math.floor(timeUs / 1e6), 0);
-    recordHeader.writeUInt32LE(timeUs % 1e6, 4);
-    recordHeader.writeUInt32LE(bytes.length, 8);
-    recordHeader.writeUInt32LE(bytes.length, 12);
-    return [recordHeader, bytes];
-  });
-  return Buffer.concat([header, ...records]);
+  return Buffer.concat([header, encodePcapRecords(frames)]);
+}
+
+/** Encodes frames for appending to the output of `encodePcap`. */
+export function encodePcapRecords(frames: readonly Frame[]): Buffer {
+  const records = Buffer.allocUnsafe(frames.reduce((sum, { bytes }) => sum + RECORD_HEADER_BYTES + bytes.length, 0));
+  let offset = 0;
+  for (const { timeUs, bytes, originalLength = bytes.length } of frames) {
+    records.writeUInt32LE(Math.floor(timeUs / 1e6), offset);
+    records.writeUInt32LE(timeUs % 1e6, offset + 4);
+    records.writeUInt32LE(bytes.length, offset + 8);
+    records.writeUInt32LE(originalLength, offset + 12);
+    records.set(bytes, offset + RECORD_HEADER_BYTES);
+    offset += RECORD_HEADER_BYTES + bytes.length;
+  }
+  return records;
 }
 
 /** Receives the next bytes of a segment's pcap stream. */

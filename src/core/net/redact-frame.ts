@@ -39,9 +39,10 @@ function redactIp(packet: Buffer, redactor: Redactor): void {
 /** `addresses` holds the source and destination of the IP header, which some checksums cover. */
 function redactTransport(protocol: number, data: Buffer, addresses: Buffer, redactor: Redactor): void {
   if (data.length <= 8) return;
-  const original = Buffer.from(data);
+  // Most frames are TCP segments, so avoid copying those: redactPayload tells whether they changed.
+  const original = protocol === PROTOCOL.tcp ? undefined : Buffer.from(data);
   const updateChecksum = (offset: number, hasPseudoHeader: boolean) => {
-    if (data.equals(original)) return;
+    if (original?.equals(data)) return;
     data.writeUInt16BE(0, offset);
     const sum = sumWords(data) + (hasPseudoHeader ? sumWords(addresses) + protocol + data.length : 0);
     data.writeUInt16BE(0xffff - (sum % 0xffff), offset); // RFC 1071
@@ -81,16 +82,20 @@ function redactTransport(protocol: number, data: Buffer, addresses: Buffer, reda
       if (readWord(data, 6) !== 0) updateChecksum(6, true);
       break;
     case PROTOCOL.tcp:
-      redactPayload(data.subarray(Math.max(20, (readWord(data, 12) >> 12) * 4)), redactor);
-      updateChecksum(16, true);
+      if (redactPayload(data.subarray(Math.max(20, (readWord(data, 12) >> 12) * 4)), redactor))
+        updateChecksum(16, true);
       break;
     default:
       redactPayload(data, redactor);
   }
 }
 
-function redactPayload(payload: Buffer, redactor: Redactor): void {
-  if (payload.length > 0) payload.write(redactor.redactKeepingLength(payload.toString('latin1')), 'latin1');
+/** Returns whether the payload had a secret. */
+function redactPayload(payload: Buffer, redactor: Redactor): boolean {
+  const text = payload.toString('latin1');
+  const redacted = redactor.redactKeepingLength(text);
+  if (redacted !== text) payload.write(redacted, 'latin1');
+  return redacted !== text;
 }
 
 function clear(data: Buffer, offset: number, length: number): void {

@@ -35,5 +35,7 @@ export function mapStrings<T>(value: T, transform: (text: string) => string): T 
   if (typeof value === 'string') return transform(value) as T;
   if (Array.isArray(value)) return value.map((v: unknown) => mapStrings(v, transform)) as T;
   if (value === null || typeof value !== 'object') return value;
-  return Object.fromEntries(Object.entries(value).map(([k, v]) => [k, mapStrings(v, transform)])) as T;
+  const copy = { ...value };
+  for (const key in copy) copy[key] = mapStrings(copy[key], transform);
+  return copy;
 }

@@ -102,7 +102,9 @@ export class Redactor {
   }
 
   #findRanges(text: string): Range[] {
-    const ranges = [...text.matchAll(AUTH_PASS_LINE)].map((match): Range => match.indices?.[1] ?? [0, 0]);
+    // This runs for every packet and probe sample, and matchAll copies the pattern.
+    const lines = text.includes('auth_pass') ? [...text.matchAll(AUTH_PASS_LINE)] : [];
+    const ranges = lines.map((match): Range => match.indices?.[1] ?? [0, 0]);
     for (const value of this.#values)
       for (let start = text.indexOf(value); start >= 0; start = text.indexOf(value, start + value.length)) {
         const end = start + value.length;

@@ -24,8 +24,8 @@ export function findClosestMatch(word: string, candidates: Iterable<string>): st
   return best ?? (prefixMatches.length === 1 ? prefixMatches[0] : undefined);
 }
 
-/** Returns `; did you mean "x"?` if a candidate is near, else an empty string. */
+/** Returns `; did you mean "x"?` if the nearest candidate is similar but not identical, else an empty string. */
 export function didYouMean(word: string, candidates: Iterable<string>): string {
   const suggestion = findClosestMatch(word, candidates);
-  return suggestion === undefined ? '' : `; did you mean "${suggestion}"?`;
+  return suggestion === undefined || suggestion === word ? '' : `; did you mean "${suggestion}"?`;
 }

@@ -1,5 +1,5 @@
 import type { Fault } from '../../core/model/fault.ts';
-import type { ChangeWindow, FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
+import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
 import { faultDefinitions } from '../../nodes/faults/index.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
 import { UNDO_TIMEOUT_MS } from '../changes.ts';
@@ -21,12 +21,6 @@ export async function injectFault(executor: LabExecutor, fault: Fault): Promise<
 export async function healFault(executor: LabExecutor, fault: Fault, bootTimeoutMs: number): Promise<TimestampUs> {
   const [timeUs = 0] = await executor.changes.undo([toUndoableChange(fault, bootTimeoutMs)], bootTimeoutMs);
   return timeUs;
-}
-
-/** Awaits a change and returns the interval within which it took effect. */
-export async function measureChangeWindow(executor: LabExecutor, change: Promise<TimestampUs>): Promise<ChangeWindow> {
-  const timeUs = await change;
-  return { startUs: timeUs, endUs: Math.max(timeUs, await executor.nowUs()) };
 }
 
 /**

@@ -1,10 +1,13 @@
 import { getSegmentMtu } from '../../core/model/mtu.ts';
 import type { Interface, LabNode } from '../../core/model/node.ts';
 import { getFabricPortName } from '../../core/model/port-name.ts';
-import { scriptCommand } from '../../core/util/shell.ts';
+import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { getRunningKernels } from '../reconcile.ts';
+
+/** How many times, 20 ms apart, to check whether netem has sent its queue. What it holds for longer is dropped. */
+export const MAX_DRAIN_POLLS = 50;
 
 /** The names of a hop's devices in the fabric: its bridge with the node's port, and its two ends. */
 interface HopNames {
@@ -49,8 +52,19 @@ export async function insertNetemHop(
   await executor.runInFabric(scriptCommand('hop', 'insert', folder, ...devices, netem, hop.init, ...boot));
 }
 
-/** Removes the hop from a link, if there is one. */
+/** Removes the hop from a link, if there is one, after it has delivered the frames that it holds. */
 export async function removeNetemHop(executor: LabExecutor, node: LabNode, iface: Interface): Promise<void> {
   const { port, bridge, nodeEnd, segmentEnd, folder } = getHopNames(executor, node, iface);
+  // With learning on, each late frame would direct the node's incoming traffic back into the disconnected hop.
+  const bypassAndDrain = shellCommand(
+    `cd /sys/class/net; [ -e "$1" ] && [ -e "$4/brport" ] || exit 0
+    printf 'link set %s\\n' "$4 type bridge_slave learning off fdb_flush" "$1 master $2" | ip -batch -
+    for _ in $(seq "$5"); do
+      sleep 0.02
+      [ "$(cat "$4/statistics/rx_packets")" -lt "$(cat "$3/statistics/tx_packets")" ] || break
+    done`,
+    ...[port, iface.segment, nodeEnd, segmentEnd, String(MAX_DRAIN_POLLS)],
+  );
+  await executor.runInFabric(bypassAndDrain);
   await executor.runInFabric(scriptCommand('hop', 'remove', folder, port, iface.segment, bridge, nodeEnd, segmentEnd));
 }

@@ -7,7 +7,7 @@ import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.
 import { faultDefinitions } from '../../nodes/faults/index.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import type { FaultInjector } from './injector.ts';
-import { insertNetemHop, removeNetemHop } from './netem-hop.ts';
+import { insertNetemHop, MAX_DRAIN_POLLS, removeNetemHop } from './netem-hop.ts';
 
 /**
  * Combines the active shaping faults on a link into netem arguments. The latest fault of each kind wins. Returns an
@@ -43,7 +43,16 @@ async function applyShaping(
 /** Configures netem in the node's network stack. Returns false if that fails. */
 async function shapeInNode(executor: LabExecutor, node: string, { name }: Interface, netem: string): Promise<boolean> {
   if (netem === '') {
-    await executor.run(node, shellCommand('tc qdisc del dev $1 root 2> /dev/null || true', name));
+    // Deleting a qdisc drops its queue, so first let new packets through and wait for the delayed ones.
+    const drainAndDelete = shellCommand(
+      `tc qdisc change dev $1 root netem limit 10000 rate 0bit 2> /dev/null && for _ in $(seq $2); do
+        case $(tc -s qdisc show dev $1 root) in *'backlog 0b'*) break ;; *) sleep 0.02 ;; esac
+      done
+      tc qdisc del dev $1 root 2> /dev/null || true`,
+      name,
+      String(MAX_DRAIN_POLLS),
+    );
+    await executor.run(node, drainAndDelete);
     return true;
   }
   const command = shellCommand('modprobe -q sch_netem || true; tc qdisc replace dev $1 root $2', name, netem);

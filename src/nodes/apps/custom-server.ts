@@ -16,7 +16,7 @@ const LENIENT_PROBE_MODES: Readonly<Partial<Record<AppClientOptions['probeMode']
 export function adaptForCustomServer(builtIn: AppDefinition): AppDefinition {
   const { buildDemoCommand: _demo, largeResponseBytes: _large, buildPersistentCommand: _persistent, ...app } = builtIn;
   const probeMode = LENIENT_PROBE_MODES[app.client.probeMode];
-  const client = probeMode ? { requestArgs: [...app.client.requestArgs, '-a'], probeMode } : app.client;
+  const client = probeMode ? { ...app.client, probeMode } : app.client;
   return {
     ...app,
     sharedServer: builtIn.sharedServer ?? builtIn,

@@ -25,7 +25,8 @@ export const httpApp: AppDefinition = {
     return {
       ...EMPTY_NODE_CONFIG,
       // nginx drops root, and its folders belong to the user that it switches to.
-      capabilities: ['CHOWN', 'SETGID', 'SETUID', 'NET_BIND_SERVICE'],
+      // Faults need KILL to signal processes that have dropped root.
+      capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID', 'NET_BIND_SERVICE'],
       checks: [{ program: PROGRAM, file: CONF_PATH, command: ['nginx', '-t', '-q'] }],
       files: {
         [CONF_PATH]: renderNginxConf(node.name, tcp, tls),

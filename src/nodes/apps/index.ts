@@ -65,3 +65,9 @@ export function getServiceApp({
   const builtIn = (protocol === 'tcp' ? undefined : APPS_BY_TRANSPORT[protocol][app]) ?? APPS_BY_NAME[app];
   return isCustom ? adaptForCustomServer(builtIn) : builtIn;
 }
+
+/** Returns whether a service serves HTTP or HTTPS over TCP, so that curl can be its client. */
+export function speaksHttp(service: Service): boolean {
+  const { probeMode } = getServiceApp(service).client;
+  return ['http', 'https', 'any-http', 'any-https', 'websocket', 'download'].includes(probeMode);
+}

@@ -16,7 +16,8 @@ export const mysqlApp: AppDefinition = {
     return {
       ...EMPTY_NODE_CONFIG,
       // MariaDB drops root, and its folders belong to the user that it switches to.
-      capabilities: ['CHOWN', 'SETGID', 'SETUID'],
+      // Faults need KILL to signal processes that have dropped root.
+      capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID'],
       programs: {
         [PROGRAM]: {
           command: ['mariadbd', '--defaults-file=/etc/mysql/lab.cnf', `--port=${port}`, `--report-host=${node.name}`],

@@ -66,7 +66,7 @@ export interface ExpectedSnatEntry {
   readonly realServers: readonly Pick<TableRealServer, 'address' | 'port' | 'forward' | 'weight'>[];
 }
 
-/** A command that prints a director's table on every change and once per second. Each table ends with an empty line. */
+/** A command that prints a director's table on every change and periodically. Each table ends with an empty line. */
 export interface TableWatchCommand {
   readonly command: readonly string[];
   /**
@@ -86,8 +86,6 @@ export interface BalancerAdmin {
   readTable(): Promise<ServiceTable>;
   /** Returns only services, real servers and weights. Runs a single command, so it is suitable for polling. */
   readServers(): Promise<ServiceTable>;
-  /** The command that prints the table in the format of `ipvsadm --save`, a line for each service and real server. */
-  readonly saveCommand: readonly string[];
   /** Returns the command that sets the weight of a real server in the table. */
   setWeight(service: Service, realServer: RealServer, weight: number): readonly string[];
   /** Returns the command that removes a real server from the table. */
@@ -247,7 +245,11 @@ export interface Driver {
   getExpectedEntry(service: Service): ExpectedTableEntry;
   /** Returns the table entries for an SNAT rule. Empty if SNAT is implemented outside the table. */
   getExpectedSnatEntries(node: LabNode, rule: SnatRule): readonly ExpectedSnatEntry[];
-  /** Streams table changes. If absent, the table must be polled. */
+  /** Streams the complete table, without statistics, at the resolution that tests need. */
+  readonly tableMonitor: TableWatchCommand;
+  /** Replaces the monitor's command on an emulated CPU, if a reading takes seconds there. */
+  readonly buildSlowMonitorCommand?: (intervalMs: number) => readonly string[];
+  /** Streams table changes and rates for the live UI. If absent, the table must be polled. */
   readonly tableWatch?: TableWatchCommand;
   /** Creates the admin interface for a running director. `run` executes commands on that director. */
   createAdmin(run: RunInNode, node: LabNode): BalancerAdmin;

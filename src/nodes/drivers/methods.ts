@@ -1,6 +1,8 @@
 import { MODES, type Mode } from '../../core/model/keywords.ts';
+import type { TunnelOptions } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { ForwardingPath } from '../../core/modes/mode.ts';
+import { GUE_PORT } from '../../core/net/packet.ts';
 
 /** How each tool spells a forwarding method. */
 export interface ForwardingMethod {
@@ -33,4 +35,9 @@ export function getForwardingMethod({ source, target, outer }: ForwardingPath): 
 /** Looks up a mode by any tool's name for its forwarding method. */
 export function findModeByMethodName(name: string): Mode | undefined {
   return MODES.find((mode) => Object.values(getForwardingMethod(modes[mode].forwardingPath)).includes(name));
+}
+
+/** Adds a GRE or GUE tunnel's options to the Forward column, as in `Tunnel (gre:+c)`. */
+export function formatTunnelColumn(column: string, { kind, checksum }: TunnelOptions): string {
+  return `${column} (${kind}${kind === 'gue' ? `:${GUE_PORT}` : ''}:${checksum ? '+c' : '-c'})`;
 }

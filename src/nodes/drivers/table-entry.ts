@@ -59,10 +59,12 @@ export function findTableEntry(table: ServiceTable, service: Service): TableEntr
 
 /** Returns all entries that might handle a service, most likely first. */
 export function findCandidateEntries(table: ServiceTable, service: Service): readonly TableEntryMatch[] {
-  const key = formatTableEntryKey(getTableEntryKey(service));
-  const exact = table.services.filter((s) => formatTableEntryKey(s) === key);
+  const key = getTableEntryKey(service);
+  const exact = table.services.filter(
+    (s) => s.address === key.address && formatTableEntryKey(s) === formatTableEntryKey(key),
+  );
   const fallbacks =
-    service.entry === undefined
+    exact.length === 0 && service.entry === undefined
       ? [...findWildcardPortEntries(table, service), ...findFwmarkEntries(table, service)]
       : [];
   return (exact.length > 0 ? exact : fallbacks).map((candidate) => {

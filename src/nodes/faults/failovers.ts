@@ -19,6 +19,8 @@ import { faultDefinitions } from './index.ts';
 /** The expected failover of a VRRP instance during a fault. */
 export interface VrrpFailover {
   readonly vrrp: VrrpInstance;
+  /** The instances that move together, including `vrrp`. keepalived waits for the slowest (vrrp_sync_can_goto_master). */
+  readonly syncGroup: readonly VrrpInstance[];
   readonly from: LabNode;
   readonly to: LabNode;
   /** Other directors that may take over instead, because their priority or timer is about the same. */
@@ -101,6 +103,10 @@ export function predictFailovers(lab: Lab, fault: Fault): readonly VrrpFailover[
         ...(dataPlane ? { dataPlane } : {}),
         ...(linkUpDetection ? { linkUpDetection } : {}),
         vrrp,
+        syncGroup: lab.vrrp.filter(
+          (v) =>
+            v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync && v.members.some((m) => m.node === best.node)),
+        ),
         from: getNode(lab, best.node),
         to: getNode(lab, successor.node),
         alternatives: candidates

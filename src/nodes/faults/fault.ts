@@ -4,8 +4,8 @@ import type { Lab } from '../../core/model/lab.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 
 /**
- * The target of a fault: `NODE`, `NODE/PROGRAM`, `NODE@SEGMENT`, or `NODE+NODE`; an announcer is a director that
- * announces its VIPs by OSPF.
+ * The target of a fault: `NODE`, `NODE/PROGRAM`, `NODE@SEGMENT`, or `NODE+NODE`; a routing director is one that
+ * advertises its VIPs over OSPF or BGP.
  */
 export type FaultTargetKind =
   | 'node'
@@ -14,8 +14,8 @@ export type FaultTargetKind =
   | 'links'
   | 'pair'
   | 'server'
-  | 'announcer'
-  | 'server or announcer';
+  | 'routing director'
+  | 'server or routing director';
 
 /** The value after `=`. */
 export interface FaultParameter {
@@ -49,12 +49,6 @@ type ServerEffect = 'draining' | 'refusing' | 'silent' | 'unresponsive' | 'unbou
 
 /** Microseconds on the engine's wall clock, read at the injection point immediately before the fault is injected. */
 export type TimestampUs = number;
-
-/** The interval within which a change took effect. On a busy machine, a command can take seconds to complete. */
-export interface ChangeWindow {
-  readonly startUs: TimestampUs;
-  readonly endUs: TimestampUs;
-}
 
 /** A kind of fault: its syntax and its expected effects. */
 export interface FaultDefinition {

@@ -14,8 +14,8 @@ const TARGET_SYNTAX: Readonly<Record<FaultTargetKind, string>> = {
   links: 'NODE or NODE@SEGMENT',
   pair: 'NODE+NODE',
   server: 'NODE',
-  announcer: 'DIRECTOR',
-  'server or announcer': 'NODE',
+  'routing director': 'DIRECTOR',
+  'server or routing director': 'NODE',
 };
 
 /** Returns the syntax of a kind of fault: `cut:NODE or NODE@SEGMENT`. */
@@ -63,8 +63,8 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
     links: !has.program && !has.other,
     pair: has.other && !has.program && !has.segment && other !== name,
     server: !has.program && !has.segment && !has.other,
-    announcer: !has.program && !has.segment && !has.other,
-    'server or announcer': !has.program && !has.segment && !has.other,
+    'routing director': !has.program && !has.segment && !has.other,
+    'server or routing director': !has.program && !has.segment && !has.other,
   };
   if (!matchesTarget[definition.targetKind]) return fail(`invalid ${faultKind} fault "${text}"; ${usageHint}`);
   const { programs } = definition;
@@ -76,12 +76,12 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
   if (segment !== undefined && !nodeSegments.includes(segment))
     return fail(`"${name}" has no interface on segment "${segment}"${didYouMean(segment, nodeSegments)}`);
   const announces = getAnnouncingDomains(lab, name).length > 0;
-  if (definition.targetKind === 'announcer' && !announces)
+  if (definition.targetKind === 'routing director' && !announces)
     return fail(`"${name}" does not announce any VIP over OSPF or BGP`);
   const serves = services.some((s) => s.realServers.some((r) => r.node === name));
   if (
     (definition.targetKind === 'server' && !serves) ||
-    (definition.targetKind === 'server or announcer' && !serves && !announces)
+    (definition.targetKind === 'server or routing director' && !serves && !announces)
   )
     return fail(`"${name}" is not a real server of any service`);
   if (amount !== undefined && !definition.amount) return fail(`${faultKind} does not take a value; ${usageHint}`);

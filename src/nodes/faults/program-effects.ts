@@ -3,7 +3,7 @@ import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getRoutingDaemon } from '../frr/domain.ts';
 import { KEEPALIVED } from '../keepalived/conf.ts';
-import { getTargetedDataPlane } from './data-plane.ts';
+import { getNodeDataPlane, getTargetedDataPlane } from './data-plane.ts';
 import type { AdvertEffect, RoutingEffect } from './fault.ts';
 
 /** The program name that refers to a node's guest kernel, which runs as a process in its container. */
@@ -42,7 +42,7 @@ export function targetsEntireNode({ program }: Fault): boolean {
 
 /**
  * Returns what routing neighbours observe when a director or one of its programs exits or hangs. A failed node goes
- * silent. A routing daemon has `daemonEffect`, since FRR's OSPF daemons do not notify their neighbours. Without its
+ * silent. A routing daemon has `daemonEffect`, and keeps announcing its routes without zebra. Without its
  * data plane, the director withdraws its routes or goes silent.
  */
 export function getProgramRoutingEffect(
@@ -51,11 +51,13 @@ export function getProgramRoutingEffect(
   domain: RoutingDomain,
   daemonEffect: RoutingEffect,
 ): RoutingEffect {
+  // A graceful shutdown stops the routing daemon too, but possibly after the data plane that it sends through.
+  if (fault.kind === 'stop' && fault.program === undefined && !getNodeDataPlane(lab, fault)) return 'notified';
   if (targetsEntireNode(fault)) return 'silent';
   const dataPlane = getTargetedDataPlane(lab, fault);
   if (dataPlane) return dataPlane.detection ? 'notified' : 'silent';
   const daemon = getRoutingDaemon(domain);
-  if (fault.program !== daemon) return fault.program === 'zebra' && !isBgp(domain) ? daemonEffect : 'unchanged';
+  if (fault.program !== daemon) return 'unchanged';
   // When bgpd exits, the kernel closes its connections.
   return isBgp(domain) && daemonEffect === 'silent' ? 'notified' : daemonEffect;
 }

@@ -107,12 +107,10 @@ export function buildRoutingConfig(lab: Lab, node: LabNode, source: Announcement
     ],
     // bgpd listens on port 179.
     capabilities: domains.some(isBgp) ? ['NET_BIND_SERVICE'] : [],
-    // Hash ports too, not only addresses, to distribute connections.
-    sysctls: {
-      ...(routerDomains.length > 0 ? { 'net.ipv4.fib_multipath_hash_policy': '1' } : {}),
-      ...(routerDomains.some((domain) => domain.family === 6) ? { 'net.ipv6.fib_multipath_hash_policy': '1' } : {}),
+    files: {
+      ...Object.fromEntries(Object.entries(confs).map(([name, conf]) => [`/etc/frr/${name}.conf`, conf])),
+      ...(routerDomains.length > 0 ? { '/etc/sysctl-optional.conf': [4, 6].map(renderEcmpSysctls).join('') } : {}),
     },
-    files: Object.fromEntries(Object.entries(confs).map(([name, conf]) => [`/etc/frr/${name}.conf`, conf])),
     // zebra gets its configuration from mgmtd, the others get their interfaces and routes from zebra.
     programs: {
       ...(usesMgmtd ? { mgmtd: program('mgmtd', []) } : {}),
@@ -121,6 +119,17 @@ export function buildRoutingConfig(lab: Lab, node: LabNode, source: Announcement
       ),
     },
   };
+}
+
+/**
+ * Makes a router hash addresses, protocol and ports (fields 0x37). Policy 1 is only the fallback for kernels before
+ * 5.14: it reuses the hash of the client's socket, which crosses a veth and changes at every retransmission timeout
+ * (fib_multipath_hash in net/ipv4/route.c).
+ */
+function renderEcmpSysctls(family: number): string {
+  return ['policy = 1', 'fields = 55', 'policy = 3']
+    .map((line) => `net.ipv${family}.fib_multipath_hash_${line}\n`)
+    .join('');
 }
 
 /** Renders bfdd.conf: one profile per domain that uses BFD, followed by the static peers. */

@@ -55,12 +55,16 @@ export function renderOspfConf(
   ].join('\n')}\n`;
 }
 
+export function keepsDefaultOspfTimers(throttleMs: number): boolean {
+  return throttleMs >= 5000;
+}
+
 /**
  * Renders the LSA and SPF throttle timers, unless FRR's default of five seconds applies. MinLSArrival is 0 because FRR
  * was observed to send two updates 9 ms apart. The receiver would drop the second and wait for its retransmission.
  */
 function renderThrottleTimers(throttleMs: number): string[] {
-  if (throttleMs >= 5000) return [];
+  if (keepsDefaultOspfTimers(throttleMs)) return [];
   return [
     ` timers throttle lsa all ${throttleMs}`,
     ' timers lsa min-arrival 0',

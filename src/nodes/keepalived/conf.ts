@@ -199,14 +199,6 @@ export function renderKeepalivedConf(
 
 /** The program that runs VRRP on a director, regardless of driver. */
 export const KEEPALIVED = 'keepalived';
-/** Succeeds once keepalived is listening for adverts (IP protocol 112, RFC 5798 §5.1) and can act as a backup. */
-export const VRRP_LISTENING_COMMAND: readonly string[] = [
-  'grep',
-  '-qE',
-  '^ *[0-9]+: [0-9A-F]+:0070 ',
-  '/proc/net/raw',
-  '/proc/net/raw6',
-];
 /** The path of keepalived's configuration. */
 export const KEEPALIVED_CONF = '/etc/keepalived/keepalived.conf';
 

@@ -1,5 +1,3 @@
-import type { Service } from '../../core/model/service.ts';
-
 /** What keepalived logged about its configuration at startup. */
 export interface KeepalivedStartup {
   /** Distinct warnings, verbatim, including the file and line where keepalived reports them. */
@@ -56,6 +54,19 @@ const HARMLESS_WARNINGS = [
   /unicast with use_vmac requires vmac_xmit_base - setting/,
   /matches sorry server, but inhibit setting differs/,
 ];
+/**
+ * Messages that report an event or a choice that keepalived made itself. They can contain the same words as a warning,
+ * also in a name or a command. From the log_message calls of keepalived 2.3.3 and 2.4.3.
+ */
+const INFORMATIONAL_MESSAGES = [
+  /^(NOTICE|Note|Netlink): /,
+  /^(Opening file|Command line|Misc check|Script `|VRRP_(Script|Group)\(|Executing |Unknown VRID|sysconf returned)/,
+  /^(Add|Enabl|Remov|Disabl|Activat|Deactivat)ing (sorry |alive )?(service|server|healthchecker)/,
+  /^Ignoring .* pid \d+$/,
+  /no firewall configured - using /,
+  /resolved by path search/,
+  /address family cannot be determined, defaulting/,
+];
 /** keepalived rejects `persistence_timeout 0`, but the result is the intended one: no persistence. */
 const NO_PERSISTENCE = /^.* number '0' outside range .*\n.* persistence_timeout invalid$/gm;
 
@@ -72,7 +83,9 @@ export function parseKeepalivedStartup(log: string): KeepalivedStartup {
   const messages = (end < 0 ? sinceStart : sinceStart.slice(0, end)).map((line) => line.trimEnd());
   const relevant = messages.join('\n').replaceAll(NO_PERSISTENCE, '').split('\n');
   const warnings = relevant.filter(
-    (line) => CONFIG_WARNINGS.some((c) => c.test(line)) && !HARMLESS_WARNINGS.some((h) => h.test(line)),
+    (line) =>
+      CONFIG_WARNINGS.some((c) => c.test(line)) &&
+      ![...HARMLESS_WARNINGS, ...INFORMATIONAL_MESSAGES].some((h) => h.test(line)),
   );
   return { warnings: [...new Set(warnings)], started: end >= 0 };
 }
@@ -188,21 +201,6 @@ export function findServerRemovalMessage(lines: readonly string[], realServers: 
   return messages.findLast((w) =>
     realServers.some((r) => /^(Removing|Disabling) $/.test(w.split(`service [${r}]`)[0] ?? '')),
   );
-}
-
-/**
- * Returns a service's latest MISC_CHECK result message if it reports a timeout (misc_check_child_thread in
- * check/check_misc.c, keepalived 2.3).
- */
-export function findScriptTimeoutMessage(
-  lines: readonly string[],
-  { vip, protocol, port }: Service,
-): string | undefined {
-  const messages = lines.flatMap((line) => LOG_LINE.exec(line.trimEnd())?.[1] ?? []);
-  const lastResult = messages.findLast(
-    (w) => w.startsWith('Misc check for ') && w.includes(` VS [${vip}]:${protocol}:${port}] `),
-  );
-  return lastResult !== undefined && / timed out /.test(lastResult) ? lastResult : undefined;
 }
 
 /**

@@ -109,7 +109,7 @@ function buildLinkSetupFiles(
 }
 
 /** Returns the files that the scenario's faults need on a node. */
-function getFaultFiles(lab: Lab, node: LabNode): readonly UserFile[] {
+export function getFaultFiles(lab: Lab, node: LabNode): readonly UserFile[] {
   return lab.scenario.flatMap((step) =>
     step.kind === 'fault' && step.fault.node === node.name ? (step.fault.configFile ?? []) : [],
   );

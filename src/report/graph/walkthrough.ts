@@ -12,7 +12,7 @@ import {
   truncateAtNode,
 } from '../../nodes/paths/packet-path.ts';
 import { type TracedPath, tracePacket } from '../../nodes/paths/route.ts';
-import { declareStepChecks } from '../../verify/scenario/run-scenario.ts';
+import { declareStepChecks } from '../../verify/steps/plan.ts';
 
 /** Returns the packet path to each real server, grouped by forwarding mode, with the contract checks that verify it. */
 export function traceServicePaths(lab: Lab, service: Service): ReturnType<typeof buildWalkthroughsByMode> {

@@ -1,4 +1,5 @@
-import type { Counts, Verdict } from '../../core/events.ts';
+import type { Counts, Diagnosis, Verdict } from '../../core/events.ts';
+import type { RunVerdict } from '../../verify/results/report-types.ts';
 
 /** The data of an HTML report, built by `buildPageData` from a report folder and rendered by web/report. */
 export interface PageData {
@@ -17,8 +18,10 @@ export interface LabPage {
   readonly source: string;
   readonly started: string;
   readonly durationMs: number;
-  /** Why the run ended early, if it did. */
+  /** Why the run ended early or verified nothing, if it did. */
   readonly abortReason?: string;
+  readonly verdict: RunVerdict;
+  readonly diagnoses: readonly Diagnosis[];
   readonly counts: Counts;
   /** Number of runs of this lab on the page, if more than one. Each run has a distinct name. */
   readonly runs?: number;
@@ -61,7 +64,8 @@ export interface CheckViewModel {
   readonly expected: string;
   readonly actual: string;
   readonly evidence: readonly EvidenceViewModel[];
-  readonly durationMs: number;
+  readonly value: string | undefined;
+  readonly reproduce: string | undefined;
   readonly metrics: Readonly<Record<string, number>>;
   readonly frames: readonly FrameViewModel[];
 }
@@ -152,9 +156,9 @@ export interface OutageViewModel {
   readonly outageMs: number;
   /** Absent if the outage was only measured. */
   readonly budgetMs?: number;
-  readonly marginMs: number;
-  /** How the budget is calculated, such as `3 × 1.00 s + …`. */
-  readonly budgetFormula: string;
+  readonly toleranceMs: number;
+  /** The expectation of the check, which explains the budget. */
+  readonly expected: string;
   /** Start of the outage on the timeline. Absent if no request was lost. */
   readonly startMs?: number;
 }

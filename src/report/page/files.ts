@@ -1,7 +1,9 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import type { output } from 'zod';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
+import { RECORDING_FILE, type RecordingEntry } from '../../verify/recording/entries.ts';
 import type { EvidenceViewModel, FileViewModel, TableViewModel } from './data.ts';
 import { SAVED_TABLE_SCHEMA } from './schemas.ts';
 
@@ -46,25 +48,38 @@ export function parseEvidenceReference(text: string, files: ReadonlyMap<string, 
   return { name, detail, ...(file ? { href: file.href } : {}) };
 }
 
-/** Reads the service tables saved in a report folder. */
-export function readReportTables(folder: string, files: readonly FileViewModel[]): readonly TableViewModel[] {
+/** Returns the last recorded table of each director. */
+export function getRecordedTables(entries: readonly RecordingEntry[]): readonly TableViewModel[] {
+  const tables = new Map(entries.filter((entry) => entry.kind === 'table').map(({ node, table }) => [node, table]));
+  return [...tables.keys()]
+    .sort()
+    .flatMap((node) => toTablePage(node, RECORDING_FILE, SAVED_TABLE_SCHEMA.safeParse(tables.get(node)).data));
+}
+
+/** Reads the service tables of a report from version 0.3 or earlier. */
+export function readLegacyTables(folder: string, files: readonly FileViewModel[]): readonly TableViewModel[] {
   return files.flatMap(({ name }): TableViewModel[] => {
     const [, node] = /^table-(.+)\.json$/.exec(name) ?? [];
-    const table =
-      node === undefined
-        ? undefined
-        : parseJsonWithSchema(SAVED_TABLE_SCHEMA, readFileSync(join(folder, name), 'utf8'));
-    if (node === undefined || !table) return [];
-    return [
-      {
-        node,
-        file: name,
-        services: table.services.map((s) => ({
-          name: `${s.protocol} ${s.port === 0 ? s.address : formatEndpoint(s.address, s.port)}`,
-          scheduler: s.scheduler,
-          servers: s.realServers.map((r) => [formatEndpoint(r.address, r.port), r.forward, String(r.weight)] as const),
-        })),
-      },
-    ];
+    if (node === undefined) return [];
+    return toTablePage(node, name, parseJsonWithSchema(SAVED_TABLE_SCHEMA, readFileSync(join(folder, name), 'utf8')));
   });
+}
+
+function toTablePage(
+  node: string,
+  file: string,
+  table: output<typeof SAVED_TABLE_SCHEMA> | undefined,
+): TableViewModel[] {
+  if (!table) return [];
+  return [
+    {
+      node,
+      file,
+      services: table.services.map((s) => ({
+        name: `${s.protocol} ${s.port === 0 ? s.address : formatEndpoint(s.address, s.port)}`,
+        scheduler: s.scheduler,
+        servers: s.realServers.map((r) => [formatEndpoint(r.address, r.port), r.forward, String(r.weight)] as const),
+      })),
+    },
+  ];
 }

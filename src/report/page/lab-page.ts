@@ -3,24 +3,20 @@ import { join } from 'node:path';
 import type { CheckResult } from '../../core/events.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
-import { describeRunHistory } from '../../verify/results/history.ts';
+import { RECORDING_FILE, type RecordingEntry } from '../../verify/recording/entries.ts';
+import { parseRecording } from '../../verify/recording/saved-run.ts';
+import { describeRunError, describeRunHistory, getRunVerdict } from '../../verify/results/history.ts';
 import type { Report, RunHistory } from '../../verify/results/report-types.ts';
 import { SAVED_LAB_FILE } from '../../verify/results/saved-lab.ts';
-import { type ProbeSample, parseProbeSample } from '../../verify/scenario/outage.ts';
 import type { CheckViewModel, LabPage, StepViewModel } from './data.ts';
 import { buildDiagram } from './diagram.ts';
-import { listReportFiles, parseEvidenceReference, readReportTables } from './files.ts';
+import { findFaultRuns, readLegacyFaultRuns } from './fault-runs.ts';
+import { getRecordedTables, listReportFiles, parseEvidenceReference, readLegacyTables } from './files.ts';
 import { decodeReferencedFrames } from './frames.ts';
 import { parseHealthChanges } from './health-lanes.ts';
 import { readPackets } from './packets.ts';
 import { SAVED_LAB_SCHEMA, TIMELINE_EVENT_SCHEMA } from './schemas.ts';
-import {
-  buildTimeline,
-  getRunTimeRange,
-  type ProbeFile,
-  type RecordedFaultRun,
-  type TimelineEvent,
-} from './timeline.ts';
+import { buildTimeline, getRunTimeRange, type KeyedResult, type TimelineEvent } from './timeline.ts';
 
 /** Limits on how much of a report is embedded in the page. */
 export interface PageLimits {
@@ -35,17 +31,19 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
   const lab = parseFileIfExists(join(folder, SAVED_LAB_FILE), (text) => parseJsonWithSchema(SAVED_LAB_SCHEMA, text));
   const files = listReportFiles(folder, prefix, limits.maxFileBytes);
   const byName = new Map(files.map((f) => [f.name, f]));
-  const events = readTimelineEvents(folder, report.started);
-  const steps = groupByStep(report.results).map((step) => ({ ...step, runs: readFaultRuns(folder, step.checks) }));
+  const readText = (name: string) => parseFileIfExists(join(folder, name), (text) => text) ?? '';
+  const entries = parseRecording(readText(RECORDING_FILE));
+  const events = listTimelineEvents(entries, readLoggedEvents(folder, report.started));
+  const faultRuns =
+    entries.length > 0 ? findFaultRuns(entries, report.results) : readLegacyFaultRuns(report.results, readText);
+  const abortReason = describeRunError(report);
   const packets = readPackets(
     folder,
     lab?.segments.map((s) => s.name) ?? [],
     report.results.flatMap((r) => r.frames ?? []),
-    steps.flatMap((s) => s.runs.flatMap((run) => getRunTimeRange(run) ?? [])),
+    faultRuns.flatMap((run) => getRunTimeRange(run) ?? []),
   );
-  const health = lab
-    ? parseHealthChanges(lab, (node) => parseFileIfExists(join(folder, `log-${node}.txt`), (text) => text) ?? '')
-    : [];
+  const health = lab ? parseHealthChanges(lab, (node) => readText(`log-${node}.txt`)) : [];
   const observations = { announcements: packets.announcements, health };
   const toCheckPage = ({ key, result }: KeyedResult): CheckViewModel => ({
     key,
@@ -55,7 +53,8 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     expected: result.expected,
     actual: result.actual,
     evidence: [...new Set(result.evidence)].map((text) => parseEvidenceReference(text, byName)),
-    durationMs: result.ms,
+    value: result.value,
+    reproduce: result.reproduce,
     metrics: result.metrics ?? {},
     frames: lab ? decodeReferencedFrames(lab, result.frames ?? [], packets.referenced) : [],
   });
@@ -65,7 +64,9 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     source: report.source,
     started: report.started,
     durationMs: report.ms,
-    ...getAbortReason(report),
+    ...(abortReason === undefined ? {} : { abortReason }),
+    verdict: getRunVerdict(report),
+    diagnoses: report.diagnoses,
     counts: report.counts,
     ...(report.history?.flaky ? { flaky: describeFlakiness(report.history) } : {}),
     engine: { version: report.engine.version, kernel: report.engine.kernel },
@@ -73,15 +74,17 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     software: report.software,
     earlierAttempts: report.retryReasons,
     unrevertedChanges: report.cleanupFailures,
-    steps: steps.map(
-      ({ title, checks, runs }): StepViewModel => ({
+    steps: groupByStep(report.results).map(
+      ({ title, checks }): StepViewModel => ({
         title,
         checks: checks.map(toCheckPage),
-        timelines: runs.flatMap((run) => buildTimeline(lab, run, events, observations, limits.maxSamples) ?? []),
+        timelines: faultRuns
+          .filter((run) => checks.some(({ result }) => run.results.has(result)))
+          .flatMap((run) => buildTimeline(lab, { ...run, checks }, events, observations, limits.maxSamples) ?? []),
       }),
     ),
     ...(lab && lab.nodes.length > 0 ? { diagram: buildDiagram(lab) } : {}),
-    tables: readReportTables(folder, files),
+    tables: entries.length > 0 ? getRecordedTables(entries) : readLegacyTables(folder, files),
     files,
   };
 }
@@ -92,16 +95,6 @@ function describeFlakiness(history: RunHistory): string {
     (u) => `${u.check}: ${u.verdicts.map((v) => v ?? 'not evaluated').join(', ')}`,
   );
   return [describeRunHistory(history), ...checks].join('; ');
-}
-
-function getAbortReason({ interrupted, error }: Report): { abortReason?: string } {
-  if (interrupted) return { abortReason: 'interrupted before the end of the scenario' };
-  return error === undefined ? {} : { abortReason: error };
-}
-
-interface KeyedResult {
-  readonly key: string;
-  readonly result: CheckResult;
 }
 
 interface StepResults {
@@ -123,33 +116,20 @@ function groupByStep(results: readonly CheckResult[]): readonly StepResults[] {
   return steps;
 }
 
-/** Reads the probe files that a step's checks refer to, grouped by fault injection. */
-function readFaultRuns(folder: string, checks: readonly KeyedResult[]): readonly RecordedFaultRun[] {
-  const runs = new Map<string, { readonly probes: Map<string, ProbeFile>; readonly results: KeyedResult[] }>();
-  for (const check of checks)
-    for (const evidence of check.result.evidence) {
-      const [name = '', slug, phase, client] = /^probe-(.+)-(loss|return)(?:-(\S+))?\.ndjson/.exec(evidence) ?? [];
-      if (slug === undefined) continue;
-      if (!runs.has(slug)) runs.set(slug, { probes: new Map(), results: [] });
-      const run = requireDefined(runs.get(slug), 'run');
-      run.results.push(check);
-      if (!run.probes.has(name))
-        run.probes.set(name, {
-          name,
-          phase: phase === 'loss' ? 'loss' : 'return',
-          client,
-          samples: readSamples(join(folder, name)),
-        });
-    }
-  return [...runs.values()].map(({ probes, results }) => ({ probes: [...probes.values()], results }));
+/** Takes faults from the recording if there is one. Waits are only in the event log. */
+function listTimelineEvents(
+  entries: readonly RecordingEntry[],
+  logged: readonly TimelineEvent[],
+): readonly TimelineEvent[] {
+  if (entries.length === 0) return logged;
+  const faults = entries
+    .filter((entry) => entry.kind === 'fault')
+    .map(({ timeUs, text, healed }): TimelineEvent => ({ timeUs, text, kind: healed ? 'heal' : 'fault' }));
+  return [...faults, ...logged.filter(({ kind }) => kind === 'wait')].sort((a, b) => a.timeUs - b.timeUs);
 }
 
-function readSamples(path: string): readonly ProbeSample[] {
-  return parseFileIfExists(path, (text) => text.split('\n').flatMap((line) => parseProbeSample(line) ?? [])) ?? [];
-}
-
-/** Reads fault events from the event log. Events before `started` belong to an earlier run in the same folder. */
-function readTimelineEvents(folder: string, started: string): readonly TimelineEvent[] {
+/** Reads faults and waits from the event log. Events before `started` belong to an earlier run in the same folder. */
+function readLoggedEvents(folder: string, started: string): readonly TimelineEvent[] {
   const startUs = Date.parse(started) * 1000;
   const lines = parseFileIfExists(join(folder, 'events.ndjson'), (text) => text.split('\n')) ?? [];
   return lines.flatMap((line): TimelineEvent[] => {

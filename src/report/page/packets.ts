@@ -22,6 +22,16 @@ export interface ReportPackets {
   readonly announcements: readonly Packet[];
 }
 
+/** Returns the file name for a capture that was reduced to the frames that checks refer to. */
+export function toExcerptName(captureName: string): string {
+  return captureName.replace(/\.pcap$/, '.excerpt.pcap');
+}
+
+function findCapture(folder: string, segment: string): string {
+  const path = join(folder, getPcapFileName(segment));
+  return existsSync(path) ? path : toExcerptName(path);
+}
+
 /** Identifies a frame by segment and timestamp. */
 export function getFrameKey({ segment, timeUs }: Pick<FrameRef, 'segment' | 'timeUs'>): string {
   return `${segment} ${timeUs}`;
@@ -42,7 +52,7 @@ export function readPackets(
   const announcements: Packet[] = [];
   if (wanted.size === 0 && timeRanges.length === 0) return { referenced, announcements };
   for (const segment of segments)
-    forEachPacket(join(folder, getPcapFileName(segment)), segment, ({ timeUs, bytes }) => {
+    forEachPacket(findCapture(folder, segment), segment, ({ timeUs, bytes }) => {
       const key = getFrameKey({ segment, timeUs });
       const isCandidate = mayBeAnnouncement(bytes) && timeRanges.some((s) => timeUs >= s.startUs && timeUs <= s.endUs);
       if (!wanted.has(key) && !isCandidate) return undefined;

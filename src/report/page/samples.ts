@@ -1,4 +1,4 @@
-import type { ProbeSample } from '../../verify/scenario/outage.ts';
+import type { ProbeSample } from '../../verify/recording/probe-sample.ts';
 import type { PackedSamples } from './data.ts';
 
 /**

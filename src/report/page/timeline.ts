@@ -2,11 +2,12 @@ import type { CheckResult } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { Packet, VrrpPacket } from '../../core/net/packet.ts';
-import { findMasterIntervals, SCHEDULING_MARGIN_MS } from '../../verify/checks/adverts.ts';
-import { findAddressAnnouncements } from '../../verify/checks/takeover.ts';
+import { findMasterIntervals } from '../../verify/checks/adverts.ts';
+import { findAddressAnnouncements } from '../../verify/checks/announcements.ts';
 import { isAdvertForInstance, isAdvertSentBy } from '../../verify/checks/vrrp-sender.ts';
-import type { ProbeSample } from '../../verify/scenario/outage.ts';
+import type { ProbeSample } from '../../verify/recording/probe-sample.ts';
 import type { LaneData, OutageViewModel, ProbeLine, Timeline, TimelineMarker } from './data.ts';
+import type { RecordedFaultRun } from './fault-runs.ts';
 import { buildHealthLanes, type HealthChange } from './health-lanes.ts';
 import type { CaptureTimeRange } from './packets.ts';
 import { packSamples } from './samples.ts';
@@ -14,12 +15,10 @@ import { packSamples } from './samples.ts';
 /** How much time a timeline shows before the fault. */
 const LEAD_IN_MS = 1500;
 
-/** The samples of one probe, taken after the fault was injected (`loss`) or healed (`return`). */
-export interface ProbeFile {
-  readonly name: string;
-  readonly phase: 'loss' | 'return';
-  readonly client: string | undefined;
-  readonly samples: readonly ProbeSample[];
+/** A result, and the key that identifies it within its step. */
+export interface KeyedResult {
+  readonly key: string;
+  readonly result: CheckResult;
 }
 
 export interface TimelineEvent {
@@ -28,17 +27,11 @@ export interface TimelineEvent {
   readonly text: string;
 }
 
-/** One run of a fault step: its probes and the results based on them. */
-export interface RecordedFaultRun {
-  readonly probes: readonly ProbeFile[];
-  readonly results: readonly { readonly key: string; readonly result: CheckResult }[];
-}
-
 /** Returns the time range covered by a run's samples, or undefined if there are none. */
 export function getRunTimeRange({ probes }: RecordedFaultRun): CaptureTimeRange | undefined {
   let startUs = Number.POSITIVE_INFINITY;
   let endUs = 0;
-  for (const { samples } of probes)
+  for (const samples of probes.values())
     for (const s of samples) {
       startUs = Math.min(startUs, s.at);
       endUs = Math.max(endUs, s.end);
@@ -49,7 +42,7 @@ export function getRunTimeRange({ probes }: RecordedFaultRun): CaptureTimeRange 
 /** Returns undefined if the run has no samples. */
 export function buildTimeline(
   lab: Lab | undefined,
-  run: RecordedFaultRun,
+  run: RecordedFaultRun & { readonly checks: readonly KeyedResult[] },
   events: readonly TimelineEvent[],
   { announcements, health }: { readonly announcements: readonly Packet[]; readonly health: readonly HealthChange[] },
   maxSamples: number,
@@ -72,7 +65,9 @@ export function buildTimeline(
       ...(lab ? buildVrrpLanes(lab, inView, toTimelineMs) : []),
       ...buildHealthLanes(health, { startUs: originUs + startMs * 1000, endUs: range.endUs }, toTimelineMs),
     ],
-    outages: run.results.flatMap(({ key, result }) => toOutagePage(run, key, result, toTimelineMs) ?? []),
+    outages: run.checks.flatMap(
+      ({ key, result }) => toOutagePage(run.results.get(result), key, result, toTimelineMs) ?? [],
+    ),
   };
 }
 
@@ -82,14 +77,10 @@ function buildProbeLines(
   startMs: number,
   maxSamples: number,
 ): readonly ProbeLine[] {
-  const clients = [...new Set(probes.map((p) => p.client))];
-  return clients.map((client) => {
-    const samples = probes
-      .filter((p) => p.client === client)
-      .flatMap((p) => p.samples)
-      .filter((s) => (s.at - originUs) / 1000 >= startMs);
+  return [...probes].map(([client, allSamples]) => {
+    const samples = allSamples.filter((s) => (s.at - originUs) / 1000 >= startMs);
     return {
-      client: client ?? '',
+      client,
       newConnections: packSamples(
         samples.filter((s) => s.kind === 'new'),
         originUs,
@@ -136,23 +127,22 @@ export function buildVrrpLanes(
 
 /** Returns undefined if the check did not measure an outage. */
 function toOutagePage(
-  { probes }: RecordedFaultRun,
+  samples: readonly ProbeSample[] | undefined,
   key: string,
-  { subject, verdict, expected, metrics, evidence }: CheckResult,
+  { subject, verdict, expected, metrics }: CheckResult,
   toTimelineMs: (timeUs: number) => number,
 ): OutageViewModel | undefined {
-  const { outageMs, budgetMs } = metrics ?? {};
-  const probe = probes.find((p) => evidence.some((e) => e.startsWith(p.name)));
-  if (outageMs === undefined || !probe) return undefined;
-  const startUs = outageMs > 0 ? findOutageStartUs(probe.samples, outageMs) : undefined;
+  const { outageMs, budgetMs, toleranceMs = 0 } = metrics ?? {};
+  if (outageMs === undefined || !samples) return undefined;
+  const startUs = outageMs > 0 ? findOutageStartUs(samples, outageMs) : undefined;
   return {
     check: key,
     subject,
     verdict,
     outageMs,
     ...(budgetMs === undefined ? {} : { budgetMs }),
-    marginMs: budgetMs === undefined || budgetMs === 0 ? 0 : SCHEDULING_MARGIN_MS,
-    budgetFormula: /\((.*)\), margin/.exec(expected)?.[1] ?? expected,
+    toleranceMs,
+    expected,
     ...(startUs === undefined ? {} : { startMs: toTimelineMs(startUs) }),
   };
 }

@@ -2,7 +2,7 @@ import { createLogUpdate } from 'log-update';
 import type { Event, EventSink } from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { padToWidth } from '../../core/text/columns.ts';
-import { createEventFormatter, formatCheckLine, sanitizeEvent } from './format.ts';
+import { createEventFormatter, sanitizeEvent } from './format.ts';
 import type { OutputChannel } from './print.ts';
 import { createStyle, type Style } from './style.ts';
 
@@ -13,7 +13,7 @@ export interface Display {
 }
 
 export interface DisplayOptions {
-  /** Show the details of passed checks, as non-terminal output always does. */
+  /** Show the details of passed checks, and each blocked check. */
   readonly verbose?: boolean | undefined;
 }
 
@@ -29,7 +29,7 @@ export function openDisplay(channel: OutputChannel, options: DisplayOptions = {}
 export function createDisplay(stream: NodeJS.WriteStream, { verbose = false }: DisplayOptions = {}): Display {
   const style = createStyle(stream);
   if (stream.isTTY && !process.env['CI']) return new LiveDisplay(stream, style, verbose);
-  const format = createEventFormatter(style);
+  const format = createEventFormatter(style, verbose);
   return {
     emit: (raw) => {
       for (const line of format(sanitizeEvent(raw))) stream.write(`${line}\n`);
@@ -58,12 +58,11 @@ interface RunningCheck {
 
 /**
  * Prints permanent lines above a status block that is redrawn in place. The block lists nodes, running checks and the
- * current wait, with elapsed times and timeouts. Passed checks get one line; others are shown in full.
+ * current wait, with elapsed times and timeouts.
  */
 class LiveDisplay implements Display {
   readonly #stream: NodeJS.WriteStream;
   readonly #style: Style;
-  readonly #verbose: boolean;
   readonly #format: ReturnType<typeof createEventFormatter>;
   readonly #rows = new Map<string, Row>();
   readonly #checks: RunningCheck[] = [];
@@ -76,8 +75,7 @@ class LiveDisplay implements Display {
     // Hiding the cursor would install signal handlers, and the CLI handles signals itself.
     this.#liveArea = createLogUpdate(stream, { showCursor: true });
     this.#style = style;
-    this.#verbose = verbose;
-    this.#format = createEventFormatter(style);
+    this.#format = createEventFormatter(style, verbose);
   }
 
   readonly emit = (raw: Event): void => {
@@ -94,7 +92,7 @@ class LiveDisplay implements Display {
       for (const [name, row] of this.#rows) this.#stream.write(`${this.#formatRow(name, row)}\n`);
       this.#rows.clear();
     }
-    for (const line of this.#formatEvent(event)) this.#stream.write(`${line}\n`);
+    if (event.type !== 'node') for (const line of this.#format(event)) this.#stream.write(`${line}\n`);
     this.#draw();
     if ((this.#rows.size > 0 || this.#waiting || this.#checks.length > 0) && !this.#timer) {
       this.#timer = setInterval(() => this.#draw(), REFRESH_MS);
@@ -120,13 +118,6 @@ class LiveDisplay implements Display {
     const { id, subject } = event.result;
     const index = this.#checks.findIndex((c) => c.text === `${id} ${subject}`);
     if (index >= 0) this.#checks.splice(index, 1);
-  }
-
-  #formatEvent(event: Event): readonly string[] {
-    const lines = this.#format(event);
-    if (event.type === 'node') return [];
-    const brief = event.type === 'check' && event.result.verdict === 'passed' && !this.#verbose;
-    return brief ? [formatCheckLine(event.result, this.#style)] : lines;
   }
 
   #updateRow(node: string, state: string, detail: string | undefined): void {

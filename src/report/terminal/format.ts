@@ -6,13 +6,14 @@ import { escapeToSingleLine, escapeUnprintable, mapStrings } from '../../core/te
 import { pluralize } from '../../core/text/pluralize.ts';
 import {
   buildRunHistory,
+  describeRunError,
   describeRunHistory,
   findRunHistory,
   getWorstRunVerdict,
   groupReportsByLab,
 } from '../../verify/results/history.ts';
+import { type OutageStatistics, summarizeOutages } from '../../verify/results/outage-statistics.ts';
 import type { Report, RunHistory, RunVerdict } from '../../verify/results/report-types.ts';
-import { type OutageStatistics, summarizeOutages } from '../../verify/scenario/outage-statistics.ts';
 import type { Style } from './style.ts';
 
 /** Returns a verdict's coloured label. */
@@ -24,6 +25,10 @@ function formatVerdict(verdict: Verdict, style: Style): string {
       return style.red('FAIL');
     case 'inconclusive':
       return style.yellow('????');
+    case 'blocked':
+      return style.dim('----');
+    case 'measured':
+      return 'info';
     case 'skipped':
       return style.dim('skip');
     default:
@@ -46,8 +51,9 @@ export function sanitizeEvent(event: Event): Event {
 }
 
 /** Formats a sanitised check result as one line. */
-export function formatCheckLine(result: CheckResult, style: Style): string {
-  return `  ${formatVerdict(result.verdict, style)} ${style.bold(result.id)} ${result.subject}  ${style.dim(formatMs(result.ms))}`;
+function formatCheckLine({ verdict, id, subject, value, actual }: CheckResult, style: Style): string {
+  const note = value ?? (verdict === 'measured' || verdict === 'blocked' ? actual : '');
+  return `  ${formatVerdict(verdict, style)} ${style.bold(id)} ${subject}${note && `  ${style.dim(note)}`}`;
 }
 
 function formatCheckDetails(result: CheckResult, style: Style): string[] {
@@ -57,15 +63,24 @@ function formatCheckDetails(result: CheckResult, style: Style): string[] {
     `       actual    ${result.actual}`,
   ];
   if (result.evidence.length > 0) lines.push(`       evidence  ${style.dim(result.evidence.join(', '))}`);
+  if (result.reproduce && result.verdict !== 'passed') lines.push(`       reproduce ${result.reproduce}`);
   return lines;
 }
 
 /** Formats counts: `12 passed, 0 failed`, and other verdicts if there are any. */
-function formatCounts(counts: Counts): string {
-  const parts = [`${counts.passed} passed`, `${counts.failed} failed`];
-  if (counts.inconclusive > 0) parts.push(`${counts.inconclusive} inconclusive`);
-  if (counts.skipped > 0) parts.push(`${counts.skipped} skipped`);
-  return parts.join(', ');
+export function formatCounts(counts: Counts): string {
+  return [`${counts.passed} passed`, `${counts.failed} failed`, ...listOtherCounts(counts)].join(', ');
+}
+
+/** Lists the non-zero counts other than passed and failed, such as `3 blocked`. */
+export function listOtherCounts(counts: Counts): readonly string[] {
+  const verdicts = ['inconclusive', 'blocked', 'measured', 'skipped'] as const;
+  return verdicts.filter((verdict) => counts[verdict] > 0).map((verdict) => `${counts[verdict]} ${verdict}`);
+}
+
+/** Returns the first line of the first run error, or an empty string. */
+export function summarizeRunErrors(runs: readonly Report[]): string {
+  return runs.flatMap((run) => describeRunError(run) ?? [])[0]?.split('\n')[0] ?? '';
 }
 
 const RUN_LABELS: Readonly<Record<RunVerdict, string>> = {
@@ -73,6 +88,7 @@ const RUN_LABELS: Readonly<Record<RunVerdict, string>> = {
   failed: 'FAIL',
   inconclusive: '????',
   error: 'ERROR',
+  untested: 'EMPTY',
 };
 
 function getLabLabel(runs: readonly Report[]): string {
@@ -89,7 +105,7 @@ export function formatLabsSummary(reports: readonly Report[], counts: Counts, el
       runs[0]?.lab ?? '',
       history ? describeRunHistory(history) : formatCounts(sumCounts(runs.map((r) => r.counts))),
       formatMs(runs.reduce((sum, r) => sum + r.ms, 0)),
-      runs.find((r) => r.error !== undefined)?.error?.split('\n')[0] ?? '',
+      summarizeRunErrors(runs),
     ];
   });
   const flakyLines = labs.flatMap((runs) => formatFlakyChecks(runs[0]?.lab ?? '', findRunHistory(runs)));
@@ -111,7 +127,7 @@ export function formatMatrixSummary(reports: readonly Report[], counts: Counts, 
     runs[0]?.lab ?? '',
     formatCounts(sumCounts(runs.map((r) => r.counts))),
     formatOutageRange(summarizeOutages(runs.flatMap((r) => r.results))),
-    runs.find((r) => r.error !== undefined)?.error?.split('\n')[0] ?? '',
+    summarizeRunErrors(runs),
   ]);
   const passedCount = labs.filter((runs) => getWorstRunVerdict(runs) === 'passed').length;
   const skippedNote = skipped.length > 0 ? `, ${skipped.length} skipped` : '';
@@ -149,19 +165,39 @@ function formatFlakyChecks(
 }
 
 /**
- * Returns a formatter for sanitised events. When consecutive checks are skipped for the same reason, it prints the
- * reason once.
+ * Returns a formatter for sanitised events. Unless `verbose` is set, passed checks and measurements get one line each,
+ * and the blocked checks of a step share one line. The reason for consecutive skipped checks is printed once.
  */
-export function createEventFormatter(style: Style): (event: Event) => readonly string[] {
-  let reason: string | undefined;
+export function createEventFormatter(style: Style, verbose = false): (event: Event) => readonly string[] {
+  let skipReason: string | undefined;
+  const blocked: CheckResult[] = [];
   return (event) => {
+    if (event.type === 'step' || event.type === 'lab' || event.type === 'summary')
+      return [...formatBlockedChecks(blocked.splice(0), style), ...formatEvent(event, style)];
     if (event.type !== 'check') return formatEvent(event, style);
-    const previousReason = reason;
-    reason = event.result.verdict === 'skipped' ? event.result.actual : undefined;
-    return reason !== undefined && reason === previousReason
-      ? [formatCheckLine(event.result, style)]
-      : formatEvent(event, style);
+    const { verdict, actual } = event.result;
+    if (verdict === 'blocked' && !verbose) {
+      blocked.push(event.result);
+      return [];
+    }
+    const hasDetails = {
+      passed: verbose,
+      measured: verbose,
+      failed: true,
+      inconclusive: true,
+      blocked: false,
+      skipped: actual !== skipReason,
+    }[verdict];
+    skipReason = verdict === 'skipped' ? actual : undefined;
+    return hasDetails ? formatEvent(event, style) : [formatCheckLine(event.result, style)];
   };
+}
+
+function formatBlockedChecks(blocked: readonly CheckResult[], style: Style): readonly string[] {
+  const reasons = [...new Set(blocked.map((result) => result.actual))].map(
+    (reason) => `${pluralize(blocked.filter((result) => result.actual === reason).length, 'check')} ${reason}`,
+  );
+  return reasons.length > 0 ? [`  ${formatVerdict('blocked', style)} ${reasons.join(', ')}`] : [];
 }
 
 /** Formats a sanitised event as lines. Returns none for events that only the live display shows. */

@@ -6,7 +6,7 @@ import { removeStages } from './image-build.ts';
 export interface PruneResult {
   readonly removed: readonly { readonly tag: string; readonly bytes: number }[];
   /** Outdated images that could not be removed. */
-  readonly kept: readonly { readonly tag: string; readonly reason: string }[];
+  readonly retained: readonly { readonly tag: string; readonly reason: string }[];
 }
 
 /** Returns whether an image belongs to this version of lvslab, or is a custom image based on one that does. */
@@ -31,16 +31,16 @@ export async function pruneImages(engine: Engine, tags: readonly string[]): Prom
   const images = await engine.store.list({ reference: 'lvslab/*' });
   const used = await engine.store.listUsedIds();
   const removed: { tag: string; bytes: number }[] = [];
-  const kept: { tag: string; reason: string }[] = [];
+  const retained: { tag: string; reason: string }[] = [];
   // Newest first, so that children are removed before their parents.
   for (const image of [...images].sort((a, b) => b.createdAtSeconds - a.createdAtSeconds)) {
     const tag = image.labels[LABEL.digest] ?? '';
     if (!image.tags.includes(tag) || isCurrentImage(image, currentTags, images)) continue;
-    if (used.has(image.id)) kept.push({ tag, reason: 'in use by a container' });
+    if (used.has(image.id)) retained.push({ tag, reason: 'in use by a container' });
     else if (await engine.store.remove(tag)) removed.push({ tag, bytes: image.bytes });
-    else kept.push({ tag, reason: 'required by another image or container' });
+    else retained.push({ tag, reason: 'required by another image or container' });
   }
-  return { removed, kept };
+  return { removed, retained };
 }
 
 /** Removes dangling images left by killed builds. Returns the number of bytes freed. */

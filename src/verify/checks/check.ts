@@ -1,82 +1,64 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import type { CheckResult } from '../../core/events.ts';
 import type { CheckExpectation } from '../../core/model/check-summary.ts';
-import { MissedObservationError, ObservationError } from '../../deploy/executor.ts';
-import type { Observation } from './observation.ts';
-import type { StallCriteria } from './stalls.ts';
-import type { Testbed } from './testbed.ts';
+import type { Action } from '../actions/action.ts';
+import type { Recording } from '../recording/recording.ts';
+import type { TimingFailure } from './stalls.ts';
 
-export function toCheckExpectation({ id, subject, expected }: CheckSpec): CheckExpectation {
-  return { id, subject, expected };
+/** What the recording shows about one check. */
+export interface Evaluation
+  extends Partial<Pick<CheckResult, 'value' | 'reproduce' | 'evidence' | 'metrics' | 'frames' | 'stalled'>> {
+  /** The verdict if the recording ended here. `passed` needs positive evidence that covers the whole time window. */
+  readonly verdict: 'passed' | 'failed' | 'inconclusive' | 'measured';
+  readonly actual: string;
+  /** Set if recording for longer cannot turn the verdict into a pass. */
+  readonly final?: boolean;
+  /** Set if the failure is that something was late or timed out. Only such a failure can be caused by a stall. */
+  readonly timing?: TimingFailure | undefined;
+  /** Set if the failure only repeats what these checks would show. If one of them failed, the check is blocked. */
+  readonly explainedBy?: readonly Prerequisite[];
 }
 
-/** Defines a check. `observe` is called immediately, then at each interval, and a last time at the deadline. */
-export interface CheckSpec {
-  readonly id: string;
-  readonly subject: string;
-  readonly expected: string;
-  /** Time allowed for the expectation to be met. */
-  readonly timeoutMs: number;
-  readonly intervalMs: number;
+/** Refers to the latest result of another check in the run. If that failed or was blocked, its dependents are blocked. */
+export interface Prerequisite extends Pick<CheckExpectation, 'id' | 'subject'> {
+  /** Set if it also blocks when a stall made it inconclusive, because the dependent would see the same symptom. */
+  readonly blocksIfStalled?: boolean;
+}
+
+export interface Check extends CheckExpectation {
+  readonly requires?: readonly Prerequisite[];
   /**
-   * Set if each observation shows the current state. A stall shorter than `timeoutMs` then cannot explain a failure
-   * that persists for another `timeoutMs`.
+   * How long the runner keeps recording, after the actions of the stage, while the check does not pass. Defaults to 0.
+   * This is not a limit: `evaluate` evaluates time limits by recorded timestamps.
    */
-  readonly reflectsCurrentState?: boolean;
-  /** Restricts which stalls can explain a failure, by length and start time. */
-  readonly stallCriteria?: StallCriteria;
-  observe(testbed: Testbed): Promise<Observation>;
-  /** Looks for the cause of a failure, for example in logs. */
-  diagnose?(testbed: Testbed): Promise<string | undefined>;
+  readonly waitMs?: number;
+  /**
+   * A pure function of the lab and the recording.
+   * @throws ObservationError if evidence is missing, which makes the check inconclusive.
+   */
+  readonly evaluate: (recording: Recording) => Evaluation;
 }
 
-/** Polls a check until it has a verdict. Throws only on abort or an internal error. */
-export async function runCheck(spec: CheckSpec, testbed: Testbed, step: string): Promise<CheckResult> {
-  const startMs = performance.now();
-  const buildResult = (verdict: CheckResult['verdict'], observation: Omit<Observation, 'ok'>): CheckResult => ({
-    id: spec.id,
-    subject: spec.subject,
-    step,
-    verdict,
-    expected: spec.expected,
-    actual: observation.actual,
-    evidence: observation.evidence ?? [],
-    ms: performance.now() - startMs,
-    ...(observation.metrics ? { metrics: observation.metrics } : {}),
-    ...(observation.frames && observation.frames.length > 0 ? { frames: observation.frames } : {}),
-    ...(verdict === 'inconclusive' && observation.stall !== undefined ? { stalled: true } : {}),
-  });
-  for (;;) {
-    testbed.signal.throwIfAborted();
-    const elapsedMs = performance.now() - startMs;
-    let latest: Observation | undefined;
-    let observationError = new ObservationError('');
-    try {
-      // On a busy machine the timer can fire before packets that arrived in time are read, so flush before the last
-      // poll.
-      if (spec.timeoutMs > 0 && elapsedMs >= spec.timeoutMs) await testbed.flushCapture();
-      latest = await spec.observe(testbed);
-      if (latest.ok) return buildResult('passed', latest);
-    } catch (error) {
-      if (!(error instanceof ObservationError)) throw error;
-      observationError = error;
-    }
-    // Observing takes time, so only a poll that started at or after the deadline proves a failure.
-    if (latest?.stall !== undefined)
-      return buildResult('inconclusive', { ...latest, actual: `${latest.actual}; ${latest.stall}` });
-    if (latest && (elapsedMs >= spec.timeoutMs || latest.final)) {
-      const reason = await spec.diagnose?.(testbed);
-      return buildResult(
-        'failed',
-        reason === undefined ? latest : { ...latest, actual: `${latest.actual}; ${reason}` },
-      );
-    }
-    if (elapsedMs >= spec.timeoutMs)
-      return buildResult('inconclusive', {
-        actual: `could not be checked: ${observationError.message}`,
-        stall: observationError instanceof MissedObservationError ? observationError.message : undefined,
-      });
-    const remainingMs = spec.timeoutMs - (performance.now() - startMs);
-    await delay(Math.max(0, Math.min(spec.intervalMs, remainingMs)), undefined, { signal: testbed.signal });
-  }
+/**
+ * A part of a step. The runner performs the actions in order, then records until all checks are decided at the same
+ * moment.
+ */
+export interface Stage {
+  /** Completes "waiting for ..." in the progress display. */
+  readonly waitingFor?: string;
+  /** If one of these failed, the actions do not run and the checks are blocked. */
+  readonly requires?: readonly Prerequisite[];
+  readonly actions?: readonly Action[];
+  readonly checks?: readonly Check[];
+}
+
+export function passIf(condition: boolean): 'passed' | 'failed' {
+  return condition ? 'passed' : 'failed';
+}
+
+/** Adds prerequisites to stages or checks. */
+export function withPrerequisites<T extends Stage | Check>(
+  required: readonly Prerequisite[],
+  items: readonly T[],
+): T[] {
+  return items.map((item) => ({ ...item, requires: [...required, ...(item.requires ?? [])] }));
 }

@@ -1,14 +1,24 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode, getNodeMacs } from '../../core/model/lookup.ts';
+import { getNodeMacs } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { ClientAddress, Packet, TcpPacket } from '../../core/net/packet.ts';
 import type { ClientOption } from '../../nodes/drivers/driver.ts';
 import { getLabDrivers } from '../../nodes/drivers/index.ts';
-import type { CheckSpec } from './check.ts';
-import { selectEvidenceFrames } from './frames.ts';
-import { defineTrafficCheck, getPcapEvidence } from './request-path.ts';
-import { findServerArrivals, REQUESTS_PER_BATCH, type Traffic, type TransportPacket } from './traffic.ts';
+import { type Check, passIf } from './check.ts';
+import { citeFrames } from './frames.ts';
+import { defineTrafficCheck, type GetTraffic } from './request-path.ts';
+import { formatFirstItems } from './tally.ts';
+import {
+  findServerArrivals,
+  getDestinationEndpoint,
+  getRealServerNodes,
+  getRequestEndpoint,
+  getSourceEndpoint,
+  REQUESTS_PER_BATCH,
+  type Traffic,
+  type TransportPacket,
+} from './traffic.ts';
 
 /** Message fragments for each option. */
 const OPTION_LABELS: Readonly<Record<ClientOption, { name: string; flowNoun: string; position: string }>> = {
@@ -34,8 +44,8 @@ interface ArrivedConnection {
 }
 
 /** Identifies a connection by its endpoints and, for TCP, its initial sequence number. */
-function getConnectionKey(p: TransportPacket): string {
-  return `${formatEndpoint(p.src, p.srcPort)} ${formatEndpoint(p.dst, p.dstPort)} ${p.kind === 'tcp' ? p.seq : ''}`;
+function getHandshakeKey(p: TransportPacket): string {
+  return `${getSourceEndpoint(p)} ${getDestinationEndpoint(p)} ${p.kind === 'tcp' ? p.seq : ''}`;
 }
 
 function readClientOption(packet: TransportPacket): ClientAddress | undefined {
@@ -48,11 +58,9 @@ function findArrivedConnections(lab: Lab, service: Service, batch: Traffic): rea
   const inOrder = [...batch.packets].sort((a, b) => a.timeUs - b.timeUs);
   const firstPackets = new Map<string, TransportPacket>();
   for (const p of findServerArrivals(lab, service, inOrder))
-    if (!firstPackets.has(getConnectionKey(p))) firstPackets.set(getConnectionKey(p), p);
+    if (!firstPackets.has(getHandshakeKey(p))) firstPackets.set(getHandshakeKey(p), p);
   return [...firstPackets.values()].map((first) => {
-    const node = service.realServers
-      .map((r) => getNode(lab, r.node))
-      .find((n) => getNodeMacs(n).includes(first.dstMac));
+    const node = getRealServerNodes(lab, service).find((n) => getNodeMacs(n).includes(first.dstMac));
     const macs = node ? getNodeMacs(node) : [];
     const candidates =
       first.kind === 'tcp'
@@ -60,8 +68,8 @@ function findArrivedConnections(lab: Lab, service: Service, batch: Traffic): rea
         : [first];
     const optionValues = candidates.flatMap((p) => readClientOption(p) ?? []);
     return {
-      from: formatEndpoint(first.src, first.srcPort),
-      to: formatEndpoint(first.dst, first.dstPort),
+      from: getSourceEndpoint(first),
+      to: getDestinationEndpoint(first),
       node: node?.name ?? first.dstMac,
       reportedClients: [...new Set(optionValues.map((c) => formatEndpoint(c.address, c.port)))],
       packet: candidates.find(readClientOption) ?? candidates[0] ?? first,
@@ -79,8 +87,8 @@ function followsSyn(syn: TcpPacket, p: Packet): boolean {
     !p.syn &&
     p.timeUs >= syn.timeUs &&
     p.seq === (syn.seq + 1) % 2 ** 32 &&
-    formatEndpoint(p.src, p.srcPort) === formatEndpoint(syn.src, syn.srcPort) &&
-    formatEndpoint(p.dst, p.dstPort) === formatEndpoint(syn.dst, syn.dstPort)
+    getSourceEndpoint(p) === getSourceEndpoint(syn) &&
+    getDestinationEndpoint(p) === getDestinationEndpoint(syn)
   );
 }
 
@@ -92,63 +100,47 @@ function followsSyn(syn: TcpPacket, p: Packet): boolean {
 export function buildClientOptionCheck(
   lab: Lab,
   service: Service,
-  getTraffic: () => Promise<Traffic>,
+  getTraffic: GetTraffic,
   option: ClientOption,
-): CheckSpec {
+): Check {
   const { name, flowNoun, position } = OPTION_LABELS[option];
-  return defineTrafficCheck(
-    `${service.mode}.${option}`,
-    service,
-    `every ${flowNoun} to a real server carries the client's address and port as a ${name} option ${position}`,
-    getTraffic,
-    (_testbed, batch) => {
-      const getClientEndpoint = (r: Traffic['requests'][number]) => formatEndpoint(r.source, r.port);
-      const connections = findArrivedConnections(lab, service, batch);
-      const getPossibleClients = (a: ArrivedConnection) => {
-        const matching = batch.requests.filter((r) => r.peerEndpoint === a.from && r.serverEndpoint === a.to);
-        return (matching.length > 0 ? matching : batch.requests).map(getClientEndpoint);
-      };
-      const countOccurrences = (client: string) => connections.filter((a) => a.reportedClients.includes(client)).length;
-      const missing = connections.filter((a) => a.reportedClients.length === 0);
-      const wrong = connections.filter((a) => {
-        const expected = getPossibleClients(a);
-        return (
-          a.reportedClients.some((c) => !expected.includes(c) || countOccurrences(c) > 1) ||
-          a.reportedClients.length > 1
-        );
-      });
-      const decoded = batch.requests.filter((r) => r.optionClient !== '');
-      const misread = decoded.filter((r) => r.optionClient !== getClientEndpoint(r));
-      const correctCount = connections.length - missing.length - wrong.length;
-      return {
-        ok: connections.length > 0 && correctCount === connections.length && misread.length === 0,
-        actual: [
-          `${correctCount} of ${connections.length} identify the correct client`,
-          ...describeProblems('option missing', missing, (a) => `${a.from} at ${a.node}`),
-          ...describeProblems('wrong client', wrong, (a) => `${a.from} at ${a.node} (${a.reportedClients.join(', ')})`),
-          ...(decoded.length > 0
-            ? [
-                `decoded correctly by the real server in ${decoded.length - misread.length} of ${decoded.length} responses`,
-              ]
-            : []),
-          ...describeProblems('misread', misread, (r) => `${getClientEndpoint(r)} by ${r.server} (${r.optionClient})`),
-        ].join('; '),
-        evidence: [
-          ...getPcapEvidence(findServerArrivals(lab, service, batch.packets), lab, service),
-          ...batch.evidence,
-        ],
-        frames: selectEvidenceFrames(
-          connections.map((a) => a.packet),
-          [...missing, ...wrong].map((a) => a.packet),
-        ),
-      };
-    },
-  );
+  const expected = `every ${flowNoun} to a real server carries the client's address and port as a ${name} option ${position}`;
+  return defineTrafficCheck(`${service.mode}.${option}`, service, expected, getTraffic, (batch) => {
+    const connections = findArrivedConnections(lab, service, batch);
+    const getPossibleClients = (a: ArrivedConnection) => {
+      const matching = batch.requests.filter((r) => r.peerEndpoint === a.from && r.serverEndpoint === a.to);
+      return (matching.length > 0 ? matching : batch.requests).map(getRequestEndpoint);
+    };
+    const countOccurrences = (client: string) => connections.filter((a) => a.reportedClients.includes(client)).length;
+    const missing = connections.filter((a) => a.reportedClients.length === 0);
+    const wrong = connections.filter((a) =>
+      a.reportedClients.some((c, i) => i > 0 || !getPossibleClients(a).includes(c) || countOccurrences(c) > 1),
+    );
+    const decoded = batch.requests.filter((r) => r.optionClient !== '');
+    const misread = decoded.filter((r) => r.optionClient !== getRequestEndpoint(r));
+    const correctCount = connections.length - missing.length - wrong.length;
+    return {
+      verdict: passIf(connections.length > 0 && correctCount === connections.length && misread.length === 0),
+      actual: [
+        `${correctCount} of ${connections.length} identify the correct client`,
+        ...describeProblems('option missing', missing, (a) => `${a.from} at ${a.node}`),
+        ...describeProblems('wrong client', wrong, (a) => `${a.from} at ${a.node} (${a.reportedClients.join(', ')})`),
+        ...(decoded.length > 0
+          ? [
+              `decoded correctly by the real server in ${decoded.length - misread.length} of ${decoded.length} responses`,
+            ]
+          : []),
+        ...describeProblems('misread', misread, (r) => `${getRequestEndpoint(r)} by ${r.server} (${r.optionClient})`),
+      ].join('; '),
+      ...citeFrames(
+        connections.map((a) => a.packet),
+        [...missing, ...wrong].map((a) => a.packet),
+      ),
+    };
+  });
 }
 
 /** Lists the first few items under a label and counts the rest. Returns nothing for an empty list. */
 function describeProblems<T>(label: string, items: readonly T[], describe: (item: T) => string): readonly string[] {
-  if (items.length === 0) return [];
-  const more = items.length > REQUESTS_PER_BATCH ? ` and ${items.length - REQUESTS_PER_BATCH} more` : '';
-  return [`${label}: ${items.slice(0, REQUESTS_PER_BATCH).map(describe).join(', ')}${more}`];
+  return items.length > 0 ? [`${label}: ${formatFirstItems(items.map(describe), REQUESTS_PER_BATCH)}`] : [];
 }

@@ -1,54 +1,40 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
-import type { LabNode } from '../../core/model/node.ts';
-import { restoreSourcePaths } from '../../deploy/source-paths.ts';
 import { parseKeepalivedStartup } from '../../nodes/keepalived/log.ts';
-import type { CheckSpec } from './check.ts';
-import type { Testbed } from './testbed.ts';
+import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
+import type { Recording } from '../recording/recording.ts';
+import type { Check, Evaluation } from './check.ts';
 
-/** Time allowed for keepalived to log its startup warnings once its node is ready. */
+/** Time allowed for startup warnings to appear. keepalived 2.0 does not log the end of its startup. */
 const STARTUP_LOG_TIMEOUT_MS = 2000;
 
 /**
  * Checks that keepalived loaded custom configurations without warnings. An unknown keyword, a script that is not
- * allowed to run or a missing interface shows up only in the log, yet can break every later check. Generated
- * configurations are not checked.
+ * allowed to run or a missing interface shows up only in the log, yet can break every later check.
  */
-export function buildConfigurationChecks(lab: Lab, subject: string): readonly CheckSpec[] {
+export function buildConfigurationChecks(lab: Lab, subject: string): readonly Check[] {
   const nodes = getDirectors(lab).filter((d) => d.keepalived !== undefined);
   if (nodes.length === 0) return [];
-  let startMs: number | undefined;
-  return [
-    {
-      id: 'configuration.clean',
-      subject,
-      expected: `keepalived loads ${nodes.map((n) => `${n.keepalived?.path} on ${n.name}`).join(' and ')} without warnings`,
-      timeoutMs: STARTUP_LOG_TIMEOUT_MS,
-      intervalMs: 250,
-      observe: (testbed) =>
-        testbed.observeCached('configurations', async () => {
-          startMs ??= performance.now();
-          const logs = await Promise.all(nodes.map((n) => readStartupWarnings(testbed, n)));
-          const warnings = logs.flatMap((t) => t.warnings);
-          const timedOut = performance.now() - startMs >= STARTUP_LOG_TIMEOUT_MS;
-          return {
-            ok: warnings.length === 0 && (timedOut || logs.every((t) => t.started)),
-            actual: warnings.join('; ') || 'no warnings',
-            evidence: nodes.map((n) => `keepalived-${n.name}.txt`),
-            final: warnings.length > 0 && logs.every((t) => t.started),
-          };
-        }),
-    },
-  ];
-}
-
-/** Returns keepalived's startup warnings, each prefixed with the director's name. */
-async function readStartupWarnings(
-  testbed: Testbed,
-  node: LabNode,
-): Promise<{ warnings: readonly string[]; started: boolean }> {
-  const log = await testbed.readLog(node.name, { timestamps: false });
-  const { warnings, started } = parseKeepalivedStartup(restoreSourcePaths(node, log));
-  testbed.evidence.write(`keepalived-${node.name}.txt`, `${warnings.join('\n') || 'no warnings'}\n`);
-  return { warnings: warnings.map((warning) => `${node.name}: ${warning}`), started };
+  const evaluate = (recording: Recording): Evaluation => {
+    const startups = nodes.map((node) => {
+      recording.requireCollector('log', node.name);
+      const lines = recording.logs(node.name).filter(({ text }) => text.startsWith('keepalived: '));
+      const { warnings, started } = parseKeepalivedStartup(lines.map(({ text }) => text).join('\n'));
+      // The absence of warnings proves something only while keepalived runs.
+      const last = lines.at(-1);
+      const endUs = last?.text.startsWith('keepalived: ended ') ? last.timeUs : recording.nowUs;
+      const ageUs = endUs - (lines[0]?.timeUs ?? endUs);
+      return { node, warnings, isOver: started || ageUs >= 1000 * STARTUP_LOG_TIMEOUT_MS };
+    });
+    const starting = startups.find((s) => !s.isOver);
+    const actual = startups
+      .flatMap(({ node, warnings }) => warnings.map((w) => `${node.name}: ${restoreSourcePaths(node, w)}`))
+      .join('; ');
+    if (actual) return { verdict: 'failed', actual, final: !starting };
+    if (starting)
+      return { verdict: 'inconclusive', actual: `keepalived on ${starting.node.name} did not log its startup` };
+    return { verdict: 'passed', actual: 'no warnings' };
+  };
+  const expected = `keepalived loads ${nodes.map((n) => `${n.keepalived?.path} on ${n.name}`).join(' and ')} without warnings`;
+  return [{ id: 'configuration.clean', subject, expected, waitMs: 2 * STARTUP_LOG_TIMEOUT_MS, evaluate }];
 }

@@ -1,12 +1,20 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode, getNodeMacs, getRequestPorts } from '../../core/model/lookup.ts';
+import { getNode, getNodeMacs, getRealServerName, getRequestPorts } from '../../core/model/lookup.ts';
 import type { RealServer, Service } from '../../core/model/service.ts';
-import { formatEndpoint } from '../../core/net/cidr.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
+import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
+import type { Recording } from '../recording/recording.ts';
+import type { RequestBatch } from './requests.ts';
 import {
-  correlationKey,
   findServerArrivals,
   findServerDepartures,
+  getCorrelationKey,
+  getDestinationEndpoint,
+  getRealServerNodes,
+  getRequestEndpoint,
+  getSourceEndpoint,
   isSentByDirector,
+  readTraffic,
   startsFlow,
   type Traffic,
   type TransportPacket,
@@ -14,11 +22,6 @@ import {
 
 /** The packets of a batch and the directors that were active during it. */
 type ObservedTraffic = Pick<Traffic, 'packets' | 'directors'>;
-
-/** Returns a key for a client's connection to a service, from a packet that the client sent. */
-export function getSourceEndpoint(p: Pick<TransportPacket, 'src' | 'srcPort'>): string {
-  return formatEndpoint(p.src, p.srcPort);
-}
 
 /** A connection that a director served itself, as one of the real servers. */
 export interface LocalConnection {
@@ -37,7 +40,7 @@ export function findLocalConnections(
 ): readonly LocalConnection[] {
   const servingDirectors = directors.filter((d) => service.realServers.some((r) => r.node === d.name));
   // Masquerading changes the source address and port.
-  const getKey = service.masquerades ? correlationKey : getSourceEndpoint;
+  const getKey = service.masquerades ? getCorrelationKey : getSourceEndpoint;
   return servingDirectors.flatMap((d) => {
     const inboundMacs = getNodeMacs(d, lab);
     const outboundMacs = getNodeMacs(d);
@@ -65,7 +68,7 @@ export function mapConnectionsToServers(
   service: Service,
   traffic: ObservedTraffic,
 ): ReadonlyMap<string, string> {
-  const nodes = service.realServers.map((r) => getNode(lab, r.node));
+  const nodes = getRealServerNodes(lab, service);
   return new Map([
     ...findLocalConnections(lab, service, traffic).map(
       ({ firstPacket, node }) => [getSourceEndpoint(firstPacket), node] as const,
@@ -97,18 +100,39 @@ export function findUnreachedServers(lab: Lab, service: Service, traffic: Observ
   return service.realServers.filter((r) => r.weight > 0 && !wasServerReached(lab, service, traffic, r));
 }
 
+/** Returns the real servers that served no request, although every active director could schedule them throughout. */
+export function findUnusedServers(
+  recording: Recording,
+  service: Service,
+  batches: readonly RequestBatch[],
+): RealServer[] {
+  const traffic = readTraffic(recording, service, batches);
+  const wasUsed = (server: RealServer) =>
+    getServiceApp(service).identifiesServer
+      ? traffic.requests.some((r) => r.server === getRealServerName(server))
+      : wasServerReached(recording.lab, service, traffic, server);
+  if (service.realServers.every(wasUsed)) return [];
+  const entries = traffic.directors.flatMap(({ name }) => {
+    const history = recording.entries('table').filter(({ node }) => node === name);
+    const initial = history.findLastIndex(({ timeUs }) => timeUs <= traffic.batches[0].startUs);
+    const tables = [...history.slice(Math.max(0, initial), -1).map(({ table }) => table), recording.table(name)];
+    return tables.map((table) => findTableEntry(table, service)?.entry);
+  });
+  return service.realServers.filter((r) => !wasUsed(r) && entries.every((e) => e && findRealServerRow(e, r)?.weight));
+}
+
 /**
  * Returns the replies that real servers sent. For a director that is also a real server, excludes replies it only
  * forwarded.
  */
 export function findServerReplies(lab: Lab, service: Service, traffic: ObservedTraffic): readonly TransportPacket[] {
   const all = findServerDepartures(lab, service, traffic.packets);
-  const servingDirectors = service.realServers.map((r) => getNode(lab, r.node)).filter((n) => n.kind === 'director');
+  const servingDirectors = getRealServerNodes(lab, service).filter((n) => n.kind === 'director');
   if (servingDirectors.length === 0) return all;
   const reached = mapConnectionsToServers(lab, service, traffic);
   return all.filter((p) => {
     const sender = servingDirectors.find((n) => getNodeMacs(n).includes(p.srcMac));
-    return sender === undefined || reached.get(formatEndpoint(p.dst, p.dstPort)) === sender.name;
+    return sender === undefined || reached.get(getDestinationEndpoint(p)) === sender.name;
   });
 }
 
@@ -125,13 +149,7 @@ export function filterTrafficByServers(
   const reached = [...mapConnectionsToServers(lab, service, traffic)].filter(([, node]) => nodes.includes(node));
   const clients = new Set(reached.map(([client]) => client));
   const packets = traffic.packets.filter(
-    (p) =>
-      p.kind === service.protocol &&
-      (clients.has(formatEndpoint(p.src, p.srcPort)) || clients.has(formatEndpoint(p.dst, p.dstPort))),
+    (p) => p.kind === service.protocol && (clients.has(getSourceEndpoint(p)) || clients.has(getDestinationEndpoint(p))),
   );
-  return {
-    ...traffic,
-    packets,
-    requests: traffic.requests.filter((r) => clients.has(formatEndpoint(r.source, r.port))),
-  };
+  return { ...traffic, packets, requests: traffic.requests.filter((r) => clients.has(getRequestEndpoint(r))) };
 }

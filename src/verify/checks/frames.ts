@@ -22,3 +22,19 @@ export function selectEvidenceFrames(
     }))
     .sort((a, b) => a.timeUs - b.timeUs);
 }
+
+/** Returns `SEGMENT.pcap (FILTER)` for each segment, with a tshark display filter for exactly these packets. */
+export function describeFrames(packets: readonly Pick<Packet, 'segment' | 'frameNumber'>[]): string[] {
+  return [...new Set(packets.map((p) => p.segment))].map((segment) => {
+    const numbers = new Set(packets.flatMap((p) => (p.segment === segment ? (p.frameNumber ?? []) : [])));
+    const sorted = [...numbers].sort((a, b) => a - b);
+    const ends = sorted.filter((n) => !numbers.has(n + 1));
+    const ranges = sorted.filter((n) => !numbers.has(n - 1)).map((n, i) => (n === ends[i] ? n : `${n}..${ends[i]}`));
+    return `${segment}.pcap (frame.number in {${ranges.join(',')}})`;
+  });
+}
+
+/** Returns the evidence fields of an evaluation that evaluated these packets. */
+export function citeFrames(evaluated: readonly Packet[], wrong: readonly Packet[] = []) {
+  return { evidence: describeFrames(evaluated), frames: selectEvidenceFrames([...new Set(evaluated)], wrong) };
+}

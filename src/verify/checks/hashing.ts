@@ -1,21 +1,16 @@
 import { minSourceHashShares } from '../../core/model/hash-shares.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getRealServerName } from '../../core/model/lookup.ts';
-import { getSchedulableServers } from '../../core/model/scheduling.ts';
-import type { RealServer, Service } from '../../core/model/service.ts';
+import { getSchedulableServers, remapsOthersWhenDrained } from '../../core/model/scheduling.ts';
+import type { Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import {
-  countAvailableClients,
-  describeEachClient,
-  groupServersBySource,
-  mapClientsToServers,
-  sendFromClients,
-} from './client-addresses.ts';
-import { withServersExcluded } from './exclude-servers.ts';
-import type { IsolatedCheck } from './isolated-check.ts';
+import { countAvailableClients, describeEachClient, groupServersBySource } from './client-addresses.ts';
 import { binomialUpperBound, FALSE_FAILURE_PROBABILITY, minSamplesToReachAll } from './probability.ts';
-import { formatTally } from './request-path.ts';
-import { getRespondingServers, REQUESTS_PER_BATCH, sendRequests } from './traffic.ts';
+import type { RequestResult } from './requests.ts';
+import { getRespondingServers } from './requests.ts';
+import type { ExclusionTraffic, SchedulerTest } from './scheduler-test.ts';
+import { formatTally } from './tally.ts';
+import { REQUESTS_PER_BATCH } from './traffic.ts';
 
 /**
  * The probability that removing one server makes mh remap a client of another server (Maglev disruption is not
@@ -28,13 +23,9 @@ export const MH_CLIENTS = 128;
 const MAX_HASH_SAMPLES = 200;
 
 /** Returns the share of clients that each real server gets under a hash that follows the weights. */
-function weightedShares({ realServers }: Service): readonly number[] {
-  const total = realServers.reduce((sum, r) => sum + r.weight, 0);
-  return realServers.map((r) => r.weight / total);
-}
-
 function getShares(service: Service): readonly number[] {
-  return service.scheduler === 'sh' ? minSourceHashShares(service) : weightedShares(service);
+  const total = service.realServers.reduce((sum, r) => sum + r.weight, 0);
+  return service.scheduler === 'sh' ? minSourceHashShares(service) : service.realServers.map((r) => r.weight / total);
 }
 
 /** Returns how many connections or clients a hash scheduler needs to reach every real server. */
@@ -44,108 +35,112 @@ export function hashSampleSize(service: Service): number {
 }
 
 /** Returns the real servers that are practically certain to get at least one of `n` clients. */
-function getExpectedServers(service: Service, n: number): readonly RealServer[] {
+function getExpectedServers(service: Service, n: number): readonly string[] {
   const shares = getShares(service);
-  return service.realServers.filter((r, i) => r.weight > 0 && (1 - (shares[i] ?? 0)) ** n <= FALSE_FAILURE_PROBABILITY);
+  return service.realServers
+    .filter((r, i) => r.weight > 0 && (1 - (shares[i] ?? 0)) ** n <= FALSE_FAILURE_PROBABILITY)
+    .map(getRealServerName);
 }
 
-function formatServerNames(realServers: readonly RealServer[]): string {
-  return realServers.map(getRealServerName).join(', ');
+/** Tallies the clients of each server, and counts those that reached more than one. */
+function summarizeClients(requests: readonly RequestResult[]) {
+  const clients = [...groupServersBySource(requests).values()];
+  const tally = formatTally(clients.flatMap((servers) => servers.slice(0, 1)));
+  return { tally, unstable: clients.filter((servers) => new Set(servers).size > 1).length };
 }
 
-/** For schedulers that also hash the source port: one client's connections spread over all servers. */
-export const portHashCheck: IsolatedCheck = {
-  describeExpected: (s) =>
-    `the hash includes the source port: ${hashSampleSize(s)} connections from one client are spread over ${formatServerNames(getExpectedServers(s, hashSampleSize(s)))}`,
-  observe: async (testbed, service) => {
-    const count = hashSampleSize(service);
-    const responders = getRespondingServers(await sendRequests(testbed, service, { count }));
-    return {
-      ok:
-        responders.length === count &&
-        getExpectedServers(service, count).every((r) => responders.includes(getRealServerName(r))),
-      actual: formatTally(responders),
-    };
-  },
-};
-
-/** Returns how many clients to use, limited by the free addresses in the client's subnet. */
-function getClientCount(lab: Lab, service: Service): number {
-  return countAvailableClients(lab, service, hashSampleSize(service));
+/** Counts the clients of the excluded server (`displaced`) and of the `others`, and what became of them. */
+function compareClients({ before, excluded, after }: ExclusionTraffic) {
+  const later = groupServersBySource(after);
+  const clients = [...groupServersBySource(before)].map(([source, [from]]) => ({ from, to: later.get(source)?.[0] }));
+  const others = clients.filter(({ from }) => from !== excluded);
+  return {
+    displaced: clients.length - others.length,
+    served: clients.filter(({ from, to }) => from === excluded && to !== undefined).length,
+    others: others.length,
+    moved: others.filter(({ from, to }) => from !== to).length,
+    isVacated: !getRespondingServers(after).includes(excluded),
+  };
 }
 
-/** A scheduler that hashes the client's address: a client always gets the same server, and every server gets clients. */
-export const sourceHashCheck: IsolatedCheck = {
-  describeExpected: (s, lab) => {
-    const n = getClientCount(lab, s);
-    const names = formatServerNames(getExpectedServers(s, n));
-    return `${describeEachClient(n)} always reaches the same server${names === '' ? '' : `, and clients are spread over ${names}`}`;
-  },
-  observe: async (testbed, service) => {
-    const n = getClientCount(testbed.lab, service);
-    const requests = await sendFromClients(testbed, service, n, 2);
-    const lost = requests.filter((r) => r.status !== 200).length;
-    const responders = [...groupServersBySource(requests).values()];
-    const unstableClients = responders.filter((clientServers) => new Set(clientServers).size > 1).length;
-    const first = responders.flatMap((servers) => servers.slice(0, 1));
-    return {
-      ok:
-        lost === 0 &&
-        unstableClients === 0 &&
-        getExpectedServers(service, n).every((r) => first.includes(getRealServerName(r))),
-      actual: `${formatTally(first)}; ${unstableClients} clients were sent to two servers${lost === 0 ? '' : `; ${lost} requests got no response`}`,
-    };
-  },
-};
-
-export const destinationHashCheck: IsolatedCheck = {
-  describeExpected: (s) =>
-    `the destination address selects the server: ${REQUESTS_PER_BATCH} connections to ${formatEndpoint(s.vip, s.port)} all go to the same one`,
-  observe: async (testbed, service) => {
-    const responders = getRespondingServers(await sendRequests(testbed, service, {}));
-    return {
-      ok: responders.length === REQUESTS_PER_BATCH && new Set(responders).size === 1,
-      actual: formatTally(responders),
-    };
-  },
-};
-
-/** Picks the real server with the highest weight, unless it is the only one. */
-function pickServerToRemove(service: Service): RealServer | undefined {
-  const candidates = getSchedulableServers(service);
-  return candidates.length > 1 ? [...candidates].sort((a, b) => a.weight - b.weight).at(-1) : undefined;
+export function definePortHashTest(service: Service): SchedulerTest | undefined {
+  const count = hashSampleSize(service);
+  const names = getExpectedServers(service, count);
+  // With very large weights, a single server may fill the table.
+  if (getShares(service).every((share) => share === 0)) return undefined;
+  return {
+    expected: `the hash includes the source port: ${count} connections from one client are spread over ${names.join(', ') || 'several servers'}`,
+    count,
+    evaluate: (servers) => ({
+      ok: names.length > 0 ? names.every((name) => servers.includes(name)) : new Set(servers).size > 1,
+    }),
+  };
 }
 
-/** Maglev hashing: a client keeps its server even when another server is removed. */
-export const maglevHashCheck: IsolatedCheck = {
-  describeExpected: (s, lab) => {
-    const removed = pickServerToRemove(s);
-    const affinityText = `${describeEachClient(countAvailableClients(lab, s, MH_CLIENTS))} keeps its server`;
-    return removed === undefined
-      ? affinityText
-      : `${affinityText}; removing ${getRealServerName(removed)} moves its clients and at most ${Math.round(MH_REMAP_PROBABILITY * 100)}% of the others (plus a statistical margin)`;
-  },
-  observe: async (testbed, service) => {
-    const clients = countAvailableClients(testbed.lab, service, MH_CLIENTS);
-    const before = await mapClientsToServers(testbed, service, clients, 2);
-    const unstableClients = [...before.values()].filter((s) => new Set(s).size !== 1).length;
-    const summary = `${formatTally([...before.values()].map((s) => s[0] ?? ''))}; ${unstableClients} changed servers`;
-    const removed = pickServerToRemove(service);
-    if (removed === undefined) return { ok: unstableClients === 0, actual: summary };
-    const after = await withServersExcluded(testbed, service, [removed], 'removed', () =>
-      mapClientsToServers(testbed, service, clients, 1),
-    );
-    const others = [...before].filter(([, s]) => s[0] !== getRealServerName(removed));
-    const moved = others.filter(([source, s]) => after.get(source)?.[0] !== s[0]).length;
-    const displaced = before.size - others.length;
-    const maxMoved = binomialUpperBound(others.length, MH_REMAP_PROBABILITY);
-    return {
-      ok:
-        unstableClients === 0 &&
-        (displaced > 0 || !getExpectedServers(service, clients).includes(removed)) &&
-        moved <= maxMoved &&
-        ![...after.values()].flat().includes(getRealServerName(removed)),
-      actual: `${summary}; removing ${getRealServerName(removed)} moved its ${displaced} clients and ${moved} of ${others.length} others (limit ${maxMoved})`,
-    };
-  },
-};
+export function defineSourceHashTest(service: Service, lab: Lab): SchedulerTest {
+  const clients = countAvailableClients(lab, service, hashSampleSize(service));
+  const names = getExpectedServers(service, clients);
+  return {
+    expected: `${describeEachClient(clients)} always reaches the same server${names.length > 0 ? `, and clients are spread over ${names.join(', ')}` : ''}`,
+    clients,
+    count: 2,
+    evaluate: (servers, { before }) => {
+      const { tally, unstable } = summarizeClients(before);
+      const ok = unstable === 0 && names.every((name) => servers.includes(name));
+      return { ok, actual: `${tally}; ${unstable} clients were sent to two servers` };
+    },
+  };
+}
+
+/** Uses several clients, because a hash of the source would also send a single client to one server. */
+export function defineDestinationHashTest(service: Service, lab: Lab): SchedulerTest {
+  const clients = countAvailableClients(lab, service, REQUESTS_PER_BATCH);
+  return {
+    expected: `the destination address selects the server: connections from ${describeEachClient(clients)} to ${formatEndpoint(service.vip, service.port)} all go to the same one`,
+    clients,
+    count: Math.ceil(REQUESTS_PER_BATCH / clients),
+    evaluate: (servers) => ({ ok: new Set(servers).size === 1 }),
+  };
+}
+
+/** Consistent hashing: a client keeps its server even when another server is removed. */
+export function defineMaglevTest(service: Service, lab: Lab): SchedulerTest {
+  if (getSchedulableServers(service).length < 2) return defineSourceHashTest(service, lab);
+  const clients = countAvailableClients(lab, service, MH_CLIENTS);
+  const mustSpread = Math.max(...getShares(service)) ** (clients - 1) <= FALSE_FAILURE_PROBABILITY;
+  return {
+    expected: `${describeEachClient(clients)} keeps its server; removing the busiest server moves its clients and at most ${Math.round(MH_REMAP_PROBABILITY * 100)}% of the others (plus a statistical margin)`,
+    clients,
+    count: 2,
+    exclusion: 'removed',
+    evaluate: (_servers, traffic) => {
+      const { tally, unstable } = summarizeClients(traffic.before);
+      const { displaced, others, moved, isVacated } = compareClients(traffic);
+      const maxMoved = binomialUpperBound(others, MH_REMAP_PROBABILITY);
+      return {
+        ok: unstable === 0 && isVacated && moved <= maxMoved && (others > 0 || !mustSpread),
+        actual: `${tally}; ${unstable} changed servers; removing ${traffic.excluded} moved its ${displaced} clients and ${moved} of ${others} others (limit ${maxMoved})`,
+      };
+    },
+  };
+}
+
+/** With fallback, sh and mh send the clients of a drained server to another one. */
+export function defineFallbackTest(service: Service, lab: Lab): SchedulerTest | undefined {
+  if (!service.fallsBack || service.hashesPort || getSchedulableServers(service).length < 2) return undefined;
+  const clients = countAvailableClients(lab, service, hashSampleSize(service));
+  const remapping = service.realServers.filter((r) => remapsOthersWhenDrained(service, r)).map(getRealServerName);
+  return {
+    expected: `${describeEachClient(clients)} still gets a response when its real server is drained; clients of other servers ${remapping.length > 0 ? 'may move if its weight was above 1' : 'do not move'}`,
+    clients,
+    count: 1,
+    exclusion: 'drained',
+    evaluate: (servers, traffic) => {
+      const { displaced, served, others, moved, isVacated } = compareClients(traffic);
+      return {
+        ok: isVacated && (moved === 0 || remapping.includes(traffic.excluded)),
+        actual: `${formatTally(servers)}; with ${traffic.excluded} drained, ${served} of its ${displaced} clients got a response, and ${others - moved} of ${others} other clients kept their server`,
+      };
+    },
+  };
+}

@@ -4,13 +4,13 @@ import { getHealthCheckPort } from '../../core/model/lookup.ts';
 import type { RealServer } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { Packet, TcpPacket } from '../../core/net/packet.ts';
+import { formatList } from '../../core/text/list.ts';
+import { isEchoRequest } from './traffic.ts';
 
 /** How to recognize a type of health check in a capture. */
 export interface HealthCheckSignature {
   /** Describes the action and its targets, such as `connect to 10.0.0.2:80`. */
   readonly describe: (realServers: readonly RealServer[]) => string;
-  /** Wireshark display filter. */
-  readonly filter: string;
   /** One matcher for each request that the health check makes. */
   readonly matchers: readonly ((p: Packet, realServer: RealServer) => boolean)[];
   /** The health check passes without a response. */
@@ -29,7 +29,7 @@ export function getHealthCheckSignature(health: HealthCheck): HealthCheckSignatu
   const { probe } = health;
   const port = (realServer: RealServer) => getHealthCheckPort(health, realServer);
   const describeAction = (action: string) => (realServers: readonly RealServer[]) =>
-    `${action} ${realServers.map((r) => formatEndpoint(r.address, port(r))).join(' and ')}`;
+    `${action} ${formatList(realServers.map((r) => formatEndpoint(r.address, port(r))))}`;
   const isSyn = (p: Packet, realServer: RealServer) =>
     p.kind === 'tcp' && p.syn && !p.ack && p.dstPort === port(realServer);
   const isDatagram = (p: Packet, realServer: RealServer) => p.kind === 'udp' && p.dstPort === port(realServer);
@@ -39,11 +39,10 @@ export function getHealthCheckSignature(health: HealthCheck): HealthCheckSignatu
       return undefined;
     case 'tcp':
     case 'ssl':
-      return { describe: describeAction('connect to'), filter: 'tcp.flags.syn == 1', matchers: [isSyn] };
+      return { describe: describeAction('connect to'), matchers: [isSyn] };
     case 'http':
       return {
         describe: describeAction(`request ${probe.pages.map(describePage).join(' and ')} from`),
-        filter: 'http.request',
         matchers: probe.pages.map(
           (page) => (p, realServer) =>
             p.kind === 'tcp' &&
@@ -56,22 +55,19 @@ export function getHealthCheckSignature(health: HealthCheck): HealthCheckSignatu
     case 'dns':
       return {
         describe: describeAction(`query ${probe.name} ${probe.type} at`),
-        filter: 'dns.flags.response == 0',
         matchers: [(p, realServer) => isDatagram(p, realServer) && parseDnsQuestion(p) === formatDnsQuestion(probe)],
         describePacket: (p) => parseDnsQuestion(p) ?? 'no query',
       };
     case 'udp':
       return {
         describe: describeAction('send a datagram to'),
-        filter: 'udp',
         matchers: [isDatagram],
         responseOptional: true,
       };
     case 'ping':
       return {
-        describe: (realServers) => `ping ${realServers.map((r) => r.address).join(' and ')}`,
-        filter: 'icmp.type == 8 || icmpv6.type == 128',
-        matchers: [(p) => p.kind === 'icmp' && p.type === (p.family === 4 ? 8 : 128)],
+        describe: (realServers) => `ping ${formatList(realServers.map((r) => r.address))}`,
+        matchers: [isEchoRequest],
       };
   }
 }

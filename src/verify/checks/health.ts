@@ -2,11 +2,11 @@ import type { Budget } from '../../core/model/check-summary.ts';
 import type { HealthCheck } from '../../core/model/health.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
+  describeMacOwner,
   findVrrpInstanceByAddress,
   getDirectors,
   getEgressLinkOrFirst,
   getHealthCheckPort,
-  getNodeAddresses,
   getNodeMacs,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -14,17 +14,26 @@ import type { Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import type { Packet } from '../../core/net/packet.ts';
+import { formatList } from '../../core/text/list.ts';
 import { maxServerRemovalMs } from '../../nodes/faults/health-budget.ts';
-import { captureDurationMs, getCurrentMasters, SCHEDULING_MARGIN_MS } from './adverts.ts';
-import type { CheckSpec } from './check.ts';
+import type { Recording } from '../recording/recording.ts';
+import { type Check, passIf } from './check.ts';
+import { getCurrentMasters } from './directors.ts';
+import { describeFrames } from './frames.ts';
 import { getHealthCheckSignature, type HealthCheckSignature, matchesHealthCheck } from './health-packets.ts';
-import { formatTally } from './request-path.ts';
-import type { Testbed } from './testbed.ts';
+import { formatTally } from './tally.ts';
+import { SCHEDULING_MARGIN_MS } from './tolerance.ts';
+import { getDestinationEndpoint, getDirectorAddresses } from './traffic.ts';
 
 /** Returns how many pages a health check (including a custom one) requests. Each page takes one interval. */
 function countCheckedPages({ probe }: HealthCheck): number {
   if (probe.kind === 'custom') return probe.pages;
   return probe.kind === 'http' || probe.kind === 'ssl' ? probe.pages.length : 0;
+}
+
+/** Returns whether an attempt can take up to its timeout on a reachable host. UDP_CHECK succeeds by timing out. */
+export function mayRunUntilTimeout({ probe }: HealthCheck): boolean {
+  return ['udp', 'misc', 'custom'].includes(probe.kind);
 }
 
 /**
@@ -37,15 +46,11 @@ export function getServerRecoveryBudget(health: HealthCheck): Budget {
   const pages = countCheckedPages(health);
   const retryDelayMs = pages > 0 && health.retryDelayMs > intervalMs ? health.retryDelayMs : 0;
   const intervals = retryDelayMs > 0 ? pages : pages + 1;
+  const attemptMs = mayRunUntilTimeout(health) ? health.timeoutMs : 0;
   return {
-    ms: retryDelayMs + intervals * intervalMs,
-    description: `${retryDelayMs > 0 ? `retry delay ${formatMs(retryDelayMs)} + ` : ''}${intervals > 1 ? `${intervals} × ` : ''}interval ${formatMs(intervalMs)}`,
+    ms: retryDelayMs + intervals * intervalMs + attemptMs,
+    description: `${retryDelayMs > 0 ? `retry delay ${formatMs(retryDelayMs)} + ` : ''}${intervals > 1 ? `${intervals} × ` : ''}interval ${formatMs(intervalMs)}${attemptMs > 0 ? ` + timeout ${formatMs(attemptMs)}` : ''}`,
   };
-}
-
-/** Returns how long a restarted server can stay out of the table. */
-export function maxServerRecoveryMs(health: HealthCheck): number {
-  return getServerRecoveryBudget(health).ms;
 }
 
 /**
@@ -53,7 +58,7 @@ export function maxServerRecoveryMs(health: HealthCheck): number {
  * progress, plus the normal recovery time.
  */
 export function maxRecoveryAfterPartitionMs(health: HealthCheck): number {
-  return health.timeoutMs + health.retryDelayMs + maxServerRecoveryMs(health);
+  return health.timeoutMs + health.retryDelayMs + getServerRecoveryBudget(health).ms;
 }
 
 /**
@@ -76,11 +81,11 @@ export function maxHealthSettleMs(health: HealthCheck): number {
  * Returns the directors whose tables track the health of a service's real servers: all of them, or only the master if
  * backups suspend the service or its health checks.
  */
-export function getHealthCheckingDirectors(testbed: Testbed, service: Service): readonly LabNode[] {
-  const vrrp = service.suspends && findVrrpInstanceByAddress(testbed.lab, service.vip);
-  if (!vrrp) return getDirectors(testbed.lab);
-  const masters = getCurrentMasters(testbed, vrrp);
-  return getDirectors(testbed.lab).filter((d) => masters.includes(d.name));
+export function getHealthCheckingDirectors(recording: Recording, service: Service): readonly LabNode[] {
+  const vrrp = service.suspends && findVrrpInstanceByAddress(recording.lab, service.vip);
+  if (!vrrp) return getDirectors(recording.lab);
+  const masters = getCurrentMasters(recording, vrrp);
+  return getDirectors(recording.lab).filter((d) => masters.includes(d.name));
 }
 
 /**
@@ -88,7 +93,7 @@ export function getHealthCheckingDirectors(testbed: Testbed, service: Service): 
  * response. The table alone would not show this, since a silent server is removed only after all retries. If backups
  * suspend their checks, only the master may send them. Check scripts are not evaluated.
  */
-export function buildHealthTrafficChecks(lab: Lab, service: Service): readonly CheckSpec[] {
+export function buildHealthTrafficChecks(lab: Lab, service: Service): readonly Check[] {
   const { health } = service;
   const signature = health && getHealthCheckSignature(health);
   if (!health || !signature) return [];
@@ -100,84 +105,55 @@ export function buildHealthTrafficChecks(lab: Lab, service: Service): readonly C
   );
   if (pairs.length === 0) return [];
   const vrrp = service.suspends && findVrrpInstanceByAddress(lab, service.vip);
-  const checkerNames = vrrp
-    ? `the master of ${vrrp.name} (and no other director)`
-    : getDirectors(lab)
-        .map((d) => d.name)
-        .join(' and ');
+  const names = getDirectors(lab).map((d) => d.name);
+  const checkerNames = vrrp ? `the master of ${vrrp.name} (and no other director)` : formatList(names);
+  const evaluate = (recording: Recording) => {
+    const packets = recording.packets();
+    const checkers = getHealthCheckingDirectors(recording, service);
+    const lastIntervalStartUs = recording.nowUs - health.intervalMs * 1000;
+    const results = pairs.map(({ director, realServer }) => {
+      const addresses = getEgressLinkOrFirst(director, realServer.address).addresses.map((a) => a.address);
+      // Tunnelled packets leave through the underlying interface.
+      const macs = getNodeMacs(director);
+      const sent = packets.filter(
+        (p) => 'dst' in p && p.dst === realServer.address && addresses.includes(p.src) && macs.includes(p.srcMac),
+      );
+      const byMatcher = signature.matchers.map((matches) => sent.filter((p) => matches(p, realServer)));
+      const requests = byMatcher.flat();
+      const hasResponse = (p: Packet) => signature.responseOptional || packets.some((reply) => isResponseTo(reply, p));
+      const failIf = (condition: boolean, problem: string) => ({ requests, problems: condition ? [problem] : [] });
+      if (!checkers.includes(director))
+        return failIf(
+          requests.some((p) => p.timeUs > lastIntervalStartUs),
+          `${director.name} checks ${realServer.node} although it does not have the VIP`,
+        );
+      if (byMatcher.some((matching) => matching.length === 0))
+        return failIf(true, `${director.name} did not send the expected check to ${realServer.node}`);
+      return failIf(
+        !byMatcher.every((matching) => matching.some(hasResponse)),
+        `${realServer.node} did not respond to ${director.name}`,
+      );
+    });
+    const problems = checkers.length > 0 ? results.flatMap((r) => r.problems) : ['no director is master'];
+    let observed = describeDirectorRequests(lab, service, packets, signature, getOtherCheckTargets(lab, service));
+    // If nothing was found, the checks may be going to another service's port. Pings have no port.
+    if (observed.length === 0 && health.probe.kind !== 'ping')
+      observed = describeDirectorRequests(lab, service, packets, signature, new Set());
+    return {
+      // It takes a whole interval to show that the backups are silent.
+      verdict: passIf(problems.length === 0 && (!vrrp || recording.captureStartUs <= lastIntervalStartUs)),
+      actual: [formatTally(observed, 'no health checks were captured'), ...problems].join('; '),
+      evidence: describeFrames(results.flatMap((r) => r.requests)),
+    };
+  };
+  const expected = `health checks on ${checkerNames} ${signature.describe(service.realServers)} using the director's own address rather than a LIP${signature.responseOptional ? '' : ', and get responses'}`;
   return [
     {
       id: 'health.check',
       subject: service.name,
-      expected: `health checks on ${checkerNames} ${signature.describe(service.realServers)} using the director's own address rather than a LIP${signature.responseOptional ? '' : ', and get responses'}`,
-      timeoutMs:
-        extraWarmupMs(health) +
-        maxServerRemovalMs(health) +
-        (signature.matchers.length - 1) * health.intervalMs +
-        SCHEDULING_MARGIN_MS,
-      intervalMs: 100,
-      observe: async (testbed) => {
-        const packets = testbed.capture.packetsSince(0);
-        const checkers = getHealthCheckingDirectors(testbed, service);
-        const lastIntervalStartUs = testbed.capture.latestTimeUs - health.intervalMs * 1000;
-        const results = pairs.map(({ director, realServer }) => {
-          const addresses = getEgressLinkOrFirst(director, realServer.address).addresses.map((a) => a.address);
-          // Tunnelled packets leave through the underlying interface.
-          const macs = getNodeMacs(director);
-          const requests = packets.filter(
-            (p) =>
-              'dst' in p &&
-              p.dst === realServer.address &&
-              addresses.includes(p.src) &&
-              macs.includes(p.srcMac) &&
-              matchesHealthCheck(signature, p, realServer),
-          );
-          const requestsByMatcher = signature.matchers.map((matches) => requests.filter((p) => matches(p, realServer)));
-          const gotResponses =
-            signature.responseOptional ||
-            requestsByMatcher.every((matching) =>
-              matching.some((p) => packets.some((reply) => isResponseTo(reply, p))),
-            );
-          const isSuspended = !checkers.includes(director);
-          const checksWhileSuspended = isSuspended && requests.some((p) => p.timeUs > lastIntervalStartUs);
-          const allSent = requestsByMatcher.every((matching) => matching.length > 0);
-          return {
-            director,
-            realServer,
-            wasChecked: allSent,
-            ok: isSuspended ? !checksWhileSuspended : allSent && gotResponses,
-          };
-        });
-        const failures = results.filter(({ ok }) => !ok);
-        const problems = failures
-          .filter(({ wasChecked }) => wasChecked)
-          .map(({ director, realServer }) =>
-            checkers.includes(director)
-              ? `${realServer.node} did not respond to ${director.name}`
-              : `${director.name} checks ${realServer.node} although it does not have the VIP`,
-          );
-        const descriptions = describeDirectorRequests(
-          testbed,
-          service,
-          packets,
-          signature,
-          getOtherCheckTargets(testbed.lab, service),
-        );
-        return {
-          ok:
-            failures.length === 0 && checkers.length > 0 && (!vrrp || captureDurationMs(testbed) >= health.intervalMs),
-          // If nothing was found, the checks may be going to another service's port. Pings have no port.
-          actual: [
-            formatTally(
-              descriptions.length > 0 || health.probe.kind === 'ping'
-                ? descriptions
-                : describeDirectorRequests(testbed, service, packets, signature, new Set()),
-            ),
-            ...problems,
-          ].join('; '),
-          evidence: lab.segments.map((s) => `${s.name}.pcap (${signature.filter})`),
-        };
-      },
+      expected,
+      waitMs: maxHealthSettleMs(health) + SCHEDULING_MARGIN_MS,
+      evaluate,
     },
   ];
 }
@@ -206,30 +182,32 @@ function getOtherCheckTargets({ services }: Lab, service: Service): ReadonlySet<
  * requests, except those to `ignoredTargets`.
  */
 function describeDirectorRequests(
-  testbed: Testbed,
+  lab: Lab,
   service: Service,
   packets: readonly Packet[],
   signature: HealthCheckSignature,
   ignoredTargets: ReadonlySet<string>,
 ): readonly string[] {
   const { health, realServers } = service;
-  const directorAddresses = new Set([
-    ...getDirectors(testbed.lab).flatMap(getNodeAddresses),
-    ...testbed.lab.services.map((s) => s.vip),
-  ]);
-  const macs = new Set(getDirectors(testbed.lab).flatMap((d) => getNodeMacs(d, testbed.lab)));
+  const directorAddresses = new Set([...getDirectorAddresses(lab), ...lab.services.map((s) => s.vip)]);
+  const macs = new Set(getDirectors(lab).flatMap((d) => getNodeMacs(d, lab)));
   return packets.flatMap((p) => {
     if (!('dst' in p) || !directorAddresses.has(p.src) || !macs.has(p.srcMac)) return [];
     const realServer = realServers.find((r) => r.address === p.dst);
     if (!realServer) return [];
-    const from = `${testbed.describeMac(p.srcMac)} (${p.src}) to`;
+    const from = `${describeMacOwner(lab, p.srcMac)} (${p.src}) to`;
     if (p.kind === 'icmp') return matchesHealthCheck(signature, p, realServer) ? [`${from} ${p.dst}`] : [];
     if (p.kind !== 'tcp' && p.kind !== 'udp') return [];
-    const target = formatEndpoint(p.dst, p.dstPort);
+    const target = getDestinationEndpoint(p);
     if (health && p.dstPort !== getHealthCheckPort(health, realServer))
       return ignoredTargets.has(target) || (p.kind === 'tcp' && (!p.syn || p.ack)) ? [] : [`${from} ${target}`];
     const detail = signature.describePacket?.(p);
     if (detail === '' || (detail === undefined && !matchesHealthCheck(signature, p, realServer))) return [];
     return [`${from} ${target}${detail === undefined ? '' : `, ${detail}`}`];
   });
+}
+
+/** Returns how long a director may take to fill its table. */
+export function tableTimeoutMs(health: HealthCheck | undefined): number {
+  return health ? maxHealthSettleMs(health) : 2000;
 }

@@ -1,38 +1,29 @@
-import { pollUntil } from '../../core/util/poll.ts';
-import type { LabExecutor } from '../../deploy/executor.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { findStartupEndIndex } from '../../nodes/keepalived/log.ts';
-import { readContainerLog } from '../../runtime/engine/streams.ts';
+import type { Recording } from '../recording/recording.ts';
 
-/** Matches START_DEADLINE_MS in init.c. */
-const START_TIMEOUT_MS = 60_000;
-
-/**
- * Waits for any keepalived that is still starting. It creates its devices before joining VRRP, which takes seconds on
- * an emulated CPU. Returns when the last one joined (engine time in microseconds), or undefined if none was starting.
- */
-export async function waitForKeepalivedStartup(
-  executor: LabExecutor,
-  directors: readonly string[],
-): Promise<number | undefined> {
-  const timesUs = await Promise.all(directors.map((name) => waitForDirector(executor, name)));
-  const readyTimesUs = timesUs.flatMap((time) => time ?? []);
-  return readyTimesUs.length === 0 ? undefined : Math.max(...readyTimesUs);
+/** Returns when keepalived last finished starting: Infinity while it is starting, and 0 if it never ran. */
+export function keepalivedStartedUs(recording: Recording, node: string): number {
+  const log = recording.logs(node);
+  const index = findStartupEndIndex(log.map((line) => line.text));
+  return index === undefined ? Number.POSITIVE_INFINITY : (log[index]?.timeUs ?? 0);
 }
 
-async function waitForDirector(
-  { engine, running, signal }: LabExecutor,
-  director: string,
-): Promise<number | undefined> {
-  const container = running.nodes.get(director)?.id;
-  if (container === undefined) return undefined; // the checks report missing nodes
-  let wasStarting = false;
-  const poll = async () => {
-    const text = await readContainerLog(engine, container, { timestamps: true });
-    const log = text.split(/\r?\n/).map((line) => line.split(' '));
-    const readyLine = findStartupEndIndex(log.map(([, ...tokens]) => tokens.join(' ')));
-    wasStarting ||= readyLine === undefined;
-    return readyLine === undefined ? undefined : 1000 * Date.parse(log[readyLine]?.[0] ?? '');
-  };
-  const readyUs = await pollUntil(poll, { timeoutMs: START_TIMEOUT_MS, intervalMs: 100, signal });
-  return wasStarting ? readyUs : undefined;
+/** Returns when the running keepalived was launched, or `sinceUs` if that is later. */
+export function keepalivedLaunchedUs(recording: Recording, node: string, sinceUs: number): number {
+  return recording.logs(node, sinceUs).findLast(({ text }) => text.includes('Starting Keepalived'))?.timeUs ?? sinceUs;
+}
+
+/** Returns when the running keepalived first entered the BACKUP state after `sinceUs`, which starts its timers. */
+export function enteredBackupUs(
+  recording: Recording,
+  vrrp: VrrpInstance,
+  node: string,
+  sinceUs: number,
+): number | undefined {
+  const lines = recording
+    .logs(node, keepalivedLaunchedUs(recording, node, sinceUs))
+    .filter(({ text }) => text.includes(') Entering BACKUP STATE'));
+  // A custom configuration may name its instances differently.
+  return (lines.find(({ text }) => text.includes(`(${vrrp.name})`)) ?? lines.at(-1))?.timeUs;
 }

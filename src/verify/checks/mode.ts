@@ -1,146 +1,89 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode, getNodeAddresses, getServiceLips, splitServiceByMode } from '../../core/model/lookup.ts';
+import { getNode, splitServiceByMode } from '../../core/model/lookup.ts';
 import { hasCustomMtu } from '../../core/model/mtu.ts';
 import type { Service } from '../../core/model/service.ts';
 import { getForwardingPath, modes } from '../../core/modes/index.ts';
-import type { ForwardingPath } from '../../core/modes/mode.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import type { CheckSpec } from './check.ts';
+import { createLipPortsAction, withoutServers } from '../actions/scheduling.ts';
+import type { Recording } from '../recording/recording.ts';
+import { type Check, type Evaluation, passIf, type Stage } from './check.ts';
 import { buildClientOptionCheck, getClientOption } from './client-option.ts';
 import { filterTrafficByServers } from './connection-attribution.ts';
-import { withServersExcluded } from './exclude-servers.ts';
-import { buildLipPortsCheck } from './free-ports.ts';
-import { buildLargeTransferCheck } from './large-transfer.ts';
+import { planLargeTransferCheck } from './large-transfer.ts';
 import { buildLocalNodeChecks } from './local-node.ts';
-import { buildPathMtuCheck } from './mtu.ts';
-import { buildLipOwnerCheck } from './neighbour.ts';
-import { buildResponseCheck, buildSourceAddressCheck } from './request-path.ts';
-import { buildClientReplyCheck, buildDirectReturnChecks, buildReturnCheck } from './return-path.ts';
-import type { Testbed } from './testbed.ts';
-import type { Traffic } from './traffic.ts';
-import { buildTunnelMtuCheck, buildTunnelTtlCheck } from './tunnel.ts';
+import { planPathMtuCheck } from './mtu.ts';
+import { buildSourceAddressCheck, type GetTraffic } from './request-path.ts';
+import { explainFailedRequests, getRespondingServers } from './requests.ts';
+import { buildReturnPathChecks } from './return-path.ts';
+import { REQUESTS_PER_BATCH } from './traffic.ts';
+import { buildTunnelTtlCheck, planTunnelMtuCheck } from './tunnel.ts';
 
 /**
- * Builds the forwarding checks for one batch of traffic. If a service mixes modes, each mode is checked against the
- * connections to its own real servers.
+ * Builds the checks that traffic follows a mode's forwarding path. If a service mixes modes, each mode is checked against
+ * the connections to its own real servers.
  */
-export function buildModeChecks(lab: Lab, service: Service, traffic: () => Promise<Traffic>): readonly CheckSpec[] {
-  const parts = splitServiceByMode(service);
-  return [
-    buildResponseCheck(service, traffic),
-    ...parts.flatMap((part) => {
-      if (parts.length === 1) return buildForwardingChecks(lab, part, traffic);
-      const names = part.realServers.map((r) => r.node);
-      return buildForwardingChecks(lab, part, async () =>
-        filterTrafficByServers(lab, service, await traffic(), names),
-      ).map((check) => ({
-        ...check,
-        expected: `${names.join(', ')}: ${check.expected}`,
-      }));
-    }),
-    ...buildLocalNodeChecks(lab, service, traffic),
-  ];
+export function buildModeChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly Check[] {
+  const checks = splitServiceByMode(service).flatMap((part, _, parts) => {
+    if (parts.length === 1) return buildForwardingChecks(lab, part, traffic);
+    const names = part.realServers.map((r) => r.node);
+    const partTraffic: GetTraffic = (recording) => filterTrafficByServers(lab, service, traffic(recording), names);
+    const partChecks = buildForwardingChecks(lab, part, partTraffic);
+    return partChecks.map((check) => ({ ...check, expected: `${names.join(', ')}: ${check.expected}` }));
+  });
+  return [...checks, ...buildLocalNodeChecks(lab, service, traffic)];
 }
 
-/** Builds the checks that traffic follows a mode's forwarding path. */
-function buildForwardingChecks(lab: Lab, service: Service, traffic: () => Promise<Traffic>): readonly CheckSpec[] {
-  const path = getForwardingPath(service);
-  const addressGetters: Readonly<Record<ForwardingPath['source'], (t: Traffic) => readonly string[]>> = {
-    client: (t) => t.sources,
-    lip: (t) => t.directors.flatMap((d) => getServiceLips(d, service).map((l) => l.address)),
-    director: (t) => t.directors.flatMap(getNodeAddresses),
-  };
+function buildForwardingChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly Check[] {
   const option = getClientOption(lab, service);
   return [
-    buildSourceAddressCheck(lab, service, traffic, {
-      expected: `real servers see ${describeArrival(service, path)}`,
-      sources: addressGetters[path.source],
-      sourceLabel: SOURCE_LABELS[path.source],
-      target: path.target,
-      outer: path.outer,
-    }),
+    buildSourceAddressCheck(lab, service, traffic),
     ...(option === undefined ? [] : [buildClientOptionCheck(lab, service, traffic, option)]),
-    ...(path.outer === 'none' ? [] : [buildTunnelTtlCheck(lab, service, traffic)]),
-    ...(getServiceApp(service).oneWay
-      ? []
-      : buildReturnPathChecks(lab, service, traffic, addressGetters[path.replyTo])),
+    ...(getForwardingPath(service).outer === 'none' ? [] : [buildTunnelTtlCheck(lab, service, traffic)]),
+    ...(getServiceApp(service).oneWay ? [] : buildReturnPathChecks(lab, service, traffic)),
   ];
 }
 
-/** Builds the checks of the return path. `to` returns the addresses that real servers should reply to. */
-function buildReturnPathChecks(
-  lab: Lab,
-  service: Service,
-  traffic: () => Promise<Traffic>,
-  to: (t: Traffic) => readonly string[],
-): readonly CheckSpec[] {
-  const { replySender, replyTo } = getForwardingPath(service);
-  const expected = `real servers reply ${REPLY_DESTINATIONS[replyTo]} through the active director`;
-  return [
-    ...(replySender === 'real-server'
-      ? buildDirectReturnChecks(lab, service, traffic)
-      : [buildReturnCheck(lab, service, traffic, { expected, to })]),
-    buildClientReplyCheck(lab, service, traffic, replySender),
-  ];
-}
-
-/** Labels for the source address that real servers see. */
-const SOURCE_LABELS: Readonly<Record<ForwardingPath['source'], string>> = {
-  client: 'client',
-  lip: 'LIP',
-  director: 'addresses',
-};
-
-const REPLY_DESTINATIONS: Readonly<Record<ForwardingPath['replyTo'], string>> = {
-  client: 'to the client',
-  lip: 'to the LIP',
-  director: 'to the masquerading address',
-};
-
-/** Describes what arrives at real servers. */
-function describeArrival({ vip, lips, tunnel }: Service, { source, target, outer }: ForwardingPath): string {
-  if (source === 'director') return `connections to ${vip} masqueraded behind an address of the active director`;
-  const lip = lips === undefined ? 'a LIP' : `one of the service's LIPs (${lips.join(' or ')})`;
-  const origin =
-    source === 'lip'
-      ? `connections to ${vip} coming from ${lip} on the active director`
-      : "the client's source address";
-  if (target === 'vip')
-    return `${origin} and destination ${vip}${outer === 'none' ? ': only the MAC addresses change' : `, encapsulated by the director in ${outer.toUpperCase()}${tunnel?.checksum ? ' with a checksum' : ''}`}`;
-  return source === 'lip'
-    ? origin
-    : `${origin} and their own address as the destination, in unencapsulated packets from the director`;
-}
-
-/** Builds the ARP and NDP checks for the addresses that a mode needs besides the VIP. */
-export function buildModeNeighbourChecks(lab: Lab, service: Service): readonly CheckSpec[] {
-  return splitServiceByMode(service).flatMap((part) =>
-    modes[part.mode].needsLips ? [buildLipOwnerCheck(lab, part)] : [],
-  );
-}
-
-/** Returns the checks of a mode that need their own traffic; each runs alone. */
-export function buildIsolatedModeChecks(lab: Lab, service: Service): readonly CheckSpec[] {
+/** Plans the checks of a mode that need their own traffic. Real servers of other modes are removed meanwhile. */
+export function planIsolatedModeChecks(lab: Lab, service: Service): readonly Stage[] {
   return splitServiceByMode(service).flatMap((part) => {
-    const { forwardingPath, needsLips } = modes[part.mode];
-    const supportsLargePayloads = getServiceApp(part).largeResponseBytes !== undefined;
-    // Locally served connections bypass the tunnel, so its MTU does not apply.
-    const hasLocalServer = part.realServers.some((r) => getNode(lab, r.node).kind === 'director');
-    const checks = [
-      ...(needsLips ? [buildLipPortsCheck(part)] : []),
-      ...(supportsLargePayloads && !hasLocalServer && forwardingPath.outer !== 'none'
-        ? [buildTunnelMtuCheck(lab, part)]
-        : []),
-      ...(supportsLargePayloads && hasCustomMtu(lab) ? [buildPathMtuCheck(lab, part)] : []),
-      // Runs last, when every sender has learned the path MTU.
-      ...(supportsLargePayloads ? [buildLargeTransferCheck(lab, part)] : []),
-    ];
     const others = service.realServers.filter((r) => !part.realServers.includes(r) && r.weight > 0);
-    if (others.length === 0) return checks;
-    return checks.map((check) => ({
-      ...check,
-      observe: (testbed: Testbed) =>
-        withServersExcluded(testbed, service, others, 'removed', () => check.observe(testbed)),
+    const stages = [...(modes[part.mode].needsLips ? [planLipPortsCheck(part)] : []), ...planPayloadChecks(lab, part)];
+    return stages.map(({ actions = [], ...stage }) => ({
+      ...stage,
+      actions: actions.map((action) => withoutServers(action, service, others)),
     }));
   });
+}
+
+function planPayloadChecks(lab: Lab, service: Service): readonly Stage[] {
+  const payloadBytes = getServiceApp(service).largeResponseBytes;
+  if (payloadBytes === undefined) return [];
+  // Locally served connections bypass the tunnel, so its MTU does not apply.
+  const hasLocalServer = service.realServers.some((r) => getNode(lab, r.node).kind === 'director');
+  const usesTunnel = !hasLocalServer && modes[service.mode].forwardingPath.outer !== 'none';
+  return [
+    ...(usesTunnel ? [planTunnelMtuCheck(lab, service, payloadBytes)] : []),
+    ...(hasCustomMtu(lab) ? [planPathMtuCheck(lab, service, payloadBytes)] : []),
+    // Runs last, when every sender has learned the path MTU.
+    planLargeTransferCheck(lab, service, payloadBytes),
+  ];
+}
+
+/** Checks that a LIP has enough ports. The connections are concurrent, since Linux reuses the port of a closing one. */
+function planLipPortsCheck(service: Service): Stage {
+  const action = createLipPortsAction(service, REQUESTS_PER_BATCH);
+  const responds = { id: 'service.responds', subject: service.name };
+  const evaluate = (recording: Recording): Evaluation => {
+    const { batch, dropped } = recording.result(action).value;
+    const succeeded = getRespondingServers(batch.requests).length;
+    return {
+      verdict: passIf(dropped === 0 && succeeded === batch.count),
+      actual: `${batch.directors.join(', ')}: ${dropped} connections found no free port, ${succeeded} of ${batch.count} succeeded`,
+      ...(dropped === 0 ? explainFailedRequests(recording.lab, [batch]) : {}),
+      ...(dropped === 0 && succeeded < batch.count ? { explainedBy: [responds] } : {}),
+    };
+  };
+  const expected = `${REQUESTS_PER_BATCH} concurrent connections to ${formatEndpoint(service.vip, service.port)} each get a free LIP port`;
+  return { actions: [action], checks: [{ id: `${service.mode}.ports`, subject: service.name, expected, evaluate }] };
 }

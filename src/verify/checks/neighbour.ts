@@ -1,11 +1,12 @@
+import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
+  describeMacOwner,
   findSubnetLink,
   findVrrpInstanceByAddress,
   getAddressFamily,
   getDirectors,
   getEgressLinkOrFirst,
-  getNode,
   getNodeMacs,
   getServiceLips,
   getVirtualMacs,
@@ -13,99 +14,74 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
-import { scriptCommand } from '../../core/util/shell.ts';
-import { ObservationError } from '../../deploy/executor.ts';
-import type { CheckSpec } from './check.ts';
-import { selectEvidenceFrames } from './frames.ts';
-import type { Testbed } from './testbed.ts';
+import type { Packet } from '../../core/net/packet.ts';
+import { formatList } from '../../core/text/list.ts';
+import { ARP_REPLY_TIMEOUT_MS, createArpRequestAction, createNeighbourQueryAction } from '../actions/neighbours.ts';
+import { type Check, passIf, type Stage } from './check.ts';
+import { getActiveDirector, getVipLink } from './directors.ts';
+import { citeFrames } from './frames.ts';
+import { getRealServerNodes } from './traffic.ts';
 
-const NO_REPLIES: NeighbourReplies = { macs: [], frames: [] };
+/** How long an address may take to resolve in a lab that has just started. */
+const RESOLVE_TIMEOUT_MS = 2000;
 
-/** Several broadcasts are sent so that a second owner of the address is detected too. */
-const QUERY_COUNT = 3;
-
-/** The MAC addresses that replied for an IP address, and their reply frames. */
-interface NeighbourReplies {
-  readonly macs: readonly string[];
-  readonly frames: readonly { readonly segment: string; readonly timeUs: number; readonly mac: string }[];
+/** Returns the ARP or NDP replies that a node received for an address, each with the MAC address that it names. */
+export function findNeighbourReplies(packets: readonly Packet[], querier: LabNode, address: string) {
+  return packets
+    .filter((p) => p.kind === 'arp' || p.kind === 'neighbour')
+    .filter((p) =>
+      p.kind === 'arp' ? p.op === 'reply' && p.sender === address : p.op === 'advertisement' && p.target === address,
+    )
+    .filter((p) => getNodeMacs(querier).includes(p.dstMac))
+    .map((p) => ({ ...p, mac: p.kind === 'arp' ? p.senderMac : p.srcMac }));
 }
 
-/** Resolves addresses from a node using ARP or NDP, and returns the captured replies for each. */
-export async function queryNeighbours(
-  testbed: Testbed,
+/** Returns who replied for an address, and whether that was a single one of the allowed MAC addresses. */
+function resolveOwner(
+  lab: Lab,
+  packets: readonly Packet[],
   querier: LabNode,
-  addresses: readonly string[],
-  queryCount = QUERY_COUNT,
-): Promise<ReadonlyMap<string, NeighbourReplies>> {
-  const startUs = await testbed.flushCapture();
-  const pairs = addresses.flatMap((address) => [address, getEgressLinkOrFirst(querier, address).name]);
-  await testbed.run(querier.name, scriptCommand('probe-neighbours', String(queryCount), ...pairs));
-  const querierMacs = new Set(getNodeMacs(querier));
-  const replies = new Map<string, NeighbourReplies>();
-  for (const p of await testbed.packetsSince(startUs)) {
-    let reply: { address: string; mac: string } | undefined;
-    if (p.kind === 'arp' && p.op === 'reply' && querierMacs.has(p.dstMac))
-      reply = { address: p.sender, mac: p.senderMac };
-    else if (p.kind === 'neighbour' && p.op === 'advertisement' && querierMacs.has(p.dstMac))
-      reply = { address: p.target, mac: p.srcMac };
-    if (!reply || !addresses.includes(reply.address)) continue;
-    const { macs, frames } = replies.get(reply.address) ?? NO_REPLIES;
-    replies.set(reply.address, {
-      macs: macs.includes(reply.mac) ? macs : [...macs, reply.mac],
-      frames: [...frames, { segment: p.segment, timeUs: p.timeUs, mac: reply.mac }],
-    });
-  }
-  return replies;
-}
-
-function getResolutionProtocol(address: string): string {
-  return getAddressFamily(address) === 4 ? 'ARP' : 'neighbour discovery';
-}
-
-function getNeighbourEvidence(segments: readonly string[], address: string): readonly string[] {
-  return segments.map((s) => `${s}.pcap (${getAddressFamily(address) === 4 ? 'arp' : 'icmpv6.type == 136'})`);
+  address: string,
+  allowedMacs: readonly string[],
+) {
+  const replies = findNeighbourReplies(packets, querier, address);
+  const wrong = replies.filter((p) => !allowedMacs.includes(p.mac));
+  const owners = [...new Set(replies.map((p) => p.mac))].map((mac) => describeMacOwner(lab, mac));
+  return { address, replies, wrong, owners: formatList(owners), isCorrect: owners.length === 1 && wrong.length === 0 };
 }
 
 /** Checks that real servers can resolve each LIP to its director. Otherwise their replies cannot be delivered. */
-export function buildLipOwnerCheck(lab: Lab, service: Service): CheckSpec {
-  const realServers = service.realServers.map((r) => getNode(lab, r.node));
+export function planLipOwnerCheck(lab: Lab, service: Service): Stage {
+  const realServers = getRealServerNodes(lab, service);
   const expected = getDirectors(lab).flatMap((d) =>
     getServiceLips(d, service).flatMap(({ address: lip }) => {
       const from = realServers.find((r) => findSubnetLink(r, lip));
       return from ? [{ director: d, lip, from }] : [];
     }),
   );
-  return {
+  if (expected.length === 0) return {};
+  const query = createNeighbourQueryAction(expected.map((e) => ({ querier: e.from, address: e.lip })));
+  const check: Check = {
     id: `${service.mode}.lip`,
     subject: service.name,
     expected: `each LIP resolves to its own director: ${expected.map((e) => `${e.lip} on ${e.director.name}`).join(', ')}`,
-    timeoutMs: 3000,
-    intervalMs: 100,
-    observe: async (testbed) => {
-      const results = await Promise.all(
-        expected.map(async (e) => ({
-          ...e,
-          ...((await queryNeighbours(testbed, e.from, [e.lip])).get(e.lip) ?? NO_REPLIES),
-        })),
+    waitMs: RESOLVE_TIMEOUT_MS,
+    evaluate: (recording) => {
+      const packets = recording.packets(recording.result(query));
+      const results = expected.map((e) =>
+        resolveOwner(lab, packets, e.from, e.lip, [getEgressLinkOrFirst(e.director, e.lip).mac]),
       );
-      const isOwnerMac = (e: (typeof results)[number], mac: string) =>
-        mac === getEgressLinkOrFirst(e.director, e.lip).mac;
       return {
-        ok: results.every((e) => e.macs.length === 1 && e.macs.every((mac) => isOwnerMac(e, mac))),
-        frames: selectEvidenceFrames(
-          results.flatMap((e) => e.frames),
-          results.flatMap((e) => e.frames.filter((f) => !isOwnerMac(e, f.mac))),
-        ),
-        actual: results
-          .map((e) => `${e.lip}: ${e.macs.map((m) => testbed.describeMac(m)).join(' and ') || 'no reply'}`)
-          .join(', '),
-        evidence: getNeighbourEvidence(
-          results.map((e) => testbed.segmentTowards(e.from, e.lip)),
-          service.vip,
+        verdict: passIf(results.every((r) => r.isCorrect)),
+        actual: results.map((r) => `${r.address}: ${r.owners || 'no reply'}`).join(', '),
+        ...citeFrames(
+          results.flatMap((r) => r.replies),
+          results.flatMap((r) => r.wrong),
         ),
       };
     },
   };
+  return { actions: [query], checks: [check] };
 }
 
 /**
@@ -122,9 +98,9 @@ function findQueryNode(lab: Lab, service: Service): LabNode | undefined {
  * Returns the MAC addresses that the VIP may resolve to: the interface's or the VRRP virtual MAC. The lab file
  * determines which, but a custom configuration may use either.
  */
-function getAllowedVipMacs(testbed: Testbed, service: Service, director: LabNode): readonly string[] {
-  const interfaceMac = testbed.getVipLink(director, service).mac;
-  const vrrp = findVrrpInstanceByAddress(testbed.lab, service.vip);
+function getAllowedVipMacs(lab: Lab, service: Service, director: LabNode): readonly string[] {
+  const interfaceMac = getVipLink(lab, director, service).mac;
+  const vrrp = findVrrpInstanceByAddress(lab, service.vip);
   const member = vrrp?.members.find((m) => m.node === director.name);
   if (!vrrp || !member) return [interfaceMac];
   const virtualMac = getVirtualMacs(vrrp)[getAddressFamily(service.vip) === 4 ? 0 : 1] ?? interfaceMac;
@@ -134,35 +110,55 @@ function getAllowedVipMacs(testbed: Testbed, service: Service, director: LabNode
   return director.keepalived || director.setup || director.manual ? [interfaceMac, virtualMac] : [interfaceMac];
 }
 
-/** Checks that only the active director replies to ARP or NDP for the VIP. */
-export function buildVipOwnerCheck(lab: Lab, service: Service): CheckSpec {
+/** Checks that only the active director replies to ARP or NDP for the VIP, if any node is on the VIP's segment. */
+export function planVipOwnerCheck(lab: Lab, service: Service): Stage {
+  const { vip } = service;
   const querier = findQueryNode(lab, service);
-  return {
+  if (!querier) return {};
+  const query = createNeighbourQueryAction([{ querier, address: vip }]);
+  const check: Check = {
     id: 'vip.arp',
     subject: service.name,
-    expected: `only the active director replies to ${getResolutionProtocol(service.vip)} for ${service.vip}`,
-    timeoutMs: 2000,
-    intervalMs: 100,
-    observe: async (testbed) => {
-      if (!querier)
-        throw new ObservationError(`the segment of ${service.vip} has no node other than directors and real servers`);
-      const director = testbed.getActiveDirector(service);
-      const allowedMacs = getAllowedVipMacs(testbed, service, director);
-      const { macs, frames } = (await queryNeighbours(testbed, querier, [service.vip])).get(service.vip) ?? NO_REPLIES;
+    expected: `only the active director replies to ${getAddressFamily(vip) === 4 ? 'ARP' : 'neighbour discovery'} for ${vip}`,
+    waitMs: RESOLVE_TIMEOUT_MS,
+    evaluate: (recording) => {
+      const director = getActiveDirector(recording, service);
+      const packets = recording.packets(recording.result(query));
+      const result = resolveOwner(lab, packets, querier, vip, getAllowedVipMacs(lab, service, director));
       return {
-        ok: macs.length === 1 && macs.every((mac) => allowedMacs.includes(mac)),
-        frames: selectEvidenceFrames(
-          frames,
-          frames.filter((f) => !allowedMacs.includes(f.mac)),
-        ),
-        actual: `${macs.map((m) => testbed.describeMac(m)).join(' and ') || 'no node'} replied; the active director is ${director.name}`,
-        evidence: getNeighbourEvidence([testbed.segmentTowards(querier, service.vip)], service.vip),
+        verdict: passIf(result.isCorrect),
+        actual: `${result.owners || 'no node'} replied; the active director is ${director.name}`,
+        ...citeFrames(result.replies, result.wrong),
       };
     },
   };
+  return { actions: [query], checks: [check] };
 }
 
-/** Returns whether any node can send ARP or NDP requests for the VIP. In a routed lab, none is on its segment. */
-export function canResolveVip(lab: Lab, service: Service): boolean {
-  return findQueryNode(lab, service) !== undefined;
+/** Sends one ARP request and counts the replies. */
+export function planArpRepliesCheck(lab: Lab, querier: LabNode, address: string, count: number): Stage {
+  const request = createArpRequestAction(querier, address);
+  const check: Check = {
+    id: 'arp.replies',
+    subject: address,
+    expected: `one ARP request from ${querier.name} for ${address} gets ${count === 1 ? 'one reply' : `${count} replies`}`,
+    waitMs: ARP_REPLY_TIMEOUT_MS,
+    evaluate: (recording) => {
+      const packets = recording.packets({ startUs: recording.result(request).startUs });
+      const sent = packets.find(
+        (p) => p.kind === 'arp' && p.target === address && getNodeMacs(querier).includes(p.srcMac),
+      );
+      if (!sent) throw new ObservationError(`${querier.name} sent no ARP request`);
+      const window = { startUs: sent.timeUs, endUs: sent.timeUs + 1000 * ARP_REPLY_TIMEOUT_MS };
+      const replies = findNeighbourReplies(recording.packets(window), querier, address);
+      const nodes = lab.nodes.filter((node) => findSubnetLink(node, address)).map((node) => node.name);
+      return {
+        verdict: recording.nowUs < window.endUs ? 'inconclusive' : passIf(replies.length === count),
+        actual: `${replies.length}: ${replies.map((p) => `${describeMacOwner(lab, p.mac)} with ${p.mac}`).join(', ') || 'no reply'}`,
+        timing: replies.length < count ? { ...window, nodes, delayMs: ARP_REPLY_TIMEOUT_MS } : undefined,
+        ...citeFrames([sent, ...replies]),
+      };
+    },
+  };
+  return { waitingFor: `ARP replies for ${address}`, actions: [request], checks: [check] };
 }

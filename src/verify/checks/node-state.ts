@@ -1,31 +1,16 @@
-import { createHash } from 'node:crypto';
 import { isUnmodifiedNode } from '../../core/model/customization.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getNodeAddresses, getNodeVrrpInstances, getVrrpMember } from '../../core/model/lookup.ts';
+import { getNodeAddresses, getNodeVrrpInstances, getVrrpMember, requireDefined } from '../../core/model/lookup.ts';
 import { getInterfaceMtu } from '../../core/model/mtu.ts';
 import type { Device, Interface, LabNode, Route } from '../../core/model/node.ts';
 import type { Step } from '../../core/model/step.ts';
-import { scriptCommand } from '../../core/util/shell.ts';
-import { ObservationError } from '../../deploy/executor.ts';
-import type { NodeFile } from '../../nodes/base/node-config.ts';
 import { buildNodeConfig } from '../../nodes/provision/build-node-config.ts';
 import { getNetworkStack, getNodeSysctls } from '../../nodes/provision/files.ts';
-import type { CheckSpec } from './check.ts';
-import type { Testbed } from './testbed.ts';
+import { createInspectAction, type InspectedNode, type LinkState } from '../actions/node-state.ts';
+import { type Check, passIf, type Stage } from './check.ts';
 
 /** Time allowed for an address or process to move between directors. */
 const SETTLE_TIMEOUT_MS = 2000;
-
-/** Separates the parts of a node's output. */
-const MARKER = '--lvslab--';
-/** A link in the output of `ip -json addr`. */
-interface LinkState {
-  readonly ifname: string;
-  readonly address?: string;
-  readonly mtu: number;
-  readonly flags: readonly string[];
-  readonly addr_info: readonly { readonly local?: string; readonly prefixlen?: number }[];
-}
 
 /**
  * Returns the steps before the contract of a service or an SNAT rule (the last contract if there are several); none if
@@ -41,45 +26,36 @@ export function getStepsBeforeContract(lab: Lab, subject: string): readonly Step
  * files. Traffic alone would reveal much of this only later. For example, a wrong priority or a backup without
  * keepalived goes unnoticed until the next failover.
  */
-export function buildNodeStateCheck(lab: Lab, subject: string): CheckSpec {
+export function planNodeStateCheck(lab: Lab, subject: string): Stage {
   const earlierSteps = getStepsBeforeContract(lab, subject);
   const nodes = lab.nodes.filter((n) => isUnmodifiedNode(n, earlierSteps));
   const customized = lab.nodes.filter((n) => !nodes.includes(n)).map((n) => n.name);
-  return {
+  const inspect = createInspectAction(nodes);
+  const check: Check = {
     id: 'nodes.config',
     subject,
     expected: `links, addresses, routes, sysctls, programs and configuration files match the lab file on ${nodes.map((n) => n.name).join(', ') || '0 nodes'}${customized.length > 0 ? `; skipped ${customized.join(', ')} (configured by a custom script)` : ''}`,
-    timeoutMs: SETTLE_TIMEOUT_MS,
-    intervalMs: 250,
-    observe: (testbed) =>
-      testbed.observeCached(`nodes ${nodes.map((n) => n.name).join()}`, async () => {
-        const problems = (await Promise.all(nodes.map((n) => findDifferences(testbed, n)))).flat();
-        return { ok: problems.length === 0, actual: problems.join('; ') || `all ${nodes.length} nodes match` };
-      }),
+    waitMs: SETTLE_TIMEOUT_MS,
+    evaluate: (recording) => {
+      if (nodes.length === 0) return { verdict: 'measured', value: '0 nodes', actual: 'no nodes were compared' };
+      const { states } = recording.result(inspect).value;
+      const known = new Set(lab.nodes.flatMap((n) => [...getAllowedAddresses(lab, n)]));
+      const problems = nodes.flatMap((n, i) => findDifferences(lab, n, requireDefined(states[i], n.name), known));
+      return {
+        verdict: passIf(problems.length === 0),
+        actual: problems.join('; ') || `all ${nodes.length} nodes match`,
+      };
+    },
   };
+  return { actions: [inspect], checks: [check] };
 }
 
 /** Describes how a node's state differs from the lab file. */
-async function findDifferences(testbed: Testbed, node: LabNode): Promise<readonly string[]> {
-  const kernelStack = getNetworkStack(testbed.lab, node);
-  const sysctls = Object.entries(getNodeSysctls(testbed.lab, node));
-  const files = Object.entries(buildNodeConfig(testbed.lab, node).files);
-  const output = await testbed.run(
-    node.name,
-    scriptCommand(
-      'inspect-node',
-      MARKER,
-      String(node.routes.length),
-      ...node.routes.map((r) => r.to),
-      String(sysctls.length),
-      ...sysctls.map(([name]) => name),
-      ...files.map(([path]) => path),
-    ),
-  );
-  const [links = '', programs = '', ...rest] = output.split(`${MARKER}\n`);
-  if (rest.length !== node.routes.length + sysctls.length + 1)
-    throw new ObservationError(`could not read the state of ${node.name}`);
-  const states = JSON.parse(links) as LinkState[];
+function findDifferences(lab: Lab, node: LabNode, state: InspectedNode, labAddresses: ReadonlySet<string>): string[] {
+  const kernelStack = getNetworkStack(lab, node);
+  const states = state.links;
+  const allowed = getAllowedAddresses(lab, node);
+  const normalize = (value: string | number = '') => String(value).trim().replaceAll(/\s+/g, ' ');
   const problems = [
     ...(kernelStack.interfaces || kernelStack.addresses ? node.interfaces : []).flatMap((i) =>
       describeInterfaceProblems(node, i, states),
@@ -93,41 +69,21 @@ async function findDifferences(testbed: Testbed, node: LabNode): Promise<readonl
         )
         .map((a) => `${l.name} is missing ${a.address}/${a.prefix}`),
     ),
-    ...findForeignAddresses(testbed.lab, node, states),
-    ...(kernelStack.addresses ? node.routes.flatMap((r, i) => describeRouteProblems(r, rest[i] ?? '')) : []),
-    ...(node.kind === 'director' ? await testbed.getAdmin(node.name).findDifferences(testbed.lab) : []),
-    ...programs.split('\n').flatMap(describeProgramProblems),
-    ...sysctls.flatMap(([name, value], i) => {
-      const actual = (rest[node.routes.length + i] ?? '').trim().replaceAll(/\s+/g, ' ');
-      return actual === String(value).trim().replaceAll(/\s+/g, ' ')
-        ? []
-        : [`${name} is ${actual || 'missing'}, expected ${value}`];
-    }),
-    ...files.flatMap(([path, file]) =>
-      rest.at(-1)?.includes(`${hashFile(file)}  ${path}\n`) ? [] : [`${path} has changed`],
+    // For example, a real server that wrongly has a VIP does not respond to the director.
+    ...states.flatMap((s) =>
+      s.addr_info
+        .filter(({ local = '' }) => labAddresses.has(local) && !allowed.has(local))
+        .map(({ local }) => `${s.ifname} has ${local}, which belongs to another node`),
     ),
+    ...(kernelStack.addresses ? node.routes.flatMap((r, i) => describeRouteProblems(r, state.routes[i] ?? '')) : []),
+    ...state.balancerDifferences,
+    ...state.programs.split('\n').flatMap(describeProgramProblems),
+    ...Object.entries(getNodeSysctls(lab, node))
+      .filter(([name, value]) => normalize(state.sysctls[name]) !== normalize(value))
+      .map(([name, value]) => `${name} is ${normalize(state.sysctls[name]) || 'missing'}, expected ${value}`),
+    ...state.changedFiles.map((path) => `${path} has changed`),
   ];
   return problems.map((w) => `${node.name}: ${w}`);
-}
-
-/** Returns the SHA-256 digest of a file's original content, as sha256sum(1) prints it. */
-function hashFile(file: NodeFile): string {
-  const bytes = typeof file === 'string' ? file : Buffer.from(file.base64, 'base64');
-  return createHash('sha256').update(bytes).digest('hex');
-}
-
-/**
- * Describes addresses on a node that belong to another node. For example, a real server that wrongly has a VIP does not
- * respond to the director.
- */
-function findForeignAddresses(lab: Lab, node: LabNode, states: readonly LinkState[]): readonly string[] {
-  const allowed = getAllowedAddresses(lab, node);
-  const others = new Set(lab.nodes.flatMap((n) => [...getAllowedAddresses(lab, n)]).filter((a) => !allowed.has(a)));
-  return states.flatMap((s) =>
-    s.addr_info.flatMap(({ local = '' }) =>
-      others.has(local) ? [`${s.ifname} has ${local}, which belongs to another node`] : [],
-    ),
-  );
 }
 
 /**

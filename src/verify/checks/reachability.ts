@@ -1,145 +1,135 @@
-import { SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getRealServerName, getRequestPorts } from '../../core/model/lookup.ts';
-import { getRoundLength, getSchedulableServers } from '../../core/model/scheduling.ts';
-import type { RealServer, Service } from '../../core/model/service.ts';
+import {
+  findUnusedClients,
+  getAddressFamily,
+  getNodeAddresses,
+  getRealServerName,
+  getServiceClients,
+} from '../../core/model/lookup.ts';
+import { getRoundLength } from '../../core/model/scheduling.ts';
+import type { Service } from '../../core/model/service.ts';
+import { formatList } from '../../core/text/list.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
-import type { CheckSpec } from './check.ts';
-import { withExtraClientAddresses } from './client-addresses.ts';
-import { findUnreachedServers, wasServerReached } from './connection-attribution.ts';
-import { withServersExcluded } from './exclude-servers.ts';
-import { formatTally } from './request-path.ts';
-import type { Testbed } from './testbed.ts';
-import { getRespondingServers, mergeTraffic, type RequestBatch, sendBatch, type Traffic } from './traffic.ts';
+import type { Action } from '../actions/action.ts';
+import { MAX_CYCLE_REQUESTS, sendToListedServers } from '../actions/reach-servers.ts';
+import { createBatchAction } from '../actions/requests.ts';
+import type { ActionRef, Recording } from '../recording/recording.ts';
+import { type Check, type Evaluation, passIf, type Stage } from './check.ts';
+import { findUnreachedServers, findUnusedServers, wasServerReached } from './connection-attribution.ts';
+import { defineTrafficCheck, type GetTraffic } from './request-path.ts';
+import {
+  describeResponses,
+  explainFailedRequests,
+  getRespondingServers,
+  isBatchSuccessful,
+  type RequestBatch,
+} from './requests.ts';
+import { getSchedulableNames } from './scheduler-test.ts';
+import { formatTally } from './tally.ts';
+import { describeServiceEndpoints, REQUESTS_PER_BATCH } from './traffic.ts';
 
-/** Number of connections to a real server that is alone in the table. */
-const SOLE_SERVER_REQUESTS = 4;
+/** Enough for a round-robin scheduler to reach every real server of a small service. */
+const MAX_REQUESTS_PER_CLIENT = 8;
 
-/** Number of connections to each additional port of a wildcard-port service. */
-const EXTRA_PORT_REQUESTS = 6;
-
-function allSucceeded(traffic: Traffic): boolean {
-  return traffic.requests.every((r) => r.status === 200);
-}
-
-/**
- * Returns whether the client's address decides where a connection goes, so that other clients may reach other servers.
- */
-export function schedulesBySource(service: Service): boolean {
-  return service.persistence !== undefined || (['sh', 'mh'].includes(service.scheduler) && !service.hashesPort);
-}
-
-/**
- * Returns how many clients are needed to reach every server. For round-robin schedulers this is a full cycle, which
- * leaves the scheduler's position unchanged.
- */
-export function clientsToReachAllServers(service: Service): number {
-  const cycleLengths = { rr: getSchedulableServers(service).length, wrr: getRoundLength(service) };
-  return Math.min(
-    SOURCE_ADDRESS_COUNT,
-    cycleLengths[service.scheduler as keyof typeof cycleLengths] ?? SOURCE_ADDRESS_COUNT,
-  );
-}
-
-/**
- * Sends traffic to every real server of a service. Hashing or persistence can pin a client to one server, so temporary
- * client addresses are added if any server was missed. A server that is still not reached is briefly made the only one
- * in the table.
- */
-export async function sendToEveryServer(testbed: Testbed, service: Service, name: string): Promise<Traffic> {
-  const first = await sendBatch(testbed, service, name);
-  const extraBatches: Traffic[] = [];
-  for (const to of getRequestPorts(service).filter((port) => port !== service.port))
-    extraBatches.push(
-      await sendBatch(
-        testbed,
-        service,
-        `${name}-port-${to}`,
-        { port: to, count: EXTRA_PORT_REQUESTS },
-        `on port ${to}`,
-      ),
-    );
-  const findMissing = () => {
-    const all = mergeTraffic(first, extraBatches);
-    return allSucceeded(all) ? findUnreachedServers(testbed.lab, service, all) : []; // otherwise there is already a failure to report
-  };
-  if (findMissing().length > 0 && schedulesBySource(service))
-    await withExtraClientAddresses(testbed, service, clientsToReachAllServers(service), async (sources) => {
-      const options = { sources, count: sources.length };
-      const description = `from ${sources.length} extra client addresses`;
-      if (sources.length > 0)
-        extraBatches.push(await sendBatch(testbed, service, `${name}-clients`, options, description));
-    });
-  for (const realServer of findMissing()) {
-    const batch = await sendToSoleServer(testbed, service, realServer, name);
-    if (batch) extraBatches.push(batch);
-  }
-  return mergeTraffic(first, extraBatches);
-}
-
-/** Sends traffic while a real server is the only one in the tables; returns undefined if it is not in all of them. */
-async function sendToSoleServer(
-  testbed: Testbed,
+/** Passes if every request was served, and by one of `servers` if responses name their server. */
+function evaluateResponses(
+  lab: Lab,
   service: Service,
-  realServer: RealServer,
-  name: string,
-): Promise<Traffic | undefined> {
-  const names = testbed.getActiveDirectors(service).map((d) => d.name);
-  const tables = await Promise.all(names.map((n) => testbed.getAdmin(n).readServers()));
-  const isInAllTables = (r: RealServer) =>
-    tables.every((t) => {
-      const found = findTableEntry(t, service);
-      return found !== undefined && findRealServerRow(found.entry, r) !== undefined;
-    });
-  if (!isInAllTables(realServer)) return undefined;
-  const others = service.realServers.filter((r) => r !== realServer && r.weight > 0 && isInAllTables(r));
-  const description = `with only ${getRealServerName(realServer)} in the table on ${names.join(' and ')}`;
-  return withServersExcluded(testbed, service, others, 'removed', () =>
-    sendBatch(
-      testbed,
-      service,
-      `${name}-${getRealServerName(realServer).replace(':', '-')}`,
-      { count: SOLE_SERVER_REQUESTS },
-      description,
-    ),
-  );
+  batches: readonly RequestBatch[],
+  servers = service.realServers.map(getRealServerName),
+): Evaluation {
+  const { identifiesServer, oneWay } = getServiceApp(service);
+  const requests = batches.flatMap((batch) => batch.requests);
+  const failed = requests.filter((r) => r.status !== 200 || (identifiesServer && !servers.includes(r.server)));
+  const failures = failed.map(({ status, server, bytes }) => {
+    if (status !== 0) return `status ${status} from ${server || 'an unknown server'}`;
+    if (oneWay) return 'lost';
+    return bytes > 0 ? 'incomplete response' : 'no response';
+  });
+  const evaluated = requests.map((r) => (failed.includes(r) ? { ...r, status: 0 } : r));
+  const error = failed.find((r) => r.error)?.error;
+  return {
+    verdict: passIf(requests.length > 0 && failed.length === 0 && batches.every(isBatchSuccessful)),
+    actual: `${describeResponses(evaluated, 'requests')}${failed.length > 0 ? `, ${formatTally(failures)}` : ''}${error ? `; ${error}` : ''}`,
+    value: `${requests.length - failed.length} of ${requests.length} requests`,
+    ...explainFailedRequests(lab, batches),
+  };
+}
+
+/** Checks that every request gets a response from one of the service's real servers. */
+export function buildResponseCheck(service: Service, send: ActionRef<readonly RequestBatch[]>): Check {
+  return {
+    id: 'service.responds',
+    subject: service.name,
+    expected: `${REQUESTS_PER_BATCH} ${service.protocol === 'udp' ? 'datagrams' : 'connections'} to ${describeServiceEndpoints(service)} are ${getServiceApp(service).oneWay ? 'received' : 'served'} by ${formatList(service.realServers.map(getRealServerName))}`,
+    evaluate: (recording) => evaluateResponses(recording.lab, service, recording.result(send).value),
+  };
 }
 
 /** Checks that every real server with a non-zero weight serves connections, and that those with weight 0 get none. */
-export function buildReachabilityCheck(lab: Lab, service: Service, traffic: () => Promise<Traffic>): CheckSpec {
-  const names = getSchedulableServers(service).map(getRealServerName);
+export function buildReachabilityCheck(lab: Lab, service: Service, traffic: GetTraffic): Check {
   const idle = service.realServers.filter((r) => r.weight === 0);
   const sorry = service.realServers.some((r) => r.node === service.sorry?.node) ? undefined : service.sorry;
-  return {
-    id: 'service.servers',
-    subject: service.name,
-    expected: [
-      `connections reach ${names.join(' and ') || 'no real server'}`,
-      ...idle.map((r) => `${getRealServerName(r)} has weight 0 and gets none`),
-      ...(sorry ? [`sorry server ${sorry.node} gets none while the service has quorum`] : []),
-    ].join('; '),
-    timeoutMs: 0,
-    intervalMs: 0,
-    observe: async () => {
-      const result = await traffic();
-      const missing = findUnreachedServers(lab, service, result);
-      const wrong = idle.filter((r) => wasServerReached(lab, service, result, r));
-      return {
-        ok: missing.length === 0 && wrong.length === 0 && allSucceeded(result),
-        actual: [
-          ...result.batches.map((s) => `${s.description}: ${describeBatch(service, s)}`),
-          ...missing.map((r) => `no request reached ${getRealServerName(r)}`),
-          ...wrong.map((r) => `${getRealServerName(r)} received connections`),
-        ].join('; '),
-        evidence: result.evidence,
-      };
-    },
-  };
+  const expected = [
+    `connections reach ${formatList(getSchedulableNames(service)) || 'no real server'}`,
+    ...idle.map((r) => `${getRealServerName(r)} has weight 0 and gets none`),
+    ...(sorry ? [`sorry server ${sorry.node} gets none while the service has quorum`] : []),
+  ].join('; ');
+  return defineTrafficCheck('service.servers', service, expected, traffic, (sent) => {
+    const responses = evaluateResponses(lab, service, sent.batches);
+    const problems = [
+      ...findUnreachedServers(lab, service, sent).map((r) => `no request reached ${getRealServerName(r)}`),
+      ...idle
+        .filter((r) => wasServerReached(lab, service, sent, r))
+        .map((r) => `${getRealServerName(r)} received connections`),
+    ];
+    const batches = sent.batches.map((b) => `${b.description}: ${evaluateResponses(lab, service, [b]).actual}`);
+    const verdict = problems.length > 0 ? 'failed' : responses.verdict;
+    return { ...responses, verdict, actual: [...batches, ...problems].join('; ') };
+  });
 }
 
-/** Describes which servers responded. A server that only sends a banner does not identify itself. */
-function describeBatch(service: Service, { requests }: RequestBatch): string {
-  const responders = getRespondingServers(requests);
-  return `${getServiceApp(service).identifiesServer ? formatTally(responders) : `${responders.length} succeeded`} out of ${requests.length}`;
+/** Plans requests through the VIP after a failover or recovery. They must reach the real servers still in the table. */
+export function planRequestsCheck(lab: Lab, service: Service, id: string, checksScheduling = true): Stage {
+  const send: Action<readonly RequestBatch[]> = { name: id, run: (testbed) => sendToListedServers(testbed, service) };
+  // Other schedulers can leave a working server without connections.
+  const usesEveryServer =
+    checksScheduling &&
+    (service.scheduler === 'rr' || (service.scheduler === 'wrr' && getRoundLength(service) <= MAX_CYCLE_REQUESTS)) &&
+    !service.persistence &&
+    !service.realServers.some((r) => r.limit);
+  const evaluate = (recording: Recording): Evaluation => {
+    const batches = recording.result(send).value;
+    // A reload can add servers and the sorry server can take over, so any server may respond.
+    const responders = batches.flatMap((b) => getRespondingServers(b.requests));
+    const responses = evaluateResponses(lab, service, batches, responders);
+    const unused = responses.verdict === 'passed' ? findUnusedServers(recording, service, batches) : [];
+    if (unused.length === 0) return responses;
+    const actual = `${responses.actual}; none was scheduled to ${formatList(unused.map(getRealServerName))}`;
+    return { ...responses, verdict: passIf(!usesEveryServer), actual };
+  };
+  const expected = `every new request to ${describeServiceEndpoints(service)} succeeds${usesEveryServer ? ', and each real server in the table serves some' : ''}`;
+  return { waitingFor: 'responses', actions: [send], checks: [{ id, subject: service.name, expected, evaluate }] };
+}
+
+/**
+ * Plans requests from a service's other clients, including any that cannot reach a VIP. The rest of the contract only
+ * uses the first client.
+ */
+export function planClientsCheck(lab: Lab, service: Service): readonly Stage[] {
+  const [first, ...more] = getServiceClients(lab, service);
+  const unconnected = findUnusedClients(lab).filter((n) =>
+    getNodeAddresses(n).some((a) => getAddressFamily(a) === getAddressFamily(service.vip)),
+  );
+  const others = [...more, ...unconnected].map((n) => n.name);
+  if (!first || others.length === 0 || getServiceApp(service).oneWay) return [];
+  const count = Math.min(2 * service.realServers.length, MAX_REQUESTS_PER_CLIENT);
+  const actions = others.map((client) => createBatchAction(`send requests from ${client}`, service, { client, count }));
+  const evaluate = (recording: Recording): Evaluation => {
+    const batches = actions.map((action) => recording.result(action).value);
+    const actual = batches.map((b) => describeResponses(b.requests, `requests from ${b.client}`)).join(', ');
+    return { ...evaluateResponses(lab, service, batches), actual };
+  };
+  const expected = `the service responds to every request from ${formatList(others)} as well as ${first.name}`;
+  return [{ actions, checks: [{ id: 'service.clients', subject: service.name, expected, evaluate }] }];
 }

@@ -1,31 +1,77 @@
 import type { Lab } from '../../core/model/lab.ts';
-import {
-  findSubnetLink,
-  getAddressFamily,
-  getDirectors,
-  getNode,
-  getNodeMacs,
-  getRequestPorts,
-} from '../../core/model/lookup.ts';
+import { describeMacOwner, getDirectors, getNode, getNodeMacs, getRequestPorts } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { findReturnPathDirectors } from '../../core/model/routing.ts';
 import type { RealServer, Service } from '../../core/model/service.ts';
-import type { ForwardingPath } from '../../core/modes/mode.ts';
-import { formatEndpoint } from '../../core/net/cidr.ts';
-import type { CheckSpec } from './check.ts';
-import { findServerReplies, mapConnectionsToServers } from './connection-attribution.ts';
-import { selectEvidenceFrames } from './frames.ts';
+import { getForwardingPath } from '../../core/modes/index.ts';
+import type { Packet } from '../../core/net/packet.ts';
+import { formatList } from '../../core/text/list.ts';
+import type { Check, Evaluation } from './check.ts';
+import { findServerReplies, mapConnectionsToServers, wasServerReached } from './connection-attribution.ts';
 import {
   defineTrafficCheck,
-  findSilentServers,
-  formatTally,
+  evaluatePackets,
   type GetTraffic,
-  getPcapEvidence,
+  getPeerAddresses,
   isFrameFromAny,
   isFrameToAny,
 } from './request-path.ts';
-import type { Testbed } from './testbed.ts';
-import { describeServiceEndpoints, findClientReplies, type Traffic, type TransportPacket } from './traffic.ts';
+import { formatTally } from './tally.ts';
+import {
+  describeServiceEndpoints,
+  findClientReplies,
+  getDestinationEndpoint,
+  getRealServerNodes,
+  getSourceEndpoint,
+  type Traffic,
+  type TransportPacket,
+} from './traffic.ts';
+
+const REPLY_DESTINATIONS = { client: 'the client', lip: 'the LIP', director: 'the masquerading address' };
+
+/**
+ * Builds the checks of replies as they leave the real servers and as they reach the client. Replies that real servers
+ * send from the VIP must bypass the directors, unless a director is the real server's gateway.
+ */
+export function buildReturnPathChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly Check[] {
+  const { replySender, replyTo } = getForwardingPath(service);
+  const define = (name: string, expected: string, evaluate: typeof evaluateReturn) =>
+    defineTrafficCheck(`${service.mode}.${name}`, service, expected, traffic, (t) => evaluate(lab, service, t));
+  const reply = `the client gets every reply from ${describeServiceEndpoints(service)}`;
+  if (replySender === 'director')
+    return [
+      define(
+        'return',
+        `real servers reply to ${REPLY_DESTINATIONS[replyTo]} through the active director`,
+        evaluateReturn,
+      ),
+      define('reply', `${reply}, sent by the active director`, evaluateClientReplies),
+    ];
+  const { viaDirector, direct } = partitionByGateway(lab, service);
+  const senders = `${formatList(direct.map((r) => r.node))} ${direct.length === 1 ? 'replies' : 'reply'}`;
+  const directors = getDirectors(lab).map((d) => d.name);
+  const bypass = `${viaDirector.length > 0 ? senders : 'real servers reply'} from ${service.vip} directly to the client; no reply passes through ${directors.join(' or ')}`;
+  const paths = viaDirector.map(
+    (r) => `${r.node} through ${findReturnPathDirectors(lab, service, r.node).join(' or ')}`,
+  );
+  const gateway = `real servers reply from ${service.vip} to the client through their gateway director: ${paths.join(', ')}`;
+  return [
+    ...(direct.length > 0 ? [define('bypass', bypass, evaluateBypass)] : []),
+    ...(viaDirector.length > 0 ? [define('return', gateway, evaluateGatewayReturn)] : []),
+    define('reply', `${reply}, ${describeExpectedSender(lab, service)}`, evaluateClientReplies),
+  ];
+}
+
+function describeExpectedSender(lab: Lab, service: Service): string {
+  const { viaDirector, direct } = partitionByGateway(lab, service);
+  const hasLocalServer = getRealServerNodes(lab, service).some((n) => n.kind === 'director');
+  if (direct.length === 0) return "sent by the real server's gateway director";
+  const exceptions = [
+    ...(hasLocalServer ? ['as a real server itself'] : []),
+    ...(viaDirector.length > 0 ? [`as the gateway of ${viaDirector.map((r) => r.node).join(' and ')}`] : []),
+  ];
+  return `and none is sent by a director${exceptions.length > 0 ? `, except ${exceptions.join(' or ')}` : ''}`;
+}
 
 /** Returns a real server's active gateway directors, or all of its gateway directors if none is active. */
 function getReturnDirectors(lab: Lab, service: Service, batch: Traffic, realServer: string): readonly LabNode[] {
@@ -35,249 +81,122 @@ function getReturnDirectors(lab: Lab, service: Service, batch: Traffic, realServ
 }
 
 /** Splits the real servers by whether their gateway towards the client is a director. */
-function partitionByGateway(
-  lab: Lab,
-  service: Service,
-): { viaDirector: readonly RealServer[]; direct: readonly RealServer[] } {
+function partitionByGateway(lab: Lab, service: Service): Record<'viaDirector' | 'direct', readonly RealServer[]> {
   const viaDirector = service.realServers.filter((r) => findReturnPathDirectors(lab, service, r.node).length > 0);
   return { viaDirector, direct: service.realServers.filter((r) => !viaDirector.includes(r)) };
 }
 
-/** Returns the packets that these real servers sent. */
-function filterBySender(
-  lab: Lab,
-  realServers: readonly RealServer[],
-  sent: readonly TransportPacket[],
-): readonly TransportPacket[] {
-  const macs = realServers.flatMap((r) => getNodeMacs(getNode(lab, r.node)));
+function filterBySender(lab: Lab, { node }: RealServer, sent: readonly TransportPacket[]): TransportPacket[] {
+  const macs = getNodeMacs(getNode(lab, node));
   return sent.filter((p) => macs.includes(p.srcMac));
 }
 
-/** Checks that replies return through the active director. */
-export function buildReturnCheck(
-  lab: Lab,
-  service: Service,
-  traffic: GetTraffic,
-  rule: { expected: string; to: (batch: Traffic) => readonly string[] },
-): CheckSpec {
-  return defineTrafficCheck(`${service.mode}.return`, service, rule.expected, traffic, (testbed, batch) => {
-    const destinations = rule.to(batch);
+function isFromVip(service: Service, p: Packet): p is TransportPacket {
+  return p.kind === service.protocol && p.src === service.vip && getRequestPorts(service).includes(p.srcPort);
+}
+
+interface ReplyRule {
+  readonly senders: readonly RealServer[];
+  readonly isCorrect: (reply: TransportPacket, sender: string) => boolean;
+  /** Replies that went wrong after the first hop. */
+  readonly misrouted?: readonly TransportPacket[];
+}
+
+/** Requires each sender that got requests to reply, and every reply to be correct. */
+function evaluateServerReplies(lab: Lab, service: Service, traffic: Traffic, rule: ReplyRule): Evaluation {
+  const { senders, isCorrect, misrouted = [] } = rule;
+  const replies = findServerReplies(lab, service, traffic);
+  const sentBy = (sender: RealServer) => filterBySender(lab, sender, replies);
+  const observed = [...new Set([...senders.flatMap(sentBy), ...misrouted])];
+  const wrong = [...senders.flatMap((r) => sentBy(r).filter((p) => !isCorrect(p, r.node))), ...misrouted];
+  const silent = senders.filter((r) => sentBy(r).length === 0 && wasServerReached(lab, service, traffic, r));
+  const isComplete = (senders.length > 0 ? observed : replies).length > 0 && silent.length === 0;
+  const hops = observed.map(
+    (p) => `${p.src === service.vip ? `${p.src} ` : ''}to ${p.dst} via ${describeMacOwner(lab, p.dstMac)}`,
+  );
+  const summary = formatTally(hops, isComplete ? 'the active director served every request itself' : 'no replies');
+  return {
+    ...evaluatePackets(lab, traffic, { observed, wrong, isComplete }),
+    actual: [summary, ...silent.map((r) => `${r.node} received requests but did not reply`)].join(', '),
+  };
+}
+
+function evaluateReturn(lab: Lab, service: Service, traffic: Traffic): Evaluation {
+  const destinations = getPeerAddresses(service, traffic, getForwardingPath(service).replyTo);
+  return evaluateServerReplies(lab, service, traffic, {
     // An active director that is also a real server replies directly to the client.
-    const activeNames = batch.directors.map((d) => d.name);
-    const realServers = service.realServers.filter((r) => !activeNames.includes(r.node));
-    const observed = filterBySender(lab, realServers, findServerReplies(lab, service, batch));
-    const wrong = observed.filter((p) => !destinations.includes(p.dst) || !isFrameToAny(lab, batch.directors, p));
-    const silent = findSilentServers(lab, service, batch, { realServers, sent: observed });
-    return {
-      ok: (observed.length > 0 || realServers.length === 0) && wrong.length === 0 && silent.length === 0,
-      actual: `${formatTally(observed.map((p) => `to ${p.dst} via ${testbed.describeMac(p.dstMac)}`))}${describeSilentServers(silent)}`,
-      evidence: getPcapEvidence(observed, lab, service),
-      frames: selectEvidenceFrames(observed, wrong),
-    };
+    senders: service.realServers.filter((r) => !traffic.directors.some((d) => d.name === r.node)),
+    isCorrect: (p) => destinations.includes(p.dst) && isFrameToAny(lab, traffic.directors, p),
   });
 }
 
-function describeSilentServers(silent: readonly string[]): string {
-  return silent.map((n) => `, ${n} received requests but did not reply`).join('');
-}
-
-/**
- * Builds the checks for replies sent from the VIP. They must bypass the directors, unless a director is the real
- * server's gateway.
- */
-export function buildDirectReturnChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly CheckSpec[] {
+function evaluateBypass(lab: Lab, service: Service, traffic: Traffic): Evaluation {
   const { viaDirector, direct } = partitionByGateway(lab, service);
-  return [
-    ...(direct.length > 0 ? [buildBypassCheck(lab, service, traffic, direct)] : []),
-    ...(viaDirector.length > 0 ? [buildGatewayCheck(lab, service, traffic, viaDirector)] : []),
-  ];
+  const directorMacs = getDirectors(lab).flatMap((d) => getNodeMacs(d, lab));
+  const servers = mapConnectionsToServers(lab, service, traffic);
+  const usesGateway = (p: TransportPacket) =>
+    viaDirector.some((r) => r.node === servers.get(getDestinationEndpoint(p)));
+  const replies = traffic.packets.filter((p) => isFromVip(service, p));
+  return evaluateServerReplies(lab, service, traffic, {
+    senders: direct,
+    isCorrect: (p) => isFromVip(service, p) && traffic.sources.includes(p.dst),
+    misrouted: replies.filter((p) => directorMacs.includes(p.dstMac) && !usesGateway(p)),
+  });
 }
 
-function buildBypassCheck(lab: Lab, service: Service, traffic: GetTraffic, direct: readonly RealServer[]): CheckSpec {
-  const balancers = getDirectors(lab).map((d) => d.name);
-  const serverNames =
-    direct.length < service.realServers.length ? direct.map((r) => r.node).join(' and ') : 'real servers';
-  return defineTrafficCheck(
-    `${service.mode}.bypass`,
-    service,
-    `${serverNames} ${direct.length === 1 && serverNames !== 'real servers' ? 'replies' : 'reply'} from ${service.vip} directly to the client; no reply passes through ${balancers.join(' or ')}`,
-    traffic,
-    (testbed, batch) => {
-      const observed = filterBySender(lab, direct, findServerReplies(lab, service, batch));
-      const wrong = observed.filter((p) => !isReply(service, batch, p));
-      const directorMacs = getDirectors(lab).flatMap((d) => getNodeMacs(d, lab));
-      const reached = mapConnectionsToServers(lab, service, batch);
-      const throughDirector = batch.packets.filter((p): p is TransportPacket => {
-        if (p.kind !== service.protocol || p.src !== service.vip || !getRequestPorts(service).includes(p.srcPort))
-          return false;
-        const server = reached.get(formatEndpoint(p.dst, p.dstPort));
-        return directorMacs.includes(p.dstMac) && (server === undefined || direct.some((r) => r.node === server));
-      });
-      const descriptions = [...observed, ...throughDirector].map(
-        (p) => `${p.src} to ${p.dst} via ${testbed.describeMac(p.dstMac)}`,
-      );
-      const silent = findSilentServers(lab, service, batch, { realServers: direct, sent: observed });
-      return {
-        ok: observed.length > 0 && wrong.length === 0 && throughDirector.length === 0 && silent.length === 0,
-        actual: `${formatTally(descriptions)}${describeSilentServers(silent)}`,
-        evidence: getPcapEvidence(observed, lab, service),
-        frames: selectEvidenceFrames([...observed, ...throughDirector], [...wrong, ...throughDirector]),
-      };
-    },
-  );
-}
-
-/** Returns whether a packet is from the VIP to a client of this traffic. */
-function isReply(service: Service, batch: Traffic, p: TransportPacket): boolean {
-  return p.src === service.vip && getRequestPorts(service).includes(p.srcPort) && batch.sources.includes(p.dst);
-}
-
-/** Checks that replies go from the VIP to the client, through the director that is the real server's gateway. */
-function buildGatewayCheck(
-  lab: Lab,
-  service: Service,
-  traffic: GetTraffic,
-  viaDirector: readonly RealServer[],
-): CheckSpec {
-  const paths = viaDirector
-    .map((r) => `${r.node} through ${findReturnPathDirectors(lab, service, r.node).join(' or ')}`)
-    .join(', ');
-  return defineTrafficCheck(
-    `${service.mode}.return`,
-    service,
-    `real servers reply from ${service.vip} to the client through their gateway director: ${paths}`,
-    traffic,
-    (testbed, batch) => {
-      const observed = filterBySender(lab, viaDirector, findServerReplies(lab, service, batch));
-      const wrong = viaDirector.flatMap((r) => {
-        const gateways = getReturnDirectors(lab, service, batch, r.node);
-        return filterBySender(lab, [r], observed).filter(
-          (p) => !isReply(service, batch, p) || !isFrameToAny(lab, gateways, p),
-        );
-      });
-      const silent = findSilentServers(lab, service, batch, { realServers: viaDirector, sent: observed });
-      return {
-        ok: observed.length > 0 && wrong.length === 0 && silent.length === 0,
-        actual: `${formatTally(observed.map((p) => `${p.src} to ${p.dst} via ${testbed.describeMac(p.dstMac)}`))}${describeSilentServers(silent)}`,
-        evidence: getPcapEvidence(observed, lab, service),
-        frames: selectEvidenceFrames(observed, wrong),
-      };
-    },
-  );
+function evaluateGatewayReturn(lab: Lab, service: Service, traffic: Traffic): Evaluation {
+  return evaluateServerReplies(lab, service, traffic, {
+    senders: partitionByGateway(lab, service).viaDirector,
+    isCorrect: (p, sender) =>
+      isFromVip(service, p) &&
+      traffic.sources.includes(p.dst) &&
+      isFrameToAny(lab, getReturnDirectors(lab, service, traffic, sender), p),
+  });
 }
 
 /**
- * Checks that all replies reach the client from the VIP. Depending on the mode, they come from the active director, or
+ * Requires all replies to reach the client from the VIP. Depending on the mode, they come from the active director, or
  * bypass every director that is not the real server or its gateway.
  */
-export function buildClientReplyCheck(
-  lab: Lab,
-  service: Service,
-  traffic: GetTraffic,
-  from: ForwardingPath['replySender'],
-): CheckSpec {
-  const id = `${service.mode}.reply`;
-  const expected = `the client gets every reply from ${describeServiceEndpoints(service)}`;
-  const evaluate = async (testbed: Testbed, batch: Traffic, hasExpectedSender: (p: TransportPacket) => boolean) => {
-    const observed = findClientReplies(service, batch.client, batch.packets);
-    const wrong = observed.filter(
-      (p) => p.src !== service.vip || !getRequestPorts(service).includes(p.srcPort) || !hasExpectedSender(p),
-    );
-    return {
-      ok: observed.length > 0 && wrong.length === 0,
-      actual: formatTally(
-        observed.map((p) => `${formatEndpoint(p.src, p.srcPort)} from ${testbed.describeMac(p.srcMac)}`),
-      ),
-      evidence: getPcapEvidence(observed, lab, service),
-      frames: selectEvidenceFrames(observed, wrong),
-    };
-  };
-  if (from === 'director')
-    return defineTrafficCheck(id, service, `${expected}, sent by the active director`, traffic, (testbed, batch) =>
-      evaluate(testbed, batch, (p) => isFrameFromAny(batch.directors, p)),
-    );
-  return defineTrafficCheck(
-    id,
-    service,
-    `${expected}, ${describeExpectedSender(lab, service)}`,
-    traffic,
-    async (testbed, batch) => {
-      const reached = mapConnectionsToServers(lab, service, batch);
-      const verdict = await evaluate(testbed, batch, (p) => {
-        const server = reached.get(formatEndpoint(p.dst, p.dstPort));
-        const gateways = server === undefined ? [] : getReturnDirectors(lab, service, batch, server);
-        if (gateways.length > 0) return isFrameFromAny(gateways, p);
-        return !getDirectors(lab).some((d) => d.name !== server && getNodeMacs(d).includes(p.srcMac));
-      });
-      const lost = await describeDroppedReplies(testbed, service, batch);
-      return { ...verdict, ok: verdict.ok && lost.length === 0, actual: [verdict.actual, ...lost].join('; ') };
-    },
+function evaluateClientReplies(lab: Lab, service: Service, traffic: Traffic): Evaluation {
+  const isTranslated = getForwardingPath(service).replySender === 'director';
+  const servers = mapConnectionsToServers(lab, service, traffic);
+  const gatewaysByServer = new Map(
+    service.realServers.map((r) => [r.node, getReturnDirectors(lab, service, traffic, r.node)]),
   );
-}
-
-function describeExpectedSender(lab: Lab, service: Service): string {
-  const { viaDirector, direct } = partitionByGateway(lab, service);
-  const servingDirectors = service.realServers
-    .filter((r) => getNode(lab, r.node).kind === 'director')
-    .map((r) => r.node);
-  if (direct.length === 0) return "sent by the real server's gateway director";
-  const exceptions = [
-    ...(servingDirectors.length > 0 ? ['as a real server itself'] : []),
-    ...(viaDirector.length > 0 ? [`as the gateway of ${viaDirector.map((r) => r.node).join(' and ')}`] : []),
-  ];
-  return `and none is sent by a director${exceptions.length > 0 ? `, except ${exceptions.join(' or ')}` : ''}`;
-}
-
-/** Describes gateway directors that received replies but forwarded none to the client, and why. */
-async function describeDroppedReplies(testbed: Testbed, service: Service, batch: Traffic): Promise<readonly string[]> {
-  const { lab } = testbed;
-  const reached = findClientReplies(service, batch.client, batch.packets).map((p) => formatEndpoint(p.dst, p.dstPort));
-  const descriptions: string[] = [];
-  for (const realServer of partitionByGateway(lab, service).viaDirector) {
-    const sent = filterBySender(lab, [realServer], findServerReplies(lab, service, batch));
-    for (const director of getReturnDirectors(lab, service, batch, realServer.node)) {
-      const delivered = sent.filter((p) => getNodeMacs(director, lab).includes(p.dstMac));
-      if (delivered.length === 0 || delivered.some((p) => reached.includes(formatEndpoint(p.dst, p.dstPort)))) continue;
-      const reason = await diagnoseReplyDrop(testbed, service, director, realServer);
-      descriptions.push(
-        `${director.name} does not forward replies from ${realServer.node}${reason.length > 0 ? `: ${reason}` : ''}`,
-      );
-    }
-  }
-  return descriptions;
-}
-
-/**
- * Explains why a director drops replies whose source is its own VIP, or returns an empty string. It needs forwarding
- * enabled and, for IPv4, accept_local on and strict rp_filter off (see ip-sysctl).
- */
-async function diagnoseReplyDrop(
-  testbed: Testbed,
-  service: Service,
-  director: LabNode,
-  realServer: RealServer,
-): Promise<string> {
-  const dev = findSubnetLink(director, realServer.address)?.name ?? 'all';
-  const readSysctl = async (name: string, scope: string) => {
-    const { code, stdout } = await testbed.tryRun(director.name, ['cat', `/proc/sys/net/${name.replace('*', scope)}`]);
-    return code === 0 ? Number(stdout.trim()) : undefined;
+  const hasExpectedSender = (p: TransportPacket) => {
+    if (isTranslated) return isFrameFromAny(traffic.directors, p);
+    const server = servers.get(getDestinationEndpoint(p));
+    const gateways = gatewaysByServer.get(server ?? '') ?? [];
+    if (gateways.length > 0) return isFrameFromAny(gateways, p);
+    return !getDirectors(lab).some((d) => d.name !== server && getNodeMacs(d).includes(p.srcMac));
   };
-  const family = getAddressFamily(service.vip);
-  const forwarding = family === 4 ? 'ipv4/conf/*/forwarding' : 'ipv6/conf/*/forwarding';
-  const reasons: string[] = [];
-  if ((await readSysctl(forwarding, family === 4 ? dev : 'all')) === 0)
-    reasons.push(family === 4 ? 'net.ipv4.ip_forward is 0' : 'net.ipv6.conf.all.forwarding is 0');
-  if (family === 6) return reasons.join(', ');
-  const acceptLocal = [
-    await readSysctl('ipv4/conf/*/accept_local', 'all'),
-    await readSysctl('ipv4/conf/*/accept_local', dev),
-  ];
-  if (acceptLocal.every((value) => value === 0))
-    reasons.push(
-      `net.ipv4.conf.${dev}.accept_local is 0, so packets from its own address ${service.vip} are dropped as martians`,
-    );
-  const rpFilter = [await readSysctl('ipv4/conf/*/rp_filter', 'all'), await readSysctl('ipv4/conf/*/rp_filter', dev)];
-  if (Math.max(...rpFilter.map((value) => value ?? 0)) === 1)
-    reasons.push(`rp_filter is 1 on ${dev}, so source ${service.vip} is treated as spoofed`);
-  return reasons.join(', ');
+  const observed = findClientReplies(service, traffic.client, traffic.packets);
+  const wrong = observed.filter(
+    (p) => !isFromVip(service, p) || !traffic.sources.includes(p.dst) || !hasExpectedSender(p),
+  );
+  const dropped = isTranslated ? [] : describeDroppedReplies(lab, service, traffic);
+  const hops = observed.map(
+    (p) =>
+      `${getSourceEndpoint(p)}${traffic.sources.includes(p.dst) ? '' : ` to ${p.dst}`} from ${describeMacOwner(lab, p.srcMac)}`,
+  );
+  return {
+    ...evaluatePackets(lab, traffic, { observed, wrong, isComplete: observed.length > 0 && dropped.length === 0 }),
+    actual: [formatTally(hops, 'no replies'), ...dropped].join('; '),
+  };
+}
+
+/** Describes gateway directors that received a real server's replies but forwarded none to the client. */
+function describeDroppedReplies(lab: Lab, service: Service, traffic: Traffic): readonly string[] {
+  const delivered = new Set(findClientReplies(service, traffic.client, traffic.packets).map(getDestinationEndpoint));
+  const replies = findServerReplies(lab, service, traffic);
+  return service.realServers.flatMap((server) =>
+    getReturnDirectors(lab, service, traffic, server.node).flatMap((director) => {
+      const received = filterBySender(lab, server, replies).filter((p) =>
+        getNodeMacs(director, lab).includes(p.dstMac),
+      );
+      const dropsAll = received.length > 0 && !received.some((p) => delivered.has(getDestinationEndpoint(p)));
+      return dropsAll ? [`${director.name} does not forward replies from ${server.node}`] : [];
+    }),
+  );
 }

@@ -1,19 +1,36 @@
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { Scheduler } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getRealServerName } from '../../core/model/lookup.ts';
+import { describeMacOwner, findRoutingDomain, getRealServerName } from '../../core/model/lookup.ts';
 import { getConnectionsPerRound, getRoundLength, getSchedulableServers } from '../../core/model/scheduling.ts';
 import type { RealServer, Service } from '../../core/model/service.ts';
-import { formatEndpoint } from '../../core/net/cidr.ts';
-import { ObservationError } from '../../deploy/executor.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import type { CheckSpec } from './check.ts';
-import { withServersExcluded } from './exclude-servers.ts';
-import { destinationHashCheck, maglevHashCheck, portHashCheck, sourceHashCheck } from './hashing.ts';
-import { holdConnections, MAX_HELD_CONNECTIONS } from './hold-connections.ts';
-import type { IsolatedCheck } from './isolated-check.ts';
-import { defineTrafficCheck, formatTally } from './request-path.ts';
-import type { RequestResult } from './requests.ts';
-import type { Testbed } from './testbed.ts';
-import { findServerArrivals, getRespondingServers, REQUESTS_PER_BATCH, sendRequests, type Traffic } from './traffic.ts';
+import { maxConnectionLingerMs } from '../../nodes/drivers/timeouts.ts';
+import { type Check, passIf, type Stage } from './check.ts';
+import {
+  defineDestinationHashTest,
+  defineFallbackTest,
+  defineMaglevTest,
+  definePortHashTest,
+  defineSourceHashTest,
+} from './hashing.ts';
+import { defineTrafficCheck, type GetTraffic } from './request-path.ts';
+import { getRespondingServers, type RequestResult } from './requests.ts';
+import {
+  countOccurrences,
+  getSchedulableNames,
+  MAX_HELD_CONNECTIONS,
+  planSchedulerTest,
+  type SchedulerTest,
+} from './scheduler-test.ts';
+import { formatTally } from './tally.ts';
+import {
+  findServerArrivals,
+  getRequestEndpoint,
+  getSourceEndpoint,
+  REQUESTS_PER_BATCH,
+  type Traffic,
+} from './traffic.ts';
 
 /** Number of connections allowed out of order, since another client's connection can advance the scheduler. */
 const TOLERANCE = 1;
@@ -31,58 +48,46 @@ function getTolerance(lab: Lab): number {
 const ROUNDS = 4;
 
 /** Checks the rr scheduler (ipvsadm(8), -s) against the shared traffic batch. */
-export function buildRoundRobinChecks(
-  lab: Lab,
-  service: Service,
-  traffic: () => Promise<Traffic>,
-): readonly CheckSpec[] {
+export function buildRoundRobinChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly Check[] {
   const { identifiesServer, oneWay } = getServiceApp(service);
   if (service.scheduler !== 'rr' || service.persistence || !identifiesServer) return [];
-  const names = getSchedulableServers(service).map(getRealServerName).join(', ');
+  const names = getSchedulableNames(service);
   const tolerance = getTolerance(lab);
-  // The capture does not show which worker handled a connection.
+  // One-way datagrams can be reordered, and the capture does not show which worker handled a connection.
   const compareTotals = oneWay || tolerance > TOLERANCE;
+  const measureDeviation = compareTotals ? measureImbalance : countRotationBreaks;
+  const expected = compareTotals
+    ? `${names.join(', ')} get equal shares, ±${tolerance} ${oneWay ? 'to allow for other clients' : 'because each worker schedules independently'}`
+    : `${names.join(', ')} ${names.length === 1 ? 'gets every connection' : 'get connections in rotation'}, with at most ${TOLERANCE} out of order`;
   return [
-    defineTrafficCheck(
-      'scheduler.rr',
-      service,
-      compareTotals
-        ? `${names} get equal shares, ±${tolerance} ${oneWay ? 'to allow for other clients' : 'because each worker schedules independently'}`
-        : `${names} ${getSchedulableServers(service).length === 1 ? 'gets every connection' : 'get connections in rotation'}, with at most ${TOLERANCE} out of order`,
-      traffic,
-      (testbed, batch) => {
-        const order = getRespondingServers(batch.batches[0].requests);
-        const reachedAll = getSchedulableServers(service).every((r) => order.includes(getRealServerName(r)));
-        // One-way datagrams are sent back to back and can be reordered before they reach the director.
-        const measureDeviation = compareTotals ? measureImbalance : countRotationBreaks;
-        // Each director has its own rotation.
-        const worst = Math.max(
-          ...groupServersByDirector(testbed, service, batch).map((sequence) =>
-            measureDeviation(sequence, getSchedulableServers(service).length),
-          ),
-        );
-        return {
-          ok: reachedAll && worst <= tolerance,
-          actual: `${formatTally(order)}, ${compareTotals ? `largest difference ${worst}` : `${worst} out of order`}`,
-          evidence: batch.evidence,
-        };
-      },
-    ),
+    defineTrafficCheck('scheduler.rr', service, expected, traffic, (batch) => {
+      const order = getRespondingServers(batch.batches[0].requests);
+      const rotations = groupServersByDirector(lab, service, batch);
+      if (order.length > 0 && rotations.flat().length === 0)
+        throw new ObservationError('the capture does not show which director forwarded each connection');
+      const worst = Math.max(...rotations.map((rotation) => measureDeviation(rotation, names.length)));
+      const reachedAll = new Set(order).size >= Math.min(names.length, REQUESTS_PER_BATCH);
+      const ok = reachedAll && order.every((name) => names.includes(name)) && worst <= tolerance;
+      const value = formatTally(order, 'no responses');
+      return {
+        // With a single server, the scheduler has no choice to get wrong.
+        verdict: ok && service.realServers.length === 1 ? 'measured' : passIf(ok),
+        actual: `${value}, ${compareTotals ? `largest difference ${worst}` : `${worst} out of order`}`,
+        value,
+      };
+    }),
   ];
 }
 
 /** Groups the responding servers by the director that forwarded each connection. */
-function groupServersByDirector(testbed: Testbed, service: Service, batch: Traffic): readonly (readonly string[])[] {
+function groupServersByDirector(lab: Lab, service: Service, batch: Traffic): readonly (readonly string[])[] {
   const { requests } = batch.batches[0];
   if (batch.directors.length === 1) return [getRespondingServers(requests)];
   const directorByClient = new Map(
-    findServerArrivals(testbed.lab, service, batch.packets).map((p) => [
-      formatEndpoint(p.src, p.srcPort),
-      testbed.describeMac(p.srcMac),
-    ]),
+    findServerArrivals(lab, service, batch.packets).map((p) => [getSourceEndpoint(p), describeMacOwner(lab, p.srcMac)]),
   );
   // A DNS server does not report the client's address.
-  const getClientEndpoint = (r: RequestResult) => r.peerEndpoint || formatEndpoint(r.source, r.port);
+  const getClientEndpoint = (r: RequestResult) => r.peerEndpoint || getRequestEndpoint(r);
   return batch.directors.map((d) =>
     getRespondingServers(requests.filter((r) => directorByClient.get(getClientEndpoint(r)) === d.name)),
   );
@@ -108,264 +113,234 @@ export function countRotationBreaks(order: readonly string[], n: number): number
   return breaks;
 }
 
-/**
- * Builds the scheduler checks that need their own traffic. For schedulers that count connections, they are opened one
- * by one and held, so that each choice is predictable.
- */
-export function buildIsolatedSchedulerChecks(lab: Lab, service: Service): readonly CheckSpec[] {
-  const check = service.hashesPort ? portHashCheck : SCHEDULER_CHECKS[service.scheduler];
-  if (
-    !check ||
-    service.persistence ||
-    !getServiceApp(service).identifiesServer ||
-    service.protocol === 'udp' ||
-    service.realServers.length < 2
-  )
-    return [];
-  // With weights such as 10000 and 9999, a cycle would take too long.
-  if (check === weightedRoundRobinCheck && getRoundLength(service) > MAX_HELD_CONNECTIONS) return [];
-  // The check is meaningless unless a server can be overloaded.
-  if (
-    check === replicatedLocalityCheck &&
-    getSchedulableServers(service).every((r) => r.weight + 1 >= connectionsToOverload(service))
-  )
-    return [];
-  return [
-    {
-      id: `scheduler.${service.scheduler}`,
-      subject: service.name,
-      expected: check.describeExpected(service, lab),
-      timeoutMs: 0,
-      intervalMs: 0,
-      observe: (testbed) => check.observe(testbed, service),
-    },
-  ];
+/** Returns undefined if the scheduler cannot be tested with this service. */
+type TestFactory = (service: Service, lab: Lab) => SchedulerTest | undefined;
+
+const TEST_FACTORIES: Readonly<Record<string, TestFactory>> = {
+  wrr: defineWeightedRoundRobinTest,
+  lc: defineLeastCostTest('least connections', (active) => active),
+  wlc: defineLeastCostTest('weighted least connections', (active, weight) => active / weight),
+  sed: defineLeastCostTest('shortest expected delay', (active, weight) => (active + 1) / weight),
+  nq: defineNeverQueueTest,
+  lblc: defineLocalityTest,
+  lblcr: defineReplicatedLocalityTest,
+  dh: defineDestinationHashTest,
+  sh: defineSourceHashTest,
+  mh: defineMaglevTest,
+  conhash: defineMaglevTest,
+  fo: defineFailoverTest,
+  ovf: defineOverflowTest,
+};
+
+/** Plans the scheduler checks that need their own traffic. */
+export function planSchedulerChecks(lab: Lab, service: Service): readonly Stage[] {
+  const { scheduler, protocol, persistence, hashesPort, realServers } = service;
+  if (persistence || !getServiceApp(service).identifiesServer || getSchedulableServers(service).length === 0) return [];
+  const defineTest = hashesPort ? definePortHashTest : TEST_FACTORIES[scheduler];
+  return Object.entries({
+    [`scheduler.${scheduler}`]: protocol !== 'udp' && realServers.length > 1 && defineTest?.(service, lab),
+    'scheduler.limit': protocol === 'tcp' && defineLimitTest(service, lab),
+    'scheduler.fallback': protocol === 'tcp' && defineFallbackTest(service, lab),
+    'scheduler.ops': service.ops && defineOnePacketTest(service),
+  }).flatMap(([id, test]) => (test ? [planSchedulerTest(id, service, test)] : []));
 }
 
-function countOccurrences(values: readonly string[], value: string): number {
-  return values.filter((v) => v === value).length;
-}
-
-/** Opens and holds connections one after the other, and returns the server of each. */
-async function holdAndListServers(testbed: Testbed, service: Service, n: number): Promise<string[]> {
-  const requests = await holdConnections(testbed, service, { count: n });
-  if (requests.length < n) throw new ObservationError(`only ${requests.length} of ${n} connections were opened`);
-  return getRespondingServers(requests);
-}
-
-/**
- * Predicts the distribution of `n` connections if each goes to the lowest-cost server, with ties going to the first.
- */
-function predictDistribution(
-  service: Service,
-  n: number,
-  cost: (active: number, weight: number) => number,
-): Map<string, number> {
-  const active = new Map(service.realServers.map((r) => [getRealServerName(r), 0]));
-  for (let i = 0; i < n; i++) {
-    let best: { node: string; cost: number } | undefined;
-    for (const r of service.realServers) {
-      const serverCost =
-        r.weight === 0 ? Number.POSITIVE_INFINITY : cost(active.get(getRealServerName(r)) ?? 0, r.weight);
-      if (!best || serverCost < best.cost) best = { node: getRealServerName(r), cost: serverCost };
-    }
-    if (best) active.set(best.node, (active.get(best.node) ?? 0) + 1);
-  }
-  return active;
-}
-
-/** Checks that open connections are distributed as a cost function predicts, allowing for ties. */
-function defineLeastCostCheck(policy: string, cost: (active: number, weight: number) => number): IsolatedCheck {
-  const getConnectionCount = (service: Service) =>
-    ROUNDS * service.realServers.reduce((sum, r) => sum + Math.max(1, Math.min(r.weight, 8)), 0);
+/** Expects each server to get a given number of connections. */
+function defineSharesTest(lab: Lab, rule: string, shares: readonly { name: string; count: number }[]): SchedulerTest {
+  const tolerance = getTolerance(lab);
   return {
-    describeExpected: (s, lab) =>
-      `${getConnectionCount(s)} concurrent connections are distributed by ${policy}: ${[...predictDistribution(s, getConnectionCount(s), cost)].map(([node, n]) => `${node} ${n}`).join(', ')}, each ±${getTolerance(lab)}`,
-    observe: async (testbed, service) => {
-      const n = getConnectionCount(service);
-      const responders = await holdAndListServers(testbed, service, n);
-      const predicted = predictDistribution(service, n, cost);
+    expected: `${rule}: ${shares.map(({ name, count }) => `${name} ${count}`).join(', ')}, each ±${tolerance}`,
+    count: shares.reduce((sum, { count }) => sum + count, 0),
+    evaluate: (servers) => ({
+      ok: shares.every(({ name, count }) => Math.abs(countOccurrences(servers, name) - count) <= tolerance),
+    }),
+  };
+}
+
+function defineWeightedRoundRobinTest(service: Service, lab: Lab): SchedulerTest | undefined {
+  // With weights such as 10000 and 9999, a cycle would take too long.
+  if (getRoundLength(service) > MAX_HELD_CONNECTIONS) return undefined;
+  const shares = [...getConnectionsPerRound(service)].map(([name, n]) => ({ name, count: ROUNDS * n }));
+  return defineSharesTest(lab, `connections are distributed by weight over ${ROUNDS} cycles`, shares);
+}
+
+/** Expects each connection to go to the server with the lowest cost. The tolerance allows for ties. */
+function defineLeastCostTest(policy: string, cost: (active: number, weight: number) => number): TestFactory {
+  return ({ realServers }, lab) => {
+    const total = ROUNDS * realServers.reduce((sum, r) => sum + Math.max(1, Math.min(r.weight, 8)), 0);
+    const shares = realServers.map((r) => ({ name: getRealServerName(r), weight: r.weight, count: 0 }));
+    const candidates = shares.filter((s) => s.weight > 0);
+    for (let i = 0; i < total; i++)
+      candidates.reduce((best, s) => (cost(s.count, s.weight) < cost(best.count, best.weight) ? s : best)).count++;
+    const rule = `${total} concurrent connections are distributed by ${policy}`;
+    return { ...defineSharesTest(lab, rule, shares), hold: true };
+  };
+}
+
+function defineNeverQueueTest(service: Service): SchedulerTest {
+  const count = getSchedulableServers(service).length;
+  return {
+    expected: `idle servers are used first: ${count} concurrent connections go to ${count} different servers`,
+    count,
+    hold: true,
+    evaluate: (servers) => ({ ok: new Set(servers).size === count }),
+  };
+}
+
+function maxWeight(realServers: readonly RealServer[]): number {
+  return Math.max(1, ...realServers.map((r) => r.weight));
+}
+
+/** Returns twice the capacity of the server with the highest weight. */
+function connectionsToOverload({ realServers }: Service): number {
+  return 2 * (Math.min(maxWeight(realServers), MAX_HELD_CONNECTIONS) + 1);
+}
+
+function defineLocalityTest(service: Service): SchedulerTest {
+  const count = connectionsToOverload(service);
+  return {
+    expected: `connections to ${service.vip} go to one server until they exceed its weight, then spill over to another`,
+    count,
+    hold: true,
+    evaluate: (servers) => {
+      const first = service.realServers.find((r) => getRealServerName(r) === servers[0]);
+      if (!first) return { ok: false };
+      const firstSwitch = servers.findIndex((s) => s !== servers[0]);
+      const initialCount = firstSwitch < 0 ? servers.length : firstSwitch;
       return {
-        ok:
-          responders.length === n &&
-          [...predicted].every(
-            ([node, w]) => Math.abs(countOccurrences(responders, node) - w) <= getTolerance(testbed.lab),
-          ),
-        actual: formatTally(responders),
+        ok: initialCount === (getSchedulableServers(service).length > 1 ? Math.min(first.weight + 1, count) : count),
+        actual: `${initialCount} to ${servers[0]} (weight ${first.weight}), then ${formatTally(servers.slice(initialCount))}`,
       };
     },
   };
 }
 
-/** Returns twice the capacity of the server with the highest weight. */
-function connectionsToOverload(service: Service): number {
-  return 2 * (Math.min(maxWeight(service), MAX_HELD_CONNECTIONS) + 1);
+/** The kernel may already have several servers for a destination, so only the overload rule of ip_vs_lblcr.c is tested. */
+function defineReplicatedLocalityTest(service: Service): SchedulerTest | undefined {
+  const count = connectionsToOverload(service);
+  const candidates = getSchedulableServers(service);
+  if (candidates.every((r) => r.weight + 1 >= count)) return undefined;
+  return {
+    expected: `a server for ${service.vip} with more connections than its weight gets no new ones while another is idle`,
+    count,
+    hold: true,
+    evaluate: (servers) => {
+      const wrong = servers.filter((name, i) => {
+        const countActive = (r: RealServer) => countOccurrences(servers.slice(0, i), getRealServerName(r));
+        const isFull = candidates.some((r) => getRealServerName(r) === name && countActive(r) > r.weight);
+        return isFull && candidates.some((r) => 2 * countActive(r) < r.weight);
+      }).length;
+      const actual = `${formatTally(servers)}; ${wrong} went to an overloaded server while another was idle`;
+      return { ok: wrong === 0, actual };
+    },
+  };
 }
 
-/**
- * Counts connections sent to a server that was over its weight while another was under half of its own (is_overloaded
- * in the kernel's ip_vs_lblc.c).
- */
-function countOverloadedChoices({ realServers }: Service, responders: readonly string[]): number {
-  const active = (index: number, realServer: RealServer) =>
-    countOccurrences(responders.slice(0, index), getRealServerName(realServer));
-  return responders.filter((name, i) => {
-    const isFull = realServers.some((r) => getRealServerName(r) === name && active(i, r) > r.weight);
-    return isFull && realServers.some((r) => 2 * active(i, r) < r.weight);
-  }).length;
-}
-
-/** Locality: one destination stays with one server until that server has more connections than its weight. */
-const localityCheck: IsolatedCheck = {
-  describeExpected: (s) =>
-    `connections to ${s.vip} go to one server until they exceed its weight, then spill over to another`,
-  observe: async (testbed, service) => {
-    const responders = await holdAndListServers(testbed, service, connectionsToOverload(service));
-    const [first = ''] = responders;
-    const firstSwitch = responders.findIndex((s) => s !== first);
-    const initialCount = firstSwitch < 0 ? responders.length : firstSwitch;
-    const { weight = 0 } = service.realServers.find((r) => getRealServerName(r) === first) ?? {};
-    return {
-      ok:
-        initialCount ===
-        (getSchedulableServers(service).length > 1 ? Math.min(weight + 1, responders.length) : responders.length),
-      actual: `${initialCount} to ${first} (weight ${weight}), then ${formatTally(responders.slice(initialCount))}`,
-    };
-  },
-};
-
-/**
- * Locality with replication: the kernel may already have several servers for a destination, and caches them for a day.
- */
-const replicatedLocalityCheck: IsolatedCheck = {
-  describeExpected: (s) =>
-    `a server for ${s.vip} with more connections than its weight gets no new ones while another is idle`,
-  observe: async (testbed, service) => {
-    const responders = await holdAndListServers(testbed, service, connectionsToOverload(service));
-    const wrong = countOverloadedChoices(service, responders);
-    return {
-      ok: wrong === 0,
-      actual: `${formatTally(responders)}; ${wrong} went to an overloaded server while another was idle`,
-    };
-  },
-};
-
-/**
- * Returns the real servers with the highest non-zero weight. The kernel breaks ties by table order, which depends on
- * when each was added.
- */
-function findHighestWeighted(realServers: readonly RealServer[]): readonly string[] {
-  const highestWeight = Math.max(1, ...realServers.map((r) => r.weight));
-  return realServers.filter((r) => r.weight === highestWeight).map(getRealServerName);
-}
-
-/** Returns the candidates for the scheduler's first and second choice. */
+/** Returns the candidates for the first and second choice by weight. Ties depend on when each server was added. */
 function getPreferredServers({ realServers }: Service): readonly [readonly string[], readonly string[]] {
-  const first = findHighestWeighted(realServers);
-  return [
-    first,
-    first.length > 1 ? first : findHighestWeighted(realServers.filter((r) => !first.includes(getRealServerName(r)))),
-  ];
+  const findHeaviest = (servers: readonly RealServer[]) => servers.filter((r) => r.weight === maxWeight(servers));
+  const first = findHeaviest(realServers);
+  const second = first.length > 1 ? first : findHeaviest(realServers.filter((r) => !first.includes(r)));
+  return [first.map(getRealServerName), second.map(getRealServerName)];
 }
 
-const failoverCheck: IsolatedCheck = {
-  describeExpected: (s) => {
-    const [first, second] = getPreferredServers(s).map((names) => names.join(' or ') || 'no server');
-    return `all connections go to ${first} (highest weight), and to ${second} when it is drained`;
-  },
-  observe: async (testbed, service) => {
-    const [first, second] = getPreferredServers(service);
-    const before = getRespondingServers(await sendRequests(testbed, service, {}));
-    const [chosen = ''] = before;
-    const after = await withServersExcluded(
-      testbed,
-      service,
-      service.realServers.filter((r) => getRealServerName(r) === chosen),
-      'drained',
-      async () => getRespondingServers(await sendRequests(testbed, service, {})),
-    );
-    const allWentToOneOf = (responders: readonly string[], names: readonly string[]) =>
-      responders.length === (names.length > 0 ? REQUESTS_PER_BATCH : 0) &&
-      responders.every((s) => s === responders[0] && names.includes(s));
-    return {
-      ok: allWentToOneOf(before, first) && allWentToOneOf(after, second) && !after.includes(chosen),
-      actual: `${formatTally(before)}; without ${chosen || 'it'}: ${formatTally(after)}`,
-    };
-  },
-};
-
-const overflowCheck: IsolatedCheck = {
-  describeExpected: (s) => {
-    const [first, second] = getPreferredServers(s).map((names) => names.join(' or ') || 'no server');
-    return maxWeight(s) > MAX_HELD_CONNECTIONS
-      ? `${MAX_HELD_CONNECTIONS} concurrent connections go to ${first}, which has the highest weight and spare capacity`
-      : `concurrent connections go to ${first} until they exceed its weight (${maxWeight(s)}), then to ${second}`;
-  },
-  observe: async (testbed, service) => {
-    const [first, second] = getPreferredServers(service);
-    const canOverflow = maxWeight(service) <= MAX_HELD_CONNECTIONS;
-    const responders = await holdAndListServers(
-      testbed,
-      service,
-      canOverflow ? maxWeight(service) + 2 : MAX_HELD_CONNECTIONS,
-    );
-    const full = responders.slice(0, maxWeight(service) + 1);
-    const next = responders.slice(maxWeight(service) + 1);
-    const [chosen = ''] = full;
-    return {
-      ok:
-        first.includes(chosen) &&
-        full.every((s) => s === chosen) &&
-        next.length === (canOverflow ? Math.min(1, second.length) : 0) &&
-        next.every((s) => s !== chosen && second.includes(s)),
-      actual: `${formatTally(full)}, then ${formatTally(next)}`,
-    };
-  },
-};
-
-function maxWeight({ realServers }: Service): number {
-  return Math.max(...realServers.map((r) => r.weight));
+/** Returns whether one first choice served all of `initial`, and a different second choice all of `later`. */
+function followsPreference(service: Service, initial: readonly string[], later: readonly string[]): boolean {
+  const [first, second] = getPreferredServers(service);
+  return (
+    initial.every((s) => s === initial[0] && first.includes(s)) &&
+    later.every((s) => s === later[0] && s !== initial[0] && second.includes(s))
+  );
 }
 
-const weightedRoundRobinCheck: IsolatedCheck = {
-  describeExpected: (s, lab) =>
-    `connections are distributed by weight over ${ROUNDS} cycles: ${[...getConnectionsPerRound(s)].map(([node, n]) => `${node} ${ROUNDS * n}`).join(', ')}, each ±${getTolerance(lab)}`,
-  observe: async (testbed, service) => {
-    const shares = getConnectionsPerRound(service);
-    const n = ROUNDS * getRoundLength(service);
-    const responders = getRespondingServers(await sendRequests(testbed, service, { count: n }));
-    return {
-      ok:
-        responders.length === n &&
-        [...shares].every(
-          ([node, share]) => Math.abs(countOccurrences(responders, node) - ROUNDS * share) <= getTolerance(testbed.lab),
-        ),
-      actual: formatTally(responders),
-    };
-  },
+function defineFailoverTest(service: Service): SchedulerTest {
+  const [first, second] = getPreferredServers(service).map((names) => names.join(' or '));
+  return {
+    expected: `all connections go to ${first} (highest weight), and to ${second || 'no server'} when it is drained`,
+    count: REQUESTS_PER_BATCH,
+    exclusion: 'drained',
+    responses: second ? undefined : REQUESTS_PER_BATCH,
+    evaluate: (servers, { excluded, after }) => ({
+      ok: followsPreference(service, servers, getRespondingServers(after)),
+      actual: `${formatTally(servers)}; without ${excluded}: ${formatTally(getRespondingServers(after))}`,
+    }),
+  };
+}
+
+function defineOverflowTest(service: Service): SchedulerTest {
+  const [first, second] = getPreferredServers(service).map((names) => names.join(' or '));
+  const weight = maxWeight(service.realServers);
+  const canOverflow = weight <= MAX_HELD_CONNECTIONS;
+  const capacity = weight + 1;
+  return {
+    expected: canOverflow
+      ? `concurrent connections go to ${first} until they exceed its weight (${weight}), then to ${second || 'no server'}`
+      : `${MAX_HELD_CONNECTIONS} concurrent connections go to ${first}, which has the highest weight and spare capacity`,
+    count: canOverflow ? capacity + 1 : MAX_HELD_CONNECTIONS,
+    hold: true,
+    responses: canOverflow && !second ? capacity : undefined,
+    evaluate: (servers) => ({
+      ok: followsPreference(service, servers.slice(0, capacity), servers.slice(capacity)),
+      actual: `${formatTally(servers.slice(0, capacity))}, then ${formatTally(servers.slice(capacity))}`,
+    }),
+  };
+}
+
+/** Without one-packet scheduling, datagrams from one port go to one server. Only round-robin shows the difference. */
+function defineOnePacketTest(service: Service): SchedulerTest | undefined {
+  const names = getSchedulableNames(service);
+  if (names.length < 2 || !['rr', 'wrr'].includes(service.scheduler)) return undefined;
+  const count = Math.max(REQUESTS_PER_BATCH, 2 * (service.scheduler === 'rr' ? names.length : getRoundLength(service)));
+  return {
+    expected: `${count} datagrams from one client port are scheduled individually and spread over ${names.join(', ')}`,
+    count,
+    onePort: true,
+    evaluate: (servers) => ({ ok: names.every((name) => servers.includes(name)) }),
+  };
+}
+
+/** How far to overshoot a server's limit. A scheduler tie can send a connection to another server. */
+const EXTRA_CONNECTIONS = 4;
+/**
+ * Skip the limit check if closed connections count for longer than this, since later checks would have to wait for
+ * them.
+ */
+const MAX_LINGER_MS = 10_000;
+
+/** How the schedulers that ignore the client's address distribute connections. */
+const DISTRIBUTIONS: Partial<Record<Scheduler, 'equally' | 'by weight'>> = {
+  rr: 'equally',
+  lc: 'equally',
+  wrr: 'by weight',
+  wlc: 'by weight',
+  sed: 'by weight',
+  nq: 'by weight',
 };
 
-const neverQueueCheck: IsolatedCheck = {
-  describeExpected: (s) =>
-    `idle servers are used first: ${getSchedulableServers(s).length} concurrent connections go to ${getSchedulableServers(s).length} different servers`,
-  observe: async (testbed, service) => {
-    const responders = await holdAndListServers(testbed, service, getSchedulableServers(service).length);
-    return { ok: new Set(responders).size === getSchedulableServers(service).length, actual: responders.join(', ') };
-  },
-};
-
-const SCHEDULER_CHECKS: Readonly<Record<string, IsolatedCheck>> = {
-  wrr: weightedRoundRobinCheck,
-  lc: defineLeastCostCheck('least connections', (active) => active),
-  wlc: defineLeastCostCheck('weighted least connections', (active, weight) => active / weight),
-  sed: defineLeastCostCheck('shortest expected delay', (active, weight) => (active + 1) / weight),
-  nq: neverQueueCheck,
-  lblc: localityCheck,
-  lblcr: replicatedLocalityCheck,
-  dh: destinationHashCheck,
-  sh: sourceHashCheck,
-  mh: maglevHashCheck,
-  conhash: maglevHashCheck,
-  fo: failoverCheck,
-  ovf: overflowCheck,
-};
+/**
+ * Tests that connection limits are reached but not exceeded. Not possible if that needs too many connections, if closed
+ * connections linger too long, or if several directors count independently.
+ */
+function defineLimitTest(service: Service, lab: Lab): SchedulerTest | undefined {
+  const candidates = getSchedulableServers(service);
+  const limits = candidates.flatMap((r) => (r.limit ? [{ name: getRealServerName(r), max: r.limit.upper }] : []));
+  const unlimited = candidates.filter((r) => !r.limit).map(getRealServerName);
+  const distribution = DISTRIBUTIONS[service.scheduler];
+  if (limits.length === 0 || !distribution || findRoutingDomain(lab, service.name)) return undefined;
+  const capacity = unlimited.length > 0 ? undefined : limits.reduce((sum, { max }) => sum + max, 0);
+  const shares = distribution === 'by weight' ? getConnectionsPerRound(service) : undefined;
+  const rounds = Math.min(...limits.map(({ name, max }) => (max + EXTRA_CONNECTIONS) / (shares?.get(name) ?? 1)));
+  const roundLength = shares ? getRoundLength(service) : candidates.length;
+  const count = capacity ? capacity + EXTRA_CONNECTIONS : Math.ceil(rounds) * roundLength;
+  if (count > MAX_HELD_CONNECTIONS || maxConnectionLingerMs(lab, service) > MAX_LINGER_MS) return undefined;
+  return {
+    expected: `of ${count} concurrent connections, ${limits.map(({ name, max }) => `${name} gets at most ${max}`).join(', ')}; the rest ${capacity ? 'get no response' : `go to ${unlimited.join(', ')}`}`,
+    count,
+    hold: true,
+    needsIdleServers: true,
+    responses: capacity,
+    evaluate: (servers) => ({
+      ok: Math.min(...limits.map(({ name, max }) => max - countOccurrences(servers, name))) === 0,
+    }),
+  };
+}

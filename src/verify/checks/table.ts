@@ -1,16 +1,19 @@
 import type { Lab } from '../../core/model/lab.ts';
 import {
+  findVrrpInstanceByAddress,
   getAddressFamily,
   getDirectors,
   getForwardingMode,
   getNode,
   getRealServerName,
+  requireDefined,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Persistence, RealServer, Service } from '../../core/model/service.ts';
-import type { SnatRule } from '../../core/model/snat.ts';
+import type { RealServer, Service } from '../../core/model/service.ts';
+import { getDirectorSnatRules, type SnatRule } from '../../core/model/snat.ts';
 import { runsCustomCommand } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/list.ts';
 import type { ExpectedSnatEntry } from '../../nodes/drivers/driver.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import type { ServiceTable, TableRealServer, TableService, TableTimeouts } from '../../nodes/drivers/service-table.ts';
@@ -22,10 +25,12 @@ import {
   getTableEntryKey,
 } from '../../nodes/drivers/table-entry.ts';
 import { getEffectiveTimeouts } from '../../nodes/drivers/timeouts.ts';
-import type { CheckSpec } from './check.ts';
+import type { RecordingEntry } from '../recording/entries.ts';
+import type { Recording } from '../recording/recording.ts';
+import { type Check, passIf } from './check.ts';
+import { getMaster } from './directors.ts';
 import { getHealthCheckingDirectors } from './health.ts';
-import type { Observation } from './observation.ts';
-import type { Testbed } from './testbed.ts';
+import { formatFirstItems } from './tally.ts';
 
 /** How many existing entries to list when the expected one is missing. */
 const MAX_ENTRIES_SHOWN = 5;
@@ -38,24 +43,71 @@ function findResolvedEntry(table: ServiceTable, service: Service): TableService 
   return found && { ...found.entry, realServers: getRowsWithEffectivePorts(found) };
 }
 
-/** Reads a real server's weight on each running director. The weight is `none` if the server is not in the table. */
-export async function readServerWeights(
-  testbed: Testbed,
+/** `none` if the server is not in the table. */
+export type ServerWeight = number | 'none';
+
+export function findServerWeight(table: ServiceTable, service: Service, { address, port }: RealServer): ServerWeight {
+  return (
+    findResolvedEntry(table, service)?.realServers.find((r) => r.address === address && r.port === port)?.weight ??
+    'none'
+  );
+}
+
+/** Returns the real server with this name, or else the first one on this node. */
+export function findRealServer({ realServers }: Service, name: string): RealServer {
+  return requireDefined(
+    realServers.find((r) => getRealServerName(r) === name) ?? realServers.find((r) => r.node === name),
+    `real server ${name}`,
+  );
+}
+
+/**
+ * Returns a director's table at `sinceUs` and each later version; by default, all versions.
+ * @throws ObservationError if the table has not been recorded since then.
+ */
+export function getTableHistory(
+  recording: Recording,
+  director: string,
+  sinceUs?: number,
+): readonly RecordingEntry<'table'>[] {
+  recording.table(director);
+  recording.requireCollector('table', director, sinceUs);
+  const tables = recording.entries('table').filter(({ node }) => node === director);
+  const initial = tables.findLastIndex(({ timeUs }) => timeUs <= (sinceUs ?? -1));
+  return tables.slice(Math.max(0, initial));
+}
+
+/** Like `getTableHistory`, for a real server's weight. Each change happened between `earliestUs` and `timeUs`. */
+export function getWeightHistory(
+  recording: Recording,
+  service: Service,
+  server: RealServer,
+  director: string,
+  sinceUs?: number,
+) {
+  return getTableHistory(recording, director, sinceUs)
+    .map((t) => ({
+      timeUs: t.timeUs,
+      earliestUs: t.sinceUs ?? t.timeUs,
+      weight: findServerWeight(t.table, service, server),
+    }))
+    .filter(({ weight }, i, all) => weight !== all[i - 1]?.weight);
+}
+
+/** Returns a real server's weight, and since when it has had it, on each director that was not stopped on purpose. */
+export function getServerWeights(
+  recording: Recording,
   service: Service,
   node: string,
-  candidates: readonly LabNode[] = getDirectors(testbed.lab),
-): Promise<readonly { readonly director: string; readonly weight: number | 'none' }[]> {
-  const server =
-    service.realServers.find((r) => getRealServerName(r) === node) ?? service.realServers.find((r) => r.node === node);
-  return Promise.all(
-    candidates
-      .filter((d) => testbed.running.nodes.get(d.name)?.running)
-      .map(async (d) => {
-        const realServers = findResolvedEntry(await testbed.getAdmin(d.name).readServers(), service)?.realServers ?? [];
-        const entry = realServers.find((r) => r.address === server?.address && r.port === server.port);
-        return { director: d.name, weight: entry?.weight ?? 'none' };
-      }),
-  );
+  directors = getHealthCheckingDirectors(recording, service),
+) {
+  return directors
+    .filter((d) => recording.findCollector('table', d.name)?.state !== 'stopped')
+    .flatMap(({ name }) =>
+      getWeightHistory(recording, service, findRealServer(service, node), name)
+        .slice(-1)
+        .map(({ weight, timeUs, earliestUs }) => ({ director: name, weight, sinceUs: timeUs, earliestUs })),
+    );
 }
 
 /** A property of a service in a director's table. Expected and actual values are compared as strings. */
@@ -67,96 +119,73 @@ interface TableProperty {
   readonly getExpected: (director: LabNode) => string;
   readonly getActual: (entry: TableService, table: ServiceTable) => string;
   /** Selects the directors to check. Defaults to all. */
-  readonly selectDirectors?: (testbed: Testbed) => readonly LabNode[];
+  readonly selectDirectors?: (recording: Recording) => readonly LabNode[];
   /** Returns extra details to include in the result. */
   readonly notes?: (table: ServiceTable, director: string) => readonly string[];
 }
 
 /** Returns all properties that a director's table shows of a service. */
 function getTableProperties(lab: Lab, service: Service): readonly TableProperty[] {
-  const listExpected = (describe: (r: RealServer) => string) => () =>
-    formatSorted(service.realServers.map((r) => describe(r)));
-  const listActual = (describe: (r: TableRealServer) => string) => (entry: TableService) =>
-    formatSorted(entry.realServers.map((r) => describe(r)));
-  const formatServer = (r: { address: string; port: number }) => formatEndpoint(r.address, r.port);
-  // A director without the VIP has a stale list of real servers, or an empty one with `alpha`.
-  const suspended = service.suspends
-    ? { selectDirectors: (testbed: Testbed) => getHealthCheckingDirectors(testbed, service) }
-    : {};
-  const properties: readonly TableProperty[] = [
-    {
-      id: 'table.servers',
-      label: 'real servers',
-      isList: true,
-      getExpected: listExpected(formatServer),
-      getActual: listActual(formatServer),
-      ...suspended,
-    },
-    {
-      ...suspended,
-      id: 'table.weight',
-      label: 'weights',
-      getExpected: listExpected((r) => `${formatServer(r)} ${r.weight}`),
-      getActual: listActual((r) => `${formatServer(r)} ${r.weight}`),
-    },
-    {
-      ...suspended,
-      id: 'table.forward',
-      label: 'forwarding method',
-      getExpected: (d) =>
-        formatSorted(
-          service.realServers.map(
-            (r) =>
-              `${formatServer(r)} ${getDriver(d).getExpectedEntry({ ...service, mode: getForwardingMode(service, r) }).forward}`,
-          ),
-        ),
-      getActual: listActual((r) => `${formatServer(r)} ${r.forward}`),
-    },
-    {
-      ...suspended,
-      id: 'table.limits',
-      label: 'connection limits',
-      getExpected: listExpected(
-        (r) => `${formatServer(r)} ${describeLimits({ upper: r.limit?.upper ?? 0, lower: r.limit?.lower ?? 0 })}`,
-      ),
-      getActual: listActual((r) => `${formatServer(r)} ${describeLimits(r)}`),
-    },
-    {
-      id: 'table.scheduler',
-      label: 'scheduler',
-      getExpected: () => service.scheduler,
-      getActual: (entry) => entry.scheduler,
-    },
+  const forEachServer = (
+    id: string,
+    label: string,
+    expected: (r: RealServer, director: LabNode) => string | number,
+    actual: (r: TableRealServer) => string | number,
+  ): TableProperty => ({
+    id,
+    label,
+    getExpected: (d) =>
+      formatSorted(service.realServers.map((r) => `${formatEndpoint(r.address, r.port)} ${expected(r, d)}`.trim())),
+    getActual: (entry) =>
+      formatSorted(entry.realServers.map((r) => `${formatEndpoint(r.address, r.port)} ${actual(r)}`.trim())),
+  });
+  const getForward = (r: RealServer, d: LabNode) =>
+    getDriver(d).getExpectedEntry({ ...service, mode: getForwardingMode(service, r) }).forward;
+  const noDetail = () => '';
+  const getWeight = ({ weight }: { weight: number }) => weight;
+  const serverProperties = [
+    { ...forEachServer('table.servers', 'real servers', noDetail, noDetail), isList: true },
+    forEachServer('table.weight', 'weights', getWeight, getWeight),
+    forEachServer('table.forward', 'forwarding method', getForward, (r) => r.forward),
+    forEachServer(
+      'table.limits',
+      'connection limits',
+      (r) => describeLimits({ upper: 0, lower: 0, ...r.limit }),
+      describeLimits,
+    ),
+  ];
+  const serviceProperties: TableProperty[] = [
+    { id: 'table.scheduler', label: 'scheduler', getExpected: () => service.scheduler, getActual: (e) => e.scheduler },
     {
       id: 'table.flags',
       label: 'flags',
-      getExpected: (d) => describeFlags(getDriver(d).getExpectedEntry(service)),
-      getActual: describeFlags,
+      getExpected: (d) => getDriver(d).getExpectedEntry(service).flags.join(' '),
+      getActual: (entry) => entry.flags.join(' '),
     },
     {
       id: 'table.persistence',
       label: 'persistence',
-      getExpected: () => describePersistence(service, service.persistence),
-      getActual: ({ persistence, mask }) =>
-        describePersistence(
-          service,
-          persistence === undefined
-            ? undefined
-            : { timeoutMs: persistence * 1000, mask: mask ?? hostPrefixLength(service) },
-        ),
+      getExpected: () =>
+        describePersistence(service, (service.persistence?.timeoutMs ?? 0) / 1000, service.persistence?.mask),
+      getActual: ({ persistence = 0, mask }) => describePersistence(service, persistence, mask),
     },
-    ...(getDirectors(lab).every((d) => getDriver(d).reportsTimeouts) ? [getTimeoutProperty(lab)] : []),
   ];
-  return service.suspends === 'table' ? properties.map((property) => ({ ...property, ...suspended })) : properties;
-}
-
-function getTimeoutProperty(lab: Lab): TableProperty {
-  return {
-    id: 'table.timeouts',
-    label: 'connection timeouts',
-    getExpected: (d) => describeTimeouts(getEffectiveTimeouts(lab, getDriver(d))),
-    getActual: (_, { timeouts }) => (timeouts ? describeTimeouts(timeouts) : 'unknown'),
-  };
+  if (getDirectors(lab).every((d) => getDriver(d).reportsTimeouts))
+    serviceProperties.push({
+      id: 'table.timeouts',
+      label: 'connection timeouts',
+      getExpected: (d) => describeTimeouts(getEffectiveTimeouts(lab, getDriver(d))),
+      getActual: (_, { timeouts }) => (timeouts ? describeTimeouts(timeouts) : 'unknown'),
+    });
+  // A director without the VIP has a stale list of real servers, or an empty one with `alpha`.
+  const onMaster = (p: TableProperty) => ({
+    ...p,
+    selectDirectors: (r: Recording) => getHealthCheckingDirectors(r, service),
+  });
+  return [
+    ...(service.suspends ? serverProperties.map(onMaster) : serverProperties),
+    ...(service.suspends === 'table' ? serviceProperties.map(onMaster) : serviceProperties),
+  ];
 }
 
 const ABSENT = 'no such service';
@@ -181,24 +210,15 @@ function formatSorted(values: readonly string[]): string {
   return [...values].sort().join(', ');
 }
 
-function describeFlags({ flags }: { readonly flags: readonly string[] }): string {
-  return flags.join(' ') || 'none';
-}
-
 function describeLimits({ upper, lower }: Pick<TableRealServer, 'upper' | 'lower'>): string {
   if (upper === undefined || lower === undefined) return 'unknown';
-  if (upper === 0 && lower === 0) return 'none';
+  if (upper === 0 && lower === 0) return 'unlimited';
   return `upper ${upper}, lower ${lower === 0 ? '3/4 of upper' : lower}`;
 }
 
-function hostPrefixLength({ vip }: Service): number {
-  return getAddressFamily(vip) === 4 ? 32 : 128;
-}
-
-function describePersistence(service: Service, persistence: Persistence | undefined): string {
-  if (!persistence) return 'none';
-  const scope = persistence.mask === hostPrefixLength(service) ? '' : ` per /${persistence.mask} client network`;
-  return `${Math.ceil(persistence.timeoutMs / 1000)} s${scope}`;
+function describePersistence({ vip }: Service, seconds: number, mask: number | undefined): string {
+  const isPerAddress = mask === undefined || mask === (getAddressFamily(vip) === 4 ? 32 : 128);
+  return seconds === 0 ? 'none' : `${Math.ceil(seconds)} s${isPerAddress ? '' : ` per /${mask} client network`}`;
 }
 
 function describeTimeouts({ tcp, fin, udp }: TableTimeouts): string {
@@ -207,9 +227,8 @@ function describeTimeouts({ tcp, fin, udp }: TableTimeouts): string {
 
 /** Reports a missing entry and lists what the table has instead. */
 function describeMissingEntry({ services }: ServiceTable): string {
-  const listed = services.slice(0, MAX_ENTRIES_SHOWN).map(formatTableEntryKey).join(', ');
-  const more = services.length > MAX_ENTRIES_SHOWN ? ` and ${services.length - MAX_ENTRIES_SHOWN} more` : '';
-  return `${ABSENT}${listed === '' ? ' (the table is empty)' : ` (the table has ${listed}${more})`}`;
+  const listed = formatFirstItems(services.map(formatTableEntryKey), MAX_ENTRIES_SHOWN);
+  return `${ABSENT}${listed === '' ? ' (the table is empty)' : ` (the table has ${listed})`}`;
 }
 
 function allEqual(values: readonly string[]): boolean {
@@ -224,42 +243,36 @@ function formatPerDirector(names: readonly string[], values: readonly string[]):
 function buildPropertyCheck(
   subject: string,
   nodes: readonly LabNode[],
-  timeoutMs: number,
+  waitMs: number,
   { id, label, getExpected, isList, selectDirectors, notes = () => [] }: Omit<TableProperty, 'getActual'>,
   getActual: (table: ServiceTable) => string,
-): CheckSpec {
+): Check {
   const names = nodes.map((n) => n.name);
   const expected = nodes.map((n) => getExpected(n) || 'none');
-  const evaluate = (testbed: Testbed, tables: readonly ServiceTable[]): Observation => {
+  const allNames = formatList(names);
+  const evaluate = (recording: Recording) => {
+    const tables = names.map((name) => recording.table(name));
     const actual = tables.map(getActual);
     const details = [
       ...(isList ? nodes.flatMap((n, i) => describeListDifference(n, getExpected(n), actual[i] ?? '')) : []),
       ...tables.flatMap((table, i) => notes(table, names[i] ?? '')),
     ];
-    const checked = selectDirectors?.(testbed) ?? nodes;
+    const checked = selectDirectors?.(recording) ?? nodes;
     const shown = actual.map((value) => value || 'none');
     return {
-      ok: checked.length > 0 && nodes.every((n, i) => actual[i] === getExpected(n) || !checked.includes(n)),
-      actual: [
-        allEqual(shown) ? `${shown[0]} on ${names.join(' and ')}` : formatPerDirector(names, shown),
-        ...details,
-      ].join('; '),
-      evidence: names.map((n) => `table-${n}.json`),
+      verdict: passIf(
+        checked.length > 0 &&
+          nodes.every((n, i) => actual[i] === getExpected(n) || !checked.some((d) => d.name === n.name)),
+      ),
+      actual: [allEqual(shown) ? `${shown[0]} on ${allNames}` : formatPerDirector(names, shown), ...details].join('; '),
     };
   };
   return {
     id,
     subject,
-    expected: `${label} on ${allEqual(expected) ? `${names.join(' and ')}: ${expected[0]}` : formatPerDirector(names, expected)}${selectDirectors ? '; directors without the VIP may differ' : ''}`,
-    timeoutMs,
-    intervalMs: 250,
-    observe: async (testbed) => {
-      const cached = evaluate(
-        testbed,
-        await Promise.all(names.map((name) => testbed.readTable(name, { shared: true }))),
-      );
-      return cached.ok ? cached : evaluate(testbed, await Promise.all(names.map((name) => testbed.readTable(name))));
-    },
+    expected: `${label} on ${allEqual(expected) ? `${allNames}: ${expected[0]}` : formatPerDirector(names, expected)}${selectDirectors ? '; directors without the VIP may differ' : ''}`,
+    waitMs,
+    evaluate,
   };
 }
 
@@ -267,16 +280,16 @@ function buildPropertyCheck(
  * Builds one check per table property of a service, plus one for unexpected services. Skips unbalanced services, which
  * directors serve directly.
  */
-export function buildTableChecks(lab: Lab, service: Service, timeoutMs: number): readonly CheckSpec[] {
+export function buildTableChecks(lab: Lab, service: Service, waitMs: number): readonly Check[] {
   if (service.unbalanced) return [];
   return [
     ...getTableProperties(lab, service).map((property) =>
-      buildPropertyCheck(service.name, getDirectors(lab), timeoutMs, property, (table) => {
+      buildPropertyCheck(service.name, getDirectors(lab), waitMs, property, (table) => {
         const entry = findResolvedEntry(table, service);
         return entry ? property.getActual(entry, table) : describeMissingEntry(table);
       }),
     ),
-    buildServiceListCheck(lab, service.name, getDirectors(lab), timeoutMs),
+    buildServiceListCheck(lab, service.name, getDirectors(lab), waitMs),
   ];
 }
 
@@ -296,7 +309,7 @@ function findServicesAddedLater(lab: Lab, subject: string): readonly Service[] {
 }
 
 /** Returns the check that the tables of these directors hold the lab's services and SNAT rules, and nothing else. */
-function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNode[], timeoutMs: number): CheckSpec {
+function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNode[], waitMs: number): Check {
   const masterOnly = lab.services.filter((s) => s.suspends === 'table');
   // Services that exist only on the master are covered by their own table checks.
   const optional = [...findServicesAddedLater(lab, subject), ...masterOnly];
@@ -333,17 +346,8 @@ function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNod
       return others.length > 0 ? [`${formatTableEntryKey(s)} on ${director} covers ${others.join(', ')}`] : [];
     });
   };
-  const check = buildPropertyCheck(
-    subject,
-    nodes,
-    timeoutMs,
-    { id: 'table.services', label, isList: true, getExpected, notes },
-    getActual,
-  );
-  return {
-    ...check,
-    observe: (testbed) => testbed.observeCached(`${check.id} ${check.expected}`, () => check.observe(testbed)),
-  };
+  const property = { id: 'table.services', label, isList: true, getExpected, notes };
+  return buildPropertyCheck(subject, nodes, waitMs, property, getActual);
 }
 
 /** Returns the match expressions that represent an SNAT rule in a director's table. */
@@ -357,7 +361,18 @@ function getSnatMatchExpressions(director: LabNode, rule: SnatRule): readonly st
  * Checks that the director's table contains an SNAT rule and no unexpected entries. Skipped if the driver does not list
  * SNAT rules.
  */
-export function buildSnatTableChecks(lab: Lab, rule: SnatRule, timeoutMs: number): readonly CheckSpec[] {
+export function buildSnatTableChecks(lab: Lab, rule: SnatRule, waitMs: number): readonly Check[] {
+  const vrrp = rule.backups && findVrrpInstanceByAddress(lab, rule.to);
+  return buildDirectorSnatChecks(lab, rule, waitMs).map((check, i) => ({
+    ...check,
+    evaluate: (recording) => {
+      const [active = rule] = vrrp ? getDirectorSnatRules([rule], getMaster(recording, vrrp).name) : [];
+      return (buildDirectorSnatChecks(lab, active, waitMs)[i] ?? check).evaluate(recording);
+    },
+  }));
+}
+
+function buildDirectorSnatChecks(lab: Lab, rule: SnatRule, waitMs: number): readonly Check[] {
   const director = getNode(lab, rule.director);
   const shown = getDriver(director).getExpectedSnatEntries(director, rule);
   if (shown.length === 0) return [];
@@ -370,7 +385,7 @@ export function buildSnatTableChecks(lab: Lab, rule: SnatRule, timeoutMs: number
   const getActual = ({ services }: ServiceTable) =>
     formatSorted(services.filter((s) => addresses.includes(s.address)).map(describe)) || ABSENT;
   return [
-    buildPropertyCheck(rule.name, [director], timeoutMs, property, getActual),
-    buildServiceListCheck(lab, rule.name, [director], timeoutMs),
+    buildPropertyCheck(rule.name, [director], waitMs, property, getActual),
+    buildServiceListCheck(lab, rule.name, [director], waitMs),
   ];
 }

@@ -1,291 +1,216 @@
-import type { Budget } from '../../core/model/check-summary.ts';
-import type { Lab } from '../../core/model/lab.ts';
-import {
-  describeElectionTie,
-  describeMacOwner,
-  getAddressFamily,
-  getNode,
-  getNodeMacs,
-  getVrrpMember,
-} from '../../core/model/lookup.ts';
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { Fault } from '../../core/model/fault.ts';
+import { describeElectionTie, getNode, getVrrpMember } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
+import { VRRP_OWNER_PRIORITY, type VrrpInstance } from '../../core/model/vrrp.ts';
+import { masterDownIntervalMs, skewTimeMs } from '../../core/model/vrrp-timers.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import type { Packet, VrrpPacket } from '../../core/net/packet.ts';
-import { pluralize } from '../../core/text/pluralize.ts';
+import type { VrrpPacket } from '../../core/net/packet.ts';
 import { getPossibleSuccessors, type VrrpFailover } from '../../nodes/faults/failovers.ts';
-import type { ChangeWindow } from '../../nodes/faults/fault.ts';
-import { diagnoseElection, SCHEDULING_MARGIN_MS } from './adverts.ts';
-import type { CheckSpec } from './check.ts';
-import { selectEvidenceFrames } from './frames.ts';
-import { findAdvertSenders, isAdvertForInstance, isAdvertSentBy, isFrameFromMember } from './vrrp-sender.ts';
+import { createHealAction, createInjectAction } from '../actions/faults.ts';
+import type { Recording } from '../recording/recording.ts';
+import { findMasterIntervals, getMissedAdvertsTiming, maxElectionMs } from './adverts.ts';
+import { getBackupWaitBudget, getPreemptionBudget, getRejoinBudget } from './budget.ts';
+import { type Check, type Evaluation, passIf } from './check.ts';
+import { getCurrentMasters, isSoleMaster } from './directors.ts';
+import { citeFrames } from './frames.ts';
+import { enteredBackupUs, keepalivedLaunchedUs, keepalivedStartedUs } from './keepalived-startup.ts';
+import { evaluateTimer, type ProtocolTimer, SCHEDULING_MARGIN_MS, toleranceMs } from './tolerance.ts';
+import { findAdvertSenders, isAdvertSentBy, readAdverts } from './vrrp-sender.ts';
 
-/** How long two masters may overlap while an advert is in transit. */
-const ALLOWED_OVERLAP_US = 100_000;
+/** Linux reports carrier changes at most once a second (net/core/link_watch.c). */
+const CARRIER_DELAY_MS = 1000;
 
-/** A fault that takes longer than this to take effect is mentioned in the result. */
-const MIN_REPORTED_DELAY_US = 250_000;
-
-/** The candidates for new master, and the directors that must then be silent. */
-type ExpectedTakeover = Pick<VrrpFailover, 'vrrp' | 'to' | 'from'> & {
-  readonly alternatives?: readonly LabNode[];
-  readonly otherRivals?: readonly LabNode[];
-};
-
-/**
- * Checks that a new master starts sending adverts after a change, and that the others stop within the margin and stay
- * silent for 1.5 intervals. Inconclusive if a late takeover could be due to the change itself being slow.
- * `silencesOldMaster`: the change cannot have taken effect before the old master's last advert or resignation.
- * `minDelayMs`: how long the new master must wait (preempt_delay).
- */
-export function buildTakeoverCheck(
-  id: string,
-  { vrrp, to, alternatives = [], from: oldMaster, otherRivals = [] }: ExpectedTakeover,
-  { startUs, endUs }: ChangeWindow,
-  budget: Budget,
-  {
-    silencesOldMaster = false,
-    minDelayMs = 0,
-  }: { readonly silencesOldMaster?: boolean; readonly minDelayMs?: number } = {},
-): CheckSpec {
-  const marginMs = SCHEDULING_MARGIN_MS;
-  const requiredSilenceMs = 1.5 * vrrp.advertIntervalMs;
-  const successors = getPossibleSuccessors({ to, alternatives });
-  return {
-    id,
-    subject: vrrp.name,
-    expected: `${formatAlternatives(successors)} becomes the only master within ${formatMs(budget.ms)} (${budget.description}), margin ${formatMs(marginMs)}`,
-    timeoutMs: budget.ms + 2 * marginMs + requiredSilenceMs,
-    intervalMs: 20,
-    reflectsCurrentState: true,
-    diagnose: (testbed) =>
-      diagnoseElection(
-        testbed,
-        successors.map((n) => n.name),
-      ),
-    observe: async (testbed) => {
-      const vrrpPackets = testbed.capture
-        .packetsSince(startUs + 1)
-        .filter((p): p is VrrpPacket => isAdvertForInstance(vrrp, p));
-      const adverts = vrrpPackets.filter((p) => p.priority > 0);
-      const sentByAny = (nodes: readonly LabNode[]) => (p: VrrpPacket) => nodes.some((n) => isAdvertSentBy(vrrp, n, p));
-      const newest = adverts.findLast(sentByAny(successors));
-      const master = (newest && successors.find((n) => isAdvertSentBy(vrrp, n, newest))) ?? to;
-      const isFromRival = sentByAny([oldMaster, ...otherRivals, ...successors.filter((n) => n !== master)]);
-      const firstAdvert = adverts.find(sentByAny(successors));
-      const evidence = [`${vrrp.segment}.pcap (vrrp)`];
-      if (!firstAdvert) return { ok: false, actual: `no adverts from ${formatAlternatives(successors)}`, evidence };
-      const lastOldAdvert = silencesOldMaster
-        ? vrrpPackets.findLast((p) => sentByAny([oldMaster])(p) && p.timeUs < firstAdvert.timeUs)
-        : undefined;
-      const effectiveUs = Math.max(startUs, Math.min(endUs, lastOldAdvert?.timeUs ?? startUs));
-      const takeoverMs = (firstAdvert.timeUs - effectiveUs) / 1000;
-      const lastRivalAdvert = adverts.findLast(
-        (p) => isFromRival(p) && p.timeUs > firstAdvert.timeUs + ALLOWED_OVERLAP_US,
-      );
-      const overlapMs = lastRivalAdvert ? (lastRivalAdvert.timeUs - firstAdvert.timeUs) / 1000 : 0;
-      const tooSlow = takeoverMs > budget.ms + marginMs;
-      const isAmbiguous =
-        tooSlow && overlapMs <= marginMs && (firstAdvert.timeUs - endUs) / 1000 <= budget.ms + marginMs;
-      const tooLate = tooSlow || overlapMs > marginMs;
-      const tooEarly = (firstAdvert.timeUs - startUs) / 1000 < minDelayMs;
-      const delayNote =
-        effectiveUs - startUs > MIN_REPORTED_DELAY_US
-          ? ` (the fault took ${formatMs((effectiveUs - startUs) / 1000)} to silence ${oldMaster.name})`
-          : '';
-      const getSenderName = (p: VrrpPacket) =>
-        [oldMaster, ...otherRivals, ...successors].find((n) => isAdvertSentBy(vrrp, n, p))?.name;
-      const rivalsSilent =
-        !lastRivalAdvert || (testbed.capture.latestTimeUs - lastRivalAdvert.timeUs) / 1000 >= requiredSilenceMs;
-      return {
-        ok: !tooLate && !tooEarly && rivalsSilent,
-        final: tooLate || tooEarly,
-        actual: `first advert from ${master.name} after ${formatMs(takeoverMs)}${delayNote}${lastRivalAdvert ? `, and ${getSenderName(lastRivalAdvert)} was still sending ${formatMs(overlapMs)} later` : ''}${tooEarly ? `: it should have waited ${formatMs(minDelayMs)}` : ''}`,
-        evidence,
-        stall: isAmbiguous
-          ? `the change took up to ${formatMs((endUs - effectiveUs) / 1000)} to take effect on this machine`
-          : undefined,
-        metrics: { firstAdvertMs: takeoverMs },
-        frames: selectEvidenceFrames(
-          [...(lastOldAdvert ? [lastOldAdvert] : []), firstAdvert, ...(lastRivalAdvert ? [lastRivalAdvert] : [])],
-          tooLate && lastRivalAdvert ? [lastRivalAdvert] : [],
-        ),
-      };
-    },
-  };
+/** Returns the adverts that any of these directors sent for an instance, including resignations. */
+function findAdverts(recording: Recording, vrrp: VrrpInstance, nodes: readonly LabNode[], startUs = 0) {
+  return readAdverts(recording, vrrp, startUs).filter((p) => nodes.some((node) => isAdvertSentBy(vrrp, node, p)));
 }
 
-function formatAlternatives(nodes: readonly LabNode[]): string {
+/** The bridge drops frames after capturing them, so this fault leaves adverts in the capture that nobody received. */
+function isMuting({ kind }: Fault): boolean {
+  return kind === 'mute';
+}
+
+export function formatAlternatives(nodes: readonly LabNode[]): string {
   return nodes.map((n) => n.name).join(' or ');
 }
 
-/**
- * Checks that the new master stays master after the old one recovers. Once ready, the old master must stay silent for a
- * full election period. If it still considers itself master, it may send adverts until it receives one.
- */
-export function buildNoPreemptionCheck(id: string, move: VrrpFailover, { startUs, endUs }: ChangeWindow): CheckSpec {
-  const { vrrp, from } = move;
-  const successors = getPossibleSuccessors(move);
-  const startupDelayMs = move.restarts ? vrrp.startupDelayMs : 0;
-  const observationMs =
-    startupDelayMs + masterDownIntervalMs(vrrp, getVrrpMember(vrrp, from.name).priority) + SCHEDULING_MARGIN_MS;
+/** Checks that a backup takes over when its timer expires, counted from the old master's last advert. */
+export function buildTakeoverCheck(fault: Fault, failover: VrrpFailover): Check {
+  const { vrrp, from, dataPlane, linkUpDetection, syncGroup } = failover;
+  const successors = getPossibleSuccessors(failover);
+  const budget = getBackupWaitBudget(failover);
+  const detectionMs = (dataPlane?.detection ?? linkUpDetection)?.ms ?? (fault.kind === 'cut' ? CARRIER_DELAY_MS : 0);
   return {
-    id,
+    id: 'failover.master',
     subject: vrrp.name,
-    expected: `${formatAlternatives(successors)} stays master for ${formatMs(observationMs)} after ${from.name} recovers (${describeElectionTie(vrrp)})`,
-    timeoutMs: observationMs + SCHEDULING_MARGIN_MS,
-    intervalMs: 50,
-    // An advert is due after one interval and times out after three, so it takes a stall of at least two.
-    stallCriteria: { sinceUs: startUs, minTotalMs: 2 * vrrp.advertIntervalMs },
-    observe: async (testbed) => {
-      const adverts = testbed.capture
-        .packetsSince(startUs + 1)
-        .filter((p): p is VrrpPacket => isAdvertForInstance(vrrp, p) && p.priority > 0);
-      const oldMasterAdverts = adverts.filter((p) => isAdvertSentBy(vrrp, from, p));
-      const successorAdvert = adverts.find(
-        (p) => p.timeUs > (oldMasterAdverts[0]?.timeUs ?? 0) && !oldMasterAdverts.includes(p),
-      );
-      const preemptingAdvert = oldMasterAdverts.find(
-        (p) => !move.yields || (successorAdvert && p.timeUs > successorAdvert.timeUs + SCHEDULING_MARGIN_MS * 1000),
-      );
-      const latestSuccessorAdvert = adverts.findLast((p) => successors.some((n) => isAdvertSentBy(vrrp, n, p)));
-      const duration = formatMs(Math.max(0, (testbed.capture.latestTimeUs - endUs) / 1000));
-      return {
-        ok:
-          preemptingAdvert === undefined &&
-          latestSuccessorAdvert !== undefined &&
-          testbed.capture.latestTimeUs - endUs >= observationMs * 1000,
-        final: preemptingAdvert !== undefined,
-        actual: preemptingAdvert
-          ? `${from.name} sent an advert after ${formatMs((preemptingAdvert.timeUs - startUs) / 1000)}`
-          : `${
-              successors
-                .filter((n) => latestSuccessorAdvert && isAdvertSentBy(vrrp, n, latestSuccessorAdvert))
-                .map((n) => n.name)
-                .join() || 'no director'
-            } was master for ${duration}`,
-        evidence: [`${vrrp.segment}.pcap (vrrp)`],
-      };
+    expected: `${formatAlternatives(successors)} becomes the only master ${formatMs(budget.ms)} after the last advert from ${from.name} (${budget.description})`,
+    waitMs: detectionMs + budget.ms + maxElectionMs(vrrp),
+    evaluate: (recording) => {
+      const injection = recording.result(createInjectAction(fault)).value;
+      const first = findAdverts(recording, vrrp, successors, injection.startUs).find((p) => p.priority > 0);
+      const findLastAdvert = (instance: VrrpInstance, mutedUs: number) =>
+        findAdverts(recording, instance, [from]).findLast(
+          (p) => (!first || p.timeUs < first.timeUs) && !(isMuting(fault) && p.timeUs > mutedUs),
+        );
+      const last = findLastAdvert(vrrp, injection.startUs);
+      if (!last) throw new ObservationError(`${from.name} sent no adverts before the fault`);
+      const silentUs = Math.max(...syncGroup.map((instance) => findLastAdvert(instance, injection.endUs)?.timeUs ?? 0));
+      const backupWaitMs = last.priority === 0 ? skewTimeMs : masterDownIntervalMs;
+      return evaluateTakeover(recording, vrrp, successors, first, {
+        // A master that ignores the fault must not postpone the deadline.
+        startUs: Math.min(silentUs, injection.endUs + 1000 * detectionMs),
+        budgetMs: budget.ms,
+        minDelay: { ms: first ? backupWaitMs(vrrp, first.priority) : 0, sinceUs: last.timeUs },
+        muted: isMuting(fault) ? from.name : undefined,
+      });
     },
   };
 }
 
-/** A gratuitous ARP or unsolicited neighbour advertisement. The timestamp is in microseconds. */
-interface AddressAnnouncement {
-  readonly timeUs: number;
-  readonly segment: string;
-  readonly address: string;
+/** Returns when a healed director's election timers started, and whether its log shows that. */
+export function findElectionStart(recording: Recording, fault: Fault, instances: readonly VrrpInstance[]) {
+  const heal = recording.result(createHealAction(fault));
+  const timesUs = instances.flatMap((vrrp) => enteredBackupUs(recording, vrrp, fault.node, heal.startUs) ?? []);
+  if (timesUs.length > 0) return { startUs: Math.max(...timesUs), errorMs: 0, isLogged: true };
+  const startUs = Math.max(heal.value.startUs, keepalivedStartedUs(recording, fault.node));
+  return { startUs, errorMs: Math.max(0, heal.value.endUs - startUs) / 1000, isLogged: false };
 }
 
-/**
- * Returns a node's announcements of an instance's addresses, sent from its own MAC or, while it is master, the virtual
- * MAC.
- */
-export function findAddressAnnouncements(
-  vrrp: VrrpInstance,
-  node: LabNode,
-  packets: readonly Packet[],
-): readonly AddressAnnouncement[] {
-  // Instances on different segments can use the same link-local address.
-  const isInstanceAddress = ({ segment, target }: Packet & { kind: 'arp' | 'neighbour' }) =>
-    vrrp.addresses.some((a) => a.address === target) && (segment === vrrp.segment || !target.startsWith('fe80:'));
-  const announced: AddressAnnouncement[] = [];
-  // Hot path: every poll scans all packets of the step.
-  for (const p of packets) {
-    if (p.kind !== 'arp' && p.kind !== 'neighbour') continue;
-    const isAnnouncement = p.kind === 'arp' ? p.sender === p.target : p.op === 'advertisement';
-    if (isAnnouncement && isInstanceAddress(p) && isFrameFromMember(vrrp, node, p, packets))
-      announced.push({ timeUs: p.timeUs, segment: p.segment, address: p.target });
-  }
-  return announced;
+/** Returns the first advert of a healed director. A restarted node may send it before it is reported ready. */
+export function findFailbackAdvert(recording: Recording, fault: Fault, vrrp: VrrpInstance): VrrpPacket | undefined {
+  const heal = recording.result(createHealAction(fault));
+  const startUs = isMuting(fault) ? heal.value.endUs : heal.startUs;
+  return findAdverts(recording, vrrp, [getNode(recording.lab, fault.node)], startUs).find((p) => p.priority > 0);
 }
 
-/**
- * Returns whether the yielding director announced an address after the preferred one did, with no correction within the
- * margin. Clients use the last announcement they receive.
- */
-export function hasAnnouncementRace(
-  vrrp: VrrpInstance,
-  yielding: LabNode,
-  preferred: LabNode,
-  packets: readonly Packet[],
-): boolean {
-  const announced = findAddressAnnouncements(vrrp, preferred, packets);
-  return findAddressAnnouncements(vrrp, yielding, packets).some((stale) => {
-    const sameAddress = announced.filter((a) => a.address === stale.address);
-    const correction = sameAddress.find((a) => a.timeUs > stale.timeUs);
-    return (
-      sameAddress.some((a) => a.timeUs < stale.timeUs) &&
-      !(correction && correction.timeUs - stale.timeUs <= SCHEDULING_MARGIN_MS * 1000)
-    );
-  });
-}
-
-/**
- * Describes a node that still sends VIP traffic to the old master, because it missed the announcement or has a static
- * entry. Undefined if the latest packet went to the current master, or there is none.
- */
-export function describeStaleNeighbour(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): string | undefined {
-  const [master] = findAdvertSenders(lab, vrrp, packets);
-  const members = vrrp.members.map((m) => getNode(lab, m.node));
-  const findMemberByMac = (mac: string) => members.find((n) => getNodeMacs(n).includes(mac));
-  const newest = packets.findLast(
-    (p) =>
-      'dst' in p &&
-      vrrp.addresses.some((a) => a.address === p.dst) &&
-      findMemberByMac(p.dstMac) &&
-      !findMemberByMac(p.srcMac),
-  );
-  const receiver = newest && findMemberByMac(newest.dstMac);
-  if (!newest || !receiver || !master || receiver.name === master.node.name) return undefined;
-  return `${describeMacOwner(lab, newest.srcMac)} still sends to ${receiver.name}`;
-}
-
-/** Announcements after `sinceUs` count, and their delay is measured from `originUs`. */
-export interface AnnouncementWindow {
-  readonly sinceUs: number;
-  readonly originUs?: number;
-}
-
-/**
- * Checks that the new master announces every address of an instance by gratuitous ARP or unsolicited neighbour
- * advertisement (RFC 5798 §6.4).
- */
-export function buildAnnouncementCheck(
-  id: string,
-  vrrp: VrrpInstance,
-  masters: readonly LabNode[],
-  { sinceUs, originUs = sinceUs }: AnnouncementWindow,
-  budget: Budget,
-): CheckSpec {
-  const addresses = vrrp.addresses.map((a) => a.address);
-  const families = [...new Set(addresses.map(getAddressFamily))];
-  const method = families.map((f) => (f === 6 ? 'neighbour advertisement' : 'gratuitous ARP')).join(' or ');
+/** Checks that the recovered director preempts on time, counted from when it enters the BACKUP state. */
+export function buildFailbackCheck(fault: Fault, failover: VrrpFailover): Check {
+  const { vrrp, from, syncGroup } = failover;
+  const election = getRejoinBudget(syncGroup, from.name, failover.restarts);
+  const totalMs = getPreemptionBudget(failover).ms;
   return {
-    id,
+    id: 'return.master',
     subject: vrrp.name,
-    expected: `${formatAlternatives(masters)} announces ${addresses.join(' and ')} by ${method}`,
-    timeoutMs: budget.ms + SCHEDULING_MARGIN_MS,
-    intervalMs: 20,
-    reflectsCurrentState: true,
-    observe: async (testbed) => {
-      const packets = testbed.capture.packetsSince(sinceUs + 1);
-      const findMissing = (announced: readonly AddressAnnouncement[]) =>
-        addresses.filter((a) => !announced.some((t) => t.address === a));
-      const perMaster = masters.map((master) => findAddressAnnouncements(vrrp, master, packets));
-      const announced = perMaster.sort((a, b) => findMissing(a).length - findMissing(b).length)[0] ?? [];
-      const missing = findMissing(announced);
-      const [first] = announced;
+    expected: `${from.name} becomes the only master within ${formatMs(election.ms)} of rejoining the election (${election.description})`,
+    waitMs: 2 * totalMs + maxElectionMs(vrrp),
+    evaluate: (recording) => {
+      recording.requireCollector('log', from.name);
+      const healUs = recording.result(createHealAction(fault)).startUs;
+      const { isLogged, ...start } = findElectionStart(recording, fault, syncGroup);
+      if (start.startUs === Number.POSITIVE_INFINITY)
+        return { verdict: 'failed', actual: `keepalived on ${from.name} is still starting` };
+      // vrrp_startup_delay begins while keepalived is still starting.
+      const launchUs = keepalivedLaunchedUs(recording, from.name, healUs);
+      return evaluateTakeover(recording, vrrp, [from], findFailbackAdvert(recording, fault, vrrp), {
+        ...start,
+        budgetMs: isLogged ? election.ms : totalMs,
+        minDelay: { ms: minPreemptionMs(failover), sinceUs: launchUs },
+      });
+    },
+  };
+}
+
+/**
+ * Returns how long a restarted director must wait before preempting. Adverts restart its master down timer until
+ * preempt_delay expires. That delay binds neither the address owner nor a sync group.
+ */
+function minPreemptionMs({ vrrp, from, restarts }: VrrpFailover): number {
+  const { priority } = getVrrpMember(vrrp, from.name);
+  if (!restarts || priority === VRRP_OWNER_PRIORITY) return 0;
+  if (vrrp.preemptDelayMs === 0 || vrrp.sync !== undefined) return vrrp.startupDelayMs;
+  return vrrp.startupDelayMs + vrrp.preemptDelayMs + masterDownIntervalMs(vrrp, priority) - vrrp.advertIntervalMs;
+}
+
+/**
+ * keepalived takes over one instance at a time, adding and announcing its addresses. Each takeover that went first
+ * while this one was due adds its own scheduling error.
+ */
+function queueingErrorMs(recording: Recording, node: LabNode, { startUs, budgetMs }: ProtocolTimer, endUs: number) {
+  const errorMs = toleranceMs(recording, { startUs, endUs }, [node.name]);
+  const dueUs = startUs + 1000 * (budgetMs - errorMs);
+  const packets = recording.packets({ startUs, endUs: endUs - 1 });
+  const takeovers = recording.lab.vrrp.flatMap((vrrp) => findMasterIntervals(recording.lab, vrrp, packets));
+  return errorMs * takeovers.filter((takeover) => takeover.node === node.name && takeover.startUs >= dueUs).length;
+}
+
+/** Evaluates a candidate's first advert. The others must yield by its second one, and it must then advertise alone. */
+function evaluateTakeover(
+  recording: Recording,
+  vrrp: VrrpInstance,
+  candidates: readonly LabNode[],
+  first: VrrpPacket | undefined,
+  { muted, ...limits }: Omit<ProtocolTimer, 'metric' | 'nodes'> & { readonly muted?: string | undefined },
+): Evaluation {
+  const timer = { ...limits, metric: 'firstAdvertMs', nodes: candidates.map((n) => n.name) };
+  const senders = first ? findAdvertSenders(recording.lab, vrrp, recording.packets({ startUs: first.timeUs })) : [];
+  const master = senders.find((s) => timer.nodes.includes(s.node.name));
+  if (!first || !master)
+    return evaluateTimer(recording, timer, undefined, `no adverts from ${formatAlternatives(candidates)}`);
+  const rival = senders.find((s) => s !== master && s.node.name !== muted);
+  // The log shows when the timer expired. With DPVS, the advert was seen to follow over 200 ms later.
+  const expiry = recording
+    .logs(master.node.name, first.timeUs - 500 * vrrp.advertIntervalMs)
+    .find(({ text }) => text.includes(`(${vrrp.name}) Entering MASTER STATE`));
+  const sendingMs = expiry ? Math.max(0, first.timeUs - expiry.timeUs) / 1000 : 0;
+  const errorMs = (timer.errorMs ?? 0) + sendingMs + queueingErrorMs(recording, master.node, timer, first.timeUs);
+  const result = {
+    ...evaluateTimer(recording, { ...timer, errorMs }, first.timeUs, `first advert from ${master.node.name}`),
+    ...citeFrames([first, ...senders.map((s) => s.newest)]),
+  };
+  if (result.verdict === 'failed') return result;
+  const overlap = {
+    startUs: first.timeUs,
+    endUs: (rival?.newest ?? first).timeUs,
+    nodes: senders.map((s) => s.node.name),
+  };
+  const overlapMs = (overlap.endUs - overlap.startUs) / 1000;
+  const actual = `${result.actual}${rival ? `, and ${rival.node.name} was still sending ${formatMs(overlapMs)} later` : ''}`;
+  if (overlapMs > vrrp.advertIntervalMs + toleranceMs(recording, overlap, overlap.nodes))
+    return { ...result, verdict: 'failed', actual, timing: { ...overlap, delayMs: vrrp.advertIntervalMs } };
+  if (!getCurrentMasters(recording, vrrp).includes(master.node.name)) {
+    const timing = getMissedAdvertsTiming(recording, vrrp, master.newest.timeUs);
+    return { ...result, verdict: 'failed', actual: `${actual}, but its adverts stopped`, timing };
+  }
+  const isConfirmed =
+    master.newest.timeUs > overlap.endUs && recording.nowUs >= overlap.endUs + 1500 * vrrp.advertIntervalMs;
+  return { ...result, verdict: isConfirmed ? 'passed' : 'inconclusive', final: false, actual };
+}
+
+/**
+ * Checks that the new master stays master until the old one's election timers have expired. If the old one still
+ * considers itself master, it may send adverts until it receives one.
+ */
+export function buildNoPreemptionCheck(fault: Fault, failover: VrrpFailover): Check {
+  const { vrrp, from, syncGroup } = failover;
+  const successors = getPossibleSuccessors(failover);
+  const observationMs = getPreemptionBudget(failover).ms + SCHEDULING_MARGIN_MS;
+  return {
+    id: 'return.nopreempt',
+    subject: vrrp.name,
+    expected: `${formatAlternatives(successors)} stays master for ${formatMs(observationMs)} after ${from.name} recovers (${describeElectionTie(vrrp)})`,
+    waitMs: 2 * observationMs,
+    evaluate: (recording) => {
+      recording.requireCollector('log', from.name);
+      const heal = recording.result(createHealAction(fault));
+      const silentUs = failover.yields ? heal.value.endUs + 2000 * vrrp.advertIntervalMs : heal.startUs;
+      const advert = findAdverts(recording, vrrp, [from], silentUs).find((p) => p.priority > 0);
+      if (advert)
+        return {
+          verdict: 'failed',
+          final: true,
+          actual: `${from.name} sent an advert after ${formatMs(Math.max(0, advert.timeUs - heal.value.startUs) / 1000)}`,
+          timing: { ...getMissedAdvertsTiming(recording, vrrp, heal.value.startUs), endUs: advert.timeUs },
+          ...citeFrames([advert], [advert]),
+        };
+      const observedMs = Math.max(0, recording.nowUs - findElectionStart(recording, fault, syncGroup).startUs) / 1000;
+      const master = successors.find((n) => isSoleMaster(recording, vrrp, n.name));
+      const final = observedMs >= observationMs;
       return {
-        ok: missing.length === 0,
-        actual: first
-          ? `${pluralize(announced.length, 'time')}, first after ${formatMs(Math.max(0, first.timeUs - originUs) / 1000)}${missing.length > 0 ? `; none for ${missing.join(', ')}` : ''}`
-          : 'none',
-        frames: selectEvidenceFrames(announced),
-        evidence: [
-          `${vrrp.segment}.pcap (${families.map((f) => (f === 6 ? 'icmpv6.type == 136' : 'arp.isgratuitous')).join(' || ')})`,
-        ],
+        verdict: final ? passIf(master !== undefined) : 'inconclusive',
+        final,
+        actual: `${master?.name ?? 'no director'} was master for ${formatMs(observedMs)}`,
+        timing: getMissedAdvertsTiming(recording, vrrp),
       };
     },
   };

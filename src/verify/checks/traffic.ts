@@ -1,10 +1,10 @@
+import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getDirectors,
   getNode,
   getNodeAddresses,
   getNodeMacs,
-  getPrimaryClient,
   getRealServerPorts,
   getRequestPorts,
 } from '../../core/model/lookup.ts';
@@ -12,17 +12,9 @@ import type { LabNode } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
-import { pollUntil } from '../../core/util/poll.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import { getServerNameByPort, parseServiceRequests, type RequestResult } from './requests.ts';
-import type { Testbed } from './testbed.ts';
-
-/** Requests sent sequentially under the same conditions. */
-export interface RequestBatch {
-  /** Describes the conditions. */
-  readonly description: string;
-  readonly requests: readonly RequestResult[];
-}
+import type { Recording, TimeRange } from '../recording/recording.ts';
+import { getServerNameByPort, type RequestBatch, type RequestResult } from './requests.ts';
 
 /** One or more request batches and the packets captured during them. */
 export interface Traffic {
@@ -30,12 +22,10 @@ export interface Traffic {
   readonly requests: readonly RequestResult[];
   readonly batches: readonly [RequestBatch, ...RequestBatch[]];
   readonly packets: readonly Packet[];
-  /** The active directors at the time: one, unless all announce the VIP. */
   readonly directors: readonly LabNode[];
   readonly client: LabNode;
   /** The addresses from which the client sent requests. */
   readonly sources: readonly string[];
-  readonly evidence: readonly string[];
 }
 
 export type TransportPacket = TcpPacket | UdpPacket | SctpPacket;
@@ -45,180 +35,89 @@ export const REQUESTS_PER_BATCH = 20;
 /** Per-request timeout. A batch stops after three failures. */
 export const REQUEST_TIMEOUT_MS = 2000;
 
-/** Overrides for the defaults of a request batch. */
-export interface RequestOptions {
-  readonly count?: number;
-  /** Source addresses to rotate through. */
-  readonly sources?: readonly string[];
-  /** Destination port. Defaults to the service's port. */
-  readonly port?: number;
-  /** Path of an HTTP request. */
-  readonly path?: string;
-  readonly postBytes?: number;
-  /** Keep every connection open until stdin ends. */
-  readonly hold?: boolean;
-  /** Send all datagrams from one source port instead of a new port each time. */
-  readonly onePort?: boolean;
-  /** Per-request timeout. */
-  readonly timeoutMs?: number;
-}
-
-/** Builds the command line for the test client (images/node/src/request/request.c). */
-export function buildRequestCommand(service: Service, options: RequestOptions): readonly string[] {
-  return [
-    'request',
-    ...getServiceApp(service).client.requestArgs,
-    ...(options.hold ? ['-k'] : []),
-    ...(options.onePort ? ['-o'] : []),
-    '-n',
-    String(options.count ?? REQUESTS_PER_BATCH),
-    '-t',
-    String(options.timeoutMs ?? REQUEST_TIMEOUT_MS),
-    ...(options.sources ?? []).flatMap((s) => ['-s', s]),
-    ...(options.path === undefined ? [] : ['-g', options.path]),
-    ...(options.postBytes === undefined ? [] : ['-b', String(options.postBytes)]),
-    service.vip,
-    String(options.port ?? service.port),
-  ];
-}
+/** No request or response of a batch is longer than this. */
+const MAX_TRANSFER_BYTES = 65_536;
 
 /**
- * Sends requests from the client and returns the results. If responses do not name their real server, it is identified
- * from the capture.
+ * Returns batches with the packets captured during them.
+ * @throws ObservationError if no director was active.
  */
-export async function sendRequests(
-  testbed: Testbed,
-  service: Service,
-  options: RequestOptions,
-): Promise<readonly RequestResult[]> {
-  const { oneWay, identifiesServer } = getServiceApp(service);
-  if (!oneWay && identifiesServer)
-    return parseServiceRequests(
-      service,
-      await testbed.run(getPrimaryClient(testbed.lab, service).name, buildRequestCommand(service, options)),
-    );
-  const { output, packets } = await sendAndCapture(testbed, service, options);
-  const requests = resolveRequests(testbed.lab, service, output, packets);
-  return oneWay ? requests : identifyServersFromCapture(testbed.lab, service, requests, packets);
-}
-
-/** Sends requests and returns the client's output and the captured packets. Waits for one-way datagrams to arrive. */
-async function sendAndCapture(
-  testbed: Testbed,
-  service: Service,
-  options: RequestOptions,
-): Promise<{ readonly startUs: number; readonly output: string; readonly packets: readonly Packet[] }> {
-  const startUs = (await testbed.flushCapture()) + 1;
-  const output = await testbed.run(getPrimaryClient(testbed.lab, service).name, buildRequestCommand(service, options));
-  let packets = await testbed.packetsSince(startUs);
-  const pollArrivals = async () => {
-    if (resolveRequests(testbed.lab, service, output, packets).every((r) => r.status === 200)) return true;
-    packets = await testbed.packetsSince(startUs);
-    return undefined;
-  };
-  if (getServiceApp(service).oneWay)
-    await pollUntil(pollArrivals, { timeoutMs: REQUEST_TIMEOUT_MS, intervalMs: 50, signal: testbed.signal });
-  return { startUs, output, packets };
-}
-
-/** Sends a batch of sequential requests, captures its packets and saves the results as evidence. */
-export async function sendBatch(
-  testbed: Testbed,
-  service: Service,
-  name: string,
-  options: RequestOptions = {},
-  description = 'directly',
-): Promise<Traffic> {
-  const { startUs, output, packets } = await sendAndCapture(testbed, service, options);
-  const file = testbed.evidence.write(`requests-${name}.txt`, output);
-  const metadata = {
-    words: description,
-    from: startUs,
-    to: testbed.capture.latestTimeUs,
-    directors: testbed.getActiveDirectors(service).map((d) => d.name),
-  };
-  const metadataFile = testbed.evidence.write(`traffic-${name}.json`, `${JSON.stringify(metadata)}\n`);
-  return { ...buildTraffic(testbed.lab, service, metadata, { output, packets }), evidence: [file, metadataFile] };
-}
-
-/**
- * Saved as `traffic-NAME.json`: a batch's description, time range (microseconds) and active directors. Together with
- * the captures, this is enough to re-evaluate the batch offline.
- */
-export interface BatchMetadata {
-  /** How the batch was sent, such as "directly". */
-  readonly words: string;
-  readonly from: number;
-  readonly to: number;
-  readonly directors: readonly string[];
-}
-
-/**
- * Drops packets of connections opened before the batch, which a fault may have left open. The port alone does not
- * identify a TCP connection: DPVS directors allocate the same ports on their LIPs. A reply to a wrongly translated
- * address is retained, because the handshake reply goes there too.
- */
-export function dropEarlierConnections(packets: readonly Packet[]): readonly Packet[] {
-  const openedPorts = new Set(
-    packets.flatMap((p) => ('srcPort' in p && opensConnection(p) ? [`${p.kind} ${p.srcPort}`] : [])),
-  );
-  const handshakeEndpoints = new Set(
-    packets.flatMap((p) =>
-      p.kind === 'tcp' && p.syn ? [formatEndpoint(p.src, p.srcPort), formatEndpoint(p.dst, p.dstPort)] : [],
-    ),
-  );
-  const wasOpened = (kind: string, address: string, port: number) =>
-    openedPorts.has(`${kind} ${port}`) && (kind !== 'tcp' || handshakeEndpoints.has(formatEndpoint(address, port)));
-  const belongsToBatch = (p: TransportPacket) =>
-    wasOpened(p.kind, p.src, p.srcPort) || wasOpened(p.kind, p.dst, p.dstPort);
-  return packets.filter((p) => (p.kind !== 'tcp' && p.kind !== 'sctp') || belongsToBatch(p));
-}
-
-/** Builds `Traffic` from the client's output and the captured packets. */
-export function buildTraffic(
-  lab: Lab,
-  service: Service,
-  { words: description, directors }: BatchMetadata,
-  { output, packets }: { readonly output: string; readonly packets: readonly Packet[] },
-): Omit<Traffic, 'evidence'> {
-  const requests = resolveRequests(lab, service, output, packets);
+export function readTraffic(recording: Recording, service: Service, batches: readonly RequestBatch[]): Traffic {
+  const [first, ...others] = batches;
+  if (!first?.directors.length) throw new ObservationError(`no director was active for ${service.name}`);
+  const requests = batches.flatMap((batch) => batch.requests);
   return {
     requests,
-    batches: [{ description, requests }],
-    packets: dropEarlierConnections(packets),
-    directors: directors.map((name) => getNode(lab, name)),
-    client: getPrimaryClient(lab, service),
+    batches: [first, ...others],
+    packets: batches.flatMap((batch) => readBatchPackets(recording, batch)),
+    directors: first.directors.map((name) => getNode(recording.lab, name)),
+    client: getNode(recording.lab, first.client),
     sources: [...new Set(requests.map((r) => r.source))].filter((s) => s !== ''),
   };
 }
 
-export function mergeTraffic(first: Traffic, others: readonly Traffic[]): Traffic {
-  const all = [first, ...others];
-  return {
-    ...first,
-    requests: all.flatMap((t) => t.requests),
-    batches: [first.batches[0], ...others.flatMap((t) => t.batches)],
-    packets: all.flatMap((t) => t.packets),
-    sources: [...new Set(all.flatMap((t) => t.sources))],
-    evidence: all.flatMap((t) => t.evidence),
-  };
+/**
+ * Returns the packets captured during a batch, except those of earlier connections, which may still be closing. A
+ * connection is earlier if it was captured before the batch, or continues none of the batch's handshakes. That is decided
+ * by sequence number, so that a packet with a wrongly translated address or port is retained.
+ */
+export function readBatchPackets(recording: Recording, batch: TimeRange): readonly Packet[] {
+  const packets = recording.packets(batch);
+  const segments = packets.filter(isConnectionPacket);
+  const opening = segments.filter(opensConnection);
+  const opened = new Set(opening.map(getConnectionKey));
+  const unmatched = segments.filter((p) => !opened.has(getConnectionKey(p)));
+  if (unmatched.length === 0) return packets;
+  const ports = new Set(opening.map((p) => p.srcPort));
+  const usesOpenedPort = (p: TransportPacket) => ports.has(p.srcPort) || ports.has(p.dstPort);
+  const initialSeqs = segments.flatMap((p) => (p.kind === 'tcp' && p.syn && usesOpenedPort(p) ? [p.seq] : []));
+  const continuesHandshake = (p: TransportPacket) =>
+    p.kind === 'tcp' && p.seq !== 0 // a refusal has sequence number 0
+      ? initialSeqs.some((seq) => (p.seq - seq) >>> 0 < MAX_TRANSFER_BYTES)
+      : usesOpenedPort(p);
+  const history = unmatched.some(continuesHandshake) ? recording.packets({ endUs: batch.startUs - 1 }) : [];
+  const earlier = new Set(history.filter(isConnectionPacket).map(getConnectionKey));
+  const dropped = new Set<Packet>(unmatched.filter((p) => earlier.has(getConnectionKey(p)) || !continuesHandshake(p)));
+  return packets.filter((p) => !dropped.has(p));
 }
 
-/** Returns the server of each successful request, in order. */
-export function getRespondingServers(requests: readonly RequestResult[]): string[] {
-  return requests.filter((r) => r.status === 200).map((r) => r.server);
+export function getSourceEndpoint(p: TransportPacket): string {
+  return formatEndpoint(p.src, p.srcPort);
 }
 
-function filterByProtocol(service: Service, packets: readonly Packet[]): readonly TransportPacket[] {
-  return packets.filter((p): p is TransportPacket => p.kind === service.protocol);
+export function getDestinationEndpoint(p: Pick<TransportPacket, 'dst' | 'dstPort'>): string {
+  return formatEndpoint(p.dst, p.dstPort);
+}
+
+/** Returns the client address and port from which a request was sent. */
+export function getRequestEndpoint(request: RequestResult): string {
+  return formatEndpoint(request.source, request.port);
+}
+
+export function isEchoRequest(p: Packet): boolean {
+  return p.kind === 'icmp' && p.type === (p.family === 4 ? 8 : 128);
+}
+
+export function isConnectionPacket(p: Packet): p is TcpPacket | SctpPacket {
+  return p.kind === 'tcp' || p.kind === 'sctp';
+}
+
+/** Returns a key for a packet's connection, the same in both directions. */
+export function getConnectionKey(p: TransportPacket): string {
+  const [source, destination] = [`${p.src} ${p.srcPort}`, `${p.dst} ${p.dstPort}`];
+  return source < destination ? `${source} ${destination}` : `${destination} ${source}`;
 }
 
 function getServicePorts(service: Service): readonly number[] {
   return [...getRequestPorts(service), ...service.realServers.flatMap((r) => getRealServerPorts(service, r))];
 }
 
+export function getRealServerNodes(lab: Lab, service: Service): readonly LabNode[] {
+  return service.realServers.map((r) => getNode(lab, r.node));
+}
+
 /** Returns the directors' own addresses, from which they send health checks. */
-function getDirectorAddresses(lab: Lab): ReadonlySet<string> {
+export function getDirectorAddresses(lab: Lab): ReadonlySet<string> {
   return new Set(getDirectors(lab).flatMap(getNodeAddresses));
 }
 
@@ -226,7 +125,7 @@ function getDirectorAddresses(lab: Lab): ReadonlySet<string> {
  * Matches a connection across NAT by its initial TCP sequence number, or else by its payload. Does not work across a
  * proxy.
  */
-export function correlationKey(p: TransportPacket): string {
+export function getCorrelationKey(p: TransportPacket): string {
   return p.kind === 'tcp' ? String(p.seq) : p.payload.toString('base64');
 }
 
@@ -237,24 +136,22 @@ export function correlationKey(p: TransportPacket): string {
 export function findMasqueradedEndpoints(lab: Lab, service: Service, packets: readonly Packet[]): ReadonlySet<string> {
   if (!service.masquerades) return new Set();
   const directorAddresses = getDirectorAddresses(lab);
-  const opening = packets.filter((p): p is TransportPacket => startsFlow(service, p));
+  const opening = packets.filter((p) => startsFlow(service, p));
   const clientKeys = new Set(
     opening
       .filter((p) => p.dst === service.vip && p.dstPort === service.port && !directorAddresses.has(p.src))
-      .map(correlationKey),
+      .map(getCorrelationKey),
   );
   return new Set(
     opening
-      .filter((p) => directorAddresses.has(p.src) && p.dst !== service.vip && clientKeys.has(correlationKey(p)))
-      .map((p) => formatEndpoint(p.src, p.srcPort)),
+      .filter((p) => directorAddresses.has(p.src) && p.dst !== service.vip && clientKeys.has(getCorrelationKey(p)))
+      .map(getSourceEndpoint),
   );
 }
 
 /** Returns the real server with this MAC address on the packet's segment. */
 function findServerByMac(lab: Lab, service: Service, p: Packet, mac: string): LabNode | undefined {
-  return service.realServers
-    .map((r) => getNode(lab, r.node))
-    .find((n) => getNodeMacs(n).includes(mac) && n.interfaces.some((i) => i.segment === p.segment));
+  return getRealServerNodes(lab, service).find((n) => getNodeMacs(n).includes(mac) && isOnSegment(n, p.segment));
 }
 
 /** Returns whether a packet uses the service's protocol and either opens a connection or is a datagram. */
@@ -296,11 +193,19 @@ export function findServerArrivals(lab: Lab, service: Service, packets: readonly
   const masqueraded = findMasqueradedEndpoints(lab, service, packets);
   return packets.filter((p): p is TransportPacket => {
     if (!isServiceRequest(service, p)) return false;
-    if (p.outer === undefined && directorAddresses.has(p.src) && !masqueraded.has(formatEndpoint(p.src, p.srcPort)))
-      return false;
+    if (p.outer === undefined && directorAddresses.has(p.src) && !masqueraded.has(getSourceEndpoint(p))) return false;
     const realServer = findServerByMac(lab, service, p, p.dstMac);
     return realServer !== undefined && wasForwarded(lab, service, p, realServer);
   });
+}
+
+/** Returns the packets that come from a service's VIP or real servers, on one of its ports. */
+function filterServiceReplies(service: Service, packets: readonly Packet[]): readonly TransportPacket[] {
+  const sources = [service.vip, ...service.realServers.map((r) => r.address)];
+  const ports = getServicePorts(service);
+  return packets.filter(
+    (p): p is TransportPacket => p.kind === service.protocol && ports.includes(p.srcPort) && sources.includes(p.src),
+  );
 }
 
 /** Returns the packets that a service's real servers sent, excluding health check responses. */
@@ -311,13 +216,10 @@ export function findServerDepartures(
 ): readonly TransportPacket[] {
   const directorAddresses = getDirectorAddresses(lab);
   const masqueraded = findMasqueradedEndpoints(lab, service, packets);
-  const sources = [service.vip, ...service.realServers.map((r) => r.address)];
-  return filterByProtocol(service, packets).filter(
+  return filterServiceReplies(service, packets).filter(
     (p) =>
       findServerByMac(lab, service, p, p.srcMac) !== undefined &&
-      getServicePorts(service).includes(p.srcPort) &&
-      sources.includes(p.src) &&
-      (!directorAddresses.has(p.dst) || masqueraded.has(formatEndpoint(p.dst, p.dstPort))),
+      (!directorAddresses.has(p.dst) || masqueraded.has(getDestinationEndpoint(p))),
   );
 }
 
@@ -327,14 +229,9 @@ export function findClientReplies(
   client: LabNode,
   packets: readonly Packet[],
 ): readonly TransportPacket[] {
-  const sources = [service.vip, ...service.realServers.map((r) => r.address)];
   const macs = getNodeMacs(client);
-  return filterByProtocol(service, packets).filter(
-    (p) =>
-      macs.includes(p.dstMac) &&
-      client.interfaces.some((i) => i.segment === p.segment) &&
-      getServicePorts(service).includes(p.srcPort) &&
-      sources.includes(p.src),
+  return filterServiceReplies(service, packets).filter(
+    (p) => macs.includes(p.dstMac) && isOnSegment(client, p.segment),
   );
 }
 
@@ -353,69 +250,47 @@ export function getServiceUrl(service: Service): string {
  * Returns the one-way datagrams that real servers received, keyed by payload. Built-in servers confirm each with a
  * receipt frame. For custom containers, arrival at the interface counts.
  */
-export function findReceivedDatagrams(
-  lab: Lab,
-  service: Service,
-  packets: readonly Packet[],
-): ReadonlyMap<string, Packet> {
+function findReceivedDatagrams(lab: Lab, service: Service, packets: readonly Packet[]): ReadonlyMap<string, Packet> {
   if (service.usesCustomContainers)
-    return new Map(findServerArrivals(lab, service, packets).map((p) => [correlationKey(p), p]));
+    return new Map(findServerArrivals(lab, service, packets).map((p) => [getCorrelationKey(p), p]));
   return new Map(packets.flatMap((p) => (p.kind === 'receipt' ? [[p.payload.toString('base64'), p] as const] : [])));
 }
 
-/** Parses the client's results. A one-way datagram succeeds if a real server received it. */
-function resolveRequests(
-  lab: Lab,
+/**
+ * Completes the client's results from the capture: the source address of a failed connection, and the real server if
+ * responses do not name it. A one-way datagram succeeds only if a real server received it.
+ */
+export function readRequests(
+  recording: Recording,
   service: Service,
-  output: string,
-  packets: readonly Packet[],
+  batch: Pick<RequestBatch, 'client' | 'startUs' | 'requests'>,
 ): readonly RequestResult[] {
-  const requests = parseServiceRequests(service, output);
-  if (!getServiceApp(service).oneWay) return requests;
-  const delivered = findReceivedDatagrams(lab, service, packets);
-  return matchArrivals(lab, service, requests, packets).map(({ request, arrival }) =>
-    arrival && delivered.has(correlationKey(arrival))
-      ? {
-          ...request,
-          server: getReceivingServer(lab, service, arrival),
-          peerEndpoint: formatEndpoint(arrival.src, arrival.srcPort),
-          serverEndpoint: formatEndpoint(arrival.dst, arrival.dstPort),
-        }
-      : { ...request, status: 0 },
-  );
-}
-
-/** Sets each request's server to the real server that its packet reached. */
-export function identifyServersFromCapture(
-  lab: Lab,
-  service: Service,
-  requests: readonly RequestResult[],
-  packets: readonly Packet[],
-): readonly RequestResult[] {
-  return matchArrivals(lab, service, requests, packets).map(({ request, arrival }) =>
-    arrival ? { ...request, server: getReceivingServer(lab, service, arrival) } : request,
-  );
-}
-
-function getReceivingServer(lab: Lab, service: Service, p: TransportPacket): string {
-  return getServerNameByPort(service, findServerByMac(lab, service, p, p.dstMac)?.name ?? '', p.dstPort);
-}
-
-/** Pairs each request with its opening packet at the real server. */
-function matchArrivals(
-  lab: Lab,
-  service: Service,
-  requests: readonly RequestResult[],
-  packets: readonly Packet[],
-): readonly { readonly request: RequestResult; readonly arrival: TransportPacket | undefined }[] {
-  const arrived = new Map(findServerArrivals(lab, service, packets).map((p) => [correlationKey(p), p]));
-  const clientMacs = getNodeMacs(getPrimaryClient(lab, service));
-  const sent = packets.filter(
-    (p): p is TransportPacket => isServiceRequest(service, p) && clientMacs.includes(p.srcMac),
-  );
-  return requests.map((request) => {
-    const i = sent.findIndex((p) => p.src === request.source && p.srcPort === request.port);
+  const { lab } = recording;
+  const { oneWay, identifiesServer } = getServiceApp(service);
+  const packets = recording.packets(batch);
+  const arrivals = oneWay || !identifiesServer ? findServerArrivals(lab, service, packets) : [];
+  const arrivalsByKey = new Map(arrivals.map((p) => [getCorrelationKey(p), p]));
+  const received = findReceivedDatagrams(lab, service, packets);
+  const clientMacs = getNodeMacs(getNode(lab, batch.client));
+  const sent = packets.filter((p) => isServiceRequest(service, p)).filter((p) => clientMacs.includes(p.srcMac));
+  return batch.requests.map((request) => {
+    const i = sent.findIndex((p) => p.srcPort === request.port);
     const [packet] = i < 0 ? [] : sent.splice(i, 1);
-    return { request, arrival: packet && arrived.get(correlationKey(packet)) };
+    const source = request.source || (packet?.src ?? '');
+    const arrival = packet && arrivalsByKey.get(getCorrelationKey(packet));
+    if (oneWay && !(arrival && received.has(getCorrelationKey(arrival)))) return { ...request, status: 0 };
+    if (!arrival) return { ...request, source };
+    const node = findServerByMac(lab, service, arrival, arrival.dstMac)?.name ?? '';
+    return {
+      ...request,
+      source,
+      server: getServerNameByPort(service, node, arrival.dstPort),
+      peerEndpoint: getSourceEndpoint(arrival),
+      serverEndpoint: getDestinationEndpoint(arrival),
+    };
   });
+}
+
+export function isOnSegment(node: LabNode, segment: string): boolean {
+  return node.interfaces.some((i) => i.segment === segment);
 }

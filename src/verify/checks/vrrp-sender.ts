@@ -4,6 +4,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { macToLinkLocal } from '../../core/net/cidr.ts';
 import type { Packet, VrrpPacket } from '../../core/net/packet.ts';
+import type { Recording } from '../recording/recording.ts';
 
 /**
  * Returns whether a packet is an advert for an instance, including priority 0. Compares the family because IPv4 and
@@ -68,4 +69,9 @@ export function findLatestAdverts(vrrp: VrrpInstance, packets: readonly Packet[]
   const newest = new Map<string, VrrpPacket>();
   for (const p of packets) if (isAdvertForInstance(vrrp, p) && p.priority > 0) newest.set(`${p.srcMac} ${p.src}`, p);
   return [...newest.values()];
+}
+
+/** Returns an instance's adverts since `startUs`, including resignations. */
+export function readAdverts(recording: Recording, vrrp: VrrpInstance, startUs: number): readonly VrrpPacket[] {
+  return recording.packets({ startUs }).filter((p) => isAdvertForInstance(vrrp, p));
 }

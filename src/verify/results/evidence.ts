@@ -56,6 +56,10 @@ export class Evidence {
     });
   }
 
+  get fileNames(): readonly string[] {
+    return [...this.#paths.keys()];
+  }
+
   /** Closes all files. A later append reopens its file. */
   close(): void {
     for (const file of this.#openFiles.values()) this.#tryWrite(() => closeSync(file));

@@ -1,17 +1,32 @@
+import { Failure } from '../../core/errors/failure.ts';
 import type { Verdict } from '../../core/events.ts';
 import type { CheckHistory, Report, RunHistory, RunVerdict } from './report-types.ts';
 
+/** Decides the outcome of a run. It passes only if it finished, a check passed, and all others passed or are measurements. */
 export function getRunVerdict({ error, interrupted, counts }: Report): RunVerdict {
   if (counts.failed > 0) return 'failed';
   if (error !== undefined || interrupted) return 'error';
-  return counts.inconclusive > 0 ? 'inconclusive' : 'passed';
+  if (counts.inconclusive + counts.blocked + counts.skipped > 0) return 'inconclusive';
+  return counts.passed > 0 ? 'passed' : 'untested';
 }
 
-const WORST_FIRST: readonly RunVerdict[] = ['failed', 'error', 'inconclusive', 'passed'];
+/** Returns the error for a run that verified nothing, or undefined for any other run. */
+export function findUntestedFailure(report: Report): Failure | undefined {
+  if (getRunVerdict(report) !== 'untested') return undefined;
+  return new Failure('nothing-to-test', { lab: report.lab, measurements: report.counts.measured });
+}
+
+/** Describes what went wrong with a run itself, as opposed to its checks. */
+export function describeRunError(report: Report): string | undefined {
+  if (report.interrupted) return 'interrupted before the end of the scenario';
+  return report.error ?? findUntestedFailure(report)?.message;
+}
+
+const WORST_FIRST: readonly RunVerdict[] = ['failed', 'error', 'inconclusive', 'untested', 'passed'];
 
 export function getWorstRunVerdict(runs: readonly Report[]): RunVerdict {
   const verdicts = runs.map(getRunVerdict);
-  return WORST_FIRST.find((verdict) => verdicts.includes(verdict)) ?? 'passed';
+  return WORST_FIRST.find((verdict) => verdicts.includes(verdict)) ?? 'untested';
 }
 
 /** `reports` must be in chronological order. */
@@ -52,7 +67,7 @@ export function getCheckKey({ step, id, subject }: Report['results'][number]): s
 
 function findFlakyChecks(reports: readonly Report[]): readonly CheckHistory[] {
   return [...groupVerdictsByCheck(reports).values()].filter(({ verdicts }) => {
-    const reported = verdicts.filter((v) => v !== null);
+    const reported = verdicts.filter((v) => v !== null && v !== 'blocked');
     return new Set(reported).size > 1;
   });
 }

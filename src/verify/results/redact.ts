@@ -1,9 +1,22 @@
-import type { CheckResult, Event } from '../../core/events.ts';
+import type { CheckResult, Diagnosis, Event } from '../../core/events.ts';
 import type { Redactor } from '../../core/text/secrets.ts';
 
 /** Masks secrets in the free text of a result. IDs, verdicts and file names stay intact. */
 export function redactResult(result: CheckResult, { redact }: Redactor): CheckResult {
-  return { ...result, step: redact(result.step), expected: redact(result.expected), actual: redact(result.actual) };
+  const { step, expected, actual, value, reproduce } = result;
+  return {
+    ...result,
+    step: redact(step),
+    expected: redact(expected),
+    actual: redact(actual),
+    ...(value === undefined ? {} : { value: redact(value) }),
+    ...(reproduce === undefined ? {} : { reproduce: redact(reproduce) }),
+  };
+}
+
+export function redactDiagnosis(diagnosis: Diagnosis, { redact }: Redactor): Diagnosis {
+  const { summary, evidence, fix } = diagnosis;
+  return { ...diagnosis, summary: redact(summary), evidence: evidence.map((line) => redact(line)), fix: redact(fix) };
 }
 
 /** Masks secrets in the free text of an event. */

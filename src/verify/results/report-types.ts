@@ -1,5 +1,5 @@
 import type { FailureCategory } from '../../core/errors/failure-kinds.ts';
-import type { CheckResult, Counts, Verdict } from '../../core/events.ts';
+import type { CheckResult, Counts, Diagnosis, Verdict } from '../../core/events.ts';
 
 /** The machine-readable result of a test run (results.json). */
 export interface Report {
@@ -31,8 +31,12 @@ export interface Report {
   readonly software: readonly string[];
   readonly counts: Counts;
   readonly results: readonly CheckResult[];
+  /** The causes of a failed run, the most likely one first. */
+  readonly diagnoses: readonly Diagnosis[];
   /** One message per earlier attempt that was retried because a stall made it inconclusive. */
   readonly retryReasons: readonly string[];
+  /** The reports of those attempts, if any. Their evidence is in the subfolders `attempt-1`, `attempt-2` and so on. */
+  readonly attempts?: readonly Report[];
   /** The label of the matrix cell (`lab test --matrix`). */
   readonly cell?: string;
   /** The 1-based run number (`lab test --repeat`). */
@@ -43,8 +47,8 @@ export interface Report {
   readonly cleanupFailures: readonly string[];
 }
 
-/** The outcome of one run: its worst check verdict, or `error` if it ended early. */
-export type RunVerdict = 'passed' | 'failed' | 'inconclusive' | 'error';
+/** The outcome of one run: its worst check verdict, `error` if it ended early, or `untested` if it verified nothing. */
+export type RunVerdict = 'passed' | 'failed' | 'inconclusive' | 'error' | 'untested';
 
 /** The verdicts of one check across runs. */
 export interface CheckHistory {

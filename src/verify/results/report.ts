@@ -1,72 +1,75 @@
-import type { CheckResult, Verdict } from '../../core/events.ts';
+import { type CheckResult, countResults, type Diagnosis, type Verdict } from '../../core/events.ts';
 import { createXmlElement, serializeXml, type XmlElement } from '../../core/text/xml.ts';
-import { findRunHistory, getCheckKey, groupReportsByLab, groupVerdictsByCheck } from './history.ts';
+import { describeRunError, findRunHistory, getCheckKey, groupReportsByLab, groupVerdictsByCheck } from './history.ts';
 import type { Report } from './report-types.ts';
+
+/** Returns the lines that explain a result, as `label: text`. */
+export function listResultDetails({ expected, actual, reproduce }: CheckResult): readonly string[] {
+  return [`expected: ${expected}`, `actual: ${actual}`, ...(reproduce ? [`reproduce: ${reproduce}`] : [])];
+}
+
+/** Returns a diagnosis as lines: its summary, then `label: text`. */
+export function listDiagnosisDetails({ summary, nodes, evidence, fix }: Diagnosis): readonly string[] {
+  const location = nodes.length > 0 ? [`node: ${nodes.join(', ')}`] : [];
+  return [summary, ...location, ...evidence.map((line) => `evidence: ${line}`), `fix: ${fix}`];
+}
+
+function buildOutput(lines: readonly string[]): readonly XmlElement[] {
+  return lines.length > 0 ? [createXmlElement('system-out', {}, lines.join('\n'))] : [];
+}
 
 function buildTestCase(lab: string, result: CheckResult, runs: readonly (Verdict | null)[]): XmlElement {
   const passed = runs.filter((v) => v === 'passed').length;
   const flaky = passed > 0 ? `flaky, passed in ${passed} of ${runs.length} runs: ` : '';
-  const details = `expected: ${result.expected}\nactual: ${result.actual}`;
+  const details = listResultDetails(result).join('\n');
   const outcome = {
     passed: [],
     failed: [createXmlElement('failure', { message: `${flaky}${result.actual}` }, details)],
     inconclusive: [createXmlElement('error', { message: `inconclusive: ${result.actual}` }, details)],
+    measured: [createXmlElement('skipped', { message: `measured: ${result.actual}` })],
+    blocked: [createXmlElement('skipped', { message: result.actual })],
     skipped: [createXmlElement('skipped', { message: result.actual })],
   }[result.verdict];
-  const evidence =
-    result.evidence.length > 0
-      ? [createXmlElement('system-out', {}, result.evidence.map((e) => `evidence: ${e}`).join('\n'))]
-      : [];
+  const output = [...(result.value ? [`value: ${result.value}`] : []), ...result.evidence.map((e) => `evidence: ${e}`)];
   const attributes = {
     classname: `${lab}.${result.step}`,
     name: `${result.id} ${result.subject}`,
     time: (result.ms / 1000).toFixed(3),
   };
-  return createXmlElement('testcase', attributes, [...outcome, ...evidence]);
+  return createXmlElement('testcase', attributes, [...outcome, ...buildOutput(output)]);
 }
 
-interface Totals {
-  readonly tests: number;
-  readonly failures: number;
-  readonly errors: number;
-  readonly skipped: number;
-  readonly seconds: number;
-}
-
-function getAbortReason(report: Report): string | undefined {
-  return report.interrupted ? 'interrupted before the end of the scenario' : report.error;
-}
-
-function computeTotals(report: Report): Totals {
-  const { counts } = report;
-  const abortCount = getAbortReason(report) === undefined ? 0 : 1;
+function computeTotals(reports: readonly Report[]): Readonly<Record<string, string | number>> {
+  const results = reports.flatMap((report) => report.results);
+  const counts = countResults(results);
+  const runErrors = reports.filter((report) => describeRunError(report) !== undefined).length;
   return {
-    tests: report.results.length + abortCount,
+    tests: results.length + runErrors,
     failures: counts.failed,
-    errors: counts.inconclusive + abortCount,
-    skipped: counts.skipped,
-    seconds: report.ms / 1000,
+    errors: counts.inconclusive + runErrors,
+    skipped: counts.skipped + counts.blocked + counts.measured,
+    time: (reports.reduce((sum, report) => sum + report.ms, 0) / 1000).toFixed(3),
   };
 }
 
-function toAttributes(totals: Totals): Readonly<Record<string, string | number>> {
-  const { seconds, ...counts } = totals;
-  return { ...counts, time: seconds.toFixed(3) };
+/** Lists every attempt of a run. Retried checks are skipped, so that CI tools agree with the exit code. */
+function listAttempts(report: Report): readonly Report[] {
+  const markRetried = (r: CheckResult): CheckResult =>
+    r.verdict === 'inconclusive' ? { ...r, verdict: 'skipped', actual: `inconclusive, retried: ${r.actual}` } : r;
+  const earlier = (report.attempts ?? []).map((attempt, i) => ({
+    ...attempt,
+    lab: `${report.lab} (attempt ${i + 1})`,
+    results: attempt.results.map(markRetried),
+  }));
+  return [...earlier, report];
 }
 
 /** Builds the suite for one run of a lab. */
 function buildTestSuite(report: Report, allRuns: readonly Report[]): XmlElement {
   const history = findRunHistory(allRuns);
   const verdicts = groupVerdictsByCheck(allRuns);
-  const reason = getAbortReason(report);
-  const abortCases =
-    reason === undefined
-      ? []
-      : [
-          createXmlElement('testcase', { classname: report.lab, name: 'the run' }, [
-            createXmlElement('error', { message: reason }),
-          ]),
-        ];
+  const message = describeRunError(report);
+  const runCase = { classname: report.lab, name: 'the run' };
   const properties = [
     ['engine', `${report.engine.version} (API ${report.engine.apiVersion})`],
     ...report.nodes.map((n) => [`kernel of ${n.name}`, `${n.kernel} ${n.kernelVersion}`]),
@@ -76,27 +79,22 @@ function buildTestSuite(report: Report, allRuns: readonly Report[]): XmlElement 
     ...(history ? [['flaky', String(history.flaky)]] : []),
   ].map(([name = '', value = '']) => createXmlElement('property', { name, value }));
   const name = report.run !== undefined ? `${report.lab} (run ${report.run})` : report.lab;
-  return createXmlElement('testsuite', { name, timestamp: report.started, ...toAttributes(computeTotals(report)) }, [
+  return createXmlElement('testsuite', { name, timestamp: report.started, ...computeTotals([report]) }, [
     createXmlElement('properties', {}, properties),
     ...report.results.map((r) => buildTestCase(report.lab, r, verdicts.get(getCheckKey(r))?.verdicts ?? [])),
-    ...abortCases,
+    ...(message === undefined ? [] : [createXmlElement('testcase', runCase, [createXmlElement('error', { message })])]),
+    ...buildOutput(report.diagnoses.map((d) => `diagnosis: ${listDiagnosisDetails(d).join('\n')}`)),
   ]);
 }
 
 /**
- * Formats reports as JUnit XML, with one suite per run and one case per check. Inconclusive checks are errors. A failed
- * check that passed in another run is labelled flaky.
+ * Formats reports as JUnit XML, with one suite per attempt and one case per check. Inconclusive checks are errors;
+ * blocked checks and measurements are skipped. A failed check that passed in another run is labelled flaky.
  */
 export function formatJunit(reports: readonly Report[]): string {
-  const suites = groupReportsByLab(reports).flatMap((runs) => runs.map((report) => buildTestSuite(report, runs)));
-  const runTotals = reports.map(computeTotals);
-  const sum = (getValue: (t: Totals) => number) => runTotals.reduce((total, t) => total + getValue(t), 0);
-  const totals: Totals = {
-    tests: sum((t) => t.tests),
-    failures: sum((t) => t.failures),
-    errors: sum((t) => t.errors),
-    skipped: sum((t) => t.skipped),
-    seconds: sum((t) => t.seconds),
-  };
-  return `<?xml version="1.0" encoding="UTF-8"?>\n${serializeXml(createXmlElement('testsuites', toAttributes(totals), suites))}`;
+  const suites = groupReportsByLab(reports).flatMap((runs) =>
+    runs.flatMap(listAttempts).map((report) => buildTestSuite(report, runs)),
+  );
+  const totals = computeTotals(reports.flatMap(listAttempts));
+  return `<?xml version="1.0" encoding="UTF-8"?>\n${serializeXml(createXmlElement('testsuites', totals, suites))}`;
 }

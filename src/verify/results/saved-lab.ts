@@ -12,7 +12,7 @@ export const SAVED_LAB_FILE = 'lab.json';
  */
 export function redactLab(lab: Lab): Lab {
   const withoutContent = (file: UserFile): UserFile => ({ ...file, base64: '' });
-  const { builds: _, from: __, ...rest } = lab;
+  const { builds: _, from: __, origin: ___, ...rest } = lab;
   const stripped: Lab = {
     ...rest,
     nodes: lab.nodes.map(({ setup, keepalived, ...node }) => ({

@@ -1,7 +1,6 @@
 import { getOldNames } from '../../core/deprecations.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { declareStepChecks } from './run-scenario.ts';
-import { getStepHandler } from './step-handlers.ts';
+import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
 
 /**
  * Returns the lab with only the steps that match a pattern, or undefined if none do. The pattern is tested against `LAB

@@ -1,13 +1,13 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Failure } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
-import { prepareOutputPath } from '../../core/util/safe-files.ts';
+import { ensureFolder, prepareOutputPath } from '../../core/util/safe-files.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { getRunVerdict } from '../results/history.ts';
 import type { Report } from '../results/report-types.ts';
-import { type TestOutcome, type TestRun, testUntilConclusive } from './test-lab.ts';
+import { type TestOutcome, type TestRun, testLab } from './test-lab.ts';
 
 export interface RepeatOptions {
   /** Number of runs; Infinity for no limit. */
@@ -32,7 +32,34 @@ export function isRepeated({ times, untilFailure }: RepeatOptions): boolean {
 
 /** Returns whether a check or the lab itself failed. An unsupported machine does not count as a failure. */
 export function hasRunFailed({ report, failure }: TestOutcome): boolean {
-  return report.counts.failed > 0 || (failure instanceof Failure && failure.kind === 'failed');
+  return getRunVerdict(report) === 'failed' || (failure instanceof Failure && failure.kind === 'failed');
+}
+
+/**
+ * Tests a lab, retrying up to `maxRetries` times if nothing failed but a stall made a check inconclusive. Retries run
+ * alone, since other labs may have caused the stall. Returns the last outcome; earlier reports move to `attempt-N`.
+ */
+export async function testUntilConclusive(
+  engine: Engine,
+  run: TestRun,
+  maxRetries: number,
+  emit: EventSink,
+  signal: AbortSignal,
+): Promise<TestOutcome> {
+  const folder = run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-'));
+  const attempts: Report[] = [];
+  for (;;) {
+    const outcome = await testLab(engine, { ...run, report: folder }, emit, signal, attempts);
+    const { attempts: _, ...report } = outcome.report;
+    const isRetryable = getRunVerdict(report) === 'inconclusive' && report.results.some((r) => r.stalled);
+    if (!isRetryable || outcome.failure || attempts.length >= maxRetries) return outcome;
+    attempts.push(report);
+    const attemptFolder = prepareOutputPath(join(folder, `attempt-${attempts.length}`));
+    ensureFolder(attemptFolder);
+    for (const name of outcome.files) renameSync(join(folder, name), join(attemptFolder, name));
+    emit({ type: 'retry', lab: run.lab.name });
+    await run.waitUntilAlone?.();
+  }
 }
 
 /**
@@ -62,19 +89,14 @@ export async function testRepeatedly(
       ...(options.times === Infinity ? {} : { total: options.times }),
     });
     const report = prepareOutputPath(join(folder, `run-${runNumber}`));
-    const previousReports: readonly Report[] = outcomes.map((t) => t.report);
-    const outcome = await testUntilConclusive(
-      engine,
-      { ...run, report, previousReports },
-      options.retries,
-      emit,
-      signal,
-    );
+    const nextRun: TestRun = { ...run, report, previousReports: outcomes.map((earlier) => earlier.report) };
+    const outcome = await testUntilConclusive(engine, nextRun, options.retries, emit, signal);
     outcomes.push(outcome);
     onRunEnd(outcome);
-    if (run.report === undefined && getRunVerdict(outcome.report) === 'passed')
+    if (run.report === undefined && getRunVerdict(outcome.report) === 'passed' && !outcome.report.attempts)
       rmSync(report, { recursive: true, force: true });
     if (outcome.failure !== undefined && !hasRunFailed(outcome)) break;
+    if (getRunVerdict(outcome.report) === 'untested') break;
     if (options.untilFailure && hasRunFailed(outcome)) break;
   }
   return outcomes;

@@ -1,71 +1,112 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult, EventSink } from '../../core/events.ts';
-import type { CheckExpectation } from '../../core/model/check-summary.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import type { Step } from '../../core/model/step.ts';
-import { waitForSoleMaster } from '../checks/adverts.ts';
-import type { Testbed } from '../checks/testbed.ts';
-import { StepContext } from './step-context.ts';
-import { getStepHandler } from './step-handlers.ts';
+import type { Action } from '../actions/action.ts';
+import { needsSnapshot, snapshotNodesAction } from '../actions/snapshot-nodes.ts';
+import { describeBlocker, evaluateStage, type Outcome, toCheckResult } from '../checks/verdict.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import type { RecordingEntry } from '../recording/entries.ts';
+import { declareStepChecks, type PlannedStage, planStep } from '../steps/plan.ts';
 
-/** Lists the checks that a step reports. The list and its order are the same in every run. */
-export function declareStepChecks(lab: Lab, step: Step): readonly CheckExpectation[] {
-  return getStepHandler(step).declareChecks(lab, step);
-}
+/** How often undecided checks are evaluated. This affects when a stage ends, but not what is measured. */
+const EVALUATION_INTERVAL_MS = 100;
 
 /**
  * Runs a scenario step by step. Appends to `results` as it goes, so that they survive an interrupt. With `bail`, stops
  * after the first step that has a failure.
  */
-export async function runScenario(
-  testbed: Testbed,
-  scenario: readonly Step[],
-  emit: EventSink,
-  { bootTimeoutMs, bail }: { readonly bootTimeoutMs: number; readonly bail: boolean },
-  results: CheckResult[],
-): Promise<void> {
-  // A contract waits for the election itself, but an expectation would run in the middle of it.
-  if (scenario[0]?.kind === 'check')
-    await Promise.all(testbed.lab.vrrp.map((vrrp) => waitForSoleMaster(testbed, vrrp)));
-  for (const [i, step] of scenario.entries()) {
-    const handler = getStepHandler(step);
-    const title = handler.title(testbed.lab, step);
-    emit({ type: 'step', lab: testbed.running.name, title });
-    const context = new StepContext(
-      testbed,
-      emit,
-      { title, slug: `${i + 1}-${step.kind}`, bootTimeoutMs, timed: handler.timed },
-      results,
-    );
-    testbed.beginStep(step.kind === 'contract');
-    await context.runDeclared(handler.declareChecks(testbed.lab, step), async () => {
-      if (handler.timed) await testbed.stalls.watch();
-      await handler.run(context, step);
-    });
-    // Undo changes even if the step ended early. A failed undo is retried once at the end of the test, then reported.
-    await testbed.changes.undoAll();
+export async function runScenario(testbed: Testbed, bail: boolean, results: CheckResult[]): Promise<void> {
+  const { lab, emit } = testbed;
+  for (const [index, step] of lab.scenario.entries()) {
+    const { title, repetitions, stages } = planStep(lab, step);
+    emit({ type: 'step', lab: lab.name, title });
+    for (let repetition = 0; repetition < repetitions; repetition++) {
+      await testbed.beginStep(index);
+      for (const stage of stages)
+        for (const result of await runStage(testbed, stage, title, results)) {
+          results.push(result);
+          emit({ type: 'check', lab: lab.name, result });
+        }
+      // A failed undo is tried once more at the end of the test, then reported.
+      await testbed.changes.undoAll();
+    }
     if (bail && results.some((r) => r.verdict === 'failed')) return;
   }
 }
 
+async function runStage(
+  testbed: Testbed,
+  { waitingFor, requires = [], actions = [], checks }: PlannedStage,
+  title: string,
+  prior: readonly CheckResult[],
+): Promise<readonly CheckResult[]> {
+  const { lab, emit, signal } = testbed;
+  const startUs = testbed.beginStage();
+  if (!describeBlocker(requires, prior)) {
+    if (waitingFor) emit({ type: 'wait', lab: lab.name, text: waitingFor });
+    for (const { id, subject, waitMs = 0 } of checks)
+      emit({ type: 'checking', lab: lab.name, id, subject, timeoutMs: waitMs });
+    for (const action of actions) await runAction(testbed, action);
+  }
+  if (checks.length === 0) return [];
+
+  await testbed.refresh({ afterAction: actions.length > 0 });
+  const waitStartUs = testbed.recording.nowUs;
+  const isUndecided = ({ verdict, final }: Outcome, i: number) =>
+    (verdict === 'failed' || verdict === 'inconclusive') &&
+    !final &&
+    testbed.recording.nowUs < waitStartUs + 1000 * (checks[i]?.waitMs ?? 0);
+  const repeated = actions.filter((action) => action.repeatMs !== undefined);
+  const intervalMs = Math.max(EVALUATION_INTERVAL_MS, ...repeated.map((action) => action.repeatMs ?? 0));
+  const evaluate = () => evaluateStage(checks, testbed.recording, prior, testbed.captureError);
+  let outcomes = evaluate();
+  while (!testbed.captureError && outcomes.some(isUndecided)) {
+    await delay(intervalMs, undefined, { signal });
+    for (const action of repeated) await runAction(testbed, action);
+    await testbed.refresh();
+    outcomes = evaluate();
+  }
+  if (outcomes.some(({ verdict, timing }) => verdict !== 'passed' && timing)) {
+    // Tolerances depend on the latest jitter.
+    await testbed.waitForStallReports();
+    outcomes = evaluate();
+  }
+
+  // Nothing is awaited between the last evaluation and the checkpoint, so a replay sees the same entries.
+  const checkpoint: RecordingEntry<'checkpoint'> = {
+    kind: 'checkpoint',
+    timeUs: testbed.recording.nowUs,
+    startUs,
+    checks: checks.map((check) => check.key),
+    ...(testbed.captureError ? { error: testbed.captureError } : {}),
+  };
+  testbed.record(checkpoint);
+  if (outcomes.some(({ verdict }) => verdict === 'failed') && needsSnapshot(testbed.recording))
+    await runAction(testbed, snapshotNodesAction);
+  return outcomes.map((outcome) => toCheckResult(outcome, title, checkpoint, testbed.recording.entries('stall')));
+}
+
+async function runAction(testbed: Testbed, { name, run }: Action): Promise<void> {
+  const startUs = await testbed.sync();
+  let outcome: { value?: unknown; error?: string };
+  try {
+    // Serializing now gives checks the value that they will get in a replay.
+    outcome = JSON.parse(JSON.stringify({ value: await run(testbed) }));
+  } catch (error) {
+    if (!(error instanceof ObservationError)) throw error;
+    outcome = { error: error.message };
+  }
+  testbed.record({ kind: 'action', timeUs: await testbed.sync(), name, startUs, ...outcome });
+}
+
 /** Reports every check of a scenario as skipped. */
-export function skipScenario(
-  lab: Lab,
-  scenario: readonly Step[],
-  emit: EventSink,
-  reason: string,
-): readonly CheckResult[] {
-  return scenario.flatMap((step) => {
-    const title = getStepHandler(step).title(lab, step);
+export function skipScenario(lab: Lab, emit: EventSink, reason: string): readonly CheckResult[] {
+  return lab.scenario.flatMap((step) => {
+    const { title } = planStep(lab, step);
     emit({ type: 'step', lab: lab.name, title });
-    return declareStepChecks(lab, step).map((expectation): CheckResult => {
-      const result: CheckResult = {
-        ...expectation,
-        step: title,
-        verdict: 'skipped',
-        actual: reason,
-        evidence: [],
-        ms: 0,
-      };
+    return declareStepChecks(lab, step).map((check) => {
+      const result: CheckResult = { ...check, step: title, verdict: 'skipped', actual: reason, evidence: [], ms: 0 };
       emit({ type: 'check', lab: lab.name, result });
       return result;
     });

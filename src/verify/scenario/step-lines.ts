@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { type LabSource, parseLabSource } from '../../config/source.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getStepHandler } from './step-handlers.ts';
+import { getStepHandler } from '../steps/plan.ts';
 
 /** Maps step titles to line numbers in the lab file. Empty if the file cannot be read. */
 export function findStepLines(file: string, lab: Lab): ReadonlyMap<string, number> {

@@ -31,10 +31,13 @@ import { EngineError } from '../../runtime/engine/engine-error.ts';
 import { retryWhileEngineDown } from '../../runtime/engine/retry.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { startPacketCapture } from '../../runtime/fabric/capture.ts';
-import { Testbed } from '../checks/testbed.ts';
+import { Testbed } from '../collect/testbed.ts';
+import { diagnoseRun } from '../diagnosis/diagnose-run.ts';
+import { RECORDING_FILE } from '../recording/entries.ts';
+import { loadSavedRun } from '../recording/saved-run.ts';
 import { Evidence, getPcapFileName, getReportModes } from '../results/evidence.ts';
 import { buildRunHistory } from '../results/history.ts';
-import { redactEvent, redactResult } from '../results/redact.ts';
+import { redactDiagnosis, redactEvent, redactResult } from '../results/redact.ts';
 import { formatJunit } from '../results/report.ts';
 import type { Report } from '../results/report-types.ts';
 import { redactLab, SAVED_LAB_FILE } from '../results/saved-lab.ts';
@@ -67,31 +70,9 @@ export interface TestRun {
 /** A report, and the error that ended the run early, if any. */
 export interface TestOutcome {
   readonly report: Report;
+  /** The names of the files written to the report folder. */
+  readonly files: readonly string[];
   readonly failure?: unknown;
-}
-
-/**
- * Tests a lab, retrying up to `maxRetries` times if nothing failed but a stall made a check inconclusive. Retries run
- * alone, since other labs may have caused the stall. Returns the last outcome.
- */
-export async function testUntilConclusive(
-  engine: Engine,
-  run: TestRun,
-  maxRetries: number,
-  emit: EventSink,
-  signal: AbortSignal,
-): Promise<TestOutcome> {
-  const earlierAttempts: string[] = [];
-  for (;;) {
-    const outcome = await testLab(engine, run, emit, signal, earlierAttempts);
-    const { counts, results } = outcome.report;
-    const stalled = results.filter((r) => r.stalled);
-    if (stalled.length === 0 || counts.failed > 0 || outcome.failure || earlierAttempts.length >= maxRetries)
-      return outcome;
-    earlierAttempts.push(stalled.map((r) => `${r.id} ${r.subject}: ${r.actual}`).join('; '));
-    emit({ type: 'retry', lab: run.lab.name });
-    await run.waitUntilAlone?.();
-  }
 }
 
 /** Maximum time between the removal of a lab's first node and the removal of its fabric. */
@@ -104,7 +85,7 @@ export async function testLab(
   run: TestRun,
   emit: EventSink,
   signal: AbortSignal,
-  earlierAttempts: readonly string[] = [],
+  earlierAttempts: readonly Report[] = [],
 ): Promise<TestOutcome> {
   const { lab, alreadyRunning } = run;
   const redactor = collectLabSecrets(lab);
@@ -124,6 +105,8 @@ export async function testLab(
     emit(redacted);
   };
   evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(lab)));
+  // Overwrite the files of an earlier run.
+  for (const file of [RECORDING_FILE, ...lab.segments.map((s) => getPcapFileName(s.name))]) evidence.write(file, '');
   const startMs = performance.now();
   const started = new Date().toISOString();
   const results: CheckResult[] = [];
@@ -156,17 +139,11 @@ export async function testLab(
       () => undefined,
     );
     const keepsRunning = createdFabricId === undefined || run.keep;
-    const signals = { signal, labRemoved: labRemoved.signal };
-    await runTest(
-      engine,
-      running,
-      { evidence, emit: record, ...signals },
-      { ...run, keepsRunning },
-      { results, leftoverChanges },
-    );
+    const session = { evidence, emit: record, signal, labRemoved: labRemoved.signal, results, leftoverChanges };
+    await runTest(engine, running, session, { ...run, keepsRunning });
   });
   if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === run.skipReason))
-    results.push(...skipScenario(lab, lab.scenario, record, (failure as Failure).message));
+    results.push(...skipScenario(lab, record, (failure as Failure).message));
   const interrupted = signal.aborted;
   let report: Report = {
     lab: lab.name,
@@ -180,7 +157,9 @@ export async function testLab(
     software: [],
     counts: countResults(results),
     results: results.map((result) => redactResult(result, redactor)),
-    retryReasons: [...earlierAttempts],
+    diagnoses: [],
+    retryReasons: earlierAttempts.map(describeStalledChecks),
+    ...(earlierAttempts.length > 0 ? { attempts: earlierAttempts } : {}),
     cleanupFailures: leftoverChanges,
   };
   await attempt(async () => {
@@ -203,6 +182,12 @@ export async function testLab(
   });
   releaseLock?.(); // after teardown, so that the next test does not get a lab that is being removed
   failure ??= evidence.writeError;
+  if (report.counts.failed > 0 && !interrupted)
+    await attempt(() => {
+      // Only the saved files have the packets of all steps.
+      const diagnoses = diagnoseRun(loadSavedRun(evidence.folder), report.results);
+      report = { ...report, diagnoses: diagnoses.map((diagnosis) => redactDiagnosis(diagnosis, redactor)) };
+    });
   if (leftoverChanges.length > 0) {
     record({ type: 'cleanup-failed', lab: lab.name, changes: leftoverChanges });
     failure = createUndoFailure(lab.name, leftoverChanges, failure);
@@ -226,7 +211,11 @@ export async function testLab(
   record({ type: 'note', text: `report: ${evidence.folder}` });
   evidence.close();
   failure ??= evidence.writeError;
-  return { report, ...(failure === undefined ? {} : { failure }) };
+  return { report, files: evidence.fileNames, ...(failure === undefined ? {} : { failure }) };
+}
+
+function describeStalledChecks({ results }: Report): string {
+  return results.flatMap((r) => (r.stalled ? `${r.id} ${r.subject}: ${r.actual}` : [])).join('; ');
 }
 
 /** Returns why a run ended early, for its report. */
@@ -241,6 +230,8 @@ function describeEarlyExit(failure: unknown): Pick<Report, 'error' | 'errorKind'
 interface TestSession {
   readonly evidence: Evidence;
   readonly emit: EventSink;
+  readonly results: CheckResult[];
+  readonly leftoverChanges: string[];
   readonly signal: AbortSignal;
   /** Aborted if the lab is taken down during the test. */
   readonly labRemoved: AbortSignal;
@@ -250,21 +241,20 @@ interface TestSession {
 async function runTest(
   engine: Engine,
   running: RunningLab,
-  { evidence, emit, signal, labRemoved }: TestSession,
+  { evidence, emit, signal, labRemoved, results, leftoverChanges }: TestSession,
   { lab, bootTimeoutMs, bail, keepsRunning, alreadyRunning }: TestRun & { readonly keepsRunning: boolean },
-  { results, leftoverChanges }: { readonly results: CheckResult[]; readonly leftoverChanges: string[] },
 ): Promise<void> {
   const combinedSignal = AbortSignal.any([signal, labRemoved]);
   setMaxListeners(0, combinedSignal); // every concurrent operation adds a listener
   const segments = running.lab.segments.map((s) => s.name);
-  for (const segment of segments) evidence.write(getPcapFileName(segment), ''); // overwrite any file from an earlier run
   const savePackets = createRedactingSink(evidence.appendPacket, evidence.redactor);
   const capture = await startPacketCapture(engine, running.fabric.id, segments, savePackets, {
     signal: combinedSignal,
     labRemoved,
   });
   const undoTimeoutMs = Math.max(UNDO_TIMEOUT_MS, bootTimeoutMs);
-  const testbed = new Testbed(engine, running, { capture, evidence }, combinedSignal, { labRemoved, undoTimeoutMs });
+  const options = { capture, evidence, emit, bootTimeoutMs, labRemoved, undoTimeoutMs };
+  const testbed = new Testbed(engine, { ...running, lab }, combinedSignal, options);
   try {
     const activeChanges = alreadyRunning ? await readJournal(testbed) : [];
     if (activeChanges.length > 0)
@@ -272,9 +262,8 @@ async function runTest(
         type: 'note',
         text: `testing ${running.name} with active faults or changes (${activeChanges.map(describeJournalEntry).join(', ')}); run \`lab heal ${running.name}\` to undo them`,
       });
-    await runScenario(testbed, lab.scenario, emit, { bootTimeoutMs, bail }, results);
+    await runScenario(testbed, bail, results);
   } finally {
-    testbed.stalls.close();
     const { activeDescriptions } = testbed.changes;
     if (keepsRunning && activeDescriptions.length > 0) {
       const text = `changes to be undone: ${activeDescriptions.join(', ')} (up to ${formatMs(ABORT_GRACE_MS + undoTimeoutMs)})`;
@@ -283,6 +272,7 @@ async function runTest(
     }
     await testbed.release();
     const droppedPackets = await capture.close(labRemoved);
+    testbed.recordEnd();
     if (droppedPackets > 0)
       emit({
         type: 'note',

@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getLabDrivers } from '../../../src/nodes/drivers/index.ts';
-import { declareStepChecks } from '../../../src/verify/scenario/run-scenario.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { runLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
@@ -48,9 +48,9 @@ describe('lab test --all', () => {
     const file = readLab(`labs/${name}/lab.yaml`);
     // Labs are skipped if their driver's program is not available.
     const skipReason = file.ok ? findLabSkipReason(file.value) : undefined;
-    const expectedVerdict = skipReason === undefined ? 'passed' : 'skipped';
+    const expectedVerdicts = skipReason === undefined ? ['passed', 'measured'] : ['skipped'];
     const unexpected = report?.results
-      .filter((r) => r.verdict !== expectedVerdict)
+      .filter((r) => !expectedVerdicts.includes(r.verdict))
       .map((r) => `${r.id} ${r.subject}: ${r.actual}`);
     expect([report?.error?.includes(skipReason ?? '-') ?? false, unexpected], outcome.stderr).toEqual([
       skipReason !== undefined,
@@ -81,7 +81,9 @@ describe('lab test --all', () => {
       return file.ok && findLabSkipReason(file.value) !== undefined;
     });
     expect(outcome.code).toBe(anySkipped ? 3 : 0);
-    expect(readFileSync(join(folder, 'junit.xml'), 'utf8').match(/<testsuite /g)).toHaveLength(labs.length);
+    expect(readFileSync(join(folder, 'junit.xml'), 'utf8').match(/<testsuite name="[\w-]+"/g)).toHaveLength(
+      labs.length,
+    );
     expect(statSync(join(folder, 'report.html')).size).toBeLessThan(5_000_000);
   });
 });

@@ -5,7 +5,8 @@ import { runLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
 const PREFIX = 'smoke-';
-/** fnat-ospf waits about 90 s for OSPF timers. */
+/** The contracts and one failover. labs.test.ts runs every step. */
+const STEPS = 'forwards traffic|translates|is killed';
 const LAB_TIMEOUT_MS = 300_000;
 const folder = setUpLabSuite('smoke', (lab) => lab.startsWith(PREFIX));
 
@@ -24,6 +25,8 @@ it.concurrent.each([
     lab,
     '--name',
     PREFIX + lab,
+    '--grep',
+    STEPS,
     '--json',
     '--report',
     join(folder, lab),

@@ -41,10 +41,10 @@ describe.skipIf(skipReason !== undefined)(`kernel LVS labs run with DPVS (${skip
   it.each(DPVS_LABS)('%s passes', (name) => {
     const report = reports.find((r) => r.lab === name);
     const failures = report?.results
-      .filter((r) => r.verdict !== 'passed')
+      .filter((r) => r.verdict !== 'passed' && r.verdict !== 'measured')
       .map((r) => `${r.id} ${r.subject}: ${r.actual}`);
     expect([report?.error, failures], stderr).toEqual([undefined, []]);
-    expect(report?.results.length).toBeGreaterThan(0);
+    expect(report?.results.map((r) => r.verdict)).toContain('passed');
   });
 });
 
@@ -59,6 +59,6 @@ describe('a DPVS lab without a DPVS build', () => {
     expect([code, stderr]).toEqual([3, expect.stringContaining(reason)]);
     const { results, counts } = JSON.parse(stdout) as { results: { verdict: string }[]; counts: object };
     expect(results.every((r) => r.verdict === 'skipped')).toBe(true);
-    expect(counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, skipped: results.length });
+    expect(counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, blocked: 0, measured: 0, skipped: results.length });
   });
 });

@@ -4,7 +4,12 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { drivers } from '../../../src/nodes/drivers/index.ts';
 import { readFnatLabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { dockerExec, setUpLabSuite } from '../../support/docker.ts';
-import type { ReportedCheck } from '../../support/negative.ts';
+import {
+  type ExpectedFailure,
+  expectFailure,
+  type ReportedCheck,
+  runAndCollectChecks,
+} from '../../support/negative.ts';
 
 /** Set if no DPVS build is available. */
 const skipReason = drivers.dpvs.checkBuild();
@@ -18,18 +23,16 @@ interface Report {
 }
 
 /** Commands that break and repair a running DPVS director, and the check that must detect the problem. */
-interface DpvsNegativeTest {
-  readonly broken: string;
+interface DpvsNegativeTest extends ExpectedFailure {
   readonly breakCommand: string;
   readonly repairCommand: string;
-  readonly caughtBy: string;
-  readonly actual: RegExp;
 }
 
 const SERVICE = '-t 10.0.0.100:80';
 const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
   {
     broken: 'the VIP is missing on the WAN port',
+    diagnosis: { setting: /dpdk0 is missing 10\.0\.0\.100/ },
     breakCommand: 'dpip addr del 10.0.0.100/32 dev dpdk0',
     repairCommand: 'dpip addr add 10.0.0.100/32 dev dpdk0',
     caughtBy: 'vip.arp',
@@ -37,6 +40,7 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
   },
   {
     broken: 'the VIP is on the LAN port',
+    diagnosis: { setting: /dpdk0 is missing 10\.0\.0\.100/ },
     breakCommand: 'dpip addr del 10.0.0.100/32 dev dpdk0 && dpip addr add 10.0.0.100/32 dev dpdk1',
     repairCommand: 'dpip addr del 10.0.0.100/32 dev dpdk1 && dpip addr add 10.0.0.100/32 dev dpdk0',
     caughtBy: 'nodes.config',
@@ -44,13 +48,16 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
   },
   {
     broken: 'the service has no LIP',
+    diagnosis: { setting: /are none, not 192\.168\.100\.200/ },
     breakCommand: `ipvsadm --del-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
     repairCommand: `ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
     caughtBy: 'fnat.lip',
     actual: /192\.168\.100\.200: no reply/,
+    alsoFails: ['nodes.config'],
   },
   {
     broken: 'the LIP is on the wrong port',
+    diagnosis: { setting: /LIP 192\.168\.100\.200 is on dpdk0/ },
     breakCommand: `ipvsadm --del-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1 && ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk0`,
     repairCommand: `ipvsadm --del-laddr -z 192.168.100.200 ${SERVICE} -F dpdk0 && ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
     caughtBy: 'fnat.lip',
@@ -58,20 +65,24 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
   },
   {
     broken: 'the service also has the LIP of another service',
+    diagnosis: { setting: /192\.168\.100\.201/ },
     breakCommand: `ipvsadm --add-laddr -z 192.168.100.201 ${SERVICE} -F dpdk1`,
-    repairCommand: `ipvsadm --del-laddr -z 192.168.100.201 ${SERVICE} -F dpdk1`,
+    // --del-laddr also removes the address from the port, although the other service still uses it.
+    repairCommand: `ipvsadm --del-laddr -z 192.168.100.201 ${SERVICE} -F dpdk1 && dpip addr add 192.168.100.201/32 dev dpdk1 sapool`,
     caughtBy: 'fnat.source',
     actual: /192\.168\.100\.201 to 192\.168\.100/,
   },
   {
     broken: 'DPVS has no route to the real servers',
+    diagnosis: { setting: /no route/ },
     breakCommand: 'dpip route del 192.168.100.0/24 dev dpdk1',
     repairCommand: 'dpip route add 192.168.100.0/24 dev dpdk1',
     caughtBy: 'service.responds',
-    actual: /0 succeeded/,
+    actual: /^0 of 3 requests succeeded/,
   },
   {
     broken: 'a real server is added without its port',
+    diagnosis: { setting: /192\.168\.100\.2\b/ },
     breakCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2 -b -w 1`,
     repairCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:0 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
     caughtBy: 'table.servers',
@@ -79,6 +90,7 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
   },
   {
     broken: 'a real server is missing',
+    diagnosis: { setting: /192\.168\.100\.2\b/ },
     breakCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80`,
     repairCommand: `ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
     caughtBy: 'table.servers',
@@ -86,6 +98,7 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
   },
   {
     broken: 'a real server has the wrong weight',
+    diagnosis: { setting: /weight/ },
     breakCommand: `ipvsadm -e ${SERVICE} -r 192.168.100.2:80 -b -w 5`,
     repairCommand: `ipvsadm -e ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
     caughtBy: 'table.weight',
@@ -93,6 +106,7 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
   },
   {
     broken: 'a real server uses NAT forwarding',
+    diagnosis: { setting: /lb_kind/ },
     breakCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -m -w 1`,
     repairCommand: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
     caughtBy: 'table.forward',
@@ -100,6 +114,7 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
   },
   {
     broken: 'the service uses the wrong scheduler',
+    diagnosis: { setting: /lb_algo|scheduler/ },
     breakCommand: `ipvsadm -E ${SERVICE} -s wlc`,
     repairCommand: `ipvsadm -E ${SERVICE} -s rr`,
     caughtBy: 'table.scheduler',
@@ -107,6 +122,7 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
   },
   {
     broken: 'the service is persistent',
+    diagnosis: { setting: /persistence_timeout/ },
     breakCommand: `ipvsadm -E ${SERVICE} -s rr -p 30`,
     repairCommand: `ipvsadm -D ${SERVICE} && ipvsadm -A ${SERVICE} -s rr && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1 && ipvsadm -a ${SERVICE} -r 192.168.100.3:80 -b -w 1 && ipvsadm --add-laddr -z 192.168.100.200 ${SERVICE} -F dpdk1`,
     caughtBy: 'table.persistence',
@@ -114,6 +130,7 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
   },
   {
     broken: 'the director has an extra service',
+    diagnosis: { setting: /[ :]81\b/ },
     breakCommand: 'ipvsadm -A -t 10.0.0.100:81 -s rr',
     repairCommand: 'ipvsadm -D -t 10.0.0.100:81',
     caughtBy: 'table.services',
@@ -121,13 +138,15 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
   },
   {
     broken: 'the client is on the deny list',
+    diagnosis: { setting: /deny list/ },
     breakCommand: `ipvsadm -U ${SERVICE} -k 10.0.0.48`,
     repairCommand: `ipvsadm -V ${SERVICE} -k 10.0.0.48`,
     caughtBy: 'service.responds',
-    actual: /0 succeeded/,
+    actual: /^0 of 3 requests succeeded/,
   },
   {
     broken: 'DPVS also has the address of a real server',
+    diagnosis: { setting: /dpdk1 has 192\.168\.100\.2\b/ },
     breakCommand: 'dpip addr add 192.168.100.2/32 dev dpdk1',
     repairCommand: 'dpip addr del 192.168.100.2/32 dev dpdk1',
     caughtBy: 'nodes.config',
@@ -135,6 +154,7 @@ const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
   },
   {
     broken: 'the kernel also responds on the VIP',
+    diagnosis: { setting: /10\.0\.0\.100.*eth0/ },
     breakCommand: 'ip addr add 10.0.0.100/16 dev eth0 && ip link set eth0 arp on',
     repairCommand: 'ip link set eth0 arp off && ip addr del 10.0.0.100/16 dev eth0',
     caughtBy: 'traffic.errors',
@@ -151,13 +171,11 @@ describe.skipIf(skipReason !== undefined)('a broken DPVS director', () => {
     await runLabOk(['down', NAME]);
   });
 
-  it.each(NEGATIVE_TESTS)('$caughtBy fails when $broken', async ({ breakCommand, repairCommand, caughtBy, actual }) => {
-    await runLabOk(['exec', NAME, 'lb', '--', 'sh', '-ec', breakCommand]);
-    const { stdout } = await runLab(['test', NAME, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
-    await runLabOk(['exec', NAME, 'lb', '--', 'sh', '-ec', repairCommand]);
-    const { results } = JSON.parse(stdout) as Report;
-    const failedCheck = results.find((r) => r.id === caughtBy && r.verdict === 'failed');
-    expect(failedCheck?.actual ?? '', stdout).toMatch(actual);
+  it.each(NEGATIVE_TESTS)('$caughtBy fails when $broken', async (testCase) => {
+    await runLabOk(['exec', NAME, 'lb', '--', 'sh', '-ec', testCase.breakCommand]);
+    const outcome = await runAndCollectChecks(NAME, mkdtempSync(join(folder, 'c-')));
+    await runLabOk(['exec', NAME, 'lb', '--', 'sh', '-ec', testCase.repairCommand]);
+    expectFailure(outcome, { ...testCase, node: 'lb' }, `dpvs-${NEGATIVE_TESTS.indexOf(testCase)}`);
   });
 
   it('large responses time out when offloads are enabled on the real servers and the director link', async () => {

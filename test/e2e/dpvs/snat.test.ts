@@ -5,7 +5,7 @@ import { parse, stringify } from 'yaml';
 import { drivers } from '../../../src/nodes/drivers/index.ts';
 import { type LabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
-import type { ReportedCheck } from '../../support/negative.ts';
+import { keepReport, type ReportedCheck } from '../../support/negative.ts';
 
 /** Set if no DPVS build is available. */
 const skipReason = drivers.dpvs.checkBuild();
@@ -87,7 +87,9 @@ describe.skipIf(skipReason !== undefined)(`SNAT configured by keepalived (${skip
 
   it.each(NEGATIVE_TESTS)('$caughtBy fails when $broken', async ({ breakCommand, repairCommand, caughtBy, actual }) => {
     await runLabOk(['exec', BROKEN_LAB, 'lb', '--', 'sh', '-ec', breakCommand]);
-    const { stdout } = await runLab(['test', BROKEN_LAB, '--json', '--report', createReportFolder()]);
+    const report = createReportFolder();
+    const { stdout } = await runLab(['test', BROKEN_LAB, '--json', '--report', report]);
+    keepReport(report, `dpvs-snat-${NEGATIVE_TESTS.findIndex((test) => test.breakCommand === breakCommand)}`);
     await runLabOk(['exec', BROKEN_LAB, 'lb', '--', 'sh', '-ec', repairCommand]);
     const { results } = JSON.parse(stdout) as Report;
     expect(results.find((r) => r.id === caughtBy && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(actual);

@@ -35,7 +35,8 @@ it('a task tests its lab and prints output that merges into a report', async () 
   expect([...new Set(labs)]).toEqual(['dr-one-arm']);
   const fullCaptureBytes = readFileSync(join(captures, 'dr-one-arm', 'lan.pcap')).length;
   const reportCaptureBytes = readFileSync(join(out, 'dr-one-arm', 'lan.pcap')).length;
-  expect([fullCaptureBytes > reportCaptureBytes, reportCaptureBytes > 24]).toEqual([true, true]);
+  expect(reportCaptureBytes).toBe(fullCaptureBytes);
+  await runLabOk(['report', 'replay', join(out, 'dr-one-arm')]);
   expect(existsSync(join(out, 'dr-one-arm', 'log-lb.txt'))).toBe(true);
 });
 

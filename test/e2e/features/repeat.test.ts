@@ -29,13 +29,15 @@ async function listFaultChecks(precedingSteps: readonly unknown[]): Promise<read
 }
 
 it('a fault runs the same checks whichever director was master before, even with nopreempt', async () => {
-  const checksFromLb1 = await listFaultChecks([{ check: { master: 'lb1', instance: 'QUICK', for: '1s' } }]);
+  // Both scenarios pause the probe, because that decides which other services the fault step checks.
+  const lb1IsMaster = { check: { master: 'lb1', instance: 'QUICK', for: '1s' }, probe: false };
+  const checksFromLb1 = await listFaultChecks([lb1IsMaster]);
   // Restarting keepalived on lb1 moves the STAYS instance to lb2, where it remains.
   const checksFromLb2 = await listFaultChecks([
-    { check: { master: 'lb1', instance: 'QUICK', for: '1s' } },
-    { run: { on: 'lb1', command: 'svc stop keepalived' } },
+    lb1IsMaster,
+    { run: { on: 'lb1', command: 'svc stop keepalived' }, probe: false },
     { check: { master: 'lb2', instance: 'STAYS' } },
-    { run: { on: 'lb1', command: 'svc start keepalived' } },
+    { run: { on: 'lb1', command: 'svc start keepalived' }, probe: false },
     { check: { master: 'lb1', instance: 'QUICK' } },
     { check: { master: 'lb2', instance: 'STAYS', for: '1s' } },
   ]);
@@ -78,6 +80,7 @@ it('reports a lab that passes and then fails as flaky, and stops there with --un
     expect(commands).toEqual([
       `::stop-commands::${token}`,
       `::${token}::`,
+      expect.stringContaining(`title=${FLAKY} diagnosis::`),
       expect.stringMatching(new RegExp(`^::error file=${FLAKY}/lab\\.yaml,line=\\d+,title=${FLAKY}%3A run client::`)),
       `::stop-commands::${token}`,
       `::${token}::`,

@@ -152,7 +152,7 @@ describe('node utilities under sanitizers', () => {
     ['toa rs1 0', 'PORT: expected an integer from 1 to 65535, not "0"'],
     [`toa ${'n'.repeat(600)} 80`, 'NAME: expected at most 255 characters'],
     ['heartbeat 50 100 -1', 'BEAT_MS: expected an integer from 1 to'],
-    ['table 0 1000', 'INTERVAL_MS: expected an integer from 1 to'],
+    ['monitor 0 1000 ipvs', 'INTERVAL_MS: expected an integer from 1 to'],
     ['tcp-reset 80 65536', 'PORT: expected an integer from 1 to 65535, not "65536"'],
     ['nodectl signal id 65', 'NUMBER: expected an integer from 1 to 64, not "65"'],
     ['nodectl mark 99999999999 lan', 'NUMBER: expected an integer from 0 to 4294967295'],

@@ -3,7 +3,7 @@ import { existsSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
-import { declareStepChecks } from '../../../src/verify/scenario/run-scenario.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { readFnatLabFile, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
 import { docker, dockerExec, listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 
@@ -48,7 +48,14 @@ describe('lab test fnat-keepalived', () => {
     expect(stdout).toContain(`slice: ${checkCount} passed, 0 failed`);
     expect(await listLabContainerNames('slice')).toEqual([]);
     const results = readReport(report);
-    expect(results.counts).toEqual({ passed: checkCount, failed: 0, inconclusive: 0, skipped: 0 });
+    expect(results.counts).toEqual({
+      passed: checkCount,
+      failed: 0,
+      inconclusive: 0,
+      blocked: 0,
+      measured: 0,
+      skipped: 0,
+    });
     expect(results.nodes.find((n) => n.name === 'lb1')?.kernelVersion).toMatch(/^\d+\.\d+/);
     expect(results.results.find((r) => r.id === 'failover.outage')?.metrics?.['outageMs']).toBeGreaterThan(2000);
     for (const name of new Set(results.results.flatMap((r) => r.evidence).map((e) => e.split(' ')[0] as string)))
@@ -61,7 +68,7 @@ describe('lab test fnat-keepalived', () => {
       'lan.pcap',
       'log-lb1.txt',
       'log-rs1.txt',
-      'table-lb1.json',
+      'recording.ndjson',
     ])
       expect(statSync(join(report, name)).size).toBeGreaterThan(100);
     expect(readFileSync(join(report, 'log-lb2.txt'), 'utf8')).toContain('Entering MASTER STATE');

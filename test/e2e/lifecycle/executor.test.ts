@@ -15,7 +15,7 @@ import {
   TRACE_COMMANDS_ENV,
   writeLab,
 } from '../../support/cli.ts';
-import { docker, setUpLabSuite } from '../../support/docker.ts';
+import { docker, dockerExec, setUpLabSuite } from '../../support/docker.ts';
 
 const folder = setUpLabSuite('executor', (lab) => ['executor', 'stalled'].includes(lab));
 beforeAll(async () => {
@@ -199,32 +199,42 @@ describe('commands that share an exec lane', () => {
 
 describe('lab test --retries', () => {
   it('retries a lab after a stall but not after a failed check', async () => {
-    // With a zero timeout, a stall can explain the failure.
-    const command = 'sleep 2; false';
-    const scenario = [{ check: { run: { on: 'client', command, within: '0s' } } }];
-    const path = writeLab(folder, { ...readFnatLabFile(), lab: 'stalled', scenario });
+    // The command succeeds once, but too late because of the stall. In the second attempt it fails.
+    const command = 'mkdir /tmp/once && sleep 1';
+    const scenario = [{ check: { run: { on: 'client', command, within: '3s' } } }];
+    const nodes = { client: { kind: 'client', lan: '10.0.0.1' } };
+    const path = writeLab(folder, { lab: 'stalled', segments: { lan: '10.0.0.0/24' }, nodes, scenario } as never);
+    await runLabOk(['up', path]);
     const report = join(folder, 'stalled-report');
     const { child, done } = spawnLab(['test', path, '--retries', '5', '--report', report], { env: TRACE_COMMANDS_ENV });
     let pause: Promise<void> | undefined;
     onContainerCommand(child, (startedCommand) => {
       if (startedCommand.includes(command))
         pause ??= (async () => {
-          const node = docker.getContainer('lvslab.stalled.rs2');
+          const node = docker.getContainer('lvslab.stalled.client');
+          await expect
+            .poll(async () => (await dockerExec('lvslab.stalled.client', ['test', '-d', '/tmp/once'])).code, {
+              timeout: 10_000,
+            })
+            .toBe(0);
           await node.pause();
-          await delay(700); // the duration of the stall
+          await delay(4000); // the duration of the stall
           await node.unpause();
         })();
     });
     const { code, stdout } = await done;
     await pause;
+    await runLabOk(['down', 'stalled']);
     expect(stdout).toMatch(
-      /\?\?\?\? run client [\s\S]*rs2 was stalled[\s\S]*inconclusive: a node was stalled; retrying[\s\S]*FAIL run client/,
+      /\?\?\?\? run client[\s\S]*client stalled[\s\S]*inconclusive: a node was stalled; retrying[\s\S]*FAIL run client/,
     );
     const { retryReasons, counts } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as {
       retryReasons: string[];
       counts: object;
     };
-    expect(retryReasons[0]).toContain('rs2 was stalled');
-    expect([code, counts]).toEqual([1, { passed: 0, failed: 1, inconclusive: 0, skipped: 0 }]);
+    expect(retryReasons[0]).toContain('client stalled');
+    expect(readFileSync(join(report, 'junit.xml'), 'utf8')).toContain('stalled (attempt 1)');
+    expect((await runLab(['report', 'replay', join(report, 'attempt-1')])).stdout).toContain('client stalled');
+    expect([code, counts]).toEqual([1, { passed: 0, failed: 1, inconclusive: 0, blocked: 0, measured: 0, skipped: 0 }]);
   });
 });

@@ -6,7 +6,6 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { BASE_TAG } from '../../../src/nodes/images/images.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { docker } from '../../support/docker.ts';
-import { RECORDINGS_FOLDER } from '../../support/recorded.ts';
 
 const TAG = 'lvslab-test/shellcheck';
 /** The Debian mirror may be out of date. See images/node/Dockerfile. */
@@ -23,7 +22,7 @@ function findShellScripts(folders: readonly string[]): readonly string[] {
 
 const projectScripts = findShellScripts(['images', 'test/e2e', 'test/fuzz', 'scripts', 'bench']);
 /** Lab setup scripts have no shebang and are run by bash. */
-const labScripts = findShellScripts(['labs', RECORDINGS_FOLDER]);
+const labScripts = findShellScripts(['labs']);
 
 const engine = createDockerEngine();
 let container: string;

@@ -40,7 +40,7 @@ async function listRunningCommands(name: string): Promise<readonly string[]> {
   }
 }
 
-/** Runs the CLI and signals it once it has started container commands that match all the patterns, in order. */
+/** Runs the CLI and signals it once its container commands or its output have matched all the patterns, in order. */
 async function interrupt(
   args: readonly string[],
   signal: NodeJS.Signals,
@@ -48,11 +48,13 @@ async function interrupt(
 ): Promise<CliResult> {
   const { child, done } = spawnLab(args, { env: TRACE_COMMANDS_ENV });
   const remaining = [...patterns];
-  onContainerCommand(child, (command) => {
-    if (!remaining[0]?.test(command)) return;
+  const advance = (text: string) => {
+    if (!remaining[0]?.test(text)) return;
     remaining.shift();
     if (remaining.length === 0) child.kill(signal);
-  });
+  };
+  onContainerCommand(child, advance);
+  child.stdout?.on('data', (chunk: Buffer) => remaining[0] === FAULT_LINE && advance(chunk.toString()));
   const outcome = await done;
   expect(remaining).toEqual([]);
   return outcome;
@@ -78,7 +80,9 @@ async function expectCleanAfterInterrupt(
 function matchChange(fragment: string): RegExp {
   return new RegExp(`LAB_CHANGE=1.*${fragment}`);
 }
-const REQUEST_COMMAND = / request /;
+const REQUEST_COMMAND = /curl-batch\.sh | request /;
+/** Printed once a fault is active. From then on the CLI only reads streams, so it may start no further command. */
+const FAULT_LINE = /^ {2}fault /m;
 
 /** Reads a catalogue lab file as a plain object. */
 function readCatalogueLabFile(name: string): LabFile {
@@ -109,15 +113,15 @@ const STEPS: readonly (readonly [LabFile, readonly (readonly RegExp[])[]])[] = [
   [withService('undo-check', {}, [{ check: { responds: 'web', within: '30s' } }]), [[REQUEST_COMMAND]]],
   [
     withService('undo-cut', {}, [{ cut: { service: 'web', node: 'client', links: ['lan'], expect: 'unreachable' } }]),
-    [[matchChange('link set')], [matchChange('link set'), REQUEST_COMMAND]],
+    [[matchChange('link set')], [FAULT_LINE]],
   ],
   [
     { ...readFnatLabFile(), lab: 'undo-health', scenario: [{ health: { service: 'web', stop: 'rs1' } }] },
-    [[matchChange('svc stop')], [matchChange('svc stop'), /ipvsadm -Ln/]],
+    [[matchChange('svc stop')], [FAULT_LINE]],
   ],
   [
     withService('undo-fault', {}, [{ fault: { inject: 'kill:lb1', service: 'web' } }]),
-    [[matchChange('kill -s TERM 1')], [matchChange('kill -s TERM 1'), /ip -json|ipvsadm -Ln|date/]],
+    [[matchChange('kill -s TERM 1')], [FAULT_LINE]],
   ],
 ];
 
@@ -189,7 +193,7 @@ describe('a fault', () => {
 
 describe('a failure while writing the report', () => {
   const NAME = 'undo-report';
-  const scenario = [{ check: { responds: 'web', within: '30s' } }];
+  const scenario = [{ check: { responds: 'web', within: '30s' }, probe: false }];
 
   it('still removes the lab if the report folder disappears', async () => {
     const path = writeLab(folder, { ...readFnatLabFile(), lab: NAME, scenario });
@@ -234,6 +238,6 @@ describe('a failure while writing the report', () => {
     expect(String(failure)).toContain('no logs');
     expect(await listLabContainerNames(NAME)).toEqual([]);
     const { counts } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as { counts: object };
-    expect(counts).toEqual({ passed: 1, failed: 0, inconclusive: 0, skipped: 0 });
+    expect(counts).toEqual({ passed: 1, failed: 0, inconclusive: 0, blocked: 0, measured: 0, skipped: 0 });
   });
 });

@@ -10,6 +10,7 @@ const EGRESS =
 const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   {
     broken: 'lb1 is missing its LIP',
+    diagnosis: { setting: /missing.*192\.168\.100\.200/ },
     caughtBy: 'fnat.lip',
     actual: /192\.168\.100\.200: no reply/,
     node: 'lb1',
@@ -17,6 +18,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'lb1 translates to a LIP outside the LAN',
+    diagnosis: { setting: /tc filter.*10\.9\.9\.9/ },
     caughtBy: 'fnat.source',
     actual: /10\.9\.9\.9 to [\d.]+ from lb1/,
     node: 'lb1',
@@ -24,6 +26,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'lb1 does not translate the source',
+    diagnosis: { setting: /tc filter.*missing/ },
     caughtBy: 'fnat.source',
     actual: /192\.168\.100\.146 to [\d.]+ from lb1/,
     node: 'lb1',
@@ -31,6 +34,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'real servers respond directly to the client',
+    diagnosis: { setting: /tc filter.*missing/ },
     caughtBy: 'fnat.reply',
     actual: /192\.168\.100\.[23]:80 from rs[12]/,
     node: 'lb1',
@@ -38,6 +42,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'replies from rs1 bypass the director',
+    diagnosis: { setting: /route/ },
     caughtBy: 'fnat.return',
     actual: /to 192\.168\.100\.200 via client/,
     node: 'rs1',
@@ -45,6 +50,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'rs1 drops its replies',
+    diagnosis: { setting: /blackhole 192\.168\.100\.200/ },
     caughtBy: 'service.responds',
     actual: /no response/,
     node: 'rs1',
@@ -52,6 +58,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'lb1 has the wrong weight for rs1',
+    diagnosis: { setting: /weight/ },
     caughtBy: 'table.weight',
     actual: /lb1: 192\.168\.100\.2:80 50/,
     node: 'lb1',
@@ -59,6 +66,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'lb2 uses the wrong scheduler',
+    diagnosis: { setting: /lb_algo|scheduler/ },
     caughtBy: 'table.scheduler',
     actual: /lb2: wlc/,
     node: 'lb2',
@@ -66,6 +74,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'rs2 is missing from the table on lb1',
+    diagnosis: { setting: /real.server 192\.168\.100\.3/ },
     caughtBy: 'table.servers',
     actual: /lb1: 192\.168\.100\.2:80;/,
     node: 'lb1',
@@ -73,6 +82,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'lb1 uses DR forwarding',
+    diagnosis: { setting: /lb_kind/ },
     caughtBy: 'table.forward',
     actual: /lb1: .*Route/,
     node: 'lb1',
@@ -80,6 +90,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'lb1 pins a client to one server',
+    diagnosis: { setting: /persistence_timeout/ },
     caughtBy: 'scheduler.rr',
     actual: /19 out of order/,
     node: 'lb1',
@@ -87,13 +98,15 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'lb1 health-checks the wrong port',
-    caughtBy: 'health.check',
-    actual: /lb1 \(192\.168\.100\.11\) to 192\.168\.100\.2:81/,
+    diagnosis: { setting: /port 81\b/ },
+    caughtBy: 'health.result',
+    actual: /lb1: TCP_CHECK of rs\d \(192\.168\.100\.\d:81\) fails/,
     node: 'lb1',
     conf: [/connect_port 80/g, 'connect_port 81'],
   },
   {
     broken: 'health checks from lb1 are translated to the LIP',
+    diagnosis: { setting: /tc filter.*prio 1/ },
     caughtBy: 'health.check',
     actual: /^(?!.*lb1 \(192\.168\.100\.11\))/,
     node: 'lb1',
@@ -101,13 +114,15 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'rs1 does not respond to health checks from lb1',
-    caughtBy: 'health.check',
-    actual: /rs1 did not respond to lb1/,
+    diagnosis: { setting: /blackhole 192\.168\.100\.11/ },
+    caughtBy: 'health.result',
+    actual: /^lb1: TCP_CHECK of rs1 \(192\.168\.100\.2:80\) fails$/,
     node: 'rs1',
     setup: 'ip route add blackhole 192.168.100.11/32',
   },
   {
     broken: 'both directors reply to ARP for the VIP',
+    diagnosis: { setting: /192\.168\.100\.254.* lo\b/ },
     caughtBy: 'vip.arp',
     actual: /lb1 and lb2 replied|lb2 and lb1 replied/,
     node: 'lb2',
@@ -115,6 +130,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'the directors have different VRRP IDs',
+    diagnosis: { setting: /virtual_router_id/ },
     caughtBy: 'vrrp.id',
     actual: /lb2 uses ID 124/,
     node: 'lb2',
@@ -122,6 +138,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'the backup has the higher priority',
+    diagnosis: { setting: /priority/ },
     caughtBy: 'vrrp.master',
     actual: /lb2 \(priority 150\)/,
     node: 'lb2',
@@ -129,6 +146,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'lb2 removes a dead server too late',
+    diagnosis: { setting: /\bretry/ },
     caughtBy: 'health.removed',
     actual: /lb2: weight 100/,
     node: 'lb2',
@@ -138,6 +156,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'lb1 drops a dead server from its table',
+    diagnosis: { setting: /inhibit_on_failure/ },
     caughtBy: 'health.removed',
     actual: /lb1: weight none/,
     node: 'lb1',
@@ -146,6 +165,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'keepalived is not running on the backup',
+    diagnosis: { setting: /keepalived is stopped/ },
     caughtBy: 'failover.master',
     actual: /no adverts from lb2/,
     node: 'lb2',
@@ -154,6 +174,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'the old master does not preempt',
+    diagnosis: { setting: /nopreempt/ },
     caughtBy: 'return.master',
     actual: /no adverts from lb1/,
     node: 'lb1',
@@ -163,6 +184,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   },
   {
     broken: 'nginx on rs1 fails to restart',
+    diagnosis: { setting: /nginx/ },
     caughtBy: 'health.restored',
     actual: /lb1: weight 0/,
     node: 'rs1',
@@ -174,6 +196,7 @@ chmod 755 /usr/sbin/nginx`,
   },
   {
     broken: 'the old master comes back without the service',
+    diagnosis: { setting: /virtual_server/ },
     caughtBy: 'return.outage',
     actual: /did not (fully )?recover/,
     node: 'lb1',

@@ -9,6 +9,7 @@ import { type LabFile, runLab, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import {
   defineNegativeTests,
+  keepReport,
   NEGATIVE_TEST_TIMEOUT_MS,
   type NegativeTest,
   type ReportedCheck,
@@ -21,6 +22,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'fwmark',
     broken: 'no packet is marked',
+    diagnosis: { setting: /mark 7/ },
     caughtBy: 'table.match',
     actual: /none matched an entry on lb; its packets do not have mark 7: the setup script of lb must set it/,
     node: 'lb',
@@ -30,6 +32,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'fwmark',
     broken: 'the fwmark service is not persistent',
+    diagnosis: { setting: /persistence_timeout/ },
     caughtBy: 'service.affinity',
     actual: /rs1 ×2, rs2 ×2|rs2 ×2, rs1 ×2/,
     node: 'lb',
@@ -40,6 +43,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'fwmark',
     broken: 'the director serves only one port of the site',
+    diagnosis: { setting: /virtual_server/ },
     caughtBy: 'table.servers',
     actual: /no such service \(the table has .*tcp 10\.20\.0\.100:80/,
     node: 'lb',
@@ -49,6 +53,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'all-ports',
     broken: 'the director serves only one port of the VIP',
+    diagnosis: { setting: /virtual_server/ },
     caughtBy: 'table.servers',
     actual: /no such service \(the table has .*tcp 10\.20\.0\.100:8080/,
     node: 'lb',
@@ -59,6 +64,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'all-ports',
     broken: 'one-packet scheduling is off',
+    diagnosis: { setting: /\bops\b/ },
     caughtBy: 'scheduler.ops',
     actual: /^rs[12] ×20$/,
     node: 'lb',
@@ -69,6 +75,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'hybrid',
     broken: 'rs1 receives packets through a tunnel',
+    diagnosis: { setting: /lb_kind/ },
     caughtBy: 'dr.source',
     actual: /inside ipip/,
     node: 'lb',
@@ -78,8 +85,9 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'hybrid',
     broken: 'the director does not forward replies from rs3',
+    diagnosis: { setting: /ip_forward/ },
     caughtBy: 'nat.reply',
-    actual: /^nothing|from gw/,
+    actual: /^no replies|from gw/,
     node: 'lb',
     sysctls: { 'net.ipv4.ip_forward': 0 },
   },
@@ -87,6 +95,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'nat-one-arm',
     broken: 'replies from rs1 bypass the director',
+    diagnosis: { setting: /route/ },
     caughtBy: 'nat.return',
     actual: /to 192\.168\.0\.100 via client/,
     node: 'rs1',
@@ -95,14 +104,16 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'nat-one-arm',
     broken: 'IP forwarding is off on the director',
+    diagnosis: { setting: /ip_forward/ },
     caughtBy: 'nat.reply',
-    actual: /^nothing/,
+    actual: /^no replies/,
     node: 'lb',
     sysctls: { 'net.ipv4.ip_forward': 0 },
   },
   {
     lab: 'nat-one-arm',
     broken: 'the director translates the source too',
+    diagnosis: { setting: /tc filter.*10\.140\.31\.49/ },
     caughtBy: 'nat.source',
     actual: /10\.140\.31\.49 to 10\.140\.18\.3[34] from lb/,
     node: 'lb',
@@ -114,6 +125,7 @@ tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.140.31.
   {
     lab: 'nat-one-arm',
     broken: 'a firewall blocks requests to rs1',
+    diagnosis: { setting: /-j DROP/ },
     caughtBy: 'nat.return',
     actual: /rs1 received requests but did not reply/,
     node: 'rs1',
@@ -122,6 +134,7 @@ tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.140.31.
   {
     lab: 'nat-one-arm',
     broken: 'large packets from rs1 are dropped',
+    diagnosis: { setting: /length > 1000.*drop/ },
     caughtBy: 'service.integrity',
     actual: /^\d of 8 responses intact; 8 of 8 POSTs intact/,
     node: 'rs1',
@@ -131,6 +144,7 @@ add rule inet long out meta length > 1000 drop'`,
   {
     lab: 'nat-one-arm',
     broken: 'one packet in forty does not reach rs1',
+    diagnosis: { setting: /length > 1000.*drop/ },
     caughtBy: 'service.integrity',
     actual: /packet loss in \d of 16 requests; then .*packet loss in \d of 16 requests/,
     node: 'rs1',
@@ -140,6 +154,7 @@ add rule inet long in meta length > 1000 numgen inc mod 40 0 drop'`,
   {
     lab: 'nat-one-arm',
     broken: 'the director uses DR forwarding',
+    diagnosis: { setting: /lb_kind/ },
     caughtBy: 'table.forward',
     actual: /Route/,
     node: 'lb',
@@ -148,6 +163,7 @@ add rule inet long in meta length > 1000 numgen inc mod 40 0 drop'`,
   {
     lab: 'nat-one-arm',
     broken: 'the director does not have the VIP',
+    diagnosis: { setting: /missing.*192\.168\.0\.89/ },
     caughtBy: 'vip.arp',
     actual: /no node replied/,
     node: 'lb',
@@ -157,14 +173,16 @@ add rule inet long in meta length > 1000 numgen inc mod 40 0 drop'`,
   {
     lab: 'fnat-two-arm',
     broken: 'IP forwarding is off on the director',
+    diagnosis: { setting: /ip_forward/ },
     caughtBy: 'fnat.reply',
-    actual: /^nothing/,
+    actual: /^no replies/,
     node: 'lb',
     sysctls: { 'net.ipv4.ip_forward': 0 },
   },
   {
     lab: 'fnat-two-arm',
     broken: 'the LIP has too few ports',
+    diagnosis: { setting: /2000-2002/ },
     caughtBy: 'fnat.ports',
     actual: /lb: \d+ connections found no free port/,
     node: 'lb',
@@ -174,6 +192,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'fnat-ipv6',
     broken: 'the director is missing its IPv6 LIP',
+    diagnosis: { setting: /missing.*2407::201/ },
     caughtBy: 'fnat.lip',
     actual: /2407::201: no reply/,
     node: 'lb',
@@ -182,6 +201,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-ospf',
     broken: 'the second client has no route to the VIP',
+    diagnosis: { setting: /no route/ },
     caughtBy: 'service.clients',
     actual: /0 of \d requests from two succeeded/,
     node: 'two',
@@ -192,6 +212,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-host-route',
     broken: 'the documented output lists a different real server',
+    diagnosis: { node: 'c2', setting: /10\.1\.1\.246/ },
     caughtBy: 'expect.output',
     actual:
       /missing: "TCP 10\.0\.0\.100:80 rr \| -> 10\.1\.1\.246:80 Route 1"; not in the document: "TCP 10\.0\.0\.100:80 rr \| -> 10\.1\.1\.245:80 Route 1"/,
@@ -211,6 +232,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-host-route',
     broken: 'a weight differs from the documented output',
+    diagnosis: { setting: /weight/ },
     caughtBy: 'expect.output',
     actual: /missing: .*10\.1\.1\.245:80 Route 1"; not in the document: .*10\.1\.1\.245:80 Route 5"/,
     node: 'c2',
@@ -221,6 +243,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-one-arm',
     broken: 'rs1 does not have the VIP',
+    diagnosis: { setting: /missing.*VIP/ },
     caughtBy: 'dr.bypass',
     actual: /rs1 received requests but did not reply/,
     node: 'rs1',
@@ -229,6 +252,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-one-arm',
     broken: 'rs1 replies through the director',
+    diagnosis: { setting: /route/ },
     caughtBy: 'dr.bypass',
     actual: /192\.168\.100\.254 to 192\.168\.100\.46 via lb/,
     node: 'rs1',
@@ -237,22 +261,25 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-gateway',
     broken: 'the gateway treats its own VIP as a martian source',
+    diagnosis: { setting: /accept_local/ },
     caughtBy: 'dr.reply',
-    actual: /lb does not forward replies from rs[12]: net\.ipv4\.conf\.eth1\.accept_local is 0/,
+    actual: /lb does not forward replies from rs[12]/,
     node: 'lb',
     sysctls: { 'net.ipv4.conf.eth1.accept_local': 0 },
   },
   {
     lab: 'dr-gateway',
     broken: 'the gateway uses strict rp_filter',
+    diagnosis: { setting: /rp_filter/ },
     caughtBy: 'dr.reply',
-    actual: /rp_filter is 1 on eth1/,
+    actual: /lb does not forward replies from rs[12]/,
     node: 'lb',
     sysctls: { 'net.ipv4.conf.eth1.rp_filter': 1 },
   },
   {
     lab: 'dr-localnode',
     broken: 'the backup rebalances packets from the master',
+    diagnosis: { setting: /notify/ },
     caughtBy: 'dr.localnode',
     actual: /forwarded again: .* lb1 to lb2, then lb2 to lb1/,
     node: 'lb2',
@@ -261,6 +288,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-gateway',
     broken: 'replies from rs1 bypass its gateway',
+    diagnosis: { setting: /route/ },
     caughtBy: 'dr.return',
     actual: /via rs2/,
     node: 'rs1',
@@ -269,6 +297,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-one-arm',
     broken: 'the director has the wrong MAC address for rs1',
+    diagnosis: { setting: /02:00:00:00:00:99/ },
     caughtBy: 'dr.source',
     actual: /no request reached rs1/,
     node: 'lb',
@@ -277,6 +306,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-one-arm',
     broken: 'the director uses NAT forwarding',
+    diagnosis: { setting: /lb_kind/ },
     caughtBy: 'dr.reply',
     actual: /192\.168\.100\.[23]:80 from rs[12]/,
     node: 'lb',
@@ -285,6 +315,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-one-arm',
     broken: 'the director uses TUN forwarding',
+    diagnosis: { setting: /lb_kind/ },
     caughtBy: 'dr.source',
     actual: /inside ipip/,
     node: 'lb',
@@ -293,8 +324,9 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-two-arm',
     broken: 'IP forwarding is off on the gateway',
+    diagnosis: { setting: /ip_forward/ },
     caughtBy: 'dr.reply',
-    actual: /^nothing/,
+    actual: /^no replies/,
     node: 'gw',
     sysctls: { 'net.ipv4.ip_forward': 0 },
   },
@@ -302,6 +334,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'tun-gre-gue',
     broken: 'the director uses the wrong encapsulation',
+    diagnosis: { setting: /lb_kind/ },
     caughtBy: 'tun.source',
     actual: /inside gre/,
     node: 'lb',
@@ -312,6 +345,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'tun-gre-gue',
     broken: 'the tunnels have no checksum',
+    diagnosis: { setting: /lb_kind/ },
     caughtBy: 'tun.source',
     actual: /inside gre fd20::1/,
     node: 'lb',
@@ -321,6 +355,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'tun-one-arm',
     broken: 'rs1 does not have the VIP',
+    diagnosis: { setting: /missing.*VIP/ },
     caughtBy: 'tun.bypass',
     actual: /rs1 received requests but did not reply/,
     node: 'rs1',
@@ -329,6 +364,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'tun-one-arm',
     broken: 'rs2 uses strict rp_filter',
+    diagnosis: { setting: /rp_filter/ },
     caughtBy: 'tun.bypass',
     actual: /rs2 received requests but did not reply/,
     node: 'rs2',
@@ -337,6 +373,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'tun-one-arm',
     broken: 'rs1 replies to ARP for the VIP',
+    diagnosis: { setting: /arp_ignore/ },
     caughtBy: 'vip.arp',
     actual: /rs1/,
     node: 'rs1',
@@ -345,6 +382,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'tun-one-arm',
     broken: 'the director does not report the tunnel MTU',
+    diagnosis: { setting: /pmtu_disc/ },
     caughtBy: 'tun.mtu',
     actual: /no path MTU reported to the client/,
     node: 'lb',
@@ -353,6 +391,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'tun-one-arm',
     broken: 'IP forwarding is off on the router to rs2',
+    diagnosis: { setting: /ip_forward/ },
     caughtBy: 'tun.source',
     actual: /no request reached rs2/,
     node: 'gw',
@@ -361,14 +400,16 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'tun-one-arm',
     broken: 'the director uses DR forwarding',
+    diagnosis: { setting: /lb_kind/ },
     caughtBy: 'tun.ttl',
-    actual: /outer TTL none/,
+    actual: /no outer header/,
     node: 'lb',
     conf: [/lb_kind TUN/, 'lb_kind DR'],
   },
   {
     lab: 'tun-one-arm',
     broken: 'rs1 replies through the director',
+    diagnosis: { setting: /route/ },
     caughtBy: 'tun.bypass',
     actual: /via lb/,
     node: 'rs1',
@@ -378,8 +419,9 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'snat',
     broken: 'IP forwarding is off on the director',
+    diagnosis: { setting: /ip_forward/ },
     caughtBy: 'snat.source',
-    actual: /^nothing in the capture/,
+    actual: /^no packets in the capture/,
     node: 'lb',
     sysctls: { 'net.ipv4.ip_forward': 0 },
     scenario: [{ contract: 'out1' }],
@@ -387,6 +429,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'snat',
     broken: 'the director does not translate the source',
+    diagnosis: { setting: /tc filter.*missing/ },
     caughtBy: 'snat.source',
     actual: /192\.168\.100\.2/,
     node: 'lb',
@@ -396,6 +439,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'snat',
     broken: 'the director does not translate pings',
+    diagnosis: { setting: /tc filter.*icmp/ },
     caughtBy: 'snat.icmp',
     actual: /^0 succeeded/,
     node: 'lb',
@@ -405,6 +449,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'snat',
     broken: 'the director does not translate datagrams',
+    diagnosis: { setting: /tc filter.*udp/ },
     caughtBy: 'snat.udp',
     actual: /^0 succeeded/,
     node: 'lb',
@@ -414,6 +459,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'snat',
     broken: 'the director does not translate replies',
+    diagnosis: { setting: /tc filter.*ingress/ },
     caughtBy: 'snat.return',
     actual: /, 0 forwarded to host1/,
     node: 'lb',
@@ -423,6 +469,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'snat',
     broken: 'a firewall on the external host drops TCP',
+    diagnosis: { setting: /-j DROP/ },
     caughtBy: 'snat.tcp',
     actual: /^0 succeeded/,
     node: 'www',
@@ -433,13 +480,15 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'tun-keepalived',
     broken: 'nginx is stopped on one server of a persistent service',
+    diagnosis: { node: 'rs1', setting: /nginx is stopped/ },
     caughtBy: 'service.servers',
-    actual: /from 2 extra client addresses: rs2 ×1 out of 2|directly: nothing out of 3/, // the client may be assigned to either server
+    actual: /from 2 extra client addresses: 1 of 2 requests succeeded \(rs2 ×1\)|directly: 0 of 3/, // the client may be assigned to either server
     scenario: [{ run: { on: 'rs1', command: 'svc stop nginx' } }, { contract: 'web' }],
   },
   {
     lab: 'tun-keepalived',
     broken: 'the tunnel is down on one server of a persistent service',
+    diagnosis: { node: 'rs1', setting: /tunl0 is down/ },
     caughtBy: 'tun.bypass',
     actual: /rs1 received requests but did not reply/,
     scenario: [{ run: { on: 'rs1', command: 'ip link set tunl0 down' } }, { contract: 'web' }],
@@ -447,6 +496,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'persistence',
     broken: 'a server hidden by subnet persistence is missing the VIP',
+    diagnosis: { setting: /missing.*VIP/ },
     caughtBy: 'dr.bypass',
     actual: /rs2 received requests but did not reply/,
     node: 'rs2',
@@ -457,6 +507,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'nat-one-arm',
     broken: 'the director sends redirects',
+    diagnosis: { setting: /send_redirects/ },
     caughtBy: 'traffic.errors',
     actual: /ICMP redirect from lb \(10\.140\.[\d.]+\) to /,
     node: 'lb',
@@ -465,6 +516,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-two-arm',
     broken: 'the gateway has no route to the client',
+    diagnosis: { setting: /unreachable 10\.0\.0\.48/ },
     caughtBy: 'traffic.errors',
     actual: /ICMP unreachable from gw/,
     node: 'gw',
@@ -473,6 +525,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'nat-one-arm',
     broken: 'nothing is listening on rs1',
+    diagnosis: { node: 'rs1', setting: /nginx is stopped/ },
     caughtBy: 'traffic.errors',
     actual: /reset from rs1: 10\.140\.18\.33:80 to 192\.168\.0\.100/,
     scenario: [{ run: { on: 'rs1', command: 'svc stop nginx' } }, { contract: 'web' }],
@@ -480,6 +533,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'pmtu',
     broken: 'the director drops ICMP path MTU messages',
+    diagnosis: { setting: /tc filter.*drop/ },
     caughtBy: 'path.mtu',
     actual: /ICMP "too big" \(MTU 1300\) from 10\.20\.0\.254 did not reach rs[12]/,
     node: 'lb',
@@ -489,6 +543,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'pmtu',
     broken: 'a real server has MTU 1500 on a jumbo-frame segment',
+    diagnosis: { setting: /MTU 1500/ },
     caughtBy: 'run',
     actual: /exit code [12]/,
     node: 'rs1',
@@ -498,6 +553,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-one-arm',
     broken: 'packets to rs1 are dropped intermittently',
+    diagnosis: { setting: /numgen.*drop/ },
     caughtBy: 'traffic.retransmissions',
     actual: /192\.168\.100\.46:\d+ to 192\.168\.100\.254:80 retransmitted by client on lan/,
     node: 'rs1',
@@ -508,6 +564,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'sctp',
     broken: 'a real server drops DATA chunks',
+    diagnosis: { setting: /-j DROP/ },
     caughtBy: 'traffic.retransmissions',
     actual: /to 10\.20\.0\.102:3868 retransmitted by client/,
     node: 'rs3',
@@ -517,6 +574,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'snat',
     broken: 'the external host rejects TCP',
+    diagnosis: { setting: /dport 80 reject/ },
     caughtBy: 'traffic.errors',
     actual: /ICMP unreachable from www \(203\.0\.113\.80\) to 123\.1\.2\.3/,
     node: 'www',
@@ -528,6 +586,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-one-arm',
     broken: 'a keepalived script is not executable',
+    diagnosis: { setting: /not executable/ },
     caughtBy: 'configuration.clean',
     actual: /^lb: WARNING - script '\/etc\/hostname' is not executable for uid:gid 0:0 - disabling\.$/,
     node: 'lb',
@@ -540,6 +599,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'applications',
     broken: 'the health check omits the virtual host',
+    diagnosis: { setting: /virtualhost/ },
     caughtBy: 'health.check',
     actual: /lb \(10\.20\.0\.1\) to 10\.20\.0\.[23]:80, \/healthz \(Host: 10\.20\.0\.[23]/,
     node: 'lb',
@@ -549,6 +609,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'applications',
     broken: 'the health check queries the wrong name',
+    diagnosis: { setting: /ftp\.lab/ },
     caughtBy: 'health.check',
     actual: /lb \(10\.20\.0\.1\) to 10\.20\.0\.[23]:53, ftp\.lab A/,
     node: 'lb',
@@ -558,8 +619,9 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'applications',
     broken: 'the health check uses TCP instead of ping',
+    diagnosis: { setting: /TCP_CHECK/ },
     caughtBy: 'health.check',
-    actual: /^nothing$/,
+    actual: /^no health checks were captured; lb did not send/,
     node: 'lb',
     conf: [/PING_CHECK/g, 'TCP_CHECK'],
     scenario: [{ contract: 'zones' }],
@@ -568,6 +630,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-one-arm',
     broken: 'the director has an extra service',
+    diagnosis: { setting: /8080/ },
     caughtBy: 'table.services',
     actual: /lb has tcp 192\.168\.100\.254:8080, which is not in the lab file/,
     node: 'lb',
@@ -576,6 +639,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-one-arm',
     broken: 'the director has unexpected persistence with a netmask',
+    diagnosis: { setting: /persistence_timeout/ },
     caughtBy: 'table.persistence',
     actual: /^300 s per \/24 client network on lb/,
     node: 'lb',
@@ -584,6 +648,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'fnat-simple',
     broken: 'the director has unexpected persistence',
+    diagnosis: { setting: /persistence_timeout/ },
     caughtBy: 'table.persistence',
     actual: /^60 s on lb/,
     node: 'lb',
@@ -592,6 +657,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'persistence',
     broken: 'persistence treats a subnet as one client',
+    diagnosis: { setting: /persistence_granularity/ },
     caughtBy: 'table.persistence',
     actual: /^3 s per \/24 client network on lb/,
     node: 'lb',
@@ -601,6 +667,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'schedulers',
     broken: 'the scheduler also hashes ports',
+    diagnosis: { setting: /sh-port/ },
     caughtBy: 'table.flags',
     actual: /^\(sh-port\) on lb/,
     node: 'lb',
@@ -610,6 +677,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'nat-one-arm',
     broken: 'a server has an unexpected connection limit',
+    diagnosis: { setting: /uthreshold/ },
     caughtBy: 'table.limits',
     actual: /10\.140\.18\.33:80 upper 9, lower 3\/4 of upper/,
     node: 'lb',
@@ -618,6 +686,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'applications',
     broken: 'all one-way datagrams go to one server',
+    diagnosis: { setting: /persistence_timeout/ },
     caughtBy: 'scheduler.rr',
     actual: /largest difference 20/,
     node: 'lb',
@@ -627,6 +696,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'connection-limits',
     broken: 'the director has no connection limits',
+    diagnosis: { setting: /uthreshold/ },
     caughtBy: 'scheduler.limit',
     actual: /rs1 ×6[1-9]/,
     node: 'lb',
@@ -636,6 +706,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'connection-limits',
     broken: 'clients stay pinned to a drained real server',
+    diagnosis: { setting: /sh-fallback/ },
     caughtBy: 'scheduler.fallback',
     actual: /drained, 0 of its \d+ clients got a response/,
     node: 'lb',
@@ -645,6 +716,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'nat-one-arm',
     broken: 'the TCP connection timeout is too short',
+    diagnosis: { setting: /lvs_timeouts/ },
     caughtBy: 'table.timeouts',
     actual: /^tcp 60 s, tcpfin 120 s, udp 300 s on lb/,
     node: 'lb',
@@ -653,6 +725,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'nat-one-arm',
     broken: 'the director has an extra fwmark service',
+    diagnosis: { node: 'lb', setting: /fwm 7/ },
     caughtBy: 'table.services',
     actual: /lb has fwm 7, which is not in the lab file/,
     scenario: [
@@ -664,6 +737,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'vlan',
     broken: 'the director uses the wrong VLAN ID',
+    diagnosis: { setting: /VLAN ID 110/ },
     caughtBy: 'vip.arp',
     actual: /no node replied/,
     node: 'lb',
@@ -677,8 +751,9 @@ ip link set dpdk0.100 up`,
   {
     lab: 'fnat-bond',
     broken: 'the bond has only one slave',
+    diagnosis: { setting: /eth1.*bond1/ },
     caughtBy: 'cut.responds',
-    actual: /\b0 of \d+ requests succeeded/,
+    actual: /the service did not recover/,
     node: 'lb',
     setup: 'ip link set eth1 nomaster',
     scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'responds' } }],
@@ -686,15 +761,17 @@ ip link set dpdk0.100 up`,
   {
     lab: 'fnat-bond',
     broken: 'an outage is expected but only one of two links is cut',
+    diagnosis: { node: 'lb', setting: /dpdk0|eth0/ },
     caughtBy: 'cut.unreachable',
-    actual: /rs[12] ×\d/,
+    actual: /connections still succeed/,
     scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'unreachable' } }],
   },
   {
     lab: 'fnat-bond',
     broken: 'the director clears its table on link loss',
+    diagnosis: { setting: /table/ },
     caughtBy: 'cut.restored',
-    actual: /\b0 of \d+ requests succeeded/,
+    actual: /the service did not recover/,
     node: 'lb',
     setup: `(while ! grep -A1 'Slave Interface: eth0' /proc/net/bonding/bond1 | grep -q 'MII Status: down'; do sleep 0.05; done; ipvsadm -C) > /dev/null 2>&1 &`,
     scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0', 'dpdk1'], expect: 'unreachable' } }],
@@ -702,6 +779,7 @@ ip link set dpdk0.100 up`,
   {
     lab: 'arp-problem',
     broken: 'a host with arp_ignore sends one reply instead of three',
+    diagnosis: { setting: /arp_ignore/ },
     caughtBy: 'arp.replies',
     actual: /^1: pc/,
     node: 'pc',
@@ -711,6 +789,7 @@ ip link set dpdk0.100 up`,
   {
     lab: 'arp-problem',
     broken: 'a command prints unexpected output',
+    diagnosis: { node: 'pc', setting: /echo this/ },
     caughtBy: 'run',
     actual: /exit code 0: this/,
     scenario: [{ run: { on: 'pc', command: 'echo this', matches: 'that' } }],
@@ -719,6 +798,7 @@ ip link set dpdk0.100 up`,
   {
     lab: 'persistence',
     broken: 'the director has no persistence',
+    diagnosis: { setting: /persistence_timeout/ },
     caughtBy: 'table.persistence',
     actual: /none/,
     node: 'lb',
@@ -728,6 +808,7 @@ ip link set dpdk0.100 up`,
   {
     lab: 'persistence',
     broken: 'a client does not stay on one server',
+    diagnosis: { setting: /persistence_timeout/ },
     caughtBy: 'persistence.sticky',
     actual: /rs1 ×5.*rs2 ×5|rs2 ×5.*rs1 ×5/,
     node: 'lb',
@@ -737,6 +818,7 @@ ip link set dpdk0.100 up`,
   {
     lab: 'persistence',
     broken: 'the persistence mask covers only one client',
+    diagnosis: { setting: /persistence_granularity/ },
     caughtBy: 'persistence.mask',
     actual: /rs[12] ×10/,
     node: 'lb',
@@ -746,6 +828,7 @@ ip link set dpdk0.100 up`,
   {
     lab: 'persistence',
     broken: 'the persistence template expires too late',
+    diagnosis: { setting: /persistence_timeout/ },
     caughtBy: 'persistence.expires',
     actual: /still present/,
     node: 'lb',
@@ -755,6 +838,7 @@ ip link set dpdk0.100 up`,
   {
     lab: 'persistence',
     broken: 'the client has no other real server to move to',
+    diagnosis: { setting: /real.server 192\.168\.100\.3/ },
     caughtBy: 'persistence.rescheduled',
     actual: /it went to rs[12]/,
     node: 'lb',
@@ -797,7 +881,9 @@ describe('a misconfigured scheduler', () => {
       /lb_algo (\w+)/g,
       (_, name: string) => `lb_algo ${replacements[name]}`,
     );
-    checks = (await runAndCollectChecks(writeLab(folder, file, { 'keepalived.conf': conf }), [])).results;
+    const { results, report } = await runAndCollectChecks(writeLab(folder, file, { 'keepalived.conf': conf }));
+    keepReport(report, file.lab);
+    checks = results;
   });
 
   it.each(Object.entries(replacements))(
@@ -830,7 +916,9 @@ describe('service.servers', () => {
     const extraFiles = {
       'keepalived.conf': renderKeepalivedConf(loaded.value, getNode(loaded.value, 'lb'), IPVS_DIALECT),
     };
-    checks = (await runAndCollectChecks(writeLab(folder, file, extraFiles), [])).results;
+    const { results, report } = await runAndCollectChecks(writeLab(folder, file, extraFiles));
+    keepReport(report, file.lab);
+    checks = results;
   }, NEGATIVE_TEST_TIMEOUT_MS);
 
   it.each(stickySchedulers)('detects an unresponsive server with the %s scheduler', (name) => {
@@ -848,7 +936,7 @@ describe('lab test --bail', () => {
     'stops after the first step with a failed check',
     async () => {
       const scenario = ['true', 'false', 'true'].map((command) => ({ run: { on: 'pc', command } }));
-      const testCase = { lab: 'arp-problem', broken: '', caughtBy: 'run', actual: /./, scenario };
+      const testCase = { lab: 'arp-problem', scenario };
       const path = writeBrokenLab(folder, testCase, 'no-bail');
       const getVerdicts = async (...extraArgs: string[]) => {
         const { stdout } = await runLab(['test', path, '--json', ...extraArgs]);
@@ -868,11 +956,12 @@ async function testAfterChanges(
   ids: readonly string[],
   commands: readonly (readonly [node: string, ...command: string[]])[],
 ): Promise<readonly (ReportedCheck | undefined)[]> {
-  const path = writeBrokenLab(folder, { lab: baseLab, caughtBy: '', broken: '', actual: /./ }, name);
+  const path = writeBrokenLab(folder, { lab: baseLab }, name);
   expect((await runLab(['up', path])).code).toBe(0);
   for (const [node, ...command] of commands)
     expect((await runLab(['exec', name, node, '--', ...command])).code).toBe(0);
-  const { results: checks } = await runAndCollectChecks(path, ids);
+  const { results: checks, report } = await runAndCollectChecks(path);
+  keepReport(report, name);
   expect((await runLab(['down', name])).code).toBe(0);
   return ids.map((id) => checks.find((r) => r.id === id));
 }
@@ -918,13 +1007,17 @@ describe('manual changes to a node', () => {
       const ospf = await testAfterChanges(
         'no-ospf-timers',
         'fnat-ospf-bfd',
-        ['ospf.pace'],
-        [buildVtyshCommand('switch', 'router ospf', 'timers throttle spf 3000 5000 5000')],
+        ['ospf.pace', 'ospf.bfd'],
+        [
+          buildVtyshCommand('switch', 'router ospf', 'timers throttle spf 3000 5000 5000'),
+          buildVtyshCommand('lb1', 'bfd', 'profile wan', 'detect-multiplier 50'),
+        ],
       );
       expect([...bgp, ...ospf].map((check) => [check?.verdict, check?.actual])).toEqual([
         ['failed', expect.stringContaining('lb1: interval 600 ms, multiplier 50')],
         ['failed', expect.stringContaining('lb2: 30.00 s')],
         ['failed', expect.stringContaining('switch: 5.00 s')],
+        ['failed', expect.stringContaining('lb1: interval 300 ms, multiplier 50')],
       ]);
     },
     NEGATIVE_TEST_TIMEOUT_MS,

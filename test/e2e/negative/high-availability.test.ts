@@ -27,6 +27,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'reload',
     broken: 'the new configuration omits the service',
+    diagnosis: { node: 'lb', setting: /virtual_server/ },
     caughtBy: 'fault.outage',
     actual: /the service did not (fully )?recover/,
     scenario: [{ fault: { inject: 'reload:lb/keepalived', with: './without.conf' } }],
@@ -34,6 +35,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'reload',
     broken: 'a reload briefly removes a real server',
+    diagnosis: { setting: /10\.20\.0\.3\b/ },
     caughtBy: 'fault.table',
     actual: /10\.20\.0\.100:80 flapped for/,
     node: 'lb',
@@ -43,6 +45,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'reload',
     broken: 'a reload permanently removes a real server',
+    diagnosis: { setting: /10\.20\.0\.3\b/ },
     caughtBy: 'fault.table',
     actual: /10\.20\.0\.100:80 changed although its configuration did not/,
     node: 'lb',
@@ -53,6 +56,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'nat-keepalived',
     broken: 'the real servers still route through the old master',
+    diagnosis: { setting: /default via 172\.16\.0\.10/ },
     caughtBy: 'failover.replies',
     actual: /rs[12] received requests but no reply arrived/,
     node: ['rs1', 'rs2'],
@@ -62,8 +66,9 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'nat-keepalived',
     broken: 'the backup cannot reach one real server',
-    caughtBy: 'failover.clients',
-    actual: /^1 of 2 requests succeeded \(rs[12] ×1\)$/,
+    diagnosis: { setting: /blackhole 172\.16\.0\.12/ },
+    caughtBy: 'failover.requests',
+    actual: /^21 of 22 requests succeeded \(rs[12] ×21\), no response ×1/,
     node: 'lb2',
     setup: 'ip route add blackhole 172.16.0.12',
     scenario: [{ fault: 'kill:lb1' }],
@@ -71,6 +76,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'nat-keepalived',
     broken: 'the VRRP IDs for the gateway differ',
+    diagnosis: { setting: /virtual_router_id/ },
     caughtBy: 'vrrp.id',
     actual: /lb2 uses ID 173/,
     node: 'lb2',
@@ -79,6 +85,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'dr-keepalived-persistent',
     broken: 'the backup has the wrong password',
+    diagnosis: { setting: /auth_pass/ },
     caughtBy: 'vip.arp',
     actual: /lb1 and lb2 replied|lb2 and lb1 replied/,
     node: 'lb2',
@@ -88,6 +95,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'dr-keepalived-persistent',
     broken: 'the master has a different advert interval',
+    diagnosis: { setting: /advert_int/ },
     caughtBy: 'vip.arp',
     actual: /lb1 and lb2 replied|lb2 and lb1 replied/,
     node: 'lb1',
@@ -97,6 +105,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'dr-keepalived-persistent',
     broken: 'both advert intervals differ from the lab file',
+    diagnosis: { setting: /advert_int/ },
     caughtBy: 'vrrp.adverts',
     actual: /every 2\.00 s/,
     node: ['lb1', 'lb2'],
@@ -105,6 +114,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'dr-keepalived-persistent',
     broken: 'the backup uses a different VRRP version',
+    diagnosis: { setting: /version/ },
     caughtBy: 'vip.arp',
     actual: /lb1 and lb2 replied|lb2 and lb1 replied/,
     node: 'lb2',
@@ -115,6 +125,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'dr-keepalived',
     broken: 'the backup uses the wrong multicast group',
+    diagnosis: { setting: /vrrp_mcast_group4/ },
     caughtBy: 'vrrp.master',
     actual: /c2 .* and c5|c5 .* and c2/,
     node: 'c5',
@@ -123,6 +134,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'dr-keepalived',
     broken: 'a firewall drops adverts to the backup',
+    diagnosis: { setting: /tc filter.*drop/ },
     caughtBy: 'vrrp.master',
     actual: /c2 .* and c5|c5 .* and c2/,
     node: 'c5',
@@ -132,6 +144,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'vrrp-equal',
     broken: 'one director has a higher priority and preempts',
+    diagnosis: { setting: /priority/ },
     caughtBy: 'return.nopreempt',
     actual: /lb2 sent an advert/,
     node: 'lb2',
@@ -141,6 +154,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'vrrp-vmac',
     broken: 'two masters share a virtual MAC address',
+    diagnosis: { setting: /tc filter.*drop/ },
     caughtBy: 'vrrp.master',
     actual: /lb1 .* and lb2|lb2 .* and lb1/,
     node: 'lb2',
@@ -151,6 +165,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'vrrp-vmac',
     broken: 'the parent interface also replies to ARP for a VMAC VIP',
+    diagnosis: { setting: /arp_ignore/ },
     caughtBy: 'vip.arp',
     actual: /lb1 and|and lb1/,
     node: 'lb1',
@@ -160,6 +175,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'vrrp',
     broken: 'the master has the wrong unicast peer',
+    diagnosis: { setting: /unicast_peer/ },
     caughtBy: 'vrrp.master',
     actual: /^lb2 \(priority 80\)/,
     node: 'lb1',
@@ -169,6 +185,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'vrrp',
     broken: 'the master does not run its track script',
+    diagnosis: { setting: /track_script/ },
     caughtBy: 'expect.master',
     actual: /SCRIPT: lb1 in/,
     node: 'lb1',
@@ -182,6 +199,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'vrrp',
     broken: 'the master reacts late to its track script',
+    diagnosis: { setting: /\bfall\b/ },
     caughtBy: 'expect.master',
     actual: /SCRIPT: lb1 in/,
     node: 'lb1',
@@ -195,6 +213,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'vrrp',
     broken: 'the master does not track its interface',
+    diagnosis: { setting: /track_interface/ },
     caughtBy: 'expect.master',
     actual: /CARD: lb1 in/,
     node: 'lb1',
@@ -204,6 +223,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'nat-keepalived',
     broken: 'the backup does not take over the gateway address',
+    diagnosis: { setting: /virtual_ipaddress/ },
     caughtBy: 'failover.garp',
     actual: /none|none for 172\.16\.0\.252/,
     node: 'lb2',
@@ -213,6 +233,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'fnat-keepalived-two-arm',
     broken: 'gratuitous ARP from the backup is dropped',
+    diagnosis: { setting: /tc filter.*drop/ },
     caughtBy: 'failover.garp',
     actual: /none/,
     node: 'lb2',
@@ -223,6 +244,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'fnat-keepalived-two-arm',
     broken: 'the backup is missing a service',
+    diagnosis: { setting: /virtual_server/ },
     caughtBy: 'expect.responds',
     actual: /\b0 of \d+ requests succeeded/,
     node: 'lb2',
@@ -232,6 +254,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'tun-keepalived',
     broken: 'the backup has no persistence',
+    diagnosis: { setting: /persistence_timeout/ },
     caughtBy: 'table.persistence',
     actual: /lb2: none/,
     node: 'lb2',
@@ -241,6 +264,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'nat-mysql',
     broken: 'connections must survive but no sync daemon is running',
+    diagnosis: { setting: /lvs_sync_daemon/ },
     caughtBy: 'failover.outage',
     actual: /held connection: (lost|reset|closed|no response)/,
     node: 'director1',
@@ -250,6 +274,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'nat-mysql',
     broken: 'the master has no VRRP sync group',
+    diagnosis: { setting: /vrrp_sync_group/ },
     caughtBy: 'failover.master',
     actual: /no adverts from director2/,
     node: 'director1',
@@ -260,6 +285,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'health-checks',
     broken: 'the TLS health check uses the wrong port',
+    diagnosis: { setting: /port 444/ },
     caughtBy: 'expect.weight',
     actual: /lb: weight none/,
     node: 'lb',
@@ -269,6 +295,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'health-checks',
     broken: 'the health check expects the wrong digest',
+    diagnosis: { setting: /digest/ },
     caughtBy: 'expect.weight',
     actual: /lb: weight none/,
     node: 'lb',
@@ -278,6 +305,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'health-checks',
     broken: 'the DNS health check queries an unknown name',
+    diagnosis: { setting: /www\.invalid/ },
     caughtBy: 'expect.weight',
     actual: /lb: weight none/,
     node: 'lb',
@@ -287,6 +315,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'health-checks',
     broken: 'the quorum_down hook is missing',
+    diagnosis: { setting: /quorum_down/ },
     caughtBy: 'run',
     actual: /exit code 0: up/,
     node: 'lb',
@@ -301,29 +330,43 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'health-checks',
     broken: 'the sorry server is missing',
+    diagnosis: { setting: /sorry_server/ },
     caughtBy: 'expect.responds',
     actual: /\b0 of \d+ requests succeeded/,
     node: 'lb',
     conf: [/sorry_server .*/, ''],
     scenario: [
-      { run: { on: 'rs1', command: 'svc stop nginx' } },
-      { run: { on: 'rs2', command: 'svc stop nginx' } },
+      { run: { on: 'rs1', command: 'svc stop nginx' }, probe: false },
+      { run: { on: 'rs2', command: 'svc stop nginx' }, probe: false },
       { check: { responds: 'quorate', by: 'sorry', within: '6s' } },
     ],
   },
   {
     lab: 'dr-keepalived',
     broken: 'the master retries health checks too slowly',
+    diagnosis: { setting: /delay_before_retry/ },
     caughtBy: 'fault.outage',
     actual: /did not (fully )?recover/,
     node: 'c2',
     conf: [/delay_before_retry 3/g, 'delay_before_retry 60'],
     scenario: [{ fault: { inject: 'stop:c3/nginx' } }],
   },
+  // BGP
+  {
+    lab: 'dr-bgp',
+    broken: 'BFD detects a dead director late',
+    diagnosis: { setting: /receive-interval 2400/ },
+    caughtBy: 'failover.nexthops',
+    actual: /to lb1, lb2 after/,
+    node: 'switch',
+    setup: "sed -i 's/receive-interval 600/receive-interval 2400/' /etc/frr/*.conf",
+    scenario: [{ fault: 'kill:lb1' }],
+  },
   // OSPF
   {
     lab: 'fnat-ospf-bfd',
     broken: 'a director is in the wrong OSPF area',
+    diagnosis: { setting: /area 0\.0\.0\.1/ },
     caughtBy: 'ospf.nexthops',
     actual: /123\.1\.2\.3 to lb1, lb3/,
     node: 'lb2',
@@ -332,6 +375,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'fnat-ospf-bfd',
     broken: 'a director has the wrong dead interval',
+    diagnosis: { setting: /dead-interval 8/ },
     caughtBy: 'ospf.nexthops',
     actual: /123\.1\.2\.3 to lb1, lb3/,
     node: 'lb2',
@@ -340,6 +384,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'fnat-ospf-bfd',
     broken: 'a director has the wrong hello interval',
+    diagnosis: { setting: /hello-interval 2/ },
     caughtBy: 'ospf.nexthops',
     actual: /123\.1\.2\.3 to lb1, lb2/,
     node: 'lb3',
@@ -348,6 +393,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'fnat-ospf-bfd',
     broken: 'a director does not announce the VIP',
+    diagnosis: { setting: /network 123\.1\.2\.3/ },
     caughtBy: 'ospf.nexthops',
     actual: /123\.1\.2\.3 to lb1, lb3/,
     node: 'lb2',
@@ -356,6 +402,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'fnat-ospf-bfd',
     broken: 'BFD is disabled on a director',
+    diagnosis: { setting: /ip ospf bfd/ },
     caughtBy: 'ospf.nexthops',
     actual: /BFD with lb1, lb3/,
     node: 'lb2',
@@ -363,15 +410,17 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   },
   {
     lab: 'fnat-ospf-bfd',
-    broken: 'the switch hashes on addresses only',
+    broken: 'the switch hashes on the destination address only',
+    diagnosis: { setting: /fib_multipath_hash_fields/ },
     caughtBy: 'ospf.spread',
     actual: /^lb\d ×\d+$/,
     node: 'switch',
-    sysctls: { 'net.ipv4.fib_multipath_hash_policy': 0 },
+    sysctls: { 'net.ipv4.fib_multipath_hash_fields': 2 },
   },
   {
     lab: 'vrrp',
     broken: 'clients must keep their real servers but no sync daemon is running',
+    diagnosis: { setting: /lvs_sync_daemon/ },
     caughtBy: 'fault.sticky',
     actual: /^[1-9]\d* of 32 clients moved to another real server/,
     node: 'lb1',
@@ -381,6 +430,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'long-connections',
     broken: 'downloads hang because the backup has no connection state',
+    diagnosis: { setting: /lvs_sync_daemon/ },
     caughtBy: 'failover.outage',
     actual: /0 of 8 held connections survived, 8 had no response yet/,
     node: 'lb1',
@@ -390,13 +440,15 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'long-connections',
     broken: 'connections to a killed real server are expected to survive',
+    diagnosis: { node: 'rs1', setting: /flow: survives/ },
     caughtBy: 'fault.impact',
     actual: /4 of 8 held connections survived, 4 broke/,
-    scenario: [{ fault: { inject: 'kill:rs1', service: 'files', flows: 8, flow: 'survives' } }],
+    scenario: [{ fault: { inject: 'kill:rs1', service: 'files', outage: 'partial', flows: 8, flow: 'survives' } }],
   },
   {
     lab: 'dr-ospf',
     broken: 'sloppy_tcp is off on the other directors',
+    diagnosis: { setting: /sloppy_tcp/ },
     caughtBy: 'fault.outage',
     actual: /\d+ of 64 held connections survived, \d+ broke \(first: reset/,
     node: REMAINING_DIRECTORS,
@@ -406,6 +458,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'dr-ospf',
     broken: 'the other directors hash differently',
+    diagnosis: { setting: /mh-port/ },
     caughtBy: 'fault.outage',
     actual: /\d+ of 64 held connections survived, \d+ broke \(first: reset/,
     node: REMAINING_DIRECTORS,

@@ -7,6 +7,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'nat-one-arm',
     broken: 'rs1 has no return route',
+    diagnosis: { setting: /no route/ },
     caughtBy: 'nat.return',
     actual: /rs1 received requests but did not reply/,
     node: 'rs1',
@@ -15,6 +16,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'fnat-ipv6',
     broken: 'the director does not translate IPv6 sources',
+    diagnosis: { setting: /tc filter.*missing/ },
     caughtBy: 'fnat.source',
     actual: /2408::1 to 2407::[12] from lb/,
     node: 'lb',
@@ -23,6 +25,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'dr-one-arm',
     broken: 'rs1 replies to ARP for the VIP (no arp_ignore)',
+    diagnosis: { setting: /arp_ignore/ },
     caughtBy: 'vip.arp',
     actual: /rs1/,
     node: 'rs1',
@@ -31,6 +34,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'tun-one-arm',
     broken: 'tunl0 is down on rs1',
+    diagnosis: { setting: /tunl0 is down/ },
     caughtBy: 'tun.bypass',
     actual: /rs1 received requests but did not reply/,
     node: 'rs1',
@@ -39,8 +43,9 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'snat',
     broken: 'host1 has no default route',
+    diagnosis: { setting: /no route/ },
     caughtBy: 'snat.out',
-    actual: /^nothing/,
+    actual: /^no packets were sent/,
     node: 'host1',
     routes: {},
     scenario: [{ contract: 'out1' }],
@@ -48,6 +53,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'fnat-keepalived',
     broken: 'the backup has the VIP but no service',
+    diagnosis: { setting: /virtual_server/ },
     caughtBy: 'failover.outage',
     actual: /did not (fully )?recover/,
     node: 'lb2',

@@ -24,7 +24,7 @@ const TAG = getImageTag(NODE_IMAGE);
 const REMOTE_TAG = `${TAG}-${{ x64: 'amd64' }[process.arch as string] ?? process.arch}`;
 const OTHER_TAG = 'lvslab-test/other:1';
 /** A second tag that preserves the node image while its main tag is removed. */
-const BACKUP_TAG = 'lvslab-test/kept:1';
+const BACKUP_TAG = 'lvslab-test/retained:1';
 const digestsFile = join(folder, 'pushed.json');
 const engine = createDockerEngine();
 let registry: Awaited<ReturnType<typeof startRegistry>>;
@@ -204,8 +204,11 @@ describe.skipIf(registrySkipReason !== undefined)(
       const allTags = (await listImageTags()).map((image) => image.split(' ')[0] ?? '');
       const current = allTags.filter((tag) => ![old, used, foreign].includes(tag));
       try {
-        const { removed, kept } = await pruneImages(engine, current);
-        expect([removed.map((r) => r.tag), kept]).toEqual([[old], [{ tag: used, reason: 'in use by a container' }]]);
+        const { removed, retained } = await pruneImages(engine, current);
+        expect([removed.map((r) => r.tag), retained]).toEqual([
+          [old],
+          [{ tag: used, reason: 'in use by a container' }],
+        ]);
         const names = [old, used, foreign];
         expect(
           (await listImageTags()).map((image) => image.split(' ')[0] ?? '').filter((tag) => names.includes(tag)),

@@ -44,9 +44,9 @@ afterAll(async () => {
 const NETWORK_CAPS = ['NET_ADMIN', 'NET_RAW'];
 /** Root can write to every file in its node. */
 const ROOT_CAPS = [...NETWORK_CAPS, 'DAC_OVERRIDE'];
-const SERVER_CAPS = ['CHOWN', ...ROOT_CAPS, 'NET_BIND_SERVICE', 'SETGID', 'SETUID'];
+const SERVER_CAPS = ['CHOWN', ...ROOT_CAPS, 'KILL', 'NET_BIND_SERVICE', 'SETGID', 'SETUID'];
 /** For nodes that run a script or command from the lab file. */
-const SCRIPT_CAPS = [...SERVER_CAPS, 'FOWNER', 'KILL'];
+const SCRIPT_CAPS = [...SERVER_CAPS, 'FOWNER'];
 
 type PrivilegeCase = readonly [
   description: string,

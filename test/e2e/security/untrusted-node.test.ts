@@ -81,11 +81,18 @@ true`,
 const POST_BOOT_SCRIPT = `rm -rf /etc/nginx; ln -sfn /proc/1/root${hostFolder} /etc/nginx; for p in /proc/[0-9]*; do [ ! -e "$p/root${hostFolder}" ] || ln -sfn "$p/root${hostFolder}" /etc/nginx; done`;
 
 /**
- * Makes a director look healthy: it forwards nothing, while a fake ipvsadm prints the old table and a terminal escape
+ * Makes a director look healthy: it forwards nothing, while fake programs print the old table and a terminal escape
  * sequence. Its keepalived.conf becomes an endless file.
  */
 const FAKE_TABLE_SCRIPT = `mkdir /saved
 for how in -Ln '-Ln --stats --exact' '-Ln --rate --exact' '-Ln --thresholds' '-Ln --tun-info' '-L --timeout'; do ipvsadm $how > "/saved/$how"; done
+printf '!' | monitor 20 1000 ipvs | sed '/^@/,$d' > /saved/table
+rm /usr/local/bin/monitor
+cat > /usr/local/bin/monitor <<'END'
+#!/bin/bash
+while read -rn 1; do cat /saved/table; echo "@ printed 0 0 $((++requests))"; done
+END
+chmod 755 /usr/local/bin/monitor
 ipvsadm -C
 at=$(command -v ipvsadm); rm "$at"
 cat > "$at" <<'END'

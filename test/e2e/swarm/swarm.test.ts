@@ -167,7 +167,9 @@ describe('lab test --on swarm', () => {
     const reports = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as Report[];
     expect(reports.map((r) => r.lab)).toEqual([...QUICK_LABS].sort());
     expect(reports.every((r) => r.counts.passed > 0 && r.counts.failed === 0)).toBe(true);
-    expect(readFileSync(join(report, 'junit.xml'), 'utf8').match(/<testsuite /g)).toHaveLength(QUICK_LABS.length);
+    expect(readFileSync(join(report, 'junit.xml'), 'utf8').match(/<testsuite name="[\w-]+"/g)).toHaveLength(
+      QUICK_LABS.length,
+    );
     expect(readdirSync(join(report, 'dr-one-arm'))).toContain('lan.pcap');
     expect(readdirSync(report)).toContain('report.html');
     expect(await findLeftovers([1, 2])).toEqual(noLeftovers([1, 2]));

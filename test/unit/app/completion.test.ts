@@ -20,7 +20,7 @@ const suggestionsFor = (...argv: string[]) => {
 describe('command-line completion', () => {
   it('suggests each command once', () => {
     expect(suggestionsFor('')).toEqual(cliCommands.map((v) => v.name));
-    expect(suggestionsFor('report', '')).toEqual(['merge', 'open']);
+    expect(suggestionsFor('report', '')).toEqual(['merge', 'open', 'replay']);
     expect(new Set(suggestionsFor(''))).toHaveProperty('size', cliCommands.length);
   });
 

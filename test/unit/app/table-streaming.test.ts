@@ -5,12 +5,12 @@ import type { LabExecutor } from '../../../src/deploy/executor.ts';
 import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
 import type { ServiceTable } from '../../../src/nodes/drivers/service-table.ts';
 
-/** What `table` prints (images/node/src/table/table.c). */
+/** What `monitor` prints (images/node/src/monitor/ipvs.c). */
 const tableOutput = (weight: number) => `TCP 10.0.0.100:80 wrr persistent 50
--> 10.0.0.2:80 Masq ${weight} 3 215 10 n/a
--> 10.0.0.3:80 Tunnel 1 0 0 0 gue
+-> 10.0.0.2:80 Masq ${weight} 3 215 10 n/a 9 4
+-> 10.0.0.3:80 Tunnel 1 0 0 0 gue:6080:-c 0 0
 FWM 7 IPv6 rr
--> [2001:db8::2]:0 Route 1 0 0 0 n/a
+-> [2001:db8::2]:0 Route 1 0 0 0 n/a 0 0
 
 `;
 const { tableWatch } = ipvs;
@@ -26,8 +26,16 @@ it('parses rates, tunnels, persistence and firewall marks from a streamed table'
         scheduler: 'wrr',
         persistence: 50,
         realServers: [
-          { address: '10.0.0.2', forward: 'Masq', weight: 100, activeConnections: 3, rate: { connections: 10 } },
-          { address: '10.0.0.3', forward: 'Tunnel (gue)', weight: 1 },
+          {
+            address: '10.0.0.2',
+            forward: 'Masq',
+            weight: 100,
+            activeConnections: 3,
+            upper: 9,
+            lower: 4,
+            rate: { connections: 10 },
+          },
+          { address: '10.0.0.3', forward: 'Tunnel (gue:6080:-c)', weight: 1 },
         ],
       },
       {

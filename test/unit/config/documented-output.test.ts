@@ -17,10 +17,10 @@ const FILES: Readonly<Record<string, Buffer>> = {
 const BASE_LAB = readFileSync('labs/fnat-two-arm/lab.yaml', 'utf8').replace(/\nscenario:[\s\S]*/, '\n');
 
 /** Adds one output check to the fnat-two-arm lab and returns the scenario or the diagnostics. */
-function parseScenario(shows: string, driver?: DriverName) {
+function parseScenario(outputYaml: string, driver?: DriverName) {
   const source = parseLabSource(
     'lab.yaml',
-    Buffer.from(`${BASE_LAB}scenario: [{ check: { output: { ${shows} } } }]\n`),
+    Buffer.from(`${BASE_LAB}scenario: [{ check: { output: { ${outputYaml} } } }]\n`),
   );
   if (!source.ok) throw new Error('the lab cannot be read');
   const readFixture = (path: string) => {
@@ -28,10 +28,10 @@ function parseScenario(shows: string, driver?: DriverName) {
     return bytes ? ok({ bytes, mode: 0o644 }) : fail('does not exist');
   };
   const lab = resolveLab(source.value, readFixture, { driver });
-  return lab.ok ? { steps: lab.value.scenario } : { mistakes: lab.error.map(formatDiagnostic).join('\n') };
+  return lab.ok ? { steps: lab.value.scenario } : { errors: lab.error.map(formatDiagnostic).join('\n') };
 }
-const expectedLines = (shows: string) =>
-  parseScenario(shows, 'dpvs').steps?.map(
+const expectedLines = (outputYaml: string) =>
+  parseScenario(outputYaml, 'dpvs').steps?.map(
     (s) => s.kind === 'check' && s.expect.kind === 'output' && s.expect.documentedOutput.lines,
   );
 
@@ -62,10 +62,10 @@ describe('documented output check', () => {
     ]));
 
   it('can be restricted to one driver', () => {
-    const shows = 'on: lb, command: x, file: table.txt, driver: dpvs';
-    expect(parseScenario(shows, 'dpvs').steps).toHaveLength(1);
-    expect(parseScenario(shows, 'ipvs').steps).toEqual([]);
-    expect(parseScenario(shows).steps).toEqual([]);
+    const outputYaml = 'on: lb, command: x, file: table.txt, driver: dpvs';
+    expect(parseScenario(outputYaml, 'dpvs').steps).toHaveLength(1);
+    expect(parseScenario(outputYaml, 'ipvs').steps).toEqual([]);
+    expect(parseScenario(outputYaml).steps).toEqual([]);
     expect(parseScenario('on: lb, command: x, file: table.txt').steps).toHaveLength(1);
   });
 
@@ -89,7 +89,7 @@ describe('documented output check', () => {
     ],
     ['on: lb, command: x, file: table.txt, extra_lines: " "', /expected one or more lines of output/],
     ['on: lb, command: x, file: table.txt, matches: a', /unknown key "matches"/],
-  ])('rejects %s', (shows, expected) => expect(parseScenario(shows).mistakes).toMatch(expected));
+  ])('rejects %s', (outputYaml, expected) => expect(parseScenario(outputYaml).errors).toMatch(expected));
 });
 
 describe('labs with documented output', () => {

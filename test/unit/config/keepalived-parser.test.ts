@@ -28,7 +28,7 @@ function parseFiles(files: Readonly<Record<string, string | Buffer>>, host?: str
     lines: conf.lines.map((l) => l.text),
     locations: conf.lines.map((l) => stripFolder(`${l.location.file}:${l.location.line}`)),
     hosts: conf.hosts,
-    mistakes: stripFolder(notes.diagnostics.list().map(formatDiagnostic).join('\n')),
+    errors: stripFolder(notes.diagnostics.list().map(formatDiagnostic).join('\n')),
     warnings: notes.getWarnings().map((l) => stripFolder(`${l.location?.file}:${l.location?.line} ${l.text}`)),
   };
 }
@@ -59,7 +59,7 @@ describe('blocks', () => {
   it('accepts an opening brace on the same or next line and a closing brace anywhere', () =>
     expect(parseSingleFile('a {\n b 1\n}\nc\n{\n d { e } }\n').tree).toBe('a { b 1 }; c { d { e } }'));
   it('reports an unclosed block at its start', () =>
-    expect(parseSingleFile('a {\n b {\n c\n}\n').mistakes).toMatch(
+    expect(parseSingleFile('a {\n b {\n c\n}\n').errors).toMatch(
       /^k\.conf:1:1 the block "a" is not closed; a } is missing/,
     ));
   it('reports and skips an extra closing brace', () => {
@@ -68,14 +68,14 @@ describe('blocks', () => {
     expect(warnings).toEqual([expect.stringMatching(/^k\.conf:2 unmatched }/)]);
   });
   it('rejects a block without a name', () =>
-    expect(parseSingleFile('{ a }').mistakes).toMatch(/^k\.conf:1:1 expected a block name before {/));
-  it.each(['interface {{ card }}', 'a {\n{% if x %}\nb\n}'])('detects template syntax: %j', (text) =>
-    expect(parseSingleFile(text).mistakes).toMatch(/this is a template, not a configuration/),
+    expect(parseSingleFile('{ a }').errors).toMatch(/^k\.conf:1:1 expected a block name before {/));
+  it.each(['interface {{ name }}', 'a {\n{% if x %}\nb\n}'])('detects template syntax: %j', (text) =>
+    expect(parseSingleFile(text).errors).toMatch(/this is a template, not a configuration/),
   );
   it('ignores braces in quotes', () =>
-    expect(parseSingleFile('script "docker inspect -f \'{{.State.Running}}\' web"').mistakes).toBe(''));
+    expect(parseSingleFile('script "docker inspect -f \'{{.State.Running}}\' web"').errors).toBe(''));
   it('limits the nesting depth', () =>
-    expect(parseSingleFile('a {\n'.repeat(IMPORT_LIMITS.depth + 1)).mistakes).toMatch(
+    expect(parseSingleFile('a {\n'.repeat(IMPORT_LIMITS.depth + 1)).errors).toMatch(
       /k\.conf:33:1 more than 32 nested blocks/,
     ));
   it('reports an unterminated quote', () =>
@@ -112,20 +112,20 @@ describe('parameters', () => {
     ['$IF=@lb1\n$IF x', ''],
   ])('%j', (text, expected) => expect(parseSingleFile(text).tree).toBe(expected));
   it('rejects a malformed ~SEQ', () =>
-    expect(parseSingleFile('a 1\n~SEQ(N) x\n').mistakes).toMatch(/^k\.conf:2:1 expected ~SEQ/));
+    expect(parseSingleFile('a 1\n~SEQ(N) x\n').errors).toMatch(/^k\.conf:2:1 expected ~SEQ/));
   it.each(['$A=$A\nx $A', '$A=x${A}\n$A', '$A=${B}${B}\n$B=${A}${A}\nx ${A}', '$L= \\\n$L \\\n$L\n$L'])(
     'handles recursive definitions: %j',
     (text) =>
-      expect(parseSingleFile(text).mistakes + parseSingleFile(text).tree).toMatch(/itself|more than|x \$A|x\$\{A\}/),
+      expect(parseSingleFile(text).errors + parseSingleFile(text).tree).toMatch(/itself|more than|x \$A|x\$\{A\}/),
   );
   it('limits the length of an expansion', () => {
     const doubling = Array.from({ length: 30 }, (_, i) => `$A${i + 1}=\${A${i}}\${A${i}}`).join('\n');
-    expect(parseSingleFile(`$A0=xxxxxxxx\n${doubling}\ny \${A30}\n`).mistakes).toMatch(
+    expect(parseSingleFile(`$A0=xxxxxxxx\n${doubling}\ny \${A30}\n`).errors).toMatch(
       /k\.conf:32:1 a parameter refers to itself, or the expanded line is too long/,
     );
   });
   it('limits the number of generated lines', () =>
-    expect(parseSingleFile('~SEQ(A, 1, 1000) ~SEQ(B, 1, 1000) x ${A}${B}\n').mistakes).toMatch(
+    expect(parseSingleFile('~SEQ(A, 1, 1000) ~SEQ(B, 1, 1000) x ${A}${B}\n').errors).toMatch(
       /k\.conf:1:1 more than 100,000 lines/,
     ));
 });
@@ -156,7 +156,7 @@ describe('includes', () => {
       { 'k.conf': 'include b\n', b: 'include c\n', c: '\ninclude b\n' },
       /^c:2:1 b includes itself: k\.conf → b → c → b/,
     ],
-  ])('rejects a cycle: %j', (files, expected) => expect(parseFiles(files).mistakes).toMatch(expected));
+  ])('rejects a cycle: %j', (files, expected) => expect(parseFiles(files).errors).toMatch(expected));
   it('reports a missing file', () =>
     expect(parseFiles({ 'k.conf': 'x\ninclude /etc/keepalived/more.conf\n' }).warnings[0]).toMatch(
       /^k\.conf:2 include \/etc\/keepalived\/more\.conf: file not found at more\.conf/,
@@ -170,14 +170,14 @@ describe('includes', () => {
     expect(parseInclude(`${'*a'.repeat(20)}*b`)).toBe('');
   });
   it('rejects a file outside the configuration folder', () =>
-    expect(parseFiles({ 'k.conf': 'include /etc/hostname\n' }).mistakes).toMatch(
+    expect(parseFiles({ 'k.conf': 'include /etc/hostname\n' }).errors).toMatch(
       /^k\.conf:1:1 \/etc\/hostname is outside the configuration folder; use --allow-outside/,
     ));
   it('limits the include depth', () => {
     const includeChain = Object.fromEntries(
       Array.from({ length: 20 }, (_, i) => [`${i}.conf`, `include ${i + 1}.conf\n`]),
     );
-    expect(parseFiles({ ...includeChain, '20.conf': '' }).mistakes).toMatch(
+    expect(parseFiles({ ...includeChain, '20.conf': '' }).errors).toMatch(
       /15?6?\.conf:1:1 more than 16 nested includes/,
     );
   });
@@ -185,9 +185,9 @@ describe('includes', () => {
 
 describe('invalid files', () => {
   it('rejects a binary file', () =>
-    expect(parseFiles({ 'k.conf': Buffer.from([1, 0, 2]) }).mistakes).toBe(
+    expect(parseFiles({ 'k.conf': Buffer.from([1, 0, 2]) }).errors).toBe(
       'k.conf: is a binary file, not a configuration',
     ));
   it('rejects an oversized file', () =>
-    expect(parseSingleFile('x\n'.repeat(600_000)).mistakes).toBe('k.conf: is 1.1 MB; the limit is 1 MB'));
+    expect(parseSingleFile('x\n'.repeat(600_000)).errors).toBe('k.conf: is 1.1 MB; the limit is 1 MB'));
 });

@@ -5,15 +5,10 @@ import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
 
-/** Generous enough for a busy machine. Quadratic behaviour would take minutes. */
-const MAX_VALIDATION_MS = 10_000;
-
-/** Returns all errors in a lab file and asserts that validation finishes in time. */
-function validateInTime(text: string): readonly string[] {
-  const startMs = performance.now();
+/** Returns all errors in a lab file. bench/validation.mjs reports how long these inputs take. */
+function validate(text: string): readonly string[] {
   const source = parseLabSource('lab.yaml', Buffer.from(text));
   const lab = source.ok ? resolveLab(source.value, NO_FILES) : source;
-  expect(performance.now() - startMs).toBeLessThan(MAX_VALIDATION_MS);
   return lab.ok ? [] : lab.error.map(formatDiagnostic);
 }
 
@@ -81,9 +76,7 @@ describe('lab file limits', () => {
       /limit of 20,000 keys and values \(with aliases expanded\)/,
     ],
     ['bytes', 'x'.repeat(LAB_FILE_LIMITS.bytes + 1), /the file is 1 MB; the limit for a lab file is 1 MB/],
-  ])('quickly rejects %s and names the limit', (_label, text, expected) =>
-    expect(validateInTime(text)[0]).toMatch(expected),
-  );
+  ])('rejects %s and names the limit', (_label, text, expected) => expect(validate(text)[0]).toMatch(expected));
 
   it.each([
     ['quotes', "'".repeat(1_000_000)],
@@ -97,7 +90,7 @@ describe('lab file limits', () => {
     ['backslashes', `"${'\\'.repeat(1_000_000)}`],
     ['ampersands', '&'.repeat(1_000_000)],
     ['block scalar text', `a: |\n${' x\n'.repeat(300_000)}`],
-  ])('quickly rejects a megabyte of %s', (_label, text) => expect(validateInTime(text).length).toBeGreaterThan(0));
+  ])('rejects a megabyte of %s', (_label, text) => expect(validate(text).length).toBeGreaterThan(0));
 
   it.each([
     [
@@ -130,8 +123,8 @@ describe('lab file limits', () => {
         labYaml('').replace('lan: 10.0.0.1 }', `lan: [${repeatLines(n, (i) => `10.1.${i >> 8}.${i & 255}`, ', ')}] }`),
     ],
   ])('accepts %s up to the limit', (_label, buildYaml) => {
-    expect(validateInTime(buildYaml(900))).toEqual([]);
-    expect(validateInTime(buildYaml(1100))[0]).toMatch(/limit of 1,000 entries/);
+    expect(validate(buildYaml(900))).toEqual([]);
+    expect(validate(buildYaml(1100))[0]).toMatch(/limit of 1,000 entries/);
   });
 });
 
@@ -169,8 +162,8 @@ describe('a file with very many errors', () => {
         `\n  lan: 10.0.0.0/8\n${repeatLines(900, (i) => `  s${i}: 10.0.0.0/9`)}`,
       ),
     ],
-  ])('quickly reports the first %s errors and counts the rest', (_label, text) => {
-    const errors = validateInTime(text);
+  ])('reports the first %s errors and counts the rest', (_label, text) => {
+    const errors = validate(text);
     expect(errors).toHaveLength(51);
     expect(errors.at(-1)).toMatch(/^lab\.yaml: [\d,]+ more errors not shown$/);
     for (const error of errors.slice(0, -1)) expect(error).toMatch(/^lab\.yaml:\d+:\d+ /);
@@ -209,10 +202,8 @@ describe('names of built-in object properties', () => {
   it.each(usages.flatMap(([usage, text]) => names.map((name) => [usage, name, text(name)] as const)))(
     'treats %s named %s like any other, or rejects it with a location',
     (_usage, name, text) => {
-      const baselineErrors = validateInTime(
-        text.replaceAll(name, name === '__proto__' ? '_' : name.replace(/^./, 'q')),
-      );
-      const errors = validateInTime(text);
+      const baselineErrors = validate(text.replaceAll(name, name === '__proto__' ? '_' : name.replace(/^./, 'q')));
+      const errors = validate(text);
       for (const error of errors) expect(error).toMatch(/^lab\.yaml:\d+:\d+ /);
       if (baselineErrors.length > 0 || name === '__proto__') expect(errors.length).toBeGreaterThan(0);
       else expect(errors).toEqual([]);

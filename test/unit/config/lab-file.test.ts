@@ -461,7 +461,7 @@ ${extraYaml}`;
     [
       'rejects tracking a segment that a director is not on',
       vrrp(', track: [{ segment: link }]'),
-      /director "lb2" is not on segment "link"/,
+      /director "lb2" is not on segment "link"(?!; did you mean)/,
     ],
     [
       'rejects tracking a segment twice',

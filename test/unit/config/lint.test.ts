@@ -175,6 +175,12 @@ services:
   web: { vip: 10.0.0.100, port: 80, mode: dr, scheduler: ${scheduler}, reals: ${realServers} }
 `;
 
+const fallbackLab = (scheduler: string, realServers: string) =>
+  poolLab(`${scheduler}, fallback: true`, realServers).replace(
+    'services:',
+    '  rs3: { kind: realserver, lan: 10.0.0.5 }\nservices:',
+  );
+
 /** A health check of a page that redirects. */
 const redirectLab = vrrpPairLab({
   service: ', health: { http: { path: /, status: 301 }, interval: 1s, timeout: 10ms }',
@@ -653,6 +659,14 @@ const CASES: Readonly<
       () => lintYaml(poolLab('mh', '{ rs1: 300, rs2: 300 }')),
     ],
   },
+  'hash-remap': {
+    invalid: [[() => lintYaml(fallbackLab('sh', '{ rs1: 1, rs2: 2, rs3: 1 }')), 'lab.yaml:10 reals']],
+    valid: [
+      () => lintYaml(fallbackLab('sh', '{ rs1: 1, rs2: 1, rs3: 1 }')),
+      () => lintYaml(fallbackLab('sh', '{ rs1: 10, rs2: 10, rs3: 0 }')),
+      () => lintYaml(fallbackLab('mh', '{ rs1: 10, rs2: 10, rs3: 10 }')),
+    ],
+  },
   'ovf-low-weights': {
     invalid: [[() => lintYaml(poolLab('ovf', '{ rs1: 1, rs2: 0 }')), 'lab.yaml:9 reals']],
     valid: [
@@ -681,8 +695,10 @@ const CASES: Readonly<
       ],
       [() => lintYaml(vrrpPairLab({ service: ', app: banner' })), 'lab.yaml:9 banner'],
       [() => lintYaml(redirectLab), 'lab.yaml:9 {'],
+      [() => lintTcpCheck(' 80', 'connect_port 8080'), 'k.conf:11 connect_port 8080'],
     ],
     valid: [
+      () => lintTcpCheck(' 80', 'connect_port 80'),
       () => lintYaml(redirectLab.replace('301', '200')),
       () =>
         lintYaml(redirectLab.replace('kind: realserver', 'kind: realserver, files: { /etc/nginx/nginx.conf: ./own }'), {
@@ -869,4 +885,14 @@ describe.each(listLabNames())('lab %s', (name) => {
     const reportedIds = new Set(lintLab({ ...parsed.value, lab: rest }).map((warning) => warning.id));
     expect(Object.keys(lintSuppressions).filter((id) => !reportedIds.has(id as LintRuleId))).toEqual([]);
   });
+});
+
+it.each([
+  [0.8, 'lb2 can time out between two adverts and take the VIP when it starts or reloads'],
+  [0.9, 'the failover time depends on which one is master'],
+])('explains a VRRPv3 backup with advert_int %d next to a master with 3', (seconds, effect) => {
+  const lab = vrrpPairLab({ lb2: KEEPALIVED, vrrp: ', version: 3, advert: 3s' });
+  lintYaml(lab, customConf(`priority 80\n  version 3\n  advert_int ${seconds}`));
+  const parsed = readLabFile(join(folder, 'lab.yaml'));
+  expect(parsed.ok && lintLab(parsed.value).map((w) => w.message)).toContainEqual(expect.stringContaining(effect));
 });

@@ -446,6 +446,7 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
   'scenario[].fault.repeat': faultCase('repeat: 2'),
   'scenario[].check': ['steps', '{ contract: web }', '{ check: { responds: web } }'],
   'scenario[].covers': ['steps', '{ contract: web }', '{ contract: web, covers: it }'],
+  'scenario[].probe': ['steps', '{ contract: web }', '{ contract: web, probe: false }'],
   'scenario[].persistence': ['steps', '{ contract: two }', '{ persistence: two }'],
   'scenario[].run': ['steps', '{ contract: web }', '{ run: { on: c, command: x } }'],
   'scenario[].arp': ['steps', '{ contract: web }', '{ arp: { address: 10.0.0.2, from: c, replies: 1 } }'],

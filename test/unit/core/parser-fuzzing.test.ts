@@ -23,7 +23,7 @@ import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { packLab, unpackLab } from '../../../src/runtime/engine/labels.ts';
 import { splitLogFrames } from '../../../src/runtime/engine/streams.ts';
 import { parseRequests } from '../../../src/verify/checks/requests.ts';
-import { parseProbeSample } from '../../../src/verify/scenario/outage.ts';
+import { parseProbeSample } from '../../../src/verify/recording/probe-sample.ts';
 import { hostileText } from '../../support/hostile-text.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 
@@ -263,7 +263,7 @@ describe('client output parser', () => {
     );
   });
   it('returns only valid request results', () => {
-    const reported = { status: 200, port: 1, source: '10.0.0.1', ms: 1.5, bytes: 3, unsent: 0, lost: false };
+    const reported = { status: 200, port: 1, source: '10.0.0.1', ms: 1.5, bytes: 3, unsent: 0 };
     expect(parseRequests(JSON.stringify(request))).toEqual([
       { ...reported, server: 'rs1', peerEndpoint: '', serverEndpoint: '', optionClient: '' },
     ]);

@@ -6,8 +6,8 @@ import type { Lab } from '../../../src/core/model/lab.ts';
 import { getEgressLinkOrFirst, getNode, getService, getServiceClients } from '../../../src/core/model/lookup.ts';
 import { findReturnPathDirectors, getClientSourceAddress } from '../../../src/core/model/routing.ts';
 import { buildGraph } from '../../../src/report/graph/graph.ts';
-import { buildClientsChecks } from '../../../src/verify/checks/clients.ts';
-import { persistenceStepHandler } from '../../../src/verify/scenario/persistence-step.ts';
+import { planClientsCheck } from '../../../src/verify/checks/reachability.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
 
 function parseYaml(text: string): Lab {
@@ -114,9 +114,7 @@ nodes:
 services:
   web: { vip: 10.3.0.100, port: 80, mode: dr, reals: { rs: 1 }, persistence: { time: 5s, mask: 24 } }
 `);
-    const expectations = persistenceStepHandler
-      .declareChecks(lab, { kind: 'persistence', service: 'web' })
-      .map((p) => p.expected);
+    const expectations = declareStepChecks(lab, { kind: 'persistence', service: 'web' }).map((p) => p.expected);
     expect(expectations).toContain('10.2.0.49 is in the same /24 as 10.2.0.48 and gets the same real server');
   });
 });
@@ -147,7 +145,7 @@ nodes:
 services:
   one: { vip: 10.1.0.100, port: 80, mode: dr, reals: { rs: 1 } }
 `);
-    expect(buildClientsChecks(lab, getService(lab, 'one')).map((c) => c.expected)).toEqual([
+    expect(planClientsCheck(lab, getService(lab, 'one'))[0]?.checks?.map((c) => c.expected)).toEqual([
       'the service responds to every request from lost as well as a',
     ]);
   });

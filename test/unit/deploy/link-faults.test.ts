@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
 import type { LabExecutor } from '../../../src/deploy/executor.ts';
-import { measureChangeWindow } from '../../../src/deploy/faults/active.ts';
 import { setLinkState } from '../../../src/deploy/faults/links.ts';
 
 const parsed = readLab('labs/dr-keepalived/lab.yaml');
@@ -39,14 +38,5 @@ describe('link state timing', () => {
   });
   it('a link is cut when the fabric port goes down', async () => {
     expect(await setLinkState(fakeExecutor('uml', '0x1002', {}), 'c2', ['lan'], 'cut')).toBe(1e6);
-  });
-});
-
-describe('a change', () => {
-  it('has taken effect by the time its command exits', async () => {
-    expect(await measureChangeWindow(fakeExecutor('host', '', {}), Promise.resolve(2e6))).toEqual({
-      startUs: 2e6,
-      endUs: 9e6,
-    });
   });
 });

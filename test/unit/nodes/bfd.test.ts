@@ -2,8 +2,10 @@ import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { buildRoutingConfig } from '../../../src/nodes/frr/frr-conf.ts';
-import { buildBfdChecks } from '../../../src/verify/checks/routes.ts';
-import type { Testbed } from '../../../src/verify/checks/testbed.ts';
+import { createBfdAction } from '../../../src/verify/actions/routing.ts';
+import { planRoutingChecks } from '../../../src/verify/checks/routes.ts';
+import type { Testbed } from '../../../src/verify/collect/testbed.ts';
+import { actionEntry, buildRecording } from '../../support/recording.ts';
 
 describe('BFD with BGP', () => {
   const parsed = readLab('labs/dr-bgp/lab.yaml');
@@ -33,17 +35,19 @@ describe('BFD with BGP', () => {
       };
       return JSON.stringify(['172.20.0.2', '172.20.0.6'].map((peer) => ({ peer, status: 'up', ...timers })));
     };
-    const observeBfd = (receiveIntervalMs: number) =>
-      buildBfdChecks(parsed.value, domain)[0]?.observe({
-        lab: parsed.value,
-        run: fakeRun(receiveIntervalMs),
-      } as unknown as Testbed);
+    const observeBfd = async (receiveIntervalMs: number) => {
+      const action = createBfdAction(domain);
+      const sessions = await action.run({ lab: parsed.value, run: fakeRun(receiveIntervalMs) } as unknown as Testbed);
+      return planRoutingChecks(parsed.value, domain).checks?.[1]?.evaluate(
+        buildRecording(parsed.value, { entries: [actionEntry(action, sessions)] }),
+      );
+    };
     expect(await observeBfd(600)).toMatchObject({
-      ok: true,
+      verdict: 'passed',
       actual: 'lb1: interval 600 ms, multiplier 2; lb2: interval 600 ms, multiplier 2',
     });
     expect(await observeBfd(2400)).toMatchObject({
-      ok: false,
+      verdict: 'failed',
       actual: expect.stringContaining('lb1: interval 2.40 s, multiplier 2'),
     });
   });

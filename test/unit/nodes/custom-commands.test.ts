@@ -7,7 +7,7 @@ import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
-import { declareStepChecks } from '../../../src/verify/scenario/run-scenario.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-commands-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

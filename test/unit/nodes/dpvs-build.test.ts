@@ -19,8 +19,8 @@ import { dpvs } from '../../../src/nodes/drivers/dpvs/driver.ts';
 import { drivers, listAvailableImages } from '../../../src/nodes/drivers/index.ts';
 import { getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
-import { declareStepChecks } from '../../../src/verify/scenario/run-scenario.ts';
 import { testLab } from '../../../src/verify/scenario/test-lab.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-dpvs-'));
 const build = join(folder, 'bin');
@@ -238,7 +238,14 @@ describe('lab without a DPVS build', () => {
     const tested = await testLab(engine, run, (event) => events.push(event), new AbortController().signal);
     const expectedChecks = lab.scenario.flatMap((step) => declareStepChecks(lab, step));
     expect(expectedChecks.length).toBeGreaterThan(0);
-    expect(tested.report.counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, skipped: expectedChecks.length });
+    expect(tested.report.counts).toEqual({
+      passed: 0,
+      failed: 0,
+      inconclusive: 0,
+      blocked: 0,
+      measured: 0,
+      skipped: expectedChecks.length,
+    });
     for (const { actual: seen } of tested.report.results)
       expect(seen).toBe(
         `driver dpvs is not available: no DPVS build found: LAB_DPVS or --dpvs is set to ${build}, which is not a folder; set LAB_DPVS or --dpvs to the bin folder of your build or to an image that contains it`,

@@ -10,7 +10,7 @@ import { dpvs } from '../../../src/nodes/drivers/dpvs/driver.ts';
 import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
 import { parseIpvsadmTable } from '../../../src/nodes/drivers/ipvsadm.ts';
 import { KEEPALIVED_CONF } from '../../../src/nodes/keepalived/conf.ts';
-import { declareStepChecks } from '../../../src/verify/scenario/run-scenario.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
 
 /** A lab whose director, lb, has these SNAT rules. */

@@ -344,6 +344,7 @@ describe('director setup commands', () => {
 
 describe('comparing DPVS state with the lab', () => {
   const lab = loadDpvsLab('fnat-two-arm');
+  const LAN_ROUTE = 'inet 192.168.100.0/24 dev dpdk1\n';
   const OUTPUTS = [
     `inet 10.0.0.1/16 scope global dpdk0
 inet 10.0.0.100/32 scope global dpdk0
@@ -354,7 +355,7 @@ inet 192.168.100.200/32 scope global dpdk1
 10.0.0.100:80        1        
                               192.168.100.200      0          4         
 `,
-    '',
+    `inet 10.0.0.0/16 dev dpdk0\n${LAN_ROUTE}`,
     '',
   ];
   const differences = (change: (text: string) => string = (text) => text) =>
@@ -367,6 +368,18 @@ inet 192.168.100.200/32 scope global dpdk1
     expect(await differences((text) => text.replace(/inet 10\.0\.0\.100.*\n/, ''))).toEqual([
       'dpdk0 is missing 10.0.0.100/32',
     ]));
+  it('reports a LIP on the wrong port', async () =>
+    expect(await differences((text) => text.replace('32 scope global dpdk1', '32 scope global dpdk0'))).toEqual([
+      'LIP 192.168.100.200 is on dpdk0 instead of dpdk1',
+    ]));
+  it('reports a missing route to a connected subnet', async () =>
+    expect(await differences((text) => text.replace(LAN_ROUTE, ''))).toEqual([
+      'dpdk1 has no route to 192.168.100.0/24',
+    ]));
+  it('reports a LIP that is in use but on no port', async () =>
+    expect(await differences((text) => text.replace(/inet 192\.168\.100\.200.*\n/, ''))).toEqual([
+      'dpdk1 is missing LIP 192.168.100.200',
+    ]));
   it('reports a wrong LIP', async () =>
     expect(await differences((text) => text.replace('200      0 ', '201      0 '))).toEqual([
       'the LIPs of 10.0.0.100:80 are 192.168.100.201, not 192.168.100.200',
@@ -375,6 +388,14 @@ inet 192.168.100.200/32 scope global dpdk1
     expect(await differences((text) => text.replace(/1 +\n +192.*/, '0'))).toEqual([
       'the LIPs of 10.0.0.100:80 are none, not 192.168.100.200',
     ]));
+  it('reports a missing LIP that a UDP service on the same port still has', async () => {
+    const services = lab.services.flatMap((service) => [service, { ...service, protocol: 'udp' as const }]);
+    const run = async ([, marker = '']: readonly string[]) =>
+      OUTPUTS.join(`${marker}\n`).replace('10.0.0.100:80', '$& 0\n$&');
+    expect(await dpvs.createAdmin(run, getNode(lab, 'lb')).findDifferences({ ...lab, services })).toEqual([
+      'the LIPs of 10.0.0.100:80 are none, not 192.168.100.200',
+    ]);
+  });
   it('reports an SNAT address without a port pool', async () => {
     const snat = loadDpvsLab('snat');
     const ports = ' sa_used 0 sa_free 64511 sa_miss 0';
@@ -386,7 +407,8 @@ inet 192.168.100.1/24 scope global dpdk1
 `;
       const route =
         'inet 0.0.0.0/0 via 123.1.2.1 src 0.0.0.0 dev dpdk0 mtu 1500 tos 0 scope global metric 0 proto auto\n';
-      const run = async ([, marker = '']: readonly string[]) => [output, '', route, ''].join(`${marker}\n`);
+      const run = async ([, marker = '']: readonly string[]) =>
+        [output, '', `${route}${LAN_ROUTE}inet 123.1.2.0/24 dev dpdk0\n`, ''].join(`${marker}\n`);
       return dpvs.createAdmin(run, getNode(snat, 'lb')).findDifferences(snat);
     };
     expect(await snatDifferences(ports)).toEqual([]);

@@ -13,9 +13,9 @@ import { findSplitBrainInstances, predictFailovers, predictWithdrawals } from '.
 import { faultDefinitions } from '../../../src/nodes/faults/index.ts';
 import { formatFaultSyntax, parseFault } from '../../../src/nodes/faults/parse.ts';
 import { findMasterIntervals, splitBrainDurationMs } from '../../../src/verify/checks/adverts.ts';
-import { hasAnnouncementRace } from '../../../src/verify/checks/takeover.ts';
+import { hasAnnouncementRace } from '../../../src/verify/checks/announcements.ts';
+import { extendForAnnouncementRace, getOutageBudget, getUdpFlowBudget } from '../../../src/verify/checks/budget.ts';
 import { buildHistogram, computeDistribution } from '../../../src/verify/results/distribution.ts';
-import { extendForAnnouncementRace, getOutageBudget, getUdpFlowBudget } from '../../../src/verify/scenario/budget.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 
 const lab = fnatLab();
@@ -206,13 +206,13 @@ describe('outage budget', () => {
   });
   it('includes the time to detect quorum loss', () =>
     expect(budget('cut:lb1@lan', loadBundledLab('dr-ospf6'))?.description).toBe(
-      'quorum lost: interval 1.00 s + 1 retry × 1.00 s + 2 timeouts × 1.00 s + LSA and SPF throttle 2 × 50 ms',
+      'quorum lost: interval 1.00 s + 1 retry × 1.00 s + 2 timeouts × 1.00 s + quorum_down command 500 ms + LSA and SPF throttle 2 × 50 ms',
     ));
   it('uses the BGP hold time, or the BFD time if BFD detects the fault', () => {
     const bgp = loadBundledLab('dr-bgp');
-    expect(budget('kill:lb1', bgp)?.description).toBe('BFD 2 × 600 ms + immediate BGP update');
-    expect(budget('hang:lb1/bgpd', bgp)?.ms).toBe(6000);
-    expect(budget('withdraw:lb1', bgp)?.ms).toBe(0);
+    expect(budget('kill:lb1', bgp)?.description).toBe('BFD 2 × 600 ms + BGP update 110 ms');
+    expect(budget('hang:lb1/bgpd', bgp)?.ms).toBe(6000 + 110);
+    expect(budget('withdraw:lb1', bgp)?.ms).toBe(110);
   });
   it('is zero for a reload', () => expect(budget('reload:lb1/keepalived')).toMatchObject({ ms: 0, lossless: true }));
   it('is longer for a UDP flow that the director drops until its connection entry expires', () => {
@@ -227,7 +227,7 @@ describe('outage budget', () => {
     expect(udpOutageMs('net/ipv4/vs/expire_nodest_conn')).toBe(100);
     expect(udpOutageMs('net.ipv4.vs.conntrack')).toBe(100 + 300_000 + Math.ceil((300_000 * 8) / 63));
     expect(udpOutageMs('net.ipv4.vs.conntrack', { timeouts: { tcpMs: 9000, finMs: 9000, udpMs: 5000 } })).toBe(
-      100 + 5000 + 2500,
+      100 + 5000 + 635,
     );
   });
   it('uses the VRRP instances of the service, with skew in advert intervals for version 3 and in seconds for version 2', () => {
@@ -241,6 +241,7 @@ describe('VRRP master history', () => {
   const advert = (node: string, timeMs: number, priority = 100): Packet =>
     ({
       kind: 'vrrp',
+      src: '192.168.100.11',
       timeUs: timeMs * 1000,
       segment: 'lan',
       srcMac: lab.nodes.find((n) => n.name === node)?.interfaces[0]?.mac ?? '',

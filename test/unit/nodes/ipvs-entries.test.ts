@@ -306,7 +306,8 @@ describe('one-packet scheduling', () => {
     expect(ipvs.getExpectedEntry(getService(lab, 'log')).flags).toEqual(['ops']);
   });
   it.each([
-    [logService('mode: dr'), '', /service "log" is TCP; add protocol: udp/],
+    [logService('mode: dr'), '', /service "log" is TCP; set protocol: udp/],
+    [logService('mode: dr, protocol: sctp'), '', /service "log" is SCTP; set protocol: udp/],
     [
       logService('protocol: udp, mode: nat'),
       '',

@@ -8,7 +8,7 @@ import { buildDpvsSetupCommands } from '../../../src/nodes/drivers/dpvs/commands
 import { dpvs } from '../../../src/nodes/drivers/dpvs/driver.ts';
 import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
 import { KEEPALIVED_CONF } from '../../../src/nodes/keepalived/conf.ts';
-import { declareStepChecks } from '../../../src/verify/scenario/run-scenario.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
 
 const FNAT = 'port: 80, mode: fnat, health: { tcp: 3s, interval: 3s }';

@@ -12,7 +12,7 @@ function makeResult(verdict: Verdict, actual: string, subject = 'web'): CheckRes
 function makeReport(lab: string, results: readonly CheckResult[], overrides: Partial<Report> = {}): Report {
   const engine = { version: '1', apiVersion: '1', kernel: '1', address: '' };
   const defaults = { lab, file: lab, source: '', started: '', ms: 1500, interrupted: false, engine };
-  const emptyLists = { nodes: [], software: [], retryReasons: [], cleanupFailures: [] };
+  const emptyLists = { nodes: [], software: [], diagnoses: [], retryReasons: [], cleanupFailures: [] };
   return { ...defaults, ...emptyLists, results, counts: countResults(results), ...overrides };
 }
 const locateStep = (labReport: Report, step: string | undefined) => ({

@@ -1,6 +1,6 @@
 import xterm from '@xterm/headless';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import type { CheckResult, Event, Verdict } from '../../../src/core/events.ts';
+import { type CheckResult, countResults, type Event, type Verdict } from '../../../src/core/events.ts';
 import { createDisplay, type DisplayOptions } from '../../../src/report/terminal/display.ts';
 
 beforeEach(() => {
@@ -53,24 +53,19 @@ async function renderEvents(options: DisplayOptions, isTTY = true) {
 it('shows running checks with elapsed time and timeout, then a line per result and details of failures', async () => {
   const { running, first, all } = await renderEvents({});
   expect(running).toEqual(['web works', '  · dr.source web 1.50 s of 3.00 s', '  · traffic.errors web 1.50 s']);
-  expect(first).toEqual(['web works', '  pass dr.source web  80 ms', '  · traffic.errors web 1.50 s']);
-  expect(all).toEqual([
-    'web works',
-    '  pass dr.source web  80 ms',
-    '  FAIL traffic.errors web  80 ms',
-    ...DETAIL_LINES,
-  ]);
+  expect(first).toEqual(['web works', '  pass dr.source web', '  · traffic.errors web 1.50 s']);
+  expect(all).toEqual(['web works', '  pass dr.source web', '  FAIL traffic.errors web', ...DETAIL_LINES]);
 });
 
 it.each([
   [{ verbose: true }, true],
-  [{}, false],
+  [{ verbose: true }, false],
 ])('shows all details with %j (TTY: %s)', async (options, isTTY) => {
   expect((await renderEvents(options, isTTY)).all).toEqual([
     'web works',
-    '  pass dr.source web  80 ms',
+    '  pass dr.source web',
     ...DETAIL_LINES,
-    '  FAIL traffic.errors web  80 ms',
+    '  FAIL traffic.errors web',
     ...DETAIL_LINES,
   ]);
 });
@@ -81,9 +76,32 @@ it.each([true, false])('prints the reason for skipped checks once (TTY: %s)', as
   for (const id of ['dr.source', 'traffic.errors'])
     display.emit({ type: 'check', lab: 'x', result: makeResult(id, 'skipped') });
   display.close();
-  expect(await visibleLines()).toEqual([
-    '  skip dr.source web  80 ms',
-    ...DETAIL_LINES,
-    '  skip traffic.errors web  80 ms',
-  ]);
+  expect(await visibleLines()).toEqual(['  skip dr.source web', ...DETAIL_LINES, '  skip traffic.errors web']);
 });
+
+it.each([true, false])(
+  'shows values, the reproduce command and one line for blocked checks (TTY: %s)',
+  async (isTTY) => {
+    const { stream, visibleLines } = createFakeTerminal(isTTY);
+    const display = createDisplay(stream);
+    const results = [
+      { ...makeResult('failover.outage', 'passed'), value: 'outage 3.21 s', reproduce: 'curl a' },
+      { ...makeResult('traffic.errors', 'failed'), reproduce: 'curl b' },
+      { ...makeResult('dr.source', 'blocked'), actual: 'blocked by traffic.errors web' },
+      makeResult('return.outage', 'measured'),
+      { ...makeResult('dr.bypass', 'blocked'), actual: 'blocked by traffic.errors web' },
+    ];
+    for (const result of results) display.emit({ type: 'check', lab: 'x', result });
+    display.emit({ type: 'summary', lab: 'x', counts: countResults(results), ms: 5, interrupted: false });
+    display.close();
+    expect(await visibleLines()).toEqual([
+      '  pass failover.outage web  outage 3.21 s',
+      '  FAIL traffic.errors web',
+      ...DETAIL_LINES,
+      '       reproduce curl b',
+      '  info return.outage web  little',
+      '  ---- 2 checks blocked by traffic.errors web',
+      'x: 1 passed, 1 failed, 2 blocked, 1 measured in 5 ms',
+    ]);
+  },
+);

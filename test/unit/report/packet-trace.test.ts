@@ -1,16 +1,18 @@
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { listLabNames } from '../../../src/config/discovery.ts';
 import { findLabFile, readLab } from '../../../src/config/read.ts';
 import { MODES } from '../../../src/core/model/keywords.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { formatEndpoint } from '../../../src/core/net/cidr.ts';
+import { parsePacket } from '../../../src/core/net/parse-packet.ts';
+import { PcapReader } from '../../../src/core/net/pcap.ts';
 import type { PacketWalkthrough } from '../../../src/nodes/paths/packet-path.ts';
 import { buildServiceWalkthroughs, buildSnatWalkthrough } from '../../../src/report/graph/walkthrough.ts';
 import { renderWalkthrough } from '../../../src/report/graph/walkthrough-text.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
-import { RECORDINGS_FOLDER, readRecordedPackets } from '../../support/recorded.ts';
 
 function loadValidLab(file: string): Lab {
   const parsed = readLab(file);
@@ -75,13 +77,16 @@ describe('packet traces of the bundled labs', () => {
 });
 
 describe('recorded contracts', () => {
-  const passingRecordings = readdirSync(RECORDINGS_FOLDER).filter((name) =>
-    listLabNames().includes(name.replace(/^[a-z]+-/, '')),
-  );
+  const folder = 'test/unit/report/captures';
+  const passingRecordings = readdirSync(folder);
 
   it.each(passingRecordings)('%s: every hop matches a captured frame', (name) => {
-    const lab = loadValidLab(join(RECORDINGS_FOLDER, name, 'lab.yaml'));
-    const packets = lab.segments.flatMap((s) => readRecordedPackets(join(RECORDINGS_FOLDER, name), s.name));
+    const lab = loadValidLab(join(folder, name, 'lab.yaml'));
+    const packets = lab.segments.flatMap((s) =>
+      new PcapReader()
+        .push(gunzipSync(readFileSync(join(folder, name, `${s.name}.pcap.gz`))))
+        .map((frame) => parsePacket(frame, s.name)),
+    );
     for (const { title: head, legs } of traceAll(lab))
       for (const { hops } of legs)
         for (const { from, to, segment, packet } of hops) {

@@ -259,8 +259,8 @@ describe('fault timeline', () => {
       check: 'failover.outage:web',
       outageMs: metrics['outageMs'],
       budgetMs: 3687.5,
-      marginMs: 1000,
-      budgetFormula: '3 × 1.00 s + (256 − 80)/256 × 1.00 s',
+      toleranceMs: 0,
+      expected: expect.stringContaining('3 × 1.00 s + (256 − 80)/256 × 1.00 s'),
     });
     expect(outage?.startMs).toBeCloseTo(requireDefined(metrics['firstLossMs'], 'first loss'), 0);
   });
@@ -284,6 +284,46 @@ describe('fault timeline', () => {
     const downsampled = smallTimeline?.probes[0]?.newConnections;
     expect(downsampled?.startDeltasTenthMs.length).toBeLessThan(all?.startDeltasTenthMs.length ?? 0);
     expect(downsampled?.lostIndexes.length).toBeGreaterThan(1);
+  });
+});
+
+describe('a report with a recording', () => {
+  it('has a timeline for each repetition of a fault, and the last table of each director', () => {
+    const folder = join(copyReport(), 'fnat-keepalived');
+    const path = join(folder, 'results.json');
+    const metrics = { outageMs: 200, budgetMs: 300, toleranceMs: 40 };
+    const result = { id: 'fault.outage', subject: 'web', step: 'kill', verdict: 'passed', actual: '', metrics };
+    writeFileSync(path, JSON.stringify({ ...JSON.parse(readFileSync(path, 'utf8')), results: [result, result] }));
+    const entries = [1e6, 5e6].flatMap((startUs, run) => [
+      { kind: 'step', timeUs: startUs, step: 0 },
+      { kind: 'fault', timeUs: startUs + 50_000, text: 'lb1 killed', healed: false },
+      ...[true, false, false, true].flatMap((ok, n) => {
+        const timeUs = startUs + n * 100_000;
+        const sample = { kind: 'new', n, at: timeUs, end: timeUs, lag: 0, ok };
+        const entry = { kind: 'sample', timeUs, probe: 'probe', node: 'client', service: 'web', sample };
+        return [entry, { ...entry, service: 'unaffected', sample: { ...sample, ok: true } }];
+      }),
+      {
+        kind: 'table',
+        timeUs: startUs,
+        node: 'lb2',
+        table: {
+          services: [{ protocol: 'tcp', address: '10.0.0.1', port: 80 + run, scheduler: 'rr', realServers: [] }],
+        },
+      },
+      { kind: 'checkpoint', startUs, timeUs: startUs + 400_000, checks: ['fault.outage web'] },
+    ]);
+    writeFileSync(join(folder, 'recording.ndjson'), entries.map((entry) => `${JSON.stringify(entry)}\n`).join(''));
+
+    const { steps, tables } = getPageLab(loadPage(folder), 'fnat-keepalived');
+    expect(steps[0]?.timelines).toMatchObject(
+      ['fault.outage:web', 'fault.outage:web:2'].map((check) => ({
+        title: 'lb1 killed',
+        probes: [{ client: 'client', newConnections: { lostIndexes: [1, 2] } }],
+        outages: [{ check, startMs: 50, ...metrics }],
+      })),
+    );
+    expect(tables).toMatchObject([{ node: 'lb2', services: [{ name: 'tcp 10.0.0.1:81' }] }]);
   });
 });
 

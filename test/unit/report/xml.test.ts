@@ -61,7 +61,7 @@ const arbitraryResult: fc.Arbitrary<CheckResult> = fc.record({
   step: hostileText,
   expected: hostileText,
   actual: hostileText,
-  verdict: fc.constantFrom('passed', 'failed', 'inconclusive', 'skipped'),
+  verdict: fc.constantFrom('passed', 'failed', 'inconclusive', 'blocked', 'measured', 'skipped'),
   evidence: fc.array(hostileText, { maxLength: 2 }),
   ms: fc.nat(100_000),
 }) as fc.Arbitrary<CheckResult>;
@@ -82,7 +82,24 @@ const arbitraryReport: fc.Arbitrary<Report> = fc.record({
     },
   ),
   software: fc.array(hostileText, { maxLength: 2 }),
-  counts: fc.record({ passed: fc.nat(9), failed: fc.nat(9), inconclusive: fc.nat(9), skipped: fc.nat(9) }),
+  counts: fc.record({
+    passed: fc.nat(9),
+    failed: fc.nat(9),
+    inconclusive: fc.nat(9),
+    blocked: fc.nat(9),
+    measured: fc.nat(9),
+    skipped: fc.nat(9),
+  }),
+  diagnoses: fc.array(
+    fc.record({
+      cause: hostileText,
+      nodes: fc.constant([]),
+      summary: hostileText,
+      evidence: fc.constant([]),
+      fix: hostileText,
+    }),
+    { maxLength: 1 },
+  ),
   retryReasons: fc.constant([]),
   cleanupFailures: fc.constant([]),
   results: fc.array(arbitraryResult, { maxLength: 4 }),
@@ -103,7 +120,14 @@ describe('JUnit', () => {
           expect(attributes['name']).toBe(expectedAttribute(`${result.id} ${result.subject}`));
           const [outcome] = children.filter((c) => c.name !== 'system-out');
           expect(outcome?.name).toBe(
-            { passed: undefined, failed: 'failure', inconclusive: 'error', skipped: 'skipped' }[result.verdict],
+            {
+              passed: undefined,
+              failed: 'failure',
+              inconclusive: 'error',
+              blocked: 'skipped',
+              measured: 'skipped',
+              skipped: 'skipped',
+            }[result.verdict],
           );
           if (result.verdict === 'failed' || result.verdict === 'inconclusive')
             expect(outcome?.text).toBe(expectedText(`expected: ${result.expected}\nactual: ${result.actual}`));

@@ -1,23 +1,17 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
-import {
-  describeMacOwner,
-  getNode,
-  getNodeAddresses,
-  getPrimaryClient,
-  requireDefined,
-} from '../../../src/core/model/lookup.ts';
+import { getNode, getNodeAddresses, getPrimaryClient, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { Service } from '../../../src/core/model/service.ts';
 import { formatEndpoint } from '../../../src/core/net/cidr.ts';
 import type { ClientAddress, Packet } from '../../../src/core/net/packet.ts';
 import type { ClientOption } from '../../../src/nodes/drivers/driver.ts';
 import { drivers } from '../../../src/nodes/drivers/index.ts';
-import type { CheckSpec } from '../../../src/verify/checks/check.ts';
+import type { Check } from '../../../src/verify/checks/check.ts';
 import { buildModeChecks } from '../../../src/verify/checks/mode.ts';
 import type { RequestResult } from '../../../src/verify/checks/requests.ts';
-import type { Testbed } from '../../../src/verify/checks/testbed.ts';
 import type { Traffic } from '../../../src/verify/checks/traffic.ts';
+import { buildRecording } from '../../support/recording.ts';
 
 function loadCatalogueLab(name: string): Lab {
   const parsed = readLab(`labs/${name}/lab.yaml`);
@@ -32,7 +26,7 @@ function checksWith(lab: Lab, service: Service, option: ClientOption | undefined
   const original = drivers.ipvs.clientOption;
   Object.assign(drivers.ipvs, { clientOption: () => option });
   try {
-    return buildModeChecks(lab, service, () => (traffic ? Promise.resolve(traffic) : Promise.reject(new Error())));
+    return buildModeChecks(lab, service, () => requireDefined(traffic, 'traffic'));
   } finally {
     Object.assign(drivers.ipvs, { clientOption: original });
   }
@@ -113,7 +107,6 @@ function buildTraffic(
       ms: 1,
       bytes: 80,
       unsent: 0,
-      lost: false,
       server: response[0] ?? '',
       peerEndpoint: response[1] ?? '',
       serverEndpoint: response[2] ?? '',
@@ -122,13 +115,24 @@ function buildTraffic(
   });
   return {
     requests,
-    batches: [{ description: 'directly', requests }],
+    batches: [
+      {
+        service: service.name,
+        description: 'directly',
+        client: getPrimaryClient(lab, service).name,
+        count: requests.length,
+        timeoutMs: 2000,
+        startUs: 0,
+        endUs: 1_000_000 * requests.length,
+        directors: [lb.name],
+        requests,
+      },
+    ],
     // Captures of several segments are concatenated, so packets may be out of order.
     packets: packets.reverse(),
     directors: [lb],
     client: getPrimaryClient(lab, service),
     sources: [client],
-    evidence: [],
   };
 }
 
@@ -144,17 +148,16 @@ const fourConnectionsExcept = (index: number, other: ConnectionSpec, makeConnect
 const onAck = (i: number): ConnectionSpec => ({ on: { ack: clientEndpoint(i) } });
 const onBoth = (i: number): ConnectionSpec => ({ on: { ack: clientEndpoint(i), data: clientEndpoint(i) } });
 
-async function evaluateOption(
+function evaluateOption(
   connections: readonly ConnectionSpec[],
   { lab = V4, client = CLIENT, protocol = 'tcp' as 'tcp' | 'udp' } = {},
-): Promise<{ id: string; expected: string; ok: boolean; actual: string }> {
+) {
   const service: Service = { ...(lab.services[0] as Service), protocol };
   const option = protocol === 'tcp' ? 'toa' : 'uoa';
   const checks = checksWith(lab, service, option, buildTraffic(lab, protocol, connections, client));
-  const check = checks.find((c) => c.id.endsWith(`.${option}`)) as CheckSpec;
-  const testbed = { lab, describeMac: (mac: string) => describeMacOwner(lab, mac) } as unknown as Testbed;
-  const { ok, actual } = await check.observe(testbed);
-  return { id: check.id, expected: check.expected, ok, actual };
+  const check = checks.find((c) => c.id.endsWith(`.${option}`)) as Check;
+  const { verdict, actual } = check.evaluate(buildRecording(lab));
+  return { id: check.id, expected: check.expected, verdict, actual };
 }
 
 describe('client address option', () => {
@@ -178,24 +181,22 @@ describe('TOA', () => {
     ['on the first data segment', fourConnections((i) => ({ on: { data: clientEndpoint(i) } }))],
     ['on both', fourConnections(onBoth)],
     ['and no response identifies the client', fourConnections((i) => ({ ...onBoth(i), identifiesEndpoints: false }))],
-  ])('passes if every connection carries it %s', async (_where, connections) =>
-    expect(await evaluateOption(connections)).toMatchObject({
+  ])('passes if every connection carries it %s', (_where, connections) =>
+    expect(evaluateOption(connections)).toMatchObject({
       id: 'fnat.toa',
-      ok: true,
+      verdict: 'passed',
       actual: '4 of 4 identify the correct client',
     }),
   );
-  it('passes if every connection carries it and the real servers read it', async () =>
+  it('passes if every connection carries it and the real servers read it', () =>
     expect(
-      await evaluateOption(
-        fourConnections((i) => ({ ...onBoth(i), readByServer: formatEndpoint(CLIENT, 40_000 + i) })),
-      ),
+      evaluateOption(fourConnections((i) => ({ ...onBoth(i), readByServer: formatEndpoint(CLIENT, 40_000 + i) }))),
     ).toMatchObject({
-      ok: true,
+      verdict: 'passed',
       actual: '4 of 4 identify the correct client; decoded correctly by the real server in 4 of 4 responses',
     }));
-  it('describes its expectation', async () =>
-    expect((await evaluateOption(fourConnections(onAck))).expected).toBe(
+  it('describes its expectation', () =>
+    expect(evaluateOption(fourConnections(onAck)).expected).toBe(
       "every connection to a real server carries the client's address and port as a TOA option in the handshake ACK or the first data segment",
     ));
 
@@ -237,33 +238,33 @@ describe('TOA', () => {
       })),
       '4 of 4 identify the correct client; decoded correctly by the real server in 3 of 4 responses; misread: 10.0.0.48:40001 by rs2 (none)',
     ],
-  ])('fails if it %s', async (_what, connections, actual) => {
-    const result = await evaluateOption(connections);
-    expect(result.ok).toBe(false);
+  ])('fails if it %s', (_what, connections, actual) => {
+    const result = evaluateOption(connections);
+    expect(result.verdict).toBe('failed');
     expect(result.actual).toContain(actual);
   });
-  it('fails if it is swapped between two connections', async () => {
+  it('fails if it is swapped between two connections', () => {
     const swapped = fourConnections((i) => ({ on: { ack: clientEndpoint(i < 2 ? 1 - i : i) } }));
-    expect(await evaluateOption(swapped)).toMatchObject({
-      ok: false,
+    expect(evaluateOption(swapped)).toMatchObject({
+      verdict: 'failed',
       actual: expect.stringContaining('2 of 4 identify the correct client'),
     });
   });
-  it('fails if all connections carry the same value, even when no response identifies the client', async () =>
+  it('fails if all connections carry the same value, even when no response identifies the client', () =>
     expect(
-      await evaluateOption(fourConnections(() => ({ on: { ack: clientEndpoint(0) }, identifiesEndpoints: false }))),
+      evaluateOption(fourConnections(() => ({ on: { ack: clientEndpoint(0) }, identifiesEndpoints: false }))),
     ).toMatchObject({
-      ok: false,
+      verdict: 'failed',
       actual: expect.stringContaining(
         '0 of 4 identify the correct client; wrong client: 192.168.100.200:1025 at rs1 (10.0.0.48:40000)',
       ),
     }));
-  it('fails if no connection carries it, or if nothing arrived', async () => {
-    expect(await evaluateOption(fourConnections(() => ({})))).toMatchObject({
-      ok: false,
+  it('fails if no connection carries it, or if nothing arrived', () => {
+    expect(evaluateOption(fourConnections(() => ({})))).toMatchObject({
+      verdict: 'failed',
       actual: `0 of 4 identify the correct client; option missing: ${[1025, 1026, 1027, 1028].map((p, i) => `192.168.100.200:${p} at rs${1 + (i % 2)}`).join(', ')}`,
     });
-    expect(await evaluateOption([])).toMatchObject({ ok: false, actual: '0 of 0 identify the correct client' });
+    expect(evaluateOption([])).toMatchObject({ verdict: 'failed', actual: '0 of 0 identify the correct client' });
   });
 });
 
@@ -272,26 +273,26 @@ describe('TOA over IPv6', () => {
   const makeConnection = (i: number): ConnectionSpec => ({
     on: { ack: clientEndpoint(i, CLIENT6), data: clientEndpoint(i, CLIENT6) },
   });
-  it('passes if every connection carries it', async () =>
-    expect(await evaluateOption(fourConnections(makeConnection), ipv6)).toMatchObject({
+  it('passes if every connection carries it', () =>
+    expect(evaluateOption(fourConnections(makeConnection), ipv6)).toMatchObject({
       id: 'fnat.toa',
-      ok: true,
+      verdict: 'passed',
       actual: '4 of 4 identify the correct client',
     }));
-  it('fails if it is missing or wrong on one connection', async () => {
-    expect(await evaluateOption(fourConnectionsExcept(3, {}, makeConnection), ipv6)).toMatchObject({
-      ok: false,
+  it('fails if it is missing or wrong on one connection', () => {
+    expect(evaluateOption(fourConnectionsExcept(3, {}, makeConnection), ipv6)).toMatchObject({
+      verdict: 'failed',
       actual: '3 of 4 identify the correct client; option missing: [2407::201]:1028 at rs2',
     });
     const other = { on: { ack: { address: '2408::2', port: 40_003 } } };
-    expect(await evaluateOption(fourConnectionsExcept(3, other, makeConnection), ipv6)).toMatchObject({
-      ok: false,
+    expect(evaluateOption(fourConnectionsExcept(3, other, makeConnection), ipv6)).toMatchObject({
+      verdict: 'failed',
       actual: '3 of 4 identify the correct client; wrong client: [2407::201]:1028 at rs2 ([2408::2]:40003)',
     });
   });
-  it('passes for an IPv6 client with IPv4 servers', async () =>
-    expect(await evaluateOption(fourConnections(makeConnection), { client: CLIENT6 })).toMatchObject({
-      ok: true,
+  it('passes for an IPv6 client with IPv4 servers', () =>
+    expect(evaluateOption(fourConnections(makeConnection), { client: CLIENT6 })).toMatchObject({
+      verdict: 'passed',
       actual: '4 of 4 identify the correct client',
     }));
 });
@@ -302,26 +303,24 @@ describe('UOA', () => {
     readByServer: formatEndpoint(CLIENT, 40_000 + i),
   });
   const udp = { protocol: 'udp' as const };
-  it('passes if every datagram carries it', async () =>
-    expect(await evaluateOption(fourConnections(makeConnection), udp)).toMatchObject({
+  it('passes if every datagram carries it', () =>
+    expect(evaluateOption(fourConnections(makeConnection), udp)).toMatchObject({
       id: 'fnat.uoa',
-      ok: true,
+      verdict: 'passed',
       actual: '4 of 4 identify the correct client; decoded correctly by the real server in 4 of 4 responses',
       expected:
         "every UDP flow to a real server carries the client's address and port as a UOA option in the first datagram",
     }));
-  it('fails if it is missing or wrong on one datagram', async () => {
-    expect(await evaluateOption(fourConnectionsExcept(0, { readByServer: 'none' }, makeConnection), udp)).toMatchObject(
-      {
-        ok: false,
-        actual:
-          '3 of 4 identify the correct client; option missing: 192.168.100.200:1025 at rs1; decoded correctly by the real server in 3 of 4 responses; misread: 10.0.0.48:40000 by rs1 (none)',
-      },
-    );
+  it('fails if it is missing or wrong on one datagram', () => {
+    expect(evaluateOption(fourConnectionsExcept(0, { readByServer: 'none' }, makeConnection), udp)).toMatchObject({
+      verdict: 'failed',
+      actual:
+        '3 of 4 identify the correct client; option missing: 192.168.100.200:1025 at rs1; decoded correctly by the real server in 3 of 4 responses; misread: 10.0.0.48:40000 by rs1 (none)',
+    });
     expect(
-      await evaluateOption(fourConnectionsExcept(0, { on: { data: clientEndpoint(9) } }, makeConnection), udp),
+      evaluateOption(fourConnectionsExcept(0, { on: { data: clientEndpoint(9) } }, makeConnection), udp),
     ).toMatchObject({
-      ok: false,
+      verdict: 'failed',
       actual: expect.stringContaining('wrong client: 192.168.100.200:1025 at rs1 (10.0.0.48:40009)'),
     });
   });

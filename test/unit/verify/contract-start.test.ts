@@ -1,11 +1,8 @@
 import { expect, it } from 'vitest';
-import type { CheckSpec } from '../../../src/verify/checks/check.ts';
-import type { Testbed } from '../../../src/verify/checks/testbed.ts';
-import { contractStepHandler } from '../../../src/verify/scenario/contract-step.ts';
-import type { StepContext } from '../../../src/verify/scenario/step-context.ts';
+import { contractStepHandler } from '../../../src/verify/steps/contract.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 
-it('a contract waits for routers to peer with the directors before checking routes', async () => {
+it('a contract waits for routers to peer with the directors before checking routes', () => {
   const lab = labFromYaml(`lab: x
 segments: { net: 10.0.0.0/24, l1: 10.1.0.0/30, l2: 10.2.0.0/30, lan: 172.16.0.0/24 }
 nodes:
@@ -19,31 +16,9 @@ services:
 bgp:
   b: { on: [l1, l2], as: 64512, addresses: [web] }
 `);
-  let pollCount = 0;
-  const testbed = {
-    lab,
-    signal: new AbortController().signal,
-    capture: { latestTimeUs: 0 },
-    stalls: { watch: async () => undefined },
-    tryRun: async () => ({ code: 0, stdout: '' }),
-    // The second director is late.
-    run: async () => {
-      pollCount++;
-      const gateways = pollCount < 5 ? ['10.1.0.2'] : ['10.1.0.2', '10.2.0.2'];
-      return JSON.stringify([{ nexthops: gateways.map((gateway) => ({ gateway })) }]);
-    },
-  } as unknown as Testbed;
-  const outcomes: boolean[] = [];
-  const stopError = new Error('the first checks are enough');
-  const context = {
-    testbed,
-    reportWaiting: () => undefined,
-    runChecks: async (specs: readonly CheckSpec[]) => {
-      const routes = specs.find((s) => s.id === 'bgp.nexthops');
-      if (routes) outcomes.push((await routes.observe(testbed)).ok);
-      throw stopError;
-    },
-  } as unknown as StepContext;
-  await expect(contractStepHandler.run(context, { kind: 'contract', service: 'web' } as never)).rejects.toBe(stopError);
-  expect(outcomes).toEqual([true]);
+  const order = contractStepHandler
+    .plan(lab, { kind: 'contract', service: 'web' })
+    .flatMap(({ actions = [], checks = [] }) => [...actions.map((a) => a.name), ...checks.map((c) => c.id)]);
+  const expected = ['wait for convergence', 'bgp.nexthops', 'send requests'];
+  expect(order.filter((name) => expected.includes(name))).toEqual(expected);
 });

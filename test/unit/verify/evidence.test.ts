@@ -3,18 +3,16 @@ import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import type { HealthCheck, HealthProbe } from '../../../src/core/model/health.ts';
 import { getService, requireDefined } from '../../../src/core/model/lookup.ts';
-import type { Service } from '../../../src/core/model/service.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import type { ServiceTable } from '../../../src/nodes/drivers/service-table.ts';
-import { findNeighbourDownMessage } from '../../../src/nodes/frr/frr-log.ts';
 import {
   findAdvertRejection,
   findFaultStateMessages,
-  findScriptTimeoutMessage,
   findServerRemovalMessage,
   isTableChangeLine,
   parseKeepalivedStartup,
 } from '../../../src/nodes/keepalived/log.ts';
+import { getFirstHealthCheckBudget } from '../../../src/verify/checks/budget.ts';
 import {
   buildHealthTrafficChecks,
   getServerRecoveryBudget,
@@ -22,9 +20,8 @@ import {
 } from '../../../src/verify/checks/health.ts';
 import { getHealthCheckSignature, parseDnsQuestion } from '../../../src/verify/checks/health-packets.ts';
 import { buildTableChecks } from '../../../src/verify/checks/table.ts';
-import { Testbed } from '../../../src/verify/checks/testbed.ts';
-import { getFirstHealthCheckBudget } from '../../../src/verify/scenario/budget.ts';
 import { oneServerLab } from '../../support/lab-fixtures.ts';
+import { buildRecording, tableEntry } from '../../support/recording.ts';
 
 /** Builds a keepalived 2.3.3 log, interleaved with output from another program. */
 const keepalivedLog = (...lines: readonly string[]) =>
@@ -51,6 +48,12 @@ describe('keepalived startup log', () => {
           '(./keepalived.conf: Line 30) persistence_timeout invalid',
           'WARNING - fwmark virtual server FWM 1, real server [10.0.0.2]:none:443 has port specified - clearing',
           '(VI) cannot use IPv6 with VRRP version 2; setting version 3',
+          'use_vmac or no_accept/strict specified, but no firewall configured - using nftables',
+          'WARNING - script `killall` resolved by path search to `/usr/bin/killall`. Please specify full path.',
+          'NOTICE: resetting sysctl net.ipv4.conf.all.rp_filter to 1',
+          'Unknown VRID(7) received on interface(eth0). ignoring...',
+          'Disabling service [10.20.0.2]:tcp:80 from VS [10.20.0.100]:tcp:80',
+          'VRRP_Script(ignoring) succeeded',
           // keepalived 2.0 never logs the end of startup and may log this at any time.
           'Track script chk is already running, expect idle - skipping run',
           'Activating healthchecker for service [10.20.0.2]:tcp:80 for VS [10.20.0.100]:tcp:80',
@@ -60,6 +63,7 @@ describe('keepalived startup log', () => {
     ).toEqual({ warnings: [], started: true }));
   it.each([
     "(./keepalived.conf: Line 14) Unknown keyword 'real_sever'",
+    "Configuration file '/etc/keepalived/web.conf' is not a regular non-executable file - skipping",
     "(Line 41) Config files missing '/etc/keepalived/none/*.conf'.",
     "WARNING - script '/usr/local/bin/nox' is not executable for uid:gid 0:0 - disabling.",
     "Unsafe permissions found for script '/usr/local/bin/world' - disabling.",
@@ -115,17 +119,6 @@ describe('disruptions in logs', () => {
     expect(findServerRemovalMessage(lines, ['10.20.0.2'])).toBe(removed);
     expect(findServerRemovalMessage(lines, ['10.20.0.3', '10.21.0.100'])).toBeUndefined();
   });
-  it('finds a check script timeout, unless a later run finished in time', () => {
-    const service = { vip: '10.0.0.100', protocol: 'tcp', port: 80 } as Service;
-    const miscCheckLine = (outcome: string, port = 80) =>
-      `Misc check for [[10.0.0.2]:tcp:80 VS [10.0.0.100]:tcp:${port}] by [/lab/scripts/check.rs1.sh] ${outcome}.`;
-    const findTimeoutLine = (...lines: string[]) =>
-      findScriptTimeoutMessage(keepalivedLog(...lines).split('\r\n'), service);
-    const slow = miscCheckLine('timed out after 1 retry');
-    expect(findTimeoutLine(miscCheckLine('succeeded'), slow, miscCheckLine('succeeded', 81))).toBe(slow);
-    expect(findTimeoutLine(slow, miscCheckLine('succeeded'))).toBeUndefined();
-    expect(findTimeoutLine(slow, miscCheckLine('failed after 1 retry (exited with status 7)'))).toBeUndefined();
-  });
   it("finds why a director rejects its peer's adverts", () => {
     const refused = '(VI) received an invalid passwd from 10.20.0.12!';
     const start = 'Starting Keepalived v2.3.3';
@@ -161,34 +154,10 @@ describe('disruptions in logs', () => {
     expect(lines.map((line) => isTableChangeLine(line))).toEqual([true, false]);
     expect(isTableChangeLine(`nginx: ${removed}`)).toBe(false);
   });
-  it('finds the neighbor that a router lost', () => {
-    const bgp = 'bgpd: 2026/12/19 23:11:10 BGP: [PXVXG] %ADJCHANGE: neighbor fd00::b(lb1) in vrf default';
-    const ospf =
-      'ospfd: 2026/12/19 23:13:04 OSPF: [Y05P2] AdjChg: Nbr 10.1.0.11, NbrIP 10.1.0.11 (default) on eth0:10.1.0.12:';
-    expect(findNeighbourDownMessage([`${bgp} Up`, `${ospf} Loading -> Full (LoadingDone)`])).toBeUndefined();
-    expect(findNeighbourDownMessage([`${bgp} Down BGP Notification send`])).toMatch(/^%ADJCHANGE: neighbor .* Down$/);
-    expect(findNeighbourDownMessage([`${ospf} Full -> Deleted (InactivityTimer)`])).toMatch(
-      /^AdjChg: Nbr .* -> Deleted$/,
-    );
-  });
-  it('returns only lines after a given time', async () => {
-    const stamped = ['26.983638305', '28.062118332'].map((s, i) => `2026-12-19T22:26:${s}Z ${i}: said\r\n`);
-    const testbed = {
-      getContainerId: () => 'id',
-      engine: { logs: async () => stamped },
-      readLog: Testbed.prototype.readLog,
-    };
-    const sinceUs = Date.parse('2026-12-19T22:26:27Z') * 1000;
-    expect(await Testbed.prototype.readLogLinesSince.call(testbed as unknown as Testbed, 'lb', sinceUs)).toEqual([
-      '1: said',
-    ]);
-  });
 });
 
-const shared: Testbed['observeCached'] = (_key, observe) => observe();
-
 describe('table that differs from the lab', () => {
-  it('reports extra and missing entries', async () => {
+  it('reports extra and missing entries', () => {
     const parsed = readLab('labs/dr-one-arm/lab.yaml');
     if (!parsed.ok) throw new Error('the lab file is invalid');
     const realServers = [2, 4].map((n) => ({
@@ -201,22 +170,22 @@ describe('table that differs from the lab', () => {
     }));
     const entry = { protocol: 'tcp', address: '192.168.100.254', port: 80, scheduler: 'rr', flags: [], realServers };
     const table: ServiceTable = { services: [entry, { ...entry, port: 81, persistence: 300, realServers: [] }] };
-    const testbed = { readTable: async () => table, observeCached: shared } as unknown as Testbed;
+    const recording = buildRecording(parsed.value, { entries: [tableEntry('lb', table)] });
     const checks = buildTableChecks(parsed.value, requireDefined(parsed.value.services[0], 'service'), 0);
-    const observeCheck = async (id: string) => checks.find((c) => c.id === id)?.observe(testbed);
-    expect(await observeCheck('table.services')).toMatchObject({
-      ok: false,
+    const observeCheck = (id: string) => checks.find((c) => c.id === id)?.evaluate(recording);
+    expect(observeCheck('table.services')).toMatchObject({
+      verdict: 'failed',
       actual: expect.stringMatching(/; lb has tcp 192\.168\.100\.254:81, which is not in the lab file$/),
     });
-    expect(await observeCheck('table.servers')).toMatchObject({
-      ok: false,
+    expect(observeCheck('table.servers')).toMatchObject({
+      verdict: 'failed',
       actual: expect.stringMatching(
         /; lb has 192\.168\.100\.4:80, which is not in the lab file; lb is missing 192\.168\.100\.3:80$/,
       ),
     });
-    expect(await observeCheck('table.persistence')).toMatchObject({ ok: true, actual: 'none on lb' });
+    expect(observeCheck('table.persistence')).toMatchObject({ verdict: 'passed', actual: 'none on lb' });
   });
-  it('accepts one firewall mark for the service but not a second', async () => {
+  it('accepts one firewall mark for the service but not a second', () => {
     const parsed = readLab('labs/dr-one-arm/lab.yaml');
     if (!parsed.ok) throw new Error('the lab file is invalid');
     const realServers = [2, 3].map((n) => ({
@@ -228,17 +197,17 @@ describe('table that differs from the lab', () => {
       inactiveConnections: 0,
     }));
     const marked = { protocol: 'fwm', address: '7', port: 0, scheduler: 'rr', flags: [], realServers };
-    const observeCheck = async (services: ServiceTable['services']) => {
-      const testbed = { readTable: async () => ({ services }), observeCached: shared } as unknown as Testbed;
+    const observeCheck = (services: ServiceTable['services']) => {
+      const recording = buildRecording(parsed.value, { entries: [tableEntry('lb', { services })] });
       const checks = buildTableChecks(parsed.value, requireDefined(parsed.value.services[0], 'service'), 0);
-      return checks.find((c) => c.id === 'table.services')?.observe(testbed);
+      return checks.find((c) => c.id === 'table.services')?.evaluate(recording);
     };
-    expect(await observeCheck([marked])).toMatchObject({
-      ok: true,
+    expect(observeCheck([marked])).toMatchObject({
+      verdict: 'passed',
       actual: 'tcp 192.168.100.254:80 on lb; fwm 7 on lb covers tcp 192.168.100.254:80',
     });
-    expect(await observeCheck([marked, { ...marked, address: '9' }])).toMatchObject({
-      ok: false,
+    expect(observeCheck([marked, { ...marked, address: '9' }])).toMatchObject({
+      verdict: 'failed',
       actual: expect.stringMatching(
         /; lb has fwm 9, which is not in the lab file; fwm 7 on lb covers tcp 192\.168\.100\.254:80$/,
       ),
@@ -320,7 +289,8 @@ describe('captured health checks', () => {
     ['2 × interval 1.00 s', 1000, 1000, { kind: 'http', pages: [{ path: '/' }] }],
     ['4 × interval 1.00 s', 1000, 1000, { kind: 'ssl', pages: [{ path: '/' }, { path: '/a' }, { path: '/b' }] }],
     ['retry delay 3.00 s + interval 1.00 s', 1000, 3000, { kind: 'http', pages: [{ path: '/' }] }],
-    ['retry delay 3.00 s + 2 × interval 1.00 s', 1000, 3000, { kind: 'custom', pages: 2 }],
+    ['retry delay 3.00 s + 2 × interval 1.00 s + timeout 1.00 s', 1000, 3000, { kind: 'custom', pages: 2 }],
+    ['interval 1.00 s + timeout 1.00 s', 1000, 1000, { kind: 'udp' }],
   ] as const)('re-adds a server after %s', (description, intervalMs, pauseMs, probe) => {
     expect(getServerRecoveryBudget({ ...makeHealthCheck(probe), intervalMs, retryDelayMs: pauseMs }).description).toBe(
       description,
@@ -333,7 +303,7 @@ describe('captured health checks', () => {
     const timeoutsMs = (extra: string) => {
       const lab = oneServerLab(`alpha: true, health: { tcp: 1s, interval: 1s${extra} }`);
       const web = getService(lab, 'web');
-      return [buildHealthTrafficChecks(lab, web)[0]?.timeoutMs ?? 0, getFirstHealthCheckBudget(web)?.ms ?? 0];
+      return [buildHealthTrafficChecks(lab, web)[0]?.waitMs ?? 0, getFirstHealthCheckBudget(web)?.ms ?? 0];
     };
     const withoutWarmup = timeoutsMs('');
     const withWarmup = timeoutsMs(', warmup: 12s');

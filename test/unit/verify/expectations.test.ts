@@ -1,13 +1,9 @@
 import { readdirSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
-import type { CheckResult } from '../../../src/core/events.ts';
 import type { CheckExpectation } from '../../../src/core/model/check-summary.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
-import { MissedObservationError, ObservationError } from '../../../src/deploy/executor.ts';
-import type { Testbed } from '../../../src/verify/checks/testbed.ts';
-import { declareStepChecks } from '../../../src/verify/scenario/run-scenario.ts';
-import { StepContext } from '../../../src/verify/scenario/step-context.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 
 function loadBundledLab(name: string): Lab {
@@ -66,15 +62,15 @@ scenario: [${step}]
   it('allows time to re-add real servers after healing a fault that took the service down', () => {
     const health = ', health: { http: /, interval: 2s, retry: 1, retry_delay: 500ms, timeout: 1s }';
     expect(expectationsFor('{ fault: { inject: kill:rs1, outage: until-healed } }', health)).toContain(
-      'heal.outage: outage at most 5.50 s (real server recovery 5.50 s), margin 1.00 s',
+      'heal.outage: outage at most 6.50 s (real server recovery 5.50 s + neighbour discovery 1.00 s)',
     );
-    expect(expectationsFor('{ fault: { inject: kill:rs1, outage: until-healed } }').at(-1)).toContain(
-      'should not interrupt traffic',
+    expect(expectationsFor('{ fault: { inject: kill:rs1, outage: until-healed } }')).toContain(
+      'heal.outage: outage at most 1.00 s (neighbour discovery 1.00 s)',
     );
   });
   it('allows time for a backup to take over after links are cut', () => {
-    const [cut] = expectationsFor('{ cut: { service: web, node: lb1, links: [lan], expect: responds } }');
-    expect(cut).toContain('succeed within 6.65 s');
+    const [, cut] = expectationsFor('{ cut: { service: web, node: lb1, links: [lan], expect: responds } }');
+    expect(cut).toContain('cut.responds: outage at most 6.65 s');
   });
   it('expects no failover from a muted director if backups still hear another instance of its sync group', () => {
     const failoverExpectations = (segmentSuffix: string) =>
@@ -83,72 +79,5 @@ scenario: [${step}]
       );
     expect(failoverExpectations('@wan')).toEqual([]);
     expect(failoverExpectations('')).toHaveLength(4);
-  });
-});
-
-describe('part of a step', () => {
-  const expectation = (id: string): CheckExpectation => ({ id, subject: 'web', expected: `${id} holds` });
-  const both = [expectation('first'), expectation('second')];
-
-  /** Runs a part that reports the given checks and then calls `finish`, which may throw. */
-  async function runPart(
-    reportedIds: readonly string[],
-    finish: () => void = () => undefined,
-  ): Promise<readonly CheckResult[]> {
-    const capture = { latestTimeUs: 0, discardBefore: () => undefined };
-    const testbed = { lab: { vrrp: [] }, capture, running: { name: 'lab' } } as unknown as Testbed;
-    const results: CheckResult[] = [];
-    const context = new StepContext(
-      testbed,
-      () => undefined,
-      { title: 'a step', slug: 'slug', bootTimeoutMs: 0, timed: false },
-      results,
-    );
-    await context.runDeclared(both, async () => {
-      for (const id of reportedIds) context.report(expectation(id), 'passed', 'so it is');
-      finish();
-    });
-    return results;
-  }
-
-  const verdicts = (results: readonly CheckResult[]) => results.map((r) => `${r.id} ${r.verdict}: ${r.actual}`);
-
-  it('reports a result for every declared expectation', async () => {
-    expect(verdicts(await runPart(['first', 'second']))).toEqual(['first passed: so it is', 'second passed: so it is']);
-  });
-  it('marks the remaining checks inconclusive, with the reason, if it cannot continue', async () => {
-    const stopped = await runPart(['first'], () => {
-      throw new ObservationError('the node is gone');
-    });
-    expect(verdicts(stopped)).toEqual(['first passed: so it is', 'second inconclusive: the node is gone']);
-    expect(stopped[1]?.stalled).toBeUndefined();
-    const late = await runPart(['first'], () => {
-      throw new MissedObservationError('asking took too long');
-    });
-    expect(late[1]).toMatchObject({ verdict: 'inconclusive', stalled: true });
-  });
-  it('throws on an undeclared, duplicate or missing result', async () => {
-    await expect(runPart(['first', 'third'])).rejects.toThrow('step "a step" reported undeclared check third for web');
-    await expect(runPart(['first', 'first'])).rejects.toThrow('step "a step" reported undeclared check first for web');
-    await expect(runPart(['first'])).rejects.toThrow(
-      'step "a step" declared check second for web but reported no result',
-    );
-  });
-});
-
-describe('packet retention across steps and repetitions', () => {
-  it('discards packets older than the slowest election, but keeps at least ten seconds', () => {
-    const cutoffsSeconds: number[] = [];
-    const capture = {
-      latestTimeUs: 100e6,
-      discardBefore: (beforeUs: number) => void cutoffsSeconds.push(beforeUs / 1e6),
-    };
-    const options = { title: 'a step', slug: 'slug', bootTimeoutMs: 0, timed: false };
-    const createContext = (vrrp: readonly object[]) =>
-      new StepContext({ lab: { vrrp }, capture } as unknown as Testbed, () => undefined, options, []);
-    createContext([]).beginRepetition();
-    const slowInstance = { version: 2, advertIntervalMs: 20_000, members: [{ node: 'lb1', priority: 256 }] };
-    createContext([slowInstance]);
-    expect(cutoffsSeconds).toEqual([90, 90, 39]);
   });
 });

@@ -2,20 +2,20 @@ import { describe, expect, it } from 'vitest';
 import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
-import { describeMacOwner, getNode, getNodeMacs, getService } from '../../../src/core/model/lookup.ts';
+import { getNode, getNodeMacs, getService } from '../../../src/core/model/lookup.ts';
 import type { Service } from '../../../src/core/model/service.ts';
+import type { Packet } from '../../../src/core/net/packet.ts';
 import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
+import type { TableService } from '../../../src/nodes/drivers/service-table.ts';
 import { predictFailovers } from '../../../src/nodes/faults/failovers.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
+import { getOutageBudget } from '../../../src/verify/checks/budget.ts';
 import { buildHealthTrafficChecks } from '../../../src/verify/checks/health.ts';
-import { buildTableChecks } from '../../../src/verify/checks/table.ts';
-import type { Testbed } from '../../../src/verify/checks/testbed.ts';
-import { getOutageBudget } from '../../../src/verify/scenario/budget.ts';
-import { createFaultCase } from '../../../src/verify/scenario/fault-run.ts';
-import { buildRecoveryChecks } from '../../../src/verify/scenario/fault-step.ts';
-import { waitForServerInTable } from '../../../src/verify/scenario/readiness.ts';
+import { buildTableChecks, getServerWeights } from '../../../src/verify/checks/table.ts';
+import { planStep } from '../../../src/verify/steps/plan.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
+import { buildRecording, tableEntry } from '../../support/recording.ts';
 
 const labYaml = (serviceKeys = ', suspend: true') => `lab: x
 segments: { lan: 10.0.0.0/24 }
@@ -47,7 +47,13 @@ function healthCheckPackets(name: string, timeMs: number) {
 }
 
 /** Fakes a capture with five seconds of adverts from lb1, plus the given packets. */
-function fakeTestbed(...extraPackets: readonly object[]): Testbed {
+function record(
+  extraPackets: readonly object[] = [],
+  tables: Readonly<Record<string, readonly object[]>> = {
+    lb1: [{ ...entry, realServers }],
+    lb2: [{ ...entry, realServers: [] }],
+  },
+) {
   const adverts = [0, 1, 2, 3, 4, 5].map((s) => ({
     kind: 'vrrp',
     timeUs: s * 1e6,
@@ -57,20 +63,15 @@ function fakeTestbed(...extraPackets: readonly object[]): Testbed {
     id: 1,
     priority: 100,
   }));
-  const packets = [...adverts, ...extraPackets];
-  return {
-    lab,
-    capture: { latestTimeUs: 5e6, packetsSince: () => packets },
-    describeMac: (mac: string) => describeMacOwner(lab, mac),
-    // lb2 has not checked anything yet.
-    readTable: async (name: string) => ({ services: [{ ...entry, realServers: name === 'lb1' ? realServers : [] }] }),
-    observeCached: (_key: string, observe: () => unknown) => observe(),
-  } as unknown as Testbed;
+  const entries = Object.entries(tables).map(([name, services]) =>
+    tableEntry(name, { services: services as TableService[] }),
+  );
+  return buildRecording(lab, { entries, packets: [...adverts, ...extraPackets] as Packet[] });
 }
 
 /** Evaluates the health check traffic in those five seconds. */
-async function evaluateHealthTraffic(...checks: ReturnType<typeof healthCheckPackets>[]) {
-  return buildHealthTrafficChecks(lab, web)[0]?.observe(fakeTestbed(...checks.flat()));
+function evaluateHealthTraffic(...checks: ReturnType<typeof healthCheckPackets>[]) {
+  return buildHealthTrafficChecks(lab, web)[0]?.evaluate(record(checks.flat()));
 }
 
 describe('a service that notify scripts load only on the master', () => {
@@ -83,28 +84,20 @@ describe('a service that notify scripts load only on the master', () => {
     const source = parseLabSource('lab.yaml', Buffer.from(text));
     return source.ok ? resolveLab(source.value, () => customConfig) : source;
   };
-  const failedCheckIds = async (suspend: string | undefined, tables: Readonly<Record<string, readonly object[]>>) => {
+  const failedCheckIds = (suspend: string | undefined, tables: Readonly<Record<string, readonly object[]>>) => {
     const parsed = parseVariant(undefined, suspend);
     if (!parsed.ok) throw new Error(parsed.error.map(formatDiagnostic).join());
-    const testbed = {
-      ...fakeTestbed(),
-      lab: parsed.value,
-      readTable: async (name: string) => ({ services: tables[name] }),
-    };
     const checks = buildTableChecks(parsed.value, getService(parsed.value, 'web'), 0).filter(
       (c) => c.id !== 'table.timeouts',
     );
-    const observations = await Promise.all(
-      checks.map(async (c) => ({ id: c.id, ...(await c.observe(testbed as unknown as Testbed)) })),
-    );
-    return observations.filter((l) => !l.ok).map((l) => l.id);
+    return checks.filter((c) => c.evaluate(record([], tables)).verdict !== 'passed').map((c) => c.id);
   };
   const completeEntry = { ...entry, realServers: [{ ...realServers[0], upper: 0, lower: 0 }] };
 
-  it("is expected in the master's table but not in a backup's", async () => {
-    expect(await failedCheckIds(undefined, { lb1: [completeEntry], lb2: [] })).toEqual([]);
-    expect(await failedCheckIds('', { lb1: [completeEntry], lb2: [] })).toContain('table.services');
-    expect(await failedCheckIds(undefined, { lb1: [], lb2: [completeEntry] })).toEqual(
+  it("is expected in the master's table but not in a backup's", () => {
+    expect(failedCheckIds(undefined, { lb1: [completeEntry], lb2: [] })).toEqual([]);
+    expect(failedCheckIds('', { lb1: [completeEntry], lb2: [] })).toContain('table.services');
+    expect(failedCheckIds(undefined, { lb1: [], lb2: [completeEntry] })).toEqual(
       expect.arrayContaining(['table.servers', 'table.scheduler', 'table.flags']),
     );
   });
@@ -114,8 +107,8 @@ describe('a service that notify scripts load only on the master', () => {
       parsed.ok && buildTableChecks(parsed.value, getService(parsed.value, 'web'), 0).at(-1)?.expected;
     expect(expectation).toBe('services (ignoring master-only: web) on lb1 and lb2: none');
   });
-  it('does not mask an unexpected service', async () =>
-    expect(await failedCheckIds(undefined, { lb1: [completeEntry, { ...completeEntry, port: 81 }], lb2: [] })).toEqual([
+  it('does not mask an unexpected service', () =>
+    expect(failedCheckIds(undefined, { lb1: [completeEntry, { ...completeEntry, port: 81 }], lb2: [] })).toEqual([
       'table.services',
     ]));
   it('requires directors that load their own tables', () => {
@@ -130,29 +123,27 @@ describe('ha_suspend', () => {
   it('is written to keepalived.conf', () =>
     expect(renderKeepalivedConf(lab, getNode(lab, 'lb1'), IPVS_DIALECT)).toMatch(/\n\s+ha_suspend\n/));
 
-  it('allows health checks only from the master', async () => {
-    expect(await evaluateHealthTraffic(healthCheckPackets('lb1', 4500))).toMatchObject({ ok: true });
+  it('allows health checks only from the master', () => {
+    expect(evaluateHealthTraffic(healthCheckPackets('lb1', 4500))).toMatchObject({ verdict: 'passed' });
     // lb2 may have been master earlier.
-    expect(await evaluateHealthTraffic(healthCheckPackets('lb1', 4500), healthCheckPackets('lb2', 100))).toMatchObject({
-      ok: true,
+    expect(evaluateHealthTraffic(healthCheckPackets('lb1', 4500), healthCheckPackets('lb2', 100))).toMatchObject({
+      verdict: 'passed',
     });
-    expect(await evaluateHealthTraffic(healthCheckPackets('lb1', 4500), healthCheckPackets('lb2', 4600))).toMatchObject(
-      {
-        ok: false,
-        actual: expect.stringMatching(/lb2 checks rs although it does not have the VIP/),
-      },
-    );
-    expect(await evaluateHealthTraffic(healthCheckPackets('lb2', 100))).toMatchObject({ ok: false });
+    expect(evaluateHealthTraffic(healthCheckPackets('lb1', 4500), healthCheckPackets('lb2', 4600))).toMatchObject({
+      verdict: 'failed',
+      actual: expect.stringMatching(/lb2 checks rs although it does not have the VIP/),
+    });
+    expect(evaluateHealthTraffic(healthCheckPackets('lb2', 100))).toMatchObject({ verdict: 'failed' });
   });
 
-  it('leaves a backup with its previous real servers, or none with alpha', async () => {
+  it('leaves a backup with its previous real servers, or none with alpha', () => {
     const evaluate = (service: Service) =>
       buildTableChecks(lab, service, 0)
         .find((c) => c.id === 'table.servers')
-        ?.observe(fakeTestbed());
-    expect(await evaluate(web)).toMatchObject({ ok: true });
+        ?.evaluate(record());
+    expect(evaluate(web)).toMatchObject({ verdict: 'passed' });
     const { suspends: _, ...unsuspended } = web;
-    expect(await evaluate(unsuspended)).toMatchObject({ ok: false });
+    expect(evaluate(unsuspended)).toMatchObject({ verdict: 'failed' });
     const kill = parseFault('kill:lb1', lab);
     if (!kill.ok) throw new Error('no fault');
     const budget = (service: Service) =>
@@ -162,36 +153,17 @@ describe('ha_suspend', () => {
     expect(budget({ ...web, alpha: true })).toMatch(/ \+ first health check \(alpha\) 1\.00 s$/);
   });
 
-  it('defers reading real server state until there is a master', async () => {
-    const testbed = fakeTestbed();
-    const { latestTimeUs } = testbed.capture;
-    const packets = testbed.capture.packetsSince(0);
-    const queriedNodes: string[] = [];
-    let pollCount = 0;
-    const capture = { latestTimeUs, packetsSince: () => (++pollCount > 2 ? packets : []) };
-    const nodes = new Map(['lb1', 'lb2'].map((name) => [name, { running: true }]));
-    const admin = (name: string) => ({
-      readServers: async () => {
-        queriedNodes.push(name);
-        return testbed.readTable(name);
-      },
-    });
-    const { signal } = new AbortController();
-    await waitForServerInTable(
-      { ...testbed, capture, getAdmin: admin, running: { nodes }, signal } as unknown as Testbed,
-      web,
-      'rs',
-    );
-    expect(queriedNodes).toEqual(['lb1']);
+  it('reads the state of real servers only from the master', () => {
+    expect(getServerWeights(buildRecording(lab), web, 'rs')).toEqual([]);
+    expect(getServerWeights(record(), web, 'rs')).toEqual([{ director: 'lb1', weight: 1, sinceUs: 0, earliestUs: 0 }]);
   });
 
   it('defers the table check until the recovered director is master again', () => {
     const [step] = labFromYaml(`${labYaml()}scenario: [{ fault: kill:lb1 }]\n`).scenario;
     if (step?.kind !== 'fault') throw new Error('no fault');
-    const stages = buildRecoveryChecks(createFaultCase(lab, step), 'x', { startUs: 0, endUs: 0 });
-    const stageIndex = (id: string) => stages.findIndex((list) => list.some((c) => c.id === id));
-    expect(stageIndex('return.master')).toBe(0);
-    expect(stageIndex('table.servers')).toBe(1);
+    const stageIndex = (id: string) => planStep(lab, step).stages.findIndex((s) => s.checks.some((c) => c.id === id));
+    expect(stageIndex('return.master')).toBeGreaterThan(0);
+    expect(stageIndex('table.servers')).toBeGreaterThan(stageIndex('return.master'));
   });
 
   it('requires a health check and a service without a fwmark', () => {

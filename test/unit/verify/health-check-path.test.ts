@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import { getNode, getService } from '../../../src/core/model/lookup.ts';
 import { buildHealthTrafficChecks } from '../../../src/verify/checks/health.ts';
-import type { Testbed } from '../../../src/verify/checks/testbed.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
+import { buildRecording, tcpPacket } from '../../support/recording.ts';
 
-it('a tunnelled health check uses the tunnel address as its source and leaves through the underlying interface', async () => {
+it('a tunnelled health check uses the tunnel address as its source and leaves through the underlying interface', () => {
   const lab = labFromYaml(`lab: x
 segments: { wan: 10.21.0.0/24, inet: 10.99.0.0/24, far: 10.22.0.0/24 }
 nodes:
@@ -21,15 +21,13 @@ services:
   web: { vip: 10.21.0.100, port: 80, mode: nat, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s } }
 `);
   const iface = getNode(lab, 'lb').interfaces.find((i) => i.segment === 'inet');
-  const tcp = { kind: 'tcp', timeUs: 1, segment: 'inet', rst: false, syn: true };
+  const tcp = { ...tcpPacket(1), segment: 'inet' };
   const packets = [
-    { ...tcp, srcMac: iface?.mac, src: '10.250.0.1', srcPort: 9, dst: '10.22.0.2', dstPort: 80, ack: false },
+    { ...tcp, srcMac: iface?.mac ?? '', src: '10.250.0.1', srcPort: 9, dst: '10.22.0.2', dstPort: 80, ack: false },
     { ...tcp, srcMac: '', src: '10.22.0.2', srcPort: 80, dst: '10.250.0.1', dstPort: 9, ack: true },
   ];
-  const testbed = {
-    lab,
-    capture: { latestTimeUs: 5e6, packetsSince: () => packets },
-    describeMac: () => 'lb',
-  } as unknown as Testbed;
-  expect(await buildHealthTrafficChecks(lab, getService(lab, 'web'))[0]?.observe(testbed)).toMatchObject({ ok: true });
+  const recording = buildRecording(lab, { packets });
+  expect(buildHealthTrafficChecks(lab, getService(lab, 'web'))[0]?.evaluate(recording)).toMatchObject({
+    verdict: 'passed',
+  });
 });

@@ -3,10 +3,11 @@ import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getNodeMacs, getService } from '../../../src/core/model/lookup.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
+import { getOutageBudget } from '../../../src/verify/checks/budget.ts';
 import type { RequestResult } from '../../../src/verify/checks/requests.ts';
-import { identifyServersFromCapture } from '../../../src/verify/checks/traffic.ts';
-import { getOutageBudget, getServerRemovalBudget } from '../../../src/verify/scenario/budget.ts';
+import { readRequests } from '../../../src/verify/checks/traffic.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
+import { buildRecording } from '../../support/recording.ts';
 
 /** A database lab in which a second program listens on a separate health check port. */
 const databaseLab = (health: string, extra = '') => `lab: x
@@ -21,14 +22,14 @@ services:
 ${extra}`;
 const SIDECAR_CHECK = '{ http: /, port: 9200, interval: 1s }';
 
-function budgetMs(text: string, health: string, computeBudget = getOutageBudget): number | undefined {
-  return faultBudgetMs(labFromYaml(databaseLab(health)), text, computeBudget);
+function budgetMs(text: string, health: string): number | undefined {
+  return faultBudgetMs(labFromYaml(databaseLab(health)), text);
 }
 
-function faultBudgetMs(lab: Lab, text: string, computeBudget = getOutageBudget): number | undefined {
+function faultBudgetMs(lab: Lab, text: string): number | undefined {
   const fault = parseFault(text, lab);
   if (!fault.ok) throw new Error(fault.error);
-  return computeBudget(lab, getService(lab, 'db'), fault.value, [])?.ms;
+  return getOutageBudget(lab, getService(lab, 'db'), fault.value, [])?.ms;
 }
 
 it('a health check against another program does not detect that the service has stopped', () => {
@@ -50,8 +51,6 @@ it('the outage is unbounded for persistent clients of a dead real server that st
   expect(budgetMs('kill:db1', inhibitingCheck)).toBe(2000 + 2 * 1000);
   expect(budgetMs('kill:db1', `${inhibitingCheck}, persistence: 60s`)).toBeUndefined();
   expect(budgetMs('stop:db1/mariadbd', `${inhibitingCheck}, persistence: 60s`)).toBeUndefined();
-  // Its weight still drops to 0 in bounded time, and the fault is not healed before then.
-  expect(budgetMs('kill:db1', `${inhibitingCheck}, persistence: 60s`, getServerRemovalBudget)).toBe(2000 + 2 * 1000);
 });
 
 it('rejects a health step whose check targets another program, and names both programs', () => {
@@ -90,5 +89,7 @@ it('identifies the real server from captured packets when the response does not 
     makeSyn(4003, 'client', 'lb'),
   ];
   const requests = [4001, 4002, 4003].map((port) => ({ port, source: '10.0.0.9', server: '' }) as RequestResult);
-  expect(identifyServersFromCapture(lab, db, requests, packets).map((r) => r.server)).toEqual(['db2', 'db1', '']);
+  expect(
+    readRequests(buildRecording(lab, { packets }), db, { client: 'client', startUs: 0, requests }).map((r) => r.server),
+  ).toEqual(['db2', 'db1', '']);
 });

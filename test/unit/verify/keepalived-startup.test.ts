@@ -1,8 +1,8 @@
-import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import type { LabExecutor } from '../../../src/deploy/executor.ts';
 import { findStartupEndIndex } from '../../../src/nodes/keepalived/log.ts';
-import { waitForKeepalivedStartup } from '../../../src/verify/checks/keepalived-startup.ts';
+import { keepalivedStartedUs } from '../../../src/verify/checks/keepalived-startup.ts';
+import { fnatLab } from '../../support/lab-fixtures.ts';
+import { buildRecording, logEntry } from '../../support/recording.ts';
 
 const logLine = (message: string) => `keepalived: Thu Dec 24 11:35:21 2026: ${message}`;
 const STARTING = logLine('Starting Keepalived v2.3.3 (03/30,2025)');
@@ -25,34 +25,11 @@ describe('keepalived startup', () => {
   ])('%s', (_label, lines, expectedIndex) => expect(findStartupEndIndex(lines)).toBe(expectedIndex));
 });
 
-describe('waiting for directors to start', () => {
-  /** Fakes an executor that returns each director's log snapshots in turn and then repeats the last one. */
-  const fakeExecutor = (logs: Record<string, string[][]>) =>
-    ({
-      running: { nodes: new Map(Object.keys(logs).map((name) => [name, { id: name }])) },
-      signal: new AbortController().signal,
-      engine: {
-        logs: async (name: string) => {
-          const [log = [], ...later] = logs[name] ?? [];
-          if (later.length > 0) logs[name] = later;
-          return Readable.from(log.map((line, i) => `2026-12-24T11:35:2${i}.5Z ${line}\r\n`));
-        },
-      },
-    }) as unknown as LabExecutor;
-
-  it('returns the time at which the last director finished starting', async () => {
-    const executor = fakeExecutor({
-      lb1: [[STARTING], [STARTING, VMAC_CREATED], [STARTING, VMAC_CREATED, STARTUP_COMPLETE]],
-      lb2: [[STARTING], [STARTING, STARTUP_COMPLETE]],
-    });
-    expect(await waitForKeepalivedStartup(executor, ['lb1', 'lb2'])).toBe(1000 * Date.parse('2026-12-24T11:35:22.5Z'));
-  });
-  it('returns undefined if every director has already started, has no keepalived or is missing', async () =>
-    expect(
-      await waitForKeepalivedStartup(fakeExecutor({ lb1: [[STARTING, STARTUP_COMPLETE]], lb2: [[]] }), [
-        'lb1',
-        'lb2',
-        'lb3',
-      ]),
-    ).toBeUndefined());
+it.each([
+  [[STARTING, VMAC_CREATED, STARTUP_COMPLETE], 2000],
+  [[STARTING], Number.POSITIVE_INFINITY],
+  [[], 0],
+])('reads the end of the startup from the log %#', (lines, expectedUs) => {
+  const entries = lines.map((line, ms) => logEntry('lb1', line, ms));
+  expect(keepalivedStartedUs(buildRecording(fnatLab(), { entries }), 'lb1')).toBe(expectedUs);
 });

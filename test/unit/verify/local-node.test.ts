@@ -1,18 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
-import {
-  describeMacOwner,
-  getNode,
-  getNodeMacs,
-  getPrimaryClient,
-  getService,
-  requireDefined,
-} from '../../../src/core/model/lookup.ts';
+import { getNode, getNodeMacs, getPrimaryClient, getService, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { buildBackupOnlyScript } from '../../../src/nodes/drivers/ipvs/local-node.ts';
 import { predictFailovers } from '../../../src/nodes/faults/failovers.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
+import { getOutageBudget } from '../../../src/verify/checks/budget.ts';
 import {
   findLocalConnections,
   findServerReplies,
@@ -23,11 +17,10 @@ import { buildHealthTrafficChecks } from '../../../src/verify/checks/health.ts';
 import { buildLocalNodeChecks } from '../../../src/verify/checks/local-node.ts';
 import { buildModeChecks } from '../../../src/verify/checks/mode.ts';
 import { isFrameFromAny } from '../../../src/verify/checks/request-path.ts';
-import { buildClientReplyCheck } from '../../../src/verify/checks/return-path.ts';
-import type { Testbed } from '../../../src/verify/checks/testbed.ts';
+import { buildReturnPathChecks } from '../../../src/verify/checks/return-path.ts';
 import type { Traffic, TransportPacket } from '../../../src/verify/checks/traffic.ts';
-import { getOutageBudget } from '../../../src/verify/scenario/budget.ts';
 import { collectLabErrors } from '../../support/lab-fixtures.ts';
+import { buildRecording } from '../../support/recording.ts';
 
 const result = readLab('labs/dr-localnode/lab.yaml');
 if (!result.ok) throw new Error('the lab file is invalid');
@@ -59,7 +52,7 @@ function buildTraffic(
   served: readonly (readonly [port: number, by: string])[] = [],
 ): Traffic {
   const requests = served.map(([port, server]) => ({ status: 200, port, source: CLIENT_ADDRESS, server }));
-  const rest = { batches: [{ description: '', requests }], client, sources: [CLIENT_ADDRESS], evidence: [] };
+  const rest = { batches: [{ description: '', requests }], client, sources: [CLIENT_ADDRESS] };
   return { packets, requests, directors: [lb1], ...rest } as never;
 }
 
@@ -74,7 +67,7 @@ const validPackets = [
 /** lb2 sends connection 3 back. */
 const pingPong = [packet(client, lb1, 3), packet(lb1, lb2, 3), packet(lb2, lb1, 3), packet(lb1, lb2, 3)];
 
-const testbed = { lab, describeMac: (mac: string) => describeMacOwner(lab, mac) } as unknown as Testbed;
+const recording = buildRecording(lab);
 
 describe('a director that is also a real server', () => {
   it('serves the connections that it does not forward', () => {
@@ -90,12 +83,14 @@ describe('a director that is also a real server', () => {
     const traffic = buildTraffic([packet(client, lb1, 2), packet(lb1, lb2, 2), packet(lb2, client, 2, true)]);
     expect(web.realServers.map((r) => wasServerReached(lab, web, traffic, r))).toEqual([false, true]);
   });
-  it('may reply for itself but not for another real server', async () => {
+  it('may reply for itself but not for another real server', () => {
     const evaluateReplies = (packets: readonly Packet[]) =>
-      buildClientReplyCheck(lab, web, async () => buildTraffic(packets), 'real-server').observe(testbed);
-    expect(await evaluateReplies(validPackets)).toMatchObject({ ok: true });
+      buildReturnPathChecks(lab, web, () => buildTraffic(packets))
+        .at(-1)
+        ?.evaluate(recording);
+    expect(evaluateReplies(validPackets)).toMatchObject({ verdict: 'passed' });
     const replyViaDirector = [packet(client, lb1, 2), packet(lb1, lb2, 2), packet(lb1, client, 2, true)];
-    expect(await evaluateReplies(replyViaDirector)).toMatchObject({ ok: false });
+    expect(evaluateReplies(replyViaDirector)).toMatchObject({ verdict: 'failed' });
   });
 });
 
@@ -109,58 +104,56 @@ describe('masquerading directors that are also real servers', () => {
     expect(findLocalConnections(lab, masqueradingService, traffic).map((k) => [k.node, k.firstPacket.srcPort])).toEqual(
       [['lb1', 1]],
     ));
-  it('balance each connection once', async () =>
+  it('balance each connection once', () =>
     expect(
-      await requireDefined(buildLocalNodeChecks(lab, masqueradingService, async () => traffic)[0], 'check').observe(
-        testbed,
-      ),
+      requireDefined(buildLocalNodeChecks(lab, masqueradingService, () => traffic)[0], 'check').evaluate(recording),
     ).toMatchObject({
-      ok: true,
+      verdict: 'passed',
       actual: '1 forwarded once; 1 served locally by lb1',
     }));
   it('may reach each other through a router', () => {
     const routed = { ...forwardedPacket, srcMac: '02:00:00:00:00:99' } as TransportPacket;
     expect([isFrameFromAny([lb2], routed), isFrameFromAny([lb1, lb2], routed)]).toEqual([true, false]);
   });
-  it('translate the source for remote servers but not for local ones', async () => {
+  it('translate the source for remote servers but not for local ones', () => {
     const source = requireDefined(
-      buildModeChecks(lab, masqueradingService, async () => traffic).find((c) => c.id === 'nat.source'),
+      buildModeChecks(lab, masqueradingService, () => traffic).find((c) => c.id === 'nat.source'),
       'check',
     );
-    expect(await source.observe(testbed)).toMatchObject({ ok: true });
+    expect(source.evaluate(recording)).toMatchObject({ verdict: 'passed' });
   });
 });
 
 describe('the check that connections are balanced once', () => {
-  const evaluate = async (traffic: Traffic) =>
-    requireDefined(buildLocalNodeChecks(lab, web, async () => traffic)[0], 'check').observe(testbed);
-  it('passes for connections served locally or forwarded once', async () =>
+  const evaluate = (traffic: Traffic) =>
+    requireDefined(buildLocalNodeChecks(lab, web, () => traffic)[0], 'check').evaluate(recording);
+  it('passes for connections served locally or forwarded once', () =>
     expect(
-      await evaluate(
+      evaluate(
         buildTraffic(validPackets, [
           [1, 'lb1'],
           [2, 'lb2'],
         ]),
       ),
     ).toMatchObject({
-      ok: true,
+      verdict: 'passed',
       actual: '1 forwarded once; 1 served locally by lb1',
     }));
-  it('ignores health checks', async () => {
+  it('ignores health checks', () => {
     const healthCheckPacket = { ...packet(lb2, lb1, 9), src: '10.20.0.12', dst: '10.20.0.11' } as Packet;
-    expect(await evaluate(buildTraffic([...validPackets, healthCheckPacket]))).toMatchObject({ ok: true });
+    expect(evaluate(buildTraffic([...validPackets, healthCheckPacket]))).toMatchObject({ verdict: 'passed' });
   });
-  it('detects a forwarding loop', async () =>
-    expect(await evaluate(buildTraffic([...validPackets, ...pingPong]))).toMatchObject({
-      ok: false,
+  it('detects a forwarding loop', () =>
+    expect(evaluate(buildTraffic([...validPackets, ...pingPong]))).toMatchObject({
+      verdict: 'failed',
       actual: expect.stringMatching(/1 forwarded again: 10\.20\.0\.48:3 lb1 to lb2, then lb2 to lb1, then lb1 to lb2/),
     }));
-  it('fails if a director responds to a connection that it forwarded', async () =>
-    expect(await evaluate(buildTraffic(validPackets, [[2, 'lb1']]))).toMatchObject({ ok: false }));
+  it('fails if a director responds to a connection that it forwarded', () =>
+    expect(evaluate(buildTraffic(validPackets, [[2, 'lb1']]))).toMatchObject({ verdict: 'failed' }));
   it('is omitted if no director is a real server', () => {
     const other = readLab('labs/dr-one-arm/lab.yaml');
     if (!other.ok) throw new Error();
-    expect(buildLocalNodeChecks(other.value, getService(other.value, 'web'), async () => buildTraffic([]))).toEqual([]);
+    expect(buildLocalNodeChecks(other.value, getService(other.value, 'web'), () => buildTraffic([]))).toEqual([]);
   });
 });
 

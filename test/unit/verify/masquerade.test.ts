@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
-import { describeMacOwner, getNode, getPrimaryClient } from '../../../src/core/model/lookup.ts';
+import { getNode, getPrimaryClient } from '../../../src/core/model/lookup.ts';
 import type { Service } from '../../../src/core/model/service.ts';
 import { buildModeChecks } from '../../../src/verify/checks/mode.ts';
-import type { Testbed } from '../../../src/verify/checks/testbed.ts';
 import type { Traffic, TransportPacket } from '../../../src/verify/checks/traffic.ts';
 import { collectLabErrors } from '../../support/lab-fixtures.ts';
+import { buildRecording } from '../../support/recording.ts';
 
 function loadBundledLab(name: string): Lab {
   const result = readLab(`labs/${name}/lab.yaml`);
@@ -66,38 +66,35 @@ function connection(n: number, sourceAddress: string, options: { isHealthCheck?:
 }
 
 /** Returns whether each packet check passes, by check ID. */
-async function evaluatePackets(packets: readonly TransportPacket[]) {
+function evaluatePackets(packets: readonly TransportPacket[]) {
   const traffic: Traffic = {
     requests: [],
-    batches: [{ description: '', from: 0, to: 1, requests: [], directors: ['lb'] }],
+    batches: [{ description: '', requests: [], directors: ['lb'] }],
     packets,
     directors: [getNode(LAB, 'lb')],
     client: getPrimaryClient(LAB, SERVICE),
     sources: ['10.21.0.48'],
-    evidence: [],
   } as unknown as Traffic;
-  const testbed = { lab: LAB, describeMac: (m: string) => describeMacOwner(LAB, m) } as unknown as Testbed;
-  const checks = buildModeChecks(LAB, SERVICE, async () => traffic).filter((c) =>
+  const checks = buildModeChecks(LAB, SERVICE, () => traffic).filter((c) =>
     ['nat.source', 'nat.return'].includes(c.id),
   );
-  const observations = await Promise.all(checks.map((c) => c.observe(testbed)));
-  return Object.fromEntries(checks.map((c, i) => [c.id, observations[i]?.ok]));
+  return Object.fromEntries(checks.map((c) => [c.id, c.evaluate(buildRecording(LAB)).verdict === 'passed']));
 }
 
 describe('checks of a masquerading service', () => {
-  it('pass if real servers see and reply to a director address', async () =>
-    expect(await evaluatePackets([...connection(0, '10.20.0.1'), ...connection(1, '10.20.0.1')])).toEqual({
+  it('pass if real servers see and reply to a director address', () =>
+    expect(evaluatePackets([...connection(0, '10.20.0.1'), ...connection(1, '10.20.0.1')])).toEqual({
       'nat.source': true,
       'nat.return': true,
     }));
-  it('fail if a real server sees the client address', async () =>
-    expect(await evaluatePackets([...connection(0, '10.20.0.1'), ...connection(1, '10.21.0.48')])).toEqual({
+  it('fail if a real server sees the client address', () =>
+    expect(evaluatePackets([...connection(0, '10.20.0.1'), ...connection(1, '10.21.0.48')])).toEqual({
       'nat.source': false,
       'nat.return': false,
     }));
-  it('do not count connections that originate on the director', async () =>
+  it('do not count connections that originate on the director', () =>
     expect(
-      await evaluatePackets([...connection(0, '10.20.0.1'), ...connection(1, '10.20.0.1', { isHealthCheck: true })]),
+      evaluatePackets([...connection(0, '10.20.0.1'), ...connection(1, '10.20.0.1', { isHealthCheck: true })]),
     ).toMatchObject({ 'nat.source': false }));
 });
 

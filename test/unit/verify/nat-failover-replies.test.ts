@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lookup.ts';
-import type { Testbed } from '../../../src/verify/checks/testbed.ts';
-import { buildFailoverReplyChecks } from '../../../src/verify/scenario/failover-replies.ts';
-import { createFaultCase } from '../../../src/verify/scenario/fault-run.ts';
+import { createInjectAction } from '../../../src/verify/actions/faults.ts';
+import { buildFailoverReplyChecks } from '../../../src/verify/checks/failover.ts';
+import { createFaultCase } from '../../../src/verify/checks/fault-case.ts';
+import { actionEntry, buildRecording, tcpPacket } from '../../support/recording.ts';
 
 const parsed = readLab('labs/nat-keepalived/lab.yaml');
 if (!parsed.ok) throw new Error('the lab file is invalid');
@@ -44,23 +45,31 @@ const synAckToClient = (dstPort: number) => ({
   ack: true,
 });
 const evaluate = (...packets: readonly object[]) =>
-  check.observe({ capture: { packetsSince: () => packets } } as unknown as Testbed);
+  check.evaluate(
+    buildRecording(lab, {
+      entries: [actionEntry(createInjectAction(step.fault), { startUs: 0, endUs: 0 })],
+      packets: packets.map((p) => tcpPacket(1, p)),
+    }),
+  );
 
 describe('replies after a NAT failover', () => {
   const rs1 = ['rs1', '172.16.0.12'] as const;
   const rs2 = ['rs2', '172.16.0.13'] as const;
-  it('requires every real server that gets a request to reply through the new master', async () => {
-    expect(await evaluate(forwardedSyn('lb2', rs1, 1000), synAckToClient(1000))).toMatchObject({
-      ok: true,
+  it('requires every real server that gets a request to reply through the new master', () => {
+    expect(evaluate(forwardedSyn('lb2', rs1, 1000), synAckToClient(1000))).toMatchObject({
+      verdict: 'passed',
       actual: 'rs1 replied',
     });
     expect(
-      await evaluate(forwardedSyn('lb2', rs1, 1000), synAckToClient(1000), forwardedSyn('lb2', rs2, 1001)),
+      evaluate(forwardedSyn('lb2', rs1, 1000), synAckToClient(1000), forwardedSyn('lb2', rs2, 1001)),
     ).toMatchObject({
-      ok: false,
+      verdict: 'failed',
       actual: 'rs1 replied, rs2 received requests but no reply arrived',
     });
   });
-  it('ignores requests that the previous master forwarded', async () =>
-    expect(await evaluate(forwardedSyn('lb1', rs2, 1001))).toMatchObject({ ok: true }));
+  it('ignores requests that the previous master forwarded', () =>
+    expect(evaluate(forwardedSyn('lb1', rs2, 1001))).toEqual({
+      verdict: 'inconclusive',
+      actual: 'no requests were forwarded',
+    }));
 });

@@ -1,10 +1,24 @@
 import { expect, it } from 'vitest';
-import { getLinks, getNode } from '../../../src/core/model/lookup.ts';
-import { queryNeighbours } from '../../../src/verify/checks/neighbour.ts';
-import type { Testbed } from '../../../src/verify/checks/testbed.ts';
-import { labFromYaml } from '../../support/lab-fixtures.ts';
+import {
+  getDirectors,
+  getLinks,
+  getNode,
+  getNodeMacs,
+  getService,
+  getServiceLips,
+} from '../../../src/core/model/lookup.ts';
+import type { Packet } from '../../../src/core/net/packet.ts';
+import type { Stage } from '../../../src/verify/checks/check.ts';
+import {
+  findNeighbourReplies,
+  planArpRepliesCheck,
+  planLipOwnerCheck,
+  planVipOwnerCheck,
+} from '../../../src/verify/checks/neighbour.ts';
+import { fnatLab, labFromYaml } from '../../support/lab-fixtures.ts';
+import { actionEntry, arpPacket, buildRecording } from '../../support/recording.ts';
 
-it('recognizes an ARP reply sent to the bond MAC address of a client', async () => {
+it('recognizes an ARP reply sent to the bond MAC address of a client', () => {
   const lab = labFromYaml(`lab: x
 segments: { left: none, right: none }
 nodes:
@@ -12,18 +26,61 @@ nodes:
 `);
   const client = getNode(lab, 'client');
   const bond = getLinks(client).find((l) => l.name === 'bond0');
-  const reply = {
-    kind: 'arp',
-    op: 'reply',
-    segment: 'left',
-    sender: '10.0.0.100',
-    senderMac: 'vip',
-    dstMac: bond?.mac,
-  };
-  const testbed = {
-    flushCapture: async () => 0,
-    run: async () => '',
-    packetsSince: async () => [reply],
-  } as unknown as Testbed;
-  expect((await queryNeighbours(testbed, client, ['10.0.0.100'])).get('10.0.0.100')?.macs).toEqual(['vip']);
+  const reply = arpPacket(0, { op: 'reply', sender: '10.0.0.100', senderMac: 'vip', dstMac: bond?.mac ?? '' });
+  expect(findNeighbourReplies([reply], client, '10.0.0.100').map((p) => p.mac)).toEqual(['vip']);
+});
+
+const lab = fnatLab();
+const service = getService(lab, 'web');
+const mac = (node: string) => getNodeMacs(getNode(lab, node))[0] ?? '';
+const reply = (from: string, sender = service.vip, to = 'client') =>
+  arpPacket(5, { op: 'reply', sender, senderMac: mac(from), dstMac: mac(to) });
+
+function evaluate({ actions = [], checks = [] }: Stage, packets: readonly Packet[], nowMs = 1001) {
+  return checks[0]?.evaluate(
+    buildRecording(lab, { entries: actions.map((a) => actionEntry(a, 0, 0, 10)), packets, nowMs }),
+  );
+}
+
+it.each([
+  [[reply('lb1'), reply('lb1')], 'passed', 'lb1'],
+  [[reply('lb2')], 'failed', 'lb2'],
+  [[reply('lb1'), reply('lb2'), reply('rs1')], 'failed', 'lb1, lb2 and rs1'],
+  [[reply('lb1', '10.9.9.9'), reply('lb1', service.vip, 'rs1')], 'failed', 'no node'],
+])('vip.arp requires a reply from the active director alone %#', (packets, verdict, owners) =>
+  expect(evaluate(planVipOwnerCheck(lab, service), packets)).toMatchObject({
+    verdict,
+    actual: `${owners} replied; the active director is lb1`,
+  }),
+);
+
+it('fnat.lip requires every LIP to resolve', () => {
+  const replies = getDirectors(lab).flatMap((d) =>
+    getServiceLips(d, service).map((lip) => reply(d.name, lip.address, 'rs1')),
+  );
+  expect(evaluate(planLipOwnerCheck(lab, service), replies)?.verdict).toBe('passed');
+  expect(evaluate(planLipOwnerCheck(lab, service), replies.slice(1))).toMatchObject({
+    verdict: 'failed',
+    actual: expect.stringContaining(': no reply'),
+  });
+});
+
+it('arp.replies counts the replies for a full second after the request', () => {
+  const stage = planArpRepliesCheck(lab, getNode(lab, 'client'), service.vip, 1);
+  const request = arpPacket(1, { srcMac: mac('client'), target: service.vip });
+  expect(evaluate(stage, [request, reply('lb1')])).toMatchObject({
+    verdict: 'passed',
+    actual: `1: lb1 with ${mac('lb1')}`,
+  });
+  expect(evaluate(stage, [request, reply('lb1')], 1000)?.verdict).toBe('inconclusive');
+  expect(evaluate(stage, [request, reply('lb1'), reply('rs1')])).toMatchObject({
+    verdict: 'failed',
+    timing: undefined,
+  });
+  expect(evaluate(stage, [request])).toMatchObject({
+    verdict: 'failed',
+    actual: '0: no reply',
+    timing: { delayMs: 1000 },
+  });
+  expect(() => evaluate(stage, [])).toThrow('client sent no ARP request');
 });

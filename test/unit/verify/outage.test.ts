@@ -1,172 +1,269 @@
+import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { masterDownIntervalMs } from '../../../src/core/model/vrrp-timers.ts';
-import { formatJunit } from '../../../src/verify/results/report.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
+import type { CheckResult } from '../../../src/core/events.ts';
+import { getService, requireDefined } from '../../../src/core/model/lookup.ts';
+import { buildOutageCheck, buildUnreachableCheck } from '../../../src/verify/checks/outage.ts';
+import { explainByStall } from '../../../src/verify/checks/stalls.ts';
+import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
+import { parseProbeSample } from '../../../src/verify/recording/probe-sample.ts';
+import { summarizeOutages } from '../../../src/verify/results/outage-statistics.ts';
+import { planStep } from '../../../src/verify/steps/plan.ts';
+import { labFromYaml } from '../../support/lab-fixtures.ts';
 import {
-  latestSamplesMatch,
-  measureOutage,
-  type ProbeSample,
-  parseProbeSample,
-} from '../../../src/verify/scenario/outage.ts';
-import { fnatLab } from '../../support/lab-fixtures.ts';
+  buildProbedTable,
+  buildProbeEntries,
+  loseRequests as lose,
+  renderProbedLab,
+  type SampleEdit,
+  sampleEntry,
+} from '../../support/probe-samples.ts';
+import { actionEntry, buildRecording, collectorEntry, tableEntry, tcpPacket } from '../../support/recording.ts';
 
-/** Builds one connection attempt every 25 ms from time 0. Attempts in the given ranges are lost. */
-function buildSamples(...lossRangesMs: readonly [number, number][]): ProbeSample[] {
-  return Array.from({ length: 400 }, (_, i) => {
-    const timeMs = i * 25;
-    const ok = !lossRangesMs.some(([from, to]) => timeMs >= from && timeMs < to);
-    return {
-      kind: 'new',
-      n: i + 1,
-      at: timeMs * 1000,
-      end: (timeMs + (ok ? 2 : 800)) * 1000,
-      lag: i === 3 ? 4000 : 0,
-      ok,
-    };
-  });
+const PROBE = 'probe fault web';
+const wrrLab = labFromYaml(renderProbedLab('contract: web', 'scheduler: wrr, reals: { rs1: 1, rs2: 1 }'));
+const budget = { ms: 1000, description: 'timers' };
+type Options = Partial<Parameters<typeof buildOutageCheck>[0]>;
+
+/** Evaluates a change at 1 s whose timers expire at 2 s. */
+function evaluate(options: Options, nowMs: number, edits: SampleEdit[] = [], extra: RecordingEntry[] = []) {
+  const getWindow = () => ({ startUs: 1e6, settledUs: 2e6 });
+  const base = { id: 'x', subject: 'web', service: getService(wrrLab, 'web'), client: 'client', settleMs: 1000 };
+  const entries = [tableEntry('lb', buildProbedTable(1, 1)), ...buildProbeEntries(PROBE, nowMs, ...edits), ...extra];
+  const packets = [1000, 1025, 1025, 3000].map((ms) => tcpPacket(ms, { srcPort: 10_000 + ms / 25 }));
+  return buildOutageCheck({ ...base, getWindow, ...options }).evaluate(
+    buildRecording(wrrLab, { entries, packets, nowMs }),
+  );
 }
 
-describe('outage measurement', () => {
-  it('spans from the first loss to the first success after the last loss', () => {
-    expect(measureOutage(buildSamples([1000, 4250]), 990_000)).toMatchObject({
-      durationMs: 3250,
-      lost: 130,
-      firstLossAfterMs: 10,
-      recoveryAfterMs: 3260,
-      flaps: 0,
-      recovered: true,
-    });
-  });
-  it('is zero without losses', () =>
-    expect(measureOutage(buildSamples(), 0)).toMatchObject({ durationMs: 0, lost: 0, recovered: true, worstLagMs: 4 }));
-  it('ignores losses before the fault', () =>
-    expect(measureOutage(buildSamples([0, 500]), 600_000)).toMatchObject({ lost: 0 }));
-  it('counts a recurrence as a flap', () =>
-    expect(measureOutage(buildSamples([1000, 2000], [3000, 3500]), 0)).toMatchObject({ flaps: 1, durationMs: 2500 }));
-  it('reports an ongoing outage as not over', () =>
-    expect(measureOutage(buildSamples([1000, 99_999]), 0)).toMatchObject({ recovered: false }));
-  it('requires ten consecutive successes for recovery', () => {
-    const alternating = buildSamples().map((s) => ({ ...s, ok: s.at < 1_000_000 || s.n % 2 === 0 }));
-    expect(measureOutage(alternating, 0)).toMatchObject({ recovered: false, recoveredAtUs: 9_975_000 });
-    expect(measureOutage(buildSamples([1000, 9750]), 0)).toMatchObject({ recovered: true, durationMs: 8750 });
-    expect(measureOutage(buildSamples([1000, 9775]), 0)).toMatchObject({ recovered: false });
-  });
-  it('does not mistake unreported losses for recovery', () => {
-    const alternating = buildSamples().map((s) => (s.n % 2 === 0 ? { ...s, ok: false, end: s.at + 800_000 } : s));
-    const reported = alternating.filter((s) => s.end <= 9_000_000);
-    expect(measureOutage(reported, 0)).toMatchObject({ recovered: false, lost: 164 });
-    // Every other attempt is lost until 4.25 s. Those of the last 0.8 s are not reported yet and count as lost.
-    const recovering = alternating.map((s) => (s.at < 4_250_000 ? s : { ...s, ok: true, end: s.at + 2000 }));
-    expect(
-      measureOutage(
-        recovering.filter((s) => s.end <= 4_600_000),
-        0,
-      ),
-    ).toMatchObject({ recovered: true, recoveryAfterMs: 4250 });
-    const recovered = buildSamples([1000, 4250]).map((s) => (s.ok ? s : { ...s, end: s.at + 800_000 }));
-    const reportedSoFar = recovered.filter((s) => s.end <= 4_600_000);
-    expect(measureOutage(reportedSoFar, 990_000)).toMatchObject({ recovered: true, durationMs: 3250 });
-  });
-  it('sees no recovery while every other connection is lost and reported late', () => {
-    const alternating = buildSamples().map((s) => (s.n % 2 === 0 ? { ...s, ok: false, end: s.at + 800_000 } : s));
-    for (let nowUs = 0; nowUs < 10_000_000; nowUs += 10_000)
-      expect(
-        latestSamplesMatch(
-          alternating.filter((s) => s.end <= nowUs),
-          0,
-          (s) => s.ok,
-        ),
-      ).toBe(false);
-    expect(latestSamplesMatch(buildSamples([0, 9000]), 0, (s) => s.ok)).toBe(true);
-    expect(latestSamplesMatch(buildSamples([0, 9775]), 0, (s) => s.ok)).toBe(false);
-  });
-  it('records when a long-lived connection broke', () => {
-    const held: ProbeSample = { kind: 'held', n: 0, at: 1_000_000, end: 4_000_000, lag: 0, ok: false, why: 'reset' };
-    const { flows } = measureOutage([...buildSamples(), held], 990_000);
-    expect(flows).toEqual({ open: 1, survived: 0, broken: 1, firstBreak: { afterMs: 3010, reason: 'reset' } });
-    expect(measureOutage(buildSamples(), 0)).toMatchObject({ flows: { open: 0 }, stream: undefined });
-    const survivor = { ...held, ok: true, end: 5_000_000 };
-    expect(measureOutage([...buildSamples([1000, 4250]), survivor], 990_000).flows).toMatchObject({
-      open: 1,
-      survived: 1,
-    });
-  });
-  it('counts surviving, broken and silent long-lived connections', () => {
-    const held = (n: number, end: number, ok: boolean): ProbeSample => ({ kind: 'held', n, at: end, end, lag: 0, ok });
-    const flows = [
-      ...[0, 1, 2, 3].map((n) => held(n, 900_000, true)),
-      held(0, 5_000_000, true),
-      held(1, 2_000_000, false),
-      held(2, 2_000_000, true), // Responds during the outage, then never again.
-      held(3, 950_000, false), // Broke before the fault, so it does not count.
-    ];
-    expect(measureOutage([...buildSamples([1000, 4250]), ...flows], 990_000).flows).toMatchObject({
-      open: 3,
-      survived: 1,
-      broken: 1,
-    });
-  });
-  it('counts lost and duplicated datagrams of a stream', () => {
-    const stream = Array.from({ length: 40 }, (_, i): ProbeSample => {
-      const timeUs = i * 25_000;
-      return { kind: 'stream', n: i + 1, at: timeUs, end: timeUs + 500, lag: 0, ok: i < 10 || i >= 14 };
-    });
-    const duplicate: ProbeSample = { kind: 'again', n: 3, at: 50_000, end: 51_000, lag: 0, ok: true };
-    expect(measureOutage([...stream, duplicate], 0).stream).toEqual({
-      sent: 40,
-      lost: 4,
-      duplicates: 1,
-      maxGapMs: 125,
-    });
-    // A stream that ends during the gap still reports it.
-    expect(measureOutage(stream.slice(0, 14), 0).stream).toMatchObject({ sent: 14, lost: 4, maxGapMs: 100 });
-  });
-  it('ignores an incomplete sample line', () => expect(parseProbeSample('{"kind":"new","at":1')).toBeUndefined());
-});
+function heldEntry(n: number, ms: number, why?: string) {
+  return sampleEntry(PROBE, { kind: 'held', n, at: 1000 * ms, end: 1000 * ms, lag: 0, ok: !why, ...(why && { why }) });
+}
 
-describe('the VRRP budget', () => {
-  it('is three advert intervals plus skew', () => {
-    const [vrrp] = fnatLab().vrrp;
-    expect(masterDownIntervalMs(vrrp as never, 80)).toBe(3687.5);
-    expect(masterDownIntervalMs(vrrp as never, 100)).toBe(3609.375);
+describe('an outage', () => {
+  it('spans from the first loss to the first success after the last loss', () =>
+    expect(evaluate({ budget }, 4000, [lose(0, 100), lose(1000, 1500), lose(1600, 2000)])).toMatchObject({
+      verdict: 'passed',
+      value: 'outage 1.00 s',
+      actual:
+        'outage 1.00 s ± 25 ms, recovered after 1.00 s, 36 of 120 connections lost, first loss after 0 ms, 1 flap',
+      metrics: { outageMs: 1000, errorMs: 25, lost: 36, budgetMs: 1000, toleranceMs: 50 },
+      evidence: ['recording.ndjson', 'lan.pcap (frame.number in {1..2})'],
+    }));
+  it.each([
+    [budget, 2050, 'passed'],
+    [budget, 2075, 'failed'],
+    [{ ...budget, exact: true }, 2000, 'passed'],
+    [{ ...budget, exact: true }, 2025, 'failed'],
+    [{ ...budget, ms: 0, lossless: true }, 1000, 'passed'],
+    [{ ...budget, ms: 0, lossless: true }, 1025, 'failed'],
+    [undefined, 3000, 'measured'],
+  ] as const)('with budget %j and losses until %d ms is %s', (budget, endMs, verdict) =>
+    expect(evaluate({ budget }, 5000, [lose(1000, endMs)]).verdict).toBe(verdict),
+  );
+  it('is not over while requests are still open', () => {
+    expect(evaluate({ budget }, 2600, [lose(1000, 2000)])).toMatchObject({ verdict: 'failed', final: false });
+    expect(evaluate({ budget }, 2800, [lose(1000, 2000)])).toMatchObject({ verdict: 'passed', metrics: { lost: 40 } });
+  });
+  it('needs ten successes after the timers have expired', () =>
+    expect([2225, 2250].map((ms) => evaluate({ budget }, ms).verdict)).toEqual(['inconclusive', 'passed']));
+  it('needs as many anonymous responses as the smallest share in the recorded table requires', () => {
+    const table = [tableEntry('lb', buildProbedTable(1, 19))];
+    const verdicts = [179, 180].map(
+      (n) => evaluate({ budget }, 2000 + 25 * n, [() => ({ server: 'rs2' })], table).verdict,
+    );
+    expect(verdicts).toEqual(['inconclusive', 'passed']);
+  });
+  it('does not end between recurring losses', () => {
+    for (let ms = 3000; ms < 4000; ms += 100)
+      expect(evaluate({}, ms, [lose(1000, Infinity, 500)]).verdict).toBe('failed');
+  });
+  it('has no duration if the service does not recover', () => {
+    expect(evaluate({}, 7000, [lose(1000)]).final).toBe(false);
+    const result = evaluate({}, 7025, [lose(1000)]);
+    expect(result).toMatchObject({ verdict: 'failed', final: true, value: '100% lost', timing: { delayMs: 5000 } });
+    const { measured, unrecovered } = summarizeOutages([{ ...result, id: 'fault.impact' } as CheckResult]);
+    expect([measured.map((m) => m.name), unrecovered]).toEqual([['first loss'], 1]);
+  });
+  it('can be explained by a stall as long as the overrun, or as the timeout of a later loss', () => {
+    expect(evaluate({ budget }, 9000, [lose(1000, 2500)]).timing).toMatchObject({ startUs: 1e6, delayMs: 450 });
+    expect(evaluate({ budget }, 9000, [lose(1000, 1500), lose(5000, 5050)]).timing).toMatchObject({
+      startUs: 5e6,
+      delayMs: 800,
+    });
+  });
+  it.each([
+    [6000, 'lb stalled for 900 ms'],
+    [6025, undefined],
+  ])('from 5000 to %d ms, after losses during a stall, is explained by: %s', (endMs, explanation) => {
+    const { timing } = evaluate({ budget }, 12_000, [lose(1000, 1150), lose(5000, endMs)]);
+    const stall = { kind: 'stall', node: 'lb', startUs: 1e6, timeUs: 1.9e6 } as const;
+    expect(explainByStall(requireDefined(timing, 'timing'), [stall])).toBe(explanation);
   });
 });
 
-describe('a JUnit report', () => {
-  const base = {
-    subject: 'web',
-    step: 'a <step>',
-    expected: 'p',
-    actual: 'x < y & "z"\u0001',
-    evidence: ['lan.pcap'],
-    ms: 12,
-  };
-  const report: Report = {
-    lab: 'l',
-    file: 'f',
-    source: '',
-    started: '2026-01-01T00:00:00Z',
-    ms: 1500,
-    interrupted: true,
-    engine: { version: '1', apiVersion: '1.41', kernel: '6', address: 'unix' },
-    nodes: [{ name: 'lb1', kind: 'director', kernel: 'uml', kernelVersion: '7.2.7' }],
-    software: ['keepalived 2.3.3'],
-    counts: { passed: 1, failed: 1, inconclusive: 1, skipped: 1 },
-    retryReasons: [],
-    cleanupFailures: [],
-    results: (['passed', 'failed', 'inconclusive', 'skipped'] as const).map((verdict) => ({
-      ...base,
-      id: verdict,
+describe('the probe', () => {
+  const expectInconclusive = (result: object, actual: string) =>
+    expect(result).toMatchObject({ verdict: 'inconclusive', actual });
+  it('proves nothing once it has ended', () =>
+    expectInconclusive(
+      evaluate({ budget }, 4000, [], [collectorEntry(PROBE, 'client', 'exited')]),
+      'could not be checked: the probe on client ended',
+    ));
+  it('proves nothing while it hangs', () =>
+    expectInconclusive(
+      evaluate({ budget }, 9000, [(ms) => (ms > 3000 ? { end: Infinity } : {})]),
+      'the probe on client hung for 6.00 s',
+    ));
+  it('proves nothing after a long pause', () =>
+    expectInconclusive(
+      evaluate({ budget }, 4000, [(ms) => (ms === 3000 ? { lag: 900_000 } : {})]),
+      'the probe on client hung for 900 ms',
+    ));
+  it('may leave an incomplete line', () => expect(parseProbeSample('{"kind":"new","at":1')).toBeUndefined());
+});
+
+describe('long-lived flows', () => {
+  it.each([
+    ['survives', 4000, heldEntry(0, 3000), 'passed', 'alive'],
+    ['breaks', 4000, heldEntry(0, 3000), 'failed', 'alive'],
+    ['survives', 4000, heldEntry(0, 1500, 'reset'), 'failed', 'reset after 500 ms'],
+    ['breaks', 4000, heldEntry(0, 1500, 'reset'), 'passed', 'reset after 500 ms'],
+    ['breaks', 7975, heldEntry(0, 1500), 'inconclusive', 'no response yet'],
+    ['breaks', 8000, heldEntry(0, 1500), 'passed', 'no response yet'],
+    ['survives', 9000, heldEntry(0, 1500), 'failed', 'no response yet'],
+  ] as const)('judges "%s" at %d ms (case %#)', (flow, nowMs, entry, verdict, text) =>
+    expect(evaluate({ flow, flows: 1 }, nowMs, [], [entry])).toMatchObject({
       verdict,
-    })),
-  };
-  it('escapes text, counts each verdict and records an interruption', () => {
-    const xml = formatJunit([report]);
-    expect(xml).toContain('tests="5" failures="1" errors="2" skipped="1"');
-    expect(xml).toContain('message="x &lt; y &amp; &quot;z&quot;\ufffd"');
-    expect(xml).toContain('interrupted before the end of the scenario');
-    expect(xml).toContain('<property name="kernel of lb1" value="uml 7.2.7"/>');
-    expect(xml).toContain('evidence: lan.pcap');
-    expect(xml).not.toContain('\u0001');
+      actual: expect.stringContaining(`held connection: ${text}`),
+    }),
+  );
+  it('counts surviving, broken and silent connections', () => {
+    const entries = [heldEntry(0, 3000), heldEntry(1, 1200, 'reset'), heldEntry(2, 500), heldEntry(3, 500, 'reset')];
+    expect(evaluate({ flows: 4 }, 9000, [], entries).actual).toContain(
+      '1 of 3 held connections survived, 1 broke (first: reset after 200 ms), 1 had no response yet',
+    );
+  });
+  it.each([
+    [2000, 'passed', '40 of 160 streamed datagrams lost, 0 duplicate responses, longest gap 1.00 s'],
+    [2500, 'failed', 'longest gap 1.50 s'],
+    [Infinity, 'failed', 'the UDP flow is stuck'],
+  ])('judges a UDP flow that is lost until %d ms', (endMs, verdict, text) => {
+    const stream = buildProbeEntries(PROBE, 5000, lose(1000, endMs), () => ({ kind: 'stream' }));
+    expect(evaluate({ budget }, 5000, [], stream)).toMatchObject({ verdict, actual: expect.stringContaining(text) });
+  });
+});
+
+describe('a fault step', () => {
+  it.each([
+    ['loss:client=99%', '', lose(1000), 'fault.impact', 'failed'],
+    ['loss:client=30%', '', lose(1000, Infinity, 50), 'fault.impact', 'failed'],
+    ['loss:client=10%', '', lose(1000, Infinity, 100), 'fault.impact', 'measured'],
+    ['delay:client=1ms', '', lose(1000, Infinity, 100), 'fault.impact', 'failed'],
+    ['kill:rs1', 'outage: 3s', lose(0, 0), 'fault.outage', 'failed'],
+    ['kill:rs1', 'outage: partial', lose(1000, Infinity, 50), 'fault.impact', 'measured'],
+    ['kill:rs1', 'outage: partial', lose(1000), 'fault.impact', 'failed'],
+    ['cut:lb', 'outage: until-healed', lose(1000), 'fault.unreachable', 'passed'],
+    ['cut:lb', 'outage: until-healed', lose(1000, 3500), 'fault.unreachable', 'failed'],
+    ['cut:lb', 'outage: until-healed', lose(1000, Infinity, 50), 'fault.unreachable', 'failed'],
+    ['cut:lb', '', lose(0), 'service.responds', 'failed'],
+    ['cut:lb', '', lose(0, 500), 'service.responds', 'passed'],
+    ['drain:rs1', '', lose(0, 0), 'heal.outage', 'passed'],
+    ['drain:rs1', '', lose(3000, 4000), 'heal.outage', 'failed'],
+    ['drain:rs1', '', lose(0, 200), 'heal.outage', 'failed'],
+    ['cut:lb', 'outage: until-healed', lose(0, 2000), 'heal.outage', 'passed'],
+    ['cut:lb', 'outage: until-healed', lose(0, 2100), 'heal.outage', 'failed'],
+  ])('judges %s %s (case %#)', (fault, keys, edit, id, verdict) => {
+    const lab = labFromYaml(renderProbedLab(`fault: { inject: "${fault}", ${keys} }`));
+    const { stages } = planStep(lab, requireDefined(lab.scenario[0], 'step'));
+    const entries = [
+      ...stages.flatMap((s) => s.actions ?? []).map((a) => actionEntry(a, { startUs: 1e6, endUs: 1e6 }, 1000)),
+      tableEntry('lb', buildProbedTable(1, 1)),
+      ...[PROBE, 'probe heal web'].flatMap((probe) => buildProbeEntries(probe, 20_000, edit)),
+      heldEntry(0, 10),
+    ];
+    const check = stages.flatMap((s) => s.checks).find((c) => c.id === id);
+    expect(check?.evaluate(buildRecording(lab, { entries })).verdict).toBe(verdict);
+  });
+});
+
+it.each([
+  ['delay:rs1=299ms', 'measured'],
+  ['duplicate:rs1', 'measured'],
+  ['delay:rs1=300ms', 'inconclusive'],
+  ['rate:rs1=1mbit', 'inconclusive'],
+])('waits for health checks only if they can time out: %s is %s after 4 s', (fault, verdict) => {
+  const service = 'reals: { rs1: 1, rs2: 1 }, health: { tcp: 3s, interval: 3s }';
+  const lab = labFromYaml(renderProbedLab(`fault: "${fault}"`, service));
+  const { stages } = planStep(lab, requireDefined(lab.scenario[0], 'step'));
+  const entries = [
+    ...stages.flatMap((s) => s.actions ?? []).map((a) => actionEntry(a, { startUs: 1e6, endUs: 1e6 }, 1000)),
+    tableEntry('lb', buildProbedTable(1, 1)),
+    ...buildProbeEntries(PROBE, 5000),
+  ];
+  const check = stages.flatMap((s) => s.checks).find((c) => c.id === 'fault.impact');
+  expect(check?.evaluate(buildRecording(lab, { entries, nowMs: 5000 })).verdict).toBe(verdict);
+});
+
+it.each([
+  ['keepalived', true],
+  ['kernel', false],
+])('after a hang of %s, the master must announce its addresses: %s', (program, mustAnnounce) => {
+  const lab = labFromYaml(readFileSync('labs/faults/lab.yaml', 'utf8'));
+  const step = lab.scenario.find((s) => s.kind === 'fault' && s.fault.text === `hang:lb1/${program}`);
+  const checks = planStep(lab, requireDefined(step, 'step')).stages.flatMap((s) => s.checks);
+  expect(checks.some((c) => c.id === 'return.garp')).toBe(mustAnnounce);
+});
+
+describe('a real server that the probe does not use', () => {
+  /** rs1 stops at 1 s. Its weight alternates between 0 and 1 at the given times. */
+  function evaluateStep(id: string, keys: string, ...changesMs: readonly number[]) {
+    const service =
+      'scheduler: sh, reals: { rs1: 1, rs2: 1 }, health: { tcp: 1s, interval: 1s, retry: 1, retry_delay: 1s }';
+    const lab = labFromYaml(renderProbedLab(`fault: { inject: "stop:rs1/nginx", ${keys} }`, service));
+    const { stages } = planStep(lab, requireDefined(lab.scenario[0], 'step'));
+    const entries = [
+      ...stages.flatMap((s) => s.actions ?? []).map((a) => actionEntry(a, { startUs: 1e6, endUs: 1e6 }, 1000)),
+      ...[0, ...changesMs].map((ms, i) => ({
+        ...tableEntry('lb', buildProbedTable(1 - (i % 2), 1)),
+        timeUs: 1000 * ms,
+      })),
+      ...[PROBE, 'probe heal web'].flatMap((probe) => buildProbeEntries(probe, 20_000, () => ({ server: 'rs2' }))),
+    ];
+    const check = stages.flatMap((s) => s.checks).find((c) => c.id === id);
+    return check?.evaluate(buildRecording(lab, { entries }));
+  }
+
+  it.each([
+    ['outage: 100ms', 1100],
+    ['', 3050],
+  ])('must leave the table within the limit (%s)', (keys, lastMs) => {
+    expect(evaluateStep('fault.outage', keys, lastMs)?.verdict).toBe('passed');
+    expect(evaluateStep('fault.outage', keys, lastMs + 1)).toMatchObject({
+      verdict: 'failed',
+      actual: expect.stringMatching(/^the dead real server stayed in service for .*; client saw outage 0 ms/),
+      timing: { delayMs: 1 },
+    });
+  });
+
+  it('must return after the fault, unless the step expects otherwise', () => {
+    expect(evaluateStep('heal.outage', '', 2000, 4000)?.verdict).toBe('passed');
+    expect(evaluateStep('heal.outage', 'healed: [{ weight: 0, real: rs1 }]', 2000)?.verdict).toBe('passed');
+    expect(evaluateStep('heal.outage', '', 2000)).toMatchObject({
+      verdict: 'failed',
+      actual: expect.stringContaining('(lb has not put rs1 back in service)'),
+    });
+  });
+});
+
+describe('an expected outage', () => {
+  it.each([
+    [800, 'passed'],
+    [500, 'failed'],
+  ])('that pauses 500 ms into a change of %d ms is %s', (changeMs, verdict) => {
+    const getWindow = () => ({ startUs: 1e6, changeMs, settledUs: 3e6 });
+    const options = { id: 'x', subject: 'web', expected: '', client: 'client', settleMs: 2000, getWindow };
+    const check = buildUnreachableCheck({ ...options, service: getService(wrrLab, 'web') });
+    const entries = buildProbeEntries(PROBE, 5000, lose(1000, 1500), lose(1700));
+    expect(check.evaluate(buildRecording(wrrLab, { entries, nowMs: 5000 })).verdict).toBe(verdict);
   });
 });

@@ -1,25 +1,37 @@
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { modes } from '../../../src/core/modes/index.ts';
-import { loadRecording, RECORDINGS_FOLDER } from '../../support/recorded.ts';
+import { loadLab } from '../../../src/app/library/load-lab.ts';
+import { listLabNames } from '../../../src/config/discovery.ts';
+import type { CheckResult } from '../../../src/core/events.ts';
+import { loadSavedRun } from '../../../src/verify/recording/saved-run.ts';
+import { replayRun } from '../../../src/verify/scenario/replay.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
+import { formatResults, RECORDINGS_FOLDER, RESULTS_FILE, toExample } from '../../support/recorded.ts';
 
-const names = readdirSync(RECORDINGS_FOLDER).sort();
+const folders = readdirSync(RECORDINGS_FOLDER).map((name) => join(RECORDINGS_FOLDER, name));
 
-describe('recorded contracts', () => {
-  it.each(names)('%s yields the same verdicts when replayed from its packets', async (name) => {
-    const { verdicts, replay } = loadRecording(name);
-    expect(await replay()).toEqual(verdicts);
-  });
+describe('recordings of real runs', () => {
+  it.each(folders)('%s gives the stored results', (folder) =>
+    expect(formatResults(replayRun(loadSavedRun(folder)))).toMatchFileSnapshot(resolve(folder, RESULTS_FILE)),
+  );
 
-  it('include a passing and a failing run for every mode', () => {
-    const recordings = names.map((name) => ({
-      name,
-      broken: loadRecording(name).verdicts.some((v) => v.verdict === 'failed'),
-    }));
-    for (const mode of Object.keys(modes))
-      expect([mode, recordings.filter((k) => k.name.startsWith(`${mode}-`)).map((k) => k.broken)]).toEqual([
-        mode,
-        expect.arrayContaining([true, false]),
-      ]);
+  it('cite frames by number', () =>
+    expect(folders.filter((f) => readFileSync(join(f, RESULTS_FILE), 'utf8').includes('frame.number in {}'))).toEqual(
+      [],
+    ));
+
+  it('have a pass and a failure for every check ID', () => {
+    const results = folders
+      .flatMap((folder) => readFileSync(join(folder, RESULTS_FILE), 'utf8').match(/.+/g) ?? [])
+      .map((line) => JSON.parse(line) as CheckResult);
+    const declared = listLabNames()
+      .map((name) => loadLab(name))
+      .flatMap((lab) => lab.scenario.flatMap((step) => declareStepChecks(lab, step)));
+    const examples = new Set(results.map(toExample));
+    // This check has no limit, so its best result is a measurement.
+    if (examples.has('fault.impact measured')) examples.add('fault.impact passed');
+    const required = new Set([...declared, ...results].flatMap(({ id }) => [`${id} passed`, `${id} failed`]));
+    expect([...required].filter((example) => !examples.has(example)).sort()).toEqual([]);
   });
 });

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { readLab } from '../../../src/config/read.ts';
 import { buildRoundRobinChecks, countRotationBreaks } from '../../../src/verify/checks/scheduler.ts';
-import type { Testbed } from '../../../src/verify/checks/testbed.ts';
-import type { Traffic } from '../../../src/verify/checks/traffic.ts';
+import { readTraffic } from '../../../src/verify/checks/traffic.ts';
+import { buildRecording } from '../../support/recording.ts';
+import { buildPool, buildServedBatch } from '../../support/scheduling.ts';
 
 it.each([
   ['aaaa', 1, 0],
@@ -18,21 +18,18 @@ it.each([
   expect(countRotationBreaks([...order], serverCount)).toBe(expected),
 );
 
-it('expects an even distribution with multiple workers, allowing one incomplete round per worker', async () => {
-  const file = readLab('labs/fnat-two-arm/lab.yaml', { driver: 'dpvs' });
-  if (!file.ok) throw new Error('the lab file is invalid');
-  const [service] = file.value.services;
-  if (!service) throw new Error('no service');
-  /** Returns whether a response sequence passes with the given number of workers. */
-  const passes = async (order: string, workers: number) => {
-    const lab = { ...file.value, nodes: file.value.nodes.map((n) => (n.kind === 'director' ? { ...n, workers } : n)) };
-    const requests = [...order].map((c) => ({ server: c === 'a' ? 'rs1' : 'rs2', status: 200 }));
-    const traffic = { batches: [{ requests }], directors: [{}], evidence: [] } as unknown as Traffic;
-    const [check] = buildRoundRobinChecks(lab, service, async () => traffic);
-    return (await check?.observe({ lab } as unknown as Testbed))?.ok;
-  };
-  expect(await passes('abababababababababab', 1)).toBe(true);
-  expect(await passes('aabbaabbabaababababa', 1)).toBe(false);
-  expect(await passes('aabbaabbabaababababa', 2)).toBe(true);
-  expect(await passes('aaaaaaaaaaaabbbbbbbb', 2)).toBe(false);
+it.each([
+  ['abababababababababab', 'a: 1, b: 1', 1, 'passed'],
+  ['abaabab', 'a: 1, b: 1', 1, 'passed'],
+  ['aabbaabbabaababababa', 'a: 1, b: 1', 1, 'failed'],
+  ['aabbaabbabaababababa', 'a: 1, b: 1', 2, 'passed'],
+  ['aaaaaaaaaaaabbbbbbbb', 'a: 1, b: 1', 2, 'failed'],
+  ['abcabc', 'a: 1, b: 1, c: 0', 1, 'failed'],
+  ['aaa', 'a: 1', 1, 'measured'],
+  ['---', 'a: 1', 1, 'failed'],
+])('sequence %s over %s with %i workers is %s', (order, reals, workers, verdict) => {
+  const { lab: base, service } = buildPool('scheduler: rr', reals);
+  const lab = { ...base, nodes: base.nodes.map((n) => (n.kind === 'director' ? { ...n, workers } : n)) };
+  const [check] = buildRoundRobinChecks(lab, service, (r) => readTraffic(r, service, [buildServedBatch(order)]));
+  expect(check?.evaluate(buildRecording(lab)).verdict).toBe(verdict);
 });

@@ -8,7 +8,7 @@ import { buildRunHistory } from '../../../src/verify/results/history.ts';
 import { formatJunit } from '../../../src/verify/results/report.ts';
 import type { Report } from '../../../src/verify/results/report-types.ts';
 import { grepLab } from '../../../src/verify/scenario/grep.ts';
-import { getStepHandler } from '../../../src/verify/scenario/step-handlers.ts';
+import { getStepHandler } from '../../../src/verify/steps/plan.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 
 function fakeResult(verdict: Verdict, subject = 'web'): CheckResult {
@@ -25,7 +25,7 @@ function fakeResult(verdict: Verdict, subject = 'web'): CheckResult {
 function fakeReport(results: readonly CheckResult[], overrides: Partial<Report> = {}): Report {
   const engine = { version: '1', apiVersion: '1', kernel: '1', address: '' };
   const defaults = { lab: 'x', file: 'labs/x', source: '', started: '', ms: 1500, interrupted: false, engine };
-  const emptyLists = { nodes: [], software: [], retryReasons: [], cleanupFailures: [] };
+  const emptyLists = { nodes: [], software: [], diagnoses: [], retryReasons: [], cleanupFailures: [] };
   return { ...defaults, ...emptyLists, results, counts: countResults(results), ...overrides };
 }
 

@@ -5,8 +5,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Failure } from '../../../src/core/errors/failure.ts';
 import type { Event } from '../../../src/core/events.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
-import { declareStepChecks } from '../../../src/verify/scenario/run-scenario.ts';
 import { testLab } from '../../../src/verify/scenario/test-lab.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-skipped-'));
@@ -47,7 +47,14 @@ describe('a lab whose directors cannot run on this engine', () => {
     expect(results.map(({ id, subject }) => ({ id, subject }))).toEqual(
       expectations.map(({ id, subject }) => ({ id, subject })),
     );
-    expect(counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, skipped: expectations.length });
+    expect(counts).toEqual({
+      passed: 0,
+      failed: 0,
+      inconclusive: 0,
+      blocked: 0,
+      measured: 0,
+      skipped: expectations.length,
+    });
     for (const { actual: seen } of results)
       expect(seen).toBe(
         'no available kernel can run a director (uml: ip_vs: no such module; host: ip_vs: no such module; qemu: ip_vs: no such module)',

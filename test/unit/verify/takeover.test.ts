@@ -1,9 +1,19 @@
 import { describe, expect, it } from 'vitest';
-import { getNode, getNodeMacs } from '../../../src/core/model/lookup.ts';
+import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lookup.ts';
+import type { FaultStep } from '../../../src/core/model/step.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
-import { buildTakeoverCheck, hasAnnouncementRace } from '../../../src/verify/checks/takeover.ts';
-import type { Testbed } from '../../../src/verify/checks/testbed.ts';
-import { fnatLab } from '../../support/lab-fixtures.ts';
+import { createHealAction, createInjectAction } from '../../../src/verify/actions/faults.ts';
+import { buildVrrpIdCheck, buildVrrpMasterCheck } from '../../../src/verify/checks/adverts.ts';
+import { hasAnnouncementRace } from '../../../src/verify/checks/announcements.ts';
+import { getPreemptionBudget, getTakeoverBudget } from '../../../src/verify/checks/budget.ts';
+import type { Check } from '../../../src/verify/checks/check.ts';
+import { buildFailoverChecks, buildReturnChecks, vrrpSettledUs } from '../../../src/verify/checks/failover.ts';
+import { createFaultCase, type FaultCase } from '../../../src/verify/checks/fault-case.ts';
+import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
+import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
+import type { Recording } from '../../../src/verify/recording/recording.ts';
+import { fnatLab, labFromYaml } from '../../support/lab-fixtures.ts';
+import { actionEntry, arpPacket, buildRecording, logEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
 
 const lab = fnatLab();
 const [vrrp] = lab.vrrp;
@@ -39,97 +49,198 @@ describe('gratuitous ARP race', () => {
   });
 });
 
-describe('takeover check', () => {
-  /**
-   * Runs the takeover check on the adverts captured up to `untilMs`. The fault is injected at time 0 and takes effect
-   * by `faultDelayMs`. `silences` says whether it stops the old master's adverts.
-   */
-  async function evaluateDelayed(
-    faultDelayMs: number,
-    silences: boolean,
-    untilMs: number,
-    ...adverts: readonly Transmission[]
-  ) {
-    const packets = adverts.map(([name, timeMs, priority = 100]) => {
-      const mac = getNodeMacs(getNode(lab, name))[0];
-      const from = { segment: vrrp?.segment, srcMac: mac, src: '192.168.100.11' };
-      return { kind: 'vrrp', timeUs: timeMs * 1000, ...from, id: vrrp?.id, priority };
-    });
-    const capture = { latestTimeUs: untilMs * 1000, packetsSince: () => packets } as never;
-    const budget = { ms: 3000, description: 'three adverts' };
-    const span = { startUs: 0, endUs: faultDelayMs * 1000 };
-    const check = buildTakeoverCheck('it', { vrrp: vrrp as never, to: lb1, from: lb2 }, span, budget, {
-      silencesOldMaster: silences,
-    });
-    const { ok, final, stall, actual } = await check.observe({ capture } as Partial<Testbed> as Testbed);
-    if (ok) return `passed: ${actual}`;
-    if (stall) return `inconclusive (${stall}): ${actual}`;
-    return `${final ? 'failed' : 'pending'}: ${actual}`;
-  }
-  const evaluate = (untilMs: number, ...adverts: readonly Transmission[]) =>
-    evaluateDelayed(0, false, untilMs, ...adverts);
-  it('passes at the first advert if the old master is silent', async () => {
-    expect(await evaluate(2100, ['lb2', 500], ['lb1', 2000])).toBe('passed: first advert from lb1 after 2.00 s');
-    expect(await evaluate(2200, ['lb1', 2000], ['lb2', 2090])).toBe('passed: first advert from lb1 after 2.00 s');
+/** With these priorities, the master down intervals are 3250 ms for lb1 and 3500 ms for the others. */
+function createCase(fault: string, extra = '') {
+  const cluster = labFromYaml(`lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.0.0.48 }
+  lb1: { kind: director, lan: 10.0.0.11 }
+  lb2: { kind: director, lan: 10.0.0.12 }
+  lb3: { kind: director, lan: 10.0.0.13 }
+  rs1: { kind: realserver, lan: 10.0.0.2 }
+services: { web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs1: 1 } } }
+vrrp: { VI: { on: lan, id: 51, priorities: { lb1: 192, lb2: 128, lb3: 128 }, addresses: [web]${extra} } }
+scenario: [{ fault: "${fault}" }]
+`);
+  return createFaultCase(cluster, cluster.scenario[0] as FaultStep);
+}
+
+const killed = createCase('kill:lb1');
+const mac = (node: string) => getNodeMacs(getNode(killed.lab, node))[0] ?? '';
+const adverts = (node: string, ...timesMs: number[]) =>
+  timesMs.map((ms) => vrrpPacket(ms, { srcMac: mac(node), priority: node === 'lb1' ? 192 : 128 }));
+const steady = (node: string, fromMs: number) => adverts(node, fromMs, fromMs + 1000, fromMs + 2000);
+const log = (node: string, text: string, ms: number) =>
+  logEntry(node, `keepalived: Thu Dec 24 11:35:21 2026: ${text}`, ms);
+const restart = (node = 'lb1') => [
+  log(node, 'Starting Keepalived v2.3.3', 1900),
+  log(node, '(VI) Entering BACKUP STATE (init)', 2000),
+];
+
+/** Records a change that takes effect between 1000 and 1500 ms. */
+function record({ lab, step }: FaultCase, packets: Packet[][], logs: RecordingEntry[] = []) {
+  const changes = [createInjectAction, createHealAction].map((create) =>
+    actionEntry(create(step.fault), { startUs: 1_000_000, endUs: 1_500_000 }, 1000, 1500),
+  );
+  return buildRecording(lab, {
+    entries: [...changes, ...logs],
+    packets: packets.flat().sort((a, b) => a.timeUs - b.timeUs),
   });
-  it('tolerates a late advert from the old master once it goes silent', async () => {
-    const description = 'first advert from lb1 after 2.00 s, and lb2 was still sending 174 ms later';
-    expect(await evaluate(3000, ['lb1', 2000], ['lb2', 2174])).toBe(`pending: ${description}`);
-    expect(await evaluate(3700, ['lb1', 2000], ['lb2', 2174], ['lb1', 3000])).toBe(`passed: ${description}`);
-  });
-  it('fails if the old master keeps sending adverts', async () => {
-    const description = 'first advert from lb1 after 2.00 s, and lb2 was still sending 1.50 s later';
-    expect(await evaluate(9000, ['lb1', 2000], ['lb2', 2500], ['lb2', 3500])).toBe(`failed: ${description}`);
-  });
-  it('allows a delay up to the margin', async () => {
-    expect(await evaluate(4100, ['lb1', 3990])).toMatch('passed');
-    expect(await evaluate(4100, ['lb1', 4010])).toMatch('failed');
-    expect(await evaluate(4100, ['lb2', 4010])).toBe('pending: no adverts from lb1');
-  });
-  it('fails if the takeover happens before preempt_delay expires', async () => {
-    const captureWithAdvert = (timeMs: number) => {
-      const from = { segment: vrrp?.segment, srcMac: getNodeMacs(lb1)[0], src: '192.168.100.11' };
-      return {
-        latestTimeUs: 9_000_000,
-        packetsSince: () => [{ kind: 'vrrp', timeUs: timeMs * 1000, ...from, id: vrrp?.id, priority: 100 }],
-      };
-    };
-    const budget = { ms: 6000, description: 'preempt_delay' };
-    const evaluateAdvertAt = (timeMs: number) =>
-      buildTakeoverCheck('it', { vrrp: vrrp as never, to: lb1, from: lb2 }, { startUs: 0, endUs: 0 }, budget, {
-        minDelayMs: 4000,
-      }).observe({
-        capture: captureWithAdvert(timeMs),
-      } as never);
-    expect(await evaluateAdvertAt(1900)).toMatchObject({
-      ok: false,
-      final: true,
-      actual: 'first advert from lb1 after 1.90 s: it should have waited 4.00 s',
-    });
-    expect(await evaluateAdvertAt(4100)).toMatchObject({ ok: true });
-  });
-  it("measures from the old master's last advert when the fault is slow to silence it", async () => {
-    const description = 'first advert from lb1 after 3.40 s (the fault took 1.60 s to silence lb2)';
-    expect(await evaluateDelayed(1900, true, 5100, ['lb2', 600], ['lb2', 1600], ['lb1', 5000])).toBe(
-      `passed: ${description}`,
+}
+
+function summarize(check: Check | undefined, recording: Recording): string {
+  const { verdict, actual } = evaluateCheck(requireDefined(check, 'check'), recording);
+  return `${verdict}: ${actual}`;
+}
+
+describe('failover.master', () => {
+  const evaluate = (packets: Packet[][], faultCase = killed) =>
+    summarize(buildFailoverChecks(faultCase)[0], record(faultCase, packets));
+  it.each([
+    ['passed: first advert from lb2 after 3.52 s', [steady('lb2', 4020)]],
+    ['passed: first advert from lb3 after 3.48 s', [steady('lb3', 3980)]],
+    ['failed: first advert from lb2 after 3.53 s', [steady('lb2', 4030)]],
+    ['failed: first advert from lb2 after 3.47 s: it should have waited 3.50 s', [steady('lb2', 3970)]],
+    ['passed: first advert from lb2 after 3.50 s', [adverts('lb1', 1500), steady('lb2', 5000)]],
+    ['failed: first advert from lb2 after 4.50 s', [adverts('lb1', 2500), steady('lb2', 6000)]],
+    ['inconclusive: first advert from lb2 after 3.50 s', [adverts('lb2', 4000, 5000)]],
+    ['failed: first advert from lb2 after 3.50 s, but its adverts stopped', [adverts('lb2', 4000), [tcpPacket(7001)]]],
+    [
+      'passed: first advert from lb3 after 3.50 s, and lb2 was still sending 5 ms later',
+      [steady('lb3', 4000), adverts('lb2', 4005)],
+    ],
+    [
+      'failed: first advert from lb3 after 3.50 s, and lb2 was still sending 1.03 s later',
+      [steady('lb3', 4000), adverts('lb2', 5030)],
+    ],
+    ['failed: no adverts from lb3 or lb2 after 5.50 s', [[tcpPacket(6000)]]],
+  ])('%s', (expected, packets) => expect(evaluate([adverts('lb1', 500), ...packets])).toBe(expected));
+  it('needs an advert from the old master', () =>
+    expect(evaluate([steady('lb2', 4000)])).toBe(
+      'inconclusive: could not be checked: lb1 sent no adverts before the fault',
+    ));
+  it('allows only the skew time if the master must resign', () => {
+    const stopped = createCase('stop:lb1');
+    expect(evaluate([[vrrpPacket(1200, { srcMac: mac('lb1'), priority: 0 })], steady('lb2', 1700)], stopped)).toMatch(
+      /^passed/,
     );
-    expect(await evaluateDelayed(1900, true, 7100, ['lb2', 1600], ['lb1', 7000])).toMatch('failed');
+    expect(evaluate([adverts('lb1', 500), steady('lb2', 4000)], stopped)).toMatch(/^failed/);
   });
-  it('measures from a late priority-0 advert', async () => {
-    expect(await evaluateDelayed(1900, true, 5500, ['lb2', 1600, 0], ['lb1', 5400])).toMatch(
-      'passed: first advert from lb1 after 3.80 s',
+  it.each([
+    [4000, 4050, 'passed'],
+    [4000, 4051, 'failed'],
+    [3974, 4050, 'failed'],
+    [4051, 4050, 'failed'],
+  ])('with another takeover at %i ms, one at %i ms has %s', (otherMs, ms, verdict) => {
+    const pair = createCase(
+      'kill:lb1',
+      ' }, GW: { on: lan, id: 52, priorities: { lb1: 192, lb2: 128 }, addresses: [10.0.0.1]',
     );
+    const other = vrrpPacket(otherMs, { srcMac: mac('lb2'), id: 52 });
+    expect(evaluate([adverts('lb1', 500), [other], steady('lb2', ms)], pair)).toMatch(verdict);
   });
-  it('does not measure from an advert sent after the fault took effect', async () => {
-    expect(await evaluateDelayed(100, true, 5200, ['lb2', 2000], ['lb1', 5100])).toMatch('failed');
+  it.each([3700, 4700])('ignores the adverts of a muted master, with a takeover at %i ms', (ms) =>
+    expect(evaluate([steady('lb1', 200), steady('lb1', 4200), steady('lb2', ms)], createCase('mute:lb1'))).toMatch(
+      /^passed/,
+    ),
+  );
+  it('waits for the slowest instance of a sync group', () => {
+    const { failovers } = createCase(
+      'kill:lb1',
+      ', sync: G }, GW: { on: lan, id: 52, priorities: { lb1: 128, lb2: 64, lb3: 64 }, addresses: [10.0.0.1], sync: G',
+    );
+    expect(failovers.map((failover) => [getTakeoverBudget(failover).ms, getPreemptionBudget(failover).ms])).toEqual([
+      [3750, 3500],
+      [3750, 3500],
+    ]);
   });
-  it('measures from the change if the old master continues until it receives an advert', async () => {
-    expect(await evaluateDelayed(100, false, 5200, ['lb2', 4900], ['lb1', 5100])).toMatch('failed');
+});
+
+it.each([
+  ['lb2', 'passed: 1 time, first after 3.00 s'],
+  ['lb3', 'failed: none for 10.0.0.100'],
+])('failover.garp with an announcement from %s has %s', (node, expected) => {
+  const garp = arpPacket(4000, { srcMac: mac(node), sender: '10.0.0.100' });
+  expect(summarize(buildFailoverChecks(killed)[1], record(killed, [steady('lb2', 4000), [garp]]))).toBe(expected);
+});
+
+describe('after healing', () => {
+  const evaluate = (faultCase: FaultCase, packets: Packet[][], logs = restart()) =>
+    summarize(buildReturnChecks(faultCase)[0], record(faultCase, packets, logs));
+  it.each([
+    ['', 5270, 'passed', '3.27 s'],
+    ['', 5280, 'failed', '3.28 s'],
+    [', preempt: 2s', 8250, 'passed', '6.25 s'],
+    [', preempt: 2s', 8280, 'failed', '6.28 s'],
+    [', preempt: 2s', 5250, 'failed', '3.25 s: it should have waited 4.25 s'],
+    [', startup: 5s', 10_250, 'passed', '8.25 s'],
+    [', startup: 5s', 5250, 'failed', '3.25 s: it should have waited 5.00 s'],
+  ])('return.master counts from the BACKUP state%s, advert at %i ms', (extra, ms, verdict, text) =>
+    expect(evaluate(createCase('kill:lb1', extra), [steady('lb1', ms)])).toBe(
+      `${verdict}: first advert from lb1 after ${text}`,
+    ),
+  );
+  it('return.master counts from the change if keepalived stayed master', () => {
+    expect(evaluate(createCase('mute:lb1'), [steady('lb1', 4775)], [])).toMatch(/^passed/);
+    expect(evaluate(createCase('mute:lb1'), [steady('lb1', 4776)], [])).toMatch(/^failed/);
   });
-  it('is inconclusive when a slow host may have caused the delay', async () => {
-    const description =
-      'inconclusive (the change took up to 2.00 s to take effect on this machine): first advert from lb1 after 5.10 s';
-    expect(await evaluateDelayed(2000, false, 5200, ['lb2', 4900], ['lb1', 5100])).toBe(description);
-    expect(await evaluateDelayed(2000, false, 9900, ['lb1', 5100], ['lb2', 9000])).toMatch('failed');
+  it('return.master ignores a keepalived process that has been replaced', () =>
+    expect(
+      evaluate(killed, [steady('lb1', 5250)], [log('lb1', '(VI) Entering BACKUP STATE', 1100), ...restart()]),
+    ).toMatch(/^passed/));
+  it.each([
+    [5250, 5750, 'passed'],
+    [5250, 5751, 'failed'],
+    [5276, 5500, 'failed'],
+  ])('return.master with the MASTER state at %i ms and an advert at %i ms has %s', (stateMs, ms, verdict) =>
+    expect(
+      evaluate(killed, [steady('lb1', ms)], [...restart(), log('lb1', '(VI) Entering MASTER STATE', stateMs)]),
+    ).toMatch(verdict),
+  );
+  it('return.master waits for keepalived', () =>
+    expect(evaluate(killed, [], restart().slice(0, 1))).toBe('failed: keepalived on lb1 is still starting'));
+  it.each([
+    ['passed: lb2 was master for 4.25 s', [adverts('lb2', 6250)]],
+    ['inconclusive: lb2 was master for 4.24 s', [adverts('lb2', 6240)]],
+    ['failed: lb1 sent an advert after 200 ms', [adverts('lb1', 1200), adverts('lb2', 6250)]],
+    ['failed: no director was master for 4.25 s', [adverts('lb2', 2000), [tcpPacket(6250)]]],
+  ])('return.nopreempt %s', (expected, packets) =>
+    expect(evaluate(createCase('kill:lb1', ', preempt: false'), packets)).toBe(expected),
+  );
+  it('VRRP settles at the failback, or when the timers of a restarted backup expire', () => {
+    const backup = createCase('stop:lb2/keepalived');
+    expect(vrrpSettledUs(record(backup, [], restart('lb2')), backup)).toBe(5_500_000);
+    expect(vrrpSettledUs(record(killed, [adverts('lb1', 5000)], restart()), killed)).toBe(5_000_000);
   });
+});
+
+it('a partition has two masters until it is healed', () => {
+  const split = createCase('partition:lb1+lb2');
+  const recording = record(split, [steady('lb1', 4000), steady('lb2', 4500)]);
+  expect(summarize(buildFailoverChecks(split)[0], recording)).toBe('passed: VI: lb2 and lb1 in the last 3.00 s');
+  expect(summarize(buildReturnChecks(split)[0], recording)).toMatch(/^failed/);
+});
+
+describe('the election', () => {
+  const instance = requireDefined(killed.lab.vrrp[0], 'VI');
+  it.each([
+    ['passed: lb1 (priority 192)', [adverts('lb1', 6500)]],
+    ['inconclusive: lb1 (priority 192)', [adverts('lb1', 6499)]],
+    ['failed: lb2 (priority 128)', [adverts('lb2', 6500)]],
+    ['failed: lb1 (priority 192) and lb2 (priority 128)', [adverts('lb2', 2000), adverts('lb1', 6500)]],
+    ['failed: lb1 (priority 100, expected 192)', [[vrrpPacket(6500, { srcMac: mac('lb1') })]]],
+    ['failed: no adverts', []],
+  ])('vrrp.master %s', (expected, packets) =>
+    expect(summarize(buildVrrpMasterCheck(instance), record(killed, packets, restart('lb2')))).toBe(
+      `${expected} in the last 4.50 s`,
+    ),
+  );
+  it.each([
+    ['passed: lb1 uses ID 51', adverts('lb1', 4500)],
+    ['failed: lb2 uses ID 52', [vrrpPacket(1, { src: '10.0.0.12', id: 52 })]],
+    ['failed: no adverts', []],
+  ])('vrrp.id %s', (expected, packets) =>
+    expect(summarize(buildVrrpIdCheck(killed.lab, instance), record(killed, [packets]))).toBe(expected),
+  );
 });

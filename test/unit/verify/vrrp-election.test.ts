@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
-import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lookup.ts';
+import { getNode, requireDefined } from '../../../src/core/model/lookup.ts';
 import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
 import {
   findMasterlessInstances,
@@ -12,11 +12,9 @@ import {
 } from '../../../src/nodes/faults/failovers.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
+import { getRequiredMaster } from '../../../src/verify/actions/prepare-fault.ts';
 import { buildVrrpMasterCheck } from '../../../src/verify/checks/adverts.ts';
-import { buildNoPreemptionCheck, buildTakeoverCheck } from '../../../src/verify/checks/takeover.ts';
-import type { Testbed } from '../../../src/verify/checks/testbed.ts';
-import { getOutageBudget, getPreemptionBudget, getServiceRecoveryBudget } from '../../../src/verify/scenario/budget.ts';
-import { getRequiredMaster } from '../../../src/verify/scenario/prepare-fault.ts';
+import { getOutageBudget, getPreemptionBudget, getServiceRecoveryBudget } from '../../../src/verify/checks/budget.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
 
 const labYaml = (priorities: string, extra = '', step = '') => `lab: equal
@@ -89,7 +87,7 @@ describe('sync group', () => {
 
 describe('preempt delay', () => {
   const masterTimeoutMs = (extra: string) =>
-    buildVrrpMasterCheck(requireDefined(buildTestLab('{ lb1: 100, lb2: 90 }', extra).vrrp[0], 'VI')).timeoutMs;
+    buildVrrpMasterCheck(requireDefined(buildTestLab('{ lb1: 100, lb2: 90 }', extra).vrrp[0], 'VI')).waitMs ?? 0;
   it('extends the time allowed to become master', () =>
     expect(masterTimeoutMs(', preempt: 20s') - masterTimeoutMs('')).toBe(20_000));
 });
@@ -231,73 +229,5 @@ describe('equal priorities', () => {
       /have the same priority, so either/,
     );
     expect(failoverErrors('lb3', 'lb1', '{ lb1: 100, lb2: 100, lb3: 80 }')).toMatch(/"lb3" is not the master/);
-  });
-});
-
-type AdvertSpec = readonly [by: string, ms: number];
-
-/** Creates a testbed whose capture contains the given adverts and ends at `untilMs`. */
-function createFakeTestbed(lab: Lab, untilMs: number, adverts: readonly AdvertSpec[]): Testbed {
-  const vrrp = requireDefined(lab.vrrp[0], 'VI');
-  const packets = adverts.map(([name, ms]) => {
-    const srcMac = getNodeMacs(getNode(lab, name))[0];
-    return { kind: 'vrrp', timeUs: ms * 1000, segment: 'lan', srcMac, src: '10.20.0.11', id: vrrp.id, priority: 100 };
-  });
-  return { capture: { latestTimeUs: untilMs * 1000, packetsSince: () => packets } } as unknown as Testbed;
-}
-
-describe('former master after a takeover', () => {
-  const fault = parseFault('kill:lb2', twoEqual);
-  if (!fault.ok) throw new Error(fault.error);
-  const check = buildNoPreemptionCheck(
-    'return.nopreempt',
-    requireDefined(predictFailovers(twoEqual, fault.value)[0], 'move'),
-    { startUs: 0, endUs: 2000 },
-  );
-  const observeAdverts = async (untilMs: number, ...adverts: readonly AdvertSpec[]) =>
-    check.observe(createFakeTestbed(twoEqual, untilMs, adverts));
-
-  it('must stay a backup for as long as an election takes', async () => {
-    expect(await observeAdverts(1000, ['lb1', 900])).toMatchObject({ ok: false });
-    expect(await observeAdverts(6700, ['lb1', 900], ['lb1', 6600])).toMatchObject({ ok: true });
-  });
-  it('has its startup time added to that period', async () => {
-    expect(await observeAdverts(4000, ['lb1', 900], ['lb1', 3900])).toMatchObject({ ok: false });
-  });
-  it('must not send an advert', async () =>
-    expect(await observeAdverts(4700, ['lb1', 900], ['lb2', 1200])).toMatchObject({
-      ok: false,
-      final: true,
-      actual: 'lb2 sent an advert after 1.20 s',
-    }));
-  it('fails the check if no other director sends adverts', async () =>
-    expect(await observeAdverts(9000)).toMatchObject({ ok: false }));
-});
-
-describe('takeover with several candidates', () => {
-  const fault = parseFault('kill:lb2', threeEqual);
-  if (!fault.ok) throw new Error(fault.error);
-  const move = requireDefined(predictFailovers(threeEqual, fault.value)[0], 'move');
-  const check = buildTakeoverCheck(
-    'it',
-    move,
-    { startUs: 0, endUs: 0 },
-    { ms: 3000, description: 'three adverts' },
-    { silencesOldMaster: true },
-  );
-  const observeAdverts = async (untilMs: number, ...adverts: readonly AdvertSpec[]) =>
-    check.observe(createFakeTestbed(threeEqual, untilMs, adverts));
-
-  it('accepts any candidate', async () => {
-    expect(check.expected).toMatch(/^lb3 or lb1 becomes the only master/);
-    expect(await observeAdverts(5000, ['lb1', 3000], ['lb1', 4000])).toMatchObject({ ok: true });
-    expect(await observeAdverts(5000, ['lb3', 3000], ['lb3', 4000])).toMatchObject({ ok: true });
-  });
-  it('tolerates two masters only briefly', async () => {
-    expect(await observeAdverts(6000, ['lb1', 3000], ['lb3', 3005], ['lb3', 4000], ['lb3', 5000])).toMatchObject({
-      ok: true,
-    });
-    const both = await observeAdverts(6000, ['lb1', 3000], ['lb3', 3005], ['lb1', 4500], ['lb3', 5000]);
-    expect(both).toMatchObject({ ok: false, actual: expect.stringMatching(/lb1 was still sending/) });
   });
 });

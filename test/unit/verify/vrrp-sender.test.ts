@@ -18,10 +18,10 @@ import {
   findMasterIntervals,
   splitBrainDurationMs,
 } from '../../../src/verify/checks/adverts.ts';
-import { describeStaleNeighbour, findAddressAnnouncements } from '../../../src/verify/checks/takeover.ts';
-import type { Testbed } from '../../../src/verify/checks/testbed.ts';
+import { findAddressAnnouncements } from '../../../src/verify/checks/announcements.ts';
 import { findAdvertSenders, isAdvertSentBy, isFrameFromMember } from '../../../src/verify/checks/vrrp-sender.ts';
 import { collectLabErrors, fnatLab, labFromYaml } from '../../support/lab-fixtures.ts';
+import { buildRecording } from '../../support/recording.ts';
 
 const lab = fnatLab();
 const vrrp = requireDefined(lab.vrrp[0], 'instance');
@@ -79,42 +79,24 @@ describe('an advert from a virtual MAC address', () => {
 describe('advert check', () => {
   const group = { dst: '224.0.0.18', version: vrrp.version, intervalMs: vrrp.advertIntervalMs };
   const evaluate = (overrides: Partial<VrrpPacket>, instance = vrrp) =>
-    buildVrrpAdvertsCheck(instance).observe({
-      lab,
-      capture: { latestTimeUs: 0, packetsSince: () => [{ ...advert('lb1', 0), ...group, ...overrides }] },
-    } as unknown as Testbed);
+    buildVrrpAdvertsCheck(instance).evaluate(
+      buildRecording(lab, { packets: [{ ...advert('lb1', 0), ...group, ...overrides }] }),
+    );
   const address = requireDefined(lb2.interfaces[0]?.addresses[0], 'address').address;
 
-  it('passes when adverts match the lab file', async () => expect(await evaluate({})).toMatchObject({ ok: true }));
-  it('fails on the wrong version or interval', async () => {
-    expect(await evaluate({ version: 5 - vrrp.version })).toMatchObject({ ok: false });
-    expect(await evaluate({ intervalMs: 7000 })).toMatchObject({
-      ok: false,
+  it('passes when adverts match the lab file', () => expect(evaluate({})).toMatchObject({ verdict: 'passed' }));
+  it('fails on the wrong version or interval', () => {
+    expect(evaluate({ version: 5 - vrrp.version })).toMatchObject({ verdict: 'failed' });
+    expect(evaluate({ intervalMs: 7000 })).toMatchObject({
+      verdict: 'failed',
       actual: expect.stringContaining('every 7.00 s'),
     });
   });
-  it('requires the multicast group as destination, or a peer in unicast mode', async () => {
-    expect(await evaluate({ dst: '224.0.0.99' })).toMatchObject({ ok: false });
-    expect(await evaluate({ dst: address })).toMatchObject({ ok: false });
-    expect(await evaluate({ dst: address }, { ...vrrp, unicast: true })).toMatchObject({ ok: true });
-    expect(await evaluate({}, { ...vrrp, unicast: true })).toMatchObject({ ok: false });
-  });
-});
-
-describe('a client that missed the gratuitous ARP', () => {
-  const packetTo = (node: typeof lb1) =>
-    ({
-      kind: 'tcp',
-      timeUs: 2_000_000,
-      segment: vrrp.segment,
-      srcMac: getNodeMacs(getNode(lab, 'client'))[0],
-      dstMac: getNodeMacs(node)[0],
-      dst: vrrp.addresses[0]?.address,
-    }) as unknown as Packet;
-  it('is reported along with the director it still sends to', () => {
-    expect(describeStaleNeighbour(lab, vrrp, [advert('lb2', 1000), packetTo(lb1)])).toBe('client still sends to lb1');
-    expect(describeStaleNeighbour(lab, vrrp, [advert('lb2', 1000), packetTo(lb1), packetTo(lb2)])).toBeUndefined();
-    expect(describeStaleNeighbour(lab, vrrp, [packetTo(lb1)])).toBeUndefined();
+  it('requires the multicast group as destination, or a peer in unicast mode', () => {
+    expect(evaluate({ dst: '224.0.0.99' })).toMatchObject({ verdict: 'failed' });
+    expect(evaluate({ dst: address })).toMatchObject({ verdict: 'failed' });
+    expect(evaluate({ dst: address }, { ...vrrp, unicast: true })).toMatchObject({ verdict: 'passed' });
+    expect(evaluate({}, { ...vrrp, unicast: true })).toMatchObject({ verdict: 'failed' });
   });
 });
 

@@ -366,6 +366,7 @@ static void set_up_guest(void) {
   }
   setenv("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", 1);
   setenv("HOME", "/root", 1);
+  set_clock_from_host();
   char name[64] = {0};
   FILE *f = fopen("/etc/hostname", "re");
   if (f && fscanf(f, "%63s", name) == 1 && sethostname(name, strlen(name)) < 0) die("sethostname: %s", strerror(errno));

@@ -11,7 +11,7 @@
  *   nodectl connect         in the fabric: gives nodes their links and files, reports each when it is ready
  *   nodectl offload IFACE.. turns off the offloads that a veth leaves to the next hop
  *   nodectl await COND..    waits for conditions: tcp:PORT, udp:PORT, or a path that exists
- *   nodectl mark N SEGMENT.. sends a marker frame; once it is captured, all earlier frames have arrived
+ *   nodectl mark N SEGMENT.. sends marker frames; once one is captured, all earlier frames have arrived
  */
 #include "nodectl.h"
 

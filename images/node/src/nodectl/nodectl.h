@@ -34,6 +34,7 @@ int connect_main(void);
 int offload_main(int argc, char **argv);
 int await_main(int argc, char **argv);
 int mark_main(int argc, char **argv);
+void set_clock_from_host(void);
 
 /*
  * Passes this process's network to the fabric and receives the node's files. Returns the connection when the links are

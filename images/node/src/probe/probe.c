@@ -1,15 +1,16 @@
 /*
- * Usage: probe MODE ADDRESS PORT INTERVAL_MS TIMEOUT_MS HELD
+ * Usage: probe MODE ADDRESS PORT INTERVAL_MS TIMEOUT_MS HELD [MODE ADDRESS PORT]...
  *
- * Sends requests to a service continuously. See `modes` below for the values of MODE.
+ * Sends requests to a service continuously. See `modes` below for the values of MODE. With several services, new
+ * connections go to each in turn, and only the first gets held connections.
  *
  * Opens a new connection for one request every INTERVAL_MS. In addition, HELD long-lived connections take turns sending
  * requests. Each attempt is printed as a JSON line, with wall-clock times in microseconds to match packet captures:
- *   {"kind":"new","n":1,"at":..,"end":..,"lag":..,"ok":true,"server":"rs1"}
- *   {"kind":"held","n":0,"at":..,"end":..,"lag":0,"ok":false,"why":"timeout"}
+ *   {"kind":"new","n":1,"at":..,"end":..,"lag":..,"port":..,"ok":true,"server":"rs1"}
+ *   {"kind":"held","n":0,"at":..,"end":..,"lag":0,"port":..,"ok":false,"why":"timeout"}
  * "n" is the sequence number of a new connection (they may finish out of order) or the index of a held one. "lag" is
  * how far behind schedule the attempt started, that is, the measurement error. A broken held connection is not
- * reopened, because its survival is what is being measured.
+ * reopened, because its survival is what is being measured. "port" is the source port.
  *
  * Over UDP, including DNS, each new request uses a new source port. Held connections are replaced by a stream of
  * numbered datagrams from one port, one every INTERVAL_MS. Duplicate responses are reported as "again":
@@ -20,7 +21,7 @@
  * - any-http, any-https: any HTTP status is a success, because a custom server may not serve the path.
  * - websocket: held connections are WebSockets that take turns sending messages.
  * - download: each held connection receives an endless response and reports every HELD_INTERVAL_US.
- * - syslog: sends one-way messages that contain their kind and number. Nothing is printed.
+ * - syslog: sends one-way messages that end with their "kind" and "at". Each is printed with "why":"unconfirmed".
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -56,8 +57,9 @@ static const char *const kinds[] = {"new", "held", "stream", "again"};
 
 struct attempt {
   struct stream conn; /* fd is -1 if the slot is free */
+  const struct target *target;
   enum kind kind;
-  int sent;
+  int port, sent;
   int upgraded; /* a held connection has upgraded to WebSocket or started its download */
   long long n, start_us, lag_us;
   size_t len;
@@ -72,9 +74,7 @@ struct datagram {
 
 static struct attempt attempts[MAX_ATTEMPTS], held[MAX_HELD];
 static struct datagram stream[MAX_STREAM];
-static int stream_fd = -1;
-static struct sockaddr_storage target;
-static socklen_t target_len;
+static int stream_fd = -1, stream_port;
 
 /* The application protocol, and the behaviour of held connections. */
 enum protocol { HTTP, BANNER, UDP };
@@ -98,16 +98,22 @@ static const struct mode {
     {.name = "dns-udp", .protocol = UDP, .dns = 1},
     {.name = "dns-tcp", .protocol = BANNER, .dns = 1},
 };
-static const struct mode *mode;
 
-/* The requests for new, held and WebSocket connections. */
+/* The requests for held and WebSocket connections. */
 static struct request {
   char data[320];
   size_t len;
-} new_request, held_request, message = {"\x81\x81\0\0\0\0?", 7};
+} held_request, message = {"\x81\x81\0\0\0\0?", 7};
 /* The example key from RFC 6455 §1.3 and its accept value. */
 #define KEY "dGhlIHNhbXBsZSBub25jZQ=="
 #define ACCEPTED "\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n"
+
+static struct target {
+  const struct mode *mode;
+  struct sockaddr_storage address;
+  socklen_t address_len;
+  struct request request; /* for new connections */
+} *targets;
 
 static long long wall_us(void) {
   struct timespec t;
@@ -121,8 +127,8 @@ static long long mono_us(void) {
   return t.tv_sec * 1000000LL + t.tv_nsec / 1000;
 }
 
-static void print_sample(enum kind kind, long long n, long long start_us, long long lag_us, const char *reason, const char *server) {
-  printf("{\"kind\":\"%s\",\"n\":%lld,\"at\":%lld,\"end\":%lld,\"lag\":%lld,", kinds[kind], n, start_us, wall_us(), lag_us);
+static void print_sample(enum kind kind, long long n, long long start_us, long long lag_us, int port, const char *reason, const char *server) {
+  printf("{\"kind\":\"%s\",\"n\":%lld,\"at\":%lld,\"end\":%lld,\"lag\":%lld,\"port\":%d,", kinds[kind], n, start_us, wall_us(), lag_us, port);
   if (reason) printf("\"ok\":false,\"why\":\"%s\"}\n", reason);
   else printf("\"ok\":true,\"server\":\"%s\"}\n", server);
 }
@@ -130,7 +136,7 @@ static void print_sample(enum kind kind, long long n, long long start_us, long l
 static void report(const struct attempt *a, const char *reason) {
   char server[SERVER_NAME_MAX + 1];
   parse_server_name(a->response, a->len, server);
-  print_sample(a->kind, a->n, a->start_us, a->lag_us, reason, server);
+  print_sample(a->kind, a->n, a->start_us, a->lag_us, a->port, reason, server);
 }
 
 static const char *describe_errno(int error) {
@@ -148,19 +154,33 @@ static void end_attempt(struct attempt *a, const char *reason) {
   stream_close(&a->conn);
 }
 
-static int open_socket(void) {
+static int open_socket(const struct target *target, int *port) {
+  const struct mode *mode = target->mode;
   int one = 1, type = mode->protocol == UDP ? SOCK_DGRAM : SOCK_STREAM;
-  int fd = socket(target.ss_family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, mode->sctp ? IPPROTO_SCTP : 0);
-  struct sockaddr_storage local = {.ss_family = target.ss_family};
-  if (fd >= 0 && bind_next_port(fd, &local, target_len) < 0) {
+  int fd = socket(target->address.ss_family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, mode->sctp ? IPPROTO_SCTP : 0);
+  struct sockaddr_storage local = {.ss_family = target->address.ss_family};
+  if (fd >= 0 && bind_next_port(fd, &local, target->address_len) < 0) {
     close(fd);
     return -1;
   }
   if (fd >= 0 && mode->protocol != UDP && !mode->sctp) setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
+  *port = ntohs(((struct sockaddr_in *)&local)->sin_port);
   return fd;
 }
 
-static void open_attempt(struct attempt *a, enum kind kind, long long n, long long lag_us) {
+static int connect_target(int fd, const struct target *target) {
+  return connect(fd, (const struct sockaddr *)&target->address, target->address_len);
+}
+
+/* Sends a one-way syslog message (RFC 5424). */
+static void send_line(int fd, enum kind kind, long long start_us) {
+  char text[96];
+  int size = snprintf(text, sizeof text, "<134>1 - - lvslab %d - - %s %lld", getpid(), kinds[kind], start_us);
+  send(fd, text, (size_t)size, MSG_NOSIGNAL);
+}
+
+static void open_attempt(struct attempt *a, const struct target *target, enum kind kind, long long n, long long lag_us) {
+  a->target = target;
   a->kind = kind;
   a->n = n;
   a->start_us = wall_us();
@@ -168,21 +188,27 @@ static void open_attempt(struct attempt *a, enum kind kind, long long n, long lo
   a->sent = 0;
   a->upgraded = 0;
   a->len = 0;
-  int fd = open_socket();
-  if (fd < 0 || stream_open(&a->conn, fd, mode->encrypted) < 0) {
+  int fd = open_socket(target, &a->port);
+  if (fd < 0 || stream_open(&a->conn, fd, target->mode->encrypted) < 0) {
     if (fd >= 0) close(fd);
     a->conn.fd = -1;
     report(a, "error");
     return;
   }
   a->conn.poll_events = POLLOUT;
-  if (connect(fd, (struct sockaddr *)&target, target_len) < 0 && errno != EINPROGRESS) end_attempt(a, describe_errno(errno));
+  if (connect_target(fd, target) < 0 && errno != EINPROGRESS) {
+    end_attempt(a, describe_errno(errno));
+  } else if (target->mode->one_way) {
+    send_line(fd, kind, a->start_us);
+    end_attempt(a, "unconfirmed");
+  }
 }
 
 /* State of the response on a held connection. */
 enum response_state { INCOMPLETE, VALID, INVALID };
 
 static enum response_state parse_held_response(struct attempt *a) {
+  const struct mode *mode = a->target->mode;
   struct ws_frame f;
   int parsed = a->upgraded ? ws_frame(a->response, a->len, &f) : 0;
   if (a->upgraded) return parsed == 0 ? INCOMPLETE : parsed > 0 && f.kind == WS_TEXT ? VALID : INVALID;
@@ -211,6 +237,7 @@ static void continue_download(struct attempt *a) {
 }
 
 static void advance_attempt(struct attempt *a, short events) {
+  const struct mode *mode = a->target->mode;
   if (!a->sent) {
     int error = 0;
     socklen_t size = sizeof error;
@@ -220,7 +247,7 @@ static void advance_attempt(struct attempt *a, short events) {
       end_attempt(a, describe_errno(error));
       return;
     }
-    const struct request *request = a->kind == HELD ? &held_request : &new_request;
+    const struct request *request = a->kind == HELD ? &held_request : &a->target->request;
     if ((mode->protocol != BANNER || mode->dns) && stream_send(&a->conn, request->data, request->len) < 0) {
       if (errno != EAGAIN) end_attempt(a, describe_errno(errno));
       return;
@@ -272,32 +299,21 @@ static void send_held_request(struct attempt *a) {
 
 /* Sends requests on the held connections that are due and have received their last response. */
 static void send_held_requests(int count, long long interval_us) {
+  const struct mode *mode = targets[0].mode;
   static int turn;
   int turns = (int)((count * interval_us + HELD_INTERVAL_US - 1) / HELD_INTERVAL_US);
   for (int i = 0; i < turns; i++, turn = (turn + 1) % count)
     if (held[turn].conn.fd >= 0 && held[turn].sent == 2 && !(mode->holding == HOLD_DOWNLOAD && held[turn].upgraded)) send_held_request(&held[turn]);
 }
 
-/* Sends a one-way syslog message (RFC 5424). */
-static void send_line(int fd, enum kind kind, long long n) {
-  char text[96];
-  int size = snprintf(text, sizeof text, "<134>1 - - lvslab %d - - %s %lld", getpid(), kinds[kind], n);
-  send(fd, text, (size_t)size, MSG_NOSIGNAL);
-}
-
-/* Sends a syslog message from a new source port. */
-static void send_from_new_port(long long n) {
-  int fd = open_socket();
-  if (fd < 0) return;
-  if (connect(fd, (struct sockaddr *)&target, target_len) == 0) send_line(fd, NEW, n);
-  close(fd);
-}
-
 static void send_stream_datagram(long long lag_us) {
+  const struct mode *mode = targets[0].mode;
   static long long sent;
   char text[DNS_QUERY_MAX];
   if (mode->one_way) {
-    send_line(stream_fd, STREAM, ++sent);
+    long long start_us = wall_us();
+    send_line(stream_fd, STREAM, start_us);
+    print_sample(STREAM, ++sent, start_us, lag_us, stream_port, "unconfirmed", "");
     return;
   }
   struct datagram *d = &stream[++sent % MAX_STREAM];
@@ -308,6 +324,7 @@ static void send_stream_datagram(long long lag_us) {
 }
 
 static void receive_stream_response(void) {
+  const struct mode *mode = targets[0].mode;
   char text[RESPONSE_MAX], server[SERVER_NAME_MAX + 1];
   ssize_t size = recv(stream_fd, text, sizeof text, 0);
   if (size <= 0) return;
@@ -321,7 +338,7 @@ static void receive_stream_response(void) {
   struct datagram *d = &stream[n % MAX_STREAM];
   if (n == 0 || d->n != n || d->state == LOST) return;
   parse_server_name(text, (size_t)size, server);
-  print_sample(d->state == SENT ? STREAM : DUPLICATE, n, d->start_us, d->lag_us, NULL, server);
+  print_sample(d->state == SENT ? STREAM : DUPLICATE, n, d->start_us, d->lag_us, stream_port, NULL, server);
   d->state = RECEIVED;
 }
 
@@ -329,7 +346,7 @@ static void expire_stream_datagrams(long long now_us, long long timeout_us) {
   for (int i = 0; i < MAX_STREAM; i++)
     if (stream[i].state == SENT && now_us - stream[i].start_us > timeout_us) {
       stream[i].state = LOST;
-      print_sample(STREAM, stream[i].n, stream[i].start_us, stream[i].lag_us, "timeout", "");
+      print_sample(STREAM, stream[i].n, stream[i].start_us, stream[i].lag_us, stream_port, "timeout", "");
     }
 }
 
@@ -344,43 +361,55 @@ static const struct mode *find_mode(const char *name) {
   exit(2);
 }
 
-static void write_requests(const char *host) {
+static void write_held_request(const struct mode *mode, const char *host) {
   static const char *const extra_headers[] = {
       [HOLD_REQUESTS] = "", [HOLD_DOWNLOAD] = "", [HOLD_WEBSOCKET] = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: " KEY "\r\n"};
   const char *path = mode->holding == HOLD_DOWNLOAD ? "/download" : "/json";
   held_request.len = (size_t)snprintf(held_request.data, sizeof held_request.data, "GET %s HTTP/1.1\r\nHost: %s\r\n%s\r\n", path, host, extra_headers[mode->holding]);
-  if (mode->dns) new_request.len = dns_query(new_request.data, 1, mode->protocol != UDP);
-  else if (mode->protocol == UDP) new_request = (struct request){"?", 1};
-  else new_request.len = (size_t)snprintf(new_request.data, sizeof new_request.data, "GET /json HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n", host);
+}
+
+/* Parses the arguments MODE ADDRESS PORT. Exits if they are invalid. */
+static void parse_target(char **args, struct target *target) {
+  const struct mode *mode = target->mode = find_mode(args[0]);
+  if (parse_address(args[1], (unsigned short)require_int_argument("PORT", args[2], 1, 65535), &target->address, &target->address_len) < 0) {
+    fprintf(stderr, "probe: ADDRESS: expected an IPv4 or IPv6 address, not \"%s\"\n", args[1]);
+    exit(2);
+  }
+  struct request *request = &target->request;
+  if (mode->dns) request->len = dns_query(request->data, 1, mode->protocol != UDP);
+  else if (mode->protocol == UDP) *request = (struct request){"?", 1};
+  else request->len = (size_t)snprintf(request->data, sizeof request->data, "GET /json HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n", args[1]);
 }
 
 int main(int argc, char **argv) {
-  if (argc != 7) {
-    fputs("usage: probe MODE ADDRESS PORT INTERVAL_MS TIMEOUT_MS HELD\n", stderr);
+  if (argc < 7 || (argc - 7) % 3 != 0) {
+    fputs("usage: probe MODE ADDRESS PORT INTERVAL_MS TIMEOUT_MS HELD [MODE ADDRESS PORT]...\n", stderr);
     return 2;
   }
-  mode = find_mode(argv[1]);
-  if (parse_address(argv[2], (unsigned short)require_int_argument("PORT", argv[3], 1, 65535), &target, &target_len) < 0) {
-    fprintf(stderr, "probe: ADDRESS: expected an IPv4 or IPv6 address, not \"%s\"\n", argv[2]);
-    return 2;
+  int target_count = 1 + (argc - 7) / 3;
+  if (!(targets = calloc((size_t)target_count, sizeof *targets))) {
+    perror("probe");
+    return 1;
   }
+  for (int i = 0; i < target_count; i++) parse_target(i == 0 ? &argv[1] : &argv[4 + 3 * i], &targets[i]);
+  const struct mode *mode = targets[0].mode;
   long long interval_us = require_int_argument("INTERVAL_MS", argv[4], 1, INT_MAX) * 1000, timeout_us = require_int_argument("TIMEOUT_MS", argv[5], 1, INT_MAX) * 1000, n_started = 0;
   int count = (int)require_int_argument("HELD", argv[6], 0, MAX_HELD);
-  write_requests(argv[2]);
+  write_held_request(mode, argv[2]);
   for (int i = 0; i < MAX_ATTEMPTS; i++) attempts[i].conn.fd = -1;
   for (int i = 0; i < MAX_HELD; i++) held[i].conn.fd = -1;
   setvbuf(stdout, NULL, _IOLBF, 0);
   signal(SIGPIPE, SIG_DFL);
   if (mode->protocol == HTTP)
-    for (int i = 0; i < count; i++) open_attempt(&held[i], HELD, i, 0);
-  if (mode->protocol == UDP && count > 0 && (stream_fd = open_socket()) >= 0) connect(stream_fd, (struct sockaddr *)&target, target_len);
+    for (int i = 0; i < count; i++) open_attempt(&held[i], targets, HELD, i, 0);
+  if (mode->protocol == UDP && count > 0 && (stream_fd = open_socket(targets, &stream_port)) >= 0) connect_target(stream_fd, targets);
   for (long long next_us = mono_us();;) {
     long long lag_us = mono_us() - next_us;
     if (lag_us >= 0) {
-      if (mode->one_way) send_from_new_port(++n_started);
-      for (int i = 0; i < MAX_ATTEMPTS && !mode->one_way; i++)
+      for (int i = 0; i < MAX_ATTEMPTS; i++)
         if (attempts[i].conn.fd < 0) {
-          open_attempt(&attempts[i], NEW, ++n_started, lag_us);
+          const struct target *target = &targets[n_started % target_count];
+          open_attempt(&attempts[i], target, NEW, ++n_started, lag_us);
           break;
         }
       if (mode->protocol == HTTP && count > 0) send_held_requests(count, interval_us);

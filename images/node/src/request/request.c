@@ -1,10 +1,9 @@
 /*
- * Sends sequential requests to a service and prints a JSON line for each: the status (HTTP status, 200 for a datagram
- * response, 0 for no response), source port and address, duration, response size, unacknowledged bytes (chunks for
- * SCTP), whether packets were lost (HTTP over TCP only) and the response. Stops after three failures to avoid further
- * timeouts.
+ * Sends the requests that curl cannot: datagrams, DNS, banners, SCTP, and connections that stay open. Prints a JSON line
+ * for each: the status (HTTP status, 200 for any other response, 0 for none), source port and address, duration,
+ * response size, unacknowledged SCTP chunks and the response. Stops after three failures to avoid further timeouts.
  *
- *   request [-u [-o] [-w]] [-p] [-d] [-e] [-a] [-n COUNT] [-k] [-t MS] [-s SOURCE]... [-g PATH] [-b BYTES] ADDRESS PORT
+ *   request [-u [-o] [-w]] [-p] [-d] [-e] [-r] [-n COUNT] [-k] [-t MS] [-s SOURCE]... [-g PATH] [-b BYTES] ADDRESS PORT
  *
  *   -u  use UDP, with a new source port for each datagram
  *   -o  send all datagrams from one port
@@ -12,7 +11,7 @@
  *   -p  use SCTP
  *   -d  send a DNS query (dns.h), over TCP unless -u is given
  *   -e  use TLS, without verifying the certificate
- *   -a  report any HTTP status as 200, for custom servers that may not serve the path
+ *   -r  send nothing; print the source ports to use (ports.h), one per line
  *   -k  keep all connections open until stdin closes
  *   -s  source address; repeat to rotate through several
  *   -b  POST this many bytes
@@ -23,14 +22,11 @@
 #include <errno.h>
 #include <limits.h>
 #include <linux/sctp.h>
-#include <linux/sockios.h>
-#include <linux/tcp.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
@@ -46,18 +42,16 @@
 
 #define MAX_RESPONSE 262144
 #define MAX_FAILURES 3
-/* How long to wait for the peer to report a duplicate segment. */
-#define DSACK_WAIT_MS 200
 
 struct result {
-  int status, unsent, lost;
+  int status, unsent;
   size_t bytes;
   const char *content; /* the part of the response that is printed, with its length */
   size_t content_len;
 };
 
 static char data[MAX_RESPONSE];
-static int datagram, sctp, one_port, one_way, dns, encrypted, any_status, keep_open, read_banner;
+static int datagram, sctp, one_port, one_way, dns, encrypted, reserve_ports, keep_open, read_banner;
 static long long timeout_ms = 3000, post_bytes = -1;
 static const char *path = "/json", *host;
 static struct sockaddr_storage target;
@@ -124,42 +118,17 @@ static void read_response(struct stream *from, struct result *r, double deadline
     if (parsed == 0) continue;
     r->bytes = received - response.head;
     if (response.length > 0 && r->bytes < (unsigned long long)response.length && received < sizeof data) continue;
-    r->status = any_status ? 200 : response.status;
+    r->status = response.status;
     r->content = data + response.head;
     r->content_len = line_length(r->content, r->bytes);
     return;
   }
 }
 
-/* Gets the amount of unacknowledged request data. Returns 0 on success. */
-static int get_unacknowledged(int fd, int *out) {
-  struct sctp_status status;
+static int count_unacknowledged_chunks(int fd) {
+  struct sctp_status status = {0};
   socklen_t size = sizeof status;
-  memset(&status, 0, sizeof status);
-  if (!sctp) return ioctl(fd, SIOCOUTQ, out);
-  if (getsockopt(fd, IPPROTO_SCTP, SCTP_STATUS, &status, &size) < 0) return -1;
-  *out = status.sstat_unackdata;
-  return 0;
-}
-
-/*
- * Returns whether the connection lost packets. A retransmission indicates outbound loss unless the peer reports a
- * duplicate (D-SACK, RFC 2883), which happens when a stalled node acknowledges late. Out-of-order arrival indicates
- * inbound loss.
- */
-static int has_packet_loss(int fd) {
-  double deadline_ms = now_ms() + DSACK_WAIT_MS;
-  for (;;) {
-    struct tcp_info info;
-    socklen_t size = sizeof info;
-    int last = now_ms() > deadline_ms; /* read the clock first, in case this process stalls */
-    memset(&info, 0, sizeof info);
-    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0) return 0;
-    if (info.tcpi_rcv_ooopack > 0) return 1;
-    if (info.tcpi_total_retrans <= info.tcpi_dsack_dups) return 0;
-    if (last) return 1;
-    poll(NULL, 0, 2);
-  }
+  return getsockopt(fd, IPPROTO_SCTP, SCTP_STATUS, &status, &size) < 0 ? -1 : status.sstat_unackdata;
 }
 
 static void request_http(struct stream *s, struct result *r, double deadline_ms) {
@@ -175,8 +144,8 @@ static void request_http(struct stream *s, struct result *r, double deadline_ms)
   if (!sent) return;
   read_response(s, r, deadline_ms);
   /* The server may respond before it has received the whole request. */
-  while (get_unacknowledged(s->fd, &r->unsent) == 0 && r->unsent > 0 && now_ms() <= deadline_ms) poll(NULL, 0, 2);
-  if (!sctp) r->lost = has_packet_loss(s->fd);
+  for (int chunks; sctp && (chunks = count_unacknowledged_chunks(s->fd)) >= 0; poll(NULL, 0, 2))
+    if ((r->unsent = chunks) == 0 || now_ms() > deadline_ms) break;
 }
 
 static void request_dns(struct stream *s, struct result *r, double deadline_ms) {
@@ -223,14 +192,14 @@ int main(int argc, char **argv) {
   long long count = 1;
   int n_sources = 0, failed = 0, option, fd = -1;
   if (!sources) die("out of memory");
-  while ((option = getopt(argc, argv, "+uowpdeakln:t:s:g:b:")) != -1) {
+  while ((option = getopt(argc, argv, "+uowpderkln:t:s:g:b:")) != -1) {
     if (option == 'u') datagram = 1;
     else if (option == 'o') one_port = 1;
     else if (option == 'w') one_way = 1;
     else if (option == 'p') sctp = 1;
     else if (option == 'd') dns = 1;
     else if (option == 'e') encrypted = 1;
-    else if (option == 'a') any_status = 1;
+    else if (option == 'r') reserve_ports = 1;
     else if (option == 'k') keep_open = 1;
     else if (option == 'l') read_banner = 1;
     else if (option == 'n') count = require_int_argument("-n", optarg, 1, INT_MAX);
@@ -241,7 +210,7 @@ int main(int argc, char **argv) {
     else return 2;
   }
   if (argc - optind != 2) {
-    fputs("usage: request [-uowpdeakl] [-n COUNT] [-t MS] [-s SOURCE]... [-g PATH] [-b BYTES] ADDRESS PORT\n", stderr);
+    fputs("usage: request [-uowpderkl] [-n COUNT] [-t MS] [-s SOURCE]... [-g PATH] [-b BYTES] ADDRESS PORT\n", stderr);
     return 2;
   }
   if (parse_address(argv[optind], (unsigned short)require_int_argument("PORT", argv[optind + 1], 1, 65535), &target, &target_len) < 0) {
@@ -273,6 +242,12 @@ int main(int argc, char **argv) {
       fprintf(stderr, "request: %s: %s\n", source, strerror(errno));
       return 1;
     }
+    if (reserve_ports) {
+      getsockname(fd, (struct sockaddr *)&local, &local_len);
+      printf("%u\n", ntohs(((struct sockaddr_in *)&local)->sin_port));
+      close(fd);
+      continue;
+    }
     int error = 0;
     socklen_t size = sizeof error;
     int connected = connect(fd, (struct sockaddr *)&target, target_len) == 0;
@@ -292,8 +267,8 @@ int main(int argc, char **argv) {
     else if (connected && read_banner) read_response(&s, &r, deadline_ms);
     else if (connected) request_http(&s, &r, deadline_ms);
     if (r.status == 0) failed++;
-    printf("{\"status\":%d,\"port\":%u,\"source\":\"%s\",\"ms\":%.2f,\"bytes\":%zu,\"unsent\":%d,%s\"answer\":", r.status, port, text,
-           now_ms() - start_ms, r.bytes, r.unsent, r.lost ? "\"lost\":true," : "");
+    printf("{\"status\":%d,\"port\":%u,\"source\":\"%s\",\"ms\":%.2f,\"bytes\":%zu,\"unsent\":%d,\"answer\":", r.status, port, text,
+           now_ms() - start_ms, r.bytes, r.unsent);
     print_text(r.content, r.content_len);
     fputs("}\n", stdout);
     if (!keep_open && !one_port) stream_close(&s);

@@ -10,8 +10,8 @@ import { getCustomImageTags, usesCustomBuild } from '../../../deploy/kernels/cho
 import { resolveDeprecatedName } from '../../../report/terminal/deprecation-warnings.ts';
 import { print } from '../../../report/terminal/print.ts';
 import type { Report } from '../../../verify/results/report-types.ts';
-import { declareStepChecks } from '../../../verify/scenario/run-scenario.ts';
-import { testUntilConclusive } from '../../../verify/scenario/test-lab.ts';
+import { testUntilConclusive } from '../../../verify/scenario/repeat.ts';
+import { declareStepChecks } from '../../../verify/steps/plan.ts';
 import { applyBuildOverrides, type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { GitRepository, parseBisectOutcome } from '../git.ts';
 import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
@@ -183,7 +183,9 @@ export function classifyCommit(
   const checkResults = results.filter((r) => r.id === check);
   const failed = checkResults.find((r) => r.verdict === 'failed');
   if (failed) return { verdict: 'bad', reason: `${failed.subject}: ${escapeToSingleLine(failed.actual)}` };
-  const undecided = checkResults.find((r) => r.verdict !== 'passed');
+  // A measurement says nothing about the commit, so it only matters if no result has a limit.
+  const hasPassed = checkResults.some((r) => r.verdict === 'passed');
+  const undecided = checkResults.find((r) => r.verdict !== 'passed' && !(hasPassed && r.verdict === 'measured'));
   if (undecided)
     return { verdict: 'skip', reason: `${check} is ${undecided.verdict}: ${escapeToSingleLine(undecided.actual)}` };
   if (checkResults.length > 0) return { verdict: 'good', reason: `${check} passed` };

@@ -12,8 +12,8 @@ import {
 } from '../../../report/compare.ts';
 import { readReports } from '../../../report/read.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
+import { PROBE_INTERVAL_MS } from '../../../verify/recording/probe-sample.ts';
 import type { Report } from '../../../verify/results/report-types.ts';
-import { Probe } from '../../../verify/scenario/probe.ts';
 
 /**
  * `lab compare`: shows the verdicts and metrics that differ between two sets of reports. Returns 1 if anything
@@ -22,7 +22,7 @@ import { Probe } from '../../../verify/scenario/probe.ts';
 export async function runCompare(before: string, after: string, options: { readonly json?: boolean }): Promise<number> {
   const beforeReports = readReports(before);
   const afterReports = readReports(after);
-  const comparison = compareReports(beforeReports, afterReports, Probe.defaultIntervalMs);
+  const comparison = compareReports(beforeReports, afterReports, PROBE_INTERVAL_MS);
   if (options.json) printJson({ before: getLabNames(beforeReports), after: getLabNames(afterReports), ...comparison });
   else print(formatComparison([before, beforeReports], [after, afterReports], comparison));
   return comparison.changes.some((c) => c.direction === 'worse') ? EXIT_CODES.failed : EXIT_CODES.ok;

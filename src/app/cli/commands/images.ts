@@ -148,10 +148,10 @@ export function runImagesLoad(file: string): Promise<number> {
 export function runImagesPrune(): Promise<number> {
   return runTimed(async (engine, log) => {
     const tags = [BASE_TAG, ...listCurrentImages().map(getImageTag)];
-    const { removed, kept } = await pruneImages(engine, tags);
+    const { removed, retained } = await pruneImages(engine, tags);
     const stageBytes = await pruneStages(engine);
     for (const { tag, bytes } of removed) log(`${tag} removed, ${formatMegabytes(bytes)}`);
-    for (const { tag, reason } of kept) log(`${tag} not removed: ${reason}`);
+    for (const { tag, reason } of retained) log(`${tag} not removed: ${reason}`);
     if (stageBytes > 0) log(`intermediate build stages removed, ${formatMegabytes(stageBytes)}`);
     const bytes = removed.reduce((sum, image) => sum + image.bytes, stageBytes);
     return `${pluralize(removed.length, 'image')} removed, ${formatMegabytes(bytes)} including shared layers`;

@@ -2,16 +2,18 @@ import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatColumns } from '../../../core/text/columns.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
+import { getReportsExitCode } from '../../../report/exit.ts';
+import { printDiagnoses } from '../../../report/terminal/diagnoses.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
+import { PROBE_INTERVAL_MS } from '../../../verify/recording/probe-sample.ts';
 import { buildHistogram, type Distribution } from '../../../verify/results/distribution.ts';
-import { type MetricDistribution, summarizeOutages } from '../../../verify/scenario/outage-statistics.ts';
-import { Probe } from '../../../verify/scenario/probe.ts';
+import { getRunVerdict } from '../../../verify/results/history.ts';
+import { type MetricDistribution, summarizeOutages } from '../../../verify/results/outage-statistics.ts';
 import { testLab } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, type LabOptions } from '../../library/load-lab.ts';
 import { buildMeasurementStep, type MeasurementSpec, validateMeasurement } from '../../library/measurement.ts';
 import { tryWriteHtmlReport } from '../report-page.ts';
 import { withSession } from '../session.ts';
-import { getTestExitCode } from './test.ts';
 import { findLab, type TestCommandOptions } from './test-options.ts';
 
 export interface MeasureOptions extends Omit<TestCommandOptions, 'driver'>, LabOptions, MeasurementSpec {}
@@ -56,7 +58,10 @@ export async function runMeasure(argument: string, options: MeasureOptions): Pro
     };
     if (options.json) printJson(summary);
     else print(formatMeasurement(summary, measured));
-    return getTestExitCode([{ report }]) || (pageError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment);
+    if (!options.json) printDiagnoses([report]);
+    const onlyMeasured = getRunVerdict(report) === 'untested' && report.counts.measured > 0;
+    const exitCode = onlyMeasured ? EXIT_CODES.ok : getReportsExitCode([report]);
+    return exitCode || (pageError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment);
   });
 }
 
@@ -68,6 +73,7 @@ function formatMeasurement(
     clients: readonly string[];
     budgetMs: number | undefined;
     uncertaintyMs: number;
+    unrecovered: number;
   },
   measured: readonly MetricDistribution[],
 ): string {
@@ -79,13 +85,19 @@ function formatMeasurement(
     name === 'outage' && summary.budgetMs !== undefined ? formatMs(summary.budgetMs) : '',
   ]);
   const outage = measured.find((m) => m.name === 'outage');
+  const observations = (outage?.distribution.runs ?? 0) + summary.unrecovered;
   // Each client reports each run.
-  const runs = (outage?.distribution.runs ?? 0) / summary.clients.length;
+  const runs = observations / summary.clients.length;
   const observers = summary.clients.length > 1 ? `${summary.clients.join(' and ')}, clients` : 'clients';
   return [
     `${summary.lab}, ${summary.fault}, ${pluralize(runs, 'run')}, as observed by ${observers} of ${summary.service}`,
     formatColumns([['', 'min', 'median', 'p95', 'max', 'budget'], ...rows]),
-    `accuracy ± ${formatMs(summary.uncertaintyMs)} (${Probe.defaultIntervalMs} ms probe interval plus the probe's longest delay)`,
+    ...(summary.unrecovered > 0
+      ? [
+          `the service did not recover in ${summary.unrecovered} of ${observations} measurements, which the outage figures exclude`,
+        ]
+      : []),
+    `accuracy ± ${formatMs(summary.uncertaintyMs)} (${PROBE_INTERVAL_MS} ms probe interval plus the probe's longest delay)`,
     ...(outage ? ['', 'outage', ...formatHistogram(outage.distribution)] : []),
   ].join('\n');
 }

@@ -1,4 +1,12 @@
-import { defineCommand, requiredArgument, requiredFlag, stringFlag, variadicArgument } from '../define-command.ts';
+import {
+  booleanFlag,
+  commonFlags,
+  defineCommand,
+  requiredArgument,
+  requiredFlag,
+  stringFlag,
+  variadicArgument,
+} from '../define-command.ts';
 
 export const reportMergeCommand = defineCommand({
   name: 'merge',
@@ -40,4 +48,20 @@ export const reportOpenCommand = defineCommand({
   flags: {},
   examples: ['lab report open ./report'],
   run: async ({ folder }) => (await import('./report.ts')).runReportOpen(folder),
+});
+
+export const reportReplayCommand = defineCommand({
+  name: 'replay',
+  summary: 'Evaluate the checks of a saved report again, without a container engine',
+  arguments: { folder: requiredArgument('<folder>', 'Report folder of one or several labs', 'folder') },
+  flags: {
+    json: commonFlags.json(),
+    verbose: booleanFlag('--verbose', 'Show details of passed checks, and list each blocked check'),
+  },
+  notes: [
+    'Lists every verdict that differs from the saved one. The folder is not modified.',
+    'Exit codes: as for `lab test`; 2 also if a recording or a capture is missing or incomplete.',
+  ],
+  examples: ['lab report replay ./report'],
+  run: async ({ folder }, options) => (await import('./report-replay.ts')).runReportReplay(folder, options),
 });

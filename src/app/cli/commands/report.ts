@@ -7,6 +7,7 @@ import { getReportsExitCode } from '../../../report/exit.ts';
 import { getReportsSpanMs, type MergedReports } from '../../../report/merge.ts';
 import { mergeReportFolders, writeMergedFolder } from '../../../report/merge-folders.ts';
 import { writeHtml } from '../../../report/page/write.ts';
+import { printDiagnoses } from '../../../report/terminal/diagnoses.ts';
 import { formatLabsSummary } from '../../../report/terminal/format.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { readTaskOutputs } from '../../fleet/outputs.ts';
@@ -45,6 +46,7 @@ function writeMergedReport(merged: MergedReports, out: string, summary: string |
   print(`page: ${writeHtml(out)}`);
   const summaryError = appendSummary(reports, summary);
   if (summaryError !== undefined) print(summaryError);
+  printDiagnoses(reports);
   return getReportsExitCode(reports) || (summaryError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment);
 }
 

@@ -11,7 +11,8 @@ import { getImageTag } from '../../../nodes/images/images.ts';
 import { resolveDeprecatedName } from '../../../report/terminal/deprecation-warnings.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
-import { type TestOutcome, testUntilConclusive } from '../../../verify/scenario/test-lab.ts';
+import { testUntilConclusive } from '../../../verify/scenario/repeat.ts';
+import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
 import { type CaptureDestination, getCaptureDestination, saveFullCaptures } from '../../fleet/captures.ts';
 import { collectReportAttachments } from '../../fleet/evidence.ts';
 import {
@@ -23,7 +24,7 @@ import {
   parseJob,
   parseJobIdFromLabName,
 } from '../../fleet/job.ts';
-import { createTaskMessageWriter, packFile, type TaskMessage } from '../../fleet/protocol.ts';
+import { createTaskMessageWriter, type TaskMessage } from '../../fleet/protocol.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
 import { type CommandSession, withSession } from '../session.ts';
 import { resolveLabToTest } from './test-options.ts';
@@ -105,10 +106,13 @@ async function runTask(
       const attempt = { task, name: buildTaskLabName(job.id, task, attemptId), report };
       const { report: result, failure } = await testTaskLab(session, job, attempt, send);
       if (session.signal.aborted) throw new Failure('interrupted', {});
-      for (const { name, bytes } of collectReportAttachments(report, result))
-        send({ type: 'file', name, gz: packFile(bytes) });
+      const note = (text: string) =>
+        send({ type: 'event', at: new Date().toISOString(), event: { type: 'note', text } });
+      const { attachments, omitted } = collectReportAttachments(report, result);
+      for (const attachment of attachments) send({ type: 'file', ...attachment });
+      if (omitted.length > 0) note(`too large for the task's output: ${omitted.join(', ')}`);
       const upload = captures && (await saveFullCaptures(report, task.name, captures, session.signal));
-      if (upload) send({ type: 'event', at: new Date().toISOString(), event: { type: 'note', text: upload.text } });
+      if (upload) note(upload.text);
       send({
         type: 'end',
         report: result,

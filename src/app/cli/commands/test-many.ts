@@ -190,7 +190,7 @@ export function createBriefEmitter(emit: EventSink): EventSink {
     if (event.type === 'retry' || event.type === 'cleanup-failed' || event.type === 'run') emit(event);
     if (event.type === 'step') step = event;
     if (event.type === 'check' && (event.result.verdict === 'failed' || event.result.verdict === 'inconclusive')) {
-      if (step && buffered.at(-1) !== step) buffered.push(step);
+      if (step && !buffered.includes(step)) buffered.push(step);
       buffered.push(event);
     }
     if (event.type !== 'summary') return;

@@ -7,6 +7,7 @@ import { acquireLabLock } from '../../../deploy/lab-lock.ts';
 import { grepLab } from '../../../verify/scenario/grep.ts';
 import { hasRunFailed, type RepeatOptions, type StopCondition } from '../../../verify/scenario/repeat.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
+import { reloadRunningLab } from '../../library/reload-lab.ts';
 import type { MatrixAxis } from '../matrix.ts';
 import type { TestSelection, TestTarget } from '../select.ts';
 import type { CommandSession } from '../session.ts';
@@ -15,7 +16,7 @@ import type { RemoteTarget, TASK_ENGINES } from './remote-targets.ts';
 export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSelection {
   readonly driver?: DriverChoice;
   readonly json?: boolean;
-  /** Show the details of passed checks on a terminal. */
+  /** Show the details of passed checks. */
   readonly verbose?: boolean;
   readonly report?: string;
   readonly keep?: boolean;
@@ -91,7 +92,10 @@ const STARTUP_FLAGS = [
   ['frr', '--frr'],
 ] as const satisfies readonly (readonly [keyof LabOptions, string])[];
 
-/** Returns the running lab with the given name, or else loads the lab from its file. */
+/**
+ * Loads a lab from its files, and returns whether it is already running.
+ * @throws Failure if the running lab differs from the files in more than its scenario.
+ */
 export async function findLab(
   { engine, emit, signal }: CommandSession,
   argument: string,
@@ -118,5 +122,10 @@ export async function findLab(
       type: 'note',
       text: `${name} is already running, ignoring ${ignoredFlags.join(' and ')}; run \`lab down ${name}\` first, or start a copy with --name`,
     });
-  return { lab: running.lab, alreadyRunning: true };
+  const isInstanceName = argument === name;
+  const lab = reloadRunningLab(running.lab, emit, {
+    argument: isInstanceName ? undefined : argument,
+    allowOutside: options.allowOutside,
+  });
+  return { lab, alreadyRunning: true };
 }

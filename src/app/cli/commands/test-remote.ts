@@ -13,6 +13,7 @@ import { getReportsExitCode } from '../../../report/exit.ts';
 import { saveLastRuns, toLastRuns } from '../../../report/last-runs.ts';
 import { createPlaceholderReport, type MergedReports } from '../../../report/merge.ts';
 import { writeMergedFolder } from '../../../report/merge-folders.ts';
+import { printDiagnoses } from '../../../report/terminal/diagnoses.ts';
 import { formatLabsSummary, formatMatrixSummary } from '../../../report/terminal/format.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
@@ -241,6 +242,7 @@ function reportJobResults(
     (t) => t ?? [],
   );
   for (const text of writeErrors) emit({ type: 'note', text });
+  if (!options.json) printDiagnoses(reports);
   if (signal.aborted) throw INTERRUPTED;
   return getReportsExitCode(reports) || (writeErrors.length === 0 ? EXIT_CODES.ok : EXIT_CODES.environment);
 }

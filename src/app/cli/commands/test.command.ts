@@ -39,7 +39,7 @@ export const testCommand = defineCommand({
     ),
     allowOutside: commonFlags.allowOutside(),
     json: commonFlags.json(),
-    verbose: booleanFlag('--verbose', 'Show details of passed checks on a terminal'),
+    verbose: booleanFlag('--verbose', 'Show details of passed checks, and list each blocked check'),
     timeout: commonFlags.timeout(),
     report: stringFlag(
       '--report <dir>',
@@ -95,8 +95,8 @@ export const testCommand = defineCommand({
     failedIn: stringFlag('--failed-in <dir>', 'Test only labs that did not pass in this report folder', 'folder'),
   },
   notes: [
-    'Exit codes: 0 all checks passed, or nothing to test; 1 a check failed in any run;',
-    '2 usage error, invalid lab file, or no match for --grep; 3 nothing failed, but a lab cannot run on this host,',
+    'Exit codes: 0 all checks passed; 1 a check failed in any run;',
+    '2 usage error, invalid lab file, or nothing to test; 3 nothing failed, but a lab cannot run on this host,',
     'or a check was inconclusive or skipped along with its lab; 130 interrupted.',
   ],
   examples: [

@@ -8,10 +8,11 @@ import { DEFAULT_DRIVER } from '../../../nodes/drivers/index.ts';
 import { getReportsExitCode } from '../../../report/exit.ts';
 import { saveLastRuns, toLastRuns } from '../../../report/last-runs.ts';
 import { type ShardManifest, writeShardManifest } from '../../../report/shard-file.ts';
+import { printDiagnoses } from '../../../report/terminal/diagnoses.ts';
 import { formatRunHistory } from '../../../report/terminal/format.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { writeSummaryFile } from '../../../report/write-summary.ts';
-import { groupReportsByLab } from '../../../verify/results/history.ts';
+import { findUntestedFailure, groupReportsByLab } from '../../../verify/results/history.ts';
 import { formatJunit } from '../../../verify/results/report.ts';
 import { isRepeated, testRepeatedly } from '../../../verify/scenario/repeat.ts';
 import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
@@ -26,7 +27,7 @@ import { createStopCondition, getRepeatPolicy, resolveLabToTest, type TestComman
 
 /**
  * `lab test`: starts labs that are not running, runs their scenarios, writes reports, and removes the labs it started.
- * A running lab is tested as deployed, even if its file has changed since.
+ * A running lab is tested only if it still matches its files, apart from the scenario.
  */
 export async function runTest(args: readonly string[], options: TestCommandOptions): Promise<number> {
   validateFlagsForMode(options);
@@ -71,10 +72,14 @@ export async function runTest(args: readonly string[], options: TestCommandOptio
     github?.annotate(reports);
     const writeErrors = [pageError, appendSummary(reports, options.summary)].flatMap((text) => text ?? []);
     for (const text of writeErrors) session.emit({ type: 'note', text });
+    if (!options.json) printDiagnoses(reports);
     const [first] = results;
     if (isSingleLab && !isRepeated(getRepeatPolicy(options)) && first?.failure) throw first.failure;
     if (session.signal.aborted) throw INTERRUPTED;
-    return getTestExitCode(results) || (writeErrors.length === 0 ? EXIT_CODES.ok : EXIT_CODES.environment);
+    const exitCode = getTestExitCode(results);
+    const [untested] = reports.flatMap((report) => findUntestedFailure(report) ?? []);
+    if (untested?.exitCode === exitCode) throw untested;
+    return exitCode || (writeErrors.length === 0 ? EXIT_CODES.ok : EXIT_CODES.environment);
   });
 }
 
@@ -94,14 +99,13 @@ function validateFlagsForMode(options: TestCommandOptions): void {
   }
 }
 
-function reportNothingToTest({ json, report }: TestCommandOptions, sharding: ShardManifest | undefined): number {
+function reportNothingToTest({ json, report }: TestCommandOptions, sharding: ShardManifest | undefined): never {
   if (report !== undefined && sharding) writeFileSync(prepareOutputPath(join(report, 'junit.xml')), formatJunit([]));
   if (json) printJson([]);
-  else if (sharding) {
-    const { shard, all } = sharding;
-    print(`shard ${shard.index} of ${shard.of} has no labs (${all.length} in total)`);
-  } else print('nothing to test: every lab passed when it was last tested');
-  return EXIT_CODES.ok;
+  const reason = sharding
+    ? `shard ${sharding.shard.index} of ${sharding.shard.of} has no labs (${sharding.all.length} in total)`
+    : 'no lab failed when it was last tested';
+  throw new Failure('no-labs-selected', { reason });
 }
 
 /**
@@ -151,11 +155,10 @@ async function testSingleLab(
   if (several && options.report !== undefined) writeSummaryFile(options.report, 'junit.xml', formatJunit(reports));
   if (options.json) printJson(several ? reports : first);
   else if (several) print(formatRunHistory(reports));
-  else if (!results[0]?.failure && first?.results.length === 0) print('nothing was tested: the scenario is empty');
   return results;
 }
 
-/** Returns 1 if a check failed, 3 if a test was inconclusive or could not run, and 0 otherwise. */
+/** Also accounts for errors that occurred after a report was written. */
 export function getTestExitCode(results: readonly TestOutcome[]): number {
   const code = getReportsExitCode(results.map((t) => t.report));
   return code === EXIT_CODES.ok && results.some((t) => t.failure !== undefined) ? EXIT_CODES.environment : code;

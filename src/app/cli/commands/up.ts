@@ -2,7 +2,7 @@ import { startLab } from '../../../deploy/faults/start.ts';
 import { createTakenDownFailure, isBeingTakenDown, planUp, takeDown } from '../../../deploy/lifecycle.ts';
 import { formatPlan } from '../../../deploy/reconcile.ts';
 import { print } from '../../../report/terminal/print.ts';
-import { waitForFirstResponses } from '../../../verify/checks/first-response.ts';
+import { waitForFirstResponses } from '../../../verify/actions/first-response.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { withSession } from '../session.ts';
 

@@ -53,7 +53,7 @@ async function lookUpCandidates(
 ): Promise<readonly CompletionCandidate[]> {
   if (source === 'none') return [];
   const running =
-    source === 'lab' ? [] : await (await import('../../../runtime/engine/quick-list.ts')).listRunningLabsQuickly();
+    source === 'lab' ? [] : await (await import('../../../runtime/engine/completion-labs.ts')).listLabsForCompletion();
   const names = running.map(({ name }) => ({ word: name, help: 'running' }));
   if (source === 'running lab') return names;
   if (source === 'lab' || source === 'lab or running lab') {

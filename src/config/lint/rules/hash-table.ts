@@ -1,6 +1,10 @@
 import { HASH_ENTRIES, minSourceHashShares } from '../../../core/model/hash-shares.ts';
 import { getRealServerName } from '../../../core/model/lookup.ts';
-import { dropsClientsWhenDrained, getSchedulableServers } from '../../../core/model/scheduling.ts';
+import {
+  dropsClientsWhenDrained,
+  getSchedulableServers,
+  remapsOthersWhenDrained,
+} from '../../../core/model/scheduling.ts';
 import { type LintRule, locateKey } from '../rule.ts';
 
 /** Warn if a server may get less than this fraction of the share that its weight implies. */
@@ -53,6 +57,28 @@ export const hashWeightsRule: LintRule = {
           {
             location: locateKey('services', s.name, 'reals'),
             message: `the weights of ${s.name} add up to ${totalWeight}, but the sh table has ${HASH_ENTRIES} buckets: ${underserved.map((r) => r.node).join(' or ')} may get few clients or none`,
+          },
+        ];
+      }),
+};
+
+export const hashRemapRule: LintRule = {
+  id: 'hash-remap',
+  title: 'weights above 1 with sh and fallback',
+  reason:
+    'The sh scheduler gives each real server in turn as many buckets as its weight, and a drained server one. Draining a server with a weight above 1 therefore shifts the table, and clients of the other servers move too (ip_vs_sh_reassign in ip_vs_sh.c).',
+  fix: 'Use weights of 1, or scheduler mh, whose table does not change when a server is drained.',
+  find: ({ lab }) =>
+    lab.services
+      // With two servers, the clients of the remaining one have nowhere to move.
+      .filter((s) => s.fallsBack && !s.hashesPort && getSchedulableServers(s).length > 2)
+      .flatMap((s) => {
+        const names = s.realServers.filter((r) => remapsOthersWhenDrained(s, r)).map(getRealServerName);
+        if (names.length === 0) return [];
+        return [
+          {
+            location: locateKey('services', s.name, 'reals'),
+            message: `${s.name} uses sh with weights above 1 (${names.join(', ')}): draining such a server also moves clients of the other servers`,
           },
         ];
       }),

@@ -3,7 +3,9 @@ import type { Lab } from '../../../core/model/lab.ts';
 import { getHealthCheckPort, getNode, getRealServerName, getRealServerPorts } from '../../../core/model/lookup.ts';
 import type { RealServer, Service } from '../../../core/model/service.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
-import { type LintFinding, type LintRule, locateValue } from '../rule.ts';
+import { findLastStatement } from '../../keepalived/statements.ts';
+import { matchesLabService } from '../custom-configs.ts';
+import { type LintFinding, type LintRule, type LintSubject, locateValue } from '../rule.ts';
 
 export const notServedRule: LintRule = {
   id: 'not-served',
@@ -11,11 +13,12 @@ export const notServedRule: LintRule = {
   reason:
     "The built-in servers listen on service ports and on the ports in a node's `serve` list; `app: banner` requires a custom server. Connections to any other port are refused, so a health check on that port removes every real server and the service stops responding. The built-in web servers return status 200 for every path, so a check that expects another status, such as a redirect, also fails.",
   fix: "Add the port to the node's `serve` list, or start a server in its `setup` script. Expect status 200, or provide custom pages with an nginx.conf in `files`.",
-  find: ({ lab }) =>
+  find: ({ lab, configs }) =>
     lab.services.flatMap((service) => {
       const builtInServers = service.realServers.filter((realServer) => runsOnlyBuiltInServers(lab, realServer));
       return [
         ...findUnservedCheckPort(lab, service, builtInServers),
+        ...findUnservedConnectPorts({ lab, configs }, service, builtInServers),
         ...findStatusMismatch(lab, service, builtInServers),
         ...findUnstartedServer(service, builtInServers),
       ];
@@ -45,6 +48,29 @@ function findUnservedCheckPort(
       message: `nothing serves port ${port} on ${notListening.map(getRealServerName).join(' and ')}, so the health check removes ${notListening.length === 1 ? 'it' : 'them'}`,
     },
   ];
+}
+
+/** Finds each connect_port in a custom keepalived.conf that no built-in server listens on. */
+function findUnservedConnectPorts(
+  { lab, configs }: Pick<LintSubject, 'lab' | 'configs'>,
+  service: Service,
+  builtInServers: readonly RealServer[],
+): readonly LintFinding[] {
+  const configured = [...configs.values()].flatMap(({ services }) =>
+    services.filter((s) => matchesLabService(s, service)),
+  );
+  return configured
+    .flatMap((s) => s.realServers)
+    .flatMap(({ address, checkers }) => {
+      const server = builtInServers.find((realServer) => realServer.address === address.text);
+      return checkers.flatMap(({ port, statement, importBlocker }) => {
+        const connectPort = findLastStatement(statement.block ?? [], 'connect_port');
+        // The port in the lab file has its own warning.
+        if (!server || !port || !connectPort || importBlocker || port === service.health?.port) return [];
+        const message = `nothing serves port ${port} on ${getRealServerName(server)}, so the health check removes it`;
+        return listensOn(lab, server, port) ? [] : [{ location: { configLine: connectPort.location }, message }];
+      });
+    });
 }
 
 /** Finds a health check that expects a status the built-in web servers never return. */

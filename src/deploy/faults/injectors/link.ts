@@ -95,10 +95,17 @@ export const partitionInjector: FaultInjector = {
   heal: removeBridgeRules,
 };
 
+/** Builds the nftables statement that drops a percentage of frames, such as `2.5%`. */
+export function buildRandomDrop(percentage: string): string {
+  const outcomes = 1_000_000_000;
+  const threshold = Math.round((Number.parseFloat(percentage) / 100) * outcomes);
+  // nft rejects a comparison with a number that numgen cannot generate.
+  return threshold < outcomes ? `numgen random mod ${outcomes} < ${threshold} counter drop` : 'counter drop';
+}
+
 export const lossInjector: FaultInjector = {
   inject(executor, fault) {
-    const basisPoints = Math.round(Number.parseFloat(fault.amount ?? '') * 100);
-    const randomDrop = `numgen random mod 10000 < ${basisPoints} counter drop`;
+    const randomDrop = buildRandomDrop(fault.amount ?? '');
     const ports = getFabricPorts(executor, fault.node, fault.segments);
     return addBridgeRules(
       executor,

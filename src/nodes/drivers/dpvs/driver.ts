@@ -9,8 +9,9 @@ import {
   getServiceLips,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
+import type { Service } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
-import { formatEndpoint } from '../../../core/net/cidr.ts';
+import { formatEndpoint, toNetworkCidr } from '../../../core/net/cidr.ts';
 import { scriptCommand, shellCommand } from '../../../core/util/shell.ts';
 import { parseIpAddrOutput } from '../../base/addresses.ts';
 import { VHOST_NET } from '../../base/modules.ts';
@@ -38,7 +39,14 @@ import {
 } from './commands.ts';
 import { DPVS_CONF, getWorkerCount, hasKni, renderDpvsConf } from './conf.ts';
 import { DPVS_DIALECT, DPVS_ONLY_STATEMENTS } from './dialect.ts';
-import { formatDpdkPortName, formatKniName, getActiveDpvsPorts, getLinkNameForPort, isVirtio } from './ports.ts';
+import {
+  formatDpdkPortName,
+  formatKniName,
+  getActiveDpvsPorts,
+  getDpvsPortByLinkName,
+  getLinkNameForPort,
+  isVirtio,
+} from './ports.ts';
 import { getExpectedSnatEntries, getKeepalivedSnatServers } from './snat.ts';
 import { explainDpvsStartFailure } from './start-failures.ts';
 import {
@@ -80,12 +88,27 @@ async function readTable(run: RunInNode): Promise<ServiceTable> {
   ]);
 }
 
+const LIST_TABLE = `ipvsadm -ln && echo ${MARKER} && ipvsadm -ln --thresholds`;
+
+/** Reads the whole table at each interval. On an emulated CPU, ipvsadm takes seconds to start. */
+function buildSlowMonitorCommand(intervalMs: number): readonly string[] {
+  return ['monitor', String(intervalMs), '1', '30000', LIST_TABLE, 'true'];
+}
+
+/** Polls the one listing that has no counters every 50 ms. Reads the others when it changes, and once per second. */
+const tableMonitor: Driver['tableMonitor'] = {
+  command: ['monitor', '50', '1000', '2000', LIST_TABLE, 'ipvsadm', '-Sn'],
+  parse(text) {
+    const [table = '', limits = ''] = text.trimStart().split(MARKER);
+    return mergeTableDetails(parseIpvsadmTable(table), [parseRealServerRows(limits, parseThresholdColumns)]);
+  },
+};
+
 function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
   const list = async (...flags: readonly string[]) => parseDpvsConnections(await run(['ipvsadm', '-lnc', ...flags]));
   return {
     readTable: () => readTable(run),
     readServers: async () => parseIpvsadmTable(await run(['ipvsadm', '-ln'])),
-    saveCommand: ['ipvsadm', '-Sn'],
     setWeight: (service, realServer, weight) => buildDpvsServerCommand('-e', service, realServer, weight),
     removeServer: (service, realServer) => buildDpvsServerCommand('-d', service, realServer),
     restoreServer: (service, realServer, weight) =>
@@ -127,12 +150,18 @@ function findNetworkDifferences(lab: Lab, node: LabNode, output: string): readon
   const [addressOutput = '', lips = '', ...routeOutputs] = output.split(`${MARKER}\n`);
   const actualAddresses = parseDpvsAddresses(addressOutput);
   const routes = parseDpvsRoutes(routeOutputs.join(''));
+  const serviceLips = parseLips(lips);
   const expected = planDpvsNetwork(lab, node);
   const otherNodeAddresses = new Set(lab.nodes.filter((n) => n.name !== node.name).flatMap(getNodeAddresses));
   return [
     ...expected.addresses.flatMap((a) => {
       const actual = actualAddresses.find((h) => h.port === a.port && h.address === a.address);
       if (!actual) return [`${a.port} is missing ${a.address}`];
+      // DPVS adds the route to an IPv4 subnet along with the address, but lets it be deleted separately.
+      const [address = '', prefix] = a.address.split('/');
+      const subnet = toNetworkCidr(address, Number(prefix));
+      if (!address.includes(':') && prefix !== '32' && !routes.some((r) => r.to === subnet))
+        return [`${a.port} has no route to ${subnet}`];
       return a.pool && actual.allocationFailures === undefined
         ? [`${a.address} on ${a.port} has no port pool (sapool)`]
         : [];
@@ -140,7 +169,15 @@ function findNetworkDifferences(lab: Lab, node: LabNode, output: string): readon
     ...actualAddresses
       .filter((h) => otherNodeAddresses.has(h.address.split('/')[0] ?? ''))
       .map((h) => `${h.port} has ${h.address}, which belongs to another node`),
-    ...describeLipDifferences(lab, node, parseLips(lips)),
+    ...describeLipDifferences(lab, node, serviceLips),
+    ...node.lips.flatMap((lip) => {
+      const port = getDpvsPortByLinkName(node, lip.interface);
+      const ports = actualAddresses.filter((h) => h.address.startsWith(`${lip.address}/`)).map((h) => h.port);
+      if (ports.includes(port) || !serviceLips.some((s) => s.lips.includes(lip.address))) return [];
+      return ports[0]
+        ? `LIP ${lip.address} is on ${ports[0]} instead of ${port}`
+        : `${port} is missing LIP ${lip.address}`;
+    }),
     ...expected.routes
       .filter((r) => !routes.some((s) => s.to === r.to && s.via === r.via && s.dev === r.port))
       .map((r) => `no route to ${r.to}${r.via === undefined ? '' : ` via ${r.via}`} dev ${r.port}`),
@@ -148,26 +185,26 @@ function findNetworkDifferences(lab: Lab, node: LabNode, output: string): readon
 }
 
 /**
- * Describes the services whose LIPs differ from the lab. TCP and UDP services on the same address and port are compared
- * together.
+ * Describes the services whose LIPs differ from the lab. DPVS does not list the protocol, so the TCP and UDP services on
+ * one address and port may match in either order. Missing and extra services are left to the table checks.
  */
 function describeLipDifferences(lab: Lab, node: LabNode, actualLips: readonly ServiceLips[]): readonly string[] {
-  const matchesEndpoint = (vip: string, port: number) => (s: ServiceLips) => s.address === vip && s.port === port;
-  const services = lab.services.filter(
-    (s) => modes[s.mode].needsLips && actualLips.some(matchesEndpoint(s.vip, s.port)),
-  );
-  return services
-    .filter((s, i) => services.findIndex((other) => other.vip === s.vip && other.port === s.port) === i)
-    .flatMap(({ vip, port }) => {
-      const configuredLips = services
-        .filter((s) => s.vip === vip && s.port === port)
-        .flatMap((s) => getServiceLips(node, s));
-      const expected = new Set(configuredLips.map((l) => l.address));
-      const actual = new Set(actualLips.filter(matchesEndpoint(vip, port)).flatMap((s) => s.lips));
-      const formatLips = (addresses: ReadonlySet<string>) => [...addresses].sort().join(', ') || 'none';
-      return formatLips(actual) === formatLips(expected)
-        ? []
-        : [`the LIPs of ${formatEndpoint(vip, port)} are ${formatLips(actual)}, not ${formatLips(expected)}`];
+  const formatLips = (addresses: readonly string[]) => [...new Set(addresses)].sort().join(', ') || 'none';
+  const unmatched = new Set(actualLips);
+  const claimEntry = ({ vip, port }: Service, lips?: string) => {
+    const candidates = [...unmatched].filter((s) => s.address === vip && s.port === port);
+    const entry = candidates.find((s) => lips === undefined || formatLips(s.lips) === lips);
+    if (entry) unmatched.delete(entry);
+    return entry;
+  };
+  const formatExpected = (service: Service) =>
+    formatLips(modes[service.mode].needsLips ? getServiceLips(node, service).map((lip) => lip.address) : []);
+  return lab.services
+    .filter((service) => !claimEntry(service, formatExpected(service)) && modes[service.mode].needsLips)
+    .flatMap((service) => {
+      const entry = claimEntry(service);
+      const endpoint = formatEndpoint(service.vip, service.port);
+      return entry ? [`the LIPs of ${endpoint} are ${formatLips(entry.lips)}, not ${formatExpected(service)}`] : [];
     });
 }
 
@@ -360,5 +397,7 @@ export const dpvs: Driver = {
     flags: service.scheduler === 'conhash' ? ['sip'] : [],
   }),
   getExpectedSnatEntries,
+  tableMonitor,
+  buildSlowMonitorCommand,
   createAdmin,
 };

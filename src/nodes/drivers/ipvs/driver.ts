@@ -33,6 +33,7 @@ import type {
   Driver,
   DriverLabView,
   RunInNode,
+  TableWatchCommand,
   UnsupportedLabSetting,
   UnsupportedServiceFeature,
 } from '../driver.ts';
@@ -152,17 +153,29 @@ async function readTable(run: RunInNode): Promise<ServiceTable> {
   return { ...joined, services: joined.services.map((s) => ({ ...s, realServers: s.realServers.map(withTunnel) })) };
 }
 
-/** How often the `table` program polls, and the maximum time between its outputs. */
-const TABLE_WATCH = { intervalMs: 200, heartbeatMs: 1000 };
+/** The arguments of `monitor`: how often it polls, and the maximum time between its outputs. */
+function buildTableWatch(intervalMs: number, heartbeatMs: number): TableWatchCommand {
+  return { command: ['monitor', String(intervalMs), String(heartbeatMs), 'ipvs'], parse: parseWatchedTable };
+}
 
-/** Parses the output of images/node/src/table/table.c, which includes connection rates and tunnel types. */
+/** Parses the output of images/node/src/monitor/ipvs.c. */
 function parseWatchedTable(text: string): ServiceTable {
-  const details = parseRealServerRows(text, ([, , , , rate = '', tunnel = '']) => ({
+  const details = parseRealServerRows(text, ([, , , , rate = '', tunnel = '', ...thresholds]) => ({
     rate: parseCounterColumns([rate]),
     tunnel,
+    ...parseThresholdColumns(thresholds),
   }));
+  const timeouts = parseTimeouts(text);
   const { services } = mergeTableDetails(parseIpvsadmTable(text), [details]);
-  return { services: services.map((s) => ({ ...s, realServers: s.realServers.map(withTunnel) })) };
+  return {
+    services: services.map((s) => ({ ...s, realServers: s.realServers.map(withTunnel).sort(compareEndpoints) })),
+    ...(timeouts ? { timeouts } : {}),
+  };
+}
+
+/** The kernel lists the newest real server first, so its order changes whenever one returns. */
+function compareEndpoints(a: TableRealServer, b: TableRealServer): number {
+  return a.address.length - b.address.length || a.address.localeCompare(b.address, 'en') || a.port - b.port;
 }
 
 /**
@@ -194,7 +207,6 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
   return {
     readTable: async () => ({ ...(await readTable(run)), director }),
     readServers: async () => ({ ...parseIpvsadmTable(await run(['ipvsadm', '-Ln'])), director }),
-    saveCommand: ['ipvsadm', '-Sn'],
     setWeight: (service, realServer, weight) => buildServerCommand('-e', service, realServer, weight),
     removeServer: (service, realServer) => buildServerCommand('-d', service, realServer),
     restoreServer: (service, realServer, weight) =>
@@ -339,7 +351,7 @@ export const ipvs: Driver = {
   persistsToDrainedServers: (node) => !isIpvsSysctlEnabled(node, 'expire_quiescent_template'),
   tunnelDecrementsTtl: true,
   // kernel/time/timer.c: the timer wheel's granularity is up to 8/63 of the timeout.
-  maxExpiryDelayMs: (timeoutMs) => Math.max(2500, Math.ceil((timeoutMs * 8) / 63)),
+  maxExpiryDelayMs: (timeoutMs) => Math.ceil((timeoutMs * 8) / 63),
   // the kernel has neither TOA nor UOA
   clientOption: () => undefined,
   getExpectedEntry: (service) => {
@@ -350,9 +362,7 @@ export const ipvs: Driver = {
     };
   },
   getExpectedSnatEntries: () => [],
-  tableWatch: {
-    command: ['table', String(TABLE_WATCH.intervalMs), String(TABLE_WATCH.heartbeatMs)],
-    parse: parseWatchedTable,
-  },
+  tableMonitor: buildTableWatch(20, 60_000),
+  tableWatch: buildTableWatch(200, 1000),
   createAdmin,
 };

@@ -1,7 +1,7 @@
 import type { Service, TunnelOptions } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { GUE_PORT } from '../../../core/net/packet.ts';
-import { type ForwardingMethod, getForwardingMethod } from '../methods.ts';
+import { type ForwardingMethod, formatTunnelColumn, getForwardingMethod } from '../methods.ts';
 
 /** How each tool spells an IPVS forwarding method, including its encapsulation. */
 type IpvsMethod = Pick<ForwardingMethod, 'keepalived' | 'column'> & {
@@ -17,7 +17,7 @@ function withEncapsulation(
   const port = kind === 'gue' ? [String(GUE_PORT)] : [];
   return {
     keepalived: [keepalived, 'type', kind, ...port.map((p) => `port ${p}`), ...(checksum ? ['csum'] : [])].join(' '),
-    column: `${column} (${[kind, ...port, checksum ? '+c' : '-c'].join(':')})`,
+    column: formatTunnelColumn(column, { kind, checksum }),
     options: [
       option,
       '--tun-type',

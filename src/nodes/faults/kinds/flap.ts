@@ -1,11 +1,11 @@
-import { parseDuration } from '../../../core/net/duration.ts';
 import type { FaultDefinition } from '../fault.ts';
 import { describeFaultLinks } from '../link-effects.ts';
+import { defineFaultParameter } from '../parameter.ts';
 
 /** Takes a link down and up repeatedly. */
 export const flapFault: FaultDefinition = {
   targetKind: 'links',
-  amount: { expects: 'a duration such as 500ms', defaultValue: '500ms', isValid: (t) => (parseDuration(t) ?? 0) > 0 },
+  amount: defineFaultParameter('duration', { defaultValue: '500ms', min: '1ms', max: '1440m' }),
   summary: 'toggle the link down and up at the given interval',
   describe: (f) => [
     `the link of ${describeFaultLinks(f)} flaps every ${f.amount}`,

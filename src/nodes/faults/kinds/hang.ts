@@ -16,7 +16,8 @@ export const hangFault: FaultDefinition = {
   routingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'silent-bfd-up'),
   serverEffect: () => 'unresponsive',
   isHarmlessOnBackup: true,
-  maySkipGarpOnRecovery: () => false,
+  // Client traffic can fill a hung kernel's receive queue, so that it never sees an advert from the other master.
+  maySkipGarpOnRecovery: (f) => f.program === KERNEL_PROGRAM,
   staysMaster: () => true,
   nodeEffect: (f) => (f.program === KERNEL_PROGRAM ? 'stalled' : 'running'),
 };

@@ -1,10 +1,11 @@
 import type { FaultDefinition } from '../fault.ts';
-import { isPercentage } from '../percentage.ts';
+import { defineFaultParameter } from '../parameter.ts';
 
 /** Limits a node to a fraction of one CPU. */
 export const starveFault: FaultDefinition = {
   targetKind: 'node',
-  amount: { expects: 'a percentage of one CPU such as 5%', defaultValue: '5%', isValid: (t) => isPercentage(t) },
+  // The smallest CPU quota is 1 ms in each period of 100 ms.
+  amount: defineFaultParameter('percentage', { defaultValue: '5%', min: '1%', max: '100%' }),
   summary: 'limit the node to a percentage of one CPU',
   describe: ({ node, amount }) => [`${node} is limited to ${amount} of a CPU`, `the CPU limit on ${node} is removed`],
   advertEffect: () => 'continue',

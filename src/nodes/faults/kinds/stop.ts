@@ -12,7 +12,8 @@ export const stopFault: FaultDefinition = {
   summary: 'shut down the node gracefully, or send SIGTERM to the program',
   describe: (f) => [`${describeFaultTarget(f)} is stopped`, `${describeFaultTarget(f)} is restarted`],
   advertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'resign', dataPlane: 'resign' }),
-  routingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'silent'),
+  // On SIGTERM, ospfd and ospf6d flush their LSAs, and bgpd closes its sessions.
+  routingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'notified'),
   serverEffect: (f) => (f.program === undefined ? 'silent' : 'refusing'),
   isHarmlessOnBackup: true,
   maySkipGarpOnRecovery: () => false,

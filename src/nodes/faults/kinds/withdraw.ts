@@ -2,7 +2,7 @@ import type { FaultDefinition } from '../fault.ts';
 
 /** A director stops announcing its VIPs, and continues to work. */
 export const withdrawFault: FaultDefinition = {
-  targetKind: 'announcer',
+  targetKind: 'routing director',
   summary: "withdraw the director's VIPs from OSPF while it keeps running",
   describe: ({ node }) => [`${node} withdraws its VIPs`, `${node} announces its VIPs again`],
   advertEffect: () => 'continue',

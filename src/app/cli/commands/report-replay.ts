@@ -1,0 +1,44 @@
+import { type EventSink, sumCounts } from '../../../core/events.ts';
+import { getReportsExitCode } from '../../../report/exit.ts';
+import { getReportsSpanMs } from '../../../report/merge.ts';
+import { replayReports } from '../../../report/replay.ts';
+import { printDiagnoses } from '../../../report/terminal/diagnoses.ts';
+import { openDisplay } from '../../../report/terminal/display.ts';
+import { formatLabsSummary } from '../../../report/terminal/format.ts';
+import { print, printJson } from '../../../report/terminal/print.ts';
+import { describeRunError } from '../../../verify/results/history.ts';
+import type { Report } from '../../../verify/results/report-types.ts';
+
+/** `lab report replay`: evaluates saved recordings again, and returns the exit code that `lab test` would. */
+export function runReportReplay(
+  folder: string,
+  { json = false, verbose = false }: { readonly json?: boolean; readonly verbose?: boolean },
+): number {
+  const replayed = replayReports(folder);
+  const reports = replayed.map(({ report }) => report);
+  const display = openDisplay(json ? 'stderr' : 'stdout', { verbose });
+  for (const { report, differences } of replayed) {
+    if (!json) emitReport(report, display.emit);
+    for (const difference of differences)
+      display.emit({ type: 'note', text: `${report.lab} differs from the saved report: ${difference}` });
+  }
+  display.close();
+  if (json) printJson(reports.length === 1 ? reports[0] : reports);
+  else {
+    if (reports.length > 1)
+      print(formatLabsSummary(reports, sumCounts(reports.map((r) => r.counts)), getReportsSpanMs(reports)));
+    printDiagnoses(reports);
+  }
+  return getReportsExitCode(reports);
+}
+
+function emitReport(report: Report, emit: EventSink): void {
+  const { lab, results, counts, ms, interrupted } = report;
+  for (const [i, result] of results.entries()) {
+    if (result.step !== results[i - 1]?.step) emit({ type: 'step', lab, title: result.step });
+    emit({ type: 'check', lab, result });
+  }
+  emit({ type: 'summary', lab, counts, ms, interrupted });
+  const error = describeRunError(report);
+  if (error !== undefined) emit({ type: 'note', text: error });
+}

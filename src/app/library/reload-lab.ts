@@ -1,0 +1,64 @@
+import { existsSync } from 'node:fs';
+import { basename, dirname, resolve } from 'node:path';
+import { withContainers } from '../../config/containers.ts';
+import { listLabNames } from '../../config/discovery.ts';
+import { findLabFile } from '../../config/read.ts';
+import { Failure } from '../../core/errors/failure.ts';
+import type { EventSink } from '../../core/events.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { runsCustomCommand } from '../../core/model/step.ts';
+import { formatUpCommand } from '../../deploy/diagnose.ts';
+import { diffLabs } from '../../deploy/reconcile.ts';
+import { getFaultFiles } from '../../nodes/provision/files.ts';
+import { loadLab } from './load-lab.ts';
+
+interface ReloadOptions {
+  /** The name or path of the lab file. Defaults to the one that the lab was started with. */
+  readonly argument?: string | undefined;
+  readonly allowOutside?: boolean | undefined;
+}
+
+/**
+ * Reads the files of a running lab again, with the options that it was started with, and returns the lab to test.
+ * @throws Failure if the files are invalid, or differ from the running lab in more than the scenario.
+ */
+export function reloadRunningLab(running: Lab, emit: EventSink, options: ReloadOptions = {}): Lab {
+  const { name, origin, labels } = running;
+  const argument = options.argument ?? findOriginalArgument(running);
+  if (argument === undefined) {
+    emit({ type: 'note', text: `cannot find the lab file of ${name}; testing the lab as it was started` });
+    return running;
+  }
+  const file = findLabFile(argument);
+  const allowOutside = options.allowOutside || (origin?.file === resolve(file) && origin.allowOutside);
+  const containers = Object.fromEntries(running.nodes.flatMap((n) => (n.container ? [[n.name, n.container]] : [])));
+  const lab = withContainers(loadLab(argument, { ...origin?.overrides, name, allowOutside }), containers);
+
+  const changed = [...diffLabs(running, { ...lab, scenario: running.scenario }), ...diffFaultFiles(running, lab)];
+  if (changed.length > 0)
+    throw new Failure('stale-lab', { lab: name, file, changed, upCommand: formatUpCommand({ name, lab }) });
+  for (const node of lab.nodes)
+    if (!node.setup && runsCustomCommand(node, lab.scenario) && !runsCustomCommand(node, running.scenario))
+      emit({
+        type: 'note',
+        text: `${node.name} was started without the extra capabilities for \`run\` steps (such as CAP_KILL); recreate the lab if a command needs them`,
+      });
+  return labels ? { ...lab, labels } : lab;
+}
+
+/** Returns undefined if the lab file was deleted or is on another machine. */
+function findOriginalArgument({ lab, from, origin }: Lab): string | undefined {
+  const folderName = origin ? basename(dirname(origin.file)) : lab;
+  if (from === undefined && listLabNames().includes(folderName)) return folderName;
+  const path = origin?.file ?? from;
+  return path !== undefined && existsSync(path) ? (from ?? path) : undefined;
+}
+
+/** The files that faults use belong to the scenario, but are copied into a node when it is created. */
+function diffFaultFiles(running: Lab, desired: Lab): readonly string[] {
+  return desired.nodes.flatMap((node) =>
+    getFaultFiles(desired, node)
+      .filter((file) => !getFaultFiles(running, node).some((copy) => copy.base64 === file.base64))
+      .map((file) => `node ${node.name} does not have the current ${file.path}`),
+  );
+}

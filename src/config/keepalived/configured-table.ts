@@ -1,0 +1,117 @@
+import { createHash } from 'node:crypto';
+import type { LabNode } from '../../core/model/node.ts';
+import { modes } from '../../core/modes/index.ts';
+import { formatTunnelColumn, getForwardingMethod } from '../../nodes/drivers/methods.ts';
+import type { TableEntryKey } from '../../nodes/drivers/table-entry.ts';
+import type { RealServerConfig, VirtualServerConfig } from './config-model.ts';
+import { createNodeFileSource, KEEPALIVED_CONF_DIR } from './files.ts';
+import type { FirewallMark } from './marks.ts';
+import { ImportNotes } from './notes.ts';
+import { preprocessConfigFrom } from './preprocessor.ts';
+import { readDirectorConfig } from './read-director.ts';
+import { findLastStatement, readStringArg } from './statements.ts';
+
+/** Values by keepalived.conf keyword. A value is undefined if the configuration does not determine it. */
+export type ConfiguredSettings = Readonly<Record<string, string | number | boolean | undefined>>;
+
+export interface ConfiguredServer {
+  readonly address: string;
+  /** 0 if keepalived or the kernel may list another port than the configuration. */
+  readonly port: number;
+  readonly hasCheckers: boolean;
+  readonly settings: ConfiguredSettings;
+}
+
+export interface ConfiguredService extends TableEntryKey {
+  /** Changes with the service's definition, but not with its position in the file. */
+  readonly digest: string;
+  /** Whether healthy servers can be held back because there are too few of them. */
+  readonly needsQuorum: boolean;
+  readonly settings: ConfiguredSettings;
+  readonly realServers: readonly ConfiguredServer[];
+}
+
+/** The table that a keepalived.conf asks for. Contains no secrets. */
+export interface ConfiguredTable {
+  readonly digest: string;
+  readonly settings: ConfiguredSettings;
+  readonly services: readonly ConfiguredService[];
+}
+
+/** Reads the text of a director's keepalived.conf, following includes into the node's files. */
+export function parseConfiguredTable({ name, files }: Pick<LabNode, 'name' | 'files'>, text: string): ConfiguredTable {
+  const keepalived = { path: 'keepalived.conf', base64: Buffer.from(text).toString('base64'), mode: 0o644 };
+  const notes = new ImportNotes();
+  const source = createNodeFileSource({ keepalived, files }, KEEPALIVED_CONF_DIR);
+  const conf = preprocessConfigFrom(source, 'keepalived.conf', name, notes);
+  const read = (marks: readonly FirewallMark[]) => readDirectorConfig(conf, { host: name, marks }, notes);
+  // The table does not depend on which packets get a mark, so any destination will do.
+  const vip = { text: '0.0.0.0', value: 0n, family: 4 } as const;
+  const { services, timeouts } = read(read([]).marks.map((mark) => ({ mark, vip, port: 1, protocol: undefined })));
+  // A timeout of 0 keeps the current value.
+  const toSeconds = (ms = 0) => ms / 1000 || undefined;
+  return {
+    digest: computeDigest([text, services]),
+    settings: { tcp: toSeconds(timeouts?.tcpMs), tcpfin: toSeconds(timeouts?.finMs), udp: toSeconds(timeouts?.udpMs) },
+    services: services.map(toConfiguredService),
+  };
+}
+
+function toConfiguredService(service: VirtualServerConfig): ConfiguredService {
+  const { mark, vip, port, protocol, scheduler, persistence, realServers } = service;
+  const family = (mark === undefined ? vip : (realServers[0]?.address ?? vip)).family;
+  const hasNamedFlags =
+    ['sh', 'mh'].includes(scheduler) && !service.unsupported.some((o) => o.text.startsWith('flag-'));
+  return {
+    ...(mark === undefined
+      ? { protocol, address: vip.text, port }
+      : { protocol: 'fwm', address: String(mark), port: 0, family }),
+    digest: computeDigest(service),
+    needsQuorum: (service.quorum?.weight ?? 1) + (service.hysteresis?.weight ?? 0) > 1,
+    settings: {
+      lb_algo: scheduler,
+      persistence_timeout: (persistence?.timeoutMs ?? 0) / 1000,
+      persistence_granularity: persistence && (persistence.mask ?? (family === 4 ? 32 : 128)),
+      ...(protocol === 'udp' ? { ops: service.ops } : {}),
+      ...(hasNamedFlags
+        ? { [`${scheduler}-port`]: service.hashesPort, [`${scheduler}-fallback`]: service.fallsBack }
+        : {}),
+    },
+    realServers: realServers.map(toConfiguredServer),
+  };
+}
+
+function toConfiguredServer({
+  address,
+  declaredPort = 0,
+  mode,
+  tunnel,
+  weight,
+  checkers,
+  statement: { block = [] },
+}: RealServerConfig): ConfiguredServer {
+  const isDynamic = checkers.some((c) => c.dynamic) || findLastStatement(block, 'FILE_CHECK') !== undefined;
+  const { forwardingPath } = modes[mode];
+  const { column } = getForwardingMethod(forwardingPath);
+  const tunnelColumn = tunnel && tunnel !== 'unknown' ? formatTunnelColumn(column, tunnel) : undefined;
+  return {
+    address: address.text,
+    port: modes[mode].mapsPorts ? declaredPort : 0,
+    hasCheckers: block.some(({ tokens: [keyword = ''] }) => /_(CHECK|GET)$/.test(keyword)),
+    settings: {
+      weight: isDynamic ? undefined : weight,
+      lb_kind: tunnel && forwardingPath.outer !== 'none' ? tunnelColumn : column,
+      uthreshold: Number(readStringArg(block, 'uthreshold') ?? 0),
+      lthreshold: Number(readStringArg(block, 'lthreshold') ?? 0),
+    },
+  };
+}
+
+/** Hashes a part of the configuration without its source locations. */
+function computeDigest(config: unknown): string {
+  const json = JSON.stringify(config, (key, value: unknown) => {
+    if (/location$|^endLine$/i.test(key)) return undefined;
+    return typeof value === 'bigint' ? String(value) : value;
+  });
+  return createHash('sha256').update(json).digest('hex').slice(0, 12);
+}

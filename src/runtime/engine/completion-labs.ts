@@ -1,0 +1,74 @@
+import { type IncomingMessage, request } from 'node:http';
+import { LABEL } from '../../core/model/docker-labels.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { resolveEngineEndpoint } from './endpoint.ts';
+import { getContainerName, unpackLab } from './labels.ts';
+
+/** Kept short because shell completion blocks on it. Override with LAB_COMPLETION_MS. */
+const DEFAULT_TIMEOUT_MS = 150;
+const MAX_RESPONSE_BYTES = 32 * 1024 * 1024;
+
+/**
+ * Lists the running labs for shell completion, or returns an empty list if the engine does not respond in time. Uses
+ * plain HTTP because dockerode is too slow to load, so only Unix sockets and TCP without TLS are supported.
+ */
+export async function listLabsForCompletion(): Promise<readonly Lab[]> {
+  try {
+    const containers = JSON.parse(await fetchContainerList()) as readonly ContainerSummary[];
+    return containers.flatMap(({ Names: [name = ''], Labels: labels }) => {
+      const definition = labels[LABEL.definition];
+      const isFabric = name === `/${getContainerName(labels[LABEL.lab] ?? '')}`;
+      return isFabric && definition !== undefined ? parseDefinition(definition) : [];
+    });
+  } catch {
+    return [];
+  }
+}
+
+/** The fields used from GET /containers/json (Docker Engine API). */
+interface ContainerSummary {
+  readonly Names: readonly string[];
+  readonly Labels: Readonly<Record<string, string>>;
+}
+
+function parseDefinition(definition: string): readonly Lab[] {
+  try {
+    return [unpackLab(definition)];
+  } catch {
+    return []; // created by another version
+  }
+}
+
+function fetchContainerList(): Promise<string> {
+  const filters = encodeURIComponent(JSON.stringify({ label: [LABEL.definition] }));
+  const signal = AbortSignal.timeout(Number(process.env['LAB_COMPLETION_MS']) || DEFAULT_TIMEOUT_MS);
+  return new Promise((resolve, reject) => {
+    const httpRequest = request(
+      { ...getConnectionOptions(), path: `/containers/json?filters=${filters}`, signal },
+      (response) => {
+        readBody(response).then(resolve, reject);
+      },
+    );
+    httpRequest.on('error', reject);
+    httpRequest.end();
+  });
+}
+
+function getConnectionOptions(): { readonly socketPath: string } | { readonly host: string; readonly port: string } {
+  const { address: host = 'unix:///var/run/docker.sock' } = resolveEngineEndpoint(process.env);
+  if (host.startsWith('unix://')) return { socketPath: host.slice('unix://'.length) };
+  const { hostname, port, protocol } = new URL(host);
+  if (protocol !== 'tcp:') throw new Error('unsupported engine protocol for shell completion');
+  return { host: hostname, port };
+}
+
+async function readBody(response: IncomingMessage): Promise<string> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    size += chunk.length;
+    if (size > MAX_RESPONSE_BYTES) throw new Error('the container list is too large');
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks).toString('utf8');
+}

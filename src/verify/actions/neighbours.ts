@@ -1,0 +1,46 @@
+import { getEgressLinkOrFirst } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { pollUntil } from '../../core/util/poll.ts';
+import { scriptCommand } from '../../core/util/shell.ts';
+import { includesAddress } from '../../nodes/base/addresses.ts';
+import { getMaster } from '../checks/directors.ts';
+import type { Action } from './action.ts';
+import { waitForSoleMaster } from './readiness.ts';
+
+/** Resolves addresses by ARP or NDP. It sends three queries, so that a second owner of an address is detected too. */
+export function createNeighbourQueryAction(queries: readonly { querier: LabNode; address: string }[]): Action {
+  const toCommand = (querier: LabNode, address: string) =>
+    scriptCommand('probe-neighbours', '3', address, getEgressLinkOrFirst(querier, address).name);
+  return {
+    name: `resolve ${queries.map((q) => q.address).join(' ')}`,
+    repeatMs: 100,
+    run: (testbed) => Promise.all(queries.map((q) => testbed.run(q.querier.name, toCommand(q.querier, q.address)))),
+  };
+}
+
+/** How long replies to an ARP request are counted. */
+export const ARP_REPLY_TIMEOUT_MS = 1000;
+
+/** Broadcasts a single ARP request. */
+export function createArpRequestAction(querier: LabNode, address: string): Action {
+  const device = getEgressLinkOrFirst(querier, address).name;
+  const command = ['arping', '-q', '-b', '-c', '1', '-w', String(ARP_REPLY_TIMEOUT_MS / 1000), '-I', device, address];
+  return { name: `arping ${address}`, run: async (testbed) => (await testbed.tryRun(querier.name, command)).code };
+}
+
+/** Time allowed for a new master to add its addresses. */
+const ADDRESS_TIMEOUT_MS = 5000;
+
+/** Waits until an instance has a master with the address. */
+export function createAddressWaitAction(vrrp: VrrpInstance, address: string): Action {
+  return {
+    name: `wait for ${vrrp.name}`,
+    run: async (testbed) => {
+      await waitForSoleMaster(testbed, vrrp);
+      const admin = testbed.getAdmin(getMaster(testbed.recording, vrrp).name);
+      const poll = async () => includesAddress(await admin.listAddresses(), address) || undefined;
+      return pollUntil(poll, { timeoutMs: ADDRESS_TIMEOUT_MS, intervalMs: 50, signal: testbed.signal });
+    },
+  };
+}

@@ -1,0 +1,55 @@
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { Service } from '../../core/model/service.ts';
+import { getLabDrivers } from '../../nodes/drivers/index.ts';
+import { belongsToService, findTableEntry } from '../../nodes/drivers/table-entry.ts';
+import type { VrrpFailover } from '../../nodes/faults/failovers.ts';
+import { getActiveDirector } from '../checks/directors.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import { waitForBackupConnections } from './connection-sync.ts';
+import { waitForServiceResponse } from './readiness.ts';
+import { sendBatch, sendFromClients } from './requests.ts';
+
+const POLL_INTERVAL_MS = 100;
+
+/** Counts the persistence templates of a service on its active director. */
+export function createTemplateCountAction(service: Service) {
+  const run = async (testbed: Testbed) => {
+    const director = getActiveDirector(testbed.recording, service).name;
+    const tableService = findTableEntry(testbed.recording.table(director), service)?.service ?? service;
+    return (await testbed.getAdmin(director).listTemplates()).filter((t) => belongsToService(t, tableService)).length;
+  };
+  return { name: 'count persistence templates', repeatMs: POLL_INTERVAL_MS, run };
+}
+
+/**
+ * Sends requests once the old templates have expired. If an aborted connection keeps a template alive, the kernel gives
+ * it a new timeout that also applies to later connections (ip_vs_conn_expire in ip_vs_conn.c).
+ */
+export function createNewTemplateAction(service: Service, persistenceMs: number, count: number) {
+  const run = async (testbed: Testbed) => {
+    await waitForServiceResponse(testbed, service);
+    const drivers = getLabDrivers(testbed.lab);
+    const lifetimeMs = persistenceMs + Math.max(...drivers.map((d) => d.templateExtensionMs));
+    const timeoutMs = lifetimeMs + 2 * Math.max(...drivers.map((d) => d.maxExpiryDelayMs(lifetimeMs)));
+    const hasExpired = async () => (await createTemplateCountAction(service).run(testbed)) === 0;
+    if (!(await testbed.poll(hasExpired, timeoutMs, POLL_INTERVAL_MS)))
+      throw new ObservationError('the director still has a persistence template for an earlier client');
+    return sendBatch(testbed, service, { count });
+  };
+  return { name: 'create a persistence template', run };
+}
+
+/** Sends a request from each of many clients, before a fault and after it. */
+export function createAffinityActions(service: Service, clients: number, failovers: readonly VrrpFailover[]) {
+  const assign = async (testbed: Testbed) => {
+    const batch = await sendFromClients(testbed, service, clients, 1);
+    await waitForBackupConnections(testbed, failovers, (synced) =>
+      batch.requests.every(({ source }) => synced.some(({ client }) => client === source)),
+    );
+    return batch;
+  };
+  // In this order, a fresh round-robin scheduler moves half of the clients, wherever it starts.
+  const evensThenOdds = (sources: readonly string[]) => [0, 1].flatMap((n) => sources.filter((_, i) => i % 2 === n));
+  const revisit = (testbed: Testbed) => sendFromClients(testbed, service, clients, 1, evensThenOdds);
+  return { before: { name: 'assign clients', run: assign }, after: { name: 'reconnect clients', run: revisit } };
+}

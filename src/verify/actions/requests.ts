@@ -1,0 +1,198 @@
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import { findClientAddress, findFreeAddresses } from '../../core/model/client-addresses.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  getAddressFamily,
+  getEgressLinkOrFirst,
+  getNode,
+  getPrimaryClient,
+  hasAddress,
+} from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { shellCommand } from '../../core/util/shell.ts';
+import { createCommandChange } from '../../deploy/changes.ts';
+import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
+import { getActiveDirectors } from '../checks/directors.ts';
+import { parseRequests, type RequestBatch, type RequestOptions, type RequestResult } from '../checks/requests.ts';
+import { REQUEST_TIMEOUT_MS, REQUESTS_PER_BATCH, readRequests } from '../checks/traffic.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import type { Recording } from '../recording/recording.ts';
+import type { Action } from './action.ts';
+import { buildCurlBatchCommand, formatCurlCommand, parseCurlBatch } from './curl.ts';
+
+type BatchOptions = RequestOptions & Pick<RequestBatch, 'client' | 'count' | 'timeoutMs'>;
+
+/** A batch stops after this many requests without a response, as in request.c. */
+const MAX_FAILURES = 3;
+
+/** Builds the command line for requests that curl cannot send (images/node/src/request/request.c). */
+export function buildRequestCommand(service: Service, options: RequestOptions): readonly string[] {
+  return [
+    'request',
+    ...getServiceApp(service).client.requestArgs,
+    ...(options.hold ? ['-k'] : []),
+    ...(options.onePort ? ['-o'] : []),
+    '-n',
+    String(options.count ?? REQUESTS_PER_BATCH),
+    '-t',
+    String(options.timeoutMs ?? REQUEST_TIMEOUT_MS),
+    ...(options.sources ?? []).flatMap((s) => ['-s', s]),
+    ...(options.path === undefined ? [] : ['-g', options.path]),
+    ...(options.postBytes === undefined ? [] : ['-b', String(options.postBytes)]),
+    service.vip,
+    String(options.port ?? service.port),
+  ];
+}
+
+/** Sends sequential requests, each on a new connection. HTTP and HTTPS requests are sent by curl. */
+export async function sendBatch(
+  testbed: Testbed,
+  service: Service,
+  overrides: RequestOptions = {},
+  runClient = (node: string, command: readonly string[]) => testbed.run(node, command),
+): Promise<RequestBatch> {
+  const { client = getPrimaryClient(testbed.lab, service).name, description = 'directly' } = overrides;
+  const { count = REQUESTS_PER_BATCH, timeoutMs = REQUEST_TIMEOUT_MS, sources = [] } = overrides;
+  const options = { ...overrides, client, count, timeoutMs };
+  const startUs = await testbed.sync();
+  const sent =
+    speaksHttp(service) && !options.hold
+      ? await runCurl(testbed, service, options)
+      : parseRequests(await runClient(client, buildRequestCommand(service, options)), service);
+  const resolve = (recording: Recording) => readRequests(recording, service, { client, startUs, requests: sent });
+  if (getServiceApp(service).oneWay)
+    await testbed.waitUntil((recording) => resolve(recording).every((r) => r.status === 200), timeoutMs);
+  const endUs = await testbed.sync();
+  const requests = resolve(testbed.recording).map((r, i) =>
+    r.status === 200
+      ? r
+      : { ...r, command: formatReproduction(testbed.lab, service, options, sources[i % sources.length]) },
+  );
+  const directors = findActiveDirectorNames(testbed.recording, service);
+  return { service: service.name, description, client, count, timeoutMs, startUs, endUs, directors, requests };
+}
+
+export function createBatchAction(name: string, service: Service, options?: RequestOptions): Action<RequestBatch> {
+  return { name, run: (testbed) => sendBatch(testbed, service, options) };
+}
+
+/** Runs curl. After a failure, a new process sends the remaining requests; none is sent twice. */
+async function runCurl(testbed: Testbed, service: Service, options: BatchOptions): Promise<readonly RequestResult[]> {
+  const { client, sources = [] } = options;
+  // curl leaves its last few POST connections open, which would count towards a connection limit.
+  const isOneAtATime = options.postBytes && service.realServers.some((r) => r.limit);
+  const requests: RequestResult[] = [];
+  while (requests.length < options.count && requests.filter((r) => r.status === 0).length < MAX_FAILURES) {
+    const next = requests.length % sources.length;
+    const count = isOneAtATime ? 1 : options.count - requests.length;
+    const remaining = { ...options, count, sources: [...sources.slice(next), ...sources.slice(0, next)] };
+    const output = await testbed.tryRun(client, buildCurlBatchCommand(service, remaining));
+    const transfers = parseCurlBatch(service, output);
+    if (transfers.length < count && transfers.at(-1)?.status !== 0)
+      throw new ObservationError(
+        `curl on ${client} exited with code ${output.code}: ${output.stderr.trim().slice(-200)}`,
+      );
+    requests.push(...transfers);
+  }
+  return requests;
+}
+
+/** Returns the shell command that sends one request again, after adding its source address if that was temporary. */
+function formatReproduction(lab: Lab, service: Service, options: BatchOptions, source: string | undefined): string {
+  const client = getNode(lab, options.client);
+  const exec = `lab exec ${lab.name} ${client.name} --`;
+  const single = { ...options, count: 1, sources: source ? [source] : [] };
+  const device = `${getEgressLinkOrFirst(client, service.vip).name}${getAddressFamily(service.vip) === 6 ? ' nodad' : ''}`;
+  const setup = source && !hasAddress(client, source) ? `${exec} ip addr replace ${source} dev ${device} && ` : '';
+  if (!speaksHttp(service)) return `${setup}${exec} ${buildRequestCommand(service, single).join(' ')}`;
+  const body = options.postBytes ? `head -c ${options.postBytes} /dev/zero | ` : '';
+  return `${setup}${body}${exec} ${formatCurlCommand(service, single)}`;
+}
+
+/** Returns no names if there is no master, because the requests must be recorded all the same. */
+function findActiveDirectorNames(recording: Recording, service: Service): readonly string[] {
+  try {
+    return getActiveDirectors(recording, service).map((d) => d.name);
+  } catch (error) {
+    if (error instanceof ObservationError) return [];
+    throw error;
+  }
+}
+
+const ADD_ADDRESSES_SCRIPT =
+  'prefix=$1 device=$2 flag=$3; shift 3; for a; do ip addr add $a/$prefix dev $device $flag; done';
+const REMOVE_ADDRESSES_SCRIPT =
+  'prefix=$1 device=$2; shift 3; for a; do ip addr del $a/$prefix dev $device 2> /dev/null || true; done';
+
+/** Runs `work` with `count` extra addresses on the client's interface towards the service, then removes them. */
+export async function withExtraClientAddresses<T>(
+  testbed: Testbed,
+  service: Service,
+  count: number,
+  work: (sources: readonly string[]) => Promise<T>,
+): Promise<T> {
+  const client = getPrimaryClient(testbed.lab, service);
+  const device = getEgressLinkOrFirst(client, service.vip);
+  const clientAddress = findClientAddress(testbed.lab, service);
+  const sources = clientAddress ? findFreeAddresses(testbed.lab, clientAddress, count) : [];
+  const family = getAddressFamily(service.vip);
+  const prefix = family === 4 ? 32 : 128;
+  if (sources.length === 0) return work(sources);
+  const args = [String(prefix), device.name, family === 6 ? 'nodad' : '', ...sources];
+  const description = `${sources.length} extra addresses on ${client.name}, starting at ${sources[0]}`;
+  return testbed.changes.withChanges(
+    [createCommandChange(description, client.name, shellCommand(REMOVE_ADDRESSES_SCRIPT, ...args))],
+    (executor) => executor.run(client.name, shellCommand(ADD_ADDRESSES_SCRIPT, ...args)),
+    () => work(sources),
+  );
+}
+
+/** Sends requests from several client addresses. `order` sets the order in which they are used. */
+export async function sendFromClients(
+  testbed: Testbed,
+  service: Service,
+  clients: number,
+  requestsPerClient: number,
+  order: (sources: readonly string[]) => readonly string[] = (sources) => sources,
+): Promise<RequestBatch> {
+  return withExtraClientAddresses(testbed, service, clients, (sources) =>
+    sendBatch(testbed, service, {
+      sources: order(sources),
+      count: clients * requestsPerClient,
+      description: `from ${sources.length} extra client addresses`,
+    }),
+  );
+}
+
+const OPEN_TIMEOUT_MS = 15_000;
+
+/**
+ * Opens connections one by one and keeps them open while `whileOpen` runs. Stops early after three failures.
+ * @throws ObservationError if opening the connections times out.
+ */
+export function holdConnections(
+  testbed: Testbed,
+  service: Service,
+  options: RequestOptions,
+  whileOpen?: () => Promise<void>,
+): Promise<RequestBatch> {
+  return sendBatch(testbed, service, { ...options, hold: true }, async (client, command) => {
+    const child = await testbed.spawn(client, command);
+    let output = '';
+    child.stdout.on('data', (chunk: Buffer) => {
+      output += chunk.toString();
+    });
+    child.stderr.resume();
+    try {
+      const isOpen = () => output.includes('{"held":true}') || child.stdout.readableEnded;
+      if (!(await testbed.poll(isOpen, OPEN_TIMEOUT_MS, 5)))
+        throw new ObservationError(
+          `timed out after ${OPEN_TIMEOUT_MS / 1000} s opening connections to ${service.name}`,
+        );
+      await whileOpen?.();
+    } finally {
+      child.stdin.end();
+    }
+    return output;
+  });
+}

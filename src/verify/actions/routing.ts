@@ -1,0 +1,113 @@
+import * as z from 'zod';
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import { isBgp, type RoutingDomain } from '../../core/model/bgp.ts';
+import { findNodeByAddress, getAddressFamily } from '../../core/model/lookup.ts';
+import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
+import { keepsDefaultOspfTimers } from '../../nodes/frr/ospf-conf.ts';
+import { hasNextHops } from '../checks/directors.ts';
+import { SCHEDULING_MARGIN_MS } from '../checks/tolerance.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import type { Action } from './action.ts';
+
+const BFD_PEERS = z.array(
+  z.object({
+    peer: z.string(),
+    status: z.string(),
+    'receive-interval': z.number(),
+    'remote-transmit-interval': z.number(),
+    'remote-detect-multiplier': z.number(),
+  }),
+);
+
+/** Reads the routers' BFD sessions in the domain's address family, with their negotiated timers (RFC 5880 §6.8.4). */
+async function readBfdSessions(testbed: Testbed, { routers, family }: RoutingDomain) {
+  const read = async (router: string) => {
+    const text = await testbed.run(router, ['vtysh', '-c', 'show bfd peers json']);
+    const peers = parseJsonWithSchema(BFD_PEERS, text.trim() || '[]');
+    if (!peers) throw new ObservationError(`could not parse the BFD sessions of ${router}`);
+    return peers
+      .filter(({ peer, status }) => status === 'up' && getAddressFamily(peer) === family)
+      .map((session) => ({
+        director: findNodeByAddress(testbed.lab, session.peer)?.name ?? session.peer,
+        intervalMs: Math.max(session['receive-interval'], session['remote-transmit-interval']),
+        multiplier: session['remote-detect-multiplier'],
+      }));
+  };
+  return Promise.all(routers.map(read));
+}
+
+/** Returns whether `show ip ospf neighbor` lists a neighbour with LSAs left to retransmit, request or describe. */
+export function hasPendingLsas(neighbours: string): boolean {
+  return neighbours.split('\n').some((line) => /^\d/.test(line) && !/( +0){3}\s*$/.test(line));
+}
+
+/**
+ * Waits until the directors have exchanged their LSAs. A route can return on the LSA from before a restart, and vanish
+ * again seconds later when MinLSArrival makes the router drop an update (RFC 2328 §13, step 5a).
+ */
+async function waitForLsaExchange(testbed: Testbed, domain: RoutingDomain, timeoutMs: number): Promise<void> {
+  if (isBgp(domain) || domain.family !== 4 || !keepsDefaultOspfTimers(domain.throttleMs)) return;
+  const read = (node: string) => testbed.run(node, ['vtysh', '-c', 'show ip ospf neighbor']);
+  await testbed.poll(async () => !(await Promise.all(domain.members.map(read))).some(hasPendingLsas), timeoutMs, 500);
+}
+
+/**
+ * Waits for routes to all directors, then for BFD. A new session sends once a second until its timers are negotiated
+ * (RFC 5880 §6.8.3), and a peer that responded to the old session first waits for it to time out.
+ */
+export async function waitForRoutingSessions(
+  testbed: Testbed,
+  domain: RoutingDomain,
+  timeoutMs: number,
+): Promise<void> {
+  const { bfd, members } = domain;
+  if (testbed.recording.entries('fault').length > 0) await waitForLsaExchange(testbed, domain, timeoutMs);
+  const hasRoutes = await testbed.waitUntil((r) => hasNextHops(r, domain, members), timeoutMs + SCHEDULING_MARGIN_MS);
+  if (!hasRoutes || !bfd) return;
+  const isNegotiated = async () =>
+    (await readBfdSessions(testbed, domain)).every((sessions) =>
+      members.every((name) => sessions.some((s) => s.director === name && s.intervalMs <= bfd.intervalMs)),
+    );
+  await testbed.poll(isNegotiated, (bfd.multiplier + 3) * 1000 + SCHEDULING_MARGIN_MS, 200);
+}
+
+/** Lists the established BFD sessions of each router, optionally after waiting for the routes to return. */
+export function createBfdAction(domain: RoutingDomain, routeTimeoutMs?: number) {
+  return {
+    name: `BFD sessions of ${domain.name}`,
+    run: async (testbed: Testbed) => {
+      if (routeTimeoutMs !== undefined) await waitForRoutingSessions(testbed, domain, routeTimeoutMs);
+      return readBfdSessions(testbed, domain);
+    },
+  };
+}
+
+export function createUpdateDelayAction(node: string, domain: RoutingDomain): Action<number> {
+  return {
+    name: `update delay of ${domain.name} on ${node}`,
+    run: (testbed) => readUpdateDelayMs(testbed, node, domain),
+  };
+}
+
+const BGP_NEIGHBOURS = z.record(z.string(), z.object({ minBtwnAdvertisementRunsTimerMsecs: z.number() }));
+
+/**
+ * Reads how long a node's routing daemon may delay a change: the BGP advertisement interval, or the OSPF LSA and SPF
+ * throttles.
+ */
+async function readUpdateDelayMs(testbed: Testbed, node: string, domain: RoutingDomain): Promise<number> {
+  const show = async (topic: string) => await testbed.run(node, ['vtysh', '-c', `show ${topic}`]);
+  if (isBgp(domain)) {
+    const neighbours = parseJsonWithSchema(BGP_NEIGHBOURS, await show('bgp neighbors json'));
+    if (!neighbours) throw new ObservationError(`could not parse the BGP neighbours of ${node}`);
+    const sessions = Object.entries(neighbours).filter(([address]) => getAddressFamily(address) === domain.family);
+    if (sessions.length === 0) throw new ObservationError(`${node} has no BGP neighbours`);
+    return Math.max(...sessions.map(([, n]) => n.minBtwnAdvertisementRunsTimerMsecs));
+  }
+  const text = await show(domain.family === 4 ? 'ip ospf' : 'ipv6 ospf6');
+  const timerPattern =
+    /(?:Initial SPF scheduling delay|Maximum hold time between consecutive SPFs|LSA minimum interval) (\d+)/g;
+  const timersMs = [...text.matchAll(timerPattern)].map(([, ms]) => Number(ms));
+  if (timersMs.length < 2) throw new ObservationError(`could not parse the OSPF timers of ${node}`);
+  return Math.max(...timersMs);
+}

@@ -1,0 +1,75 @@
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { shellCommand } from '../../core/util/shell.ts';
+import { faultDefinitions } from '../../nodes/faults/index.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import { compareConfigFiles } from '../diagnosis/config-differences.ts';
+import { findActiveFault, SNAPSHOT_ACTION_NAME } from '../diagnosis/incident.ts';
+import type { NodeSnapshot, OfflineSnapshot } from '../diagnosis/node-settings.ts';
+import type { Recording } from '../recording/recording.ts';
+import type { Action } from './action.ts';
+
+const COMMANDS: NodeSnapshot['output'] & Record<'keepalived' | 'frr', string> = {
+  links: 'ip -d -o link',
+  addresses: 'ip -o addr',
+  routes: 'ip -o -4 route show table all; ip -o -6 route show table all | sed s,default,::/0,',
+  neighbours: 'ip neigh show nud permanent',
+  sysctls: `cd /proc/sys; conf='net/ipv4/conf/*'; sysctl -e $conf/rp_filter $conf/accept_local $conf/arp_ignore \
+    $conf/send_redirects net/ipv4/ip_forward net/ipv6/conf/all/forwarding net/ipv?/fib_multipath_hash_[pf]* \
+    net/ipv4/vs/pmtu_disc net/ipv4/vs/sloppy_tcp`,
+  rpFilterDrops: 'nstat -asz TcpExtIPReversePathFilter',
+  listeners: 'ss -Hlntu',
+  programs: 'svc status',
+  nftables: 'rules=$(nft list ruleset); echo "$rules"',
+  iptables: '[ -z "$rules" ] && [ ! -e /proc/net/ip_tables_names ] || { iptables-save -c; ip6tables-save -c; }',
+  filters: `for dev in $(tc qdisc | grep -E 'clsact|ingress' | cut -d' ' -f5); do for hook in ingress egress; do
+    tc -s filter show dev "$dev" $hook | sed "s/^filter/& dev $dev $hook/"; done; done`,
+  denyList: 'command -v dpip > /dev/null && timeout 2 ipvsadm -B',
+  keepalived: 'cat /etc/keepalived/keepalived.conf',
+  frr: "grep -H '' /etc/frr/*.conf",
+};
+
+/** Reads the settings of every node, for the diagnosis of a failure. */
+export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapshot)[]> = {
+  name: SNAPSHOT_ACTION_NAME,
+  run: async (testbed) => {
+    const fault = findActiveFault(testbed.recording);
+    const downNode = fault && faultDefinitions[fault.kind].nodeEffect(fault) !== 'running' ? fault.node : undefined;
+    const snapshots = testbed.lab.nodes.map(async (node): Promise<OfflineSnapshot | never[]> => {
+      if (node.name !== downNode) return snapshotNode(testbed, node).catch(ignoreUnreadable);
+      const keepalived = Buffer.from(node.keepalived?.base64 ?? '', 'base64').toString();
+      return { node: node.name, differences: compareConfigFiles(testbed.lab, node, { keepalived, frr: '' }) };
+    });
+    return (await Promise.all(snapshots)).flat();
+  },
+};
+
+/** Returns whether the step has no snapshot yet, or a fault has been injected or healed since. */
+export function needsSnapshot(recording: Recording): boolean {
+  const latest = recording.results(snapshotNodesAction).at(-1);
+  return !latest || recording.entries('fault').some(({ timeUs }) => timeUs > latest.startUs);
+}
+
+async function snapshotNode(testbed: Testbed, node: LabNode): Promise<NodeSnapshot> {
+  const command = shellCommand('for part; do eval "$part" || true; printf "\\f"; done', ...Object.values(COMMANDS));
+  // In a guest kernel, these processes would otherwise delay keepalived's adverts.
+  const parts = (await testbed.run(node.name, ['nice', ...command])).split('\f');
+  const outputs = Object.fromEntries(Object.keys(COMMANDS).map((name, i) => [name, parts[i] ?? '']));
+  const { keepalived, frr, ...output } = outputs as typeof COMMANDS;
+  const admin = node.driver && testbed.getAdmin(node.name);
+  const networkDifferences = (await admin?.findDifferences(testbed.lab).catch(ignoreUnreadable)) ?? [];
+  return {
+    node: node.name,
+    output,
+    // Configuration files may contain secrets, so only their differences are recorded.
+    differences: [
+      ...compareConfigFiles(testbed.lab, node, { keepalived, frr }),
+      ...networkDifferences.map((text) => ({ cause: 'dpvs-network' as const, node: node.name, text })),
+    ],
+  };
+}
+
+function ignoreUnreadable(error: unknown): never[] {
+  if (error instanceof ObservationError) return [];
+  throw error;
+}

@@ -1,0 +1,58 @@
+import type { SnatProtocol } from '../../core/model/keywords.ts';
+import { getAddressFamily, getNode, getNodeAddresses, requireDefined } from '../../core/model/lookup.ts';
+import { getDirectorSnatRules, type SnatRule } from '../../core/model/snat.ts';
+import { isInNetwork } from '../../core/net/cidr.ts';
+import { shellCommand } from '../../core/util/shell.ts';
+import { getMaster } from '../checks/directors.ts';
+import { parseRequests, type RequestResult } from '../checks/requests.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import type { Action } from './action.ts';
+import { waitForOutsideListening, waitForSoleMaster } from './readiness.ts';
+
+export const SNAT_REQUEST_COUNT = 5;
+export const SNAT_TIMEOUT_MS = 1000;
+
+/** Pings one at a time: with a higher count, ping waits only two round trips for the last reply. */
+const PING_SCRIPT = `for i in $(seq ${SNAT_REQUEST_COUNT}); do ping -c 1 -W ${SNAT_TIMEOUT_MS / 1000} -I $1 $2; done || true`;
+
+/** Waits until the rule can be used, and returns its active director: the master, if VRRP manages its address. */
+export function createSnatReadyAction(rule: SnatRule): Action<string> {
+  const run = async (testbed: Testbed) => {
+    const vrrp = rule.backups && testbed.lab.vrrp.find((v) => v.addresses.some((a) => a.address === rule.to));
+    await waitForOutsideListening(testbed, rule);
+    if (!vrrp) return rule.director;
+    await waitForSoleMaster(testbed, vrrp);
+    return (getDirectorSnatRules([rule], getMaster(testbed.recording, vrrp).name)[0] ?? rule).director;
+  };
+  return { name: 'wait for the SNAT director', run };
+}
+
+/** Sends requests from the inside host to the outside host in every protocol of the rule. */
+export function createSnatTrafficAction(rule: SnatRule) {
+  const run = async (testbed: Testbed) => {
+    const findAddress = (node: string, network: string | undefined) => {
+      const isUsable = (a: string) =>
+        network ? isInNetwork(a, network) : getAddressFamily(a) === getAddressFamily(rule.to);
+      return requireDefined(getNodeAddresses(getNode(testbed.lab, node)).find(isUsable), `address of ${node}`);
+    };
+    const source = findAddress(rule.inside, rule.from);
+    const destination = findAddress(rule.outside, rule.destination);
+    const startUs = await testbed.sync();
+    const requests: RequestResult[] = [];
+    const responses: Partial<Record<SnatProtocol, number>> = {};
+    for (const protocol of rule.protocols) {
+      if (protocol === 'icmp') {
+        const output = await testbed.run(rule.inside, shellCommand(PING_SCRIPT, source, destination));
+        responses.icmp = output.match(/\b1 received/g)?.length ?? 0;
+        continue;
+      }
+      const options = [...(protocol === 'udp' ? ['-u'] : []), '-s', source, '-n', String(SNAT_REQUEST_COUNT)];
+      const command = ['request', ...options, destination, String(rule.ports[protocol])];
+      const results = parseRequests(await testbed.run(rule.inside, command));
+      responses[protocol] = results.filter((r) => r.status === 200).length;
+      requests.push(...results);
+    }
+    return { startUs, endUs: await testbed.sync(), source, destination, requests, responses };
+  };
+  return { name: 'send outbound traffic', run };
+}

@@ -1,0 +1,128 @@
+import type { Service } from '../../core/model/service.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { RECORDING_FILE } from '../recording/entries.ts';
+import { PROBE_TIMEOUT_MS } from '../recording/probe-sample.ts';
+import type { Recording } from '../recording/recording.ts';
+import type { Check, Evaluation } from './check.ts';
+import {
+  findProbePause,
+  getLossTiming,
+  getProbedNodes,
+  getSamplesSince,
+  hasRecovered,
+  maxRecoveryProofMs,
+  OVERTIME_MS,
+  type Probe,
+  readProbe,
+} from './recovery.ts';
+import { formatTally } from './tally.ts';
+
+/** What a step expects of one service. */
+export interface WatchedService {
+  readonly service: Service;
+  readonly probe: Probe;
+  /** The index of the first step after the last one in which the service was allowed to go down. */
+  readonly sinceStep: number;
+  /** Whether a step since then required a response. If not, losses count from the first response. */
+  readonly isEstablished: boolean;
+  /** If set, the step's fault may disturb the service, which must then recover within this time of the step's end. */
+  readonly recoveryMs: number | undefined;
+}
+
+/**
+ * Checks that the probes lost no request that the step does not account for.
+ * @param isLast Whether the probe stops after this step, so that every path must be seen to work first.
+ */
+export function buildAvailabilityCheck(subject: string, watched: readonly WatchedService[], isLast: boolean): Check {
+  const evaluate = (recording: Recording): Evaluation => {
+    const probes = [...new Set(watched.map(({ probe }) => probe))];
+    const ended = probes.find(({ name, client }) => !recording.isCollecting(name, client));
+    if (ended) return { verdict: 'inconclusive', actual: `the probe on ${ended.client} ended`, final: true };
+    const period = findPeriod(recording);
+    const results = probes.flatMap((probe) => {
+      const requests = readProbe(recording, probe).requests.filter((s) => s.at >= period.startUs);
+      const pause = findProbePause(recording, probe, requests);
+      const entries = getSamplesSince(recording, period.startUs).filter(
+        ({ sample }) => sample.kind === 'new' && sample.at <= (requests.at(-1)?.at ?? 0),
+      );
+      const evaluations = watched
+        .filter((w) => w.probe === probe)
+        .map((w) => evaluateService(recording, w, entries, period, isLast));
+      return pause ? [pause, ...evaluations] : evaluations;
+    });
+    const sum = (metric: string) => results.reduce((total, { metrics }) => total + (metrics?.[metric] ?? 0), 0);
+    const metrics = { lost: sum('lost'), attempts: sum('attempts') };
+    const describe = (verdict: Evaluation['verdict']) =>
+      results.flatMap((r) => (r.verdict === verdict ? r.actual : []));
+    const failed =
+      results.find((r) => r.verdict === 'failed' && !r.timing) ?? results.find((r) => r.verdict === 'failed');
+    if (failed) return { ...failed, actual: describe('failed').join('; '), metrics, evidence: [RECORDING_FILE] };
+    const value = metrics.attempts > 0 ? `0 of ${metrics.attempts} requests lost` : 'no response yet';
+    const actual = [...(metrics.attempts > 0 ? [value] : []), ...describe('measured')].join('; ');
+    const verdict = metrics.attempts > 0 ? 'passed' : 'measured';
+    return results.find((r) => r.verdict === 'inconclusive') ?? { verdict, actual, value, metrics };
+  };
+  return {
+    id: 'service.available',
+    subject,
+    expected: 'no requests are lost, except while a fault is tested or in a step with probe: false',
+    waitMs: Math.max(...watched.map((w) => (w.recoveryMs ?? 0) + maxRecoveryProofMs(w.probe.intervalMs))),
+    evaluate,
+  };
+}
+
+/** Returns when the period that no earlier check covers began, and the part of it that this step's fault accounts for. */
+function findPeriod(recording: Recording) {
+  const { stepStartUs } = recording;
+  const checkpoints = recording.entries('checkpoint');
+  const previous = checkpoints.findLast(({ startUs, timeUs }) => startUs < stepStartUs && timeUs <= stepStartUs);
+  const outage = checkpoints.findLast(({ checks }) => checks.some((key) => /^(\w+\.outage|cut\.restored) /.test(key)));
+  return {
+    // The previous check did not wait for the requests that were open when it ended.
+    startUs: Math.max(previous?.startUs ?? 0, (previous?.timeUs ?? stepStartUs) - 1000 * PROBE_TIMEOUT_MS),
+    checkedUs: previous?.timeUs ?? 0,
+    faultUs: recording.entries('fault').find(({ timeUs }) => timeUs >= stepStartUs)?.timeUs ?? Infinity,
+    recoveredUs: outage?.timeUs ?? 0,
+  };
+}
+
+function evaluateService(
+  recording: Recording,
+  { service, probe, sinceStep, isEstablished, recoveryMs }: WatchedService,
+  entries: ReturnType<typeof getSamplesSince>,
+  { checkedUs, faultUs, recoveredUs }: ReturnType<typeof findPeriod>,
+  isLast: boolean,
+): Evaluation {
+  const { name } = service;
+  const { stageStartUs, stepStartUs } = recording;
+  const sinceUs = recording.entries('step').find(({ step }) => step >= sinceStep)?.timeUs ?? 0;
+  const respondingUs = isEstablished
+    ? sinceUs
+    : recording.entries('sample').find((e) => e.service === name && e.sample.ok && e.sample.at >= sinceUs)?.sample.at;
+  // The probes of a fault have their own checks, up to the recovery.
+  const requests = entries
+    .filter((e) => e.service === name && (e.probe === probe.name || e.sample.at >= Math.max(faultUs, recoveredUs)))
+    .map(({ sample }) => sample)
+    .sort((a, b) => a.at - b.at);
+  const latest = requests.filter((s) => s.at >= stageStartUs);
+  const pending = { verdict: 'inconclusive', actual: `${name} was not observed for long enough` } as const;
+  if (latest.length === 0) return pending;
+  if (respondingUs === undefined) return { verdict: 'measured', actual: `${name} has not responded yet` };
+  const attempts = requests.filter((s) => s.at >= respondingUs && s.end >= checkedUs);
+  const excusedUntilUs = recoveryMs === undefined ? recoveredUs : stageStartUs + 1000 * recoveryMs;
+  const lost = attempts.filter((s) => !s.ok && (s.end < faultUs || s.at > excusedUntilUs));
+  const metrics = { lost: lost.length, attempts: lost.length + attempts.filter((s) => s.ok).length };
+  if (lost[0]) {
+    const value = `${lost.length} of ${metrics.attempts} requests lost`;
+    const offset = formatMs(Math.max(0, lost[0].at - stepStartUs) / 1000);
+    const actual = `${name}: ${value} (${formatTally(lost.map((s) => s.why ?? 'error'))}), starting ${offset} into the step`;
+    const timing = getLossTiming(getProbedNodes(recording, service, probe.client), lost);
+    return { verdict: 'failed', actual, value, metrics, timing, final: true };
+  }
+  // One round of the real servers attributes most losses to the step that caused them. The next step sees the rest.
+  const hasRound = latest.length >= service.realServers.length && attempts.every((s) => s.ok);
+  const isProven =
+    (hasRound && (!isLast || recording.nowUs > stageStartUs + 1000 * OVERTIME_MS)) ||
+    hasRecovered(recording, service, attempts, Math.min(stageStartUs, Math.max(faultUs, excusedUntilUs)), 1);
+  return isProven ? { verdict: 'passed', actual: '', metrics } : pending;
+}

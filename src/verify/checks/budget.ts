@@ -1,0 +1,385 @@
+import { isBgp, type RoutingDomain } from '../../core/model/bgp.ts';
+import type { Budget } from '../../core/model/check-summary.ts';
+import type { Fault } from '../../core/model/fault.ts';
+import type { HealthCheck } from '../../core/model/health.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findRoutingDomain,
+  getDirectors,
+  getPreferredMasters,
+  getServiceVrrpInstances,
+  getVrrpMember,
+} from '../../core/model/lookup.ts';
+import { dropsClientsWhenDrained } from '../../core/model/scheduling.ts';
+import type { Service } from '../../core/model/service.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import {
+  describeMasterDownInterval,
+  describeSkewTime,
+  masterDownIntervalMs,
+  skewTimeMs,
+} from '../../core/model/vrrp-timers.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { findSeparateHealthProgram } from '../../nodes/apps/health-check-program.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
+import {
+  findMasterlessInstances,
+  getPossibleSuccessors,
+  predictWithdrawals,
+  restartsKeepalived,
+  type VrrpFailover,
+  type Withdrawal,
+} from '../../nodes/faults/failovers.ts';
+import {
+  getRefusingServerBudget,
+  getSilentServerBudget,
+  pinsClientsToDeadServers,
+} from '../../nodes/faults/health-budget.ts';
+import { faultDefinitions } from '../../nodes/faults/index.ts';
+import { leavesServerUnaffected } from '../../nodes/faults/server-effects.ts';
+import { BGP_CONNECT_RETRY_SECONDS } from '../../nodes/frr/bgp-conf.ts';
+import { ospfRetransmitIntervalMs } from '../../nodes/frr/domain.ts';
+import { extraWarmupMs, getServerRecoveryBudget, maxRecoveryAfterPartitionMs } from './health.ts';
+
+/**
+ * Returns how long real servers stay down in `alpha` mode until their first health check. Undefined without `alpha`.
+ */
+export function getFirstHealthCheckBudget({ alpha, health }: Service): Budget | undefined {
+  if (!alpha || !health) return undefined;
+  return createBudget('first health check (alpha)', extraWarmupMs(health) + getServerRecoveryBudget(health).ms);
+}
+
+/**
+ * Returns how long a backup may take to become master: the master down interval, or just the skew time after a
+ * resignation (RFC 3768 §6.4.2, RFC 5798 §6.4.2).
+ */
+export function getBackupWaitBudget(failover: VrrpFailover): Budget {
+  const budgets = failover.syncGroup.flatMap((vrrp) =>
+    vrrp.members
+      .filter((member) => getPossibleSuccessors(failover).some((n) => n.name === member.node))
+      .map(({ priority }) =>
+        failover.resigned
+          ? { ms: skewTimeMs(vrrp, priority), description: `resigned: ${describeSkewTime(vrrp, priority)}` }
+          : getElectionBudget(vrrp, priority, false),
+      ),
+  );
+  return budgets.reduce(getLongerBudget);
+}
+
+/** Returns how long after a fault a backup may become master. */
+export function getTakeoverBudget(failover: VrrpFailover): Budget {
+  return addBudgets(failover.dataPlane?.detection, getBackupWaitBudget(failover));
+}
+
+function createBudget(label: string, ms: number): Budget {
+  return { ms, description: `${label} ${formatMs(ms)}` };
+}
+
+export function getLongerBudget(a: Budget, b: Budget): Budget {
+  return b.ms > a.ms ? b : a;
+}
+
+/** Adds two consecutive budgets, the first of which is optional. */
+export function addBudgets(first: Budget | undefined, second: Budget): Budget {
+  return first ? { ms: first.ms + second.ms, description: `${first.description} + ${second.description}` } : second;
+}
+
+/** Milliseconds until BGP tries to connect for the first time (FRR's bgpd, BGP_INIT_START_TIMER). */
+const BGP_START_MS = 1000;
+
+/**
+ * Returns how long two connected neighbours can take to exchange routes.
+ * OSPF: two hellos and two retransmissions (RFC 2328 §10, RxmtInterval), plus the dead interval on a shared segment for
+ * the designated router election (§9.1, WaitTimer).
+ * BGP: two start and connect attempts, because bgpd closes both connections after a collision (RFC 4271 §6.8).
+ */
+export function getAdjacencyBudget(domain: RoutingDomain): Budget {
+  if (isBgp(domain)) {
+    const connectMs = BGP_CONNECT_RETRY_SECONDS * 1000;
+    return {
+      ms: 2 * (BGP_START_MS + connectMs),
+      description: `2 × (BGP start ${formatMs(BGP_START_MS)} + connect ${formatMs(connectMs)})`,
+    };
+  }
+  const helloMs = domain.helloIntervalMs;
+  const retransmitMs = ospfRetransmitIntervalMs(domain);
+  const electsDesignatedRouter = domain.multiAccessSegments.length > 0;
+  return {
+    ms: 2 * helloMs + 2 * retransmitMs + (electsDesignatedRouter ? domain.deadIntervalMs : 0),
+    description: `2 × hello ${formatMs(helloMs)} + 2 × retransmission ${formatMs(retransmitMs)}${electsDesignatedRouter ? ` + dead interval ${formatMs(domain.deadIntervalMs)} for the designated router election` : ''}`,
+  };
+}
+
+/**
+ * Returns how long a change can take to reach a neighbour's routing table. OSPF throttles both LSAs and SPF runs (5 s
+ * each by default in FRR). BGP runs with `advertisement-interval 0`, but bgpd queues a change for 50 ms at each end
+ * (bgp_process_queue_init), and zebra for 10 ms (ZEBRA_RIB_PROCESS_HOLD_TIME).
+ */
+export function getPropagationBudget(domain: RoutingDomain): Budget {
+  return isBgp(domain)
+    ? { ms: 110, description: 'BGP update 110 ms' }
+    : { ms: 2 * domain.throttleMs, description: `LSA and SPF throttle 2 × ${formatMs(domain.throttleMs)}` };
+}
+
+/** Returns how long a neighbour that falls silent counts as alive. */
+function getNeighbourTimeoutBudget(domain: RoutingDomain): Budget {
+  return isBgp(domain)
+    ? createBudget('hold time', domain.holdTimeMs)
+    : createBudget('dead interval', domain.deadIntervalMs);
+}
+
+/** Returns how long routers may keep sending to a failed director. */
+export function getWithdrawalBudget(routeWithdrawal: Withdrawal): Budget {
+  return addBudgets(
+    routeWithdrawal.dataPlane?.detection ?? getSlowestBudget(routeWithdrawal.quorum, getQuorumLossBudget),
+    getRouteRemovalBudget(routeWithdrawal),
+  );
+}
+
+/** Returns the longest of the budgets of several services; undefined if there is none. */
+function getSlowestBudget(
+  services: readonly Service[] = [],
+  getBudget: (health: HealthCheck) => Budget,
+): Budget | undefined {
+  return services.flatMap(({ health }) => (health ? [getBudget(health)] : [])).sort((a, b) => b.ms - a.ms)[0];
+}
+
+/** keepalived does not log when the command ends. Running `ip addr del` took about 300 ms in a busy UML guest. */
+const QUORUM_COMMAND: Budget = { ms: 500, description: 'quorum_down command 500 ms' };
+
+/** Returns how long a director may take to detect that all its real servers are unreachable. */
+function getQuorumLossBudget(health: HealthCheck): Budget {
+  const removal = getSilentServerBudget(health);
+  return addBudgets({ ms: removal.ms, description: `quorum lost: ${removal.description}` }, QUORUM_COMMAND);
+}
+
+/** Returns how long a director may take to detect that its real servers are reachable again. */
+function getQuorumRecoveryBudget(health: HealthCheck): Budget {
+  return createBudget('quorum gained: health check', maxRecoveryAfterPartitionMs(health));
+}
+
+/**
+ * Returns the shortest silence after which a peer or router declares a director dead. Infinity if nothing monitors it.
+ */
+export function minFailureDetectionMs(lab: Lab, service: Service): number {
+  const domain = findRoutingDomain(lab, service.name);
+  return Math.min(
+    ...getServiceVrrpInstances(lab, service).flatMap((v) => v.members.map((m) => masterDownIntervalMs(v, m.priority))),
+    ...(domain
+      ? [getNeighbourTimeoutBudget(domain).ms, ...(domain.bfd ? [domain.bfd.multiplier * domain.bfd.intervalMs] : [])]
+      : []),
+  );
+}
+
+function getRouteRemovalBudget({ domain, notified, detectedByBfd }: Withdrawal): Budget {
+  const { bfd } = domain;
+  const propagation = getPropagationBudget(domain);
+  if (notified) return propagation;
+  if (bfd && detectedByBfd)
+    return addBudgets(
+      { ms: bfd.multiplier * bfd.intervalMs, description: `BFD ${bfd.multiplier} × ${formatMs(bfd.intervalMs)}` },
+      propagation,
+    );
+  return addBudgets(getNeighbourTimeoutBudget(domain), propagation);
+}
+
+/** Returns how long routers may take to use a recovered director again. */
+export function getRouteRecoveryBudget({ domain, dataPlane, quorum }: Withdrawal): Budget {
+  return addBudgets(
+    dataPlane?.recovery ?? getSlowestBudget(quorum, getQuorumRecoveryBudget),
+    addBudgets(getAdjacencyBudget(domain), getPropagationBudget(domain)),
+  );
+}
+
+/** Returns how long a director waits before becoming master, including the startup delay if keepalived restarts. */
+function getElectionBudget(vrrp: VrrpInstance, priority: number, restarts: boolean): Budget {
+  const masterDown = {
+    ms: masterDownIntervalMs(vrrp, priority),
+    description: describeMasterDownInterval(vrrp, priority),
+  };
+  const startup = createBudget('vrrp_startup_delay', vrrp.startupDelayMs);
+  return restarts && startup.ms > 0 ? addBudgets(masterDown, startup) : masterDown;
+}
+
+/**
+ * Returns how long after entering the BACKUP state a director may preempt in all these instances. preempt_delay starts
+ * with the first advert that it receives (vrrp_state_backup in keepalived's vrrp/vrrp.c).
+ */
+export function getRejoinBudget(instances: readonly VrrpInstance[], node: string, restarts: boolean): Budget {
+  const budgets = instances.map((vrrp) => {
+    const election = getElectionBudget(vrrp, getVrrpMember(vrrp, node).priority, restarts);
+    const { preemptDelayMs, advertIntervalMs } = vrrp;
+    const description = `first advert ${formatMs(advertIntervalMs)} + preempt_delay ${formatMs(preemptDelayMs)}`;
+    return preemptDelayMs > 0 ? addBudgets(election, { ms: advertIntervalMs + preemptDelayMs, description }) : election;
+  });
+  return budgets.reduce(getLongerBudget);
+}
+
+/** Returns how long the higher-priority director may take to become master again after a fault is healed. */
+export function getPreemptionBudget({ syncGroup, from, restarts, dataPlane, linkUpDetection }: VrrpFailover): Budget {
+  return addBudgets(dataPlane?.recovery ?? linkUpDetection, getRejoinBudget(syncGroup, from.name, restarts));
+}
+
+/**
+ * How long a client that gets no announcement can keep sending to the old master. Its neighbour entry is reachable for
+ * up to 45 s, delayed for 5 s, then probed three times (arp(7): base_reachable_time, delay_first_probe_time,
+ * ucast_solicit).
+ */
+const NEIGHBOUR_LIFETIME_MS = 53_000;
+
+/**
+ * Returns the allowed outage during failback: the current master yields on the next advert, then clients must learn the
+ * new MAC address.
+ */
+export function getHandoverBudget(lab: Lab, fault: Fault, instances: readonly VrrpInstance[]): Budget {
+  const [slowest] = [...instances].sort(
+    (a, b) => b.advertIntervalMs + b.garpRefreshMs - a.advertIntervalMs - a.garpRefreshMs,
+  );
+  if (!slowest) return { ms: 0, description: 'recovery should not interrupt traffic' };
+  const advert = createBudget('advert interval', slowest.advertIntervalMs);
+  if (!faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab)) return advert;
+  const refreshed = instances.every((v) => v.garpRefreshMs > 0)
+    ? createBudget('garp_master_refresh', slowest.garpRefreshMs)
+    : createBudget('neighbour entry lifetime', NEIGHBOUR_LIFETIME_MS);
+  return addBudgets(advert, refreshed);
+}
+
+/** Returns how long an instance that the fault left without a master may take to elect one. */
+function getReelectionBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+  const serviceInstances = getServiceVrrpInstances(lab, service);
+  const [budget] = findMasterlessInstances(lab, fault)
+    .filter((v) => serviceInstances.includes(v))
+    .flatMap((v) =>
+      getPreferredMasters(v).map(({ priority }) => getElectionBudget(v, priority, restartsKeepalived(lab, fault, v))),
+    )
+    .sort((a, b) => b.ms - a.ms);
+  return budget && { ...budget, description: `master election: ${budget.description}` };
+}
+
+/**
+ * Returns how long a service may take to recover from a fault that may have taken it down: master election, health
+ * checks and routing adjacencies.
+ */
+export function getServiceRecoveryBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+  const { name, health } = service;
+  const domain = findRoutingDomain(lab, name);
+  const needsAdjacency =
+    domain !== undefined && !lab.nodes.some((n) => n.name === fault.node && n.kind === 'realserver');
+  const routes = needsAdjacency ? addBudgets(getAdjacencyBudget(domain), getPropagationBudget(domain)) : undefined;
+  const healthRecovery = health && createBudget('real server recovery', maxRecoveryAfterPartitionMs(health));
+  const budgets = [getReelectionBudget(lab, service, fault), healthRecovery, routes].flatMap((budget) => budget ?? []);
+  return budgets.length === 0 ? undefined : budgets.reduce((sum: Budget, next) => addBudgets(sum, next));
+}
+
+/** Time after which a master announces its addresses again (keepalived.conf(5), garp_master_delay). */
+const GARP_DELAY_MS = 5000;
+
+/**
+ * Extends a budget for the case where the yielding director announced the addresses last. Clients then send to it until
+ * the new master repeats its announcement.
+ */
+export function extendForAnnouncementRace(budget: Budget, yielding: string): Budget {
+  const description = `garp_master_delay ${formatMs(GARP_DELAY_MS)}, because ${yielding} announced the addresses after the new master did`;
+  return addBudgets(budget, { ms: GARP_DELAY_MS, description });
+}
+
+/** Returns a zero-loss budget if neither the fault nor its recovery may lose a request. */
+export function getLosslessBudget({ kind }: Fault): Budget | undefined {
+  const description = faultDefinitions[kind].losslessReason;
+  return description === undefined ? undefined : { ms: 0, description, lossless: true };
+}
+
+/**
+ * Returns the allowed outage while a fault is active. Undefined if the configuration implies no limit (packet loss, CPU
+ * starvation); the outage is then only measured.
+ */
+export function getOutageBudget(
+  lab: Lab,
+  service: Service,
+  fault: Fault,
+  failovers: readonly VrrpFailover[],
+): Budget | undefined {
+  const lossless = getLosslessBudget(fault);
+  if (lossless) return lossless;
+  const withdrawals = predictWithdrawals(lab, fault)
+    .filter((w) => w.domain.services.includes(service.name))
+    .map(getWithdrawalBudget);
+  const serviceInstances = getServiceVrrpInstances(lab, service);
+  const initialCheck = service.suspends ? getFirstHealthCheckBudget(service) : undefined;
+  const takeovers = failovers
+    .filter((m) => serviceInstances.includes(m.vrrp))
+    .map((m) => (initialCheck ? addBudgets(getTakeoverBudget(m), initialCheck) : getTakeoverBudget(m)));
+  const [slowest] = [...takeovers, ...withdrawals].sort((a, b) => b.ms - a.ms);
+  const isRealServer = service.realServers.some((r) => r.node === fault.node);
+  if (slowest && isRealServer && !leavesServerUnaffected(service, fault)) {
+    // The director is also a real server, so both failures must be detected.
+    const removal = getServerOutageBudget(lab, service, fault);
+    return removal && getLongerBudget(slowest, removal);
+  }
+  if (slowest) return slowest;
+  if (isRealServer) return getServerOutageBudget(lab, service, fault);
+  const isBackup =
+    lab.vrrp.length > 0 && lab.vrrp.every((v) => getPreferredMasters(v).every((m) => m.node !== fault.node));
+  if (
+    isBackup &&
+    findMasterlessInstances(lab, fault).length === 0 &&
+    faultDefinitions[fault.kind].isHarmlessOnBackup &&
+    lab.vrrp.some((v) => v.members.some((m) => m.node === fault.node))
+  )
+    return { ms: 0, description: 'a backup carries no traffic' };
+  return undefined;
+}
+
+/** Returns the allowed outage for clients of the affected real server, or undefined if there is no limit. */
+function getServerOutageBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+  const removal = getFailureDetectionBudget(lab, service, fault);
+  return removal && removal.ms > 0 && pinsClientsToDeadServers(lab, service) ? undefined : removal;
+}
+
+function getFailureDetectionBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+  const serving = faultDefinitions[fault.kind].serverEffect(fault);
+  // Whether the test client is among those affected is random.
+  if (serving === 'draining' && dropsClientsWhenDrained(service)) return undefined;
+  if (serving === 'draining') return { ms: 0, description: 'a drained server keeps its connections' };
+  const { health } = service;
+  if (!health || (fault.program !== undefined && fault.program !== getServiceApp(service).program)) return undefined;
+  // The health check targets a different program, which keeps running.
+  if (fault.program !== undefined && findSeparateHealthProgram(lab, service, fault.node) !== undefined)
+    return undefined;
+  // The kernel replies to pings as long as the node and its link are up.
+  if (health.probe.kind === 'ping' && serving !== 'silent') return undefined;
+  // UDP_CHECK treats silence as success (udp_check_thread in keepalived's check/check_udp.c).
+  if (health.probe.kind === 'udp' && serving !== 'refusing') return undefined;
+  if (serving === 'refusing') return getRefusingServerBudget(health);
+  // TCP_CHECK passes as long as the kernel accepts connections, and a custom check may do the same.
+  const undetected = serving === 'unresponsive' && ['tcp', 'custom'].includes(health.probe.kind);
+  if (serving === 'unbounded' || undetected) return undefined;
+  return getSilentServerBudget(health);
+}
+
+/**
+ * Returns the allowed outage for a single UDP flow. It exceeds `budget` if the director drops the flow's packets until
+ * its connection entry expires. With inhibit, flows stay on the failed server indefinitely.
+ */
+export function getUdpFlowBudget(lab: Lab, service: Service, fault: Fault, budget: Budget): Budget {
+  const { health, protocol } = service;
+  const serverIsRemoved =
+    health !== undefined && service.realServers.some((r) => r.node === fault.node) && budget.ms > 0;
+  if (protocol !== 'udp' || !serverIsRemoved) return budget;
+  const balancers = getDirectors(lab);
+  if (balancers.every((d) => getDriver(d).reschedulesFlows(d)) && !health.inhibit) return budget;
+  if (health.inhibit)
+    return {
+      ms: Number.POSITIVE_INFINITY,
+      description: 'with inhibit, the server stays in the table and keeps its flows',
+    };
+  const expiryMs = Math.max(
+    ...balancers.map((d) => {
+      const timeoutMs = lab.timeouts?.udpMs ?? getDriver(d).defaultTimeouts.udp * 1000;
+      return timeoutMs + getDriver(d).maxExpiryDelayMs(timeoutMs);
+    }),
+  );
+  const description = `connection entry expiry ${formatMs(expiryMs)} (expire_nodest_conn is 0)`;
+  return addBudgets(budget, { ms: expiryMs, description });
+}

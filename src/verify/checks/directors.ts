@@ -1,0 +1,109 @@
+import type { RoutingDomain } from '../../core/model/bgp.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findDirectLink,
+  findNodeByAddress,
+  findRoutingDomain,
+  findVrrpInstanceByAddress,
+  getDirectors,
+  getEgressLinkOrFirst,
+  getLinkSegment,
+  getLinks,
+  getNode,
+  getPreferredMasters,
+  getVrrpAddressDevice,
+  type Link,
+  requireDefined,
+} from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import type { Service } from '../../core/model/service.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { JITTER_MS } from '../../core/model/vrrp-timers.ts';
+import { getDomainVips } from '../../nodes/frr/domain.ts';
+import type { Recording } from '../recording/recording.ts';
+import { type AdvertSender, findAdvertSenders } from './vrrp-sender.ts';
+
+/** Returns the members that sent adverts in the last `windowMs`, most recent first. */
+export function findRecentSenders(recording: Recording, vrrp: VrrpInstance, windowMs: number): readonly AdvertSender[] {
+  return findAdvertSenders(recording.lab, vrrp, recording.packets({ startUs: recording.nowUs - 1000 * windowMs }));
+}
+
+/** Returns how long a director counts as master after its last advert: no backup replaces it sooner. */
+export function advertLifetimeMs(vrrp: VrrpInstance): number {
+  return 3 * vrrp.advertIntervalMs;
+}
+
+/** Returns the directors that send adverts now. Two masters that alternate both send within 1.5 intervals. */
+export function getCurrentMasters(recording: Recording, vrrp: VrrpInstance): readonly string[] {
+  const senders = findRecentSenders(recording, vrrp, advertLifetimeMs(vrrp));
+  const sinceUs = (senders[0]?.newest.timeUs ?? 0) - 1000 * (1.5 * vrrp.advertIntervalMs + JITTER_MS);
+  return senders.filter((s) => s.newest.timeUs >= sinceUs).map((s) => s.node.name);
+}
+
+export function isSoleMaster(recording: Recording, vrrp: VrrpInstance, node: string): boolean {
+  return getCurrentMasters(recording, vrrp).join() === node;
+}
+
+/** Returns the directors that may be master in a healthy lab. */
+export function getEligibleMasters(vrrp: VrrpInstance): readonly string[] {
+  return (vrrp.preempt ? getPreferredMasters(vrrp) : vrrp.members).map((m) => m.node);
+}
+
+/** Returns the director that is sending adverts, or the expected master if none is. */
+export function getMaster(recording: Recording, vrrp: VrrpInstance): LabNode {
+  const name = getCurrentMasters(recording, vrrp)[0] ?? requireDefined(vrrp.members[0], 'member').node;
+  return getNode(recording.lab, name);
+}
+
+/** Returns the master of a service's VRRP instance, or the only director if there is no VRRP. */
+export function getActiveDirector(recording: Recording, service: Service): LabNode {
+  const vrrp = findVrrpInstanceByAddress(recording.lab, service.vip);
+  return vrrp ? getMaster(recording, vrrp) : requireDefined(getDirectors(recording.lab)[0], 'director');
+}
+
+/** Returns the active director of a service, or the next hops for its VIP (all members if there is no route). */
+export function getActiveDirectors(recording: Recording, service: Service): readonly LabNode[] {
+  const domain = findRoutingDomain(recording.lab, service.name);
+  if (!domain) return [getActiveDirector(recording, service)];
+  const routes = getVipRoutes(recording, domain).filter(({ vip }) => vip === service.vip);
+  const nextHops = domain.members.filter((name) => routes.some((route) => route.directors.includes(name)));
+  return (nextHops.length > 0 ? nextHops : domain.members).map((name) => getNode(recording.lab, name));
+}
+
+/** Returns each router's route to each VIP at a time: the directors that are its next hops, and since when. */
+export function getVipRoutes(recording: Recording, domain: RoutingDomain, timeUs = Number.POSITIVE_INFINITY) {
+  return domain.routers.flatMap((router) =>
+    getDomainVips(recording.lab, domain).map((vip) => {
+      const route = recording
+        .entries('route')
+        .findLast((r) => r.node === router && r.destination === vip && r.timeUs <= timeUs);
+      const hops = route?.nextHops.map((hop) => findNodeByAddress(recording.lab, hop)?.name ?? hop);
+      const changedUs = route?.timeUs ?? 0;
+      return {
+        router,
+        vip,
+        directors: [...new Set(hops)].sort(),
+        changedUs,
+        errorUs: changedUs - (route?.sinceUs ?? changedUs),
+      };
+    }),
+  );
+}
+
+/** Returns whether every router has exactly these directors as next hops for each VIP. */
+export function hasNextHops(recording: Recording, domain: RoutingDomain, directors: readonly string[]): boolean {
+  return getVipRoutes(recording, domain).every((route) => route.directors.join() === directors.toSorted().join());
+}
+
+/** Returns the link on which a director holds a service's VIP. */
+export function getVipLink(lab: Lab, director: LabNode, service: Service): Link {
+  const member = findVrrpInstanceByAddress(lab, service.vip)?.members.find((m) => m.node === director.name);
+  const device = member && getVrrpAddressDevice(director, member, service.vip);
+  const link = getLinks(director).find((l) => l.name === device) ?? findDirectLink(director, service.vip);
+  return link ?? requireDefined(director.interfaces[0], `interface of ${director.name}`);
+}
+
+/** Returns the segment on which a node reaches an address. */
+export function getEgressSegment(node: LabNode, address: string): string {
+  return getLinkSegment(node, getEgressLinkOrFirst(node, address));
+}

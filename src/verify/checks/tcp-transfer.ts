@@ -1,0 +1,65 @@
+import type { Lab } from '../../core/model/lab.ts';
+import { getNode, getNodeMacs, getService } from '../../core/model/lookup.ts';
+import type { Packet, TcpPacket } from '../../core/net/packet.ts';
+import type { RequestBatch, RequestResult } from './requests.ts';
+
+/** A request and its TCP segments on the client's link. */
+export interface TcpTransfer {
+  readonly request: RequestResult;
+  /** An SCTP request has no segments here. Its client waits for acknowledgements itself. */
+  readonly isSctp: boolean;
+  readonly sent: readonly TcpPacket[];
+  readonly received: readonly TcpPacket[];
+}
+
+/** Without SACK, a receiver reports a gap with three duplicate ACKs (RFC 5681). */
+const DUPLICATE_ACK_THRESHOLD = 3;
+
+export function findTcpTransfers(lab: Lab, batch: RequestBatch, packets: readonly Packet[]): readonly TcpTransfer[] {
+  const macs = getNodeMacs(getNode(lab, batch.client));
+  const isSctp = getService(lab, batch.service).protocol === 'sctp';
+  const segments = packets.filter((p): p is TcpPacket => p.kind === 'tcp' && p.timeUs >= batch.startUs);
+  return batch.requests.map((request) => {
+    const sent = segments.filter((p) => p.srcPort === request.port && macs.includes(p.srcMac));
+    // A later connection may reuse the port.
+    const endUs = sent.find((p) => p.syn && p.seq !== sent[0]?.seq)?.timeUs ?? Number.POSITIVE_INFINITY;
+    const received = segments.filter((p) => p.dstPort === request.port && macs.includes(p.dstMac) && p.timeUs < endUs);
+    return { request, isSctp, sent: sent.filter((p) => p.timeUs < endUs), received };
+  });
+}
+
+/** Subtracts sequence numbers, which wrap at 2^32. */
+function bytesBetween(from: number, to: number): number {
+  return (to - from) | 0;
+}
+
+/** Returns whether a POST arrived. Its response does not prove that, because a server may respond before the body. */
+export function isUploadAcknowledged(
+  { request, isSctp, sent: [syn], received }: TcpTransfer,
+  payloadBytes: number,
+): boolean {
+  if (!syn) return isSctp && request.unsent === 0;
+  return received.some((p) => p.ackSeq !== undefined && bytesBetween(syn.seq, p.ackSeq) > payloadBytes);
+}
+
+/** Returns the transfers that lost a segment in either direction. */
+export function findLossyTransfers(transfers: readonly TcpTransfer[]): readonly TcpTransfer[] {
+  const roundTripUs = Math.min(
+    ...transfers.flatMap(({ sent: [syn], received: [reply] }) => (syn && reply ? [reply.timeUs - syn.timeUs] : [])),
+  );
+  return transfers.filter((t) => hasLoss(t.sent, t.received, roundTripUs) || hasLoss(t.received, t.sent, roundTripUs));
+}
+
+/**
+ * A segment was lost if the receiver reported a gap and the sender filled it. Reordering between CPUs also leaves gaps,
+ * but they close faster than a retransmission could, or the receiver then reports a duplicate (D-SACK, RFC 2883).
+ */
+function hasLoss(data: readonly TcpPacket[], acks: readonly TcpPacket[], roundTripUs: number): boolean {
+  const retransmissions = data.filter((late) => {
+    const overtaking = data.find((p) => bytesBetween(late.seq, p.seq) > 0);
+    if (late.payload.length === 0 || !overtaking || late.timeUs - overtaking.timeUs < roundTripUs / 2) return false;
+    const reports = acks.filter((p) => p.ackSeq === late.seq && p.payload.length === 0);
+    return reports.some((p) => p.sack === 'gap') || reports.length > DUPLICATE_ACK_THRESHOLD;
+  });
+  return retransmissions.length > acks.filter((p) => p.sack === 'duplicate').length;
+}

@@ -1,0 +1,125 @@
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import { getDirectors, getRoutingDomains } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { getRunningKernels } from '../../deploy/reconcile.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
+import { getDomainVips } from '../../nodes/frr/domain.ts';
+import { kernels } from '../../nodes/kernels/index.ts';
+import { forEachLine } from '../../runtime/engine/line-reader.ts';
+import { raceWithAbort } from '../../runtime/engine/streams.ts';
+import type { RecordingEntry } from '../recording/entries.ts';
+import type { Recorder } from './recorder.ts';
+
+const MAX_REPORT_LENGTH = 8 * 1024 * 1024;
+/** Covers the reading in progress and the requested one. */
+const SLOW_READING_TIMEOUT_MS = 45_000;
+const COUNTERS = ['activeConnections', 'inactiveConnections', 'rate', 'timeUs', 'sinceUs'];
+
+/** Parses one reading. It always returns the same number of entries. */
+type ReadingParser = (text: string, time: { timeUs: number; sinceUs: number }) => readonly RecordingEntry[];
+
+/** Creates the collectors for the directors' tables and for the routers' routes to VIPs. */
+export function createMonitors(recorder: Recorder) {
+  const { lab } = recorder;
+  const tables = getDirectors(lab).map((director) => createTableMonitor(recorder, director));
+  const domains = getRoutingDomains(lab);
+  const routes = [...new Set(domains.flatMap((domain) => domain.routers))].map((node) => {
+    const vips = new Set(domains.flatMap((d) => (d.routers.includes(node) ? getDomainVips(lab, d) : [])));
+    return createMonitor(recorder, 'route', node, ['monitor', '20', '60000', 'routes'], (text, time) => {
+      const hops = text.split('\n').map((line) => line.split(' '));
+      return [...vips].map((destination) => {
+        const nextHops = hops.flatMap(([to, gateway = '']) => (to === destination ? [gateway] : [])).sort();
+        return { kind: 'route', ...time, node, destination, nextHops };
+      });
+    });
+  });
+  return [...tables, ...routes];
+}
+
+function createTableMonitor(recorder: Recorder, director: LabNode) {
+  const { lab } = recorder;
+  const node = director.name;
+  const { tableMonitor, buildSlowMonitorCommand } = getDriver(director);
+  const parse: ReadingParser = (text, time) => [
+    { kind: 'table', ...time, node, table: { ...tableMonitor.parse(text), director: node } },
+  ];
+  const kernel = buildSlowMonitorCommand && getRunningKernels(recorder.running).get(node);
+  if (!buildSlowMonitorCommand || !kernel || !kernels[kernel].mayBeEmulated)
+    return createMonitor(recorder, 'table', node, tableMonitor.command, parse);
+  // Readings compete with forwarding for the CPU. Without keepalived, only commands and faults change the table.
+  const isStatic = !director.keepalived && lab.vrrp.length === 0 && lab.services.every((s) => !s.health);
+  const command = buildSlowMonitorCommand(isStatic ? 60_000 : 1000);
+  const monitor = createMonitor(recorder, 'table', node, command, parse, SLOW_READING_TIMEOUT_MS);
+  const refresh = async (afterAction: boolean) => {
+    const { recording } = recorder;
+    const step = lab.scenario[recording.entries('step').at(-1)?.step ?? 0];
+    const mayHaveChanged = !isStatic || (afterAction && step?.kind !== 'contract');
+    if (mayHaveChanged || !recording.isCollecting('table', node)) await monitor.refresh(afterAction);
+  };
+  return { ...monitor, refresh };
+}
+
+/**
+ * Records the changes that images/node/src/monitor/monitor.c reports. The collector counts as exited for as long as it
+ * cannot read the state, so that the last entry does not look current.
+ */
+function createMonitor(
+  recorder: Recorder,
+  name: string,
+  node: string,
+  command: readonly string[],
+  parse: ReadingParser,
+  timeoutMs?: number,
+) {
+  let refresh = async (_inFull: boolean) => {};
+  const open = async (ended: AbortSignal, onExit: () => void) => {
+    const starting = recorder.engine.execStream(recorder.getContainerId(node), ['nodectl', 'exec', '--', ...command]);
+    const { stdin, stdout, stderr } = await raceWithAbort(starting, recorder.signal);
+    const requests = { sent: 0, served: 0 };
+    /** The latest entries without their counters. Undefined while the state is unreadable. */
+    let known: string[] | undefined;
+    let text = '';
+    const markUnreadable = () => {
+      if (known) recorder.recordCollector(name, node, 'exited');
+      known = undefined;
+    };
+    const recordChanges = (entries: readonly RecordingEntry[]) => {
+      if (!known) recorder.recordCollector(name, node, 'started', entries[0]?.timeUs);
+      const states = entries.map((e) => JSON.stringify(e, (key, value) => (COUNTERS.includes(key) ? 0 : value)));
+      for (const [i, entry] of entries.entries()) if (states[i] !== known?.[i]) recorder.record(entry);
+      known = states;
+    };
+    forEachLine(stdout.once('close', onExit), (line) => {
+      if (ended.aborted || text.length > MAX_REPORT_LENGTH) return onExit();
+      text += `${line}\n`;
+      const [, status, since, time, served] = /^@ (\w+) (\d{1,16}) (\d{1,16}) (\d+)$/.exec(line) ?? [];
+      if (status === undefined) return;
+      try {
+        if (status === 'printed') recordChanges(parse(text, { timeUs: Number(time), sinceUs: Number(since) }));
+        if (status === 'failed') markUnreadable();
+      } catch (error) {
+        if (!(error instanceof ObservationError)) throw error;
+        markUnreadable();
+      }
+      requests.served = Number(served);
+      text = '';
+    });
+    stderr.resume();
+    stdin.on('error', onExit);
+    ended.addEventListener('abort', () => stdin.end());
+    refresh = async (inFull) => {
+      if (ended.aborted) return;
+      stdin.write(inFull || !known ? '!' : '?');
+      const request = ++requests.sent;
+      // A load balancer that is known to hang must not hold up the checks of other nodes.
+      const isDone = () => requests.served >= request || ended.aborted || (!known && request > 1);
+      if (!(await recorder.waitForCollector(isDone, timeoutMs))) markUnreadable();
+    };
+    await refresh(true);
+  };
+  return {
+    start: () => recorder.openCollector(name, node, open),
+    /** Waits for a new reading. `inFull` includes the details that DPVS only lists once per second. */
+    refresh: (inFull: boolean) => refresh(inFull),
+  };
+}

@@ -1,0 +1,156 @@
+import type { Readable } from 'node:stream';
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
+import { pollUntil } from '../../core/util/poll.ts';
+import { LabExecutor, type LabExecutorOptions } from '../../deploy/executor.ts';
+import type { RunningLab } from '../../deploy/lab-state.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { EngineError } from '../../runtime/engine/engine-error.ts';
+import { forEachLine } from '../../runtime/engine/line-reader.ts';
+import type { PacketCapture } from '../../runtime/fabric/capture.ts';
+import { RECORDING_FILE, type RecordingEntry } from '../recording/entries.ts';
+import { EntryLog, packetHistoryUs, Recording } from '../recording/recording.ts';
+import type { Evidence } from '../results/evidence.ts';
+
+/** How long to wait for a collector on a node that has stalled. */
+const COLLECTOR_TIMEOUT_MS = 10_000;
+/** A node can replace a collector with a program that prints indefinitely. */
+const MAX_OUTPUT_BYTES = 128 * 1024 * 1024;
+
+export interface RecorderOptions extends LabExecutorOptions {
+  readonly capture: PacketCapture;
+  readonly evidence: Evidence;
+}
+
+/** Writes the recording of a running lab and keeps track of its collectors. */
+export class Recorder extends LabExecutor {
+  readonly evidence: Evidence;
+  /** Why packets are missing from the recording, if the last `sync` failed. */
+  captureError: string | undefined;
+  readonly #capture: PacketCapture;
+  readonly #log = new EntryLog();
+  readonly #stage = { startUs: 0, timeUs: 0 };
+  readonly #collectors = new Map<string, AbortController>();
+  readonly #outputs = new Map<string, Readable>();
+  #entryCount = 0;
+
+  /** @param running Its lab has the scenario to run. */
+  constructor(engine: Engine, running: RunningLab, signal: AbortSignal, options: RecorderOptions) {
+    super(engine, running, signal, options);
+    this.evidence = options.evidence;
+    this.#capture = options.capture;
+  }
+
+  /** The recording as of the last `sync`. */
+  get recording(): Recording {
+    return new Recording(this.lab, this.#log, this.#capture, this.#stage);
+  }
+
+  record(entry: RecordingEntry): void {
+    if (this.#log.get('end').length > 0) return;
+    this.#log.append(entry);
+    this.#entryCount++;
+    const redacted = { ...mapStrings(entry, this.evidence.redactor.redact), kind: entry.kind };
+    this.evidence.append(RECORDING_FILE, `${toPrintableJson(redacted)}\n`);
+  }
+
+  /** Waits until every packet sent so far is in the recording, and returns the engine's time in microseconds. */
+  async sync(): Promise<number> {
+    const { timeUs, gaps, error } = await this.#capture.catchUp(this.signal);
+    for (const gap of gaps) this.record({ kind: 'gap', ...gap });
+    this.captureError = error;
+    this.#stage.timeUs = Math.max(this.#stage.timeUs, timeUs);
+    return this.#stage.timeUs;
+  }
+
+  async beginStep(step: number): Promise<void> {
+    const timeUs = await this.sync();
+    this.record({ kind: 'step', timeUs, step });
+    this.#capture.discardBefore(timeUs - packetHistoryUs(this.lab));
+  }
+
+  /** Returns the start time of the stage. */
+  beginStage(): number {
+    this.#stage.startUs = this.#stage.timeUs;
+    return this.#stage.startUs;
+  }
+
+  recordCollector(
+    name: string,
+    node: string,
+    state: RecordingEntry<'collector'>['state'],
+    timeUs = this.#stage.timeUs,
+  ): void {
+    this.record({ kind: 'collector', timeUs, name, node, state });
+  }
+
+  /**
+   * Calls `start`, unless the collector is running. `ended` aborts when it is stopped or has called `onExit`.
+   * @throws ObservationError if the node is not running.
+   */
+  async openCollector(name: string, node: string, start: (ended: AbortSignal, onExit: () => void) => Promise<void>) {
+    if (this.#collectors.get(`${name} ${node}`)?.signal.aborted === false) return;
+    const controller = new AbortController();
+    this.#collectors.set(`${name} ${node}`, controller);
+    const onExit = () => {
+      if (!controller.signal.aborted) this.recordCollector(name, node, 'exited');
+      controller.abort();
+    };
+    await start(controller.signal, onExit).catch((error: unknown) => {
+      controller.abort();
+      throw error instanceof EngineError ? new ObservationError(error.message, error.hint) : error;
+    });
+  }
+
+  /** Streams a program's output from a node, unless that collector is running. Its start and end are recorded. */
+  startCollector(name: string, node: string, command: readonly string[], onLine: (line: string) => void) {
+    return this.openCollector(name, node, async (ended, onExit) => {
+      const { stdin, stdout, stderr } = await this.spawn(node, command);
+      this.recordCollector(name, node, 'started');
+      ended.addEventListener('abort', () => stdin.end());
+      let bytes = 0;
+      forEachLine(stdout.once('close', onExit), (line) => {
+        bytes += line.length + 1;
+        if (bytes > MAX_OUTPUT_BYTES) onExit();
+        else onLine(line);
+      });
+      stderr.resume();
+      this.#outputs.set(`${name} ${node}`, stdout);
+    });
+  }
+
+  /** Stops a collector immediately. Resolves once the rest of its output has arrived, and never rejects. */
+  async stopCollector(name: string, node: string): Promise<void> {
+    const controller = this.#collectors.get(`${name} ${node}`);
+    if (controller?.signal.aborted === false) this.recordCollector(name, node, 'stopped');
+    controller?.abort();
+    const output = this.#outputs.get(`${name} ${node}`);
+    if (output) await this.waitForCollector(() => output.closed).catch(() => undefined);
+  }
+
+  /** Polls until a condition is true. Returns false on timeout. */
+  async poll(condition: () => boolean | Promise<boolean>, timeoutMs: number, intervalMs: number): Promise<boolean> {
+    const options = { timeoutMs, intervalMs, signal: this.signal };
+    return (await pollUntil(async () => (await condition()) || undefined, options)) ?? false;
+  }
+
+  /** Waits for a collector to report. Returns false on timeout. */
+  waitForCollector(hasReported: () => boolean, timeoutMs = COLLECTOR_TIMEOUT_MS): Promise<boolean> {
+    return this.poll(hasReported, timeoutMs, 3);
+  }
+
+  /** Completes the recording. Call this after closing the capture. */
+  recordEnd(): void {
+    this.record({
+      kind: 'end',
+      timeUs: this.#stage.timeUs,
+      entries: this.#entryCount,
+      frames: this.#capture.frameCounts,
+    });
+  }
+
+  override async release(): Promise<void> {
+    for (const controller of this.#collectors.values()) controller.abort();
+    await super.release();
+  }
+}

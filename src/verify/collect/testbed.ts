@@ -1,0 +1,90 @@
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { EventSink } from '../../core/events.ts';
+import { getNode } from '../../core/model/lookup.ts';
+import type { RunningLab } from '../../deploy/lab-state.ts';
+import type { BalancerAdmin } from '../../nodes/drivers/driver.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import type { Recording } from '../recording/recording.ts';
+import { createHeartbeatCollector } from './heartbeat.ts';
+import { createLogCollector } from './logs.ts';
+import { createMonitors } from './monitors.ts';
+import { Recorder, type RecorderOptions } from './recorder.ts';
+
+/** Above this number of services, reading the whole table for each one would dominate the run time. */
+const MANY_SERVICES = 20;
+
+interface TestbedOptions extends RecorderOptions {
+  readonly emit: EventSink;
+  /** Time allowed for restarted nodes to boot. */
+  readonly bootTimeoutMs: number;
+}
+
+/** A running lab under test, and its recording. Actions use it; checks never see it. */
+export class Testbed extends Recorder {
+  readonly emit: EventSink;
+  readonly bootTimeoutMs: number;
+  readonly #logs = this.lab.nodes.map(({ name }) => createLogCollector(this, name));
+  readonly #heartbeats = this.lab.nodes.map(({ name }) => createHeartbeatCollector(this, name));
+  readonly #monitors = createMonitors(this);
+  #refreshesMonitors = true;
+
+  constructor(engine: Engine, running: RunningLab, signal: AbortSignal, options: TestbedOptions) {
+    super(engine, running, signal, options);
+    this.emit = options.emit;
+    this.bootTimeoutMs = options.bootTimeoutMs;
+  }
+
+  /** Like `sync`, but also brings tables and routes up to date. Set `afterAction` if a command may have changed them. */
+  async refresh({ afterAction = false } = {}): Promise<void> {
+    await this.sync();
+    if (this.#refreshesMonitors) await Promise.all(this.#monitors.map((monitor) => monitor.refresh(afterAction)));
+  }
+
+  /**
+   * Waits until the recording satisfies a condition. Returns false on timeout.
+   * @throws ObservationError if the packet capture has failed.
+   */
+  async waitUntil(condition: (recording: Recording) => boolean, timeoutMs: number): Promise<boolean> {
+    const isMet = async () => {
+      await this.refresh();
+      if (this.captureError) throw new ObservationError(this.captureError);
+      return condition(this.recording);
+    };
+    return this.poll(isMet, timeoutMs, 50);
+  }
+
+  override async beginStep(step: number): Promise<void> {
+    const { services, scenario } = this.lab;
+    // A contract leaves the tables as it found them, so the monitors' own polling is enough for the next one.
+    this.#refreshesMonitors =
+      services.length <= MANY_SERVICES || [step - 1, step].some((i) => scenario[i]?.kind !== 'contract');
+    await this.sync();
+    await this.watchNodes();
+    await super.beginStep(step);
+  }
+
+  /** Starts the `log`, `heartbeat`, `table` and `route` collectors that are not running, and waits for their first entries. */
+  async watchNodes(): Promise<void> {
+    const starts = [...this.#logs, ...this.#heartbeats, ...this.#monitors].map((collector) => collector.start());
+    // A node may be down. The checks that need its entries report that.
+    for (const start of await Promise.allSettled(starts))
+      if (start.status === 'rejected' && !(start.reason instanceof ObservationError)) throw start.reason;
+  }
+
+  /** Stops the collectors that run inside a node that is about to be killed, paused or starved on purpose. */
+  unwatchNode(node: string): void {
+    for (const name of ['heartbeat', 'table', 'route']) void this.stopCollector(name, node);
+  }
+
+  /** Waits until every stall and all jitter up to the last `sync` is in the recording. */
+  async waitForStallReports(): Promise<void> {
+    await Promise.all(this.#heartbeats.map((heartbeat) => heartbeat.waitUntilReported(this.recording.nowUs)));
+  }
+
+  /** Returns the admin interface of a director's load balancer. */
+  getAdmin(director: string): BalancerAdmin {
+    const node = getNode(this.lab, director);
+    return getDriver(node).createAdmin((command) => this.run(director, command), node);
+  }
+}

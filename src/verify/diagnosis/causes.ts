@@ -1,0 +1,63 @@
+/** The kinds of cause that a diagnosis can name, each with its usual fix. */
+export const USUAL_FIXES = {
+  link: 'Bring the link up, with the VLAN ID and bond that the lab file declares.',
+  mtu: 'Use the same MTU on every node of the segment.',
+  address: 'Add the address. In DR and TUN mode, every real server needs the VIP on lo or on its tunnel device.',
+  'duplicate-address': 'Remove the address, so that only one node or network stack responds to it.',
+  'dpvs-network': 'Correct the address or route with dpip, or the LIP with ipvsadm.',
+  route: 'Add or correct the route. In NAT and Full-NAT mode, replies must return through the active director.',
+  neighbour: 'Delete the static entry with `ip neigh del`.',
+  'arp-ignore': 'Set arp_ignore to 1 on nodes and interfaces that must not reply for the address, and only there.',
+  forwarding: 'Enable IP forwarding.',
+  'rp-filter': 'Set rp_filter to 0 for both `all` and the interface; the higher value applies.',
+  'accept-local': 'Set accept_local to 1 on the interface that receives the replies.',
+  redirects: 'Set send_redirects to 0 for both `all` and the interface.',
+  'path-mtu': 'Set net.ipv4.vs.pmtu_disc to 1.',
+  'ecmp-hash': 'Include the source address and port in the multipath hash.',
+  'sloppy-tcp': 'Set net.ipv4.vs.sloppy_tcp to 1 and use the same hash scheduler on every director.',
+  firewall: 'Remove the rule, or accept this traffic before it.',
+  translation: 'Restore the source translation that the mode requires, and remove any other.',
+  program: "Start the program. If it exits, the node's log has the reason.",
+  listener: 'Start a server on that address and port, or correct the port of the real server.',
+  'vip-dropped': 'Remove vrrp_strict or no_accept, or add accept to the instance.',
+  service: 'Give every director the virtual and real servers that the lab file lists.',
+  mark: 'Mark the packets to the VIP in the mangle table, before they reach IPVS.',
+  table: 'Make the table on every director match the lab file.',
+  'stale-neighbour': 'Make sure that gratuitous ARP from the new master arrives, or set garp_master_refresh.',
+  'forwarding-method': 'Use the forwarding method that the real servers are set up for.',
+  scheduling: 'Use the same scheduling settings on every director and in the lab file.',
+  'health-check-port': 'Check a port that the real servers listen on.',
+  'health-check': 'Make the health check request something that the real servers serve.',
+  'failure-handling': 'Use the same health check timers and options on every director and in the lab file.',
+  'no-health-check': 'Add a health check to the service, so that a failed real server is removed.',
+  'vrrp-advert': 'Use the same advert settings on every director and in the lab file.',
+  'vrrp-priority': 'Use the priorities and preemption settings that the lab file declares.',
+  'vrrp-address': 'List the same virtual addresses on every director.',
+  'vrrp-tracking': 'Track what the service depends on, with no weight or one that exceeds the difference in priority.',
+  'vrrp-log': 'Correct the setting or tracked item that keepalived reports.',
+  'connection-sync': 'Run lvs_sync_daemon on every director.',
+  hook: 'Add the script to keepalived.conf.',
+  routing: 'Use the same area, timers and BFD settings on both neighbours, and announce the VIP.',
+  expectation: 'Change what the scenario step expects.',
+  unknown: 'The recording shows no further cause. Start with the captures and logs that the failed check lists.',
+} as const;
+
+export type Cause = keyof typeof USUAL_FIXES;
+
+/** A setting that can cause a failure. It is reported only if a symptom points to its node and its kind of cause. */
+export interface Suspect {
+  readonly cause: Cause;
+  readonly node: string;
+  /** Completes "On NODE, ...". */
+  readonly text: string;
+  /** The address, service or VRRP instance that it affects, if not all of them. */
+  readonly scope?: string | undefined;
+  readonly evidence?: string | undefined;
+}
+
+/** What went wrong where, and the settings that can explain it, most likely first. */
+export interface Symptom {
+  readonly nodes: readonly string[];
+  readonly observation: string;
+  readonly suspects: readonly Suspect[];
+}

@@ -1,0 +1,190 @@
+import type { DirectorConfig, VirtualServerConfig, VrrpInstanceConfig } from '../../config/keepalived/config-model.ts';
+import { createNodeFileSource, KEEPALIVED_CONF_DIR } from '../../config/keepalived/files.ts';
+import { ImportNotes } from '../../config/keepalived/notes.ts';
+import { preprocessConfigFrom } from '../../config/keepalived/preprocessor.ts';
+import { readDirectorConfig } from '../../config/keepalived/read-director.ts';
+import { readStringArg } from '../../config/keepalived/statements.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
+import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
+import type { Cause, Suspect } from './causes.ts';
+import { buildReferenceConfig } from './node-settings.ts';
+
+type SettingValue = string | number | boolean | undefined;
+
+/** A block of keepalived.conf with its effective settings, grouped by the kind of failure that they can cause. */
+interface SettingsBlock {
+  readonly title: string;
+  readonly scope?: string | undefined;
+  /** The cause to report if the whole block is missing. */
+  readonly cause: Cause;
+  readonly settings: Partial<Record<Cause, Record<string, SettingValue>>>;
+  readonly children?: readonly SettingsBlock[];
+}
+
+/** Compares a node's configuration files with those that the lab file would generate. `frr` has `PATH:LINE` lines. */
+export function compareConfigFiles(lab: Lab, node: LabNode, actual: Record<'keepalived' | 'frr', string>): Suspect[] {
+  return Object.entries(buildReferenceConfig(lab, node).files).flatMap(([path, expected]): Suspect[] => {
+    if (typeof expected !== 'string') return [];
+    if (path === KEEPALIVED_CONF && actual.keepalived)
+      return compareBlocks(node.name, readBlocks(lab, node, actual.keepalived), readBlocks(lab, node, expected));
+    if (!path.startsWith('/etc/frr/') || !actual.frr) return [];
+    const lines = actual.frr.split('\n').flatMap((line) => line.split(`${path}:`)[1]?.trim() ?? []);
+    const expectedLines = expected.split('\n').map((line) => line.trim());
+    const withoutValue = (line: string) => line.replace(/( [\d.]+)+$/, '');
+    return expectedLines
+      .filter((line) => line && !lines.includes(line) && !/^(!|log|hostname|exit)|router-id|password|key/.test(line))
+      .map((line) => {
+        const changed = lines.find((l) => !expectedLines.includes(l) && withoutValue(l) === withoutValue(line));
+        const text = `${path} ${changed ? `has "${changed}" instead of` : 'is missing'} "${line}"`;
+        return { cause: 'routing', node: node.name, text };
+      });
+  });
+}
+
+function compareBlocks(node: string, actual: readonly SettingsBlock[], expected: readonly SettingsBlock[]): Suspect[] {
+  const extra = actual.filter(({ title }) => !expected.some((block) => block.title === title));
+  return expected.flatMap(({ title, scope, cause, settings, children = [] }): Suspect[] => {
+    const block = actual.find((b) => b.title === title);
+    const instead = extra.find((b) => b.cause === cause);
+    if (!block)
+      return [{ cause, node, scope, text: `keepalived.conf has ${instead ? `${instead.title} but ` : ''}no ${title}` }];
+    const differences = (Object.keys(settings) as Cause[]).flatMap((cause) =>
+      Object.entries(settings[cause] ?? {}).flatMap(([keyword, value]) => {
+        const text = describeDifference(keyword, block.settings[cause]?.[keyword], value);
+        return text ? [{ cause, node, text, evidence: `The setting belongs to ${title} in keepalived.conf` }] : [];
+      }),
+    );
+    return [...differences, ...compareBlocks(node, block.children ?? [], children)].map((s) => ({ ...s, scope }));
+  });
+}
+
+function describeDifference(keyword: string, actual: SettingValue, expected: SettingValue): string | undefined {
+  const isSet = (value: SettingValue) => value === 0 || Boolean(value);
+  if (actual === expected || (!isSet(actual) && !isSet(expected))) return undefined;
+  if (keyword === 'auth_pass') return "keepalived.conf does not use the lab file's auth_pass";
+  if (keyword === 'no_accept') return 'keepalived drops packets to the VIP because of vrrp_strict or no_accept';
+  const format = (value: SettingValue) => (value === true ? keyword : `${keyword} ${value}`);
+  if (!isSet(actual)) return `keepalived.conf is missing ${format(expected)}`;
+  return `keepalived.conf has ${format(actual)}, but the lab file ${isSet(expected) ? `expects ${expected}` : 'does not'}`;
+}
+
+function readBlocks(lab: Lab, node: LabNode, text: string): readonly SettingsBlock[] {
+  const keepalived = { path: 'keepalived.conf', base64: Buffer.from(text).toString('base64'), mode: 0o644 };
+  const files = createNodeFileSource({ keepalived, files: node.files }, KEEPALIVED_CONF_DIR);
+  const marks = lab.services.flatMap(({ entry, port, protocol, ...service }) => {
+    const vip = parseAddress(service.vip);
+    return entry?.kind === 'mark' && vip ? [{ mark: entry.mark, vip, port, protocol }] : [];
+  });
+  const notes = new ImportNotes();
+  const lines = preprocessConfigFrom(files, keepalived.path, node.name, notes);
+  const config = readDirectorConfig(lines, { host: node.name, marks }, notes);
+  const hook = { notify: config.programs.some(({ statement }) => statement.tokens[0]?.startsWith('notify')) };
+  return [
+    ...config.services.map((service) => toServiceBlock(lab, service)),
+    ...config.instances.map((instance) => toInstanceBlock(lab, config, instance)),
+    { title: 'a vrrp_instance', cause: 'hook', settings: { hook } },
+  ];
+}
+
+function toServiceBlock(lab: Lab, service: VirtualServerConfig): SettingsBlock {
+  const { vip, port, protocol, scheduler, persistence, quorum } = service;
+  const declared = lab.services.find(
+    (s) => s.vip === vip.text && s.protocol === protocol && (s.entry?.kind === 'ports' ? 0 : s.port) === port,
+  );
+  return {
+    title: `virtual_server ${formatEndpoint(vip.text, port)} (${protocol})`,
+    scope: declared?.name,
+    cause: 'service',
+    settings: {
+      scheduling: {
+        lb_algo: scheduler,
+        persistence_timeout: persistence && persistence.timeoutMs / 1000,
+        persistence_granularity: persistence?.mask && `/${persistence.mask}`,
+        [`${scheduler}-port`]: service.hashesPort,
+        [`${scheduler}-fallback`]: service.fallsBack,
+        ops: service.ops,
+      },
+      'health-check': { quorum: quorum?.weight ?? 1 },
+      'failure-handling': { sorry_server: service.sorry?.address.text },
+      hook: { quorum_up: quorum?.up !== undefined, quorum_down: quorum?.down !== undefined },
+    },
+    children: service.realServers.map(
+      ({ address, mode, tunnel, weight, statement: { block = [] }, checkers, ...server }) => ({
+        title: `real_server ${formatEndpoint(address.text, server.port)}`,
+        cause: 'service',
+        settings: {
+          'forwarding-method': {
+            lb_kind: `${mode.toUpperCase()}${typeof tunnel === 'object' ? ` type ${tunnel.kind}${tunnel.checksum ? ' csum' : ''}` : ''}`,
+          },
+          scheduling: {
+            weight,
+            uthreshold: readStringArg(block, 'uthreshold'),
+            lthreshold: readStringArg(block, 'lthreshold'),
+          },
+          'no-health-check': { 'a health check': checkers.length > 0 },
+          'failure-handling': { inhibit_on_failure: server.inhibit },
+        },
+        children: (declared?.health?.probe.kind === 'custom' ? [] : checkers).map((checker) => ({
+          title: checker.statement.tokens.join(' '),
+          cause: 'health-check',
+          settings: {
+            'health-check-port': { connect_port: checker.port ?? server.declaredPort },
+            'health-check': {
+              name: checker.kind === 'dns' && `${checker.target} (${checker.type})`,
+              url: checker.contentRequirements.map(({ statement }) => statement.tokens.join(' ')).join(', '),
+              path: checker.pages.map((page) => page.path).join(', '),
+              virtualhost: checker.pages.flatMap((page) => page.host ?? []).join(', '),
+            },
+            'failure-handling': {
+              delay_loop: (checker.intervalMs ?? service.intervalMs) / 1000,
+              retry: checker.retry,
+              delay_before_retry: checker.retryDelayMs / 1000,
+              connect_timeout: checker.timeoutMs / 1000,
+            },
+          },
+        })),
+      }),
+    ),
+  };
+}
+
+function toInstanceBlock(lab: Lab, config: DirectorConfig, instance: VrrpInstanceConfig): SettingsBlock {
+  const addresses = instance.vips.map((vip) => vip.address.text).sort();
+  const { name } = lab.vrrp.find((v) => v.addresses.some((a) => addresses.includes(a.address))) ?? instance;
+  const scripts = instance.tracked.flatMap((item) => config.scripts.get(item.name) ?? []);
+  return {
+    title: `vrrp_instance ${name}`,
+    scope: name,
+    cause: 'vrrp-address',
+    settings: {
+      'vrrp-advert': {
+        virtual_router_id: instance.id,
+        interface: instance.device,
+        version: instance.version ?? (addresses.every((a) => a.includes(':')) ? 3 : 2),
+        advert_int: instance.advertIntervalMs / 1000,
+        auth_pass: instance.password,
+        vrrp_mcast_group4: instance.group,
+        unicast_peer: instance.peers.map((peer) => peer.address.text).join(', '),
+      },
+      'vrrp-priority': {
+        priority: instance.priority,
+        nopreempt: !instance.preempt,
+        preempt_delay: instance.preemptDelayMs / 1000,
+        vrrp_startup_delay: instance.startupDelayMs / 1000,
+      },
+      'vrrp-address': { virtual_ipaddress: [...new Set(addresses)].join(', ') },
+      'vrrp-tracking': {
+        vrrp_sync_group: instance.sync !== undefined,
+        track_interface: instance.tracked.flatMap((item) => (item.kind === 'device' ? item.name : [])).join(', '),
+        track_script: scripts.length > 0,
+        vrrp_script: scripts
+          .map((s) => `{ interval ${s.intervalMs / 1000}, rise ${s.rise}, fall ${s.fall}, weight ${s.weight} }`)
+          .join(', '),
+      },
+      'connection-sync': { lvs_sync_daemon: config.instances.some((i) => i.syncDaemon) },
+      'vip-dropped': { no_accept: instance.noAcceptLocation !== undefined },
+    },
+  };
+}

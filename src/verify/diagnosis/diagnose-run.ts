@@ -1,0 +1,92 @@
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { CheckResult, Diagnosis } from '../../core/events.ts';
+import { formatList } from '../../core/text/list.ts';
+import type { RecordingEntry } from '../recording/entries.ts';
+import { EntryLog, Recording } from '../recording/recording.ts';
+import type { SavedRun } from '../recording/saved-run.ts';
+import { type Symptom, USUAL_FIXES } from './causes.ts';
+import { describeFailedCheck, explainFailedCheck } from './explain-check.ts';
+import { Incident, SNAPSHOT_ACTION_NAME } from './incident.ts';
+import type { OfflineSnapshot } from './node-settings.ts';
+import { traceFailedRequest } from './trace-request.ts';
+
+/** The checks that fail when a request gets no response. */
+const REQUEST_CHECKS =
+  /^service\.(?!integrity|affinity)|\.(responds|outage|impact|clients|requests|replies|retransmissions)$|^snat\.|^cut\.restored/;
+
+/**
+ * Names the causes of a run's failures: one for the first step that failed, and one for each later step that failed
+ * because of a different node and setting. An unknown cause comes last. `results` must be in the order in which they
+ * were reported.
+ */
+export function diagnoseRun(
+  { lab, entries, capture }: SavedRun,
+  results: readonly CheckResult[],
+): readonly Diagnosis[] {
+  const log = new EntryLog();
+  const pending = [...results];
+  const symptomsByStep: Symptom[][] = [];
+  for (const [index, entry] of entries.entries()) {
+    log.append(entry);
+    if (entry.kind === 'step') symptomsByStep.push([]);
+    if (entry.kind !== 'checkpoint') continue;
+    for (const failure of pending.splice(0, entry.checks.length).filter(({ verdict }) => verdict === 'failed')) {
+      const incident = new Incident(new Recording(lab, log, capture, entry), failure, findSnapshots(entries, index));
+      symptomsByStep.at(-1)?.push(...listSymptoms(incident));
+    }
+  }
+  const diagnoses = symptomsByStep.flatMap((symptoms) => toDiagnosis(symptoms) ?? []);
+  const distinct = diagnoses.filter(({ cause, nodes }, i) =>
+    diagnoses
+      .slice(0, i)
+      .every(
+        (earlier) =>
+          cause !== 'unknown' && (earlier.cause === 'unknown' || !earlier.nodes.some((node) => nodes.includes(node))),
+      ),
+  );
+  return distinct.sort((a, b) => Number(a.cause === 'unknown') - Number(b.cause === 'unknown'));
+}
+
+function listSymptoms(incident: Incident): readonly Symptom[] {
+  const { id } = incident.failure;
+  try {
+    const symptom = explainFailedCheck(incident);
+    // Most faults lose a few requests, which says nothing about why established connections broke.
+    const isAboutConnections = /\.(outage|impact)$/.test(id) && symptom.suspects.length > 0;
+    const trace = REQUEST_CHECKS.test(id) && !isAboutConnections ? traceFailedRequest(incident) : undefined;
+    return trace ? [trace, symptom] : [symptom];
+  } catch (error) {
+    if (error instanceof ObservationError) return [describeFailedCheck(incident)];
+    throw error;
+  }
+}
+
+/** Returns the snapshots that belong to a checkpoint: those taken right after it, or else earlier in its step. */
+function findSnapshots(entries: readonly RecordingEntry[], checkpointIndex: number): readonly OfflineSnapshot[] {
+  const end = entries.findIndex(({ kind }, i) => i > checkpointIndex && (kind === 'checkpoint' || kind === 'step'));
+  const latest = entries
+    .slice(0, end < 0 ? undefined : end)
+    .findLast((entry) => entry.kind === 'step' || (entry.kind === 'action' && entry.name === SNAPSHOT_ACTION_NAME));
+  return latest?.kind === 'action' ? ((latest.value ?? []) as readonly OfflineSnapshot[]) : [];
+}
+
+/** Reports the first symptom that a setting explains, or else only what was observed. */
+function toDiagnosis(symptoms: readonly Symptom[]): Diagnosis | undefined {
+  const symptom = symptoms.find(({ suspects }) => suspects.length > 0) ?? symptoms[0];
+  if (!symptom) return undefined;
+  const [culprit] = symptom.suspects;
+  if (!culprit) {
+    const evidence = symptoms.slice(1, 3).map(({ observation }) => observation);
+    return { cause: 'unknown', nodes: symptom.nodes, summary: symptom.observation, evidence, fix: USUAL_FIXES.unknown };
+  }
+  const { cause, text, evidence } = culprit;
+  const matching = symptoms.flatMap(({ suspects }) => suspects).filter((suspect) => suspect.text === text);
+  const nodes = [...new Set(matching.map(({ node }) => node))].sort();
+  return {
+    cause,
+    nodes,
+    summary: `On ${formatList(nodes)}, ${text}.`,
+    evidence: [symptom.observation, ...(evidence ? [evidence] : [])].map((sentence) => `${sentence}.`),
+    fix: USUAL_FIXES[cause],
+  };
+}

@@ -1,0 +1,147 @@
+import { findEgressLink, getForwardingMode, getNode } from '../../core/model/lookup.ts';
+import type { RealServer, Service } from '../../core/model/service.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
+import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
+import {
+  findAdvertRejection,
+  findFailingTrackScripts,
+  findFaultStateMessages,
+  findServerRemovalMessage,
+} from '../../nodes/keepalived/log.ts';
+import { findAdvertSenders } from '../checks/vrrp-sender.ts';
+import type { Suspect } from './causes.ts';
+import type { Incident } from './incident.ts';
+import { isListening } from './node-settings.ts';
+
+/** Explains why a service or its real servers are not in a director's table. Returns nothing if they all are. */
+export function explainTable(incident: Incident, directors = incident.directors): readonly Suspect[] {
+  const { recording, service, fault } = incident;
+  if (!service || service.unbalanced) return [];
+  return directors.flatMap((node): readonly Suspect[] => {
+    const configured = incident.findSuspects([node], 'service', 'program');
+    const table = recording.entries('table').findLast((entry) => entry.node === node)?.table;
+    if (!table || !incident.snapshots.has(node)) return configured;
+    const entry = findTableEntry(table, service)?.entry;
+    const missing = (text: string): Suspect => ({ cause: 'service', node, text: `the table has no ${text}` });
+    if (!entry && service.suspends === 'table') return configured;
+    if (!entry) return [...configured, missing(`virtual server ${formatEndpoint(service.vip, service.port)}`)];
+    return service.realServers
+      .filter((server) => server.node !== fault?.node && server.weight > 0 && !findRealServerRow(entry, server)?.weight)
+      .flatMap((server) => {
+        const log = incident.readLog(node).split('\n');
+        const removal = findServerRemovalMessage(log, [server.address]);
+        const endpoint = formatEndpoint(server.address, server.port);
+        if (!removal) return [...configured, missing(`real server ${endpoint} with a weight above 0`)];
+        const reason = log.findLast((line) => line.includes(`[${server.address}]`) && /fail|timed out/.test(line));
+        const evidence = `${node} logged "${reason?.replace(/^.*? \d{4}: |\.$/g, '').trim() ?? removal}"`;
+        const text = `the health check of ${endpoint} fails`;
+        const suspects = explainHealthCheck(incident, service, node, server);
+        return [...suspects, { cause: 'health-check' as const, node, text }].map((s) => ({ ...s, evidence }));
+      });
+  });
+}
+
+/** Finds the real servers that have the wrong forwarding method in a director's table. */
+export function explainForwardingMethod({ lab, recording, service }: Incident, node: string): readonly Suspect[] {
+  const table = recording.entries('table').findLast((entry) => entry.node === node)?.table;
+  const entry = table && service && findTableEntry(table, service)?.entry;
+  if (!entry) return [];
+  const driver = getDriver(getNode(lab, node));
+  return service.realServers.flatMap((server): Suspect[] => {
+    const expected = driver.getExpectedEntry({ ...service, mode: getForwardingMode(service, server) }).forward;
+    const actual = findRealServerRow(entry, server)?.forward ?? expected;
+    const text = `the table forwards to ${server.address} with ${actual} instead of ${expected} (lb_kind)`;
+    return actual === expected ? [] : [{ cause: 'forwarding-method', node, text }];
+  });
+}
+
+/** Explains why a director's health check of a real server fails. */
+export function explainHealthCheck(
+  incident: Incident,
+  service: Service,
+  node: string,
+  server: RealServer,
+): readonly Suspect[] {
+  const [difference] = incident.findSuspects([node], 'health-check-port');
+  const port = Number(difference?.text.match(/\d+/)?.[0] ?? service.health?.port ?? server.port);
+  const snapshot = incident.snapshots.get(server.node);
+  const isWrongPort = port !== server.port && snapshot && !isListening(snapshot, server.address, port);
+  const text = `health checks use port ${port} (${difference ? 'connect_port' : 'health.port'}), where nothing listens`;
+  const sources = findEgressLink(getNode(incident.lab, node), server.address)?.addresses ?? [];
+  return [
+    ...incident.findSuspects([server.node], 'program', 'link'),
+    ...(isWrongPort ? [{ cause: 'health-check-port' as const, node, text }] : []),
+    ...incident.findBadRoutes([node], server.address),
+    ...sources.slice(0, 1).flatMap(({ address }) => incident.findBadRoutes([server.node], address)),
+    ...incident.findSuspects([node], 'health-check', 'health-check-port', 'link', 'neighbour', 'translation'),
+    ...incident.findSuspects([server.node, node], 'firewall'),
+  ];
+}
+
+/** Explains why a director keeps using a real server that has failed. */
+export function explainSlowRemoval(incident: Incident, directors: readonly string[]): readonly Suspect[] {
+  const { service, fault, lab } = incident;
+  const text = `${service?.name} has no health check, so ${fault?.node} stays in the table after it fails`;
+  const unchecked = directors.filter((node) => !service?.health && !getNode(lab, node).keepalived);
+  return [
+    ...unchecked.map((node): Suspect => ({ cause: 'no-health-check', node, text })),
+    ...incident.findSuspects(
+      directors,
+      'program',
+      'no-health-check',
+      'failure-handling',
+      'health-check-port',
+      'health-check',
+    ),
+  ];
+}
+
+/** Explains why VRRP has no master, two masters or the wrong one. */
+export function explainElection(incident: Incident): readonly Suspect[] {
+  const members = [...new Set(incident.instances.flatMap((v) => v.members.map((m) => m.node)))];
+  const advertSettings = incident.findSuspects(members, 'vrrp-advert');
+  // Directors that differ from the lab file in the same way still agree with each other.
+  const isShared = ({ text }: Suspect) =>
+    members.every((n) => advertSettings.some((s) => s.node === n && s.text === text));
+  const logged = members
+    .filter((node) => node !== incident.fault?.node)
+    .flatMap((node) => {
+      const log = incident.readLog(node);
+      const messages = [
+        findAdvertRejection(log) ?? [],
+        findFaultStateMessages(log),
+        findFailingTrackScripts(log),
+      ].flat();
+      return messages.map((message): Suspect => ({ cause: 'vrrp-log', node, text: `keepalived reports "${message}"` }));
+    });
+  return [
+    ...incident.findSuspects(members, 'program', 'link'),
+    ...advertSettings.filter((suspect) => !isShared(suspect)),
+    ...incident.findSuspects(members, 'firewall', 'vrrp-address', 'vrrp-tracking', 'vrrp-priority'),
+    ...logged,
+  ];
+}
+
+/** Explains why the director with the injected fault is still the only master. */
+export function explainMissingResignation(incident: Incident): readonly Suspect[] {
+  const { lab, fault, recording } = incident;
+  return incident.instances.flatMap((vrrp): readonly Suspect[] => {
+    const packets = recording.packets({ startUs: recording.nowUs - 2000 * vrrp.advertIntervalMs });
+    const [master, rival] = findAdvertSenders(lab, vrrp, packets);
+    const backup = vrrp.members.find((member) => member.node !== fault?.node);
+    if (!fault || !backup || rival || master?.node.name !== fault.node) return [];
+    const { node } = fault;
+    const { priority } = master.newest;
+    const hasDropped = vrrp.members.some((member) => member.node === node && priority < member.priority);
+    const obstacle =
+      priority < backup.priority
+        ? `but ${backup.node} does not preempt (nopreempt, preempt_delay)`
+        : `which is not below the ${backup.priority} of ${backup.node}`;
+    const text = hasDropped
+      ? `the track weight lowers the priority to ${priority}, ${obstacle}`
+      : `no track_script or track_interface of ${vrrp.name} has reacted to ${fault.text}`;
+    const evidence = `${node} still sends adverts for ${vrrp.name} with priority ${priority}`;
+    return [...incident.findSuspects([node], 'vrrp-tracking'), { cause: 'vrrp-tracking', node, text, evidence }];
+  });
+}

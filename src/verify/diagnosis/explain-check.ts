@@ -1,0 +1,221 @@
+import { describeMacOwner, findRoutingDomain, getRoutingDomains } from '../../core/model/lookup.ts';
+import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
+import type { Cause, Suspect, Symptom } from './causes.ts';
+import {
+  explainElection,
+  explainHealthCheck,
+  explainMissingResignation,
+  explainSlowRemoval,
+  explainTable,
+} from './director.ts';
+import type { Incident } from './incident.ts';
+import { findAddressDevices } from './node-settings.ts';
+import { explainMissingVip } from './trace-request.ts';
+
+/** `named` lists the nodes that the failed check mentions. */
+type Explainer = (incident: Incident, named: readonly string[]) => readonly Suspect[];
+
+function onDirectors(...causes: readonly Cause[]): Explainer {
+  return (incident) => incident.findSuspects(incident.directors, ...causes);
+}
+
+function onAnyNode(...causes: readonly Cause[]): Explainer {
+  return (incident) => incident.findSuspects([...incident.snapshots.keys()], ...causes);
+}
+
+const explainTables: Explainer = (incident) => explainTable(incident);
+
+/** What can make each check fail, apart from a lost request. Every row whose pattern matches the ID applies, in order. */
+const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
+  [/^vrrp\.(id|adverts)/, onDirectors('vrrp-advert')],
+  [/^(failover|expect)\.master/, explainMissingResignation],
+  [/^vrrp\.|\.(master|garp|nopreempt)$/, explainElection],
+  [/^vip\.arp|^arp\./, explainArpReplies],
+  [/\.lip$/, onDirectors('address', 'dpvs-network', 'link'), onAnyNode('duplicate-address')],
+  [
+    /^(ospf|bgp)\.|\.nexthops$/,
+    explainMissingNextHop,
+    onAnyNode('routing'),
+    onDirectors('program', 'link', 'address', 'firewall'),
+  ],
+  [/\.spread$/, explainSpread],
+  [
+    /^table\.(servers|match|weight)|^health\.|^expect\.(weight|responds)|^(service|persistence)\.|\.table$/,
+    explainTables,
+  ],
+  [/^table\.snat/, onDirectors('program')],
+  [/^table\./, explainTableSetting],
+  [/^health\.(?!removed)/, explainHealthChecks],
+  [/^health\.re|^expect\.weight/, (incident) => explainSlowRemoval(incident, incident.directors)],
+  [/^(scheduler|persistence)\.|^service\.(affinity|servers)|^expect\.weight/, onDirectors('scheduling', 'service')],
+  [/^(dr|tun|[fs]?nat)\./, onDirectors('forwarding-method', 'translation', 'dpvs-network')],
+  [/\.(return|bypass)$/, explainMisroutedReply],
+  [/\.clients$/, (incident, named) => (incident.service ? incident.findBadRoutes(named, incident.service.vip) : [])],
+  [/^expect\.output/, explainWeights],
+  [/^(cut|fault)\.unreachable/, explainMissingOutage],
+  [/\.localnode$/, onDirectors('hook')],
+  [/^tun\.mtu/, onDirectors('path-mtu')],
+  [
+    /^traffic\.errors/,
+    (incident, named) =>
+      incident.findSuspects(named, incident.failure.actual.includes('redirect') ? 'redirects' : 'duplicate-address'),
+  ],
+  [/\.mtu$|^service\.integrity|^traffic\.|^snat\./, onAnyNode('mtu', 'firewall')],
+  [/\.(outage|impact|sticky)$/, explainBrokenConnections],
+  [/\.table$/, explainTableChange],
+  [/^cut\./, onDirectors('link'), explainTables],
+  [
+    /^nodes\.config/,
+    (incident, named) =>
+      incident.findSuspects(named, 'link', 'address', 'duplicate-address', 'dpvs-network', 'program', 'mtu'),
+  ],
+  [/^run$/, (incident) => incident.findSuspects([incident.failure.subject], 'hook'), onAnyNode('mtu')],
+];
+
+/** Returns a failed check as a symptom of the nodes that it mentions. */
+export function describeFailedCheck({ lab, failure: { id, subject, actual, expected } }: Incident): Symptom {
+  const names = lab.nodes.map(({ name }) => name);
+  const mentions = [subject, actual, expected].map((text) => names.filter((n) => text.split(/[^\w-]+/).includes(n)));
+  const nodes = mentions.find((mentioned) => mentioned.length > 0) ?? [];
+  return { nodes, observation: `The check ${id} ${subject} failed: ${actual} (expected: ${expected})`, suspects: [] };
+}
+
+/** Like `describeFailedCheck`, with the settings that can make that check fail. */
+export function explainFailedCheck(incident: Incident): Symptom {
+  const symptom = describeFailedCheck(incident);
+  const explainers = EXPLAINERS.flatMap(([pattern, ...row]) => (pattern.test(incident.failure.id) ? row : []));
+  return { ...symptom, suspects: explainers.flatMap((explain) => explain(incident, symptom.nodes)) };
+}
+
+/** The keywords of keepalived.conf that each table check verifies. */
+const TABLE_KEYWORDS: Readonly<Record<string, readonly string[]>> = {
+  'table.forward': ['lb_kind'],
+  'table.scheduler': ['lb_algo'],
+  'table.weight': ['weight'],
+  'table.persistence': ['persistence_timeout', 'persistence_granularity'],
+  'table.limits': ['uthreshold', 'lthreshold'],
+  'table.flags': ['ops', 'sh-port', 'sh-fallback', 'mh-port', 'mh-fallback'],
+  'table.timeouts': ['lvs_timeouts'],
+  'table.servers': ['real_server'],
+  'table.services': ['virtual_server'],
+  'table.snat': ['virtual_server match'],
+};
+
+function explainTableSetting(incident: Incident, named: readonly string[]): readonly Suspect[] {
+  const { id, actual } = incident.failure;
+  const keywords = TABLE_KEYWORDS[id];
+  if (!keywords) return [];
+  const configured = incident.findSuspects(incident.directors, 'service', 'forwarding-method', 'scheduling');
+  const text = `the table differs from the lab file (${keywords.join(', ')}): ${actual}`;
+  return [
+    ...configured.filter((suspect) => keywords.some((keyword) => suspect.text.includes(` ${keyword}`))),
+    ...named
+      .filter((node) => incident.directors.includes(node))
+      .map((node): Suspect => ({ cause: 'table', node, text })),
+  ];
+}
+
+function explainTableChange({ recording, service, fault }: Incident): readonly Suspect[] {
+  const changes = recording
+    .entries('table')
+    .filter(({ timeUs }) => timeUs > (recording.entries('fault').at(-1)?.timeUs ?? 0));
+  return changes.flatMap(({ node, table }): Suspect[] => {
+    const entry = service && findTableEntry(table, service)?.entry;
+    const removed = entry && service.realServers.find((r) => r.node !== fault?.node && !findRealServerRow(entry, r));
+    return removed ? [{ cause: 'table', node, text: `real server ${removed.address} was removed from the table` }] : [];
+  });
+}
+
+function explainWeights({ lab, recording, failure }: Incident, [node = '']: readonly string[]): readonly Suspect[] {
+  const table = recording.entries('table').findLast((entry) => entry.node === node)?.table;
+  return lab.services.flatMap((service) =>
+    service.realServers.flatMap((server): Suspect[] => {
+      const entry = table && findTableEntry(table, service)?.entry;
+      const weight = (entry && findRealServerRow(entry, server)?.weight) ?? server.weight;
+      const text = `real server ${server.address} has weight ${weight}, but the lab file expects ${server.weight}`;
+      return weight !== server.weight && failure.actual.includes(server.address)
+        ? [{ cause: 'table', node, text }]
+        : [];
+    }),
+  );
+}
+
+function explainMisroutedReply(incident: Incident): readonly Suspect[] {
+  const timeUs = incident.failure.frames?.find(({ unexpected }) => unexpected)?.timeUs;
+  const [reply] = timeUs ? incident.recording.packets({ startUs: timeUs, endUs: timeUs }) : [];
+  if (!reply || !('dst' in reply)) return [];
+  return incident.findBadRoutes([describeMacOwner(incident.lab, reply.srcMac)], reply.dst, () => true);
+}
+
+function explainMissingOutage({ step }: Incident): readonly Suspect[] {
+  if (step?.kind === 'fault') {
+    const text = `${step.fault.text} does not keep ${step.service} down, but the step has "outage: until-healed"`;
+    return [{ cause: 'expectation', node: step.fault.node, text }];
+  }
+  if (step?.kind !== 'cut') return [];
+  const text = `${step.service} does not depend on ${step.links.join(' or ')}, but the step has "expect: unreachable"`;
+  return [{ cause: 'expectation', node: step.node, text }];
+}
+
+function explainHealthChecks(incident: Incident): readonly Suspect[] {
+  const { service, directors } = incident;
+  return directors.flatMap(
+    (node) => service?.realServers.flatMap((r) => explainHealthCheck(incident, service, node, r)) ?? [],
+  );
+}
+
+function explainMissingNextHop(incident: Incident, named: readonly string[]): readonly Suspect[] {
+  const absent = incident.directors.filter((node) => !named.includes(node));
+  return incident.findSuspects(absent, 'program', 'link', 'routing');
+}
+
+function explainSpread(incident: Incident): readonly Suspect[] {
+  return incident.findSuspects(
+    getRoutingDomains(incident.lab).flatMap(({ routers }) => routers),
+    'ecmp-hash',
+  );
+}
+
+function explainArpReplies(incident: Incident, named: readonly string[]): readonly Suspect[] {
+  const { step, service, snapshots, directors, instances } = incident;
+  if (step?.kind === 'arp') {
+    const holders = [...snapshots.values()].filter((snapshot) => findAddressDevices(snapshot, step.address).length > 0);
+    return incident.findSuspects(
+      holders.map(({ node }) => node),
+      'arp-ignore',
+    );
+  }
+  const findUnsuppressed = (nodes: readonly string[]) =>
+    incident.findSuspects(nodes, 'arp-ignore').filter(({ text }) => text.endsWith(' 0'));
+  return [
+    ...incident.findSuspects(named, 'duplicate-address'),
+    ...findUnsuppressed(named.filter((node) => service?.realServers.some((server) => server.node === node))),
+    ...explainMissingVip(incident),
+    ...findUnsuppressed(instances.some(({ vmac }) => vmac) ? directors : []),
+  ];
+}
+
+/** Explains why established connections, or the assignment of clients to real servers, did not survive a fault. */
+function explainBrokenConnections(incident: Incident): readonly Suspect[] {
+  const { lab, step, service, directors, instances, recording, failure } = incident;
+  if (step?.kind !== 'fault' || !service) return [];
+  const hasBroken = recording
+    .entries('sample')
+    .some(({ sample }) => sample.kind === 'held' && !sample.ok && sample.end > recording.stepStartUs);
+  if (
+    !failure.id.endsWith('.sticky') &&
+    !(step.flow === 'survives' && (hasBroken || failure.actual.includes('no response')))
+  )
+    return [];
+  const { node, text } = step.fault;
+  if (!directors.includes(node))
+    return [{ cause: 'expectation', node, text: `${text} ends its connections, but the step has "flow: survives"` }];
+  if (findRoutingDomain(lab, service.name)) return incident.findSuspects(directors, 'sloppy-tcp', 'scheduling');
+  const unsynced = lab.vrrp.some(({ syncDaemon }) => syncDaemon) || instances.length === 0 ? [] : directors;
+  return [
+    ...incident.findSuspects(directors, 'connection-sync', 'scheduling'),
+    ...unsynced.map(
+      (node): Suspect => ({ cause: 'connection-sync', node, text: 'the lab file sets up no lvs_sync_daemon' }),
+    ),
+  ];
+}

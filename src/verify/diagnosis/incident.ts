@@ -1,0 +1,117 @@
+import type { CheckResult } from '../../core/events.ts';
+import type { Fault } from '../../core/model/fault.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  getAddressFamily,
+  getDirectors,
+  getNode,
+  getRoutingDomains,
+  getServiceVrrpInstances,
+} from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import type { Step } from '../../core/model/step.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { getNetworkStack } from '../../nodes/provision/files.ts';
+import type { Recording } from '../recording/recording.ts';
+import type { Cause, Suspect } from './causes.ts';
+import { findMatchingRoutes, listNodeSuspects, type NodeSnapshot, type OfflineSnapshot } from './node-settings.ts';
+
+export const SNAPSHOT_ACTION_NAME = 'snapshot nodes';
+
+function findCurrentStep(recording: Recording): Step | undefined {
+  return recording.lab.scenario[recording.entries('step').at(-1)?.step ?? -1];
+}
+
+/** Returns the fault of the current step, if it has been injected and not yet healed. */
+export function findActiveFault(recording: Recording): Fault | undefined {
+  const step = findCurrentStep(recording);
+  const change = recording.entries('fault').at(-1);
+  if (!change || change.healed || change.timeUs < recording.stepStartUs) return undefined;
+  if (step?.kind === 'health') return { kind: 'stop', node: step.stop, text: `stop:${step.stop}`, segments: [] };
+  return step?.kind === 'fault' ? step.fault : undefined;
+}
+
+/** The settings that injected faults change on purpose. */
+const FAULT_EFFECTS: readonly Cause[] = ['program', 'link', 'firewall'];
+
+/** A failed check, with the recording up to its verdict and the state of the nodes. */
+export class Incident {
+  readonly lab: Lab;
+  readonly recording: Recording;
+  readonly failure: CheckResult;
+  readonly step: Step | undefined;
+  readonly fault: Fault | undefined;
+  readonly service: Service | undefined;
+  readonly instances: readonly VrrpInstance[];
+  readonly directors: readonly string[];
+  readonly snapshots: ReadonlyMap<string, NodeSnapshot>;
+  readonly #suspects: readonly Suspect[];
+
+  constructor(recording: Recording, failure: CheckResult, snapshots: readonly (NodeSnapshot | OfflineSnapshot)[]) {
+    const { lab } = recording;
+    const step = findCurrentStep(recording);
+    this.lab = lab;
+    this.recording = recording;
+    this.failure = failure;
+    this.step = step;
+    this.fault = findActiveFault(recording);
+    this.directors = getDirectors(lab).map((director) => director.name);
+    this.snapshots = new Map(snapshots.filter((s) => 'output' in s).map((snapshot) => [snapshot.node, snapshot]));
+
+    const target = step?.kind === 'check' ? step.expect : step;
+    // A check of several services starts its message with the one that failed.
+    const names = [
+      failure.subject,
+      ...(failure.subject === lab.name ? failure.actual.split(':', 1) : []),
+      target && 'service' in target ? target.service : '',
+    ];
+    const [declared] = names.flatMap((name) => lab.services.filter((service) => service.name === name));
+    const service = declared ?? (step?.kind === 'fault' ? step.addressService : undefined);
+    const named = lab.vrrp.filter((instance) => instance.name === failure.subject);
+    const related = service ? getServiceVrrpInstances(lab, service) : lab.vrrp;
+    this.service = service;
+    this.instances = named.length > 0 ? named : related;
+
+    const scopes = [
+      ...this.instances.map((instance) => instance.name),
+      ...(service ? [service] : lab.services).flatMap((s) => [s.name, s.vip]),
+      `IPv${getAddressFamily(service?.vip ?? lab.snat.find((rule) => rule.name === failure.subject)?.to ?? '')}`,
+    ];
+    this.#suspects = snapshots
+      .flatMap((snapshot) => ('output' in snapshot ? listNodeSuspects(lab, snapshot) : snapshot.differences))
+      .filter(({ scope }) => scope === undefined || scopes.includes(scope))
+      .filter((suspect) => !this.#isIntended(suspect));
+  }
+
+  /** Returns whether a setting is an expected effect of the step's fault. */
+  #isIntended({ node, cause, scope, text }: Suspect): boolean {
+    const { step, fault, lab } = this;
+    if (step?.kind === 'cut') return node === step.node && text.endsWith(' is down');
+    // A director withdraws its route by removing the VIP.
+    if (fault && cause === 'address' && scope) return getRoutingDomains(lab).some((d) => d.members.includes(node));
+    return node === fault?.node && FAULT_EFFECTS.includes(cause);
+  }
+
+  /** Returns the suspects on some nodes, in the order of `causes`. */
+  findSuspects(nodes: readonly string[], ...causes: readonly Cause[]): readonly Suspect[] {
+    return causes.flatMap((cause) => this.#suspects.filter((s) => s.cause === cause && nodes.includes(s.node)));
+  }
+
+  /** Returns a suspect for each node that has no usable route to an address, or whose route `isWrong`. */
+  findBadRoutes(nodes: readonly string[], address: string, isWrong?: (route: string) => boolean): readonly Suspect[] {
+    return nodes.flatMap((node): Suspect[] => {
+      const snapshot = this.snapshots.get(node);
+      if (!snapshot || !getNetworkStack(this.lab, getNode(this.lab, node)).addresses) return [];
+      const [route] = findMatchingRoutes(snapshot, address);
+      if (route === undefined) return [{ cause: 'route', node, text: `there is no route to ${address}` }];
+      // A network prefix on lo makes all of its addresses local.
+      const isBad = /^(blackhole|unreachable|prohibit|local \S+\/)/.test(route) || isWrong?.(route);
+      return isBad ? [{ cause: 'route', node, text: `packets to ${address} take the route "${route}"` }] : [];
+    });
+  }
+
+  readLog(node: string): string {
+    const lines = this.recording.logs(node).map(({ text }) => text);
+    return lines.join('\n');
+  }
+}

@@ -1,0 +1,46 @@
+import type { ServiceTable } from '../../nodes/drivers/service-table.ts';
+import type { ProbeSample } from './probe-sample.ts';
+
+export const RECORDING_FILE = 'recording.ndjson';
+
+/** How often a node's heartbeat wakes up. A shorter delay can go unnoticed. */
+export const HEARTBEAT_TICK_MS = 25;
+
+/** The fields of each kind of entry in a recording, besides `kind` and `timeUs`. */
+interface EntryFields {
+  /** A scenario step began, or its next repetition did. `step` is an index into the scenario. */
+  step: { step: number };
+  /** An action ran from `startUs` to `timeUs`, and returned `value` or failed with `error`. */
+  action: { name: string; startUs: number; value?: unknown; error?: string };
+  /**
+   * The runner stopped waiting for these checks, which see the recording up to this entry. `error` is set if the
+   * packet capture was incomplete.
+   */
+  checkpoint: { checks: readonly string[]; startUs: number; error?: string };
+  fault: { text: string; healed: boolean };
+  /** A collector started, was stopped on purpose, exited unexpectedly, or was given up because of too much output. */
+  collector: { name: string; node: string; state: 'started' | 'stopped' | 'exited' | 'overflowed' };
+  /** A probe request finished. `probe` is the name of its collector. */
+  sample: { probe: string; service: string; node: string; sample: ProbeSample };
+  /** A director's table, when first read and after each change other than its counters, which happened after `sinceUs`. */
+  table: { node: string; table: ServiceTable; sinceUs?: number };
+  /** A router's next hop addresses for a destination, when first read and after each change. */
+  route: { node: string; destination: string; nextHops: readonly string[]; sinceUs?: number };
+  /** A line of a node's log. VRRP state changes and health check results are read from these. */
+  log: { node: string; text: string };
+  /** A node got no CPU time from `startUs` to `timeUs`. */
+  stall: { node: string; startUs: number };
+  /** A node's longest scheduling delay from `startUs` to `timeUs`, other than stalls. */
+  jitter: { node: string; startUs: number; delayMs: number };
+  /** The capture of a segment lost packets between `startUs` and `timeUs`. */
+  gap: { segment: string; startUs: number; count: number };
+  /** The last entry. It has the number of earlier entries, and of frames in each segment's pcap file. */
+  end: { entries: number; frames: Readonly<Record<string, number>> };
+}
+
+export type EntryKind = keyof EntryFields;
+
+/** One line of recording.ndjson. `timeUs` is on the engine's wall clock, like the timestamps of packets. */
+export type RecordingEntry<K extends EntryKind = EntryKind> = {
+  [Kind in K]: Readonly<{ kind: Kind; timeUs: number } & EntryFields[Kind]>;
+}[K];

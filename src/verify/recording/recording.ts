@@ -1,0 +1,161 @@
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
+import type { Packet } from '../../core/net/packet.ts';
+import type { ServiceTable } from '../../nodes/drivers/service-table.ts';
+import type { EntryKind, RecordingEntry } from './entries.ts';
+
+/** A period on the engine's wall clock. */
+export interface TimeRange {
+  readonly startUs: number;
+  readonly endUs: number;
+}
+
+/** Captured packets, from a live capture or from saved pcap files. */
+export interface PacketSource {
+  /** Returns the packets within an inclusive time range, in time order. */
+  packetsSince(timeUs: number, untilUs?: number): readonly Packet[];
+}
+
+/** Identifies an action and the type of its result, without the means to run it. */
+export interface ActionRef<T> {
+  readonly name: string;
+  readonly run: (testbed: never) => Promise<T>;
+}
+
+/** What an action returned, and when it ran. */
+export interface ActionResult<T> extends TimeRange {
+  readonly value: T;
+}
+
+/** The machine was too busy to capture every packet. A re-run may reach a verdict. */
+export class CaptureGapError extends ObservationError {}
+
+const MIN_PACKET_HISTORY_MS = 10_000;
+
+/** Returns how far before its start a step can see packets: long enough to show who is VRRP master. */
+export function packetHistoryUs({ vrrp }: Lab): number {
+  const masterDownMs = vrrp.flatMap((v) => v.members.map((m) => masterDownIntervalMs(v, m.priority)));
+  return 1000 * Math.max(MIN_PACKET_HISTORY_MS, 2 * Math.max(...masterDownMs));
+}
+
+/** The append-only list of entries of one run. */
+export class EntryLog {
+  readonly #byKind = new Map<EntryKind, RecordingEntry[]>();
+  /** The action entries of the current step. */
+  stepActions: RecordingEntry<'action'>[] = [];
+
+  append(entry: RecordingEntry): void {
+    if (entry.kind === 'step') this.stepActions = [];
+    if (entry.kind === 'action') this.stepActions.push(entry);
+    const entries = this.#byKind.get(entry.kind);
+    if (entries) entries.push(entry);
+    else this.#byKind.set(entry.kind, [entry]);
+  }
+
+  get<K extends EntryKind>(kind: K): readonly RecordingEntry<K>[] {
+    return (this.#byKind.get(kind) ?? []) as readonly unknown[] as readonly RecordingEntry<K>[];
+  }
+}
+
+/** Read-only access to everything recorded up to `nowUs`. This is all that a check can see, live or in a replay. */
+export class Recording {
+  readonly lab: Lab;
+  /** When the current stage began. */
+  readonly stageStartUs: number;
+  /** Every packet up to this time has been captured. */
+  readonly nowUs: number;
+  readonly #log: EntryLog;
+  readonly #capture: PacketSource;
+
+  constructor(lab: Lab, log: EntryLog, capture: PacketSource, stage: { startUs: number; timeUs: number }) {
+    this.lab = lab;
+    this.stageStartUs = stage.startUs;
+    this.nowUs = stage.timeUs;
+    this.#log = log;
+    this.#capture = capture;
+  }
+
+  /** When the current step, or its current repetition, began. */
+  get stepStartUs(): number {
+    return this.entries('step').at(-1)?.timeUs ?? 0;
+  }
+
+  /** The earliest time for which `packets` is complete. */
+  get captureStartUs(): number {
+    return Math.max(this.entries('step')[0]?.timeUs ?? 0, this.stepStartUs - packetHistoryUs(this.lab));
+  }
+
+  /** Returns the run's entries of one kind, in order of arrival. */
+  entries<K extends EntryKind>(kind: K): readonly RecordingEntry<K>[] {
+    return this.#log.get(kind);
+  }
+
+  /**
+   * Returns the packets of all segments within an inclusive time range, in time order.
+   * @throws CaptureGapError if some are missing.
+   */
+  packets({ startUs = 0, endUs = this.nowUs }: Partial<TimeRange> = {}): readonly Packet[] {
+    const lastUs = Math.min(endUs, this.nowUs);
+    const firstUs = Math.max(startUs, this.captureStartUs);
+    const gap = this.entries('gap').find((g) => g.startUs < lastUs && g.timeUs > firstUs);
+    if (gap) throw new CaptureGapError(`${gap.count} packets are missing from the capture of ${gap.segment}`);
+    return this.#capture.packetsSince(firstUs, lastUs);
+  }
+
+  /**
+   * Returns a node's log, by default since it was created.
+   * @throws ObservationError if it was cut off.
+   */
+  logs(node: string, sinceUs = 0): readonly RecordingEntry<'log'>[] {
+    if (this.entries('collector').some((c) => c.node === node && c.state === 'overflowed'))
+      throw new ObservationError(`the log of ${node} is too large to record`);
+    return this.entries('log').filter((line) => line.node === node && line.timeUs >= sinceUs);
+  }
+
+  /** Returns the results of every successful run of an action in this step. */
+  results<T>(action: ActionRef<T>): readonly ActionResult<T>[] {
+    return this.#log.stepActions
+      .filter(({ name, error }) => name === action.name && error === undefined)
+      .map(({ value, startUs, timeUs }) => ({ value: value as T, startUs, endUs: timeUs }));
+  }
+
+  /**
+   * Returns the latest result of an action in this step.
+   * @throws ObservationError if the action has not run, or its latest run failed.
+   */
+  result<T>(action: ActionRef<T>): ActionResult<T> {
+    const entry = this.#log.stepActions.findLast(({ name }) => name === action.name);
+    if (!entry) throw new ObservationError(`"${action.name}" was not recorded`);
+    if (entry.error !== undefined) throw new ObservationError(entry.error);
+    return { value: entry.value as T, startUs: entry.startUs, endUs: entry.timeUs };
+  }
+
+  /** Returns a collector's latest change of state. */
+  findCollector(name: string, node: string): RecordingEntry<'collector'> | undefined {
+    return this.entries('collector').findLast((c) => c.name === name && c.node === node);
+  }
+
+  /** Returns whether a collector has been running on a node, without interruption, since `sinceUs`. */
+  isCollecting(name: string, node: string, sinceUs = Number.POSITIVE_INFINITY): boolean {
+    const latest = this.findCollector(name, node);
+    return latest?.state === 'started' && latest.timeUs <= sinceUs;
+  }
+
+  /** @throws ObservationError unless `isCollecting` is true, because missing entries then prove nothing. */
+  requireCollector(name: string, node: string, sinceUs?: number): void {
+    if (!this.isCollecting(name, node, sinceUs))
+      throw new ObservationError(`the ${name} collector on ${node} ended or did not start`);
+  }
+
+  /**
+   * Returns a director's current table. Its counters date from the last change.
+   * @throws ObservationError if the table is not being recorded.
+   */
+  table(director: string): ServiceTable {
+    this.requireCollector('table', director);
+    const latest = this.entries('table').findLast(({ node }) => node === director);
+    if (!latest) throw new ObservationError(`the table of ${director} could not be read`);
+    return latest.table;
+  }
+}

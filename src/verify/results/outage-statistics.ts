@@ -1,0 +1,64 @@
+import type { CheckResult } from '../../core/events.ts';
+import { PROBE_INTERVAL_MS } from '../recording/probe-sample.ts';
+import { computeDistribution, type Distribution } from './distribution.ts';
+
+interface MetricDefinition {
+  readonly ids: readonly string[];
+  readonly metric: string;
+  readonly name: string;
+  /** The metric that this one is a percentage of. Omitted for durations. */
+  readonly denominator?: string;
+}
+
+const FAULT_IDS = ['failover.outage', 'fault.outage', 'fault.impact'];
+const HEAL_IDS = ['return.outage', 'heal.outage'];
+
+/** The metrics collected from each run, and the checks that report them. */
+const METRICS: readonly MetricDefinition[] = [
+  { ids: ['failover.master'], metric: 'firstAdvertMs', name: 'first advert' },
+  { ids: FAULT_IDS, metric: 'firstLossMs', name: 'first loss' },
+  { ids: FAULT_IDS, metric: 'outageMs', name: 'outage' },
+  { ids: FAULT_IDS, metric: 'splitBrainMs', name: 'two masters' },
+  { ids: FAULT_IDS, metric: 'flowsBroken', denominator: 'flows', name: 'held connections broken' },
+  { ids: ['return.master'], metric: 'firstAdvertMs', name: 'first advert on failback' },
+  { ids: HEAL_IDS, metric: 'outageMs', name: 'outage on recovery' },
+  { ids: HEAL_IDS, metric: 'flowsBroken', denominator: 'flows', name: 'held broken on recovery' },
+];
+/** One metric across all runs. */
+export interface MetricDistribution {
+  readonly name: string;
+  readonly unit: 'ms' | '%';
+  readonly distribution: Distribution;
+}
+
+/** Statistics over repeated runs of a fault. */
+export interface OutageStatistics {
+  readonly measured: readonly MetricDistribution[];
+  /** The outage limit in milliseconds, if any. */
+  readonly budgetMs: number | undefined;
+  /** The measurement uncertainty in milliseconds. */
+  readonly uncertaintyMs: number;
+  /** How often a client saw no recovery while the fault was active. These runs have no outage duration. */
+  readonly unrecovered: number;
+}
+
+/** Computes the distribution of each metric from the results of repeated runs. */
+export function summarizeOutages(results: readonly CheckResult[]): OutageStatistics {
+  const measured = METRICS.flatMap(({ ids, metric, denominator, name }): MetricDistribution[] => {
+    const values = collectMetric(results, ids, metric);
+    const totals = denominator === undefined ? undefined : collectMetric(results, ids, denominator);
+    const summary = computeDistribution(totals ? values.map((v, i) => (100 * v) / (totals[i] ?? 1)) : values);
+    return summary ? [{ name, unit: denominator === undefined ? 'ms' : '%', distribution: summary }] : [];
+  });
+  return {
+    measured,
+    budgetMs: collectMetric(results, ['failover.outage', 'fault.outage'], 'budgetMs')[0],
+    uncertaintyMs: Math.max(PROBE_INTERVAL_MS, ...collectMetric(results, FAULT_IDS, 'errorMs')),
+    unrecovered: results.filter(({ id, metrics }) => FAULT_IDS.includes(id) && metrics && !('outageMs' in metrics))
+      .length,
+  };
+}
+
+function collectMetric(results: readonly CheckResult[], ids: readonly string[], metric: string): number[] {
+  return results.filter((r) => ids.includes(r.id)).flatMap((r) => r.metrics?.[metric] ?? []);
+}

@@ -1,0 +1,24 @@
+import type { CheckResult } from '../../core/events.ts';
+import { evaluateStage, toCheckResult } from '../checks/verdict.ts';
+import { EntryLog, Recording } from '../recording/recording.ts';
+import type { SavedRun } from '../recording/saved-run.ts';
+import { planStep, type StepPlan } from '../steps/plan.ts';
+
+/** Evaluates the checks of a finished run again. Needs no container engine. */
+export function replayRun({ lab, entries, capture }: SavedRun): readonly CheckResult[] {
+  const log = new EntryLog();
+  // A stall is recorded when it ends, which can be after the checkpoint of a check that it affected.
+  const stalls = entries.filter((entry) => entry.kind === 'stall');
+  const results: CheckResult[] = [];
+  let plan: StepPlan | undefined;
+  for (const entry of entries) {
+    log.append(entry);
+    const step = entry.kind === 'step' ? lab.scenario[entry.step] : undefined;
+    if (step) plan = planStep(lab, step);
+    if (entry.kind !== 'checkpoint' || !plan) continue;
+    const checks = plan.stages.flatMap((stage) => stage.checks).filter(({ key }) => entry.checks.includes(key));
+    for (const outcome of evaluateStage(checks, new Recording(lab, log, capture, entry), results, entry.error))
+      results.push(toCheckResult(outcome, plan.title, entry, stalls));
+  }
+  return results;
+}

@@ -1,0 +1,234 @@
+import type { Lab } from '../../core/model/lab.ts';
+import { getServiceClients } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import type { Step } from '../../core/model/step.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
+import type { Action } from '../actions/action.ts';
+import { waitForHealthResults } from '../actions/health-checkers.ts';
+import { getRequiredMaster } from '../actions/prepare-fault.ts';
+import { canProbe, startProbe, stopProbes } from '../actions/probe.ts';
+import {
+  waitForConvergence,
+  waitForServersListening,
+  waitForServiceResponse,
+  waitForSoleMaster,
+} from '../actions/readiness.ts';
+import { buildAvailabilityCheck, type WatchedService } from '../checks/availability.ts';
+import { passIf, type Stage, withPrerequisites } from '../checks/check.ts';
+import { createFaultCase } from '../checks/fault-case.ts';
+import { maxHealOutageMs } from '../checks/fault-outage.ts';
+import { maxHealthSettleMs } from '../checks/health.ts';
+import { defineProbeCheck } from '../checks/outage.ts';
+import { planRequestsCheck } from '../checks/reachability.ts';
+import {
+  getFaultProbe,
+  getProbeSubject,
+  hasRecovered,
+  OVERTIME_MS,
+  type Probe,
+  readProbe,
+} from '../checks/recovery.ts';
+import { PROBE_INTERVAL_MS } from '../recording/probe-sample.ts';
+import type { Recording } from '../recording/recording.ts';
+
+const BACKGROUND_PROBE = 'probe background';
+/** Time between background requests to a service. With many services it grows, so that the total rate stays low. */
+const BACKGROUND_INTERVAL_MS = 100;
+/** Time allowed for a custom container to start serving. */
+const CUSTOM_STARTUP_MS = 25_000;
+
+/** A service, the clients that probe it during a fault, and the number of connections that each holds open. */
+interface ProbeTarget {
+  readonly service: Service;
+  readonly clients: readonly string[];
+  readonly flows: number;
+}
+
+/** Returns whether a probe has tried each of its services, and has opened its held connections. */
+function hasStarted(recording: Recording, probe: Probe, flows = 0): boolean {
+  if (!recording.isCollecting(probe.name, probe.client)) return true; // its check reports this
+  const { requests, samples } = readProbe(recording, probe);
+  const held = new Set(samples.flatMap((s) => (s.kind === 'held' && s.ok ? s.n : [])));
+  return requests.length >= probe.services.length && held.size >= flows;
+}
+
+/** Replaces the running probes with those of a fault's phase. Two probes of a service would skew its scheduler. */
+export function createProbeAction(
+  { service, clients, flows }: ProbeTarget,
+  phase: 'fault' | 'heal',
+  waitMs = 0,
+): Action {
+  const probes = clients.map((client) => getFaultProbe(service, client, phase));
+  const heldCount = flows && getServiceApp(service).countPersistentFlows(flows);
+  return {
+    name: `start the probes (${phase})`,
+    run: async (testbed) => {
+      await Promise.all(probes.map((probe) => startProbe(testbed, probe, flows)));
+      const haveStarted = (held: number) => probes.every((probe) => hasStarted(testbed.recording, probe, held));
+      // The capture can fall behind while both sets of probes run, so wait for it only if their results come from it.
+      if (getServiceApp(service).oneWay) await testbed.waitUntil(() => haveStarted(0), waitMs);
+      else await testbed.poll(() => haveStarted(0), waitMs, PROBE_INTERVAL_MS);
+      await stopProbes(testbed, phase === 'fault' ? BACKGROUND_PROBE : 'probe fault ');
+      await testbed.poll(() => haveStarted(heldCount), waitMs, PROBE_INTERVAL_MS);
+    },
+  };
+}
+
+/** Starts the probes for a fault, and checks that the service works before it is injected. */
+export function planProbeStart(target: ProbeTarget): Stage {
+  const { service, clients, flows } = target;
+  const start = createProbeAction(target, 'fault');
+  const heldCount = flows && getServiceApp(service).countPersistentFlows(flows);
+  const getWindow = (recording: Recording) => ({ startUs: recording.result(start).startUs, settledUs: 0 });
+  const settleMs =
+    (service.usesCustomContainers ? CUSTOM_STARTUP_MS : 0) + (service.health ? maxHealthSettleMs(service.health) : 0);
+  const checks = clients.map((client) => {
+    const subject = getProbeSubject(service, clients, client);
+    const options = { id: 'service.responds', subject, service, client, getWindow, settleMs };
+    return defineProbeCheck(
+      options,
+      `${client} gets responses before the fault`,
+      (recording, { requests }, isOverdue) => {
+        const isUp = hasRecovered(recording, service, requests, 0);
+        const isHolding = hasStarted(recording, getFaultProbe(service, client), heldCount);
+        const value = `${requests.filter((s) => s.ok).length} of ${requests.length} requests succeeded`;
+        const actual = isUp && !isHolding ? `${value}, but held connections got no response` : value;
+        return {
+          verdict: passIf(isUp && isHolding),
+          actual,
+          value,
+          final: isOverdue && (isUp || requests.some((s) => !s.ok)),
+        };
+      },
+    );
+  });
+  return { requires: [{ id: 'service.responds', subject: service.name }], actions: [start], checks };
+}
+
+/** Returns one probe per client. Services with connection limits are left out: closed connections count towards them. */
+function listBackgroundProbes(lab: Lab): readonly Probe[] {
+  const services = lab.services.filter((s) => canProbe(s) && s.realServers.every((r) => !r.limit));
+  const clients = services.map((service) => getServiceClients(lab, service)[0]?.name);
+  return [...new Set(clients)].flatMap((client) => {
+    const [first, ...others] = services.filter((_, i) => clients[i] === client);
+    const intervalMs = Math.max(PROBE_INTERVAL_MS, Math.ceil(BACKGROUND_INTERVAL_MS / (others.length + 1)));
+    return client && first ? { name: BACKGROUND_PROBE, client, services: [first, ...others], intervalMs } : [];
+  });
+}
+
+/** Returns whether `probe: false` applies to a step. On a `run` step, it extends to the checks that await its effect. */
+function optsOut(lab: Lab, step: Step): boolean {
+  if (step.pausesProbe) return true;
+  const previous = step.kind === 'check' && step.expect.kind !== 'run' && lab.scenario[lab.scenario.indexOf(step) - 1];
+  return previous ? previous.kind === 'check' && optsOut(lab, previous) : false;
+}
+
+/** Returns whether a step judges packets, counters or templates that other requests would change, or opts out. */
+function pausesProbe(lab: Lab, step: Step): boolean {
+  if (optsOut(lab, step)) return true;
+  return step.kind === 'check' ? step.expect.kind === 'output' : !['fault', 'cut', 'health'].includes(step.kind);
+}
+
+/** Returns whether a step expects a service, or one of its real servers, to be down. */
+function expectsDown(step: Step | undefined, service: Service): boolean {
+  const expectation = step?.kind === 'check' ? step.expect : undefined;
+  if (expectation?.kind === 'unreachable') return expectation.service === service.name;
+  if (expectation?.kind !== 'weight' || (expectation.weight !== 'none' && expectation.weight !== 0)) return false;
+  return service.realServers.some((r) => [r.node, r.name].includes(expectation.node));
+}
+
+function requiresResponse(step: Step, { name }: Service): boolean {
+  if (step.kind === 'check') return step.expect.kind === 'responds' && step.expect.service === name;
+  return ['contract', 'fault', 'cut'].includes(step.kind) && 'service' in step && step.service === name;
+}
+
+/** Returns what a step expects of a service, unless it leads up to a check that expects the service to be down. */
+function watchService(lab: Lab, step: Step, service: Service, probe: Probe): WatchedService[] {
+  const index = Math.max(0, lab.scenario.indexOf(step));
+  const ahead = [step, ...lab.scenario.slice(index + 1)];
+  const next = ahead.find((s) => s.kind !== 'check' || expectsDown(s, service) || requiresResponse(s, service));
+  if (expectsDown(next, service)) return [];
+  const sinceStep = lab.scenario.slice(0, index).findLastIndex((s) => optsOut(lab, s) || expectsDown(s, service)) + 1;
+  const isEstablished = lab.scenario.slice(sinceStep, index).some((s) => requiresResponse(s, service));
+  // A service that comes back from an intended outage may do so one real server at a time.
+  if (sinceStep > 0 && !isEstablished && next?.kind === 'check') return [];
+  if (step.kind === 'check' || requiresResponse(step, service))
+    return [{ service, probe, sinceStep, isEstablished, recoveryMs: undefined }];
+  const healthMs = service.health ? maxHealthSettleMs(service.health) : 0;
+  const healMs = step.kind === 'fault' ? maxHealOutageMs({ ...createFaultCase(lab, step), service }) : healthMs;
+  return [{ service, probe, sinceStep, isEstablished, recoveryMs: healMs + OVERTIME_MS }];
+}
+
+/**
+ * Sends requests to every real server of those `services` that should be up during a step. A probe cannot show that: it
+ * has one address, and cannot tell a dead service from one that is still starting.
+ */
+export function planSurvey(lab: Lab, step: Step, services: readonly Service[], id: string): readonly Stage[] {
+  if (step.pausesProbe) return [];
+  const index = lab.scenario.indexOf(step);
+  const mayBeSetUpLater = lab.scenario.slice(index + 1).some((s) => s.kind === 'check' && s.expect.kind === 'run');
+  return listBackgroundProbes(lab)
+    .flatMap((probe) => probe.services.flatMap((s) => (services.includes(s) ? watchService(lab, step, s, probe) : [])))
+    .filter((w) => w.isEstablished || (w.sinceStep === 0 && !mayBeSetUpLater))
+    .flatMap(({ service }) => {
+      const hadContract = lab.scenario.slice(0, index).some((s) => s.kind === 'contract' && s.service === service.name);
+      const settle: Action = {
+        name: `wait for ${service.name}`,
+        run: async (testbed) => {
+          await waitForServersListening(testbed, service);
+          if (step.kind !== 'fault') await waitForConvergence(testbed, service);
+          if (!service.unbalanced) await waitForHealthResults(testbed, service);
+          await waitForServiceResponse(testbed, service);
+        },
+      };
+      // A command may have changed the scheduler.
+      const stages = [
+        { actions: hadContract && !service.suspends ? [] : [settle] },
+        planRequestsCheck(lab, service, id, false),
+      ];
+      return withPrerequisites<Stage>([{ id: 'service.responds', subject: service.name }], stages);
+    });
+}
+
+function planProbeStop(...prefixes: readonly string[]): Stage {
+  return { actions: [{ name: 'stop the probes', run: (testbed) => stopProbes(testbed, ...prefixes) }] };
+}
+
+/** In a new lab, a backup that boots first serves the VIP until it is preempted, which can lose a request. */
+const waitForElection: Action = {
+  name: 'wait for the election',
+  run: (testbed) => Promise.all(testbed.lab.vrrp.map((vrrp) => waitForSoleMaster(testbed, vrrp))),
+};
+
+/** Keeps the background probes running through a step, and checks afterwards that they lost no requests. */
+export function withAvailabilityStages(lab: Lab, step: Step, stages: readonly Stage[]): readonly Stage[] {
+  const hasOwnProbes = step.kind === 'fault' || step.kind === 'cut';
+  const pause = planProbeStop(BACKGROUND_PROBE);
+  const cleanup = hasOwnProbes ? [planProbeStop('probe fault ', 'probe heal ')] : [];
+  const probes = pausesProbe(lab, step) ? [] : listBackgroundProbes(lab);
+  const watched = probes.flatMap((probe) => probe.services.flatMap((s) => watchService(lab, step, s, probe)));
+  const opens = step === lab.scenario[0] && (step.kind === 'check' || step.kind === 'health');
+  const election = opens ? [{ actions: [waitForElection] }] : [];
+  if (!watched[0]) return [...election, pause, ...stages, ...cleanup];
+  const start: Action = {
+    name: 'start the background probes',
+    run: async (testbed) => {
+      if (step === lab.scenario[0]) for (const { service } of watched) await waitForServersListening(testbed, service);
+      await Promise.all(probes.map((probe) => startProbe(testbed, probe)));
+      await testbed.waitUntil((recording) => probes.every((probe) => hasStarted(recording, probe)), OVERTIME_MS);
+    },
+  };
+  const next = lab.scenario[lab.scenario.indexOf(step) + 1];
+  const subject = lab.services.length > 1 ? lab.name : watched[0].service.name;
+  const checks = [buildAvailabilityCheck(subject, watched, !next || pausesProbe(lab, next))];
+  const responds = watched.map(({ service }) => ({ id: 'service.responds', subject: service.name }));
+  if (!hasOwnProbes) {
+    const survey = next ? [] : withPrerequisites(checks, planSurvey(lab, step, lab.services, 'service.responds'));
+    return [...election, { actions: [start] }, ...stages, { requires: responds, checks }, ...survey];
+  }
+  // Preparing the fault may force a change of master, which loses requests.
+  const mayHandOver = step.kind === 'fault' && lab.vrrp.some((vrrp) => getRequiredMaster(vrrp, step.fault));
+  const stepChecks = stages.flatMap((stage) => stage.checks ?? []);
+  const requires = [...responds, ...stepChecks.map(({ id, subject }) => ({ id, subject, blocksIfStalled: true }))];
+  return [...(mayHandOver ? [pause] : []), ...stages, { requires, actions: [start], checks }, ...cleanup];
+}

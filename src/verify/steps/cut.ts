@@ -1,0 +1,22 @@
+import { getPrimaryClient, getService } from '../../core/model/lookup.ts';
+import { formatList } from '../../core/text/list.ts';
+import { createConvergenceAction } from '../actions/readiness.ts';
+import { withPrerequisites } from '../checks/check.ts';
+import { planCutChecks } from '../checks/cut.ts';
+import { planProbeStart } from './availability.ts';
+import type { StepHandler, StepOf } from './step-handler.ts';
+
+/** Temporarily cuts links of a node. */
+export const cutStepHandler: StepHandler<StepOf<'cut'>> = {
+  title: (_lab, step) =>
+    `${step.service} ${step.expectsResponse ? 'stays available' : 'goes down'} when ${step.node} is disconnected from ${formatList(step.links)}`,
+  plan: (lab, step) => {
+    const service = getService(lab, step.service);
+    const start = planProbeStart({ service, clients: [getPrimaryClient(lab, service).name], flows: 0 });
+    return [
+      { actions: [createConvergenceAction(service)] },
+      start,
+      ...withPrerequisites(start.checks ?? [], planCutChecks(lab, step)),
+    ];
+  },
+};

@@ -1,0 +1,140 @@
+import type { Lab } from '../../core/model/lab.ts';
+import { getServiceVrrpInstances } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import type { FaultStep } from '../../core/model/step.ts';
+import { predictFailovers, predictWithdrawals } from '../../nodes/faults/failovers.ts';
+import { faultDefinitions } from '../../nodes/faults/index.ts';
+import type { Action } from '../actions/action.ts';
+import { createAdvertWaitAction, createHealthWaitAction, createRestartWaitAction } from '../actions/fault-waits.ts';
+import { createHealAction, createInjectAction } from '../actions/faults.ts';
+import { createPrepareAction, createSyncAction } from '../actions/prepare-fault.ts';
+import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
+import { schedulesBySource } from '../checks/client-addresses.ts';
+import { planAffinityCheck } from '../checks/client-affinity.ts';
+import { planExpectation } from '../checks/expectations.ts';
+import {
+  buildFailoverChecks,
+  buildFailoverReplyChecks,
+  buildReturnChecks,
+  createReturnActions,
+  describeSuccessors,
+} from '../checks/failover.ts';
+import { createFaultCase, type FaultCase } from '../checks/fault-case.ts';
+import { allowsLastingLoss, buildFaultOutageCheck, buildHealOutageCheck } from '../checks/fault-outage.ts';
+import { maxHealthSettleMs } from '../checks/health.ts';
+import { planRequestsCheck } from '../checks/reachability.ts';
+import { WATCH_MS } from '../checks/recovery.ts';
+import { planReloadChecks } from '../checks/reload.ts';
+import { buildTableChecks } from '../checks/table.ts';
+import { SCHEDULING_MARGIN_MS } from '../checks/tolerance.ts';
+import { createProbeAction, planProbeStart, planSurvey } from './availability.ts';
+import type { StepHandler, StepOf } from './step-handler.ts';
+
+/** Injects a fault, observes its effect on the service, heals it, and observes the recovery. */
+function planFaultStep(lab: Lab, step: FaultStep): readonly Stage[] {
+  const faultCase = createFaultCase(lab, step);
+  const start = planProbeStart({ ...step, service: faultCase.service });
+  const outages = step.clients.map((client) => buildFaultOutageCheck(faultCase, client));
+  return [
+    { requires: start.requires ?? [], actions: [createPrepareAction(faultCase)] },
+    start,
+    ...withPrerequisites(start.checks ?? [], [
+      ...planInjection(faultCase, outages),
+      ...planRecovery(faultCase, outages),
+    ]),
+  ];
+}
+
+function planInjection(faultCase: FaultCase, outages: readonly Check[]): readonly Stage[] {
+  const { lab, step, service, failovers } = faultCase;
+  const reload = planReloadChecks(lab, step, 'fault');
+  const affinity = step.expectsSameServer ? [planAffinityCheck(faultCase)] : [];
+  const inject = createInjectAction(step.fault);
+  const injectIfPrepared: Action = {
+    ...inject,
+    run: (testbed) => {
+      testbed.recording.result(createPrepareAction(faultCase)); // throws if the fault would miss the master
+      return inject.run(testbed);
+    },
+  };
+  const recovers = !allowsLastingLoss(faultCase);
+  const failsOver = failovers.length + predictWithdrawals(lab, step.fault).length > 0;
+  const requests = [
+    ...(failsOver || schedulesBySource(service) ? [planRequestsCheck(lab, service, 'failover.requests')] : []),
+    ...planSurvey(lab, step, listOtherMovedServices(faultCase), 'failover.requests'),
+  ];
+  return [
+    ...reload.before,
+    {
+      ...(failovers.length > 0 && { waitingFor: `${describeSuccessors(failovers)} to take over` }),
+      actions: [...affinity.map(({ before }) => before), createSyncAction(faultCase), injectIfPrepared],
+      checks: buildFailoverChecks(faultCase),
+    },
+    ...step.during.map((expectation, i) => planExpectation(lab, expectation, `during-${i + 1}`)),
+    {
+      waitingFor: `the effect of the fault on ${service.name}`,
+      actions: [createHealthWaitAction(faultCase, 'fault')],
+      checks: outages,
+    },
+    // From here on, losses belong to the outage check of the recovery.
+    { actions: [createProbeAction({ ...step, service }, 'heal', recovers ? WATCH_MS : 0)] },
+    { checks: recovers ? buildFailoverReplyChecks(faultCase) : [] },
+    ...(recovers ? withPrerequisites(outages, requests) : []),
+    ...affinity.map(({ after }) => after),
+    ...reload.after,
+  ];
+}
+
+/** Returns the services that fail over along with the step's own, and keep all their real servers. */
+function listOtherMovedServices({ lab, step: { fault }, service, failovers }: FaultCase): readonly Service[] {
+  const rerouted = predictWithdrawals(lab, fault).flatMap((w) => w.domain.services);
+  return lab.services.filter((other) => {
+    if (other === service || other.realServers.some((r) => r.node === fault.node)) return false;
+    const instances = getServiceVrrpInstances(lab, other);
+    return instances[0] ? instances.every((v) => failovers.some((m) => m.vrrp === v)) : rerouted.includes(other.name);
+  });
+}
+
+function planRecovery(faultCase: FaultCase, faultOutages: readonly Check[]): readonly Stage[] {
+  const { lab, step, service, failovers } = faultCase;
+  const reload = planReloadChecks(lab, step, 'heal');
+  const tableWaitMs = SCHEDULING_MARGIN_MS + (service.health ? maxHealthSettleMs(service.health) : 1000);
+  const outages = step.clients.map((client) => buildHealOutageCheck(faultCase, client));
+  const mayBeDown = allowsLastingLoss(faultCase);
+  return [
+    ...reload.before,
+    {
+      waitingFor: `recovery: ${faultDefinitions[step.fault.kind].describe(step.fault)[1]}`,
+      actions: [
+        createAdvertWaitAction(faultCase),
+        createHealAction(step.fault),
+        ...(mayBeDown ? [createRestartWaitAction(faultCase)] : []),
+        ...createReturnActions(faultCase),
+      ],
+      checks: buildReturnChecks(faultCase),
+    },
+    { checks: failovers.length > 0 ? buildTableChecks(lab, service, tableWaitMs) : [] },
+    ...step.healed.map((expectation, i) => planExpectation(lab, expectation, `healed-${i + 1}`)),
+    {
+      waitingFor: `${service.name} to settle`,
+      // If the service never recovered, this would only measure the same outage again.
+      requires: mayBeDown ? [] : faultOutages,
+      actions: [createHealthWaitAction(faultCase, 'heal')],
+      checks: outages,
+    },
+    ...withPrerequisites(outages, [planRequestsCheck(lab, service, 'return.requests')]),
+    ...reload.after,
+  ];
+}
+
+function describeFaultStep(lab: Lab, { service, fault, outage, repeat }: FaultStep): string {
+  const [description] = faultDefinitions[fault.kind].describe(fault);
+  const suffix = repeat > 1 ? ` (${repeat} runs)` : '';
+  if (outage === 'until-healed') return `${service} goes down when ${description}, then recovers${suffix}`;
+  if (outage === 'partial') return `${service} is degraded when ${description}, then recovers${suffix}`;
+  const failovers = predictFailovers(lab, fault);
+  return `${service} stays available when ${description}${failovers.length > 0 ? `: ${describeSuccessors(failovers)} takes over` : ''}${suffix}`;
+}
+
+/** Injects a fault and checks its impact on clients. */
+export const faultStepHandler: StepHandler<StepOf<'fault'>> = { title: describeFaultStep, plan: planFaultStep };

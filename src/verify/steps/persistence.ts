@@ -1,0 +1,8 @@
+import { getService } from '../../core/model/lookup.ts';
+import { planPersistenceChecks } from '../checks/persistence.ts';
+import type { StepHandler, StepOf } from './step-handler.ts';
+
+export const persistenceStepHandler: StepHandler<StepOf<'persistence'>> = {
+  title: (_lab, { service }) => `${service} keeps a client on the same real server until persistence expires`,
+  plan: (lab, { service }) => planPersistenceChecks(lab, getService(lab, service)),
+};

@@ -1,0 +1,68 @@
+import type { CheckExpectation } from '../../core/model/check-summary.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import type { Step } from '../../core/model/step.ts';
+import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
+import { arpStepHandler } from './arp.ts';
+import { withAvailabilityStages } from './availability.ts';
+import { checkStepHandler } from './check.ts';
+import { contractStepHandler } from './contract.ts';
+import { cutStepHandler } from './cut.ts';
+import { faultStepHandler } from './fault.ts';
+import { healthStepHandler } from './health.ts';
+import { persistenceStepHandler } from './persistence.ts';
+import { snatStepHandler } from './snat.ts';
+import type { StepHandler, StepOf } from './step-handler.ts';
+
+/** A stage whose checks have keys. A key identifies a check within its step in the recording. */
+export interface PlannedStage extends Stage {
+  readonly checks: readonly (Check & { readonly key: string })[];
+}
+
+export interface StepPlan {
+  readonly title: string;
+  readonly repetitions: number;
+  readonly stages: readonly PlannedStage[];
+}
+
+export function planStep(lab: Lab, step: Step): StepPlan {
+  const handler = getStepHandler(step);
+  const occurrences = new Map<string, number>();
+  const addKey = (check: Check) => {
+    const name = `${check.id} ${check.subject}`;
+    const count = (occurrences.get(name) ?? 0) + 1;
+    occurrences.set(name, count);
+    return { ...check, key: count === 1 ? name : `${name} #${count}` };
+  };
+  return {
+    title: handler.title(lab, step),
+    repetitions: step.kind === 'fault' ? step.repeat : 1,
+    stages: withAvailabilityStages(lab, step, handler.plan(lab, step)).map((stage) => ({
+      ...stage,
+      checks: withPrerequisites(stage.requires ?? [], stage.checks ?? []).map(addKey),
+    })),
+  };
+}
+
+/** Lists the checks that a step reports, in order. */
+export function declareStepChecks(lab: Lab, step: Step): readonly CheckExpectation[] {
+  const { stages, repetitions } = planStep(lab, step);
+  const checks = stages.flatMap((stage) =>
+    stage.checks.map(({ id, subject, expected }) => ({ id, subject, expected })),
+  );
+  return Array.from({ length: repetitions }, () => checks).flat();
+}
+
+const STEP_HANDLERS: { readonly [K in Step['kind']]: StepHandler<StepOf<K>> } = {
+  contract: contractStepHandler,
+  snat: snatStepHandler,
+  health: healthStepHandler,
+  fault: faultStepHandler,
+  check: checkStepHandler,
+  persistence: persistenceStepHandler,
+  arp: arpStepHandler,
+  cut: cutStepHandler,
+};
+
+export function getStepHandler(step: Step): StepHandler {
+  return STEP_HANDLERS[step.kind];
+}

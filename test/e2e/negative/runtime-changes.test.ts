@@ -1,0 +1,69 @@
+import { describe } from 'vitest';
+import { drivers } from '../../../src/nodes/drivers/index.ts';
+import { setUpLabSuite } from '../../support/docker.ts';
+import { defineNegativeTests, type NegativeTest } from '../../support/negative.ts';
+
+const runOn = (on: string, command: string) => ({ run: { on, command } });
+
+const DROP_BGP =
+  'tc qdisc replace dev eth0 clsact && tc filter add dev eth0 egress protocol ip flower ip_proto tcp dst_ip 172.20.0.1 action drop';
+
+const IPVS_TESTS: readonly NegativeTest[] = [
+  {
+    lab: 'dr-bgp',
+    broken: 'a filter starts to drop BGP updates',
+    diagnosis: { node: 'lb1', setting: /tc filter.*drop/ },
+    caughtBy: 'return.nexthops',
+    actual: /198\.51\.100\.7 to lb2/,
+    alsoFails: ['bgp.nexthops', 'bgp.spread'],
+    scenario: [{ fault: { inject: 'withdraw:lb1', during: [runOn('lb1', DROP_BGP)] } }, { contract: 'web' }],
+  },
+  {
+    lab: 'reload',
+    broken: 'a reload is expected to cause an outage, and the scheduler changes afterwards',
+    diagnosis: { node: 'lb', setting: /outage: until-healed/ },
+    caughtBy: 'heal.table',
+    actual: /lb_algo sh instead of rr/,
+    alsoFails: ['fault.unreachable', 'return.requests'],
+    scenario: [
+      {
+        fault: {
+          inject: 'reload:lb/keepalived',
+          outage: 'until-healed',
+          healed: [runOn('lb', 'ipvsadm -E -t 10.20.0.100:80 -s sh')],
+        },
+      },
+    ],
+  },
+];
+
+const DPVS_TESTS: readonly NegativeTest[] = [
+  {
+    lab: 'dpvs-schedulers',
+    broken: 'round-robin replaces consistent hashing',
+    diagnosis: { node: 'lb', setting: /lb_algo/ },
+    caughtBy: 'scheduler.conhash',
+    actual: /128 changed servers/,
+    scenario: [runOn('lb', 'ipvsadm -E -t 10.0.0.100:8004 -s rr'), { contract: 'conhash' }],
+  },
+  {
+    lab: 'udp-uoa',
+    broken: 'a UDP real server uses NAT forwarding',
+    diagnosis: { node: 'lb', setting: /lb_kind/ },
+    caughtBy: 'fnat.uoa',
+    actual: /option missing: .* at rs1/,
+    scenario: [
+      runOn('lb', 'rs1="-u 10.0.0.100:6001 -r 192.168.100.2:6001"; ipvsadm -d $rs1 && ipvsadm -a $rs1 -m -w 1'),
+      { contract: 'aware' },
+    ],
+  },
+];
+
+const PREFIX = 'changed-';
+const folder = setUpLabSuite('negative-changes', (lab) => lab.startsWith(PREFIX));
+
+describe('a lab that breaks while it runs', () => defineNegativeTests(folder, PREFIX, IPVS_TESTS));
+
+describe.skipIf(drivers.dpvs.checkBuild() !== undefined)('a DPVS lab that breaks while it runs', () =>
+  defineNegativeTests(folder, PREFIX, DPVS_TESTS),
+);

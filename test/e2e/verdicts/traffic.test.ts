@@ -1,0 +1,66 @@
+import { execSync } from 'node:child_process';
+import { expect, it, onTestFinished } from 'vitest';
+import type { CheckResult } from '../../../src/core/events.ts';
+import { runLab, runLabOk, writeLab } from '../../support/cli.ts';
+import { setUpLabSuite } from '../../support/docker.ts';
+import { NEGATIVE_TEST_TIMEOUT_MS, runAndCollectChecks, writeBrokenLab } from '../../support/negative.ts';
+
+const folder = setUpLabSuite('verdicts-traffic', (lab) => lab.startsWith('curl-'));
+const options = { timeout: NEGATIVE_TEST_TIMEOUT_MS };
+
+function buildLab(name: string, service: object, rs2: object = {}) {
+  return {
+    lab: name,
+    segments: { lan: 'fd00::/64' },
+    nodes: {
+      client: { kind: 'client', lan: 'fd00::48' },
+      lb: { kind: 'director', lan: 'fd00::1' },
+      rs1: { kind: 'realserver', lan: 'fd00::2' },
+      rs2: { kind: 'realserver', lan: 'fd00::3', ...rs2 },
+    },
+    services: { web: { vip: 'fd00::100', port: 80, mode: 'dr', reals: { rs1: 1, rs2: 1 }, ...service } },
+    vrrp: {},
+    scenario: [{ contract: 'web' }],
+  };
+}
+
+it('reaches every server of a source-hashed HTTPS service over IPv6', options, async () => {
+  const file = buildLab('curl-https', { app: 'https', port: 443, scheduler: 'sh' });
+  const { code, results, output } = await runAndCollectChecks(writeLab(folder, file));
+  expect(code, output).toBe(0);
+  expect(results.find((r) => r.id === 'service.servers')?.actual).toContain('extra client addresses: 32 of 32');
+});
+
+it('fails on a truncated body, with a curl command that reproduces it', options, async () => {
+  const file = buildLab(
+    'curl-truncated',
+    { reals: { rs2: 1 } },
+    { files: { '/etc/nginx/nginx.conf': './nginx.conf' } },
+  );
+  const nginx = `events {} http { server { listen [::]:80; chunked_transfer_encoding off; ssi on; ssi_types *;
+    add_header Content-Length 500; return 200 '{"server":"rs2"}'; } }`;
+  const path = writeLab(folder, file, { 'nginx.conf': nginx });
+  onTestFinished(async () => {
+    await runLabOk(['down', file.lab]);
+  });
+  await runLabOk(['up', path]);
+  const { stdout } = await runLab(['test', path, '--json', '--report', `${path}-report`]);
+  const { results } = JSON.parse(stdout) as { results: CheckResult[] };
+  const responds = results.find((r) => r.id === 'service.responds');
+  expect(responds?.actual).toMatch(/^0 of 3 requests succeeded, incomplete response ×3; curl: \(18\)/);
+  expect(results.find((r) => r.id === 'service.integrity')?.verdict).toBe('blocked');
+  expect(() => execSync(`bin/${responds?.reproduce}`, { stdio: 'pipe' })).toThrow('curl: (18)');
+});
+
+it('reports a health check on the wrong port once, and blocks what depends on it', options, async () => {
+  const broken = {
+    lab: 'fnat-keepalived',
+    node: ['lb1', 'lb2'],
+    conf: [/connect_port 80/g, 'connect_port 8080'],
+    scenario: [{ contract: 'web' }, { fault: 'kill:lb1' }],
+  } as const;
+  const { results, output } = await runAndCollectChecks(writeBrokenLab(folder, broken, 'curl-port'));
+  const idsWith = (verdict: string) => results.filter((r) => r.verdict === verdict).map((r) => r.id);
+  expect([idsWith('failed'), idsWith('inconclusive')], output).toEqual([['health.result'], []]);
+  expect(idsWith('blocked')).toEqual(expect.arrayContaining(['table.servers', 'service.responds', 'failover.outage']));
+});

@@ -1,1 +1,0 @@
-tc qdisc del dev eth1 clsact

@@ -1,0 +1,117 @@
+import { randomBytes } from 'node:crypto';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { TaskResultCollector } from '../../../src/app/fleet/collector.ts';
+import { collectReportAttachments } from '../../../src/app/fleet/evidence.ts';
+import { createTaskMessageWriter } from '../../../src/app/fleet/protocol.ts';
+import type { Verdict } from '../../../src/core/events.ts';
+import { encodePcap } from '../../../src/core/net/pcap.ts';
+import type { Redactor } from '../../../src/core/text/secrets.ts';
+import { buildGithubAnnotations } from '../../../src/report/annotations.ts';
+import { getReportsExitCode } from '../../../src/report/exit.ts';
+import { REPORT_SCHEMA } from '../../../src/report/read.ts';
+import { formatMarkdownSummary } from '../../../src/report/summary.ts';
+import { formatDiagnoses } from '../../../src/report/terminal/diagnoses.ts';
+import { getRunVerdict } from '../../../src/verify/results/history.ts';
+import { redactDiagnosis, redactResult } from '../../../src/verify/results/redact.ts';
+import { formatJunit } from '../../../src/verify/results/report.ts';
+import type { Report } from '../../../src/verify/results/report-types.ts';
+
+function makeReport(verdicts: readonly Verdict[], overrides: Partial<Report> = {}): Report {
+  const results = verdicts.map((verdict, i) => ({
+    id: `c${i}`,
+    subject: 'web',
+    step: 's',
+    actual: 'a',
+    verdict,
+    reproduce: 'curl vip',
+  }));
+  return {
+    ...REPORT_SCHEMA.parse({ lab: 'x', engine: { version: '1' }, nodes: [], software: [], results }),
+    ...overrides,
+  };
+}
+
+const DIAGNOSIS = {
+  cause: 'health-check-port',
+  nodes: ['lb'],
+  summary: 'wrong port',
+  evidence: ['one', 'two'],
+  fix: 'use 80',
+};
+
+it.each([
+  [[], 'untested', 2],
+  [['measured'], 'untested', 2],
+  [['passed', 'measured'], 'passed', 0],
+  [['passed', 'blocked'], 'inconclusive', 3],
+  [['passed', 'skipped'], 'inconclusive', 3],
+  [['passed', 'inconclusive'], 'inconclusive', 3],
+  [['failed', 'blocked', 'inconclusive'], 'failed', 1],
+] as const)('a run with %j is %s and exits with %i, even if another lab passes', (verdicts, verdict, code) => {
+  const report = makeReport(verdicts);
+  expect([getRunVerdict(report), getReportsExitCode([makeReport(['passed']), report])]).toEqual([verdict, code]);
+});
+
+it('reports nothing to test as an error', () => {
+  expect(getReportsExitCode([])).toBe(2);
+  expect(formatJunit([makeReport([])])).toMatch(/errors="1".*has no checks/s);
+  expect(formatJunit([makeReport(['measured'])])).toMatch(/errors="1" skipped="1".*only has measurements/s);
+});
+
+it('keeps retried attempts in JUnit without failing the build', () => {
+  const report = REPORT_SCHEMA.parse(makeReport(['passed'], { attempts: [makeReport(['inconclusive'])] }));
+  expect(formatJunit([report])).toMatch(
+    /tests="2" failures="0" errors="0" skipped="1".*name="x \(attempt 1\)".*inconclusive, retried: a.*name="x"/s,
+  );
+});
+
+it('includes the diagnosis and the reproduce command in every format', () => {
+  const reports = [makeReport(['failed'], { diagnoses: [DIAGNOSIS] })];
+  for (const text of [
+    formatJunit(reports),
+    formatMarkdownSummary(reports),
+    buildGithubAnnotations(reports, () => undefined).join(),
+  ]) {
+    expect(text).toMatch(/wrong port.*lb.*one.*two.*use 80/s);
+    expect(text).toContain('curl vip');
+  }
+  expect(formatDiagnoses([...reports, ...reports])).toEqual([
+    '',
+    'Diagnosis of x: wrong port',
+    '  node      lb',
+    '  evidence  one',
+    '            two',
+    '  fix       use 80',
+  ]);
+});
+
+it('masks secrets in values, commands and diagnoses', () => {
+  const secret = 'hunter2';
+  const redactor = { redact: (text: string) => text.replace(secret, '***') } as Redactor;
+  const results = makeReport(['failed']).results.map((r) =>
+    redactResult({ ...r, value: secret, reproduce: secret }, redactor),
+  );
+  const diagnosis = redactDiagnosis({ ...DIAGNOSIS, summary: secret, evidence: [secret], fix: secret }, redactor);
+  expect(JSON.stringify([results, diagnosis])).not.toContain(secret);
+});
+
+it('collects the recordings and captures of all attempts from a task, with an excerpt for an oversized capture', () => {
+  const source = mkdtempSync(join(tmpdir(), 'lvslab-task-'));
+  mkdirSync(join(source, 'attempt-1'));
+  const names = ['attempt-1/recording.ndjson', 'attempt-1/results.json', 'lan.pcap', 'recording.ndjson'];
+  for (const name of names) writeFileSync(join(source, name), name);
+  writeFileSync(join(source, 'big.pcap'), encodePcap([{ timeUs: 1, bytes: randomBytes(1400) }]));
+  const report = makeReport(['passed'], { attempts: [makeReport(['inconclusive'])] });
+  const { attachments, omitted } = collectReportAttachments(source, report, 1000);
+  const collector = new TaskResultCollector(source);
+  const send = createTaskMessageWriter({ job: 'abcde', task: 0, attemptId: 'a' }, (line) => collector.addLine(line));
+  for (const attachment of attachments) send({ type: 'file', ...attachment });
+  send({ type: 'end', report });
+
+  expect(omitted).toEqual(['big.pcap']);
+  expect(names.map((name) => readFileSync(join(source, 'x', name), 'utf8'))).toEqual(names);
+  expect(readdirSync(join(source, 'x')).filter((name) => name.startsWith('big'))).toEqual(['big.excerpt.pcap']);
+});

@@ -1,0 +1,34 @@
+import { expect, it } from 'vitest';
+import { getService } from '../../../src/core/model/lookup.ts';
+import { formatCurlCommand, parseCurlBatch } from '../../../src/verify/actions/curl.ts';
+import { oneServerLab } from '../../support/lab-fixtures.ts';
+
+const web = getService(oneServerLab(''), 'web');
+const BODY = '{"server":"rs","client":"10.0.0.9:10000","asked":"10.0.0.100:80"}\n';
+const parse = (line: string, service = web) =>
+  parseCurlBatch(service, { stdout: `10000 10001\n${BODY}\x1e\x1e`, stderr: `0 200 1 0.002 66 10.0.0.9 \n${line}\n` });
+
+it('pairs each transfer with its port and body', () =>
+  expect(parse('0 503 1 0.001 0 10.0.0.9 ')).toMatchObject([
+    { status: 200, port: 10_000, source: '10.0.0.9', ms: 2, bytes: 66, server: 'rs', peerEndpoint: '10.0.0.9:10000' },
+    { status: 503, port: 10_001, server: '' },
+  ]));
+
+it.each([
+  ['18 200 1 0.001 5 10.0.0.9 end of response', 'curl: (18) end of response'],
+  ['7 000 0 0.001 0  Could not connect', 'curl: (7) Could not connect'],
+  ['0 200 2 0.001 66 10.0.0.9 ', 'curl opened 2 connections'],
+  ['0 200 0 0.001 66 10.0.0.9 ', 'curl opened 0 connections'],
+])('fails the transfer "%s"', (line, error) =>
+  expect(parse(line)[1]).toMatchObject({ status: 0, port: 10_001, error }),
+);
+
+it('accepts any status from a custom server', () =>
+  expect(parse('0 404 1 0.001 0 10.0.0.9 ', { ...web, usesCustomContainers: true })[1]?.status).toBe(200));
+
+it('formats a request for the shell', () =>
+  expect(
+    formatCurlCommand({ ...web, vip: 'fd00::1', app: 'https' }, { count: 1, timeoutMs: 500, sources: ['fd00::9'] }),
+  ).toBe(
+    'curl -sS --fail-with-body --interface fd00::9 --max-time 0.5 --insecure --http1.1 --header Connection:close --url "https://[fd00::1]:80/json"',
+  ));

@@ -1,0 +1,248 @@
+import { describe, expect, it } from 'vitest';
+import type { CheckResult } from '../../../src/core/events.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
+import { getNode } from '../../../src/core/model/lookup.ts';
+import type { Packet } from '../../../src/core/net/packet.ts';
+import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
+import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
+import { compareConfigFiles } from '../../../src/verify/diagnosis/config-differences.ts';
+import { diagnoseRun } from '../../../src/verify/diagnosis/diagnose-run.ts';
+import { SNAPSHOT_ACTION_NAME } from '../../../src/verify/diagnosis/incident.ts';
+import type { NodeSnapshot } from '../../../src/verify/diagnosis/node-settings.ts';
+import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
+import { labFromYaml } from '../../support/lab-fixtures.ts';
+import { actionEntry, logEntry, tableEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
+
+const createLab = (step = 'contract: web', health = 'health: { tcp: 1s, interval: 2s }') =>
+  labFromYaml(`lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  c: { kind: client, lan: 10.0.0.9 }
+  lb1: { kind: director, lan: 10.0.0.1, serve: [81/tcp] }
+  lb2: { kind: director, lan: 10.0.0.2 }
+  rs: { kind: realserver, lan: 10.0.0.3 }
+services:
+  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 }, ${health} }
+vrrp:
+  VI: { on: lan, id: 51, password: sesame, priorities: { lb1: 100, lb2: 90 }, addresses: [web] }
+scenario: [${step}]
+`);
+const LAB = createLab();
+const getMac = (node: string) => getNode(LAB, node).interfaces[0]?.mac ?? '';
+const hop = (timeMs: number, from: string, to: string) =>
+  tcpPacket(timeMs, { srcMac: getMac(from), dstMac: getMac(to) });
+const reply = (timeMs: number, to: string) => ({
+  ...hop(timeMs, 'rs', to),
+  ack: true,
+  seq: 9,
+  src: '10.0.0.100',
+  dst: '10.0.0.9',
+  srcPort: 80,
+  dstPort: 40_000,
+});
+const TO_DIRECTOR = [hop(10, 'c', 'lb1')];
+const TO_SERVER = [...TO_DIRECTOR, hop(11, 'lb1', 'rs')];
+const INJECTED: RecordingEntry = { kind: 'fault', timeUs: 1, text: '', healed: false };
+const DROP_RULE = '[4:240] -A INPUT -p tcp -j DROP';
+
+type NodeChanges = Partial<NodeSnapshot['output']> & { conf?: readonly [string | RegExp, string] };
+
+interface FailedRun {
+  readonly lab?: Lab;
+  readonly packets?: readonly Packet[];
+  readonly entries?: readonly RecordingEntry[];
+  readonly result?: Partial<CheckResult>;
+  readonly nodes?: Readonly<Record<string, NodeChanges>>;
+}
+
+function createSnapshot(lab: Lab, name: string, { conf = ['', ''], ...changes }: NodeChanges = {}): NodeSnapshot {
+  const node = getNode(lab, name);
+  const keepalived = node.driver ? renderKeepalivedConf(lab, node, IPVS_DIALECT).replace(...conf) : '';
+  const vip = name === 'rs' ? '1: lo    inet 10.0.0.100/32\n' : '';
+  return {
+    node: name,
+    differences: compareConfigFiles(lab, node, { keepalived, frr: '' }),
+    output: {
+      links: '2: eth0@if7: <BROADCAST,UP,LOWER_UP> mtu 1500',
+      addresses: `${vip}2: eth0    inet ${node.interfaces[0]?.addresses[0]?.address}/24`,
+      routes: '10.0.0.0/24 dev eth0 proto kernel scope link',
+      listeners: 'tcp LISTEN 0 511 0.0.0.0:80 0.0.0.0:*',
+      sysctls: 'net.ipv4.ip_forward = 0\nnet.ipv4.conf.all.rp_filter = 1',
+      neighbours: '',
+      programs: '',
+      iptables: '',
+      nftables: '',
+      filters: '',
+      denyList: '',
+      rpFilterDrops: '',
+      ...changes,
+    },
+  };
+}
+
+/** Diagnoses a run in which the same check fails in two steps. */
+function diagnose({ lab = LAB, packets = TO_SERVER, entries = [], result, nodes = {} }: FailedRun) {
+  const failure: CheckResult = {
+    id: 'service.responds',
+    subject: 'web',
+    step: '',
+    verdict: 'failed',
+    expected: 'a response',
+    actual: 'no response',
+    evidence: [],
+    ms: 0,
+    ...result,
+  };
+  const step: RecordingEntry[] = [
+    { kind: 'step', timeUs: 0, step: 0 },
+    ...entries,
+    { kind: 'checkpoint', startUs: 0, timeUs: 2_000_000, checks: [failure.id] },
+    actionEntry(
+      SNAPSHOT_ACTION_NAME,
+      lab.nodes.map(({ name }) => createSnapshot(lab, name, nodes[name])),
+    ),
+  ];
+  const capture = { packetsSince: (timeUs: number) => packets.filter((p) => p.timeUs >= timeUs) };
+  return diagnoseRun({ lab, entries: [...step, ...step], capture }, [failure, failure]);
+}
+
+const summarize = (run: FailedRun) => diagnose(run).map(({ summary }) => summary);
+
+it.each(['passed', 'inconclusive', 'blocked'] as const)('has no diagnosis for a check that is %s', (verdict) =>
+  expect(diagnose({ result: { verdict }, nodes: { rs: { iptables: DROP_RULE } } })).toEqual([]),
+);
+
+describe('a lost request', () => {
+  it.each<[NodeChanges, string]>([
+    [{ addresses: '2: eth0    inet 10.0.0.3/24' }, 'the kernel is missing VIP 10.0.0.100'],
+    [{ rpFilterDrops: 'TcpExtIPReversePathFilter  3  0.0' }, 'net.ipv4.conf.all.rp_filter is 1'],
+    [{ programs: 'nginx ended 0' }, 'nginx is stopped'],
+    [{ programs: 'nginx ended 1' }, 'nginx exited with code 1'],
+    [{ programs: 'nginx stopped' }, 'nginx is stopped'],
+    [{ listeners: 'tcp LISTEN 0 511 10.0.0.3:80 0.0.0.0:*' }, 'nothing listens on 10.0.0.100:80'],
+    [{ routes: '' }, 'there is no route to 10.0.0.9'],
+    [
+      { routes: '10.0.0.0/24 dev eth0\nlocal 10.0.0.0/24 dev lo table local' },
+      'packets to 10.0.0.9 take the route "local 10.0.0.0/24 dev lo"',
+    ],
+    [{ iptables: DROP_RULE }, 'the iptables rule "-A INPUT -p tcp -j DROP" drops packets'],
+    [{ iptables: ':INPUT DROP [2:120]' }, 'the iptables policy "-P INPUT DROP" drops packets'],
+    [{ nftables: '\t\ttcp dport 80 reject' }, 'nftables has the rule "tcp dport 80 reject"'],
+  ])('is explained by %j on the real server', (rs, text) =>
+    expect(summarize({ nodes: { rs } })).toEqual([`On rs, ${text}.`]),
+  );
+
+  it('is not blamed on hops that it passed, unrelated settings or unused rules', () => {
+    const nodes: FailedRun['nodes'] = {
+      lb1: { iptables: DROP_RULE, conf: ['weight 1', 'weight 5'] },
+      rs: { iptables: '[0:0] -A INPUT -j DROP', nftables: 'tcp dport 22 drop' },
+    };
+    expect(diagnose({ nodes })).toMatchObject([
+      { cause: 'unknown', nodes: ['rs'], summary: expect.stringContaining('c → lb1 → rs') },
+    ]);
+  });
+
+  it('is not traced if it got a response', () =>
+    expect(diagnose({ packets: [...TO_SERVER, reply(12, 'c')], nodes: { rs: { iptables: DROP_RULE } } })).toMatchObject(
+      [{ cause: 'unknown' }],
+    ));
+
+  it('is traced while it could still be in flight only if an ICMP error has ended it', () => {
+    const request = hop(1990, 'c', 'lb1');
+    const error: Packet = {
+      ...hop(1991, 'lb1', 'c'),
+      kind: 'icmp',
+      family: 4,
+      type: 3,
+      code: 1,
+      quotedPacket: request,
+    };
+    const nodes = { lb1: { routes: 'blackhole 10.0.0.3' } };
+    expect(diagnose({ packets: [request], nodes })).toMatchObject([{ cause: 'unknown' }]);
+    expect(diagnose({ packets: [request, error], nodes })).toMatchObject([{ cause: 'route', nodes: ['lb1'] }]);
+  });
+
+  it('is explained by a client without a route', () =>
+    expect(summarize({ packets: [], nodes: { c: { routes: '' } } })).toEqual([
+      'On c, there is no route to 10.0.0.100.',
+    ]));
+
+  it('is explained by a route that sends a direct reply to the director', () =>
+    expect(
+      summarize({ packets: [...TO_SERVER, reply(12, 'lb1')], nodes: { rs: { routes: '10.0.0.9 via 10.0.0.1' } } }),
+    ).toEqual(['On rs, packets to 10.0.0.9 take the route "10.0.0.9 via 10.0.0.1".']));
+
+  it('is explained by vrrp_strict', () =>
+    expect(
+      diagnose({ packets: TO_DIRECTOR, nodes: { lb1: { conf: ['router_id lb1', 'vrrp_strict'] } } }),
+    ).toMatchObject([{ cause: 'vip-dropped', nodes: ['lb1'] }]));
+
+  it('is explained by a health check on a closed port', () => {
+    const service = { protocol: 'tcp', address: '10.0.0.100', port: 80, scheduler: 'rr', flags: [], realServers: [] };
+    const entries = ['lb1', 'lb2'].flatMap((node) => [
+      tableEntry(node, { services: [service] }),
+      logEntry(
+        node,
+        'keepalived: Fri Dec 25 10:00:00 2026: Removing service [10.0.0.3]:tcp:80 from VS [10.0.0.100]:tcp:80',
+      ),
+    ]);
+    const changes: NodeChanges = { conf: ['connect_port 80', 'connect_port 8080'] };
+    expect(summarize({ packets: TO_DIRECTOR, entries, nodes: { lb1: changes, lb2: changes } })).toEqual([
+      'On lb1 and lb2, health checks use port 8080 (connect_port), where nothing listens.',
+    ]);
+  });
+});
+
+describe('an outage', () => {
+  const outage = { entries: [INJECTED], result: { id: 'fault.outage' } };
+
+  it('is blamed on the missing health check rather than the injected fault', () =>
+    expect(
+      summarize({
+        ...outage,
+        lab: createLab('fault: "stop:rs/nginx"', ''),
+        nodes: { rs: { programs: 'nginx stopped' } },
+      }),
+    ).toEqual(['On lb1, web has no health check, so rs stays in the table after it fails.']));
+
+  it('is explained by a track weight that is too small', () => {
+    const packets = [...TO_DIRECTOR, vrrpPacket(1500, { srcMac: getMac('lb1'), priority: 98 })];
+    expect(summarize({ ...outage, lab: createLab('fault: "stop:lb1/nginx"'), packets })).toEqual([
+      'On lb1, the track weight lowers the priority to 98, which is not below the 90 of lb2.',
+    ]);
+  });
+
+  it('is explained by a stale neighbour entry', () => {
+    const packets = [vrrpPacket(100, { srcMac: getMac('lb2'), priority: 90 }), hop(900, 'c', 'lb1')];
+    expect(diagnose({ ...outage, lab: createLab('fault: "kill:lb1"'), packets })).toMatchObject([
+      { cause: 'stale-neighbour', nodes: ['c'] },
+    ]);
+  });
+});
+
+describe('a failed election', () => {
+  const result = { id: 'vrrp.master', subject: 'VI' };
+  const otherPassword: NodeChanges = { conf: ['sesame', 'barley'] };
+
+  it('is explained by a password without recording it', () => {
+    expect(summarize({ result, nodes: { lb2: otherPassword } })).toEqual([
+      "On lb2, keepalived.conf does not use the lab file's auth_pass.",
+    ]);
+    expect(JSON.stringify(createSnapshot(LAB, 'lb2', otherPassword))).not.toMatch(/sesame|barley/);
+  });
+
+  it('is not blamed on a setting that the directors share', () =>
+    expect(
+      diagnose({ result, nodes: { lb1: otherPassword, lb2: { ...otherPassword, iptables: DROP_RULE } } }),
+    ).toMatchObject([{ cause: 'firewall', nodes: ['lb2'] }]));
+});
+
+it('finds no difference in a keepalived.conf that uses defaults, synonyms and other names', () => {
+  const edits = [
+    ['connect_port 80', ''],
+    ['advert_int 1', ''],
+    ['lb_algo', 'lvs_sched'],
+    ['vrrp_instance VI', 'vrrp_instance FRONT'],
+  ] as const;
+  expect(edits.flatMap((conf) => createSnapshot(LAB, 'lb1', { conf }).differences)).toEqual([]);
+});

@@ -1,0 +1,127 @@
+import { describe, expect, it } from 'vitest';
+import type { Packet, TcpPacket } from '../../../src/core/net/packet.ts';
+import { planIsolatedModeChecks } from '../../../src/verify/checks/mode.ts';
+import { planPathMtuCheck } from '../../../src/verify/checks/mtu.ts';
+import { findLossyTransfers, findTcpTransfers } from '../../../src/verify/checks/tcp-transfer.ts';
+import { tcpPacket } from '../../support/recording.ts';
+import { buildPool, buildServedBatch, describeStageResult, getHopMacs } from '../../support/scheduling.ts';
+
+const { lab, service } = buildPool('scheduler: rr', 'a: 1', 'tun');
+const payloadBytes = 60_000;
+const payload = Buffer.from('x');
+const sent = (timeMs: number, fields: Partial<TcpPacket>) =>
+  tcpPacket(timeMs, { ...getHopMacs(lab, 'client', 'lb'), syn: false, ...fields });
+const REPLY = { ...getHopMacs(lab, 'a', 'client'), src: service.vip, dst: '10.0.0.9', srcPort: 80, dstPort: 40_000 };
+const received = (timeMs: number, fields: Partial<TcpPacket>) => sent(timeMs, { ...REPLY, ...fields });
+/** The round trip takes 2 ms, and the sequence numbers wrap right afterwards. */
+const HANDSHAKE = [sent(1, { syn: true, seq: 2 ** 32 - 1 }), received(3, { syn: true, seq: 2 ** 32 - 1 })];
+const COMPLETE = [...HANDSHAKE, received(50, { ackSeq: payloadBytes })];
+const downloads = buildServedBatch('a', { bytes: payloadBytes, port: 1 });
+const round = { payloadBytes, downloads, uploads: buildServedBatch('a') };
+const stages = [...planIsolatedModeChecks(lab, service), planPathMtuCheck(lab, service, payloadBytes)];
+
+describe.each([
+  ['upload', sent, received],
+  ['download', received, sent],
+])('packet loss: %s', (_direction, data, ack) => {
+  const gap = ack(10, { ackSeq: 100, sack: 'gap' });
+  const late = data(11, { seq: 100, payload });
+  it.each([
+    ['a reported gap is filled', 1, [gap, late]],
+    ['the gap closes faster than a retransmission', 0, [gap, data(10.9, { seq: 100, payload })]],
+    ['the retransmission was spurious', 0, [gap, late, ack(12, { sack: 'duplicate' })]],
+    ['the gap is elsewhere', 0, [{ ...gap, ackSeq: 99 }, late]],
+    ['the late packet has no data', 0, [gap, data(11, { seq: 100 })]],
+    ['two duplicate ACKs', 0, [...Array(3).fill(ack(10, { ackSeq: 100 })), late]],
+    ['three duplicate ACKs', 1, [...Array(4).fill(ack(10, { ackSeq: 100 })), late]],
+    ['another connection', 0, [gap, { ...late, srcPort: 2, dstPort: 2 }]],
+    ['the port is reused', 0, [gap, sent(10.5, { syn: true }), late]],
+  ])('%s', (_name, count, packets) => {
+    const transfers = findTcpTransfers(lab, round.uploads, [...HANDSHAKE, data(10, { seq: 200, payload }), ...packets]);
+    expect(findLossyTransfers(transfers)).toHaveLength(count);
+  });
+});
+
+describe('service.integrity', () => {
+  const evaluate = (rounds: readonly unknown[], packets: readonly Packet[]) =>
+    describeStageResult(lab, stages, 'service.integrity', rounds, packets);
+
+  it('needs complete responses and acknowledged uploads', () => {
+    expect(evaluate([round], COMPLETE)).toBe('passed: 1 of 1 responses intact; 1 of 1 POSTs intact; no packet loss');
+    expect(evaluate([round], [...HANDSHAKE, received(50, { ackSeq: payloadBytes - 1 })])).toMatch(
+      /^failed.*0 of 1 POSTs/,
+    );
+    expect(evaluate([round], COMPLETE.slice(1))).toMatch(/^failed.*0 of 1 POSTs/);
+    expect(evaluate([{ ...round, uploads: buildServedBatch('-') }], COMPLETE)).toMatch(/^failed.*0 of 1 POSTs/);
+    expect(evaluate([{ ...round, downloads: buildServedBatch('a') }], COMPLETE)).toMatch(/^failed: 0 of 1 responses/);
+    expect(evaluate([round], [])).toMatch(/^inconclusive.*no packets were captured/);
+  });
+
+  it('allows loss in one of four rounds', () => {
+    const clean = { ...round, uploads: buildServedBatch('a', { port: 2 }) };
+    const loss = [
+      sent(10, { seq: 200, payload }),
+      received(11, { ackSeq: 100, sack: 'gap' }),
+      sent(12, { seq: 100, payload }),
+    ];
+    const packets = [...COMPLETE, ...loss, ...COMPLETE.map((p) => ({ ...p, srcPort: 2, dstPort: 2 }))];
+    expect(evaluate([round, clean, clean], packets)).toMatch(/^inconclusive/);
+    expect(evaluate([round, clean, clean, clean], packets)).toMatch(/^passed/);
+    expect(evaluate([round, round], packets)).toMatch(/^failed.*packet loss in 1 of 2 requests; then /);
+  });
+});
+
+const tooBig = (from: string, to: string, dst: string, mtu: number): Packet => ({
+  ...sent(20, getHopMacs(lab, from, to)),
+  kind: 'icmp',
+  family: 4,
+  type: 3,
+  code: 4,
+  src: '10.0.0.7',
+  dst,
+  mtu,
+});
+const tunnelled = (length: number) =>
+  sent(30, {
+    ...getHopMacs(lab, 'lb', 'a'),
+    length: length - 20,
+    outer: { kind: 'ipip', src: '10.0.0.1', dst: '10.0.0.2', ttl: 64, length },
+  });
+const response = (length: number) => received(30, { length, payload });
+
+it.each([
+  ['tun.mtu', /^passed.*its packets already fit/, [tunnelled(1500)]],
+  ['tun.mtu', /^passed.*was 1401 bytes/, [tunnelled(1401)]],
+  ['tun.mtu', /^failed.*was 1400 bytes/, [tunnelled(1400)]],
+  ['tun.mtu', /^passed.*was 1400 bytes/, [tunnelled(1400), tooBig('c', 'lb', '10.0.0.1', 1400)]],
+  ['tun.mtu', /^failed.*no path MTU reported to the client;/, [tunnelled(1500), sent(9, { length: 1481 })]],
+  [
+    'tun.mtu',
+    /^passed.*reported: 1480 bytes by 10.0.0.7/,
+    [tunnelled(1500), sent(9, { length: 1500 }), tooBig('lb', 'client', '10.0.0.9', 1480)],
+  ],
+  ['tun.mtu', /^failed.*no packet was encapsulated/, []],
+  ['path.mtu', /^passed.*1500 bytes \(path MTU 1500\); no ICMP/, [response(1500)]],
+  ['path.mtu', /^failed.*1400 bytes \(path MTU 1500\)/, [response(1400)]],
+  ['path.mtu', /^failed.*too large: 1501 bytes on lan ×1/, [response(1500), tunnelled(1501)]],
+  ['path.mtu', /^failed.*did not reach a/, [response(1300), tooBig('c', 'lb', service.vip, 1300)]],
+  [
+    'path.mtu',
+    /^passed.*reached a/,
+    [response(1300), tooBig('c', 'lb', service.vip, 1300), tooBig('lb', 'a', service.vip, 1300)],
+  ],
+])('%s is %s', (id, expected, packets) =>
+  expect(describeStageResult(lab, stages, id, [round], [...COMPLETE, ...packets])).toMatch(expected),
+);
+
+it.each([
+  ['aa', 0, 'passed: lb: 0 connections found no free port, 2 of 2 succeeded'],
+  ['aa', 1, 'failed: lb: 1 connections found no free port, 2 of 2 succeeded'],
+  ['a-', 0, 'failed: lb: 0 connections found no free port, 1 of 2 succeeded'],
+])('fnat.ports with responses from %s and %i drops', (servers, dropped, expected) => {
+  const realServers = service.realServers.map((r) => ({ ...r, mode: 'fnat' as const }));
+  const planned = planIsolatedModeChecks(lab, { ...service, mode: 'fnat', realServers });
+  expect(describeStageResult(lab, planned, 'fnat.ports', [{ batch: buildServedBatch(servers), dropped }])).toBe(
+    expected,
+  );
+});

@@ -1,0 +1,426 @@
+import { readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { loadLab } from '../../../src/app/library/load-lab.ts';
+import type { Budget } from '../../../src/core/model/check-summary.ts';
+import type { HealthCheck, HealthProbe } from '../../../src/core/model/health.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
+import { getNode, getRoutingDomains, getService, requireDefined } from '../../../src/core/model/lookup.ts';
+import type { LabNode } from '../../../src/core/model/node.ts';
+import type { Service } from '../../../src/core/model/service.ts';
+import { formatMs } from '../../../src/core/net/duration.ts';
+import type { Packet } from '../../../src/core/net/packet.ts';
+import { predictFailovers, type Withdrawal } from '../../../src/nodes/faults/failovers.ts';
+import { parseFault } from '../../../src/nodes/faults/parse.ts';
+import { createHealAction, createInjectAction } from '../../../src/verify/actions/faults.ts';
+import {
+  getHandoverBudget,
+  getOutageBudget,
+  getRouteRecoveryBudget,
+  getServiceRecoveryBudget,
+  getUdpFlowBudget,
+  getWithdrawalBudget,
+} from '../../../src/verify/checks/budget.ts';
+import { planCutChecks } from '../../../src/verify/checks/cut.ts';
+import {
+  adjustRecoveryBudget,
+  buildFailoverReplyChecks,
+  buildReturnChecks,
+} from '../../../src/verify/checks/failover.ts';
+import { createFaultCase } from '../../../src/verify/checks/fault-case.ts';
+import { planArpRepliesCheck, planLipOwnerCheck, planVipOwnerCheck } from '../../../src/verify/checks/neighbour.ts';
+import { buildWithdrawalCheck, planEcmpCheck, planRoutingChecks } from '../../../src/verify/checks/routes.ts';
+import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
+import {
+  describePlannedCheck,
+  evaluateFirstCheck,
+  expectVerdicts,
+  USER_FILE,
+  withNode,
+} from '../../support/check-cases.ts';
+import { labFromYaml } from '../../support/lab-fixtures.ts';
+import { actionEntry, arpPacket, buildRecording, routeEntry, tcpPacket } from '../../support/recording.ts';
+import { buildServedBatch, getHopMacs } from '../../support/scheduling.ts';
+
+const parse = (lab: Lab, text: string) => {
+  const fault = parseFault(text, lab);
+  return fault.ok ? fault.value : expect.unreachable(text);
+};
+
+describe('routing', () => {
+  const lab = loadLab('dr-bgp');
+  const service = getService(lab, 'web');
+  const domain = requireDefined(getRoutingDomains(lab)[0], 'domain');
+  const route = (timeMs: number, hops: string[], router = 'switch') => routeEntry(router, service.vip, hops, timeMs);
+  const BOTH = ['172.20.0.2', '172.20.0.6'];
+
+  it('every router needs each director as a next hop and BFD peer', () => {
+    const twoRouters = { ...domain, routers: ['switch', 'rs1'] };
+    const session = (director: string, fields = {}) => ({ director, intervalMs: 600, multiplier: 2, ...fields });
+    const up = [session('lb2'), session('lb1')];
+    const run = (id: string, sessions: object[][], hops = BOTH, delayMs = 0) => {
+      const { actions = [], checks = [] } = planRoutingChecks(lab, twoRouters);
+      const stage = { actions, checks: checks.filter((c) => c.id === id) };
+      return evaluateFirstCheck(lab, stage, [0, delayMs, 0, 0, sessions], [], [route(0, BOTH), route(0, hops, 'rs1')]);
+    };
+    expectVerdicts({
+      passed: { routes: run('bgp.nexthops', [up, up]), timers: run('bgp.bfd', [up, up]), pace: run('bgp.pace', []) },
+      failed: {
+        'no route': run('bgp.nexthops', [up, up], []),
+        'unknown next hop': run('bgp.nexthops', [up, up], [...BOTH, '10.9.9.9']),
+        'routes without BFD': run('bgp.nexthops', [up, []]),
+        interval: run('bgp.bfd', [up, [session('lb1'), session('lb2', { intervalMs: 601 })]]),
+        multiplier: run('bgp.bfd', [up, [session('lb1'), session('lb2', { multiplier: 3 })]]),
+        'no sessions': run('bgp.bfd', [[], []]),
+        'one delays updates': run('bgp.pace', [], BOTH, 1),
+      },
+    });
+  });
+
+  it.each([
+    [['lb1', 'lb2'], '/etc/other', 'bgp.nexthops bgp.bfd bgp.pace'],
+    [['lb1', 'lb2'], '/etc/frr/frr.conf', 'bgp.nexthops bgp.pace'],
+    [['lb1', 'lb2', 'switch'], '/etc/frr/frr.conf', 'bgp.nexthops'],
+  ])('if %j have a custom %s, checks %s', (nodes, path, ids) => {
+    const custom = nodes.reduce((l, name) => withNode(l, name, { files: { [path]: USER_FILE, '/a': USER_FILE } }), lab);
+    expect(
+      planRoutingChecks(custom, domain)
+        .checks?.map((c) => c.id)
+        .join(' '),
+    ).toBe(ids);
+  });
+
+  it('only a silent failure must wait for a timeout', () => {
+    const { bfd: _, ...plain } = domain;
+    const run = (text: string, fields: Partial<Withdrawal> = {}, before = BOTH) => {
+      const fault = parse(lab, text);
+      const check = buildWithdrawalCheck(lab, fault, {
+        domain,
+        from: 'lb1',
+        notified: false,
+        detectedByBfd: true,
+        ...fields,
+      });
+      const routes = [route(0, before), { ...route(50, BOTH.slice(1)), sinceUs: 45_000 }];
+      return evaluateFirstCheck(
+        lab,
+        { actions: [createInjectAction(fault)], checks: [check] },
+        [{ startUs: 1000, endUs: 3000 }],
+        [],
+        routes,
+      );
+    };
+    expectVerdicts({
+      passed: {
+        kill: run('kill:lb1'),
+        'kill without BFD': run('kill:lb1', { domain: plain }),
+        notified: run('pause:lb1', { notified: true }),
+      },
+      failed: {
+        pause: run('pause:lb1'),
+        mute: run('mute:lb1'),
+        'pause without BFD': run('pause:lb1', { domain: plain }),
+      },
+      inconclusive: { 'never a next hop': run('kill:lb1', {}, []) },
+    });
+  });
+
+  it('bgp.spread', () => {
+    const run = (directors: string[], variant = lab, servers = 'aa') => {
+      const packets = directors.map((name) => tcpPacket(1, { ...getHopMacs(lab, name, 'rs1'), dst: service.vip }));
+      return evaluateFirstCheck(
+        variant,
+        planEcmpCheck(variant, domain, service),
+        [{ ...buildServedBatch(servers), directors: domain.members }],
+        packets,
+      );
+    };
+    const yaml = readFileSync('labs/dr-bgp/lab.yaml', 'utf8');
+    const small = labFromYaml(yaml.replace('10.21.0.0/24', '10.21.0.0/29').replace('10.21.0.48', '10.21.0.2'));
+    const withHash = (variant: Lab) =>
+      withNode(variant, 'switch', { sysctls: { a: '1', 'net.ipv4.fib_multipath_hash_policy': '0' } });
+    expectVerdicts({
+      passed: { both: run(['lb1', 'lb2'], withHash(small)) },
+      failed: {
+        none: run([]),
+        'few clients': run(['lb1'], withNode(small, 'switch', { sysctls: { a: '1' } })),
+        'custom hash': run(['lb1'], withHash(lab)),
+        timeout: run(['lb1'], withHash(small), 'a-'),
+      },
+      inconclusive: { 'few clients and a custom hash': run(['lb1'], withHash(small)) },
+    });
+  });
+});
+
+describe('neighbours', () => {
+  const vmac = loadLab('vrrp-vmac');
+  const plain = { ...vmac, vrrp: vmac.vrrp.map(({ vmac: _, ...vrrp }) => vrrp) };
+  const { srcMac: physical, dstMac } = getHopMacs(vmac, 'lb1', 'client');
+  const [VIP, VIRTUAL] = ['10.20.0.101', '00:00:5e:00:01:01'];
+  const reply = (senderMac: string, timeMs = 1) => arpPacket(timeMs, { op: 'reply', sender: VIP, senderMac, dstMac });
+
+  it('vip.arp', () => {
+    const run = (lab: Lab, packets: Packet[], name = 'own') =>
+      evaluateFirstCheck(lab, planVipOwnerCheck(lab, getService(lab, name)), [0], packets);
+    const custom = (fields: Partial<LabNode>, ...macs: string[]) =>
+      run(
+        withNode(plain, 'lb1', fields),
+        macs.map((mac) => reply(mac)),
+      );
+    const advert = {
+      ...reply(''),
+      kind: 'neighbour',
+      op: 'advertisement',
+      srcMac: '00:00:5e:00:02:03',
+      target: '2001:db8:20::103',
+    } as const;
+    expectVerdicts({
+      passed: {
+        'virtual MAC': run(vmac, [reply(VIRTUAL)]),
+        IPv6: run(vmac, [advert], 'six'),
+        'custom keepalived.conf': custom({ keepalived: USER_FILE }, VIRTUAL),
+        'setup script': custom({ setup: USER_FILE }, VIRTUAL),
+        manual: custom({ manual: true }, VIRTUAL),
+        'no client on the segment': run(withNode(plain, 'client', { kind: 'host' }), [reply(physical)]),
+      },
+      failed: {
+        'physical MAC': run(vmac, [reply(physical)]),
+        'undeclared virtual MAC': custom({}, VIRTUAL),
+        'both allowed MACs': custom({ manual: true }, VIRTUAL, physical),
+        'ARP request': run(vmac, [{ ...reply(VIRTUAL), op: 'request' }]),
+        'other NDP messages': run(
+          vmac,
+          [
+            { ...advert, op: 'solicitation' },
+            { ...advert, target: '::1' },
+          ],
+          'six',
+        ),
+      },
+    });
+    const service = getService(vmac, 'own');
+    expect(planVipOwnerCheck(withNode(vmac, 'client', { interfaces: [] }), service)).toEqual({});
+    expect(planLipOwnerCheck(vmac, service)).toEqual({});
+  });
+
+  it('arp.replies', () => {
+    const lab = withNode(vmac, 'rs2', { interfaces: [] });
+    const run = (...packets: Packet[]) =>
+      evaluateFirstCheck(lab, planArpRepliesCheck(lab, getNode(lab, 'client'), VIP, 2), [0], packets);
+    const request = arpPacket(1, { srcMac: dstMac, target: VIP });
+    expectVerdicts({
+      passed: { 'just in time': run(request, reply(physical), reply(physical, 1001)) },
+      failed: { 'too late': run(request, reply(physical), reply(physical, 1002)) },
+      inconclusive: { 'other requests': run({ ...request, srcMac: physical }, { ...request, target: '10.9.9.9' }) },
+    });
+  });
+});
+
+it('cut.restored needs a complete bond and a recorded recovery', () => {
+  const lab = loadLab('fnat-bond');
+  const stage = planCutChecks(
+    lab,
+    requireDefined(
+      lab.scenario.find((s) => s.kind === 'cut'),
+      'cut',
+    ),
+  ).at(-1);
+  const run = (...bonds: string[][]) => evaluateFirstCheck(lab, stage, [{ startUs: 0, endUs: 1 }, ...bonds]);
+  expectVerdicts({ failed: { degraded: run(['bond1']) }, inconclusive: { 'bond not read': run() } });
+  expect(run([]).verdict).toBe('inconclusive');
+});
+
+describe('VRRP failover', () => {
+  const createLab = (step: string, serviceKeys = 'mode: dr', vrrpKeys = '') =>
+    labFromYaml(`lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  c: { kind: client, lan: 10.0.0.9 }
+  lb1: { kind: director, lan: 10.0.0.1 }
+  lb2: { kind: director, lan: 10.0.0.2 }
+  rs: { kind: realserver, lan: 10.0.0.3 }
+services:
+  web: { vip: 10.0.0.100, port: 80, reals: { rs: 1 }, ${serviceKeys} }
+vrrp:
+  VI: { on: lan, id: 1, priorities: { lb1: 192, lb2: 128 }, addresses: [web], ${vrrpKeys} }
+scenario: [${step}]
+`);
+  const getCase = (lab: Lab) =>
+    createFaultCase(
+      lab,
+      requireDefined(
+        lab.scenario.find((s) => s.kind === 'fault'),
+        'fault',
+      ),
+    );
+
+  it.each([
+    ['responds', 'sh', ['cut.responds', 'failover.requests after cut.responds', 'cut.restored']],
+    ['responds', 'rr', ['cut.responds', 'cut.restored']],
+    ['unreachable', 'sh', ['cut.unreachable', 'cut.restored']],
+  ])('plans a cut with "expect: %s" and scheduler %s', (outcome, scheduler, ids) => {
+    const lab = createLab(
+      `{ cut: { service: web, node: lb1, links: [lan], expect: ${outcome} } }`,
+      `mode: dr, scheduler: ${scheduler}, health: { tcp: 1s, interval: 1s }`,
+      'preempt: 5s',
+    );
+    const stages = lab.scenario.flatMap((step) => (step.kind === 'cut' ? planCutChecks(lab, step) : []));
+    expect(
+      stages.map(({ checks = [], requires = [] }) => [...checks, ...requires].map((c) => c.id).join(' after ')),
+    ).toEqual(ids);
+    expect(
+      stages.flatMap((s) => s.checks?.map((c) => `${s.waitingFor}: ${describePlannedCheck(c)}`)),
+    ).toMatchSnapshot();
+  });
+
+  it.each([
+    ['mode: nat', '', 1],
+    ['mode: dr', '', 0],
+    ['mode: nat, protocol: udp', '', 0],
+    ['mode: nat', 'outage: until-healed', 0],
+  ])('{ %s } with { %s } has %i reply checks', (serviceKeys, faultKeys, count) =>
+    expect(
+      buildFailoverReplyChecks(getCase(createLab(`{ fault: { inject: "kill:lb1", ${faultKeys} } }`, serviceKeys))),
+    ).toHaveLength(count),
+  );
+
+  it.each([
+    ['kill:lb1', 2000],
+    ['pause:lb1', 0],
+    ['pause:lb1', 2000],
+    ['partition:lb1+lb2', 0],
+  ])('plans the return from %s with a GARP refresh of %i ms', (text, garpRefreshMs) => {
+    const lab = createLab(`{ fault: "${text}" }`);
+    const checks = buildReturnChecks(getCase({ ...lab, vrrp: lab.vrrp.map((vrrp) => ({ ...vrrp, garpRefreshMs })) }));
+    expect(checks.map(describePlannedCheck)).toMatchSnapshot();
+    for (const check of checks) expect(evaluateCheck(check, buildRecording(lab)).verdict).toBe('inconclusive');
+  });
+
+  it.each([
+    ['the old master announces last', ['lb1', 'lb2'], 0, '', 5100],
+    ['the new master announces last', ['lb2', 'lb1'], 0, '', 100],
+    ['the race precedes the heal', ['lb1', 'lb2'], 5, '', 100],
+    ['there is no failback', ['lb1', 'lb2'], 0, 'preempt: false', 100],
+  ])('adjusts the recovery budget if %s', (_, senders, healMs, vrrpKeys, ms) => {
+    const lab = createLab('{ fault: "kill:lb1" }', 'mode: dr', vrrpKeys);
+    const faultCase = getCase(lab);
+    const packets = senders.map((name, i) => {
+      const { srcMac } = getHopMacs(lab, name, 'c');
+      return arpPacket(i, { srcMac, senderMac: srcMac, sender: '10.0.0.100' });
+    });
+    const recording = buildRecording(lab, {
+      entries: [actionEntry(createHealAction(faultCase.step.fault).name, {}, healMs)],
+      packets,
+    });
+    expect(adjustRecoveryBudget(recording, faultCase, { ms: 100, description: '' }).ms).toBe(ms);
+  });
+});
+
+describe('budgets', () => {
+  const lab = loadLab('faults');
+  const web = getService(lab, 'web');
+  const health: HealthCheck = {
+    probe: { kind: 'tcp' },
+    timeoutMs: 500,
+    intervalMs: 1000,
+    retry: 0,
+    retryDelayMs: 0,
+    inhibit: false,
+  };
+  const format = (budget?: Budget) =>
+    budget ? `${Math.round(budget.ms)} = ${budget.description}${budget.lossless ? ' (lossless)' : ''}` : 'no limit';
+
+  it.each<[HealthProbe, string[]]>([
+    [{ kind: 'tcp' }, ['cut:rs1', 'reset:rs1', 'stop:rs1/nginx']],
+    [{ kind: 'custom', pages: 1 }, ['cut:rs1', 'reset:rs1', 'stop:rs1/nginx']],
+    [{ kind: 'http', pages: [{ path: '/' }] }, ['cut:rs1', 'reset:rs1', 'stop:rs1/nginx', 'hang:rs1/nginx']],
+    [{ kind: 'ping' }, ['cut:rs1']],
+  ])('the health check %j limits the outage of %j', (probe, limited) => {
+    const faults = ['cut:rs1', 'reset:rs1', 'stop:rs1/nginx', 'hang:rs1/nginx', 'loss:rs1=20%'];
+    const service = { ...web, health: { ...health, probe } };
+    expect(faults.filter((text) => getOutageBudget(lab, service, parse(lab, text), []))).toEqual(limited);
+  });
+
+  it.each([
+    ['faults', ['kill:lb1', 'stop:lb1', 'kill:lb2', 'deaf:lb2', 'cut:client', 'drain:rs1']],
+    ['dr-localnode', ['kill:lb1', 'stop:lb1/keepalived', 'kill:lb2']],
+    ['dr-bgp', ['kill:lb1', 'withdraw:lb1', 'hang:lb1/bgpd', 'kill:rs1']],
+    ['fnat-ospf', ['pause:lb1']],
+  ])('of outage and recovery in %s', (name, texts) => {
+    const variant = loadLab(name);
+    const service = getService(variant, 'web');
+    const lines = texts.map((text) => {
+      const fault = parse(variant, text);
+      const outage = getOutageBudget(variant, service, fault, predictFailovers(variant, fault));
+      return `${text}: ${format(outage)}; recovery: ${format(getServiceRecoveryBudget(variant, service, fault))}`;
+    });
+    expect(lines).toMatchSnapshot();
+  });
+
+  it.each([
+    ['kill:lb1', [], '0 = recovery should not interrupt traffic'],
+    [
+      'kill:lb1',
+      [
+        [1000, 0],
+        [3000, 0],
+        [2000, 0],
+      ],
+      '3000 = advert interval 3.00 s',
+    ],
+    [
+      'pause:lb1',
+      [
+        [2000, 1000],
+        [1000, 5000],
+        [3000, 2000],
+      ],
+      '6000 = advert interval 1.00 s + garp_master_refresh 5.00 s',
+    ],
+    [
+      'pause:lb1',
+      [
+        [1000, 5000],
+        [1000, 0],
+      ],
+      `54000 = advert interval 1.00 s + neighbour entry lifetime ${formatMs(53_000)}`,
+    ],
+  ])('of the handover after %s with advert and refresh intervals %j', (text, timers, expected) => {
+    const instances = timers.flatMap(([advertIntervalMs = 0, garpRefreshMs = 0]) =>
+      lab.vrrp.map((vrrp) => ({ ...vrrp, advertIntervalMs, garpRefreshMs })),
+    );
+    expect(format(getHandoverBudget(lab, parse(lab, text), instances))).toBe(expected);
+  });
+
+  it('of a reload allow no loss', () =>
+    expect(format(getOutageBudget(lab, web, { ...parse(lab, 'kill:lb1'), kind: 'reload' }, []))).toBe(
+      '0 = a reload must not interrupt the service (lossless)',
+    ));
+
+  it('of a route that depends on quorum follow the slowest health check', () => {
+    const domain = requireDefined(getRoutingDomains(loadLab('dr-bgp'))[0], 'domain');
+    const quorum = [
+      getService(lab, 'stream'),
+      ...[1000, 3000, 2000].map((intervalMs) => ({ ...web, health: { ...health, intervalMs } })),
+    ];
+    const withdrawal = { domain, from: 'lb1', notified: true, detectedByBfd: false, quorum };
+    expect([getWithdrawalBudget(withdrawal), getRouteRecoveryBudget(withdrawal)].map(format)).toMatchSnapshot();
+  });
+
+  it('of a UDP flow grow only if it stays on a removed server', () => {
+    const udp: Service = { ...web, protocol: 'udp', health };
+    const expire = (variant: Lab, name: string) =>
+      withNode(variant, name, { sysctls: { 'net.ipv4.vs.expire_nodest_conn': '1' } });
+    const expiring = expire(expire(lab, 'lb1'), 'lb2');
+    const run = (variant: Lab, service = udp, fault = 'kill:rs2', ms = 100) =>
+      format(getUdpFlowBudget(variant, service, parse(lab, fault), { ms, description: 'removal' }));
+    expect([run(expiring), run(lab, web), run(lab, getService(lab, 'stream')), run(lab, udp, 'kill:lb1')]).toEqual(
+      Array(4).fill('100 = removal'),
+    );
+    expect(run(lab, udp, 'drain:rs2', 0)).toBe('0 = removal');
+    expect({
+      'one director keeps entries': run(expire(lab, 'lb1')),
+      'short timeout': run({ ...lab, timeouts: { tcpMs: 1000, finMs: 1000, udpMs: 8000 } }),
+      inhibit: run(expiring, { ...udp, health: { ...health, inhibit: true } }),
+    }).toMatchSnapshot();
+  });
+});

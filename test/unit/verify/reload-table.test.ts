@@ -1,0 +1,113 @@
+import { describe, expect, it } from 'vitest';
+import { parseConfiguredTable } from '../../../src/config/keepalived/configured-table.ts';
+import type { FaultStep } from '../../../src/core/model/step.ts';
+import type { ServiceTable } from '../../../src/nodes/drivers/service-table.ts';
+import type { CheckerStatus } from '../../../src/nodes/keepalived/checker-dump.ts';
+import { planReloadChecks } from '../../../src/verify/checks/reload.ts';
+import { actionEntry, buildRecording, tableEntry } from '../../support/recording.ts';
+import { checkerStatus, serverRow, twoServerLab, webTable } from '../../support/state-fixtures.ts';
+
+const lab = twoServerLab('{ fault: "reload:lb/keepalived" }');
+const KEY = 'tcp 10.0.0.100:80';
+const server = (host: number, body = '') => `real_server 10.0.0.${host} 80 {\n${body}\n}\n`;
+const service = (body: string, selector = '10.0.0.100 80') =>
+  `virtual_server ${selector} {\nprotocol TCP\nlb_algo rr\nlb_kind DR\n${body}\n}\n`;
+const ONE = service(server(3));
+const TWO = service(server(3) + server(4));
+const EMPTY = { services: [] };
+const table = (...hosts: number[]) => webTable(hosts.map((host) => serverRow(host)));
+const files = { '/etc/keepalived/web.conf': { path: 'web.conf', base64: btoa(ONE), mode: 0o644 } };
+
+/** Reloads at 50 ms. The tables are 100 ms apart. */
+function evaluate(
+  before: string,
+  after: string,
+  tables: readonly ServiceTable[],
+  checkers: CheckerStatus[] = [],
+  nowMs = 5000,
+) {
+  const entries = [
+    actionEntry('configuration before fault', parseConfiguredTable({ name: 'lb', files }, before)),
+    actionEntry('inject reload:lb/keepalived', {}, 50),
+    actionEntry('configuration after fault', parseConfiguredTable({ name: 'lb', files }, after)),
+    actionEntry('checkers after fault', { checkers }),
+    ...tables.map((t, i) => tableEntry('lb', t, 100 * i)),
+  ];
+  const result = planReloadChecks(lab, lab.scenario[0] as FaultStep, 'fault').after[0]?.checks?.[0]?.evaluate(
+    buildRecording(lab, { entries, nowMs }),
+  );
+  return `${result?.verdict}: ${result?.actual}`;
+}
+
+describe('the table during a reload', () => {
+  it.each([
+    ['same', TWO, TWO, [table(3, 4), table(4, 3)]],
+    ['new', '', TWO, [EMPTY, table(), table(3), table(3, 4)]],
+    ['gone', ONE, '', [table(3), table(), EMPTY]],
+    ['changed', ONE, service(server(4)), [table(3), table(3, 4), table(4)]],
+  ])('may be updated row by row: %s', (outcome, before, after, tables) =>
+    expect(evaluate(before, after, tables)).toBe(`passed: ${KEY}: ${outcome}`),
+  );
+  it.each([
+    ['a server is briefly missing', TWO, TWO, [table(3, 4), table(3), table(3, 4)]],
+    ['a server is briefly added', '', ONE, [EMPTY, table(4), table(3)]],
+    ['no server is left', ONE, service(server(4)), [table(3), table(), table(4)]],
+    ['the service is recreated', ONE, TWO, [table(3), EMPTY, table(3, 4)]],
+  ])('flaps if %s', (_, before, after, tables) =>
+    expect(evaluate(before, after, tables)).toBe(`failed: ${KEY} flapped for 100 ms`),
+  );
+  it.each([
+    [ONE, `# moved\n${ONE}`],
+    ['include web.conf', '\ninclude web.conf'],
+    ['{', '{'],
+  ])('must keep a service whose definition is the same (%#)', (before, after) =>
+    expect(evaluate(before, after, [table(3), table(3, 4)])).toBe(
+      `failed: ${KEY} changed although its configuration did not`,
+    ),
+  );
+  it('may be empty without services', () =>
+    expect(evaluate('', '', [EMPTY])).toBe('passed: no services are configured, and the table is empty'));
+  it('must be stable for a second', () => {
+    expect(evaluate(ONE, TWO, [table(3), table(3, 4)], [], 1099)).toBe('inconclusive: the table is still changing');
+    expect(evaluate(ONE, TWO, [table(3), table(3, 4)], [], 1100)).toMatch(/^passed/);
+    expect(evaluate(ONE, ONE, [table(3)], [], 1049)).toMatch(/^inconclusive/);
+  });
+  it('must have been recorded', () => expect(() => evaluate('', '', [])).toThrow('could not be read'));
+});
+
+describe('the table after a reload', () => {
+  it.each([
+    [`10.0.0.3 in ${KEY} has uthreshold 0 instead of 30`, service(server(3, 'uthreshold 30'))],
+    [`10.0.0.3 in ${KEY} has lthreshold 0 instead of 3`, service(server(3, 'lthreshold 3'))],
+    [`10.0.0.3 in ${KEY} has weight 1 instead of 2`, service(server(3, 'weight 2'))],
+    [`10.0.0.3 in ${KEY} has lb_kind Route instead of Masq`, ONE.replace('DR', 'NAT')],
+    [`${KEY} has lb_algo rr instead of lc`, ONE.replace('rr', 'lc')],
+    [`${KEY} has persistence_timeout 0 instead of 9`, service(`persistence_timeout 9\n${server(3)}`)],
+    [`10.0.0.4 in ${KEY} is missing`, TWO],
+    [`10.0.0.3 in ${KEY} is still in the table`, service('')],
+    [`${KEY} is still in the table`, ''],
+    ['fwm 5 is missing', ONE + service(server(3), 'fwmark 5')],
+    ['tcp [fd00::100]:80 is missing', ONE + service('real_server fd00::2 80 {\n}', 'fd00::100 80')],
+    ['lvs_timeouts has tcp 900 instead of 60', `global_defs {\nlvs_timeouts tcp 60\n}\n${ONE}`],
+  ])('reports that %s', (text, after) =>
+    expect(evaluate(ONE, after, [{ ...table(3), timeouts: { tcp: 900, fin: 120, udp: 300 } }])).toBe(
+      `failed: not applied: ${text}`,
+    ),
+  );
+  it('compares scheduler flags', () => {
+    const conf = ONE.replace('rr', 'sh\nsh-port\nsh-fallback');
+    expect(evaluate(conf, conf, [webTable([serverRow(3)], { scheduler: 'sh', flags: ['(sh-port)'] })])).toBe(
+      `failed: not applied: ${KEY} has sh-fallback false instead of true`,
+    );
+  });
+  it.each([
+    ['down', table(), /^passed/],
+    ['down', webTable([serverRow(3, { weight: 0 })]), /^passed/],
+    ['down', table(3), /^failed.* is in service although its health check fails$/],
+    ['pending', table(), /^passed/],
+    ['passing', table(), /^failed.* is missing$/],
+  ] as const)('follows a checker that is %s (%#)', (state, current, expected) => {
+    const conf = service(server(3, 'TCP_CHECK {\n}'));
+    expect(evaluate(conf, conf, [current], [checkerStatus(3, state)])).toMatch(expected);
+  });
+});

@@ -1,0 +1,89 @@
+import { describe, expect, it } from 'vitest';
+import { planSchedulerChecks } from '../../../src/verify/checks/scheduler.ts';
+import { buildPool, buildServedBatch, describeStageResult } from '../../support/scheduling.ts';
+
+const EQUAL = 'a: 1, b: 1, c: 1';
+const RANKED = 'a: 3, b: 2, c: 1';
+const PAIR = 'a: 2, b: 1';
+const SINGLE = 'a: 1, b: 0';
+const ONE_LIMIT = 'a: { weight: 1, limit: 2 }, b: 1';
+const ALL_LIMITS = 'a: { weight: 1, limit: 2 }, b: { weight: 1, limit: 1 }';
+
+/** Each sequence lists the responding servers, optionally followed by `/` and the servers while a is excluded. */
+const CASES: readonly [id: string, scheduler: string, reals: string, passing: string[], failing: string[]][] = [
+  ['wrr', 'wrr', PAIR, ['aabaabaabaab', 'aabaabaababb'], ['abababababab', 'aabaabaabaa-', 'aabaabaabaac']],
+  ['wrr', 'wrr', SINGLE, ['aaaa'], ['aaab']],
+  ['lc', 'lc', PAIR, ['abababababab'], ['aabaabaabaab']],
+  ['wlc', 'wlc', PAIR, ['aabaabaabaab'], ['abababababab']],
+  ['sed', 'sed', PAIR, ['aabaabaabaab'], ['abababababab']],
+  ['nq', 'nq', RANKED, ['abc'], ['aba']],
+  ['lblc', 'lblc', PAIR, ['aaabbb', 'bbaaaa'], ['aabbbb', 'aaaabb', 'aaaaaa', '---']],
+  ['lblc', 'lblc', SINGLE, ['aaaa'], ['aabb']],
+  ['lblcr', 'lblcr', PAIR, ['aaabaa', 'abbbbb'], ['aaaabb', 'bbbaaa', '---']],
+  ['fo', 'fo', RANKED, ['aa/bb'], ['aa/cc', 'ab/bb', 'aa/aa', 'aa/b-', 'cc/bb', '--']],
+  ['fo', 'fo', EQUAL, ['aa/cc'], ['aa/bc', 'aa/aa', 'ab/cc']],
+  ['fo', 'fo', SINGLE, [`${'a'.repeat(20)}/---`], [`${'a'.repeat(20)}/a`]],
+  ['ovf', 'ovf', RANKED, ['aaaab'], ['aaabb', 'aaaaa', 'aaaac', 'aaaa-']],
+  ['ovf', 'ovf', SINGLE, ['aa-'], ['a--', 'aaa']],
+  ['dh', 'dh', EQUAL, ['b b b'], ['a b b', 'b b -']],
+  ['sh', 'sh', EQUAL, ['aa bb cc'], ['aa bb ca', 'aa bb bb', 'aa bb c-']],
+  [
+    'mh',
+    'mh',
+    EQUAL,
+    ['aa bb cc/b b c'],
+    ['aa bc cc/b b c', 'aa bb cc/a b c', 'aa aa/b b', 'a b b b b b b/c c c c c c c'],
+  ],
+  ['fallback', 'sh, fallback: true', EQUAL, ['a b c/c b c'], ['a b c/c c b', 'a b c/- b c', 'a b c/a b c']],
+  ['fallback', 'sh, fallback: true', RANKED, ['a b c/c c b'], ['a b c/- c b', 'a b c/c - b', 'a b c/b a c']],
+  ['fallback', 'sh, fallback: true', 'a: 1, b: 2, c: 2', ['a b c/c b c'], ['a b c/c c b']],
+  ['fallback', 'mh, fallback: true', RANKED, ['a b c/c b c'], ['a b c/c c b', 'a b c/- b c']],
+  ['limit', 'rr', ONE_LIMIT, ['ababbb'], ['ababab', 'abbbbb', 'ababb-']],
+  ['limit', 'rr', ALL_LIMITS, ['aba---'], ['---', 'ab---', 'abab---', 'abb---']],
+  ['ops', 'rr, protocol: udp, ops: true', EQUAL, ['abcabc'], ['ababab', 'abcab-']],
+];
+
+function evaluate(id: string, scheduler: string, reals: string, sequence: string): string {
+  const { lab, service } = buildPool(`scheduler: ${scheduler}`, reals);
+  const batches = sequence.split('/').map((servers) => buildServedBatch(servers));
+  const value = { batches, ...(batches.length > 1 ? { excluded: 'a' } : {}) };
+  return describeStageResult(lab, planSchedulerChecks(lab, service), `scheduler.${id}`, [value]);
+}
+
+describe.each(CASES)('scheduler.%s with %s and %s', (id, scheduler, reals, passing, failing) => {
+  it.each(passing)('passes %s', (sequence) => expect(evaluate(id, scheduler, reals, sequence)).toMatch(/^passed/));
+  it.each(failing)('fails %s', (sequence) => expect(evaluate(id, scheduler, reals, sequence)).toMatch(/^failed/));
+
+  it('describes what it expects and finds', () => {
+    const { lab, service } = buildPool(`scheduler: ${scheduler}`, reals);
+    const expected = planSchedulerChecks(lab, service).at(-1)?.checks?.[0]?.expected;
+    expect([expected, ...failing.map((sequence) => evaluate(id, scheduler, reals, sequence))]).toMatchSnapshot();
+  });
+});
+
+it('expects a hash of the port to spread one client over all servers', () => {
+  const { lab, service } = buildPool('scheduler: sh');
+  const stages = planSchedulerChecks(lab, { ...service, hashesPort: true });
+  const results = ['abc', 'abb'].map((s) =>
+    describeStageResult(lab, stages, 'scheduler.sh', [{ batches: [buildServedBatch(s)] }]),
+  );
+  expect(results).toEqual(['passed: a ×1, b ×1, c ×1', 'failed: a ×1, b ×2']);
+});
+
+it.each([
+  ['wrr', 'a: 499, b: 1', 1],
+  ['wrr', 'a: 500, b: 1', 0],
+  ['lc', 'a: 1', 0],
+  ['lc', 'a: 0, b: 0', 0],
+  ['lc, protocol: udp', EQUAL, 0],
+  ['lblcr', 'a: 1000, b: 1001', 1],
+  ['lblcr', 'a: 1001, b: 1001', 0],
+  ['rr', 'a: { weight: 1, limit: 496 }', 1],
+  ['rr', 'a: { weight: 1, limit: 497 }', 0],
+  ['sh', ONE_LIMIT, 1],
+  ['sh, fallback: true', SINGLE, 1],
+  ['sh, protocol: udp, ops: true', EQUAL, 0],
+])('%s with %s has %i checks that send their own traffic', (scheduler, reals, count) => {
+  const { lab, service } = buildPool(`scheduler: ${scheduler}`, reals);
+  expect(planSchedulerChecks(lab, service)).toHaveLength(count);
+});

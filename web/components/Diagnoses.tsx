@@ -1,0 +1,51 @@
+import type { Diagnosis } from '../../src/core/events.ts';
+
+export interface DiagnosesProps {
+  readonly diagnoses: readonly Diagnosis[];
+  /** Set on pages that show several labs. */
+  readonly lab?: { readonly name: string; readonly href: string } | undefined;
+}
+
+/** Shows the causes of a failed run: what is wrong, on which node, the evidence and the usual fix. */
+export function Diagnoses({ diagnoses, lab }: DiagnosesProps) {
+  return (
+    <>
+      {diagnoses.map(({ summary, nodes, evidence, fix }) => (
+        <div class="diagnosis">
+          <p class="diagnosis-label">
+            Diagnosis
+            {lab && (
+              <>
+                {' '}
+                of <a href={lab.href}>{lab.name}</a>
+              </>
+            )}
+          </p>
+          <p class="diagnosis-summary">{summary}</p>
+          <dl class="outcome">
+            {nodes.length > 0 && (
+              <div>
+                <dt>{nodes.length === 1 ? 'Node' : 'Nodes'}</dt>
+                <dd>{nodes.join(', ')}</dd>
+              </div>
+            )}
+            {evidence.length > 0 && (
+              <div>
+                <dt>Evidence</dt>
+                <dd>
+                  {evidence.map((line) => (
+                    <p>{line}</p>
+                  ))}
+                </dd>
+              </div>
+            )}
+            <div>
+              <dt>Usual fix</dt>
+              <dd>{fix}</dd>
+            </div>
+          </dl>
+        </div>
+      ))}
+    </>
+  );
+}
