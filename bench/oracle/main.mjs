@@ -1,0 +1,94 @@
+// Tests generated labs and compares each verdict with an independent witness. Needs tshark.
+// Exits with code 1 on a false pass, or if an outage differs from the capture by more than its stated error.
+//
+// Usage: npm run bench:oracle -- [--from SEED] [--count N] [--jobs N] [--out FOLDER]
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { stringify } from 'yaml';
+import { $, echo, sleep } from 'zx';
+import { generateCase, SETTLE_MS } from './generate.mjs';
+import { isServiceUp, readOutage } from './witness.mjs';
+
+const { values: options } = parseArgs({
+  options: {
+    from: { type: 'string', default: '1' },
+    count: { type: 'string', default: '200' },
+    jobs: { type: 'string', default: '2' },
+    out: { type: 'string' },
+  },
+});
+const out = options.out ?? mkdtempSync(join(tmpdir(), 'lvslab-oracle-'));
+const VERDICTS = { 0: 'passed', 1: 'failed', 3: 'inconclusive' };
+$.quiet = true;
+
+/** Returns the outage of a run's fault as reported and as captured, or undefined if the run reports none. */
+async function compareOutage(report) {
+  const { results } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8'));
+  const reported = results.find((r) => /^(fault|failover)\./.test(r.id) && r.metrics?.outageMs !== undefined)?.metrics;
+  if (!reported) return undefined;
+  const events = readFileSync(join(report, 'events.ndjson'), 'utf8').trim().split('\n').map(JSON.parse);
+  const injected = events.find((event) => event.type === 'fault');
+  const evaluated = events.find((event) => event.result?.metrics?.outageMs !== undefined);
+  const captured = await readOutage(join(report, 'wan.pcap'), injected.timeUs / 1e6, Date.parse(evaluated.at) / 1000);
+  return { reported, captured, agrees: Math.abs(reported.outageMs - captured.outageMs) <= reported.errorMs };
+}
+
+/** Injects the fault again, so that the result does not depend on how long `lab test` chose to watch. */
+async function survivesFault(lab, fault) {
+  await $`bin/lab fault ${lab} ${fault}`;
+  await sleep(SETTLE_MS);
+  return isServiceUp(lab);
+}
+
+async function runCase(seed) {
+  const { lab, script, fault, limitMs = Infinity, description } = generateCase(seed);
+  const folder = join(out, lab.lab);
+  const report = join(folder, 'report');
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, 'lab.yaml'), stringify(lab, { aliasDuplicateObjects: false }));
+  if (script) writeFileSync(join(folder, 'setup.sh'), `${script}\n`);
+  try {
+    const { exitCode, stderr } = await $`bin/lab test ${folder} --keep --report ${report}`.nothrow();
+    const verdict = VERDICTS[exitCode];
+    if (!verdict) throw new Error(`${lab.lab}: lab test exited with code ${exitCode}: ${stderr}`);
+    const isUp = (await isServiceUp(lab.lab)) && (!fault || (await survivesFault(lab.lab, fault)));
+    const outage = await compareOutage(report);
+    const works = isUp && (outage?.captured.outageMs ?? 0) <= limitMs;
+    const figures =
+      outage &&
+      `; outage ${outage.reported.outageMs.toFixed(0)} ms, captured ${outage.captured.outageMs.toFixed(0)} ms`;
+    echo(`${seed} ${description}: ${verdict}, witness: ${works ? 'works' : 'broken'}${figures ?? ''}`);
+    return { seed, verdict, works, outage };
+  } finally {
+    await $`bin/lab down ${lab.lab}`.nothrow();
+  }
+}
+
+await $`tshark --version`;
+const seeds = Array.from({ length: Number(options.count) }, (_, i) => Number(options.from) + i).values();
+const runs = [];
+await Promise.all(
+  Array.from({ length: Number(options.jobs) }, async () => {
+    for (const seed of seeds) runs.push(await runCase(seed));
+  }),
+);
+
+/** Prints the seeds of the runs that match, and returns their number. */
+function printSeeds(label, matches) {
+  const matching = runs.filter(matches).map((run) => run.seed);
+  echo(`${label}: ${matching.length}${matching.length > 0 ? ` (seeds ${matching.join(', ')})` : ''}`);
+  return matching.length;
+}
+
+echo(
+  `\n${runs.length} labs, ${runs.filter((run) => !run.works).length} broken, ${runs.filter((run) => run.outage).length} outages compared; reports: ${out}`,
+);
+const falsePasses = printSeeds('passed although broken', (run) => run.verdict === 'passed' && !run.works);
+const wrongOutages = printSeeds('outage outside the stated error', (run) => run.outage?.agrees === false);
+printSeeds('different count of lost connections', ({ outage }) => outage?.reported.lost !== outage?.captured.lost);
+// Not always wrong: a contract also fails if a health check hides a broken real server from clients.
+printSeeds('failed although clients were served', (run) => run.verdict === 'failed' && run.works);
+printSeeds('inconclusive', (run) => run.verdict === 'inconclusive');
+process.exitCode = falsePasses + wrongOutages > 0 ? 1 : 0;
