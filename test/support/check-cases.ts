@@ -31,10 +31,7 @@ export function evaluateFirstCheck(
 export function describePlannedCheck({ id, subject, expected, waitMs, requires = [] }: Check): string {
   const notes = [
     ...(waitMs ? [`waits ${Math.round(waitMs)} ms`] : []),
-    ...requires.map(
-      (r) =>
-        `needs ${r.id}${r.subject === subject ? '' : ` ${r.subject}`}${r.blocksIfStalled ? ' without a stall' : ''}`,
-    ),
+    ...requires.map((r) => `needs ${r.id}${r.subject === subject ? '' : ` ${r.subject}`}`),
   ];
   return `${id} ${subject}: ${expected}${notes.length > 0 ? ` [${notes.join(', ')}]` : ''}`;
 }

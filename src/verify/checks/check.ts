@@ -18,11 +18,11 @@ export interface Evaluation
   readonly explainedBy?: readonly Prerequisite[];
 }
 
-/** Refers to the latest result of another check in the run. If that failed or was blocked, its dependents are blocked. */
-export interface Prerequisite extends Pick<CheckExpectation, 'id' | 'subject'> {
-  /** Set if it also blocks when a stall made it inconclusive, because the dependent would see the same symptom. */
-  readonly blocksIfStalled?: boolean;
-}
+/**
+ * Refers to the latest result of another check in the run. Its dependents are blocked if it failed, even if a stall
+ * explains that, or if it was blocked itself.
+ */
+export type Prerequisite = Pick<CheckExpectation, 'id' | 'subject'>;
 
 export interface Check extends CheckExpectation {
   readonly requires?: readonly Prerequisite[];

@@ -14,9 +14,9 @@ export interface Outcome extends Omit<Evaluation, 'verdict' | 'explainedBy'>, Pr
 
 /** Names the failed check that blocks these prerequisites, or returns undefined if none does. */
 export function describeBlocker(required: readonly Prerequisite[], prior: readonly PriorResult[]): string | undefined {
-  for (const { id, subject, blocksIfStalled } of required) {
+  for (const { id, subject } of required) {
     const latest = prior.findLast((result) => result.id === id && result.subject === subject);
-    if (latest?.verdict === 'failed' || (blocksIfStalled && latest?.stalled)) return `blocked by ${id} ${subject}`;
+    if (latest?.verdict === 'failed' || latest?.stalled) return `blocked by ${id} ${subject}`;
     if (latest?.verdict === 'blocked') return latest.actual;
   }
   return undefined;

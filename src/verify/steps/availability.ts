@@ -228,7 +228,6 @@ export function withAvailabilityStages(lab: Lab, step: Step, stages: readonly St
   }
   // Preparing the fault may force a change of master, which loses requests.
   const mayHandOver = step.kind === 'fault' && lab.vrrp.some((vrrp) => getRequiredMaster(vrrp, step.fault));
-  const stepChecks = stages.flatMap((stage) => stage.checks ?? []);
-  const requires = [...responds, ...stepChecks.map(({ id, subject }) => ({ id, subject, blocksIfStalled: true }))];
+  const requires = [...responds, ...stages.flatMap((stage) => stage.checks ?? [])];
   return [...(mayHandOver ? [pause] : []), ...stages, { requires, actions: [start], checks }, ...cleanup];
 }
