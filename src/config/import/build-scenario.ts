@@ -18,13 +18,18 @@ export function buildImportedScenario(context: ImportContext): readonly ImportLi
   for (const { name } of services) steps.push({ key: 'contract', value: name, origin: { kind: 'service', name } });
   const candidates = listServices(shared);
   const service = candidates.find((s) => !hasPinnedServer(s));
-  if (service) {
-    const step = buildFailoverStep(shared, { service: service.name });
-    // Services whose gateway goes down with the master cannot be expected to respond.
-    steps.push(
-      services.some(hasPinnedServer) ? { value: { fault: step.value, probe: false }, origin: step.origin } : step,
-    );
-  } else if (candidates.length > 0)
+  if (service && services.some(hasPinnedServer)) {
+    // The automatic checks would include the services whose gateway goes down with the master, so list the others.
+    const others = redundant.flatMap(listServices).filter((s) => s !== service && !hasPinnedServer(s));
+    const responses = others.length > 0 ? others.map(({ name }) => ({ responds: name })) : undefined;
+    const { value, origin } = buildFailoverStep(shared, {
+      service: service.name,
+      during: responses,
+      healed: responses,
+    });
+    steps.push({ value: { fault: value, probe: false }, origin });
+  } else if (service) steps.push(buildFailoverStep(shared, { service: service.name }));
+  else if (candidates.length > 0)
     notes.warn(
       shared.instance.location,
       "failover is not tested: the real servers' guessed gateway would go down with the master",
@@ -69,10 +74,10 @@ function buildMasterCheck(shared: SharedVrrpInstance): ImportListItem {
   };
 }
 
-function buildFailoverStep(shared: SharedVrrpInstance, target: { service: string } | { vip: string }): ImportListItem {
+function buildFailoverStep(shared: SharedVrrpInstance, settings: object): ImportListItem {
   return {
     key: 'fault',
-    value: { inject: `kill:${findHighestPriorityMember(shared)?.director}`, ...target },
+    value: { inject: `kill:${findHighestPriorityMember(shared)?.director}`, ...settings },
     origin: { kind: 'lab', name: 'the scenario', part: 'fault' },
   };
 }
