@@ -1,6 +1,6 @@
 import type { Budget } from '../../core/model/check-summary.ts';
 import type { Fault } from '../../core/model/fault.ts';
-import { getNode, getServiceVrrpInstances } from '../../core/model/lookup.ts';
+import { getNode, getRealServerName, getServiceVrrpInstances } from '../../core/model/lookup.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import { formatMs, parseDuration } from '../../core/net/duration.ts';
 import type { Packet } from '../../core/net/packet.ts';
@@ -88,6 +88,18 @@ function getDeadServerWeights(recording: Recording, { lab, step: { fault }, serv
   return getServerWeights(recording, service, fault.node, directors);
 }
 
+/** Describes a real server that packet loss has silenced while it still gets requests. The others can outweigh that. */
+function describeSilencedServer(recording: Recording, { step, service }: FaultCase, client: string) {
+  const server = service.realServers.find((r) => r.node === step.fault.node);
+  if (step.fault.kind !== 'loss' || !server) return undefined;
+  const { endUs } = recording.result(createInjectAction(step.fault)).value;
+  const { requests } = readProbe(recording, getFaultProbe(service, client));
+  const lastResponse = requests.findLast((s) => s.ok && s.server === getRealServerName(server));
+  const isSilent = lastResponse && lastResponse.at < endUs && requests.some((s) => !s.ok && s.at >= endUs);
+  const weights = getServerWeights(recording, service, server.node, getActiveDirectors(recording, service));
+  return isSilent && weights.some((w) => Number(w.weight) > 0) ? `${server.node} serves no requests` : undefined;
+}
+
 /** Checks the impact of an active fault on one client. */
 export function buildFaultOutageCheck(faultCase: FaultCase, client: string): Check {
   const { lab, step, service, failovers } = faultCase;
@@ -108,7 +120,9 @@ export function buildFaultOutageCheck(faultCase: FaultCase, client: string): Che
       startUs,
       changeMs: (changedUs - startUs) / 1000,
       settledUs: Math.max(endUs + 1000 * watchMs, healthUs, ...weights.map((w) => w.sinceUs)),
-      deadPath: stale && `${stale.director} still sends connections to ${fault.node}`,
+      deadPath: stale
+        ? `${stale.director} still sends connections to ${fault.node}`
+        : describeSilencedServer(recording, faultCase, client),
       deadUntilUs: Math.max(0, ...weights.map((w) => w.earliestUs)),
     };
   };

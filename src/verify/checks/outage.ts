@@ -29,6 +29,9 @@ import { isServiceRequest } from './traffic.ts';
 /** How long an open connection may stay silent after a short outage, due to retransmission backoff. */
 const HELD_SILENCE_MS = 6000;
 
+/** The longest wait for a UDP flow to be rescheduled. By default, its connection entry lasts for five minutes. */
+const MAX_STREAM_WAIT_MS = 30_000;
+
 /** What the recording shows about the change whose effect is measured. */
 interface OutageWindow {
   readonly startUs: number;
@@ -63,6 +66,11 @@ interface OutageOptions extends ProbeCheckOptions, Partial<Pick<FaultStep, 'flow
 }
 
 type Observation = OutageWindow & ReturnType<typeof readProbe> & { readonly outage: ReturnType<typeof measureOutage> };
+
+/** Returns whether the check waits for a UDP flow to resume. */
+function awaitsStream({ budget, streamBudget }: OutageOptions): boolean {
+  return streamBudget ? streamBudget.ms <= MAX_STREAM_WAIT_MS : budget !== undefined;
+}
 
 /** Defines a check of a fault probe's samples, which cannot pass if the probe ended or hung. */
 export function defineProbeCheck(
@@ -124,35 +132,40 @@ export function buildUnreachableCheck(options: ProbeCheckOptions & Pick<Check, '
 
 /** Checks that a service recovers from a change within its budget, and what happens to held connections. */
 export function buildOutageCheck(options: OutageOptions): Check {
-  const { service, client, flow, flows = 0 } = options;
-  return defineProbeCheck(options, describeExpectedOutage(options), (recording, observation, isOverdue) => {
-    const { samples, outage, startUs, settledUs } = observation;
-    const stream = measureStream(samples, startUs);
-    const recovery = evaluateRecovery(recording, options, observation, stream, isOverdue);
-    const recoveredUs = Math.max(settledUs, options.mustSucceed ? 0 : outage.endUs);
-    const held = measureHeldConnections(samples, startUs, recoveredUs);
-    const result = {
-      ...recovery,
-      actual: [recovery.actual, ...[outage, held, stream].flatMap((part) => part?.description ?? [])].join(', '),
-      metrics: { ...recovery.metrics, ...outage.metrics, ...held?.metrics, ...stream?.metrics },
-    };
-    if (result.verdict === 'failed' || result.verdict === 'inconclusive') return result;
-    // The retransmission timeout doubles, so the next attempt can be as far away as the outage was long.
-    const backoffUs = flow === 'survives' ? recoveredUs - startUs : 0;
-    if ((flow || flows > 1) && held?.silent && recording.nowUs < recoveredUs + backoffUs + 1000 * HELD_SILENCE_MS)
-      return { ...result, verdict: 'inconclusive', final: false };
-    if (!flow) return result;
-    if (held && (held.metrics.flowsBroken === 0) === (flow === 'survives')) return { ...result, verdict: 'passed' };
-    // A stall breaks a connection only if it is long enough for a peer to declare the node dead.
-    const delayMs = minFailureDetectionMs(recording.lab, service);
-    const timing = { startUs, endUs: recording.nowUs, nodes: getProbedNodes(recording, service, client), delayMs };
-    return {
-      ...result,
-      verdict: 'failed',
-      final: true,
-      timing: flow === 'survives' ? { ...timing, needsSingleStall: true } : undefined,
-    };
-  });
+  const { service, client, flow, flows = 0, streamBudget } = options;
+  const settleMs = options.settleMs + (streamBudget && awaitsStream(options) ? streamBudget.ms : 0);
+  return defineProbeCheck(
+    { ...options, settleMs },
+    describeExpectedOutage(options),
+    (recording, observation, isOverdue) => {
+      const { samples, outage, startUs, settledUs } = observation;
+      const stream = measureStream(samples, startUs);
+      const recovery = evaluateRecovery(recording, options, observation, stream, isOverdue);
+      const recoveredUs = Math.max(settledUs, options.mustSucceed ? 0 : outage.endUs);
+      const held = measureHeldConnections(samples, startUs, recoveredUs);
+      const result = {
+        ...recovery,
+        actual: [recovery.actual, ...[outage, held, stream].flatMap((part) => part?.description ?? [])].join(', '),
+        metrics: { ...recovery.metrics, ...outage.metrics, ...held?.metrics, ...stream?.metrics },
+      };
+      if (result.verdict === 'failed' || result.verdict === 'inconclusive') return result;
+      // The retransmission timeout doubles, so the next attempt can be as far away as the outage was long.
+      const backoffUs = flow === 'survives' ? recoveredUs - startUs : 0;
+      if ((flow || flows > 1) && held?.silent && recording.nowUs < recoveredUs + backoffUs + 1000 * HELD_SILENCE_MS)
+        return { ...result, verdict: 'inconclusive', final: false };
+      if (!flow) return result;
+      if (held && (held.metrics.flowsBroken === 0) === (flow === 'survives')) return { ...result, verdict: 'passed' };
+      // A stall breaks a connection only if it is long enough for a peer to declare the node dead.
+      const delayMs = minFailureDetectionMs(recording.lab, service);
+      const timing = { startUs, endUs: recording.nowUs, nodes: getProbedNodes(recording, service, client), delayMs };
+      return {
+        ...result,
+        verdict: 'failed',
+        final: true,
+        timing: flow === 'survives' ? { ...timing, needsSingleStall: true } : undefined,
+      };
+    },
+  );
 }
 
 function evaluateRecovery(
@@ -164,10 +177,12 @@ function evaluateRecovery(
 ): Evaluation {
   const { service, client, streamBudget, mustSucceed } = options;
   const { outage, startUs, settledUs, deadPath, deadUntilUs = 0, changeMs = 0, budget = options.budget } = observation;
-  const isStreamStuck = stream && budget && !streamBudget && (stream.flowingAtUs ?? 0) < settledUs;
-  const obstacle = deadPath ?? (isStreamStuck && stream.metrics.streamLost > 0 ? 'the UDP flow is stuck' : undefined);
+  const isStreamPending = stream && (stream.flowingAtUs ?? 0) < settledUs;
+  const isStreamStuck = isStreamPending && stream.metrics.streamLost > 0;
+  const needsStream = isStreamPending && awaitsStream(options);
+  const obstacle = deadPath ?? (needsStream && isStreamStuck ? 'the UDP flow is stuck' : undefined);
   const nodes = getProbedNodes(recording, service, client);
-  if (obstacle || isStreamStuck || !hasRecovered(recording, service, outage.attempts, settledUs)) {
+  if (obstacle || needsStream || !hasRecovered(recording, service, outage.attempts, settledUs)) {
     if (!obstacle && outage.lost.length === 0)
       return { verdict: 'inconclusive', actual: 'the service was not observed for long enough' };
     const latestUs = outage.attempts.at(-1)?.at ?? 0;
@@ -175,7 +190,7 @@ function evaluateRecovery(
     const successCount = recent.filter((s) => s.ok).length;
     const value = `${Math.round((100 * outage.lost.length) / outage.attempts.length)}% lost`;
     const isLosing = obstacle !== undefined || recent.slice(-STEADY_SAMPLE_COUNT).some((s) => !s.ok);
-    const isEnough = { most: 2 * successCount > recent.length, some: successCount > 0, none: true };
+    const isEnough = { most: !obstacle && 2 * successCount > recent.length, some: successCount > 0, none: true };
     if (mustSucceed && isEnough[mustSucceed] && isLosing && latestUs >= settledUs)
       return { verdict: 'measured', actual: 'the service is degraded', value };
     const actual = `the service did not ${successCount > 0 ? 'fully ' : ''}recover${obstacle ? ` (${obstacle})` : ''}`;
@@ -205,7 +220,9 @@ function evaluateRecovery(
       actual: `the dead real server stayed in service for ${dead.value}; ${client} saw ${actual}`,
     };
   if (duration.verdict === 'passed' && !(budget.lossless && outage.lost[0]))
-    return { ...result, verdict: gap?.verdict ?? 'passed', timing: gap?.timing };
+    return isStreamStuck
+      ? { ...result, verdict: 'measured', actual: `${actual}, but the UDP flow has not resumed yet` }
+      : { ...result, verdict: gap?.verdict ?? 'passed', timing: gap?.timing };
   const relapse = findRelapse(outage.lost, outage.startUs + 1000 * budget.ms);
   if (!relapse?.[0]) return { ...result, verdict: 'failed', timing: duration.timing };
   // If the later losses fit the budget, they may be the expected outage, and the earlier ones the unexpected.

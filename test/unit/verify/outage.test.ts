@@ -151,13 +151,31 @@ describe('long-lived flows', () => {
     const stream = buildProbeEntries(PROBE, 5000, lose(1000, endMs), () => ({ kind: 'stream' }));
     expect(evaluate({ budget }, 5000, [], stream)).toMatchObject({ verdict, actual: expect.stringContaining(text) });
   });
+  it.each([
+    [10_000, 4000, 5000, { verdict: 'passed' }],
+    [10_000, Infinity, 12_000, { verdict: 'failed', final: false }],
+    [10_000, Infinity, 19_000, { verdict: 'failed', final: true }],
+    [300_000, 4000, 5000, { verdict: 'passed' }],
+    [300_000, Infinity, 5000, { verdict: 'measured', actual: expect.stringContaining('has not resumed yet') }],
+  ])(
+    'judges a UDP flow that may take %d ms to expire and is lost until %d ms, at %d ms',
+    (ms, endMs, nowMs, result) => {
+      const stream = buildProbeEntries(PROBE, nowMs, lose(1000, endMs), () => ({ kind: 'stream' }));
+      expect(evaluate({ budget, streamBudget: { ...budget, ms } }, nowMs, [], stream)).toMatchObject(result);
+    },
+  );
 });
 
 describe('a fault step', () => {
+  /** rs1 gets one request in twenty, and serves none after 1 s. */
+  const loseMinorityServer: SampleEdit = (ms) => (ms % 500 === 0 ? lose(1000)(ms) : { server: 'rs2' });
+
   it.each([
     ['loss:client=99%', '', lose(1000), 'fault.impact', 'failed'],
     ['loss:client=30%', '', lose(1000, Infinity, 50), 'fault.impact', 'failed'],
     ['loss:client=10%', '', lose(1000, Infinity, 100), 'fault.impact', 'measured'],
+    ['loss:rs1=10%', '', lose(1000, Infinity, 200), 'fault.impact', 'measured'],
+    ['loss:rs1=99%', '', loseMinorityServer, 'fault.impact', 'failed'],
     ['delay:client=1ms', '', lose(1000, Infinity, 100), 'fault.impact', 'failed'],
     ['kill:rs1', 'outage: 3s', lose(0, 0), 'fault.outage', 'failed'],
     ['kill:rs1', 'outage: partial', lose(1000, Infinity, 50), 'fault.impact', 'measured'],
