@@ -172,6 +172,19 @@ export function minFailureDetectionMs(lab: Lab, service: Service): number {
   );
 }
 
+/** Returns how long a lab's slowest health check, VRRP tracker or routing timer can take to react to a failure. */
+export function maxFailureDetectionMs({ services, vrrp, ospf, bgp = [] }: Lab): number {
+  const electionsMs = vrrp.map((v) => {
+    const scriptsMs = v.track.map((track) => ('script' in track ? track.fall * track.intervalMs : 0));
+    return Math.max(0, ...scriptsMs) + masterDownIntervalMs(v, 1);
+  });
+  return Math.max(
+    getSlowestBudget(services, getSilentServerBudget)?.ms ?? 0,
+    ...electionsMs,
+    ...[...ospf, ...bgp].map((domain) => getNeighbourTimeoutBudget(domain).ms),
+  );
+}
+
 function getRouteRemovalBudget({ domain, notified, detectedByBfd }: Withdrawal): Budget {
   const { bfd } = domain;
   const propagation = getPropagationBudget(domain);

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import type { Lab } from '../../core/model/lab.ts';
 import { getServiceClients } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
@@ -8,16 +9,20 @@ import { waitForHealthResults } from '../actions/health-checkers.ts';
 import { getRequiredMaster } from '../actions/prepare-fault.ts';
 import { canProbe, startProbe, stopProbes } from '../actions/probe.ts';
 import {
+  createConvergenceAction,
+  createServerWaitAction,
   waitForConvergence,
   waitForServersListening,
   waitForServiceResponse,
   waitForSoleMaster,
 } from '../actions/readiness.ts';
 import { buildAvailabilityCheck, type WatchedService } from '../checks/availability.ts';
+import { maxFailureDetectionMs } from '../checks/budget.ts';
 import { passIf, type Stage, withPrerequisites } from '../checks/check.ts';
 import { createFaultCase } from '../checks/fault-case.ts';
 import { maxHealOutageMs } from '../checks/fault-outage.ts';
 import { maxHealthSettleMs } from '../checks/health.ts';
+import { getHealthPrerequisites, planHealthResults } from '../checks/health-results.ts';
 import { defineProbeCheck } from '../checks/outage.ts';
 import { planRequestsCheck } from '../checks/reachability.ts';
 import {
@@ -190,6 +195,40 @@ export function planSurvey(lab: Lab, step: Step, services: readonly Service[], i
     });
 }
 
+/**
+ * Checks the health of a service's real servers before its first fault, which proves nothing if they are out of service
+ * already. Does not apply after a step that takes one out on purpose.
+ */
+export function withHealthBaseline(lab: Lab, step: Step, service: Service, stages: readonly Stage[]): readonly Stage[] {
+  const isAccountedFor = (s: Step) =>
+    ('service' in s && s.service === service.name) || optsOut(lab, s) || expectsDown(s, service);
+  const baseline = planHealthResults(lab, service);
+  if (baseline.length === 0 || lab.scenario.slice(0, lab.scenario.indexOf(step)).some(isAccountedFor)) return stages;
+  return [
+    { actions: [createServerWaitAction(service), createConvergenceAction(service)] },
+    ...baseline,
+    ...withPrerequisites(getHealthPrerequisites(service), stages),
+  ];
+}
+
+/**
+ * Waits until the timers that react to a command have expired, if this is the last check between that command and a
+ * contract or the end of the scenario. A fault is not delayed, because the command may have started traffic for it.
+ */
+function planCommandWait(lab: Lab, step: Step): readonly Stage[] {
+  const index = lab.scenario.indexOf(step);
+  const command = lab.scenario.findLastIndex((s, i) => i <= index && (s.kind !== 'check' || s.expect.kind === 'run'));
+  const nextKind = lab.scenario[index + 1]?.kind ?? 'contract';
+  if (lab.scenario[command]?.kind !== 'check' || nextKind !== 'contract') return [];
+  const run: Action['run'] = async (testbed) => {
+    const { recording } = testbed;
+    const endUs = recording.entries('step').find((entry) => entry.step > command)?.timeUs ?? recording.nowUs;
+    const remainingMs = maxFailureDetectionMs(lab) - (recording.nowUs - endUs) / 1000;
+    await delay(Math.max(0, remainingMs), undefined, { signal: testbed.signal });
+  };
+  return [{ waitingFor: 'delayed effects of the command', actions: [{ name: 'wait for timers', run }] }];
+}
+
 function planProbeStop(...prefixes: readonly string[]): Stage {
   return { actions: [{ name: 'stop the probes', run: (testbed) => stopProbes(testbed, ...prefixes) }] };
 }
@@ -201,7 +240,8 @@ const waitForElection: Action = {
 };
 
 /** Keeps the background probes running through a step, and checks afterwards that they lost no requests. */
-export function withAvailabilityStages(lab: Lab, step: Step, stages: readonly Stage[]): readonly Stage[] {
+export function withAvailabilityStages(lab: Lab, step: Step, ownStages: readonly Stage[]): readonly Stage[] {
+  const stages = [...ownStages, ...planCommandWait(lab, step)];
   const hasOwnProbes = step.kind === 'fault' || step.kind === 'cut';
   const pause = planProbeStop(BACKGROUND_PROBE);
   const cleanup = hasOwnProbes ? [planProbeStop('probe fault ', 'probe heal ')] : [];

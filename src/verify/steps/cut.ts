@@ -3,7 +3,7 @@ import { formatList } from '../../core/text/list.ts';
 import { createConvergenceAction } from '../actions/readiness.ts';
 import { withPrerequisites } from '../checks/check.ts';
 import { planCutChecks } from '../checks/cut.ts';
-import { planProbeStart } from './availability.ts';
+import { planProbeStart, withHealthBaseline } from './availability.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
 
 /** Temporarily cuts links of a node. */
@@ -13,10 +13,10 @@ export const cutStepHandler: StepHandler<StepOf<'cut'>> = {
   plan: (lab, step) => {
     const service = getService(lab, step.service);
     const start = planProbeStart({ service, clients: [getPrimaryClient(lab, service).name], flows: 0 });
-    return [
+    return withHealthBaseline(lab, step, service, [
       { actions: [createConvergenceAction(service)] },
       start,
       ...withPrerequisites(start.checks ?? [], planCutChecks(lab, step)),
-    ];
+    ]);
   },
 };

@@ -8,6 +8,7 @@ import type { Action } from '../actions/action.ts';
 import { createAdvertWaitAction, createHealthWaitAction, createRestartWaitAction } from '../actions/fault-waits.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import { createPrepareAction, createSyncAction } from '../actions/prepare-fault.ts';
+import { getLosslessBudget } from '../checks/budget.ts';
 import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
 import { schedulesBySource } from '../checks/client-addresses.ts';
 import { planAffinityCheck } from '../checks/client-affinity.ts';
@@ -27,7 +28,7 @@ import { WATCH_MS } from '../checks/recovery.ts';
 import { planReloadChecks } from '../checks/reload.ts';
 import { buildTableChecks } from '../checks/table.ts';
 import { SCHEDULING_MARGIN_MS } from '../checks/tolerance.ts';
-import { createProbeAction, planProbeStart, planSurvey } from './availability.ts';
+import { createProbeAction, planProbeStart, planSurvey, withHealthBaseline } from './availability.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
 
 /** Injects a fault, observes its effect on the service, heals it, and observes the recovery. */
@@ -35,14 +36,14 @@ function planFaultStep(lab: Lab, step: FaultStep): readonly Stage[] {
   const faultCase = createFaultCase(lab, step);
   const start = planProbeStart({ ...step, service: faultCase.service });
   const outages = step.clients.map((client) => buildFaultOutageCheck(faultCase, client));
-  return [
+  return withHealthBaseline(lab, step, faultCase.service, [
     { requires: start.requires ?? [], actions: [createPrepareAction(faultCase)] },
     start,
     ...withPrerequisites(start.checks ?? [], [
       ...planInjection(faultCase, outages),
       ...planRecovery(faultCase, outages),
     ]),
-  ];
+  ]);
 }
 
 function planInjection(faultCase: FaultCase, outages: readonly Check[]): readonly Stage[] {
@@ -61,7 +62,7 @@ function planInjection(faultCase: FaultCase, outages: readonly Check[]): readonl
   const failsOver = failovers.length + predictWithdrawals(lab, step.fault).length > 0;
   const requests = [
     ...(failsOver || schedulesBySource(service) ? [planRequestsCheck(lab, service, 'failover.requests')] : []),
-    ...planSurvey(lab, step, listOtherMovedServices(faultCase), 'failover.requests'),
+    ...planSurvey(lab, step, listOtherAffectedServices(faultCase), 'failover.requests'),
   ];
   return [
     ...reload.before,
@@ -85,11 +86,21 @@ function planInjection(faultCase: FaultCase, outages: readonly Check[]): readonl
   ];
 }
 
-/** Returns the services that fail over along with the step's own, and keep all their real servers. */
-function listOtherMovedServices({ lab, step: { fault }, service, failovers }: FaultCase): readonly Service[] {
+/**
+ * Returns the other services that the fault affects but must not take down: those that are reloaded, and those that fail
+ * over and keep all their real servers. `during` can expect otherwise.
+ */
+function listOtherAffectedServices({
+  lab,
+  step: { fault, during },
+  service,
+  failovers,
+}: FaultCase): readonly Service[] {
   const rerouted = predictWithdrawals(lab, fault).flatMap((w) => w.domain.services);
   return lab.services.filter((other) => {
-    if (other === service || other.realServers.some((r) => r.node === fault.node)) return false;
+    if (other === service || during.some((e) => e.kind === 'unreachable' && e.service === other.name)) return false;
+    if (getLosslessBudget(fault)) return true;
+    if (other.realServers.some((r) => r.node === fault.node)) return false;
     const instances = getServiceVrrpInstances(lab, other);
     return instances[0] ? instances.every((v) => failovers.some((m) => m.vrrp === v)) : rerouted.includes(other.name);
   });

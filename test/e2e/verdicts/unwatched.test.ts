@@ -8,6 +8,27 @@ const folder = setUpLabSuite('verdict-unwatched', (lab) => lab.startsWith(PREFIX
 const web = { vip: '10.30.0.100', port: 80, mode: 'dr', reals: { rs1: 1, rs2: 1 } };
 const api = { ...web, vip: '10.30.0.101' };
 const DROP_API = `ip rule add pref 1 to ${api.vip} blackhole; ip rule add pref 2 lookup local; ip rule del pref 0\n`;
+const renderVirtualServer = (vip: string) => `virtual_server ${vip} 80 {
+  protocol TCP
+  lb_algo rr
+  lb_kind DR
+  real_server 10.30.0.2 80 {
+  }
+  real_server 10.30.0.3 80 {
+  }
+}
+`;
+const WITHOUT_API_VIP = `vrrp_instance VI {
+  interface eth0
+  virtual_router_id 7
+  version 3
+  advert_int 0.5
+  priority 150
+  virtual_ipaddress {
+    ${web.vip}/32
+  }
+}
+${[web.vip, api.vip].map(renderVirtualServer).join('')}`;
 const failover = { fault: 'stop:lb1/keepalived' };
 
 it.each([
@@ -23,7 +44,31 @@ it.each([
     name: 'backup-health',
     services: { web: { ...web, health: { misc: 'ip addr | grep -q 10.30.0.11/', interval: '20s' } } },
     step: failover,
-    failure: 'failover.outage web',
+    failure: 'health.result web',
+  },
+  {
+    name: 'server-already-out',
+    services: { web: { ...web, health: { misc: 'test {address} != 10.30.0.2', interval: '1s' } } },
+    step: { fault: 'kill:rs1' },
+    failure: 'health.result web',
+  },
+  {
+    name: 'delayed-damage',
+    services: { web: { ...web, health: { misc: 'test ! -e /run/broken', interval: '3s' } } },
+    step: { run: { on: 'lb1', command: 'sleep 3; touch /run/broken' } },
+    failure: 'service.available web',
+  },
+  {
+    name: 'reload-drops-vip',
+    services: { web, api },
+    step: { fault: { inject: 'reload:lb1/keepalived', service: 'web', with: './new.conf' } },
+    failure: 'failover.requests api',
+  },
+  {
+    name: 'minority-server',
+    services: { web: { ...web, scheduler: 'wrr', reals: { rs1: 1, rs2: 19 } } },
+    step: { fault: 'loss:rs1=99%' },
+    failure: 'fault.impact web',
   },
 ])('fails $failure for $name', async ({ name, services, broken, step, failure }) => {
   const buildDirector = (n: number) => ({
@@ -46,7 +91,8 @@ it.each([
     vrrp: { VI: { ...instance, addresses: Object.keys(services) } },
     scenario: [step],
   };
-  const { results, output } = await runAndCollectChecks(writeLab(folder, lab as LabFile, { 'setup.sh': DROP_API }));
+  const files = { 'setup.sh': DROP_API, 'new.conf': WITHOUT_API_VIP };
+  const { results, output } = await runAndCollectChecks(writeLab(folder, lab as LabFile, files));
   const first = results.find((r) => r.verdict === 'failed');
   expect(`${first?.id} ${first?.subject}`, output).toBe(failure);
 });

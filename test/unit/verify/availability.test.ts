@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest';
+import type { Lab } from '../../../src/core/model/lab.ts';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
+import type { Step } from '../../../src/core/model/step.ts';
 import { describeBlocker } from '../../../src/verify/checks/verdict.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { declareStepChecks, planStep } from '../../../src/verify/steps/plan.ts';
@@ -57,7 +59,7 @@ it('does not judge the losses again that a stall caused during a recovery', () =
   const outage = { id: 'heal.outage', subject: 'web', verdict: 'inconclusive', actual: '' } as const;
   const listBlocked = (prior: Parameters<typeof describeBlocker>[1]) =>
     checks.filter(({ requires = [] }) => describeBlocker(requires, prior)).map(({ id }) => id);
-  expect(listBlocked([{ ...outage, stalled: true }])).toEqual(['service.available']);
+  expect(listBlocked([{ ...outage, stalled: true }])).toEqual(['return.requests', 'service.available']);
   expect(listBlocked([outage])).toEqual([]);
 });
 
@@ -113,4 +115,28 @@ it.each([
   );
   const checks = lab.scenario.flatMap((step) => declareStepChecks(lab, step));
   expect(checks.some((c) => c.id === 'failover.requests')).toBe(expected);
+});
+
+function listActionNames(lab: Lab, step: Step): readonly string[] {
+  return planStep(lab, step).stages.flatMap(({ actions = [] }) => actions.map(({ name }) => name));
+}
+
+it.each([
+  [`${RUN}, ${RUN}`, [false, true]],
+  [`${RUN}, check: { responds: web }, contract: web, check: { responds: web }`, [false, true, false, false]],
+  [`${RUN}, fault: "drain:rs1", contract: web`, [false, false, false]],
+])('waits for delayed effects of the commands in %s', (scenario, expected) => {
+  const lab = labFromYaml(renderProbedLab(scenario));
+  expect(lab.scenario.map((step) => listActionNames(lab, step).includes('wait for timers'))).toEqual(expected);
+});
+
+it.each([
+  ['fault: "kill:rs1"', true],
+  [`${RUN}, cut: { service: web, node: rs1, links: [lan], expect: responds }`, true],
+  ['contract: web, fault: "kill:rs1"', false],
+  [`${RUN}, check: { weight: none, real: rs1 }, fault: "kill:rs1"`, false],
+])('checks the health of the real servers before the fault in %s: %s', (scenario, expected) => {
+  const lab = labFromYaml(renderProbedLab(scenario, 'reals: { rs1: 1, rs2: 1 }, health: { tcp: 1s, interval: 1s }'));
+  const checks = declareStepChecks(lab, requireDefined(lab.scenario.at(-1), 'step'));
+  expect(checks[0]?.id === 'health.result').toBe(expected);
 });
