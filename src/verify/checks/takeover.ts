@@ -9,7 +9,7 @@ import type { VrrpPacket } from '../../core/net/packet.ts';
 import { getPossibleSuccessors, type VrrpFailover } from '../../nodes/faults/failovers.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import type { Recording } from '../recording/recording.ts';
-import { findMasterIntervals, getMissedAdvertsTiming, maxElectionMs } from './adverts.ts';
+import { getMissedAdvertsTiming, maxElectionMs } from './adverts.ts';
 import { getBackupWaitBudget, getPreemptionBudget, getRejoinBudget } from './budget.ts';
 import { type Check, type Evaluation, passIf } from './check.ts';
 import { getCurrentMasters, isSoleMaster } from './directors.ts';
@@ -20,6 +20,8 @@ import { findAdvertSenders, isAdvertSentBy, readAdverts } from './vrrp-sender.ts
 
 /** Linux reports carrier changes at most once a second (net/core/link_watch.c). */
 const CARRIER_DELAY_MS = 1000;
+/** Takeovers that start within this time ran back to back. One took up to 100 ms in a UML guest, and over 200 ms with DPVS. */
+const MAX_TAKEOVER_MS = 300;
 
 /** Returns the adverts that any of these directors sent for an instance, including resignations. */
 function findAdverts(recording: Recording, vrrp: VrrpInstance, nodes: readonly LabNode[], startUs = 0) {
@@ -123,15 +125,16 @@ function minPreemptionMs({ vrrp, from, restarts }: VrrpFailover): number {
 }
 
 /**
- * keepalived takes over one instance at a time, adding and announcing its addresses. Each takeover that went first
- * while this one was due adds its own scheduling error.
+ * Returns for how long keepalived had been busy when it sent an advert. It takes over one instance at a time, and serves
+ * no other timer while it adds and announces the addresses.
  */
-function queueingErrorMs(recording: Recording, node: LabNode, { startUs, budgetMs }: ProtocolTimer, endUs: number) {
-  const errorMs = toleranceMs(recording, { startUs, endUs }, [node.name]);
-  const dueUs = startUs + 1000 * (budgetMs - errorMs);
-  const packets = recording.packets({ startUs, endUs: endUs - 1 });
-  const takeovers = recording.lab.vrrp.flatMap((vrrp) => findMasterIntervals(recording.lab, vrrp, packets));
-  return errorMs * takeovers.filter((takeover) => takeover.node === node.name && takeover.startUs >= dueUs).length;
+function busyBeforeAdvertMs(recording: Recording, node: string, advertUs: number): number {
+  const takeovers = recording.logs(node).filter((l) => l.timeUs < advertUs && l.text.includes('Entering MASTER STATE'));
+  const busySinceUs = takeovers.reduceRight(
+    (sinceUs, { timeUs }) => (sinceUs - timeUs <= 1000 * MAX_TAKEOVER_MS ? timeUs : sinceUs),
+    advertUs,
+  );
+  return (advertUs - busySinceUs) / 1000;
 }
 
 /** Evaluates a candidate's first advert. The others must yield by its second one, and it must then advertise alone. */
@@ -148,12 +151,7 @@ function evaluateTakeover(
   if (!first || !master)
     return evaluateTimer(recording, timer, undefined, `no adverts from ${formatAlternatives(candidates)}`);
   const rival = senders.find((s) => s !== master && s.node.name !== muted);
-  // The log shows when the timer expired. With DPVS, the advert was seen to follow over 200 ms later.
-  const expiry = recording
-    .logs(master.node.name, first.timeUs - 500 * vrrp.advertIntervalMs)
-    .find(({ text }) => text.includes(`(${vrrp.name}) Entering MASTER STATE`));
-  const sendingMs = expiry ? Math.max(0, first.timeUs - expiry.timeUs) / 1000 : 0;
-  const errorMs = (timer.errorMs ?? 0) + sendingMs + queueingErrorMs(recording, master.node, timer, first.timeUs);
+  const errorMs = (timer.errorMs ?? 0) + busyBeforeAdvertMs(recording, master.node.name, first.timeUs);
   const result = {
     ...evaluateTimer(recording, { ...timer, errorMs }, first.timeUs, `first advert from ${master.node.name}`),
     ...citeFrames([first, ...senders.map((s) => s.newest)]),

@@ -128,17 +128,15 @@ describe('failover.master', () => {
     expect(evaluate([adverts('lb1', 500), steady('lb2', 4000)], stopped)).toMatch(/^failed/);
   });
   it.each([
-    [4000, 4050, 'passed'],
-    [4000, 4051, 'failed'],
-    [3974, 4050, 'failed'],
-    [4051, 4050, 'failed'],
-  ])('with another takeover at %i ms, one at %i ms has %s', (otherMs, ms, verdict) => {
-    const pair = createCase(
-      'kill:lb1',
-      ' }, GW: { on: lan, id: 52, priorities: { lb1: 192, lb2: 128 }, addresses: [10.0.0.1]',
-    );
-    const other = vrrpPacket(otherMs, { srcMac: mac('lb2'), id: 52 });
-    expect(evaluate([adverts('lb1', 500), [other], steady('lb2', ms)], pair)).toMatch(verdict);
+    [[4000], 4300, 'passed'],
+    [[4000], 4301, 'failed'],
+    [[4000, 4200], 4400, 'passed'],
+    [[4026], 4100, 'failed'],
+    [[4051], 4050, 'failed'],
+  ])('with other takeovers at %j ms, one at %i ms has %s', (othersMs, ms, verdict) => {
+    const entries = othersMs.map((otherMs) => log('lb2', '(GW) Entering MASTER STATE', otherMs));
+    const recording = record(killed, [adverts('lb1', 500), steady('lb2', ms)], entries);
+    expect(summarize(buildFailoverChecks(killed)[0], recording)).toMatch(verdict);
   });
   it.each([3700, 4700])('ignores the adverts of a muted master, with a takeover at %i ms', (ms) =>
     expect(evaluate([steady('lb1', 200), steady('lb1', 4200), steady('lb2', ms)], createCase('mute:lb1'))).toMatch(
@@ -190,8 +188,8 @@ describe('after healing', () => {
       evaluate(killed, [steady('lb1', 5250)], [log('lb1', '(VI) Entering BACKUP STATE', 1100), ...restart()]),
     ).toMatch(/^passed/));
   it.each([
-    [5250, 5750, 'passed'],
-    [5250, 5751, 'failed'],
+    [5250, 5550, 'passed'],
+    [5250, 5551, 'failed'],
     [5276, 5500, 'failed'],
   ])('return.master with the MASTER state at %i ms and an advert at %i ms has %s', (stateMs, ms, verdict) =>
     expect(
