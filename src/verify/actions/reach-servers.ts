@@ -4,7 +4,12 @@ import { getRoundLength, getSchedulableServers } from '../../core/model/scheduli
 import type { Service } from '../../core/model/service.ts';
 import { formatList } from '../../core/text/list.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
-import { clientsToReachAllServers, countAvailableClients, schedulesBySource } from '../checks/client-addresses.ts';
+import {
+  clientsToReachAllServers,
+  countAvailableClients,
+  hasCustomEcmpHash,
+  schedulesBySource,
+} from '../checks/client-addresses.ts';
 import { findUnreachedServers, findUnusedServers } from '../checks/connection-attribution.ts';
 import { isBatchSuccessful, type RequestBatch } from '../checks/requests.ts';
 import { REQUESTS_PER_BATCH, readTraffic } from '../checks/traffic.ts';
@@ -67,6 +72,8 @@ export async function sendToMissedServers(testbed: Testbed, service: Service, ea
 /** Sends requests until each real server in the table has served one. Leaves the table alone, as probes are running. */
 export async function sendToListedServers(testbed: Testbed, service: Service): Promise<Batches> {
   const batches = [...(await sendToEveryPort(testbed, service))];
+  if (hasCustomEcmpHash(testbed.lab, service) && batches.every(isBatchSuccessful))
+    batches.push(await sendFromNewClients(testbed, service, SOURCE_ADDRESS_COUNT));
   const cycleLength = Math.min(Math.max(getRoundLength(service), REQUESTS_PER_BATCH), MAX_CYCLE_REQUESTS);
   const senders = schedulesBySource(service)
     ? [clientsToReachAllServers(service), SOURCE_ADDRESS_COUNT].map(

@@ -1,5 +1,6 @@
 import { countExtraClientAddresses, SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { findRoutingDomain, getNode } from '../../core/model/lookup.ts';
 import { getRoundLength, getSchedulableServers } from '../../core/model/scheduling.ts';
 import type { Service } from '../../core/model/service.ts';
 import type { RequestResult } from './requests.ts';
@@ -25,6 +26,19 @@ export function describeEachClient(clients: number): string {
  */
 export function schedulesBySource(service: Service): boolean {
   return service.persistence !== undefined || (['sh', 'mh'].includes(service.scheduler) && !service.hashesPort);
+}
+
+/** Returns whether a router has its own ECMP hash settings, which may ignore ports as Linux does by default. */
+export function hasCustomEcmpHash(lab: Lab, service: Service): boolean {
+  const routers = findRoutingDomain(lab, service.name)?.routers ?? [];
+  return routers.some((name) =>
+    Object.keys(getNode(lab, name).sysctls).some((key) => key.includes('fib_multipath_hash')),
+  );
+}
+
+/** Returns whether one client address may always take the same path, so that a probe cannot see the others. */
+export function dependsOnClientAddress(lab: Lab, service: Service): boolean {
+  return schedulesBySource(service) || hasCustomEcmpHash(lab, service);
 }
 
 /**

@@ -17,8 +17,9 @@ import {
   getRouteRecoveryBudget,
   getServiceRecoveryBudget,
 } from './budget.ts';
-import type { Evaluation, Stage } from './check.ts';
-import { schedulesBySource } from './client-addresses.ts';
+import { type Evaluation, type Stage, withPrerequisites } from './check.ts';
+import { dependsOnClientAddress } from './client-addresses.ts';
+import { describeLostServer } from './fault-outage.ts';
 import { buildOutageCheck, buildUnreachableCheck } from './outage.ts';
 import { planRequestsCheck } from './reachability.ts';
 import { SCHEDULING_MARGIN_MS } from './tolerance.ts';
@@ -28,10 +29,14 @@ const BOND_FAILOVER: Budget = { ms: 3000, description: 'LACP timeout 3 × 1.00 s
 /** Time allowed for a restored link to get carrier, negotiate with its peer and carry traffic. */
 const LINK_RECOVERY: Budget = { ms: 6000, description: 'carrier and link negotiation' };
 
-/** Cuts links and checks that the service stays up or goes down, then restores them and checks that it recovers. */
+/**
+ * Cuts links and checks that the service stays up or goes down, then restores them and checks that it recovers.
+ * `survey` tests the other services in between.
+ */
 export function planCutChecks(
   lab: Lab,
   { node, links, expectsResponse, service: subject }: Step & { kind: 'cut' },
+  survey: readonly Stage[] = [],
 ): readonly Stage[] {
   const service = getService(lab, subject);
   const cuts = links.map((link) => createCutFault(node, link));
@@ -62,6 +67,8 @@ export function planCutChecks(
     ? buildOutageCheck({ ...whileCut, id: 'cut.responds' })
     : buildUnreachableCheck({ ...whileCut, id: 'cut.unreachable', expected });
 
+  const requests = dependsOnClientAddress(lab, service) ? [planRequestsCheck(lab, service, 'failover.requests')] : [];
+
   const heals = cuts.map(createHealAction);
   const recoveries = cuts.map((cut) =>
     addBudgets(expectsResponse ? undefined : getServiceRecoveryBudget(lab, service, cut), LINK_RECOVERY),
@@ -75,6 +82,7 @@ export function planCutChecks(
     expectsResponse && !failbacks[0] && links.every((link) => findLacpBonds(getNode(lab, node), [link])[0]);
   const getWindow = (recording: Recording) => ({
     ...afterHeal.getWindow(recording),
+    deadPath: describeLostServer(recording, service, whileCut.getWindow(recording).startUs),
     ...(endsWithLacp && { settledUs: recording.result(bondWait).endUs }),
   });
   const restored = buildOutageCheck({ ...afterHeal, getWindow, id: 'cut.restored' });
@@ -86,9 +94,7 @@ export function planCutChecks(
   };
   return [
     { waitingFor: 'traffic to take another path', actions: injections, checks: [cutCheck] },
-    ...(expectsResponse && schedulesBySource(service)
-      ? [{ ...planRequestsCheck(lab, service, 'failover.requests'), requires: [cutCheck] }]
-      : []),
+    ...(expectsResponse ? withPrerequisites([cutCheck], [...requests, ...survey]) : []),
     { waitingFor: 'the links to recover', actions: [...heals, bondWait], checks: [{ ...restored, evaluate }] },
   ];
 }

@@ -1,11 +1,12 @@
 import type { Budget } from '../../core/model/check-summary.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import { getNode, getRealServerName, getServiceVrrpInstances } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import { formatMs, parseDuration } from '../../core/net/duration.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import { findSplitBrainInstances } from '../../nodes/faults/failovers.ts';
-import { getSilentServerBudget } from '../../nodes/faults/health-budget.ts';
+import { getSilentServerBudget, pinsClientsToDeadServers } from '../../nodes/faults/health-budget.ts';
 import { faultDefinitions } from '../../nodes/faults/index.ts';
 import { disablesLastServer, leavesServerUnaffected } from '../../nodes/faults/server-effects.ts';
 import { createHealthWaitAction, createRestartWaitAction } from '../actions/fault-waits.ts';
@@ -115,7 +116,9 @@ export function buildFaultOutageCheck(faultCase: FaultCase, client: string): Che
     const changedUs = failovers[0]
       ? (recording.packets({ startUs, endUs }).findLast(isOldAdvert)?.timeUs ?? startUs)
       : endUs;
-    const stale = weights.find(({ weight }) => weight !== 'none' && weight > 0);
+    const stale = weights.find(
+      ({ weight }) => weight !== 'none' && (weight > 0 || pinsClientsToDeadServers(lab, service)),
+    );
     return {
       startUs,
       changeMs: (changedUs - startUs) / 1000,
@@ -204,10 +207,13 @@ function hasFaultProbeFailed(recording: Recording, { service }: FaultCase, clien
   return fault?.state === 'exited' || lastUs < (heal?.timeUs ?? 0) - 1000 * WATCH_MS;
 }
 
-/** Describes a real server that was in service before the fault, and is not now. The others hide that from clients. */
-function describeLostServer(recording: Recording, { step, service }: FaultCase): string | undefined {
-  const { startUs } = recording.result(createInjectAction(step.fault));
-  const servers = service.realServers.filter((r) => !step.healed.some((e) => e.kind === 'weight' && e.node === r.node));
+/** Describes a real server that was in service at `startUs`, and is not now. The others hide that from clients. */
+export function describeLostServer(
+  recording: Recording,
+  service: Service,
+  startUs: number,
+  servers = service.realServers,
+): string | undefined {
   for (const { name } of getActiveDirectors(recording, service)) {
     const tables = recording.entries('table').filter(({ node }) => node === name);
     const [before = [], after = []] = [tables.findLast((t) => t.timeUs <= startUs), tables.at(-1)].map(
@@ -224,6 +230,9 @@ export function buildHealOutageCheck(faultCase: FaultCase, client: string): Chec
   const { lab, step, service, failovers } = faultCase;
   const budget = getRecoveryBudget(faultCase);
   const mayBeDown = allowsLastingLoss(faultCase);
+  const returning = service.realServers.filter(
+    (r) => !step.healed.some((e) => e.kind === 'weight' && e.node === r.node),
+  );
   const getWindow = (recording: Recording) => {
     const heal = recording.result(createHealAction(step.fault));
     const electedUs = vrrpSettledUs(recording, faultCase);
@@ -240,7 +249,12 @@ export function buildHealOutageCheck(faultCase: FaultCase, client: string): Chec
         : Math.min(heal.startUs, firstLoss?.at ?? heal.startUs),
       settledUs,
       budget: adjustRecoveryBudget(recording, faultCase, budget),
-      deadPath: describeLostServer(recording, faultCase),
+      deadPath: describeLostServer(
+        recording,
+        service,
+        recording.result(createInjectAction(step.fault)).startUs,
+        returning,
+      ),
     };
   };
   const electionsMs = lab.vrrp.map((v) => v.startupDelayMs + masterDownIntervalMs(v, 1) + v.preemptDelayMs);

@@ -65,7 +65,33 @@ export function buildHealthTimingChecks(
     action: restart,
     completion: listen,
   });
-  return { removed, restored: { ...restored, requires: [{ id: removed.id, subject: removed.subject }] } };
+  const evaluateRestored = (recording: Recording): Evaluation => {
+    const actual = describeCollateralRemoval(recording, service, server, recording.result(stop).startUs);
+    return actual ? { verdict: 'failed', final: true, actual } : restored.evaluate(recording);
+  };
+  return {
+    removed,
+    restored: {
+      ...restored,
+      expected: `${restored.expected}, and the other servers stay in service`,
+      requires: [removed],
+      evaluate: evaluateRestored,
+    },
+  };
+}
+
+/** Describes a real server that left the table although another one was stopped. Only a lost quorum does that. */
+function describeCollateralRemoval(recording: Recording, service: Service, stopped: RealServer, sinceUs: number) {
+  const others = service.quorum ? [] : service.realServers.filter((r) => r.node !== stopped.node);
+  for (const { name } of getHealthCheckingDirectors(recording, service)) {
+    const removed = others.find((r) =>
+      getWeightHistory(recording, service, r, name, sinceUs)
+        .slice(1)
+        .some(({ weight }) => weight === 'none' || weight === 0),
+    );
+    if (removed) return `${name} took ${removed.node} out of service too, although only ${stopped.node} was stopped`;
+  }
+  return undefined;
 }
 
 function evaluateChange(

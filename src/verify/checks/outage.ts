@@ -16,6 +16,7 @@ import {
   getLossTiming,
   getProbedNodes,
   hasRecovered,
+  hasServerInService,
   maxRecoveryProofMs,
   OVERTIME_MS,
   probeIntervalMs,
@@ -124,7 +125,7 @@ export function buildUnreachableCheck(options: ProbeCheckOptions & Pick<Check, '
     if (!down || attempts.some((s) => s.ok && s.n > down.n))
       return { verdict: 'failed', actual: `connections still succeed: ${description}`, final: !!down || isOverdue };
     if (outage.endUs < settledUs)
-      return { verdict: 'inconclusive', actual: `the service may yet recover: ${description}` };
+      return { verdict: 'inconclusive', actual: `the observation ended before the timers expired: ${description}` };
     const value = `down for ${formatMs((outage.endUs - down.at) / 1000)}`;
     return { verdict: 'passed', actual: `${value}, ${description}`, value, metrics };
   });
@@ -180,7 +181,7 @@ function evaluateRecovery(
   const isStreamPending = stream && (stream.flowingAtUs ?? 0) < settledUs;
   const isStreamStuck = isStreamPending && stream.metrics.streamLost > 0;
   const needsStream = isStreamPending && awaitsStream(options);
-  const obstacle = deadPath ?? (needsStream && isStreamStuck ? 'the UDP flow is stuck' : undefined);
+  const obstacle = deadPath ?? (needsStream && isStreamStuck ? 'the existing UDP flow gets no responses' : undefined);
   const nodes = getProbedNodes(recording, service, client);
   if (obstacle || needsStream || !hasRecovered(recording, service, outage.attempts, settledUs)) {
     if (!obstacle && outage.lost.length === 0)
@@ -190,7 +191,11 @@ function evaluateRecovery(
     const successCount = recent.filter((s) => s.ok).length;
     const value = `${Math.round((100 * outage.lost.length) / outage.attempts.length)}% lost`;
     const isLosing = obstacle !== undefined || recent.slice(-STEADY_SAMPLE_COUNT).some((s) => !s.ok);
-    const isEnough = { most: !obstacle && 2 * successCount > recent.length, some: successCount > 0, none: true };
+    const isEnough = {
+      most: !obstacle && 2 * successCount > recent.length,
+      some: successCount > 0,
+      none: hasServerInService(recording, service),
+    };
     if (mustSucceed && isEnough[mustSucceed] && isLosing && latestUs >= settledUs)
       return { verdict: 'measured', actual: 'the service is degraded', value };
     const actual = `the service did not ${successCount > 0 ? 'fully ' : ''}recover${obstacle ? ` (${obstacle})` : ''}`;

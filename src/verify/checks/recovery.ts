@@ -110,6 +110,10 @@ function listScheduledServers(recording: Recording, service: Service) {
   return lists.length > 0 ? lists : [getSchedulableServers(service).map((r) => ({ ...r, name: getRealServerName(r) }))];
 }
 
+export function hasServerInService(recording: Recording, service: Service): boolean {
+  return listScheduledServers(recording, service).some((servers) => servers.length > 0);
+}
+
 /**
  * Returns whether every path that still gets traffic has worked since both the last loss and `settledUs`, when the
  * timers that could undo a recovery have expired. Either each real server responded by name, or so many requests

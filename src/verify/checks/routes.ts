@@ -17,7 +17,7 @@ import { createBfdAction, createUpdateDelayAction } from '../actions/routing.ts'
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import { getRouteRecoveryBudget, getWithdrawalBudget } from './budget.ts';
 import { type Check, type Evaluation, passIf, type Stage } from './check.ts';
-import { countAvailableClients } from './client-addresses.ts';
+import { countAvailableClients, hasCustomEcmpHash } from './client-addresses.ts';
 import { findLocalConnections } from './connection-attribution.ts';
 import { getVipRoutes, hasNextHops } from './directors.ts';
 import { citeFrames } from './frames.ts';
@@ -202,9 +202,6 @@ function buildBfdCheck(domain: RoutingDomain, bfd: Bfd, directors: readonly stri
 export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: Service): Stage {
   const count = minSamplesToReachAll(domain.members.map(() => 1));
   const clients = countAvailableClients(lab, service, count);
-  const hasCustomHash = domain.routers.some((name) =>
-    Object.keys(getNode(lab, name).sysctls).some((key) => key.includes('fib_multipath_hash')),
-  );
   const send: Action<RequestBatch> = {
     name: 'send requests over every route',
     run: (testbed) => sendFromClients(testbed, service, clients, Math.ceil(count / clients)),
@@ -223,7 +220,7 @@ export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: Service)
       ];
       const actual = formatTally(forwarders, 'no connections were forwarded');
       const reachedAll = domain.members.every((name) => forwarders.includes(name));
-      if (!reachedAll && hasCustomHash && clients < count && isBatchSuccessful(batch))
+      if (!reachedAll && hasCustomEcmpHash(lab, service) && clients < count && isBatchSuccessful(batch))
         return {
           verdict: 'inconclusive',
           actual: `${actual}; the client's subnet has too few free addresses to reach every route`,

@@ -2,8 +2,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Lab } from '../../core/model/lab.ts';
 import { getServiceClients } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
-import type { Step } from '../../core/model/step.ts';
+import { runsCustomCommand, type Step } from '../../core/model/step.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
+import { maxConnectionLingerMs } from '../../nodes/drivers/timeouts.ts';
 import type { Action } from '../actions/action.ts';
 import { waitForHealthResults } from '../actions/health-checkers.ts';
 import { getRequiredMaster } from '../actions/prepare-fault.ts';
@@ -33,6 +34,7 @@ import {
   type Probe,
   readProbe,
 } from '../checks/recovery.ts';
+import { MAX_HELD_CONNECTIONS } from '../checks/scheduler-test.ts';
 import { PROBE_INTERVAL_MS } from '../recording/probe-sample.ts';
 import type { Recording } from '../recording/recording.ts';
 
@@ -110,9 +112,15 @@ export function planProbeStart(target: ProbeTarget): Stage {
   return { requires: [{ id: 'service.responds', subject: service.name }], actions: [start], checks };
 }
 
-/** Returns one probe per client. Services with connection limits are left out: closed connections count towards them. */
+/** Returns whether a probe alone could fill half of a connection limit: closed connections count until they expire. */
+function hasLowLimit(lab: Lab, service: Service): boolean {
+  const lingering = maxConnectionLingerMs(lab, service) / BACKGROUND_INTERVAL_MS;
+  return service.realServers.some(({ limit }) => limit && limit.upper <= Math.max(2 * lingering, MAX_HELD_CONNECTIONS));
+}
+
+/** Returns one probe per client. */
 function listBackgroundProbes(lab: Lab): readonly Probe[] {
-  const services = lab.services.filter((s) => canProbe(s) && s.realServers.every((r) => !r.limit));
+  const services = lab.services.filter((s) => canProbe(s) && !hasLowLimit(lab, s));
   const clients = services.map((service) => getServiceClients(lab, service)[0]?.name);
   return [...new Set(clients)].flatMap((client) => {
     const [first, ...others] = services.filter((_, i) => clients[i] === client);
@@ -171,7 +179,9 @@ function watchService(lab: Lab, step: Step, service: Service, probe: Probe): Wat
 export function planSurvey(lab: Lab, step: Step, services: readonly Service[], id: string): readonly Stage[] {
   if (step.pausesProbe) return [];
   const index = lab.scenario.indexOf(step);
-  const mayBeSetUpLater = lab.scenario.slice(index + 1).some((s) => s.kind === 'check' && s.expect.kind === 'run');
+  // lvslab starts every service itself, except on nodes that bring their own configuration.
+  const later = lab.scenario.slice(index + 1);
+  const mayBeSetUpLater = lab.nodes.some((node) => (node.manual || node.keepalived) && runsCustomCommand(node, later));
   return listBackgroundProbes(lab)
     .flatMap((probe) => probe.services.flatMap((s) => (services.includes(s) ? watchService(lab, step, s, probe) : [])))
     .filter((w) => w.isEstablished || (w.sinceStep === 0 && !mayBeSetUpLater))
@@ -262,12 +272,13 @@ export function withAvailabilityStages(lab: Lab, step: Step, ownStages: readonly
   const subject = lab.services.length > 1 ? lab.name : watched[0].service.name;
   const checks = [buildAvailabilityCheck(subject, watched, !next || pausesProbe(lab, next))];
   const responds = watched.map(({ service }) => ({ id: 'service.responds', subject: service.name }));
-  if (!hasOwnProbes) {
-    const survey = next ? [] : withPrerequisites(checks, planSurvey(lab, step, lab.services, 'service.responds'));
-    return [...election, { actions: [start] }, ...stages, { requires: responds, checks }, ...survey];
-  }
+  const unproven = lab.services.filter(
+    (service) => !hasOwnProbes || !lab.scenario.some((s) => requiresResponse(s, service)),
+  );
+  const survey = next ? [] : withPrerequisites(checks, planSurvey(lab, step, unproven, 'service.responds'));
+  if (!hasOwnProbes) return [...election, { actions: [start] }, ...stages, { requires: responds, checks }, ...survey];
   // Preparing the fault may force a change of master, which loses requests.
   const mayHandOver = step.kind === 'fault' && lab.vrrp.some((vrrp) => getRequiredMaster(vrrp, step.fault));
   const requires = [...responds, ...stages.flatMap((stage) => stage.checks ?? [])];
-  return [...(mayHandOver ? [pause] : []), ...stages, { requires, actions: [start], checks }, ...cleanup];
+  return [...(mayHandOver ? [pause] : []), ...stages, { requires, actions: [start], checks }, ...cleanup, ...survey];
 }

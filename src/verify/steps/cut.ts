@@ -1,9 +1,11 @@
 import { getPrimaryClient, getService } from '../../core/model/lookup.ts';
 import { formatList } from '../../core/text/list.ts';
+import { createCutFault } from '../../nodes/faults/link-effects.ts';
 import { createConvergenceAction } from '../actions/readiness.ts';
 import { withPrerequisites } from '../checks/check.ts';
 import { planCutChecks } from '../checks/cut.ts';
-import { planProbeStart, withHealthBaseline } from './availability.ts';
+import { listAffectedServices } from '../checks/fault-case.ts';
+import { planProbeStart, planSurvey, withHealthBaseline } from './availability.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
 
 /** Temporarily cuts links of a node. */
@@ -13,10 +15,15 @@ export const cutStepHandler: StepHandler<StepOf<'cut'>> = {
   plan: (lab, step) => {
     const service = getService(lab, step.service);
     const start = planProbeStart({ service, clients: [getPrimaryClient(lab, service).name], flows: 0 });
+    const affected = step.links.flatMap((link) => listAffectedServices(lab, createCutFault(step.node, link)));
+    const others = affected.filter((other) => other !== service);
     return withHealthBaseline(lab, step, service, [
       { actions: [createConvergenceAction(service)] },
       start,
-      ...withPrerequisites(start.checks ?? [], planCutChecks(lab, step)),
+      ...withPrerequisites(
+        start.checks ?? [],
+        planCutChecks(lab, step, planSurvey(lab, step, others, 'failover.requests')),
+      ),
     ]);
   },
 };

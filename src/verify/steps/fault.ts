@@ -1,5 +1,5 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getServiceVrrpInstances } from '../../core/model/lookup.ts';
+import { getNode } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import type { FaultStep } from '../../core/model/step.ts';
 import { predictFailovers, predictWithdrawals } from '../../nodes/faults/failovers.ts';
@@ -8,9 +8,8 @@ import type { Action } from '../actions/action.ts';
 import { createAdvertWaitAction, createHealthWaitAction, createRestartWaitAction } from '../actions/fault-waits.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import { createPrepareAction, createSyncAction } from '../actions/prepare-fault.ts';
-import { getLosslessBudget } from '../checks/budget.ts';
 import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
-import { schedulesBySource } from '../checks/client-addresses.ts';
+import { dependsOnClientAddress } from '../checks/client-addresses.ts';
 import { planAffinityCheck } from '../checks/client-affinity.ts';
 import { planExpectation } from '../checks/expectations.ts';
 import {
@@ -20,7 +19,7 @@ import {
   createReturnActions,
   describeSuccessors,
 } from '../checks/failover.ts';
-import { createFaultCase, type FaultCase } from '../checks/fault-case.ts';
+import { createFaultCase, type FaultCase, listAffectedServices } from '../checks/fault-case.ts';
 import { allowsLastingLoss, buildFaultOutageCheck, buildHealOutageCheck } from '../checks/fault-outage.ts';
 import { maxHealthSettleMs } from '../checks/health.ts';
 import { planRequestsCheck } from '../checks/reachability.ts';
@@ -58,11 +57,15 @@ function planInjection(faultCase: FaultCase, outages: readonly Check[]): readonl
       return inject.run(testbed);
     },
   };
+  const isUnlisted = (other: Service) =>
+    other !== service && !step.during.some((e) => e.kind === 'unreachable' && e.service === other.name);
   const recovers = !allowsLastingLoss(faultCase);
   const failsOver = failovers.length + predictWithdrawals(lab, step.fault).length > 0;
   const requests = [
-    ...(failsOver || schedulesBySource(service) ? [planRequestsCheck(lab, service, 'failover.requests')] : []),
-    ...planSurvey(lab, step, listOtherAffectedServices(faultCase), 'failover.requests'),
+    ...(failsOver || dependsOnClientAddress(lab, service)
+      ? [planRequestsCheck(lab, service, 'failover.requests')]
+      : []),
+    ...planSurvey(lab, step, listAffectedServices(lab, step.fault).filter(isUnlisted), 'failover.requests'),
   ];
   return [
     ...reload.before,
@@ -86,31 +89,13 @@ function planInjection(faultCase: FaultCase, outages: readonly Check[]): readonl
   ];
 }
 
-/**
- * Returns the other services that the fault affects but must not take down: those that are reloaded, and those that fail
- * over and keep all their real servers. `during` can expect otherwise.
- */
-function listOtherAffectedServices({
-  lab,
-  step: { fault, during },
-  service,
-  failovers,
-}: FaultCase): readonly Service[] {
-  const rerouted = predictWithdrawals(lab, fault).flatMap((w) => w.domain.services);
-  return lab.services.filter((other) => {
-    if (other === service || during.some((e) => e.kind === 'unreachable' && e.service === other.name)) return false;
-    if (getLosslessBudget(fault)) return true;
-    if (other.realServers.some((r) => r.node === fault.node)) return false;
-    const instances = getServiceVrrpInstances(lab, other);
-    return instances[0] ? instances.every((v) => failovers.some((m) => m.vrrp === v)) : rerouted.includes(other.name);
-  });
-}
-
 function planRecovery(faultCase: FaultCase, faultOutages: readonly Check[]): readonly Stage[] {
   const { lab, step, service, failovers } = faultCase;
   const reload = planReloadChecks(lab, step, 'heal');
   const tableWaitMs = SCHEDULING_MARGIN_MS + (service.health ? maxHealthSettleMs(service.health) : 1000);
   const outages = step.clients.map((client) => buildHealOutageCheck(faultCase, client));
+  const restartsDirector =
+    getNode(lab, step.fault.node).kind === 'director' && ['kill', 'stop'].includes(step.fault.kind);
   const mayBeDown = allowsLastingLoss(faultCase);
   return [
     ...reload.before,
@@ -124,7 +109,7 @@ function planRecovery(faultCase: FaultCase, faultOutages: readonly Check[]): rea
       ],
       checks: buildReturnChecks(faultCase),
     },
-    { checks: failovers.length > 0 ? buildTableChecks(lab, service, tableWaitMs) : [] },
+    { checks: failovers.length > 0 || restartsDirector ? buildTableChecks(lab, service, tableWaitMs) : [] },
     ...step.healed.map((expectation, i) => planExpectation(lab, expectation, `healed-${i + 1}`)),
     {
       waitingFor: `${service.name} to settle`,

@@ -2,7 +2,9 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getService, requireDefined } from '../../core/model/lookup.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
+import { maxServerRemovalMs } from '../../nodes/faults/health-budget.ts';
 import { createStopFault } from '../../nodes/faults/program-effects.ts';
+import type { Action } from '../actions/action.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import { createConvergenceAction, createServerWaitAction } from '../actions/readiness.ts';
 import { type Stage, withPrerequisites } from '../checks/check.ts';
@@ -23,6 +25,12 @@ function planHealthStep(lab: Lab, step: StepOf<'health'>): readonly Stage[] {
   const stop = { ...createInjectAction(fault), ...(program === undefined ? { run: refuse } : {}) };
   const restart = createHealAction(fault);
   const listen = createServerWaitAction(service);
+  // The health check of another server may depend on the stopped one by mistake, and fail up to an interval later.
+  const removalMs = maxServerRemovalMs(requireDefined(service.health, `health check of ${service.name}`));
+  const awaitOtherChecks: Action = {
+    name: 'wait for the other health checks',
+    run: (testbed) => testbed.waitUntil((r) => r.nowUs > r.result(stop).endUs + 1000 * removalMs, removalMs),
+  };
 
   const { removed, restored } = buildHealthTimingChecks(service, realServer, { stop, restart, listen });
   return [
@@ -31,7 +39,11 @@ function planHealthStep(lab: Lab, step: StepOf<'health'>): readonly Stage[] {
     ...planHealthResults(lab, service),
     ...withPrerequisites(getHealthPrerequisites(service), [
       { waitingFor: `the health check to remove ${step.stop}`, actions: [stop], checks: [removed] },
-      { waitingFor: `the health check to restore ${step.stop}`, actions: [restart, listen], checks: [restored] },
+      {
+        waitingFor: `the health check to restore ${step.stop}`,
+        actions: [awaitOtherChecks, restart, listen],
+        checks: [restored],
+      },
     ]),
   ];
 }

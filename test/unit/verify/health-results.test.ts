@@ -105,10 +105,14 @@ describe('health step', () => {
     [2126, 'failed'],
   ])('a return after %d ms has %s', (afterMs, verdict) => {
     const restart = [actionEntry('heal stop:rs1/nginx', window, 900), actionEntry('wait for the servers', null, 1100)];
-    expect(evaluate('health.restored', ...restart, table(0, 4), table(1000 + afterMs, 3, 4))).toMatch(
+    expect(evaluate('health.restored', stop, ...restart, table(0, 4), table(1000 + afterMs, 3, 4))).toMatch(
       `${verdict}: lb: weight 1 after`,
     );
   });
+  it('fails if another server leaves the table too', () =>
+    expect(evaluate('health.restored', stop, table(0, 3, 4), table(3000, 4), table(3500), table(6000, 3, 4))).toBe(
+      'failed: lb took rs2 out of service too, although only rs1 was stopped',
+    ));
   it('fails if the server stays, or was already gone', () => {
     expect(evaluate('health.removed', stop, table(0, 3, 4))).toBe('failed: lb: weight 1 after 8.00 s');
     expect(evaluate('health.removed', stop, table(0, 4))).toBe('failed: lb: weight none instead of 1 at the start');

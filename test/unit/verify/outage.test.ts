@@ -146,7 +146,7 @@ describe('long-lived flows', () => {
   it.each([
     [2000, 'passed', '40 of 160 streamed datagrams lost, 0 duplicate responses, longest gap 1.00 s'],
     [2500, 'failed', 'longest gap 1.50 s'],
-    [Infinity, 'failed', 'the UDP flow is stuck'],
+    [Infinity, 'failed', 'the existing UDP flow gets no responses'],
   ])('judges a UDP flow that is lost until %d ms', (endMs, verdict, text) => {
     const stream = buildProbeEntries(PROBE, 5000, lose(1000, endMs), () => ({ kind: 'stream' }));
     expect(evaluate({ budget }, 5000, [], stream)).toMatchObject({ verdict, actual: expect.stringContaining(text) });
@@ -271,6 +271,33 @@ describe('a real server that the probe does not use', () => {
       actual: expect.stringContaining('(lb has not put rs1 back in service)'),
     });
   });
+});
+
+it.each([
+  ['persistence: 60s', 'fault: { inject: "stop:rs1/nginx", outage: 2s }', [0, 1], 'fault.outage', 'failed'],
+  ['scheduler: sh', 'fault: { inject: "stop:rs1/nginx", outage: 2s }', [0, 1], 'fault.outage', 'passed'],
+  ['scheduler: sh', 'fault: { inject: "stop:rs1/nginx", outage: partial }', [0, 0], 'fault.impact', 'failed'],
+  [
+    'scheduler: rr',
+    'cut: { service: web, node: rs1, links: [lan], expect: responds }',
+    [0, 1],
+    'cut.restored',
+    'failed',
+  ],
+])('with %s, %s that leaves the weights %j: %s has %s', (keys, step, weights, id, verdict) => {
+  const service = `${keys}, reals: { rs1: 1, rs2: 1 }, health: { tcp: 1s, interval: 1s, inhibit: true }`;
+  const lab = labFromYaml(renderProbedLab(step, service));
+  const { stages } = planStep(lab, requireDefined(lab.scenario[0], 'step'));
+  const entries = [
+    ...stages
+      .flatMap((s) => s.actions ?? [])
+      .map((a) => actionEntry(a, Object.assign([], { startUs: 1e6, endUs: 1e6 }), 1000)),
+    tableEntry('lb', buildProbedTable(1, 1)),
+    tableEntry('lb', buildProbedTable(...weights), 1500),
+    ...buildProbeEntries(PROBE, 20_000, () => ({ server: 'rs2' }), weights[1] ? () => ({}) : lose(1500)),
+  ];
+  const check = stages.flatMap((s) => s.checks).find((c) => c.id === id);
+  expect(check?.evaluate(buildRecording(lab, { entries })).verdict).toBe(verdict);
 });
 
 describe('an expected outage', () => {
