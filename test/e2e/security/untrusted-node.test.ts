@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type CliResult, runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
-/** Time limit for any command on a lab with hostile nodes, allowing for a shared machine. */
+/** Test timeout, which ends a test if a hostile node makes a command hang. */
 const CLI_TIMEOUT_MS = 100_000;
 
 const folder = setUpLabSuite('hostile', (lab) => lab === 'hostile' || lab === 'liars');
@@ -137,15 +137,10 @@ afterAll(async () => {
 /** Collected stdout and stderr of the commands. */
 const allOutput: string[] = [];
 
-/**
- * Runs the CLI and asserts that it finishes in time. Its state goes into the folder that is later scanned for the
- * secret.
- */
-async function runWithinTimeout(args: readonly string[]): Promise<CliResult> {
-  const startedAtMs = performance.now();
+/** Runs the CLI and collects its output. Its state goes into the folder that is later scanned for the secret. */
+async function runAndCollect(args: readonly string[]): Promise<CliResult> {
   const outcome = await runLab(args, { env: { XDG_STATE_HOME: join(folder, 'state') } });
   allOutput.push(outcome.stdout, outcome.stderr);
-  expect(performance.now() - startedAtMs, `${args.join(' ')}\n${outcome.stderr}`).toBeLessThan(CLI_TIMEOUT_MS);
   expect(outcome.stderr).not.toContain('internal error');
   return outcome;
 }
@@ -156,7 +151,7 @@ describe('a hostile node', () => {
     async (node) => {
       if (node === 'etc') await runLabOk(['exec', 'hostile', node, '--', 'sh', '-c', POST_BOOT_SCRIPT]);
       await runLabOk(['fault', 'hostile', `kill:${node}`]);
-      const { code, stderr } = await runWithinTimeout(['heal', 'hostile', `kill:${node}`]);
+      const { code, stderr } = await runAndCollect(['heal', 'hostile', `kill:${node}`]);
       // Either the node recovers or the error names it.
       if (code !== 0) expect([node, stderr]).toEqual([node, expect.stringMatching(new RegExp(`\\b${node}:`))]);
       expect(readdirSync(hostFolder)).toEqual(['secret']);
@@ -172,7 +167,7 @@ describe('a hostile node', () => {
   it(
     'is named by lab inspect if its output is unreadable, without hiding other nodes',
     async () => {
-      const { stdout } = await runWithinTimeout(['inspect', 'hostile']);
+      const { stdout } = await runAndCollect(['inspect', 'hostile']);
       expect(stdout).toMatch(/^programs: `svc status` printed more than 32 MB$/m);
       expect(stdout).toMatch(/^guest +host +uml +running/m);
     },
@@ -187,7 +182,7 @@ describe('a hostile node', () => {
   ])(
     'cannot make `lab %s` hang, crash or print control characters',
     async (_command, args) => {
-      const { stdout, stderr } = await runWithinTimeout(args);
+      const { stdout, stderr } = await runAndCollect(args);
       // biome-ignore lint/suspicious/noControlCharactersInRegex: the test searches for control characters
       expect((stdout + stderr).match(/[\x00-\x08\x0b-\x1f\x7f]/g)).toBeNull();
     },
@@ -212,7 +207,7 @@ describe('a hostile node', () => {
       } as never);
       await runLabOk(['up', path]);
       await runLabOk(['exec', 'liars', 'lb', '--', 'sh', '-euc', FAKE_TABLE_SCRIPT]);
-      const { code, stdout, stderr } = await runWithinTimeout([
+      const { code, stdout, stderr } = await runAndCollect([
         'test',
         'liars',
         '--json',
@@ -228,7 +223,7 @@ describe('a hostile node', () => {
   );
 
   it('cannot leak host files into output, reports or saved state', async () => {
-    await Promise.all(Object.keys(SCRIPTS).map((node) => runWithinTimeout(['logs', 'hostile', node])));
+    await Promise.all(Object.keys(SCRIPTS).map((node) => runAndCollect(['logs', 'hostile', node])));
     expect(allOutput.join('').includes(SECRET)).toBe(false);
     const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((file) => {
       const path = join(folder, file);

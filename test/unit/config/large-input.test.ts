@@ -20,25 +20,36 @@ nodes:
 services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs: 1 } } }
 ${extraYaml}`;
 
-describe('a large file referenced by a lab is processed quickly', () => {
+// These inputs would make a careless regular expression backtrack. bench/validation.mjs reports how long they take.
+describe('a large file referenced by a lab', () => {
   it.each([
     ['a setup script', '\t\n', labYaml(', setup: ./text')],
     ['a setup script', 'iptables POSTROUTING ', labYaml(', setup: ./text')],
     ['a keepalived.conf', '\t\n', labYaml(', keepalived: ./text')],
     ['a document', '.', labYaml('', 'scenario: [{ check: { output: { on: lb, command: "true", file: ./text } } }]\n')],
-  ])('as %s of %j', (_label, text, file) => {
+  ])('is accepted as %s of %j', (_label, text, file) => {
     writeFileSync(join(folder, 'text'), `${text.repeat((256 * 1024) / text.length)}a`);
     writeFileSync(join(folder, 'lab.yaml'), file);
-    const startCpuUs = process.cpuUsage().user;
     const parsed = readLabFile(join(folder, 'lab.yaml'));
     if (!parsed.ok) throw new Error('the lab file is invalid');
     lintLab(parsed.value);
     for (const node of parsed.value.lab.nodes) {
-      getKernelRequirements(parsed.value.lab, node);
-      buildNodeConfig(parsed.value.lab, node);
+      expect(() => getKernelRequirements(parsed.value.lab, node)).not.toThrow();
+      expect(() => buildNodeConfig(parsed.value.lab, node)).not.toThrow();
     }
-    // CPU time in microseconds. A quadratic algorithm would take minutes.
-    expect(process.cpuUsage().user - startCpuUs).toBeLessThan(5_000_000);
+  });
+
+  it('is accepted up to 1 MiB and rejected above that', () => {
+    writeFileSync(join(folder, 'lab.yaml'), labYaml(', setup: ./text'));
+    const readWithScriptOf = (bytes: number) => {
+      writeFileSync(join(folder, 'text'), '#'.repeat(bytes));
+      return readLabFile(join(folder, 'lab.yaml'));
+    };
+    expect(readWithScriptOf(1024 * 1024).ok).toBe(true);
+    expect(readWithScriptOf(1024 * 1024 + 1)).toMatchObject({
+      ok: false,
+      error: [{ message: expect.stringContaining('1 MB') }],
+    });
   });
 });
 

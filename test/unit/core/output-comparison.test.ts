@@ -107,7 +107,7 @@ inet6 fe80::/64 src fe80::a037:6eff:fe29:ab1a dev dpdk0 mtu 1500 scope link
   it('accepts common indentation and tabs', () =>
     expect(normalizeOutputLines('\n\n    a\n    \tb\n    c\n')).toEqual(['a', 'a | b', 'c']));
 
-  it('handles long output in linear time', () => {
+  it('compares very long output', () => {
     const longOutput = Array.from({ length: 20_000 }, (_, i) => `${' '.repeat(i % 50)}line ${i}`).join('\n');
     expect(compare(longOutput, longOutput).matches).toBe(true);
   });

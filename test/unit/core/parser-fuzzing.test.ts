@@ -218,7 +218,7 @@ describe('ipvsadm output parser', () => {
       }),
     );
   });
-  it('handles a very long line quickly', () => {
+  it('parses a very long line', () => {
     const table = parseIpvsadmTable(`TCP 10.0.0.1:80 rr ${'x '.repeat(200_000)}\n`);
     expect(table.services[0]?.flags).toHaveLength(200_000);
   });
