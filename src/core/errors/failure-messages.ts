@@ -21,441 +21,451 @@ const formatLogsCommand = ({ lab, node }: ContainerOwner) => `\`lab logs ${[lab,
 /** The message and hint for every failure reason. All failure text is defined here. */
 const FAILURE_MESSAGES = {
   // Invalid user input.
-  'invalid-lab-name': (facts: { name: string }) =>
+  'invalid-lab-name': (details: { name: string }) =>
     usageError(
-      `invalid lab name "${facts.name}"`,
+      `invalid lab name "${details.name}"`,
       'use up to 41 lower-case letters, digits and hyphens, starting with a letter',
     ),
-  'no-lab-file': (facts: { path: string }) =>
+  'no-lab-file': (details: { path: string }) =>
     usageError(
-      `no lab file found at ${facts.path}`,
+      `no lab file found at ${details.path}`,
       'specify a lab.yaml file, a folder that contains one, or the name of a lab in labs/',
     ),
-  'no-such-lab': (facts: { name: string; labs: readonly string[]; localPath?: string }) =>
-    facts.localPath === undefined
+  'no-such-lab': (details: { name: string; labs: readonly string[]; localPath?: string }) =>
+    details.localPath === undefined
       ? usageError(
-          `unknown lab "${facts.name}"${didYouMean(facts.name, facts.labs)}`,
-          `available labs: ${facts.labs.join(', ') || 'none'}`,
+          `unknown lab "${details.name}"${didYouMean(details.name, details.labs)}`,
+          `available labs: ${details.labs.join(', ') || 'none'}`,
         )
       : usageError(
-          `lab "${facts.name}" not found in labs/; did you mean ${facts.localPath}?`,
+          `lab "${details.name}" not found in labs/; did you mean ${details.localPath}?`,
           'an argument is only treated as a path if it contains a slash',
         ),
-  'invalid-lab-file': (facts: { diagnostics: string; summary: string }) => usageError(facts.diagnostics, facts.summary),
-  'no-lab-specified': (facts: { command: 'test' | 'down' }) =>
+  'invalid-lab-file': (details: { diagnostics: string; summary: string }) =>
+    usageError(details.diagnostics, details.summary),
+  'no-lab-specified': (details: { command: 'test' | 'down' }) =>
     usageError(
       'no lab specified',
-      `use \`lab ${facts.command} NAME\` or \`lab ${facts.command} --all\`${facts.command === 'down' ? '; `lab ls` lists running labs' : ''}`,
+      `use \`lab ${details.command} NAME\` or \`lab ${details.command} --all\`${details.command === 'down' ? '; `lab ls` lists running labs' : ''}`,
     ),
   'all-with-lab-names': () => usageError('--all cannot be combined with lab names'),
   'conflicting-kernel-versions': () =>
     usageError('--matrix kernel=VERSION and --matrix qemu both specify kernel versions', 'use only one of them'),
   'name-with-multiple-labs': () =>
     usageError('--name can only be used with a single lab', 'several labs cannot share one name'),
-  'no-repository': (facts: { folder: string; output: string }) =>
+  'no-repository': (details: { folder: string; output: string }) =>
     usageError(
-      `${facts.folder} is not a git repository: ${facts.output}`,
+      `${details.folder} is not a git repository: ${details.output}`,
       "specify the program's repository with --repo",
     ),
-  'uncommitted-changes': (facts: { folder: string; files: readonly string[] }) =>
+  'uncommitted-changes': (details: { folder: string; files: readonly string[] }) =>
     usageError(
-      `${facts.folder} has uncommitted changes: ${facts.files.map((file) => file.trim()).join(', ')}`,
+      `${details.folder} has uncommitted changes: ${details.files.map((file) => file.trim()).join(', ')}`,
       'commit or stash them first, because bisecting checks out other commits',
     ),
-  'bisect-in-progress': (facts: { folder: string }) =>
-    usageError(`a git bisect is already in progress in ${facts.folder}`, 'run `git bisect reset` to end it'),
-  'bisect-failed': (facts: { folder: string; output: string }) =>
-    usageError(`git cannot bisect ${facts.folder}: ${facts.output}`),
-  'bisect-build-unused': (facts: { lab: string }) =>
+  'bisect-in-progress': (details: { folder: string }) =>
+    usageError(`a git bisect is already in progress in ${details.folder}`, 'run `git bisect reset` to end it'),
+  'bisect-failed': (details: { folder: string; output: string }) =>
+    usageError(`git cannot bisect ${details.folder}: ${details.output}`),
+  'bisect-build-unused': (details: { lab: string }) =>
     usageError(
-      `no node in ${facts.lab} uses the build that is being bisected`,
+      `no node in ${details.lab} uses the build that is being bisected`,
       'specify the build output with --keepalived, --frr, --dpvs or --qemu; it does not have to exist yet',
     ),
-  'no-such-check': (facts: {
+  'no-such-check': (details: {
     lab: string;
     check: string;
     suggestion?: string | undefined;
     available: readonly string[];
   }) =>
     usageError(
-      `no step of ${facts.lab} has check ${facts.check}${facts.suggestion === undefined ? '' : `; did you mean ${facts.suggestion}?`}`,
-      `available checks: ${facts.available.join(', ')}; use \`up\` for lab start-up`,
+      `no step of ${details.lab} has check ${details.check}${details.suggestion === undefined ? '' : `; did you mean ${details.suggestion}?`}`,
+      `available checks: ${details.available.join(', ')}; use \`up\` for lab start-up`,
     ),
-  'bisect-lab-running': (facts: { lab: string }) =>
+  'bisect-lab-running': (details: { lab: string }) =>
     usageError(
-      `lab ${facts.lab} is already running and would not use the new builds`,
-      `run \`lab down ${facts.lab}\`, or test a separate instance with --name`,
+      `lab ${details.lab} is already running and would not use the new builds`,
+      `run \`lab down ${details.lab}\`, or test a separate instance with --name`,
     ),
-  'duplicate-lab': (facts: { lab: string }) => usageError(`lab "${facts.lab}" is specified twice`),
+  'duplicate-lab': (details: { lab: string }) => usageError(`lab "${details.lab}" is specified twice`),
   'conflicting-formats': () => usageError('--svg and --mermaid cannot be used together'),
-  'incompatible-options': (facts: { reason: string }) => usageError(`incompatible options: ${facts.reason}`),
-  'bad-setting': (facts: { name: string; reason: string }) => usageError(`cannot set ${facts.name}: ${facts.reason}`),
-  disposed: (facts: { lab: string }) =>
-    usageError(`the Lab object for "${facts.lab}" has been disposed`, 'get a new one with Lab.up or Lab.running'),
-  'no-command': (facts: { node: string }) =>
-    usageError(`no command specified for node "${facts.node}"`, "lab.exec('client', 'ip', 'addr')"),
-  'no-access': (facts: { path: string; output: string }) =>
+  'incompatible-options': (details: { reason: string }) => usageError(`incompatible options: ${details.reason}`),
+  'bad-setting': (details: { name: string; reason: string }) =>
+    usageError(`cannot set ${details.name}: ${details.reason}`),
+  disposed: (details: { lab: string }) =>
+    usageError(`the Lab object for "${details.lab}" has been disposed`, 'get a new one with Lab.up or Lab.running'),
+  'no-command': (details: { node: string }) =>
+    usageError(`no command specified for node "${details.node}"`, "lab.exec('client', 'ip', 'addr')"),
+  'no-access': (details: { path: string; output: string }) =>
     environmentError(
-      `${facts.path}: ${facts.output}`,
+      `${details.path}: ${details.output}`,
       'check the permissions and free disk space, or choose another location',
     ),
-  'file-exists': (facts: { file: string }) =>
-    usageError(`${facts.file} already exists`, 'nothing was changed; choose another name or --dir'),
-  'cannot-replay': (facts: { folder: string; reason: string }) =>
+  'file-exists': (details: { file: string }) =>
+    usageError(`${details.file} already exists`, 'nothing was changed; choose another name or --dir'),
+  'cannot-replay': (details: { folder: string; reason: string }) =>
     usageError(
-      `cannot replay ${facts.folder}: ${facts.reason}`,
+      `cannot replay ${details.folder}: ${details.reason}`,
       'specify a complete folder created by `lab test --report` with this version of lvslab',
     ),
-  'no-report': (facts: { path: string; reason: string }) =>
+  'no-report': (details: { path: string; reason: string }) =>
     usageError(
-      `${facts.path} is not a report: ${facts.reason}`,
+      `${details.path} is not a report: ${details.reason}`,
       'specify a folder created by `lab test --report` or `lab measure --report`, or a file with --json output',
     ),
-  'unknown-shell': (facts: { shell: string; shells: readonly string[] }) =>
+  'unknown-shell': (details: { shell: string; shells: readonly string[] }) =>
     usageError(
-      facts.shell === '' ? 'cannot detect the shell from $SHELL' : `completion is not available for ${facts.shell}`,
-      `use --shell with one of ${facts.shells.join(', ')}`,
+      details.shell === '' ? 'cannot detect the shell from $SHELL' : `completion is not available for ${details.shell}`,
+      `use --shell with one of ${details.shells.join(', ')}`,
     ),
-  'no-page': (facts: { folder: string }) =>
+  'no-page': (details: { folder: string }) =>
     usageError(
-      `${facts.folder} has no report.html: the report was written without an HTML page`,
+      `${details.folder} has no report.html: the report was written without an HTML page`,
       'the same results are in results.json and junit.xml',
     ),
-  'no-manual': (facts: { folder: string }) =>
+  'no-manual': (details: { folder: string }) =>
     usageError(
-      `manual not found in ${facts.folder}`,
+      `manual not found in ${details.folder}`,
       'run `npm run docs` in a clone to build it; `lab --help` lists every command',
     ),
-  'no-docs-page': (facts: { page: string; pages: readonly string[] }) =>
+  'no-docs-page': (details: { page: string; pages: readonly string[] }) =>
     usageError(
-      `the manual has no page "${facts.page}"${didYouMean(facts.page, facts.pages)}`,
+      `the manual has no page "${details.page}"${didYouMean(details.page, details.pages)}`,
       'run `lab docs` to open and search the manual',
     ),
-  'reports-differ': (facts: { reason: string }) =>
+  'reports-differ': (details: { reason: string }) =>
     usageError(
-      `these reports are not from the same run: ${facts.reason}`,
+      `these reports are not from the same run: ${details.reason}`,
       'every machine must use the same labs, the same N in --shard I/N, and the same --durations',
     ),
-  'folder-not-empty': (facts: { folder: string }) =>
-    usageError(`${facts.folder} is not empty`, 'nothing was written; specify a new folder with --out'),
-  'no-durations': (facts: { path: string; reason: string }) =>
+  'folder-not-empty': (details: { folder: string }) =>
+    usageError(`${details.folder} is not empty`, 'nothing was written; specify a new folder with --out'),
+  'no-durations': (details: { path: string; reason: string }) =>
     usageError(
-      `${facts.path} has no durations: ${facts.reason}`,
+      `${details.path} has no durations: ${details.reason}`,
       'specify a report folder, or a durations.json written by `lab report merge`',
     ),
-  'nothing-to-test': (facts: { lab: string; measurements: number }) =>
-    facts.measurements > 0
+  'nothing-to-test': (details: { lab: string; measurements: number }) =>
+    details.measurements > 0
       ? usageError(
-          `nothing to test: the scenario of "${facts.lab}" only has measurements, which cannot fail`,
+          `nothing to test: the scenario of "${details.lab}" only has measurements, which cannot fail`,
           'set a limit such as `outage: 5s`, or use `lab measure`',
         )
       : usageError(
-          `nothing to test: the scenario of "${facts.lab}" has no checks`,
+          `nothing to test: the scenario of "${details.lab}" has no checks`,
           'add a step to `scenario`, or use `lab up` to start the lab without testing it',
         ),
-  'no-labs-selected': (facts: { reason: string }) => usageError(`nothing to test: ${facts.reason}`),
-  'stale-lab': (facts: { lab: string; file: string; changed: readonly string[]; upCommand: string }) =>
+  'no-labs-selected': (details: { reason: string }) => usageError(`nothing to test: ${details.reason}`),
+  'stale-lab': (details: { lab: string; file: string; changed: readonly string[]; upCommand: string }) =>
     usageError(
-      `the running lab "${facts.lab}" differs from ${facts.file}: ${facts.changed.join(', ')}`,
-      `nothing was tested; run \`${facts.upCommand} --recreate\` or \`lab down ${facts.lab}\`, then test again`,
+      `the running lab "${details.lab}" differs from ${details.file}: ${details.changed.join(', ')}`,
+      `nothing was tested; run \`${details.upCommand} --recreate\` or \`lab down ${details.lab}\`, then test again`,
     ),
-  'nothing-matches': (facts: { pattern: string; labs: number }) =>
+  'nothing-matches': (details: { pattern: string; labs: number }) =>
     usageError(
-      `--grep ${facts.pattern} matches no step of ${facts.labs === 1 ? 'the lab' : `the ${facts.labs} labs`}`,
+      `--grep ${details.pattern} matches no step of ${details.labs === 1 ? 'the lab' : `the ${details.labs} labs`}`,
       'the pattern is matched case-insensitively against LAB STEP and LAB STEP ID SUBJECT, as printed by `lab test`',
     ),
   'durations-without-shard': () =>
     usageError('--durations requires --shard', 'lab test --all --shard 1/4 --durations FOLDER'),
   'too-few-runs': () => usageError('--runs must be at least 1'),
-  'flows-out-of-range': (facts: { flows: number; max: number }) =>
-    usageError(`--flows must be between 1 and ${facts.max}, got ${facts.flows}`),
-  'invalid-fault': (facts: { diagnostic: string }) =>
-    usageError(facts.diagnostic, '`lab fault` lists every kind of fault'),
-  'no-service': (facts: { lab: string; service: string | undefined }) =>
+  'flows-out-of-range': (details: { flows: number; max: number }) =>
+    usageError(`--flows must be between 1 and ${details.max}, got ${details.flows}`),
+  'invalid-fault': (details: { diagnostic: string }) =>
+    usageError(details.diagnostic, '`lab fault` lists every kind of fault'),
+  'no-service': (details: { lab: string; service: string | undefined }) =>
     usageError(
-      facts.service === undefined
-        ? `lab "${facts.lab}" has no service`
-        : `lab "${facts.lab}" has no service "${facts.service}"`,
+      details.service === undefined
+        ? `lab "${details.lab}" has no service`
+        : `lab "${details.lab}" has no service "${details.service}"`,
       'the impact of a fault is measured at the clients of a service',
     ),
-  'nothing-to-explain': (facts: { lab: string; requested: string | undefined; names: readonly string[] }) =>
-    facts.requested === undefined
-      ? usageError(`lab "${facts.lab}" has no service and no SNAT rule`, 'run `lab graph` to see its topology')
+  'nothing-to-explain': (details: { lab: string; requested: string | undefined; names: readonly string[] }) =>
+    details.requested === undefined
+      ? usageError(`lab "${details.lab}" has no service and no SNAT rule`, 'run `lab graph` to see its topology')
       : usageError(
-          `lab "${facts.lab}" has no service or SNAT rule "${facts.requested}"${didYouMean(facts.requested, facts.names)}`,
-          `available: ${facts.names.join(', ') || 'none'}`,
+          `lab "${details.lab}" has no service or SNAT rule "${details.requested}"${didYouMean(details.requested, details.names)}`,
+          `available: ${details.names.join(', ') || 'none'}`,
         ),
-  'no-client': (facts: { lab: string; client: string; clients: readonly string[] }) =>
+  'no-client': (details: { lab: string; client: string; clients: readonly string[] }) =>
     usageError(
-      `lab "${facts.lab}" has no client "${facts.client}"${didYouMean(facts.client, facts.clients)}`,
-      `available clients: ${facts.clients.join(', ')}`,
+      `lab "${details.lab}" has no client "${details.client}"${didYouMean(details.client, details.clients)}`,
+      `available clients: ${details.clients.join(', ')}`,
     ),
-  'no-node': (facts: { lab: string; node: string; nodes: readonly string[] }) =>
+  'no-node': (details: { lab: string; node: string; nodes: readonly string[] }) =>
     usageError(
-      `lab "${facts.lab}" has no node "${facts.node}"${didYouMean(facts.node, facts.nodes)}`,
-      `available nodes: ${facts.nodes.join(', ')}`,
+      `lab "${details.lab}" has no node "${details.node}"${didYouMean(details.node, details.nodes)}`,
+      `available nodes: ${details.nodes.join(', ')}`,
     ),
-  'node-not-replaceable': (facts: { lab: string; node: string; reason: string }) =>
+  'node-not-replaceable': (details: { lab: string; node: string; reason: string }) =>
     usageError(
-      `cannot replace ${facts.node} of lab "${facts.lab}" with a container: ${facts.reason}`,
+      `cannot replace ${details.node} of lab "${details.lab}" with a container: ${details.reason}`,
       'a container can only replace a real server or client that has nothing but interfaces, addresses and routes',
     ),
-  'container-not-listening': (facts: { node: string; port: string; service: string }) =>
+  'container-not-listening': (details: { node: string; port: string; service: string }) =>
     usageError(
-      `the container for ${facts.node} is not listening on port ${facts.port}, which service ${facts.service} forwards to`,
+      `the container for ${details.node} is not listening on port ${details.port}, which service ${details.service} forwards to`,
       "make it listen on that port on 0.0.0.0, or change the real server's port in the lab file",
     ),
-  'too-many-containers': (facts: { lab: string; kind: 'realserver' | 'client'; nodes: readonly string[] }) =>
+  'too-many-containers': (details: { lab: string; kind: 'realserver' | 'client'; nodes: readonly string[] }) =>
     usageError(
-      `lab "${facts.lab}" has no ${facts.kind === 'client' ? 'client' : 'real server'} left for another container`,
-      `it has ${facts.nodes.join(', ') || 'none'}; use \`lab init\` to create a lab with as many as you need`,
+      `lab "${details.lab}" has no ${details.kind === 'client' ? 'client' : 'real server'} left for another container`,
+      `it has ${details.nodes.join(', ') || 'none'}; use \`lab init\` to create a lab with as many as you need`,
     ),
-  'no-device': (facts: { node: string; device: string; devices: readonly string[]; segments: readonly string[] }) =>
+  'no-device': (details: { node: string; device: string; devices: readonly string[]; segments: readonly string[] }) =>
     usageError(
-      `node "${facts.node}" has no device "${facts.device}"${didYouMean(facts.device, [...facts.devices, ...facts.segments])}`,
-      `available devices: ${facts.devices.join(', ')}; segments: ${facts.segments.join(', ')}`,
+      `node "${details.node}" has no device "${details.device}"${didYouMean(details.device, [...details.devices, ...details.segments])}`,
+      `available devices: ${details.devices.join(', ')}; segments: ${details.segments.join(', ')}`,
     ),
 
   // The running lab is not in the state that the command needs.
-  'lab-not-running': (facts: { name: string; running: readonly string[] }) =>
+  'lab-not-running': (details: { name: string; running: readonly string[] }) =>
     usageError(
-      `lab "${facts.name}" is not running${didYouMean(facts.name, facts.running)}`,
-      facts.running.length > 0 ? `running: ${facts.running.join(', ')}` : `run \`lab up ${facts.name}\` to start it`,
+      `lab "${details.name}" is not running${didYouMean(details.name, details.running)}`,
+      details.running.length > 0
+        ? `running: ${details.running.join(', ')}`
+        : `run \`lab up ${details.name}\` to start it`,
     ),
-  'lab-broken': (facts: { name: string; description: string | undefined; hint: string | undefined }) =>
-    usageError(`lab "${facts.name}" is broken: ${facts.description}`, facts.hint),
-  'lab-changed': (facts: { lab: string; changed: readonly string[]; upCommand: string }) =>
+  'lab-broken': (details: { name: string; description: string | undefined; hint: string | undefined }) =>
+    usageError(`lab "${details.name}" is broken: ${details.description}`, details.hint),
+  'lab-changed': (details: { lab: string; changed: readonly string[]; upCommand: string }) =>
     usageError(
-      `the lab file of "${facts.lab}" has changed since the lab was started: ${facts.changed.join(', ')}`,
-      `nothing was changed; run \`${facts.upCommand} --recreate\` to recreate the lab`,
+      `the lab file of "${details.lab}" has changed since the lab was started: ${details.changed.join(', ')}`,
+      `nothing was changed; run \`${details.upCommand} --recreate\` to recreate the lab`,
     ),
-  'nodes-not-running': (facts: { lab: string; nodes: readonly string[]; upCommand: string }) =>
+  'nodes-not-running': (details: { lab: string; nodes: readonly string[]; upCommand: string }) =>
     usageError(
-      `some nodes of lab "${facts.lab}" are not running: ${facts.nodes.join(', ')}`,
-      `run \`${facts.upCommand}\` to restart them`,
+      `some nodes of lab "${details.lab}" are not running: ${details.nodes.join(', ')}`,
+      `run \`${details.upCommand}\` to restart them`,
     ),
-  'node-gone': (facts: { lab: string; node: string }) =>
+  'node-gone': (details: { lab: string; node: string }) =>
     usageError(
-      `node "${facts.node}" of lab "${facts.lab}" has no container: it was removed or has not been created yet`,
-      `\`lab inspect ${facts.lab}\` shows what is broken, and how to repair it`,
+      `node "${details.node}" of lab "${details.lab}" has no container: it was removed or has not been created yet`,
+      `\`lab inspect ${details.lab}\` shows what is broken, and how to repair it`,
     ),
-  'node-exited': (facts: { lab: string; node: string; upCommand: string }) =>
-    usageError(`node "${facts.node}" of lab "${facts.lab}" has exited`, `run \`${facts.upCommand}\` to restart it`),
-  'lab-starting': (facts: { lab: string; holder: string }) =>
+  'node-exited': (details: { lab: string; node: string; upCommand: string }) =>
+    usageError(
+      `node "${details.node}" of lab "${details.lab}" has exited`,
+      `run \`${details.upCommand}\` to restart it`,
+    ),
+  'lab-starting': (details: { lab: string; holder: string }) =>
     environmentError(
-      `lab "${facts.lab}" is being started by ${facts.holder}`,
-      `wait for it, or stop it with \`lab down ${facts.lab}\``,
+      `lab "${details.lab}" is being started by ${details.holder}`,
+      `wait for it, or stop it with \`lab down ${details.lab}\``,
     ),
-  'taken-down': (facts: { lab: string; activity: 'started' | 'tested' }) =>
+  'taken-down': (details: { lab: string; activity: 'started' | 'tested' }) =>
     environmentError(
-      `${facts.lab} was taken down while it was being ${facts.activity}`,
+      `${details.lab} was taken down while it was being ${details.activity}`,
       'try again; use a unique `--name` to avoid conflicts with other runs',
     ),
-  'removal-failed': (facts: { lab: string }) =>
+  'removal-failed': (details: { lab: string }) =>
     environmentError(
-      `cannot remove lab "${facts.lab}": its containers keep reappearing`,
+      `cannot remove lab "${details.lab}": its containers keep reappearing`,
       'another `lab up` may be running',
     ),
   'fabric-exited': () =>
     environmentError("the lab's fabric container exited", '`lab inspect` shows what is left of the lab'),
-  'undo-failed': (facts: {
+  'undo-failed': (details: {
     lab: string;
     remaining: readonly string[];
     cause?: { message: string; kind: FailureCategory };
   }) => ({
-    kind: facts.cause?.kind ?? 'environment',
-    message: `${facts.cause === undefined ? '' : `${facts.cause.message}; `}could not undo changes in ${facts.lab}: ${facts.remaining.join('; ')}`,
-    hint: `run \`lab heal ${facts.lab}\` to undo them, or \`lab fault ${facts.lab}\` to list them`,
+    kind: details.cause?.kind ?? 'environment',
+    message: `${details.cause === undefined ? '' : `${details.cause.message}; `}could not undo changes in ${details.lab}: ${details.remaining.join('; ')}`,
+    hint: `run \`lab heal ${details.lab}\` to undo them, or \`lab fault ${details.lab}\` to list them`,
   }),
-  'nodes-not-up': (facts: {
+  'nodes-not-up': (details: {
     nodes: readonly string[];
     output: string;
     reason?: string | undefined;
   }): FailureDescription => ({
     kind: 'failed',
-    message: `nodes failed to start: ${facts.nodes.join('; ')}\n${facts.output}`,
-    hint: facts.reason ?? "see the output above, fix the node's setup script or configuration, and try again",
+    message: `nodes failed to start: ${details.nodes.join('; ')}\n${details.output}`,
+    hint: details.reason ?? "see the output above, fix the node's setup script or configuration, and try again",
   }),
-  'link-setup-failed': (facts: { output: string }) =>
-    environmentError(`cannot create the lab's links: ${facts.output}`, DOCTOR_HINT),
-  'link-mismatch': (facts: { problems: readonly string[] }) =>
-    environmentError(`the links do not match the lab definition: ${facts.problems.join('; ')}`),
-  'no-capture': (facts: { segment: string; output: string }) =>
-    environmentError(`cannot capture on segment ${facts.segment}: ${facts.output || 'tcpdump printed nothing'}`),
-  'observation-failed': (facts: { message: string; hint?: string | undefined }) =>
-    environmentError(facts.message, facts.hint),
-  'command-limit-exceeded': (facts: { violation: string }) =>
-    environmentError(`a command in a container ${facts.violation}`),
+  'link-setup-failed': (details: { output: string }) =>
+    environmentError(`cannot create the lab's links: ${details.output}`, DOCTOR_HINT),
+  'link-mismatch': (details: { problems: readonly string[] }) =>
+    environmentError(`the links do not match the lab definition: ${details.problems.join('; ')}`),
+  'no-capture': (details: { segment: string; output: string }) =>
+    environmentError(`cannot capture on segment ${details.segment}: ${details.output || 'tcpdump printed nothing'}`),
+  'observation-failed': (details: { message: string; hint?: string | undefined }) =>
+    environmentError(details.message, details.hint),
+  'command-limit-exceeded': (details: { violation: string }) =>
+    environmentError(`a command in a container ${details.violation}`),
 
   // Limits of the machine and its engine.
-  'kernel-not-usable': (facts: { node: string; kernel: string; reason: string }) =>
+  'kernel-not-usable': (details: { node: string; kernel: string; reason: string }) =>
     environmentError(
-      `node "${facts.node}" needs kernel ${facts.kernel}, which does not work on this engine: ${facts.reason}`,
+      `node "${details.node}" needs kernel ${details.kernel}, which does not work on this engine: ${details.reason}`,
       '`lab doctor` shows every kernel; `--kernel auto` chooses one that works',
     ),
-  'kernel-feature-unavailable': (facts: { node: string; key: string; reason: string; wanted: string }) =>
+  'kernel-feature-unavailable': (details: { node: string; key: string; reason: string; wanted: string }) =>
     environmentError(
-      `node "${facts.node}" uses \`${facts.key}\`, which does not work on this engine: ${facts.reason}`,
-      facts.wanted,
+      `node "${details.node}" uses \`${details.key}\`, which does not work on this engine: ${details.reason}`,
+      details.wanted,
     ),
-  'no-usable-kernel': (facts: { node?: string | undefined; reasons: readonly string[]; wanted: readonly string[] }) =>
+  'no-usable-kernel': (details: { node?: string | undefined; reasons: readonly string[]; wanted: readonly string[] }) =>
     environmentError(
-      `no available kernel can ${facts.node === undefined ? 'run a director' : `meet the requirements of "${facts.node}"`} (${facts.reasons.join('; ')})`,
-      facts.wanted.join('; '),
+      `no available kernel can ${details.node === undefined ? 'run a director' : `meet the requirements of "${details.node}"`} (${details.reasons.join('; ')})`,
+      details.wanted.join('; '),
     ),
-  'capture-refused': (facts: { output: string }) =>
-    usageError(`cannot start the capture: ${facts.output}`, 'see pcap-filter(7) for filters'),
-  'no-driver': (facts: { driver: string; reason: string }) =>
+  'capture-refused': (details: { output: string }) =>
+    usageError(`cannot start the capture: ${details.output}`, 'see pcap-filter(7) for filters'),
+  'no-driver': (details: { driver: string; reason: string }) =>
     environmentError(
-      `driver ${facts.driver} is not available: ${facts.reason}`,
+      `driver ${details.driver} is not available: ${details.reason}`,
       '`lab doctor` shows every driver and kernel',
     ),
-  'custom-build-unavailable': (facts: { program: string; reason: string }) =>
+  'custom-build-unavailable': (details: { program: string; reason: string }) =>
     environmentError(
-      `the custom build of ${facts.program} is not available: ${facts.reason}`,
+      `the custom build of ${details.program} is not available: ${details.reason}`,
       'omit it to use the FRR bundled in the node image',
     ),
-  'invalid-docker-host': (facts: { reason: string }) =>
+  'invalid-docker-host': (details: { reason: string }) =>
     environmentError(
-      `invalid DOCKER_HOST: ${facts.reason}`,
+      `invalid DOCKER_HOST: ${details.reason}`,
       'set it to unix:///PATH, tcp://HOST:PORT or ssh://[USER@]HOST',
     ),
-  'no-context': (facts: { name: string; source: string }) =>
+  'no-context': (details: { name: string; source: string }) =>
     environmentError(
-      `no endpoint found for Docker context "${facts.name}" (set in ${facts.source})`,
+      `no endpoint found for Docker context "${details.name}" (set in ${details.source})`,
       '`docker context ls` lists contexts; DOCKER_HOST takes precedence over them',
     ),
-  'no-ssh': (facts: { address: string; output: string }) =>
+  'no-ssh': (details: { address: string; output: string }) =>
     environmentError(
-      `cannot reach the engine at ${facts.address} over SSH: ${facts.output}`,
+      `cannot reach the engine at ${details.address} over SSH: ${details.output}`,
       'check that `ssh` can connect and that the server allows socket forwarding (AllowStreamLocalForwarding)',
     ),
-  'no-engine': (facts: { address: string; code: string }) =>
+  'no-engine': (details: { address: string; code: string }) =>
     environmentError(
-      `cannot connect to the container engine at ${facts.address} (${facts.code})`,
+      `cannot connect to the container engine at ${details.address} (${details.code})`,
       'start Docker, or point DOCKER_HOST at another engine; run `lab doctor` for details',
     ),
-  'no-port': (facts: { port: number; code: string }) =>
+  'no-port': (details: { port: number; code: string }) =>
     environmentError(
-      `cannot listen on port ${facts.port} (${facts.code})`,
+      `cannot listen on port ${details.port} (${details.code})`,
       'choose another --port, or omit it to use a free one',
     ),
   'no-exit-code': () =>
     environmentError("the container engine did not report a command's exit code", 'the machine may be overloaded'),
-  'image-not-built': (facts: { image: string; output: string; isCustom?: boolean }) =>
+  'image-not-built': (details: { image: string; output: string; isCustom?: boolean }) =>
     environmentError(
-      `failed to build image ${facts.image}: ${facts.output}`,
-      facts.isCustom
+      `failed to build image ${details.image}: ${details.output}`,
+      details.isCustom
         ? 'the image includes a custom build; fix it or specify another one'
         : 'the build needs a Debian mirror; run `lab images build --all --verbose` for the full log, or import images from another machine with `lab images load`',
     ),
-  'disk-full': (facts: { output: string }) =>
+  'disk-full': (details: { output: string }) =>
     environmentError(
-      `the engine's disk is full: ${facts.output}`,
+      `the engine's disk is full: ${details.output}`,
       '`docker system df` shows disk usage; `lab images prune` removes images of other versions',
     ),
-  'invalid-registry': (facts: { given: string }) =>
+  'invalid-registry': (details: { given: string }) =>
     usageError(
-      `invalid registry name "${facts.given}"`,
+      `invalid registry name "${details.given}"`,
       'LAB_REGISTRY and --registry take HOST[:PORT][/FOLDER] without http://, such as registry.example.org/team or 127.0.0.1:5000',
     ),
-  'no-registry': (facts: { command: string }) =>
+  'no-registry': (details: { command: string }) =>
     usageError(
       'no registry specified',
-      `lab images ${facts.command} --registry HOST[:PORT][/FOLDER], or set LAB_REGISTRY`,
+      `lab images ${details.command} --registry HOST[:PORT][/FOLDER], or set LAB_REGISTRY`,
     ),
-  'no-image-record': (facts: { file: string; reason: string }) =>
+  'no-image-record': (details: { file: string; reason: string }) =>
     environmentError(
-      `cannot read the image digest file ${facts.file}: ${facts.reason}`,
+      `cannot read the image digest file ${details.file}: ${details.reason}`,
       'it is written by `lab images push`; set LAB_PUSHED to use another file',
     ),
-  'image-verification-failed': (facts: { image: string; reason: string }) =>
+  'image-verification-failed': (details: { image: string; reason: string }) =>
     environmentError(
-      `${facts.image} failed verification: ${facts.reason}`,
+      `${details.image} failed verification: ${details.reason}`,
       'the tag was overwritten or the digest file is out of date; run `lab images push` on a trusted machine to update both',
     ),
-  'images-not-pulled': (facts: { registry: string; reasons: readonly string[] }) =>
+  'images-not-pulled': (details: { registry: string; reasons: readonly string[] }) =>
     environmentError(
-      `some images could not be pulled from ${facts.registry}:\n${facts.reasons.join('\n')}`,
+      `some images could not be pulled from ${details.registry}:\n${details.reasons.join('\n')}`,
       'run `lab images build` to build them locally',
     ),
-  'image-not-pushed': (facts: { image: string; output: string }) =>
+  'image-not-pushed': (details: { image: string; output: string }) =>
     environmentError(
-      `failed to push ${facts.image}: ${facts.output}`,
+      `failed to push ${details.image}: ${details.output}`,
       'a registry without TLS must be on 127.0.0.1 or configured as an insecure registry; use `docker login` to store credentials',
     ),
-  'image-file': (facts: { file: string; reason: string }) =>
+  'image-file': (details: { file: string; reason: string }) =>
     usageError(
-      `cannot load ${facts.file}: ${facts.reason}`,
+      `cannot load ${details.file}: ${details.reason}`,
       'create the file with `lab images save FILE`, using the same version of lvslab',
     ),
   'no-images': () => environmentError('no lvslab images found in the engine', 'run `lab images build` to build them'),
-  'config-file': (facts: { file: string; reason: string }) =>
-    usageError(`cannot use the settings in ${facts.file}: ${facts.reason}`, 'fix or remove the file'),
-  'no-setting': (facts: { given: string; names: readonly string[] }) =>
+  'config-file': (details: { file: string; reason: string }) =>
+    usageError(`cannot use the settings in ${details.file}: ${details.reason}`, 'fix or remove the file'),
+  'no-setting': (details: { given: string; names: readonly string[] }) =>
     usageError(
-      `unknown setting "${facts.given}"${didYouMean(facts.given, facts.names)}`,
-      `settings: ${facts.names.join(', ')}`,
+      `unknown setting "${details.given}"${didYouMean(details.given, details.names)}`,
+      `settings: ${details.names.join(', ')}`,
     ),
-  'empty-setting': (facts: { name: string }) =>
-    usageError(`${facts.name} needs a value`, `run \`lab config unset ${facts.name}\` to remove the setting`),
+  'empty-setting': (details: { name: string }) =>
+    usageError(`${details.name} needs a value`, `run \`lab config unset ${details.name}\` to remove the setting`),
   'no-base-image': () =>
     environmentError(
       'cannot pull the base image, and cannot build it because mmdebstrap is not installed',
       'on Debian or Ubuntu, as root: apt-get install mmdebstrap debian-archive-keyring',
     ),
-  'base-image-not-built': (facts: { output: string }) =>
+  'base-image-not-built': (details: { output: string }) =>
     environmentError(
-      `failed to build the base image: ${facts.output}`,
+      `failed to build the base image: ${details.output}`,
       'a Debian mirror must be reachable, and mmdebstrap must run as root',
     ),
   ...JOB_FAILURE_MESSAGES,
 
   // Engine errors, described in terms of the lab.
-  'container-gone': (facts: { owner: ContainerOwner }) =>
+  'container-gone': (details: { owner: ContainerOwner }) =>
     environmentError(
-      `${describeOwner(facts.owner)} no longer exists: its container was removed${describeLinkLoss(facts.owner)}`,
-      `${getRestartHint(facts.owner)}; \`lab ls\` lists running labs`,
+      `${describeOwner(details.owner)} no longer exists: its container was removed${describeLinkLoss(details.owner)}`,
+      `${getRestartHint(details.owner)}; \`lab ls\` lists running labs`,
     ),
-  'container-exited': (facts: { owner: ContainerOwner }) =>
+  'container-exited': (details: { owner: ContainerOwner }) =>
     environmentError(
-      `${describeOwner(facts.owner)} is not running: its container has exited${describeLinkLoss(facts.owner)}`,
-      `${getRestartHint(facts.owner)}; ${formatLogsCommand(facts.owner)} shows its last output`,
+      `${describeOwner(details.owner)} is not running: its container has exited${describeLinkLoss(details.owner)}`,
+      `${getRestartHint(details.owner)}; ${formatLogsCommand(details.owner)} shows its last output`,
     ),
-  'container-paused': (facts: { owner: ContainerOwner }) =>
+  'container-paused': (details: { owner: ContainerOwner }) =>
     environmentError(
-      `${describeOwner(facts.owner)} is paused`,
-      `run \`lab heal ${facts.owner.lab}\` if a fault paused it, or \`docker unpause\` if it was paused manually`,
+      `${describeOwner(details.owner)} is paused`,
+      `run \`lab heal ${details.owner.lab}\` if a fault paused it, or \`docker unpause\` if it was paused manually`,
     ),
-  'container-removing': (facts: { owner: ContainerOwner }) =>
+  'container-removing': (details: { owner: ContainerOwner }) =>
     environmentError(
-      `${describeOwner(facts.owner)} is being removed`,
+      `${describeOwner(details.owner)} is being removed`,
       'the lab may be shutting down; `lab ls` lists running labs',
     ),
-  'engine-access-denied': (facts: { output: string; owner?: ContainerOwner | undefined }) =>
+  'engine-access-denied': (details: { output: string; owner?: ContainerOwner | undefined }) =>
     environmentError(
-      `the container engine denied a request${facts.owner === undefined ? '' : ` for ${describeOwner(facts.owner)}`}: ${facts.output}`,
+      `the container engine denied a request${details.owner === undefined ? '' : ` for ${describeOwner(details.owner)}`}: ${details.output}`,
       'ask its administrator for permission to create, start, exec into and remove containers, or point DOCKER_HOST at another engine',
     ),
-  'engine-request-failed': (facts: { status: number; output: string; owner?: ContainerOwner | undefined }) =>
-    facts.owner === undefined
-      ? environmentError(`the container engine returned status ${facts.status}: ${facts.output}`)
+  'engine-request-failed': (details: { status: number; output: string; owner?: ContainerOwner | undefined }) =>
+    details.owner === undefined
+      ? environmentError(`the container engine returned status ${details.status}: ${details.output}`)
       : environmentError(
-          `the container engine returned status ${facts.status} for ${describeOwner(facts.owner)}: ${facts.output}`,
+          `the container engine returned status ${details.status} for ${describeOwner(details.owner)}: ${details.output}`,
           DOCTOR_HINT,
         ),
 
   interrupted: (): FailureDescription => ({ kind: 'interrupted', message: 'interrupted' }),
-} satisfies Record<string, (facts: never) => FailureDescription>;
+} satisfies Record<string, (details: never) => FailureDescription>;
 
 /** Identifies why a command failed. */
 export type FailureReason = keyof typeof FAILURE_MESSAGES;
 
 /** The values interpolated into the message for a reason. */
-export type FailureFacts<R extends FailureReason> =
+export type FailureDetails<R extends FailureReason> =
   Parameters<(typeof FAILURE_MESSAGES)[R]> extends [infer F] ? F : Record<never, never>;
 
 /** Returns the message of a failure. */
-export function describeFailureReason<R extends FailureReason>(reason: R, facts: FailureFacts<R>): FailureDescription {
-  return (FAILURE_MESSAGES[reason] as (facts: FailureFacts<R>) => FailureDescription)(facts);
+export function describeFailureReason<R extends FailureReason>(
+  reason: R,
+  details: FailureDetails<R>,
+): FailureDescription {
+  return (FAILURE_MESSAGES[reason] as (details: FailureDetails<R>) => FailureDescription)(details);
 }

@@ -1,5 +1,5 @@
 import type { FailureCategory } from './failure-kinds.ts';
-import { describeFailureReason, type FailureFacts, type FailureReason } from './failure-messages.ts';
+import { describeFailureReason, type FailureDetails, type FailureReason } from './failure-messages.ts';
 
 /** Exit codes of `lab`. */
 export const EXIT_CODES = { ok: 0, failed: 1, usage: 2, environment: 3, interrupted: 130 } as const satisfies Record<
@@ -14,7 +14,7 @@ export const EXIT_CODES = { ok: 0, failed: 1, usage: 2, environment: 3, interrup
 export class Failure<R extends FailureReason = FailureReason> extends Error {
   override readonly name = 'Failure';
   readonly reason: R;
-  readonly details: FailureFacts<R>;
+  readonly details: FailureDetails<R>;
   /**
    * Determines the exit code. `usage` means that the command or lab file is wrong, and `environment` that the machine
    * is the cause.
@@ -23,11 +23,11 @@ export class Failure<R extends FailureReason = FailureReason> extends Error {
   /** A one-line suggestion for fixing the problem. */
   readonly hint: string | undefined;
 
-  constructor(reason: R, facts: FailureFacts<R>) {
-    const { kind, message, hint } = describeFailureReason(reason, facts);
+  constructor(reason: R, details: FailureDetails<R>) {
+    const { kind, message, hint } = describeFailureReason(reason, details);
     super(message);
     this.reason = reason;
-    this.details = facts;
+    this.details = details;
     this.kind = kind;
     this.hint = hint;
   }

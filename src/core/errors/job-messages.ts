@@ -13,34 +13,34 @@ const STORE_HINTS: readonly (readonly [RegExp, string])[] = [
 
 /** Failure messages for distributed jobs. */
 export const JOB_FAILURE_MESSAGES = {
-  'no-job': (facts: { reason: string }) =>
+  'no-job': (details: { reason: string }) =>
     usageError(
-      `LAB_JOB is not a valid job: ${facts.reason}`,
+      `LAB_JOB is not a valid job: ${details.reason}`,
       'set it to the output of `lab test --all --on array`, or to the path of a file with that output',
     ),
-  'unknown-task-action': (facts: { given: string; taskTypes: readonly string[] }) =>
+  'unknown-task-action': (details: { given: string; taskTypes: readonly string[] }) =>
     usageError(
-      `unknown action "${facts.given}"${didYouMean(facts.given, facts.taskTypes)}`,
-      `valid actions: ${facts.taskTypes.join(', ')}`,
+      `unknown action "${details.given}"${didYouMean(details.given, details.taskTypes)}`,
+      `valid actions: ${details.taskTypes.join(', ')}`,
     ),
-  'no-task-index': (facts: { names: readonly string[] }) =>
+  'no-task-index': (details: { names: readonly string[] }) =>
     usageError(
       'the task index is not set',
-      `the scheduler must set ${facts.names.join(', ')} (from 0), or CI_NODE_INDEX and CI_NODE_TOTAL (from 1)`,
+      `the scheduler must set ${details.names.join(', ')} (from 0), or CI_NODE_INDEX and CI_NODE_TOTAL (from 1)`,
     ),
-  'no-such-task': (facts: { name: string; given: string; count: number }) =>
+  'no-such-task': (details: { name: string; given: string; count: number }) =>
     usageError(
-      `${facts.name}=${facts.given} is not a valid task index`,
-      `this job's task indexes range from 0 to ${facts.count - 1}`,
+      `${details.name}=${details.given} is not a valid task index`,
+      `this job's task indexes range from 0 to ${details.count - 1}`,
     ),
-  'flag-not-supported-remotely': (facts: { flags: readonly string[] }) =>
+  'flag-not-supported-remotely': (details: { flags: readonly string[] }) =>
     usageError(
-      `${facts.flags.join(', ')} cannot be used with --on`,
+      `${details.flags.join(', ')} cannot be used with --on`,
       'remote tasks only have the bundled labs and images, and cannot access local files',
     ),
-  'lab-not-available-remotely': (facts: { argument: string }) =>
+  'lab-not-available-remotely': (details: { argument: string }) =>
     usageError(
-      `${facts.argument} is a local file, which other machines cannot access`,
+      `${details.argument} is a local file, which other machines cannot access`,
       'with --on, specify labs from labs/ by name',
     ),
   'no-store-address': () =>
@@ -48,65 +48,65 @@ export const JOB_FAILURE_MESSAGES = {
       'invalid object store URL for captures',
       'use s3://BUCKET/PREFIX; a bucket name has 3 to 63 lower-case letters, digits, dots and hyphens',
     ),
-  'no-store-variables': (facts: { names: readonly string[] }) =>
+  'no-store-variables': (details: { names: readonly string[] }) =>
     usageError(
-      `uploading captures requires ${facts.names.join(' and ')}, which ${facts.names.length === 1 ? 'is' : 'are'} missing or invalid`,
+      `uploading captures requires ${details.names.join(' and ')}, which ${details.names.length === 1 ? 'is' : 'are'} missing or invalid`,
       'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; for a store other than AWS, also set AWS_ENDPOINT_URL to http(s)://HOST:PORT',
     ),
-  'store-request-failed': (facts: { address: string; code: string }) =>
+  'store-request-failed': (details: { address: string; code: string }) =>
     environmentError(
-      `the object store rejected ${facts.address}: ${facts.code}`,
-      STORE_HINTS.find(([codes]) => codes.test(facts.code))?.[1],
+      `the object store rejected ${details.address}: ${details.code}`,
+      STORE_HINTS.find(([codes]) => codes.test(details.code))?.[1],
     ),
-  'store-unreachable': (facts: { endpoint: string; reason: string }) =>
+  'store-unreachable': (details: { endpoint: string; reason: string }) =>
     environmentError(
-      `the object store at ${facts.endpoint} did not respond: ${facts.reason}`,
+      `the object store at ${details.endpoint} did not respond: ${details.reason}`,
       'check AWS_ENDPOINT_URL; it must be reachable from every machine that runs labs',
     ),
-  'captures-folder': (facts: { reason: string }) =>
-    environmentError(`cannot use the capture folder: ${facts.reason}`, 'check LAB_CAPTURES'),
+  'captures-folder': (details: { reason: string }) =>
+    environmentError(`cannot use the capture folder: ${details.reason}`, 'check LAB_CAPTURES'),
   'kubernetes-needs-registry': () =>
     usageError(
       'pods pull their images from a registry, but none is configured',
       'set LAB_REGISTRY or run `lab config set registry HOST`, then run `lab images push`',
     ),
-  'image-not-pushed-for-tasks': (facts: { image: string; registry: string }) =>
+  'image-not-pushed-for-tasks': (details: { image: string; registry: string }) =>
     usageError(
-      `pods need ${facts.image}, but there is no record that it was pushed to ${facts.registry}`,
+      `pods need ${details.image}, but there is no record that it was pushed to ${details.registry}`,
       'run `lab images build --all`, then `lab images push`',
     ),
-  'no-kubectl': (facts: { output: string }) =>
+  'no-kubectl': (details: { output: string }) =>
     environmentError(
-      `cannot run \`kubectl\`: ${facts.output}`,
+      `cannot run \`kubectl\`: ${details.output}`,
       'install kubectl, which is used to reach the cluster; `--dry-run` works without it',
     ),
-  'no-cluster': (facts: { output: string }) =>
+  'no-cluster': (details: { output: string }) =>
     environmentError(
-      `\`kubectl\` cannot reach the cluster: ${facts.output}`,
+      `\`kubectl\` cannot reach the cluster: ${details.output}`,
       'check the current context with `kubectl config get-contexts`',
     ),
-  'cluster-access-denied': (facts: { output: string }) =>
+  'cluster-access-denied': (details: { output: string }) =>
     environmentError(
-      `the cluster denied the request: ${facts.output}`,
+      `the cluster denied the request: ${details.output}`,
       'check your permissions with `kubectl auth can-i --list`',
     ),
-  'cluster-rejected-job': (facts: { output: string }) =>
+  'cluster-rejected-job': (details: { output: string }) =>
     environmentError(
-      `the cluster rejected the job, so nothing was started: ${facts.output}`,
+      `the cluster rejected the job, so nothing was started: ${details.output}`,
       "each pod runs its own container engine and must be privileged; `--engine socket` uses the host's engine instead",
     ),
-  'job-gone': (facts: { job: string }) =>
-    environmentError(`job ${facts.job} was removed from the cluster while it was running`),
-  'flag-not-applicable': (facts: { flag: string; target: string; validTargets: readonly string[] }) =>
+  'job-gone': (details: { job: string }) =>
+    environmentError(`job ${details.job} was removed from the cluster while it was running`),
+  'flag-not-applicable': (details: { flag: string; target: string; validTargets: readonly string[] }) =>
     usageError(
-      `${facts.flag} has no effect ${facts.target === '' ? 'without --on' : `with ${facts.target}`}`,
-      `remove it, or use it with ${facts.validTargets.join(' or ')}`,
+      `${details.flag} has no effect ${details.target === '' ? 'without --on' : `with ${details.target}`}`,
+      `remove it, or use it with ${details.validTargets.join(' or ')}`,
     ),
   'attach-conflict': () =>
     usageError('--attach follows an existing job and cannot be combined with lab names or --on array'),
-  'no-such-job': (facts: { job: string; target: string }) =>
+  'no-such-job': (details: { job: string; target: string }) =>
     usageError(
-      `the ${facts.target} has no job ${facts.job}`,
+      `the ${details.target} has no job ${details.job}`,
       'a job is removed once its results have been reported or it is cancelled',
     ),
   'no-swarm': () =>
@@ -119,14 +119,14 @@ export const JOB_FAILURE_MESSAGES = {
       'the engine is a swarm worker, and only managers can schedule tasks',
       'point DOCKER_HOST at a manager, or promote this node with `docker node promote`',
     ),
-  'insufficient-resources': (facts: { cpus: number; memoryMb: number }) =>
+  'insufficient-resources': (details: { cpus: number; memoryMb: number }) =>
     environmentError(
-      `no ready swarm node has the ${facts.cpus} CPUs and ${facts.memoryMb} MB that a task requires`,
+      `no ready swarm node has the ${details.cpus} CPUs and ${details.memoryMb} MB that a task requires`,
       'check the nodes with `docker node ls`',
     ),
-  'preflight-failed': (facts: { problems: readonly string[]; image: string }) =>
+  'preflight-failed': (details: { problems: readonly string[]; image: string }) =>
     environmentError(
-      `some machines cannot run tasks, so nothing was started\n${facts.problems.join('\n')}`,
-      `set LAB_REGISTRY and run \`lab images push\`, or copy ${facts.image} and the other images to each machine with \`lab images save\` and \`load\`; to exclude a machine, run \`docker node update --availability drain NODE\``,
+      `some machines cannot run tasks, so nothing was started\n${details.problems.join('\n')}`,
+      `set LAB_REGISTRY and run \`lab images push\`, or copy ${details.image} and the other images to each machine with \`lab images save\` and \`load\`; to exclude a machine, run \`docker node update --availability drain NODE\``,
     ),
-} satisfies Record<string, (facts: never) => FailureDescription>;
+} satisfies Record<string, (details: never) => FailureDescription>;

@@ -1,5 +1,5 @@
 import { Failure } from '../../core/errors/failure.ts';
-import type { ContainerOwner, FailureFacts, FailureReason } from '../../core/errors/failure-messages.ts';
+import type { ContainerOwner, FailureDetails, FailureReason } from '../../core/errors/failure-messages.ts';
 
 /**
  * An error response from the container engine, described in terms of the lab. Usually a container has exited or been
@@ -9,8 +9,8 @@ export class EngineError<R extends FailureReason = FailureReason> extends Failur
   /** The HTTP status: 404 not found, 409 not in the right state. */
   readonly status: number;
 
-  constructor(status: number, reason: R, facts: FailureFacts<R>) {
-    super(reason, facts);
+  constructor(status: number, reason: R, details: FailureDetails<R>) {
+    super(reason, details);
     this.status = status;
   }
 }
