@@ -117,7 +117,7 @@ export function getFaultFiles(lab: Lab, node: LabNode): readonly UserFile[] {
 
 /** Returns the in-node path of a file supplied with a fault. */
 export function getFaultFilePath({ base64 }: UserFile): string {
-  return `/lab/brought/${createHash('sha256').update(base64).digest('hex').slice(0, 16)}`;
+  return `/lab/reload-configs/${createHash('sha256').update(base64).digest('hex').slice(0, 16)}`;
 }
 
 /** Returns whether a node needs kernel modules, and thus a kernel that has them. */
