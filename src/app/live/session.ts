@@ -20,7 +20,12 @@ const MAX_SAMPLES = 10_000;
 const FAILOVER_TRAFFIC = 'arp or icmp6 or ip proto 112 or ip6 proto 112';
 const FILTER = [`${FAILOVER_TRAFFIC} or (vlan and (${FAILOVER_TRAFFIC}))`];
 
-/** The packet capture and probe for one deployment of a lab. */
+/** A fault or heal, timed on the engine's wall clock. */
+export interface LiveMarker extends Omit<TimelineMarker, 'timeMs'> {
+  readonly timeUs: number;
+}
+
+/** The packet capture and the probe (a client that keeps sending requests) for one deployment of a lab. */
 export class LiveSession {
   readonly #lab: Lab;
   readonly #capture: PacketCapture | undefined;
@@ -81,8 +86,8 @@ export class LiveSession {
     });
   }
 
-  /** Returns the last 30 seconds, with times relative to now. The times in `marks` are in microseconds. */
-  buildTimeline(marks: readonly TimelineMarker[]): Timeline {
+  /** Returns the last 30 seconds, with times relative to now. */
+  buildTimeline(markers: readonly LiveMarker[]): Timeline {
     const { nowUs } = this;
     const fromUs = nowUs - TIMELINE_WINDOW_MS * 1000;
     this.#samples = this.#samples.filter((s) => s.end >= fromUs);
@@ -109,7 +114,9 @@ export class LiveSession {
               },
             ]
           : [],
-      markers: marks.filter((m) => m.timeMs >= fromUs).map((m) => ({ ...m, timeMs: toRelativeMs(m.timeMs) })),
+      markers: markers
+        .filter((m) => m.timeUs >= fromUs)
+        .map(({ kind, text, timeUs }) => ({ kind, text, timeMs: toRelativeMs(timeUs) })),
       lanes: buildVrrpLanes(this.#lab, this.#capture?.packetsSince(fromUs) ?? [], toRelativeMs).map((lane) =>
         this.#extendToNow(lane),
       ),

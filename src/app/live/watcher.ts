@@ -10,7 +10,6 @@ import { getDriver } from '../../nodes/drivers/index.ts';
 import type { ServiceTable } from '../../nodes/drivers/service-table.ts';
 import { listAllFaults } from '../../nodes/faults/enumerate.ts';
 import { buildGraph } from '../../report/graph/graph.ts';
-import type { TimelineMarker } from '../../report/page/data.ts';
 import { buildDiagram } from '../../report/page/diagram.ts';
 import type { ContainerEvent, Engine } from '../../runtime/engine/engine.ts';
 import type { ProbeSample } from '../../verify/recording/probe-sample.ts';
@@ -19,7 +18,7 @@ import { describeStateChanges } from './changes.ts';
 import { GapDetector } from './gaps.ts';
 import type { LiveNode, LiveState, LiveTable, LogEntry, PageMessage, StaticLabInfo } from './messages.ts';
 import { pollLab, toLiveServices } from './poll.ts';
-import { LiveSession } from './session.ts';
+import { type LiveMarker, LiveSession } from './session.ts';
 import { ServiceTableStreams } from './table-streams.ts';
 import { WakeableTimer } from './wakeable-timer.ts';
 
@@ -53,7 +52,7 @@ export class LabWatcher {
   readonly #options: LabWatcherOptions;
   readonly #abortController = new AbortController();
   readonly #log: LogEntry[] = [];
-  #marks: readonly TimelineMarker[] = [];
+  #markers: readonly LiveMarker[] = [];
   #state: LiveState;
   #lastObserved: LiveState | undefined;
   /** Each director's last known table, so that changes made while it was unresponsive are logged once it responds. */
@@ -137,10 +136,10 @@ export class LabWatcher {
   /** Marks a fault or heal on the timeline. A marker with an exact time replaces one detected by polling. */
   addMarker(kind: 'fault' | 'heal', text: string, timeUs?: number): void {
     const markerTimeUs = timeUs ?? this.#nowUs();
-    const isDuplicate = (m: TimelineMarker) =>
-      m.kind === kind && m.text === text && Math.abs(m.timeMs - markerTimeUs) < DUPLICATE_MARKER_WINDOW_MS * 1000;
-    if (timeUs === undefined && this.#marks.some(isDuplicate)) return;
-    this.#marks = [...this.#marks.filter((m) => !isDuplicate(m)), { kind, text, timeMs: markerTimeUs }].slice(-50);
+    const isDuplicate = (m: LiveMarker) =>
+      m.kind === kind && m.text === text && Math.abs(m.timeUs - markerTimeUs) < DUPLICATE_MARKER_WINDOW_MS * 1000;
+    if (timeUs === undefined && this.#markers.some(isDuplicate)) return;
+    this.#markers = [...this.#markers.filter((m) => !isDuplicate(m)), { kind, text, timeUs: markerTimeUs }].slice(-50);
   }
 
   /** Stops watching, including the probe and captures. */
@@ -373,7 +372,7 @@ export class LabWatcher {
     session.probe.setFastMode(performance.now() < this.#busyUntilMs);
     if (this.#state.status === 'running')
       this.#setState({ ...this.#withLatestTables(this.#state), probeStatus: session.probe.status });
-    this.#options.send({ type: 'timeline', lab: this.name, timeline: session.buildTimeline(this.#marks) });
+    this.#options.send({ type: 'timeline', lab: this.name, timeline: session.buildTimeline(this.#markers) });
   }
 
   async #close(lab: { readonly gone: boolean }): Promise<void> {

@@ -12,8 +12,8 @@ import type { Incident } from './incident.ts';
 import { findAddressDevices } from './node-settings.ts';
 import { explainMissingVip } from './trace-request.ts';
 
-/** `named` lists the nodes that the failed check mentions. */
-type Explainer = (incident: Incident, named: readonly string[]) => readonly Suspect[];
+/** Lists the settings that could have caused a failed check. `mentionedNodes` are the nodes that the check names. */
+type Explainer = (incident: Incident, mentionedNodes: readonly string[]) => readonly Suspect[];
 
 function onDirectors(...causes: readonly Cause[]): Explainer {
   return (incident) => incident.findSuspects(incident.directors, ...causes);
@@ -50,15 +50,22 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^(scheduler|persistence)\.|^service\.(affinity|servers)|^expect\.weight/, onDirectors('scheduling', 'service')],
   [/^(dr|tun|[fs]?nat)\./, onDirectors('forwarding-method', 'translation', 'dpvs-network')],
   [/\.(return|bypass)$/, explainMisroutedReply],
-  [/\.clients$/, (incident, named) => (incident.service ? incident.findBadRoutes(named, incident.service.vip) : [])],
+  [
+    /\.clients$/,
+    (incident, mentionedNodes) =>
+      incident.service ? incident.findBadRoutes(mentionedNodes, incident.service.vip) : [],
+  ],
   [/^expect\.output/, explainWeights],
   [/^(cut|fault)\.unreachable/, explainMissingOutage],
   [/\.localnode$/, onDirectors('hook')],
   [/^tun\.mtu/, onDirectors('path-mtu')],
   [
     /^traffic\.errors/,
-    (incident, named) =>
-      incident.findSuspects(named, incident.failure.actual.includes('redirect') ? 'redirects' : 'duplicate-address'),
+    (incident, mentionedNodes) =>
+      incident.findSuspects(
+        mentionedNodes,
+        incident.failure.actual.includes('redirect') ? 'redirects' : 'duplicate-address',
+      ),
   ],
   [/\.mtu$|^service\.integrity|^traffic\.|^snat\./, onAnyNode('mtu', 'firewall')],
   [/\.(outage|impact|sticky)$/, explainBrokenConnections],
@@ -66,8 +73,8 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^cut\./, onDirectors('link'), explainTables],
   [
     /^nodes\.config/,
-    (incident, named) =>
-      incident.findSuspects(named, 'link', 'address', 'duplicate-address', 'dpvs-network', 'program', 'mtu'),
+    (incident, mentionedNodes) =>
+      incident.findSuspects(mentionedNodes, 'link', 'address', 'duplicate-address', 'dpvs-network', 'program', 'mtu'),
   ],
   [/^run$/, (incident) => incident.findSuspects([incident.failure.subject], 'hook'), onAnyNode('mtu')],
 ];
@@ -101,7 +108,7 @@ const TABLE_KEYWORDS: Readonly<Record<string, readonly string[]>> = {
   'table.snat': ['virtual_server match'],
 };
 
-function explainTableSetting(incident: Incident, named: readonly string[]): readonly Suspect[] {
+function explainTableSetting(incident: Incident, mentionedNodes: readonly string[]): readonly Suspect[] {
   const { id, actual } = incident.failure;
   const keywords = TABLE_KEYWORDS[id];
   if (!keywords) return [];
@@ -109,7 +116,7 @@ function explainTableSetting(incident: Incident, named: readonly string[]): read
   const text = `the table differs from the lab file (${keywords.join(', ')}): ${actual}`;
   return [
     ...configured.filter((suspect) => keywords.some((keyword) => suspect.text.includes(` ${keyword}`))),
-    ...named
+    ...mentionedNodes
       .filter((node) => incident.directors.includes(node))
       .map((node): Suspect => ({ cause: 'table', node, text })),
   ];
@@ -164,8 +171,8 @@ function explainHealthChecks(incident: Incident): readonly Suspect[] {
   );
 }
 
-function explainMissingNextHop(incident: Incident, named: readonly string[]): readonly Suspect[] {
-  const absent = incident.directors.filter((node) => !named.includes(node));
+function explainMissingNextHop(incident: Incident, mentionedNodes: readonly string[]): readonly Suspect[] {
+  const absent = incident.directors.filter((node) => !mentionedNodes.includes(node));
   return incident.findSuspects(absent, 'program', 'link', 'routing');
 }
 
@@ -176,7 +183,7 @@ function explainSpread(incident: Incident): readonly Suspect[] {
   );
 }
 
-function explainArpReplies(incident: Incident, named: readonly string[]): readonly Suspect[] {
+function explainArpReplies(incident: Incident, mentionedNodes: readonly string[]): readonly Suspect[] {
   const { step, service, snapshots, directors, instances } = incident;
   if (step?.kind === 'arp') {
     const holders = [...snapshots.values()].filter((snapshot) => findAddressDevices(snapshot, step.address).length > 0);
@@ -188,8 +195,8 @@ function explainArpReplies(incident: Incident, named: readonly string[]): readon
   const findUnsuppressed = (nodes: readonly string[]) =>
     incident.findSuspects(nodes, 'arp-ignore').filter(({ text }) => text.endsWith(' 0'));
   return [
-    ...incident.findSuspects(named, 'duplicate-address'),
-    ...findUnsuppressed(named.filter((node) => service?.realServers.some((server) => server.node === node))),
+    ...incident.findSuspects(mentionedNodes, 'duplicate-address'),
+    ...findUnsuppressed(mentionedNodes.filter((node) => service?.realServers.some((server) => server.node === node))),
     ...explainMissingVip(incident),
     ...findUnsuppressed(instances.some(({ vmac }) => vmac) ? directors : []),
   ];
@@ -199,6 +206,7 @@ function explainArpReplies(incident: Incident, named: readonly string[]): readon
 function explainBrokenConnections(incident: Incident): readonly Suspect[] {
   const { lab, step, service, directors, instances, recording, failure } = incident;
   if (step?.kind !== 'fault' || !service) return [];
+  // A `held` sample is a request on a connection that the probe keeps open.
   const hasBroken = recording
     .entries('sample')
     .some(({ sample }) => sample.kind === 'held' && !sample.ok && sample.end > recording.stepStartUs);

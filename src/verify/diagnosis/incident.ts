@@ -67,10 +67,10 @@ export class Incident {
     ];
     const [declared] = names.flatMap((name) => lab.services.filter((service) => service.name === name));
     const service = declared ?? (step?.kind === 'fault' ? step.addressService : undefined);
-    const named = lab.vrrp.filter((instance) => instance.name === failure.subject);
+    const subjectInstances = lab.vrrp.filter((instance) => instance.name === failure.subject);
     const related = service ? getServiceVrrpInstances(lab, service) : lab.vrrp;
     this.service = service;
-    this.instances = named.length > 0 ? named : related;
+    this.instances = subjectInstances.length > 0 ? subjectInstances : related;
 
     const scopes = [
       ...this.instances.map((instance) => instance.name),

@@ -15,6 +15,7 @@ export const reloadFault: FaultDefinition = {
       : [`keepalived on ${node} is reloaded`, `keepalived on ${node} is reloaded again`],
   advertEffect: () => 'continue',
   routingEffect: () => 'unchanged',
+  // No configured timer bounds the effect on a real server.
   serverEffect: () => 'unbounded',
   losslessReason: 'a reload must not interrupt the service',
   isHarmlessOnBackup: true,
