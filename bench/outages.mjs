@@ -89,7 +89,7 @@ const queue = [
     const [lab, fault, service] = row;
     const result = await measure(lab, fault, `flows-${i}`, ['--service', service, '--flows', String(FLOWS)]);
     const onFault = result.metrics['held connections broken'];
-    const onRecovery = result.metrics['held broken on recovery'];
+    const onRecovery = result.metrics['held connections broken on recovery'];
     const formatRange = ({ min, median, max }) => [min, median, max].map(formatPercent).join(' / ');
     shares[i] = `| ${lab} | ${service} | \`${fault}\` | ${formatRange(onFault)} | ${formatRange(onRecovery)} |`;
     report(row, result, formatPercent(onFault.median));

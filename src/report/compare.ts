@@ -15,7 +15,7 @@ const METRICS = {
   outageMs: { name: 'outage', unit: 'ms', probed: true },
   splitBrainMs: { name: 'two masters', unit: 'ms' },
   flowsBroken: { name: 'held connections broken', unit: '' },
-  streamGapMs: { name: 'longest gap of a stream', unit: 'ms', probed: true },
+  streamGapMs: { name: 'longest gap in a UDP flow', unit: 'ms', probed: true },
   flaps: { name: 'flaps', unit: '' },
   firstAdvertMs: { name: 'first advert', unit: 'ms' },
   convergenceMs: { name: 'routes', unit: 'ms' },

@@ -22,7 +22,7 @@ const METRICS: readonly MetricDefinition[] = [
   { ids: FAULT_IDS, metric: 'flowsBroken', denominator: 'flows', name: 'held connections broken' },
   { ids: ['return.master'], metric: 'firstAdvertMs', name: 'first advert on failback' },
   { ids: HEAL_IDS, metric: 'outageMs', name: 'outage on recovery' },
-  { ids: HEAL_IDS, metric: 'flowsBroken', denominator: 'flows', name: 'held broken on recovery' },
+  { ids: HEAL_IDS, metric: 'flowsBroken', denominator: 'flows', name: 'held connections broken on recovery' },
 ];
 /** One metric across all runs. */
 export interface MetricDistribution {
