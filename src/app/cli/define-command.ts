@@ -172,7 +172,7 @@ export const commonFlags = {
   /** Flags that override or supplement the lab file. */
   lab: () => ({
     name: stringFlag('--name <name>', 'Run a copy of the lab under this name'),
-    kernel: choiceFlag('--kernel <kernel>', 'Kernel for nodes that need their own', KERNEL_CHOICES),
+    kernel: choiceFlag('--kernel <kernel>', 'Kernel for nodes that need features such as IPVS', KERNEL_CHOICES),
     driver: choiceFlag('--driver <driver>', 'Load balancer for directors without `driver:`', DRIVERS),
     dpvs: commonFlags.dpvs(),
     dpvsPorts: choiceFlag(

@@ -133,7 +133,7 @@ export class KubernetesClient {
 
   async #waitForProxy(): Promise<void> {
     const { stdout, stderr } = this.#proxy;
-    if (!stdout || !stderr) throw new Error('kubectl has no output');
+    if (!stdout || !stderr) throw new Error('kubectl was started without output pipes');
     const errorOutput = text(stderr);
     const timer = setTimeout(() => this.#proxy.stdin?.end(), REQUEST_TIMEOUT_MS);
     try {

@@ -147,7 +147,7 @@ export const labFileSchema = z
         .min(1, { error: 'expected at least one service' })
         .meta({
           description:
-            'Additional virtual services in your custom configuration. The contract allows them in the table but does not test them',
+            'Additional virtual services in your custom configuration. They may be in the table, but are not tested',
         })
         .optional(),
       vrrp: z
@@ -167,7 +167,7 @@ export const labFileSchema = z
         .optional(),
       scenario: z
         .array(stepSchema, expecting('a list of steps'))
-        .meta({ description: 'Steps of `lab test` (default: the contract of every service)' })
+        .meta({ description: 'Steps of `lab test` (default: a `contract` step for every service)' })
         .optional(),
     },
     expecting('a lab: lab, segments, nodes'),

@@ -390,8 +390,8 @@ export const snatSchema = z
       health: snatHealthSchema.optional(),
       quorum: quorumSchema.optional(),
       ...alphaOmegaKeys,
-      inside: nodeNameSchema('The inside node that the contract connects from').optional(),
-      outside: nodeNameSchema('The outside node that the contract connects to; it serves a port').optional(),
+      inside: nodeNameSchema('The inside node that sends the test requests').optional(),
+      outside: nodeNameSchema('The outside node that receives the test requests; it must serve a port').optional(),
     },
     expecting('an SNAT rule: { from: SUBNET, to: ADDRESS, out: SEGMENT }'),
   )

@@ -27,7 +27,7 @@ function resolve(
   if (parseAddress(raw.address)?.family === 6)
     resolver.reportError(
       [...path, 'address'],
-      'ARP applies only to IPv4; to see which nodes respond for an IPv6 VIP, use the service contract (vip.arp)',
+      'ARP applies only to IPv4; to see which nodes respond for an IPv6 VIP, use a contract step (check vip.arp)',
     );
   return { kind: 'arp', address: raw.address, from: raw.from, replies: raw.replies };
 }

@@ -27,17 +27,17 @@ export const documentedOutputSchema = z
     {
       on: nodeNameSchema('The node'),
       command: commandSchema("A read-only command, run under the node's kernel"),
-      file: pathSchema('File containing the documented output'),
+      file: pathSchema('File containing the expected output, such as a listing from a tutorial'),
       rename: z
         .record(
-          nameSchema('Name in the document'),
+          nameSchema('Name in the expected output'),
           nameSchema('Name in the lab'),
           expecting('names: { DOCUMENT: LAB }'),
         )
-        .meta({ description: 'Maps names in the document to their equivalents in the lab' })
+        .meta({ description: 'Maps names in the expected output to their equivalents in the lab' })
         .optional(),
       missing_lines: linesSchema(
-        'Documented lines that the lab does not print, as they appear in the document',
+        'Lines of the expected output that the lab does not print, as they appear in the file',
       ).optional(),
       extra_lines: linesSchema(
         'Extra lines that the lab prints, as they appear in the lab; put an indented line below its parent line',
@@ -48,7 +48,7 @@ export const documentedOutputSchema = z
   )
   .meta({
     description:
-      'A command must print the same lines as a document, in any order; spacing, counters and link-local addresses are ignored',
+      'A command must print the same lines as a file, in any order; spacing, counters and link-local addresses are ignored',
   });
 
 type RawDocumentedOutput = z.infer<typeof documentedOutputSchema>;

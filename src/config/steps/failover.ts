@@ -17,7 +17,7 @@ const shape = z
     expecting('{ service: ..., kill: DIRECTOR, to: DIRECTOR }'),
   )
   .meta({
-    description: 'Kills the master, checks the outage against the VRRP budget, then checks its return and preemption',
+    description: 'Kills the master, checks the outage against the VRRP timers, then restarts it and checks preemption',
   });
 
 /** A failover is a fault that kills the master. */

@@ -64,7 +64,7 @@ const shape = z
           })
           .meta({
             description:
-              'Outage budget (default: derived from the configured timers), `partial` if some requests keep failing, or `until-healed` if the outage continues until the fault is healed (default for a fault on the only real server)',
+              'Longest allowed outage (default: derived from the configured timers), `partial` if some requests keep failing, or `until-healed` if the outage continues until the fault is healed (default for a fault on the only real server)',
           })
           .optional(),
         clients: oneOrMore(
@@ -91,7 +91,7 @@ const shape = z
     ],
     { error: 'expected a fault such as kill:lb1, or { inject: kill:lb1, during: [...], healed: [...] }' },
   )
-  .meta({ description: 'Injects a fault, measures its impact on clients, heals it: a fault, or `{ inject, ... }`' });
+  .meta({ description: 'Injects a fault, measures its impact on clients and heals it. Specify a fault, or `{ inject, ... }`' });
 
 function resolve(
   resolver: StepResolver,

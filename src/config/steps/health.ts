@@ -12,13 +12,13 @@ const shape = z
   .strictObject(
     {
       service: serviceNameSchema('The service'),
-      stop: nodeNameSchema('The real server whose program is stopped and started again'),
+      stop: nodeNameSchema('The real server whose application is stopped and restarted'),
     },
     expecting('{ service: ..., stop: REALSERVER }'),
   )
   .meta({
     description:
-      "Stops a real server's program: the health check must remove the server within its budget, and add it again",
+      "Stops and restarts a real server's application. The health check must remove the server within the time that its timers allow, then add it again",
   });
 
 function resolve(

@@ -94,7 +94,7 @@ function formatMeasurement(
     formatColumns([['', 'min', 'median', 'p95', 'max', 'budget'], ...rows]),
     ...(summary.unrecovered > 0
       ? [
-          `the service did not recover in ${summary.unrecovered} of ${observations} measurements, which the outage figures exclude`,
+          `the service did not recover in ${summary.unrecovered} of ${observations} measurements, which the outage statistics exclude`,
         ]
       : []),
     `accuracy ± ${formatMs(summary.uncertaintyMs)} (${PROBE_INTERVAL_MS} ms probe interval plus the probe's longest delay)`,

@@ -14,7 +14,7 @@ export const configMismatchRule: LintRule = {
   id: 'config-mismatch',
   title: 'keepalived.conf does not match the lab file',
   reason:
-    'A director with a custom keepalived.conf runs the services and instances defined there, but contracts verify them against the lab file and fail on any difference. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
+    'A director with a custom keepalived.conf runs the services and instances defined there, but `contract` steps verify them against the lab file and fail on any difference. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
   fix: "Keep the lab file and every director's keepalived.conf consistent.",
   find: (subject) => {
     const elections = getVrrpElections(subject);

@@ -6,7 +6,7 @@ export const suspendedChecksRule: LintRule = {
   id: 'suspended-checks',
   title: 'backups that run no health checks',
   reason:
-    'With `ha_suspend`, a director checks real servers only while it has their VIP (keepalived.conf(5)), so its table is stale after a takeover. A server that failed in the meantime receives traffic until its checks fail, and with `alpha` no server is available until the checks pass. Contracts expect health checks from every director unless the service has `suspend: true`.',
+    'With `ha_suspend`, a director checks real servers only while it has their VIP (keepalived.conf(5)), so its table is stale after a takeover. A server that failed in the meantime receives traffic until its checks fail, and with `alpha` no server is available until the checks pass. A `contract` step expects health checks from every director unless the service has `suspend: true`.',
   fix: 'Remove ha_suspend, since a check every few seconds is cheap. If it is intentional, set `suspend: true` in the lab file.',
   find: ({ lab, configs }) =>
     [...configs].flatMap(([node, { services, instances }]) =>

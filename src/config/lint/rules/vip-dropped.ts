@@ -7,7 +7,7 @@ export const vipDroppedRule: LintRule = {
   id: 'vip-dropped',
   title: 'a VIP whose packets keepalived drops',
   reason:
-    'With `vrrp_strict` or `no_accept`, the master installs nftables or iptables rules that drop packets to the virtual addresses. It does not respond to pings or clients, and forwards nothing (keepalived.conf(5), accept). *Evidence:* in a contract on a kernel with netfilter, no request gets a response.',
+    'With `vrrp_strict` or `no_accept`, the master installs nftables or iptables rules that drop packets to the virtual addresses. It does not respond to pings or clients, and forwards nothing (keepalived.conf(5), accept). *Evidence:* on a kernel with netfilter, no request gets a response.',
   fix: 'Remove vrrp_strict, or add accept to the instance.',
   find: ({ configs }) =>
     [...configs].flatMap(([node, { instances }]) =>

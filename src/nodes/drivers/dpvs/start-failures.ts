@@ -17,7 +17,7 @@ const FAILURES: readonly StartFailure[] = [
   },
   {
     pattern: /IPSET: ipset hash init: no memory|fail to init synproxy: no memory/,
-    explanation: 'DPVS has too little memory (-m); 640 MB and 128 MB for each worker are enough',
+    explanation: 'DPVS has too little memory (-m); allow 640 MB plus 128 MB per worker',
   },
   {
     pattern: /fail to init conn: no memory|failed to init ipvs: no memory/,
