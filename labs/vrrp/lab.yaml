@@ -19,7 +19,7 @@ services:
   unicast: { vip: 192.168.100.102, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 } }
   late:    { vip: 192.168.100.103, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 } }
   script:  { vip: 192.168.100.104, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 } }
-  card:    { vip: 192.168.100.105, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 } }
+  nic:     { vip: 192.168.100.105, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 } }
   dns:     { vip: 192.168.100.107, port: 53, protocol: udp, mode: dr, reals: { rs1: 1, rs2: 1 } }
   # the sync daemon replicates client assignments to the backup
   sticky:  { vip: 192.168.100.108, port: 80, mode: dr, persistence: 60s, reals: { rs1: 1, rs2: 1 } }
@@ -36,10 +36,10 @@ vrrp:
     id: 5
     addresses: [script]
     track: [{ script: test ! -e /tmp/down, weight: -50, interval: 1s, rise: 3, fall: 2 }]
-  CARD:
+  NIC:
     <<: *quick
     id: 6
-    addresses: [card]
+    addresses: [nic]
     track: [{ segment: side, weight: -50 }]
   WELL:
     <<: *quick
@@ -56,7 +56,7 @@ scenario:
   - contract: unicast
   - contract: late
   - contract: script
-  - contract: card
+  - contract: nic
   - contract: dns
   - contract: sticky
   - contract: stays
@@ -71,9 +71,9 @@ scenario:
   - check: { master: lb1, instance: WELL }
   - fault:
       inject: cut:lb1@side
-      service: card
-      during: [{ master: lb2, instance: CARD }, { master: lb1, instance: SCRIPT }]
-      healed: [{ master: lb1, instance: CARD }]
+      service: nic
+      during: [{ master: lb2, instance: NIC }, { master: lb1, instance: SCRIPT }]
+      healed: [{ master: lb1, instance: NIC }]
   - fault: { inject: kill:lb1, service: sticky, sticky: true }
   # UDP: datagrams from a new port each, and a stream of numbered datagrams from one port
   - fault: { inject: stop:lb1/keepalived, service: dns }

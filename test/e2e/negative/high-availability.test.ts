@@ -215,10 +215,10 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     broken: 'the master does not track its interface',
     diagnosis: { setting: /track_interface/ },
     caughtBy: 'expect.master',
-    actual: /CARD: lb1 in/,
+    actual: /NIC: lb1 in/,
     node: 'lb1',
     conf: [/track_interface \{[^}]*\}/, ''],
-    scenario: [{ fault: { inject: 'cut:lb1@side', service: 'card', during: [{ master: 'lb2', instance: 'CARD' }] } }],
+    scenario: [{ fault: { inject: 'cut:lb1@side', service: 'nic', during: [{ master: 'lb2', instance: 'NIC' }] } }],
   },
   {
     lab: 'nat-keepalived',
