@@ -3,17 +3,17 @@
 #     docker compose run --rm lab up fnat-keepalived
 #     docker compose up ui
 #
-# The working folder is ./work: lab files of your own and reports go there. See images/lab/README.md.
+# The working folder is ./work, which holds your lab files and reports. See images/lab/README.md.
 services:
   lab:
     image: lvslab/lab
-    pull_policy: never # it is built here; a registry could have somebody else's under this name
+    pull_policy: never # always built locally; a registry could have an unrelated image with this name
     build: &build
       context: .
       dockerfile: images/lab/Dockerfile
       args: { HELD: ., BASE: '${LAB_BASE:-debian:trixie-slim}' }
       network: host
-    # The engine does all that needs a network, unless LAB_REGISTRY is asked (LAB_NETWORK=host).
+    # Only the engine needs a network. With LAB_REGISTRY, set LAB_NETWORK=host to reach the registry.
     network_mode: ${LAB_NETWORK:-none}
     volumes: &volumes
       - ${DOCKER_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock
@@ -25,7 +25,7 @@ services:
     cap_add: &add [SETUID, SETGID, SETPCAP]
     security_opt: &security ['no-new-privileges:true']
 
-  # The page's address, with its token, is in the output; it answers on this machine's loopback address only.
+  # The output shows the URL with its token. The UI listens only on the host's loopback address.
   ui:
     image: lvslab/lab
     pull_policy: never

@@ -1,10 +1,10 @@
-# Makes this machine a real server of direct routing, or undoes it: rs.sh start|stop.
-# It accepts what is for the VIP, but neither answers ARP for it nor asks under it.
+# Configures this host as a direct-routing real server: rs.sh start|stop.
+# It accepts packets for the VIP, but neither answers ARP for the VIP nor uses it in ARP requests.
 set -eu
 
 VIP=10.0.0.100
 
-# arp LEVEL_OF_IGNORE LEVEL_OF_ANNOUNCE
+# arp ARP_IGNORE ARP_ANNOUNCE
 arp() {
     for link in all lo; do
         sysctl -q -w "net.ipv4.conf.$link.arp_ignore=$1" "net.ipv4.conf.$link.arp_announce=$2"
@@ -13,7 +13,7 @@ arp() {
 
 case ${1-} in
     start)
-        # before the address is there, or the first ARP request would be answered
+        # before adding the VIP, so that no ARP request for it is answered
         arp 1 2
         ip address replace "$VIP/32" dev lo label lo:1
         ;;

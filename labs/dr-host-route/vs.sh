@@ -1,4 +1,4 @@
-# Makes this machine the director of direct routing, or undoes it: vs.sh start|stop.
+# Configures this host as a direct-routing director: vs.sh start|stop.
 set -eu
 
 VIP=10.0.0.100
@@ -8,7 +8,7 @@ REALS="10.1.1.244 10.1.1.245"
 case ${1-} in
     start)
         ip address replace "$VIP/32" dev lo label lo:1
-        # nothing may filter what is for the VIP; a kernel without iptables has no rules to flush
+        # packets for the VIP must not be filtered; a kernel without iptables has no rules to flush
         iptables --flush || echo "no iptables in this kernel, and so no rules"
         ipvsadm --add-service --tcp-service "$SERVICE" --scheduler rr
         for real in $REALS; do

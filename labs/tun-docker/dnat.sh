@@ -1,9 +1,9 @@
-# the host's own ssh server, which the health check asks
+# the host's own SSH server, which the health check connects to
 dropbear -R -p 172.17.42.40:22
 
 # iptables -t nat -A PREROUTING -d 172.17.42.200/32 -p tcp --dport 36000 -j DNAT --to-destination 172.18.0.2:22
-# where the kernel has no iptables, connection tracking in traffic control does the same: there on the
-# way out of the tunnel, and back on the way to the client
+# where the kernel has no iptables, tc-ct does the same: it translates requests as they
+# leave the tunnel, and replies on their way to the client
 iptables -t nat -A PREROUTING -d 172.17.42.200/32 -p tcp --dport 36000 -j DNAT --to-destination 172.18.0.2:22 && exit 0
 modprobe -a act_ct cls_flower sch_ingress
 tc qdisc add dev tunl0 clsact

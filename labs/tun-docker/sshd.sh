@@ -1,2 +1,2 @@
-# the container's ssh server; its host key is made when it is first needed
+# the container's ssh server; its host key is generated on first use
 dropbear -R -p 22

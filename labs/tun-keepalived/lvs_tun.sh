@@ -1,4 +1,4 @@
-# Makes this machine a real server behind an IPIP tunnel, undoes it, or tells whether it is one:
+# Configures this host as a real server behind an IPIP tunnel:
 # lvs_tun.sh start|stop|status
 set -eu
 
@@ -13,7 +13,7 @@ conf() {
 
 case ${1-} in
     start)
-        # what comes out of the tunnel has a source that is not reached by it
+        # the route to a client does not use the tunnel, so reverse path filtering must be off
         conf tunl0 rp_filter=0 forwarding=1 arp_ignore=1 arp_announce=2
         conf all arp_ignore=1 arp_announce=2
         ip address replace "$VIP/32" broadcast "$VIP" dev tunl0

@@ -1,3 +1,3 @@
-# the tunnel's module and its device tunl0 are there already
+# the ipip module is already loaded, so tunl0 exists
 bash /root/lvs_tun.sh start
 bash /root/lvs_tun.sh status

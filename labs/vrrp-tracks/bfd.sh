@@ -1,3 +1,3 @@
 #!/bin/sh
-# keepalived alone speaks BFD here
+# keepalived runs only BFD here
 exec keepalived

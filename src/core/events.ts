@@ -55,7 +55,7 @@ export type EventSink = (event: Event) => void;
 
 /**
  * `inconclusive`: the recording proves neither a pass nor a failure. `blocked`: a prerequisite of the check failed.
- * `measured`: a figure without a limit, which does not count as a pass. `skipped`: the machine cannot run the lab.
+ * `measured`: a value without a limit, which does not count as a pass. `skipped`: the machine cannot run the lab.
  */
 export type Verdict = 'passed' | 'failed' | 'inconclusive' | 'blocked' | 'measured' | 'skipped';
 

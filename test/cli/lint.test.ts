@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { runLab } from '../support/warm-lab.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'lvslab-advice-'));
+const folder = mkdtempSync(join(tmpdir(), 'lvslab-lint-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 const NO_ENGINE = { env: { DOCKER_HOST: 'tcp://127.0.0.1:1' }, cwd: folder };
 writeFileSync(

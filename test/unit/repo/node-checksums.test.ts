@@ -5,7 +5,7 @@ import { delimiter, join } from 'node:path';
 import { expect, it } from 'vitest';
 
 it('a node reports checksums of regular files and does not block on devices or pipes', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'lvslab-tell-'));
+  const folder = mkdtempSync(join(tmpdir(), 'lvslab-checksums-'));
   const tempPath = (name: string) => join(folder, name);
   for (const name of ['ip', 'svc']) writeFileSync(tempPath(name), '#!/bin/sh\n', { mode: 0o755 });
   writeFileSync(tempPath('conf'), 'a\n');

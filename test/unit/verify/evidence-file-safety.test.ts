@@ -19,7 +19,7 @@ it('writes only inside the report folder despite existing symlinks, FIFOs and fi
   execFileSync('mkfifo', [join(report, 'results.json')]);
   writeFileSync(join(report, 'events.ndjson'), 'before\n');
   const evidence = new Evidence(report);
-  for (const name of ['check.txt', 'log.txt', 'results.json']) evidence.write(name, 'said');
+  for (const name of ['check.txt', 'log.txt', 'results.json']) evidence.write(name, 'output');
   for (const text of ['one ', 'two']) evidence.appendPacket('lan', Buffer.from(text));
   evidence.append('events.ndjson', 'after\n');
   expect(evidence.writeError).toBeUndefined();
@@ -27,9 +27,9 @@ it('writes only inside the report folder despite existing symlinks, FIFOs and fi
   expect(existsSync(join(folder, 'nothing'))).toBe(false);
   const reportFiles = ['check.txt', 'log.txt', 'results.json', 'lan.pcap', 'events.ndjson'];
   expect(reportFiles.map((name) => readFileSync(join(report, name), 'utf8'))).toEqual([
-    'said',
-    'said',
-    'said',
+    'output',
+    'output',
+    'output',
     'one two',
     'before\nafter\n',
   ]);
