@@ -93,7 +93,9 @@ export class TaskResultCollector {
   /** Maps each machine that cannot run a task to the reason. Empty once the task has a verdict. */
   getRejections(task: number): ReadonlyMap<string, string> {
     const rejections = this.#completed.has(task) ? [] : (this.#rejections.get(task) ?? []);
-    return new Map(rejections.map(({ attempt, report }) => [attempt.machine, report.error ?? 'the lab cannot run on this machine']));
+    return new Map(
+      rejections.map(({ attempt, report }) => [attempt.machine, report.error ?? 'the lab cannot run on this machine']),
+    );
   }
 
   /** Marks a task that no machine can run as skipped, with each machine's reason. */

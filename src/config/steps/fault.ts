@@ -91,7 +91,9 @@ const shape = z
     ],
     { error: 'expected a fault such as kill:lb1, or { inject: kill:lb1, during: [...], healed: [...] }' },
   )
-  .meta({ description: 'Injects a fault, measures its impact on clients and heals it. Specify a fault, or `{ inject, ... }`' });
+  .meta({
+    description: 'Injects a fault, measures its impact on clients and heals it. Specify a fault, or `{ inject, ... }`',
+  });
 
 function resolve(
   resolver: StepResolver,

@@ -9,7 +9,11 @@ export const doctorCommand = defineCommand({
     json: commonFlags.json(),
     refresh: booleanFlag('--refresh', 'Probe the kernels again instead of using cached results'),
     dpvs: commonFlags.dpvs(),
-    kernel: choiceFlag('--kernel <kernel>', 'With a lab: kernel for nodes that need features such as IPVS', KERNEL_CHOICES),
+    kernel: choiceFlag(
+      '--kernel <kernel>',
+      'With a lab: kernel for nodes that need features such as IPVS',
+      KERNEL_CHOICES,
+    ),
   },
   examples: ['lab doctor', 'lab doctor dr-one-arm', 'lab doctor --json', 'lab doctor --dpvs ./dpvs/bin'],
   run: async ({ lab }, options) => {
