@@ -88,7 +88,7 @@ export function crossCheck(
   for (const client of nodes.filter((n) => n.kind === 'client' && n.setup === undefined && n.container === undefined))
     if (
       getNodeAddresses(client).length === 0 &&
-      !resolver.isDropped(`nodes.${client.name}`) &&
+      !resolver.isInvalidEntry(`nodes.${client.name}`) &&
       !declaresAddress(resolver, client.name)
     )
       resolver.reportError(

@@ -61,7 +61,7 @@ function collectInterfaceSpecs(resolver: Resolver, node: string, raw: RawNode): 
     specs.push({ segment, value: raw[segment], path: ['nodes', node, segment], customName });
   }
   for (const [segment] of Object.entries(raw.interface_names ?? {}))
-    if (!specs.some((spec) => spec.segment === segment) && !resolver.isDropped(`segments.${segment}`))
+    if (!specs.some((spec) => spec.segment === segment) && !resolver.isInvalidEntry(`segments.${segment}`))
       resolver.reportError(
         ['nodes', node, 'interface_names', segment],
         resolver.segments.has(segment)
@@ -80,7 +80,7 @@ function collectInterfaceSpecs(resolver: Resolver, node: string, raw: RawNode): 
         customName,
         mtu: iface.mtu,
       });
-    else if (!resolver.isDropped(`segments.${iface.on}`))
+    else if (!resolver.isInvalidEntry(`segments.${iface.on}`))
       resolver.reportError(
         [...path, 'on'],
         `there is no segment "${iface.on}"${didYouMean(iface.on, resolver.segments.keys())}`,

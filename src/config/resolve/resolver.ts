@@ -72,7 +72,7 @@ export class Resolver implements StepResolver {
   }
 
   /** Returns whether an entry was removed as invalid. */
-  isDropped(entry: string): boolean {
+  isInvalidEntry(entry: string): boolean {
     return this.#dropped.has(entry) || this.#dropped.has(entry.slice(0, entry.indexOf('.') + 1));
   }
 
@@ -190,7 +190,7 @@ export class Resolver implements StepResolver {
     path: YamlPath,
     target: 'key' | 'value' = 'value',
   ): LabNode | undefined {
-    if (this.isDropped(`nodes.${name}`)) return undefined;
+    if (this.isInvalidEntry(`nodes.${name}`)) return undefined;
     const node = nodes.find((n) => n.name === name);
     if (!node) {
       const candidates = nodes.filter((n) => kind === undefined || n.kind === kind).map((n) => n.name);

@@ -25,7 +25,7 @@ export function validateDomainReferences(
   path: YamlPath,
 ): void {
   for (const [i, segment] of raw.on.entries()) {
-    if (!resolver.segments.has(segment) && !resolver.isDropped(`segments.${segment}`))
+    if (!resolver.segments.has(segment) && !resolver.isInvalidEntry(`segments.${segment}`))
       resolver.reportError(
         [...path, 'on', i],
         `there is no segment "${segment}"${didYouMean(segment, resolver.segments.keys())}`,
@@ -36,7 +36,7 @@ export function validateDomainReferences(
   const family = getDomainFamily(raw, services);
   for (const [i, name] of raw.addresses.entries()) {
     const service = services.find((s) => s.name === name);
-    if (!service && !resolver.isDropped(`services.${name}`))
+    if (!service && !resolver.isInvalidEntry(`services.${name}`))
       resolver.reportError([...path, 'addresses', i], `there is no service "${name}"${didYouMean(name, names)}`);
     if (service && getAddressFamily(service.vip) !== family)
       resolver.reportError(

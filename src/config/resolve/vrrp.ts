@@ -32,7 +32,7 @@ export function resolveVrrp(
   const raw = resolver.raw.vrrp?.[name] as RawVrrp;
   const path = ['vrrp', name];
   const segmentExists = resolver.segments.has(raw.on);
-  if (!segmentExists && !resolver.isDropped(`segments.${raw.on}`))
+  if (!segmentExists && !resolver.isInvalidEntry(`segments.${raw.on}`))
     resolver.reportError(
       [...path, 'on'],
       `there is no segment "${raw.on}"${didYouMean(raw.on, resolver.segments.keys())}`,
@@ -246,7 +246,7 @@ function resolveAddresses(
         if (serviceNames.includes(text)) resolver.reportError(addressPath, `"${text}" is listed twice`);
         serviceNames.push(text);
         if (!vips.has(service.vip)) vips.set(service.vip, { address: service.vip, prefix: getHostPrefix(service.vip) });
-      } else if (resolver.isDropped(`services.${text}`)) serviceNames.push(text);
+      } else if (resolver.isInvalidEntry(`services.${text}`)) serviceNames.push(text);
       else resolver.reportError(addressPath, `there is no service "${text}"${didYouMean(text, names)}`);
       continue;
     }

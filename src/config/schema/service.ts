@@ -317,7 +317,7 @@ export const serviceSchema = z
         .union([z.boolean(), z.literal('table')], { error: 'expected true, false or table' })
         .meta({
           description:
-            'Run health checks only while the director has the VIP (ha_suspend), so its table is stale right after a takeover. With `table`, the service is in the table only while it has the VIP, because your notify scripts load and clear it',
+            'Run health checks only while the director has the VIP (ha_suspend), so its table is stale right after a takeover. Use `table` if your notify scripts add the service to the table when the director gets the VIP, and remove it afterwards',
         })
         .optional(),
       sorry: stringSchema(

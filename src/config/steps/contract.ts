@@ -9,11 +9,11 @@ const shape = serviceNameSchema(
 );
 
 function resolve(resolver: StepResolver, context: StepResolveContext, name: string, path: YamlPath): Step | undefined {
-  if (context.snat.some((s) => s.name === name) || resolver.isDropped(`snat.${name}`))
+  if (context.snat.some((s) => s.name === name) || resolver.isInvalidEntry(`snat.${name}`))
     return { kind: 'snat', rule: name };
   const isService = context.services.some((s) => s.name === name);
   const names = [...context.services, ...context.snat].map((s) => s.name);
-  if (!isService && !resolver.isDropped(`services.${name}`))
+  if (!isService && !resolver.isInvalidEntry(`services.${name}`))
     resolver.reportError(path, `there is no service "${name}"${didYouMean(name, names)}`);
   return isService ? { kind: 'contract', service: name } : undefined;
 }

@@ -216,7 +216,7 @@ function resolveMasterExpectation(
 ): Expectation | undefined {
   const nodes = [raw.master ?? []].flat();
   const names = context.vrrp.map((v) => v.name);
-  if (raw.instance !== undefined && !names.includes(raw.instance) && !resolver.isDropped(`vrrp.${raw.instance}`)) {
+  if (raw.instance !== undefined && !names.includes(raw.instance) && !resolver.isInvalidEntry(`vrrp.${raw.instance}`)) {
     resolver.reportError(
       [...path, 'instance'],
       `there is no VRRP instance "${raw.instance}"${didYouMean(raw.instance, names)}`,

@@ -45,7 +45,7 @@ export function resolveServiceName(
 ): Service | undefined {
   const service = context.services.find((s) => s.name === name);
   const names = context.services.map((s) => s.name);
-  if (!service && !resolver.isDropped(`services.${name}`))
+  if (!service && !resolver.isInvalidEntry(`services.${name}`))
     resolver.reportError(path, `there is no service "${name}"${didYouMean(name, names)}`);
   return service;
 }

@@ -9,7 +9,7 @@ export interface StepResolver {
   /** Returns whether any entry of a section was dropped because it is invalid. */
   isIncomplete(section: string): boolean;
   /** Returns whether an entry, such as `nodes.rs1`, was dropped because it is invalid. */
-  isDropped(entry: string): boolean;
+  isInvalidEntry(entry: string): boolean;
   /** Reports an error at a path in the lab file. */
   reportError(
     path: YamlPath,

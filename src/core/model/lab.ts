@@ -19,6 +19,7 @@ export interface Lab {
   /** The lab file path that identifies the lab on the command line. Absent if the name is enough. */
   readonly from?: string;
   readonly origin?: LabOrigin;
+  /** The document that the topology comes from, as free text. */
   readonly source: string;
   readonly segments: readonly Segment[];
   readonly nodes: readonly LabNode[];

@@ -11,7 +11,7 @@ import {
 import type { Kernel, NetemHop } from './kernel.ts';
 
 const GUEST_MEMORY_MB = 192;
-/** A netem hop only forwards frames. */
+/** A netem hop is a guest that is inserted into a link to delay or shape its traffic. It only forwards frames. */
 const HOP_MEMORY_MB = 64;
 const PROBE_TIMEOUT_SECONDS = 10;
 

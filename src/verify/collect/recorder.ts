@@ -22,7 +22,10 @@ export interface RecorderOptions extends LabExecutorOptions {
   readonly evidence: Evidence;
 }
 
-/** Writes the recording of a running lab and keeps track of its collectors. */
+/**
+ * Writes the recording of a running lab and keeps track of its collectors: programs that stream logs, tables or probe
+ * results from a node. A stage is one part of a scenario step, made of actions and the checks that follow them.
+ */
 export class Recorder extends LabExecutor {
   readonly evidence: Evidence;
   /** Why packets are missing from the recording, if the last `sync` failed. */

@@ -56,7 +56,7 @@ export const reportReplayCommand = defineCommand({
   arguments: { folder: requiredArgument('<folder>', 'Report folder of one or several labs', 'folder') },
   flags: {
     json: commonFlags.json(),
-    verbose: booleanFlag('--verbose', 'Show details of passed checks, and list each blocked check'),
+    verbose: booleanFlag('--verbose', 'Show details of passed checks, and list each check that a failure blocked'),
   },
   notes: [
     'Lists every verdict that differs from the saved one. The folder is not modified.',

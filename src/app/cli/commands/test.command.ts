@@ -39,7 +39,7 @@ export const testCommand = defineCommand({
     ),
     allowOutside: commonFlags.allowOutside(),
     json: commonFlags.json(),
-    verbose: booleanFlag('--verbose', 'Show details of passed checks, and list each blocked check'),
+    verbose: booleanFlag('--verbose', 'Show details of passed checks, and list each check that a failure blocked'),
     timeout: commonFlags.timeout(),
     report: stringFlag(
       '--report <dir>',
