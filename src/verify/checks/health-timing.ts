@@ -1,4 +1,5 @@
 import type { Budget } from '../../core/model/check-summary.ts';
+import type { HealthCheck } from '../../core/model/health.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
 import type { RealServer, Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
@@ -51,8 +52,7 @@ export function buildHealthTimingChecks(
     {
       from: server.weight,
       to: downWeight,
-      // The timers of custom checks are those of the slowest, so they give no lower bound.
-      minMs: health.probe.kind === 'custom' ? 0 : health.retry * health.retryDelayMs,
+      minMs: minRemovalMs(health),
       budget: (mayRunUntilTimeout(health) ? getSilentServerBudget : getRefusingServerBudget)(health),
       action: stop,
     },
@@ -78,6 +78,14 @@ export function buildHealthTimingChecks(
       evaluate: evaluateRestored,
     },
   };
+}
+
+/** Returns how long the retries of a health check keep a stopped server in the table. */
+function minRemovalMs({ probe, retry, retryDelayMs, timeoutMs }: HealthCheck): number {
+  // The timers of custom checks are those of the slowest, so they give no lower bound.
+  if (probe.kind === 'custom') return 0;
+  // MISC_CHECK counts delay_before_retry from the start of the script, which may have been running before the stop.
+  return Math.max(0, retry * retryDelayMs - (probe.kind === 'misc' ? timeoutMs : 0));
 }
 
 /** Describes a real server that left the table although another one was stopped. Only a lost quorum does that. */

@@ -3,7 +3,7 @@ import { requireDefined } from '../../../src/core/model/lookup.ts';
 import { parseCheckerDump, selectEntryCheckers } from '../../../src/nodes/keepalived/checker-dump.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
-import { planStep } from '../../../src/verify/steps/plan.ts';
+import { declareStepChecks, planStep } from '../../../src/verify/steps/plan.ts';
 import { actionEntry, buildRecording, tableEntry } from '../../support/recording.ts';
 import { checkerStatus, serverRow, twoServerLab, webTable } from '../../support/state-fixtures.ts';
 
@@ -108,6 +108,12 @@ describe('health step', () => {
     expect(evaluate('health.restored', stop, ...restart, table(0, 4), table(1000 + afterMs, 3, 4))).toMatch(
       `${verdict}: lb: weight 1 after`,
     );
+  });
+  it('lets a script that was already running shorten the retry delay by up to its timeout', () => {
+    const health = 'health: { misc: check, timeout: 1s, interval: 2s, retry: 1, retry_delay: 3s }';
+    const scripted = twoServerLab('{ health: { service: web, stop: rs1 } }', health);
+    const checks = scripted.scenario.flatMap((step) => declareStepChecks(scripted, step));
+    expect(checks.find(({ id }) => id === 'health.removed')?.expected).toContain('not before 2.00 s');
   });
   it('fails if another server leaves the table too', () =>
     expect(evaluate('health.restored', stop, table(0, 3, 4), table(3000, 4), table(3500), table(6000, 3, 4))).toBe(
