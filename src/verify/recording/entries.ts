@@ -30,7 +30,7 @@ interface EntryFields {
   log: { node: string; text: string };
   /** A node got no CPU time from `startUs` to `timeUs`. */
   stall: { node: string; startUs: number };
-  /** A node's longest scheduling delay from `startUs` to `timeUs`, other than stalls. */
+  /** A node's total scheduling delay from `startUs` to `timeUs`, other than stalls. */
   jitter: { node: string; startUs: number; delayMs: number };
   /** The capture of a segment lost packets between `startUs` and `timeUs`. */
   gap: { segment: string; startUs: number; count: number };
