@@ -60,17 +60,18 @@ async function runStage(
   const repeated = actions.filter((action) => action.repeatMs !== undefined);
   const intervalMs = Math.max(EVALUATION_INTERVAL_MS, ...repeated.map((action) => action.repeatMs ?? 0));
   const evaluate = () => evaluateStage(checks, testbed.recording, prior, testbed.captureError);
-  let outcomes = evaluate();
-  while (!testbed.captureError && outcomes.some(isUndecided)) {
+  let outcomes: readonly Outcome[];
+  for (;;) {
+    outcomes = evaluate();
+    if (!outcomes.some(isUndecided) && outcomes.some(({ verdict, timing }) => verdict !== 'passed' && timing)) {
+      // The latest jitter can turn a late event into a timely one, whose check then needs more evidence.
+      await testbed.waitForStallReports();
+      outcomes = evaluate();
+    }
+    if (testbed.captureError || !outcomes.some(isUndecided)) break;
     await delay(intervalMs, undefined, { signal });
     for (const action of repeated) await runAction(testbed, action);
     await testbed.refresh();
-    outcomes = evaluate();
-  }
-  if (outcomes.some(({ verdict, timing }) => verdict !== 'passed' && timing)) {
-    // Tolerances depend on the latest jitter.
-    await testbed.waitForStallReports();
-    outcomes = evaluate();
   }
 
   // Nothing is awaited between the last evaluation and the checkpoint, so a replay sees the same entries.

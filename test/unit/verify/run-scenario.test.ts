@@ -67,6 +67,14 @@ it.each<[string, number, Evaluation[], string]>([
   expect(await run([{ checks: [buildCheck('a', waitMs, ...evaluations)] }])).toMatchObject({ summary }),
 );
 
+it('keeps recording if the latest stall reports reopen a check', async () => {
+  const late: Evaluation = { ...FAILED, final: true, timing: { startUs: 0, endUs: 1e6, nodes: [], delayMs: 1 } };
+  const reopened = buildCheck('a', 9000, { verdict: 'inconclusive', actual: '' }, PASSED);
+  const evaluate: Check['evaluate'] = (recording) =>
+    recording.entries('stall')[0] ? reopened.evaluate(recording) : late;
+  expect(await run([{ checks: [{ ...reopened, evaluate }] }])).toMatchObject({ summary: 'passed after 2000' });
+});
+
 it('decides all checks at the same moment, and repeats only repeatable actions', async () => {
   const actions = [
     { name: 'once', run: vi.fn() },
