@@ -17,6 +17,8 @@ export interface Capacity {
 }
 
 const USABLE_MEMORY_FRACTION = 0.7;
+/** Each held connection sends five requests a second. */
+const FLOWS_PER_SLOT = 64;
 
 export function estimateLabMemoryMb(lab: Lab): number {
   const maxKernelMb = Math.max(...Object.values(kernels).map((k) => k.estimatedMemoryMb));
@@ -39,11 +41,16 @@ export interface ResourceDemand {
 
 /**
  * Estimates a lab's resource use. A poll-mode driver keeps one CPU busy, so each such node counts as two extra labs (a
- * typical lab is idle half the time).
+ * typical lab is idle half the time). Many held connections keep the guest kernels busy too.
  */
 export function estimateResourceDemand(lab: Lab): ResourceDemand {
+  const pollingNodes = lab.nodes.filter((n) => requiredHugePagesMb(n) !== undefined).length;
+  const flows = Math.max(
+    0,
+    ...lab.scenario.map((s) => (s.kind === 'fault' && s.flows > 1 ? s.flows * s.clients.length : 0)),
+  );
   return {
-    labs: 1 + 2 * lab.nodes.filter((n) => requiredHugePagesMb(n) !== undefined).length,
+    labs: 1 + 2 * pollingNodes + Math.ceil(flows / FLOWS_PER_SLOT),
     memoryMb: estimateLabMemoryMb(lab),
   };
 }

@@ -1,4 +1,5 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
@@ -21,10 +22,13 @@ const folder = setUpLabSuite('labs', (lab, isRunning) => labs.includes(lab) && !
 let reports: Report[] = [];
 let outcome: { code: number | null; stderr: string };
 
+// With the default of one lab more than there are CPUs, the labs stall each other on a small machine.
 beforeAll(async () => {
   const { code, stdout, stderr } = await runLab([
     'test',
     '--all',
+    '--jobs',
+    String(availableParallelism()),
     '--retries',
     '2',
     '--timeout',

@@ -120,9 +120,14 @@ describe('running labs in parallel', () => {
     expect((await run([1, 1, 1, 1], 4, 100, 2)).most).toBe(2);
     expect((await run([1, 1], 2, 100, 3)).most).toBe(1);
   });
-  it('counts a lab that busy-polls its NICs as three', () => {
-    const lab = readLab('labs/kni/lab.yaml');
-    expect(lab.ok && estimateResourceDemand(lab.value).labs).toBe(3);
+  it.each([
+    ['fnat-keepalived', 1],
+    ['long-connections', 2],
+    ['dr-ospf', 3],
+    ['kni', 3],
+  ])('counts %s as %d labs', (name, count) => {
+    const lab = readLab(`labs/${name}/lab.yaml`);
+    expect(lab.ok && estimateResourceDemand(lab.value).labs).toBe(count);
   });
   it('throws the first error after the other labs have settled', async () => {
     const work = async (n: number) => {
