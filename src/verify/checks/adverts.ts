@@ -244,6 +244,6 @@ export function splitBrainDurationMs(intervals: readonly MasterInterval[]): numb
   let overlapUs = 0;
   for (const [i, a] of intervals.entries())
     for (const b of intervals.slice(i + 1))
-      if (a.node !== b.node) overlapUs += Math.max(0, Math.min(a.endUs, b.endUs) - Math.max(a.startUs, b.startUs));
+      overlapUs += Math.max(0, Math.min(a.endUs, b.endUs) - Math.max(a.startUs, b.startUs));
   return overlapUs / 1000;
 }

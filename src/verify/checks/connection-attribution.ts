@@ -126,11 +126,9 @@ export function findUnusedServers(
  * forwarded.
  */
 export function findServerReplies(lab: Lab, service: Service, traffic: ObservedTraffic): readonly TransportPacket[] {
-  const all = findServerDepartures(lab, service, traffic.packets);
   const servingDirectors = getRealServerNodes(lab, service).filter((n) => n.kind === 'director');
-  if (servingDirectors.length === 0) return all;
   const reached = mapConnectionsToServers(lab, service, traffic);
-  return all.filter((p) => {
+  return findServerDepartures(lab, service, traffic.packets).filter((p) => {
     const sender = servingDirectors.find((n) => getNodeMacs(n).includes(p.srcMac));
     return sender === undefined || reached.get(getDestinationEndpoint(p)) === sender.name;
   });

@@ -44,11 +44,7 @@ export function getHealthCheckSignature(health: HealthCheck): HealthCheckSignatu
       return {
         describe: describeAction(`request ${probe.pages.map(describePage).join(' and ')} from`),
         matchers: probe.pages.map(
-          (page) => (p, realServer) =>
-            p.kind === 'tcp' &&
-            p.dstPort === port(realServer) &&
-            parseHttpRequest(p) !== undefined &&
-            requestsPage(page, p),
+          (page) => (p, realServer) => p.kind === 'tcp' && p.dstPort === port(realServer) && requestsPage(page, p),
         ),
         describePacket: (p) => (p.kind === 'tcp' ? describeHttpRequest(p) : ''),
       };
