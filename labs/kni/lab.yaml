@@ -25,7 +25,8 @@ services:
 
 scenario:
   - contract: web
-  # Commands and table readings share the emulated CPU with DPVS, and can delay requests beyond their timeout.
+  # DPVS has idle priority on the virtual machine's only CPU. Commands and table readings delay requests by up to a
+  # second, which is beyond the probe's timeout.
   - run:
       on: lb
       command: ip -brief addr show dev dpdk0.kni
