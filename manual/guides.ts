@@ -22,6 +22,7 @@ const GUIDES: Readonly<Record<string, ManualPage['section']>> = {
   'docs/where.md': 'Guides',
   'docs/lab-file.md': 'Reference',
   'docs/lint.md': 'Reference',
+  'docs/known-behaviour.md': 'Reference',
   'docs/deprecations.md': 'Reference',
   'docs/dpvs-checklist.md': 'Reference',
   'ARCHITECTURE.md': 'About lvslab',
