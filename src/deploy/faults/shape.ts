@@ -55,7 +55,9 @@ async function shapeInNode(executor: LabExecutor, node: string, { name }: Interf
     await executor.run(node, drainAndDelete);
     return true;
   }
-  const command = shellCommand('modprobe -q sch_netem || true; tc qdisc replace dev $1 root $2', name, netem);
+  // A replaced netem keeps its rate unless it gets a new one (findings/tc-netem-replace-keeps-rate.sh).
+  const args = netem.includes(' rate ') ? netem : `${netem} rate 0bit`;
+  const command = shellCommand('modprobe -q sch_netem || true; tc qdisc replace dev $1 root $2', name, args);
   if ((await executor.tryRun(node, command)).code !== 0) return false;
   const qdiscs = await executor.run(node, ['tc', 'qdisc', 'show', 'dev', name]);
   if (!qdiscs.includes('netem')) throw new ObservationError(`${name} on ${node} has no netem qdisc`);

@@ -104,6 +104,15 @@ describe('manually injected faults', () => {
     expect([hasDuplicates(healed), minRttMs(healed) >= 40]).toEqual([false, false]);
   });
 
+  it('lift a rate limit while a delay stays on the link', async () => {
+    for (const fault of ['delay:lb2=1ms', 'rate:lb2=1mbit']) await runLabOk(['fault', 'executor', fault]);
+    await runLabOk(['heal', 'executor', 'rate:lb2=1mbit']);
+    const { stdout } = await runLabOk(['exec', 'executor', 'lb2', '--', 'tc', 'qdisc', 'show']);
+    await runLabOk(['heal', 'executor']);
+    expect(stdout).toContain('delay 1ms');
+    expect(stdout).not.toContain('rate');
+  });
+
   it('cannot be measured with an unknown client or too many flows', async () => {
     for (const [args, expected] of [
       [['--clients', 'clint'], /has no client "clint"; did you mean "client"\?/],
