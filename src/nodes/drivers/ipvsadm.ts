@@ -22,6 +22,8 @@ function parseInteger(text: string | undefined): number {
 
 /** Splits `1.2.3.4:80` or `[::1]:80`; also accepts a firewall mark, which has no port. */
 export function splitEndpoint(text: string): { address: string; port: number } {
+  // ipvsadm 1.31 prints a mark as a signed 32-bit number.
+  if (/^-\d{1,10}$/.test(text)) return { address: String(Number(text) >>> 0), port: 0 };
   if (/^\d+$/.test(text)) return { address: String(parseInteger(text)), port: 0 };
   const match = /^\[?([^\]]+?)\]?:(\d+)$/.exec(text);
   if (!match?.[1]) throw new ObservationError(`ipvsadm printed "${text.slice(0, 60)}" where ADDRESS:PORT was expected`);

@@ -181,6 +181,8 @@ describe('finding the table entry of a service', () => {
     ]);
     expect(lookUp(`FWM  7 rr persistent 60\n${rows(81)}`)).toEqual(['fwm 7', ...SERVER_ENDPOINTS]);
   });
+  it('reads a mark that ipvsadm prints as a negative number', () =>
+    expect(lookUp(`FWM  -2147483648 rr\n${rows(0)}`)?.[0]).toBe('fwm 2147483648'));
   it('ignores entries with a different VIP, protocol, family or real servers', () => {
     expect(lookUp(`TCP  10.0.0.101:0 rr persistent 60\n${rows(0)}`)).toBeUndefined();
     expect(lookUp(`UDP  10.0.0.100:0 rr persistent 60\n${rows(0)}`)).toBeUndefined();
