@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { logStep, setup } from './setup.mjs';
+import { logStep, runOrExit, setup } from './setup.mjs';
 
 /** The vitest file filters of each area. Every folder of test/e2e is an area. */
 const AREAS = new Map([
@@ -60,6 +60,9 @@ await setup();
 // Imported late because it needs the npm packages that setup() installs.
 const { installOptionalTools } = await import('./engine.mjs');
 await installOptionalTools(logStep, TEST_TOOLS);
+
+// Otherwise the first test that needs one of these images would spend its time limit building it.
+if (areas.some((area) => area !== 'fast')) runOrExit(process.execPath, ['bin/lab', 'images', 'build', '--all']);
 
 const staticChecks = areas.includes('fast') ? ['types', 'lint', 'lint:imports', 'lint:unused'] : [];
 const counts = [
