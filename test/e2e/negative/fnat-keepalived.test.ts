@@ -170,7 +170,7 @@ const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
     actual: /no adverts from lb2/,
     node: 'lb2',
     alsoFails: ['failover.garp', 'failover.outage'],
-    scenario: [{ run: { on: 'lb2', command: 'svc stop keepalived' } }, ...FAILOVER],
+    scenario: [{ run: { on: 'lb2', command: 'svc stop keepalived' }, probe: false }, ...FAILOVER],
   },
   {
     broken: 'the old master does not preempt',
