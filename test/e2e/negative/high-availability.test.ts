@@ -1,4 +1,4 @@
-import { describe } from 'vitest';
+import { describe, vi } from 'vitest';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { defineNegativeTests, type NegativeTest } from '../../support/negative.ts';
 
@@ -466,6 +466,9 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     scenario: [{ fault: { inject: 'withdraw:lb1', service: 'mh', flows: 64, flow: 'survives' } }],
   },
 ];
+
+// These labs have up to four guest kernels and fast BFD timers. Two of them beside another file starve a small machine.
+vi.setConfig({ maxConcurrency: 1 });
 
 const PREFIX = 'ha-';
 const folder = setUpLabSuite('negative-ha', (lab) => lab.startsWith(PREFIX));
