@@ -52,12 +52,12 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   },
   {
     lab: 'fnat-keepalived',
-    broken: 'the backup has the VIP but no service',
+    broken: 'the backup serves the VIP on another port',
     diagnosis: { setting: /virtual_server/ },
     caughtBy: 'failover.outage',
     actual: /did not (fully )?recover/,
     node: 'lb2',
-    conf: [/virtual_server[\s\S]*/, ''],
+    conf: [/(virtual_server \S+) 80/, '$1 81'],
     scenario: [{ failover: { service: 'web', kill: 'lb1', to: 'lb2' } }],
   },
 ];
