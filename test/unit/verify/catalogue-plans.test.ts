@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { loadLab } from '../../../src/app/library/load-lab.ts';
 import { planStep } from '../../../src/verify/steps/plan.ts';
 import { describePlannedCheck } from '../../support/check-cases.ts';
+import { getCatalogueLab } from '../../support/loaded-once.ts';
 
 const LABS = [
   'all-ports',
@@ -20,7 +20,7 @@ const LABS = [
 
 it('plans these checks, each listed where it first occurs', () => {
   const lines = LABS.flatMap((name) => {
-    const lab = loadLab(name);
+    const lab = getCatalogueLab(name);
     const checks = lab.scenario.flatMap((step) => planStep(lab, step).stages).flatMap((stage) => stage.checks);
     return [`# ${name}`, ...checks.filter((c) => c === checks.find(({ id }) => id === c.id)).map(describePlannedCheck)];
   });

@@ -1,22 +1,15 @@
 import { readdirSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { readLab } from '../../../src/config/read.ts';
 import type { CheckExpectation } from '../../../src/core/model/check-summary.ts';
-import type { Lab } from '../../../src/core/model/lab.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
-
-function loadBundledLab(name: string): Lab {
-  const parsed = readLab(`labs/${name}/lab.yaml`);
-  if (!parsed.ok) throw new Error(`labs/${name} is invalid`);
-  return parsed.value;
-}
+import { getCatalogueLab } from '../../support/loaded-once.ts';
 
 const toLabels = (expectations: readonly CheckExpectation[]) => expectations.map((p) => `${p.id} ${p.subject}`);
 
 describe('step expectations', () => {
   it.each(readdirSync('labs'))('are known for every step of %s before it runs', (name) => {
-    const lab = loadBundledLab(name);
+    const lab = getCatalogueLab(name);
     for (const step of lab.scenario) {
       const expectations = declareStepChecks(lab, step);
       expect(expectations.length).toBeGreaterThan(0);
@@ -25,7 +18,7 @@ describe('step expectations', () => {
   });
 
   it('include failover for all VRRP instances, but failback only for those that preempt', () => {
-    const lab = loadBundledLab('vrrp');
+    const lab = getCatalogueLab('vrrp');
     const kills = lab.scenario.filter((s) => s.kind === 'fault' && s.fault.text === 'kill:lb1');
     expect(kills).toHaveLength(2);
     for (const step of kills) {

@@ -1,17 +1,15 @@
 import { describe, expect, it } from 'vitest';
-import { readLab } from '../../../src/config/read.ts';
 import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lookup.ts';
 import { createInjectAction } from '../../../src/verify/actions/faults.ts';
 import { buildFailoverReplyChecks } from '../../../src/verify/checks/failover.ts';
 import { createFaultCase } from '../../../src/verify/checks/fault-case.ts';
+import { getCatalogueLab } from '../../support/loaded-once.ts';
 import { actionEntry, buildRecording, tcpPacket } from '../../support/recording.ts';
 
-const parsed = readLab('labs/nat-keepalived/lab.yaml');
-if (!parsed.ok) throw new Error('the lab file is invalid');
-const lab = parsed.value;
+const lab = getCatalogueLab('nat-keepalived');
 const step = lab.scenario.find((s) => s.kind === 'fault');
 if (step?.kind !== 'fault') throw new Error('no fault');
-const check = requireDefined(buildFailoverReplyChecks(createFaultCase(lab, step))[0], 'check');
+const buildCheck = () => requireDefined(buildFailoverReplyChecks(createFaultCase(lab, step))[0], 'check');
 
 const macOnSegment = (node: string, segment: string) => {
   const index = getNode(lab, node).interfaces.findIndex((i) => i.segment === segment);
@@ -45,7 +43,7 @@ const synAckToClient = (dstPort: number) => ({
   ack: true,
 });
 const evaluate = (...packets: readonly object[]) =>
-  check.evaluate(
+  buildCheck().evaluate(
     buildRecording(lab, {
       entries: [actionEntry(createInjectAction(step.fault), { startUs: 0, endUs: 0 })],
       packets: packets.map((p) => tcpPacket(1, p)),

@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { loadLab } from '../../../src/app/library/load-lab.ts';
 import type { Budget } from '../../../src/core/model/check-summary.ts';
 import type { HealthCheck, HealthProbe } from '../../../src/core/model/health.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
@@ -38,6 +37,7 @@ import {
   withNode,
 } from '../../support/check-cases.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
+import { getCatalogueLab } from '../../support/loaded-once.ts';
 import { actionEntry, arpPacket, buildRecording, routeEntry, tcpPacket } from '../../support/recording.ts';
 import { buildServedBatch, getHopMacs } from '../../support/scheduling.ts';
 
@@ -47,7 +47,7 @@ const parse = (lab: Lab, text: string) => {
 };
 
 describe('routing', () => {
-  const lab = loadLab('dr-bgp');
+  const lab = getCatalogueLab('dr-bgp');
   const service = getService(lab, 'web');
   const domain = requireDefined(getRoutingDomains(lab)[0], 'domain');
   const route = (timeMs: number, hops: string[], router = 'switch') => routeEntry(router, service.vip, hops, timeMs);
@@ -152,7 +152,7 @@ describe('routing', () => {
 });
 
 describe('neighbours', () => {
-  const vmac = loadLab('vrrp-vmac');
+  const vmac = getCatalogueLab('vrrp-vmac');
   const plain = { ...vmac, vrrp: vmac.vrrp.map(({ vmac: _, ...vrrp }) => vrrp) };
   const { srcMac: physical, dstMac } = getHopMacs(vmac, 'lb1', 'client');
   const [VIP, VIRTUAL] = ['10.20.0.101', '00:00:5e:00:01:01'];
@@ -216,7 +216,7 @@ describe('neighbours', () => {
 });
 
 it('cut.restored needs a complete bond and a recorded recovery', () => {
-  const lab = loadLab('fnat-bond');
+  const lab = getCatalogueLab('fnat-bond');
   const stage = planCutChecks(
     lab,
     requireDefined(
@@ -316,7 +316,7 @@ scenario: [${step}]
 });
 
 describe('budgets', () => {
-  const lab = loadLab('faults');
+  const lab = getCatalogueLab('faults');
   const web = getService(lab, 'web');
   const health: HealthCheck = {
     probe: { kind: 'tcp' },
@@ -346,7 +346,7 @@ describe('budgets', () => {
     ['dr-bgp', ['kill:lb1', 'withdraw:lb1', 'hang:lb1/bgpd', 'kill:rs1']],
     ['fnat-ospf', ['pause:lb1']],
   ])('of outage and recovery in %s', (name, texts) => {
-    const variant = loadLab(name);
+    const variant = getCatalogueLab(name);
     const service = getService(variant, 'web');
     const lines = texts.map((text) => {
       const fault = parse(variant, text);
@@ -397,7 +397,7 @@ describe('budgets', () => {
     ));
 
   it('of a route that depends on quorum follow the slowest health check', () => {
-    const domain = requireDefined(getRoutingDomains(loadLab('dr-bgp'))[0], 'domain');
+    const domain = requireDefined(getRoutingDomains(getCatalogueLab('dr-bgp'))[0], 'domain');
     const quorum = [
       getService(lab, 'stream'),
       ...[1000, 3000, 2000].map((intervalMs) => ({ ...web, health: { ...health, intervalMs } })),

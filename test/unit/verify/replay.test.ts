@@ -1,19 +1,18 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { loadLab } from '../../../src/app/library/load-lab.ts';
 import { listLabNames } from '../../../src/config/discovery.ts';
 import type { CheckResult } from '../../../src/core/events.ts';
-import { loadSavedRun } from '../../../src/verify/recording/saved-run.ts';
 import { replayRun } from '../../../src/verify/scenario/replay.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
+import { getCatalogueLab, getSavedRun } from '../../support/loaded-once.ts';
 import { formatResults, RECORDINGS_FOLDER, RESULTS_FILE, toExample } from '../../support/recorded.ts';
 
 const folders = readdirSync(RECORDINGS_FOLDER).map((name) => join(RECORDINGS_FOLDER, name));
 
 describe('recordings of real runs', () => {
   it.each(folders)('%s gives the stored results', (folder) =>
-    expect(formatResults(replayRun(loadSavedRun(folder)))).toMatchFileSnapshot(resolve(folder, RESULTS_FILE)),
+    expect(formatResults(replayRun(getSavedRun(folder)))).toMatchFileSnapshot(resolve(folder, RESULTS_FILE)),
   );
 
   it('cite frames by number', () =>
@@ -26,7 +25,7 @@ describe('recordings of real runs', () => {
       .flatMap((folder) => readFileSync(join(folder, RESULTS_FILE), 'utf8').match(/.+/g) ?? [])
       .map((line) => JSON.parse(line) as CheckResult);
     const declared = listLabNames()
-      .map((name) => loadLab(name))
+      .map(getCatalogueLab)
       .flatMap((lab) => lab.scenario.flatMap((step) => declareStepChecks(lab, step)));
     const examples = new Set(results.map(toExample));
     // This check has no limit, so its best result is a measurement.

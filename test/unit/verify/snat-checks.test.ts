@@ -1,14 +1,14 @@
 import { it } from 'vitest';
-import { loadLab } from '../../../src/app/library/load-lab.ts';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { createSnatReadyAction, createSnatTrafficAction } from '../../../src/verify/actions/snat.ts';
 import { buildSnatChecks } from '../../../src/verify/checks/snat.ts';
 import { evaluateFirstCheck, expectVerdicts } from '../../support/check-cases.ts';
+import { getCatalogueLab } from '../../support/loaded-once.ts';
 import { arpPacket, tcpPacket, vrrpPacket } from '../../support/recording.ts';
 import { getHopMacs } from '../../support/scheduling.ts';
 
-const lab = loadLab('snat');
+const lab = getCatalogueLab('snat');
 const rule = requireDefined(lab.snat[0], 'rule');
 const [INSIDE, PUBLIC, OUTSIDE, OTHER] = ['192.168.100.2', '123.1.2.3', '203.0.113.80', '10.9.9.9'];
 const outer = { kind: 'gre', src: OTHER, dst: PUBLIC, ttl: 64, length: 84 } as const;
