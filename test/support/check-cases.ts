@@ -7,6 +7,7 @@ import type { Packet } from '../../src/core/net/packet.ts';
 import type { Check, Evaluation, Stage } from '../../src/verify/checks/check.ts';
 import { evaluateCheck } from '../../src/verify/checks/verdict.ts';
 import type { RecordingEntry } from '../../src/verify/recording/entries.ts';
+import { planStep } from '../../src/verify/steps/plan.ts';
 import { actionEntry, buildRecording } from './recording.ts';
 
 export const USER_FILE = { path: './custom', base64: '', mode: 0o644 };
@@ -26,6 +27,15 @@ export function evaluateFirstCheck(
   const results = values.map((value, i) => actionEntry(requireDefined(stage?.actions?.[i], 'action'), value, 0, 100));
   const recording = buildRecording(lab, { entries: [...results, ...entries], packets });
   return evaluateCheck(requireDefined(stage?.checks?.[0], 'check'), recording);
+}
+
+/** Returns the first check with this ID in a lab's scenario. */
+export function getPlannedCheck(lab: Lab, id: string): Check {
+  const checks = lab.scenario.flatMap((step) => planStep(lab, step).stages).flatMap((stage) => stage.checks);
+  return requireDefined(
+    checks.find((check) => check.id === id),
+    id,
+  );
 }
 
 export function describePlannedCheck({ id, subject, expected, waitMs, requires = [] }: Check): string {

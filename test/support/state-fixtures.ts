@@ -49,3 +49,19 @@ export const checkerStatus = (host: number, state: CheckerStatus['state']): Chec
   retryDelayMs: 3000,
   pages: 0,
 });
+
+/** A lab with two directors, of which lb1 has the higher priority, and one real server. */
+export const vrrpLab = ({ step = '', service = 'mode: dr', vrrp = '' } = {}) =>
+  labFromYaml(`lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  c: { kind: client, lan: 10.0.0.9 }
+  lb1: { kind: director, lan: 10.0.0.1 }
+  lb2: { kind: director, lan: 10.0.0.2 }
+  rs: { kind: realserver, lan: 10.0.0.3 }
+services:
+  web: { vip: 10.0.0.100, port: 80, reals: { rs: 1 }, ${service} }
+vrrp:
+  VI: { on: lan, id: 51, priorities: { lb1: 192, lb2: 128 }, addresses: [web], ${vrrp} }
+${step && `scenario: [${step}]`}
+`);

@@ -105,6 +105,18 @@ it('blocks isolated checks if the service does not respond, and all traffic if h
   ]);
 });
 
+it.each([
+  ['mode: dr', 0],
+  ['mode: dr, protocol: udp, app: syslog', 1],
+  ['mode: nat, masquerade: true', 1],
+])('describes the traffic that { %s } must show if rs2 has weight %i', (keys, weight) =>
+  expect(
+    getChecks(createLab(keys, weight))
+      .filter((c) => !/^(nodes|table|traffic)/.test(c.id))
+      .map((c) => `${c.id}: ${c.expected}`),
+  ).toMatchSnapshot(),
+);
+
 describe('failed requests', () => {
   const respond = (...requests: RequestResult[]) => evaluate('service.responds', [], { sent: batch(requests) });
   it('have a command and the timing of their timeouts', () =>

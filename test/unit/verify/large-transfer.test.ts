@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { Packet, TcpPacket } from '../../../src/core/net/packet.ts';
+import { planLargeTransferCheck } from '../../../src/verify/checks/large-transfer.ts';
 import { planIsolatedModeChecks } from '../../../src/verify/checks/mode.ts';
 import { planPathMtuCheck } from '../../../src/verify/checks/mtu.ts';
 import { findLossyTransfers, findTcpTransfers } from '../../../src/verify/checks/tcp-transfer.ts';
+import { evaluateFirstCheck, withNode } from '../../support/check-cases.ts';
 import { tcpPacket } from '../../support/recording.ts';
 import { buildPool, buildServedBatch, describeStageResult, getHopMacs } from '../../support/scheduling.ts';
 
@@ -18,7 +20,7 @@ const HANDSHAKE = [sent(1, { syn: true, seq: 2 ** 32 - 1 }), received(3, { syn: 
 const COMPLETE = [...HANDSHAKE, received(50, { ackSeq: payloadBytes })];
 const downloads = buildServedBatch('a', { bytes: payloadBytes, port: 1 });
 const round = { payloadBytes, downloads, uploads: buildServedBatch('a') };
-const stages = [...planIsolatedModeChecks(lab, service), planPathMtuCheck(lab, service, payloadBytes)];
+const planStages = () => [...planIsolatedModeChecks(lab, service), planPathMtuCheck(lab, service, payloadBytes)];
 
 describe.each([
   ['upload', sent, received],
@@ -34,6 +36,7 @@ describe.each([
     ['the late packet has no data', 0, [gap, data(11, { seq: 100 })]],
     ['two duplicate ACKs', 0, [...Array(3).fill(ack(10, { ackSeq: 100 })), late]],
     ['three duplicate ACKs', 1, [...Array(4).fill(ack(10, { ackSeq: 100 })), late]],
+    ['three segments of the other direction', 0, [...Array(4).fill(ack(10, { ackSeq: 100, payload })), late]],
     ['another connection', 0, [gap, { ...late, srcPort: 2, dstPort: 2 }]],
     ['the port is reused', 0, [gap, sent(10.5, { syn: true }), late]],
   ])('%s', (_name, count, packets) => {
@@ -44,7 +47,7 @@ describe.each([
 
 describe('service.integrity', () => {
   const evaluate = (rounds: readonly unknown[], packets: readonly Packet[]) =>
-    describeStageResult(lab, stages, 'service.integrity', rounds, packets);
+    describeStageResult(lab, planStages(), 'service.integrity', rounds, packets);
 
   it('needs complete responses and acknowledged uploads', () => {
     expect(evaluate([round], COMPLETE)).toBe('passed: 1 of 1 responses intact; 1 of 1 POSTs intact; no packet loss');
@@ -55,6 +58,42 @@ describe('service.integrity', () => {
     expect(evaluate([{ ...round, uploads: buildServedBatch('-') }], COMPLETE)).toMatch(/^failed.*0 of 1 POSTs/);
     expect(evaluate([{ ...round, downloads: buildServedBatch('a') }], COMPLETE)).toMatch(/^failed: 0 of 1 responses/);
     expect(evaluate([round], [])).toMatch(/^inconclusive.*no packets were captured/);
+  });
+
+  it('ignores an earlier upload from the same port', () =>
+    expect(evaluate([{ ...round, uploads: { ...round.uploads, startUs: 1001 } }], COMPLETE)).toMatch(
+      /^failed.*0 of 1 POSTs/,
+    ));
+
+  it.each([
+    [0, 'passed'],
+    [1, 'failed'],
+  ])('an SCTP upload with %i unacknowledged chunks has %s', (unsent, verdict) => {
+    const sctp = { ...service, protocol: 'sctp' as const };
+    const stage = planLargeTransferCheck(lab, sctp, payloadBytes);
+    const values = [{ ...round, uploads: buildServedBatch('a', { unsent }) }];
+    expect(evaluateFirstCheck({ ...lab, services: [sctp] }, stage, values, COMPLETE.slice(1)).verdict).toBe(verdict);
+  });
+
+  it('does not count a response with an error status', () => {
+    const failed = buildServedBatch('a', { bytes: payloadBytes, status: 500 });
+    expect(evaluate([{ ...round, downloads: failed }], COMPLETE)).toMatch(/^failed: 0 of 1 responses/);
+  });
+
+  it.each([
+    [{ kind: 'bond', mode: 0 }, 'tcp', false],
+    [{ kind: 'bond', mode: 1 }, 'tcp', true],
+    [{ kind: 'vlan' }, 'tcp', true],
+    [{ kind: 'vlan' }, 'sctp', false],
+  ] as const)('with the device %j and %s, looks for loss: %s', (device, protocol, expected) => {
+    const variant = withNode(lab, 'b', { devices: [device as never] });
+    const stage = planLargeTransferCheck(variant, { ...service, protocol }, payloadBytes);
+    const { actual, final } = evaluateFirstCheck(lab, stage, [round], COMPLETE);
+    expect([actual, stage.checks?.[0]?.expected].map((text) => text?.includes('packet loss'))).toEqual([
+      expected,
+      expected,
+    ]);
+    expect(final).toBe(true);
   });
 
   it('allows loss in one of four rounds', () => {
@@ -111,7 +150,7 @@ it.each([
     [response(1300), tooBig('c', 'lb', service.vip, 1300), tooBig('lb', 'a', service.vip, 1300)],
   ],
 ])('%s is %s', (id, expected, packets) =>
-  expect(describeStageResult(lab, stages, id, [round], [...COMPLETE, ...packets])).toMatch(expected),
+  expect(describeStageResult(lab, planStages(), id, [round], [...COMPLETE, ...packets])).toMatch(expected),
 );
 
 it.each([

@@ -83,6 +83,23 @@ describe('a director that is also a real server', () => {
     const traffic = buildTraffic([packet(client, lb1, 2), packet(lb1, lb2, 2), packet(lb2, client, 2, true)]);
     expect(web.realServers.map((r) => wasServerReached(lab, web, traffic, r))).toEqual([false, true]);
   });
+  it('sends only the replies to its own connections', () => {
+    const relayed = packet(lb1, client, 2, true);
+    expect(findServerReplies(lab, web, buildTraffic([...validPackets, relayed]))).not.toContain(relayed);
+  });
+
+  it.each([{ dst: '10.20.0.11' }, { outer: {} }])('does not serve a packet with %j', (fields) =>
+    expect(findLocalConnections(lab, web, buildTraffic([{ ...packet(client, lb1, 1), ...fields } as Packet]))).toEqual(
+      [],
+    ),
+  );
+
+  it('is the only server that a local connection reaches', () =>
+    expect(web.realServers.map((r) => wasServerReached(lab, web, buildTraffic([packet(client, lb1, 1)]), r))).toEqual([
+      true,
+      false,
+    ]));
+
   it('may reply for itself but not for another real server', () => {
     const evaluateReplies = (packets: readonly Packet[]) =>
       buildReturnPathChecks(lab, web, () => buildTraffic(packets))
@@ -150,6 +167,19 @@ describe('the check that connections are balanced once', () => {
     }));
   it('fails if a director responds to a connection that it forwarded', () =>
     expect(evaluate(buildTraffic(validPackets, [[2, 'lb1']]))).toMatchObject({ verdict: 'failed' }));
+  it.each([
+    ['0 forwarded once; 0 served locally by a director', []],
+    ['lb2 to lb1, because', [packet(lb2, lb1, 3)]],
+    ['lb1 to lb2, then lb1 to client, because', [packet(lb1, lb2, 3), packet(lb1, client, 3)]],
+    ['then lb1 to lb2, because', pingPong],
+    ['; 1 served by the director that had forwarded them', [packet(lb1, lb2, 3)]],
+  ])('fails with "%s"', (text, packets) =>
+    expect(evaluate(buildTraffic(packets, text.startsWith(';') ? [[3, 'lb1']] : []))).toMatchObject({
+      verdict: 'failed',
+      actual: expect.stringContaining(text),
+    }),
+  );
+
   it('is omitted if no director is a real server', () => {
     const other = readLab('labs/dr-one-arm/lab.yaml');
     if (!other.ok) throw new Error();

@@ -9,19 +9,19 @@ import { buildPool, buildServedBatch, describeStageResult } from '../../support/
 
 const { lab, service: plain } = buildPool('scheduler: rr');
 const service = { ...plain, persistence: { timeoutMs: 3000, mask: 24 } };
-const stages = planPersistenceChecks(lab, service);
-const getAction = (stage: number) => stages[stage]?.actions?.[0] ?? '';
+const planStages = () => planPersistenceChecks(lab, service);
+const getAction = (stage: number) => planStages()[stage]?.actions?.[0] ?? '';
 
 function evaluate(stage: number, contents: Parameters<typeof buildRecording>[1]): string {
   const { verdict, actual } = evaluateCheck(
-    requireDefined(stages[stage]?.checks?.[0], 'check'),
+    requireDefined(planStages()[stage]?.checks?.[0], 'check'),
     buildRecording(lab, contents),
   );
   return `${verdict}: ${actual}`;
 }
 
 it('makes each check depend on the previous one', () =>
-  expect(stages.map((s) => s.requires?.[0]?.id)).toEqual([
+  expect(planStages().map((s) => s.requires?.[0]?.id)).toEqual([
     undefined,
     'persistence.sticky',
     'persistence.mask',
@@ -51,6 +51,7 @@ it.each([
   [3406, 3506, 'passed: expired after 3.46 s ± 50 ms'],
   [3407, 3507, 'failed: expired after 3.46 s ± 50 ms'],
   [undefined, 100, 'failed: expired after 50 ms ± 50 ms'],
+  [100, 2100, 'failed: expired after 1.10 s ± 1.00 s'],
   [1500, 3500, 'inconclusive: expired after 2.50 s ± 1.00 s'],
   [3406, undefined, 'inconclusive: still present after 3.41 s'],
   [3407, undefined, 'failed: still present after 3.41 s'],
@@ -85,4 +86,14 @@ it.each([
   const stage = { ...after, actions: [before, ...(after.actions ?? [])] };
   const batches = [buildServedBatch('a b'), { ...buildServedBatch(servers), endUs: 1000 * elapsedMs }];
   expect(describeStageResult(lab, [stage], 'fault.sticky', batches)).toMatch(expected);
+});
+
+it('cannot tell whether a client was rescheduled if it never had a server', () => {
+  const entries = [actionEntry(getAction(0), buildServedBatch('--')), actionEntry(getAction(3), buildServedBatch('a'))];
+  expect(evaluate(3, { entries })).toBe('inconclusive: could not be checked: the earlier connections got no response');
+});
+
+it('tests the mask only if the client has a second address within it', () => {
+  const exact = planPersistenceChecks(lab, { ...service, persistence: { timeoutMs: 3000, mask: 32 } });
+  expect(exact.map(({ checks = [] }) => `${checks[0]?.id} ${checks[0]?.waitMs}`)).toMatchSnapshot();
 });

@@ -19,7 +19,7 @@ const table = (...hosts: number[]) => webTable(hosts.map((host) => serverRow(hos
 const files = { '/etc/keepalived/web.conf': { path: 'web.conf', base64: btoa(ONE), mode: 0o644 } };
 
 /** Reloads at 50 ms. The tables are 100 ms apart. */
-function evaluate(
+function evaluateReload(
   before: string,
   after: string,
   tables: readonly ServiceTable[],
@@ -33,9 +33,13 @@ function evaluate(
     actionEntry('checkers after fault', { checkers }),
     ...tables.map((t, i) => tableEntry('lb', t, 100 * i)),
   ];
-  const result = planReloadChecks(lab, lab.scenario[0] as FaultStep, 'fault').after[0]?.checks?.[0]?.evaluate(
+  return planReloadChecks(lab, lab.scenario[0] as FaultStep, 'fault').after[0]?.checks?.[0]?.evaluate(
     buildRecording(lab, { entries, nowMs }),
   );
+}
+
+function evaluate(...args: Parameters<typeof evaluateReload>) {
+  const result = evaluateReload(...args);
   return `${result?.verdict}: ${result?.actual}`;
 }
 
@@ -65,6 +69,18 @@ describe('the table during a reload', () => {
       `failed: ${KEY} changed although its configuration did not`,
     ),
   );
+  it('fails for good after a flap, which a stall longer than the fastest health check can explain', () => {
+    const checkers = [
+      { ...checkerStatus(3, 'passing'), retry: 2 },
+      { ...checkerStatus(4, 'passing'), retry: 3 },
+    ];
+    expect(evaluateReload(TWO, TWO, [table(3, 4), table(3), table(3, 4)], checkers)).toMatchObject({
+      final: true,
+      timing: { startUs: 50_000, endUs: 5_000_000, nodes: ['lb', 'rs1', 'rs2'], delayMs: 9000 },
+    });
+    expect(evaluateReload(ONE, TWO, [table(3)], checkers)).toMatchObject({ final: false, timing: undefined });
+  });
+
   it('may be empty without services', () =>
     expect(evaluate('', '', [EMPTY])).toBe('passed: no services are configured, and the table is empty'));
   it('must be stable for a second', () => {
@@ -94,6 +110,29 @@ describe('the table after a reload', () => {
       `failed: not applied: ${text}`,
     ),
   );
+  it.each([
+    ['persistence_granularity 255.255.255.0', { mask: 24 }, 'passed'],
+    ['persistence_granularity 255.255.255.0', {}, 'failed'],
+    ['ops', { flags: ['ops'] }, 'passed'],
+    ['ops', {}, 'failed'],
+    ['lb_algo sh\nsh-port', { scheduler: 'sh' }, 'failed'],
+  ])('compares %j with %j: %s', (line, fields, verdict) => {
+    const conf = service(`persistence_timeout 9\n${line}\n${server(3)}`).replace('TCP', 'UDP');
+    const current = webTable([serverRow(3)], { protocol: 'udp', persistence: 9, ...fields });
+    expect(evaluateReload(conf, conf, [current])?.verdict).toBe(verdict);
+  });
+
+  it.each([
+    ['', [], 'passed'],
+    ['', [checkerStatus(3, 'passing'), checkerStatus(3, 'pending')], 'passed'],
+    ['', [checkerStatus(3, 'passing'), checkerStatus(4, 'down')], 'failed'],
+    ['quorum 2', [checkerStatus(3, 'passing'), checkerStatus(4, 'down')], 'passed'],
+    ['quorum 2', [checkerStatus(3, 'passing'), checkerStatus(4, 'passing')], 'failed'],
+  ])('may be empty only if health checks explain it (%#)', (quorum, checkers, verdict) => {
+    const conf = service(`${quorum}\n${[3, 4].map((host) => server(host, 'TCP_CHECK {\n}')).join('')}`);
+    expect(evaluateReload(conf, conf, [table()], checkers)?.verdict).toBe(verdict);
+  });
+
   it('compares scheduler flags', () => {
     const conf = ONE.replace('rr', 'sh\nsh-port\nsh-fallback');
     expect(evaluate(conf, conf, [webTable([serverRow(3)], { scheduler: 'sh', flags: ['(sh-port)'] })])).toBe(

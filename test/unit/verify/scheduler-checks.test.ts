@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { SOURCE_ADDRESS_COUNT } from '../../../src/core/model/client-addresses.ts';
+import { clientsToReachAllServers } from '../../../src/verify/checks/client-addresses.ts';
 import { planSchedulerChecks } from '../../../src/verify/checks/scheduler.ts';
 import { buildPool, buildServedBatch, describeStageResult } from '../../support/scheduling.ts';
 
@@ -34,6 +36,11 @@ const CASES: readonly [id: string, scheduler: string, reals: string, passing: st
     ['aa bb cc/b b c'],
     ['aa bc cc/b b c', 'aa bb cc/a b c', 'aa aa/b b', 'a b b b b b b/c c c c c c c'],
   ],
+  ['mh', 'mh', SINGLE, ['aa aa'], ['aa ab']],
+  ['mh', 'mh', 'a: 1000, b: 1', ['aa aa/b b'], ['aa aa/a b']],
+  ['sh', 'sh', SINGLE, ['aa aa'], ['aa bb']],
+  ['sh', 'sh', 'a: 200, b: 1', ['aa aa', 'aa bb'], ['bb bb']],
+  ['sh', 'sh', 'a: 256, b: 256', ['aa aa'], ['aa ab']],
   ['fallback', 'sh, fallback: true', EQUAL, ['a b c/c b c'], ['a b c/c c b', 'a b c/- b c', 'a b c/a b c']],
   ['fallback', 'sh, fallback: true', RANKED, ['a b c/c c b'], ['a b c/- c b', 'a b c/c - b', 'a b c/b a c']],
   ['fallback', 'sh, fallback: true', 'a: 1, b: 2, c: 2', ['a b c/c b c'], ['a b c/c c b']],
@@ -87,3 +94,25 @@ it.each([
   const { lab, service } = buildPool(`scheduler: ${scheduler}`, reals);
   expect(planSchedulerChecks(lab, service)).toHaveLength(count);
 });
+
+it.each([
+  ['sh', 'a: 256, b: 256', undefined],
+  ['sh', 'a: 250, b: 250', /^passed.*failed/],
+  ['mh', 'a: 1, b: 0', /^failed.*passed/],
+])('a hash of the port with %s and %s judges "ab" and "aa"', (scheduler, reals, expected) => {
+  const { lab, service } = buildPool(`scheduler: ${scheduler}`, reals);
+  const stages = planSchedulerChecks(lab, { ...service, hashesPort: true });
+  const run = (servers: string) =>
+    describeStageResult(lab, stages, `scheduler.${scheduler}`, [{ batches: [buildServedBatch(servers)] }]);
+  if (expected) expect(['ab', 'aa'].map(run).join()).toMatch(expected);
+  else expect(stages).toEqual([]);
+});
+
+it.each([
+  ['rr', RANKED, 3],
+  ['wrr', RANKED, 6],
+  ['wrr', 'a: 499, b: 1', SOURCE_ADDRESS_COUNT],
+  ['lc', RANKED, SOURCE_ADDRESS_COUNT],
+])('%s with %s needs %i clients to reach every server', (scheduler, reals, count) =>
+  expect(clientsToReachAllServers(buildPool(`scheduler: ${scheduler}`, reals).service)).toBe(count),
+);

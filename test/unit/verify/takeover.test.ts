@@ -12,6 +12,7 @@ import { createFaultCase, type FaultCase } from '../../../src/verify/checks/faul
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import type { Recording } from '../../../src/verify/recording/recording.ts';
+import { describePlannedCheck } from '../../support/check-cases.ts';
 import { fnatLab, labFromYaml } from '../../support/lab-fixtures.ts';
 import { actionEntry, arpPacket, buildRecording, logEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
 
@@ -67,9 +68,15 @@ scenario: [{ fault: "${fault}" }]
 }
 
 const killed = createCase('kill:lb1');
+const createSyncCase = (fault: string, extra = '') =>
+  createCase(
+    fault,
+    `${extra}, sync: G }, GW: { on: lan, id: 52, priorities: { lb1: 128, lb2: 64, lb3: 64 }, addresses: [10.0.0.1], sync: G${extra}`,
+  );
 const mac = (node: string) => getNodeMacs(getNode(killed.lab, node))[0] ?? '';
 const adverts = (node: string, ...timesMs: number[]) =>
   timesMs.map((ms) => vrrpPacket(ms, { srcMac: mac(node), priority: node === 'lb1' ? 192 : 128 }));
+const resignation = (node: string, timeMs: number) => [vrrpPacket(timeMs, { srcMac: mac(node), priority: 0 })];
 const steady = (node: string, fromMs: number) => adverts(node, fromMs, fromMs + 1000, fromMs + 2000);
 const log = (node: string, text: string, ms: number) =>
   logEntry(node, `keepalived: Thu Dec 24 11:35:21 2026: ${text}`, ms);
@@ -114,8 +121,36 @@ describe('failover.master', () => {
       'failed: first advert from lb3 after 3.50 s, and lb2 was still sending 1.03 s later',
       [steady('lb3', 4000), adverts('lb2', 5030)],
     ],
+    [
+      'passed: first advert from lb3 after 3.50 s, and lb2 was still sending 1.02 s later',
+      [steady('lb3', 4000), adverts('lb2', 5020), adverts('lb3', 6520)],
+    ],
+    ['inconclusive: first advert from lb2 after 3.50 s', [adverts('lb2', 4000), [tcpPacket(6000)]]],
+    ['passed: first advert from lb2 after 3.50 s', [resignation('lb3', 2000), steady('lb2', 4000)]],
+    [
+      'passed: first advert from lb2 after 3.50 s, and lb1 was still sending 1 ms later',
+      [steady('lb2', 4000), adverts('lb1', 4001)],
+    ],
     ['failed: no adverts from lb3 or lb2 after 5.50 s', [[tcpPacket(6000)]]],
   ])('%s', (expected, packets) => expect(evaluate([adverts('lb1', 500), ...packets])).toBe(expected));
+  it.each([
+    ['cut:lb1', 'passed'],
+    ['kill:lb1', 'failed'],
+  ])('allows a second for the carrier to drop only after a cut: %s has %s', (fault, verdict) =>
+    expect(evaluate([adverts('lb1', 2500), steady('lb2', 6000)], createCase(fault))).toMatch(verdict),
+  );
+
+  it.each([
+    ['before the timer expires', [[tcpPacket(3000)]], false],
+    ['a second after it', [[tcpPacket(5025)]], false],
+    ['any later', [[tcpPacket(5026)]], true],
+    ['an unconfirmed takeover', [adverts('lb2', 4000)], false],
+  ])('decides whether to stop waiting: %s', (_, packets, final) =>
+    expect(buildFailoverChecks(killed)[0]?.evaluate(record(killed, [adverts('lb1', 500), ...packets])).final).toBe(
+      final,
+    ),
+  );
+
   it('needs an advert from the old master', () =>
     expect(evaluate([steady('lb2', 4000)])).toBe(
       'inconclusive: could not be checked: lb1 sent no adverts before the fault',
@@ -144,10 +179,7 @@ describe('failover.master', () => {
     ),
   );
   it('waits for the slowest instance of a sync group', () => {
-    const { failovers } = createCase(
-      'kill:lb1',
-      ', sync: G }, GW: { on: lan, id: 52, priorities: { lb1: 128, lb2: 64, lb3: 64 }, addresses: [10.0.0.1], sync: G',
-    );
+    const { failovers } = createSyncCase('kill:lb1');
     expect(failovers.map((failover) => [getTakeoverBudget(failover).ms, getPreemptionBudget(failover).ms])).toEqual([
       [3750, 3500],
       [3750, 3500],
@@ -196,12 +228,32 @@ describe('after healing', () => {
       evaluate(killed, [steady('lb1', ms)], [...restart(), log('lb1', '(VI) Entering MASTER STATE', stateMs)]),
     ).toMatch(verdict),
   );
+  it('return.master does not count a resignation as a failback', () =>
+    expect(evaluate(killed, [resignation('lb1', 1200), steady('lb1', 5280)])).toMatch(/^failed.* after 3.28 s/));
+
+  it.each([
+    ['a sync group', createSyncCase, 'kill:lb1'],
+    ['a keepalived that kept running', createCase, 'cut:lb1'],
+  ])('return.master does not hold %s to preempt_delay', (_, create, fault) =>
+    expect(evaluate(create(fault, ', preempt: 9s'), [steady('lb1', 3000)])).toMatch(/^passed/),
+  );
+
+  it.each([
+    [3499, 'inconclusive'],
+    [3500, 'failed'],
+  ])('return.nopreempt gives a paused master two intervals to yield: an advert at %i ms is %s', (ms, verdict) => {
+    const paused = createCase('pause:lb1');
+    const failovers = paused.failovers.map((failover) => ({ ...failover, failsBack: false, yields: true }));
+    expect(evaluate({ ...paused, failovers }, [adverts('lb1', ms)], [])).toMatch(verdict);
+  });
+
   it('return.master waits for keepalived', () =>
     expect(evaluate(killed, [], restart().slice(0, 1))).toBe('failed: keepalived on lb1 is still starting'));
   it.each([
     ['passed: lb2 was master for 4.25 s', [adverts('lb2', 6250)]],
     ['inconclusive: lb2 was master for 4.24 s', [adverts('lb2', 6240)]],
     ['failed: lb1 sent an advert after 200 ms', [adverts('lb1', 1200), adverts('lb2', 6250)]],
+    ['passed: lb2 was master for 4.25 s', [resignation('lb1', 1200), adverts('lb2', 6250)]],
     ['failed: no director was master for 4.25 s', [adverts('lb2', 2000), [tcpPacket(6250)]]],
   ])('return.nopreempt %s', (expected, packets) =>
     expect(evaluate(createCase('kill:lb1', ', preempt: false'), packets)).toBe(expected),
@@ -210,6 +262,8 @@ describe('after healing', () => {
     const backup = createCase('stop:lb2/keepalived');
     expect(vrrpSettledUs(record(backup, [], restart('lb2')), backup)).toBe(5_500_000);
     expect(vrrpSettledUs(record(killed, [adverts('lb1', 5000)], restart()), killed)).toBe(5_000_000);
+    const server = createCase('kill:rs1');
+    expect(vrrpSettledUs(record(server, []), server)).toBe(0);
   });
 });
 
@@ -241,4 +295,16 @@ describe('the election', () => {
   ])('vrrp.id %s', (expected, packets) =>
     expect(summarize(buildVrrpIdCheck(killed.lab, instance), record(killed, [packets]))).toBe(expected),
   );
+});
+
+it.each([
+  ['cut:lb1', ''],
+  ['kill:lb1', ', preempt: false'],
+  ['kill:lb1', ', preempt: 2s'],
+  ['partition:lb1+lb2', ''],
+])('describes the checks of %s%s', (fault, extra) => {
+  const faultCase = createCase(fault, extra);
+  expect(
+    [...buildFailoverChecks(faultCase), ...buildReturnChecks(faultCase)].map(describePlannedCheck),
+  ).toMatchSnapshot();
 });

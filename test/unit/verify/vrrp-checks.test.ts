@@ -1,0 +1,174 @@
+import { expect, it } from 'vitest';
+import type { Lab } from '../../../src/core/model/lab.ts';
+import { getNode, getService, requireDefined } from '../../../src/core/model/lookup.ts';
+import type { VrrpInstance } from '../../../src/core/model/vrrp.ts';
+import type { Packet, VrrpPacket } from '../../../src/core/net/packet.ts';
+import type { Action } from '../../../src/verify/actions/action.ts';
+import {
+  buildVrrpAdvertsCheck,
+  buildVrrpIdCheck,
+  buildVrrpMasterCheck,
+  findMasterIntervals,
+} from '../../../src/verify/checks/adverts.ts';
+import { buildAnnouncementCheck, hasAnnouncementRace } from '../../../src/verify/checks/announcements.ts';
+import type { Check } from '../../../src/verify/checks/check.ts';
+import { getActiveDirectors, getCurrentMasters } from '../../../src/verify/checks/directors.ts';
+import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
+import type { TimeRange } from '../../../src/verify/recording/recording.ts';
+import {
+  describePlannedCheck,
+  evaluateFirstCheck,
+  expectVerdicts,
+  USER_FILE,
+  withNode,
+} from '../../support/check-cases.ts';
+import { getCatalogueLab } from '../../support/loaded-once.ts';
+import { arpPacket, buildRecording, routeEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
+import { getHopMacs } from '../../support/scheduling.ts';
+import { vrrpLab } from '../../support/state-fixtures.ts';
+
+const lab = vrrpLab();
+const vrrp = requireDefined(lab.vrrp[0], 'instance');
+const [lb1, lb2] = [getNode(lab, 'lb1'), getNode(lab, 'lb2')];
+const [VIP, VIP6] = ['10.0.0.100', 'fd00::100'];
+const withAddresses = (...addresses: string[]) => ({
+  ...vrrp,
+  addresses: addresses.map((address) => ({ address, prefix: 32 })),
+});
+
+const advert = (node: string, timeMs: number, fields: Partial<VrrpPacket> = {}) =>
+  vrrpPacket(timeMs, {
+    ...getHopMacs(lab, node, 'c'),
+    src: `10.0.0.${['lb1', 'lb2', 'rs'].indexOf(node) + 1}`,
+    priority: node === 'lb1' ? 192 : 128,
+    ...fields,
+  });
+const garp = (node: string, timeMs: number, address = VIP) =>
+  arpPacket(timeMs, { ...getHopMacs(lab, node, 'c'), sender: address, target: address });
+const run = (check: Check, packets: Packet[], { variant = lab, nowMs = 9000, stepStartMs = 0 } = {}) =>
+  evaluateCheck(check, buildRecording(variant, { packets, nowMs, stepStartMs }));
+
+it('vrrp.master', () => {
+  const elect = (packets: Packet[], fields: Partial<VrrpInstance> = {}, variant: Lab = lab) =>
+    run(buildVrrpMasterCheck({ ...vrrp, ...fields }), packets, { variant });
+  const lowered = advert('lb1', 9000, { priority: 150 });
+  expectVerdicts({
+    passed: {
+      'a backup without preemption': elect([advert('lb2', 9000)], { preempt: false }),
+      'custom keepalived.conf': elect([lowered], {}, withNode(lab, 'lb1', { keepalived: USER_FILE })),
+      'setup script': elect([lowered], {}, withNode(lab, 'lb1', { setup: USER_FILE })),
+      'startup delay over': elect([advert('lb1', 9000)], { startupDelayMs: 4500 }),
+    },
+    failed: {
+      'another cluster': elect([advert('lb1', 9000), advert('rs', 9000)]),
+      'one of two has a wrong priority': elect([advert('lb2', 8000), lowered]),
+      'two masters': elect([advert('lb2', 8000), advert('lb1', 9000)]),
+    },
+    inconclusive: { 'a director may still join': elect([advert('lb1', 9000)], { startupDelayMs: 4501 }) },
+  });
+});
+
+it('vrrp.id', () => {
+  const watch = (...packets: Packet[]) => run(buildVrrpIdCheck(lab, vrrp), packets, { stepStartMs: 5000 });
+  const wrong = (timeMs: number, priority = 100) => advert('rs', timeMs, { id: 52, priority });
+  expectVerdicts({
+    passed: { 'old or resigning senders': watch(wrong(499), advert('lb1', 9000), wrong(9000, 0)) },
+    failed: {
+      'shortly before the step': watch(wrong(500), advert('lb1', 9000)),
+      'only a resignation': watch(advert('lb1', 9000, { priority: 0 })),
+    },
+  });
+});
+
+it('vrrp.adverts', () => {
+  const [ipv4, ipv6] = [vrrp, withAddresses(VIP6)].map(buildVrrpAdvertsCheck) as [Check, Check];
+  expectVerdicts({
+    passed: { IPv6: run(ipv6, [advert('lb1', 9000, { src: 'fe80::1', dst: 'ff02::12' })]) },
+    failed: {
+      'wrong group': run(ipv6, [advert('lb1', 9000, { src: 'fe80::1', dst: 'ff02::13' })]),
+      'no adverts': run(ipv4, []),
+    },
+  });
+});
+
+it('announcements must cover every address', () => {
+  const change = { name: 'change' } as Action<TimeRange>;
+  const announce = (addresses: string[], ...packets: Packet[]) => {
+    const check = buildAnnouncementCheck('failover', withAddresses(...addresses), [lb2], change, 1000);
+    return evaluateFirstCheck(lab, { actions: [change], checks: [check] }, [{ startUs: 0 }], packets);
+  };
+  const [master, master6] = [advert('lb2', 1), advert('lb2', 1, { src: 'fe80::2' })];
+  const ndp = { ...garp('lb2', 2, VIP6), kind: 'neighbour', op: 'advertisement', dstMac: '33:33:00:00:00:01' } as const;
+  expectVerdicts({
+    passed: {
+      both: announce([VIP, VIP6], master, garp('lb2', 1), ndp, tcpPacket(3)),
+      'on another segment': announce([VIP], master, { ...garp('lb2', 1), segment: 'wan' }),
+    },
+    failed: {
+      'one of two': announce([VIP, VIP6], master, garp('lb2', 1)),
+      'ARP request': announce([VIP], master, { ...garp('lb2', 1), sender: '10.0.0.2' }),
+      'other NDP messages': announce(
+        [VIP6],
+        master6,
+        { ...ndp, op: 'solicitation' },
+        { ...ndp, dstMac: master.dstMac },
+      ),
+      'link-local on another segment': announce(['fe80::1'], master6, { ...ndp, target: 'fe80::1', segment: 'wan' }),
+      'not master': announce([VIP], garp('lb2', 1)),
+    },
+  });
+});
+
+it('describes the election and its announcements', () => {
+  const slow = { ...withAddresses(VIP, VIP6), id: 52, preempt: false, startupDelayMs: 3000 };
+  const checks = [
+    buildVrrpMasterCheck(slow),
+    buildVrrpIdCheck({ ...lab, vrrp: [vrrp, slow] }, slow),
+    buildVrrpAdvertsCheck(slow),
+    buildAnnouncementCheck('return', slow, [lb1], { name: 'heal' } as Action<TimeRange>, 1000),
+  ];
+  expect(checks.map(describePlannedCheck)).toMatchSnapshot();
+});
+
+it.each([
+  ['within an advert interval', false, garp('lb1', 1001)],
+  ['later', true, garp('lb1', 1002)],
+  ['for another address', true, garp('lb1', 2, '10.0.0.101')],
+])('with a correction %s, an announcement race is %s', (_, expected, correction) =>
+  expect(
+    hasAnnouncementRace(withAddresses(VIP, '10.0.0.101'), lb2, lb1, [garp('lb1', 0), garp('lb2', 1), correction]),
+  ).toBe(expected),
+);
+
+it('a director is master while it keeps sending adverts', () => {
+  const packets = [1000, 3500, 6001]
+    .map((ms) => advert('lb1', ms))
+    .concat(advert('lb1', 6500, { priority: 0 }), advert('rs', 7000));
+  expect(findMasterIntervals(lab, vrrp, packets)).toEqual([
+    { node: 'lb1', startUs: 1_000_000, endUs: 3_500_000 },
+    { node: 'lb1', startUs: 6_001_000, endUs: 6_001_000 },
+  ]);
+});
+
+it.each([
+  [1500, ['lb1', 'lb2']],
+  [2500, ['lb1']],
+])('with an advert from lb2 %i ms before the latest, the masters are %j', (ageMs, masters) =>
+  expect(
+    getCurrentMasters(buildRecording(lab, { packets: [advert('lb2', 9000 - ageMs), advert('lb1', 9000)] }), vrrp),
+  ).toEqual(masters),
+);
+
+it.each([
+  [['172.20.0.6'], ['lb2']],
+  [[], ['lb1', 'lb2']],
+  [undefined, ['lb1', 'lb2']],
+])('with the next hops %j, the active directors are %j', (hops, directors) => {
+  const routed = getCatalogueLab('dr-bgp');
+  const web = getService(routed, 'web');
+  const entries = [
+    ...(hops ? [routeEntry('switch', web.vip, hops)] : []),
+    routeEntry('switch', '10.9.9.9', ['172.20.0.2']),
+  ];
+  expect(getActiveDirectors(buildRecording(routed, { entries }), web).map((d) => d.name)).toEqual(directors);
+});
