@@ -1,8 +1,9 @@
 import { expect, it } from 'vitest';
 import { buildRoundRobinChecks, countRotationBreaks } from '../../../src/verify/checks/scheduler.ts';
 import { readTraffic } from '../../../src/verify/checks/traffic.ts';
-import { buildRecording } from '../../support/recording.ts';
-import { buildPool, buildServedBatch } from '../../support/scheduling.ts';
+import { evaluateFirstCheck, expectVerdicts, withNode } from '../../support/check-cases.ts';
+import { buildRecording, tcpPacket } from '../../support/recording.ts';
+import { buildPool, buildServedBatch, getHopMacs } from '../../support/scheduling.ts';
 
 it.each([
   ['aaaa', 1, 0],
@@ -32,4 +33,30 @@ it.each([
   const lab = { ...base, nodes: base.nodes.map((n) => (n.kind === 'director' ? { ...n, workers } : n)) };
   const [check] = buildRoundRobinChecks(lab, service, (r) => readTraffic(r, service, [buildServedBatch(order)]));
   expect(check?.evaluate(buildRecording(lab)).verdict).toBe(verdict);
+});
+
+it('judges the rotation of each active director', () => {
+  const { lab: base, service } = buildPool('scheduler: rr', 'a: 1, b: 1');
+  const lab = withNode(base, 'c', { kind: 'director' });
+  /** The directors lb and c forward the connections in turn. */
+  const run = (order: string, { variant = lab, isCaptured = true, isMasked = false } = {}) => {
+    const batch = buildServedBatch(order);
+    const requests = batch.requests.map((r, port) => (isMasked ? { ...r, peerEndpoint: `10.0.0.9:${port}` } : { ...r, port }));
+    const packets = [...order].map((server, i) => tcpPacket(1, { ...getHopMacs(lab, i % 2 ? 'c' : 'lb', server), srcPort: i }));
+    const checks = buildRoundRobinChecks(variant, service, (r) => readTraffic(r, service, [{ ...batch, requests, directors: ['lb', 'c'] }]));
+    return evaluateFirstCheck(variant, { checks }, [], isCaptured ? packets : []);
+  };
+  expectVerdicts({
+    passed: { 'both rotate': run('aabbaabb'), 'ports reported by the servers': run('aabbaabb', { isMasked: true }) },
+    failed: {
+      'one does not': run('aabaaaba'),
+      'one of its workers does not': run('aabaaaba', { variant: withNode(lab, 'c', { workers: 2 }) }),
+    },
+    inconclusive: { 'not captured': run('aabb', { isCaptured: false }) },
+  });
+});
+
+it.each(['scheduler: lc', 'persistence: 9s', 'app: banner'])('is not checked with %s', (keys) => {
+  const { lab, service } = buildPool(keys);
+  expect(buildRoundRobinChecks(lab, service, expect.unreachable)).toEqual([]);
 });

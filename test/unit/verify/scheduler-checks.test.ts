@@ -14,8 +14,10 @@ const ALL_LIMITS = 'a: { weight: 1, limit: 2 }, b: { weight: 1, limit: 1 }';
 /** Each sequence lists the responding servers, optionally followed by `/` and the servers while a is excluded. */
 const CASES: readonly [id: string, scheduler: string, reals: string, passing: string[], failing: string[]][] = [
   ['wrr', 'wrr', PAIR, ['aabaabaabaab', 'aabaabaababb'], ['abababababab', 'aabaabaabaa-', 'aabaabaabaac']],
+  ['wrr', 'wrr', EQUAL, ['abcabcabcabc'], ['aaaaaabbcccc']],
   ['wrr', 'wrr', SINGLE, ['aaaa'], ['aaab']],
   ['lc', 'lc', PAIR, ['abababababab'], ['aabaabaabaab']],
+  ['lc', 'lc', SINGLE, ['aaaaaaaa'], ['aaaaaaab']],
   ['wlc', 'wlc', PAIR, ['aabaabaabaab'], ['abababababab']],
   ['sed', 'sed', PAIR, ['aabaabaabaab'], ['abababababab']],
   ['nq', 'nq', RANKED, ['abc'], ['aba']],
@@ -27,6 +29,8 @@ const CASES: readonly [id: string, scheduler: string, reals: string, passing: st
   ['fo', 'fo', SINGLE, [`${'a'.repeat(20)}/---`], [`${'a'.repeat(20)}/a`]],
   ['ovf', 'ovf', RANKED, ['aaaab'], ['aaabb', 'aaaaa', 'aaaac', 'aaaa-']],
   ['ovf', 'ovf', SINGLE, ['aa-'], ['a--', 'aaa']],
+  ['ovf', 'ovf', EQUAL, ['aab'], ['abb']],
+  ['ovf', 'ovf', 'a: 501, b: 1', ['aaa'], ['aab']],
   ['dh', 'dh', EQUAL, ['b b b'], ['a b b', 'b b -']],
   ['sh', 'sh', EQUAL, ['aa bb cc'], ['aa bb ca', 'aa bb bb', 'aa bb c-']],
   [
@@ -47,6 +51,9 @@ const CASES: readonly [id: string, scheduler: string, reals: string, passing: st
   ['fallback', 'mh, fallback: true', RANKED, ['a b c/c b c'], ['a b c/c c b', 'a b c/- b c']],
   ['limit', 'rr', ONE_LIMIT, ['ababbb'], ['ababab', 'abbbbb', 'ababb-']],
   ['limit', 'rr', ALL_LIMITS, ['aba---'], ['---', 'ab---', 'abab---', 'abb---']],
+  ['limit', 'wrr', 'a: { weight: 2, limit: 2 }, b: { weight: 1, limit: 9 }, c: 1', ['aabc'], ['aaab']],
+  ['ops', 'wrr, protocol: udp, ops: true', 'a: 20, b: 1', ['ab'], ['aa']],
+  ['ops', 'rr, protocol: udp, ops: true', 'a: 20, b: 1', ['ab'], ['aa']],
   ['ops', 'rr, protocol: udp, ops: true', EQUAL, ['abcabc'], ['ababab', 'abcab-']],
 ];
 
@@ -87,6 +94,11 @@ it.each([
   ['lblcr', 'a: 1001, b: 1001', 0],
   ['rr', 'a: { weight: 1, limit: 496 }', 1],
   ['rr', 'a: { weight: 1, limit: 497 }', 0],
+  ['rr, persistence: 9s', ONE_LIMIT, 0],
+  ['wrr, app: banner', PAIR, 0],
+  ['rr, protocol: udp', ONE_LIMIT, 0],
+  ['rr, protocol: udp, ops: true', SINGLE, 0],
+  ['sh, protocol: udp, fallback: true', EQUAL, 0],
   ['sh', ONE_LIMIT, 1],
   ['sh, fallback: true', SINGLE, 1],
   ['sh, protocol: udp, ops: true', EQUAL, 0],
@@ -116,3 +128,13 @@ it.each([
 ])('%s with %s needs %i clients to reach every server', (scheduler, reals, count) =>
   expect(clientsToReachAllServers(buildPool(`scheduler: ${scheduler}`, reals).service)).toBe(count),
 );
+
+it.each([
+  ['lc', 12],
+  ['wlc', 9],
+  ['sed', 9],
+  ['nq', 9],
+])('%s reaches a limit of 2 on the heavier of two servers within %i connections', (scheduler, count) => {
+  const { lab, service } = buildPool(`scheduler: ${scheduler}`, 'a: { weight: 2, limit: 2 }, b: 1');
+  expect(planSchedulerChecks(lab, service).at(-1)?.checks?.[0]?.expected).toContain(`of ${count} concurrent`);
+});
