@@ -4,8 +4,10 @@ import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lo
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import { planStep } from '../../../src/verify/steps/plan.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
-import { actionEntry, arpPacket, buildRecording, tableEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
-import { serverRow, twoServerLab, webTable } from '../../support/state-fixtures.ts';
+import { actionEntry, arpPacket, buildRecording, collectorEntry, tableEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
+import { describePlannedCheck, expectVerdicts, getPlannedCheck } from '../../support/check-cases.ts';
+import { buildServedBatch } from '../../support/scheduling.ts';
+import { serverRow, vrrpLab, twoServerLab, webTable } from '../../support/state-fixtures.ts';
 
 function evaluate(lab: Lab, contents: Parameters<typeof buildRecording>[1]) {
   const check = planStep(lab, requireDefined(lab.scenario[0], 'step'))
@@ -62,6 +64,8 @@ describe('run', () => {
       'failed: exit code 1 (the expectation was met at first, for 1.10 s)',
     ],
     ['for: 1s', [poll(0), { ...poll(500), error: 'gone' }, poll(1000)], 'inconclusive: could not be checked: gone'],
+    ['for: 1s', [poll(0), { ...poll(500), name: 'other', error: 'gone' }, poll(1000)], 'passed: exit code 0'],
+    ['within: 1s', [{ ...poll(0), error: 'gone' }, poll(500)], 'passed: exit code 0'],
   ])('is judged on its recorded results (%#)', (timing, entries, expected) =>
     expect(evaluate(twoServerLab(`{ check: { run: { on: c, command: x }, ${timing} } }`), { entries })).toBe(expected),
   );
@@ -89,6 +93,23 @@ describe('requests', () => {
       /^failed: .* only after 3.10 s$/,
     );
   });
+  it('must all succeed, and are timed from their own first packet', () => {
+    const lab = twoServerLab('{ check: { responds: web, by: [rs1], within: 1s } }');
+    const batch = { ...buildServedBatch('a', { server: 'rs1' }), startUs: 500_000 };
+    const poll = (...batches: object[]) => [actionEntry('expectation check', { batches, untested: [] }, 0, 5000)];
+    const sent = (timeMs: number, fields = {}) => tcpPacket(timeMs, { ...from(lab, 'c'), ...fields });
+    const packets = [sent(499), sent(600, { srcPort: 1 }), sent(700, { dst: '10.0.0.3' }), sent(1100)];
+    expect(evaluate(lab, { entries: poll(batch), packets })).toMatch(/^failed: .* only after 1.10 s$/);
+    expect(evaluate(lab, { entries: poll(batch) })).toMatch(/^passed/);
+    expect(evaluate(lab, { entries: poll(batch, { ...batch, count: 2 }) })).toMatch(/^failed/);
+  });
+
+  it('do not show that a service is unreachable if they are earlier or unrelated', () => {
+    const lab = twoServerLab('{ check: { unreachable: web } }');
+    const packets = [tcpPacket(1, from(lab, 'c')), tcpPacket(3, { ...from(lab, 'c'), dst: '10.0.0.3' })];
+    expect(evaluate(lab, { entries: sample([0]), packets, stageStartMs: 2 })).toMatch(/^inconclusive/);
+  });
+
   it('show that a service is unreachable only if they left the client', () => {
     const lab = twoServerLab('{ check: { unreachable: web } }');
     expect(evaluate(lab, { entries: sample([0]), packets: [tcpPacket(1, from(lab, 'lb'))] })).toMatch(
@@ -102,4 +123,33 @@ describe('requests', () => {
       expect(evaluate(lab, { entries: sample([]), packets })).toMatch(/^inconclusive: .*c made no requests$/);
     }
   });
+});
+
+describe('with two directors', () => {
+  const plan = (expectation: string) => {
+    const lab = vrrpLab({ step: `{ check: { ${expectation} } }` });
+    return { lab, check: getPlannedCheck(lab, `expect.${expectation.split(':')[0]}`) };
+  };
+  const run = (expectation: string, contents: Parameters<typeof buildRecording>[1]) => {
+    const { lab, check } = plan(expectation);
+    return evaluateCheck(check, buildRecording(lab, { nowMs: 5000, ...contents }));
+  };
+
+  it('an expectation must hold on both', () => {
+    const table = (node: string, weight: number, ms = 0) => tableEntry(node, webTable([serverRow(3, { weight })]), ms);
+    const tables = (...entries: ReturnType<typeof table>[]) => ({ entries: [table('lb1', 0), table('lb2', 1), ...entries], stageStartMs: 1000 });
+    const stopped = ['lb1', 'lb2'].map((node) => collectorEntry('table', node, 'stopped'));
+    expectVerdicts({
+      passed: { 'changed before the stage, reported after': run('weight: 0, real: rs, within: 1ms', tables({ ...table('lb2', 0, 1100), sinceUs: 999_000 } as never)) },
+      failed: {
+        'only one': run('weight: 0, real: rs', tables()),
+        late: run('weight: 0, real: rs, within: 1s', tables(table('lb2', 0, 2001))),
+        'both stopped': run('weight: 0, real: rs', { entries: stopped }),
+        'adverts stop': run('master: lb1, for: 4s', { packets: [vrrpPacket(0, from(vrrpLab(), 'lb1'))] }),
+      },
+    });
+  });
+
+  it('describes expectations', () =>
+    expect(['master: [lb1, lb2], within: 2s, for: 1s', 'unreachable: web, for: 3s'].map((text) => describePlannedCheck(plan(text).check))).toMatchSnapshot());
 });

@@ -60,6 +60,29 @@ describe('an outage', () => {
   ] as const)('with budget %j and losses until %d ms is %s', (budget, endMs, verdict) =>
     expect(evaluate({ budget }, 5000, [lose(1000, endMs)]).verdict).toBe(verdict),
   );
+  it('fails on any loss if the change must be lossless', () =>
+    expect(evaluate({ budget: { ...budget, lossless: true } }, 3000, [lose(1000, 1025)]).verdict).toBe('failed'));
+
+  it('reports the time since the change, and leaves the rest to the next check', () =>
+    expect(evaluate({ budget }, 4000, [lose(1200, 1700)])).toMatchObject({ final: true, metrics: { outageMs: 500, recoveryMs: 700 } }));
+
+  it.each([
+    [8000, false],
+    [8025, true],
+  ])('is overdue 5 s after its timers and budget: at %d ms, %s', (nowMs, final) =>
+    expect(evaluate({ budget }, nowMs, [lose(1000)]).final).toBe(final),
+  );
+
+  it.each([
+    ['most', 5000, lose(1000, Infinity, 50), 'failed'],
+    ['some', 2500, lose(1000, Infinity, 50), 'failed'],
+    ['some', 5000, lose(1000, Infinity, 50), 'measured'],
+    ['some', 5000, lose(1000, Infinity, 1000), 'failed'],
+    ['none', 5000, lose(1000), 'measured'],
+  ] as const)('is tolerated after the timers if %s requests must succeed (%#)', (mustSucceed, nowMs, edit, verdict) =>
+    expect(evaluate({ mustSucceed }, nowMs, [edit]).verdict).toBe(verdict),
+  );
+
   it('is not over while requests are still open', () => {
     expect(evaluate({ budget }, 2600, [lose(1000, 2000)])).toMatchObject({ verdict: 'failed', final: false });
     expect(evaluate({ budget }, 2800, [lose(1000, 2000)])).toMatchObject({ verdict: 'passed', metrics: { lost: 40 } });
@@ -119,6 +142,20 @@ describe('the probe', () => {
       evaluate({ budget }, 4000, [(ms) => (ms === 3000 ? { lag: 900_000 } : {})]),
       'the probe on client hung for 900 ms',
     ));
+  it.each([
+    [125_000, 'passed'],
+    [125_001, 'inconclusive'],
+  ])('must not pause for longer than an exact limit: %d µs is %s', (lag, verdict) =>
+    expect(evaluate({ budget: { ...budget, ms: 100, exact: true } }, 4000, [(ms) => (ms === 3000 ? { lag } : {})]).verdict).toBe(verdict),
+  );
+
+  it('does not disprove an outage by pausing, but may still recover from a hang', () => {
+    const pause: SampleEdit = (ms) => (ms === 3500 ? { lag: 900_000 } : {});
+    const hang: SampleEdit = (ms) => (ms > 3000 ? { end: Infinity } : {});
+    expect(evaluate({ budget }, 4000, [lose(1000, 2500), pause]).verdict).toBe('failed');
+    expect(evaluate({ budget }, 7000, [lose(1000, 2500), hang])).toMatchObject({ verdict: 'inconclusive', final: false });
+  });
+
   it('may leave an incomplete line', () => expect(parseProbeSample('{"kind":"new","at":1')).toBeUndefined());
 });
 
@@ -137,6 +174,34 @@ describe('long-lived flows', () => {
       actual: expect.stringContaining(`held connection: ${text}`),
     }),
   );
+  it.each([
+    [{ flows: 1 }, 3000, 'passed'],
+    [{ flows: 2 }, 3000, 'inconclusive'],
+    [{ flow: 'survives' }, 8975, 'inconclusive'],
+  ] as const)('with %j, a silent connection at %d ms is %s', (options, nowMs, verdict) =>
+    expect(evaluate({ budget, ...options }, nowMs, [], [heldEntry(0, 1500)])).toMatchObject({ verdict, final: verdict === 'passed' }),
+  );
+
+  it('do not make up for the outage of new connections', () => {
+    const judge = (nowMs: number, edit: SampleEdit) => evaluate({ budget, flow: 'survives' }, nowMs, [edit], [heldEntry(0, 3500)]).verdict;
+    expect([judge(4000, lose(1000, 2500)), judge(2100, lose(0, 0))]).toEqual(['failed', 'inconclusive']);
+  });
+
+  it('can break, but not survive, because of one long stall', () => {
+    const broken = [heldEntry(0, 1500, 'reset'), heldEntry(0, 2500)];
+    expect(evaluate({ flow: 'survives' }, 3000, [], broken)).toMatchObject({ final: true, timing: { startUs: 1e6, endUs: 3e6, needsSingleStall: true } });
+    expect(evaluate({ flow: 'breaks' }, 3000, [], [heldEntry(0, 2500)])).toMatchObject({ verdict: 'failed', timing: undefined });
+  });
+
+  it.each<[string, SampleEdit[], string, string]>([
+    ['two gaps', [lose(1000, 1500), lose(1600, 1700)], 'passed', 'longest gap 500 ms'],
+    ['a datagram that is still open', [(ms) => (ms === 1500 ? { end: Infinity } : {})], 'inconclusive', 'not observed for long enough'],
+    ['duplicates', [(ms) => (ms <= 1000 ? { kind: 'again' } : {})], 'passed', '1 duplicate responses'],
+  ])('judges a UDP flow with %s', (_, edits, verdict, text) => {
+    const stream = buildProbeEntries(PROBE, 3000, () => ({ kind: 'stream' }), ...edits);
+    expect(evaluate({ budget }, 3000, [], stream)).toMatchObject({ verdict, actual: expect.stringContaining(text) });
+  });
+
   it('counts surviving, broken and silent connections', () => {
     const entries = [heldEntry(0, 3000), heldEntry(1, 1200, 'reset'), heldEntry(2, 500), heldEntry(3, 500, 'reset')];
     expect(evaluate({ flows: 4 }, 9000, [], entries).actual).toContain(
@@ -301,6 +366,19 @@ it.each([
 });
 
 describe('an expected outage', () => {
+  it.each([
+    ['nine losses', 3000, lose(1000, 1225), { verdict: 'failed', final: false }],
+    ['scattered losses', 3000, lose(1000, Infinity, 50), { verdict: 'failed', final: false }],
+    ['ten losses', 3000, lose(1000, 1250), { verdict: 'failed', final: true }],
+    ['timers still running', 3775, lose(1000), { verdict: 'inconclusive' }],
+    ['timers expired', 3800, lose(1000), { verdict: 'passed' }],
+  ])('needs ten losses in a row, and no success until the timers expire: %s', (_, nowMs, edit, result) => {
+    const getWindow = () => ({ startUs: 1e6, settledUs: 3e6 });
+    const options = { id: 'x', subject: 'web', expected: '', client: 'client', settleMs: 2000, getWindow };
+    const check = buildUnreachableCheck({ ...options, service: getService(wrrLab, 'web') });
+    expect(check.evaluate(buildRecording(wrrLab, { entries: buildProbeEntries(PROBE, nowMs, edit), nowMs }))).toMatchObject(result);
+  });
+
   it.each([
     [800, 'passed'],
     [500, 'failed'],
