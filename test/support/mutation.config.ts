@@ -1,7 +1,7 @@
 /** The tests that Stryker runs for each mutant, set up to reach the first failure quickly. */
 import { basename } from 'node:path';
 import { defineConfig } from 'vitest/config';
-import { BaseSequencer, type PoolOptions, type TestSpecification, ThreadsPoolWorker } from 'vitest/node';
+import { BaseSequencer, type PoolOptions, type TestSpecification, ThreadsPoolWorker, type WorkerRequest } from 'vitest/node';
 
 /** These files cover most mutants, but are slow. */
 const RUN_LAST = ['replay.test.ts', 'expectations.test.ts'];
@@ -34,6 +34,13 @@ class ReusedWorker extends ThreadsPoolWorker {
   override on(...listener: Parameters<ThreadsPoolWorker['on']>) {
     this.#listeners.push(listener);
     super.on(...listener);
+  }
+
+  /** A thread stops listening when it is asked to stop, so that request is answered here. */
+  override send(message: WorkerRequest) {
+    if (message.type !== 'stop') return super.send(message);
+    for (const [event, callback] of this.#listeners)
+      if (event === 'message') callback({ type: 'stopped', __vitest_worker_response__: true });
   }
 
   override async stop() {
