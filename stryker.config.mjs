@@ -6,6 +6,10 @@ export default {
   // Stryker would rewrite tsconfig.json with TypeScript's JavaScript API, which version 7 does not have.
   tsconfigFile: 'none',
   disableTypeChecks: false,
+  // A timeout counts as a kill, so a busy machine must not cause one.
+  timeoutMS: 60_000,
+  // A reused thread gains a listener with every mutant.
+  maxTestRunnerReuse: 500,
   reporters: ['progress', 'clear-text', 'json'],
   clearTextReporter: { logTests: false, reportTests: false },
   jsonReporter: { fileName: 'coverage/mutation.json' },

@@ -1,7 +1,13 @@
 /** The tests that Stryker runs for each mutant, set up to reach the first failure quickly. */
 import { basename } from 'node:path';
 import { defineConfig } from 'vitest/config';
-import { BaseSequencer, type PoolOptions, type TestSpecification, ThreadsPoolWorker, type WorkerRequest } from 'vitest/node';
+import {
+  BaseSequencer,
+  type PoolOptions,
+  type TestSpecification,
+  ThreadsPoolWorker,
+  type WorkerRequest,
+} from 'vitest/node';
 
 /** These files cover most mutants, but are slow. */
 const RUN_LAST = ['replay.test.ts', 'expectations.test.ts'];

@@ -3,11 +3,19 @@ import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lookup.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import { planStep } from '../../../src/verify/steps/plan.ts';
-import { labFromYaml } from '../../support/lab-fixtures.ts';
-import { actionEntry, arpPacket, buildRecording, collectorEntry, tableEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
 import { describePlannedCheck, expectVerdicts, getPlannedCheck } from '../../support/check-cases.ts';
+import { labFromYaml } from '../../support/lab-fixtures.ts';
+import {
+  actionEntry,
+  arpPacket,
+  buildRecording,
+  collectorEntry,
+  tableEntry,
+  tcpPacket,
+  vrrpPacket,
+} from '../../support/recording.ts';
 import { buildServedBatch } from '../../support/scheduling.ts';
-import { serverRow, vrrpLab, twoServerLab, webTable } from '../../support/state-fixtures.ts';
+import { serverRow, twoServerLab, vrrpLab, webTable } from '../../support/state-fixtures.ts';
 
 function evaluate(lab: Lab, contents: Parameters<typeof buildRecording>[1]) {
   const check = planStep(lab, requireDefined(lab.scenario[0], 'step'))
@@ -137,10 +145,18 @@ describe('with two directors', () => {
 
   it('an expectation must hold on both', () => {
     const table = (node: string, weight: number, ms = 0) => tableEntry(node, webTable([serverRow(3, { weight })]), ms);
-    const tables = (...entries: ReturnType<typeof table>[]) => ({ entries: [table('lb1', 0), table('lb2', 1), ...entries], stageStartMs: 1000 });
+    const tables = (...entries: ReturnType<typeof table>[]) => ({
+      entries: [table('lb1', 0), table('lb2', 1), ...entries],
+      stageStartMs: 1000,
+    });
     const stopped = ['lb1', 'lb2'].map((node) => collectorEntry('table', node, 'stopped'));
     expectVerdicts({
-      passed: { 'changed before the stage, reported after': run('weight: 0, real: rs, within: 1ms', tables({ ...table('lb2', 0, 1100), sinceUs: 999_000 } as never)) },
+      passed: {
+        'changed before the stage, reported after': run(
+          'weight: 0, real: rs, within: 1ms',
+          tables({ ...table('lb2', 0, 1100), sinceUs: 999_000 } as never),
+        ),
+      },
       failed: {
         'only one': run('weight: 0, real: rs', tables()),
         late: run('weight: 0, real: rs, within: 1s', tables(table('lb2', 0, 2001))),
@@ -151,5 +167,9 @@ describe('with two directors', () => {
   });
 
   it('describes expectations', () =>
-    expect(['master: [lb1, lb2], within: 2s, for: 1s', 'unreachable: web, for: 3s'].map((text) => describePlannedCheck(plan(text).check))).toMatchSnapshot());
+    expect(
+      ['master: [lb1, lb2], within: 2s, for: 1s', 'unreachable: web, for: 3s'].map((text) =>
+        describePlannedCheck(plan(text).check),
+      ),
+    ).toMatchSnapshot());
 });

@@ -6,9 +6,17 @@ import { createFaultCase } from '../../../src/verify/checks/fault-case.ts';
 import { buildFaultOutageCheck, buildHealOutageCheck } from '../../../src/verify/checks/fault-outage.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
-import { describePlannedCheck, expectVerdicts } from '../../support/check-cases.ts';
+import { planStep } from '../../../src/verify/steps/plan.ts';
+import { describePlannedCheck, expectVerdicts, getPlannedCheck } from '../../support/check-cases.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
-import { buildProbedTable, buildProbeEntries, loseRequests as lose, renderProbedLab, type SampleEdit } from '../../support/probe-samples.ts';
+import { getCatalogueLab } from '../../support/loaded-once.ts';
+import {
+  buildProbedTable,
+  buildProbeEntries,
+  loseRequests as lose,
+  renderProbedLab,
+  type SampleEdit,
+} from '../../support/probe-samples.ts';
 import { actionEntry, buildRecording, collectorEntry, tableEntry, vrrpPacket } from '../../support/recording.ts';
 import { getHopMacs } from '../../support/scheduling.ts';
 
@@ -20,31 +28,56 @@ const BUILDERS = { fault: buildFaultOutageCheck, heal: buildHealOutageCheck };
 /** Builds a lab with a fault step. With `vrrpKeys`, the director lb has a backup. */
 function createLab(fault: string, serviceKeys = '', vrrpKeys?: string): Lab {
   const [inject, ...stepKeys] = fault.split(', ');
-  const text = renderProbedLab(`fault: { inject: "${inject}", ${stepKeys} }`, `reals: { rs1: 1, rs2: 1 }, ${serviceKeys}`);
+  const text = renderProbedLab(
+    `fault: { inject: "${inject}", ${stepKeys} }`,
+    `reals: { rs1: 1, rs2: 1 }, ${serviceKeys}`,
+  );
   if (vrrpKeys === undefined) return labFromYaml(text);
   const vrrp = `vrrp: { VI: { on: lan, id: 51, priorities: { lb: 192, lb2: 128 }, addresses: [web], ${vrrpKeys} } }`;
   return labFromYaml(text.replace('services:', `  lb2: { kind: director, lan: 10.0.0.4 }\n${vrrp}\nservices:`));
 }
 
-const buildCheck = (phase: keyof typeof BUILDERS, lab: Lab) => BUILDERS[phase](createFaultCase(lab, lab.scenario[0] as FaultStep), 'client');
+const buildCheck = (phase: keyof typeof BUILDERS, lab: Lab) =>
+  BUILDERS[phase](createFaultCase(lab, lab.scenario[0] as FaultStep), 'client');
 
 /** Evaluates a change that ran from 1 s to 1.5 s. */
-function run(phase: keyof typeof BUILDERS, lab: Lab, edit: SampleEdit, nowMs: number, extra: RecordingEntry[] = [], packets: Packet[] = []) {
-  const { step: { fault }, service } = createFaultCase(lab, lab.scenario[0] as FaultStep);
- const table = { services: buildProbedTable(1, 1).services.map((entry) => ({ ...entry, protocol: service.protocol })) };
-  const actions = [`inject ${fault.text}`, `heal ${fault.text}`, 'wait for programs', `wait for health checks (${phase})`];
+function run(
+  phase: keyof typeof BUILDERS,
+  lab: Lab,
+  edit: SampleEdit,
+  nowMs: number,
+  extra: RecordingEntry[] = [],
+  packets: Packet[] = [],
+) {
+  const {
+    step: { fault },
+    service,
+  } = createFaultCase(lab, lab.scenario[0] as FaultStep);
+  const table = {
+    services: buildProbedTable(1, 1).services.map((entry) => ({ ...entry, protocol: service.protocol })),
+  };
+  const actions = [
+    `inject ${fault.text}`,
+    `heal ${fault.text}`,
+    'wait for programs',
+    `wait for health checks (${phase})`,
+  ];
   const entries = [
     ...actions.map((name) => actionEntry(name, { startUs: 1e6, endUs: 1.5e6 }, 1000, 1500)),
     ...['lb', 'lb2'].map((node) => tableEntry(node, table)),
     ...buildProbeEntries(`probe ${phase} web`, nowMs, edit),
     ...extra,
   ];
-  const { metrics: _, ...result } = evaluateCheck(buildCheck(phase, lab), buildRecording(lab, { entries, packets, nowMs }));
+  const { metrics: _, ...result } = evaluateCheck(
+    buildCheck(phase, lab),
+    buildRecording(lab, { entries, packets, nowMs }),
+  );
   return result;
 }
 
 const pair = createLab('kill:lb', '', '');
-const adverts = (node: string, ...timesMs: number[]) => timesMs.map((ms) => vrrpPacket(ms, getHopMacs(pair, node, 'client')));
+const adverts = (node: string, ...timesMs: number[]) =>
+  timesMs.map((ms) => vrrpPacket(ms, getHopMacs(pair, node, 'client')));
 
 it.each<[fault: string, service: string, vrrp?: string]>([
   ['kill:lb', '', ''],
@@ -59,6 +92,9 @@ it.each<[fault: string, service: string, vrrp?: string]>([
   ['loss:rs1=20%', '', 'advert: 2s'],
   ['delay:lb2=1ms', '', 'advert: 2s'],
   ['deaf:lb2, outage: 1s', '', ''],
+  ['flap:lb2=1s', '', ''],
+  ['flap:rs1=1s', '', ''],
+  ['reload:lb/keepalived', HEALTH],
   ['drain:rs1', HEALTH],
   ['drain:rs1', 'scheduler: sh'],
   ['kill:rs1', UDP],
@@ -81,15 +117,26 @@ it('a real server that stays in the table fails only if it is dead and gets traf
       'in reserve with ovf': keep('kill:rs1', 'scheduler: ovf'),
       'TCP resets on a UDP service': keep('reset:rs1', 'protocol: udp'),
     },
-    failed: { 'TCP resets': keep('reset:rs1'), cut: keep('cut:rs1'), 'killed on a UDP service': keep('kill:rs1', 'protocol: udp') },
+    failed: {
+      'TCP resets': keep('reset:rs1'),
+      cut: keep('cut:rs1'),
+      'killed on a UDP service': keep('kill:rs1', 'protocol: udp'),
+    },
   });
 });
 
 it("a failover's timers start at the old master's last advert", () => {
   const fail = (...packets: Packet[][]) => run('fault', pair, lose(1000, 4900), 6000, [], packets.flat());
   expectVerdicts({
-    passed: { 'during the command': fail(adverts('lb', 1400)), 'two masters': fail(adverts('lb', 1400, 2400), adverts('lb2', 2000, 3000)) },
-    failed: { 'before it': fail(adverts('lb', 900)), 'after it': fail(adverts('lb', 1600)), 'from the backup': fail(adverts('lb2', 1400)) },
+    passed: {
+      'during the command': fail(adverts('lb', 1400)),
+      'two masters': fail(adverts('lb', 1400, 2400), adverts('lb2', 2000, 3000)),
+    },
+    failed: {
+      'before it': fail(adverts('lb', 900)),
+      'after it': fail(adverts('lb', 1600)),
+      'from the backup': fail(adverts('lb2', 1400)),
+    },
   });
 });
 
@@ -114,4 +161,22 @@ it('the losses of a service that may be down belong to the fault until the failb
   const lab = createLab('kill:lb, outage: until-healed', '', '');
   const heal = (untilMs: number) => run('heal', lab, lose(0, untilMs), 8000, [], adverts('lb', 4000));
   expectVerdicts({ passed: { 'soon after it': heal(6000) }, failed: { 'long after it': heal(6100) } });
+});
+
+it.each([
+  ['left a bond working, so that LACP reports the recovery', ['dpdk0'], true, 'passed'],
+  ['took the service down', ['dpdk0', 'dpdk1'], false, 'inconclusive'],
+])('cut.restored after a cut that %s', (_, links, expectsResponse, verdict) => {
+  const bonded = getCatalogueLab('fnat-bond');
+  const lab: Lab = {
+    ...bonded,
+    scenario: bonded.scenario.flatMap((s) => (s.kind === 'cut' ? { ...s, links, expectsResponse } : [])).slice(0, 1),
+  };
+  const actions = lab.scenario.flatMap((step) => planStep(lab, step).stages).flatMap((stage) => stage.actions ?? []);
+  const entries = [
+    ...actions.map((action) => actionEntry(action, Object.assign([], { startUs: 1e6, endUs: 1e6 }), 1000)),
+    collectorEntry('table', 'lb', 'stopped'),
+    ...buildProbeEntries('probe fault web', 4000),
+  ];
+  expect(evaluateCheck(getPlannedCheck(lab, 'cut.restored'), buildRecording(lab, { entries })).verdict).toBe(verdict);
 });

@@ -164,6 +164,25 @@ it('replies of DR when the director is the gateway of one server', () => {
   expect(checks.map(describePlannedCheck)).toMatchSnapshot();
 });
 
+it('judges each mode of a service by the connections to its own servers', () => {
+  const { service } = buildPool('scheduler: rr', 'a: 1, b: 1, c: 1');
+  const mixed: Service = {
+    ...service,
+    realServers: service.realServers.map((r) => (r.node === 'a' ? r : { ...r, mode: 'tun' })),
+  };
+  const run = (id: string, ...packets: Packet[]) => createEvaluator(id, mixed)(forwarded, ...packets);
+  const tunnelled = ['b', 'c'].map((node, i) =>
+    syn('lb', node, { srcPort: i, outer: { ...outer, dst: `10.0.0.${3 + i}` } }),
+  );
+  expectVerdicts({
+    passed: { DR: run('dr.source', ...tunnelled), tunnel: run('tun.source', ...tunnelled) },
+    failed: { 'not tunnelled': run('tun.source', syn('lb', 'b', { srcPort: 2 })) },
+  });
+  expect(
+    buildModeChecks(lab, mixed, () => expect.unreachable()).map((c) => `${c.expected.split(':')[0]} ${c.id}`),
+  ).toMatchSnapshot();
+});
+
 it('tun.ttl', () => {
   const run = createEvaluator('tun.ttl', tun);
   const dpvs = createEvaluator('tun.ttl', tun, withNode(lab, 'lb', { driver: 'dpvs' }));

@@ -124,7 +124,13 @@ describe('traffic.retransmissions', () => {
     startUs: n * 1e6,
     endUs: n * 1e6 + 900_000,
   });
-  const plan = (variant = lab) => planRetransmissionCheck(variant, 'web', () => [batchAt(0)], expect.unreachable);
+  const plan = (variant = lab) =>
+    planRetransmissionCheck(
+      variant,
+      'web',
+      () => [batchAt(0)],
+      () => expect.unreachable(),
+    );
 
   it('compares positions within a connection', () => {
     const run = (...packets: Packet[]) => evaluateFirstCheck(lab, plan(), [[]], packets);

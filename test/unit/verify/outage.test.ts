@@ -64,7 +64,10 @@ describe('an outage', () => {
     expect(evaluate({ budget: { ...budget, lossless: true } }, 3000, [lose(1000, 1025)]).verdict).toBe('failed'));
 
   it('reports the time since the change, and leaves the rest to the next check', () =>
-    expect(evaluate({ budget }, 4000, [lose(1200, 1700)])).toMatchObject({ final: true, metrics: { outageMs: 500, recoveryMs: 700 } }));
+    expect(evaluate({ budget }, 4000, [lose(1200, 1700)])).toMatchObject({
+      final: true,
+      metrics: { outageMs: 500, recoveryMs: 700 },
+    }));
 
   it.each([
     [8000, false],
@@ -146,14 +149,19 @@ describe('the probe', () => {
     [125_000, 'passed'],
     [125_001, 'inconclusive'],
   ])('must not pause for longer than an exact limit: %d µs is %s', (lag, verdict) =>
-    expect(evaluate({ budget: { ...budget, ms: 100, exact: true } }, 4000, [(ms) => (ms === 3000 ? { lag } : {})]).verdict).toBe(verdict),
+    expect(
+      evaluate({ budget: { ...budget, ms: 100, exact: true } }, 4000, [(ms) => (ms === 3000 ? { lag } : {})]).verdict,
+    ).toBe(verdict),
   );
 
   it('does not disprove an outage by pausing, but may still recover from a hang', () => {
     const pause: SampleEdit = (ms) => (ms === 3500 ? { lag: 900_000 } : {});
     const hang: SampleEdit = (ms) => (ms > 3000 ? { end: Infinity } : {});
     expect(evaluate({ budget }, 4000, [lose(1000, 2500), pause]).verdict).toBe('failed');
-    expect(evaluate({ budget }, 7000, [lose(1000, 2500), hang])).toMatchObject({ verdict: 'inconclusive', final: false });
+    expect(evaluate({ budget }, 7000, [lose(1000, 2500), hang])).toMatchObject({
+      verdict: 'inconclusive',
+      final: false,
+    });
   });
 
   it('may leave an incomplete line', () => expect(parseProbeSample('{"kind":"new","at":1')).toBeUndefined());
@@ -179,23 +187,38 @@ describe('long-lived flows', () => {
     [{ flows: 2 }, 3000, 'inconclusive'],
     [{ flow: 'survives' }, 8975, 'inconclusive'],
   ] as const)('with %j, a silent connection at %d ms is %s', (options, nowMs, verdict) =>
-    expect(evaluate({ budget, ...options }, nowMs, [], [heldEntry(0, 1500)])).toMatchObject({ verdict, final: verdict === 'passed' }),
+    expect(evaluate({ budget, ...options }, nowMs, [], [heldEntry(0, 1500)])).toMatchObject({
+      verdict,
+      final: verdict === 'passed',
+    }),
   );
 
   it('do not make up for the outage of new connections', () => {
-    const judge = (nowMs: number, edit: SampleEdit) => evaluate({ budget, flow: 'survives' }, nowMs, [edit], [heldEntry(0, 3500)]).verdict;
+    const judge = (nowMs: number, edit: SampleEdit) =>
+      evaluate({ budget, flow: 'survives' }, nowMs, [edit], [heldEntry(0, 3500)]).verdict;
     expect([judge(4000, lose(1000, 2500)), judge(2100, lose(0, 0))]).toEqual(['failed', 'inconclusive']);
   });
 
   it('can break, but not survive, because of one long stall', () => {
     const broken = [heldEntry(0, 1500, 'reset'), heldEntry(0, 2500)];
-    expect(evaluate({ flow: 'survives' }, 3000, [], broken)).toMatchObject({ final: true, timing: { startUs: 1e6, endUs: 3e6, needsSingleStall: true } });
-    expect(evaluate({ flow: 'breaks' }, 3000, [], [heldEntry(0, 2500)])).toMatchObject({ verdict: 'failed', timing: undefined });
+    expect(evaluate({ flow: 'survives' }, 3000, [], broken)).toMatchObject({
+      final: true,
+      timing: { startUs: 1e6, endUs: 3e6, needsSingleStall: true },
+    });
+    expect(evaluate({ flow: 'breaks' }, 3000, [], [heldEntry(0, 2500)])).toMatchObject({
+      verdict: 'failed',
+      timing: undefined,
+    });
   });
 
   it.each<[string, SampleEdit[], string, string]>([
     ['two gaps', [lose(1000, 1500), lose(1600, 1700)], 'passed', 'longest gap 500 ms'],
-    ['a datagram that is still open', [(ms) => (ms === 1500 ? { end: Infinity } : {})], 'inconclusive', 'not observed for long enough'],
+    [
+      'a datagram that is still open',
+      [(ms) => (ms === 1500 ? { end: Infinity } : {})],
+      'inconclusive',
+      'not observed for long enough',
+    ],
     ['duplicates', [(ms) => (ms <= 1000 ? { kind: 'again' } : {})], 'passed', '1 duplicate responses'],
   ])('judges a UDP flow with %s', (_, edits, verdict, text) => {
     const stream = buildProbeEntries(PROBE, 3000, () => ({ kind: 'stream' }), ...edits);
@@ -376,7 +399,9 @@ describe('an expected outage', () => {
     const getWindow = () => ({ startUs: 1e6, settledUs: 3e6 });
     const options = { id: 'x', subject: 'web', expected: '', client: 'client', settleMs: 2000, getWindow };
     const check = buildUnreachableCheck({ ...options, service: getService(wrrLab, 'web') });
-    expect(check.evaluate(buildRecording(wrrLab, { entries: buildProbeEntries(PROBE, nowMs, edit), nowMs }))).toMatchObject(result);
+    expect(
+      check.evaluate(buildRecording(wrrLab, { entries: buildProbeEntries(PROBE, nowMs, edit), nowMs })),
+    ).toMatchObject(result);
   });
 
   it.each([

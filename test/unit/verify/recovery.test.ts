@@ -2,23 +2,46 @@ import { describe, expect, it } from 'vitest';
 import { getService } from '../../../src/core/model/lookup.ts';
 import type { Service } from '../../../src/core/model/service.ts';
 import { buildAvailabilityCheck, type WatchedService } from '../../../src/verify/checks/availability.ts';
-import { findProbePause, getFaultProbe, getLossTiming, getProbedNodes, hasRecovered, readProbe } from '../../../src/verify/checks/recovery.ts';
+import {
+  findProbePause,
+  getFaultProbe,
+  getLossTiming,
+  getProbedNodes,
+  hasRecovered,
+  readProbe,
+} from '../../../src/verify/checks/recovery.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import type { ProbeSample } from '../../../src/verify/recording/probe-sample.ts';
 import { expectVerdicts } from '../../support/check-cases.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { getCatalogueLab } from '../../support/loaded-once.ts';
-import { buildProbedTable, buildProbeEntries, loseRequests as lose, renderProbedLab, type SampleEdit, sampleEntry } from '../../support/probe-samples.ts';
+import {
+  buildProbedTable,
+  buildProbeEntries,
+  loseRequests as lose,
+  renderProbedLab,
+  type SampleEdit,
+  sampleEntry,
+} from '../../support/probe-samples.ts';
 import { buildRecording, collectorEntry, tableEntry } from '../../support/recording.ts';
 
 const lab = labFromYaml(renderProbedLab('contract: web'));
 const web = getService(lab, 'web');
 const probe = { name: 'probe', client: 'client', services: [web], intervalMs: 25 } as const;
 
-const sample = (atMs: number, fields: Partial<ProbeSample> = {}): ProbeSample => ({ kind: 'new', n: 1, at: 1000 * atMs, end: 1000 * atMs, lag: 0, ok: true, ...fields });
+const sample = (atMs: number, fields: Partial<ProbeSample> = {}): ProbeSample => ({
+  kind: 'new',
+  n: 1,
+  at: 1000 * atMs,
+  end: 1000 * atMs,
+  lag: 0,
+  ok: true,
+  ...fields,
+});
 const timeout = (atMs: number) => sample(atMs, { ok: false, why: 'timeout' });
 /** Builds a request every 100 ms for each character: a server's number, `?` for an anonymous response or `-` for a loss. */
-const toRequests = (text: string) => [...text].map((c, i) => (c === '-' ? timeout(100 * i) : sample(100 * i, { server: `rs${c}` })));
+const toRequests = (text: string) =>
+  [...text].map((c, i) => (c === '-' ? timeout(100 * i) : sample(100 * i, { server: `rs${c}` })));
 
 describe('a recovery', () => {
   it.each([
@@ -30,7 +53,15 @@ describe('a recovery', () => {
     [`-${'1'.repeat(20)}-${'12'.repeat(14)}`, false],
     [`-${'1'.repeat(20)}-${'12'.repeat(15)}`, true],
   ])('lasts three times as long as any lull, up to 3 s: %s is %s', (text, expected) =>
-    expect(hasRecovered(buildRecording(lab, { entries: [tableEntry('lb', buildProbedTable(1, 1))] }), web, toRequests(text), 0, 2)).toBe(expected),
+    expect(
+      hasRecovered(
+        buildRecording(lab, { entries: [tableEntry('lb', buildProbedTable(1, 1))] }),
+        web,
+        toRequests(text),
+        0,
+        2,
+      ),
+    ).toBe(expected),
   );
 
   it.each<[string, Partial<Service>, number[], number]>([
@@ -47,14 +78,18 @@ describe('a recovery', () => {
   it('needs enough responses for each pair of ECMP director and real server', () => {
     const routed = getCatalogueLab('dr-bgp');
     const entries = ['lb1', 'lb2'].map((node) => collectorEntry('table', node, 'stopped'));
-    const isProven = (n: number) => hasRecovered(buildRecording(routed, { entries }), getService(routed, 'web'), toRequests('12'.repeat(n)), 0);
+    const isProven = (n: number) =>
+      hasRecovered(buildRecording(routed, { entries }), getService(routed, 'web'), toRequests('12'.repeat(n)), 0);
     expect([16, 17].map(isProven)).toEqual([false, true]);
   });
 });
 
 describe('a probe', () => {
   it('has only the samples of its client', () => {
-    const entries = [collectorEntry('probe', 'client', 'started'), { ...sampleEntry('probe', sample(1)), node: 'other' }];
+    const entries = [
+      collectorEntry('probe', 'client', 'started'),
+      { ...sampleEntry('probe', sample(1)), node: 'other' },
+    ];
     expect(readProbe(buildRecording(lab, { entries }), probe).samples).toEqual([]);
     expect(() => readProbe(buildRecording(lab), getFaultProbe(web, 'client'))).toThrow('did not start');
   });
@@ -71,21 +106,42 @@ describe('a probe', () => {
   it('loses requests to a stall only if they all timed out', () => {
     const nodes = getProbedNodes(buildRecording(lab), web, 'client');
     const refused = sample(1, { ok: false, why: 'refused' });
-    expect([[], [timeout(0), refused], [timeout(0)]].map((lost) => getLossTiming(nodes, lost)?.nodes)).toEqual([undefined, undefined, ['client', 'lb', 'rs1', 'rs2']]);
+    expect([[], [timeout(0), refused], [timeout(0)]].map((lost) => getLossTiming(nodes, lost)?.nodes)).toEqual([
+      undefined,
+      undefined,
+      ['client', 'lb', 'rs1', 'rs2'],
+    ]);
   });
 });
 
 describe('service.available', () => {
   const watched: WatchedService = { service: web, probe, sinceStep: 0, isEstablished: true, recoveryMs: undefined };
-  const checkpoint = (startMs: number, endMs: number, ...checks: string[]): RecordingEntry => ({ kind: 'checkpoint', startUs: 1000 * startMs, timeUs: 1000 * endMs, checks });
+  const checkpoint = (startMs: number, endMs: number, ...checks: string[]): RecordingEntry => ({
+    kind: 'checkpoint',
+    startUs: 1000 * startMs,
+    timeUs: 1000 * endMs,
+    checks,
+  });
   const fault = (timeMs: number): RecordingEntry => ({ kind: 'fault', timeUs: 1000 * timeMs, text: '', healed: false });
-  const refuse = (atMs: number): SampleEdit => (ms) => (ms === atMs ? { ok: false, why: 'refused' } : {});
+  const refuse =
+    (atMs: number): SampleEdit =>
+    (ms) =>
+      ms === atMs ? { ok: false, why: 'refused' } : {};
   const onlyRs1: SampleEdit = () => ({ server: 'rs1' });
 
   /** The step starts at 1 s, and its last stage at 2 s. */
-  function run(edit: SampleEdit, { services = [watched], extra = [] as RecordingEntry[], nowMs = 3000, isLast = false, sentMs = 0 } = {}) {
-    const entries = [tableEntry('lb', buildProbedTable(1, 1)), ...buildProbeEntries('probe', sentMs || nowMs, edit), ...extra];
-    return buildAvailabilityCheck('web', services, isLast).evaluate(buildRecording(lab, { entries, nowMs, stepStartMs: 1000, stageStartMs: 2000 }));
+  function run(
+    edit: SampleEdit,
+    { services = [watched], extra = [] as RecordingEntry[], nowMs = 3000, isLast = false, sentMs = 0 } = {},
+  ) {
+    const entries = [
+      tableEntry('lb', buildProbedTable(1, 1)),
+      ...buildProbeEntries('probe', sentMs || nowMs, edit),
+      ...extra,
+    ];
+    return buildAvailabilityCheck('web', services, isLast).evaluate(
+      buildRecording(lab, { entries, nowMs, stepStartMs: 1000, stageStartMs: 2000 }),
+    );
   }
 
   it('covers the requests that no earlier check has seen', () => {
@@ -127,7 +183,10 @@ describe('service.available', () => {
   });
 
   it('needs a round of the real servers, or every path in the last step', () => {
-    const rare = { extra: [tableEntry('lb', buildProbedTable(1, 999))], services: [{ ...watched, service: { ...web, scheduler: 'wrr' as const } }] };
+    const rare = {
+      extra: [tableEntry('lb', buildProbedTable(1, 999))],
+      services: [{ ...watched, service: { ...web, scheduler: 'wrr' as const } }],
+    };
     expectVerdicts({
       passed: {
         'one round': run(onlyRs1, { nowMs: 2050 }),
@@ -137,7 +196,10 @@ describe('service.available', () => {
       inconclusive: {
         'no request in this stage': run(lose(0), { sentMs: 2000 }),
         'half a round': run(onlyRs1, { nowMs: 2025 }),
-        'a round after an excused loss': run((ms) => ({ ...onlyRs1(ms), ...refuse(1500)(ms) }), { extra: [fault(1200), checkpoint(1200, 1900, 'cut.restored web')], nowMs: 2050 }),
+        'a round after an excused loss': run((ms) => ({ ...onlyRs1(ms), ...refuse(1500)(ms) }), {
+          extra: [fault(1200), checkpoint(1200, 1900, 'cut.restored web')],
+          nowMs: 2050,
+        }),
         'a rare path': run(onlyRs1, { ...rare, nowMs: 7000, isLast: true }),
         'the probe hangs': run(refuse(-1), { sentMs: 3000, nowMs: 6000 }),
         'the probe ended': run(refuse(-1), { extra: [collectorEntry('probe', 'client', 'exited')] }),
@@ -146,9 +208,18 @@ describe('service.available', () => {
   });
 
   it('judges each service by its own requests, and reports a refusal before a timeout', () => {
-    const api = { ...watched, service: { ...web, name: 'api' }, probe: { ...probe, name: 'second' }, isEstablished: false, recoveryMs: 500 };
+    const api = {
+      ...watched,
+      service: { ...web, name: 'api' },
+      probe: { ...probe, name: 'second' },
+      isEstablished: false,
+      recoveryMs: 500,
+    };
     const withApi = (edit: SampleEdit, apiEdit: SampleEdit) =>
-      run(edit, { services: [watched, api], extra: buildProbeEntries('second', 3000, apiEdit).map((e) => ({ ...e, service: 'api' })) });
+      run(edit, {
+        services: [watched, api],
+        extra: buildProbeEntries('second', 3000, apiEdit).map((e) => ({ ...e, service: 'api' })),
+      });
     expectVerdicts({
       passed: { 'one never responded': withApi(refuse(-1), lose(0)) },
       failed: { both: withApi(lose(1500, 1525), refuse(1500)), one: withApi(refuse(1500), refuse(-1)) },

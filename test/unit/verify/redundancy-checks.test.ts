@@ -18,6 +18,7 @@ import {
   getServiceRecoveryBudget,
   getUdpFlowBudget,
   getWithdrawalBudget,
+  maxFailureDetectionMs,
 } from '../../../src/verify/checks/budget.ts';
 import { planCutChecks } from '../../../src/verify/checks/cut.ts';
 import {
@@ -25,7 +26,7 @@ import {
   buildFailoverReplyChecks,
   buildReturnChecks,
 } from '../../../src/verify/checks/failover.ts';
-import { createFaultCase } from '../../../src/verify/checks/fault-case.ts';
+import { createFaultCase, listAffectedServices } from '../../../src/verify/checks/fault-case.ts';
 import { planArpRepliesCheck, planLipOwnerCheck, planVipOwnerCheck } from '../../../src/verify/checks/neighbour.ts';
 import { buildWithdrawalCheck, planEcmpCheck, planRoutingChecks } from '../../../src/verify/checks/routes.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
@@ -40,6 +41,7 @@ import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { getCatalogueLab } from '../../support/loaded-once.ts';
 import { actionEntry, arpPacket, buildRecording, routeEntry, tcpPacket } from '../../support/recording.ts';
 import { buildServedBatch, getHopMacs } from '../../support/scheduling.ts';
+import { vrrpLab } from '../../support/state-fixtures.ts';
 
 const parse = (lab: Lab, text: string) => {
   const fault = parseFault(text, lab);
@@ -389,6 +391,40 @@ describe('budgets', () => {
       lab.vrrp.map((vrrp) => ({ ...vrrp, advertIntervalMs, garpRefreshMs })),
     );
     expect(format(getHandoverBudget(lab, parse(lab, text), instances))).toBe(expected);
+  });
+
+  it.each([
+    ['', 'mode: dr', 3997],
+    ['track: [{ script: "true", interval: 2s, fall: 3 }]', 'mode: dr', 9997],
+    ['', 'mode: dr, health: { tcp: 1s, interval: 9s, retry: 0 }', 10_000],
+  ])('of detection follow the slowest timer of { %s } and { %s }', (vrrp, service, ms) =>
+    expect(Math.ceil(maxFailureDetectionMs(vrrpLab({ vrrp, service })))).toBe(ms),
+  );
+
+  it.each([
+    ['faults', 'kill:lb2', []],
+    ['faults', 'kill:rs1', []],
+    ['dr-localnode', 'kill:lb1', []],
+    ['dr-bgp', 'kill:lb1', ['web']],
+  ])('in %s, %s must not take down %j', (name, text, services) => {
+    const variant = getCatalogueLab(name);
+    expect(listAffectedServices(variant, parse(variant, text)).map((s) => s.name)).toEqual(services);
+  });
+
+  it('of a service follow only its own instances', () => {
+    const base = vrrpLab();
+    const slow = base.vrrp.map((vrrp) => ({
+      ...vrrp,
+      name: 'SLOW',
+      advertIntervalMs: 9000,
+      addresses: [],
+      services: ['other'],
+    }));
+    const variant = { ...base, vrrp: [...base.vrrp, ...slow] };
+    const fault = parse(variant, 'kill:lb1');
+    expect(getOutageBudget(variant, getService(variant, 'web'), fault, predictFailovers(variant, fault))?.ms).toBe(
+      3500,
+    );
   });
 
   it('of a reload allow no loss', () =>

@@ -83,7 +83,7 @@ it.each([
   ['b', 'connections reach a and b'],
 ])('service.servers with the sorry server %s', (node, expected) => {
   const service = { ...web, sorry: { node, address: '10.0.0.4', port: 80 } };
-  expect(buildReachabilityCheck(lab, service, expect.unreachable).expected).toBe(expected);
+  expect(buildReachabilityCheck(lab, service, () => expect.unreachable()).expected).toBe(expected);
 });
 
 it.each<[string, Service, boolean]>([

@@ -41,9 +41,15 @@ it('judges the rotation of each active director', () => {
   /** The directors lb and c forward the connections in turn. */
   const run = (order: string, { variant = lab, isCaptured = true, isMasked = false } = {}) => {
     const batch = buildServedBatch(order);
-    const requests = batch.requests.map((r, port) => (isMasked ? { ...r, peerEndpoint: `10.0.0.9:${port}` } : { ...r, port }));
-    const packets = [...order].map((server, i) => tcpPacket(1, { ...getHopMacs(lab, i % 2 ? 'c' : 'lb', server), srcPort: i }));
-    const checks = buildRoundRobinChecks(variant, service, (r) => readTraffic(r, service, [{ ...batch, requests, directors: ['lb', 'c'] }]));
+    const requests = batch.requests.map((r, port) =>
+      isMasked ? { ...r, peerEndpoint: `10.0.0.9:${port}` } : { ...r, port },
+    );
+    const packets = [...order].map((server, i) =>
+      tcpPacket(1, { ...getHopMacs(lab, i % 2 ? 'c' : 'lb', server), srcPort: i }),
+    );
+    const checks = buildRoundRobinChecks(variant, service, (r) =>
+      readTraffic(r, service, [{ ...batch, requests, directors: ['lb', 'c'] }]),
+    );
     return evaluateFirstCheck(variant, { checks }, [], isCaptured ? packets : []);
   };
   expectVerdicts({
@@ -58,5 +64,5 @@ it('judges the rotation of each active director', () => {
 
 it.each(['scheduler: lc', 'persistence: 9s', 'app: banner'])('is not checked with %s', (keys) => {
   const { lab, service } = buildPool(keys);
-  expect(buildRoundRobinChecks(lab, service, expect.unreachable)).toEqual([]);
+  expect(buildRoundRobinChecks(lab, service, () => expect.unreachable())).toEqual([]);
 });
