@@ -6,6 +6,7 @@ import { runsCustomCommand, type Step } from '../../core/model/step.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { maxConnectionLingerMs } from '../../nodes/drivers/timeouts.ts';
 import type { Action } from '../actions/action.ts';
+import { createBondWaitAction, findLacpBonds } from '../actions/bonds.ts';
 import { waitForHealthResults } from '../actions/health-checkers.ts';
 import { getRequiredMaster } from '../actions/prepare-fault.ts';
 import { canProbe, startProbe, stopProbes } from '../actions/probe.ts';
@@ -43,6 +44,8 @@ const BACKGROUND_PROBE = 'probe background';
 const BACKGROUND_INTERVAL_MS = 100;
 /** Time allowed for a custom container to start serving. */
 const CUSTOM_STARTUP_MS = 25_000;
+/** Time allowed for the bonds of a new lab to negotiate. */
+const LACP_STARTUP_MS = 10_000;
 
 /** A service, the clients that probe it during a fault, and the number of connections that each holds open. */
 interface ProbeTarget {
@@ -243,11 +246,18 @@ function planProbeStop(...prefixes: readonly string[]): Stage {
   return { actions: [{ name: 'stop the probes', run: (testbed) => stopProbes(testbed, ...prefixes) }] };
 }
 
-/** In a new lab, a backup that boots first serves the VIP until it is preempted, which can lose a request. */
-const waitForElection: Action = {
-  name: 'wait for the election',
-  run: (testbed) => Promise.all(testbed.lab.vrrp.map((vrrp) => waitForSoleMaster(testbed, vrrp))),
-};
+/** A new lab can lose requests while members join its bonds, and when a backup that booted first is preempted. */
+function planStartupWait(lab: Lab): Stage {
+  const bonds = lab.nodes.flatMap((node) => {
+    const segments = node.interfaces.map((i) => i.segment);
+    return findLacpBonds(node, segments).length > 0 ? createBondWaitAction(node, segments, LACP_STARTUP_MS) : [];
+  });
+  const election: Action = {
+    name: 'wait for the election',
+    run: (testbed) => Promise.all(lab.vrrp.map((vrrp) => waitForSoleMaster(testbed, vrrp))),
+  };
+  return { actions: [...bonds, election] };
+}
 
 /** Keeps the background probes running through a step, and checks afterwards that they lost no requests. */
 export function withAvailabilityStages(lab: Lab, step: Step, ownStages: readonly Stage[]): readonly Stage[] {
@@ -258,8 +268,8 @@ export function withAvailabilityStages(lab: Lab, step: Step, ownStages: readonly
   const probes = pausesProbe(lab, step) ? [] : listBackgroundProbes(lab);
   const watched = probes.flatMap((probe) => probe.services.flatMap((s) => watchService(lab, step, s, probe)));
   const opens = step === lab.scenario[0] && (step.kind === 'check' || step.kind === 'health');
-  const election = opens ? [{ actions: [waitForElection] }] : [];
-  if (!watched[0]) return [...election, pause, ...stages, ...cleanup];
+  const startup = opens ? [planStartupWait(lab)] : [];
+  if (!watched[0]) return [...startup, pause, ...stages, ...cleanup];
   const start: Action = {
     name: 'start the background probes',
     run: async (testbed) => {
@@ -276,7 +286,7 @@ export function withAvailabilityStages(lab: Lab, step: Step, ownStages: readonly
     (service) => !hasOwnProbes || !lab.scenario.some((s) => requiresResponse(s, service)),
   );
   const survey = next ? [] : withPrerequisites(checks, planSurvey(lab, step, unproven, 'service.responds'));
-  if (!hasOwnProbes) return [...election, { actions: [start] }, ...stages, { requires: responds, checks }, ...survey];
+  if (!hasOwnProbes) return [...startup, { actions: [start] }, ...stages, { requires: responds, checks }, ...survey];
   // Preparing the fault may force a change of master, which loses requests.
   const mayHandOver = step.kind === 'fault' && lab.vrrp.some((vrrp) => getRequiredMaster(vrrp, step.fault));
   const requires = [...responds, ...stages.flatMap((stage) => stage.checks ?? [])];

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
+import { requireDefined } from '../../../src/core/model/lookup.ts';
+import { declareStepChecks, planStep } from '../../../src/verify/steps/plan.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 
 const FAILOVER = 'fault: { inject: "kill:lb1", service: web }';
@@ -54,4 +55,10 @@ it.each([
     .replace('kind: switch,', `$& ${sysctls}`)
     .replace(/^scenario:[\s\S]*/m, 'scenario: [fault: "delay:lb2"]');
   expect(listChecks(yaml).includes('failover.requests web')).toBe(expected);
+});
+
+it('does not probe a new lab until its bonds have negotiated', () => {
+  const lab = labFromYaml(readFileSync('labs/vlan/lab.yaml', 'utf8'));
+  const [first] = planStep(lab, requireDefined(lab.scenario[0], 'step')).stages;
+  expect(first?.actions?.map(({ name }) => name)).toContain('wait for the bonds of lb');
 });
