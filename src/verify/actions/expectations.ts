@@ -94,7 +94,7 @@ export async function sampleService(
   return { batches, untested: [] };
 }
 
-/** Sends requests until one succeeds, or the scheduler has had time to try every real server. */
+/** Sends requests until one gets a response, or the scheduler has had time to try every real server. */
 export async function sampleUnreachableService(testbed: Testbed, service: Service): Promise<ServiceSample> {
   const weights = service.realServers.map((r) => r.weight).filter((weight) => weight > 0);
   const rotation = weights.reduce((sum, weight) => sum + weight, 0) / Math.min(...weights);
@@ -103,7 +103,7 @@ export async function sampleUnreachableService(testbed: Testbed, service: Servic
   for (;;) {
     batches.push(await sendBatch(testbed, service, { timeoutMs: REQUEST_TIMEOUT_MS, count: REQUESTS_PER_DIRECTOR }));
     const requests = batches.flatMap((batch) => batch.requests);
-    if (requests.length >= rotation || requests.some((r) => r.status === 200) || testbed.recording.nowUs > deadlineUs)
+    if (requests.length >= rotation || requests.some((r) => r.status > 0) || testbed.recording.nowUs > deadlineUs)
       return { batches, untested: [] };
   }
 }

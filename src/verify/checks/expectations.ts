@@ -248,7 +248,7 @@ function observeService(
     const actual = `${responders.length} of ${requests.length} requests succeeded${responders.length > 0 ? ` (${formatTally(responders)})` : ''}${failures.length > 0 ? `, ${formatTally(failures)}` : ''}`;
     const timeUs =
       sent.find((p) => p.timeUs >= startUs && 'srcPort' in p && p.srcPort === requests[0]?.port)?.timeUs ?? startUs;
-    if (expectation.kind === 'unreachable') return { timeUs, actual, isMet: responders.length === 0 };
+    if (expectation.kind === 'unreachable') return { timeUs, actual, isMet: requests.every((r) => r.status === 0) };
     const { by, from } = expectation;
     const isListed = (server: string) => by.includes(server) || by.includes(parseRealServerKey(server).node);
     // IPVS treats all datagrams from one port as one connection unless one-packet scheduling is on.

@@ -127,7 +127,8 @@ describe('requests', () => {
       expect(evaluate(lab, { entries: sample([0]), packets })).toMatch(
         /^passed: 0 of 1 requests succeeded, no response within 800 ms/,
       );
-      expect(evaluate(lab, { entries: sample([0, 200]), packets })).toMatch(/^failed/);
+      for (const status of [200, 503])
+        expect(evaluate(lab, { entries: sample([0, status]), packets })).toMatch(/^failed/);
       expect(evaluate(lab, { entries: sample([]), packets })).toMatch(/^inconclusive: .*c made no requests$/);
     }
   });
