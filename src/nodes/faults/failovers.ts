@@ -13,6 +13,7 @@ import type { Interface, LabNode } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
 import type { VrrpInstance, VrrpMember } from '../../core/model/vrrp.ts';
 import type { DataPlane } from '../drivers/driver.ts';
+import { getDriver } from '../drivers/index.ts';
 import { getLinkUpDetection, getTargetedDataPlane } from './data-plane.ts';
 import { faultDefinitions } from './index.ts';
 
@@ -158,6 +159,8 @@ export interface Withdrawal {
   readonly dataPlane?: DataPlane;
   /** The services whose VIPs the director removes because they lose quorum, if any. */
   readonly quorum?: readonly Service[];
+  /** Set if the director redistributes its VIPs, which makes them external routes in OSPF. */
+  readonly redistributes?: boolean;
 }
 
 /**
@@ -200,6 +203,7 @@ export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[
         from: fault.node,
         notified: routing === 'notified',
         detectedByBfd: routing !== 'silent-bfd-up',
+        ...(getDriver(getNode(lab, fault.node)).announces === 'routes' && { redistributes: true }),
       },
     ];
   });

@@ -39,7 +39,7 @@ import {
 import { faultDefinitions } from '../../nodes/faults/index.ts';
 import { leavesServerUnaffected } from '../../nodes/faults/server-effects.ts';
 import { BGP_CONNECT_RETRY_SECONDS } from '../../nodes/frr/bgp-conf.ts';
-import { ospfRetransmitIntervalMs } from '../../nodes/frr/domain.ts';
+import { getRoutingDaemon, ospfRetransmitIntervalMs } from '../../nodes/frr/domain.ts';
 import { extraWarmupMs, getServerRecoveryBudget, maxRecoveryAfterPartitionMs } from './health.ts';
 
 /**
@@ -185,23 +185,33 @@ export function maxFailureDetectionMs({ services, vrrp, ospf, bgp = [] }: Lab): 
   );
 }
 
-function getRouteRemovalBudget({ domain, notified, detectedByBfd }: Withdrawal): Budget {
-  const { bfd } = domain;
+/** ospfd updates external routes this long after an SPF run, whatever its throttle (FRR, OSPF_ASE_CALC_INTERVAL). */
+const EXTERNAL_ROUTE_CALCULATION = createBudget('external route calculation', 1000);
+
+/** Returns how long the loss or return of an adjacency can take to change the routes to a director's VIPs. */
+function getTopologyChangeBudget({ domain, redistributes }: Withdrawal): Budget {
   const propagation = getPropagationBudget(domain);
-  if (notified) return propagation;
-  if (bfd && detectedByBfd)
-    return addBudgets(
-      { ms: bfd.multiplier * bfd.intervalMs, description: `BFD ${bfd.multiplier} × ${formatMs(bfd.intervalMs)}` },
-      propagation,
-    );
-  return addBudgets(getNeighbourTimeoutBudget(domain), propagation);
+  const isDelayed = redistributes && getRoutingDaemon(domain) === 'ospfd';
+  return isDelayed ? addBudgets(propagation, EXTERNAL_ROUTE_CALCULATION) : propagation;
+}
+
+function getRouteRemovalBudget(withdrawal: Withdrawal): Budget {
+  const { domain, notified, detectedByBfd } = withdrawal;
+  const { bfd } = domain;
+  if (notified) return getPropagationBudget(domain);
+  const detection =
+    bfd && detectedByBfd
+      ? { ms: bfd.multiplier * bfd.intervalMs, description: `BFD ${bfd.multiplier} × ${formatMs(bfd.intervalMs)}` }
+      : getNeighbourTimeoutBudget(domain);
+  return addBudgets(detection, getTopologyChangeBudget(withdrawal));
 }
 
 /** Returns how long routers may take to use a recovered director again. */
-export function getRouteRecoveryBudget({ domain, dataPlane, quorum }: Withdrawal): Budget {
+export function getRouteRecoveryBudget(withdrawal: Withdrawal): Budget {
+  const { domain, dataPlane, quorum } = withdrawal;
   return addBudgets(
     dataPlane?.recovery ?? getSlowestBudget(quorum, getQuorumRecoveryBudget),
-    addBudgets(getAdjacencyBudget(domain), getPropagationBudget(domain)),
+    addBudgets(getAdjacencyBudget(domain), getTopologyChangeBudget(withdrawal)),
   );
 }
 

@@ -8,7 +8,7 @@ import type { LabNode } from '../../../src/core/model/node.ts';
 import type { Service } from '../../../src/core/model/service.ts';
 import { formatMs } from '../../../src/core/net/duration.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
-import { predictFailovers, type Withdrawal } from '../../../src/nodes/faults/failovers.ts';
+import { predictFailovers, predictWithdrawals, type Withdrawal } from '../../../src/nodes/faults/failovers.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { createHealAction, createInjectAction } from '../../../src/verify/actions/faults.ts';
 import {
@@ -440,6 +440,21 @@ describe('budgets', () => {
     ];
     const withdrawal = { domain, from: 'lb1', notified: true, detectedByBfd: false, quorum };
     expect([getWithdrawalBudget(withdrawal), getRouteRecoveryBudget(withdrawal)].map(format)).toMatchSnapshot();
+  });
+
+  it.each([
+    ['fnat-ospf-bfd', 'kill:lb1', 1000],
+    ['fnat-ospf-bfd', 'withdraw:lb1', 0],
+    ['dr-ospf6', 'kill:lb1', 0],
+    ['dr-bgp', 'kill:lb1', 0],
+  ])('of a redistributed VIP in %s after %s include %d ms for external routes', (name, fault, extraMs) => {
+    const routed = getCatalogueLab(name);
+    const withdrawalMs = (driver: 'ipvs' | 'dpvs') => {
+      const variant = withNode(routed, 'lb1', { driver });
+      return getWithdrawalBudget(requireDefined(predictWithdrawals(variant, parse(variant, fault))[0], 'withdrawal'))
+        .ms;
+    };
+    expect(withdrawalMs('dpvs') - withdrawalMs('ipvs')).toBe(extraMs);
   });
 
   it('of a UDP flow grow only if it stays on a removed server', () => {
