@@ -233,11 +233,11 @@ function observeService(
   const fromClient = recording.packets({ startUs: recording.stageStartUs }).filter((p) => macs.includes(p.srcMac));
   const sent = fromClient.filter((p) => 'dst' in p && p.dst === service.vip);
   // A client that cannot resolve the next hop sends only ARP requests or neighbour solicitations.
-  if (
-    expectation.kind === 'unreachable' &&
-    sent.length === 0 &&
-    !fromClient.some((p) => p.kind === 'arp' || p.kind === 'neighbour')
-  )
+  const nextHops = [service.vip, ...client.routes.map((route) => route.via)];
+  const isResolving = fromClient.some(
+    (p) => 'op' in p && ['request', 'solicitation'].includes(p.op) && nextHops.includes(p.target),
+  );
+  if (expectation.kind === 'unreachable' && sent.length === 0 && !isResolving)
     throw new ObservationError(`no request to ${service.vip} left ${client.name}`);
   const observations = recording.results(action).map(({ value: { batches, untested } }) => {
     const requests = batches.flatMap((batch) => batch.requests);

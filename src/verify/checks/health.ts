@@ -23,7 +23,7 @@ import { describeFrames } from './frames.ts';
 import { getHealthCheckSignature, type HealthCheckSignature, matchesHealthCheck } from './health-packets.ts';
 import { formatTally } from './tally.ts';
 import { SCHEDULING_MARGIN_MS } from './tolerance.ts';
-import { getDestinationEndpoint, getDirectorAddresses } from './traffic.ts';
+import { getDestinationEndpoint, getDirectorAddresses, isEchoReply } from './traffic.ts';
 
 /** Returns how many pages a health check (including a custom one) requests. Each page takes one interval. */
 function countCheckedPages({ probe }: HealthCheck): number {
@@ -158,11 +158,11 @@ export function buildHealthTrafficChecks(lab: Lab, service: Service): readonly C
   ];
 }
 
-/** Returns whether `reply` is a response to `request`. A TCP reset does not count. */
+/** Returns whether `reply` is a response to `request`. A TCP reset or an ICMP error does not count. */
 function isResponseTo(reply: Packet, request: Packet): boolean {
   if (!('dst' in reply) || !('dst' in request) || reply.timeUs < request.timeUs) return false;
   if (reply.src !== request.dst || reply.dst !== request.src || reply.kind !== request.kind) return false;
-  if (!('srcPort' in reply) || !('srcPort' in request)) return true;
+  if (!('srcPort' in reply) || !('srcPort' in request)) return isEchoReply(reply);
   return reply.srcPort === request.dstPort && reply.dstPort === request.srcPort && !(reply.kind === 'tcp' && reply.rst);
 }
 

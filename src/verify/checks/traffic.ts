@@ -98,6 +98,10 @@ export function isEchoRequest(p: Packet): boolean {
   return p.kind === 'icmp' && p.type === (p.family === 4 ? 8 : 128);
 }
 
+export function isEchoReply(p: Packet): boolean {
+  return p.kind === 'icmp' && p.type === (p.family === 4 ? 0 : 129);
+}
+
 export function isConnectionPacket(p: Packet): p is TcpPacket | SctpPacket {
   return p.kind === 'tcp' || p.kind === 'sctp';
 }

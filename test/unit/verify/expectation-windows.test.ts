@@ -114,7 +114,12 @@ describe('requests', () => {
 
   it('do not show that a service is unreachable if they are earlier or unrelated', () => {
     const lab = twoServerLab('{ check: { unreachable: web } }');
-    const packets = [tcpPacket(1, from(lab, 'c')), tcpPacket(3, { ...from(lab, 'c'), dst: '10.0.0.3' })];
+    const packets = [
+      tcpPacket(1, from(lab, 'c')),
+      tcpPacket(3, { ...from(lab, 'c'), dst: '10.0.0.3' }),
+      arpPacket(3, { ...from(lab, 'c'), target: '10.0.0.3' }),
+      arpPacket(3, { ...from(lab, 'c'), op: 'reply' }),
+    ];
     expect(evaluate(lab, { entries: sample([0]), packets, stageStartMs: 2 })).toMatch(/^inconclusive/);
   });
 

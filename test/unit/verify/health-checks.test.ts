@@ -126,6 +126,7 @@ describe('health.check', () => {
       },
       failed: {
         'no echo': run(ping, [icmp(sent(), 8), icmp(sent(), 3)]),
+        'ICMP error': run(ping, [icmp(sent(), 8), icmp(reply(), 3)]),
         'no ping': run(ping, [vrrpPacket(1, { ...getHopMacs(pair, 'lb1', 'rs'), src: DIRECTOR, dst: SERVER })]),
         'wrong port': run(udp, [{ ...sent({ dstPort: 81 }), kind: 'udp' }]),
       },
