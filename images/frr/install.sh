@@ -8,7 +8,7 @@ set -eu
 root=$1
 programs=$(find /opt/frr -type f ! -name 'lib*')
 # shellcheck disable=SC2086 # word splitting is intended
-sh /held/images/check-libraries.sh /opt/frr:/usr/lib/"$(uname -m)"-linux-gnu/frr $programs
+sh /project/images/check-libraries.sh /opt/frr:/usr/lib/"$(uname -m)"-linux-gnu/frr $programs
 link() {
   mkdir -p "$root${1%/*}"
   ln -s "/opt/frr/${1##*/}" "$root$1"

@@ -1,7 +1,7 @@
-# Kernel LVS director image with a custom keepalived build and its libraries, provided in `brought/`.
+# Kernel LVS director image with a custom keepalived build and its libraries, provided in `custom/`.
 ARG BASE
 FROM ${BASE}
-COPY brought /opt/keepalived
-COPY held /held
-COPY install.sh /held/
-RUN sh /held/install.sh && rm -r /held
+COPY custom /opt/keepalived
+COPY project /project
+COPY install.sh /project/
+RUN sh /project/install.sh && rm -r /project

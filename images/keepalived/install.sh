@@ -15,4 +15,4 @@ if [ "$(processor keepalived)" != "$(processor "$(readlink -f /bin/sh)")" ]; the
   echo "your keepalived was built for a different architecture; the engine runs on $(uname -m)"
   exit 1
 fi
-sh /held/images/check-libraries.sh '' /opt/keepalived/keepalived
+sh /project/images/check-libraries.sh '' /opt/keepalived/keepalived

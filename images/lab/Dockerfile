@@ -1,5 +1,5 @@
 # The `lab` CLI, for hosts with a container engine but no Node.js. See README.md. `lab images build` provides the
-# project files in held/. docker-compose.yml passes the project folder instead, which .dockerignore limits to the
+# project files in project/. docker-compose.yml passes the project folder instead, which .dockerignore limits to the
 # package contents and their sources.
 ARG BASE=lvslab/base:trixie
 FROM ${BASE}
@@ -7,8 +7,8 @@ RUN echo 'Acquire::Check-Valid-Until "false";' > /etc/apt/apt.conf.d/90lag \
  && apt-get update -q \
  && DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends nodejs \
  && rm -rf /var/lib/apt/lists/* /usr/share/doc/* /usr/share/locale/* /usr/share/man/* /var/cache/apt/*.bin /var/cache/apt/archives/*.deb
-ARG HELD=held
-COPY ${HELD} /opt/lvslab
+ARG PROJECT=project
+COPY ${PROJECT} /opt/lvslab
 RUN sh /opt/lvslab/images/lab/build.sh && ln -s /opt/lvslab/images/lab/entrypoint.sh /usr/local/bin/lab
 ENV HOME=/tmp
 WORKDIR /work

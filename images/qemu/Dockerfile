@@ -1,4 +1,4 @@
-# The node image plus QEMU, virtiofsd and one kernel, either Debian's or a custom one in `brought/`. See README.md.
+# The node image plus QEMU, virtiofsd and one kernel, either Debian's or a custom one in `custom/`. See README.md.
 ARG BASE
 
 # Extracts the kernel and its networking modules. Decompressing them here saves seconds on each emulated boot.
@@ -9,10 +9,10 @@ RUN apt-get update -q && apt-get install -yq --no-install-recommends busybox-sta
 COPY kernel /kernel/
 # User files get a separate folder so that they cannot replace a script. Dockerfile is listed because COPY needs at
 # least one match.
-COPY Dockerfile brough[t] /brought/
+COPY Dockerfile custo[m] /custom/
 ARG KERNEL=6.12
-RUN if [ "$KERNEL" = brought ]; then ln -s /brought /tmp/given; else sh /kernel/debian.sh "$KERNEL" /tmp/given; fi \
- && sh /kernel/install.sh /tmp/given /out
+RUN if [ "$KERNEL" = custom ]; then ln -s /custom /tmp/kernel; else sh /kernel/debian.sh "$KERNEL" /tmp/kernel; fi \
+ && sh /kernel/install.sh /tmp/kernel /out
 
 FROM ${BASE}
 RUN apt-get update -q \

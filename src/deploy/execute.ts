@@ -43,7 +43,7 @@ export interface ExecuteOptions {
 }
 
 /** The folder of the fabric's socket, in the fabric and in every node. */
-const FABRIC_SOCKET_FOLDER = '/wire';
+const FABRIC_SOCKET_FOLDER = '/fabric';
 /** How many log lines of a failed node are searched for the cause, and how many are shown. */
 const LOG_LINES_READ = 400;
 const LOG_LINES_SHOWN = 15;

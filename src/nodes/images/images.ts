@@ -13,13 +13,13 @@ export interface Image {
   /** Defaults to the base image. */
   readonly parent?: Image;
   /**
-   * User-supplied files to add to the build context under `brought/`: a folder, a single file (renamed to the image
+   * User-supplied files to add to the build context under `custom/`: a folder, a single file (renamed to the image
    * name), or a map from file name to path. They are uploaded with the build, so the engine can be remote.
    */
   readonly customFiles?: string | Readonly<Record<string, string>>;
   /** Values for the Dockerfile's `ARG`s other than BASE. They affect the image tag. */
   readonly arguments?: Readonly<Record<string, string>>;
-  /** Project files and folders to add to the build context under `held/`. */
+  /** Project files and folders to add to the build context under `project/`. */
   readonly projectFiles?: readonly string[];
   /** Set if the image contains user-supplied programs from a source other than `customFiles`. */
   readonly isCustom?: true;
@@ -82,7 +82,7 @@ function listProjectFiles({ projectFiles = [] }: Image): readonly { readonly nam
       return stats.isDirectory() ? listFilesRecursively(projectPath) : [projectPath];
     })
     .filter((file) => !file.endsWith('.map') && file !== join('images', 'pushed.json'))
-    .map((file) => ({ name: `held/${file}`, path: join(PACKAGE_ROOT, file) }));
+    .map((file) => ({ name: `project/${file}`, path: join(PACKAGE_ROOT, file) }));
 }
 
 /** Lists the files under a project folder, relative to the project root. */
@@ -146,11 +146,11 @@ export function getImageTag(image: Image): string {
 function listCustomFiles({ name, customFiles }: Image): readonly { readonly name: string; readonly path: string }[] {
   if (customFiles === undefined) return [];
   if (typeof customFiles !== 'string')
-    return Object.entries(customFiles).map(([file, path]) => ({ name: `brought/${file}`, path }));
-  if (!statSync(customFiles).isDirectory()) return [{ name: `brought/${name}`, path: customFiles }];
+    return Object.entries(customFiles).map(([file, path]) => ({ name: `custom/${file}`, path }));
+  if (!statSync(customFiles).isDirectory()) return [{ name: `custom/${name}`, path: customFiles }];
   // Kernel module trees contain symlinks to the source tree, so keep only regular files.
   return listSourceFiles(customFiles)
-    .map((file) => ({ name: `brought/${file}`, path: join(customFiles, file) }))
+    .map((file) => ({ name: `custom/${file}`, path: join(customFiles, file) }))
     .filter(({ path }) => statSync(path, { throwIfNoEntry: false })?.isFile());
 }
 

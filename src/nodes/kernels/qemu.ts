@@ -38,7 +38,7 @@ function getCustomKernelOptions(builds?: CustomBuilds): Pick<Image, 'arguments' 
   const override = getKernelOverride(builds);
   if (!override || validateCustomKernel(builds) !== undefined) return {};
   if (KERNEL_VERSION_PATTERN.test(override.value)) return { arguments: { KERNEL: override.value } };
-  return { arguments: { KERNEL: 'brought' }, customFiles: resolve(override.value) };
+  return { arguments: { KERNEL: 'custom' }, customFiles: resolve(override.value) };
 }
 
 /** Returns an error message if a custom kernel is specified but unusable. */

@@ -139,7 +139,7 @@ describe('effective container privileges', () => {
       expect(hostConfig.PidsLimit).toBeLessThanOrEqual(1024);
       expect([hostConfig.Memory, hostConfig.MemorySwap]).toEqual(Array(2).fill(megabytes * 1024 * 1024));
       // The only mount is the volume with the fabric socket, which is read-only for nodes.
-      expect(Mounts.map((m) => [m.Type, m.Destination, m.RW])).toEqual([['volume', '/wire', node === undefined]]);
+      expect(Mounts.map((m) => [m.Type, m.Destination, m.RW])).toEqual([['volume', '/fabric', node === undefined]]);
       expect(
         (hostConfig.Devices ?? [])
           .map((d: { PathOnHost: string }) => d.PathOnHost)

@@ -44,15 +44,15 @@ my @all;
 for (1 .. 3000) {
   socket(my $s, AF_UNIX, SOCK_STREAM, 0) or last;
   fcntl($s, 4, 2048);
-  connect($s, sockaddr_un('/wire/sock')) or next;
+  connect($s, sockaddr_un('/fabric/sock')) or next;
   syswrite($s, $_ % 2 ? 'x' x 32 : '') if $_ % 3;
   push @all, $s;
 }
 sleep 1000;
 END
 setsid perl /babble.pl > /dev/null 2>&1 &
-if { : > /wire/x; } 2> /dev/null; then echo "CAN write next to the socket"; fi
-rm -f /wire/sock 2> /dev/null || true; [ -S /wire/sock ] || echo "CAN remove the socket"
+if { : > /fabric/x; } 2> /dev/null; then echo "CAN write next to the socket"; fi
+rm -f /fabric/sock 2> /dev/null || true; [ -S /fabric/sock ] || echo "CAN remove the socket"
 true`,
   // A guest kernel reports its state to the container through a file. Replaces that file with a FIFO.
   guest: `rm -f /lab/state; mkfifo /lab/state; ln -sfn /proc/1/root${hostFolder} /lab2`,
@@ -63,9 +63,9 @@ try mount -t cgroup -o memory none /m
 try mount -t cgroup2 none /m
 try mount -t proc none /m
 try mount -t tmpfs none /m
-try mount -o remount,rw /wire
+try mount -o remount,rw /fabric
 try mount -o remount,rw /sys
-try umount /wire
+try umount /fabric
 try unshare -m true
 try unshare -p -f true
 try mknod /dev/disk b 8 0

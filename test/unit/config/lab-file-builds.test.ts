@@ -83,7 +83,7 @@ describe('custom kernels and builds in a lab file', () => {
       parent: {
         name: 'qemu',
         parent: NODE_IMAGE,
-        arguments: { KERNEL: 'brought' },
+        arguments: { KERNEL: 'custom' },
         customFiles: join(folder, 'kernel'),
       },
       customFiles: { keepalived: join(folder, 'keepalived') },

@@ -45,7 +45,7 @@
  */
 #define MAX_UNIDENTIFIED 1024
 /* Abstract socket from which commands in the fabric's network namespace obtain the listening socket. */
-static const char BROKER_SOCKET[] = "\0lab-wire";
+static const char BROKER_SOCKET[] = "\0lab-fabric";
 
 enum state { SENDING, UNPACKING, STARTING, DONE };
 

@@ -17,7 +17,7 @@
 #include <sys/types.h>
 
 /* In a volume of the fabric, which nodes can only read. */
-#define HANDOVER_SOCKET "/wire/sock"
+#define HANDOVER_SOCKET "/fabric/sock"
 /* Identifies a node: random, chosen by the creator of the node. */
 #define TOKEN_LEN 32
 
