@@ -65,8 +65,8 @@ function renderExample(kind: FaultKind, definition: FaultDefinition, names: read
     const vrrp = lab.vrrp.find((v) => v.members.some((m) => m.node === node));
     const isRealServer = lab.nodes.find((n) => n.name === node)?.kind === 'realserver';
     const effects = [
-      ...(vrrp ? [`adverts of ${node} ${ADVERT_EFFECTS[definition.advertEffect(fault.value, vrrp, lab)]}`] : []),
-      ...(isRealServer ? [`${node} as a real server ${SERVING_EFFECTS[definition.serverEffect(fault.value)]}`] : []),
+      ...(vrrp ? [`adverts of ${node} ${ADVERT_EFFECTS[definition.getAdvertEffect(fault.value, vrrp, lab)]}`] : []),
+      ...(isRealServer ? [`${node} as a real server ${SERVING_EFFECTS[definition.getServerEffect(fault.value)]}`] : []),
       ...(definition.losslessReason === undefined
         ? []
         : [`no request may be lost, because ${definition.losslessReason}`]),

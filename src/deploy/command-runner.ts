@@ -1,9 +1,9 @@
-/** The part of a lab's executor that is needed to record and undo temporary changes. */
+/** Runs commands in a lab, to record and undo temporary changes. */
 export interface CommandRunner {
   readonly signal: AbortSignal;
   /** Runs a command on a node and returns its output. */
   run(node: string, command: readonly string[]): Promise<string>;
-  /** Runs a command in the fabric container and returns its output. */
+  /** Runs a command in the fabric container, which holds the lab's network segments, and returns its output. */
   runInFabric(command: readonly string[]): Promise<string>;
 }
 

@@ -7,8 +7,9 @@ export type UnfinishedNodes = 'all' | readonly string[];
 /** The containers of a lab, as reported by the engine. */
 export interface LabDeployment {
   readonly name: string;
-  /** Absent if its fabric is gone, or was created by a version whose definition this one cannot read. */
+  /** Absent if its fabric container is gone, or was created by a version whose definition this one cannot read. */
   readonly lab?: Lab;
+  /** The container that holds the lab's network segments and its definition. */
   readonly fabric?: Container;
   /** A description of the process that created the fabric. */
   readonly createdBy?: string;

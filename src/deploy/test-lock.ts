@@ -6,13 +6,13 @@ import { raceWithAbort } from '../runtime/engine/streams.ts';
 import { describeCurrentProcess } from './lab-lock.ts';
 import type { RunningLab } from './lab-state.ts';
 
-/** Files in the fabric: the test lock, and the identity of its holder. */
+/** The lock and its holder's identity. They live in the fabric container, which holds the lab's network segments. */
 const LOCK_FILE = '/lab/testing';
 const HOLDER_FILE = '/lab/tester';
 /** Time for an earlier test in this process to release the lock. */
 const RELEASE_WAIT_SECONDS = '2';
 
-/** Returns the process that holds the lock once it is acquired, or undefined on timeout or if the fabric exits. */
+/** Returns the process that holds the lock once it is acquired, or undefined on timeout or if the container exits. */
 async function tryLock(
   engine: Engine,
   fabric: string,
@@ -20,7 +20,7 @@ async function tryLock(
   signal: AbortSignal,
 ): Promise<ExecStream | undefined> {
   const lockProcess = await engine.execStream(fabric, ['flock', ...timeoutArgs, LOCK_FILE, 'tee', HOLDER_FILE]);
-  lockProcess.stdin.on('error', () => undefined); // the fabric has exited, which also ends stdout
+  lockProcess.stdin.on('error', () => undefined); // the container has exited, which also ends stdout
   lockProcess.stdin.write(`${describeCurrentProcess()}\n`);
   const lines = createInterface({ input: lockProcess.stdout })[Symbol.asyncIterator]();
   try {

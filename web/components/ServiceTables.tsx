@@ -29,7 +29,7 @@ export function ServiceTables({ tables, extraColumns = [], renderWeight }: Servi
             <caption>{table.node}</caption>
             <thead>
               <tr>
-                <th scope="col">Service, server</th>
+                <th scope="col">Service / real server</th>
                 <th scope="col">Forward</th>
                 {['Weight', ...extraColumns].map((heading) => (
                   <th scope="col" class="number">

@@ -17,8 +17,8 @@ export interface CustomConfigs {
 }
 
 /**
- * Parses each director's custom keepalived.conf with its includes, and the configurations of reload faults. `folder` is
- * the lab file's folder. Invalid content is skipped, because keepalived reports it.
+ * Parses each director's custom keepalived.conf with its includes, and the files that `reload` faults install.
+ * `folder` is the lab file's folder. Invalid content is skipped, because keepalived reports it.
  */
 export function readCustomConfigs(lab: Lab, folder: string): CustomConfigs {
   const files: LoadedConfigFile[] = [];
@@ -47,6 +47,7 @@ export function readCustomConfigs(lab: Lab, folder: string): CustomConfigs {
 /** Returns whether a virtual_server corresponds to a lab service. Firewall-mark services never match. */
 export function matchesLabService({ vip, port, protocol, mark }: VirtualServerConfig, service: Service): boolean {
   if (service.entry?.kind === 'mark' || mark !== undefined) return false;
+  // IPVS lists a service for all ports under port 0.
   const tablePort = service.entry ? 0 : service.port;
   return vip.text === service.vip && port === tablePort && protocol === service.protocol;
 }

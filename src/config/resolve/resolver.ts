@@ -43,8 +43,8 @@ export class Resolver implements StepResolver {
   readonly #diagnostics: DiagnosticCollector;
 
   /**
-   * `dropped` lists the entries that were removed as invalid, such as `nodes.rs1`, or `nodes.` if any node may be
-   * missing. Errors are added to `diagnostics`.
+   * `dropped` lists the entries that were removed as invalid, such as `nodes.rs1`. A trailing dot (`nodes.`) marks a
+   * whole section as incomplete. Errors are added to `diagnostics`.
    */
   constructor(
     raw: RawLab,

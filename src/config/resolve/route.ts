@@ -78,7 +78,7 @@ function validateDestination(resolver: Resolver, node: LabNode, to: string, targ
   else if (connectedLink)
     resolver.reportError(
       path,
-      `"${node.name}" is directly connected to ${to} on ${connectedLink.name}; this route would disconnect it`,
+      `"${node.name}" is directly connected to ${to} on ${connectedLink.name}; this route would override the connected route`,
       'key',
     );
   else if (isLoopback(target.address))

@@ -110,7 +110,7 @@ export const vrrpSchema = z
         ...DELAY_RANGE,
       ).optional(),
       refresh: durationSchema(
-        'Interval at which the master announces its addresses again (garp_master_refresh, default never)',
+        'Interval at which the master repeats its gratuitous ARP (garp_master_refresh, default never)',
         '0s',
         '1440m',
         '1s',

@@ -67,7 +67,7 @@ export async function healAll(
   const remaining: string[] = [];
   for (const change of failed) remaining.push(...[(await tryUndo(change)) ?? []].flat());
   // The other active faults of the node are injected again after its restart.
-  if (requested && remaining.length === 0 && faultDefinitions[requested.kind].nodeEffect(requested) === 'exited')
+  if (requested && remaining.length === 0 && faultDefinitions[requested.kind].getNodeEffect(requested) === 'exited')
     for (const other of await reinjectFaults(executor, requested.node))
       report({ text: `still active: ${faultDefinitions[other.kind].describe(other)[0]}` });
   if (remaining.length > 0) throw createUndoFailure(executor.running.name, remaining);

@@ -13,7 +13,7 @@ export async function startLab(engine: Engine, lab: Lab, options: DeployOptions)
   if (up.outcome !== 'completed') return up;
   const executor = new LabExecutor(engine, up.running, options.signal ?? AbortSignal.timeout(options.bootTimeoutMs));
   for (const fault of await listActiveFaults(executor)) {
-    if (faultDefinitions[fault.kind].nodeEffect(fault) !== 'exited') continue;
+    if (faultDefinitions[fault.kind].getNodeEffect(fault) !== 'exited') continue;
     await healFault(executor, fault, options.bootTimeoutMs);
     await reinjectFaults(executor, fault.node);
   }

@@ -21,7 +21,7 @@ import {
 } from './node-config.ts';
 
 /**
- * Sysctls of a node that holds a VIP without announcing it (ip-sysctl: arp_ignore, arp_announce): it answers ARP only
+ * Sysctls of a node that holds a VIP with ARP suppressed (ip-sysctl: arp_ignore, arp_announce): it answers ARP only
  * for addresses of the receiving interface, and sends requests from such an address. IPv6 needs none: neighbour
  * discovery answers only for addresses of the receiving interface.
  */
@@ -83,7 +83,7 @@ export function buildRealServerConfig(lab: Lab, node: LabNode): NodeConfig {
 }
 
 /**
- * Configures a director that is also a real server. It must keep a floating VIP, without announcing it, to accept the
+ * Configures a director that is also a real server. It must keep a floating VIP, with ARP suppressed, to accept the
  * packets that the active director forwards.
  */
 export function buildHiddenVipConfig(lab: Lab, node: LabNode): NodeConfig {
@@ -98,7 +98,7 @@ export function buildHiddenVipConfig(lab: Lab, node: LabNode): NodeConfig {
 }
 
 /**
- * Returns the VRRP instances with services for which this director is also a real server addressed by the VIP. As a
+ * Returns the VRRP instances with services for which this director is also a DR or TUN real server. As a
  * backup, it would balance the master's packets a second time and might send them back.
  */
 export function findDoubleBalancedInstances(lab: Lab, node: LabNode): readonly VrrpInstance[] {
@@ -120,7 +120,7 @@ function buildGreChecksumCommands({ tunnel, realServers, vip }: Service, node: L
     .map((r) => `link add up type ${type} local ${r.address} icsum`);
 }
 
-/** Configures a real server to hold a VIP without announcing it and, for tunnels, to decapsulate its packets. */
+/** Configures a real server to hold a VIP with ARP suppressed and, for tunnels, to decapsulate its packets. */
 function buildVipConfig(service: Service, node: LabNode): NodeConfig {
   const device = getVipDevice(service);
   if (device === undefined) return EMPTY_NODE_CONFIG;

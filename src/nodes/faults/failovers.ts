@@ -44,13 +44,13 @@ export interface VrrpFailover {
  * Returns whether a director still considers itself master when the fault is healed, because it was merely unreachable.
  */
 function isStillMaster(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
-  const { advertEffect, staysMaster } = faultDefinitions[fault.kind];
-  return advertEffect(fault, vrrp, lab) !== 'resign' && staysMaster(fault, lab);
+  const { getAdvertEffect, staysMaster } = faultDefinitions[fault.kind];
+  return getAdvertEffect(fault, vrrp, lab) !== 'resign' && staysMaster(fault, lab);
 }
 
 /** Returns whether healing the fault restarts keepalived. */
 export function restartsKeepalived(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
-  const exits = fault.program !== undefined || faultDefinitions[fault.kind].nodeEffect(fault) === 'exited';
+  const exits = fault.program !== undefined || faultDefinitions[fault.kind].getNodeEffect(fault) === 'exited';
   return exits && !isStillMaster(lab, fault, vrrp);
 }
 
@@ -76,7 +76,9 @@ function mayWinElection(
 function losesCarrierAsPeer(lab: Lab, fault: Fault, vrrp: VrrpInstance, other: string): boolean {
   if (!faultDefinitions[fault.kind].dropsPeerCarrier || !getNode(lab, other).carrier) return false;
   const segments = fault.segments.filter((s) => isPointToPoint(lab, s, [fault.node, other]));
-  return segments.length > 0 && faultDefinitions[fault.kind].advertEffect({ ...fault, segments }, vrrp, lab) === 'stop';
+  return (
+    segments.length > 0 && faultDefinitions[fault.kind].getAdvertEffect({ ...fault, segments }, vrrp, lab) === 'stop'
+  );
 }
 
 /**
@@ -89,7 +91,7 @@ export function predictFailovers(lab: Lab, fault: Fault): readonly VrrpFailover[
     const candidates = vrrp.members.filter((m) => m !== best && !losesCarrierAsPeer(lab, fault, vrrp, m.node));
     const [successor] = candidates;
     if (!best || !successor) return [];
-    const adverts = faultDefinitions[fault.kind].advertEffect(fault, vrrp, lab);
+    const adverts = faultDefinitions[fault.kind].getAdvertEffect(fault, vrrp, lab);
     if (adverts !== 'stop' && adverts !== 'resign') return [];
     const dataPlane = getTargetedDataPlane(lab, fault);
     const linkUpDetection = faultDefinitions[fault.kind].dropsPeerCarrier ? getLinkUpDetection(lab, fault) : undefined;
@@ -130,7 +132,7 @@ export function findMasterlessInstances(lab: Lab, fault: Fault): readonly VrrpIn
   return lab.vrrp.filter(
     (vrrp) =>
       vrrp.members.every((m) => m.node === fault.node || losesCarrierAsPeer(lab, fault, vrrp, m.node)) &&
-      ['stop', 'resign'].includes(faultDefinitions[fault.kind].advertEffect(fault, vrrp, lab)),
+      ['stop', 'resign'].includes(faultDefinitions[fault.kind].getAdvertEffect(fault, vrrp, lab)),
   );
 }
 
@@ -144,7 +146,7 @@ export function getPossibleSuccessors({
 
 /** Returns the instances that end up with two masters because the fault blocks adverts between them. */
 export function findSplitBrainInstances(lab: Lab, fault: Fault): readonly VrrpInstance[] {
-  return lab.vrrp.filter((vrrp) => faultDefinitions[fault.kind].advertEffect(fault, vrrp, lab) === 'split');
+  return lab.vrrp.filter((vrrp) => faultDefinitions[fault.kind].getAdvertEffect(fault, vrrp, lab) === 'split');
 }
 
 /** A director that stops announcing a VIP because of a fault. */
@@ -170,7 +172,7 @@ export interface Withdrawal {
  */
 function findServicesLosingQuorum(lab: Lab, fault: Fault, domain: RoutingDomain): readonly Service[] {
   const definition = faultDefinitions[fault.kind];
-  if (definition.targetKind !== 'links' || definition.serverEffect(fault) !== 'silent') return [];
+  if (definition.targetKind !== 'links' || definition.getServerEffect(fault) !== 'silent') return [];
   const node = getNode(lab, fault.node);
   const services = domain.services.map((s) => getService(lab, s));
   const isLost = ({ vip, realServers, health, quorum }: Service) =>
@@ -190,7 +192,7 @@ function findInterfaceTo(node: LabNode, address: string): Interface | undefined 
 export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[] {
   return getRoutingDomains(lab).flatMap((domain): Withdrawal[] => {
     if (!domain.members.includes(fault.node)) return [];
-    const routing = faultDefinitions[fault.kind].routingEffect(fault, domain, lab);
+    const routing = faultDefinitions[fault.kind].getRoutingEffect(fault, domain, lab);
     if (routing === 'unchanged') {
       const quorum = findServicesLosingQuorum(lab, fault, domain);
       return quorum.length === 0 ? [] : [{ domain, from: fault.node, notified: true, detectedByBfd: true, quorum }];

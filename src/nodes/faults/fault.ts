@@ -65,13 +65,13 @@ export interface FaultDefinition {
   /** Returns the netem arguments, for faults that shape a node's outgoing traffic. */
   readonly netem?: (amount: string) => string;
   /** Returns its effect on the adverts that its node sends. */
-  readonly advertEffect: (fault: Fault, vrrp: VrrpInstance, lab: Lab) => AdvertEffect;
+  readonly getAdvertEffect: (fault: Fault, vrrp: VrrpInstance, lab: Lab) => AdvertEffect;
   /** Whether the peer on a point-to-point link also loses carrier. */
   readonly dropsPeerCarrier?: true;
   /** Returns its effect on an OSPF domain in which its node announces VIPs. */
-  readonly routingEffect: (fault: Fault, domain: RoutingDomain, lab: Lab) => RoutingEffect;
+  readonly getRoutingEffect: (fault: Fault, domain: RoutingDomain, lab: Lab) => RoutingEffect;
   /** Returns its effect on its node as a real server. */
-  readonly serverEffect: (fault: Fault) => ServerEffect;
+  readonly getServerEffect: (fault: Fault) => ServerEffect;
   /** If set, injecting or healing the fault must not lose any request, for this reason. */
   readonly losslessReason?: string;
   /** Whether injecting the fault on a backup director leaves it a backup, so that clients are unaffected. */
@@ -90,7 +90,7 @@ export interface FaultDefinition {
    * The effect on the node as a whole. `exited` also clears the node's other faults. A stall caused by the fault is
    * intentional and does not indicate an overloaded host.
    */
-  readonly nodeEffect: (fault: Fault) => 'running' | 'stalled' | 'exited';
+  readonly getNodeEffect: (fault: Fault) => 'running' | 'stalled' | 'exited';
 }
 
 /** An active fault and the definition of its kind. */

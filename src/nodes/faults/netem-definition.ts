@@ -19,13 +19,13 @@ export function defineShapingFault({ summary, amount, effectTemplate, netem }: S
       `traffic from ${f.node} on ${f.segments.join(' and ')} ${effectTemplate.replace('%', f.amount ?? '')}`,
       `traffic from ${f.node} on ${f.segments.join(' and ')} is no longer shaped`,
     ],
-    advertEffect: () => 'continue',
-    routingEffect: () => 'unchanged',
-    serverEffect: () => 'unbounded',
+    getAdvertEffect: () => 'continue',
+    getRoutingEffect: () => 'unchanged',
+    getServerEffect: () => 'unbounded',
     isHarmlessOnBackup: false,
     maySkipGarpOnRecovery: () => false,
     staysMaster: () => true,
-    nodeEffect: () => 'running',
+    getNodeEffect: () => 'running',
     netem,
   };
 }

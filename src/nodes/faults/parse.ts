@@ -98,9 +98,9 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
     ...(program === undefined ? {} : { program }),
     ...(effectiveAmount === undefined ? {} : { amount: effectiveAmount }),
   };
-  if (node.container !== undefined && (program !== undefined || definition.nodeEffect(fault) === 'stalled'))
+  if (node.container !== undefined && (program !== undefined || definition.getNodeEffect(fault) === 'stalled'))
     return fail(
-      `${faultKind} cannot affect the programs of "${name}" because it is your own container; act on the container directly`,
+      `${faultKind} cannot affect the programs of "${name}" because it is a custom container; act on the container directly`,
     );
   return ok(fault);
 }

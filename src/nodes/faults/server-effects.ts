@@ -18,6 +18,6 @@ export function disablesLastServer(service: Service, fault: Fault): boolean {
     isOnly &&
     !service.sorry &&
     !leavesServerUnaffected(service, fault) &&
-    faultDefinitions[fault.kind].serverEffect(fault) !== 'unbounded'
+    faultDefinitions[fault.kind].getServerEffect(fault) !== 'unbounded'
   );
 }

@@ -29,7 +29,7 @@ export function resolveDeprecatedName(kind: DeprecationKind, name: string): stri
   return newName ?? name;
 }
 
-/** Warns about each deprecated check ID that a `--grep` pattern spells out. */
+/** Warns about each deprecated check ID that a `--grep` pattern contains literally. */
 export function warnDeprecatedInPattern(pattern: RegExp): void {
   const text = pattern.source.replaceAll('\\', '').toLowerCase();
   for (const [oldId, newId] of getAliases('checkId')) if (text.includes(oldId)) warnDeprecated(oldId, newId);

@@ -10,7 +10,7 @@ export function createInjectAction(fault: Fault): Action<TimeRange> {
   return {
     name: `inject ${fault.text}`,
     run: async (testbed) => {
-      if (faultDefinitions[fault.kind].nodeEffect(fault) !== 'running') testbed.unwatchNode(fault.node);
+      if (faultDefinitions[fault.kind].getNodeEffect(fault) !== 'running') testbed.unwatchNode(fault.node);
       return recordChange(testbed, fault, await injectFault(testbed, fault), false);
     },
   };

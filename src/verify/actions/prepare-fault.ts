@@ -11,7 +11,7 @@ import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { getVrrpMemberNames, maxStartupElectionMs } from '../checks/adverts.ts';
 import { getCurrentMasters } from '../checks/directors.ts';
 import type { FaultCase } from '../checks/fault-case.ts';
-import { keepalivedStartedUs } from '../checks/keepalived-startup.ts';
+import { findKeepalivedReadyUs } from '../checks/keepalived-startup.ts';
 import { readAdverts } from '../checks/vrrp-sender.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Action } from './action.ts';
@@ -64,7 +64,7 @@ export function createSyncAction({ step, failovers }: FaultCase): Action {
 /** Waits for an advert that every member is ready to receive, so that their timers all run from the last advert. */
 async function waitForBackups(testbed: Testbed, vrrp: VrrpInstance): Promise<void> {
   await testbed.waitUntil((recording) => {
-    const startedUs = Math.max(...vrrp.members.map((m) => keepalivedStartedUs(recording, m.node)));
+    const startedUs = Math.max(...vrrp.members.map((m) => findKeepalivedReadyUs(recording, m.node)));
     return readAdverts(recording, vrrp, startedUs + 1000 * vrrp.startupDelayMs).length > 0;
   }, maxStartupElectionMs(vrrp));
 }

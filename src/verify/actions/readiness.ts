@@ -11,7 +11,7 @@ import { getVrrpMemberNames, maxStartupElectionMs } from '../checks/adverts.ts';
 import { getAdjacencyBudget, getPropagationBudget } from '../checks/budget.ts';
 import { getEligibleMasters, isSoleMaster } from '../checks/directors.ts';
 import { maxHealthSettleMs } from '../checks/health.ts';
-import { keepalivedStartedUs } from '../checks/keepalived-startup.ts';
+import { findKeepalivedReadyUs } from '../checks/keepalived-startup.ts';
 import { isBatchSuccessful } from '../checks/requests.ts';
 import { buildTableChecks } from '../checks/table.ts';
 import { SCHEDULING_MARGIN_MS } from '../checks/tolerance.ts';
@@ -79,7 +79,7 @@ export const KEEPALIVED_START_TIMEOUT_MS = 60_000;
 
 export async function waitForKeepalivedStartup(testbed: Testbed, directors: readonly string[]): Promise<void> {
   await testbed.waitUntil(
-    (recording) => directors.every((name) => Number.isFinite(keepalivedStartedUs(recording, name))),
+    (recording) => directors.every((name) => Number.isFinite(findKeepalivedReadyUs(recording, name))),
     KEEPALIVED_START_TIMEOUT_MS,
   );
 }

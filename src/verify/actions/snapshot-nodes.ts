@@ -34,7 +34,7 @@ export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapsho
   name: SNAPSHOT_ACTION_NAME,
   run: async (testbed) => {
     const fault = findActiveFault(testbed.recording);
-    const downNode = fault && faultDefinitions[fault.kind].nodeEffect(fault) !== 'running' ? fault.node : undefined;
+    const downNode = fault && faultDefinitions[fault.kind].getNodeEffect(fault) !== 'running' ? fault.node : undefined;
     const snapshots = testbed.lab.nodes.map(async (node): Promise<OfflineSnapshot | never[]> => {
       if (node.name !== downNode) return snapshotNode(testbed, node).catch(ignoreUnreadable);
       const keepalived = Buffer.from(node.keepalived?.base64 ?? '', 'base64').toString();

@@ -10,7 +10,7 @@ import {
   getProbedNodes,
   getSamplesSince,
   hasRecovered,
-  maxRecoveryProofMs,
+  maxRecoveryConfirmationMs,
   OVERTIME_MS,
   type Probe,
   readProbe,
@@ -66,7 +66,7 @@ export function buildAvailabilityCheck(subject: string, watched: readonly Watche
     id: 'service.available',
     subject,
     expected: 'no requests are lost, except while a fault is tested or in a step with probe: false',
-    waitMs: Math.max(...watched.map((w) => (w.recoveryMs ?? 0) + maxRecoveryProofMs(w.probe.intervalMs))),
+    waitMs: Math.max(...watched.map((w) => (w.recoveryMs ?? 0) + maxRecoveryConfirmationMs(w.probe.intervalMs))),
     evaluate,
   };
 }

@@ -295,7 +295,7 @@ export function getServiceRecoveryBudget(lab: Lab, service: Service, fault: Faul
   return budgets.length === 0 ? undefined : budgets.reduce((sum: Budget, next) => addBudgets(sum, next));
 }
 
-/** Time after which a master announces its addresses again (keepalived.conf(5), garp_master_delay). */
+/** Time after which a master repeats its gratuitous ARP (keepalived.conf(5), garp_master_delay). */
 const GARP_DELAY_MS = 5000;
 
 /**
@@ -361,7 +361,7 @@ function getServerOutageBudget(lab: Lab, service: Service, fault: Fault): Budget
 }
 
 function getFailureDetectionBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
-  const serving = faultDefinitions[fault.kind].serverEffect(fault);
+  const serving = faultDefinitions[fault.kind].getServerEffect(fault);
   // Whether the test client is among those affected is random.
   if (serving === 'draining' && dropsClientsWhenDrained(service)) return undefined;
   if (serving === 'draining') return { ms: 0, description: 'a drained server keeps its connections' };

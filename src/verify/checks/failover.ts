@@ -111,7 +111,7 @@ function buildMastersCheck(vrrp: VrrpInstance, nodes: readonly string[], change:
 }
 
 /** Returns until when the healed node's VRRP timers can move a VIP: Infinity while keepalived starts, 0 without VRRP. */
-export function vrrpSettledUs(recording: Recording, { lab, step: { fault }, failovers }: FaultCase): number {
+export function findVrrpSettleTimeUs(recording: Recording, { lab, step: { fault }, failovers }: FaultCase): number {
   const instances = lab.vrrp.filter((vrrp) => vrrp.members.some((m) => m.node === fault.node));
   const timesUs = instances.map((vrrp) => {
     const failover = failovers.find((m) => m.vrrp === vrrp && m.failsBack);

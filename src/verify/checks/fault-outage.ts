@@ -26,7 +26,7 @@ import {
 import type { Check } from './check.ts';
 import { schedulesBySource } from './client-addresses.ts';
 import { getActiveDirectors, getEgressSegment } from './directors.ts';
-import { adjustRecoveryBudget, vrrpSettledUs } from './failover.ts';
+import { adjustRecoveryBudget, findVrrpSettleTimeUs } from './failover.ts';
 import type { FaultCase } from './fault-case.ts';
 import { maxHealthSettleMs } from './health.ts';
 import { buildOutageCheck, buildUnreachableCheck } from './outage.ts';
@@ -59,7 +59,7 @@ function canFailHealthCheck({ kind, amount = '' }: Fault, timeoutMs: number): bo
 }
 
 /** Returns for how long after the injection a timer can change the outcome, apart from those that checks wait for. */
-function faultWatchMs({ lab, step: { fault, outage }, service, failovers }: FaultCase): number {
+function getFaultObservationMs({ lab, step: { fault, outage }, service, failovers }: FaultCase): number {
   const predicted = getOutageBudget(lab, service, fault, failovers);
   const { kind } = getNode(lab, fault.node);
   if (outage === 'partial' || kind === 'client' || predicted?.ms === 0 || disablesLastServer(service, fault))
@@ -76,11 +76,11 @@ function faultWatchMs({ lab, step: { fault, outage }, service, failovers }: Faul
 /** Returns the weights that the active directors give to a real server that the fault disables. */
 function getDeadServerWeights(recording: Recording, { lab, step: { fault }, service }: FaultCase) {
   const server = service.realServers.find((r) => r.node === fault.node);
-  const { serverEffect, targetKind } = faultDefinitions[fault.kind];
+  const { getServerEffect, targetKind } = faultDefinitions[fault.kind];
   const isHarmless =
     !server ||
     leavesServerUnaffected(service, fault) ||
-    ['draining', 'unbounded'].includes(serverEffect(fault)) ||
+    ['draining', 'unbounded'].includes(getServerEffect(fault)) ||
     (targetKind === 'server' && service.protocol !== 'tcp') ||
     (targetKind === 'links' && !fault.segments.includes(getEgressSegment(getNode(lab, fault.node), server.address)));
   // These schedulers keep servers in reserve, so a weight does not imply traffic.
@@ -105,7 +105,7 @@ function describeSilencedServer(recording: Recording, { step, service }: FaultCa
 export function buildFaultOutageCheck(faultCase: FaultCase, client: string): Check {
   const { lab, step, service, failovers } = faultCase;
   const { fault } = step;
-  const watchMs = faultWatchMs(faultCase);
+  const watchMs = getFaultObservationMs(faultCase);
   const getWindow = (recording: Recording) => {
     const { startUs, endUs } = recording.result(createInjectAction(fault)).value;
     const healthUs = recording.result(createHealthWaitAction(faultCase, 'fault')).endUs;
@@ -235,7 +235,7 @@ export function buildHealOutageCheck(faultCase: FaultCase, client: string): Chec
   );
   const getWindow = (recording: Recording) => {
     const heal = recording.result(createHealAction(step.fault));
-    const electedUs = vrrpSettledUs(recording, faultCase);
+    const electedUs = findVrrpSettleTimeUs(recording, faultCase);
     const firstLoss = readProbe(recording, getFaultProbe(service, client, 'heal')).requests.find((s) => !s.ok);
     const settledUs = Math.max(electedUs, recording.result(createHealthWaitAction(faultCase, 'heal')).endUs);
     // The check of the fault was inconclusive, so these losses may be the rest of its outage.

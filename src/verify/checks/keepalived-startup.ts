@@ -3,26 +3,26 @@ import { findStartupEndIndex } from '../../nodes/keepalived/log.ts';
 import type { Recording } from '../recording/recording.ts';
 
 /** Returns when keepalived last finished starting: Infinity while it is starting, and 0 if it never ran. */
-export function keepalivedStartedUs(recording: Recording, node: string): number {
+export function findKeepalivedReadyUs(recording: Recording, node: string): number {
   const log = recording.logs(node);
   const index = findStartupEndIndex(log.map((line) => line.text));
   return index === undefined ? Number.POSITIVE_INFINITY : (log[index]?.timeUs ?? 0);
 }
 
 /** Returns when the running keepalived was launched, or `sinceUs` if that is later. */
-export function keepalivedLaunchedUs(recording: Recording, node: string, sinceUs: number): number {
+export function findKeepalivedLaunchUs(recording: Recording, node: string, sinceUs: number): number {
   return recording.logs(node, sinceUs).findLast(({ text }) => text.includes('Starting Keepalived'))?.timeUs ?? sinceUs;
 }
 
 /** Returns when the running keepalived first entered the BACKUP state after `sinceUs`, which starts its timers. */
-export function enteredBackupUs(
+export function findBackupTransitionUs(
   recording: Recording,
   vrrp: VrrpInstance,
   node: string,
   sinceUs: number,
 ): number | undefined {
   const lines = recording
-    .logs(node, keepalivedLaunchedUs(recording, node, sinceUs))
+    .logs(node, findKeepalivedLaunchUs(recording, node, sinceUs))
     .filter(({ text }) => text.includes(') Entering BACKUP STATE'));
   // A custom configuration may name its instances differently.
   return (lines.find(({ text }) => text.includes(`(${vrrp.name})`)) ?? lines.at(-1))?.timeUs;

@@ -17,7 +17,7 @@ import {
   getProbedNodes,
   hasRecovered,
   hasServerInService,
-  maxRecoveryProofMs,
+  maxRecoveryConfirmationMs,
   OVERTIME_MS,
   probeIntervalMs,
   readProbe,
@@ -102,7 +102,7 @@ export function defineProbeCheck(
     id,
     subject,
     expected,
-    waitMs: settleMs + 2 * (budget?.ms ?? 0) + OVERTIME_MS + maxRecoveryProofMs(probe.intervalMs),
+    waitMs: settleMs + 2 * (budget?.ms ?? 0) + OVERTIME_MS + maxRecoveryConfirmationMs(probe.intervalMs),
     evaluate: (recording) => {
       try {
         return evaluateProbe(recording);

@@ -94,7 +94,7 @@ function countRequestsForAllPaths(service: Service, weights: readonly number[], 
 }
 
 /** Returns how long `hasRecovered` can take after the last loss. */
-export function maxRecoveryProofMs(intervalMs: number): number {
+export function maxRecoveryConfirmationMs(intervalMs: number): number {
   return MAX_PATH_SAMPLES * intervalMs + PROBE_TIMEOUT_MS;
 }
 

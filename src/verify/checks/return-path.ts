@@ -114,7 +114,10 @@ function evaluateServerReplies(lab: Lab, service: Service, traffic: Traffic, rul
   const hops = observed.map(
     (p) => `${p.src === service.vip ? `${p.src} ` : ''}to ${p.dst} via ${describeMacOwner(lab, p.dstMac)}`,
   );
-  const summary = formatTally(hops, isComplete ? 'the active director served every request itself' : 'no replies');
+  const summary = formatTally(
+    hops,
+    isComplete ? 'all requests went to the real server on the active director' : 'no replies',
+  );
   return {
     ...evaluatePackets(lab, traffic, { observed, wrong, isComplete }),
     actual: [summary, ...silent.map((r) => `${r.node} received requests but did not reply`)].join(', '),

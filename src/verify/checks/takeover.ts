@@ -14,7 +14,7 @@ import { getBackupWaitBudget, getPreemptionBudget, getRejoinBudget } from './bud
 import { type Check, type Evaluation, passIf } from './check.ts';
 import { getCurrentMasters, isSoleMaster } from './directors.ts';
 import { citeFrames } from './frames.ts';
-import { enteredBackupUs, keepalivedLaunchedUs, keepalivedStartedUs } from './keepalived-startup.ts';
+import { findBackupTransitionUs, findKeepalivedLaunchUs, findKeepalivedReadyUs } from './keepalived-startup.ts';
 import { evaluateTimer, type ProtocolTimer, SCHEDULING_MARGIN_MS, toleranceMs } from './tolerance.ts';
 import { findAdvertSenders, isAdvertSentBy, readAdverts } from './vrrp-sender.ts';
 
@@ -73,9 +73,9 @@ export function buildTakeoverCheck(fault: Fault, failover: VrrpFailover): Check 
 /** Returns when a healed director's election timers started, and whether its log shows that. */
 export function findElectionStart(recording: Recording, fault: Fault, instances: readonly VrrpInstance[]) {
   const heal = recording.result(createHealAction(fault));
-  const timesUs = instances.flatMap((vrrp) => enteredBackupUs(recording, vrrp, fault.node, heal.startUs) ?? []);
+  const timesUs = instances.flatMap((vrrp) => findBackupTransitionUs(recording, vrrp, fault.node, heal.startUs) ?? []);
   if (timesUs.length > 0) return { startUs: Math.max(...timesUs), errorMs: 0, isLogged: true };
-  const startUs = Math.max(heal.value.startUs, keepalivedStartedUs(recording, fault.node));
+  const startUs = Math.max(heal.value.startUs, findKeepalivedReadyUs(recording, fault.node));
   return { startUs, errorMs: Math.max(0, heal.value.endUs - startUs) / 1000, isLogged: false };
 }
 
@@ -103,7 +103,7 @@ export function buildFailbackCheck(fault: Fault, failover: VrrpFailover): Check 
       if (start.startUs === Number.POSITIVE_INFINITY)
         return { verdict: 'failed', actual: `keepalived on ${from.name} is still starting` };
       // vrrp_startup_delay begins while keepalived is still starting.
-      const launchUs = keepalivedLaunchedUs(recording, from.name, healUs);
+      const launchUs = findKeepalivedLaunchUs(recording, from.name, healUs);
       return evaluateTakeover(recording, vrrp, [from], findFailbackAdvert(recording, fault, vrrp), {
         ...start,
         budgetMs: isLogged ? election.ms : totalMs,
@@ -126,9 +126,9 @@ function minPreemptionMs({ vrrp, from, restarts }: VrrpFailover): number {
 
 /**
  * Returns for how long keepalived had been busy when it sent an advert. It takes over one instance at a time, and serves
- * no other timer while it adds and announces the addresses.
+ * no other timer while it adds the addresses and sends gratuitous ARP.
  */
-function busyBeforeAdvertMs(recording: Recording, node: string, advertUs: number): number {
+function measureTakeoverBacklogMs(recording: Recording, node: string, advertUs: number): number {
   const takeovers = recording.logs(node).filter((l) => l.timeUs < advertUs && l.text.includes('Entering MASTER STATE'));
   const busySinceUs = takeovers.reduceRight(
     (sinceUs, { timeUs }) => (sinceUs - timeUs <= 1000 * MAX_TAKEOVER_MS ? timeUs : sinceUs),
@@ -151,7 +151,7 @@ function evaluateTakeover(
   if (!first || !master)
     return evaluateTimer(recording, timer, undefined, `no adverts from ${formatAlternatives(candidates)}`);
   const rival = senders.find((s) => s !== master && s.node.name !== muted);
-  const errorMs = (timer.errorMs ?? 0) + busyBeforeAdvertMs(recording, master.node.name, first.timeUs);
+  const errorMs = (timer.errorMs ?? 0) + measureTakeoverBacklogMs(recording, master.node.name, first.timeUs);
   const result = {
     ...evaluateTimer(recording, { ...timer, errorMs }, first.timeUs, `first advert from ${master.node.name}`),
     ...citeFrames([first, ...senders.map((s) => s.newest)]),

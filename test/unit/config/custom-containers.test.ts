@@ -47,7 +47,7 @@ describe('custom container as a node', () => {
     expect(parseFault('kill:rs1', customServerLab)).toMatchObject({ ok: true });
     expect(parseFault('pause:rs1', customServerLab)).toMatchObject({
       ok: false,
-      error: expect.stringContaining('it is your own container'),
+      error: expect.stringContaining('it is a custom container'),
     });
     expect(parseFault('stop:rs1/nginx', customServerLab)).toMatchObject({ ok: false });
   });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { findStartupEndIndex } from '../../../src/nodes/keepalived/log.ts';
-import { keepalivedStartedUs } from '../../../src/verify/checks/keepalived-startup.ts';
+import { findKeepalivedReadyUs } from '../../../src/verify/checks/keepalived-startup.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 import { buildRecording, logEntry } from '../../support/recording.ts';
 
@@ -31,5 +31,5 @@ it.each([
   [[], 0],
 ])('reads the end of the startup from the log %#', (lines, expectedUs) => {
   const entries = lines.map((line, ms) => logEntry('lb1', line, ms));
-  expect(keepalivedStartedUs(buildRecording(fnatLab(), { entries }), 'lb1')).toBe(expectedUs);
+  expect(findKeepalivedReadyUs(buildRecording(fnatLab(), { entries }), 'lb1')).toBe(expectedUs);
 });

@@ -7,7 +7,7 @@ import { buildVrrpIdCheck, buildVrrpMasterCheck } from '../../../src/verify/chec
 import { hasAnnouncementRace } from '../../../src/verify/checks/announcements.ts';
 import { getPreemptionBudget, getTakeoverBudget } from '../../../src/verify/checks/budget.ts';
 import type { Check } from '../../../src/verify/checks/check.ts';
-import { buildFailoverChecks, buildReturnChecks, vrrpSettledUs } from '../../../src/verify/checks/failover.ts';
+import { buildFailoverChecks, buildReturnChecks, findVrrpSettleTimeUs } from '../../../src/verify/checks/failover.ts';
 import { createFaultCase, type FaultCase } from '../../../src/verify/checks/fault-case.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
@@ -260,10 +260,10 @@ describe('after healing', () => {
   );
   it('VRRP settles at the failback, or when the timers of a restarted backup expire', () => {
     const backup = createCase('stop:lb2/keepalived');
-    expect(vrrpSettledUs(record(backup, [], restart('lb2')), backup)).toBe(5_500_000);
-    expect(vrrpSettledUs(record(killed, [adverts('lb1', 5000)], restart()), killed)).toBe(5_000_000);
+    expect(findVrrpSettleTimeUs(record(backup, [], restart('lb2')), backup)).toBe(5_500_000);
+    expect(findVrrpSettleTimeUs(record(killed, [adverts('lb1', 5000)], restart()), killed)).toBe(5_000_000);
     const server = createCase('kill:rs1');
-    expect(vrrpSettledUs(record(server, []), server)).toBe(0);
+    expect(findVrrpSettleTimeUs(record(server, []), server)).toBe(0);
   });
 });
 

@@ -8,11 +8,11 @@ export const drainFault: FaultDefinition = {
   summary:
     'set a real server to weight 0 on every director, keeping open connections; or give a director the maximum OSPF metric',
   describe: ({ node }) => [`${node} is drained`, `${node} is returned to service`],
-  advertEffect: () => 'continue',
-  routingEffect: () => 'notified',
-  serverEffect: () => 'draining',
+  getAdvertEffect: () => 'continue',
+  getRoutingEffect: () => 'notified',
+  getServerEffect: () => 'draining',
   isHarmlessOnBackup: false,
   maySkipGarpOnRecovery: () => false,
   staysMaster: () => true,
-  nodeEffect: () => 'running',
+  getNodeEffect: () => 'running',
 };

@@ -12,12 +12,12 @@ export const hangFault: FaultDefinition = {
   summary: 'suspend the program (SIGSTOP); NODE/kernel targets the guest kernel',
   describe: (f) => [`${describeFaultTarget(f)} hangs`, `${describeFaultTarget(f)} resumes`],
   // keepalived blocks on a hung data plane, so it goes silent instead of resigning.
-  advertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'stop', dataPlane: 'stop' }),
-  routingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'silent-bfd-up'),
-  serverEffect: () => 'unresponsive',
+  getAdvertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'stop', dataPlane: 'stop' }),
+  getRoutingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'silent-bfd-up'),
+  getServerEffect: () => 'unresponsive',
   isHarmlessOnBackup: true,
   // Client traffic can fill a hung kernel's receive queue, so that it never sees an advert from the other master.
   maySkipGarpOnRecovery: (f) => f.program === KERNEL_PROGRAM,
   staysMaster: () => true,
-  nodeEffect: (f) => (f.program === KERNEL_PROGRAM ? 'stalled' : 'running'),
+  getNodeEffect: (f) => (f.program === KERNEL_PROGRAM ? 'stalled' : 'running'),
 };

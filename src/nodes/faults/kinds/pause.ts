@@ -5,12 +5,12 @@ export const pauseFault: FaultDefinition = {
   targetKind: 'node',
   summary: 'freeze all processes of the node, including its guest kernel',
   describe: ({ node }) => [`${node} is paused`, `${node} is resumed`],
-  advertEffect: () => 'stop',
-  routingEffect: () => 'silent',
-  serverEffect: () => 'unresponsive',
+  getAdvertEffect: () => 'stop',
+  getRoutingEffect: () => 'silent',
+  getServerEffect: () => 'unresponsive',
   isHarmlessOnBackup: true,
   // Client traffic can fill a frozen node's receive queue, so the other master's adverts may be dropped.
   maySkipGarpOnRecovery: () => true,
   staysMaster: () => true,
-  nodeEffect: () => 'stalled',
+  getNodeEffect: () => 'stalled',
 };

@@ -13,13 +13,13 @@ export const reloadFault: FaultDefinition = {
           `keepalived on ${node} is reloaded with its original configuration`,
         ]
       : [`keepalived on ${node} is reloaded`, `keepalived on ${node} is reloaded again`],
-  advertEffect: () => 'continue',
-  routingEffect: () => 'unchanged',
+  getAdvertEffect: () => 'continue',
+  getRoutingEffect: () => 'unchanged',
   // No configured timer bounds the effect on a real server.
-  serverEffect: () => 'unbounded',
+  getServerEffect: () => 'unbounded',
   losslessReason: 'a reload must not interrupt the service',
   isHarmlessOnBackup: true,
   maySkipGarpOnRecovery: () => false,
   staysMaster: () => true,
-  nodeEffect: () => 'running',
+  getNodeEffect: () => 'running',
 };

@@ -11,12 +11,12 @@ export const stopFault: FaultDefinition = {
   targetKind: 'node or program',
   summary: 'shut down the node gracefully, or send SIGTERM to the program',
   describe: (f) => [`${describeFaultTarget(f)} is stopped`, `${describeFaultTarget(f)} is restarted`],
-  advertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'resign', dataPlane: 'resign' }),
+  getAdvertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'resign', dataPlane: 'resign' }),
   // On SIGTERM, ospfd and ospf6d flush their LSAs, and bgpd closes its sessions.
-  routingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'notified'),
-  serverEffect: (f) => (f.program === undefined ? 'silent' : 'refusing'),
+  getRoutingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'notified'),
+  getServerEffect: (f) => (f.program === undefined ? 'silent' : 'refusing'),
   isHarmlessOnBackup: true,
   maySkipGarpOnRecovery: () => false,
   staysMaster: () => false,
-  nodeEffect: (f) => (targetsEntireNode(f) ? 'exited' : 'running'),
+  getNodeEffect: (f) => (targetsEntireNode(f) ? 'exited' : 'running'),
 };
