@@ -11,7 +11,7 @@ import { getVrrpMemberNames, maxStartupElectionMs } from '../checks/adverts.ts';
 import { getAdjacencyBudget, getPropagationBudget } from '../checks/budget.ts';
 import { getEligibleMasters, isSoleMaster } from '../checks/directors.ts';
 import { maxHealthSettleMs } from '../checks/health.ts';
-import { findKeepalivedReadyUs } from '../checks/keepalived-startup.ts';
+import { findKeepalivedReadyUs, isStartupElectionOver } from '../checks/keepalived-startup.ts';
 import { isBatchSuccessful } from '../checks/requests.ts';
 import { buildTableChecks } from '../checks/table.ts';
 import { SCHEDULING_MARGIN_MS } from '../checks/tolerance.ts';
@@ -84,11 +84,14 @@ export async function waitForKeepalivedStartup(testbed: Testbed, directors: read
   );
 }
 
-/** Waits until `node` (by default, the expected master) is the only director sending adverts. */
+/** Waits until the election is over and `node` (by default, the expected master) is the only director sending adverts. */
 export async function waitForSoleMaster(testbed: Testbed, vrrp: VrrpInstance, node?: string): Promise<void> {
   const eligible = node === undefined ? getEligibleMasters(vrrp) : [node];
   await waitForKeepalivedStartup(testbed, getVrrpMemberNames(vrrp));
-  await testbed.waitUntil((r) => eligible.some((name) => isSoleMaster(r, vrrp, name)), maxStartupElectionMs(vrrp));
+  await testbed.waitUntil(
+    (r) => isStartupElectionOver(r, vrrp) && eligible.some((name) => isSoleMaster(r, vrrp, name)),
+    maxStartupElectionMs(vrrp),
+  );
 }
 
 /** Waits until every router has routes to all directors, with BFD up if configured. */

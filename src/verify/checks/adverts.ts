@@ -26,7 +26,7 @@ import {
   isSoleMaster,
 } from './directors.ts';
 import { citeFrames } from './frames.ts';
-import { findKeepalivedReadyUs } from './keepalived-startup.ts';
+import { findElectionJoinUs } from './keepalived-startup.ts';
 import type { TimingFailure } from './stalls.ts';
 import { SCHEDULING_MARGIN_MS } from './tolerance.ts';
 import {
@@ -75,7 +75,7 @@ export function getMissedAdvertsTiming(
 
 /** A director is silent until it takes over, so a pass needs a full election period after the last one has joined. */
 function passAfterElection(recording: Recording, vrrp: VrrpInstance): Evaluation['verdict'] {
-  const joinedUs = vrrp.members.map((m) => findKeepalivedReadyUs(recording, m.node) + 1000 * vrrp.startupDelayMs);
+  const joinedUs = vrrp.members.map((m) => findElectionJoinUs(recording, vrrp, m.node));
   const observedUs = recording.nowUs - Math.max(recording.captureStartUs, ...joinedUs);
   return observedUs >= 1000 * maxElectionMs(vrrp) ? 'passed' : 'inconclusive';
 }

@@ -1,4 +1,5 @@
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import { findStartupEndIndex } from '../../nodes/keepalived/log.ts';
 import type { Recording } from '../recording/recording.ts';
 
@@ -7,6 +8,19 @@ export function findKeepalivedReadyUs(recording: Recording, node: string): numbe
   const log = recording.logs(node);
   const index = findStartupEndIndex(log.map((line) => line.text));
   return index === undefined ? Number.POSITIVE_INFINITY : (log[index]?.timeUs ?? 0);
+}
+
+/** Returns when a director joined an instance's election. */
+export function findElectionJoinUs(recording: Recording, vrrp: VrrpInstance, node: string): number {
+  return findKeepalivedReadyUs(recording, node) + 1000 * vrrp.startupDelayMs;
+}
+
+/** Returns whether every member's first master down timer has expired. Until then, one that started late may preempt. */
+export function isStartupElectionOver(recording: Recording, vrrp: VrrpInstance): boolean {
+  return vrrp.members.every(
+    (m) =>
+      recording.nowUs >= findElectionJoinUs(recording, vrrp, m.node) + 1000 * masterDownIntervalMs(vrrp, m.priority),
+  );
 }
 
 /** Returns when the running keepalived was launched, or `sinceUs` if that is later. */

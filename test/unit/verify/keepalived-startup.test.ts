@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import { requireDefined } from '../../../src/core/model/lookup.ts';
 import { findStartupEndIndex } from '../../../src/nodes/keepalived/log.ts';
-import { findKeepalivedReadyUs } from '../../../src/verify/checks/keepalived-startup.ts';
+import { findKeepalivedReadyUs, isStartupElectionOver } from '../../../src/verify/checks/keepalived-startup.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 import { buildRecording, logEntry } from '../../support/recording.ts';
+import { vrrpLab } from '../../support/state-fixtures.ts';
 
 const logLine = (message: string) => `keepalived: Thu Dec 24 11:35:21 2026: ${message}`;
 const STARTING = logLine('Starting Keepalived v2.3.3 (03/30,2025)');
@@ -33,3 +35,18 @@ it.each([
   const entries = lines.map((line, ms) => logEntry('lb1', line, ms));
   expect(findKeepalivedReadyUs(buildRecording(fnatLab(), { entries }), 'lb1')).toBe(expectedUs);
 });
+
+it.each([
+  [4000, 0, false],
+  [6000, 0, true],
+  [6000, 1000, false],
+])(
+  'ends the first election with the timer of a late backup (at %d ms, delay %d ms)',
+  (nowMs, startupDelayMs, isOver) => {
+    const lab = vrrpLab();
+    const vrrp = { ...requireDefined(lab.vrrp[0], 'instance'), advertIntervalMs: 1000, startupDelayMs };
+    const start = (node: string, ms: number) => [STARTING, STARTUP_COMPLETE].map((line) => logEntry(node, line, ms));
+    const recording = buildRecording(lab, { entries: [...start('lb1', 0), ...start('lb2', 2000)], nowMs });
+    expect(isStartupElectionOver(recording, vrrp)).toBe(isOver);
+  },
+);
