@@ -16,7 +16,7 @@ export function findSourceSecrets(text: string, document: Document): SourceSecre
   const characters = text.split('');
   visit(document, {
     Pair: (_, { key, value }, ancestors) => {
-      // Below document, map, section pair and section map, a key is a name (`nodes.NAME`), not a setting.
+      // A key at the depth of `nodes.NAME` or `services.NAME` is a name, not a setting.
       const isEntryName = ancestors.length === 4;
       if (isEntryName || !isScalar(key) || !PASSWORD_KEY.test(String(key.value))) return;
       const node = isAlias(value) ? value.resolve(document) : value;

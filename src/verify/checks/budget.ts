@@ -188,30 +188,24 @@ export function maxFailureDetectionMs({ services, vrrp, ospf, bgp = [] }: Lab): 
 /** ospfd updates external routes this long after an SPF run, whatever its throttle (FRR, OSPF_ASE_CALC_INTERVAL). */
 const EXTERNAL_ROUTE_CALCULATION = createBudget('external route calculation', 1000);
 
-/** Returns how long the loss or return of an adjacency can take to change the routes to a director's VIPs. */
-function getTopologyChangeBudget({ domain, redistributes }: Withdrawal): Budget {
-  const propagation = getPropagationBudget(domain);
-  const isDelayed = redistributes && getRoutingDaemon(domain) === 'ospfd';
-  return isDelayed ? addBudgets(propagation, EXTERNAL_ROUTE_CALCULATION) : propagation;
-}
-
-function getRouteRemovalBudget(withdrawal: Withdrawal): Budget {
-  const { domain, notified, detectedByBfd } = withdrawal;
+function getRouteRemovalBudget({ domain, notified, detectedByBfd, redistributes }: Withdrawal): Budget {
   const { bfd } = domain;
-  if (notified) return getPropagationBudget(domain);
+  const propagation = getPropagationBudget(domain);
+  if (notified) return propagation;
   const detection =
     bfd && detectedByBfd
       ? { ms: bfd.multiplier * bfd.intervalMs, description: `BFD ${bfd.multiplier} × ${formatMs(bfd.intervalMs)}` }
       : getNeighbourTimeoutBudget(domain);
-  return addBudgets(detection, getTopologyChangeBudget(withdrawal));
+  const removal = addBudgets(detection, propagation);
+  const isExternal = redistributes && getRoutingDaemon(domain) === 'ospfd';
+  return isExternal ? addBudgets(removal, EXTERNAL_ROUTE_CALCULATION) : removal;
 }
 
 /** Returns how long routers may take to use a recovered director again. */
-export function getRouteRecoveryBudget(withdrawal: Withdrawal): Budget {
-  const { domain, dataPlane, quorum } = withdrawal;
+export function getRouteRecoveryBudget({ domain, dataPlane, quorum }: Withdrawal): Budget {
   return addBudgets(
     dataPlane?.recovery ?? getSlowestBudget(quorum, getQuorumRecoveryBudget),
-    addBudgets(getAdjacencyBudget(domain), getTopologyChangeBudget(withdrawal)),
+    addBudgets(getAdjacencyBudget(domain), getPropagationBudget(domain)),
   );
 }
 

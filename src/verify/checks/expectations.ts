@@ -2,6 +2,8 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import { unreachable } from '../../core/errors/result.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
+  findDirectLink,
+  findRoute,
   getDirectors,
   getNode,
   getNodeMacs,
@@ -233,9 +235,9 @@ function observeService(
   const fromClient = recording.packets({ startUs: recording.stageStartUs }).filter((p) => macs.includes(p.srcMac));
   const sent = fromClient.filter((p) => 'dst' in p && p.dst === service.vip);
   // A client that cannot resolve the next hop sends only ARP requests or neighbour solicitations.
-  const nextHops = [service.vip, ...client.routes.map((route) => route.via)];
+  const nextHop = findDirectLink(client, service.vip) ? service.vip : findRoute(client, service.vip)?.via;
   const isResolving = fromClient.some(
-    (p) => 'op' in p && ['request', 'solicitation'].includes(p.op) && nextHops.includes(p.target),
+    (p) => 'op' in p && ['request', 'solicitation'].includes(p.op) && p.target === nextHop,
   );
   if (expectation.kind === 'unreachable' && sent.length === 0 && !isResolving)
     throw new ObservationError(`no request to ${service.vip} left ${client.name}`);

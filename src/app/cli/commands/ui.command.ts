@@ -11,7 +11,7 @@ export const uiCommand = defineCommand({
   },
   notes: [
     'The UI listens on the loopback address. The part of the URL after # is an access token, required for every request',
-    'for lab data. Press Ctrl-C to stop; labs keep running and faults stay active.',
+    'except those for the static page. Press Ctrl-C to stop; labs keep running and faults stay active.',
   ],
   examples: ['lab ui', 'lab ui ./mine', 'lab ui --port 8080 --no-open'],
   run: async ({ labs }, options) => (await import('./ui.ts')).runUi(labs, options),
