@@ -9,19 +9,13 @@ import type { Action } from '../actions/action.ts';
 import { createBondWaitAction, findLacpBonds } from '../actions/bonds.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
-import {
-  addBudgets,
-  getLongerBudget,
-  getOutageBudget,
-  getPreemptionBudget,
-  getRouteRecoveryBudget,
-  getServiceRecoveryBudget,
-} from './budget.ts';
+import { addBudgets, getLongerBudget, getPreemptionBudget, getRouteRecoveryBudget } from './budget.ts';
 import { type Evaluation, type Stage, withPrerequisites } from './check.ts';
 import { dependsOnClientAddress } from './client-addresses.ts';
 import { describeLostServer } from './fault-outage.ts';
 import { buildOutageCheck, buildUnreachableCheck } from './outage.ts';
 import { planRequestsCheck } from './reachability.ts';
+import { getOutageBudget, getServiceRecoveryBudget } from './service-budget.ts';
 import { SCHEDULING_MARGIN_MS } from './tolerance.ts';
 
 /** A bond stops using a dead link after three missed LACP messages, sent once a second. */

@@ -13,16 +13,7 @@ import { createHealthWaitAction, createRestartWaitAction } from '../actions/faul
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import type { Recording } from '../recording/recording.ts';
 import { findMasterIntervals, splitBrainDurationMs } from './adverts.ts';
-import {
-  addBudgets,
-  getFirstHealthCheckBudget,
-  getHandoverBudget,
-  getLosslessBudget,
-  getOutageBudget,
-  getServiceRecoveryBudget,
-  getUdpFlowBudget,
-  minFailureDetectionMs,
-} from './budget.ts';
+import { addBudgets, getFirstHealthCheckBudget, getHandoverBudget, minFailureDetectionMs } from './budget.ts';
 import type { Check } from './check.ts';
 import { schedulesBySource } from './client-addresses.ts';
 import { getActiveDirectors, getEgressSegment } from './directors.ts';
@@ -31,6 +22,7 @@ import type { FaultCase } from './fault-case.ts';
 import { maxHealthSettleMs } from './health.ts';
 import { buildOutageCheck, buildUnreachableCheck } from './outage.ts';
 import { getFaultProbe, getProbeSubject, readProbe, WATCH_MS } from './recovery.ts';
+import { getLosslessBudget, getOutageBudget, getServiceRecoveryBudget, getUdpFlowBudget } from './service-budget.ts';
 import { findServerWeight, getServerWeights } from './table.ts';
 import { isAdvertForInstance, isAdvertSentBy } from './vrrp-sender.ts';
 

@@ -14,7 +14,8 @@ import { faultDefinitions } from '../../../src/nodes/faults/index.ts';
 import { formatFaultSyntax, parseFault } from '../../../src/nodes/faults/parse.ts';
 import { findMasterIntervals, splitBrainDurationMs } from '../../../src/verify/checks/adverts.ts';
 import { hasAnnouncementRace } from '../../../src/verify/checks/announcements.ts';
-import { extendForAnnouncementRace, getOutageBudget, getUdpFlowBudget } from '../../../src/verify/checks/budget.ts';
+import { extendForAnnouncementRace } from '../../../src/verify/checks/budget.ts';
+import { getOutageBudget, getUdpFlowBudget } from '../../../src/verify/checks/service-budget.ts';
 import { buildHistogram, computeDistribution } from '../../../src/verify/results/distribution.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 

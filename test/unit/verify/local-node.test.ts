@@ -6,7 +6,6 @@ import { buildBackupOnlyScript } from '../../../src/nodes/drivers/ipvs/local-nod
 import { predictFailovers } from '../../../src/nodes/faults/failovers.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
-import { getOutageBudget } from '../../../src/verify/checks/budget.ts';
 import {
   findLocalConnections,
   findServerReplies,
@@ -18,6 +17,7 @@ import { buildLocalNodeChecks } from '../../../src/verify/checks/local-node.ts';
 import { buildModeChecks } from '../../../src/verify/checks/mode.ts';
 import { isFrameFromAny } from '../../../src/verify/checks/request-path.ts';
 import { buildReturnPathChecks } from '../../../src/verify/checks/return-path.ts';
+import { getOutageBudget } from '../../../src/verify/checks/service-budget.ts';
 import type { Traffic, TransportPacket } from '../../../src/verify/checks/traffic.ts';
 import { collectLabErrors } from '../../support/lab-fixtures.ts';
 import { buildRecording } from '../../support/recording.ts';

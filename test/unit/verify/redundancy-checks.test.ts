@@ -13,10 +13,7 @@ import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { createHealAction, createInjectAction } from '../../../src/verify/actions/faults.ts';
 import {
   getHandoverBudget,
-  getOutageBudget,
   getRouteRecoveryBudget,
-  getServiceRecoveryBudget,
-  getUdpFlowBudget,
   getWithdrawalBudget,
   maxFailureDetectionMs,
 } from '../../../src/verify/checks/budget.ts';
@@ -29,6 +26,11 @@ import {
 import { createFaultCase, listAffectedServices } from '../../../src/verify/checks/fault-case.ts';
 import { planArpRepliesCheck, planLipOwnerCheck, planVipOwnerCheck } from '../../../src/verify/checks/neighbour.ts';
 import { buildWithdrawalCheck, planEcmpCheck, planRoutingChecks } from '../../../src/verify/checks/routes.ts';
+import {
+  getOutageBudget,
+  getServiceRecoveryBudget,
+  getUdpFlowBudget,
+} from '../../../src/verify/checks/service-budget.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import {
   describePlannedCheck,
