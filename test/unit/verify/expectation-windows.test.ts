@@ -123,6 +123,25 @@ describe('requests', () => {
     expect(evaluate(lab, { entries: sample([0]), packets, stageStartMs: 2 })).toMatch(/^inconclusive/);
   });
 
+  it.each([
+    ['10.0.1.1', 'passed'],
+    ['10.0.1.2', 'inconclusive'],
+    ['10.0.0.100', 'inconclusive'],
+  ])('behind a router, an ARP request for %s makes "unreachable" %s', (target, verdict) => {
+    const lab = labFromYaml(`lab: x
+segments: { lan: 10.0.0.0/24, wan: 10.0.1.0/24 }
+nodes:
+  c: { kind: client, wan: 10.0.1.9, routes: { 10.0.0.0/24: 10.0.1.1, default: 10.0.1.2 } }
+  router: { kind: switch, lan: 10.0.0.254, wan: 10.0.1.1 }
+  other: { kind: switch, wan: 10.0.1.2 }
+  lb: { kind: director, lan: 10.0.0.1, routes: { default: 10.0.0.254 } }
+  rs1: { kind: realserver, lan: 10.0.0.3, routes: { default: 10.0.0.254 } }
+services: { web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs1: 1 } } }
+scenario: [{ check: { unreachable: web } }]`);
+    const packets = [arpPacket(1, { ...from(lab, 'c'), target })];
+    expect(evaluate(lab, { entries: sample([0]), packets })).toMatch(new RegExp(`^${verdict}`));
+  });
+
   it('show that a service is unreachable only if they left the client', () => {
     const lab = twoServerLab('{ check: { unreachable: web } }');
     expect(evaluate(lab, { entries: sample([0]), packets: [tcpPacket(1, from(lab, 'lb'))] })).toMatch(
