@@ -16,7 +16,7 @@ import { describeSpecialAddress, parseAddress } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import type { Packet, VrrpPacket } from '../../core/net/packet.ts';
 import { formatList } from '../../core/text/list.ts';
-import type { Recording, TimeRange } from '../recording/recording.ts';
+import type { ActionRef, Recording, TimeRange } from '../recording/recording.ts';
 import { type Check, type Evaluation, passIf } from './check.ts';
 import {
   advertLifetimeMs,
@@ -164,6 +164,40 @@ export function buildVrrpIdCheck(lab: Lab, vrrp: VrrpInstance): Check {
         final: wrong.length > 0,
         actual: [...new Set(adverts.map(describeSender))].join(', ') || 'no adverts',
         ...citeFrames(adverts, wrong),
+      };
+    },
+  };
+}
+
+/**
+ * Checks that a reload leaves an instance's addresses with one master. The new configuration may change priorities and
+ * the virtual router ID, so adverts are matched by their addresses and any member may win.
+ */
+export function buildSoleMasterCheck(vrrp: VrrpInstance, reload: ActionRef<TimeRange>): Check {
+  const addresses = vrrp.addresses.map(({ address }) => address);
+  return {
+    id: 'vrrp.master',
+    subject: vrrp.name,
+    expected: `exactly one director advertises the addresses of ${vrrp.name} after the reload`,
+    waitMs: maxElectionMs(vrrp) + maxStartupElectionMs(vrrp),
+    evaluate: (recording) => {
+      const timing = getMissedAdvertsTiming(recording, vrrp);
+      const adverts = recording
+        .packets(timing)
+        .filter((p): p is VrrpPacket => p.kind === 'vrrp' && p.priority > 0)
+        .filter((p) => p.addresses.some((address) => addresses.includes(address)));
+      const senders = vrrp.members.flatMap(({ node }) => {
+        const newest = adverts.findLast((p) => isAdvertSentBy(vrrp, getNode(recording.lab, node), p));
+        return newest ? { node, newest } : [];
+      });
+      const names = formatList(senders.map((s) => `${s.node} (ID ${s.newest.id}, priority ${s.newest.priority})`));
+      const isObserved = timing.startUs >= recording.result(reload).endUs;
+      return {
+        verdict: isObserved ? passIf(senders.length === 1) : 'inconclusive',
+        actual: `${names || 'no adverts'} in the last ${formatMs(maxElectionMs(vrrp))}`,
+        value: names,
+        timing,
+        ...citeFrames(senders.map((s) => s.newest)),
       };
     },
   };

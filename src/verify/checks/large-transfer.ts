@@ -1,6 +1,7 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Service } from '../../core/model/service.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
 import { createTransferAction, type LargeTransfer } from '../actions/large-transfer.ts';
 import type { ActionResult, Recording } from '../recording/recording.ts';
 import { type Evaluation, passIf, type Stage } from './check.ts';
@@ -38,8 +39,10 @@ export function evaluateTransfer(recording: Recording, result: ActionResult<Larg
  * size-dependent or rare drops. A round sends about 170 packets over each path, which detects 1% loss in four runs out
  * of five.
  */
-export function planLargeTransferCheck(lab: Lab, service: Service, payloadBytes: number): Stage {
+export function planLargeTransferCheck(lab: Lab, service: Service): readonly Stage[] {
   const id = 'service.integrity';
+  const payloadBytes = getServiceApp(service).largeResponseBytes;
+  if (payloadBytes === undefined) return [];
   // The reordering of a round-robin bond looks like packet loss.
   const detectsLoss =
     service.protocol === 'tcp' && !lab.nodes.some((n) => n.devices.some((d) => d.kind === 'bond' && d.mode === 0));
@@ -61,8 +64,6 @@ export function planLargeTransferCheck(lab: Lab, service: Service, payloadBytes:
     return { verdict: passIf(ok && lossyRounds < 2), final: true, actual, evidence, ...failure };
   };
   const expected = `${payloadBytes}-byte POSTs and responses arrive intact${detectsLoss ? `, with packet loss in at most one of ${ROUNDS} rounds` : ''}`;
-  return {
-    actions: [action],
-    checks: [{ id, subject: service.name, expected, waitMs: EXTRA_ROUNDS_WAIT_MS, evaluate }],
-  };
+  const check = { id, subject: service.name, expected, waitMs: EXTRA_ROUNDS_WAIT_MS, evaluate };
+  return [{ actions: [action], checks: [check] }];
 }

@@ -66,7 +66,7 @@ function planPayloadChecks(lab: Lab, service: Service): readonly Stage[] {
     ...(usesTunnel ? [planTunnelMtuCheck(lab, service, payloadBytes)] : []),
     ...(hasCustomMtu(lab) ? [planPathMtuCheck(lab, service, payloadBytes)] : []),
     // Runs last, when every sender has learned the path MTU.
-    planLargeTransferCheck(lab, service, payloadBytes),
+    ...planLargeTransferCheck(lab, service),
   ];
 }
 

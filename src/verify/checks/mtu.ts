@@ -77,9 +77,11 @@ function evaluateLargestPacket(lab: Lab, service: Service, packets: readonly Pac
   const hasData = (p: Packet) => (p.kind === 'tcp' ? p.payload.length > 0 : p.kind === 'sctp' && p.chunk === 'data');
   const responses = packets.filter((p): p is TransportPacket => hasData(p) && 'src' in p && servers.includes(p.src));
   const crossed = [...new Set(responses.map((p) => p.segment))];
+  const macs = new Set(responses.flatMap((p) => [p.srcMac, p.dstMac]));
+  const visited = lab.nodes.filter((n) => getNodeMacs(n).some((mac) => macs.has(mac)));
   const sizes = [
     ...crossed.map((s) => getSegmentMtu(lab, s)),
-    ...lab.nodes.flatMap((n) =>
+    ...visited.flatMap((n) =>
       n.interfaces.filter((i) => crossed.includes(i.segment)).map((i) => getInterfaceMtu(n, i)),
     ),
     ...packets.filter((p): p is TooBigPacket => isTooBig(p) && servers.includes(p.dst)).map((p) => p.mtu),

@@ -18,6 +18,7 @@ import { type DirectorCheckers, readCheckerStates } from '../actions/health-chec
 import { createReadConfigurationAction } from '../actions/read-configuration.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
+import { buildSoleMasterCheck, getVrrpMemberNames } from './adverts.ts';
 import type { Evaluation, Stage } from './check.ts';
 import { maxHealthSettleMs } from './health.ts';
 import { getTableHistory } from './table.ts';
@@ -33,6 +34,7 @@ export function planReloadChecks(
 ): Record<'before' | 'after', readonly Stage[]> {
   if (faultDefinitions[fault.kind].losslessReason === undefined) return { before: [], after: [] };
   const { node } = fault;
+  const reloadAction = (phase === 'fault' ? createInjectAction : createHealAction)(fault);
   const readOld = createReadConfigurationAction(`configuration before ${phase}`, node);
   const readNew = createReadConfigurationAction(`configuration after ${phase}`, node);
   const readCheckers: Action<DirectorCheckers> = {
@@ -41,7 +43,7 @@ export function planReloadChecks(
     run: (testbed) => readCheckerStates(testbed, node),
   };
   const evaluate = (recording: Recording): Evaluation => {
-    const reload = recording.result((phase === 'fault' ? createInjectAction : createHealAction)(fault));
+    const reload = recording.result(reloadAction);
     const [oldConfig, config] = [recording.result(readOld).value, recording.result(readNew).value];
     const history = getTableHistory(recording, node, reload.startUs);
     const { checkers = [] } = recording.result(readCheckers).value;
@@ -78,7 +80,13 @@ export function planReloadChecks(
     waitMs: 2 * SETTLED_MS + Math.max(0, ...lab.services.map((s) => (s.health ? maxHealthSettleMs(s.health) : 0))),
     evaluate,
   };
-  return { before: [{ actions: [readOld] }], after: [{ actions: [readNew, readCheckers], checks: [check] }] };
+  const masterChecks = lab.vrrp
+    .filter((vrrp) => fault.configFile && getVrrpMemberNames(vrrp).includes(node))
+    .map((vrrp) => buildSoleMasterCheck(vrrp, reloadAction));
+  return {
+    before: [{ actions: [readOld] }],
+    after: [{ actions: [readNew, readCheckers], checks: [check] }, { checks: masterChecks }],
+  };
 }
 
 function findByKey<T extends TableEntryKey>(

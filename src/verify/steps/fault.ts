@@ -22,6 +22,7 @@ import {
 import { createFaultCase, type FaultCase, listAffectedServices } from '../checks/fault-case.ts';
 import { allowsLastingLoss, buildFaultOutageCheck, buildHealOutageCheck } from '../checks/fault-outage.ts';
 import { maxHealthSettleMs } from '../checks/health.ts';
+import { planLargeTransferCheck } from '../checks/large-transfer.ts';
 import { planRequestsCheck } from '../checks/reachability.ts';
 import { WATCH_MS } from '../checks/recovery.ts';
 import { planReloadChecks } from '../checks/reload.ts';
@@ -64,6 +65,10 @@ function planInjection(faultCase: FaultCase, outages: readonly Check[]): readonl
   const requests = [
     ...(failsOver || dependsOnClientAddress(lab, service)
       ? [planRequestsCheck(lab, service, 'failover.requests')]
+      : []),
+    // A backup has forwarded nothing before it takes over, so no contract has tested it.
+    ...(failovers.length > 0
+      ? withPrerequisites([{ id: 'failover.requests', subject: service.name }], planLargeTransferCheck(lab, service))
       : []),
     ...planSurvey(lab, step, listAffectedServices(lab, step.fault).filter(isUnlisted), 'failover.requests'),
   ];

@@ -18,9 +18,11 @@ const renderVirtualServer = (vip: string) => `virtual_server ${vip} 80 {
   }
 }
 `;
-const WITHOUT_API_VIP = `vrrp_instance VI {
+const DROP_LARGE = `nft add table ip t; nft add chain ip t c '{ type filter hook prerouting priority 0; }'
+nft add rule ip t c ip length gt 1000 drop\n`;
+const renderConfig = (id: number, vips: readonly string[]) => `vrrp_instance VI {
   interface eth0
-  virtual_router_id 7
+  virtual_router_id ${id}
   version 3
   advert_int 0.5
   priority 150
@@ -28,7 +30,7 @@ const WITHOUT_API_VIP = `vrrp_instance VI {
     ${web.vip}/32
   }
 }
-${[web.vip, api.vip].map(renderVirtualServer).join('')}`;
+${vips.map(renderVirtualServer).join('')}`;
 const failover = { fault: 'stop:lb1/keepalived' };
 
 it.each([
@@ -61,8 +63,22 @@ it.each([
   {
     name: 'reload-drops-vip',
     services: { web, api },
-    step: { fault: { inject: 'reload:lb1/keepalived', service: 'web', with: './new.conf' } },
+    step: { fault: { inject: 'reload:lb1/keepalived', service: 'web', with: './one-vip.conf' } },
     failure: 'failover.requests api',
+  },
+  {
+    name: 'reload-splits-vrrp',
+    services: { web },
+    step: { fault: { inject: 'reload:lb2/keepalived', with: './other-id.conf' } },
+    failure: 'vrrp.master VI',
+  },
+  {
+    name: 'backup-drops-large',
+    services: { web },
+    broken: [2],
+    setup: DROP_LARGE,
+    step: failover,
+    failure: 'service.integrity web',
   },
   {
     name: 'minority-server',
@@ -70,7 +86,7 @@ it.each([
     step: { fault: 'loss:rs1=99%' },
     failure: 'fault.impact web',
   },
-])('fails $failure for $name', async ({ name, services, broken, step, failure }) => {
+])('fails $failure for $name', async ({ name, services, broken, setup = DROP_API, step, failure }) => {
   const buildDirector = (n: number) => ({
     kind: 'director',
     lan: `10.30.0.1${n}`,
@@ -91,7 +107,11 @@ it.each([
     vrrp: { VI: { ...instance, addresses: Object.keys(services) } },
     scenario: [step],
   };
-  const files = { 'setup.sh': DROP_API, 'new.conf': WITHOUT_API_VIP };
+  const files = {
+    'setup.sh': setup,
+    'one-vip.conf': renderConfig(7, [web.vip, api.vip]),
+    'other-id.conf': renderConfig(8, [web.vip]),
+  };
   const { results, output } = await runAndCollectChecks(writeLab(folder, lab as LabFile, files));
   const first = results.find((r) => r.verdict === 'failed');
   expect(`${first?.id} ${first?.subject}`, output).toBe(failure);

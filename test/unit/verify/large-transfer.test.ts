@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { getNode } from '../../../src/core/model/lookup.ts';
 import type { Packet, TcpPacket } from '../../../src/core/net/packet.ts';
 import { planLargeTransferCheck } from '../../../src/verify/checks/large-transfer.ts';
 import { planIsolatedModeChecks } from '../../../src/verify/checks/mode.ts';
@@ -70,7 +71,7 @@ describe('service.integrity', () => {
     [1, 'failed'],
   ])('an SCTP upload with %i unacknowledged chunks has %s', (unsent, verdict) => {
     const sctp = { ...service, protocol: 'sctp' as const };
-    const stage = planLargeTransferCheck(lab, sctp, payloadBytes);
+    const [stage] = planLargeTransferCheck(lab, sctp);
     const values = [{ ...round, uploads: buildServedBatch('a', { unsent }) }];
     expect(evaluateFirstCheck({ ...lab, services: [sctp] }, stage, values, COMPLETE.slice(1)).verdict).toBe(verdict);
   });
@@ -87,9 +88,9 @@ describe('service.integrity', () => {
     [{ kind: 'vlan' }, 'sctp', false],
   ] as const)('with the device %j and %s, looks for loss: %s', (device, protocol, expected) => {
     const variant = withNode(lab, 'b', { devices: [device as never] });
-    const stage = planLargeTransferCheck(variant, { ...service, protocol }, payloadBytes);
+    const [stage] = planLargeTransferCheck(variant, { ...service, protocol });
     const { actual, final } = evaluateFirstCheck(lab, stage, [round], COMPLETE);
-    expect([actual, stage.checks?.[0]?.expected].map((text) => text?.includes('packet loss'))).toEqual([
+    expect([actual, stage?.checks?.[0]?.expected].map((text) => text?.includes('packet loss'))).toEqual([
       expected,
       expected,
     ]);
@@ -152,6 +153,15 @@ it.each([
 ])('%s is %s', (id, expected, packets) =>
   expect(describeStageResult(lab, planStages(), id, [round], [...COMPLETE, ...packets])).toMatch(expected),
 );
+
+it.each([
+  ['client', /^failed.*path MTU 1300/],
+  ['b', /^passed.*path MTU 1500/],
+])('path.mtu counts the MTU of %s only if responses pass through it', (name, expected) => {
+  const variant = withNode(lab, name, { interfaces: getNode(lab, name).interfaces.map((i) => ({ ...i, mtu: 1300 })) });
+  const stages = [planPathMtuCheck(variant, service, payloadBytes)];
+  expect(describeStageResult(variant, stages, 'path.mtu', [round], [...COMPLETE, response(1500)])).toMatch(expected);
+});
 
 it.each([
   ['aa', 0, 'passed: lb: 0 connections found no free port, 2 of 2 succeeded'],

@@ -5,6 +5,7 @@ import type { VrrpInstance } from '../../../src/core/model/vrrp.ts';
 import type { Packet, VrrpPacket } from '../../../src/core/net/packet.ts';
 import type { Action } from '../../../src/verify/actions/action.ts';
 import {
+  buildSoleMasterCheck,
   buildVrrpAdvertsCheck,
   buildVrrpIdCheck,
   buildVrrpMasterCheck,
@@ -23,7 +24,7 @@ import {
   withNode,
 } from '../../support/check-cases.ts';
 import { getCatalogueLab } from '../../support/loaded-once.ts';
-import { arpPacket, buildRecording, routeEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
+import { actionEntry, arpPacket, buildRecording, routeEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
 import { getHopMacs } from '../../support/scheduling.ts';
 import { vrrpLab } from '../../support/state-fixtures.ts';
 
@@ -47,6 +48,30 @@ const garp = (node: string, timeMs: number, address = VIP) =>
   arpPacket(timeMs, { ...getHopMacs(lab, node, 'c'), sender: address, target: address });
 const run = (check: Check, packets: Packet[], { variant = lab, nowMs = 9000, stepStartMs = 0 } = {}) =>
   evaluateCheck(check, buildRecording(variant, { packets, nowMs, stepStartMs }));
+
+it('vrrp.master after a reload', () => {
+  const reload: Action<TimeRange> = { name: 'reload', run: () => Promise.reject() };
+  const evaluate = (adverts: VrrpPacket[], reloadMs = 4500) => {
+    const packets = adverts.map((p) => (p.addresses[0] ? p : { ...p, addresses: [VIP] }));
+    const entries = [actionEntry('reload', {}, 0, reloadMs)];
+    return evaluateCheck(buildSoleMasterCheck(vrrp, reload), buildRecording(lab, { entries, packets, nowMs: 9000 }));
+  };
+  const master = advert('lb1', 9000);
+  expectVerdicts({
+    passed: {
+      'another master, ID and priority': evaluate([advert('lb2', 9000, { id: 9, priority: 200 })]),
+      'an earlier master': evaluate([advert('lb2', 4499), master]),
+      'a resignation': evaluate([advert('lb2', 8000, { priority: 0 }), master]),
+      'another instance': evaluate([advert('lb2', 8000, { id: 9, addresses: ['10.0.0.101'] }), master]),
+    },
+    failed: {
+      'two masters': evaluate([advert('lb2', 4500), master]),
+      'two virtual router IDs': evaluate([advert('lb2', 8000, { id: 9 }), master]),
+      'no master': evaluate([]),
+    },
+    inconclusive: { 'a backup may still take over': evaluate([master], 4501) },
+  });
+});
 
 it('vrrp.master', () => {
   const elect = (packets: Packet[], fields: Partial<VrrpInstance> = {}, variant: Lab = lab) =>
