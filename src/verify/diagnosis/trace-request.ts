@@ -47,7 +47,7 @@ const MAX_TRANSIT_US = 100_000;
 
 /** Follows the latest request that got no response, and explains its last hop. */
 export function traceFailedRequest(incident: Incident): Symptom | undefined {
-  const { lab, service, recording, failure, directors } = incident;
+  const { lab, service, recording, failure, fault, directors } = incident;
   const rule = lab.snat.find(({ name }) => name === failure.subject);
   const target = service?.vip ?? (rule && findOutsideAddress(lab, rule));
   if (!target) return undefined;
@@ -82,15 +82,26 @@ export function traceFailedRequest(incident: Incident): Symptom | undefined {
       return timeUs < recording.nowUs - MAX_TRANSIT_US || rejected.some((p) => p.src === src && p.srcPort === srcPort);
     return isRefusal(reply) || reply.timeUs > timeUs + TRACE_WINDOW_US;
   });
-  const hops = lost ? followRequest(incident, lost, frames) : [];
+  if (!lost) return undefined;
+  const hops = followRequest(incident, lost, frames);
+  // The capture has the frames that a link fault then drops, so the next node may never have seen the last one.
+  const final = hops.at(-1);
+  const isDropped = fault && final?.from === fault.node && fault.segments.includes(final.frame.segment);
+  if (isDropped) hops.pop();
   const last = hops.at(-1);
-  if (!lost || !last) return undefined;
+  const request = `The request from ${formatEndpoint(lost.src, lost.srcPort)} to ${formatEndpoint(lost.dst, lost.dstPort)}`;
+  if (!last) {
+    if (!isDropped) return undefined;
+    const text = `${fault.text} drops more requests than the step's "outage" allows`;
+    const suspects: Suspect[] = [{ cause: 'expectation', node: fault.node, text }];
+    return { nodes: [fault.node], observation: `${request} did not get past the link of ${fault.node}`, suspects };
+  }
   const path = [hops[0]?.from, ...hops.map((hop) => hop.to)].join(' → ');
   const outcome = last.isReply ? `the reply from ${last.frame.src} ended at ${last.to}` : `it ended at ${last.to}`;
   const balancer = hops.find((hop) => directors.includes(hop.from))?.from;
   return {
     nodes: [lab.nodes.some(({ name }) => name === last.to) ? last.to : last.from],
-    observation: `The request from ${formatEndpoint(lost.src, lost.srcPort)} to ${formatEndpoint(lost.dst, lost.dstPort)} took the path ${path}, and ${outcome}`,
+    observation: `${request} took the path ${path}, and ${outcome}`,
     suspects: [
       // A packet that the director forwards wrongly is only dropped further on.
       ...incident.findSuspects(
@@ -122,7 +133,7 @@ function isRefusal(p: Frame): boolean {
 }
 
 /** Chains the frames that carry a request and its reply from node to node, across address translation. */
-function followRequest(incident: Incident, request: Frame, frames: readonly Frame[]): readonly RequestHop[] {
+function followRequest(incident: Incident, request: Frame, frames: readonly Frame[]): RequestHop[] {
   const clientPorts = new Set([request.srcPort]);
   const hops: RequestHop[] = [];
   for (const frame of frames.slice(frames.indexOf(request))) {

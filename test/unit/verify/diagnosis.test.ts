@@ -205,6 +205,14 @@ describe('an outage', () => {
       }),
     ).toEqual(['On lb1, web has no health check, so rs stays in the table after it fails.']));
 
+  it.each([
+    ['loss:c=100%', TO_DIRECTOR, { cause: 'expectation', nodes: ['c'] }],
+    ['mute:lb1', TO_SERVER, { nodes: ['lb1'], summary: expect.stringContaining('c → lb1, and it ended at lb1') }],
+    ['mute:rs', [...TO_SERVER, reply(12, 'lb2')], { cause: 'no-health-check', nodes: ['lb1'] }],
+  ])('is not blamed on a node that a frame did not reach because of %s', (fault, packets, expected) =>
+    expect(diagnose({ ...outage, lab: createLab(`fault: "${fault}"`, ''), packets })).toMatchObject([expected]),
+  );
+
   it('is explained by a track weight that is too small', () => {
     const packets = [...TO_DIRECTOR, vrrpPacket(1500, { srcMac: getMac('lb1'), priority: 98 })];
     expect(summarize({ ...outage, lab: createLab('fault: "stop:lb1/nginx"'), packets })).toEqual([
