@@ -223,7 +223,7 @@ function findNoAcceptLocation(
   return isKeywordEnabled(block, 'strict_mode') ? mode.location : undefined;
 }
 
-/** Finds settings that the lab cannot verify: a custom virtual MAC address or IPsec adverts. */
+/** Finds settings that lab files cannot describe: a custom virtual MAC address or IPsec adverts. */
 function findImportBlocker(
   block: readonly ConfigStatement[],
   auth: readonly ConfigStatement[],
@@ -235,7 +235,7 @@ function findImportBlocker(
   return ah && isIpsec(auth) ? { location: ah.location, text: IPSEC_REASON } : undefined;
 }
 
-const IPSEC_REASON = 'auth_type AH sends adverts as IPsec packets, which the lab cannot decode';
+const IPSEC_REASON = 'lab files do not support IPsec authentication (auth_type AH)';
 
 function isIpsec(auth: readonly ConfigStatement[]): boolean {
   return readStringArg(auth, 'auth_type')?.toUpperCase() === 'AH';

@@ -25,6 +25,7 @@ const PROTO_TCP = 6;
 const PROTO_UDP = 17;
 const PROTO_IPV6 = 41;
 const PROTO_GRE = 47;
+const PROTO_AH = 51;
 const PROTO_ICMPV6 = 58;
 const PROTO_DESTINATION_OPTIONS = 60;
 const PROTO_VRRP = 112;
@@ -198,6 +199,10 @@ function parseTransport(
       return parseIcmp(data, ip, family);
     case PROTO_VRRP:
       return parseVrrp(data, ip, family);
+    case PROTO_AH: // auth_type AH. The length is in 32-bit words, minus two (RFC 4302 §2.2).
+      return data.readUInt8(0) === PROTO_VRRP
+        ? parseVrrp(data.subarray(4 * (data.readUInt8(1) + 2)), ip, family)
+        : undefined;
     case PROTO_IPIP:
     case PROTO_IPV6:
     case PROTO_GRE:

@@ -106,7 +106,7 @@ export function buildVrrpLanes(
     return vrrp.members.map(({ node: name }): LaneData => {
       const node = getNode(lab, name);
       const nodeAdverts = packets.filter(
-        (p): p is VrrpPacket => isAdvertForInstance(vrrp, p) && isAdvertSentBy(vrrp, node, p),
+        (p): p is VrrpPacket => isAdvertForInstance(vrrp, p) && isAdvertSentBy(node, p),
       );
       return {
         node: name,

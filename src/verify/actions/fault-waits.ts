@@ -46,7 +46,7 @@ export function createHealthWaitAction(
     name: `wait for health checks (${phase})`,
     run: async (testbed) => {
       const isActive = getActiveDirectors(testbed.recording, service).some(({ name }) => name === fault.node);
-      const hasRestarted = isActive && (phase === 'heal' || fault.kind === 'reload');
+      const hasRestarted = fault.kind === 'reload' || (isActive && phase === 'heal');
       const isServerBack = phase === 'heal' && service.realServers.some((r) => r.node === fault.node);
       if (hasRestarted || isServerBack || (service.suspends && failovers.length > 0))
         await waitForHealthResults(testbed, service);

@@ -43,7 +43,7 @@ import {
  */
 export function findForeignAdverts(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly VrrpPacket[] {
   return findLatestAdverts(vrrp, packets).filter(
-    (p) => !vrrp.members.some((m) => isAdvertSentBy(vrrp, getNode(lab, m.node), p)),
+    (p) => !vrrp.members.some((m) => isAdvertSentBy(getNode(lab, m.node), p)),
   );
 }
 
@@ -170,30 +170,31 @@ export function buildVrrpIdCheck(lab: Lab, vrrp: VrrpInstance): Check {
 }
 
 /**
- * Checks that a reload leaves an instance's addresses with one master. The new configuration may change priorities and
- * the virtual router ID, so adverts are matched by their addresses and any member may win.
+ * Checks that an instance has one master after keepalived has read its configuration again. That may have changed the
+ * priorities and the virtual router ID, so any member may win, and adverts are also matched by their addresses.
  */
-export function buildSoleMasterCheck(vrrp: VrrpInstance, reload: ActionRef<TimeRange>): Check {
+export function buildSoleMasterCheck(vrrp: VrrpInstance, change: ActionRef<TimeRange>): Check {
   const addresses = vrrp.addresses.map(({ address }) => address);
   return {
     id: 'vrrp.master',
     subject: vrrp.name,
-    expected: `exactly one director advertises the addresses of ${vrrp.name} after the reload`,
+    expected: `exactly one director advertises the addresses of ${vrrp.name}`,
     waitMs: maxElectionMs(vrrp) + maxStartupElectionMs(vrrp),
     evaluate: (recording) => {
       const timing = getMissedAdvertsTiming(recording, vrrp);
       const adverts = recording
         .packets(timing)
         .filter((p): p is VrrpPacket => p.kind === 'vrrp' && p.priority > 0)
-        .filter((p) => p.addresses.some((address) => addresses.includes(address)));
+        .filter((p) => p.addresses.some((address) => addresses.includes(address)) || isAdvertForInstance(vrrp, p));
       const senders = vrrp.members.flatMap(({ node }) => {
-        const newest = adverts.findLast((p) => isAdvertSentBy(vrrp, getNode(recording.lab, node), p));
+        const newest = adverts.findLast((p) => isAdvertSentBy(getNode(recording.lab, node), p));
         return newest ? { node, newest } : [];
       });
       const names = formatList(senders.map((s) => `${s.node} (ID ${s.newest.id}, priority ${s.newest.priority})`));
-      const isObserved = timing.startUs >= recording.result(reload).endUs;
+      const isObserved = timing.startUs >= recording.result(change).endUs;
+      const verdict = senders.length === 1 ? passAfterElection(recording, vrrp) : 'failed';
       return {
-        verdict: isObserved ? passIf(senders.length === 1) : 'inconclusive',
+        verdict: isObserved ? verdict : 'inconclusive',
         actual: `${names || 'no adverts'} in the last ${formatMs(maxElectionMs(vrrp))}`,
         value: names,
         timing,
@@ -264,7 +265,7 @@ export function findMasterIntervals(
   const intervals: { node: string; startUs: number; endUs: number }[] = [];
   for (const p of packets) {
     if (!isAdvertForInstance(vrrp, p) || p.priority === 0) continue;
-    const node = vrrp.members.find((m) => isAdvertSentBy(vrrp, getNode(lab, m.node), p))?.node;
+    const node = vrrp.members.find((m) => isAdvertSentBy(getNode(lab, m.node), p))?.node;
     const current = intervals.findLast((interval) => interval.node === node);
     // A gap of more than 2.5 advert intervals starts a new master interval.
     if (current && p.timeUs - current.endUs <= vrrp.advertIntervalMs * 2500) current.endUs = p.timeUs;

@@ -13,6 +13,7 @@ import { addBudgets, getLongerBudget, getPreemptionBudget, getRouteRecoveryBudge
 import { type Evaluation, type Stage, withPrerequisites } from './check.ts';
 import { dependsOnClientAddress } from './client-addresses.ts';
 import { describeLostServer } from './fault-outage.ts';
+import { planFailoverTransferCheck } from './large-transfer.ts';
 import { buildOutageCheck, buildUnreachableCheck } from './outage.ts';
 import { planRequestsCheck } from './reachability.ts';
 import { getOutageBudget, getServiceRecoveryBudget } from './service-budget.ts';
@@ -61,7 +62,10 @@ export function planCutChecks(
     ? buildOutageCheck({ ...whileCut, id: 'cut.responds' })
     : buildUnreachableCheck({ ...whileCut, id: 'cut.unreachable', expected });
 
-  const requests = dependsOnClientAddress(lab, service) ? [planRequestsCheck(lab, service, 'failover.requests')] : [];
+  const requests = [
+    ...(dependsOnClientAddress(lab, service) ? [planRequestsCheck(lab, service, 'failover.requests')] : []),
+    ...planFailoverTransferCheck(lab, service, failovers),
+  ];
 
   const heals = cuts.map(createHealAction);
   const recoveries = cuts.map((cut) =>

@@ -154,7 +154,7 @@ function observeMasters(recording: Recording, expectation: ExpectationOf<'master
       .filter((p) => isAdvertForInstance(vrrp, p));
     const periods = vrrp.members.flatMap(({ node }) =>
       adverts
-        .filter((p) => isAdvertSentBy(vrrp, getNode(recording.lab, node), p))
+        .filter((p) => isAdvertSentBy(getNode(recording.lab, node), p))
         .flatMap(({ timeUs, priority }, i, sent) =>
           priority > 0
             ? {

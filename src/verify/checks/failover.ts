@@ -16,7 +16,7 @@ import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import { waitForKeepalivedStartup } from '../actions/readiness.ts';
 import { createBfdAction } from '../actions/routing.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
-import { evaluateMasters, maxElectionMs } from './adverts.ts';
+import { buildSoleMasterCheck, evaluateMasters, getVrrpMemberNames, maxElectionMs } from './adverts.ts';
 import { buildAnnouncementCheck, hasAnnouncementRace } from './announcements.ts';
 import {
   extendForAnnouncementRace,
@@ -94,6 +94,18 @@ export function buildReturnChecks({ lab, step: { fault }, failovers }: FaultCase
     ...findSplitBrainInstances(lab, fault).map((vrrp) => buildMastersCheck(vrrp, [vrrp.members[0]?.node ?? ''], heal)),
     ...predictWithdrawals(lab, fault).map((withdrawal) => buildRouteRecoveryCheck(lab, fault, withdrawal)),
   ];
+}
+
+/** Builds the checks of the instances that a reload or restart could split without any predicted change of master. */
+export function buildSoleMasterChecks(
+  { lab, step: { fault }, failovers }: FaultCase,
+  phase: 'fault' | 'heal',
+): readonly Check[] {
+  const change = (phase === 'fault' ? createInjectAction : createHealAction)(fault);
+  return lab.vrrp
+    .filter((vrrp) => getVrrpMemberNames(vrrp).includes(fault.node) && !failovers.some((f) => f.vrrp === vrrp))
+    .filter((vrrp) => fault.configFile || (phase === 'heal' && restartsKeepalived(lab, fault, vrrp)))
+    .map((vrrp) => buildSoleMasterCheck(vrrp, change));
 }
 
 /** Checks which directors are master after a partition begins or ends. */

@@ -8,7 +8,11 @@ import type { Packet } from '../../core/net/packet.ts';
 import { findSplitBrainInstances } from '../../nodes/faults/failovers.ts';
 import { getSilentServerBudget, pinsClientsToDeadServers } from '../../nodes/faults/health-budget.ts';
 import { faultDefinitions } from '../../nodes/faults/index.ts';
-import { disablesLastServer, leavesServerUnaffected } from '../../nodes/faults/server-effects.ts';
+import {
+  affectsOnlyRealServer,
+  disablesLastServer,
+  leavesServerUnaffected,
+} from '../../nodes/faults/server-effects.ts';
 import { createHealthWaitAction, createRestartWaitAction } from '../actions/fault-waits.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import type { Recording } from '../recording/recording.ts';
@@ -104,7 +108,7 @@ export function buildFaultOutageCheck(faultCase: FaultCase, client: string): Che
     const weights = getDeadServerWeights(recording, faultCase);
     // The timers of the backups start at the last advert, however long the command takes to return.
     const isOldAdvert = (p: Packet) =>
-      failovers.some((m) => isAdvertForInstance(m.vrrp, p) && isAdvertSentBy(m.vrrp, m.from, p));
+      failovers.some((m) => isAdvertForInstance(m.vrrp, p) && isAdvertSentBy(m.from, p));
     const changedUs = failovers[0]
       ? (recording.packets({ startUs, endUs }).findLast(isOldAdvert)?.timeUs ?? startUs)
       : endUs;
@@ -131,7 +135,7 @@ export function buildFaultOutageCheck(faultCase: FaultCase, client: string): Che
     });
   const budget = getFaultBudget(faultCase);
   const streamBudget = budget && !budget.exact ? getUdpFlowBudget(lab, service, fault, budget) : budget;
-  const mayBePinned = schedulesBySource(service) && service.realServers.some((r) => r.node === fault.node);
+  const mayBePinned = schedulesBySource(service) && affectsOnlyRealServer(lab, service, fault);
   const partialShare = mayBePinned ? 'none' : 'some';
   const limitId = failovers.length > 0 ? 'failover.outage' : 'fault.outage';
   const check = buildOutageCheck({

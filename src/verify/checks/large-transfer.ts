@@ -1,10 +1,12 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { getServiceVrrpInstances } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import { createTransferAction, type LargeTransfer } from '../actions/large-transfer.ts';
+import type { VrrpFailover } from '../../nodes/faults/failovers.ts';
+import { createAllPathsTransferAction, type LargeTransfer } from '../actions/large-transfer.ts';
 import type { ActionResult, Recording } from '../recording/recording.ts';
-import { type Evaluation, passIf, type Stage } from './check.ts';
+import { type Evaluation, passIf, type Stage, withPrerequisites } from './check.ts';
 import { describeFrames } from './frames.ts';
 import { explainFailedRequests } from './requests.ts';
 import { findLossyTransfers, findTcpTransfers, isUploadAcknowledged } from './tcp-transfer.ts';
@@ -46,7 +48,7 @@ export function planLargeTransferCheck(lab: Lab, service: Service): readonly Sta
   // The reordering of a round-robin bond looks like packet loss.
   const detectsLoss =
     service.protocol === 'tcp' && !lab.nodes.some((n) => n.devices.some((d) => d.kind === 'bond' && d.mode === 0));
-  const action = { ...createTransferAction(id, service, payloadBytes), repeatMs: 0 };
+  const action = { ...createAllPathsTransferAction(id, service, payloadBytes), repeatMs: 0 };
   const evaluate = (recording: Recording): Evaluation => {
     const { ok, failure } = evaluateTransfer(recording, recording.result(action));
     const rounds = recording.results(action).map((result) => {
@@ -66,4 +68,15 @@ export function planLargeTransferCheck(lab: Lab, service: Service): readonly Sta
   const expected = `${payloadBytes}-byte POSTs and responses arrive intact${detectsLoss ? `, with packet loss in at most one of ${ROUNDS} rounds` : ''}`;
   const check = { id, subject: service.name, expected, waitMs: EXTRA_ROUNDS_WAIT_MS, evaluate };
   return [{ actions: [action], checks: [check] }];
+}
+
+/** Checks large transfers if a backup has taken the service over, because contracts only test the master. */
+export function planFailoverTransferCheck(
+  lab: Lab,
+  service: Service,
+  failovers: readonly VrrpFailover[],
+): readonly Stage[] {
+  const hasMoved = failovers.some(({ vrrp }) => getServiceVrrpInstances(lab, service).includes(vrrp));
+  if (!hasMoved || service.unbalanced) return [];
+  return withPrerequisites([{ id: 'failover.requests', subject: service.name }], planLargeTransferCheck(lab, service));
 }

@@ -18,7 +18,6 @@ import { type DirectorCheckers, readCheckerStates } from '../actions/health-chec
 import { createReadConfigurationAction } from '../actions/read-configuration.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
-import { buildSoleMasterCheck, getVrrpMemberNames } from './adverts.ts';
 import type { Evaluation, Stage } from './check.ts';
 import { maxHealthSettleMs } from './health.ts';
 import { getTableHistory } from './table.ts';
@@ -34,7 +33,6 @@ export function planReloadChecks(
 ): Record<'before' | 'after', readonly Stage[]> {
   if (faultDefinitions[fault.kind].losslessReason === undefined) return { before: [], after: [] };
   const { node } = fault;
-  const reloadAction = (phase === 'fault' ? createInjectAction : createHealAction)(fault);
   const readOld = createReadConfigurationAction(`configuration before ${phase}`, node);
   const readNew = createReadConfigurationAction(`configuration after ${phase}`, node);
   const readCheckers: Action<DirectorCheckers> = {
@@ -43,7 +41,7 @@ export function planReloadChecks(
     run: (testbed) => readCheckerStates(testbed, node),
   };
   const evaluate = (recording: Recording): Evaluation => {
-    const reload = recording.result(reloadAction);
+    const reload = recording.result((phase === 'fault' ? createInjectAction : createHealAction)(fault));
     const [oldConfig, config] = [recording.result(readOld).value, recording.result(readNew).value];
     const history = getTableHistory(recording, node, reload.startUs);
     const { checkers = [] } = recording.result(readCheckers).value;
@@ -52,8 +50,10 @@ export function planReloadChecks(
       (findByKey(oldConfig, key) ?? oldConfig).digest === (findByKey(config, key) ?? config).digest;
     const flaps = changes.filter((c) => c.flappedMs > 0).map((c) => `${c.key} flapped for ${formatMs(c.flappedMs)}`);
     const unapplied = findUnapplied(recording.table(node), config, oldConfig, checkers);
+    const changedServices = (history[0]?.table.services ?? []).filter((s) => !isUnchanged(formatTableEntryKey(s)));
     const problems = [
       ...flaps,
+      ...changedServices.flatMap((service) => describeNewHealthFailures(service, config, checkers)),
       ...changes
         .filter((c) => c.outcome !== 'same' && isUnchanged(c.key))
         .map((c) => `${c.key} changed although its configuration did not`),
@@ -76,17 +76,11 @@ export function planReloadChecks(
   const check = {
     id: `${phase}.table`,
     subject: node,
-    expected: `the table of ${node} matches the reloaded configuration, no service flaps, and services with unchanged configuration stay the same`,
+    expected: `the table of ${node} matches the reloaded configuration, no service flaps, no health check starts to fail, and services with unchanged configuration stay the same`,
     waitMs: 2 * SETTLED_MS + Math.max(0, ...lab.services.map((s) => (s.health ? maxHealthSettleMs(s.health) : 0))),
     evaluate,
   };
-  const masterChecks = lab.vrrp
-    .filter((vrrp) => fault.configFile && getVrrpMemberNames(vrrp).includes(node))
-    .map((vrrp) => buildSoleMasterCheck(vrrp, reloadAction));
-  return {
-    before: [{ actions: [readOld] }],
-    after: [{ actions: [readNew, readCheckers], checks: [check] }, { checks: masterChecks }],
-  };
+  return { before: [{ actions: [readOld] }], after: [{ actions: [readNew, readCheckers], checks: [check] }] };
 }
 
 function findByKey<T extends TableEntryKey>(
@@ -174,6 +168,19 @@ function findUnapplied(
     ...differences,
     ...compareSettings('lvs_timeouts', config.settings, { ...table.timeouts, tcpfin: table.timeouts?.fin }),
   ];
+}
+
+/** Describes the real servers that were in service before a reload, and fail their health check after it. */
+function describeNewHealthFailures(
+  before: TableService,
+  config: ConfiguredTable,
+  checkers: readonly CheckerStatus[],
+): readonly string[] {
+  const key = formatTableEntryKey(before);
+  const service = findByKey(config, key);
+  return (service ? selectEntryCheckers(checkers, service, service.realServers) : [])
+    .filter((c) => c.state === 'down' && before.realServers.some((r) => r.address === c.realServer && r.weight > 0))
+    .map((c) => `${c.realServer} in ${key} fails its ${c.method} since the reload`);
 }
 
 function isRowOf(server: ConfiguredServer, row: Pick<TableRealServer, 'address' | 'port'>): boolean {

@@ -22,7 +22,7 @@ import { findLocalConnections } from './connection-attribution.ts';
 import { getVipRoutes, hasNextHops } from './directors.ts';
 import { citeFrames } from './frames.ts';
 import { minSamplesToReachAll } from './probability.ts';
-import { explainFailedRequests, isBatchSuccessful, type RequestBatch } from './requests.ts';
+import { describeResponses, explainFailedRequests, isBatchSuccessful, type RequestBatch } from './requests.ts';
 import { formatTally } from './tally.ts';
 import { evaluateTimer, SCHEDULING_MARGIN_MS } from './tolerance.ts';
 import { findServerArrivals, readTraffic } from './traffic.ts';
@@ -209,7 +209,7 @@ export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: Service)
   const check: Check = {
     id: `${getRoutingProtocol(domain)}.spread`,
     subject: service.name,
-    expected: `connections are spread over ${formatList(domain.members)}`,
+    expected: `connections are spread over ${formatList(domain.members)}, and all succeed`,
     evaluate: (recording) => {
       const batch = recording.result(send).value;
       const traffic = readTraffic(recording, service, [batch]);
@@ -226,8 +226,8 @@ export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: Service)
           actual: `${actual}; the client's subnet has too few free addresses to reach every route`,
         };
       return {
-        verdict: passIf(reachedAll),
-        actual,
+        verdict: passIf(reachedAll && isBatchSuccessful(batch)),
+        actual: isBatchSuccessful(batch) ? actual : `${actual}; ${describeResponses(batch.requests, 'requests')}`,
         value: actual,
         ...citeFrames(arrivals),
         ...explainFailedRequests(lab, [batch]),

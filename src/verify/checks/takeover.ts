@@ -25,7 +25,7 @@ const MAX_TAKEOVER_MS = 300;
 
 /** Returns the adverts that any of these directors sent for an instance, including resignations. */
 function findAdverts(recording: Recording, vrrp: VrrpInstance, nodes: readonly LabNode[], startUs = 0) {
-  return readAdverts(recording, vrrp, startUs).filter((p) => nodes.some((node) => isAdvertSentBy(vrrp, node, p)));
+  return readAdverts(recording, vrrp, startUs).filter((p) => nodes.some((node) => isAdvertSentBy(node, p)));
 }
 
 /** The bridge drops frames after capturing them, so this fault leaves adverts in the capture that nobody received. */

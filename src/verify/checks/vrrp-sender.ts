@@ -19,9 +19,9 @@ export function isAdvertForInstance(vrrp: VrrpInstance, packet: Packet): packet 
  * Returns whether a director sent an advert. All masters share the virtual MAC, so in that case the source IP address
  * (link-local for IPv6) identifies the sender.
  */
-export function isAdvertSentBy(vrrp: VrrpInstance, node: LabNode, packet: VrrpPacket): boolean {
+export function isAdvertSentBy(node: LabNode, packet: VrrpPacket): boolean {
   if (getNodeMacs(node).includes(packet.srcMac)) return true;
-  if (!getVirtualMacs(vrrp).includes(packet.srcMac)) return false;
+  if (!getVirtualMacs(packet).includes(packet.srcMac)) return false;
   return getLinks(node).some(
     (l) => l.addresses.some(({ address }) => address === packet.src) || macToLinkLocal(l.mac) === packet.src,
   );
@@ -41,7 +41,7 @@ export function isFrameFromMember(
   if (!getVirtualMacs(vrrp).includes(packet.srcMac)) return false;
   const adverts = packets.filter((a): a is VrrpPacket => isAdvertForInstance(vrrp, a) && a.priority > 0);
   const nearest = adverts.findLast((a) => a.timeUs <= packet.timeUs) ?? adverts.find((a) => a.timeUs > packet.timeUs);
-  return nearest !== undefined && isAdvertSentBy(vrrp, node, nearest);
+  return nearest !== undefined && isAdvertSentBy(node, nearest);
 }
 
 /** A director that sends adverts on an instance's segment. */
@@ -56,7 +56,7 @@ export function findAdvertSenders(lab: Lab, vrrp: VrrpInstance, packets: readonl
   return vrrp.members
     .flatMap((m): AdvertSender[] => {
       const node = getNode(lab, m.node);
-      const [advert] = newest.filter((p) => isAdvertSentBy(vrrp, node, p)).sort((a, b) => b.timeUs - a.timeUs);
+      const [advert] = newest.filter((p) => isAdvertSentBy(node, p)).sort((a, b) => b.timeUs - a.timeUs);
       return advert ? [{ node, newest: advert }] : [];
     })
     .sort((a, b) => b.newest.timeUs - a.newest.timeUs);

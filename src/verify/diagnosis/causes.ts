@@ -38,6 +38,7 @@ export const USUAL_FIXES = {
   'connection-sync': 'Run lvs_sync_daemon on every director.',
   hook: 'Add the script to keepalived.conf.',
   routing: 'Use the same area, timers and BFD settings on both neighbours, and announce the VIP.',
+  timers: 'Shorten these timers, or raise the limit.',
   expectation: 'Change what the scenario step expects.',
   unknown: 'The recording shows no further cause. Start with the captures and logs that the failed check lists.',
 } as const;

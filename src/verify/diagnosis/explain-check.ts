@@ -1,5 +1,8 @@
 import { describeMacOwner, findRoutingDomain, getRoutingDomains } from '../../core/model/lookup.ts';
+import { formatMs } from '../../core/net/duration.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
+import { predictFailovers } from '../../nodes/faults/failovers.ts';
+import { getOutageBudget } from '../checks/service-budget.ts';
 import type { Cause, Suspect, Symptom } from './causes.ts';
 import {
   explainElection,
@@ -23,7 +26,12 @@ function onAnyNode(...causes: readonly Cause[]): Explainer {
   return (incident) => incident.findSuspects([...incident.snapshots.keys()], ...causes);
 }
 
-const explainTables: Explainer = (incident) => explainTable(incident);
+/** A director that has lost its VIPs to a fault may have lost its table too. */
+const explainTables: Explainer = (incident) => {
+  const { lab, fault, directors } = incident;
+  const hasFailedOver = fault && predictFailovers(lab, fault).length > 0;
+  return explainTable(incident, hasFailedOver ? directors.filter((node) => node !== fault.node) : directors);
+};
 
 /** What can make each check fail, apart from a lost request. Every row whose pattern matches the ID applies, in order. */
 const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
@@ -68,6 +76,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
       ),
   ],
   [/\.mtu$|^service\.integrity|^traffic\.|^snat\./, onAnyNode('mtu', 'firewall')],
+  [/^(fault|failover)\.outage/, explainSlowTimers],
   [/\.(outage|impact|sticky)$/, explainBrokenConnections],
   [/\.table$/, explainTableChange],
   [/^cut\./, onDirectors('link'), explainTables],
@@ -162,6 +171,16 @@ function explainMissingOutage({ step }: Incident): readonly Suspect[] {
   if (step?.kind !== 'cut') return [];
   const text = `${step.service} does not depend on ${step.links.join(' or ')}, but the step has "expect: unreachable"`;
   return [{ cause: 'expectation', node: step.node, text }];
+}
+
+/** Explains an outage that is over the step's limit, but no longer than the lab file's timers allow. */
+function explainSlowTimers({ lab, step, service, directors, failure }: Incident): readonly Suspect[] {
+  const outageMs = failure.metrics?.['outageMs'];
+  if (step?.kind !== 'fault' || typeof step.outage !== 'number' || !service || outageMs === undefined) return [];
+  const budget = getOutageBudget(lab, service, step.fault, predictFailovers(lab, step.fault));
+  if (!budget || outageMs <= step.outage || outageMs > budget.ms + (failure.metrics?.['errorMs'] ?? 0)) return [];
+  const text = `the timers allow an outage of ${formatMs(budget.ms)} (${budget.description}), but the step's limit is ${formatMs(step.outage)}`;
+  return directors.map((node) => ({ cause: 'timers', node, text }));
 }
 
 function explainHealthChecks(incident: Incident): readonly Suspect[] {

@@ -5,6 +5,7 @@ import type { Service } from '../../core/model/service.ts';
 import { runsCustomCommand, type Step } from '../../core/model/step.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { maxConnectionLingerMs } from '../../nodes/drivers/timeouts.ts';
+import type { VrrpFailover } from '../../nodes/faults/failovers.ts';
 import type { Action } from '../actions/action.ts';
 import { createBondWaitAction, findLacpBonds } from '../actions/bonds.ts';
 import { waitForHealthResults } from '../actions/health-checkers.ts';
@@ -25,6 +26,7 @@ import { createFaultCase } from '../checks/fault-case.ts';
 import { maxHealOutageMs } from '../checks/fault-outage.ts';
 import { maxHealthSettleMs } from '../checks/health.ts';
 import { getHealthPrerequisites, planHealthResults } from '../checks/health-results.ts';
+import { planFailoverTransferCheck } from '../checks/large-transfer.ts';
 import { defineProbeCheck } from '../checks/outage.ts';
 import { planRequestsCheck } from '../checks/reachability.ts';
 import {
@@ -179,7 +181,13 @@ function watchService(lab: Lab, step: Step, service: Service, probe: Probe): Wat
  * Sends requests to every real server of those `services` that should be up during a step. A probe cannot show that: it
  * has one address, and cannot tell a dead service from one that is still starting.
  */
-export function planSurvey(lab: Lab, step: Step, services: readonly Service[], id: string): readonly Stage[] {
+export function planSurvey(
+  lab: Lab,
+  step: Step,
+  services: readonly Service[],
+  id: string,
+  failovers: readonly VrrpFailover[] = [],
+): readonly Stage[] {
   if (step.pausesProbe) return [];
   const index = lab.scenario.indexOf(step);
   // lvslab starts every service itself, except on nodes that bring their own configuration.
@@ -203,6 +211,7 @@ export function planSurvey(lab: Lab, step: Step, services: readonly Service[], i
       const stages = [
         { actions: hadContract && !service.suspends ? [] : [settle] },
         planRequestsCheck(lab, service, id, false),
+        ...planFailoverTransferCheck(lab, service, failovers),
       ];
       return withPrerequisites<Stage>([{ id: 'service.responds', subject: service.name }], stages);
     });

@@ -1,5 +1,6 @@
 import { getPrimaryClient, getService } from '../../core/model/lookup.ts';
 import { formatList } from '../../core/text/list.ts';
+import { predictFailovers } from '../../nodes/faults/failovers.ts';
 import { createCutFault } from '../../nodes/faults/link-effects.ts';
 import { createConvergenceAction } from '../actions/readiness.ts';
 import { withPrerequisites } from '../checks/check.ts';
@@ -15,14 +16,15 @@ export const cutStepHandler: StepHandler<StepOf<'cut'>> = {
   plan: (lab, step) => {
     const service = getService(lab, step.service);
     const start = planProbeStart({ service, clients: [getPrimaryClient(lab, service).name], flows: 0 });
-    const affected = step.links.flatMap((link) => listAffectedServices(lab, createCutFault(step.node, link)));
-    const others = affected.filter((other) => other !== service);
+    const cuts = step.links.map((link) => createCutFault(step.node, link));
+    const others = cuts.flatMap((cut) => listAffectedServices(lab, cut)).filter((other) => other !== service);
+    const failovers = cuts.flatMap((cut) => predictFailovers(lab, cut));
     return withHealthBaseline(lab, step, service, [
       { actions: [createConvergenceAction(service)] },
       start,
       ...withPrerequisites(
         start.checks ?? [],
-        planCutChecks(lab, step, planSurvey(lab, step, others, 'failover.requests')),
+        planCutChecks(lab, step, planSurvey(lab, step, others, 'failover.requests', failovers)),
       ),
     ]);
   },

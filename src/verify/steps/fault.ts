@@ -16,13 +16,14 @@ import {
   buildFailoverChecks,
   buildFailoverReplyChecks,
   buildReturnChecks,
+  buildSoleMasterChecks,
   createReturnActions,
   describeSuccessors,
 } from '../checks/failover.ts';
 import { createFaultCase, type FaultCase, listAffectedServices } from '../checks/fault-case.ts';
 import { allowsLastingLoss, buildFaultOutageCheck, buildHealOutageCheck } from '../checks/fault-outage.ts';
 import { maxHealthSettleMs } from '../checks/health.ts';
-import { planLargeTransferCheck } from '../checks/large-transfer.ts';
+import { planFailoverTransferCheck } from '../checks/large-transfer.ts';
 import { planRequestsCheck } from '../checks/reachability.ts';
 import { WATCH_MS } from '../checks/recovery.ts';
 import { planReloadChecks } from '../checks/reload.ts';
@@ -66,11 +67,8 @@ function planInjection(faultCase: FaultCase, outages: readonly Check[]): readonl
     ...(failsOver || dependsOnClientAddress(lab, service)
       ? [planRequestsCheck(lab, service, 'failover.requests')]
       : []),
-    // A backup has forwarded nothing before it takes over, so no contract has tested it.
-    ...(failovers.length > 0
-      ? withPrerequisites([{ id: 'failover.requests', subject: service.name }], planLargeTransferCheck(lab, service))
-      : []),
-    ...planSurvey(lab, step, listAffectedServices(lab, step.fault).filter(isUnlisted), 'failover.requests'),
+    ...planFailoverTransferCheck(lab, service, failovers),
+    ...planSurvey(lab, step, listAffectedServices(lab, step.fault).filter(isUnlisted), 'failover.requests', failovers),
   ];
   return [
     ...reload.before,
@@ -91,6 +89,7 @@ function planInjection(faultCase: FaultCase, outages: readonly Check[]): readonl
     ...(recovers ? withPrerequisites(outages, requests) : []),
     ...affinity.map(({ after }) => after),
     ...reload.after,
+    { checks: buildSoleMasterChecks(faultCase, 'fault') },
   ];
 }
 
@@ -125,6 +124,7 @@ function planRecovery(faultCase: FaultCase, faultOutages: readonly Check[]): rea
     },
     ...withPrerequisites(outages, [planRequestsCheck(lab, service, 'return.requests')]),
     ...reload.after,
+    { requires: outages, checks: buildSoleMasterChecks(faultCase, 'heal') },
   ];
 }
 

@@ -74,10 +74,18 @@ it.each([
   },
   {
     name: 'backup-drops-large',
-    services: { web },
+    services: { dns: { ...api, port: 53, protocol: 'udp' }, web },
     broken: [2],
     setup: DROP_LARGE,
     step: failover,
+    failure: 'service.integrity web',
+  },
+  {
+    name: 'cut-to-bad-backup',
+    services: { web },
+    broken: [2],
+    setup: DROP_LARGE,
+    step: { cut: { service: 'web', node: 'lb1', links: ['lan'], expect: 'responds' } },
     failure: 'service.integrity web',
   },
   {

@@ -117,6 +117,13 @@ describe('packet parsing', () => {
     version3.writeUInt16BE(0x0032, 38);
     expect(parsePacket({ timeUs: 1, bytes: version3 }, 'lan')).toMatchObject({ version: 3, intervalMs: 500 });
   });
+  it('parses a VRRP advert behind an authentication header', () => {
+    const header = Buffer.concat([Buffer.from([112, 4]), Buffer.alloc(22)]);
+    const bytes = Buffer.concat([vrrp.subarray(0, 34), header, vrrp.subarray(34)]);
+    bytes.writeUInt16BE(vrrp.readUInt16BE(16) + header.length, 16);
+    bytes.writeUInt8(51, 23);
+    expect(parsePacket({ timeUs: 1, bytes }, 'lan')).toMatchObject({ id: 123, addresses: ['192.168.100.254'] });
+  });
   it('parses a TCP SYN', () => {
     expect(parsePacket({ timeUs: 1, bytes: syn }, 'lan')).toMatchObject({
       kind: 'tcp',

@@ -213,6 +213,15 @@ describe('an outage', () => {
     expect(diagnose({ ...outage, lab: createLab(`fault: "${fault}"`, ''), packets })).toMatchObject([expected]),
   );
 
+  it.each([
+    [3000, 'timers'],
+    [9000, 'unknown'],
+  ])('of %i ms with a limit of 1 s has the cause %s', (outageMs, cause) => {
+    const lab = createLab('fault: { inject: "kill:lb1", outage: 1s }');
+    const result = { id: 'failover.outage', metrics: { outageMs } };
+    expect(diagnose({ ...outage, lab, result, packets: TO_DIRECTOR })).toMatchObject([{ cause }]);
+  });
+
   it('is explained by a track weight that is too small', () => {
     const packets = [...TO_DIRECTOR, vrrpPacket(1500, { srcMac: getMac('lb1'), priority: 98 })];
     expect(summarize({ ...outage, lab: createLab('fault: "stop:lb1/nginx"'), packets })).toEqual([

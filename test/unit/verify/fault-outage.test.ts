@@ -108,6 +108,15 @@ it.each<[fault: string, service: string, vrrp?: string]>([
   expect((['fault', 'heal'] as const).map((phase) => describePlannedCheck(buildCheck(phase, lab)))).toMatchSnapshot();
 });
 
+it.each([
+  ['deaf:lb', 'some requests succeed'],
+  ['stop:lb/nginx', 'this client may get no response'],
+])('after %s on a director that is also a real server of an sh service, expects that %s', (fault, expected) => {
+  const step = `fault: { inject: "${fault}", outage: partial }`;
+  const lab = labFromYaml(renderProbedLab(step, 'reals: { lb: 1, rs1: 1, rs2: 1 }, scheduler: sh'));
+  expect(buildCheck('fault', lab).expected).toBe(expected);
+});
+
 it('a real server that stays in the table fails only if it is dead and gets traffic', () => {
   const keep = (fault: string, service = '') => run('fault', createLab(`${fault}, outage: 1s`, service), INTACT, 5000);
   expectVerdicts({

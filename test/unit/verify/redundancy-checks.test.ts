@@ -22,6 +22,7 @@ import {
   adjustRecoveryBudget,
   buildFailoverReplyChecks,
   buildReturnChecks,
+  buildSoleMasterChecks,
 } from '../../../src/verify/checks/failover.ts';
 import { createFaultCase, listAffectedServices } from '../../../src/verify/checks/fault-case.ts';
 import { planArpRepliesCheck, planLipOwnerCheck, planVipOwnerCheck } from '../../../src/verify/checks/neighbour.ts';
@@ -146,6 +147,7 @@ describe('routing', () => {
       passed: { both: run(['lb1', 'lb2'], withHash(small)) },
       failed: {
         none: run([]),
+        'one director loses a request': run(['lb1', 'lb2'], lab, 'a-'),
         'few clients': run(['lb1'], withNode(small, 'switch', { sysctls: { a: '1' } })),
         'custom hash': run(['lb1'], withHash(lab)),
         timeout: run(['lb1'], withHash(small), 'a-'),
@@ -258,8 +260,21 @@ scenario: [${step}]
     );
 
   it.each([
-    ['responds', 'sh', ['cut.responds', 'failover.requests after cut.responds', 'cut.restored']],
-    ['responds', 'rr', ['cut.responds', 'cut.restored']],
+    ['{ fault: "stop:lb2/keepalived" }', 1],
+    ['{ fault: "kill:lb2" }', 1],
+    ['{ fault: "pause:lb2" }', 0],
+    ['{ fault: "kill:lb1" }', 0],
+    ['{ fault: "kill:rs" }', 0],
+  ])('%s has %i checks that no second master appears', (step, count) => {
+    const faultCase = getCase(createLab(step));
+    expect(buildSoleMasterChecks(faultCase, 'fault')).toEqual([]);
+    expect(buildSoleMasterChecks(faultCase, 'heal')).toHaveLength(count);
+  });
+
+  const transfer = 'service.integrity after cut.responds after failover.requests';
+  it.each([
+    ['responds', 'sh', ['cut.responds', 'failover.requests after cut.responds', transfer, 'cut.restored']],
+    ['responds', 'rr', ['cut.responds', transfer, 'cut.restored']],
     ['unreachable', 'sh', ['cut.unreachable', 'cut.restored']],
   ])('plans a cut with "expect: %s" and scheduler %s', (outcome, scheduler, ids) => {
     const lab = createLab(

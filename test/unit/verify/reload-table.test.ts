@@ -69,6 +69,13 @@ describe('the table during a reload', () => {
       `failed: ${KEY} changed although its configuration did not`,
     ),
   );
+  it.each([
+    ['was in service', [table(3, 4), table(3)], `failed: 10.0.0.4 in ${KEY} fails its TCP_CHECK since the reload`],
+    ['was out already', [table(3)], `passed: ${KEY}: same`],
+  ])('judges a failing health check of a real server that %s', (_, tables, expected) => {
+    const checked = service(server(3) + server(4, 'TCP_CHECK {\nconnect_port 81\n}'));
+    expect(evaluate(TWO, checked, tables, [checkerStatus(4, 'down')])).toBe(expected);
+  });
   it('fails for good after a flap, which a stall longer than the fastest health check can explain', () => {
     const checkers = [
       { ...checkerStatus(3, 'passing'), retry: 2 },

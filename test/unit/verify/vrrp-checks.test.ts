@@ -67,6 +67,7 @@ it('vrrp.master after a reload', () => {
     failed: {
       'two masters': evaluate([advert('lb2', 4500), master]),
       'two virtual router IDs': evaluate([advert('lb2', 8000, { id: 9 }), master]),
+      'another virtual MAC': evaluate([advert('lb2', 8000, { id: 9, srcMac: '00:00:5e:00:01:09' }), master]),
       'no master': evaluate([]),
     },
     inconclusive: { 'a backup may still take over': evaluate([master], 4501) },

@@ -52,14 +52,14 @@ function garp(timeMs: number): Packet {
 
 describe('an advert from a virtual MAC address', () => {
   it('is attributed to a director by source IP address', () => {
-    expect(isAdvertSentBy(vrrp, lb1, advert('lb1', 0))).toBe(true);
-    expect(isAdvertSentBy(vrrp, lb2, advert('lb1', 0))).toBe(false);
-    expect(isAdvertSentBy(vrrp, lb1, advert('10.9.9.9', 0))).toBe(false);
+    expect(isAdvertSentBy(lb1, advert('lb1', 0))).toBe(true);
+    expect(isAdvertSentBy(lb2, advert('lb1', 0))).toBe(false);
+    expect(isAdvertSentBy(lb1, advert('10.9.9.9', 0))).toBe(false);
   });
   it('is attributed by link-local address over IPv6', () => {
     const linkLocalAddress = macToLinkLocal(getNodeMacs(lb2)[0] ?? '');
-    expect(isAdvertSentBy(vrrp, lb2, advert(linkLocalAddress, 0, vmac6))).toBe(true);
-    expect(isAdvertSentBy(vrrp, lb1, advert(linkLocalAddress, 0, vmac6))).toBe(false);
+    expect(isAdvertSentBy(lb2, advert(linkLocalAddress, 0, vmac6))).toBe(true);
+    expect(isAdvertSentBy(lb1, advert(linkLocalAddress, 0, vmac6))).toBe(false);
   });
   it('reveals two masters that share the MAC address', () => {
     const packets = [advert('lb1', 0), advert('lb2', 300), advert('lb1', 1000), advert('lb2', 1300)];
@@ -72,7 +72,7 @@ describe('an advert from a virtual MAC address', () => {
   });
   it('is ignored if the MAC address belongs to another instance', () => {
     const [other = ''] = getVirtualMacs({ id: vrrp.id + 1 });
-    expect(isAdvertSentBy(vrrp, lb1, advert('lb1', 0, other))).toBe(false);
+    expect(isAdvertSentBy(lb1, advert('lb1', 0, other))).toBe(false);
   });
 });
 
