@@ -196,6 +196,8 @@ function explainMissingNextHop(incident: Incident, mentionedNodes: readonly stri
 }
 
 function explainSpread(incident: Incident): readonly Suspect[] {
+  // A hash cannot lose requests.
+  if (incident.failure.reproduce) return [];
   return incident.findSuspects(
     getRoutingDomains(incident.lab).flatMap(({ routers }) => routers),
     'ecmp-hash',

@@ -142,6 +142,16 @@ tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.140.31.
 add rule inet long out meta length > 1000 drop'`,
   },
   {
+    lab: 'dr-keepalived-persistent',
+    broken: 'large packets from one real server of a persistent service are dropped',
+    diagnosis: { setting: /length > 1000.*drop/ },
+    caughtBy: 'service.integrity',
+    actual: /^[0-7] of 8 responses intact/,
+    node: 'rs1',
+    setup: `nft 'add table inet long; add chain inet long out { type filter hook output priority 0; }
+add rule inet long out meta length > 1000 drop'`,
+  },
+  {
     lab: 'nat-one-arm',
     broken: 'one packet in forty does not reach rs1',
     diagnosis: { setting: /length > 1000.*drop/ },
