@@ -26,7 +26,7 @@ import {
   isSoleMaster,
 } from './directors.ts';
 import { citeFrames } from './frames.ts';
-import { findElectionJoinUs } from './keepalived-startup.ts';
+import { findElectionJoinUs, hasLoggedMasterState } from './keepalived-startup.ts';
 import type { TimingFailure } from './stalls.ts';
 import { SCHEDULING_MARGIN_MS } from './tolerance.ts';
 import {
@@ -104,9 +104,20 @@ function getExpectedPriorityIfWrong(
 }
 
 /**
- * Checks which director is master, over a full election period. Of two masters that reject each other's adverts, one
- * can be silent for seconds, because keepalived restarts its timer on every advert it receives.
+ * Describes the masters that only their logs show. Of two masters that reject each other's adverts, one can stay silent,
+ * because keepalived restarts its timer on every advert it receives.
  */
+function describeSilentMasters(
+  recording: Recording,
+  vrrp: VrrpInstance,
+  senders: readonly string[],
+): readonly string[] {
+  return getVrrpMemberNames(vrrp)
+    .filter((node) => !senders.includes(node) && hasLoggedMasterState(recording, vrrp, node))
+    .map((node) => `${node} is in the MASTER state according to its log`);
+}
+
+/** Checks which director is master, over a full election period. */
 export function buildVrrpMasterCheck(vrrp: VrrpInstance): Check {
   return {
     id: 'vrrp.master',
@@ -123,8 +134,15 @@ export function buildVrrpMasterCheck(vrrp: VrrpInstance): Check {
       }));
       const foreign = findForeignAdverts(lab, vrrp, packets);
       const isConfigured = foreign.length === 0 && senders.every((s) => s.expected === undefined);
+      const silent = describeSilentMasters(
+        recording,
+        vrrp,
+        senders.map((s) => s.node.name),
+      );
       const isElected =
-        senders.length === 1 && getEligibleMasters(vrrp).some((name) => isSoleMaster(recording, vrrp, name));
+        senders.length === 1 &&
+        silent.length === 0 &&
+        getEligibleMasters(vrrp).some((name) => isSoleMaster(recording, vrrp, name));
       const names = senders.map(
         (s) => `${s.node.name} (priority ${s.newest.priority}${s.expected ? `, expected ${s.expected}` : ''})`,
       );
@@ -132,6 +150,7 @@ export function buildVrrpMasterCheck(vrrp: VrrpInstance): Check {
         verdict: isConfigured && isElected ? passAfterElection(recording, vrrp) : 'failed',
         actual: [
           `${formatList(names) || 'no adverts'} in the last ${formatMs(maxElectionMs(vrrp))}`,
+          ...silent,
           ...foreign.map(
             (p) => `${p.src} is not a member of ${vrrp.name} but advertises its virtual router ID ${p.id}`,
           ),
@@ -192,10 +211,15 @@ export function buildSoleMasterCheck(vrrp: VrrpInstance, change: ActionRef<TimeR
       });
       const names = formatList(senders.map((s) => `${s.node} (ID ${s.newest.id}, priority ${s.newest.priority})`));
       const isObserved = timing.startUs >= recording.result(change).endUs;
-      const verdict = senders.length === 1 ? passAfterElection(recording, vrrp) : 'failed';
+      const silent = describeSilentMasters(
+        recording,
+        vrrp,
+        senders.map((s) => s.node),
+      );
+      const verdict = senders.length === 1 && silent.length === 0 ? passAfterElection(recording, vrrp) : 'failed';
       return {
         verdict: isObserved ? verdict : 'inconclusive',
-        actual: `${names || 'no adverts'} in the last ${formatMs(maxElectionMs(vrrp))}`,
+        actual: [`${names || 'no adverts'} in the last ${formatMs(maxElectionMs(vrrp))}`, ...silent].join('; '),
         value: names,
         timing,
         ...citeFrames(senders.map((s) => s.newest)),

@@ -24,7 +24,15 @@ import {
   withNode,
 } from '../../support/check-cases.ts';
 import { getCatalogueLab } from '../../support/loaded-once.ts';
-import { actionEntry, arpPacket, buildRecording, routeEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
+import {
+  actionEntry,
+  arpPacket,
+  buildRecording,
+  logEntry,
+  routeEntry,
+  tcpPacket,
+  vrrpPacket,
+} from '../../support/recording.ts';
 import { getHopMacs } from '../../support/scheduling.ts';
 import { vrrpLab } from '../../support/state-fixtures.ts';
 
@@ -49,8 +57,9 @@ const garp = (node: string, timeMs: number, address = VIP) =>
 const run = (check: Check, packets: Packet[], { variant = lab, nowMs = 9000, stepStartMs = 0 } = {}) =>
   evaluateCheck(check, buildRecording(variant, { packets, nowMs, stepStartMs }));
 
+const reload: Action<TimeRange> = { name: 'reload', run: () => Promise.reject() };
+
 it('vrrp.master after a reload', () => {
-  const reload: Action<TimeRange> = { name: 'reload', run: () => Promise.reject() };
   const evaluate = (adverts: VrrpPacket[], reloadMs = 4500) => {
     const packets = adverts.map((p) => (p.addresses[0] ? p : { ...p, addresses: [VIP] }));
     const entries = [actionEntry('reload', {}, 0, reloadMs)];
@@ -72,6 +81,18 @@ it('vrrp.master after a reload', () => {
     },
     inconclusive: { 'a backup may still take over': evaluate([master], 4501) },
   });
+});
+
+it.each([
+  [['(VI) Entering MASTER STATE'], 'failed'],
+  [['(VI) Entering MASTER STATE', '(VI) Entering BACKUP STATE'], 'passed'],
+  [['(VI) Entering MASTER STATE', '(VI) removing VIPs.'], 'passed'],
+  [['(OTHER) Entering MASTER STATE'], 'passed'],
+])('vrrp.master with a silent backup that logged %j has %s', (lines, verdict) => {
+  const entries = [actionEntry('reload', {}), ...lines.map((text) => logEntry('lb2', text))];
+  const recording = buildRecording(lab, { entries, packets: [advert('lb1', 9000)] });
+  for (const check of [buildVrrpMasterCheck(vrrp), buildSoleMasterCheck(vrrp, reload)])
+    expect(evaluateCheck(check, recording).verdict).toBe(verdict);
 });
 
 it('vrrp.master', () => {
