@@ -113,6 +113,10 @@ export function traceFailedRequest(incident: Incident): Symptom | undefined {
       ),
       ...(balancer ? explainForwardingMethod(incident, balancer) : []),
       ...incident.findSuspects([last.from], 'neighbour'),
+      // Only the director that forwarded a request can translate its reply. Another one gets it if it is master too.
+      ...(hops.some((hop) => hop.isReply && hop.to !== balancer && directors.includes(hop.to))
+        ? incident.findSuspects(directors, 'vrrp-advert')
+        : []),
       ...(last.isReply ? explainLostReply(incident, last) : explainLostRequest(incident, last, balancer)),
     ],
   };

@@ -172,6 +172,14 @@ describe('a lost request', () => {
       summarize({ packets: [...TO_SERVER, reply(12, 'lb1')], nodes: { rs: { routes: '10.0.0.9 via 10.0.0.1' } } }),
     ).toEqual(['On rs, packets to 10.0.0.9 take the route "10.0.0.9 via 10.0.0.1".']));
 
+  it('is explained by the VRRP setting that sends its reply to a second master', () =>
+    expect(
+      diagnose({
+        packets: [...TO_SERVER, reply(12, 'lb2')],
+        nodes: { lb2: { conf: ['router_id 51', 'router_id 52'] } },
+      }),
+    ).toMatchObject([{ cause: 'vrrp-advert', nodes: ['lb2'] }]));
+
   it('is explained by vrrp_strict', () =>
     expect(
       diagnose({ packets: TO_DIRECTOR, nodes: { lb1: { conf: ['router_id lb1', 'vrrp_strict'] } } }),
