@@ -26,7 +26,8 @@ import {
   isSoleMaster,
 } from './directors.ts';
 import { citeFrames } from './frames.ts';
-import { findElectionJoinUs, hasLoggedMasterState } from './keepalived-startup.ts';
+import { findElectionJoinUs } from './keepalived-startup.ts';
+import { describeSilentMasters } from './silent-masters.ts';
 import type { TimingFailure } from './stalls.ts';
 import { SCHEDULING_MARGIN_MS } from './tolerance.ts';
 import {
@@ -101,20 +102,6 @@ function getExpectedPriorityIfWrong(
 ): number | undefined {
   const configured = getVrrpMember(vrrp, node.name).priority;
   return node.keepalived || !isUnmodifiedNode(node, lab.scenario) || priority === configured ? undefined : configured;
-}
-
-/**
- * Describes the masters that only their logs show. Of two masters that reject each other's adverts, one can stay silent,
- * because keepalived restarts its timer on every advert it receives.
- */
-function describeSilentMasters(
-  recording: Recording,
-  vrrp: VrrpInstance,
-  senders: readonly string[],
-): readonly string[] {
-  return getVrrpMemberNames(vrrp)
-    .filter((node) => !senders.includes(node) && hasLoggedMasterState(recording, vrrp, node))
-    .map((node) => `${node} is in the MASTER state according to its log`);
 }
 
 /** Checks which director is master, over a full election period. */

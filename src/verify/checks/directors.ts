@@ -19,9 +19,11 @@ import type { LabNode } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { JITTER_MS } from '../../core/model/vrrp-timers.ts';
+import type { Packet } from '../../core/net/packet.ts';
 import { getDomainVips } from '../../nodes/frr/domain.ts';
-import type { Recording } from '../recording/recording.ts';
-import { type AdvertSender, findAdvertSenders } from './vrrp-sender.ts';
+import type { Recording, TimeRange } from '../recording/recording.ts';
+import { ADDRESS_RESOLUTION_RETRY_MS, findBlockedAdverts } from './silent-masters.ts';
+import { type AdvertSender, findAdvertSenders, isAdvertSentBy, readAdverts } from './vrrp-sender.ts';
 
 /** Returns the members that sent adverts in the last `windowMs`, most recent first. */
 export function findRecentSenders(recording: Recording, vrrp: VrrpInstance, windowMs: number): readonly AdvertSender[] {
@@ -33,11 +35,41 @@ export function advertLifetimeMs(vrrp: VrrpInstance): number {
   return 3 * vrrp.advertIntervalMs;
 }
 
-/** Returns the directors that send adverts now. Two masters that alternate both send within 1.5 intervals. */
+/** A period in which a director counts as master, from a packet until that expires or the director sends the next. */
+export interface MasterPeriod extends TimeRange {
+  readonly node: string;
+  /** An advert, or the request for a unicast peer's address that stands for one. */
+  readonly packet: Packet;
+}
+
+/** Returns the periods in which members count as master, in order of their start, as far as they can reach `sinceUs`. */
+export function findMasterPeriods(recording: Recording, vrrp: VrrpInstance, sinceUs: number): readonly MasterPeriod[] {
+  const lifetimeUs = 1000 * advertLifetimeMs(vrrp);
+  const blockedLifetimeUs = lifetimeUs + 1000 * ADDRESS_RESOLUTION_RETRY_MS;
+  const adverts = readAdverts(recording, vrrp, sinceUs - lifetimeUs);
+  const blocked = findBlockedAdverts(recording, vrrp, sinceUs - blockedLifetimeUs);
+  const findPeriods = (node: string) =>
+    [
+      ...adverts
+        .filter((packet) => isAdvertSentBy(getNode(recording.lab, node), packet))
+        .map((packet) => ({ packet, durationUs: packet.priority > 0 ? lifetimeUs : 0 })),
+      ...blocked.filter((b) => b.node === node).map(({ packet }) => ({ packet, durationUs: blockedLifetimeUs })),
+    ]
+      .sort((a, b) => a.packet.timeUs - b.packet.timeUs)
+      .flatMap(({ packet, durationUs }, i, sent) => {
+        const endUs = Math.min(packet.timeUs + durationUs, sent[i + 1]?.packet.timeUs ?? Number.POSITIVE_INFINITY);
+        return durationUs > 0 ? { node, packet, startUs: packet.timeUs, endUs } : [];
+      });
+  return vrrp.members.flatMap(({ node }) => findPeriods(node)).sort((a, b) => a.startUs - b.startUs);
+}
+
+/** Returns the current masters, most recent sender first. Two masters that alternate both send within 1.5 intervals. */
 export function getCurrentMasters(recording: Recording, vrrp: VrrpInstance): readonly string[] {
-  const senders = findRecentSenders(recording, vrrp, advertLifetimeMs(vrrp));
-  const sinceUs = (senders[0]?.newest.timeUs ?? 0) - 1000 * (1.5 * vrrp.advertIntervalMs + JITTER_MS);
-  return senders.filter((s) => s.newest.timeUs >= sinceUs).map((s) => s.node.name);
+  const periods = findMasterPeriods(recording, vrrp, recording.nowUs)
+    .filter(({ endUs }) => endUs >= recording.nowUs)
+    .sort((a, b) => b.endUs - a.endUs);
+  const minEndUs = (periods[0]?.endUs ?? 0) - 1000 * (1.5 * vrrp.advertIntervalMs + JITTER_MS);
+  return [...new Set(periods.filter(({ endUs }) => endUs >= minEndUs).map(({ node }) => node))];
 }
 
 export function isSoleMaster(recording: Recording, vrrp: VrrpInstance, node: string): boolean {

@@ -5,7 +5,6 @@ import {
   findDirectLink,
   findRoute,
   getDirectors,
-  getNode,
   getNodeMacs,
   getPrimaryClient,
   getRealServerName,
@@ -26,14 +25,14 @@ import {
 } from '../actions/expectations.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Stage } from './check.ts';
-import { advertLifetimeMs } from './directors.ts';
+import { advertLifetimeMs, findMasterPeriods } from './directors.ts';
 import { describeFrames } from './frames.ts';
 import { explainFailedRequests, isBatchSuccessful, type RequestBatch } from './requests.ts';
 import { findRealServer, getServerWeights, getWeightHistory } from './table.ts';
 import { formatTally } from './tally.ts';
 import { type ConditionHistory, evaluateTimeWindow } from './time-window.ts';
 import { SCHEDULING_MARGIN_MS } from './tolerance.ts';
-import { isAdvertForInstance, isAdvertSentBy } from './vrrp-sender.ts';
+import { readAdverts } from './vrrp-sender.ts';
 
 type ExpectationOf<K extends Expectation['kind']> = Extract<Expectation, { kind: K }>;
 
@@ -145,28 +144,12 @@ function sortStageTimes({ stageStartUs, nowUs }: Recording, timesUs: readonly nu
   return [stageStartUs, ...timesUs.filter((t) => t > stageStartUs && t <= nowUs)].sort((a, b) => a - b);
 }
 
-/** A director counts as master from each advert until that expires, or until it resigns with priority 0. */
 function observeMasters(recording: Recording, expectation: ExpectationOf<'master'>): ConditionHistory {
-  const instances = getInstances(recording.lab, expectation).map((vrrp) => {
-    const lifetimeUs = 1000 * advertLifetimeMs(vrrp);
-    const adverts = recording
-      .packets({ startUs: recording.stageStartUs - lifetimeUs })
-      .filter((p) => isAdvertForInstance(vrrp, p));
-    const periods = vrrp.members.flatMap(({ node }) =>
-      adverts
-        .filter((p) => isAdvertSentBy(getNode(recording.lab, node), p))
-        .flatMap(({ timeUs, priority }, i, sent) =>
-          priority > 0
-            ? {
-                node,
-                startUs: timeUs,
-                endUs: Math.min(timeUs + lifetimeUs, sent[i + 1]?.timeUs ?? Number.POSITIVE_INFINITY),
-              }
-            : [],
-        ),
-    );
-    return { vrrp, adverts, periods };
-  });
+  const instances = getInstances(recording.lab, expectation).map((vrrp) => ({
+    vrrp,
+    adverts: readAdverts(recording, vrrp, recording.stageStartUs - 1000 * advertLifetimeMs(vrrp)),
+    periods: findMasterPeriods(recording, vrrp, recording.stageStartUs),
+  }));
   const evidence = describeFrames(instances.flatMap((i) => i.adverts));
   const nodes = instances.flatMap(({ vrrp }) => vrrp.members.map((m) => m.node));
   const changesUs = instances.flatMap((i) => i.periods.flatMap((p) => [p.startUs, p.endUs]));

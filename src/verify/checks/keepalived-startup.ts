@@ -41,11 +41,3 @@ export function findBackupTransitionUs(
   // A custom configuration may name its instances differently.
   return (lines.find(({ text }) => text.includes(`(${vrrp.name})`)) ?? lines.at(-1))?.timeUs;
 }
-
-/** Returns whether the running keepalived has logged that it became master of an instance, and no change since. */
-export function hasLoggedMasterState(recording: Recording, vrrp: VrrpInstance, node: string): boolean {
-  const latest = recording
-    .logs(node, findKeepalivedLaunchUs(recording, node, 0))
-    .findLast(({ text }) => text.includes(`(${vrrp.name}) `) && /Entering \w+ STATE|removing VIPs/.test(text));
-  return latest?.text.includes('Entering MASTER') ?? false;
-}

@@ -5,18 +5,19 @@ import type { LabNode } from '../../core/model/node.ts';
 import { VRRP_OWNER_PRIORITY, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { masterDownIntervalMs, skewTimeMs } from '../../core/model/vrrp-timers.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import type { VrrpPacket } from '../../core/net/packet.ts';
+import type { Packet, VrrpPacket } from '../../core/net/packet.ts';
 import { getPossibleSuccessors, type VrrpFailover } from '../../nodes/faults/failovers.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import type { Recording } from '../recording/recording.ts';
 import { getMissedAdvertsTiming, maxElectionMs } from './adverts.ts';
 import { getBackupWaitBudget, getPreemptionBudget, getRejoinBudget } from './budget.ts';
 import { type Check, type Evaluation, passIf } from './check.ts';
-import { getCurrentMasters, isSoleMaster } from './directors.ts';
+import { findMasterPeriods, getCurrentMasters, isSoleMaster } from './directors.ts';
 import { citeFrames } from './frames.ts';
 import { findBackupTransitionUs, findKeepalivedLaunchUs, findKeepalivedReadyUs } from './keepalived-startup.ts';
+import { describeSilentMasters } from './silent-masters.ts';
 import { evaluateTimer, type ProtocolTimer, SCHEDULING_MARGIN_MS, toleranceMs } from './tolerance.ts';
-import { findAdvertSenders, isAdvertSentBy, readAdverts } from './vrrp-sender.ts';
+import { isAdvertSentBy, readAdverts } from './vrrp-sender.ts';
 
 /** Linux reports carrier changes at most once a second (net/core/link_watch.c). */
 const CARRIER_DELAY_MS = 1000;
@@ -50,7 +51,9 @@ export function buildTakeoverCheck(fault: Fault, failover: VrrpFailover): Check 
     waitMs: detectionMs + budget.ms + maxElectionMs(vrrp),
     evaluate: (recording) => {
       const injection = recording.result(createInjectAction(fault)).value;
-      const first = findAdverts(recording, vrrp, successors, injection.startUs).find((p) => p.priority > 0);
+      const first = findMasterPeriods(recording, vrrp, injection.startUs).find(
+        ({ node, startUs }) => startUs >= injection.startUs && successors.some(({ name }) => name === node),
+      )?.packet;
       const findLastAdvert = (instance: VrrpInstance, mutedUs: number) =>
         findAdverts(recording, instance, [from]).findLast(
           (p) => (!first || p.timeUs < first.timeUs) && !(isMuting(fault) && p.timeUs > mutedUs),
@@ -63,7 +66,7 @@ export function buildTakeoverCheck(fault: Fault, failover: VrrpFailover): Check 
         // A master that ignores the fault must not postpone the deadline.
         startUs: Math.min(silentUs, injection.endUs + 1000 * detectionMs),
         budgetMs: budget.ms,
-        minDelay: { ms: first ? backupWaitMs(vrrp, first.priority) : 0, sinceUs: last.timeUs },
+        minDelay: { ms: first?.kind === 'vrrp' ? backupWaitMs(vrrp, first.priority) : 0, sinceUs: last.timeUs },
         muted: isMuting(fault) ? from.name : undefined,
       });
     },
@@ -104,13 +107,21 @@ export function buildFailbackCheck(fault: Fault, failover: VrrpFailover): Check 
         return { verdict: 'failed', actual: `keepalived on ${from.name} is still starting` };
       // vrrp_startup_delay begins while keepalived is still starting.
       const launchUs = findKeepalivedLaunchUs(recording, from.name, healUs);
-      return evaluateTakeover(recording, vrrp, [from], findFailbackAdvert(recording, fault, vrrp), {
+      const result = evaluateTakeover(recording, vrrp, [from], findFailbackAdvert(recording, fault, vrrp), {
         ...start,
         budgetMs: isLogged ? election.ms : totalMs,
         minDelay: { ms: minPreemptionMs(failover), sinceUs: launchUs },
       });
+      return failOnSilentMaster(recording, vrrp, from, result);
     },
   };
+}
+
+/** Turns a pass into a failure while another director is also in the MASTER state. */
+function failOnSilentMaster(recording: Recording, vrrp: VrrpInstance, master: LabNode, result: Evaluation): Evaluation {
+  const silent = result.verdict === 'passed' ? describeSilentMasters(recording, vrrp, [master.name]) : [];
+  if (silent.length === 0) return result;
+  return { ...result, verdict: 'failed', final: false, actual: `${result.actual}, but ${silent.join(' and ')}` };
 }
 
 /**
@@ -142,36 +153,40 @@ function evaluateTakeover(
   recording: Recording,
   vrrp: VrrpInstance,
   candidates: readonly LabNode[],
-  first: VrrpPacket | undefined,
+  first: Packet | undefined,
   { muted, ...limits }: Omit<ProtocolTimer, 'metric' | 'nodes'> & { readonly muted?: string | undefined },
 ): Evaluation {
   const timer = { ...limits, metric: 'firstAdvertMs', nodes: candidates.map((n) => n.name) };
-  const senders = first ? findAdvertSenders(recording.lab, vrrp, recording.packets({ startUs: first.timeUs })) : [];
-  const master = senders.find((s) => timer.nodes.includes(s.node.name));
+  const periods = first
+    ? findMasterPeriods(recording, vrrp, first.timeUs).filter((p) => p.startUs >= first.timeUs)
+    : [];
+  const senders = vrrp.members
+    .flatMap(({ node }) => periods.findLast((p) => p.node === node) ?? [])
+    .sort((a, b) => b.startUs - a.startUs);
+  const master = senders.find((s) => timer.nodes.includes(s.node));
   if (!first || !master)
     return evaluateTimer(recording, timer, undefined, `no adverts from ${formatAlternatives(candidates)}`);
-  const rival = senders.find((s) => s !== master && s.node.name !== muted);
-  const errorMs = (timer.errorMs ?? 0) + measureTakeoverBacklogMs(recording, master.node.name, first.timeUs);
+  const rival = senders.find((s) => s !== master && s.node !== muted);
+  const errorMs = (timer.errorMs ?? 0) + measureTakeoverBacklogMs(recording, master.node, first.timeUs);
   const result = {
-    ...evaluateTimer(recording, { ...timer, errorMs }, first.timeUs, `first advert from ${master.node.name}`),
-    ...citeFrames([first, ...senders.map((s) => s.newest)]),
+    ...evaluateTimer(recording, { ...timer, errorMs }, first.timeUs, `first advert from ${master.node}`),
+    ...citeFrames([first, ...senders.map((s) => s.packet)]),
   };
   if (result.verdict === 'failed') return result;
   const overlap = {
     startUs: first.timeUs,
-    endUs: (rival?.newest ?? first).timeUs,
-    nodes: senders.map((s) => s.node.name),
+    endUs: rival?.startUs ?? first.timeUs,
+    nodes: senders.map((s) => s.node),
   };
   const overlapMs = (overlap.endUs - overlap.startUs) / 1000;
-  const actual = `${result.actual}${rival ? `, and ${rival.node.name} was still sending ${formatMs(overlapMs)} later` : ''}`;
+  const actual = `${result.actual}${rival ? `, and ${rival.node} was still sending ${formatMs(overlapMs)} later` : ''}`;
   if (overlapMs > vrrp.advertIntervalMs + toleranceMs(recording, overlap, overlap.nodes))
     return { ...result, verdict: 'failed', actual, timing: { ...overlap, delayMs: vrrp.advertIntervalMs } };
-  if (!getCurrentMasters(recording, vrrp).includes(master.node.name)) {
-    const timing = getMissedAdvertsTiming(recording, vrrp, master.newest.timeUs);
+  if (!getCurrentMasters(recording, vrrp).includes(master.node)) {
+    const timing = getMissedAdvertsTiming(recording, vrrp, master.startUs);
     return { ...result, verdict: 'failed', actual: `${actual}, but its adverts stopped`, timing };
   }
-  const isConfirmed =
-    master.newest.timeUs > overlap.endUs && recording.nowUs >= overlap.endUs + 1500 * vrrp.advertIntervalMs;
+  const isConfirmed = master.startUs > overlap.endUs && recording.nowUs >= overlap.endUs + 1500 * vrrp.advertIntervalMs;
   return { ...result, verdict: isConfirmed ? 'passed' : 'inconclusive', final: false, actual };
 }
 
@@ -204,12 +219,13 @@ export function buildNoPreemptionCheck(fault: Fault, failover: VrrpFailover): Ch
       const observedMs = Math.max(0, recording.nowUs - findElectionStart(recording, fault, syncGroup).startUs) / 1000;
       const master = successors.find((n) => isSoleMaster(recording, vrrp, n.name));
       const final = observedMs >= observationMs;
-      return {
+      const result: Evaluation = {
         verdict: final ? passIf(master !== undefined) : 'inconclusive',
         final,
         actual: `${master?.name ?? 'no director'} was master for ${formatMs(observedMs)}`,
         timing: getMissedAdvertsTiming(recording, vrrp),
       };
+      return master ? failOnSilentMaster(recording, vrrp, master, result) : result;
     },
   };
 }

@@ -151,6 +151,22 @@ describe('failover.master', () => {
     ),
   );
 
+  it.each([
+    ['passed', [4000, 5000, 6000]],
+    ['failed', [4400, 5400, 6400]],
+  ])('has %s if a unicast master asks for its dead peer at %j ms', (verdict, timesMs) => {
+    const unicast = createCase('kill:lb1', ', unicast: true');
+    const requests = timesMs.map((ms) =>
+      arpPacket(ms, { srcMac: mac('lb2'), dstMac: 'ff:ff:ff:ff:ff:ff', target: '10.0.0.11' }),
+    );
+    const recording = record(
+      unicast,
+      [adverts('lb1', 500), requests],
+      [log('lb2', '(VI) Entering MASTER STATE', 4005)],
+    );
+    expect(summarize(buildFailoverChecks(unicast)[0], recording)).toMatch(`${verdict}: first advert from lb2`);
+  });
+
   it('needs an advert from the old master', () =>
     expect(evaluate([steady('lb2', 4000)])).toBe(
       'inconclusive: could not be checked: lb1 sent no adverts before the fault',
@@ -245,6 +261,16 @@ describe('after healing', () => {
     const paused = createCase('pause:lb1');
     const failovers = paused.failovers.map((failover) => ({ ...failover, failsBack: false, yields: true }));
     expect(evaluate({ ...paused, failovers }, [adverts('lb1', ms)], [])).toMatch(verdict);
+  });
+
+  it.each([
+    ['return.master', '', 'lb1', 'lb2'],
+    ['return.nopreempt', ', preempt: false', 'lb2', 'lb1'],
+  ])('%s fails if a second master is silent', (_, extra, master, silent) => {
+    const logs = [...restart(), log(silent, '(VI) Entering MASTER STATE', 4000)];
+    expect(evaluate(createCase('kill:lb1', extra), [steady(master, 5250)], logs)).toMatch(
+      new RegExp(`^failed: .*, but ${silent} is in the MASTER state`),
+    );
   });
 
   it('return.master waits for keepalived', () =>

@@ -88,11 +88,27 @@ it.each([
   [['(VI) Entering MASTER STATE', '(VI) Entering BACKUP STATE'], 'passed'],
   [['(VI) Entering MASTER STATE', '(VI) removing VIPs.'], 'passed'],
   [['(OTHER) Entering MASTER STATE'], 'passed'],
+  [['(OTHER) Entering MASTER STATE', `(OTHER) Sending/queueing gratuitous ARPs on eth0 for ${VIP}`], 'failed'],
+  [['(OTHER) Entering MASTER STATE', '(OTHER) Sending/queueing gratuitous ARPs on eth0 for 10.0.0.101'], 'passed'],
 ])('vrrp.master with a silent backup that logged %j has %s', (lines, verdict) => {
   const entries = [actionEntry('reload', {}), ...lines.map((text) => logEntry('lb2', text))];
   const recording = buildRecording(lab, { entries, packets: [advert('lb1', 9000)] });
   for (const check of [buildVrrpMasterCheck(vrrp), buildSoleMasterCheck(vrrp, reload)])
     expect(evaluateCheck(check, recording).verdict).toBe(verdict);
+});
+
+it.each([
+  ['asks for its peer', {}, true, 'MASTER', ['lb2']],
+  ['asks for its peer as a backup', {}, true, 'BACKUP', []],
+  ['asks for its peer with multicast VRRP', {}, false, 'MASTER', []],
+  ['asks for another host', { target: '10.0.0.3' }, true, 'MASTER', []],
+  ['confirms a known MAC', { dstMac: lb1.interfaces[0]?.mac ?? '' }, true, 'MASTER', []],
+  ['stopped asking', { timeUs: 4_999_000 }, true, 'MASTER', []],
+])('the masters when a director without adverts %s', (_, fields, unicast, state, masters) => {
+  const request = { ...garp('lb2', 5000), dstMac: 'ff:ff:ff:ff:ff:ff', target: '10.0.0.1', ...fields };
+  const entries = [logEntry('lb2', `(VI) Entering ${state} STATE`)];
+  const recording = buildRecording(lab, { entries, packets: [request], nowMs: 9000 });
+  expect(getCurrentMasters(recording, { ...vrrp, unicast })).toEqual(masters);
 });
 
 it('vrrp.master', () => {

@@ -1,0 +1,66 @@
+// A master is normally known by its adverts. These functions find the masters that send none.
+import { getLinks, getNode, getNodeMacs } from '../../core/model/lookup.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { JITTER_MS } from '../../core/model/vrrp-timers.ts';
+import type { Packet } from '../../core/net/packet.ts';
+import type { Recording } from '../recording/recording.ts';
+import { findKeepalivedLaunchUs } from './keepalived-startup.ts';
+
+/** Linux repeats a request for an unresolved address once a second (retrans_time_ms in arp(7)). */
+export const ADDRESS_RESOLUTION_RETRY_MS = 1000;
+
+/** Returns whether the running keepalived had logged by `timeUs` that it became master, and no change since. */
+function hasLoggedMasterState(recording: Recording, vrrp: VrrpInstance, node: string, timeUs: number): boolean {
+  const lines = recording.logs(node, findKeepalivedLaunchUs(recording, node, 0)).filter((l) => l.timeUs <= timeUs);
+  // A custom configuration may name the instance differently, but announces the same addresses.
+  const aliases = lines.flatMap(({ text }) => {
+    const [, name, address] = /\((\S+)\) Sending\/queueing .* for (\S+)$/.exec(text) ?? [];
+    return name && vrrp.addresses.some((a) => a.address === address) ? name : [];
+  });
+  const name = aliases.at(-1) ?? vrrp.name;
+  const latest = lines.findLast(
+    ({ text }) => text.includes(`(${name}) `) && /Entering \w+ STATE|removing VIPs/.test(text),
+  );
+  return latest?.text.includes('Entering MASTER') ?? false;
+}
+
+/**
+ * Describes the masters other than `senders` that only their logs show. Of two masters that reject each other's adverts,
+ * one can stay silent, because keepalived restarts its timer on every advert it receives. Use this only while all
+ * members run: the log of a killed master also ends in the MASTER state.
+ */
+export function describeSilentMasters(
+  recording: Recording,
+  vrrp: VrrpInstance,
+  senders: readonly string[],
+): readonly string[] {
+  return vrrp.members
+    .filter(({ node }) => !senders.includes(node) && hasLoggedMasterState(recording, vrrp, node, recording.nowUs))
+    .map(({ node }) => `${node} is in the MASTER state according to its log`);
+}
+
+/** Returns the address that a broadcast ARP request or a multicast neighbour solicitation asks for. */
+function getUnresolvedAddress(packet: Packet): string | undefined {
+  const isRequest =
+    (packet.kind === 'arp' && packet.op === 'request') || (packet.kind === 'neighbour' && packet.op === 'solicitation');
+  return isRequest && /^(ff|33):/.test(packet.dstMac) ? packet.target : undefined;
+}
+
+/**
+ * Returns the requests with which unicast masters tried to resolve a peer's address. The kernel holds back their adverts
+ * until the peer answers, so these requests are all that the capture shows of a master whose peer is down.
+ */
+export function findBlockedAdverts(recording: Recording, vrrp: VrrpInstance, startUs: number) {
+  if (!vrrp.unicast) return [];
+  const members = vrrp.members.map(({ node }) => getNode(recording.lab, node));
+  const addresses = members.flatMap((node) => getLinks(node).flatMap((l) => l.addresses.map((a) => a.address)));
+  return recording
+    .packets({ startUs })
+    .filter((p) => p.segment === vrrp.segment && addresses.includes(getUnresolvedAddress(p) ?? ''))
+    .flatMap((packet) => {
+      const node = members.find((member) => getNodeMacs(member).includes(packet.srcMac))?.name;
+      // keepalived sends its first advert just before it logs the new state.
+      const loggedUs = Math.min(packet.timeUs + 1000 * JITTER_MS, recording.nowUs);
+      return node && hasLoggedMasterState(recording, vrrp, node, loggedUs) ? { node, packet } : [];
+    });
+}
