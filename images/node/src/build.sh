@@ -28,6 +28,8 @@ program heartbeat "$@" heartbeat/heartbeat.c common/numbers.c
 program toa "$@" toa/toa.c common/address.c common/response.c common/buf.c common/clients.c common/numbers.c common/option.c toa/http-request.c common/segment.c toa/handshake.c common/websocket.c common/die.c -lmbedcrypto
 program tcp-reset "$@" tcp-reset/tcp-reset.c common/segment.c common/numbers.c
 program monitor "$@" monitor/*.c common/address.c common/buf.c common/numbers.c common/die.c
+# Only the fabric runs this one, and tcpdump has installed libpcap there.
+compile "$@" -o "$out/bin/capture" capture/capture.c common/buf.c common/die.c -lpcap
 # LD_PRELOAD libraries for third-party programs. User-Mode Linux is only available on x86-64.
 libraries=frrcaps
 [ "$(uname -m)" != x86_64 ] || libraries="$libraries umlstub umlwake"

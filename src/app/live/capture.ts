@@ -46,11 +46,12 @@ export class LiveCapture {
   ): Promise<LiveCapture> {
     const { lab, fabric } = await requireRunningLab(engine, name);
     if (!lab.segments.some((s) => s.name === segment)) throw new Error(`there is no segment "${segment}" in ${name}`);
-    const filterArgs = ['--', filter.trim() === '' ? MATCH_ALL_FILTER : filter];
     const bytes: Buffer[] = [];
     const id = randomUUID();
     const savePackets = createRedactingSink((_, chunk) => bytes.push(chunk), collectLabSecrets(lab));
-    const capture = await startPacketCapture(engine, fabric.id, [segment], savePackets, { filter: filterArgs });
+    const capture = await startPacketCapture(engine, fabric.id, [segment], savePackets, {
+      filter: filter.trim() || MATCH_ALL_FILTER,
+    });
     return new LiveCapture({ id, capture, bytes }, async (source, signal) => {
       let originUs = 0;
       let count = 0;

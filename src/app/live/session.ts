@@ -18,7 +18,7 @@ const TIMELINE_WINDOW_MS = 30_000;
 const MAX_SAMPLES = 10_000;
 /** Matches VRRP adverts and address announcements. `FILTER` also matches them inside a VLAN. */
 const FAILOVER_TRAFFIC = 'arp or icmp6 or ip proto 112 or ip6 proto 112';
-const FILTER = [`${FAILOVER_TRAFFIC} or (vlan and (${FAILOVER_TRAFFIC}))`];
+const FILTER = `${FAILOVER_TRAFFIC} or (vlan and (${FAILOVER_TRAFFIC}))`;
 
 /** A fault or heal, timed on the engine's wall clock. */
 export interface LiveMarker extends Omit<TimelineMarker, 'timeMs'> {

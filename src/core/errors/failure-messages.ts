@@ -288,7 +288,9 @@ const FAILURE_MESSAGES = {
   'link-mismatch': (details: { problems: readonly string[] }) =>
     environmentError(`the links do not match the lab definition: ${details.problems.join('; ')}`),
   'no-capture': (details: { segment: string; output: string }) =>
-    environmentError(`cannot capture on segment ${details.segment}: ${details.output || 'tcpdump printed nothing'}`),
+    environmentError(
+      `cannot capture on segment ${details.segment}: ${details.output || 'the capture program printed nothing'}`,
+    ),
   'observation-failed': (details: { message: string; hint?: string | undefined }) =>
     environmentError(details.message, details.hint),
   'command-limit-exceeded': (details: { violation: string }) =>

@@ -132,12 +132,6 @@ export interface VrrpPacket extends IpPacket {
   readonly addresses: readonly string[];
 }
 
-/** A marker frame that lvslab injects to detect when a capture has caught up. */
-interface MarkPacket extends PacketBase {
-  readonly kind: 'mark';
-  readonly number: number;
-}
-
 /** A server's confirmation that it received a one-way datagram (images/node/src/udp-server/udp-server.c, -w). */
 interface ReceiptPacket extends PacketBase {
   readonly kind: 'receipt';
@@ -157,6 +151,5 @@ export type Packet =
   | SctpPacket
   | IcmpPacket
   | VrrpPacket
-  | MarkPacket
   | ReceiptPacket
   | OtherPacket;

@@ -16,8 +16,7 @@ const ETHER_IPV4 = 0x0800;
 const ETHER_ARP = 0x0806;
 const ETHER_VLAN = 0x8100;
 const ETHER_IPV6 = 0x86dd;
-/** The EtherType for local experiments (IEEE 802). */
-const ETHER_MARK = 0x88b5;
+/** An EtherType for local experiments (IEEE 802). */
 const ETHER_RECEIPT = 0x88b6;
 const PROTO_ICMP = 1;
 const PROTO_IPIP = 4;
@@ -112,7 +111,6 @@ function parseEthernet(bytes: Buffer, offset: number, common: PacketBase): Packe
   if (type === ETHER_ARP) return parseArp(data, common);
   if (type === ETHER_IPV4) return parseIpv4(data, common);
   if (type === ETHER_IPV6) return parseIpv6(data, common);
-  if (type === ETHER_MARK) return { ...common, kind: 'mark', number: data.readUInt32BE(0) };
   if (type === ETHER_RECEIPT) return { ...common, kind: 'receipt', payload: Buffer.from(data) };
   return undefined;
 }

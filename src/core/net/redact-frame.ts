@@ -92,6 +92,7 @@ function redactTransport(protocol: number, data: Buffer, addresses: Buffer, reda
 
 /** Returns whether the payload had a secret. */
 function redactPayload(payload: Buffer, redactor: Redactor): boolean {
+  if (payload.length === 0) return false;
   const text = payload.toString('latin1');
   const redacted = redactor.redactKeepingLength(text);
   if (redacted !== text) payload.write(redacted, 'latin1');

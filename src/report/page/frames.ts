@@ -99,7 +99,6 @@ function summarizePacket(packet: Packet): PacketSummary {
       return { protocol: `${vlan}NDP`, src: '', dst: packet.target, info: packet.op };
     case 'receipt':
       return { protocol: `${vlan}receipt`, src: '', dst: '', info: `${packet.payload.length} bytes` };
-    case 'mark':
     case 'other':
       return { protocol: `${vlan}other`, src: '', dst: '', info: '' };
   }

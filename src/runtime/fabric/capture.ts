@@ -3,9 +3,7 @@ import { PacketStore } from '../../core/net/packet-store.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
 import { encodePcap, encodePcapRecords, type Frame, PcapReader } from '../../core/net/pcap.ts';
 import { pollUntil } from '../../core/util/poll.ts';
-import { shellCommand } from '../../core/util/shell.ts';
-import { type Engine, type ExecStream, READ_ONLY_LANE } from '../engine/engine.ts';
-import { raceWithAbort } from '../engine/streams.ts';
+import type { Engine, ExecStream } from '../engine/engine.ts';
 
 /** Receives raw pcap data as it arrives, so that it can be saved as evidence. */
 export type PcapSink = (segment: string, bytes: Buffer) => void;
@@ -16,20 +14,13 @@ export type PcapSink = (segment: string, bytes: Buffer) => void;
  */
 const MAX_BUFFERED_PACKETS = 600_000;
 
-/**
- * tcpdump's snapshot length and buffer size. Without a snapshot length, every queued frame reserves space for the
- * largest possible frame, and a busy machine drops packets.
- */
-const SNAPLEN_BYTES = 2048;
-const BUFFER_KIB = 8192;
-
 /** Timeout for starting, flushing or stopping a capture. */
 const CAPTURE_TIMEOUT_MS = 10_000;
 
-/** tcpdump drops packets only when its buffer is full, which takes more frames than this. */
-const MIN_FRAMES_TO_DROP = (1024 * BUFFER_KIB) / SNAPLEN_BYTES / 4;
-/** A marker is sent again after this time, because a full buffer drops markers too. */
-const MARKER_RETRY_MS = 500;
+/** See images/node/src/capture/capture.c for the program and the format of its records. */
+const PROGRAM = 'capture';
+const INDEX_BYTES = 2;
+const SYNC_INDEX = 0xffff;
 
 /** A period in which the capture of a segment lost `count` packets. */
 interface CaptureGap {
@@ -47,49 +38,52 @@ interface CaptureProgress {
   readonly error?: string;
 }
 
-/** The state of one segment's tcpdump. */
 interface SegmentCapture {
   readonly name: string;
-  readonly tcpdump: ExecStream;
-  /** Its process ID and its messages. */
-  output: string;
-  hasExited: boolean;
   frameCount: number;
-  marker: { readonly id: number; readonly timeUs: number; readonly frameCount: number };
-  /** How far the capture has been checked for dropped packets. */
-  checked: { readonly timeUs: number; readonly frameCount: number; readonly dropCount: number };
-}
-
-/** Returns the total number of dropped packets from each of tcpdump's statistics so far. */
-function parseDropCounts({ output }: SegmentCapture): number[] {
-  return [...output.matchAll(/(\d+) packets? dropped by kernel/g)].map((match) => Number(match[1]));
+  dropCount: number;
+  /** The frames that the sink has not received yet. */
+  readonly unsaved: Frame[];
 }
 
 /**
- * Captures all segments of a lab from inside the fabric. Once `startPacketCapture` returns, every frame that enters a
+ * Captures segments of a lab from inside the fabric. Once `startPacketCapture` returns, every frame that enters a
  * segment is recorded exactly once. Frames are parsed on arrival and timestamped with the engine's wall clock.
  */
 export class PacketCapture extends PacketStore {
-  readonly #engine: Engine;
-  readonly #fabric: string;
+  readonly #process: ExecStream;
+  readonly #segments: readonly SegmentCapture[];
   readonly #maxPackets: number;
-  readonly #segments: SegmentCapture[] = [];
-  #markerSender: ExecStream | undefined;
-  #markersSent = 0;
-  #lastCatchUp: Promise<unknown> = Promise.resolve();
+  readonly #reader = new PcapReader();
+  readonly #gaps: CaptureGap[] = [];
+  /** The program writes one sync record at startup, and one for each request. */
+  readonly #syncs = { expected: 1, received: 0, timeUs: 0 };
+  #messages = '';
+  #hasExited = false;
   /** Why the capture can no longer be complete. */
   #error: string | undefined;
 
-  constructor(engine: Engine, fabric: string, maxPackets: number) {
+  constructor(process: ExecStream, segments: readonly string[], sink: PcapSink, maxPackets: number) {
     super();
-    this.#engine = engine;
-    this.#fabric = fabric;
+    this.#process = process;
+    this.#segments = segments.map((name) => ({ name, frameCount: 0, dropCount: 0, unsaved: [] }));
     this.#maxPackets = maxPackets;
+    for (const name of segments) sink(name, encodePcap([]));
+    process.stdout.on('data', (chunk: Buffer) => this.#read(chunk, sink));
+    process.stderr.on('data', (chunk: Buffer) => {
+      this.#messages += chunk.toString();
+    });
+    process.stdin.on('error', () => undefined); // handled when the program exits
+    const onExit = () => {
+      this.#hasExited = true;
+      this.#error ??= `packet capture on ${segments.join(', ')} ended unexpectedly`;
+    };
+    process.exit.then(onExit, onExit);
   }
 
-  /** Whether any tcpdump process has exited, in which case later packets are missing. */
+  /** Whether the capture program has exited, in which case later packets are missing. */
   get ended(): boolean {
-    return this.#segments.some((segment) => segment.hasExited);
+    return this.#hasExited;
   }
 
   /** The number of frames that the sink has received for each segment. */
@@ -97,132 +91,67 @@ export class PacketCapture extends PacketStore {
     return Object.fromEntries(this.#segments.map(({ name, frameCount }) => [name, frameCount]));
   }
 
-  /**
-   * Sends a marker frame on every segment and waits for it to be captured, which proves that all earlier packets have
-   * been read. Markers are neither stored nor passed to the sink.
-   */
-  catchUp(signal?: AbortSignal, timeoutMs = CAPTURE_TIMEOUT_MS): Promise<CaptureProgress> {
-    const progress = this.#lastCatchUp.then(async () => {
-      const error = await this.#waitForMarker(signal, timeoutMs);
-      const timeUs = Math.min(...this.#segments.map((segment) => segment.marker.timeUs));
-      if (error) return { timeUs, gaps: [], error };
-      const gaps = await Promise.all(this.#segments.map((segment) => this.#findGaps(segment, signal, timeoutMs)));
-      return { timeUs, gaps: gaps.flat(), ...(this.#error ? { error: this.#error } : {}) };
-    });
-    this.#lastCatchUp = progress.catch(() => undefined);
-    return progress;
+  /** @throws Failure if the program exits or stays silent. */
+  async waitUntilStarted(signal: AbortSignal | undefined): Promise<void> {
+    await this.#waitForSync(signal, CAPTURE_TIMEOUT_MS);
+    if (this.#syncs.received > 0) return;
+    const segment = this.#segments.map(({ name }) => name).join(', ');
+    throw new Failure('no-capture', { segment, output: this.#messages.replace(`${PROGRAM}: `, '').trim() });
   }
 
-  /** Returns an error message on failure or timeout. */
-  async #waitForMarker(signal: AbortSignal | undefined, timeoutMs: number): Promise<string | undefined> {
-    this.#markerSender ??= await raceWithAbort(this.#startMarkerSender(), signal);
-    const markerId = this.#markersSent + 1;
-    const findLagging = () => this.#segments.filter((s) => s.marker.id < markerId).map((s) => s.name);
-    for (let remainingMs = timeoutMs; remainingMs > 0; remainingMs -= MARKER_RETRY_MS) {
-      this.#markersSent++;
-      if (!this.#error) this.#markerSender.stdin.write('\n');
-      const poll = () => (this.#error || findLagging().length === 0 ? true : undefined);
-      if (await pollUntil(poll, { timeoutMs: Math.min(remainingMs, MARKER_RETRY_MS), intervalMs: 2, signal }))
-        return this.#error;
+  /** Waits until every packet sent so far has been read. */
+  async catchUp(signal?: AbortSignal, timeoutMs = CAPTURE_TIMEOUT_MS): Promise<CaptureProgress> {
+    this.#syncs.expected++;
+    if (this.#process.stdin.writable) this.#process.stdin.write('\n');
+    const isInTime = await this.#waitForSync(signal, timeoutMs);
+    const error = isInTime ? this.#error : 'packet capture cannot keep up; does the lab have a forwarding loop?';
+    return { timeUs: this.#syncs.timeUs, gaps: this.#gaps.splice(0), ...(error ? { error } : {}) };
+  }
+
+  /** Waits for the latest sync record requested so far, or an error. Returns false on timeout. */
+  async #waitForSync(signal: AbortSignal | undefined, timeoutMs: number): Promise<boolean> {
+    const { expected } = this.#syncs;
+    const isDone = () => this.#syncs.received >= expected || this.#error !== undefined || undefined;
+    return (await pollUntil(isDone, { timeoutMs, intervalMs: 2, signal })) ?? false;
+  }
+
+  #read(chunk: Buffer, sink: PcapSink): void {
+    let records: readonly Frame[];
+    try {
+      records = this.#reader.push(chunk);
+    } catch {
+      this.#messages += chunk.toString(); // not pcap data: the engine reports start-up errors on stdout
+      return;
     }
-    return `packet capture on ${findLagging().join(', ')} cannot keep up; does the lab have a forwarding loop?`;
+    for (const { timeUs, bytes, originalLength = bytes.length } of records) {
+      const index = bytes.readUInt16BE(0);
+      const frame = { timeUs, bytes: bytes.subarray(INDEX_BYTES), originalLength: originalLength - INDEX_BYTES };
+      const segment = this.#segments[index];
+      if (segment) this.#addFrame(segment, frame);
+      else if (index === SYNC_INDEX) this.#addSync(frame);
+    }
+    for (const { name, unsaved } of this.#segments)
+      if (unsaved.length > 0) sink(name, encodePcapRecords(unsaved.splice(0)));
   }
 
-  async #startMarkerSender(): Promise<ExecStream> {
-    const names = this.#segments.map((segment) => segment.name);
-    const sender = await this.#engine.execStream(this.#fabric, ['nodectl', 'mark', '1', ...names]);
-    let output = '';
-    for (const stream of [sender.stdout, sender.stderr])
-      stream.on('data', (chunk: Buffer) => {
-        output += chunk.toString();
-      });
-    const onExit = () => {
-      this.#error ??= `cannot send a marker frame on the segments: ${output.trim() || 'the sender exited'}`;
-    };
-    sender.stdin.on('error', onExit);
-    sender.exit.then(onExit, onExit);
-    return sender;
-  }
-
-  /** Requests tcpdump's statistics if its buffer can have filled up since the previous marker. */
-  async #findGaps(segment: SegmentCapture, signal: AbortSignal | undefined, timeoutMs: number): Promise<CaptureGap[]> {
-    const { name, marker, checked } = segment;
-    segment.checked = { ...checked, ...marker };
-    if (marker.frameCount - checked.frameCount < MIN_FRAMES_TO_DROP) return [];
-    const next = parseDropCounts(segment).length;
-    const pid = /^pid (\d+)/.exec(segment.output)?.[1] ?? '';
-    await this.#engine.exec(this.#fabric, ['kill', '-USR1', pid], { signal, lane: READ_ONLY_LANE });
-    const dropCount = await pollUntil(() => parseDropCounts(segment)[next], { timeoutMs, intervalMs: 2, signal });
-    if (dropCount === undefined) this.#error ??= `packet capture on ${name} stopped responding`;
-    if (dropCount === undefined || dropCount === checked.dropCount) return [];
-    // The count can include packets that were sent after the marker.
-    await this.#waitForMarker(signal, timeoutMs);
-    segment.checked = { ...marker, dropCount };
-    const { timeUs } = segment.marker;
-    return [{ segment: name, startUs: checked.timeUs, timeUs, count: dropCount - checked.dropCount }];
-  }
-
-  async startSegment(name: string, sink: PcapSink, { signal, filter = [] }: PacketCaptureOptions = {}): Promise<void> {
-    const tcpdump = await this.#engine.execStream(this.#fabric, [
-      ...['nodectl', 'exec', '--tether', '--', ...shellCommand('echo "pid $$" >&2; exec "$@"')],
-      // Stay root: the fabric does not have the capability to switch users.
-      ...['tcpdump', '-Z', 'root', '-i', name, '-U', '--immediate-mode'],
-      ...['-s', String(SNAPLEN_BYTES), '-B', String(BUFFER_KIB), '-w', '-', ...filter],
-    ]);
-    const segment: SegmentCapture = {
-      name,
-      tcpdump,
-      output: '',
-      hasExited: false,
-      frameCount: 0,
-      marker: { id: 0, timeUs: 0, frameCount: 0 },
-      checked: { timeUs: 0, frameCount: 0, dropCount: 0 },
-    };
-    this.#segments.push(segment);
-    const reader = new PcapReader();
-    let encode = encodePcap;
-    tcpdump.stdout.on('data', (chunk: Buffer) => {
-      let frames: readonly Frame[];
-      try {
-        frames = reader.push(chunk);
-      } catch {
-        segment.output += chunk.toString(); // not pcap data: the engine reports start-up errors on stdout
-        return;
-      }
-      sink(name, encode(frames.filter((frame) => this.#addFrame(segment, frame))));
-      encode = encodePcapRecords;
-    });
-    tcpdump.stderr.on('data', (chunk: Buffer) => {
-      segment.output += chunk.toString();
-    });
-    const onExit = () => {
-      segment.hasExited = true;
-      this.#error ??= `packet capture on ${name} ended unexpectedly`;
-    };
-    tcpdump.exit.then(onExit, onExit);
-    const isListening = () => segment.output.includes('listening on');
-    const options = { timeoutMs: CAPTURE_TIMEOUT_MS, intervalMs: 5, signal };
-    await pollUntil(() => isListening() || segment.hasExited || undefined, options);
-    if (!isListening())
-      throw new Failure('no-capture', { segment: name, output: segment.output.replace(/^pid \d+/, '').trim() });
-  }
-
-  /** Returns whether the frame was stored. */
-  #addFrame(segment: SegmentCapture, frame: Frame): boolean {
+  #addFrame(segment: SegmentCapture, frame: Frame): void {
     if (this.size >= this.#maxPackets) {
       this.#error ??= `packet capture stopped after ${this.#maxPackets} packets; does the lab have a forwarding loop?`;
-      for (const { tcpdump } of this.#segments) if (!tcpdump.stdin.writableEnded) tcpdump.stdin.end();
-      return false;
+      if (this.#process.stdin.writable) this.#process.stdin.end();
+      return;
     }
-    const packet = parsePacket(frame, segment.name, segment.frameCount + 1);
-    if (packet.kind === 'mark') {
-      if (packet.number > segment.marker.id && packet.number <= this.#markersSent)
-        segment.marker = { id: packet.number, timeUs: packet.timeUs, frameCount: segment.frameCount };
-      return false;
+    this.add(parsePacket(frame, segment.name, ++segment.frameCount));
+    segment.unsaved.push(frame);
+  }
+
+  #addSync({ timeUs, bytes }: Frame): void {
+    for (const [i, segment] of this.#segments.entries()) {
+      const count = bytes.readUInt32BE(4 * i) - segment.dropCount;
+      if (count > 0) this.#gaps.push({ segment: segment.name, startUs: this.#syncs.timeUs, timeUs, count });
+      segment.dropCount += count;
     }
-    segment.frameCount++;
-    this.add(packet);
-    return true;
+    this.#syncs.received++;
+    if (!this.#error) this.#syncs.timeUs = timeUs;
   }
 
   /**
@@ -230,11 +159,10 @@ export class PacketCapture extends PacketStore {
    * the lab is removed.
    */
   async close(labRemoved?: AbortSignal): Promise<number> {
-    this.#markerSender?.stdin.end();
-    for (const { tcpdump } of this.#segments) tcpdump.stdin.end();
-    const allExited = () => this.#segments.every((s) => s.hasExited) || labRemoved?.aborted || undefined;
-    await pollUntil(allExited, { timeoutMs: CAPTURE_TIMEOUT_MS, intervalMs: 5 });
-    return this.#segments.reduce((sum, segment) => sum + (parseDropCounts(segment).at(-1) ?? 0), 0);
+    this.#process.stdin.end();
+    const hasExited = () => this.#hasExited || labRemoved?.aborted || undefined;
+    await pollUntil(hasExited, { timeoutMs: CAPTURE_TIMEOUT_MS, intervalMs: 5 });
+    return this.#segments.reduce((sum, { dropCount }) => sum + dropCount, 0);
   }
 }
 
@@ -242,32 +170,33 @@ export interface PacketCaptureOptions {
   readonly signal?: AbortSignal;
   /** Aborted when the lab is removed. */
   readonly labRemoved?: AbortSignal;
-  /** A pcap-filter(7) expression as arguments. Marker frames are only captured without a filter. */
-  readonly filter?: readonly string[];
+  /** A pcap-filter(7) expression. */
+  readonly filter?: string;
   /** Capturing stops when more packets than this are buffered. */
   readonly maxPackets?: number;
 }
 
 /** Returns whether a fabric command is an unfiltered capture, as started by tests and measurements. */
-export function isFullCaptureCommand(command: readonly string[]): boolean {
-  return command.includes('tcpdump') && command.includes(String(BUFFER_KIB)) && command.at(-1) === '-';
+export function isFullCaptureCommand([program, filter]: readonly string[]): boolean {
+  return program === PROGRAM && filter === '';
 }
 
 /**
- * Starts capturing on every segment and waits until all captures are listening. If one fails to start, stops the
- * others.
+ * Starts capturing on the segments and waits until the capture is listening.
+ * @throws Failure if a segment does not exist or the filter is invalid.
  */
 export async function startPacketCapture(
   engine: Engine,
   fabric: string,
   segments: readonly string[],
   sink: PcapSink,
-  options: PacketCaptureOptions = {},
+  { signal, labRemoved, filter = '', maxPackets = MAX_BUFFERED_PACKETS }: PacketCaptureOptions = {},
 ): Promise<PacketCapture> {
-  const capture = new PacketCapture(engine, fabric, options.maxPackets ?? MAX_BUFFERED_PACKETS);
-  const results = await Promise.allSettled(segments.map((s) => capture.startSegment(s, sink, options)));
-  const failed = results.find((b) => b.status === 'rejected');
-  if (!failed) return capture;
-  await capture.close(options.labRemoved);
-  throw failed.reason;
+  const process = await engine.execStream(fabric, [PROGRAM, filter, ...segments]);
+  const capture = new PacketCapture(process, segments, sink, maxPackets);
+  await capture.waitUntilStarted(signal).catch(async (error: unknown) => {
+    await capture.close(labRemoved);
+    throw error;
+  });
+  return capture;
 }

@@ -155,7 +155,7 @@ describe('node utilities under sanitizers', () => {
     ['monitor 0 1000 ipvs', 'INTERVAL_MS: expected an integer from 1 to'],
     ['tcp-reset 80 65536', 'PORT: expected an integer from 1 to 65535, not "65536"'],
     ['nodectl signal id 65', 'NUMBER: expected an integer from 1 to 64, not "65"'],
-    ['nodectl mark 99999999999 lan', 'NUMBER: expected an integer from 0 to 4294967295'],
+    ['capture tcp', 'usage: capture FILTER SEGMENT...'],
     ['nodectl offload a-name-of-seventeen', 'interface name too long'],
     ['svc restart nginx', 'usage: svc'],
   ])('rejects `%s` with an error message', async (command, message) => {

@@ -101,7 +101,7 @@ describe('collectors', () => {
 
   it('report dropped packets and the end of a capture', () =>
     withTestbed('dr-one-arm', {}, async (testbed) => {
-      const signalCapture = (signal: string) => testbed.runInFabric(['sh', '-c', `kill -${signal} $(pidof tcpdump)`]);
+      const signalCapture = (signal: string) => testbed.runInFabric(['sh', '-c', `kill -${signal} $(pidof capture)`]);
       await signalCapture('STOP');
       await testbed.run('client', ['ping', '-fqc', '5000', '192.168.100.2']);
       await signalCapture('CONT');

@@ -294,10 +294,6 @@ describe('packet parsing', () => {
           expect(parsePacket({ timeUs: 1, bytes: frame.subarray(0, n) }, 'lan').kind).toMatch(/other|tcp|udp/);
     });
   });
-  it('parses lvslab marker frames', () => {
-    const frame = hex(`01 80 c2 00 00 0f 02 6c 76 73 6c 62 88b5 0000002a`);
-    expect(parsePacket({ timeUs: 1, bytes: frame }, 'lan')).toMatchObject({ kind: 'mark', number: 42 });
-  });
   it('tolerates truncated frames', () => {
     for (let n = 0; n < vrrp.length; n++)
       expect(parsePacket({ timeUs: 1, bytes: vrrp.subarray(0, n) }, 'lan').kind).toMatch(/other|vrrp/);

@@ -11,7 +11,6 @@
  *   nodectl connect         in the fabric: gives nodes their links and files, reports each when it is ready
  *   nodectl offload IFACE.. turns off the offloads that a veth leaves to the next hop
  *   nodectl await COND..    waits for conditions: tcp:PORT, udp:PORT, or a path that exists
- *   nodectl mark N SEGMENT.. sends marker frames; once one is captured, all earlier frames have arrived
  */
 #include "nodectl.h"
 
@@ -57,7 +56,7 @@ int main(int argc, char **argv) {
   name = name ? name + 1 : argv[0];
   if (strcmp(name, "guest-init") == 0) return init_main(1, NULL);
   if (strcmp(name, "svc") == 0) return svc_main(argc - 1, argv + 1);
-  if (argc < 2) die("usage: nodectl init|exec|serve|signal|fabric|connect|offload|await|mark");
+  if (argc < 2) die("usage: nodectl init|exec|serve|signal|fabric|connect|offload|await");
   if (strcmp(argv[1], "init") == 0) return init_main(0, argc > 2 ? argv[2] : NULL);
   if (strcmp(argv[1], "exec") == 0) return exec_main(argc - 2, argv + 2);
   if (strcmp(argv[1], "serve") == 0) return serve_main();
@@ -66,6 +65,5 @@ int main(int argc, char **argv) {
   if (strcmp(argv[1], "connect") == 0) return connect_main();
   if (strcmp(argv[1], "offload") == 0) return offload_main(argc - 2, argv + 2);
   if (strcmp(argv[1], "await") == 0) return await_main(argc - 2, argv + 2);
-  if (strcmp(argv[1], "mark") == 0) return mark_main(argc - 2, argv + 2);
   die("unknown command %s", argv[1]);
 }

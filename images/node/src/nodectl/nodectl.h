@@ -33,7 +33,6 @@ int fabric_main(void);
 int connect_main(void);
 int offload_main(int argc, char **argv);
 int await_main(int argc, char **argv);
-int mark_main(int argc, char **argv);
 void set_clock_from_host(void);
 
 /*
