@@ -1,39 +1,54 @@
 import type { Packet } from './packet.ts';
 
+/** `control` selects the packets that elect masters and resolve addresses, a tiny part of a capture. */
+export type PacketSelection = 'all' | 'control';
+
+const CONTROL_KINDS: readonly Packet['kind'][] = ['vrrp', 'arp', 'neighbour'];
+
 /** The packets of several segments, searchable by time. */
 export class PacketStore {
-  readonly #bySegment = new Map<string, Packet[]>();
+  readonly #bySegment = new Map<string, Record<PacketSelection, Packet[]>>();
+  #size = 0;
 
   get size(): number {
-    let size = 0;
-    for (const packets of this.#bySegment.values()) size += packets.length;
-    return size;
+    return this.#size;
   }
 
   /** The timestamp of the latest packet, or 0 if there is none. */
   get latestTimeUs(): number {
-    return Math.max(0, ...[...this.#bySegment.values()].map((packets) => packets.at(-1)?.timeUs ?? 0));
+    return Math.max(0, ...[...this.#bySegment.values()].map(({ all }) => all.at(-1)?.timeUs ?? 0));
   }
 
   add(packet: Packet): void {
-    const packets = this.#bySegment.get(packet.segment) ?? [];
-    this.#bySegment.set(packet.segment, packets);
-    // Frames that different CPUs handled can be captured slightly out of order.
-    packets.splice(packets.findLastIndex((p) => p.timeUs <= packet.timeUs) + 1, 0, packet);
+    const lists = this.#bySegment.get(packet.segment) ?? { all: [], control: [] };
+    this.#bySegment.set(packet.segment, lists);
+    insertByTime(lists.all, packet);
+    if (CONTROL_KINDS.includes(packet.kind)) insertByTime(lists.control, packet);
+    this.#size++;
   }
 
   /** Returns the packets within an inclusive time range, ordered by time and then by segment. */
-  packetsSince(timeUs: number, untilUs = Number.POSITIVE_INFINITY): readonly Packet[] {
+  packetsSince(timeUs: number, untilUs = Infinity, selection: PacketSelection = 'all'): readonly Packet[] {
     return [...this.#bySegment]
       .sort(([a], [b]) => (a < b ? -1 : 1))
-      .map(([, all]) => all.slice(findFirstIndexAt(all, timeUs), findFirstIndexAt(all, Math.floor(untilUs) + 1)))
+      .map(([, lists]) => lists[selection])
+      .map((list) => list.slice(findFirstIndexAt(list, timeUs), findFirstIndexAt(list, Math.floor(untilUs) + 1)))
       .reduce(mergeByTime, []);
   }
 
   /** Drops older packets from memory. */
   discardBefore(beforeUs: number): void {
-    for (const packets of this.#bySegment.values()) packets.splice(0, findFirstIndexAt(packets, beforeUs));
+    for (const { all, control } of this.#bySegment.values()) {
+      this.#size -= all.splice(0, findFirstIndexAt(all, beforeUs)).length;
+      control.splice(0, findFirstIndexAt(control, beforeUs));
+    }
   }
+}
+
+/** Frames that different CPUs handled can be captured slightly out of order. */
+function insertByTime(packets: Packet[], packet: Packet): void {
+  if ((packets.at(-1)?.timeUs ?? 0) <= packet.timeUs) packets.push(packet);
+  else packets.splice(findFirstIndexAt(packets, packet.timeUs + 1), 0, packet);
 }
 
 /** Merges two lists that are sorted by time. */

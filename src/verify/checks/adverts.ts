@@ -114,7 +114,7 @@ export function buildVrrpMasterCheck(vrrp: VrrpInstance): Check {
     evaluate: (recording) => {
       const { lab } = recording;
       const timing = getMissedAdvertsTiming(recording, vrrp);
-      const packets = recording.packets(timing);
+      const packets = recording.packets(timing, 'control');
       const senders = findAdvertSenders(lab, vrrp, packets).map((s) => ({
         ...s,
         expected: getExpectedPriorityIfWrong(lab, vrrp, s),
@@ -162,7 +162,7 @@ export function buildVrrpIdCheck(lab: Lab, vrrp: VrrpInstance): Check {
     waitMs: maxStartupElectionMs(vrrp),
     evaluate: (recording) => {
       const adverts = recording
-        .packets({ startUs: recording.stepStartUs - 1000 * maxElectionMs(vrrp) })
+        .packets({ startUs: recording.stepStartUs - 1000 * maxElectionMs(vrrp) }, 'control')
         .filter((p): p is VrrpPacket => p.kind === 'vrrp' && p.segment === vrrp.segment && p.priority > 0);
       const wrong = adverts.filter((p) => !ids.has(p.id));
       return {
@@ -189,7 +189,7 @@ export function buildSoleMasterCheck(vrrp: VrrpInstance, change: ActionRef<TimeR
     evaluate: (recording) => {
       const timing = getMissedAdvertsTiming(recording, vrrp);
       const adverts = recording
-        .packets(timing)
+        .packets(timing, 'control')
         .filter((p): p is VrrpPacket => p.kind === 'vrrp' && p.priority > 0)
         .filter((p) => p.addresses.some((address) => addresses.includes(address)) || isAdvertForInstance(vrrp, p));
       const senders = vrrp.members.flatMap(({ node }) => {

@@ -67,7 +67,7 @@ export function buildAnnouncementCheck(
     waitMs: timeoutMs + SCHEDULING_MARGIN_MS,
     evaluate: (recording) => {
       const { startUs, value: window } = recording.result(change);
-      const packets = recording.packets({ startUs });
+      const packets = recording.packets({ startUs }, 'control');
       const master = findAdvertSenders(recording.lab, vrrp, packets).find((s) => masters.includes(s.node));
       const announced = master ? findAddressAnnouncements(vrrp, master.node, packets) : [];
       const missing = addresses.filter((address) => !announced.some((p) => p.address === address));

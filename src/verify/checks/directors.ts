@@ -27,7 +27,11 @@ import { type AdvertSender, findAdvertSenders, isAdvertSentBy, readAdverts } fro
 
 /** Returns the members that sent adverts in the last `windowMs`, most recent first. */
 export function findRecentSenders(recording: Recording, vrrp: VrrpInstance, windowMs: number): readonly AdvertSender[] {
-  return findAdvertSenders(recording.lab, vrrp, recording.packets({ startUs: recording.nowUs - 1000 * windowMs }));
+  return findAdvertSenders(
+    recording.lab,
+    vrrp,
+    recording.packets({ startUs: recording.nowUs - 1000 * windowMs }, 'control'),
+  );
 }
 
 /** Returns how long a director counts as master after its last advert: no backup replaces it sooner. */

@@ -142,7 +142,7 @@ export function adjustRecoveryBudget(
   { lab, step, service, failovers }: FaultCase,
   budget: Budget,
 ): Budget {
-  const packets = recording.packets({ startUs: recording.result(createHealAction(step.fault)).startUs });
+  const packets = recording.packets({ startUs: recording.result(createHealAction(step.fault)).startUs }, 'control');
   const race = failovers
     .filter((failover) => failover.failsBack && getServiceVrrpInstances(lab, service).includes(failover.vrrp))
     .find(({ vrrp, from, to }) => hasAnnouncementRace(vrrp, to, from, packets));

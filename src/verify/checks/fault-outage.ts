@@ -110,7 +110,7 @@ export function buildFaultOutageCheck(faultCase: FaultCase, client: string): Che
     const isOldAdvert = (p: Packet) =>
       failovers.some((m) => isAdvertForInstance(m.vrrp, p) && isAdvertSentBy(m.from, p));
     const changedUs = failovers[0]
-      ? (recording.packets({ startUs, endUs }).findLast(isOldAdvert)?.timeUs ?? startUs)
+      ? (recording.packets({ startUs, endUs }, 'control').findLast(isOldAdvert)?.timeUs ?? startUs)
       : endUs;
     const stale = weights.find(
       ({ weight }) => weight !== 'none' && (weight > 0 || pinsClientsToDeadServers(lab, service)),
@@ -153,7 +153,7 @@ function withSplitBrainMetric({ lab, step, failovers }: FaultCase, check: Check)
   const evaluate = (recording: Recording) => {
     const result = check.evaluate(recording);
     if (!result.evidence || failovers.length === 0) return result;
-    const packets = recording.packets({ startUs: recording.result(createInjectAction(step.fault)).startUs });
+    const packets = recording.packets({ startUs: recording.result(createInjectAction(step.fault)).startUs }, 'control');
     const splitBrainMs = Math.max(
       ...failovers.map((m) => splitBrainDurationMs(findMasterIntervals(lab, m.vrrp, packets))),
     );

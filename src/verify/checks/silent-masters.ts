@@ -55,7 +55,7 @@ export function findBlockedAdverts(recording: Recording, vrrp: VrrpInstance, sta
   const members = vrrp.members.map(({ node }) => getNode(recording.lab, node));
   const addresses = members.flatMap((node) => getLinks(node).flatMap((l) => l.addresses.map((a) => a.address)));
   return recording
-    .packets({ startUs })
+    .packets({ startUs }, 'control')
     .filter((p) => p.segment === vrrp.segment && addresses.includes(getUnresolvedAddress(p) ?? ''))
     .flatMap((packet) => {
       const node = members.find((member) => getNodeMacs(member).includes(packet.srcMac))?.name;

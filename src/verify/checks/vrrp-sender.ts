@@ -73,5 +73,5 @@ export function findLatestAdverts(vrrp: VrrpInstance, packets: readonly Packet[]
 
 /** Returns an instance's adverts since `startUs`, including resignations. */
 export function readAdverts(recording: Recording, vrrp: VrrpInstance, startUs: number): readonly VrrpPacket[] {
-  return recording.packets({ startUs }).filter((p) => isAdvertForInstance(vrrp, p));
+  return recording.packets({ startUs }, 'control').filter((p) => isAdvertForInstance(vrrp, p));
 }

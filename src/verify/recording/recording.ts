@@ -2,6 +2,7 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import type { Packet } from '../../core/net/packet.ts';
+import type { PacketSelection, PacketStore } from '../../core/net/packet-store.ts';
 import type { ServiceTable } from '../../nodes/drivers/service-table.ts';
 import type { EntryKind, RecordingEntry } from './entries.ts';
 
@@ -12,10 +13,7 @@ export interface TimeRange {
 }
 
 /** Captured packets, from a live capture or from saved pcap files. */
-export interface PacketSource {
-  /** Returns the packets within an inclusive time range, in time order. */
-  packetsSince(timeUs: number, untilUs?: number): readonly Packet[];
-}
+export type PacketSource = Pick<PacketStore, 'packetsSince'>;
 
 /** Identifies an action and the type of its result, without the means to run it. */
 export interface ActionRef<T> {
@@ -95,12 +93,15 @@ export class Recording {
    * Returns the packets of all segments within an inclusive time range, in time order.
    * @throws CaptureGapError if some are missing.
    */
-  packets({ startUs = 0, endUs = this.nowUs }: Partial<TimeRange> = {}): readonly Packet[] {
+  packets(
+    { startUs = 0, endUs = this.nowUs }: Partial<TimeRange> = {},
+    selection?: PacketSelection,
+  ): readonly Packet[] {
     const lastUs = Math.min(endUs, this.nowUs);
     const firstUs = Math.max(startUs, this.captureStartUs);
     const gap = this.entries('gap').find((g) => g.startUs < lastUs && g.timeUs > firstUs);
     if (gap) throw new CaptureGapError(`${gap.count} packets are missing from the capture of ${gap.segment}`);
-    return this.#capture.packetsSince(firstUs, lastUs);
+    return this.#capture.packetsSince(firstUs, lastUs, selection);
   }
 
   /**
