@@ -51,7 +51,7 @@ interface SegmentCapture {
  * segment is recorded exactly once. Frames are parsed on arrival and timestamped with the engine's wall clock.
  */
 export class PacketCapture extends PacketStore {
-  readonly #process: ExecStream;
+  readonly #program: ExecStream;
   readonly #segments: readonly SegmentCapture[];
   readonly #maxPackets: number;
   readonly #reader = new PcapReader();
@@ -63,22 +63,22 @@ export class PacketCapture extends PacketStore {
   /** Why the capture can no longer be complete. */
   #error: string | undefined;
 
-  constructor(process: ExecStream, segments: readonly string[], sink: PcapSink, maxPackets: number) {
+  constructor(program: ExecStream, segments: readonly string[], sink: PcapSink, maxPackets: number) {
     super();
-    this.#process = process;
+    this.#program = program;
     this.#segments = segments.map((name) => ({ name, frameCount: 0, dropCount: 0, unsaved: [] }));
     this.#maxPackets = maxPackets;
     for (const name of segments) sink(name, encodePcap([]));
-    process.stdout.on('data', (chunk: Buffer) => this.#read(chunk, sink));
-    process.stderr.on('data', (chunk: Buffer) => {
+    program.stdout.on('data', (chunk: Buffer) => this.#read(chunk, sink));
+    program.stderr.on('data', (chunk: Buffer) => {
       this.#messages += chunk.toString();
     });
-    process.stdin.on('error', () => undefined); // handled when the program exits
+    program.stdin.on('error', () => undefined); // handled when the program exits
     const onExit = () => {
       this.#hasExited = true;
       this.#error ??= `packet capture on ${segments.join(', ')} ended unexpectedly`;
     };
-    process.exit.then(onExit, onExit);
+    program.exit.then(onExit, onExit);
   }
 
   /** Whether the capture program has exited, in which case later packets are missing. */
@@ -102,7 +102,7 @@ export class PacketCapture extends PacketStore {
   /** Waits until every packet sent so far has been read. */
   async catchUp(signal?: AbortSignal, timeoutMs = CAPTURE_TIMEOUT_MS): Promise<CaptureProgress> {
     this.#syncs.expected++;
-    if (this.#process.stdin.writable) this.#process.stdin.write('\n');
+    if (this.#program.stdin.writable) this.#program.stdin.write('\n');
     const isInTime = await this.#waitForSync(signal, timeoutMs);
     const error = isInTime ? this.#error : 'packet capture cannot keep up; does the lab have a forwarding loop?';
     return { timeUs: this.#syncs.timeUs, gaps: this.#gaps.splice(0), ...(error ? { error } : {}) };
@@ -137,7 +137,7 @@ export class PacketCapture extends PacketStore {
   #addFrame(segment: SegmentCapture, frame: Frame): void {
     if (this.size >= this.#maxPackets) {
       this.#error ??= `packet capture stopped after ${this.#maxPackets} packets; does the lab have a forwarding loop?`;
-      if (this.#process.stdin.writable) this.#process.stdin.end();
+      if (this.#program.stdin.writable) this.#program.stdin.end();
       return;
     }
     this.add(parsePacket(frame, segment.name, ++segment.frameCount));
@@ -159,7 +159,7 @@ export class PacketCapture extends PacketStore {
    * the lab is removed.
    */
   async close(labRemoved?: AbortSignal): Promise<number> {
-    this.#process.stdin.end();
+    this.#program.stdin.end();
     const hasExited = () => this.#hasExited || labRemoved?.aborted || undefined;
     await pollUntil(hasExited, { timeoutMs: CAPTURE_TIMEOUT_MS, intervalMs: 5 });
     return this.#segments.reduce((sum, { dropCount }) => sum + dropCount, 0);
@@ -177,8 +177,8 @@ export interface PacketCaptureOptions {
 }
 
 /** Returns whether a fabric command is an unfiltered capture, as started by tests and measurements. */
-export function isFullCaptureCommand([program, filter]: readonly string[]): boolean {
-  return program === PROGRAM && filter === '';
+export function isFullCaptureCommand([name, filter]: readonly string[]): boolean {
+  return name === PROGRAM && filter === '';
 }
 
 /**
@@ -192,8 +192,8 @@ export async function startPacketCapture(
   sink: PcapSink,
   { signal, labRemoved, filter = '', maxPackets = MAX_BUFFERED_PACKETS }: PacketCaptureOptions = {},
 ): Promise<PacketCapture> {
-  const process = await engine.execStream(fabric, [PROGRAM, filter, ...segments]);
-  const capture = new PacketCapture(process, segments, sink, maxPackets);
+  const program = await engine.execStream(fabric, [PROGRAM, filter, ...segments]);
+  const capture = new PacketCapture(program, segments, sink, maxPackets);
   await capture.waitUntilStarted(signal).catch(async (error: unknown) => {
     await capture.close(labRemoved);
     throw error;
