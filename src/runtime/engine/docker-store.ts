@@ -129,7 +129,7 @@ export class DockerStore implements ImageStore {
     const stream = await this.#call(() =>
       // Use host networking, because the package mirror may only be reachable from the host.
       this.#docker.buildImage(context, {
-        t: tag,
+        ...(tag === undefined ? {} : { t: tag }),
         labels: { ...labels },
         networkmode: 'host',
         rm: true,

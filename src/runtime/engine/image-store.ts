@@ -2,7 +2,8 @@ import type { Readable } from 'node:stream';
 
 /** Options for building an image. */
 export interface ImageSpec {
-  readonly tag: string;
+  /** Omitted for a build that only fills the layer cache. */
+  readonly tag?: string;
   readonly labels: Readonly<Record<string, string>>;
   /** Values of the `ARG` lines of its Dockerfile. */
   readonly arguments: Readonly<Record<string, string>>;

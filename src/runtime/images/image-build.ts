@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { createReadStream, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { createReadStream, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
@@ -50,6 +50,15 @@ export async function buildImage(engine: Engine, image: Image, log: LineLogger, 
     logDetail(line);
   };
   try {
+    const prebuilds = splitIndependentStages(image).map((dockerfile) =>
+      engine.store.build(
+        createBuildContext(image, dockerfile),
+        { labels: { [LABEL.build]: buildId }, arguments: buildArgs },
+        onLine,
+      ),
+    );
+    // If one fails, the build below repeats the step and reports the error.
+    await Promise.allSettled(prebuilds);
     await engine.store.build(createBuildContext(image), { tag, labels, arguments: buildArgs }, onLine);
     if (image.labels)
       await applyLabels(engine, tag, { ...labels, ...(await readLabelFiles(engine, tag, image.labels)) });
@@ -62,6 +71,18 @@ export async function buildImage(engine: Engine, image: Image, log: LineLogger, 
   } finally {
     await removeStages(engine, `${LABEL.build}=${buildId}`);
   }
+}
+
+/**
+ * Returns two Dockerfiles that can fill the layer cache in parallel, which the engine's classic builder does not do by
+ * itself: the earlier stages, and the last stage up to where it needs them. Returns none if that would gain nothing.
+ */
+function splitIndependentStages(image: Image): readonly string[] {
+  const path = listBuildFiles(image).find(({ name }) => name === 'Dockerfile')?.path;
+  if (!path || isCustomImage(image)) return [];
+  const [preamble = '', ...stages] = readFileSync(path, 'utf8').split(/^(?=FROM )/m);
+  const [start = ''] = stages.pop()?.split(/^COPY --from/m) ?? [];
+  return stages.length > 0 && /^RUN /m.test(start) ? [preamble + stages.join(''), preamble + start] : [];
 }
 
 /** Removes leftover build stages that have the label. Returns the number of bytes freed. */
@@ -90,12 +111,13 @@ async function applyLabels(engine: Engine, tag: string, labels: Readonly<Record<
 }
 
 /** Creates the build context as a tar stream. Files are streamed because a custom build may not fit in memory. */
-function createBuildContext(image: Image): Readable {
+function createBuildContext(image: Image, dockerfile?: string): Readable {
   const tar = pack();
   const send = async () => {
     for (const { name, path } of listBuildFiles(image)) {
       const { size, mode } = statSync(path);
-      await pipeline(createReadStream(path), tar.entry({ name, size, mode: mode & 0o777 }));
+      if (name === 'Dockerfile' && dockerfile !== undefined) tar.entry({ name }, dockerfile);
+      else await pipeline(createReadStream(path), tar.entry({ name, size, mode: mode & 0o777 }));
     }
     tar.finalize();
   };

@@ -58,10 +58,13 @@ function createFakeEngine(remoteImage: { held?: string; label?: string; arch?: s
       },
       remove: async (reference: string) => calls.push(`remove ${reference}`) > 0,
       list: async () => [],
-      build: async (context: { destroy(): void }, { tag, labels }: { tag: string; labels: Record<string, string> }) => {
+      build: async (
+        context: { destroy(): void },
+        { tag, labels }: { tag?: string; labels: Record<string, string> },
+      ) => {
         context.destroy();
-        localTags.add(tag);
-        await recordCall(`build ${tag}${labels[LABEL.uml] ? ` ${labels[LABEL.uml]}` : ''}`)();
+        if (tag) localTags.add(tag);
+        await recordCall(`build ${tag ?? 'stages'}${labels[LABEL.uml] ? ` ${labels[LABEL.uml]}` : ''}`)();
       },
     },
   };
@@ -79,7 +82,7 @@ async function runEnsureImages(
   return { calls, output: output.join('\n') };
 }
 
-const BUILD_CALLS = [`build ${TAG}`, `build ${TAG} 7.2um1 (proven)`];
+const BUILD_CALLS = ['build stages', 'build stages', `build ${TAG}`, `build ${TAG} 7.2um1 (proven)`];
 const PULL_CALLS = [`pull ${BY_DIGEST}`, `tag ${TAG}`, `remove ${BY_DIGEST}`];
 
 describe('a missing image', () => {
