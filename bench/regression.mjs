@@ -1,0 +1,163 @@
+// Compares the working tree with a commit. Runs each workload on both in turn, and prints the medians and their ratio.
+// CPU time is that of the whole machine, so nothing else should run. Linux only, with a local engine.
+//
+// Usage: node bench/regression.mjs COMMIT [--rounds N] [--only NAME,...] [--labs LAB,...]
+//   catalogue  the labs that both trees have and that need no DPVS, or those in --labs
+//   single     fnat-keepalived
+//   services   the contracts of a lab with 300 services
+//   images     building the node image; only with --only, because it removes all of lvslab's images first
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
+
+const SERVICE_COUNT = 300;
+/** USER_HZ, the unit of /proc/stat (proc(5)). */
+const TICKS_PER_SECOND = 100;
+
+const { values: options, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    rounds: { type: 'string', default: '1' },
+    only: { type: 'string', default: 'catalogue,single,services' },
+    labs: { type: 'string' },
+  },
+});
+const [commit] = positionals;
+const root = fileURLToPath(new URL('..', import.meta.url));
+const print = (line) => process.stdout.write(`${line}\n`);
+const run = (cwd, program, ...args) => execFileSync(program, args, { cwd, encoding: 'utf8', stdio: 'pipe' });
+
+function listCommonLabs(trees) {
+  const listLabs = (tree) =>
+    readdirSync(join(tree, 'labs')).filter(
+      (name) => !/driver: dpvs/.test(readFileSync(join(tree, 'labs', name, 'lab.yaml'), 'utf8')),
+    );
+  return trees.map(listLabs).reduce((common, names) => common.filter((name) => names.includes(name)));
+}
+
+function writeServicesLab(folder) {
+  const names = Array.from({ length: SERVICE_COUNT }, (_, i) => `s${i}`);
+  const formatService = (name, i) =>
+    `  ${name}: { vip: 10.0.${1 + (i >> 7)}.${1 + (i & 127)}, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 } }`;
+  const file = join(folder, 'services.yaml');
+  writeFileSync(
+    file,
+    `lab: bench-services
+segments: { lan: 10.0.0.0/16 }
+nodes:
+  client: { kind: client, lan: 10.0.0.48 }
+  lb: { kind: director, lan: 10.0.0.1 }
+  rs1: { kind: realserver, lan: 10.0.0.2 }
+  rs2: { kind: realserver, lan: 10.0.0.3 }
+services:
+${names.map(formatService).join('\n')}
+scenario:
+${names.map((name) => `  - contract: ${name}`).join('\n')}
+`,
+  );
+  return file;
+}
+
+function readMachineCounters() {
+  const stat = readFileSync('/proc/stat', 'utf8');
+  const [user, nice, system, , , irq, softirq] = stat.split(/\s+/).slice(1).map(Number);
+  return {
+    timeSeconds: performance.now() / 1000,
+    cpuSeconds: (user + nice + system + irq + softirq) / TICKS_PER_SECOND,
+    forks: Number(/^processes (\d+)/m.exec(stat)[1]),
+  };
+}
+
+function measureFolderMb(folder) {
+  const sizes = readdirSync(folder, { recursive: true }).map((name) => statSync(join(folder, name)).size);
+  return sizes.reduce((sum, size) => sum + size, 0) / 1e6;
+}
+
+/** Runs `lab` in a tree. `buildArgs` gets an empty folder for the report. */
+async function measure(tree, buildArgs, folder) {
+  const report = mkdtempSync(join(folder, 'report-'));
+  const args = buildArgs(report);
+  const before = readMachineCounters();
+  const child = spawn(process.execPath, ['bin/lab', ...args], { cwd: tree });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (chunk) => {
+      output += chunk;
+    });
+  let peakMb = 0;
+  const timer = setInterval(() => {
+    // The process stays in /proc until its exit has been handled, but without its memory figures.
+    const status = child.exitCode === null ? readFileSync(`/proc/${child.pid}/status`, 'utf8') : '';
+    peakMb = Math.max(peakMb, Number(/^VmHWM:\s+(\d+)/m.exec(status)?.[1] ?? 0) / 1024);
+  }, 250);
+  const [code] = await once(child, 'exit');
+  clearInterval(timer);
+  const after = readMachineCounters();
+  if (code !== 0) print(`lab exited with code ${code} in ${tree}:\n${output}`);
+  const figures = {
+    'wall time (s)': after.timeSeconds - before.timeSeconds,
+    'CPU time (s)': after.cpuSeconds - before.cpuSeconds,
+    'processes and threads': after.forks - before.forks,
+    'peak memory of lab (MB)': peakMb,
+    'report (MB)': measureFolderMb(report),
+  };
+  rmSync(report, { recursive: true });
+  return figures;
+}
+
+function printComparison(name, results) {
+  const getMedian = (runs, key) => runs.map((r) => r[key]).sort((a, b) => a - b)[runs.length >> 1];
+  const formatRow = (label, ...cells) => label.padEnd(28) + cells.map((cell) => cell.padStart(14)).join('');
+  print(formatRow(name, commit.slice(0, 12), 'working tree', 'ratio'));
+  for (const key of Object.keys(results[0][0])) {
+    const [old, current] = results.map((runs) => getMedian(runs, key));
+    if (old > 0) print(formatRow(`  ${key}`, old.toFixed(1), current.toFixed(1), (current / old).toFixed(2)));
+  }
+}
+
+function removeImages() {
+  const tags = run(root, 'docker', 'images', '--format', '{{.Repository}}:{{.Tag}}', 'lvslab/*').split('\n');
+  if (tags[0]) run(root, 'docker', 'rmi', ...tags.filter(Boolean));
+}
+
+function defineWorkloads(trees, folder) {
+  const test =
+    (...labs) =>
+    (report) => ['test', ...labs, '--report', report];
+  return {
+    catalogue: test(...(options.labs?.split(',') ?? listCommonLabs(trees))),
+    single: test('fnat-keepalived'),
+    services: test(writeServicesLab(folder)),
+    images: () => {
+      removeImages();
+      return ['images', 'build'];
+    },
+  };
+}
+
+async function compare(folder) {
+  const trees = [join(folder, 'baseline'), root];
+  run(root, 'git', 'clone', '--quiet', root, trees[0]);
+  run(trees[0], 'git', 'checkout', '--quiet', run(root, 'git', 'rev-parse', commit).trim());
+  run(trees[0], 'npm', 'ci', '--ignore-scripts');
+  for (const tree of trees) run(tree, 'npm', 'run', 'build');
+  const workloads = defineWorkloads(trees, folder);
+  for (const name of options.only.split(',')) {
+    if (!workloads[name]) throw new Error(`--only: expected ${Object.keys(workloads).join(', ')}, not "${name}"`);
+    // Images and kernel probes must not count as part of a test.
+    for (const tree of name === 'images' ? [] : trees)
+      run(tree, process.execPath, 'bin/lab', 'test', name === 'catalogue' ? 'nat-mysql' : 'dr-one-arm');
+    const results = trees.map(() => []);
+    for (let round = 0; round < Number(options.rounds); round++)
+      for (const [i, tree] of trees.entries()) results[i].push(await measure(tree, workloads[name], folder));
+    printComparison(name, results);
+  }
+}
+
+if (!commit) throw new Error('usage: node bench/regression.mjs COMMIT [--rounds N] [--only NAME,...] [--labs LAB,...]');
+const folder = mkdtempSync(join(tmpdir(), 'lvslab-regression-'));
+await compare(folder).finally(() => rmSync(folder, { recursive: true, force: true }));
