@@ -4,7 +4,7 @@ import type { Report } from '../verify/results/report-types.ts';
 
 /**
  * Returns 1 if a check failed or a lab failed to start, 130 if interrupted, 3 if a run ended early or a check was
- * inconclusive, 2 if there was nothing to test, and 0 otherwise.
+ * inconclusive or every lab was skipped, 2 if there was nothing to test, and 0 otherwise.
  */
 export function getReportsExitCode(reports: readonly Report[]): number {
   const verdict = getWorstRunVerdict(reports);

@@ -38,11 +38,11 @@ export function readLastRuns(folder: string): readonly LastRun[] {
   return Object.entries(readState()[folder] ?? {}).map(([lab, run]) => ({ lab, ...run }));
 }
 
-/** Takes reports grouped by lab. A lab passed only if all its runs passed. */
+/** Takes reports grouped by lab. A lab passed only if all its runs passed. Skipped labs keep their earlier outcome. */
 export function toLastRuns(reports: readonly (readonly Report[])[]): readonly LastRun[] {
   return reports.flatMap((runs) => {
     const [first] = runs;
-    if (!first) return [];
+    if (!first || first.skipReason !== undefined) return [];
     return { lab: first.lab, argument: first.file, passed: buildRunHistory(runs).runs.every((r) => r === 'passed') };
   });
 }

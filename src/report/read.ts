@@ -44,6 +44,7 @@ const attemptSchema = z.looseObject({
   ms: z.number().default(0),
   interrupted: z.boolean().default(false),
   error: z.string().optional(),
+  skipReason: z.string().optional(),
   errorKind: z.enum(['failed', 'usage', 'environment', 'interrupted']).optional(),
   engine: z.looseObject({
     version: z.string(),
@@ -67,7 +68,7 @@ const attemptSchema = z.looseObject({
   run: z.int().min(1).optional(),
   history: z
     .object({
-      runs: z.array(z.enum(['passed', 'failed', 'inconclusive', 'error', 'untested'])),
+      runs: z.array(z.enum(['passed', 'failed', 'inconclusive', 'error', 'untested', 'skipped'])),
       flaky: z.boolean(),
       unstableChecks: z.array(
         z.object({ check: z.string(), step: z.string(), verdicts: z.array(verdictSchema.nullable()) }),

@@ -16,7 +16,7 @@ import { listOtherCounts, summarizeRunErrors } from './terminal/format.ts';
 const MAX_LINE_LENGTH = 400;
 const MAX_CHECKS = 100;
 
-const ICONS = { passed: '✅', failed: '❌', error: '💥', inconclusive: '❔', untested: '🚫' } as const;
+const ICONS = { passed: '✅', failed: '❌', error: '💥', inconclusive: '❔', untested: '🚫', skipped: '⏭️' } as const;
 
 /** Formats reports as Markdown: one row per lab, then the checks that did not pass. Text from nodes is escaped. */
 export function formatMarkdownSummary(reports: readonly Report[]): string {
@@ -46,7 +46,7 @@ function formatRow(runs: readonly Report[]): string {
     escapeMarkdown(runs[0]?.lab ?? ''),
     `${passed} / ${passed + failed + inconclusive + blocked}`,
     formatMs(runs.reduce((sum, r) => sum + r.ms, 0)),
-    history ? describeRunHistory(history) : escapeMarkdown(summarizeRunErrors(runs)),
+    history ? describeRunHistory(history) : escapeMarkdown(runs[0]?.skipReason ?? summarizeRunErrors(runs)),
   ];
   return `| ${cells.join(' | ')} |`;
 }

@@ -1,5 +1,5 @@
 /** Turns the reports of real runs into the small recordings that test/unit/verify/replay.test.ts evaluates. */
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
@@ -11,7 +11,7 @@ import { readReports } from '../../src/report/read.ts';
 import { findRunFolders } from '../../src/report/replay.ts';
 import { RECORDING_FILE, type RecordingEntry } from '../../src/verify/recording/entries.ts';
 import { packetHistoryUs } from '../../src/verify/recording/recording.ts';
-import { loadSavedRun, type SavedRun } from '../../src/verify/recording/saved-run.ts';
+import { loadSavedRun, readReportData, type SavedRun } from '../../src/verify/recording/saved-run.ts';
 import { SAVED_LAB_FILE } from '../../src/verify/results/saved-lab.ts';
 import { replayRun } from '../../src/verify/scenario/replay.ts';
 
@@ -146,7 +146,7 @@ function writeRecording(folder: string, source: string, { lab, entries, capture 
   const frames: Record<string, number> = {};
   for (const { name } of lab.segments) {
     const numbers = new Set(capture.packetsSince(0).flatMap((p) => (p.segment === name ? [p.frameNumber] : [])));
-    const all = new PcapReader().push(readFileSync(join(source, `${name}.pcap`)));
+    const all = new PcapReader().push(readReportData(source, `${name}.pcap`) ?? Buffer.of());
     write(`${name}.pcap`, encodePcap(all.filter((_, i) => numbers.has(i + 1))));
     frames[name] = numbers.size;
   }

@@ -128,5 +128,8 @@ export function getStepOutageRows(lab: LabPage, index: number): readonly DotRow[
 /** Returns the verdict of a lab, or of one of its runs. */
 export function getLabVerdict(lab: LabPage) {
   const isFlaky = lab.flaky !== undefined && lab.runs === undefined;
-  return summarizeVerdict(lab.counts, lab.verdict !== 'passed' || lab.unrevertedChanges.length > 0 || isFlaky);
+  return summarizeVerdict(
+    lab.counts,
+    !['passed', 'skipped'].includes(lab.verdict) || lab.unrevertedChanges.length > 0 || isFlaky,
+  );
 }

@@ -167,6 +167,8 @@ export interface Driver {
 
   /** Returns an error message if a user-supplied build is missing. Does not run the build. */
   checkBuild(builds?: CustomBuilds): string | undefined;
+  /** Returns whether the driver needs a user-supplied build, and none is installed or named. */
+  isBuildAbsent?(): boolean;
   /** Looks up a user-supplied build on the engine. Call this before `checkBuild` and `image`. */
   inspectBuild?(engine: ImageInspector): Promise<void>;
   /** Describes where the user-supplied build comes from. */

@@ -44,8 +44,8 @@ export function toRelativeHref(prefix: string, name: string): string {
 /** Parses an evidence reference of the form `FILE` or `FILE (detail)`. */
 export function parseEvidenceReference(text: string, files: ReadonlyMap<string, FileViewModel>): EvidenceViewModel {
   const [, name = text, detail = ''] = /^(\S+)(?: \((.*)\))?$/s.exec(text) ?? [];
-  const file = files.get(name);
-  return { name, detail, ...(file ? { href: file.href } : {}) };
+  const file = files.get(name) ?? files.get(`${name}.gz`);
+  return { name: file?.name ?? name, detail, ...(file ? { href: file.href } : {}) };
 }
 
 /** Returns the last recorded table of each director. */

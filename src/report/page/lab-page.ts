@@ -4,7 +4,7 @@ import type { CheckResult } from '../../core/events.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { RECORDING_FILE, type RecordingEntry } from '../../verify/recording/entries.ts';
-import { parseRecording } from '../../verify/recording/saved-run.ts';
+import { parseRecording, readReportData } from '../../verify/recording/saved-run.ts';
 import { describeRunError, describeRunHistory, getRunVerdict } from '../../verify/results/history.ts';
 import type { Report, RunHistory } from '../../verify/results/report-types.ts';
 import { SAVED_LAB_FILE } from '../../verify/results/saved-lab.ts';
@@ -31,7 +31,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
   const lab = parseFileIfExists(join(folder, SAVED_LAB_FILE), (text) => parseJsonWithSchema(SAVED_LAB_SCHEMA, text));
   const files = listReportFiles(folder, prefix, limits.maxFileBytes);
   const byName = new Map(files.map((f) => [f.name, f]));
-  const readText = (name: string) => parseFileIfExists(join(folder, name), (text) => text) ?? '';
+  const readText = (name: string) => readReportData(folder, name)?.toString() ?? '';
   const entries = parseRecording(readText(RECORDING_FILE));
   const events = listTimelineEvents(entries, readLoggedEvents(folder, report.started));
   const faultRuns =

@@ -1,9 +1,8 @@
-import { closeSync, existsSync, openSync, readSync } from 'node:fs';
-import { join } from 'node:path';
 import type { FrameRef } from '../../core/events.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
 import { type Frame, PcapReader } from '../../core/net/pcap.ts';
+import { readReportData } from '../../verify/recording/saved-run.ts';
 import { getPcapFileName } from '../../verify/results/evidence.ts';
 
 const CHUNK_BYTES = 1 << 20;
@@ -27,11 +26,6 @@ export function toExcerptName(captureName: string): string {
   return captureName.replace(/\.pcap$/, '.excerpt.pcap');
 }
 
-function findCapture(folder: string, segment: string): string {
-  const path = join(folder, getPcapFileName(segment));
-  return existsSync(path) ? path : toExcerptName(path);
-}
-
 /** Identifies a frame by segment and timestamp. */
 export function getFrameKey({ segment, timeUs }: Pick<FrameRef, 'segment' | 'timeUs'>): string {
   return `${segment} ${timeUs}`;
@@ -52,15 +46,16 @@ export function readPackets(
   const announcements: Packet[] = [];
   if (wanted.size === 0 && timeRanges.length === 0) return { referenced, announcements };
   for (const segment of segments)
-    forEachPacket(findCapture(folder, segment), segment, ({ timeUs, bytes }) => {
+    for (const frame of readFrames(folder, segment)) {
+      const { timeUs, bytes } = frame;
       const key = getFrameKey({ segment, timeUs });
       const isCandidate = mayBeAnnouncement(bytes) && timeRanges.some((s) => timeUs >= s.startUs && timeUs <= s.endUs);
-      if (!wanted.has(key) && !isCandidate) return undefined;
-      return (packet) => {
-        if (wanted.has(key) && !referenced.has(key)) referenced.set(key, packet);
-        if (isCandidate && ['vrrp', 'arp', 'neighbour'].includes(packet.kind)) announcements.push(packet);
-      };
-    });
+      if (!wanted.has(key) && !isCandidate) continue;
+      // A view would keep the whole capture in memory.
+      const packet = parsePacket({ ...frame, bytes: Buffer.from(bytes) }, segment);
+      if (wanted.has(key) && !referenced.has(key)) referenced.set(key, packet);
+      if (isCandidate && ['vrrp', 'arp', 'neighbour'].includes(packet.kind)) announcements.push(packet);
+    }
   return { referenced, announcements: announcements.sort((a, b) => a.timeUs - b.timeUs) };
 }
 
@@ -71,36 +66,15 @@ function mayBeAnnouncement(bytes: Buffer): boolean {
   return type !== 0x0800 || protocol === 112;
 }
 
-/** Reads a capture in chunks. A frame is only parsed if `selectHandler` returns a handler for it. */
-function forEachPacket(
-  path: string,
-  segment: string,
-  selectHandler: (frame: Frame) => ((packet: Packet) => void) | undefined,
-): void {
-  if (!existsSync(path)) return;
-  const file = openSync(path, 'r');
+/** Yields the frames of a segment's capture or of its excerpt, up to the first error. */
+function* readFrames(folder: string, segment: string): Generator<Frame> {
+  const name = getPcapFileName(segment);
+  const reader = new PcapReader();
   try {
-    const reader = new PcapReader();
-    const chunk = Buffer.alloc(CHUNK_BYTES);
-    for (;;) {
-      const length = readSync(file, chunk, 0, CHUNK_BYTES, null);
-      if (length === 0) return;
-      for (const frame of parseFrames(reader, Buffer.from(chunk.subarray(0, length))))
-        selectHandler(frame)?.(parsePacket(frame, segment));
-    }
-  } catch (error) {
-    if (!(error instanceof CorruptCaptureError)) throw error;
-  } finally {
-    closeSync(file);
-  }
-}
-
-class CorruptCaptureError extends Error {}
-
-function parseFrames(reader: PcapReader, chunk: Buffer): readonly Frame[] {
-  try {
-    return reader.push(chunk);
-  } catch (error) {
-    throw new CorruptCaptureError('', { cause: error });
+    const data = readReportData(folder, name) ?? readReportData(folder, toExcerptName(name)) ?? Buffer.of();
+    for (let offset = 0; offset < data.length; offset += CHUNK_BYTES)
+      yield* reader.push(data.subarray(offset, offset + CHUNK_BYTES));
+  } catch {
+    // The page is still useful without the rest.
   }
 }

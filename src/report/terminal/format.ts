@@ -89,15 +89,24 @@ const RUN_LABELS: Readonly<Record<RunVerdict, string>> = {
   inconclusive: '????',
   error: 'ERROR',
   untested: 'EMPTY',
+  skipped: 'skip',
 };
 
 function getLabLabel(runs: readonly Report[]): string {
   return findRunHistory(runs)?.flaky ? 'FLAKY' : RUN_LABELS[getWorstRunVerdict(runs)];
 }
 
-/** Formats one line per lab, the history of flaky checks, and a total. */
+/** Lists skipped labs, with one line per reason. */
+function formatSkippedLabs(reports: readonly Report[]): readonly string[] {
+  return [...new Set(reports.flatMap((r) => r.skipReason ?? []))].map((reason) => {
+    const names = reports.filter((r) => r.skipReason === reason).map((r) => r.lab);
+    return escapeToSingleLine(`skipped ${pluralize(names.length, 'lab')} (${reason}): ${names.sort().join(', ')}`);
+  });
+}
+
+/** Formats one line per lab, the history of flaky checks, the skipped labs, and a total. */
 export function formatLabsSummary(reports: readonly Report[], counts: Counts, elapsedMs: number): string {
-  const labs = groupReportsByLab(reports);
+  const labs = groupReportsByLab(reports.filter((r) => r.skipReason === undefined));
   const rows = labs.map((runs) => {
     const history = findRunHistory(runs);
     return [
@@ -111,8 +120,9 @@ export function formatLabsSummary(reports: readonly Report[], counts: Counts, el
   const flakyLines = labs.flatMap((runs) => formatFlakyChecks(runs[0]?.lab ?? '', findRunHistory(runs)));
   const passedCount = labs.filter((runs) => getWorstRunVerdict(runs) === 'passed').length;
   return [
-    formatColumns(rows),
+    ...(rows.length > 0 ? [formatColumns(rows)] : []),
     ...flakyLines,
+    ...formatSkippedLabs(reports),
     `${passedCount} of ${pluralize(labs.length, 'lab')} passed: ${formatCounts(counts)} in ${formatMs(elapsedMs)}`,
   ].join('\n');
 }

@@ -89,16 +89,26 @@ function requireCount(what: string, expected: number | undefined, actual: number
   if (actual !== expected) throw new Error(`expected ${expected} ${what}, found ${actual}`);
 }
 
+/**
+ * Reads NAME or NAME.gz from a report folder. Returns undefined if neither is a regular file.
+ * @throws Error if the file is too large or cannot be decompressed.
+ */
+export function readReportData(folder: string, name: string): Buffer | undefined {
+  for (const path of [join(folder, name), join(folder, `${name}.gz`)]) {
+    const stat = lstatSync(path, { throwIfNoEntry: false });
+    if (!stat?.isFile()) continue;
+    if (stat.size > MAX_FILE_BYTES) throw new Error('the file is too large');
+    const bytes = readFileSync(path);
+    return path.endsWith('.gz') ? gunzipSync(bytes, { maxOutputLength: MAX_FILE_BYTES }) : bytes;
+  }
+  return undefined;
+}
+
 function readRunFile<T>(folder: string, name: string, parse: (bytes: Buffer) => T): T {
   try {
-    for (const path of [join(folder, name), join(folder, `${name}.gz`)]) {
-      const stat = lstatSync(path, { throwIfNoEntry: false });
-      if (!stat?.isFile()) continue;
-      if (stat.size > MAX_FILE_BYTES) throw new Error('the file is too large');
-      const bytes = readFileSync(path);
-      return parse(path.endsWith('.gz') ? gunzipSync(bytes, { maxOutputLength: MAX_FILE_BYTES }) : bytes);
-    }
-    throw new Error('no such file');
+    const bytes = readReportData(folder, name);
+    if (!bytes) throw new Error('no such file');
+    return parse(bytes);
   } catch (error) {
     throw new Failure('cannot-replay', { folder, reason: `${name}: ${(error as Error).message}` });
   }

@@ -1,5 +1,7 @@
-import { appendFileSync, closeSync, existsSync, statSync } from 'node:fs';
+import { appendFileSync, closeSync, createReadStream, createWriteStream, existsSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { constants, createGzip } from 'node:zlib';
 import type { Event } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { listUserFiles } from '../../core/model/lab-secrets.ts';
@@ -45,6 +47,29 @@ export class Evidence {
     const text = /\.(json|xml)$/.test(name) ? content : this.redactor.redact(content);
     this.#tryWrite(() => writeRestricted(this.#resolvePath(name), escapeUnprintable(text), this.#fileMode));
     return name;
+  }
+
+  /** Empties a file, and removes the compressed one that an earlier run may have left. */
+  reset(name: string): void {
+    this.write(name, '');
+    this.#tryWrite(() => rmSync(join(this.folder, `${name}.gz`), { force: true }));
+  }
+
+  /** Replaces closed files with NAME.gz, which tshark, Wireshark and `lab report` read directly. */
+  async compress(names: readonly string[]): Promise<void> {
+    try {
+      for (const name of names) {
+        const path = this.#resolvePath(name);
+        const fd = openRestricted(this.#resolvePath(`${name}.gz`), 'w', this.#fileMode);
+        // Higher levels take twice as long and save little more.
+        const gzip = createGzip({ level: constants.Z_BEST_SPEED });
+        await pipeline(createReadStream(path), gzip, createWriteStream('', { fd }));
+        rmSync(path);
+        this.#paths.delete(name);
+      }
+    } catch (error) {
+      this.writeError ??= error;
+    }
   }
 
   /** Appends to a file. Text is escaped as in `write`; buffers are written unchanged. */

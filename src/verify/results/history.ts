@@ -3,9 +3,10 @@ import type { Verdict } from '../../core/events.ts';
 import type { CheckHistory, Report, RunHistory, RunVerdict } from './report-types.ts';
 
 /** Decides the outcome of a run. It passes only if it finished, a check passed, and all others passed or are measurements. */
-export function getRunVerdict({ error, interrupted, counts }: Report): RunVerdict {
+export function getRunVerdict({ error, interrupted, counts, skipReason }: Report): RunVerdict {
   if (counts.failed > 0) return 'failed';
   if (error !== undefined || interrupted) return 'error';
+  if (skipReason !== undefined) return 'skipped';
   if (counts.inconclusive + counts.blocked + counts.skipped > 0) return 'inconclusive';
   return counts.passed > 0 ? 'passed' : 'untested';
 }
@@ -22,7 +23,7 @@ export function describeRunError(report: Report): string | undefined {
   return report.error ?? findUntestedFailure(report)?.message;
 }
 
-const WORST_FIRST: readonly RunVerdict[] = ['failed', 'error', 'inconclusive', 'untested', 'passed'];
+const WORST_FIRST: readonly RunVerdict[] = ['failed', 'error', 'inconclusive', 'untested', 'passed', 'skipped'];
 
 export function getWorstRunVerdict(runs: readonly Report[]): RunVerdict {
   const verdicts = runs.map(getRunVerdict);

@@ -14,6 +14,8 @@ export interface Report {
   readonly error?: string;
   /** Set with `error`: whether the lab failed to start or the host could not run it. */
   readonly errorKind?: FailureCategory;
+  /** Why `lab test --all` left this lab out. Unlike an error, this does not affect the exit code. */
+  readonly skipReason?: string;
   readonly engine: {
     readonly version: string;
     readonly apiVersion: string;
@@ -47,8 +49,11 @@ export interface Report {
   readonly cleanupFailures: readonly string[];
 }
 
-/** The outcome of one run: its worst check verdict, `error` if it ended early, or `untested` if it verified nothing. */
-export type RunVerdict = 'passed' | 'failed' | 'inconclusive' | 'error' | 'untested';
+/**
+ * The outcome of one run: its worst check verdict, `error` if it ended early, `untested` if it verified nothing, or
+ * `skipped` if it has a `skipReason`.
+ */
+export type RunVerdict = 'passed' | 'failed' | 'inconclusive' | 'error' | 'untested' | 'skipped';
 
 /** The verdicts of one check across runs. */
 export interface CheckHistory {

@@ -96,7 +96,7 @@ export async function testRepeatedly(
     if (run.report === undefined && getRunVerdict(outcome.report) === 'passed' && !outcome.report.attempts)
       rmSync(report, { recursive: true, force: true });
     if (outcome.failure !== undefined && !hasRunFailed(outcome)) break;
-    if (getRunVerdict(outcome.report) === 'untested') break;
+    if (['untested', 'skipped'].includes(getRunVerdict(outcome.report))) break;
     if (options.untilFailure && hasRunFailed(outcome)) break;
   }
   return outcomes;

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events';
-import { mkdtempSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Failure } from '../../core/errors/failure.ts';
@@ -36,7 +36,7 @@ import { diagnoseRun } from '../diagnosis/diagnose-run.ts';
 import { RECORDING_FILE } from '../recording/entries.ts';
 import { loadSavedRun } from '../recording/saved-run.ts';
 import { Evidence, getPcapFileName, getReportModes } from '../results/evidence.ts';
-import { buildRunHistory } from '../results/history.ts';
+import { buildRunHistory, getRunVerdict } from '../results/history.ts';
 import { redactDiagnosis, redactEvent, redactResult } from '../results/redact.ts';
 import { formatJunit } from '../results/report.ts';
 import type { Report } from '../results/report-types.ts';
@@ -60,7 +60,11 @@ export interface TestRun {
   /** Describes the matrix combination under test. */
   readonly cell?: string;
   /** Set if this combination cannot run, in which case all checks are skipped. */
-  readonly skipReason?: Failure | undefined;
+  readonly cellFailure?: Failure | undefined;
+  /** Set to skip the lab without an error, for this reason. */
+  readonly skipReason?: string | undefined;
+  /** What to do with the evidence unless the run had a problem. By default it is kept as it is. */
+  readonly evidenceCleanup?: 'compress' | 'delete';
   /** The reports of earlier runs of the same lab, when it is tested several times. */
   readonly previousReports?: readonly Report[];
   /** Waits until no other lab of the same test runs. */
@@ -87,7 +91,7 @@ export async function testLab(
   signal: AbortSignal,
   earlierAttempts: readonly Report[] = [],
 ): Promise<TestOutcome> {
-  const { lab, alreadyRunning } = run;
+  const { lab, alreadyRunning, skipReason } = run;
   const redactor = collectLabSecrets(lab);
   const evidence = new Evidence(run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-')), redactor, getReportModes(lab));
   let failure: unknown;
@@ -105,8 +109,8 @@ export async function testLab(
     emit(redacted);
   };
   evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(lab)));
-  // Overwrite the files of an earlier run.
-  for (const file of [RECORDING_FILE, ...lab.segments.map((s) => getPcapFileName(s.name))]) evidence.write(file, '');
+  const recordingFiles = [RECORDING_FILE, ...lab.segments.map((s) => getPcapFileName(s.name))];
+  for (const file of recordingFiles) evidence.reset(file);
   const startMs = performance.now();
   const started = new Date().toISOString();
   const results: CheckResult[] = [];
@@ -118,7 +122,8 @@ export async function testLab(
   const fabricWatch = new AbortController();
   const labRemoved = new AbortController();
   await attempt(async () => {
-    if (run.skipReason) throw run.skipReason;
+    if (run.cellFailure) throw run.cellFailure;
+    if (skipReason !== undefined) return;
     while (!releaseLock || !running) {
       if (alreadyRunning && !running) running = await requireRunningLab(engine, lab.name);
       else {
@@ -142,8 +147,9 @@ export async function testLab(
     const session = { evidence, emit: record, signal, labRemoved: labRemoved.signal, results, leftoverChanges };
     await runTest(engine, running, session, { ...run, keepsRunning });
   });
-  if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === run.skipReason))
+  if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === run.cellFailure))
     results.push(...skipScenario(lab, record, (failure as Failure).message));
+  else if (skipReason !== undefined) results.push(...skipScenario(lab, record, skipReason));
   const interrupted = signal.aborted;
   let report: Report = {
     lab: lab.name,
@@ -152,6 +158,7 @@ export async function testLab(
     started,
     ms: 0,
     interrupted,
+    ...(skipReason === undefined ? {} : { skipReason }),
     engine: { version: '', apiVersion: '', kernel: '', address: engine.address },
     nodes: [],
     software: [],
@@ -210,6 +217,10 @@ export async function testLab(
   evidence.write('junit.xml', formatJunit([report]));
   record({ type: 'note', text: `report: ${evidence.folder}` });
   evidence.close();
+  if (['passed', 'skipped'].includes(getRunVerdict(report)) && !report.attempts && !evidence.writeError) {
+    if (run.evidenceCleanup === 'compress') await evidence.compress(recordingFiles);
+    if (run.evidenceCleanup === 'delete') rmSync(evidence.folder, { recursive: true });
+  }
   failure ??= evidence.writeError;
   return { report, files: evidence.fileNames, ...(failure === undefined ? {} : { failure }) };
 }

@@ -12,6 +12,7 @@ import { setUpLabSuite } from '../../support/docker.ts';
 interface Report {
   lab: string;
   error?: string;
+  skipReason?: string;
   software: string[];
   results: { id: string; subject: string; verdict: string; actual: string }[];
 }
@@ -41,9 +42,9 @@ beforeAll(async () => {
   reports = JSON.parse(stdout || '[]') as Report[];
 }, 2_400_000);
 
-/** Returns the error text that explains why a lab is skipped on this machine, or undefined if it can run. */
+/** Returns why a lab is skipped on this machine, or undefined if it can run. */
 function findLabSkipReason(model: Lab): string | undefined {
-  return getLabDrivers(model).flatMap((d) => d.checkBuild() ?? [])[0];
+  return getLabDrivers(model).some((d) => d.isBuildAbsent?.()) ? 'no build of driver dpvs is installed' : undefined;
 }
 
 describe('lab test --all', () => {
@@ -56,10 +57,7 @@ describe('lab test --all', () => {
     const unexpected = report?.results
       .filter((r) => !expectedVerdicts.includes(r.verdict))
       .map((r) => `${r.id} ${r.subject}: ${r.actual}`);
-    expect([report?.error?.includes(skipReason ?? '-') ?? false, unexpected], outcome.stderr).toEqual([
-      skipReason !== undefined,
-      [],
-    ]);
+    expect([report?.error, report?.skipReason, unexpected], outcome.stderr).toEqual([undefined, skipReason, []]);
     // The list of checks depends only on the lab file, so it is the same in every run.
     const declaredChecks = file.ok ? file.value.scenario.flatMap((step) => declareStepChecks(file.value, step)) : [];
     expect(report?.results.map((r) => `${r.id} ${r.subject}`)).toEqual(
@@ -79,12 +77,13 @@ describe('lab test --all', () => {
     expect(listPrograms('tun-mysql')?.sort()).toEqual([...(basePrograms ?? []), 'mariadb-server-core'].sort());
   });
 
-  it('writes a combined report and exits with 0, or 3 if labs were skipped', () => {
-    const anySkipped = labs.some((name) => {
-      const file = readLab(`labs/${name}/lab.yaml`);
-      return file.ok && findLabSkipReason(file.value) !== undefined;
-    });
-    expect(outcome.code).toBe(anySkipped ? 3 : 0);
+  it('writes a report that can be replayed', async () => {
+    expect(readdirSync(join(folder, 'vrrp'))).toContain('lan.pcap.gz');
+    expect(await runLab(['report', 'replay', join(folder, 'vrrp')])).toMatchObject({ code: 0, stderr: '' });
+  });
+
+  it('writes a combined report and exits with 0', () => {
+    expect(outcome.code).toBe(0);
     expect(readFileSync(join(folder, 'junit.xml'), 'utf8').match(/<testsuite name="[\w-]+"/g)).toHaveLength(
       labs.length,
     );

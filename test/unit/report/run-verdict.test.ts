@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { TaskResultCollector } from '../../../src/app/fleet/collector.ts';
 import { collectReportAttachments } from '../../../src/app/fleet/evidence.ts';
 import { createTaskMessageWriter } from '../../../src/app/fleet/protocol.ts';
@@ -14,6 +14,7 @@ import { getReportsExitCode } from '../../../src/report/exit.ts';
 import { REPORT_SCHEMA } from '../../../src/report/read.ts';
 import { formatMarkdownSummary } from '../../../src/report/summary.ts';
 import { formatDiagnoses } from '../../../src/report/terminal/diagnoses.ts';
+import { formatLabsSummary } from '../../../src/report/terminal/format.ts';
 import { getRunVerdict } from '../../../src/verify/results/history.ts';
 import { redactDiagnosis, redactResult } from '../../../src/verify/results/redact.ts';
 import { formatJunit } from '../../../src/verify/results/report.ts';
@@ -41,6 +42,32 @@ const DIAGNOSIS = {
   evidence: ['one', 'two'],
   fix: 'use 80',
 };
+
+describe('a lab that --all skips', () => {
+  const skip = (lab: string) => makeReport(['skipped'], { lab, skipReason: 'no DPVS' });
+
+  it.each([
+    ['passed', 0],
+    ['failed', 1],
+    ['measured', 2],
+    ['skipped', 3],
+  ] as const)('leaves the exit code of a lab whose check has %s at %i', (verdict, code) =>
+    expect(getReportsExitCode([skip('a'), makeReport([verdict])])).toBe(code),
+  );
+
+  it('is not a pass by itself', () => expect(getReportsExitCode([skip('a'), skip('b')])).toBe(3));
+
+  it('is not an error in JUnit', () => expect(formatJunit([skip('a')])).toContain('errors="0" skipped="1"'));
+
+  it('shares one line of the summary with the others', () => {
+    const passed = makeReport(['passed']);
+    expect(
+      formatLabsSummary([skip('b'), passed, skip('a')], passed.counts, 0)
+        .split('\n')
+        .slice(1),
+    ).toEqual(['skipped 2 labs (no DPVS): a, b', '1 of 1 lab passed: 1 passed, 0 failed in 0 ms']);
+  });
+});
 
 it.each([
   [[], 'untested', 2],

@@ -1,8 +1,20 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
+import { PRIVATE_MODES } from '../../../src/core/util/permissions.ts';
+import { readReportData } from '../../../src/verify/recording/saved-run.ts';
 import { Evidence } from '../../../src/verify/results/evidence.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-own-file-'));
@@ -33,4 +45,17 @@ it('writes only inside the report folder despite existing symlinks, FIFOs and fi
     'one two',
     'before\nafter\n',
   ]);
+});
+
+it('compresses a private file into a private one, which the next run removes', async () => {
+  const report = join(folder, 'compressed');
+  const evidence = new Evidence(report, undefined, PRIVATE_MODES);
+  evidence.appendPacket('lan', Buffer.from('frames'));
+  evidence.close();
+  await evidence.compress(['lan.pcap']);
+  expect(readdirSync(report)).toEqual(['lan.pcap.gz']);
+  expect(statSync(join(report, 'lan.pcap.gz')).mode & 0o777).toBe(0o600);
+  expect(readReportData(report, 'lan.pcap')?.toString()).toBe('frames');
+  new Evidence(report).reset('lan.pcap');
+  expect(readdirSync(report)).toEqual(['lan.pcap']);
 });

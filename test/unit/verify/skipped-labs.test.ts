@@ -78,7 +78,7 @@ describe('a lab whose directors cannot run on this engine', () => {
     };
     const { report } = await testLab(
       engine,
-      { ...run, cell: 'keepalived=9.9.9', skipReason: buildFailure },
+      { ...run, cell: 'keepalived=9.9.9', cellFailure: buildFailure },
       () => undefined,
       new AbortController().signal,
     );

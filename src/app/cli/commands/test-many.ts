@@ -6,6 +6,7 @@ import { pluralize } from '../../../core/text/pluralize.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
 import { getLabImages, UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
 import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../../../deploy/pool.ts';
+import { DEFAULT_DRIVER, getLabDrivers } from '../../../nodes/drivers/index.ts';
 import type { ShardManifest } from '../../../report/shard-file.ts';
 import { formatLabsSummary, formatMatrixSummary } from '../../../report/terminal/format.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
@@ -100,7 +101,7 @@ async function testMatrix(
 interface ResolvedTarget {
   readonly lab: Lab;
   readonly alreadyRunning: boolean;
-  skipReason?: Failure | undefined;
+  cellFailure?: Failure | undefined;
 }
 
 /** Resolves a target. If the lab is invalid only with this matrix cell, returns the error instead of throwing it. */
@@ -114,7 +115,7 @@ async function resolveMatrixTarget(
   } catch (error) {
     if (target.cell === undefined || !(error instanceof Failure) || error.reason !== 'invalid-lab-file') throw error;
     const { kernel: _, driver: __, ...baseTarget } = target;
-    return { ...(await resolveLabToTest(session, baseTarget, options)), skipReason: error };
+    return { ...(await resolveLabToTest(session, baseTarget, options)), cellFailure: error };
   }
 }
 
@@ -136,6 +137,14 @@ async function prepareImages(
   return undefined;
 }
 
+/** Returns why `--all` leaves a lab out: it needs a driver that the user has neither installed nor asked for. */
+function findSkipReason({ lab, alreadyRunning }: ResolvedTarget, options: TestCommandOptions): string | undefined {
+  const { all, strict, matrix, driver = DEFAULT_DRIVER } = options;
+  if (!all || strict || matrix || driver !== DEFAULT_DRIVER || alreadyRunning) return undefined;
+  const absent = getLabDrivers(lab).find((d) => d.isBuildAbsent?.());
+  return absent && `no build of driver ${absent.name} is installed`;
+}
+
 async function testAll(
   session: CommandSession,
   targets: readonly TestTarget[],
@@ -143,15 +152,20 @@ async function testAll(
 ): Promise<BatchResult> {
   const { engine, emit, signal } = session;
   const runs = await Promise.all(
-    targets.map(async (target) => ({
-      argument: target.argument,
-      ...(target.cell === undefined ? {} : { cell: target.cell }),
-      ...(await resolveMatrixTarget(session, target, options)),
-    })),
+    targets.map(async (target) => {
+      const resolved = await resolveMatrixTarget(session, target, options);
+      const { argument, cell } = target;
+      return {
+        argument,
+        ...(cell === undefined ? {} : { cell }),
+        ...resolved,
+        skipReason: findSkipReason(resolved, options),
+      };
+    }),
   );
   const duplicates = runs.filter((r, i) => runs.findIndex((o) => o.lab.name === r.lab.name) !== i);
   if (duplicates[0]) throw new Failure('duplicate-lab', { lab: duplicates[0].lab.name });
-  for (const run of runs) run.skipReason ??= await prepareImages(session, run);
+  for (const run of runs) run.cellFailure ??= await prepareImages(session, run);
   const capacity = await measureCapacity(engine, options.jobs);
   emit({ type: 'note', text: `${shardPrefix}${pluralize(runs.length, 'lab')}, ${capacity.description}` });
   const resultsByLab = await runWithinCapacity(
@@ -166,13 +180,15 @@ async function testAll(
         {
           ...run,
           waitUntilAlone: alone,
+          evidenceCleanup: options.report === undefined ? 'delete' : 'compress',
           report: options.report === undefined ? undefined : prepareOutputPath(join(options.report, run.lab.name)),
           keep: options.keep ?? false,
           bail: options.bail ?? false,
           bootTimeoutMs: options.timeout,
         },
         getRepeatPolicy(options),
-        createBriefEmitter(emit),
+        // The final summary lists skipped labs.
+        run.skipReason === undefined ? createBriefEmitter(emit) : () => undefined,
         { signal, ...stop },
       ),
     signal,

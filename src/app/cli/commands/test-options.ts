@@ -24,6 +24,8 @@ export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSele
   readonly bail?: boolean;
   readonly timeout: number;
   readonly all?: boolean;
+  /** With `all`, treat a lab whose driver is not installed as an error. */
+  readonly strict?: boolean;
   /** How many times a lab is re-run if a check was inconclusive because a node was stalled. */
   readonly retries?: number;
   /** Number of labs to run in parallel. Defaults to what CPUs and memory allow. */

@@ -26,7 +26,8 @@ export const testCommand = defineCommand({
     ),
   },
   flags: {
-    all: booleanFlag('--all', 'Test all labs in labs/'),
+    all: booleanFlag('--all', 'Test all labs in labs/, but skip those that need DPVS if no build is installed'),
+    strict: booleanFlag('--strict', 'With --all: exit with 3 instead of skipping labs that need DPVS'),
     jobs: positiveIntegerFlag(
       '-j, --jobs <n>',
       'Number of labs to test in parallel (default: based on CPUs and memory)',

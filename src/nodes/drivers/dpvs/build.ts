@@ -37,6 +37,10 @@ export function getConfiguredDpvsBuild(): DpvsBuild {
     : { kind: 'image', reference: setting };
 }
 
+export function isDpvsBuildAbsent(): boolean {
+  return !process.env['LAB_DPVS'] && !existsSync(DEFAULT_FOLDER);
+}
+
 /** Results of image lookups. The value is undefined if the engine does not have the image. */
 const imageCache = new Map<string, ImageDetails | undefined>();
 

@@ -29,7 +29,14 @@ import {
 } from '../ipvsadm.ts';
 import { getForwardingMethod } from '../methods.ts';
 import type { ServiceTable } from '../service-table.ts';
-import { checkDpvsBuild, DPVS_RUNTIME_IMAGE, describeDpvsBuild, getDpvsImage, inspectDpvsBuild } from './build.ts';
+import {
+  checkDpvsBuild,
+  DPVS_RUNTIME_IMAGE,
+  describeDpvsBuild,
+  getDpvsImage,
+  inspectDpvsBuild,
+  isDpvsBuildAbsent,
+} from './build.ts';
 import {
   buildDpvsServerCommand,
   buildDpvsSetupCommands,
@@ -307,6 +314,7 @@ export const dpvs: Driver = {
   validateService: validateDpvsService,
   validateDirector: validateDpvsDirector,
   checkBuild: () => checkDpvsBuild(),
+  isBuildAbsent: isDpvsBuildAbsent,
   runtime: DPVS_RUNTIME_IMAGE,
   image: (): Image => getDpvsImage(),
   inspectBuild: inspectDpvsBuild,
