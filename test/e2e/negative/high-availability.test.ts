@@ -355,11 +355,12 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'dr-bgp',
     broken: 'BFD detects a dead director late',
-    diagnosis: { setting: /receive-interval 2400/ },
+    diagnosis: { setting: /receive-interval 3600/ },
     caughtBy: 'failover.nexthops',
     actual: /to lb1, lb2 after/,
     node: 'switch',
-    setup: "sed -i 's/receive-interval 600/receive-interval 2400/' /etc/frr/*.conf",
+    // The kill can come a whole interval after the last BFD packet, so one interval must outlast the check.
+    setup: "sed -i 's/receive-interval 600/receive-interval 3600/' /etc/frr/*.conf",
     scenario: [{ fault: 'kill:lb1' }],
   },
   // OSPF
