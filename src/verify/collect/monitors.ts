@@ -56,7 +56,7 @@ function createTableMonitor(recorder: Recorder, director: LabNode) {
     const mayHaveChanged = !isStatic || (afterAction && step?.kind !== 'contract');
     if (mayHaveChanged || !recording.isCollecting('table', node)) await monitor.refresh(afterAction);
   };
-  return { ...monitor, refresh };
+  return { ...monitor, refresh, isPrompt: false };
 }
 
 /**
@@ -119,6 +119,8 @@ function createMonitor(
   };
   return {
     start: () => recorder.openCollector(name, node, open),
+    /** Whether it reports changes often enough for a wait, without being refreshed. */
+    isPrompt: true,
     /** Waits for a new reading. `inFull` includes the details that DPVS only lists once per second. */
     refresh: (inFull: boolean) => refresh(inFull),
   };

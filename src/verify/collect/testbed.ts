@@ -41,17 +41,24 @@ export class Testbed extends Recorder {
     if (this.#refreshesMonitors) await Promise.all(this.#monitors.map((monitor) => monitor.refresh(afterAction)));
   }
 
+  /** A cheaper `refresh` for use during a wait. The latest table or route change may be missing, so nothing is final. */
+  async advance(): Promise<void> {
+    await this.sync();
+    if (this.#refreshesMonitors) await Promise.all(this.#monitors.map((m) => m.isPrompt || m.refresh(false)));
+  }
+
   /**
    * Waits until the recording satisfies a condition. Returns false on timeout.
    * @throws ObservationError if the packet capture has failed.
    */
   async waitUntil(condition: (recording: Recording) => boolean, timeoutMs: number): Promise<boolean> {
-    const isMet = async () => {
-      await this.refresh();
+    const isMet = () => {
       if (this.captureError) throw new ObservationError(this.captureError);
       return condition(this.recording);
     };
-    return this.poll(isMet, timeoutMs, 50);
+    const isConfirmed = () => this.refresh().then(isMet);
+    if (await isConfirmed()) return true;
+    return this.poll(async () => (await this.advance().then(isMet)) && isConfirmed(), timeoutMs, 50);
   }
 
   override async beginStep(step: number): Promise<void> {

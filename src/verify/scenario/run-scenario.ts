@@ -61,17 +61,23 @@ async function runStage(
   const intervalMs = Math.max(EVALUATION_INTERVAL_MS, ...repeated.map((action) => action.repeatMs ?? 0));
   const evaluate = () => evaluateStage(checks, testbed.recording, prior, testbed.captureError);
   let outcomes: readonly Outcome[];
-  for (;;) {
+  for (let isCurrent = true; ; ) {
     outcomes = evaluate();
     if (!outcomes.some(isUndecided) && outcomes.some(({ verdict, timing }) => verdict !== 'passed' && timing)) {
       // The latest jitter can turn a late event into a timely one, whose check then needs more evidence.
       await testbed.waitForStallReports();
       outcomes = evaluate();
     }
-    if (testbed.captureError || !outcomes.some(isUndecided)) break;
+    const isDecided = !outcomes.some(isUndecided);
+    if (testbed.captureError || (isDecided && isCurrent)) break;
+    isCurrent = isDecided;
+    if (isDecided) {
+      await testbed.refresh();
+      continue;
+    }
     await delay(intervalMs, undefined, { signal });
     for (const action of repeated) await runAction(testbed, action);
-    await testbed.refresh();
+    await testbed.advance();
   }
 
   // Nothing is awaited between the last evaluation and the checkpoint, so a replay sees the same entries.

@@ -22,12 +22,13 @@ function buildCheck(id: string, waitMs: number, ...evaluations: Evaluation[]): C
   return { id, subject: 'web', expected: '', waitMs, evaluate };
 }
 
-/** Runs stages on a fake testbed whose clock advances by a second at each refresh. */
+/** Runs stages on a fake testbed whose clock advances by a second for each evaluation in a wait. */
 async function run(stages: Stage[], { captureError = '', steps = 1, bail = false } = {}) {
   vi.spyOn(contractStepHandler, 'title').mockReturnValue('step');
   vi.spyOn(contractStepHandler, 'plan').mockReturnValue(stages);
   const entries: RecordingEntry[] = [];
   const results: CheckResult[] = [];
+  const refreshesMs: number[] = [];
   let nowMs = 0;
   const testbed = {
     lab: { ...lab, nodes: [], scenario: Array(steps).fill(lab.scenario[0]) },
@@ -41,13 +42,17 @@ async function run(stages: Stage[], { captureError = '', steps = 1, bail = false
     beginStage: () => 1000 * nowMs,
     sync: () => 1000 * nowMs,
     refresh: () => {
+      nowMs ||= 1000;
+      refreshesMs.push(nowMs);
+    },
+    advance: () => {
       nowMs += 1000;
     },
     record: (entry: RecordingEntry) => entries.push(entry),
     waitForStallReports: () => entries.push(stallEntry('lb', 0, 500)),
   };
   await runScenario(testbed as unknown as Testbed, bail, results);
-  return { entries, results, summary: results.map((r) => `${r.verdict} after ${r.ms}`).join(', ') };
+  return { entries, results, refreshesMs, summary: results.map((r) => `${r.verdict} after ${r.ms}`).join(', ') };
 }
 
 it.each<[string, number, Evaluation[], string]>([
@@ -66,6 +71,11 @@ it.each<[string, number, Evaluation[], string]>([
 ])('a stage ends with %s', async (_, waitMs, evaluations, summary) =>
   expect(await run([{ checks: [buildCheck('a', waitMs, ...evaluations)] }])).toMatchObject({ summary }),
 );
+
+it('refreshes the tables before the first and the last evaluation of a wait', async () => {
+  const { refreshesMs } = await run([{ checks: [buildCheck('a', 9000, FAILED, FAILED, FAILED, PASSED)] }]);
+  expect(refreshesMs).toEqual([1000, 4000]);
+});
 
 it('keeps recording if the latest stall reports reopen a check', async () => {
   const late: Evaluation = { ...FAILED, final: true, timing: { startUs: 0, endUs: 1e6, nodes: [], delayMs: 1 } };

@@ -7,6 +7,7 @@
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/genetlink.h>
 #include <linux/ip_vs.h>
 #include <linux/netlink.h>
@@ -15,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include "../common/address.h"
 #include "../common/buf.h"
@@ -239,4 +241,32 @@ int read_ipvs(struct snapshot *to) {
   if (status == 0) status = query_netlink(ipvs, IPVS_CMD_GET_CONFIG, 0, &none, on_timeouts, to);
   if (status < 0) ipvs = 0;
   return status;
+}
+
+/* Returns the length of a real server's line without its last two columns, which count connections. */
+static size_t length_without_counters(const char *line, size_t len) {
+  for (int i = 0; i < 2; i++) {
+    while (len > 0 && line[len - 1] == ' ') len--;
+    while (len > 0 && line[len - 1] != ' ') len--;
+  }
+  return len;
+}
+
+int may_ipvs_have_changed(void) {
+  static int fd = -1;
+  static struct buf last;
+  struct buf text = {0}, current = {0};
+  char chunk[65536];
+  ssize_t n;
+  if (fd < 0) fd = open("/proc/net/ip_vs", O_RDONLY | O_CLOEXEC);
+  while ((n = pread(fd, chunk, sizeof chunk, (off_t)text.len)) > 0) buf_add(&text, chunk, (size_t)n);
+  for (char *line = text.data, *end; line && (end = memchr(line, '\n', text.len - (size_t)(line - text.data))); line = end + 1) {
+    size_t len = (size_t)(end - line);
+    buf_add(&current, line, line[0] == ' ' ? length_without_counters(line, len) : len);
+  }
+  int has_changed = n < 0 || current.len != last.len || (last.len > 0 && memcmp(current.data, last.data, last.len) != 0);
+  buf_free(&text);
+  buf_free(&last);
+  last = current;
+  return has_changed;
 }

@@ -4,6 +4,7 @@
  *
  * Polls the IPVS table or the routes every INTERVAL_MS, and prints them when they change and every BEAT_MS. The second
  * form polls COMMAND, and prints the output of the shell script SCRIPT instead. Either fails if silent for TIMEOUT_MS.
+ * Changes that /proc/net/ip_vs does not show take up to FULL_READING_US.
  *
  * Each byte on stdin requests an immediate reading; `!` prints it even if nothing has changed. Exits when stdin closes.
  * Every report ends with this line and an empty one:
@@ -24,7 +25,7 @@
 #include "../common/numbers.h"
 #include "monitor.h"
 
-enum { MAX_ARGUMENT_MS = 86400000, MAX_OUTPUT_BYTES = 8 << 20, IDLE_FACTOR = 4 };
+enum { MAX_ARGUMENT_MS = 86400000, MAX_OUTPUT_BYTES = 8 << 20, IDLE_FACTOR = 4, FULL_READING_US = 500000 };
 
 static long long now_us(void) {
   struct timespec t;
@@ -67,7 +68,7 @@ int main(int argc, char **argv) {
   long long beat_us = 1000 * require_int_argument("BEAT_MS", argv[2], 1, MAX_ARGUMENT_MS);
   long long timeout_ms = has_command ? require_int_argument("TIMEOUT_MS", argv[3], 1, MAX_ARGUMENT_MS) : 0;
   int (*read_kernel)(struct snapshot *) = strcmp(argv[3], "ipvs") == 0 ? read_ipvs : read_routes;
-  long long since_us = now_us(), printed_us = 0, requests = 0, cost_ms = 0, pause_ms = 0;
+  long long since_us = now_us(), polled_us = since_us, printed_us = 0, requests = 0, cost_ms = 0, pause_ms = 0;
   struct buf last = {0};
   for (int had_failed = 0;;) {
     char input[256];
@@ -77,6 +78,16 @@ int main(int argc, char **argv) {
 
     struct snapshot s = {0};
     long long start_us = now_us();
+    if (!has_command && read_kernel == read_ipvs) {
+      int is_due = requested || had_failed || start_us - since_us >= FULL_READING_US || start_us - printed_us >= beat_us;
+      int has_changed = may_ipvs_have_changed();
+      if (has_changed && !had_failed) since_us = polled_us;
+      polled_us = start_us;
+      if (!has_changed && !is_due) {
+        pause_ms = interval_ms;
+        continue;
+      }
+    }
     int failed = has_command ? read_command(argv + 5, timeout_ms, &s.config) : read_kernel(&s);
     long long read_ms = (now_us() - start_us) / 1000;
     int changed = s.config.len != last.len || (last.len > 0 && memcmp(s.config.data, last.data, last.len) != 0);
