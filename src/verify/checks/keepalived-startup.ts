@@ -28,16 +28,23 @@ export function findKeepalivedLaunchUs(recording: Recording, node: string, since
   return recording.logs(node, sinceUs).findLast(({ text }) => text.includes('Starting Keepalived'))?.timeUs ?? sinceUs;
 }
 
-/** Returns when the running keepalived first entered the BACKUP state after `sinceUs`, which starts its timers. */
-export function findBackupTransitionUs(
+/**
+ * Returns when the running keepalived started an instance's timers after `sinceUs`: when it first entered the BACKUP
+ * state, or when the first results of its tracked scripts changed its priority, which it awaits during startup.
+ */
+export function findTimerStartUs(
   recording: Recording,
   vrrp: VrrpInstance,
   node: string,
   sinceUs: number,
 ): number | undefined {
-  const lines = recording
-    .logs(node, findKeepalivedLaunchUs(recording, node, sinceUs))
-    .filter(({ text }) => text.includes(') Entering BACKUP STATE'));
+  const lines = recording.logs(node, findKeepalivedLaunchUs(recording, node, sinceUs));
+  const transitions = lines.filter(({ text }) => text.includes(') Entering BACKUP STATE'));
   // A custom configuration may name its instances differently.
-  return (lines.find(({ text }) => text.includes(`(${vrrp.name})`)) ?? lines.at(-1))?.timeUs;
+  const backup = transitions.find(({ text }) => text.includes(`(${vrrp.name})`)) ?? transitions.at(-1);
+  const completeUs = lines.find(({ text }) => text.includes('Startup complete'))?.timeUs ?? 0;
+  const priority = lines.findLast(
+    ({ text, timeUs }) => timeUs <= completeUs && text.includes(`(${vrrp.name}) Changing effective priority`),
+  );
+  return backup && Math.max(backup.timeUs, priority?.timeUs ?? 0);
 }

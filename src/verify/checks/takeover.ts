@@ -14,7 +14,7 @@ import { getBackupWaitBudget, getPreemptionBudget, getRejoinBudget } from './bud
 import { type Check, type Evaluation, passIf } from './check.ts';
 import { findMasterPeriods, getCurrentMasters, isSoleMaster } from './directors.ts';
 import { citeFrames } from './frames.ts';
-import { findBackupTransitionUs, findKeepalivedLaunchUs, findKeepalivedReadyUs } from './keepalived-startup.ts';
+import { findKeepalivedLaunchUs, findKeepalivedReadyUs, findTimerStartUs } from './keepalived-startup.ts';
 import { describeSilentMasters } from './silent-masters.ts';
 import { evaluateTimer, type ProtocolTimer, SCHEDULING_MARGIN_MS, toleranceMs } from './tolerance.ts';
 import { isAdvertSentBy, readAdverts } from './vrrp-sender.ts';
@@ -76,7 +76,7 @@ export function buildTakeoverCheck(fault: Fault, failover: VrrpFailover): Check 
 /** Returns when a healed director's election timers started, and whether its log shows that. */
 export function findElectionStart(recording: Recording, fault: Fault, instances: readonly VrrpInstance[]) {
   const heal = recording.result(createHealAction(fault));
-  const timesUs = instances.flatMap((vrrp) => findBackupTransitionUs(recording, vrrp, fault.node, heal.startUs) ?? []);
+  const timesUs = instances.flatMap((vrrp) => findTimerStartUs(recording, vrrp, fault.node, heal.startUs) ?? []);
   if (timesUs.length > 0) return { startUs: Math.max(...timesUs), errorMs: 0, isLogged: true };
   const startUs = Math.max(heal.value.startUs, findKeepalivedReadyUs(recording, fault.node));
   return { startUs, errorMs: Math.max(0, heal.value.endUs - startUs) / 1000, isLogged: false };

@@ -227,6 +227,18 @@ describe('after healing', () => {
       `${verdict}: first advert from lb1 after ${text}`,
     ),
   );
+  it.each([
+    [2400, 'passed'],
+    [2401, 'failed'],
+  ])('return.master with a priority change at %i ms and the end of startup at 2400 ms has %s', (ms, verdict) => {
+    const logs = [
+      log('lb1', 'Starting Keepalived v2.3.3', 1900),
+      log('lb1', '(VI) Entering BACKUP STATE (init)', 2000),
+      log('lb1', '(VI) Changing effective priority from 100 to 192', ms),
+      log('lb1', 'Startup complete', 2400),
+    ];
+    expect(evaluate(killed, [steady('lb1', 5650)], logs)).toMatch(new RegExp(`^${verdict}`));
+  });
   it('return.master counts from the change if keepalived stayed master', () => {
     expect(evaluate(createCase('mute:lb1'), [steady('lb1', 4775)], [])).toMatch(/^passed/);
     expect(evaluate(createCase('mute:lb1'), [steady('lb1', 4776)], [])).toMatch(/^failed/);
