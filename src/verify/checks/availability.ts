@@ -1,6 +1,6 @@
 import type { Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { RECORDING_FILE } from '../recording/entries.ts';
+import { RECORDING_FILE, type RecordingEntry } from '../recording/entries.ts';
 import { PROBE_TIMEOUT_MS } from '../recording/probe-sample.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Check, Evaluation } from './check.ts';
@@ -8,7 +8,6 @@ import {
   findProbePause,
   getLossTiming,
   getProbedNodes,
-  getSamplesSince,
   hasRecovered,
   maxRecoveryConfirmationMs,
   OVERTIME_MS,
@@ -42,9 +41,9 @@ export function buildAvailabilityCheck(subject: string, watched: readonly Watche
     const results = probes.flatMap((probe) => {
       const requests = readProbe(recording, probe).requests.filter((s) => s.at >= period.startUs);
       const pause = findProbePause(recording, probe, requests);
-      const entries = getSamplesSince(recording, period.startUs).filter(
-        ({ sample }) => sample.kind === 'new' && sample.at <= (requests.at(-1)?.at ?? 0),
-      );
+      const entries = recording
+        .samples(period.startUs)
+        .filter(({ sample }) => sample.kind === 'new' && sample.at <= (requests.at(-1)?.at ?? 0));
       const evaluations = watched
         .filter((w) => w.probe === probe)
         .map((w) => evaluateService(recording, w, entries, period, isLast));
@@ -89,7 +88,7 @@ function findPeriod(recording: Recording) {
 function evaluateService(
   recording: Recording,
   { service, probe, sinceStep, isEstablished, recoveryMs }: WatchedService,
-  entries: ReturnType<typeof getSamplesSince>,
+  entries: readonly RecordingEntry<'sample'>[],
   { checkedUs, faultUs, recoveredUs }: ReturnType<typeof findPeriod>,
   isLast: boolean,
 ): Evaluation {

@@ -29,8 +29,6 @@ export const STEADY_SAMPLE_COUNT = 10;
 const MISS_PROBABILITY = 1e-4;
 /** Bounds the wait for a server with a tiny share: 30 s at the default interval. */
 const MAX_PATH_SAMPLES = 1200;
-/** How much older a sample can be than one that was recorded before it. */
-const MAX_REORDERING_US = 60_000_000;
 
 export function probeIntervalMs(service: Service): number {
   return getServiceApp(service).probeIntervalMs ?? PROBE_INTERVAL_MS;
@@ -39,13 +37,6 @@ export function probeIntervalMs(service: Service): number {
 /** Each phase has its own probe, because connections held through a recovery must be opened before it. */
 export function getFaultProbe(service: Service, client: string, phase: 'fault' | 'heal' = 'fault'): Probe {
   return { name: `probe ${phase} ${service.name}`, client, services: [service], intervalMs: probeIntervalMs(service) };
-}
-
-/** Returns the entries of the requests that started at or after `sinceUs`, without scanning all of a long run. */
-export function getSamplesSince(recording: Recording, sinceUs: number) {
-  const entries = recording.entries('sample');
-  const recent = entries.slice(entries.findLastIndex(({ timeUs }) => timeUs < sinceUs - MAX_REORDERING_US) + 1);
-  return recent.filter(({ sample }) => sample.at >= sinceUs);
 }
 
 /**
@@ -57,7 +48,8 @@ export function readProbe(recording: Recording, { name, client }: Probe) {
   const collector = recording.findCollector(name, client);
   if (collector?.state !== 'started')
     throw new ObservationError(`the probe on ${client} ${collector ? 'ended' : 'did not start'}`);
-  const samples = getSamplesSince(recording, collector.timeUs)
+  const samples = recording
+    .samples(collector.timeUs)
     .filter(({ probe, node }) => probe === name && node === client)
     .map(({ sample }) => sample);
   const ordered = samples.filter((s) => s.kind === 'new').sort((a, b) => a.n - b.n);

@@ -40,12 +40,16 @@ export function packetHistoryUs({ vrrp }: Lab): number {
 /** The append-only list of entries of one run. */
 export class EntryLog {
   readonly #byKind = new Map<EntryKind, RecordingEntry[]>();
+  /** For each sample entry, the latest start of a request up to it. Unlike the entries' own times, these are sorted. */
+  readonly #latestSampleStartsUs: number[] = [];
   /** The action entries of the current step. */
   stepActions: RecordingEntry<'action'>[] = [];
 
   append(entry: RecordingEntry): void {
     if (entry.kind === 'step') this.stepActions = [];
     if (entry.kind === 'action') this.stepActions.push(entry);
+    if (entry.kind === 'sample')
+      this.#latestSampleStartsUs.push(Math.max(entry.sample.at, this.#latestSampleStartsUs.at(-1) ?? 0));
     const entries = this.#byKind.get(entry.kind);
     if (entries) entries.push(entry);
     else this.#byKind.set(entry.kind, [entry]);
@@ -53,6 +57,13 @@ export class EntryLog {
 
   get<K extends EntryKind>(kind: K): readonly RecordingEntry<K>[] {
     return (this.#byKind.get(kind) ?? []) as readonly unknown[] as readonly RecordingEntry<K>[];
+  }
+
+  getSamplesSince(sinceUs: number): readonly RecordingEntry<'sample'>[] {
+    const first = this.#latestSampleStartsUs.findLastIndex((startUs) => startUs < sinceUs) + 1;
+    return this.get('sample')
+      .slice(first)
+      .filter(({ sample }) => sample.at >= sinceUs);
   }
 }
 
@@ -87,6 +98,11 @@ export class Recording {
   /** Returns the run's entries of one kind, in order of arrival. */
   entries<K extends EntryKind>(kind: K): readonly RecordingEntry<K>[] {
     return this.#log.get(kind);
+  }
+
+  /** Returns the entries of the requests that started at or after `sinceUs`, without scanning all of a long run. */
+  samples(sinceUs: number): readonly RecordingEntry<'sample'>[] {
+    return this.#log.getSamplesSince(sinceUs);
   }
 
   /**

@@ -1,4 +1,4 @@
-import { setMaxListeners } from 'node:events';
+import { addAbortListener, setMaxListeners } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -144,8 +144,11 @@ export async function testLab(
       () => undefined,
     );
     const keepsRunning = createdFabricId === undefined || run.keep;
-    const session = { evidence, emit: record, signal, labRemoved: labRemoved.signal, results, leftoverChanges };
-    await runTest(engine, running, session, { ...run, keepsRunning });
+    const session = { evidence, emit: record, labRemoved: labRemoved.signal, results, leftoverChanges };
+    const tested = running;
+    await withCombinedSignal([signal, labRemoved.signal], (signal) =>
+      runTest(engine, tested, { ...session, signal }, { ...run, keepsRunning }),
+    );
   });
   if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === run.cellFailure))
     results.push(...skipScenario(lab, record, (failure as Failure).message));
@@ -225,6 +228,19 @@ export async function testLab(
   return { report, files: evidence.fileNames, ...(failure === undefined ? {} : { failure }) };
 }
 
+/**
+ * Runs `work` with a signal that aborts with any of `signals`. Node keeps the listeners of an `AbortSignal.any` signal
+ * until it aborts, and with them the recordings of all finished labs.
+ */
+async function withCombinedSignal(signals: readonly AbortSignal[], work: (signal: AbortSignal) => Promise<void>) {
+  const combined = new AbortController();
+  setMaxListeners(0, combined.signal, ...signals); // every concurrent operation adds a listener
+  const listeners = signals.map((signal) => addAbortListener(signal, () => combined.abort(signal.reason)));
+  await work(combined.signal).finally(() => {
+    for (const listener of listeners) listener[Symbol.dispose]();
+  });
+}
+
 function describeStalledChecks({ results }: Report): string {
   return results.flatMap((r) => (r.stalled ? `${r.id} ${r.subject}: ${r.actual}` : [])).join('; ');
 }
@@ -243,6 +259,7 @@ interface TestSession {
   readonly emit: EventSink;
   readonly results: CheckResult[];
   readonly leftoverChanges: string[];
+  /** Aborted on an interrupt, and with `labRemoved`. */
   readonly signal: AbortSignal;
   /** Aborted if the lab is taken down during the test. */
   readonly labRemoved: AbortSignal;
@@ -255,17 +272,15 @@ async function runTest(
   { evidence, emit, signal, labRemoved, results, leftoverChanges }: TestSession,
   { lab, bootTimeoutMs, bail, keepsRunning, alreadyRunning }: TestRun & { readonly keepsRunning: boolean },
 ): Promise<void> {
-  const combinedSignal = AbortSignal.any([signal, labRemoved]);
-  setMaxListeners(0, combinedSignal); // every concurrent operation adds a listener
   const segments = running.lab.segments.map((s) => s.name);
   const savePackets = createRedactingSink(evidence.appendPacket, evidence.redactor);
   const capture = await startPacketCapture(engine, running.fabric.id, segments, savePackets, {
-    signal: combinedSignal,
+    signal,
     labRemoved,
   });
   const undoTimeoutMs = Math.max(UNDO_TIMEOUT_MS, bootTimeoutMs);
   const options = { capture, evidence, emit, bootTimeoutMs, labRemoved, undoTimeoutMs };
-  const testbed = new Testbed(engine, { ...running, lab }, combinedSignal, options);
+  const testbed = new Testbed(engine, { ...running, lab }, signal, options);
   try {
     const activeChanges = alreadyRunning ? await readJournal(testbed) : [];
     if (activeChanges.length > 0)

@@ -22,7 +22,7 @@ function buildCheck(id: string, waitMs: number, ...evaluations: Evaluation[]): C
   return { id, subject: 'web', expected: '', waitMs, evaluate };
 }
 
-/** Runs stages on a fake testbed whose clock advances by a second for each evaluation in a wait. */
+/** Runs stages on a fake testbed whose clock advances by a second for each stage and each round of a wait. */
 async function run(stages: Stage[], { captureError = '', steps = 1, bail = false } = {}) {
   vi.spyOn(contractStepHandler, 'title').mockReturnValue('step');
   vi.spyOn(contractStepHandler, 'plan').mockReturnValue(stages);
@@ -41,8 +41,8 @@ async function run(stages: Stage[], { captureError = '', steps = 1, bail = false
     changes: { undoAll: vi.fn() },
     beginStage: () => 1000 * nowMs,
     sync: () => 1000 * nowMs,
-    refresh: () => {
-      nowMs ||= 1000;
+    refresh: (stageStart?: object) => {
+      if (stageStart) nowMs += 1000;
       refreshesMs.push(nowMs);
     },
     advance: () => {

@@ -83,10 +83,7 @@ int main(int argc, char **argv) {
       int has_changed = may_ipvs_have_changed();
       if (has_changed && !had_failed) since_us = polled_us;
       polled_us = start_us;
-      if (!has_changed && !is_due) {
-        pause_ms = interval_ms;
-        continue;
-      }
+      if (!has_changed && !is_due) continue;
     }
     int failed = has_command ? read_command(argv + 5, timeout_ms, &s.config) : read_kernel(&s);
     long long read_ms = (now_us() - start_us) / 1000;
