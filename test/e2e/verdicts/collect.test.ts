@@ -68,6 +68,15 @@ describe('collectors', () => {
       ),
     ));
 
+  it('record IPVS changes without being asked, also those that /proc does not show', () =>
+    withTestbed('dr-one-arm', {}, async (testbed) => {
+      for (const options of ['-w 7', '-w 7 -x 9']) {
+        const before = testbed.recording.table('lb');
+        await testbed.run('lb', ['sh', '-c', `ipvsadm -e -t 192.168.100.254:80 -r 192.168.100.2:80 -g ${options}`]);
+        expect(await testbed.waitForCollector(() => testbed.recording.table('lb') !== before), options).toBe(true);
+      }
+    }));
+
   it.skipIf(drivers.dpvs.checkBuild() !== undefined)('record the DPVS table only while it can be read', () =>
     withTestbed('dr-one-arm', { driver: 'dpvs' }, async (testbed) => {
       const isReadable = (r: Recording) => r.isCollecting('table', 'lb');
