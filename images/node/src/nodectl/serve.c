@@ -5,9 +5,6 @@
  * Commands are independent. EOF on stdin closes the stdin of every command, which terminates tethered ones. The server
  * exits after the last command.
  *
- * A command's stdout is forwarded at most every BATCH_MS, unless there is a lot of it or the command exits. Probes print
- * many short lines, and each write costs the engine and the client CPU time.
- *
  * Stdin can stay open if the client is killed right after starting the server. Clients close idle servers (see
  * command-server.ts), so a server that stays idle for longer assumes that its client is gone and exits.
  */
@@ -22,7 +19,6 @@
 #include <string.h>
 #include <sys/signalfd.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "frames.h"
@@ -30,12 +26,10 @@
 
 /* Idle time after which the client is assumed to be gone. */
 enum { ABANDONED_MS = 30000 };
-enum { BATCH_MS = 50, BULK_BYTES = 4096 };
 
 struct command {
   uint32_t number;
   struct run run;
-  long long resume_ms; /* stdout is not polled until then */
 };
 
 static struct command *commands;
@@ -51,12 +45,6 @@ static void send_frame(uint32_t number, enum frame type, const void *data, size_
   buf_free(&payload);
 }
 
-static long long now_ms(void) {
-  struct timespec t;
-  clock_gettime(CLOCK_MONOTONIC, &t);
-  return t.tv_sec * 1000LL + t.tv_nsec / 1000000;
-}
-
 static void close_fd(int *fd) {
   if (*fd >= 0) close(*fd);
   *fd = -1;
@@ -67,7 +55,6 @@ static int forward(struct command *c, int *fd, enum frame type) {
   char chunk[16384];
   ssize_t n = run_read(*fd, chunk, sizeof chunk);
   if (n > 0) send_frame(c->number, type, chunk, (size_t)n);
-  if (n > 0 && type == F_STDOUT) c->resume_ms = n < BULK_BYTES ? now_ms() + BATCH_MS : 0;
   if (n == 0) close_fd(fd);
   return n > 0;
 }
@@ -156,15 +143,12 @@ int serve_main(void) {
     size_t polled = n_commands;
     p[0] = (struct pollfd){client ? 0 : -1, POLLIN, 0};
     p[1] = (struct pollfd){signals, POLLIN, 0};
-    int timeout_ms = polled == 0 ? ABANDONED_MS : -1;
     for (size_t i = 0; i < polled; i++) {
-      long long pause_ms = commands[i].resume_ms - now_ms();
-      if (pause_ms > 0 && (timeout_ms < 0 || pause_ms < timeout_ms)) timeout_ms = (int)pause_ms;
-      p[2 + 2 * i] = (struct pollfd){pause_ms > 0 ? -1 : commands[i].run.out, POLLIN, 0};
+      p[2 + 2 * i] = (struct pollfd){commands[i].run.out, POLLIN, 0};
       p[3 + 2 * i] = (struct pollfd){commands[i].run.err, POLLIN, 0};
     }
-    int ready = poll(p, 2 + 2 * polled, timeout_ms);
-    if (ready == 0 && polled == 0) return 0;
+    int ready = poll(p, 2 + 2 * polled, polled == 0 ? ABANDONED_MS : -1);
+    if (ready == 0) return 0;
     if (ready < 0 && errno != EINTR) die("poll: %s", strerror(errno));
     for (size_t i = 0; i < polled; i++) {
       if (p[2 + 2 * i].revents) forward(&commands[i], &commands[i].run.out, F_STDOUT);
