@@ -165,6 +165,8 @@ function explainMissingResults(
 ): { readonly reason: string; readonly failed: boolean } | undefined {
   if (reports.length === 0) return { reason: 'not tested', failed: false };
   if (reports.some((r) => r.results.some((result) => result.verdict !== 'skipped'))) return undefined;
+  const skipReason = reports[0]?.skipReason;
+  if (skipReason !== undefined) return { reason: escapeToSingleLine(skipReason), failed: false };
   const aborted = reports.find((r) => r.error !== undefined);
   if (!aborted) return reports.every((r) => r.interrupted) ? { reason: 'interrupted', failed: false } : undefined;
   const [reason = ''] = (aborted.error ?? '').split('\n');

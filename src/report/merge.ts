@@ -25,7 +25,10 @@ export interface MergedReports {
  */
 export function mergeStoredReports(found: readonly StoredReport[], shards: readonly ShardManifest[]): MergedReports {
   const notes: string[] = [];
-  const stored = [...groupTestsByLab(found)].flatMap(([lab, tests]) => {
+  const stored = [...groupTestsByLab(found)].flatMap(([lab, all]) => {
+    // A machine that skips a lab must not replace the result of one that tested it.
+    const tested = all.filter(([first]) => first?.report.skipReason === undefined);
+    const tests = tested.length > 0 ? tested : all;
     const last = tests.at(-1) ?? [];
     if (tests.length > 1) {
       const started = last[0]?.report.started ?? '';

@@ -25,7 +25,7 @@ export function formatMarkdownSummary(reports: readonly Report[]): string {
   const passedCount = labs.filter((runs) => getWorstRunVerdict(runs) === 'passed').length;
   const failures = [...reports.flatMap(formatRunDiagnoses), ...reports.flatMap(formatFailures)];
   return [
-    `### ${passedCount} of ${pluralize(labs.length, 'lab')} passed`,
+    `### ${passedCount} of ${pluralize(labs.filter((runs) => getWorstRunVerdict(runs) !== 'skipped').length, 'lab')} passed`,
     '',
     [`${pluralize(counts.passed, 'check')} passed`, `${counts.failed} failed`, ...listOtherCounts(counts)].join(', '),
     '',
@@ -41,12 +41,13 @@ export function formatMarkdownSummary(reports: readonly Report[]): string {
 function formatRow(runs: readonly Report[]): string {
   const history = findRunHistory(runs);
   const { passed, failed, inconclusive, blocked } = sumCounts(runs.map((r) => r.counts));
+  const skipReason = runs[0]?.skipReason;
   const cells = [
     history?.flaky ? '⚠️ flaky' : ICONS[getWorstRunVerdict(runs)],
     escapeMarkdown(runs[0]?.lab ?? ''),
     `${passed} / ${passed + failed + inconclusive + blocked}`,
     formatMs(runs.reduce((sum, r) => sum + r.ms, 0)),
-    history ? describeRunHistory(history) : escapeMarkdown(runs[0]?.skipReason ?? summarizeRunErrors(runs)),
+    history && !skipReason ? describeRunHistory(history) : escapeMarkdown(skipReason ?? summarizeRunErrors(runs)),
   ];
   return `| ${cells.join(' | ')} |`;
 }

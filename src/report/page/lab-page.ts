@@ -31,7 +31,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
   const lab = parseFileIfExists(join(folder, SAVED_LAB_FILE), (text) => parseJsonWithSchema(SAVED_LAB_SCHEMA, text));
   const files = listReportFiles(folder, prefix, limits.maxFileBytes);
   const byName = new Map(files.map((f) => [f.name, f]));
-  const readText = (name: string) => readReportData(folder, name)?.toString() ?? '';
+  const readText = (name: string) => readTextIfIntact(folder, name);
   const entries = parseRecording(readText(RECORDING_FILE));
   const events = listTimelineEvents(entries, readLoggedEvents(folder, report.started));
   const faultRuns =
@@ -143,4 +143,13 @@ function readLoggedEvents(folder: string, started: string): readonly TimelineEve
 
 function parseFileIfExists<T>(path: string, parse: (text: string) => T): T | undefined {
   return existsSync(path) ? parse(readFileSync(path, 'utf8')) : undefined;
+}
+
+/** A missing or damaged file must not prevent the page from showing the results. */
+function readTextIfIntact(folder: string, name: string): string {
+  try {
+    return readReportData(folder, name)?.toString() ?? '';
+  } catch {
+    return '';
+  }
 }

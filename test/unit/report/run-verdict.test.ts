@@ -11,6 +11,7 @@ import { encodePcap } from '../../../src/core/net/pcap.ts';
 import type { Redactor } from '../../../src/core/text/secrets.ts';
 import { buildGithubAnnotations } from '../../../src/report/annotations.ts';
 import { getReportsExitCode } from '../../../src/report/exit.ts';
+import { mergeStoredReports } from '../../../src/report/merge.ts';
 import { REPORT_SCHEMA } from '../../../src/report/read.ts';
 import { formatMarkdownSummary } from '../../../src/report/summary.ts';
 import { formatDiagnoses } from '../../../src/report/terminal/diagnoses.ts';
@@ -54,6 +55,15 @@ describe('a lab that --all skips', () => {
   ] as const)('leaves the exit code of a lab whose check has %s at %i', (verdict, code) =>
     expect(getReportsExitCode([skip('a'), makeReport([verdict])])).toBe(code),
   );
+
+  it('does not replace an earlier failure in a merge', () => {
+    const reports = [makeReport(['failed'], { started: '1' }), { ...skip('x'), started: '2' }];
+    const { stored } = mergeStoredReports(
+      reports.map((report, i) => ({ report, folder: `shard-${i}` })),
+      [],
+    );
+    expect(stored.map(({ report }) => getRunVerdict(report))).toEqual(['failed']);
+  });
 
   it('is not a pass by itself', () => expect(getReportsExitCode([skip('a'), skip('b')])).toBe(3));
 
