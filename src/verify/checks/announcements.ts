@@ -8,10 +8,11 @@ import { pluralize } from '../../core/text/pluralize.ts';
 import type { Action } from '../actions/action.ts';
 import type { TimeRange } from '../recording/recording.ts';
 import { type Check, passIf } from './check.ts';
+import { findMasterPeriods } from './directors.ts';
 import { citeFrames } from './frames.ts';
 import { formatAlternatives } from './takeover.ts';
 import { SCHEDULING_MARGIN_MS } from './tolerance.ts';
-import { findAdvertSenders, isFrameFromMember } from './vrrp-sender.ts';
+import { isFrameFromMember } from './vrrp-sender.ts';
 
 /** Returns a node's gratuitous ARPs and unsolicited neighbour advertisements for an instance's addresses. */
 export function findAddressAnnouncements(vrrp: VrrpInstance, node: LabNode, packets: readonly Packet[]) {
@@ -68,8 +69,11 @@ export function buildAnnouncementCheck(
     evaluate: (recording) => {
       const { startUs, value: window } = recording.result(change);
       const packets = recording.packets({ startUs }, 'control');
-      const master = findAdvertSenders(recording.lab, vrrp, packets).find((s) => masters.includes(s.node));
-      const announced = master ? findAddressAnnouncements(vrrp, master.node, packets) : [];
+      const master = findMasterPeriods(recording, vrrp, startUs)
+        .filter((period) => period.startUs >= startUs)
+        .flatMap((period) => masters.filter(({ name }) => name === period.node))
+        .at(-1);
+      const announced = master ? findAddressAnnouncements(vrrp, master, packets) : [];
       const missing = addresses.filter((address) => !announced.some((p) => p.address === address));
       const summary = announced
         .slice(0, 1)

@@ -71,9 +71,11 @@ export function findMasterPeriods(recording: Recording, vrrp: VrrpInstance, sinc
 export function getCurrentMasters(recording: Recording, vrrp: VrrpInstance): readonly string[] {
   const periods = findMasterPeriods(recording, vrrp, recording.nowUs)
     .filter(({ endUs }) => endUs >= recording.nowUs)
-    .sort((a, b) => b.endUs - a.endUs);
-  const minEndUs = (periods[0]?.endUs ?? 0) - 1000 * (1.5 * vrrp.advertIntervalMs + JITTER_MS);
-  return [...new Set(periods.filter(({ endUs }) => endUs >= minEndUs).map(({ node }) => node))];
+    .reverse();
+  const sinceUs = (periods[0]?.startUs ?? 0) - 1000 * (1.5 * vrrp.advertIntervalMs + JITTER_MS);
+  const isRecent = ({ startUs, packet }: MasterPeriod) =>
+    startUs >= sinceUs - (packet.kind === 'vrrp' ? 0 : 1000 * ADDRESS_RESOLUTION_RETRY_MS);
+  return [...new Set(periods.filter(isRecent).map(({ node }) => node))];
 }
 
 export function isSoleMaster(recording: Recording, vrrp: VrrpInstance, node: string): boolean {

@@ -1,5 +1,5 @@
 // A master is normally known by its adverts. These functions find the masters that send none.
-import { getLinks, getNode, getNodeMacs } from '../../core/model/lookup.ts';
+import { getNode, getNodeMacs, hasAddress } from '../../core/model/lookup.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { JITTER_MS } from '../../core/model/vrrp-timers.ts';
 import type { Packet } from '../../core/net/packet.ts';
@@ -19,7 +19,9 @@ function hasLoggedMasterState(recording: Recording, vrrp: VrrpInstance, node: st
   });
   const name = aliases.at(-1) ?? vrrp.name;
   const latest = lines.findLast(
-    ({ text }) => text.includes(`(${name}) `) && /Entering \w+ STATE|removing VIPs/.test(text),
+    ({ text }) =>
+      text.startsWith('keepalived: ended ') ||
+      (text.includes(`(${name}) `) && /Entering \w+ STATE|removing VIPs/.test(text)),
   );
   return latest?.text.includes('Entering MASTER') ?? false;
 }
@@ -53,14 +55,12 @@ function getUnresolvedAddress(packet: Packet): string | undefined {
 export function findBlockedAdverts(recording: Recording, vrrp: VrrpInstance, startUs: number) {
   if (!vrrp.unicast) return [];
   const members = vrrp.members.map(({ node }) => getNode(recording.lab, node));
-  const addresses = members.flatMap((node) => getLinks(node).flatMap((l) => l.addresses.map((a) => a.address)));
-  return recording
-    .packets({ startUs }, 'control')
-    .filter((p) => p.segment === vrrp.segment && addresses.includes(getUnresolvedAddress(p) ?? ''))
-    .flatMap((packet) => {
-      const node = members.find((member) => getNodeMacs(member).includes(packet.srcMac))?.name;
-      // keepalived sends its first advert just before it logs the new state.
-      const loggedUs = Math.min(packet.timeUs + 1000 * JITTER_MS, recording.nowUs);
-      return node && hasLoggedMasterState(recording, vrrp, node, loggedUs) ? { node, packet } : [];
-    });
+  return recording.packets({ startUs }, 'control').flatMap((packet) => {
+    const address = packet.segment === vrrp.segment && getUnresolvedAddress(packet);
+    const sender = members.find((member) => getNodeMacs(member).includes(packet.srcMac));
+    if (!address || !sender || !members.some((peer) => peer !== sender && hasAddress(peer, address))) return [];
+    // keepalived sends its first advert just before it logs the new state.
+    const loggedUs = Math.min(packet.timeUs + 1000 * JITTER_MS, recording.nowUs);
+    return hasLoggedMasterState(recording, vrrp, sender.name, loggedUs) ? { node: sender.name, packet } : [];
+  });
 }

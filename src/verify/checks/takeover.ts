@@ -12,7 +12,7 @@ import type { Recording } from '../recording/recording.ts';
 import { getMissedAdvertsTiming, maxElectionMs } from './adverts.ts';
 import { getBackupWaitBudget, getPreemptionBudget, getRejoinBudget } from './budget.ts';
 import { type Check, type Evaluation, passIf } from './check.ts';
-import { findMasterPeriods, getCurrentMasters, isSoleMaster } from './directors.ts';
+import { findMasterPeriods, getCurrentMasters, isSoleMaster, type MasterPeriod } from './directors.ts';
 import { citeFrames } from './frames.ts';
 import { findKeepalivedLaunchUs, findKeepalivedReadyUs, findTimerStartUs } from './keepalived-startup.ts';
 import { describeSilentMasters } from './silent-masters.ts';
@@ -34,6 +34,11 @@ function isMuting({ kind }: Fault): boolean {
   return kind === 'mute';
 }
 
+/** Returns the advertised priority, or the configured one if the advert was held back. */
+function getPriority(vrrp: VrrpInstance, { node, packet }: MasterPeriod): number {
+  return packet.kind === 'vrrp' ? packet.priority : getVrrpMember(vrrp, node).priority;
+}
+
 export function formatAlternatives(nodes: readonly LabNode[]): string {
   return nodes.map((n) => n.name).join(' or ');
 }
@@ -51,9 +56,10 @@ export function buildTakeoverCheck(fault: Fault, failover: VrrpFailover): Check 
     waitMs: detectionMs + budget.ms + maxElectionMs(vrrp),
     evaluate: (recording) => {
       const injection = recording.result(createInjectAction(fault)).value;
-      const first = findMasterPeriods(recording, vrrp, injection.startUs).find(
+      const period = findMasterPeriods(recording, vrrp, injection.startUs).find(
         ({ node, startUs }) => startUs >= injection.startUs && successors.some(({ name }) => name === node),
-      )?.packet;
+      );
+      const first = period?.packet;
       const findLastAdvert = (instance: VrrpInstance, mutedUs: number) =>
         findAdverts(recording, instance, [from]).findLast(
           (p) => (!first || p.timeUs < first.timeUs) && !(isMuting(fault) && p.timeUs > mutedUs),
@@ -66,7 +72,7 @@ export function buildTakeoverCheck(fault: Fault, failover: VrrpFailover): Check 
         // A master that ignores the fault must not postpone the deadline.
         startUs: Math.min(silentUs, injection.endUs + 1000 * detectionMs),
         budgetMs: budget.ms,
-        minDelay: { ms: first?.kind === 'vrrp' ? backupWaitMs(vrrp, first.priority) : 0, sinceUs: last.timeUs },
+        minDelay: { ms: period ? backupWaitMs(vrrp, getPriority(vrrp, period)) : 0, sinceUs: last.timeUs },
         muted: isMuting(fault) ? from.name : undefined,
       });
     },

@@ -154,6 +154,7 @@ describe('failover.master', () => {
   it.each([
     ['passed', [4000, 5000, 6000]],
     ['failed', [4400, 5400, 6400]],
+    ['failed', [3900, 4900, 5900]],
   ])('has %s if a unicast master asks for its dead peer at %j ms', (verdict, timesMs) => {
     const unicast = createCase('kill:lb1', ', unicast: true');
     const requests = timesMs.map((ms) =>

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getService, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { VrrpInstance } from '../../../src/core/model/vrrp.ts';
@@ -102,6 +102,7 @@ it.each([
   ['asks for its peer as a backup', {}, true, 'BACKUP', []],
   ['asks for its peer with multicast VRRP', {}, false, 'MASTER', []],
   ['asks for another host', { target: '10.0.0.3' }, true, 'MASTER', []],
+  ['announces its own address', { target: '10.0.0.2' }, true, 'MASTER', []],
   ['confirms a known MAC', { dstMac: lb1.interfaces[0]?.mac ?? '' }, true, 'MASTER', []],
   ['stopped asking', { timeUs: 4_999_000 }, true, 'MASTER', []],
 ])('the masters when a director without adverts %s', (_, fields, unicast, state, masters) => {
@@ -109,6 +110,21 @@ it.each([
   const entries = [logEntry('lb2', `(VI) Entering ${state} STATE`)];
   const recording = buildRecording(lab, { entries, packets: [request], nowMs: 9000 });
   expect(getCurrentMasters(recording, { ...vrrp, unicast })).toEqual(masters);
+});
+
+describe('a unicast master that asks for its peer', () => {
+  const unicast = { ...vrrp, unicast: true, advertIntervalMs: 200 };
+  const request = { ...garp('lb2', 9000), dstMac: 'ff:ff:ff:ff:ff:ff', target: '10.0.0.1' };
+  const record = (packets: Packet[], ...lines: string[]) => {
+    const entries = ['(VI) Entering MASTER STATE', ...lines].map((text) => logEntry('lb2', text));
+    return buildRecording(lab, { entries, packets: [...packets, request] });
+  };
+
+  it('does not hide a master that sends adverts', () =>
+    expect(getCurrentMasters(record([advert('lb1', 8900)]), unicast)).toEqual(['lb2', 'lb1']));
+
+  it('is no master once keepalived has exited', () =>
+    expect(getCurrentMasters(record([], 'keepalived: ended by signal 9'), unicast)).toEqual([]));
 });
 
 it('vrrp.master', () => {

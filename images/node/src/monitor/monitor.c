@@ -78,16 +78,19 @@ int main(int argc, char **argv) {
 
     struct snapshot s = {0};
     long long start_us = now_us();
-    if (!has_command && read_kernel == read_ipvs) {
+    int uses_proc = !has_command && read_kernel == read_ipvs, has_proc_changed = 0;
+    if (uses_proc) {
       int is_due = requested || had_failed || start_us - since_us >= FULL_READING_US || start_us - printed_us >= beat_us;
-      int has_changed = may_ipvs_have_changed();
-      if (has_changed && !had_failed) since_us = polled_us;
+      has_proc_changed = may_ipvs_have_changed();
+      if (has_proc_changed && !had_failed) since_us = polled_us;
       polled_us = start_us;
-      if (!has_changed && !is_due) continue;
+      if (!has_proc_changed && !is_due) continue;
     }
     int failed = has_command ? read_command(argv + 5, timeout_ms, &s.config) : read_kernel(&s);
     long long read_ms = (now_us() - start_us) / 1000;
     int changed = s.config.len != last.len || (last.len > 0 && memcmp(s.config.data, last.data, last.len) != 0);
+    /* The change came between the two readings. */
+    if (changed && uses_proc && !has_proc_changed && !had_failed && may_ipvs_have_changed()) since_us = start_us;
     int print = !failed && (changed || had_failed || start_us - printed_us >= beat_us || memchr(input, '!', (size_t)requested));
     if (print && has_command) failed = read_command((char *[]){"sh", "-c", argv[4], NULL}, timeout_ms, &s.all);
     if (failed) s.all.len = 0;

@@ -75,7 +75,7 @@ static void serve(int fd, const char *name, in_port_t port, int reads_uoa) {
   if (sendmsg(fd, &message, 0) < 0) perror("udp-server: sendmsg");
 }
 
-/* IEEE 802 local experimental EtherType 2. Capture markers use the first (nodectl/fabric.c). */
+/* IEEE 802 local experimental EtherType 2. */
 #define ETHER_RECEIPT 0x88b6
 
 /* Returns whether an interface is Ethernet, as opposed to a tunnel or loopback. */
