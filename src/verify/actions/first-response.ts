@@ -1,12 +1,15 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findRoutingDomain,
   findVrrpInstanceByAddress,
+  getPreferredMasters,
   getPrimaryClient,
   requireDefined,
 } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
+import { JITTER_MS, masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { pollUntil } from '../../core/util/poll.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
@@ -52,6 +55,7 @@ export async function waitForFirstResponses(
       findStartupEndIndex((await readContainerLog(engine, id, { timestamps: false })).split(/\r?\n/));
     await pollUntil(findStartupEnd, { timeoutMs: KEEPALIVED_START_TIMEOUT_MS, intervalMs: 100, signal });
   }
+  const electedMs = performance.now() + maxStartupPreemptionMs(lab);
   const report = (service: Service, code: number, output: string) => {
     const successText = `responded at ${getServiceUrl(service)} after ${formatMs(performance.now() - startMs)}: ${output.trim().replaceAll('\r', ' / ')}`;
     const timeoutText = `did not respond at ${getServiceUrl(service)} within ${startupTimeoutSeconds(lab, service)} s; run \`lab inspect ${lab.name}\` or \`lab logs ${lab.name}\` for details`;
@@ -80,6 +84,19 @@ export async function waitForFirstResponses(
   const firstBatchSize = services.length > MAX_CONCURRENT_BEFORE_ELECTION ? 1 : 0;
   await pollServices(services.slice(0, firstBatchSize));
   await pollServices(services.slice(firstBatchSize));
+  await delay(Math.max(0, electedMs - performance.now()), undefined, { signal });
+}
+
+/**
+ * Returns how long after its startup a director can still take a VIP from a backup that booted first, which breaks the
+ * connections of that moment. A configured preempt_delay is not awaited.
+ */
+function maxStartupPreemptionMs({ vrrp: instances }: Lab): number {
+  const contested = instances.filter((vrrp) => vrrp.preempt && vrrp.members.length > 1);
+  const timersMs = contested.flatMap((vrrp) =>
+    getPreferredMasters(vrrp).map((m) => masterDownIntervalMs(vrrp, m.priority)),
+  );
+  return Math.max(0, ...timersMs.map((ms) => ms + JITTER_MS));
 }
 
 /** Returns how long a service may take to respond after its directors have started. */
