@@ -45,7 +45,7 @@ const DIAGNOSIS = {
 };
 
 describe('a lab that --all skips', () => {
-  const skip = (lab: string) => makeReport(['skipped'], { lab, skipReason: 'no DPVS' });
+  const makeSkippedReport = (lab: string) => makeReport(['skipped'], { lab, skipReason: 'no DPVS' });
 
   it.each([
     ['passed', 0],
@@ -53,11 +53,11 @@ describe('a lab that --all skips', () => {
     ['measured', 2],
     ['skipped', 3],
   ] as const)('leaves the exit code of a lab whose check has %s at %i', (verdict, code) =>
-    expect(getReportsExitCode([skip('a'), makeReport([verdict])])).toBe(code),
+    expect(getReportsExitCode([makeSkippedReport('a'), makeReport([verdict])])).toBe(code),
   );
 
   it('does not replace an earlier failure in a merge', () => {
-    const reports = [makeReport(['failed'], { started: '1' }), { ...skip('x'), started: '2' }];
+    const reports = [makeReport(['failed'], { started: '1' }), { ...makeSkippedReport('x'), started: '2' }];
     const { stored } = mergeStoredReports(
       reports.map((report, i) => ({ report, folder: `shard-${i}` })),
       [],
@@ -65,14 +65,16 @@ describe('a lab that --all skips', () => {
     expect(stored.map(({ report }) => getRunVerdict(report))).toEqual(['failed']);
   });
 
-  it('is not a pass by itself', () => expect(getReportsExitCode([skip('a'), skip('b')])).toBe(3));
+  it('is not a pass by itself', () =>
+    expect(getReportsExitCode([makeSkippedReport('a'), makeSkippedReport('b')])).toBe(3));
 
-  it('is not an error in JUnit', () => expect(formatJunit([skip('a')])).toContain('errors="0" skipped="1"'));
+  it('is not an error in JUnit', () =>
+    expect(formatJunit([makeSkippedReport('a')])).toContain('errors="0" skipped="1"'));
 
   it('shares one line of the summary with the others', () => {
     const passed = makeReport(['passed']);
     expect(
-      formatLabsSummary([skip('b'), passed, skip('a')], passed.counts, 0)
+      formatLabsSummary([makeSkippedReport('b'), passed, makeSkippedReport('a')], passed.counts, 0)
         .split('\n')
         .slice(1),
     ).toEqual(['skipped 2 labs (no DPVS): a, b', '1 of 1 lab passed: 1 passed, 0 failed in 0 ms']);
