@@ -40,7 +40,7 @@ export default defineConfig({
           globalSetup: ['test/support/host-state.ts'],
           // Labs spend half their time waiting for protocol timers, so two files run in parallel.
           maxWorkers: 2,
-          sequence: { groupOrder: 1 },
+          sequence: { groupOrder: 2 },
         },
       },
       {
@@ -50,7 +50,8 @@ export default defineConfig({
           include: EXCLUSIVE,
           globalSetup: ['test/support/host-state.ts'],
           fileParallelism: false,
-          sequence: { groupOrder: 2 },
+          // The catalogue covers the most features, so a regression shows early in a full run.
+          sequence: { groupOrder: 1 },
         },
       },
     ],
