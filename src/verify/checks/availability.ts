@@ -1,7 +1,6 @@
 import type { Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { RECORDING_FILE, type RecordingEntry } from '../recording/entries.ts';
-import { PROBE_TIMEOUT_MS } from '../recording/probe-sample.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Check, Evaluation } from './check.ts';
 import {
@@ -37,16 +36,17 @@ export function buildAvailabilityCheck(subject: string, watched: readonly Watche
     const probes = [...new Set(watched.map(({ probe }) => probe))];
     const ended = probes.find(({ name, client }) => !recording.isCollecting(name, client));
     if (ended) return { verdict: 'inconclusive', actual: `the probe on ${ended.client} ended`, final: true };
-    const period = findPeriod(recording);
+    const faultPeriod = findFaultPeriod(recording);
     const results = probes.flatMap((probe) => {
-      const requests = readProbe(recording, probe).requests.filter((s) => s.at >= period.startUs);
+      const startUs = findUncheckedStartUs(recording, probe);
+      const requests = readProbe(recording, probe).requests.filter((s) => s.at >= startUs);
       const pause = findProbePause(recording, probe, requests);
       const entries = recording
-        .samples(period.startUs)
+        .samples(startUs)
         .filter(({ sample }) => sample.kind === 'new' && sample.at <= (requests.at(-1)?.at ?? 0));
       const evaluations = watched
         .filter((w) => w.probe === probe)
-        .map((w) => evaluateService(recording, w, entries, period, isLast));
+        .map((w) => evaluateService(recording, w, entries, faultPeriod, isLast));
       return pause ? [pause, ...evaluations] : evaluations;
     });
     const sum = (metric: string) => results.reduce((total, { metrics }) => total + (metrics?.[metric] ?? 0), 0);
@@ -70,18 +70,25 @@ export function buildAvailabilityCheck(subject: string, watched: readonly Watche
   };
 }
 
-/** Returns when the period that no earlier check covers began, and the part of it that this step's fault accounts for. */
-function findPeriod(recording: Recording) {
+/** Returns when a probe sent the first request that no earlier step has checked. */
+function findUncheckedStartUs(recording: Recording, { name, client }: Probe): number {
   const { stepStartUs } = recording;
-  const checkpoints = recording.entries('checkpoint');
-  const previous = checkpoints.findLast(({ startUs, timeUs }) => startUs < stepStartUs && timeUs <= stepStartUs);
-  const outage = checkpoints.findLast(({ checks }) => checks.some((key) => /^(\w+\.outage|cut\.restored) /.test(key)));
+  const previous = recording.entries('checkpoint').findLast((c) => c.startUs < stepStartUs && c.timeUs <= stepStartUs);
+  if (!previous) return 0;
+  // Requests are checked in order, so the previous check stopped at the first one whose result it did not have.
+  const firstUs = recording
+    .samplesAfter(previous)
+    .filter(({ probe, node, sample }) => probe === name && node === client && sample.kind === 'new')
+    .reduce((minUs, { sample }) => Math.min(minUs, sample.at), previous.timeUs);
+  return Math.max(previous.startUs, firstUs);
+}
+
+/** Returns the period that this step's fault accounts for. */
+function findFaultPeriod(recording: Recording) {
+  const isOutageCheck = (key: string) => /^(\w+\.outage|cut\.restored) /.test(key);
   return {
-    // The previous check did not wait for the requests that were open when it ended.
-    startUs: Math.max(previous?.startUs ?? 0, (previous?.timeUs ?? stepStartUs) - 1000 * PROBE_TIMEOUT_MS),
-    checkedUs: previous?.timeUs ?? 0,
-    faultUs: recording.entries('fault').find(({ timeUs }) => timeUs >= stepStartUs)?.timeUs ?? Infinity,
-    recoveredUs: outage?.timeUs ?? 0,
+    faultUs: recording.entries('fault').find(({ timeUs }) => timeUs >= recording.stepStartUs)?.timeUs ?? Infinity,
+    recoveredUs: recording.entries('checkpoint').findLast(({ checks }) => checks.some(isOutageCheck))?.timeUs ?? 0,
   };
 }
 
@@ -89,7 +96,7 @@ function evaluateService(
   recording: Recording,
   { service, probe, sinceStep, isEstablished, recoveryMs }: WatchedService,
   entries: readonly RecordingEntry<'sample'>[],
-  { checkedUs, faultUs, recoveredUs }: ReturnType<typeof findPeriod>,
+  { faultUs, recoveredUs }: ReturnType<typeof findFaultPeriod>,
   isLast: boolean,
 ): Evaluation {
   const { name } = service;
@@ -107,7 +114,7 @@ function evaluateService(
   const pending = { verdict: 'inconclusive', actual: `${name} was not observed for long enough` } as const;
   if (latest.length === 0) return pending;
   if (respondingUs === undefined) return { verdict: 'measured', actual: `${name} has not responded yet` };
-  const attempts = requests.filter((s) => s.at >= respondingUs && s.end >= checkedUs);
+  const attempts = requests.filter((s) => s.at >= respondingUs);
   const excusedUntilUs = recoveryMs === undefined ? recoveredUs : stageStartUs + 1000 * recoveryMs;
   const lost = attempts.filter((s) => !s.ok && (s.end < faultUs || s.at > excusedUntilUs));
   const metrics = { lost: lost.length, attempts: lost.length + attempts.filter((s) => s.ok).length };

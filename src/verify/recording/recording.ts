@@ -42,12 +42,15 @@ export class EntryLog {
   readonly #byKind = new Map<EntryKind, RecordingEntry[]>();
   /** For each sample entry, the latest start of a request up to it. Unlike the entries' own times, these are sorted. */
   readonly #latestSampleStartsUs: number[] = [];
+  /** The number of samples that preceded each checkpoint. */
+  readonly #sampleCounts = new Map<RecordingEntry<'checkpoint'>, number>();
   /** The action entries of the current step. */
   stepActions: RecordingEntry<'action'>[] = [];
 
   append(entry: RecordingEntry): void {
     if (entry.kind === 'step') this.stepActions = [];
     if (entry.kind === 'action') this.stepActions.push(entry);
+    if (entry.kind === 'checkpoint') this.#sampleCounts.set(entry, this.get('sample').length);
     if (entry.kind === 'sample')
       this.#latestSampleStartsUs.push(Math.max(entry.sample.at, this.#latestSampleStartsUs.at(-1) ?? 0));
     const entries = this.#byKind.get(entry.kind);
@@ -64,6 +67,10 @@ export class EntryLog {
     return this.get('sample')
       .slice(first)
       .filter(({ sample }) => sample.at >= sinceUs);
+  }
+
+  getSamplesAfter(checkpoint: RecordingEntry<'checkpoint'>): readonly RecordingEntry<'sample'>[] {
+    return this.get('sample').slice(this.#sampleCounts.get(checkpoint));
   }
 }
 
@@ -103,6 +110,11 @@ export class Recording {
   /** Returns the entries of the requests that started at or after `sinceUs`, without scanning all of a long run. */
   samples(sinceUs: number): readonly RecordingEntry<'sample'>[] {
     return this.#log.getSamplesSince(sinceUs);
+  }
+
+  /** Returns the samples that arrived after a checkpoint. Some of these requests may have finished before it. */
+  samplesAfter(checkpoint: RecordingEntry<'checkpoint'>): readonly RecordingEntry<'sample'>[] {
+    return this.#log.getSamplesAfter(checkpoint);
   }
 
   /**

@@ -31,7 +31,7 @@ function evaluate(scenario: string, edit: SampleEdit, nowMs = 9000, extra: reado
 it('fails if requests are lost during a command', () =>
   expect(evaluate(`${RUN}, ${RUN}`, lose(2000, 2100))).toMatchObject({
     verdict: 'failed',
-    actual: expect.stringMatching(/^web: 4 of 352 requests lost \(.*timeout.*\), starting 1.00 s into the step$/),
+    actual: expect.stringMatching(/^web: 4 of 360 requests lost \(.*timeout.*\), starting 1.00 s into the step$/),
     timing: { startUs: 2e6, delayMs: 850 },
   }));
 

@@ -132,13 +132,21 @@ describe('service.available', () => {
   /** The step starts at 1 s, and its last stage at 2 s. */
   function run(
     edit: SampleEdit,
-    { services = [watched], extra = [] as RecordingEntry[], nowMs = 3000, isLast = false, sentMs = 0 } = {},
+    {
+      services = [watched],
+      extra = [] as RecordingEntry[],
+      nowMs = 3000,
+      isLast = false,
+      sentMs = 0,
+      latencyMs = 0,
+    } = {},
   ) {
+    const arrivalUs = ({ kind, timeUs }: RecordingEntry) => timeUs + (kind === 'sample' ? 1000 * latencyMs : 0);
     const entries = [
       tableEntry('lb', buildProbedTable(1, 1)),
       ...buildProbeEntries('probe', sentMs || nowMs, edit),
       ...extra,
-    ];
+    ].sort((a, b) => arrivalUs(a) - arrivalUs(b));
     return buildAvailabilityCheck('web', services, isLast).evaluate(
       buildRecording(lab, { entries, nowMs, stepStartMs: 1000, stageStartMs: 2000 }),
     );
@@ -154,7 +162,11 @@ describe('service.available', () => {
         'before the first response of this step': run(lose(900, 1500), later({ isEstablished: false })),
       },
       failed: {
-        'still open then': run(lose(100, 125), { extra }),
+        'still open then': run(lose(125, 150), { extra }),
+        'reported after the previous step': run(refuse(875), { extra, latencyMs: 50 }),
+        'sent after a request that was still open': run((ms) => (ms === 850 ? { end: 950_000 } : refuse(875)(ms)), {
+          extra,
+        }),
         'after an earlier stage of this step': run(refuse(1100), { extra }),
         'no longer allowed': run(lose(0, 1025), later({})),
       },
