@@ -36,9 +36,13 @@ export function buildAvailabilityCheck(subject: string, watched: readonly Watche
     const probes = [...new Set(watched.map(({ probe }) => probe))];
     const ended = probes.find(({ name, client }) => !recording.isCollecting(name, client));
     if (ended) return { verdict: 'inconclusive', actual: `the probe on ${ended.client} ended`, final: true };
+    const { stepStartUs } = recording;
+    const previous = recording
+      .entries('checkpoint')
+      .findLast((c) => c.startUs < stepStartUs && c.timeUs <= stepStartUs);
     const faultPeriod = findFaultPeriod(recording);
     const results = probes.flatMap((probe) => {
-      const startUs = findUncheckedStartUs(recording, probe);
+      const startUs = findUncheckedUs(recording, previous, probe);
       const requests = readProbe(recording, probe).requests.filter((s) => s.at >= startUs);
       const pause = findProbePause(recording, probe, requests);
       const entries = recording
@@ -70,25 +74,26 @@ export function buildAvailabilityCheck(subject: string, watched: readonly Watche
   };
 }
 
-/** Returns when a probe sent the first request that no earlier step has checked. */
-function findUncheckedStartUs(recording: Recording, { name, client }: Probe): number {
-  const { stepStartUs } = recording;
-  const previous = recording.entries('checkpoint').findLast((c) => c.startUs < stepStartUs && c.timeUs <= stepStartUs);
-  if (!previous) return 0;
-  // Requests are checked in order, so the previous check stopped at the first one whose result it did not have.
+/**
+ * Returns when `probe`, or else any probe, sent the first request that the checks of a checkpoint did not see. Requests
+ * are checked in order, up to the first whose result has not arrived.
+ */
+function findUncheckedUs(recording: Recording, checkpoint?: RecordingEntry<'checkpoint'>, probe?: Probe): number {
+  if (!checkpoint) return 0;
   const firstUs = recording
-    .samplesAfter(previous)
-    .filter(({ probe, node, sample }) => probe === name && node === client && sample.kind === 'new')
-    .reduce((minUs, { sample }) => Math.min(minUs, sample.at), previous.timeUs);
-  return Math.max(previous.startUs, firstUs);
+    .samplesAfter(checkpoint)
+    .filter((e) => e.sample.kind === 'new' && (!probe || (e.probe === probe.name && e.node === probe.client)))
+    .reduce((minUs, { sample }) => Math.min(minUs, sample.at), checkpoint.timeUs);
+  return Math.max(checkpoint.startUs, firstUs);
 }
 
 /** Returns the period that this step's fault accounts for. */
 function findFaultPeriod(recording: Recording) {
   const isOutageCheck = (key: string) => /^(\w+\.outage|cut\.restored) /.test(key);
+  const recovery = recording.entries('checkpoint').findLast(({ checks }) => checks.some(isOutageCheck));
   return {
     faultUs: recording.entries('fault').find(({ timeUs }) => timeUs >= recording.stepStartUs)?.timeUs ?? Infinity,
-    recoveredUs: recording.entries('checkpoint').findLast(({ checks }) => checks.some(isOutageCheck))?.timeUs ?? 0,
+    recoveredUs: findUncheckedUs(recording, recovery),
   };
 }
 
@@ -116,7 +121,7 @@ function evaluateService(
   if (respondingUs === undefined) return { verdict: 'measured', actual: `${name} has not responded yet` };
   const attempts = requests.filter((s) => s.at >= respondingUs);
   const excusedUntilUs = recoveryMs === undefined ? recoveredUs : stageStartUs + 1000 * recoveryMs;
-  const lost = attempts.filter((s) => !s.ok && (s.end < faultUs || s.at > excusedUntilUs));
+  const lost = attempts.filter((s) => !s.ok && (s.end < faultUs || s.at >= excusedUntilUs));
   const metrics = { lost: lost.length, attempts: lost.length + attempts.filter((s) => s.ok).length };
   if (lost[0]) {
     const value = `${lost.length} of ${metrics.attempts} requests lost`;

@@ -180,16 +180,17 @@ describe('service.available', () => {
     const disturbed = { services: [{ ...watched, recoveryMs: 200 }], extra };
     expectVerdicts({
       passed: {
-        'during the fault': run(refuse(1600), { extra }),
-        'within the recovery time': run(refuse(2200), disturbed),
+        'during the fault': run(refuse(1575), { extra }),
+        'within the recovery time': run(refuse(2175), disturbed),
         "the fault's probe before it": lostBy(1100),
         'a held connection': lostBy(1700, { kind: 'held' }),
         'after the last request': lostBy(2990),
       },
       failed: {
         "after an earlier step's fault": run(refuse(1100), { extra }),
-        'after the recovery time': run(refuse(2225), disturbed),
+        'after the recovery time': run(refuse(2200), disturbed),
         "the fault's probe after the recovery": lostBy(1700),
+        'still open when the recovery was confirmed': lostBy(1590, { end: 2_390_000 }),
       },
     });
   });
