@@ -2,6 +2,7 @@ import { Failure } from '../../core/errors/failure.ts';
 import { PacketStore } from '../../core/net/packet-store.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
 import { encodePcap, encodePcapRecords, type Frame, PcapReader } from '../../core/net/pcap.ts';
+import { Notifier } from '../../core/util/notifier.ts';
 import { pollUntil } from '../../core/util/poll.ts';
 import type { Engine, ExecStream } from '../engine/engine.ts';
 
@@ -58,6 +59,7 @@ export class PacketCapture extends PacketStore {
   readonly #gaps: CaptureGap[] = [];
   /** The program writes one sync record at startup, and one for each request. */
   readonly #syncs = { expected: 1, received: 0, timeUs: 0 };
+  readonly #progress = new Notifier();
   #messages = '';
   #hasExited = false;
   /** Why the capture can no longer be complete. */
@@ -77,6 +79,7 @@ export class PacketCapture extends PacketStore {
     const onExit = () => {
       this.#hasExited = true;
       this.#error ??= `packet capture on ${segments.join(', ')} ended unexpectedly`;
+      this.#progress.notify();
     };
     program.exit.then(onExit, onExit);
   }
@@ -109,10 +112,10 @@ export class PacketCapture extends PacketStore {
   }
 
   /** Waits for the latest sync record requested so far, or an error. Returns false on timeout. */
-  async #waitForSync(signal: AbortSignal | undefined, timeoutMs: number): Promise<boolean> {
+  #waitForSync(signal: AbortSignal | undefined, timeoutMs: number): Promise<boolean> {
     const { expected } = this.#syncs;
-    const isDone = () => this.#syncs.received >= expected || this.#error !== undefined || undefined;
-    return (await pollUntil(isDone, { timeoutMs, intervalMs: 2, signal })) ?? false;
+    const isDone = () => this.#syncs.received >= expected || this.#error !== undefined;
+    return this.#progress.waitUntil(isDone, { timeoutMs, signal });
   }
 
   #read(chunk: Buffer, sink: PcapSink): void {
@@ -132,6 +135,7 @@ export class PacketCapture extends PacketStore {
     }
     for (const { name, unsaved } of this.#segments)
       if (unsaved.length > 0) sink(name, encodePcapRecords(unsaved.splice(0)));
+    this.#progress.notify();
   }
 
   #addFrame(segment: SegmentCapture, frame: Frame): void {

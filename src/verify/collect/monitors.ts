@@ -5,7 +5,6 @@ import { getRunningKernels } from '../../deploy/reconcile.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { getDomainVips } from '../../nodes/frr/domain.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
-import { forEachLine } from '../../runtime/engine/line-reader.ts';
 import { raceWithAbort } from '../../runtime/engine/streams.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recorder } from './recorder.ts';
@@ -89,7 +88,7 @@ function createMonitor(
       for (const [i, entry] of entries.entries()) if (states[i] !== known?.[i]) recorder.record(entry);
       known = states;
     };
-    forEachLine(stdout.once('close', onExit), (line) => {
+    recorder.readCollectorOutput(stdout.once('close', onExit), (line) => {
       if (ended.aborted || text.length > MAX_REPORT_LENGTH) return onExit();
       text += `${line}\n`;
       const [, status, since, time, served] = /^@ (\w+) (\d{1,16}) (\d{1,16}) (\d+)$/.exec(line) ?? [];

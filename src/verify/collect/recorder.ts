@@ -1,6 +1,7 @@
 import type { Readable } from 'node:stream';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
+import { Notifier } from '../../core/util/notifier.ts';
 import { pollUntil } from '../../core/util/poll.ts';
 import { LabExecutor, type LabExecutorOptions } from '../../deploy/executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
@@ -31,6 +32,7 @@ export class Recorder extends LabExecutor {
   /** Why packets are missing from the recording, if the last `sync` failed. */
   captureError: string | undefined;
   readonly #capture: PacketCapture;
+  readonly #collectorActivity = new Notifier();
   readonly #log = new EntryLog();
   readonly #stage = { startUs: 0, timeUs: 0 };
   readonly #collectors = new Map<string, AbortController>();
@@ -94,6 +96,7 @@ export class Recorder extends LabExecutor {
   async openCollector(name: string, node: string, start: (ended: AbortSignal, onExit: () => void) => Promise<void>) {
     if (this.#collectors.get(`${name} ${node}`)?.signal.aborted === false) return;
     const controller = new AbortController();
+    controller.signal.addEventListener('abort', this.#collectorActivity.notify);
     this.#collectors.set(`${name} ${node}`, controller);
     const onExit = () => {
       if (!controller.signal.aborted) this.recordCollector(name, node, 'exited');
@@ -112,7 +115,7 @@ export class Recorder extends LabExecutor {
       this.recordCollector(name, node, 'started');
       ended.addEventListener('abort', () => stdin.end());
       let bytes = 0;
-      forEachLine(stdout.once('close', onExit), (line) => {
+      this.readCollectorOutput(stdout.once('close', onExit), (line) => {
         bytes += line.length + 1;
         if (bytes > MAX_OUTPUT_BYTES) onExit();
         else onLine(line);
@@ -120,6 +123,12 @@ export class Recorder extends LabExecutor {
       stderr.resume();
       this.#outputs.set(`${name} ${node}`, stdout);
     });
+  }
+
+  /** Calls `onLine` for each line of a collector's output, and lets `waitForCollector` see the effects. */
+  readCollectorOutput(output: Readable, onLine: (line: string) => void): void {
+    forEachLine(output, onLine);
+    for (const event of ['data', 'close']) output.on(event, this.#collectorActivity.notify);
   }
 
   /** Stops a collector immediately. Resolves once the rest of its output has arrived, and never rejects. */
@@ -137,9 +146,9 @@ export class Recorder extends LabExecutor {
     return (await pollUntil(async () => (await condition()) || undefined, options)) ?? false;
   }
 
-  /** Waits for a collector to report. Returns false on timeout. */
+  /** Waits for a condition that only changes when a collector prints or ends. Returns false on timeout. */
   waitForCollector(hasReported: () => boolean, timeoutMs = COLLECTOR_TIMEOUT_MS): Promise<boolean> {
-    return this.poll(hasReported, timeoutMs, 3);
+    return this.#collectorActivity.waitUntil(hasReported, { timeoutMs, signal: this.signal });
   }
 
   /** Completes the recording. Call this after closing the capture. */

@@ -79,9 +79,9 @@ export function createProbeAction(
       const haveStarted = (held: number) => probes.every((probe) => hasStarted(testbed.recording, probe, held));
       // The capture can fall behind while both sets of probes run, so wait for it only if their results come from it.
       if (getServiceApp(service).oneWay) await testbed.waitUntil(() => haveStarted(0), waitMs);
-      else await testbed.poll(() => haveStarted(0), waitMs, PROBE_INTERVAL_MS);
+      else await testbed.waitForCollector(() => haveStarted(0), waitMs);
       await stopProbes(testbed, phase === 'fault' ? BACKGROUND_PROBE : 'probe fault ');
-      await testbed.poll(() => haveStarted(heldCount), waitMs, PROBE_INTERVAL_MS);
+      await testbed.waitForCollector(() => haveStarted(heldCount), waitMs);
     },
   };
 }
