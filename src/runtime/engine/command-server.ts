@@ -1,4 +1,5 @@
 import { PassThrough, type Readable } from 'node:stream';
+import { Notifier } from '../../core/util/notifier.ts';
 import type { ExecStream } from './engine.ts';
 
 /** A running command and its output streams. Its stdin stays open until `release` is called. */
@@ -28,6 +29,8 @@ const MAX_PAYLOAD_BYTES = 65_536;
 const IDLE_TIMEOUT_MS = 20_000;
 /** How long to wait for the hello frame. If the node has replaced `nodectl`, it may never arrive. */
 const HELLO_TIMEOUT_MS = 15_000;
+/** Only a paused or starved container takes longer to answer a ping. */
+const PING_TIMEOUT_MS = 100;
 /** The exit code of a command whose server was killed before it could report. */
 const EXIT_KILLED = 137;
 
@@ -58,6 +61,7 @@ export function fitsInFrame(command: readonly string[]): boolean {
 export class CommandServer {
   readonly #stream: ExecStream;
   readonly #running = new Map<number, RunningCommand>();
+  readonly #pings = { sent: 0, answered: 0, notifier: new Notifier() };
   #idleTimer: NodeJS.Timeout | undefined;
   #lastCommandId = 0;
   #closed = false;
@@ -89,6 +93,8 @@ export class CommandServer {
           if (buffer[0] === FRAME.hello) {
             clearTimeout(helloTimer);
             resolve(true);
+            this.#pings.answered = buffer.readUInt32BE(HEADER_BYTES);
+            this.#pings.notifier.notify();
           }
           this.#handleFrame(
             buffer[0],
@@ -118,6 +124,15 @@ export class CommandServer {
   /** The argv of each running command. */
   get commands(): readonly (readonly string[])[] {
     return [...this.#running.values()].map((r) => r.argv);
+  }
+
+  /** Returns whether the server responds promptly and still accepts commands. */
+  async ping(): Promise<boolean> {
+    if (this.#closed) return false;
+    const pings = this.#pings;
+    const id = ++pings.sent;
+    this.#stream.stdin.write(encodeFrame(FRAME.hello, id, Buffer.alloc(0)));
+    return (await pings.notifier.waitUntil(() => pings.answered >= id, { timeoutMs: PING_TIMEOUT_MS })) && this.isOpen;
   }
 
   run(argv: readonly string[]): CommandHandle {

@@ -123,10 +123,13 @@ export class ExecRunner {
 
   /** Returns a ready command server, or undefined if the container is not running or its image has none. */
   async #getServer(id: string, lane: string): Promise<CommandServer | undefined> {
-    // The engine rejects an exec in a paused or exited container, whereas a command server would just hang.
+    // The engine rejects an exec in a paused or exited container, whereas a command server would just hang. A ping
+    // rules that out at a fraction of the cost of inspecting the container.
+    const key = `${id} ${lane}`;
+    const known = await this.#servers.get(key)?.catch(() => undefined);
+    if (await known?.server.ping()) return known?.server;
     const { State } = await this.#call(() => this.#docker.getContainer(id).inspect(), id);
     if (!State.Running || State.Paused) return undefined;
-    const key = `${id} ${lane}`;
     for (let cached = this.#servers.get(key); cached; cached = this.#servers.get(key)) {
       const { server, pid } = await cached;
       // Do not retry a failed server until the container restarts, because every attempt is slow.

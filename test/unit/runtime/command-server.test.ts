@@ -126,6 +126,18 @@ describe('CommandServer', () => {
     expect(await server.ready).toBe(false);
   });
 
+  it('counts only the reply to the same ping', async () => {
+    const { server, received, sendFrames } = createFakeServer();
+    expect(await server.ping()).toBe(false);
+    const second = server.ping();
+    sendFrames(encodeFrame('H', 1));
+    expect(await second).toBe(false);
+    const third = server.ping();
+    sendFrames(encodeFrame('H', 2), encodeFrame('H', 3));
+    expect(await third).toBe(true);
+    expect(received()).toEqual(Buffer.concat([1, 2, 3].map((id) => encodeFrame('H', id))));
+  });
+
   it('rejects a command that does not fit in a frame', () => {
     expect(fitsInFrame(['sh', '-c', 'x'.repeat(60_000)])).toBe(true);
     expect(fitsInFrame(['sh', '-c', 'x'.repeat(66_000)])).toBe(false);

@@ -80,6 +80,8 @@ static void handle_frame(int type, const char *payload, uint32_t len) {
   if (type == F_RUN && parse_run(payload + NUMBER_LEN, len - NUMBER_LEN, &request) == 0 && !request.tty) {
     start(number, &request);
     free_run(&request);
+  } else if (type == F_HELLO && len == NUMBER_LEN) {
+    send_frame(number, F_HELLO, NULL, 0);
   } else if (type == F_STDIN && len == NUMBER_LEN) {
     for (size_t i = 0; i < n_commands; i++)
       if (commands[i].number == number) close_fd(&commands[i].run.in);
