@@ -61,4 +61,12 @@ describe('a DPVS lab without a DPVS build', () => {
     expect(results.every((r) => r.verdict === 'skipped')).toBe(true);
     expect(counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, blocked: 0, measured: 0, skipped: results.length });
   });
+
+  it.runIf(drivers.dpvs.isBuildAbsent?.()).each([
+    [[], 0],
+    [['--strict'], 3],
+  ])('makes a run of all labs with the options %j exit with %d', async (options, expectedCode) => {
+    const { code, stdout } = await runLab(['test', '--all', '--grep', '^(dpvs-toa|fnat-simple) ', ...options]);
+    expect([code, stdout]).toEqual([expectedCode, expect.stringContaining('dpvs-toa')]);
+  });
 });
