@@ -1,8 +1,10 @@
 import { createHash } from 'node:crypto';
 import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { requireDefined } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
-import type { NodeFile } from '../../nodes/base/node-config.ts';
+import type { NodeConfig, NodeFile } from '../../nodes/base/node-config.ts';
 import { buildNodeConfig } from '../../nodes/provision/build-node-config.ts';
 import { getNodeSysctls } from '../../nodes/provision/files.ts';
 import type { Testbed } from '../collect/testbed.ts';
@@ -24,6 +26,15 @@ const LINK_FIELDS = ['ifname', 'address', 'mtu', 'flags', 'addr_info', 'local', 
 const REUSE_FACTOR = 10;
 
 export type InspectedNode = Awaited<ReturnType<typeof inspectNode>>;
+
+const expectedConfigs = new WeakMap<Lab, ReadonlyMap<string, NodeConfig>>();
+
+/** Returns a node's configuration with all of its sysctls. It is cached, because every contract compares with it. */
+export function getExpectedConfig(lab: Lab, { name }: LabNode): NodeConfig {
+  const build = (node: LabNode) => ({ ...buildNodeConfig(lab, node), sysctls: getNodeSysctls(lab, node) });
+  if (!expectedConfigs.has(lab)) expectedConfigs.set(lab, new Map(lab.nodes.map((n) => [n.name, build(n)])));
+  return requireDefined(expectedConfigs.get(lab)?.get(name), name);
+}
 
 /** Reads the state of nodes, in the given order. */
 export function createInspectAction(
@@ -49,23 +60,31 @@ export function createInspectAction(
 }
 
 async function inspectNode(testbed: Testbed, node: LabNode) {
-  const sysctls = Object.keys(getNodeSysctls(testbed.lab, node));
-  const { files } = buildNodeConfig(testbed.lab, node);
-  const lists = [node.routes.map((r) => r.to), sysctls].flatMap((list) => [String(list.length), ...list]);
-  const output = await testbed.run(node.name, scriptCommand('inspect-node', MARKER, ...lists, ...Object.keys(files)));
-  const [links = '', programs = '', ...rest] = output.split(`${MARKER}\n`);
-  if (rest.length !== node.routes.length + sysctls.length + 1)
-    throw new ObservationError(`could not read the state of ${node.name}`);
+  const { files, sysctls: expectedSysctls } = getExpectedConfig(testbed.lab, node);
+  const sysctls = Object.keys(expectedSysctls);
+  const routes = node.routes.map((r) => r.to);
+  const args = [MARKER, sysctls.join(' '), String(routes.length), ...routes, ...Object.keys(files)];
+  const output = await testbed.run(node.name, scriptCommand('inspect-node', ...args));
+  const [links = '', programs = '', sysctlLines = '', ...rest] = output.split(`${MARKER}\n`);
+  if (rest.length !== routes.length + 1) throw new ObservationError(`could not read the state of ${node.name}`);
   return {
     links: JSON.parse(JSON.stringify(JSON.parse(links), LINK_FIELDS)) as LinkState[],
     programs,
-    routes: rest.slice(0, node.routes.length),
-    sysctls: Object.fromEntries(sysctls.map((name, i) => [name, rest[node.routes.length + i]])),
+    routes: rest.slice(0, routes.length),
+    sysctls: Object.fromEntries(sysctls.map((name) => [name, findSysctlValue(sysctlLines, name)])),
     changedFiles: Object.entries(files).flatMap(([path, file]) =>
       rest.at(-1)?.includes(`${hashFile(file)}  ${path}\n`) ? [] : path,
     ),
     balancerDifferences: node.kind === 'director' ? await testbed.getAdmin(node.name).findDifferences(testbed.lab) : [],
   };
+}
+
+/** Finds a value in the output of sysctl(8), which may swap the dots and slashes of a name. Empty if it is missing. */
+function findSysctlValue(output: string, name: string): string {
+  const toDotted = (text: string) => text.replaceAll('/', '.');
+  const prefix = `${toDotted(name)} = `;
+  const lines = output.split('\n').filter((line) => toDotted(line).startsWith(prefix));
+  return lines.map((line) => line.slice(prefix.length)).join('\n');
 }
 
 /** Returns the SHA-256 digest of a file's original content, as sha256sum(1) prints it. */

@@ -4,9 +4,8 @@ import { getNodeAddresses, getNodeVrrpInstances, getVrrpMember, requireDefined }
 import { getInterfaceMtu } from '../../core/model/mtu.ts';
 import type { Device, Interface, LabNode, Route } from '../../core/model/node.ts';
 import type { Step } from '../../core/model/step.ts';
-import { buildNodeConfig } from '../../nodes/provision/build-node-config.ts';
-import { getNetworkStack, getNodeSysctls } from '../../nodes/provision/files.ts';
-import { createInspectAction, type InspectedNode, type LinkState } from '../actions/node-state.ts';
+import { getNetworkStack } from '../../nodes/provision/files.ts';
+import { createInspectAction, getExpectedConfig, type InspectedNode, type LinkState } from '../actions/node-state.ts';
 import { type Check, passIf, type Stage } from './check.ts';
 
 /** Time allowed for an address or process to move between directors. */
@@ -78,7 +77,7 @@ function findDifferences(lab: Lab, node: LabNode, state: InspectedNode, labAddre
     ...(kernelStack.addresses ? node.routes.flatMap((r, i) => describeRouteProblems(r, state.routes[i] ?? '')) : []),
     ...state.balancerDifferences,
     ...state.programs.split('\n').flatMap(describeProgramProblems),
-    ...Object.entries(getNodeSysctls(lab, node))
+    ...Object.entries(getExpectedConfig(lab, node).sysctls)
       .filter(([name, value]) => normalize(state.sysctls[name]) !== normalize(value))
       .map(([name, value]) => `${name} is ${normalize(state.sysctls[name]) || 'missing'}, expected ${value}`),
     ...state.changedFiles.map((path) => `${path} has changed`),
@@ -91,7 +90,7 @@ function findDifferences(lab: Lab, node: LabNode, state: InspectedNode, labAddre
  * directors.
  */
 function getAllowedAddresses(lab: Lab, node: LabNode): ReadonlySet<string> {
-  const roleAddresses = buildNodeConfig(lab, node).ip.flatMap(
+  const roleAddresses = getExpectedConfig(lab, node).ip.flatMap(
     (line) => /^addr\S* \S+ ([^ /]+)\//.exec(line)?.[1] ?? [],
   );
   const shared =

@@ -12,12 +12,12 @@ it('a node reports checksums of regular files and does not block on devices or p
   symlinkSync('/dev/zero', tempPath('device'));
   execFileSync('mkfifo', [tempPath('pipe')]);
   const files = ['device', 'conf', 'pipe', 'missing'].map(tempPath);
-  const output = execFileSync('sh', ['images/node/lib/inspect-node.sh', '--', '0', '0', ...files], {
+  const output = execFileSync('sh', ['images/node/lib/inspect-node.sh', '--', '', '0', ...files], {
     env: { ...process.env, PATH: `${folder}${delimiter}${process.env['PATH']}` },
     encoding: 'utf8',
     timeout: 60_000,
   });
   expect(output).toBe(
-    `--\n--\n87428fc522803d31065e7bce3cf03fe475096631e5e07bbd7a0fde60c4cf25c7  ${tempPath('conf')}\n`,
+    `--\n--\n--\n87428fc522803d31065e7bce3cf03fe475096631e5e07bbd7a0fde60c4cf25c7  ${tempPath('conf')}\n`,
   );
 });

@@ -89,7 +89,7 @@ it('nodes.config compares links and addresses', () => {
 it('nodes.config compares routes, sysctls, programs and files', () => {
   const declared = [{ to: 'default', via: '10.0.0.1' }, { to: '10.2.0.0/24', dev: 'eth0' }, { to: '10.3.0.0/24' }];
   const route = (...routes: string[]) => inspect('c', { routes }, { routes: declared });
-  const sysctl = (range?: string) =>
+  const sysctl = (range = '') =>
     inspect('c', { sysctls: { ...getState('c').sysctls, range } }, { sysctls: { range: '1 2' } });
   const manual = { ...lab, nodes: lab.nodes.map((node) => ({ ...node, manual: true })) };
   expectVerdicts({
