@@ -40,17 +40,17 @@ export function buildAvailabilityCheck(subject: string, watched: readonly Watche
     const previous = recording
       .entries('checkpoint')
       .findLast((c) => c.startUs < stepStartUs && c.timeUs <= stepStartUs);
-    const faultPeriod = findFaultPeriod(recording);
+    const fault = readFaultAftermath(recording, probes);
     const results = probes.flatMap((probe) => {
       const startUs = findUncheckedUs(recording, previous, probe);
       const requests = readProbe(recording, probe).requests.filter((s) => s.at >= startUs);
       const pause = findProbePause(recording, probe, requests);
-      const entries = recording
-        .samples(startUs)
-        .filter(({ sample }) => sample.kind === 'new' && sample.at <= (requests.at(-1)?.at ?? 0));
+      const entries = [...listRequests(recording, probe, startUs), ...fault.unchecked].filter(
+        ({ sample }) => sample.at <= (requests.at(-1)?.at ?? 0),
+      );
       const evaluations = watched
         .filter((w) => w.probe === probe)
-        .map((w) => evaluateService(recording, w, entries, faultPeriod, isLast));
+        .map((w) => evaluateService(recording, w, entries, fault, isLast));
       return pause ? [pause, ...evaluations] : evaluations;
     });
     const sum = (metric: string) => results.reduce((total, { metrics }) => total + (metrics?.[metric] ?? 0), 0);
@@ -74,26 +74,47 @@ export function buildAvailabilityCheck(subject: string, watched: readonly Watche
   };
 }
 
+type ProbeId = Pick<Probe, 'name' | 'client'>;
+
+function isRequestOf({ name, client }: ProbeId, { probe, node, sample }: RecordingEntry<'sample'>): boolean {
+  return probe === name && node === client && sample.kind === 'new';
+}
+
+function listRequests(recording: Recording, probe: ProbeId, sinceUs: number): readonly RecordingEntry<'sample'>[] {
+  return recording.samples(sinceUs).filter((entry) => isRequestOf(probe, entry));
+}
+
 /**
- * Returns when `probe`, or else any probe, sent the first request that the checks of a checkpoint did not see. Requests
- * are checked in order, up to the first whose result has not arrived.
+ * Returns the time within a checkpoint's stage from which its checks did not see a probe's requests. Requests are checked
+ * in order, up to the first whose result has not arrived.
  */
-function findUncheckedUs(recording: Recording, checkpoint?: RecordingEntry<'checkpoint'>, probe?: Probe): number {
+function findUncheckedUs(recording: Recording, checkpoint: RecordingEntry<'checkpoint'> | undefined, probe: ProbeId) {
   if (!checkpoint) return 0;
   const firstUs = recording
     .samplesAfter(checkpoint)
-    .filter((e) => e.sample.kind === 'new' && (!probe || (e.probe === probe.name && e.node === probe.client)))
+    .filter((entry) => isRequestOf(probe, entry))
     .reduce((minUs, { sample }) => Math.min(minUs, sample.at), checkpoint.timeUs);
   return Math.max(checkpoint.startUs, firstUs);
 }
 
-/** Returns the period that this step's fault accounts for. */
-function findFaultPeriod(recording: Recording) {
+/**
+ * Returns when this step's fault began, when the latest recovery was confirmed, and the requests that the fault's own
+ * probes sent since. `isComplete` is false while one of them that precedes this stage is still open.
+ */
+function readFaultAftermath(recording: Recording, background: readonly Probe[]) {
   const isOutageCheck = (key: string) => /^(\w+\.outage|cut\.restored) /.test(key);
   const recovery = recording.entries('checkpoint').findLast(({ checks }) => checks.some(isOutageCheck));
+  const faultUs = recording.entries('fault').find(({ timeUs }) => timeUs >= recording.stepStartUs)?.timeUs ?? Infinity;
+  const others = recording.samples(faultUs).filter((e) => !background.some(({ name }) => name === e.probe));
+  const probes = [...new Map(others.map((e) => [`${e.probe} ${e.node}`, { name: e.probe, client: e.node }])).values()];
+  const sinceUs = (probe: ProbeId) => Math.max(faultUs, findUncheckedUs(recording, recovery, probe));
   return {
-    faultUs: recording.entries('fault').find(({ timeUs }) => timeUs >= recording.stepStartUs)?.timeUs ?? Infinity,
-    recoveredUs: findUncheckedUs(recording, recovery),
+    faultUs,
+    recoveredUs: Math.min(recovery?.timeUs ?? 0, ...probes.map(sinceUs)),
+    unchecked: probes.flatMap((probe) => listRequests(recording, probe, sinceUs(probe))),
+    isComplete: probes
+      .filter(({ name, client }) => recording.isCollecting(name, client))
+      .every((probe) => (readProbe(recording, probe).requests.at(-1)?.at ?? 0) >= recording.stageStartUs),
   };
 }
 
@@ -101,7 +122,7 @@ function evaluateService(
   recording: Recording,
   { service, probe, sinceStep, isEstablished, recoveryMs }: WatchedService,
   entries: readonly RecordingEntry<'sample'>[],
-  { faultUs, recoveredUs }: ReturnType<typeof findFaultPeriod>,
+  { faultUs, recoveredUs, isComplete }: ReturnType<typeof readFaultAftermath>,
   isLast: boolean,
 ): Evaluation {
   const { name } = service;
@@ -110,9 +131,8 @@ function evaluateService(
   const respondingUs = isEstablished
     ? sinceUs
     : recording.entries('sample').find((e) => e.service === name && e.sample.ok && e.sample.at >= sinceUs)?.sample.at;
-  // The probes of a fault have their own checks, up to the recovery.
   const requests = entries
-    .filter((e) => e.service === name && (e.probe === probe.name || e.sample.at >= Math.max(faultUs, recoveredUs)))
+    .filter((e) => e.service === name)
     .map(({ sample }) => sample)
     .sort((a, b) => a.at - b.at);
   const latest = requests.filter((s) => s.at >= stageStartUs);
@@ -135,5 +155,5 @@ function evaluateService(
   const isProven =
     (hasRound && (!isLast || recording.nowUs > stageStartUs + 1000 * OVERTIME_MS)) ||
     hasRecovered(recording, service, attempts, Math.min(stageStartUs, Math.max(faultUs, excusedUntilUs)), 1);
-  return isProven ? { verdict: 'passed', actual: '', metrics } : pending;
+  return isProven && isComplete ? { verdict: 'passed', actual: '', metrics } : pending;
 }

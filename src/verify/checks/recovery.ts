@@ -44,7 +44,7 @@ export function getFaultProbe(service: Service, client: string, phase: 'fault' |
  * loss is reported only after its timeout, so later successes prove nothing yet.
  * @throws ObservationError if the probe is not running.
  */
-export function readProbe(recording: Recording, { name, client }: Probe) {
+export function readProbe(recording: Recording, { name, client }: Pick<Probe, 'name' | 'client'>) {
   const collector = recording.findCollector(name, client);
   if (collector?.state !== 'started')
     throw new ObservationError(`the probe on ${client} ${collector ? 'ended' : 'did not start'}`);

@@ -192,6 +192,12 @@ describe('service.available', () => {
         "the fault's probe after the recovery": lostBy(1700),
         'still open when the recovery was confirmed': lostBy(1590, { end: 2_390_000 }),
       },
+      inconclusive: {
+        "a request of the fault's probe is still open": run(refuse(-1), {
+          extra: [...extra, ...buildProbeEntries('probe heal', 2300, lose(1575, 1600))],
+          nowMs: 2300,
+        }),
+      },
     });
   });
 
