@@ -29,7 +29,7 @@ const MAX_PAYLOAD_BYTES = 65_536;
 const IDLE_TIMEOUT_MS = 20_000;
 /** How long to wait for the hello frame. If the node has replaced `nodectl`, it may never arrive. */
 const HELLO_TIMEOUT_MS = 15_000;
-/** Only a paused or starved container takes longer to answer a ping. */
+/** A container that takes longer to answer a ping may be paused or dead. */
 const PING_TIMEOUT_MS = 100;
 /** The exit code of a command whose server was killed before it could report. */
 const EXIT_KILLED = 137;
@@ -61,7 +61,8 @@ export function fitsInFrame(command: readonly string[]): boolean {
 export class CommandServer {
   readonly #stream: ExecStream;
   readonly #running = new Map<number, RunningCommand>();
-  readonly #pings = { sent: 0, answered: 0, notifier: new Notifier() };
+  /** The greeting of a server that answers pings has the number 1. In a lab started by lvslab 0.3, it has 0. */
+  readonly #pings = { sent: 1, answered: 0, notifier: new Notifier() };
   #idleTimer: NodeJS.Timeout | undefined;
   #lastCommandId = 0;
   #closed = false;
@@ -128,8 +129,8 @@ export class CommandServer {
 
   /** Returns whether the server responds promptly and still accepts commands. */
   async ping(): Promise<boolean> {
-    if (this.#closed) return false;
     const pings = this.#pings;
+    if (this.#closed || pings.answered === 0) return false;
     const id = ++pings.sent;
     this.#stream.stdin.write(encodeFrame(FRAME.hello, id, Buffer.alloc(0)));
     return (await pings.notifier.waitUntil(() => pings.answered >= id, { timeoutMs: PING_TIMEOUT_MS })) && this.isOpen;

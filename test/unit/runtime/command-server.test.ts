@@ -128,14 +128,22 @@ describe('CommandServer', () => {
 
   it('counts only the reply to the same ping', async () => {
     const { server, received, sendFrames } = createFakeServer();
+    sendFrames(encodeFrame('H', 1));
+    await server.ready;
     expect(await server.ping()).toBe(false);
     const second = server.ping();
-    sendFrames(encodeFrame('H', 1));
+    sendFrames(encodeFrame('H', 2));
     expect(await second).toBe(false);
     const third = server.ping();
-    sendFrames(encodeFrame('H', 2), encodeFrame('H', 3));
+    sendFrames(encodeFrame('H', 3), encodeFrame('H', 4));
     expect(await third).toBe(true);
-    expect(received()).toEqual(Buffer.concat([1, 2, 3].map((id) => encodeFrame('H', id))));
+    expect(received()).toEqual(Buffer.concat([2, 3, 4].map((id) => encodeFrame('H', id))));
+  });
+
+  it('does not ping an older server, which would exit', async () => {
+    const { server, received, sendFrames } = createFakeServer();
+    sendFrames(encodeFrame('H', 0));
+    expect([await server.ready, await server.ping(), received().length]).toEqual([true, false, 0]);
   });
 
   it('rejects a command that does not fit in a frame', () => {

@@ -19,7 +19,7 @@ enum frame {
   F_STDERR = 'E', /* agent */
   F_ACK = 'A',    /* agent: number of stdin bytes consumed */
   F_EXIT = 'X',   /* agent: exit status, 128+n after signal n */
-  F_HELLO = 'H',  /* nodectl serve: ready for commands (number 0), or the echo of the client's ping */
+  F_HELLO = 'H',  /* nodectl serve: ready for commands (number 1), or the echo of the client's ping */
 };
 #define FRAME_HEAD 5
 #define FRAME_MAX 65536

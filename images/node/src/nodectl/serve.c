@@ -135,7 +135,7 @@ int serve_main(void) {
   sigprocmask(SIG_BLOCK, &mask, NULL);
   signal(SIGPIPE, SIG_IGN);
   int signals = signalfd(-1, &mask, SFD_CLOEXEC | SFD_NONBLOCK);
-  send_frame(0, F_HELLO, NULL, 0);
+  send_frame(1, F_HELLO, NULL, 0);
   for (;;) {
     if (write_all(1, out.data, out.len) < 0) {} /* the client is gone; let the commands finish anyway */
     buf_drop(&out, out.len);
