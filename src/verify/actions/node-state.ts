@@ -84,7 +84,8 @@ function findSysctlValue(output: string, name: string): string {
   const toDotted = (text: string) => text.replaceAll('/', '.');
   const prefix = `${toDotted(name)} = `;
   const lines = output.split('\n').filter((line) => toDotted(line).startsWith(prefix));
-  return lines.map((line) => line.slice(prefix.length)).join('\n');
+  // A sysctl that is set under two spellings is printed twice.
+  return [...new Set(lines.map((line) => line.slice(prefix.length)))].join('\n');
 }
 
 /** Returns the SHA-256 digest of a file's original content, as sha256sum(1) prints it. */
