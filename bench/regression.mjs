@@ -64,10 +64,11 @@ ${names.map((name) => `  - contract: ${name}`).join('\n')}
 
 function readMachineCounters() {
   const stat = readFileSync('/proc/stat', 'utf8');
-  const [user, nice, system, , , irq, softirq] = stat.split(/\s+/).slice(1).map(Number);
+  const [user, nice, system, , , irq, softirq, steal] = stat.split(/\s+/).slice(1).map(Number);
   return {
     timeSeconds: performance.now() / 1000,
     cpuSeconds: (user + nice + system + irq + softirq) / TICKS_PER_SECOND,
+    stolenSeconds: steal / TICKS_PER_SECOND,
     forks: Number(/^processes (\d+)/m.exec(stat)[1]),
   };
 }
@@ -77,9 +78,9 @@ function measureFolderMb(folder) {
   return sizes.reduce((sum, size) => sum + size, 0) / 1e6;
 }
 
-/** Runs `lab` in a tree. `buildArgs` gets an empty folder for the report. */
-async function measure(tree, buildArgs, folder) {
-  const report = mkdtempSync(join(folder, 'report-'));
+/** Runs `lab` in a tree. `buildArgs` gets an empty folder for the report, which is kept if `lab` fails. */
+async function measure(tree, buildArgs) {
+  const report = mkdtempSync(join(tmpdir(), 'lvslab-regression-report-'));
   const args = buildArgs(report);
   const before = readMachineCounters();
   const child = spawn(process.execPath, ['bin/lab', ...args], { cwd: tree });
@@ -101,17 +102,18 @@ async function measure(tree, buildArgs, folder) {
   const figures = {
     'wall time (s)': after.timeSeconds - before.timeSeconds,
     'CPU time (s)': after.cpuSeconds - before.cpuSeconds,
+    'stolen by the hypervisor (s)': after.stolenSeconds - before.stolenSeconds,
     'processes and threads': after.forks - before.forks,
     'peak memory of lab (MB)': peakMb,
     'report (MB)': measureFolderMb(report),
   };
-  rmSync(report, { recursive: true });
+  if (code === 0) rmSync(report, { recursive: true });
   return figures;
 }
 
 function printComparison(name, results) {
   const getMedian = (runs, key) => runs.map((r) => r[key]).sort((a, b) => a - b)[runs.length >> 1];
-  const formatRow = (label, ...cells) => label.padEnd(28) + cells.map((cell) => cell.padStart(14)).join('');
+  const formatRow = (label, ...cells) => label.padEnd(32) + cells.map((cell) => cell.padStart(14)).join('');
   print(formatRow(name, commit.slice(0, 12), 'working tree', 'ratio'));
   for (const key of Object.keys(results[0][0])) {
     const [old, current] = results.map((runs) => getMedian(runs, key));
@@ -153,7 +155,7 @@ async function compare(folder) {
       run(tree, process.execPath, 'bin/lab', 'test', name === 'catalogue' ? 'nat-mysql' : 'dr-one-arm');
     const results = trees.map(() => []);
     for (let round = 0; round < Number(options.rounds); round++)
-      for (const [i, tree] of trees.entries()) results[i].push(await measure(tree, workloads[name], folder));
+      for (const [i, tree] of trees.entries()) results[i].push(await measure(tree, workloads[name]));
     printComparison(name, results);
   }
 }
