@@ -16,9 +16,6 @@ for link; do
   n=$((n + 1))
 done
 export TMPDIR=/dev/shm HOME=/dev/shm
-# The kernel and its processes are host processes that take turns, hundreds of times per command. On one CPU they need
-# no inter-processor interrupts for that. The scheduler picks it: field 39 is the CPU that `cut` runs on (proc(5)).
-cpu=$(cut -d ' ' -f 39 /proc/self/stat)
 # umlstub.so fixes sporadic fork failures in the guest, and umlwake.so sporadic packet delays. See src/preload/.
-exec taskset -c "$cpu" env LD_PRELOAD="/usr/local/lib/umlstub.so /usr/local/lib/umlwake.so" linux.uml seccomp=auto "mem=${megabytes}M" rootfstype=hostfs root=/dev/root rw "init=$init" con=null con0=fd:0,fd:1 ssl=null quiet \
+exec env LD_PRELOAD="/usr/local/lib/umlstub.so /usr/local/lib/umlwake.so" linux.uml seccomp=auto "mem=${megabytes}M" rootfstype=hostfs root=/dev/root rw "init=$init" con=null con0=fd:0,fd:1 ssl=null quiet \
   initcall_blacklist=raid6_init nf_conntrack.hashsize=8192 "$@" < /dev/null
