@@ -7,20 +7,19 @@ ARG BUILD
 LABEL lvslab.build=${BUILD}
 RUN echo 'Acquire::Check-Valid-Until "false";' > /etc/apt/apt.conf.d/90lag \
  && apt-get update -q \
- && apt-get install -yq --no-install-recommends gcc libc6-dev libmbedtls-dev libpcap0.8-dev kmod openssl
+ && apt-get install -yq --no-install-recommends -o Dpkg::Options::=--force-unsafe-io gcc libc6-dev libmbedtls-dev libpcap0.8-dev kmod openssl
 
 # Extracts the User-Mode Linux kernel (uml/install.sh) and builds the programs in src/.
 FROM compiler AS build
 ARG BUILD
 LABEL lvslab.build=${BUILD}
 COPY uml /uml-install
+COPY src /src
 ARG UML=7.2um1
-RUN sh /uml-install/install.sh "$UML" /kernel
+RUN sh /uml-install/install.sh "$UML" /kernel & sh /src/build.sh /out && wait $!
 # Self-signed certificate for TLS servers. Clients do not verify it.
 RUN mkdir -p /out/tls && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 36500 \
     -subj /CN=lvslab -keyout /out/tls/key.pem -out /out/tls/cert.pem 2>/dev/null
-COPY src /src
-RUN sh /src/build.sh /out
 
 FROM ${BASE}
 # Remove unused files in the layer that installs them, or they would still take up space: documentation, translations,
@@ -29,7 +28,7 @@ FROM ${BASE}
 RUN echo 'Acquire::Check-Valid-Until "false";' > /etc/apt/apt.conf.d/90lag \
  && printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d && chmod 755 /usr/sbin/policy-rc.d \
  && apt-get update -q \
- && DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends \
+ && DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends -o Dpkg::Options::=--force-unsafe-io \
     iproute2 iputils-ping iputils-arping curl tcpdump ethtool kmod procps psmisc netcat-openbsd nano less \
     keepalived ipvsadm nginx-light net-tools iptables nftables dropbear-bin \
     dnsmasq-base mariadb-client-core frr \

@@ -16,8 +16,10 @@ import { DISK_FULL_PATTERN, EngineError } from '../engine/engine-error.ts';
 type LineLogger = (line: string) => void;
 
 const BASE_REFERENCE = 'debian:trixie-slim';
-/** Documentation and locales, excluded as in Debian's slim images. */
-const EXCLUDED_PATHS = ['doc', 'man', 'info', 'locale'].map((folder) => `/usr/share/${folder}/*`);
+/** Removes documentation and locales from the root file system in $1 and from later packages, like Debian's slim images. */
+const REMOVE_DOCUMENTATION_SCRIPT = `cd "$1/usr/share" && rm -rf man/* info/* locale/* && find doc -type f ! -name copyright -delete &&
+  { printf 'path-exclude=/usr/share/%s/*\\n' doc man info locale; echo 'path-include=/usr/share/doc/*/copyright'; } \
+  > "$1/etc/dpkg/dpkg.cfg.d/slim"`;
 /** Enough for a container that only prints a file. */
 const MINIMAL_REQUIREMENTS: ContainerRequirements = {
   capabilities: [],
@@ -151,11 +153,8 @@ export async function buildBaseImage(engine: Engine, log: LineLogger, logDetail:
  * architectures. A foreign architecture runs under qemu-user-static.
  */
 async function runMmdebstrap(tar: string, arch: string, logDetail: (line: string) => void): Promise<void> {
-  const dpkgOptions = [
-    ...EXCLUDED_PATHS.map((path) => `path-exclude=${path}`),
-    'path-include=/usr/share/doc/*/copyright',
-  ];
-  const args = ['--variant=minbase', `--architectures=${arch}`, ...dpkgOptions.map((option) => `--dpkgopt=${option}`)];
+  // With `--dpkgopt=path-exclude`, mmdebstrap would pipe each package through a filter, which takes a third of its time.
+  const args = ['--variant=minbase', `--architectures=${arch}`, `--customize-hook=${REMOVE_DOCUMENTATION_SCRIPT}`];
   const child = spawn('mmdebstrap', [...args, 'trixie', tar], { stdio: ['ignore', 'ignore', 'pipe'] });
   let lastLine = '';
   child.stderr.on('data', (chunk: Buffer) => {
