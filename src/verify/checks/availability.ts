@@ -6,7 +6,6 @@ import type { Check, Evaluation } from './check.ts';
 import {
   findProbePause,
   getLossTiming,
-  getProbedNodes,
   hasRecovered,
   maxRecoveryConfirmationMs,
   OVERTIME_MS,
@@ -147,7 +146,7 @@ function evaluateService(
     const value = `${lost.length} of ${metrics.attempts} requests lost`;
     const offset = formatMs(Math.max(0, lost[0].at - stepStartUs) / 1000);
     const actual = `${name}: ${value} (${formatTally(lost.map((s) => s.why ?? 'error'))}), starting ${offset} into the step`;
-    const timing = getLossTiming(getProbedNodes(recording, service, probe.client), lost);
+    const timing = getLossTiming(recording, service, probe.client, lost);
     return { verdict: 'failed', actual, value, metrics, timing, final: true };
   }
   // One round of the real servers attributes most losses to the step that caused them. The next step sees the rest.

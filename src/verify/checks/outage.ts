@@ -232,8 +232,8 @@ function evaluateRecovery(
   if (!relapse?.[0]) return { ...result, verdict: 'failed', timing: duration.timing };
   // If the later losses fit the budget, they may be the expected outage, and the earlier ones the unexpected.
   const fitsBudget = outage.endUs - relapse[0].at <= 1000 * budget.ms;
-  const alternative = fitsBudget ? getLossTiming(nodes, outage.lost.slice(0, -relapse.length)) : undefined;
-  const timing = getLossTiming(nodes, relapse);
+  const earlier = fitsBudget ? outage.lost.slice(0, -relapse.length) : [];
+  const [timing, alternative] = [relapse, earlier].map((lost) => getLossTiming(recording, service, client, lost));
   return { ...result, verdict: 'failed', timing: timing ? { ...timing, alternative } : alternative };
 }
 

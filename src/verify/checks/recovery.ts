@@ -7,8 +7,10 @@ import { getServiceApp } from '../../nodes/apps/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, type ProbeSample } from '../recording/probe-sample.ts';
 import type { Recording } from '../recording/recording.ts';
+import { minFailureDetectionMs } from './budget.ts';
 import type { Evaluation } from './check.ts';
 import { schedulesBySource } from './client-addresses.ts';
+import type { TimingFailure } from './stalls.ts';
 
 /** A process on a client that opens a connection every `intervalMs`, to each of its services in turn. */
 export interface Probe {
@@ -133,13 +135,23 @@ export function hasRecovered(
   });
 }
 
-/** Returns the delay that it takes to lose these requests, or undefined unless they all timed out. */
-export function getLossTiming(nodes: readonly string[], lost: readonly ProbeSample[]): Evaluation['timing'] {
+/** Returns the delay that it takes to lose these requests: their timeout, or a failover that nobody asked for. */
+export function getLossTiming(
+  recording: Recording,
+  service: Service,
+  client: string,
+  lost: readonly ProbeSample[],
+): TimingFailure | undefined {
   const [first, last] = [lost[0], lost.at(-1)];
-  if (!first || !last || lost.some((s) => s.why !== 'timeout')) return undefined;
+  if (!first || !last) return undefined;
+  const nodes = getProbedNodes(recording, service, client);
+  const period = { startUs: first.at, endUs: last.end, nodes };
   // The requests that start during a stall wait for its end, so they fail only if that is a timeout away.
   const delayMs = (last.at - first.at) / 1000 + PROBE_TIMEOUT_MS - PROBE_INTERVAL_MS;
-  return { startUs: first.at, endUs: last.end, nodes, delayMs };
+  if (lost.every((s) => s.why === 'timeout')) return { ...period, delayMs };
+  const detectionMs = minFailureDetectionMs(recording.lab, service);
+  if (!Number.isFinite(detectionMs)) return undefined;
+  return { ...period, startUs: first.at - 1000 * detectionMs, delayMs: detectionMs, needsSingleStall: true };
 }
 
 /** Returns the nodes that a client's requests to a service depend on. */

@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { loadLab } from '../../../src/app/library/load-lab.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
 import { getService } from '../../../src/core/model/lookup.ts';
 import type { Service } from '../../../src/core/model/service.ts';
 import { buildAvailabilityCheck, type WatchedService } from '../../../src/verify/checks/availability.ts';
@@ -6,7 +8,6 @@ import {
   findProbePause,
   getFaultProbe,
   getLossTiming,
-  getProbedNodes,
   hasRecovered,
   readProbe,
 } from '../../../src/verify/checks/recovery.ts';
@@ -103,15 +104,23 @@ describe('a probe', () => {
     expect({ pause: findProbePause(buildRecording(lab, { nowMs: 4000 }), probe, requests) }).toMatchObject({ pause }),
   );
 
-  it('loses requests to a stall only if they all timed out', () => {
-    const nodes = getProbedNodes(buildRecording(lab), web, 'client');
-    const refused = sample(1, { ok: false, why: 'refused' });
-    expect([[], [timeout(0), refused], [timeout(0)]].map((lost) => getLossTiming(nodes, lost)?.nodes)).toEqual([
+  const refused = sample(5000, { ok: false, why: 'refused' });
+  const getTiming = (tested: Lab, ...lost: ProbeSample[]) =>
+    getLossTiming(buildRecording(tested), getService(tested, 'web'), 'client', lost);
+
+  it('loses requests to a stall only if they all timed out', () =>
+    expect([[], [timeout(0), refused], [timeout(0)]].map((lost) => getTiming(lab, ...lost)?.nodes)).toEqual([
       undefined,
       undefined,
       ['client', 'lb', 'rs1', 'rs2'],
-    ]);
-  });
+    ]));
+
+  it('is also refused if an earlier stall causes a failover', () =>
+    expect(getTiming(loadLab('fnat-ospf-bfd', {}), refused)).toMatchObject({
+      startUs: 4.1e6,
+      delayMs: 900,
+      needsSingleStall: true,
+    }));
 });
 
 describe('service.available', () => {

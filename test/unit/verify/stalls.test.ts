@@ -30,6 +30,22 @@ describe('a failure that needs a delay of 300 ms', () => {
   });
 });
 
+describe('an overloaded machine', () => {
+  const explain = (endMs: number, ...stalls: [string, number, number][]) =>
+    explainByStall(
+      { ...period, endUs: 1000 * endMs, delayMs: 5000, needsSingleStall: true },
+      stalls.map((stall) => stallEntry(...stall)),
+    );
+
+  it('explains a failure if stalls fill half of it', () => {
+    expect(explain(3000, ['lb', 1000, 1500], ['rs', 2000, 2500])).toBe('lb, rs stalled for 1.00 s');
+    expect(explain(3000, ['lb', 1000, 1500], ['rs', 2000, 2499], ['c', 1000, 3000])).toBeUndefined();
+  });
+
+  it('is not assumed from less than 500 ms', () =>
+    expect([1499, 1500].map((endMs) => explain(endMs, ['lb', 0, 2000]))).toEqual([undefined, 'lb stalled for 500 ms']));
+});
+
 describe('tolerance', () => {
   it.each([
     ['the worst jitter', [jitterEntry('lb', 30, 1200), jitterEntry('rs', 10, 1500)], 85],
