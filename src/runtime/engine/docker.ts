@@ -75,6 +75,8 @@ function buildClientOptions(
 const CPU_PERIOD_US = 100_000;
 /** Effectively unlimited. crun rejects the usual value, -1. */
 const UNLIMITED_CPUS = 1000;
+/** The default of `docker run --cpu-shares`. */
+const DEFAULT_CPU_SHARES = 1024;
 
 /** The fields of a container event that lvslab uses. */
 const EVENT_SCHEMA = z.object({ Action: z.string(), Actor: z.object({ ID: z.string() }) });
@@ -234,11 +236,19 @@ class DockerEngine implements Engine {
 
   async limitCpu(id: string, share: number): Promise<void> {
     const quotaUs = Math.max(1000, Math.round((share === 0 ? UNLIMITED_CPUS : share) * CPU_PERIOD_US));
+    await this.#updateResources(id, { CpuPeriod: CPU_PERIOD_US, CpuQuota: quotaUs });
+  }
+
+  async setCpuWeight(id: string, factor: number): Promise<void> {
+    await this.#updateResources(id, { CpuShares: factor * DEFAULT_CPU_SHARES });
+  }
+
+  async #updateResources(id: string, changes: Docker.HostConfig): Promise<void> {
     const container = this.#docker.getContainer(id);
     await this.#call(async () => {
       // crun treats omitted limits as zero and would set the memory limit to 0 bytes (cgroup v1).
-      const { Memory, MemorySwap } = (await container.inspect()).HostConfig;
-      await container.update({ CpuPeriod: CPU_PERIOD_US, CpuQuota: quotaUs, Memory, MemorySwap });
+      const { Memory, MemorySwap, PidsLimit, CpuPeriod, CpuQuota, CpuShares } = (await container.inspect()).HostConfig;
+      await container.update({ Memory, MemorySwap, PidsLimit, CpuPeriod, CpuQuota, CpuShares, ...changes });
     }, id);
   }
 

@@ -131,6 +131,8 @@ export interface Engine extends ImageInspector {
   unpause(id: string): Promise<void>;
   /** Limits a container to a fraction of one CPU (0.05 is 5%). 0 removes the limit. */
   limitCpu(id: string, share: number): Promise<void>;
+  /** Gives a container `factor` times the CPU time of an ordinary one, whenever they compete for it. */
+  setCpuWeight(id: string, factor: number): Promise<void>;
   /** Returns whether a container is running. A paused container counts as running. */
   isRunning(id: string): Promise<boolean>;
   /** Returns the container's memory usage, excluding reclaimable page cache. */

@@ -82,6 +82,8 @@ export interface TestOutcome {
 /** Maximum time between the removal of a lab's first node and the removal of its fabric. */
 const TEARDOWN_TIMEOUT_MS = 2000;
 const DRIVER_INFO_TIMEOUT_MS = 3000;
+/** Booting takes all the CPU time that it can get, and must not delay the timers of a lab that is being tested. */
+const TESTED_LAB_CPU_WEIGHT = 16;
 
 /** Starts a lab if needed, runs its scenario and writes the report. Cleans up what it started even on failure. */
 export async function testLab(
@@ -146,9 +148,10 @@ export async function testLab(
     const keepsRunning = createdFabricId === undefined || run.keep;
     const session = { evidence, emit: record, labRemoved: labRemoved.signal, results, leftoverChanges };
     const tested = running;
+    await setLabCpuWeight(engine, tested, TESTED_LAB_CPU_WEIGHT);
     await withCombinedSignal([signal, labRemoved.signal], (signal) =>
       runTest(engine, tested, { ...session, signal }, { ...run, keepsRunning }),
-    );
+    ).finally(() => keepsRunning && setLabCpuWeight(engine, tested, 1));
   });
   if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === run.cellFailure))
     results.push(...skipScenario(lab, record, (failure as Failure).message));
@@ -226,6 +229,11 @@ export async function testLab(
   }
   failure ??= evidence.writeError;
   return { report, files: evidence.fileNames, ...(failure === undefined ? {} : { failure }) };
+}
+
+/** Ignores errors: a node may be down, and a rootless engine may have no access to the CPU controller. */
+async function setLabCpuWeight(engine: Engine, { containers }: RunningLab, factor: number): Promise<void> {
+  await Promise.allSettled(containers.map(({ id }) => engine.setCpuWeight(id, factor)));
 }
 
 /**

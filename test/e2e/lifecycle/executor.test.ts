@@ -206,6 +206,17 @@ describe('commands that share an exec lane', () => {
   });
 });
 
+describe('the CPU weight of a running lab', () => {
+  it('is raised during a test only, and its other limits stay', async () => {
+    const inspect = async () => (await docker.getContainer('lvslab.executor.rs1').inspect()).HostConfig;
+    const before = await inspect();
+    const { done } = spawnLab(['test', 'executor']);
+    await expect.poll(inspect, { timeout: 30_000 }).toEqual({ ...before, CpuShares: 16 * 1024 });
+    await done;
+    expect(await inspect()).toEqual({ ...before, CpuShares: 1024 });
+  });
+});
+
 describe('lab test --retries', () => {
   it('retries a lab after a stall but not after a failed check', async () => {
     // The command succeeds once, but too late because of the stall. In the second attempt it fails.
