@@ -28,6 +28,8 @@ const jobOptionsSchema = z.object({
   retries: z.number().exactOptional(),
   bail: z.boolean().exactOptional(),
   grep: z.string().exactOptional(),
+  /** Skip a lab if the machine that runs it has no build of its driver. */
+  skipAbsentDrivers: z.boolean().exactOptional(),
 });
 
 const jobSchema = z.object({

@@ -63,3 +63,9 @@ export function getDriversOrDefault(nodes: readonly LabNode[]): readonly Driver[
   const used = getLabDrivers({ nodes });
   return used.length > 0 ? used : [drivers[DEFAULT_DRIVER]];
 }
+
+/** Says which driver of a lab has no build on this machine, or returns undefined if all have one. */
+export function describeAbsentDriver(lab: Lab): string | undefined {
+  const absent = getLabDrivers(lab).find((driver) => driver.isBuildAbsent?.());
+  return absent && `no build of driver ${absent.name} is installed`;
+}

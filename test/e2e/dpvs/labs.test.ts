@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -67,6 +67,25 @@ describe('a DPVS lab without a DPVS build', () => {
     [['--strict'], 3],
   ])('makes a run of all labs with the options %j exit with %d', async (options, expectedCode) => {
     const { code, stdout } = await runLab(['test', '--all', '--grep', '^(dpvs-toa|fnat-simple) ', ...options]);
+    expect([code, stdout]).toEqual([expectedCode, expect.stringContaining('dpvs-toa')]);
+  });
+
+  it.runIf(drivers.dpvs.isBuildAbsent?.()).each([
+    [[], 0],
+    [['--strict'], 3],
+  ])('makes the tasks of all labs with the options %j merge with exit code %d', async (options, expectedCode) => {
+    const selection = ['--all', '--grep', '^(dpvs-toa|arp-problem) ', ...options];
+    const job = (await runLab(['test', ...selection, '--on', 'array'])).stdout;
+    const outputs = ['0', '1'].map((task) => join(folder, `task-${task}.txt`));
+    for (const [task, output] of outputs.entries())
+      writeFileSync(output, (await runLab(['task'], { env: { LAB_JOB: job, LAB_TASK: String(task) } })).stdout);
+    const { code, stdout } = await runLab([
+      'report',
+      'merge',
+      ...outputs,
+      '--out',
+      join(folder, `merged-${expectedCode}`),
+    ]);
     expect([code, stdout]).toEqual([expectedCode, expect.stringContaining('dpvs-toa')]);
   });
 });

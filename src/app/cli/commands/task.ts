@@ -7,6 +7,7 @@ import type { Event } from '../../../core/events.ts';
 import { getPrerequisiteImages, UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
 import { listDeployments } from '../../../deploy/observe.ts';
+import { describeAbsentDriver } from '../../../nodes/drivers/index.ts';
 import { getImageTag } from '../../../nodes/images/images.ts';
 import { resolveDeprecatedName } from '../../../report/terminal/deprecation-warnings.ts';
 import { print } from '../../../report/terminal/print.ts';
@@ -139,7 +140,7 @@ async function testTaskLab(
   send: SendMessage,
 ): Promise<TestOutcome> {
   const { argument, name: originalName, cell, ...options } = attempt.task;
-  const { timeoutMs, retries = 0, bail = false, grep } = job.options;
+  const { timeoutMs, retries = 0, bail = false, grep, skipAbsentDrivers } = job.options;
   applyBuildOverrides(options);
   const emit = (event: Event) =>
     send({
@@ -153,9 +154,10 @@ async function testTaskLab(
     { ...options, argument, name: attempt.name, timeout: timeoutMs },
     grep === undefined ? { timeout: timeoutMs } : { timeout: timeoutMs, grep: new RegExp(grep, 'i') },
   );
-  await ensureImages(engine, getPrerequisiteImages(lab), note);
+  const skipReason = skipAbsentDrivers ? describeAbsentDriver(lab) : undefined;
+  if (skipReason === undefined) await ensureImages(engine, getPrerequisiteImages(lab), note);
   const run = { lab, alreadyRunning, argument, report: attempt.report, keep: false, bail, bootTimeoutMs: timeoutMs };
-  const result = await testUntilConclusive(engine, run, retries, emit, signal);
+  const result = await testUntilConclusive(engine, { ...run, skipReason }, retries, emit, signal);
   return { ...result, report: { ...result.report, lab: originalName, ...(cell === undefined ? {} : { cell }) } };
 }
 

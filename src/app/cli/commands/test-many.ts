@@ -6,7 +6,7 @@ import { pluralize } from '../../../core/text/pluralize.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
 import { getLabImages, UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
 import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../../../deploy/pool.ts';
-import { DEFAULT_DRIVER, getLabDrivers } from '../../../nodes/drivers/index.ts';
+import { describeAbsentDriver } from '../../../nodes/drivers/index.ts';
 import type { ShardManifest } from '../../../report/shard-file.ts';
 import { formatLabsSummary, formatMatrixSummary } from '../../../report/terminal/format.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
@@ -19,7 +19,13 @@ import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
 import { expandMatrix, type MatrixAxis } from '../matrix.ts';
 import type { TestTarget } from '../select.ts';
 import type { CommandSession } from '../session.ts';
-import { createStopCondition, getRepeatPolicy, resolveLabToTest, type TestCommandOptions } from './test-options.ts';
+import {
+  createStopCondition,
+  getRepeatPolicy,
+  resolveLabToTest,
+  skipsAbsentDrivers,
+  type TestCommandOptions,
+} from './test-options.ts';
 
 /** Tests several labs in parallel, as CPUs and memory allow. Prints only failures and each lab's summary. */
 export async function testMultipleLabs(
@@ -137,14 +143,6 @@ async function prepareImages(
   return undefined;
 }
 
-/** Returns why `--all` leaves a lab out: it needs a driver that the user has neither installed nor asked for. */
-function findSkipReason({ lab, alreadyRunning }: ResolvedTarget, options: TestCommandOptions): string | undefined {
-  const { all, strict, matrix, driver = DEFAULT_DRIVER } = options;
-  if (!all || strict || matrix || driver !== DEFAULT_DRIVER || alreadyRunning) return undefined;
-  const absent = getLabDrivers(lab).find((d) => d.isBuildAbsent?.());
-  return absent && `no build of driver ${absent.name} is installed`;
-}
-
 async function testAll(
   session: CommandSession,
   targets: readonly TestTarget[],
@@ -159,7 +157,8 @@ async function testAll(
         argument,
         ...(cell === undefined ? {} : { cell }),
         ...resolved,
-        skipReason: findSkipReason(resolved, options),
+        skipReason:
+          skipsAbsentDrivers(options) && !resolved.alreadyRunning ? describeAbsentDriver(resolved.lab) : undefined,
       };
     }),
   );

@@ -4,6 +4,7 @@ import type { DriverChoice } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { formatUpCommand } from '../../../deploy/diagnose.ts';
 import { acquireLabLock } from '../../../deploy/lab-lock.ts';
+import { DEFAULT_DRIVER } from '../../../nodes/drivers/index.ts';
 import { grepLab } from '../../../verify/scenario/grep.ts';
 import { hasRunFailed, type RepeatOptions, type StopCondition } from '../../../verify/scenario/repeat.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
@@ -58,6 +59,16 @@ export function getRepeatPolicy({ repeat, untilFailure, retries }: TestCommandOp
     untilFailure: untilFailure ?? false,
     retries: retries ?? 0,
   };
+}
+
+/** Returns whether to skip labs that need a driver which the user has neither installed nor asked for. */
+export function skipsAbsentDrivers({
+  all = false,
+  strict,
+  matrix,
+  driver = DEFAULT_DRIVER,
+}: TestCommandOptions): boolean {
+  return all && !strict && !matrix && driver === DEFAULT_DRIVER;
 }
 
 /** Implements `--fail-fast`. */

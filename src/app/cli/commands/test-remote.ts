@@ -35,7 +35,7 @@ import { loadLabDurations, type TestTarget } from '../select.ts';
 import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
 import { type RemoteTarget, toFlagName } from './remote-targets.ts';
 import { createBriefEmitter } from './test-many.ts';
-import type { TestCommandOptions } from './test-options.ts';
+import { skipsAbsentDrivers, type TestCommandOptions } from './test-options.ts';
 
 /** CPU reservation per task. Labs spend most of their time waiting. */
 const CPUS_PER_TASK = 0.6;
@@ -264,11 +264,12 @@ function buildJob(labs: readonly TestTarget[], options: TestCommandOptions): Fle
     }),
   );
   const { timeout, retries, bail, grep } = options;
+  const skipAbsentDrivers = skipsAbsentDrivers(options) || undefined;
   return {
     version: 1,
     id: generateJobId(),
     tasks: sortTasksLongestFirst(tasks, loadLabDurations(options.durations)),
-    options: { timeoutMs: timeout, ...omitUndefined({ retries, bail, grep: grep?.source }) },
+    options: { timeoutMs: timeout, ...omitUndefined({ retries, bail, grep: grep?.source, skipAbsentDrivers }) },
     ...(registry === undefined ? {} : { registry, pushed: readPushedDigests() }),
   };
 }
