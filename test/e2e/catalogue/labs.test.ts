@@ -1,10 +1,8 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
-import type { Lab } from '../../../src/core/model/lab.ts';
-import { getLabDrivers } from '../../../src/nodes/drivers/index.ts';
+import { describeAbsentDriver } from '../../../src/nodes/drivers/index.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { runLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
@@ -23,36 +21,18 @@ const folder = setUpLabSuite('labs', (lab, isRunning) => labs.includes(lab) && !
 let reports: Report[] = [];
 let outcome: { code: number | null; stderr: string };
 
-// With the default of one lab more than there are CPUs, the labs stall each other on a small machine.
 beforeAll(async () => {
-  const { code, stdout, stderr } = await runLab([
-    'test',
-    '--all',
-    '--jobs',
-    String(availableParallelism()),
-    '--retries',
-    '2',
-    '--timeout',
-    '5m',
-    '--json',
-    '--report',
-    folder,
-  ]);
+  const { code, stdout, stderr } = await runLab(['test', '--all', '--json', '--report', folder]);
   outcome = { code, stderr };
   reports = JSON.parse(stdout || '[]') as Report[];
 }, 2_400_000);
-
-/** Returns why a lab is skipped on this machine, or undefined if it can run. */
-function findLabSkipReason(model: Lab): string | undefined {
-  return getLabDrivers(model).some((d) => d.isBuildAbsent?.()) ? 'no build of driver dpvs is installed' : undefined;
-}
 
 describe('lab test --all', () => {
   it.for(labs)('%s', (name, { skip }) => {
     const report = reports.find((r) => r.lab === name);
     const file = readLab(`labs/${name}/lab.yaml`);
     // Labs are skipped if their driver's program is not available.
-    const skipReason = file.ok ? findLabSkipReason(file.value) : undefined;
+    const skipReason = file.ok ? describeAbsentDriver(file.value) : undefined;
     const expectedVerdicts = skipReason === undefined ? ['passed', 'measured'] : ['skipped'];
     const unexpected = report?.results
       .filter((r) => !expectedVerdicts.includes(r.verdict))
