@@ -17,13 +17,17 @@ const STATE_DESCRIPTIONS = {
   passing: 'passes',
 };
 
-export function getHealthPrerequisites(service: Service): readonly Prerequisite[] {
-  return [{ id: 'health.result', subject: service.name }];
+export function getHealthPrerequisites(lab: Lab, service: Service): readonly Prerequisite[] {
+  return canHaveHealthChecks(lab, service) ? [{ id: 'health.result', subject: service.name }] : [];
+}
+
+function canHaveHealthChecks(lab: Lab, service: Service): boolean {
+  return !service.unbalanced && getDirectors(lab).some((d) => service.health || d.keepalived);
 }
 
 /** Checks that the health checks pass. Until each has run, a working service may be about to lose its real servers. */
 export function planHealthResults(lab: Lab, service: Service): readonly Stage[] {
-  if (service.unbalanced || !getDirectors(lab).some((d) => service.health || d.keepalived)) return [];
+  if (!canHaveHealthChecks(lab, service)) return [];
   const action: Action<readonly DirectorCheckers[]> = {
     name: `health checkers ${service.name}`,
     run: (testbed) => waitForHealthResults(testbed, service, { bail: true }),

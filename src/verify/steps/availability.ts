@@ -229,7 +229,7 @@ export function withHealthBaseline(lab: Lab, step: Step, service: Service, stage
   return [
     { actions: [createServerWaitAction(service), createConvergenceAction(service)] },
     ...baseline,
-    ...withPrerequisites(getHealthPrerequisites(service), stages),
+    ...withPrerequisites(getHealthPrerequisites(lab, service), stages),
   ];
 }
 

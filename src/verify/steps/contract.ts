@@ -51,7 +51,7 @@ function planContract(lab: Lab, service: Service): readonly Stage[] {
     planNodeStateCheck(lab, service.name),
     ...(domain ? [planRoutingChecks(lab, domain)] : []),
     ...planHealthResults(lab, service),
-    ...withPrerequisites<Stage>(getHealthPrerequisites(service), [
+    ...withPrerequisites<Stage>(getHealthPrerequisites(lab, service), [
       {
         waitingFor: 'the tables to match the lab file',
         checks: buildTableChecks(lab, service, tableTimeoutMs(service.health)),
@@ -65,7 +65,7 @@ function planContract(lab: Lab, service: Service): readonly Stage[] {
     {
       checks: [
         ...vrrpChecks,
-        ...withPrerequisites(getHealthPrerequisites(service), buildHealthTrafficChecks(lab, service)),
+        ...withPrerequisites(getHealthPrerequisites(lab, service), buildHealthTrafficChecks(lab, service)),
       ],
     },
   ];

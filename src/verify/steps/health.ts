@@ -37,7 +37,7 @@ function planHealthStep(lab: Lab, step: StepOf<'health'>): readonly Stage[] {
     { actions: [listen, createConvergenceAction(service)] },
     // keepalived does not retry a first check, so its timers apply only after that.
     ...planHealthResults(lab, service),
-    ...withPrerequisites(getHealthPrerequisites(service), [
+    ...withPrerequisites(getHealthPrerequisites(lab, service), [
       { waitingFor: `the health check to remove ${step.stop}`, actions: [stop], checks: [removed] },
       {
         waitingFor: `the health check to restore ${step.stop}`,
