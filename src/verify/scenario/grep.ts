@@ -4,13 +4,13 @@ import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
 
 /**
  * Returns the lab with only the steps that match a pattern, or undefined if none do. The pattern is tested against `LAB
- * STEP` and, for each check, `LAB STEP ID SUBJECT`.
+ * STEP` and, for each check, `LAB STEP ID SUBJECT`. `name` is the lab's name in reports.
  */
-export function grepLab(lab: Lab, pattern: RegExp): Lab | undefined {
+export function grepLab(lab: Lab, pattern: RegExp, name = lab.name): Lab | undefined {
   const scenario = lab.scenario.filter((step) => {
-    const title = `${lab.name} ${getStepHandler(step).title(lab, step)}`;
+    const title = `${name} ${getStepHandler(step).title(lab, step)}`;
     const checks = declareStepChecks(lab, step).flatMap(({ id, subject }) =>
-      [id, ...getOldNames('checkId', id)].map((name) => `${title} ${name} ${subject}`),
+      [id, ...getOldNames('checkId', id)].map((alias) => `${title} ${alias} ${subject}`),
     );
     return [title, ...checks].some((text) => pattern.test(text));
   });

@@ -153,6 +153,7 @@ async function testTaskLab(
     { engine, emit, signal },
     { ...options, argument, name: attempt.name, timeout: timeoutMs },
     grep === undefined ? { timeout: timeoutMs } : { timeout: timeoutMs, grep: new RegExp(grep, 'i') },
+    originalName,
   );
   const skipReason = skipAbsentDrivers ? describeAbsentDriver(lab) : undefined;
   if (skipReason === undefined) await ensureImages(engine, getPrerequisiteImages(lab), note);

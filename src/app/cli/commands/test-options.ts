@@ -82,14 +82,15 @@ export function createStopCondition({ failFast }: TestCommandOptions): StopCondi
   };
 }
 
-/** Finds a target's lab and filters its steps by `--grep`. */
+/** Finds a target's lab and filters its steps by `--grep`, which sees `reportedName` instead of the instance name. */
 export async function resolveLabToTest(
   session: CommandSession,
   target: TestTarget,
   { grep }: TestCommandOptions,
+  reportedName?: string,
 ): Promise<{ lab: Lab; alreadyRunning: boolean }> {
   const found = await findLab(session, target.argument, { ...target, printWarnings: true });
-  const lab = grep ? grepLab(found.lab, grep) : found.lab;
+  const lab = grep ? grepLab(found.lab, grep, reportedName) : found.lab;
   if (!lab) throw new Failure('nothing-matches', { pattern: grep?.source ?? '', labs: 1 });
   return { ...found, lab };
 }
