@@ -62,8 +62,14 @@ function readCounters(testbed: Testbed, service: Service) {
   return Promise.all(getActiveAdmins(testbed, service).map((admin) => admin.readServers()));
 }
 
+/**
+ * How long IPVS keeps a connection that ended with a reset, whatever the configured timeouts (IP_VS_TCP_S_CLOSE in
+ * ip_vs_proto_tcp.c). A client sends one if a late segment reaches its closed socket.
+ */
+const RESET_LINGER_MS = 10_000;
+
 async function waitForConnectionExpiry(testbed: Testbed, service: Service): Promise<void> {
-  const lingerMs = maxConnectionLingerMs(testbed.lab, service);
+  const lingerMs = Math.max(maxConnectionLingerMs(testbed.lab, service), RESET_LINGER_MS);
   const expiryDelayMs = Math.max(...getLabDrivers(testbed.lab).map((d) => d.maxExpiryDelayMs(lingerMs)));
   const timeoutMs = lingerMs + expiryDelayMs + CLOSE_TIMEOUT_MS;
   const isIdle = async () =>
