@@ -15,7 +15,7 @@ export const MODES_BY_FLAG = {
   engine: ['--on kubernetes'],
   dryRun: ['--on kubernetes'],
   captures: ['--on swarm', '--on kubernetes'],
-  strict: [''],
+  strict: ['', '--on swarm', '--on kubernetes', '--on array'],
   jobs: ['', '--on swarm', '--on kubernetes'],
   report: ['', ...ATTACHED_MODES],
   json: ['', ...ATTACHED_MODES],
