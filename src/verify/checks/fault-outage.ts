@@ -226,6 +226,8 @@ export function buildHealOutageCheck(faultCase: FaultCase, client: string): Chec
   const { lab, step, service, failovers } = faultCase;
   const budget = getRecoveryBudget(faultCase);
   const mayBeDown = allowsLastingLoss(faultCase);
+  // Two masters take the VIP from each other with every gratuitous ARP, so losses recur until the fault is healed.
+  const mayRelapse = !getFaultBudget(faultCase) && findSplitBrainInstances(lab, step.fault).length > 0;
   const returning = service.realServers.filter(
     (r) => !step.healed.some((e) => e.kind === 'weight' && e.node === r.node),
   );
@@ -238,11 +240,12 @@ export function buildHealOutageCheck(faultCase: FaultCase, client: string): Chec
     if (firstLoss && hasFaultProbeFailed(recording, faultCase, client))
       return { startUs: heal.endUs, settledUs, budget: { ...budget, ms: maxHealOutageMs(faultCase) } };
     const failbackUs = failovers.some((m) => m.failsBack) && Number.isFinite(electedUs) ? electedUs : 0;
+    const lossUs = firstLoss && !mayRelapse ? firstLoss.at : Infinity;
     return {
       // The losses of a service that was allowed to be down belong to the fault until its node is back.
       startUs: mayBeDown
         ? Math.max(recording.result(createRestartWaitAction(faultCase)).endUs, failbackUs)
-        : Math.min(heal.startUs, firstLoss?.at ?? heal.startUs),
+        : Math.min(heal.startUs, lossUs),
       settledUs,
       budget: adjustRecoveryBudget(recording, faultCase, budget),
       deadPath: describeLostServer(

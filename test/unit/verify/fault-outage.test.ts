@@ -166,6 +166,15 @@ it("a recovery includes the fault's outage only if its probe failed", () => {
   });
 });
 
+it('the losses during a split brain belong to the fault, unless the step limits them', () => {
+  const heal = (keys: string, untilMs: number) =>
+    run('heal', createLab(`partition:lb+lb2${keys}`, '', ''), lose(0, untilMs), 60_000, [], adverts('lb', 1500));
+  expectVerdicts({
+    passed: { 'within the limit from the heal': heal('', 54_500) },
+    failed: { 'beyond it': heal('', 55_500), 'a step with a limit': heal(', outage: 1s', 54_500) },
+  });
+});
+
 it('the losses of a service that may be down belong to the fault until the failback', () => {
   const lab = createLab('kill:lb, outage: until-healed', '', '');
   const heal = (untilMs: number) => run('heal', lab, lose(0, untilMs), 8000, [], adverts('lb', 4000));
