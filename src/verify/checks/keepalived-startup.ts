@@ -46,5 +46,7 @@ export function findTimerStartUs(
   const priority = lines.findLast(
     ({ text, timeUs }) => timeUs <= completeUs && text.includes(`(${vrrp.name}) Changing effective priority`),
   );
-  return backup && Math.max(backup.timeUs, priority?.timeUs ?? 0);
+  // vrrp_register_workers in vrrp_scheduler.c starts no timer until every instance has its initial state.
+  const initialized = transitions.findLast(({ text }) => text.includes('(init)'));
+  return backup && Math.max(backup.timeUs, initialized?.timeUs ?? 0, priority?.timeUs ?? 0);
 }

@@ -240,6 +240,16 @@ describe('after healing', () => {
     ];
     expect(evaluate(killed, [steady('lb1', 5650)], logs)).toMatch(new RegExp(`^${verdict}`));
   });
+  it.each([
+    [5650, 'passed'],
+    [5700, 'failed'],
+  ])('return.master counts from the initial state of the last instance: an advert at %i ms has %s', (ms, verdict) => {
+    const logs = [
+      log('lb1', '(VI) Entering BACKUP STATE (init)', 2000),
+      log('lb1', '(OTHER) Entering BACKUP STATE (init)', 2400),
+    ];
+    expect(evaluate(killed, [steady('lb1', ms)], logs)).toMatch(new RegExp(`^${verdict}`));
+  });
   it('return.master counts from the change if keepalived stayed master', () => {
     expect(evaluate(createCase('mute:lb1'), [steady('lb1', 4775)], [])).toMatch(/^passed/);
     expect(evaluate(createCase('mute:lb1'), [steady('lb1', 4776)], [])).toMatch(/^failed/);
