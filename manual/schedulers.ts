@@ -19,6 +19,7 @@ const DESCRIPTIONS: Readonly<Record<Scheduler, string>> = {
   fo: 'Failover: always selects the available real server with the highest weight.',
   ovf: 'Overflow: uses the real server with the highest weight until its connection count reaches its weight, then moves on to the next.',
   mh: 'Maglev hashing: looks up the client address in a hash table that changes very little when a real server is added or removed.',
+  twos: 'Draws two real servers at random, by weight, and takes the less loaded. Needs a kernel that has it, such as `kernel: qemu`.',
   conhash:
     'Consistent hashing (DPVS): hashes the client address. Removing a real server only remaps the clients of that server.',
 };

@@ -10,6 +10,7 @@ import {
 } from '../verify/results/history.ts';
 import { listDiagnosisDetails, listResultDetails } from '../verify/results/report.ts';
 import type { Report } from '../verify/results/report-types.ts';
+import { formatCaveats } from './terminal/caveats.ts';
 import { listOtherCounts, summarizeRunErrors } from './terminal/format.ts';
 
 /** GitHub limits a step summary to 1 MiB. */
@@ -35,6 +36,7 @@ export function formatMarkdownSummary(reports: readonly Report[]): string {
     '',
     ...failures.slice(0, MAX_CHECKS),
     ...(failures.length > MAX_CHECKS ? [`and ${failures.length - MAX_CHECKS} more`, ''] : []),
+    ...labs.flatMap(([report]) => (report ? formatLabCaveats(report) : [])),
   ].join('\n');
 }
 
@@ -50,6 +52,13 @@ function formatRow(runs: readonly Report[]): string {
     history && !skipReason ? describeRunHistory(history) : escapeMarkdown(skipReason ?? summarizeRunErrors(runs)),
   ];
   return `| ${cells.join(' | ')} |`;
+}
+
+function formatLabCaveats({ lab, caveats }: Report): readonly string[] {
+  const lines = formatCaveats(lab, caveats).slice(1, MAX_CHECKS);
+  return lines.length > 0
+    ? [`${lines.map((line) => escapeMarkdown(line.slice(0, MAX_LINE_LENGTH))).join('<br>\n')}\n`]
+    : [];
 }
 
 function formatRunDiagnoses({ lab, diagnoses }: Report): readonly string[] {

@@ -1,13 +1,16 @@
 #!/bin/sh
+# Usage: check-keepalived.sh strict|lenient [KEEPALIVED_OPTION...]
 # Runs `keepalived --config-test` and prints the first few lines, since one unknown keyword often causes a cascade of
 # errors. keepalived uses the same exit code for every problem. This script fails only if a problem is fatal
-# (vrrp_complete_init in vrrp/vrrp.c, keepalived 2.3) or makes keepalived skip part of the file. Otherwise keepalived
-# runs as it would in production, and the configuration.clean check reports the warnings. Exit code 6 (a script without
-# enable_script_security, see keepalived(8)) is accepted.
+# (vrrp_complete_init in vrrp/vrrp.c, keepalived 2.3) or, if strict, makes keepalived skip part of the file.
+# Otherwise keepalived runs as it would in production, and the configuration.clean check reports the warnings. Exit
+# code 6 (a script without enable_script_security, see keepalived(8)) is accepted.
 #
 # With script security and no script_user, scripts run as keepalived_script. That user is created only when needed,
 # because keepalived does not run scripts as root once it exists.
 set -u
+mode=$1
+shift
 case $(grep -rhosE 'enable_script_security|script_user|keepalived_script' /etc/keepalived) in
   *keepalived_script*) needs_user=yes ;;
   *script_user*) needs_user= ;;
@@ -17,7 +20,7 @@ esac
 if [ -n "$needs_user" ] && ! grep -q '^keepalived_script:' /etc/passwd; then
   useradd --system --no-create-home --shell /usr/sbin/nologin keepalived_script
 fi
-output=$(keepalived --config-test 2>&1)
+output=$(keepalived --config-test "$@" 2>&1)
 code=$?
 max_lines=10
 [ -z "$output" ] || printf '%s\n' "$output" | head -n $max_lines
@@ -29,4 +32,5 @@ skipped_pattern="Unknown keyword|[Mm]issing (a parameter|terminating|')|Extra '|
 skipped_pattern="$skipped_pattern|[Ss]kipping|- removing$|(ignoring|disabling) instance|has no (real servers|virtual router)|doesn't exist"
 fatal_pattern="router id must be set|VRID .* not valid|VRID conflict|both use VRID|([Uu]nknown|[Nn]on-existent) interface|No VIP specified; at least one is required"
 fatal_pattern="$fatal_pattern|no interface specified|not supported in strict mode|must have unicast_src_ip|link-local address required"
-! printf '%s\n' "$output" | grep -qE "$skipped_pattern|$fatal_pattern"
+[ "$mode" = lenient ] || fatal_pattern="$fatal_pattern|$skipped_pattern"
+! printf '%s\n' "$output" | grep -qE "$fatal_pattern"

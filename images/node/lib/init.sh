@@ -40,6 +40,10 @@ if [ -s /lab/tc.batch ]; then
   tc -batch /lab/tc.batch
 fi
 
+if [ -e /lab/environment ]; then
+  while IFS= read -r variable; do export "${variable?}"; done < /lab/environment
+fi
+
 if [ -e /lab/setup.sh ]; then
   step "$(cat /lab/setup.name)"
   bash -Eeu "$lib/setup.sh"

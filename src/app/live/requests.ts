@@ -1,5 +1,6 @@
 import * as z from 'zod';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
+import { MAX_WEIGHT } from '../../core/model/service.ts';
 
 const NAME = z.string().min(1).max(80);
 const LAB_FIELDS = { id: z.int().nonnegative(), lab: NAME };
@@ -13,7 +14,7 @@ const LAB_REQUEST = z.discriminatedUnion('type', [
     ...LAB_FIELDS,
     service: NAME,
     real: NAME,
-    weight: z.int().nonnegative().max(65_535),
+    weight: z.int().nonnegative().max(MAX_WEIGHT),
   }),
   z.strictObject({ type: z.literal('test'), ...LAB_FIELDS }),
   z.strictObject({ type: z.literal('stop-test'), ...LAB_FIELDS }),

@@ -4,7 +4,8 @@ import type { Lab } from '../../core/model/lab.ts';
 import type { Service } from '../../core/model/service.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { formatTableEntryKey, getTableEntryKey, parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
-import { validateFaultProgram } from '../../nodes/faults/enumerate.ts';
+import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
+import { KERNEL_PROGRAM } from '../../nodes/faults/program-effects.ts';
 import { type Diagnostic, DiagnosticCollector } from '../diagnostic.ts';
 import { validateSchema } from '../load.ts';
 import type { RawLab } from '../schema/lab.ts';
@@ -85,6 +86,7 @@ export function resolveLab(
     ospf,
     ...(bgp.length > 0 ? { bgp } : {}),
     scenario,
+    ...(raw.caveats ? { caveats: raw.caveats } : {}),
     ...(builds ? { builds } : {}),
     ...(raw.lint_ignore ? { lintSuppressions: resolveLintSuppressions(raw.lint_ignore) } : {}),
     ...(untested.length > 0 ? { untestedServices: untested } : {}),
@@ -98,6 +100,7 @@ export function resolveLab(
         }
       : {}),
   };
+  validateProgramNames(resolver, lab);
   validateFaultPrograms(resolver, lab);
   return diagnostics.count > 0 ? fail(diagnostics.list()) : ok(lab);
 }
@@ -110,6 +113,18 @@ function validateShadowedValues(
 ): readonly Diagnostic[] {
   const lab = shadowed && resolveLab(shadowed.source, readFile, overrides);
   return lab && !lab.ok ? lab.error.filter(shadowed.has) : [];
+}
+
+/** Reports programs of the user's that have the name of one of lvslab's. This needs the complete model. */
+function validateProgramNames(resolver: Resolver, lab: Lab): void {
+  for (const { programs, ...node } of lab.nodes)
+    for (const { name } of programs ?? [])
+      if (name === KERNEL_PROGRAM || listNodePrograms(lab, node).includes(name))
+        resolver.reportError(
+          ['nodes', node.name, 'programs', name],
+          `lvslab already runs "${name}" on ${node.name}; choose another name`,
+          'key',
+        );
 }
 
 /** Reports faults that target a program that does not run on the node. This needs the complete model. */

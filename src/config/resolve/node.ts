@@ -42,6 +42,9 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     resolver.reportError([...path, 'lips'], `only a director has LIPs; "${name}" is a ${raw.kind}`, 'key');
   if (raw.keepalived && raw.kind !== 'director')
     resolver.reportError([...path, 'keepalived'], `keepalived runs on directors; "${name}" is a ${raw.kind}`, 'key');
+  for (const key of ['config_id', 'config_test'] as const)
+    if (raw[key] !== undefined && raw.keepalived === undefined)
+      resolver.reportError([...path, key], `${key} applies to your own keepalived.conf; add keepalived: FILE`, 'key');
   if (raw.keepalived && raw.manual)
     resolver.reportError(
       [...path, 'keepalived'],
@@ -73,7 +76,7 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     ...(ports === undefined || ports === PORT_BACKENDS[0] ? {} : { ports }),
     interfaces,
     devices,
-    carrier: needsCarrier(resolver.raw, name),
+    carrier: raw.carrier ?? needsCarrier(resolver.raw, name),
     lips: [],
     routes: [],
     sysctls: resolveSysctls(resolver, { name, interfaces, devices }),
@@ -82,6 +85,7 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     files: resolveFiles(resolver, name, raw),
     ...(setup ? { setup } : {}),
     ...(keepalived ? { keepalived } : {}),
+    ...resolveUserSoftware(raw),
   } satisfies LabNode;
   const kni = resolveKniAddresses(resolver, baseNode, raw);
   return {
@@ -89,6 +93,21 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     ...(kni.length > 0 ? { kni } : {}),
     lips: resolveLips(resolver, baseNode, raw),
     routes: resolveRoutes(resolver, baseNode, raw),
+  };
+}
+
+function resolveUserSoftware(raw: RawNode): Partial<LabNode> {
+  const programs = Object.entries(raw.programs ?? {}).map(([name, { command, ready = [] }]) => ({
+    name,
+    command,
+    ready: [ready].flat(),
+  }));
+  return {
+    ...(raw.config_id === undefined ? {} : { configId: raw.config_id }),
+    ...(raw.config_test === false ? { allowsConfigErrors: true } : {}),
+    ...(raw.environment ? { environment: Object.entries(raw.environment).map((pair) => pair.join('=')) } : {}),
+    ...(raw.packages ? { packages: [...new Set(raw.packages)].sort() } : {}),
+    ...(programs.length > 0 ? { programs } : {}),
   };
 }
 

@@ -8,9 +8,10 @@ import type { Resolver } from './resolver.ts';
 
 type RawStep = NonNullable<RawLab['scenario']>[number];
 
-/** Resolves the scenario. The default is one contract step for each service and SNAT rule. */
+/** Resolves the scenario. The default is one contract step for each service and SNAT rule, or else VRRP instance. */
 export function resolveSteps(resolver: Resolver, context: StepResolveContext): readonly Step[] {
-  const defaultSteps = [...context.services, ...context.snat].map((s): RawStep => ({ contract: s.name }));
+  const forwarding = [...context.services, ...context.snat];
+  const defaultSteps = (forwarding.length > 0 ? forwarding : context.vrrp).map((s): RawStep => ({ contract: s.name }));
   return (resolver.raw.scenario ?? defaultSteps).flatMap(
     (step, i) => resolveStep(resolver, context, step, ['scenario', i]) ?? [],
   );

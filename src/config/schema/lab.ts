@@ -82,6 +82,12 @@ const reasonSchema = stringSchema(
   (v) => v.trim() !== '',
 ).optional();
 
+const caveatListSchema = (description: string) =>
+  z
+    .array(z.string(expecting('a sentence')), expecting('a list of sentences'))
+    .meta({ description })
+    .optional();
+
 /** Lint rules that the lab suppresses. */
 const lintSuppressionsSchema = z.strictObject(
   Object.fromEntries(LINT_RULE_IDS.map((id) => [id, reasonSchema])) as Record<
@@ -165,9 +171,23 @@ export const labFileSchema = z
       lint_ignore: lintSuppressionsSchema
         .meta({ description: 'Lint rules to suppress, each with a reason (docs/lint.md)' })
         .optional(),
+      caveats: z
+        .strictObject(
+          {
+            assumed: caveatListSchema('What the lab assumes about your system'),
+            replaced: caveatListSchema('What stand-ins replace'),
+            untested: caveatListSchema('What the scenario does not cover'),
+          },
+          expecting('lists of sentences: { assumed: [...], replaced: [...], untested: [...] }'),
+        )
+        .meta({ description: 'Printed after every verdict. `lab import` writes them' })
+        .optional(),
       scenario: z
         .array(stepSchema, expecting('a list of steps'))
-        .meta({ description: 'Steps of `lab test` (default: a `contract` step for every service)' })
+        .meta({
+          description:
+            'Steps of `lab test` (default: a `contract` step for every service, or else for every VRRP instance)',
+        })
         .optional(),
     },
     expecting('a lab: lab, segments, nodes'),

@@ -13,6 +13,7 @@ import {
   addressListSchema,
   addressSchema,
   booleanSchema,
+  commandSchema,
   enumSchema,
   expecting,
   HOST_ADDRESS_HINT,
@@ -113,6 +114,28 @@ const deviceSchema = z
     ],
   });
 
+const programSchema = z
+  .strictObject(
+    {
+      command: commandSchema('Runs the program in the foreground'),
+      ready: oneOrMore(
+        stringSchema(
+          'tcp:PORT, udp:PORT or an absolute path',
+          'A condition',
+          (v) => !(Number(v.slice('tcp:'.length)) > 65535),
+          /^((tcp|udp):[1-9]\d{0,4}|\/[!-~]+)$/,
+        ),
+        'tcp:PORT, udp:PORT or an absolute path',
+        'The program is ready once it listens on this port, or has written this file',
+      ).optional(),
+    },
+    expecting('a program: { command: COMMAND, ready: tcp:80 }'),
+  )
+  .meta({
+    description: 'A supervised program',
+    examples: [{ command: 'haproxy -W -f /etc/haproxy.cfg', ready: 'tcp:80' }],
+  });
+
 /** A list of required kernel features. */
 export function kernelRequirementsSchema(description: string) {
   return z
@@ -131,7 +154,7 @@ export const nodeSchema = z
         KERNEL_CHOICES,
       ).optional(),
       needs: kernelRequirementsSchema(
-        "Kernel features required in addition to the lab's: `netfilter` (iptables, nftables and their modules), `sctp`, `processes` (process events, for keepalived's `track_process`). `kernel: auto` picks a kernel that has them",
+        "Kernel features required in addition to the lab's: `netfilter` (iptables, nftables and their modules), `sctp`, `processes` (process events, for keepalived's `track_process`), `dummy` (dummy devices), `twos` (the scheduler). `kernel: auto` picks a kernel that has them",
       ).optional(),
       driver: enumSchema('Load balancer that the director runs (default: the lab setting)', DRIVERS).optional(),
       workers: integerSchema('Number of forwarding threads on a DPVS director (default 1)', 1, 16).optional(),
@@ -223,6 +246,53 @@ export const nodeSchema = z
         "Your shell script; it runs after the node's addresses are set and before its services start",
       ).optional(),
       keepalived: pathSchema('Your keepalived.conf, used unchanged in place of the generated one').optional(),
+      config_id: stringSchema(
+        'letters, digits, dots, hyphens and underscores',
+        "The name that keepalived compares with `@` conditionals (default: the node's name)",
+        () => true,
+        /^\w[\w.-]*$/,
+      ).optional(),
+      config_test: booleanSchema(
+        'Refuse to start if keepalived would skip a part of its configuration (default true). Otherwise it runs as in production, and `configuration.clean` fails',
+      ).optional(),
+      carrier: booleanSchema(
+        'Interfaces lose their carrier when a link is cut (default: only if VRRP tracks an interface or has a sync group)',
+      ).optional(),
+      environment: z
+        .record(
+          stringSchema('a name such as PRIORITY', 'A variable', () => true, /^[A-Za-z_]\w*$/),
+          z.union(
+            [z.string().regex(PRINTABLE, expecting('a number, or text on one line')), z.int()],
+            expecting('a number, or text on one line'),
+          ),
+          expecting('variables with their values: { PRIORITY: 150 }'),
+        )
+        .meta({ description: 'Environment variables of keepalived and of `programs`' })
+        .optional(),
+      packages: z
+        .array(
+          stringSchema('a Debian package such as haproxy', 'A package', () => true, /^[a-z0-9][a-z0-9+.-]+$/),
+          expecting('a list of Debian packages'),
+        )
+        .min(1, { error: 'expected at least one package' })
+        .meta({ description: "Debian packages to add to the node's image" })
+        .optional(),
+      programs: z
+        .record(
+          stringSchema(
+            'a name of at most 31 letters, digits, dots, hyphens and underscores',
+            'A program',
+            () => true,
+            /^\w[\w.-]{0,30}$/,
+          ),
+          programSchema,
+          expecting('programs by name: { haproxy: { command: COMMAND } }'),
+        )
+        .meta({
+          description:
+            'Your programs. They start with the node, and faults such as `kill:NODE/PROGRAM` can target them',
+        })
+        .optional(),
       files: z
         .record(
           stringSchema('an absolute path in the node', 'A path', (v) => v.startsWith('/')),

@@ -8,6 +8,7 @@ import {
   SCHEDULERS,
   SNAT_PROTOCOLS,
 } from '../../core/model/keywords.ts';
+import { MAX_WEIGHT } from '../../core/model/service.ts';
 import { GUE_PORT, TUNNEL_KINDS } from '../../core/net/packet.ts';
 import {
   addressSchema,
@@ -168,7 +169,7 @@ const healthSchema = z
 const quorumSchema = z
   .strictObject(
     {
-      weight: integerSchema('Required total weight of healthy real servers', 1, 65535),
+      weight: integerSchema('Required total weight of healthy real servers', 1, MAX_WEIGHT),
       up: commandSchema('Command run on the director when the quorum is reached (quorum_up)').optional(),
       down: commandSchema('Command run on the director when the quorum is lost (quorum_down)').optional(),
     },
@@ -206,9 +207,9 @@ const limitSchema = z
 const realServerSchema = z
   .union(
     [
-      integerSchema('Weight', 0, 65535),
+      integerSchema('Weight', 0, MAX_WEIGHT),
       z.strictObject({
-        weight: integerSchema('Weight', 0, 65535),
+        weight: integerSchema('Weight', 0, MAX_WEIGHT),
         port: portSchema('Port, if different from the service port (nat and fnat)').optional(),
         address: addressSchema('Address to use, if the node has several').optional(),
         mode: enumSchema(
@@ -218,7 +219,9 @@ const realServerSchema = z
         limit: limitSchema.optional(),
       }),
     ],
-    { error: 'expected a weight from 0 to 65535, or { weight: ..., port: ..., address: ..., mode: ..., limit: ... }' },
+    {
+      error: `expected a weight from 0 to ${MAX_WEIGHT}, or { weight: ..., port: ..., address: ..., mode: ..., limit: ... }`,
+    },
   )
   .meta({
     description: 'A weight, or `{ weight, port, address, mode, limit }`',

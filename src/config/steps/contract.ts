@@ -5,14 +5,16 @@ import { type StepResolveContext, serviceNameSchema } from './step-definition.ts
 import type { StepResolver } from './step-resolver.ts';
 
 const shape = serviceNameSchema(
-  'Uses packet captures to verify that a service or SNAT rule forwards traffic as its mode requires',
+  'Uses packet captures to verify that a service or SNAT rule forwards traffic as its mode requires, or that a VRRP instance has one master',
 );
 
 function resolve(resolver: StepResolver, context: StepResolveContext, name: string, path: YamlPath): Step | undefined {
   if (context.snat.some((s) => s.name === name) || resolver.isInvalidEntry(`snat.${name}`))
     return { kind: 'snat', rule: name };
   const isService = context.services.some((s) => s.name === name);
-  const names = [...context.services, ...context.snat].map((s) => s.name);
+  if (!isService && (context.vrrp.some((v) => v.name === name) || resolver.isInvalidEntry(`vrrp.${name}`)))
+    return { kind: 'vrrp', instance: name };
+  const names = [...context.services, ...context.snat, ...context.vrrp].map((s) => s.name);
   if (!isService && !resolver.isInvalidEntry(`services.${name}`))
     resolver.reportError(path, `there is no service "${name}"${didYouMean(name, names)}`);
   return isService ? { kind: 'contract', service: name } : undefined;

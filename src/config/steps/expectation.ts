@@ -2,6 +2,7 @@ import * as z from 'zod';
 import { SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
 import { EXPECTATION_KINDS } from '../../core/model/keywords.ts';
 import { getRealServerName } from '../../core/model/lookup.ts';
+import { MAX_WEIGHT } from '../../core/model/service.ts';
 import type { Expectation } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { masterDownIntervalMs, soleMasterConfirmationMs } from '../../core/model/vrrp-timers.ts';
@@ -62,8 +63,8 @@ export const expectationSchema = z
         .optional(),
       unreachable: serviceNameSchema('The service must not respond to any connection').optional(),
       weight: z
-        .union([integerSchema('A weight', 0, 65535), z.literal('none')], {
-          error: 'expected a weight from 0 to 65535, or none',
+        .union([integerSchema('A weight', 0, MAX_WEIGHT), z.literal('none')], {
+          error: `expected a weight from 0 to ${MAX_WEIGHT}, or none`,
         })
         .meta({
           description: 'Expected weight of `real` on every director, or `none` if it must be absent from the table',

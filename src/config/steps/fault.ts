@@ -1,9 +1,9 @@
 import * as z from 'zod';
-import { FLOW_OUTCOMES, MODES } from '../../core/model/keywords.ts';
-import { findVrrpInstanceByAddress, getServiceClients, requireDefined } from '../../core/model/lookup.ts';
+import { createAddressService } from '../../core/model/address-service.ts';
+import { FLOW_OUTCOMES } from '../../core/model/keywords.ts';
+import { findVrrpInstanceByAddress, getServiceClients } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { type AllowedOutage, MAX_FLOWS, type Step } from '../../core/model/step.ts';
-import { modes } from '../../core/modes/index.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
@@ -36,12 +36,6 @@ const faultSchema = stringSchema(
   'a fault such as kill:lb1',
   'The fault; `lab fault` lists every kind',
   (v) => v !== '',
-);
-
-/** The mode that delivers packets unmodified, which also describes a director that responds itself. */
-const PASS_THROUGH_MODE = requireDefined(
-  MODES.find((mode) => modes[mode].forwardingPath.target === 'vip' && modes[mode].forwardingPath.outer === 'none'),
-  'mode that leaves packets unmodified',
 );
 
 /** Minimum number of clients needed to verify that clients stay on their real servers. */
@@ -202,18 +196,7 @@ function resolveAddressService(
     );
     return undefined;
   }
-  return {
-    name: vip,
-    vip,
-    port,
-    protocol: 'tcp',
-    mode: PASS_THROUGH_MODE,
-    scheduler: 'rr',
-    hashesPort: false,
-    realServers: [],
-    app: 'http',
-    unbalanced: true,
-  };
+  return createAddressService(vip, port);
 }
 
 function parseAllowedOutage(outage: string): AllowedOutage {

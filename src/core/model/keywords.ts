@@ -23,7 +23,7 @@ export const PROGRAM_VERSION_PATTERN = /^\d+(\.\d+)+$/;
 /**
  * Optional kernel features that a node can require, such as netfilter (iptables, nftables and their modules) and SCTP.
  */
-export const OPTIONAL_KERNEL_FEATURES = ['netfilter', 'sctp', 'processes'] as const;
+export const OPTIONAL_KERNEL_FEATURES = ['netfilter', 'sctp', 'processes', 'dummy', 'twos'] as const;
 export type OptionalKernelFeature = (typeof OPTIONAL_KERNEL_FEATURES)[number];
 
 /** The load balancers that a director can run; the first is the default. */
@@ -77,6 +77,7 @@ export const SCHEDULERS = [
   'fo',
   'ovf',
   'mh',
+  'twos',
   'conhash',
 ] as const;
 export type Scheduler = (typeof SCHEDULERS)[number];

@@ -36,6 +36,7 @@ export interface Lab {
    */
   readonly untestedServices?: readonly string[];
   readonly scenario: readonly Step[];
+  readonly caveats?: Caveats;
   /** Custom kernel and programs that replace those in the images. */
   readonly builds?: CustomBuilds;
   /** Extra container labels that let other tools find and remove the lab's containers. */
@@ -43,6 +44,9 @@ export interface Lab {
   /** Suppressed lint rules, each with the reason. */
   readonly lintSuppressions?: Readonly<Partial<Record<LintRuleId, string>>>;
 }
+
+/** How a lab differs from the system that it stands for. Every verdict ends with this. */
+export type Caveats = Readonly<Partial<Record<'assumed' | 'replaced' | 'untested', readonly string[] | undefined>>>;
 
 /** How a lab was loaded, so that a running lab can be compared with its files. */
 interface LabOrigin {

@@ -44,6 +44,15 @@ export interface LabNode {
   readonly setup?: UserFile;
   /** A custom keepalived.conf. */
   readonly keepalived?: UserFile;
+  /** The name that keepalived compares with `@` conditionals. Defaults to the node's name. */
+  readonly configId?: string;
+  /** Set if keepalived starts although it skips parts of its configuration, as it would in production. */
+  readonly allowsConfigErrors?: true;
+  /** `NAME=VALUE` pairs for keepalived and the user's programs. */
+  readonly environment?: readonly string[];
+  /** Debian packages to add to the node's image, sorted by name. */
+  readonly packages?: readonly string[];
+  readonly programs?: readonly UserProgram[];
   /**
    * ID of a user-provided container that acts as this node. The node shares its network namespace, and its programs
    * replace the built-in servers.
@@ -51,6 +60,15 @@ export interface LabNode {
   readonly container?: string;
   /** User-provided files, keyed by their path in the node. */
   readonly files: Readonly<Record<string, UserFile>>;
+}
+
+/** A program of the user's that the node's init process supervises. */
+interface UserProgram {
+  readonly name: string;
+  /** A shell command that stays in the foreground. */
+  readonly command: string;
+  /** `tcp:PORT` or `udp:PORT` for a listening socket, or the path of a file that is not empty. */
+  readonly ready: readonly string[];
 }
 
 export interface HostAddress {

@@ -93,3 +93,6 @@ export interface IpvsTimeouts {
   readonly finMs: number;
   readonly udpMs: number;
 }
+
+/** The highest weight that IPVS, ipvsadm and keepalived accept (IPVS_WEIGHT_MAX in keepalived 2.2.7 and newer). */
+export const MAX_WEIGHT = 2 ** 31 - 1;

@@ -6,6 +6,7 @@ import type { Service } from './service.ts';
 export type Step = { readonly covers?: readonly string[]; readonly pausesProbe?: true } & (
   | { readonly kind: 'contract'; readonly service: string }
   | { readonly kind: 'snat'; readonly rule: string }
+  | { readonly kind: 'vrrp'; readonly instance: string }
   | { readonly kind: 'health'; readonly service: string; readonly stop: string }
   | FaultStep
   | { readonly kind: 'check'; readonly expect: Expectation }

@@ -21,6 +21,7 @@ import { buildKernelProbeTarget } from '../../nodes/kernels/probe-target.ts';
 import { needsModules } from '../../nodes/provision/files.ts';
 import { getKernelRequirements, hasKernelRequirements } from '../../nodes/provision/kernel-requirements.ts';
 import { withServerImages } from '../../nodes/provision/servers.ts';
+import { withPackages } from '../../nodes/provision/user-programs.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { getImageWithKernel, probeKernel } from './probe.ts';
 
@@ -78,11 +79,8 @@ function getDriverImage(driver: Driver, builds: CustomBuilds | undefined): Image
 
 /** Returns a node's image for a kernel. Server software is layered on top, so that nodes can share the kernel layer. */
 export function getNodeImage(lab: Lab, node: LabNode, kernel: KernelName): Image {
-  return withServerImages(
-    getImageWithKernel(kernel, { image: () => getNodeBaseImage(lab, node) }, lab.builds),
-    lab,
-    node,
-  );
+  const image = getImageWithKernel(kernel, { image: () => getNodeBaseImage(lab, node) }, lab.builds);
+  return withPackages(withServerImages(image, lab, node), node);
 }
 
 /** Returns the tags of a lab's images that contain user-supplied files, for all kernels. */

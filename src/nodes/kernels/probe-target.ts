@@ -10,6 +10,8 @@ const FEATURE_PROBES: Readonly<
   netfilter: { description: 'iptables and nftables', script: scriptCommand('try-netfilter')[0] },
   sctp: { description: 'SCTP', script: scriptCommand('try-sctp')[0] },
   processes: { description: 'process events', script: scriptCommand('try-processes')[0] },
+  dummy: { description: 'dummy devices', script: scriptCommand('try-dummy')[0] },
+  twos: { description: 'the twos scheduler', script: scriptCommand('try-twos')[0] },
 };
 
 /** Combines an optional driver and a node's required features into one probe target. */

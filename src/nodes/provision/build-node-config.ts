@@ -6,6 +6,7 @@ import { buildHiddenVipConfig, buildRealServerConfig } from '../base/realserver.
 import { getDriver } from '../drivers/index.ts';
 import { buildRoutingConfig } from '../frr/frr-conf.ts';
 import { buildServersConfig } from './servers.ts';
+import { buildUserProgramsConfig } from './user-programs.ts';
 
 /**
  * A network namespace inherits forwarding from the host. A client that used many source addresses would then forward
@@ -20,19 +21,21 @@ export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
     buildRoleConfig(lab, node),
     buildRoutingConfig(lab, node, source),
     buildServersConfig(lab, node),
+    buildUserProgramsConfig(node),
     buildRootCapabilities(lab, node),
   ]);
 }
 
 /**
- * Lets root write any file, as users expect in a shell. Nodes that run user scripts or commands also get full control
+ * Lets root write any file, as users expect in a shell. Nodes that run user scripts, programs or commands also get full control
  * of files, processes and ports.
  */
 function buildRootCapabilities(lab: Lab, node: LabNode): NodeConfig {
   const fullCapabilities = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'KILL', 'NET_BIND_SERVICE', 'SETGID', 'SETUID'];
   return {
     ...EMPTY_NODE_CONFIG,
-    capabilities: node.setup || runsCustomCommand(node, lab.scenario) ? fullCapabilities : ['DAC_OVERRIDE'],
+    capabilities:
+      node.setup || node.programs || runsCustomCommand(node, lab.scenario) ? fullCapabilities : ['DAC_OVERRIDE'],
   };
 }
 

@@ -86,6 +86,7 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
       .join(''),
     '/lab/offload': interfaces.offload.map((device) => `${device}\n`).join(''),
     '/lab/checks': config.checks.map((c) => `${c.program}\t${c.file}\t${c.command.join(' ')}\n`).join(''),
+    ...(node.environment ? { '/lab/environment': node.environment.map((pair) => `${pair}\n`).join('') } : {}),
     ...(node.setup ? { [SETUP_SCRIPT_PATH]: node.setup, [SETUP_NAME_PATH]: node.setup.path } : {}),
     ...Object.fromEntries(getFaultFiles(lab, node).map((file) => [getFaultFilePath(file), file])),
     ...Object.fromEntries(Object.entries(node.files).map(([path, file]) => [`${STAGING_FOLDER}${path}`, file])),

@@ -12,6 +12,8 @@ export interface KernelRequirement {
 /** Matches a netfilter command that must succeed. Commands guarded by `||`, `&&` or `if` are optional. */
 const NETFILTER_COMMAND = /^\s*(?:sudo\s+)?(?:\/\S*\/)?(ip6?tables(?:-[a-z-]+)?|nft)\s(?!.*(?:\|\||&&))/;
 
+const DUMMY_COMMAND = /^[^#]*\btype\s+dummy\b/;
+
 /** Returns whether a node needs modules or features that not every kernel has. */
 export function hasKernelRequirements(lab: Lab, node: LabNode): boolean {
   return needsModules(lab, node) || getKernelRequirements(lab, node).length > 0;
@@ -24,8 +26,10 @@ export function hasKernelRequirements(lab: Lab, node: LabNode): boolean {
 export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelRequirement[] {
   const requirements: readonly KernelRequirement[] = [
     ...inferFromServices(lab, node),
+    ...inferFromSchedulers(lab, node),
     ...node.needs.map((need) => ({ need, reason: 'the lab file requires it' })),
     ...inferFromKeepalived(node),
+    ...inferFromDevices(node),
     // A node without modules runs on the host kernel, and its script has to cope with that kernel's features.
     ...(needsModules(lab, node) ? inferFromSetupScript(node) : []),
   ];
@@ -53,6 +57,11 @@ function inferFromServices(lab: Lab, node: LabNode): readonly KernelRequirement[
   return serves ? [{ need: 'sctp', reason: 'it serves a port over SCTP' }] : [];
 }
 
+function inferFromSchedulers(lab: Lab, node: LabNode): readonly KernelRequirement[] {
+  const service = lab.services.find((s) => s.scheduler === 'twos');
+  return service && node.kind === 'director' ? [{ need: 'twos', reason: `service ${service.name} uses it` }] : [];
+}
+
 /**
  * keepalived.conf(5) keywords that have no effect without a kernel feature: netfilter to drop packets to the VIPs, or
  * process events to track processes.
@@ -73,6 +82,11 @@ function inferFromKeepalived({ keepalived, files }: LabNode): readonly KernelReq
     const [keyword] = texts.flatMap((text) => KEEPALIVED_KEYWORDS[need]?.exec(text)?.[1] ?? []);
     return keyword === undefined ? [] : [{ need, reason: `${keepalived.path} uses ${keyword}` }];
   });
+}
+
+function inferFromDevices(node: LabNode): readonly KernelRequirement[] {
+  const addsDummy = getSetupCommands(node).some((line) => DUMMY_COMMAND.test(line));
+  return addsDummy ? [{ need: 'dummy', reason: `${node.setup?.path} creates a dummy device` }] : [];
 }
 
 function inferFromSetupScript(node: LabNode): readonly KernelRequirement[] {

@@ -1,8 +1,9 @@
 import { escapeToSingleLine } from '../../core/text/escape.ts';
 import type { Report } from '../../verify/results/report-types.ts';
+import { formatCaveats } from './caveats.ts';
 import { print } from './print.ts';
 
-type DiagnosedRun = Pick<Report, 'lab' | 'diagnoses'>;
+type DiagnosedRun = Pick<Report, 'lab' | 'diagnoses' | 'caveats'>;
 
 /** Formats the diagnoses of all runs as lines. One that several runs of a lab share appears once. */
 export function formatDiagnoses(reports: readonly DiagnosedRun[]): readonly string[] {
@@ -17,7 +18,9 @@ export function formatDiagnoses(reports: readonly DiagnosedRun[]): readonly stri
   return [...detailsByHeading].flatMap(([heading, details]) => ['', heading, ...details].map(escapeToSingleLine));
 }
 
-/** Commands call this last, so that the cause of a failure is what remains on the screen. */
+/** Prints the diagnoses, then each lab's caveats. Commands call this last, so that it remains on the screen. */
 export function printDiagnoses(reports: readonly DiagnosedRun[]): void {
   for (const line of formatDiagnoses(reports)) print(line);
+  for (const [lab, caveats] of new Map(reports.map((r) => [r.lab, r.caveats])))
+    for (const line of formatCaveats(lab, caveats)) print(line);
 }

@@ -104,6 +104,11 @@ function getExpectedPriorityIfWrong(
   return node.keepalived || !isUnmodifiedNode(node, lab.scenario) || priority === configured ? undefined : configured;
 }
 
+/** Builds the checks of an instance's election and adverts. */
+export function buildVrrpChecks(lab: Lab, vrrp: VrrpInstance): readonly Check[] {
+  return [buildVrrpMasterCheck(vrrp), buildVrrpIdCheck(lab, vrrp), buildVrrpAdvertsCheck(vrrp)];
+}
+
 /** Checks which director is master, over a full election period. */
 export function buildVrrpMasterCheck(vrrp: VrrpInstance): Check {
   return {

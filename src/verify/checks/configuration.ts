@@ -2,6 +2,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import { parseKeepalivedStartup } from '../../nodes/keepalived/log.ts';
 import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
+import { explainUnknownKeyword } from '../../nodes/keepalived/versions.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Check, Evaluation } from './check.ts';
 
@@ -30,7 +31,8 @@ export function buildConfigurationChecks(lab: Lab, subject: string): readonly Ch
     const actual = startups
       .flatMap(({ node, warnings }) => warnings.map((w) => `${node.name}: ${restoreSourcePaths(node, w)}`))
       .join('; ');
-    if (actual) return { verdict: 'failed', actual, final: !starting };
+    const hint = explainUnknownKeyword(actual);
+    if (actual) return { verdict: 'failed', actual: hint ? `${actual} (${hint})` : actual, final: !starting };
     if (starting)
       return { verdict: 'inconclusive', actual: `keepalived on ${starting.node.name} did not log its startup` };
     return { verdict: 'passed', actual: 'no warnings' };

@@ -2,6 +2,8 @@ import type { Budget } from '../../core/model/check-summary.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import { getNode, getRealServerName, getServiceVrrpInstances } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
+import type { FaultStep } from '../../core/model/step.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import { formatMs, parseDuration } from '../../core/net/duration.ts';
 import type { Packet } from '../../core/net/packet.ts';
@@ -163,6 +165,14 @@ function withSplitBrainMetric({ lab, step, failovers }: FaultCase, check: Check)
   return { ...check, evaluate };
 }
 
+/** Returns whether a step expects a master during its fault, and another one afterwards, as with a tracked script. */
+function expectsFailback({ during, healed }: FaultStep, vrrp: VrrpInstance): boolean {
+  const [before, after] = [during, healed].map((expectations) =>
+    expectations.flatMap((e) => (e.kind === 'master' && (e.instance ?? vrrp.name) === vrrp.name ? e.nodes : [])).join(),
+  );
+  return before !== '' && after !== '' && before !== after;
+}
+
 /** Returns the allowed outage after the fault is healed. */
 function getRecoveryBudget(faultCase: FaultCase): Budget {
   const { lab, step, service, failovers } = faultCase;
@@ -176,6 +186,7 @@ function getRecoveryBudget(faultCase: FaultCase): Budget {
     (vrrp) =>
       failovers.some((m) => m.failsBack && m.vrrp === vrrp) ||
       findSplitBrainInstances(lab, fault).includes(vrrp) ||
+      expectsFailback(step, vrrp) ||
       (maySplit && vrrp.members.some((m) => m.node === fault.node)),
   );
   const handover = getHandoverBudget(lab, fault, changing);

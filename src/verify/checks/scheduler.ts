@@ -14,6 +14,7 @@ import {
   definePortHashTest,
   defineSourceHashTest,
 } from './hashing.ts';
+import { binomialUpperBound } from './probability.ts';
 import { defineTrafficCheck, type GetTraffic } from './request-path.ts';
 import { getRespondingServers, type RequestResult } from './requests.ts';
 import {
@@ -130,6 +131,7 @@ const TEST_FACTORIES: Readonly<Record<string, TestFactory>> = {
   conhash: defineMaglevTest,
   fo: defineFailoverTest,
   ovf: defineOverflowTest,
+  twos: defineTwoChoicesTest,
 };
 
 /** Plans the scheduler checks that need their own traffic. */
@@ -174,6 +176,33 @@ function defineLeastCostTest(policy: string, cost: (active: number, weight: numb
       candidates.reduce((best, s) => (cost(s.count, s.weight) < cost(best.count, best.weight) ? s : best)).count++;
     const rule = `${total} concurrent connections are distributed by ${policy}`;
     return { ...defineSharesTest(lab, rule, shares), hold: true };
+  };
+}
+
+const TWO_CHOICES_CONNECTIONS = 200;
+
+/**
+ * ip_vs_twos.c draws two servers by weight and takes the less loaded, which follows the weights at least as closely as a
+ * single draw. It draws from 0 to the total weight inclusive, so whichever server is listed first has one more chance.
+ */
+function defineTwoChoicesTest(service: Service): SchedulerTest | undefined {
+  const servers = getSchedulableServers(service);
+  if (servers.length < 2) return undefined;
+  const outcomes = servers.reduce((sum, r) => sum + r.weight, 1);
+  const count = TWO_CHOICES_CONNECTIONS;
+  const ranges = servers.map((server) => {
+    const min = count - binomialUpperBound(count, 1 - server.weight / outcomes);
+    return { name: getRealServerName(server), min, max: binomialUpperBound(count, (server.weight + 1) / outcomes) };
+  });
+  return {
+    expected: `of ${count} concurrent connections, ${ranges.map((r) => `${r.name} gets ${r.min} to ${r.max}`).join(', ')}`,
+    count,
+    hold: true,
+    evaluate: (names) => ({
+      ok: ranges.every(
+        ({ name, min, max }) => min <= countOccurrences(names, name) && countOccurrences(names, name) <= max,
+      ),
+    }),
   };
 }
 

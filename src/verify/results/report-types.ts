@@ -1,5 +1,6 @@
 import type { FailureCategory } from '../../core/errors/failure-kinds.ts';
 import type { CheckResult, Counts, Diagnosis, Verdict } from '../../core/events.ts';
+import type { Caveats } from '../../core/model/lab.ts';
 
 /** The machine-readable result of a test run (results.json). */
 export interface Report {
@@ -35,6 +36,7 @@ export interface Report {
   readonly results: readonly CheckResult[];
   /** The causes of a failed run, the most likely one first. */
   readonly diagnoses: readonly Diagnosis[];
+  readonly caveats?: Caveats;
   /** One message per earlier attempt that was retried because a stall made it inconclusive. */
   readonly retryReasons: readonly string[];
   /** The reports of those attempts, if any. Their evidence is in the subfolders `attempt-1`, `attempt-2` and so on. */

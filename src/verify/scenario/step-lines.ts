@@ -18,9 +18,10 @@ export function findStepLines(file: string, lab: Lab): ReadonlyMap<string, numbe
   return lines;
 }
 
-/** Returns the path of the service or SNAT rule that a default step was generated from. */
+/** Returns the path of the service, SNAT rule or instance that a default step was generated from. */
 function getImplicitStepPath(step: Lab['scenario'][number]): readonly string[] {
   if (step.kind === 'contract') return ['services', step.service];
+  if (step.kind === 'vrrp') return ['vrrp', step.instance];
   return step.kind === 'snat' ? ['snat', step.rule] : [];
 }
 

@@ -11,7 +11,7 @@ import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { createRedactingSink } from '../../core/net/pcap.ts';
-import { toPrintableJson } from '../../core/text/escape.ts';
+import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
 import { pollUntil } from '../../core/util/poll.ts';
 import { ABORT_GRACE_MS, createUndoFailure, UNDO_TIMEOUT_MS } from '../../deploy/changes.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
@@ -171,6 +171,7 @@ export async function testLab(
     counts: countResults(results),
     results: results.map((result) => redactResult(result, redactor)),
     diagnoses: [],
+    ...(lab.caveats ? { caveats: mapStrings(lab.caveats, redactor.redact) } : {}),
     retryReasons: earlierAttempts.map(describeStalledChecks),
     ...(earlierAttempts.length > 0 ? { attempts: earlierAttempts } : {}),
     cleanupFailures: leftoverChanges,

@@ -5,7 +5,7 @@ import { modes } from '../../core/modes/index.ts';
 import type { Action } from '../actions/action.ts';
 import { sendToEveryPort, sendToMissedServers } from '../actions/reach-servers.ts';
 import { createConvergenceAction, createServerWaitAction, waitForServiceResponse } from '../actions/readiness.ts';
-import { buildVrrpAdvertsCheck, buildVrrpIdCheck, buildVrrpMasterCheck } from '../checks/adverts.ts';
+import { buildVrrpChecks } from '../checks/adverts.ts';
 import { type Stage, withPrerequisites } from '../checks/check.ts';
 import { buildConfigurationChecks } from '../checks/configuration.ts';
 import { buildHealthTrafficChecks, tableTimeoutMs } from '../checks/health.ts';
@@ -40,11 +40,7 @@ function planContract(lab: Lab, service: Service): readonly Stage[] {
   // Health checks are evaluated during the election, unless they need a master or routes.
   const convergesFirst = service.suspends || domain !== undefined;
   const lipUsers = splitServiceByMode(service).filter((part) => modes[part.mode].needsLips);
-  const vrrpChecks = getServiceVrrpInstances(lab, service).flatMap((vrrp) => [
-    buildVrrpMasterCheck(vrrp),
-    buildVrrpIdCheck(lab, vrrp),
-    buildVrrpAdvertsCheck(vrrp),
-  ]);
+  const vrrpChecks = getServiceVrrpInstances(lab, service).flatMap((vrrp) => buildVrrpChecks(lab, vrrp));
   return [
     ...(convergesFirst ? [converge] : []),
     { actions: [listen], checks: buildConfigurationChecks(lab, service.name) },

@@ -2,6 +2,7 @@ import type { CheckExpectation } from '../../core/model/check-summary.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Step } from '../../core/model/step.ts';
 import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
+import { buildConfigurationChecks } from '../checks/configuration.ts';
 import { arpStepHandler } from './arp.ts';
 import { withAvailabilityStages } from './availability.ts';
 import { checkStepHandler } from './check.ts';
@@ -12,6 +13,7 @@ import { healthStepHandler } from './health.ts';
 import { persistenceStepHandler } from './persistence.ts';
 import { snatStepHandler } from './snat.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
+import { vrrpStepHandler } from './vrrp.ts';
 
 /** A stage whose checks have keys. A key identifies a check within its step in the recording. */
 export interface PlannedStage extends Stage {
@@ -36,11 +38,20 @@ export function planStep(lab: Lab, step: Step): StepPlan {
   return {
     title: handler.title(lab, step),
     repetitions: step.kind === 'fault' ? step.repeat : 1,
-    stages: withAvailabilityStages(lab, step, handler.plan(lab, step)).map((stage) => ({
-      ...stage,
-      checks: withPrerequisites(stage.requires ?? [], stage.checks ?? []).map(addKey),
-    })),
+    stages: withAvailabilityStages(lab, step, [...planConfigurationCheck(lab, step), ...handler.plan(lab, step)]).map(
+      (stage) => ({
+        ...stage,
+        checks: withPrerequisites(stage.requires ?? [], stage.checks ?? []).map(addKey),
+      }),
+    ),
   };
+}
+
+/** Contracts check keepalived's warnings. A scenario without one does so in its first step. */
+function planConfigurationCheck(lab: Lab, step: Step): readonly Stage[] {
+  if (step !== lab.scenario[0] || lab.scenario.some(({ kind }) => kind === 'contract' || kind === 'vrrp')) return [];
+  const checks = buildConfigurationChecks(lab, 'keepalived');
+  return checks.length > 0 ? [{ checks }] : [];
 }
 
 /** Lists the checks that a step reports, in order. */
@@ -55,6 +66,7 @@ export function declareStepChecks(lab: Lab, step: Step): readonly CheckExpectati
 const STEP_HANDLERS: { readonly [K in Step['kind']]: StepHandler<StepOf<K>> } = {
   contract: contractStepHandler,
   snat: snatStepHandler,
+  vrrp: vrrpStepHandler,
   health: healthStepHandler,
   fault: faultStepHandler,
   check: checkStepHandler,

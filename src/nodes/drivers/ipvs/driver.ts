@@ -28,6 +28,8 @@ import {
   type NodeConfig,
 } from '../../base/node-config.ts';
 import { buildKeepalivedSetup, getKeepalivedPidFiles, KEEPALIVED, KEEPALIVED_CONF } from '../../keepalived/conf.ts';
+import { explainUnknownKeyword } from '../../keepalived/versions.ts';
+import { withEnvironment } from '../../provision/user-programs.ts';
 import type {
   BalancerAdmin,
   Driver,
@@ -269,7 +271,7 @@ export const ipvs: Driver = {
   name: 'ipvs',
   modes: ['nat', 'fnat', 'dr', 'tun'],
   families: [4, 6],
-  schedulers: ['rr', 'wrr', 'lc', 'wlc', 'lblc', 'lblcr', 'dh', 'sh', 'sed', 'nq', 'fo', 'ovf', 'mh'],
+  schedulers: ['rr', 'wrr', 'lc', 'wlc', 'lblc', 'lblcr', 'dh', 'sh', 'sed', 'nq', 'fo', 'ovf', 'mh', 'twos'],
   protocols: ['tcp', 'udp', 'sctp'],
   supportsMultiPortEntries: true,
   mixedFamilyError:
@@ -300,16 +302,25 @@ export const ipvs: Driver = {
     const staticVipCommands = lab.services
       .filter((s) => !findVrrpInstanceByAddress(lab, s.vip) && !hasAddress(node, s.vip))
       .map((s) => buildHostAddressCommand(s.vip, findSubnetLink(node, s.vip)?.name ?? 'lo'));
+    const options = node.configId === undefined ? [] : [`--config-id=${node.configId}`];
+    const testCommand = scriptCommand('check-keepalived', node.allowsConfigErrors ? 'lenient' : 'strict', ...options);
     const table: NodeConfig = {
       ...EMPTY_NODE_CONFIG,
       modules: [IP_VS],
       ip: staticVipCommands,
       // A configuration supplied by the user may also run the lab's commands.
       ...buildKeepalivedSetup(lab, node, IPVS_DIALECT),
-      checks: [{ program: KEEPALIVED, file: KEEPALIVED_CONF, command: scriptCommand('check-keepalived') }],
+      checks: [{ program: KEEPALIVED, file: KEEPALIVED_CONF, command: testCommand }],
       programs: {
         [KEEPALIVED]: {
-          command: [KEEPALIVED, '--dont-fork', '--log-console', '--log-detail', '--no-syslog'],
+          command: withEnvironment(node, [
+            KEEPALIVED,
+            '--dont-fork',
+            '--log-console',
+            '--log-detail',
+            '--no-syslog',
+            ...options,
+          ]),
           ready: getKeepalivedPidFiles(lab, node),
           after: [],
         },
@@ -324,7 +335,7 @@ export const ipvs: Driver = {
     ]);
   },
 
-  explainStartFailure: () => undefined,
+  explainStartFailure: explainUnknownKeyword,
 
   capabilityProbe: {
     modules: [IP_VS, TC_NAT_MODULE],

@@ -1,0 +1,26 @@
+import { modes } from '../modes/index.ts';
+import { MODES } from './keywords.ts';
+import { requireDefined } from './lookup.ts';
+import type { Service } from './service.ts';
+
+/** The mode that delivers packets unmodified, which also describes a director that responds itself. */
+const PASS_THROUGH_MODE = requireDefined(
+  MODES.find((mode) => modes[mode].forwardingPath.target === 'vip' && modes[mode].forwardingPath.outer === 'none'),
+  'mode that leaves packets unmodified',
+);
+
+/** Creates a pseudo-service for a VRRP address on which the master responds itself. */
+export function createAddressService(vip: string, port = 0): Service {
+  return {
+    name: vip,
+    vip,
+    port,
+    protocol: 'tcp',
+    mode: PASS_THROUGH_MODE,
+    scheduler: 'rr',
+    hashesPort: false,
+    realServers: [],
+    app: 'http',
+    unbalanced: true,
+  };
+}

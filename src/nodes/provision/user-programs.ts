@@ -1,0 +1,36 @@
+import type { LabNode } from '../../core/model/node.ts';
+import { EMPTY_NODE_CONFIG, type NodeConfig, type NodeProgram } from '../base/node-config.ts';
+import { type Image, insertBelowCustomFiles, NODE_IMAGE } from '../images/images.ts';
+
+/** Returns the command that runs a program with the node's environment variables. */
+export function withEnvironment({ environment }: LabNode, command: readonly string[]): readonly string[] {
+  return environment ? ['env', ...environment, ...command] : command;
+}
+
+/** Configures a node's `programs`. Each command is stored as a script, because it may have several lines. */
+export function buildUserProgramsConfig(node: LabNode): NodeConfig {
+  const { programs = [] } = node;
+  const getPath = (name: string) => `/lab/scripts/program.${name}.sh`;
+  const entries = programs.map(({ name, ready }): [string, NodeProgram] => [
+    name,
+    { command: withEnvironment(node, ['sh', '-e', getPath(name)]), ready, after: [] },
+  ]);
+  return {
+    ...EMPTY_NODE_CONFIG,
+    files: Object.fromEntries(programs.map(({ name, command }) => [getPath(name), `${toForeground(command)}\n`])),
+    programs: Object.fromEntries(entries),
+  };
+}
+
+/** Makes a simple command replace its shell, so that signals reach the program itself. */
+function toForeground(command: string): string {
+  const unquoted = command.trim().replaceAll(/'[^']*'|"[^"]*"/g, '');
+  return /[;&|(\n]|^(exec\s|\w+=)/.test(unquoted) ? command : `exec ${command}`;
+}
+
+/** Adds the layer with a node's `packages` to its image. */
+export function withPackages(image: Image, { packages }: LabNode): Image {
+  if (!packages) return image;
+  const layer = { ...NODE_IMAGE, name: 'packages', arguments: { PACKAGES: packages.join(' ') } };
+  return insertBelowCustomFiles(image, (parent) => ({ ...layer, parent }));
+}

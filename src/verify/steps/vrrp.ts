@@ -1,0 +1,32 @@
+import { createAddressService } from '../../core/model/address-service.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { requireDefined } from '../../core/model/lookup.ts';
+import { waitForSoleMaster } from '../actions/readiness.ts';
+import { buildVrrpChecks } from '../checks/adverts.ts';
+import { type Stage, withPrerequisites } from '../checks/check.ts';
+import { buildConfigurationChecks } from '../checks/configuration.ts';
+import { planVipOwnerCheck } from '../checks/neighbour.ts';
+import type { StepHandler, StepOf } from './step-handler.ts';
+
+function planVrrpStep(lab: Lab, { instance }: StepOf<'vrrp'>): readonly Stage[] {
+  const vrrp = requireDefined(
+    lab.vrrp.find((v) => v.name === instance),
+    `instance ${instance}`,
+  );
+  const owners = vrrp.addresses.map(({ address }) => planVipOwnerCheck(lab, createAddressService(address)));
+  return [
+    { checks: buildConfigurationChecks(lab, instance) },
+    {
+      waitingFor: 'a master',
+      actions: [{ name: 'wait for the master', run: (testbed) => waitForSoleMaster(testbed, vrrp) }],
+      checks: buildVrrpChecks(lab, vrrp),
+    },
+    ...withPrerequisites([{ id: 'vrrp.master', subject: instance }], owners),
+  ];
+}
+
+/** The contract of a VRRP instance, which needs no service. */
+export const vrrpStepHandler: StepHandler<StepOf<'vrrp'>> = {
+  title: (_lab, { instance }) => `${instance} has one master, which holds its addresses`,
+  plan: planVrrpStep,
+};
