@@ -1,3 +1,4 @@
+import { isLinkLocal, subnetContains } from '../../core/net/cidr.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { formatLabDuration } from '../keepalived/time-format.ts';
@@ -6,7 +7,7 @@ import { buildImportedScenario } from './build-scenario.ts';
 import { addImportedServices } from './build-services.ts';
 import { addImportedInstance } from './build-vrrp.ts';
 import type { ImportContext } from './context.ts';
-import { findProbeAddress } from './directors.ts';
+import type { SharedVrrpInstance } from './directors.ts';
 import { ImportDocument, unwrapSingle } from './document.ts';
 import type { ImportExclusions, ImportInput } from './input.ts';
 import { formatInferredSubnet } from './segments.ts';
@@ -51,11 +52,38 @@ function createContext(input: ImportInput, document: ImportDocument, notes: Impo
       !config.realServers.some((r) => document.isExcluded({ kind: 'real', name: r.address.text })),
   );
   const instances = input.sharedInstances.filter(({ name }) => !document.isExcluded({ kind: 'instance', name }));
-  const probeTargets = instances.flatMap((shared) => {
-    const address = findProbeAddress(shared);
-    return address ? [{ shared, address }] : [];
-  });
-  const probeTarget = services.length === 0 ? probeTargets[0] : undefined;
-  const topology = inferTopology(input, services, probeTarget?.address);
-  return { input, notes, services, instances, probeTarget, topology, pinnedServers: new Set() };
+  const topology = inferTopology(input, services);
+  const targets = (services.length > 0 ? [] : instances).flatMap((shared) =>
+    shared.instance.vips.flatMap(({ address, dev }) => {
+      const client = topology.clients.find((c) => c.assignments.some(({ subnet }) => subnetContains(subnet, address)));
+      return client && dev !== 'lo' && !isLinkLocal(address) ? { shared, address, client: client.name } : [];
+    }),
+  );
+  const routedPath = findRoutedPath(targets, topology);
+  // Routers need not accept packets for their VIPs. For other directors, only no_accept says that this is intended.
+  const probeTargets = targets.filter(
+    ({ shared: { instance } }) =>
+      !instance.noAcceptLocation || !(routedPath || instance.keywordLocations.has('no_accept')),
+  );
+  return { input, notes, services, instances, probeTargets, routedPath, topology, pinnedServers: new Set() };
+}
+
+/** Directors count as routers if they track no program, and have different instances on different segments. */
+function findRoutedPath(
+  targets: ImportContext['probeTargets'],
+  { clients }: ImportContext['topology'],
+): ImportContext['routedPath'] {
+  const tracksProgram = ({ instance }: SharedVrrpInstance) =>
+    instance.tracked.some(({ kind }) => kind === 'script' || kind === 'process');
+  const [near] = targets;
+  if (!near || targets.some(({ shared }) => tracksProgram(shared))) return undefined;
+  const far = targets.find(
+    (t) => t.shared !== near.shared && t.client !== near.client && t.address.family === near.address.family,
+  );
+  const host =
+    far &&
+    clients
+      .find(({ name }) => name === far.client)
+      ?.assignments.find(({ subnet }) => subnetContains(subnet, far.address));
+  return host && { client: near.client, address: host.address };
 }

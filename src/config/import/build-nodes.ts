@@ -4,27 +4,20 @@ import { type Address, isLoopback, subnetContains } from '../../core/net/cidr.ts
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import { toServedProtocol } from '../resolve/app.ts';
 import type { ImportContext } from './context.ts';
-import { findHighestPriorityMember, type ImportedDirector, isUnconfiguredPeer } from './directors.ts';
+import { findHighestPriorityMember, type ImportedDirector } from './directors.ts';
 import { type ImportSection, toYamlMap, unwrapSingle } from './document.ts';
 import { inferAppFromCheckers, listHealthCheckPorts } from './health.ts';
 import { formatInferredSubnet } from './segments.ts';
+import { buildProcessCommand } from './stand-ins.ts';
+import { PROBE_PORT } from './steps.ts';
 import type { AddressAssignment, InferredServer } from './topology.ts';
-
-/** The port on which directors respond to the client if there are no services. */
-const PROBE_PORT = '80/tcp';
 
 type RouteEntry = readonly [destination: string, gateway: string];
 
 /** Adds the client, routers, directors and servers to the `nodes` section. */
 export function addImportedNodes(nodes: ImportSection, context: ImportContext): void {
-  const { client, router, backendRouters, servers, directors } = context.topology;
-  const clientRoutes = router.filter((a) => a.segment === client[0]?.segment).map((a) => toDefaultRoute(a.address));
-  if (client.length > 0)
-    nodes.add(
-      'client',
-      { kind: 'client', ...buildInterfaces(client), routes: toYamlMap(clientRoutes) },
-      { guesses: describeGuessedAddresses(client, 'the client') },
-    );
+  const { clients, router, backendRouters, servers, directors } = context.topology;
+  for (const client of clients) addClient(nodes, client, context);
   if (router.length > 0)
     nodes.add(
       'gw',
@@ -44,13 +37,43 @@ export function addImportedNodes(nodes: ImportSection, context: ImportContext): 
   for (const server of new Set(servers.values())) if (!directors.has(server.name)) addServer(nodes, server, context);
 }
 
+function addClient(
+  nodes: ImportSection,
+  { name, assignments }: ImportContext['topology']['clients'][number],
+  { topology, instances, routedPath }: ImportContext,
+): void {
+  const vips = instances.flatMap(({ instance }) => instance.vips.map((vip) => vip.address));
+  const gateways = routedPath
+    ? vips
+        .filter(
+          (vip) => vip.family === routedPath.address.family && assignments.some((a) => subnetContains(a.subnet, vip)),
+        )
+        .slice(0, 1)
+    : topology.router.filter((a) => a.segment === assignments[0]?.segment).map((a) => a.address);
+  const isTarget = assignments.some(({ address }) => address === routedPath?.address);
+  const guesses = describeGuessedAddresses(assignments, name === 'client' ? 'the client' : name);
+  if (isTarget)
+    guesses.push(`the directors are routers, and their VIPs are the gateways of ${routedPath?.client} and ${name}`);
+  const routes = toYamlMap(gateways.map(toDefaultRoute));
+  const serve = isTarget ? [`${PROBE_PORT}/tcp`] : undefined;
+  nodes.add(name, { kind: 'client', ...buildInterfaces(assignments), routes, serve }, { guesses });
+}
+
 function addDirector(nodes: ImportSection, director: ImportedDirector, context: ImportContext): void {
-  const { input, topology, services, probeTarget } = context;
+  const { input, topology, services, instances, probeTargets, routedPath } = context;
   const { name, generated } = director;
   const assignments = topology.directors.get(name) ?? [];
   const guesses = describeGuessedAddresses(assignments, name);
-  if (isUnconfiguredPeer(director, input.directors))
-    guesses.unshift(`no configuration was provided for ${name}, so the lab generates one`);
+  if (director.derived)
+    guesses.unshift(
+      `${name} is a backup with the same configuration as ${input.directors[0]?.name}, apart from its addresses and a lower priority`,
+    );
+  const floating = instances.flatMap(({ instance }) => instance.vips.map((vip) => vip.address.text));
+  const fixed = services
+    .map((s) => s.config.vip.text)
+    .filter((vip) => !floating.includes(vip) && !assignments.some((a) => a.address.text === vip));
+  if (fixed[0])
+    guesses.push(`${name} has ${fixed[0]}${new Set(fixed).size > 1 ? ' and the other VIPs' : ''} outside VRRP`);
   const node = nodes.addSection(name, { origin: { kind: 'director', name }, guesses });
   node.add('kind', 'director');
   const interfaces = buildInterfaces(assignments);
@@ -64,11 +87,27 @@ function addDirector(nodes: ImportSection, director: ImportedDirector, context: 
   const ports = services.flatMap(({ config }) =>
     config.sorry && isLoopback(config.sorry.address) ? listSorryPorts(config) : [],
   );
-  if (probeTarget?.shared.members.some((m) => m.director === name)) ports.push(PROBE_PORT);
+  const standIns = generated ? undefined : input.standIns.get(name);
+  ports.push(...(standIns?.ports ?? []));
+  if (probeTargets.some(({ shared }) => shared.members.some((m) => m.director === name)))
+    ports.push(`${PROBE_PORT}/tcp`);
   if (ports.length > 0) node.addOptional('serve', new Set(ports));
+  if (routedPath)
+    node.add('sysctls', {
+      [routedPath.address.family === 4 ? 'net.ipv4.ip_forward' : 'net.ipv6.conf.all.forwarding']: 1,
+    });
+  if (instances.length > 0) node.add('carrier', true);
   const copies = input.copies.get(name);
-  if (!copies || generated) return;
+  if (!copies || !standIns) return;
   node.add('keepalived', copies.keepalived);
+  node.add('config_test', false);
+  node.add('config_id', director.configId);
+  node.add(
+    'environment',
+    toYamlMap(director.environment.map((pair) => [pair.replace(/=.*/s, ''), pair.slice(pair.indexOf('=') + 1)])),
+  );
+  node.add('setup', copies.setup);
+  node.addOptional('programs', toYamlMap([...standIns.processes].map((p) => [p, { command: buildProcessCommand(p) }])));
   if (Object.keys(copies.files).length === 0) return;
   const files = node.addSection('files');
   for (const [path, copy] of Object.entries(copies.files)) files.addOptional(path, copy, undefined, `files:${path}`);
@@ -143,7 +182,11 @@ function inferReturnRoutes(
         findOnSubnet(topology.backendRouters.flatMap((r) => r.back));
       gateway = failoverGateway ?? director;
       if (!gateway) continue;
-      if (!failoverGateway && input.directors.length > 1) {
+      if (failoverGateway || input.directors.length === 1)
+        guesses.push(
+          `${server.name}'s default gateway is ${gateway.text}, so that its replies return through the director`,
+        );
+      else {
         pinnedServers.add(server);
         guesses.push(
           `${server.name}'s gateway is a director's fixed address, which does not fail over: no VRRP instance has an address in ${formatInferredSubnet(subnet)}`,

@@ -1,83 +1,143 @@
+import { subnetContains } from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/list.ts';
+import type { VirtualServerConfig } from '../keepalived/config-model.ts';
+import { isVipUnmanaged } from '../keepalived/unmanaged-vip.ts';
+import { buildFailoverSteps } from './build-failover-steps.ts';
+import { getServiceAppProgram } from './build-services.ts';
+import { buildTrackerSteps } from './build-tracker-steps.ts';
 import type { ImportContext } from './context.ts';
 import { findHighestPriorityMember, type SharedVrrpInstance } from './directors.ts';
 import type { ImportListItem } from './document.ts';
-import type { NamedVirtualServer } from './input.ts';
+import { describeVirtualServer, type NamedVirtualServer } from './input.ts';
+import { buildCommandStep, buildRequestCheck, createStep, hasPinnedServer, listInstanceServices } from './steps.ts';
 
-/** Builds the steps that test failover. Returns none if the default scenario, which tests each contract, is enough. */
+/** Stopping a real server takes two health check cycles, so large tables get a sample. */
+const MAX_STOPPED_SERVERS = 4;
+
+/** Builds the steps that exercise each mechanism of the configuration. */
 export function buildImportedScenario(context: ImportContext): readonly ImportListItem[] {
-  const { services, instances, topology, pinnedServers, notes } = context;
-  if (services.length === 0) return buildVrrpOnlySteps(context);
-  const listServices = ({ instance }: SharedVrrpInstance) =>
-    services.filter((s) => instance.vips.some((v) => v.address.text === s.config.vip.text));
-  const hasPinnedServer = ({ config }: NamedVirtualServer) =>
-    config.realServers.flatMap((r) => topology.servers.get(r.address.text) ?? []).some((s) => pinnedServers.has(s));
-  const redundant = instances.filter((s) => s.members.length > 1);
-  const shared = redundant.find((s) => listServices(s).length > 0) ?? redundant[0];
-  if (!shared) return [];
-  const steps = services.some(hasPinnedServer) ? buildElectionSteps(shared) : [];
-  for (const { name } of services) steps.push({ key: 'contract', value: name, origin: { kind: 'service', name } });
-  const candidates = listServices(shared);
-  const service = candidates.find((s) => !hasPinnedServer(s));
-  if (service && services.some(hasPinnedServer)) {
-    // The automatic checks would include the services whose gateway goes down with the master, so list the others.
-    const others = redundant.flatMap(listServices).filter((s) => s !== service && !hasPinnedServer(s));
-    const responses = others.length > 0 ? others.map(({ name }) => ({ responds: name })) : undefined;
-    const { value, origin } = buildFailoverStep(shared, {
-      service: service.name,
-      during: responses,
-      healed: responses,
-    });
-    steps.push({ value: { fault: value, probe: false }, origin });
-  } else if (service) steps.push(buildFailoverStep(shared, { service: service.name }));
-  else if (candidates.length > 0)
-    notes.warn(
-      shared.instance.location,
-      "failover is not tested: the real servers' guessed gateway would go down with the master",
-    );
-  return steps;
-}
-
-function buildVrrpOnlySteps({ instances, probeTarget, notes }: ImportContext): readonly ImportListItem[] {
-  const steps: ImportListItem[] = [];
-  for (const shared of instances) {
-    const maxPriority = Math.max(...shared.members.map((m) => m.priority));
-    const candidates = shared.members.filter((m) => m.priority === maxPriority).map((m) => m.director);
-    if (candidates.length < 2) steps.push(buildMasterCheck(shared));
-    else
-      notes.warn(
-        shared.instance.location,
-        `the master of "${shared.name}" is not checked: ${candidates.join(' and ')} have priority ${maxPriority}, so whichever starts first remains master`,
-      );
-  }
-  if (probeTarget) steps.push(buildFailoverStep(probeTarget.shared, { vip: probeTarget.address.text }));
-  return steps;
-}
-
-/** Makes the highest-priority director master despite nopreempt, because the real servers use it as their gateway. */
-function buildElectionSteps(shared: SharedVrrpInstance): ImportListItem[] {
-  const preferred = findHighestPriorityMember(shared);
-  if (!preferred || preferred.instance.startsAsMaster || shared.instance.preempt) return [];
-  const origin = { kind: 'instance', name: shared.name } as const;
-  const command = 'svc stop keepalived && svc start keepalived';
-  const backups = shared.members.filter((m) => m !== preferred);
+  const { services, instances, probeTargets, routedPath } = context;
+  const gateways = services.some((s) => hasPinnedServer(s, context)) ? instances.flatMap(buildElectionSteps) : [];
+  const hasOwnAddresses = (shared: SharedVrrpInstance) =>
+    shared.instance.vips.some(({ address }) => !services.some(({ config }) => config.vip.text === address.text));
   return [
-    ...backups.map((m) => ({ value: { run: { on: m.director, command }, probe: false }, origin })),
-    buildMasterCheck(shared),
+    ...gateways,
+    ...services.map(
+      ({ name }): ImportListItem => ({ key: 'contract', value: name, origin: { kind: 'service', name } }),
+    ),
+    ...instances
+      .filter((shared) => hasOwnAddresses(shared) || listInstanceServices(shared, context).length === 0)
+      .map(({ name }): ImportListItem => ({ key: 'contract', value: name, origin: { kind: 'instance', name } })),
+    ...buildUnmanagedVipSteps(context),
+    ...[...probeTargets, ...(routedPath ? [routedPath] : [])].map((target) =>
+      createStep(`a request:${target.address.text}`, undefined, buildRequestCheck(target, context)),
+    ),
+    ...buildHealthSteps(context),
+    ...services.filter(isSwitchable).flatMap((service) => buildQuorumSteps(service, context)),
+    ...buildTrackerSteps(context),
+    ...buildFailoverSteps(context),
   ];
 }
 
-function buildMasterCheck(shared: SharedVrrpInstance): ImportListItem {
-  return {
-    key: 'check',
-    value: { master: findHighestPriorityMember(shared)?.director, instance: shared.name },
-    origin: { kind: 'instance', name: shared.name },
-  };
+/** Makes the highest-priority director master despite nopreempt, because the real servers use it as their gateway. */
+function buildElectionSteps(shared: SharedVrrpInstance): readonly ImportListItem[] {
+  const preferred = findHighestPriorityMember(shared);
+  const backups = shared.members.filter((m) => m !== preferred);
+  if (!preferred || preferred.instance.startsAsMaster || shared.instance.preempt || backups.length === 0) return [];
+  const origin = { kind: 'instance', name: shared.name } as const;
+  const command = 'svc stop keepalived && svc start keepalived';
+  return [
+    ...backups.map((m) => ({ value: { run: { on: m.director, command }, probe: false }, origin })),
+    { key: 'check', value: { master: preferred.director, instance: shared.name }, origin },
+  ];
 }
 
-function buildFailoverStep(shared: SharedVrrpInstance, settings: object): ImportListItem {
-  return {
-    key: 'fault',
-    value: { inject: `kill:${findHighestPriorityMember(shared)?.director}`, ...settings },
-    origin: { kind: 'lab', name: 'the scenario', part: 'fault' },
-  };
+/** Asks for the VIPs that no statement assigns. Nothing replies, so the lab fails as the real cluster would. */
+function buildUnmanagedVipSteps({ input, topology }: ImportContext): readonly ImportListItem[] {
+  const neighbours = [...topology.clients, { name: 'gw', assignments: topology.router }];
+  const services = input.services.filter((s) =>
+    input.directors.every(({ config }) => isVipUnmanaged(config, s.config)),
+  );
+  return [...new Map(services.map(({ config }) => [config.vip.text, config])).values()].flatMap(({ vip, location }) => {
+    const from = neighbours.find((node) => node.assignments.some(({ subnet }) => subnetContains(subnet, vip)))?.name;
+    const arp = { address: vip.text, from, replies: 1 };
+    return from === undefined ? [] : createStep(`an ARP request:${vip.text}`, location, { arp });
+  });
+}
+
+/** Returns whether stopping the application of a real server makes its health check fail. */
+function isSwitchable({ config: { realServers } }: NamedVirtualServer): boolean {
+  return realServers.every(
+    ({ checkers, port }) =>
+      checkers.length > 0 && checkers.every((c) => c.kind !== 'ping' && c.kind !== 'misc' && (c.port ?? port) === port),
+  );
+}
+
+function buildHealthSteps({ services, topology, notes }: ImportContext): readonly ImportListItem[] {
+  for (const { config } of services.filter((s) => !isSwitchable(s)))
+    notes.warn(
+      config.location,
+      `the failure of a real server of ${describeVirtualServer(config)}: ${config.realServers.some((r) => r.checkers.length === 0) ? 'it has no health check' : 'its health check does not use the service port'}`,
+    );
+  const candidates = services.filter(isSwitchable).flatMap(({ name, config }) =>
+    config.realServers
+      .filter(({ weight }) => weight > 0)
+      .map(({ address, statement }) => ({
+        service: name,
+        stop: topology.servers.get(address.text)?.name,
+        statement,
+      })),
+  );
+  const distinct = candidates.filter(({ stop }, i) => candidates.findIndex((c) => c.stop === stop) === i);
+  const sample = distinct.slice(0, MAX_STOPPED_SERVERS);
+  if (sample.length < candidates.length)
+    notes.warn(
+      candidates.find((c) => !sample.includes(c))?.statement.location,
+      `the failure of ${candidates.length - sample.length} of ${candidates.length} real servers: the sample is ${formatList(sample.map((c) => `${c.stop} of ${c.service}`))}`,
+    );
+  return sample.map(({ service, stop, statement }) =>
+    createStep(`a health step:${stop}`, statement.location, { health: { service, stop } }),
+  );
+}
+
+/** Stops real servers until the quorum is lost, which brings in the sorry server if there is one. */
+function buildQuorumSteps({ name, config }: NamedVirtualServer, context: ImportContext): readonly ImportListItem[] {
+  const { sorry, quorum, realServers, location } = config;
+  if (!sorry && (quorum?.weight ?? 1) === 1) return [];
+  const getNode = (address: string) => context.topology.servers.get(address)?.name;
+  const isNeededToLoseQuorum = (index: number) =>
+    realServers.slice(index).reduce((sum, r) => sum + r.weight, 0) >=
+    (quorum?.weight ?? 1) - (config.hysteresis?.weight ?? 0);
+  const stopped = [
+    ...new Set(realServers.flatMap((r, i) => (isNeededToLoseQuorum(i) && getNode(r.address.text)) || [])),
+  ];
+  const sorryNode = sorry && (getNode(sorry.address.text) ?? context.input.directors.map((d) => d.name));
+  if (typeof sorryNode === 'string' && stopped.includes(sorryNode)) {
+    context.notes.warn(
+      sorry?.location,
+      `the sorry server of ${describeVirtualServer(config)}: it is also a real server`,
+    );
+    return [];
+  }
+  const within = `${Math.ceil(maxDetectionMs(config) / 1000) + 2}s`;
+  const program = getServiceAppProgram(config);
+  const switchServers = (action: string) =>
+    stopped.map((node) => buildCommandStep(node, `svc ${action} ${program}`, `${node} ${action}s ${program}`));
+  const all = [...new Set(realServers.flatMap((r) => getNode(r.address.text) ?? []))];
+  return [
+    ...switchServers('stop'),
+    { check: sorryNode ? { responds: name, by: sorryNode, within } : { unreachable: name, within } },
+    ...switchServers('start'),
+    { check: { responds: name, by: all, within } },
+  ].map((step) => createStep(`the quorum test:${name}`, location, step));
+}
+
+/** Returns the longest time in which the health checks of a service notice a change. */
+function maxDetectionMs({ realServers, intervalMs }: VirtualServerConfig): number {
+  const checkers = realServers.flatMap((r) => r.checkers);
+  return Math.max(
+    ...checkers.map(
+      (c) => (c.intervalMs ?? intervalMs) * Math.max(1, c.pages.length) + c.retry * c.retryDelayMs + c.timeoutMs,
+    ),
+  );
 }

@@ -1,4 +1,5 @@
 import { isLoopback } from '../../core/net/cidr.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
 import { formatTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import type { RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
 import { formatLabDuration } from '../keepalived/time-format.ts';
@@ -19,6 +20,14 @@ export function addImportedServices(root: ImportSection, context: ImportContext)
   }
   const untested = listUntestedEntries(context);
   if (untested.length > 0) root.add('untested', untested);
+}
+
+/** Returns the program that serves a service on its real servers. */
+export function getServiceAppProgram(service: VirtualServerConfig): string | undefined {
+  return getServiceApp({
+    app: inferAppFromCheckers(service) ?? 'http',
+    protocol: service.protocol === 'udp' ? 'udp' : 'tcp',
+  }).program;
 }
 
 function addBalancingSettings(section: ImportSection, service: VirtualServerConfig): void {

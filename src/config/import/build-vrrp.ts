@@ -1,12 +1,11 @@
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import type { VrrpInstanceConfig } from '../keepalived/config-model.ts';
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
-import { getCommandProgram } from '../keepalived/statements.ts';
+import { getTrackerKey } from '../keepalived/read-trackers.ts';
 import { formatLabDuration } from '../keepalived/time-format.ts';
 import type { ImportContext } from './context.ts';
 import { findHighestPriorityMember, type SharedVrrpInstance } from './directors.ts';
 import { type ImportListItem, type ImportSection, toYamlMap } from './document.ts';
-import { isProgramAvailable } from './health.ts';
 import type { NamedVirtualServer } from './input.ts';
 
 /** RFC 3768 §5.2.2. */
@@ -16,8 +15,7 @@ const DEFAULT_MULTICAST_GROUP = '224.0.0.18';
 export function addImportedInstance(vrrp: ImportSection, shared: SharedVrrpInstance, context: ImportContext): void {
   const { name, instance, members } = shared;
   const origin = { kind: 'instance', name } as const;
-  const guesses = members.flatMap((m) => m.guess ?? []);
-  const section = vrrp.addSection(name, { origin, location: instance.location, guesses });
+  const section = vrrp.addSection(name, { origin, location: instance.location });
   section.add('on', findSegmentName(instance.device ?? 'eth0', shared, context) ?? 'unknown');
   section.add('id', instance.id);
   // With mixed families, the first address determines the advert family only if the version is explicit.
@@ -46,7 +44,7 @@ export function addImportedInstance(vrrp: ImportSection, shared: SharedVrrpInsta
   section.addOptional('ipvlan', toYamlMap(ipvlanMembers.map((m) => [m.director, m.instance.ipvlan])));
   const tracks = instance.tracked.flatMap((tracked, i): ImportListItem[] => {
     const part = `track:${i}`;
-    const value = section.isPartExcluded(part) ? undefined : buildTrack(tracked, shared, context);
+    const value = buildTrack(tracked, shared, context);
     return value ? [{ value, origin: { ...origin, part }, location: tracked.location }] : [];
   });
   section.addList('track', tracks);
@@ -74,26 +72,16 @@ function buildTrack(
   shared: SharedVrrpInstance,
   context: ImportContext,
 ): object | undefined {
-  const { input, notes } = context;
-  const { name, weight, location } = tracked;
-  if (tracked.kind === 'device') {
+  const { name, weight } = tracked;
+  if (tracked.kind === 'interface') {
     const segment = findSegmentName(name, shared, context);
     return segment === undefined ? undefined : { segment, weight: weight || undefined };
   }
-  const script = input.directors.find((d) => d.name === shared.members[0]?.director)?.config.scripts.get(name);
-  if (!script) {
-    notes.warn(location, `tracked script "${name}" is not defined`);
-    return undefined;
-  }
-  if (!isProgramAvailable(script.command, input.programs)) {
-    notes.warn(
-      location,
-      `tracked script "${name}" runs ${getCommandProgram(script.command)}, which is not in the node image; put it next to the configuration`,
-    );
-    return undefined;
-  }
+  const { config } = context.input.directors.find((d) => d.name === shared.members[0]?.director) ?? {};
+  const script = config?.trackers.get(getTrackerKey(tracked));
+  if (script?.kind !== 'script') return undefined;
   return {
-    script: script.command,
+    script: script.target,
     interval: formatLabDuration(script.intervalMs),
     rise: script.rise > 1 ? script.rise : undefined,
     fall: script.fall > 1 ? script.fall : undefined,

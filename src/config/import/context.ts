@@ -4,6 +4,12 @@ import type { SharedVrrpInstance } from './directors.ts';
 import type { ImportInput, NamedVirtualServer } from './input.ts';
 import type { InferredServer, InferredTopology } from './topology.ts';
 
+/** An address that a client sends requests to. */
+export interface ProbeTarget {
+  readonly client: string;
+  readonly address: Address;
+}
+
 /** State shared by the functions that build the lab file. `services` and `instances` omit excluded entries. */
 export interface ImportContext {
   readonly input: ImportInput;
@@ -11,8 +17,10 @@ export interface ImportContext {
   readonly services: readonly NamedVirtualServer[];
   readonly instances: readonly SharedVrrpInstance[];
   readonly topology: InferredTopology;
-  /** The VIP that the client queries if there are no services. The directors respond to it themselves. */
-  readonly probeTarget: { readonly shared: SharedVrrpInstance; readonly address: Address } | undefined;
+  /** The VIPs that clients query if there are no services. The directors respond on them themselves. */
+  readonly probeTargets: readonly (ProbeTarget & { readonly shared: SharedVrrpInstance })[];
+  /** Set if the directors are routers: a client on one side, and the address of a client on another. */
+  readonly routedPath: ProbeTarget | undefined;
   /** Servers whose guessed gateway is one specific director and cannot fail over. Filled in as nodes are added. */
   readonly pinnedServers: Set<InferredServer>;
 }

@@ -6,10 +6,9 @@ import { KEEPALIVED_CONF_DIR, resolveConfigFolder, toLocalConfigPath } from '../
 import { IMPORT_LIMITS } from '../keepalived/limits.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import type { PreprocessedConfig } from '../keepalived/preprocessor.ts';
-import { findWatchedProcess } from '../keepalived/read-director.ts';
 import { formatFileSize, readFileSafely } from '../safe-read.ts';
-import { isProgramMissing } from './health.ts';
 import type { CopiedFiles } from './input.ts';
+import { planStandIns, type StandIns } from './stand-ins.ts';
 
 /** A file that the import writes next to the lab file. */
 export interface ImportedFile {
@@ -25,8 +24,7 @@ export interface ImportedFile {
 export interface DirectorFiles {
   readonly copies: CopiedFiles;
   readonly written: readonly ImportedFile[];
-  /** The copied scripts by their production path, each with the name of the process it checks for, if any. */
-  readonly programs: ReadonlyMap<string, string | undefined>;
+  readonly standIns: StandIns;
 }
 
 /** Maximum total size of one director's files. */
@@ -35,8 +33,8 @@ const MAX_TOTAL_BYTES = 4 * 1024 * 1024;
 const MAX_CONFIG_MODE = 0o644;
 
 /**
- * Collects the files to copy for a director: its configuration, the included files and the scripts it runs. Scripts are
- * looked up in the configuration's folder, by full path and then by file name. `folder` is the subfolder of the lab that
+ * Collects the files to copy for a director: its configuration, the included files and the scripts it runs, or stand-ins
+ * for them. Scripts are looked up in the configuration's folder, by full path and then by file name. `folder` is the subfolder of the lab that
  * receives the copies.
  */
 export function collectDirectorFiles(
@@ -65,13 +63,13 @@ export function collectDirectorFiles(
     files[nodePath] = addCopy(nodePath, original, bytes, mode);
   };
   const keepalived = main
-    ? addCopy(join(KEEPALIVED_CONF_DIR, 'keepalived.conf'), main.localPath, main.bytes, getConfigMode(main.localPath))
+    ? addCopy(join(KEEPALIVED_CONF_DIR, 'keepalived.conf'), director.file, main.bytes, getConfigMode(director.file))
     : '';
   for (const file of included)
     addNodeFile(file.originalPath, file.localPath, file.bytes, getConfigMode(file.localPath));
-  const programs = new Map<string, string | undefined>();
+  const programs = new Map<string, { readonly localPath: string; readonly bytes: Buffer; readonly mode: number }>();
   for (const { path, statement } of director.programs) {
-    if (!path?.startsWith('/') || programs.has(path)) continue;
+    if (!path.startsWith('/') || programs.has(path)) continue;
     const localPath = [toLocalConfigPath(path, folder), join(folder, path), join(folder, basename(path))]
       .map((p) => resolve(p))
       .find((p) => (allowOutside || p.startsWith(`${folder}/`)) && existsSync(p));
@@ -84,20 +82,25 @@ export function collectDirectorFiles(
       notes.warn(statement.location, `the program ${path} ${script.error}; it is not copied`);
       continue;
     }
-    addNodeFile(path, localPath, script.value.bytes, script.value.mode);
-    programs.set(path, findWatchedProcess(script.value.bytes.toString('utf8')));
+    programs.set(path, { localPath, ...script.value });
   }
+  const standIns = planStandIns(
+    director,
+    new Map([...programs].map(([path, { bytes }]) => [path, bytes.toString()])),
+    notes,
+  );
+  for (const [path, { localPath, bytes, mode }] of programs)
+    if (!standIns.executables.has(path)) addNodeFile(path, localPath, bytes, mode);
+  const addStandIn = (path: string, text: string) =>
+    addCopy(`/stand-ins${path}`, director.file, Buffer.from(text), 0o755);
+  for (const [path, text] of standIns.executables) files[path] = addStandIn(path, text);
+  const setup = standIns.setup.size > 0 ? addStandIn('/setup.sh', `${[...standIns.setup].join('\n')}\n`) : undefined;
   if (remainingBytes < 0)
     notes.addFileError(
       director.file,
       `has more than ${formatFileSize(MAX_TOTAL_BYTES)} including its scripts and included files, which is the limit for lab import`,
     );
-  for (const { path, statement } of director.programs.filter((p) => isProgramMissing(p, new Set(programs.keys()))))
-    notes.warn(
-      statement.location,
-      `the program ${path} is not in the configuration's folder, so keepalived will not find it in the lab`,
-    );
-  return { copies: { keepalived, files }, written, programs };
+  return { copies: { keepalived, setup, files }, written, standIns };
 }
 
 function getConfigMode(path: string): number {

@@ -5,11 +5,16 @@ import { findFreeDirectorName } from '../keepalived/hosts.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import type { MachineFacts } from './facts.ts';
 
-/** A director in the imported lab, either from a configuration or inferred from a peer list. */
+/** A director in the imported lab. */
 export interface ImportedDirector {
   readonly name: string;
-  /** A peer without a configuration shares that of the director that lists it. */
   readonly config: DirectorConfig;
+  /** The name in `@` conditionals, if it cannot be the node's name. */
+  readonly configId: string | undefined;
+  /** The `NAME=VALUE` pairs that its configuration uses. */
+  readonly environment: readonly string[];
+  /** Set if its configuration was derived from that of the first director. */
+  readonly derived: boolean;
   /** Whether the lab generates this director's keepalived.conf. */
   readonly generated: boolean;
   readonly machine: MachineFacts | undefined;
@@ -25,7 +30,6 @@ export interface SharedVrrpInstance {
     readonly director: string;
     readonly priority: number;
     readonly instance: VrrpInstanceConfig;
-    readonly guess: string | undefined;
   }[];
 }
 
@@ -34,15 +38,6 @@ export function findHighestPriorityMember({
   members,
 }: SharedVrrpInstance): SharedVrrpInstance['members'][number] | undefined {
   return members.toSorted((a, b) => b.priority - a.priority)[0];
-}
-
-/**
- * Returns an address that a client can probe to find the master when there are no services: the first floating address
- * on which the directors respond.
- */
-export function findProbeAddress({ instance, members }: SharedVrrpInstance): Address | undefined {
-  if (members.length < 2 || instance.noAcceptLocation) return undefined;
-  return instance.vips.find((v) => v.dev !== 'lo' && !isLinkLocal(v.address))?.address;
 }
 
 /**
@@ -71,18 +66,21 @@ export function getInstanceDevice({ device }: Pick<VrrpInstanceConfig, 'device'>
   return stripDeviceAlias(device ?? 'eth0');
 }
 
-/** Returns whether two instances of different directors are the same one. */
+/** Returns whether two instances of different directors are meant to be the same one, even if their IDs differ. */
 function isSameInstance(a: VrrpInstanceConfig, b: VrrpInstanceConfig): boolean {
+  const routable = a.vips.filter((v) => !isLinkLocal(v.address));
   return (
-    a.id === b.id && (a.name === b.name || a.vips.some((v) => b.vips.some((w) => w.address.text === v.address.text)))
+    (a.id === b.id && a.name === b.name) ||
+    (a.id === b.id ? a.vips : routable).some((v) => b.vips.some((w) => w.address.text === v.address.text))
   );
 }
 
-/** Returns the directors of the lab: one for each configuration, and one for each peer that has none. */
+/** Names the directors of the lab, and finds their addresses and machines. */
 export function buildImportedDirectors(
-  configs: readonly DirectorConfig[],
+  sources: readonly Pick<ImportedDirector, 'config' | 'configId' | 'environment' | 'derived'>[],
   machines: readonly MachineFacts[],
 ): readonly ImportedDirector[] {
+  const configs = sources.map((source) => source.config);
   const taken = new Set(configs.flatMap((d) => d.host ?? []));
   const assignName = ({ host }: DirectorConfig, i: number) => {
     if (host !== undefined) return host;
@@ -92,34 +90,33 @@ export function buildImportedDirectors(
   };
   const addressesByDirector = configs.map((d) => inferAddresses(d, configs));
   const unmatchedMachines = [...machines];
-  const directors = configs.map((config, i): ImportedDirector => {
+  return sources.map(({ config, configId, environment, derived }, i): ImportedDirector => {
     const name = assignName(config, i);
     const knownAddresses = addressesByDirector[i] ?? [];
     const machine =
       unmatchedMachines.find((m) =>
         m.addresses.some((a) => knownAddresses.some((o) => o.address.text === a.address.text)),
       ) ??
-      unmatchedMachines.find((m) => m.name === name || m.name === config.host || config.file.includes(m.name)) ??
-      (configs.length === 1 ? unmatchedMachines.find((m) => !isServer(m, configs)) : undefined);
+      unmatchedMachines.find(
+        (m) => m.name === name || m.name === configId || (!derived && config.file.includes(m.name)),
+      ) ??
+      (i === 0 && sources.slice(1).every((s) => s.derived)
+        ? unmatchedMachines.find((m) => !isServer(m, configs))
+        : undefined);
     if (machine) unmatchedMachines.splice(unmatchedMachines.indexOf(machine), 1);
     const addresses = [...knownAddresses, ...(machine?.addresses ?? [])].map((a) => a.address);
     const resolvedConfig = resolveLoopbackServers(config, addresses);
     return {
       name,
       config: resolvedConfig,
-      generated: config.requiredFork !== undefined || config.file === '',
+      configId,
+      environment,
+      derived,
+      generated: config.requiredFork !== undefined,
       machine,
       knownAddresses,
     };
   });
-  return [
-    ...directors,
-    ...inferUnconfiguredPeers(
-      directors.map((p) => p.config),
-      directors,
-      unmatchedMachines,
-    ),
-  ];
 }
 
 /** Replaces real servers at 127.0.0.1 or ::1 with the director's address. */
@@ -147,6 +144,12 @@ function inferAddresses(
   config: DirectorConfig,
   configs: readonly DirectorConfig[],
 ): ImportedDirector['knownAddresses'] {
+  // kube-proxy puts node ports on the node's own address, which can also be a real server.
+  if (config.instances.length === 0) {
+    const servers = config.services.flatMap((s) => s.realServers.map((r) => r.address.text));
+    const own = config.services.find(({ vip }) => servers.includes(vip.text) && !isLoopback(vip));
+    return own ? [{ address: own.vip, dev: 'eth0' }] : [];
+  }
   return config.instances.flatMap((instance) => {
     const dev = getInstanceDevice(instance);
     if (instance.source) return [{ address: instance.source, dev }];
@@ -163,37 +166,6 @@ function inferAddresses(
   });
 }
 
-/**
- * Creates a director for each peer without a configuration. The nth peer of every instance is assumed to be the same
- * machine.
- */
-function inferUnconfiguredPeers(
-  configs: readonly DirectorConfig[],
-  directors: readonly ImportedDirector[],
-  machines: readonly MachineFacts[],
-): readonly ImportedDirector[] {
-  const known = new Set(
-    directors.flatMap((p) => [...p.knownAddresses, ...(p.machine?.addresses ?? [])].map((o) => o.address.text)),
-  );
-  const [first] = configs;
-  if (!first || configs.length > 1) return [];
-  const rows = first.instances.map((instance) => ({
-    dev: getInstanceDevice(instance),
-    peers: instance.peers.filter((p) => !known.has(p.address.text)),
-  }));
-  const count = Math.max(0, ...rows.map((r) => r.peers.length));
-  const taken = new Set(directors.map((p) => p.name));
-  return Array.from({ length: count }, (_, k): ImportedDirector => {
-    const knownAddresses = rows.flatMap(({ dev, peers }) => (peers[k] ? [{ address: peers[k].address, dev }] : []));
-    const machine = machines.find((m) =>
-      m.addresses.some((a) => knownAddresses.some((o) => o.address.text === a.address.text)),
-    );
-    const name = findFreeDirectorName(taken, k + 2);
-    taken.add(name);
-    return { name, config: first, generated: true, machine, knownAddresses };
-  });
-}
-
 /** Returns the VRRP instances of the lab, each with its members. */
 export function groupVrrpInstances(
   directors: readonly ImportedDirector[],
@@ -201,38 +173,18 @@ export function groupVrrpInstances(
 ): readonly SharedVrrpInstance[] {
   const instances: { name: string; instance: VrrpInstanceConfig; members: SharedVrrpInstance['members'][number][] }[] =
     [];
-  for (const director of directors.filter((p) => p.config.file !== '' && !isUnconfiguredPeer(p, directors)))
+  for (const director of directors)
     for (const instance of director.config.instances) {
       const existing = instances.find(
         (s) => isSameInstance(s.instance, instance) && !s.members.some((m) => m.director === director.name),
       );
-      const member = { director: director.name, priority: instance.priority, instance, guess: undefined };
+      const member = { director: director.name, priority: instance.priority, instance };
       if (existing) {
         reportDifferences(existing.instance, instance, notes);
         existing.members.push(member);
       } else instances.push({ name: makeUniqueName(instance.name, instances), instance, members: [member] });
     }
-  const peers = directors.filter((p) => isUnconfiguredPeer(p, directors));
-  for (const { instance, members } of instances) {
-    // With nopreempt, every director starts as BACKUP.
-    const isPreferred = instance.startsAsMaster || !instance.preempt;
-    for (const [k, peer] of peers.entries()) {
-      const step = 10 * (k + 1);
-      const priority = isPreferred ? Math.max(1, instance.priority - step) : Math.min(254, instance.priority + step);
-      const backupReason = instance.preempt ? 'starts as BACKUP' : 'has nopreempt';
-      const start = instance.startsAsMaster ? 'starts as MASTER' : backupReason;
-      const guess = `${peer.name} has priority ${priority}: its configuration was not provided, and the imported director ${start}`;
-      members.push({ director: peer.name, priority, instance, guess });
-    }
-  }
   return instances;
-}
-
-/** Returns whether a director is a peer without a configuration. */
-export function isUnconfiguredPeer(director: ImportedDirector, directors: readonly ImportedDirector[]): boolean {
-  return directors.some(
-    (p) => p !== director && p.config === director.config && directors.indexOf(p) < directors.indexOf(director),
-  );
 }
 
 function makeUniqueName(name: string, instances: readonly { readonly name: string }[]): string {
@@ -248,15 +200,16 @@ function makeUniqueName(name: string, instances: readonly { readonly name: strin
 function reportDifferences(a: VrrpInstanceConfig, b: VrrpInstanceConfig, notes: ImportNotes): void {
   const compare = (keyword: string, firstValue: unknown, secondValue: unknown) => {
     if (firstValue !== secondValue)
-      notes.warn(
+      notes.remark(
         b.location,
         `instance "${b.name}": ${keyword} differs between the directors (${String(firstValue)} and ${String(secondValue)}); using ${String(firstValue)}`,
       );
   };
+  compare('virtual_router_id', a.id, b.id);
   compare('advert_int', a.advertIntervalMs / 1000, b.advertIntervalMs / 1000);
   compare('version', a.version ?? 2, b.version ?? 2);
   if (a.password !== b.password)
-    notes.warn(
+    notes.remark(
       b.location,
       `instance "${b.name}": auth_pass differs between the directors; using the first director's setting`,
     );

@@ -82,6 +82,10 @@ export class ImportSection {
     this.#origin = origin;
   }
 
+  has(key: string): boolean {
+    return this.#map.has(key);
+  }
+
   isPartExcluded(part: string): boolean {
     return this.#document.isExcluded({ ...this.#origin, part });
   }
@@ -103,8 +107,9 @@ export class ImportSection {
     return new ImportSection(this.#document, map, source.origin ?? this.#origin);
   }
 
-  /** Adds a block list, unless it is empty. */
-  addList(key: string, items: readonly ImportListItem[]): void {
+  /** Adds a block list of the items that are not excluded, unless it is empty. */
+  addList(key: string, candidates: readonly ImportListItem[]): void {
+    const items = candidates.filter(({ origin }) => !this.#document.isExcluded(origin));
     if (items.length === 0) return;
     const list = new YAMLSeq();
     list.items = items.map((item) => {

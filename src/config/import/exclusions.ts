@@ -1,5 +1,7 @@
+import { modes } from '../../core/modes/index.ts';
 import { getCommonTunnel } from '../keepalived/tunnels.ts';
-import { isLocalOnlyService, isUnconfiguredPeer } from './directors.ts';
+import { isVipUnmanaged } from '../keepalived/unmanaged-vip.ts';
+import { isLocalOnlyService } from './directors.ts';
 import { findFailingHealthCheck } from './health.ts';
 import {
   describeVirtualServer,
@@ -8,7 +10,6 @@ import {
   type ImportExclusions,
   type ImportInput,
 } from './input.ts';
-import { findDuplicateServers } from './omissions.ts';
 
 /** Finds the instances and services that cannot be imported at all, with the reason for each. */
 export function findInitialExclusions(input: ImportInput): ImportExclusions {
@@ -26,32 +27,36 @@ export function findInitialExclusions(input: ImportInput): ImportExclusions {
   const excludedInstances = input.sharedInstances.filter((s) =>
     exclusions.has(getOriginKey({ kind: 'instance', name: s.name })),
   );
-  const directors = input.directors.filter((p) => !isUnconfiguredPeer(p, input.directors)).map((p) => p.config);
+  const directors = input.directors.filter((p) => !p.derived).map((p) => p.config);
   for (const { name, config: service } of input.services) {
     const excludedOwner = excludedInstances.find((s) =>
       s.instance.vips.some((v) => v.address.text === service.vip.text),
     );
-    const [unsupported] = [...service.unsupported, ...findDuplicateServers(service)];
+    const explain = (isExcluded: boolean, text: string) =>
+      isExcluded ? { location: service.location, text } : undefined;
+    const isCrossFamilyTunnel = service.realServers.some(
+      (r) => r.address.family !== service.vip.family && modes[r.mode].forwardingPath.outer !== 'none',
+    );
     const reason =
       service.importBlocker ??
-      (unsupported && { location: unsupported.statement.location, text: unsupported.text }) ??
-      (isLocalOnlyService(directors, service)
-        ? {
-            location: service.location,
-            text: 'each director forwards it to a different single server, probably itself, but a lab requires the same real servers on all directors',
-          }
-        : undefined) ??
-      findFailingHealthCheck(service, input.programs) ??
-      (excludedOwner && {
-        location: service.location,
-        text: `its VIP belongs to instance "${excludedOwner.instance.name}", which was not imported`,
-      }) ??
-      (getCommonTunnel(service) === 'unknown'
-        ? {
-            location: service.location,
-            text: 'a lab file supports one tunnel type per service: ipip, gre, or gue on port 6080',
-          }
-        : undefined);
+      explain(
+        directors.every((config) => isVipUnmanaged(config, service)),
+        'no VRRP instance manages its address',
+      ) ??
+      explain(isCrossFamilyTunnel, 'a lab has no tunnel between IPv4 and IPv6') ??
+      explain(
+        isLocalOnlyService(directors, service),
+        'each director forwards it to a different single server, probably itself, but a lab requires the same real servers on all directors',
+      ) ??
+      findFailingHealthCheck(service) ??
+      explain(
+        excludedOwner !== undefined,
+        `its VIP belongs to instance "${excludedOwner?.instance.name}", which was not imported`,
+      ) ??
+      explain(
+        getCommonTunnel(service) === 'unknown',
+        'a lab file supports one tunnel type per service: ipip, gre, or gue on port 6080',
+      );
     if (reason)
       exclusions.set(getOriginKey({ kind: 'service', name }), {
         location: reason.location,

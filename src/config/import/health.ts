@@ -1,16 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { HealthCheck } from '../../core/model/health.ts';
 import type { App } from '../../core/model/keywords.ts';
-import { isLoopback } from '../../core/net/cidr.ts';
 import type {
   CheckerConfig,
-  DirectorConfig,
+  ImportBlocker,
   RealServerConfig,
-  ReferencedProgram,
   VirtualServerConfig,
 } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
-import type { ConfigLocation } from '../keepalived/source-location.ts';
 import { getCommandProgram } from '../keepalived/statements.ts';
 import { formatLabDuration } from '../keepalived/time-format.ts';
 import { unwrapSingle } from './document.ts';
@@ -25,21 +22,19 @@ export const NODE_IMAGE_PROGRAMS =
 const BIN_PREFIX = /^\/(usr\/)?s?bin\//;
 
 /** Returns whether a command's program is in the node image or was supplied with the configuration. */
-export function isProgramAvailable(command: string, suppliedPrograms: ReadonlySet<string>): boolean {
+export function isProgramAvailable(command: string, suppliedPrograms: ReadonlyMap<string, unknown>): boolean {
   const program = getCommandProgram(command);
   return NODE_IMAGE_PROGRAMS.includes(program.replace(BIN_PREFIX, '')) || suppliedPrograms.has(program);
 }
 
 /** Finds a health check that would take a service's real servers down in the lab, and explains why. */
-export function findFailingHealthCheck(
-  service: VirtualServerConfig,
-  suppliedPrograms: ReadonlySet<string>,
-): { readonly location: ConfigLocation; readonly text: string } | undefined {
+export function findFailingHealthCheck(service: VirtualServerConfig): ImportBlocker | undefined {
+  const text = 'HTTP_GET uses a port on which another check expects TLS or DNS';
   for (const realServer of service.realServers)
     for (const check of realServer.checkers) {
-      const reason =
-        explainCheckerFailure(check, service, realServer, suppliedPrograms) ?? check.contentRequirements[0]?.text;
-      if (reason !== undefined) return { location: check.statement.location, text: reason };
+      if (check.importBlocker) return check.importBlocker;
+      if (check.kind === 'http' && checksServicePort(check, realServer) && inferAppFromCheckers(service) !== undefined)
+        return { location: check.statement.location, text };
     }
   return undefined;
 }
@@ -55,21 +50,6 @@ export function inferAppFromCheckers({ protocol, realServers }: VirtualServerCon
   );
   if (kinds.includes('ssl') && protocol === 'tcp') return 'https';
   return kinds.includes('dns') ? 'dns' : undefined;
-}
-
-/** Explains why the lab's servers cannot pass a check, regardless of page content. Returns undefined if they can. */
-export function explainCheckerFailure(
-  check: CheckerConfig,
-  service: VirtualServerConfig,
-  realServer: RealServerConfig,
-  suppliedPrograms: ReadonlySet<string>,
-): string | undefined {
-  if (check.importBlocker !== undefined) return check.importBlocker;
-  if (check.kind === 'http' && checksServicePort(check, realServer) && inferAppFromCheckers(service) !== undefined)
-    return 'HTTP_GET uses a port on which another check expects TLS or DNS';
-  if (check.kind === 'misc' && !isProgramAvailable(check.target, suppliedPrograms))
-    return `MISC_CHECK runs ${getCommandProgram(check.target)}, which was not found next to the configuration`;
-  return undefined;
 }
 
 /**
@@ -203,47 +183,4 @@ function buildProbe(check: CheckerConfig, realServer: RealServerConfig): object 
       return { misc: check.dynamic ? { script: command, dynamic: true } : command };
     }
   }
-}
-
-/**
- * Returns the processes that will run on the directors. nginx runs only if they are also real servers, or if several
- * directors have no services and clients query them directly.
- */
-function listDirectorProcesses(directors: readonly DirectorConfig[]): readonly string[] {
-  const directorAddresses = directors.flatMap(({ instances }) =>
-    instances.flatMap((i) => [...(i.source ? [i.source] : []), ...i.peers.map((p) => p.address)].map((a) => a.text)),
-  );
-  const realServers = directors.flatMap((d) => d.services.flatMap((s) => s.realServers));
-  const acceptsVipTraffic = directors.some((d) => d.instances.some((i) => !i.noAcceptLocation));
-  const isQueriedDirectly =
-    directors.length > 1 && acceptsVipTraffic && directors.every((d) => d.services.length === 0);
-  const runsWebServer =
-    isQueriedDirectly || realServers.some((r) => isLoopback(r.address) || directorAddresses.includes(r.address.text));
-  return ['keepalived', ...(runsWebServer ? ['nginx'] : [])];
-}
-
-/** Returns whether a program is neither in the node image nor supplied with the configurations. */
-export function isProgramMissing({ path }: ReferencedProgram, suppliedPrograms: ReadonlySet<string>): boolean {
-  return path !== undefined && !isProgramAvailable(path, suppliedPrograms);
-}
-
-/** Finds referenced programs that are missing, or that test for a process which no director will run. */
-export function findUnusablePrograms(
-  directors: readonly DirectorConfig[],
-  suppliedPrograms: ReadonlySet<string>,
-  watchedProcesses: ReadonlyMap<string, string>,
-): readonly ReferencedProgram[] {
-  const processes = listDirectorProcesses(directors);
-  return directors
-    .flatMap((d) => d.programs)
-    .map((p) => {
-      const watchedProcess =
-        p.watchedProcess ?? (p.statement.tokens[0] === 'vrrp_script' ? watchedProcesses.get(p.path ?? '') : undefined);
-      return watchedProcess === undefined ? p : { ...p, watchedProcess };
-    })
-    .filter(
-      (p) =>
-        isProgramMissing(p, suppliedPrograms) ||
-        (p.watchedProcess !== undefined && !processes.includes(p.watchedProcess)),
-    );
 }

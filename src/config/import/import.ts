@@ -1,20 +1,24 @@
 import { basename, dirname, resolve } from 'node:path';
+import { stringify } from 'yaml';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import { Redactor } from '../../core/text/secrets.ts';
 import { type Diagnostic, redactDiagnostic } from '../diagnostic.ts';
 import type { DirectorConfig } from '../keepalived/config-model.ts';
+import { createNodeFileSource } from '../keepalived/files.ts';
 import { mapHostsToNodeNames } from '../keepalived/hosts.ts';
 import type { FirewallMark } from '../keepalived/marks.ts';
-import { ImportNotes, type ImportWarning } from '../keepalived/notes.ts';
-import { type PreprocessedConfig, preprocessConfig } from '../keepalived/preprocessor.ts';
+import { formatConfigLocation, ImportNotes, type ImportWarning } from '../keepalived/notes.ts';
+import { type PreprocessedConfig, preprocessConfig, preprocessConfigFrom } from '../keepalived/preprocessor.ts';
 import { readDirectorConfig } from '../keepalived/read-director.ts';
-import type { Omission } from '../keepalived/syntax-tree.ts';
+import { parseConfigTree } from '../keepalived/tree.ts';
 import { findLimitViolation } from '../limits.ts';
 import { buildLabDocument } from './build-lab.ts';
 import { collectDirectorFiles, type ImportedFile } from './copies.ts';
-import { buildImportedDirectors, groupVrrpInstances, isLocalOnlyService, isUnconfiguredPeer } from './directors.ts';
+import { derivePeerConfigs } from './derive-peers.ts';
+import { buildImportedDirectors, groupVrrpInstances, type ImportedDirector, isLocalOnlyService } from './directors.ts';
 import { findInitialExclusions } from './exclusions.ts';
 import { readMachineFacts } from './facts.ts';
+import { describeForeignFormat } from './formats.ts';
 import {
   type CopiedFiles,
   describeVirtualServer,
@@ -24,8 +28,8 @@ import {
   type ImportInput,
   type NamedVirtualServer,
 } from './input.ts';
-import { findOmissions } from './omissions.ts';
 import { containsIpvsadmRules, readIpvsadmRules, tryReadConfigText } from './read-rules.ts';
+import type { StandIns } from './stand-ins.ts';
 
 /** The input files and options of an import. */
 export interface ImportRequest {
@@ -34,6 +38,14 @@ export interface ImportRequest {
   readonly facts: string | undefined;
   readonly lab: string;
   readonly allowOutside: boolean;
+  /** Values for `${_ENV NAME}`. One with a `file` applies only to that file. */
+  readonly environment?: readonly EnvironmentValue[] | undefined;
+}
+
+export interface EnvironmentValue {
+  readonly file: string | undefined;
+  readonly name: string;
+  readonly value: string;
 }
 
 /** The generated lab file, its supporting files, and what was guessed or left out. */
@@ -54,6 +66,8 @@ export type LabFileValidator = (yaml: string, written: readonly ImportedFile[]) 
 
 /** Maximum number of validate-and-exclude rounds. Each round reports up to 50 errors. */
 const MAX_ROUNDS = 40;
+/** Per kind. More would bury the verdict. */
+const MAX_CAVEATS = 30;
 
 /**
  * Generates a lab from production configurations. Entries that fail validation are excluded one by one and reported.
@@ -63,19 +77,36 @@ export function importLab(
   request: ImportRequest,
   validate: LabFileValidator,
 ): Result<ImportResult, readonly Diagnostic[]> {
-  const { notes, parsed } = readWithOmissions(request);
-  const result = buildImportedLab(request, validate, notes, parsed);
+  const notes = new ImportNotes();
+  const result = buildImportedLab(request, validate, notes, readAll(request, notes));
   const redactor = new Redactor().scan([...notes.inputs.values()]);
   if (!result.ok) return fail(result.error.map((diagnostic) => redactDiagnostic(diagnostic, redactor)));
   const redactNote = <T extends { readonly text: string }>(note: T): T => ({
     ...note,
     text: redactor.redact(note.text),
   });
-  return ok({
-    ...result.value,
-    guesses: result.value.guesses.map(redactNote),
-    warnings: result.value.warnings.map(redactNote),
+  const [guesses, warnings] = [result.value.guesses.map(redactNote), result.value.warnings.map(redactNote)];
+  return ok({ ...result.value, yaml: result.value.yaml + renderCaveats(guesses, warnings), guesses, warnings });
+}
+
+/** Renders the `caveats` section. It comes last, so that the line numbers of the guesses stay valid. */
+function renderCaveats(guesses: ImportResult['guesses'], warnings: readonly ImportWarning[]): string {
+  const list = (kind: ImportWarning['kind']) =>
+    warnings
+      .filter((w) => w.kind === kind)
+      .map(({ location, text }) => (location ? `${formatConfigLocation(location)} ${text}` : text));
+  const lists = {
+    assumed: guesses.map(({ line, text }) => `lab.yaml:${line} ${text}`),
+    replaced: list('replaced'),
+    untested: list('untested'),
+  };
+  const entries = Object.entries(lists).flatMap(([kind, texts]) => {
+    const more = texts.length > MAX_CAVEATS ? [`and ${texts.length - MAX_CAVEATS} more, which lab import lists`] : [];
+    return texts.length > 0 ? [[kind, [...texts.slice(0, MAX_CAVEATS), ...more]]] : [];
   });
+  return entries.length > 0
+    ? `\n${stringify({ caveats: Object.fromEntries(entries) }, { lineWidth: 0, blockQuote: false, singleQuote: false, doubleQuotedAsJSON: true })}`
+    : '';
 }
 
 function buildImportedLab(
@@ -95,8 +126,10 @@ function buildImportedLab(
     const diagnostics = validate(yaml, parsed.written);
     const sourceMap = document.buildSourceMap();
     if (diagnostics.length === 0) {
-      for (const { location, text } of [...roundNotes.getWarnings(), ...exclusions.values()])
-        notes.warn(location, text);
+      if (!document.root.has('scenario'))
+        return failImport(request, exclusions, 'nothing to test: no service or VRRP instance could be imported');
+      for (const note of roundNotes.getWarnings()) notes.add(note);
+      for (const { location, text } of exclusions.values()) notes.warn(location, text);
       const serviceOrigins = [...sourceMap.values()].map((s) => s.origin).filter((o) => o.kind === 'service');
       const services = new Set(serviceOrigins.map((o) => o.name)).size;
       const guesses = [...sourceMap].flatMap(([line, source]) => source.guesses?.map((text) => ({ line, text })) ?? []);
@@ -160,80 +193,46 @@ interface ParsedInput {
   readonly written: readonly ImportedFile[];
 }
 
-/**
- * Reads the input. If some statements would be rejected by keepalived or prevent a service from being imported, reads
- * it again with those statements commented out.
- */
-function readWithOmissions(request: ImportRequest): {
-  readonly notes: ImportNotes;
-  readonly parsed: ParsedInput | undefined;
-} {
-  const notes = new ImportNotes();
-  const parsed = readAll({ ...request, omissions: [] }, notes);
-  const omissions = parsed ? [...findOmissions(parsed.input), ...notes.invalidStatements] : [];
-  if (omissions.length === 0) return { notes, parsed };
-  const secondPassNotes = new ImportNotes();
-  for (const [path, text] of notes.inputs) secondPassNotes.addInput(path, text);
-  return { notes: secondPassNotes, parsed: readAll({ ...request, omissions }, secondPassNotes) };
-}
-
-interface ReadOptions extends ImportRequest {
-  readonly omissions: readonly Omission[];
-}
-
-function readAll(request: ReadOptions, notes: ImportNotes): ParsedInput | undefined {
+function readAll(request: ImportRequest, notes: ImportNotes): ParsedInput | undefined {
   const machines = request.facts === undefined ? [] : readMachineFacts(request.facts, notes);
   const marks = collectMarks(machines);
   const sources: DirectorSource[] = [];
   for (const file of request.files) {
     const earlierHosts = new Map(
-      sources.flatMap(({ host, director }) => (host ? [[host, director.host ?? host]] : [])),
+      sources.flatMap(({ configId, config: { host } }) => (host ? [[configId ?? host, host]] : [])),
     );
     sources.push(...readDirectorsFromFile(file, { ...request, marks, earlierHosts }, notes));
   }
   if (notes.diagnostics.count > 0) return undefined;
   // An included file is not a separate director.
   const included = new Set(sources.flatMap((s) => s.conf?.files.slice(1).map((f) => resolve(f.localPath)) ?? []));
-  const topLevel = sources.filter((s) => !included.has(resolve(s.director.file)));
-  const nonEmpty = topLevel.filter(({ director }) => hasContent(director));
-  for (const { director } of topLevel) reportEmpty(director, nonEmpty.length > 0, notes);
-  const selected = selectDirectors(nonEmpty, notes);
-  const directors = buildImportedDirectors(
-    selected.map((s) => s.director),
-    machines,
-  );
+  const topLevel = sources.filter((s) => !included.has(resolve(s.config.file)));
+  const nonEmpty = topLevel.filter(({ config }) => hasContent(config));
+  for (const { config } of topLevel) reportEmpty(config, nonEmpty.length > 0, notes);
+  const given = selectDirectors(nonEmpty, notes);
+  const selected = [...given, ...(given[0] && !given[1] ? derivePeers(given[0], machines, marks) : [])];
+  const directors = buildImportedDirectors(selected, machines);
   const copies = new Map<string, CopiedFiles>();
-  const written: ImportedFile[] = [];
-  const programs = new Set<string>();
-  const watchedProcesses = new Map<string, string>();
-  const folders = new Map<string, string>();
-  for (const [i, source] of selected.entries()) {
+  const standIns = new Map<string, StandIns>();
+  const written = new Map<string, ImportedFile>();
+  for (const [i, { conf, config, derived }] of selected.entries()) {
     const director = directors[i];
-    if (!director || !source.conf || director.generated) continue;
-    const folder = folders.get(source.director.file) ?? director.name;
-    folders.set(source.director.file, folder);
-    const copied = collectDirectorFiles(
-      source.conf,
-      source.director,
-      { folder, allowOutside: request.allowOutside },
-      notes,
-    );
+    if (!director || !conf || director.generated) continue;
+    const options = { folder: director.name, allowOutside: request.allowOutside };
+    const copied = collectDirectorFiles(conf, config, options, derived ? new ImportNotes() : notes);
     copies.set(director.name, copied.copies);
-    written.push(...copied.written.filter((w) => !written.some((o) => o.path === w.path)));
-    for (const [path, process] of copied.programs) {
-      programs.add(path);
-      if (process !== undefined) watchedProcesses.set(path, process);
-    }
+    standIns.set(director.name, copied.standIns);
+    for (const file of copied.written) written.set(file.path, file);
   }
-  for (const { director } of selected.filter((s) => s.director.requiredFork))
+  for (const { config } of given.filter((s) => s.config.requiredFork))
     notes.warn(
-      { file: director.file, line: 1 },
-      `this configuration requires ${director.requiredFork}; the lab's directors use a generated configuration instead`,
+      { file: config.file, line: 1 },
+      `this configuration requires ${config.requiredFork}; the lab's directors use a generated configuration instead`,
     );
   const shared = groupVrrpInstances(directors, notes);
-  const configs = directors.filter((p) => !isUnconfiguredPeer(p, directors)).map((p) => p.config);
+  const configs = directors.filter((d) => !d.derived).map((d) => d.config);
   return {
-    written,
+    written: [...written.values()],
     input: {
       lab: request.lab,
       source: `lab import of ${request.files.map((f) => basename(f)).join(', ')}`,
@@ -241,8 +240,7 @@ function readAll(request: ReadOptions, notes: ImportNotes): ParsedInput | undefi
       sharedInstances: shared,
       services: nameServices(configs, notes),
       machines,
-      programs,
-      watchedProcesses,
+      standIns,
       copies,
     },
   };
@@ -254,11 +252,26 @@ function collectMarks(machines: ImportInput['machines']): readonly FirewallMark[
   return [...new Map(marks.map((m) => [`${m.mark} ${m.protocol} ${m.vip.text} ${m.port}`, m])).values()];
 }
 
-interface DirectorSource {
-  /** The original host name in `@` conditionals, if any. */
-  readonly host: string | undefined;
-  readonly director: DirectorConfig;
+interface DirectorSource extends Pick<ImportedDirector, 'config' | 'configId' | 'environment' | 'derived'> {
+  /** Undefined for ipvsadm rules. */
   readonly conf: PreprocessedConfig | undefined;
+}
+
+/** Returns the other directors of a cluster of which only one configuration was given. */
+function derivePeers(
+  { conf, config }: DirectorSource,
+  machines: ImportInput['machines'],
+  marks: readonly FirewallMark[],
+): readonly DirectorSource[] {
+  // The notes would repeat those of the original.
+  const notes = new ImportNotes();
+  return derivePeerConfigs(parseConfigTree(conf?.lines ?? [], notes), config, machines).map((text) => {
+    const keepalived = { path: '', base64: Buffer.from(text).toString('base64'), mode: 0o644 };
+    const files = createNodeFileSource({ keepalived, files: {} }, '');
+    const peerConf = preprocessConfigFrom(files, config.file, { host: undefined }, notes);
+    const peerConfig = readDirectorConfig(peerConf, { host: undefined, marks }, notes);
+    return { conf: peerConf, config: peerConfig, configId: undefined, environment: [], derived: true };
+  });
 }
 
 /** Reads a file as one director, or as one director per host if it has `@host` conditionals. */
@@ -266,46 +279,61 @@ function readDirectorsFromFile(
   file: string,
   {
     allowOutside,
-    omissions,
+    environment: values = [],
     marks,
     earlierHosts,
-  }: Pick<ReadOptions, 'allowOutside' | 'omissions'> & {
+  }: Pick<ImportRequest, 'allowOutside' | 'environment'> & {
     readonly marks: readonly FirewallMark[];
     /** Maps the host names from earlier files to their node names. */
     readonly earlierHosts: ReadonlyMap<string, string>;
   },
   notes: ImportNotes,
 ): readonly DirectorSource[] {
-  const text = tryReadConfigText(file, { allowOutside });
-  if (text !== undefined && containsIpvsadmRules(text)) notes.addInput(file, text);
-  const toSource = (conf: PreprocessedConfig, host?: string, node = host): DirectorSource => ({
-    host,
-    director: readDirectorConfig(conf, { host: node, marks }, notes),
-    conf,
-  });
-  if (text !== undefined && containsIpvsadmRules(text))
-    return [{ host: undefined, director: readIpvsadmRules(file, text, marks, notes), conf: undefined }];
-  const baseConfig = preprocessConfig(file, { allowOutside, host: undefined, omissions }, notes);
+  const text = tryReadConfigText(file, { allowOutside }) ?? '';
+  if (containsIpvsadmRules(text)) {
+    notes.addInput(file, text);
+    const config = readIpvsadmRules(file, text, marks, notes);
+    return [{ config, conf: undefined, configId: undefined, environment: [], derived: false }];
+  }
+  const foreignFormat = describeForeignFormat(text);
+  if (foreignFormat !== undefined) {
+    notes.addFileError(file, foreignFormat);
+    return [];
+  }
+  const ownValues = values.filter((v) => v.file === undefined || resolve(v.file) === resolve(file));
+  const environment = ownValues.map(({ name, value }) => `${name}=${value}`);
+  const toSource = (conf: PreprocessedConfig, host?: string, node = host): DirectorSource => {
+    for (const [name, location] of conf.environmentUses)
+      if (ownValues.some((v) => v.name === name))
+        notes.remark(location, '_ENV exists in keepalived 2.4.0 and newer; choose the version with --keepalived');
+      else
+        notes.addError(
+          location,
+          `the environment variable ${name} has no value; add --env ${name}=VALUE, or --env ${file}:${name}=VALUE`,
+        );
+    return {
+      conf,
+      config: readDirectorConfig(conf, { host: node, marks }, notes),
+      configId: host === node ? undefined : host,
+      environment: environment.filter((pair) => conf.environmentUses.has(pair.replace(/=.*/s, ''))),
+      derived: false,
+    };
+  };
+  const baseConfig = preprocessConfig(file, { allowOutside, host: undefined, environment }, notes);
   if (notes.diagnostics.count > 0) return [];
   if (baseConfig.hosts.length === 0) return [toSource(baseConfig)];
   // The machines of a cluster often have copies of one file.
   const duplicateHosts = baseConfig.hosts.filter((host) => earlierHosts.has(host));
   if (duplicateHosts.length > 0)
-    notes.warn(
+    notes.remark(
       baseConfig.lines[0]?.location,
       `already configured by an earlier file, so ignored here: ${duplicateHosts.join(' and ')}`,
     );
   const hosts = baseConfig.hosts.filter((host) => host !== '' && !earlierHosts.has(host));
   const renames = mapHostsToNodeNames(hosts, [...earlierHosts.values()]);
-  for (const [host, name] of renames)
-    notes.warn(
-      baseConfig.lines[0]?.location,
-      `renamed "${host}" to "${name}" in the lab and in the copied configuration: node names are limited to 12 lower-case letters, digits and hyphens`,
-    );
-  return hosts.map((host) => {
-    const node = renames.get(host) ?? host;
-    return toSource(preprocessConfig(file, { allowOutside, host: node, omissions, renames }, notes), host, node);
-  });
+  return hosts.map((host) =>
+    toSource(preprocessConfig(file, { allowOutside, host, environment }, notes), host, renames.get(host) ?? host),
+  );
 }
 
 /**
@@ -313,11 +341,11 @@ function readDirectorsFromFile(
  * not describe how.
  */
 function selectDirectors(sources: readonly DirectorSource[], notes: ImportNotes): readonly DirectorSource[] {
-  if (sources.some((s) => s.director.instances.length > 0)) return sources;
+  if (sources.some((s) => s.config.instances.length > 0)) return sources;
   const [first, ...others] = sources;
-  for (const { director } of others)
+  for (const { config } of others)
     notes.warn(
-      { file: director.file, line: 1 },
+      { file: config.file, line: 1 },
       'this director was not imported: it shares no vrrp_instance with the first one; if routers distribute the VIPs, add it to the lab with `ospf:` or `bgp:`',
     );
   return first ? [first] : [];
@@ -338,14 +366,14 @@ function reportEmpty(director: DirectorConfig, anyHasContent: boolean, notes: Im
     );
     return;
   }
-  notes.warn({ file: director.file, line: 1 }, describeMissingServices(director));
+  if (!hasContent(director) || director.marks.length > 0)
+    notes.warn({ file: director.file, line: 1 }, describeMissingServices(director));
 }
 
 function describeMissingServices(director: DirectorConfig): string {
   if (!hasContent(director))
     return 'this file has no supported virtual_server or vrrp_instance; its director was not imported';
-  if (director.marks.length > 0) return 'only fwmark services remain in this file, and the lab tests none of them';
-  return 'this file has no virtual_server, so its director does no load balancing';
+  return 'only fwmark services remain in this file, and the lab tests none of them';
 }
 
 /** Assigns a name to each distinct service. Directors in a cluster usually define the same ones. */
@@ -353,14 +381,14 @@ function nameServices(directors: readonly DirectorConfig[], notes: ImportNotes):
   const named: NamedVirtualServer[] = [];
   const keys = new Map<string, NamedVirtualServer>();
   const counts = new Map<string, number>();
-  for (const [i, { services }] of directors.entries())
+  for (const { services } of directors)
     for (const config of services) {
       const key = describeVirtualServer(config);
       const existing = keys.get(key);
       if (existing) {
-        const conflict = i === 0 ? 'is already defined in this file' : describeDifference(existing.config, config);
+        const conflict = describeDifference(existing.config, config);
         if (conflict !== undefined && !isLocalOnlyService(directors, config))
-          notes.warn(
+          notes.remark(
             config.location,
             `${key} ${conflict}; using the definition at ${basename(dirname(existing.config.location.file))}/${basename(existing.config.location.file)}:${existing.config.location.line}`,
           );

@@ -2,6 +2,7 @@ import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import type { ConfigLocation } from '../keepalived/source-location.ts';
 import type { ImportedDirector, SharedVrrpInstance } from './directors.ts';
 import type { MachineFacts } from './facts.ts';
+import type { StandIns } from './stand-ins.ts';
 
 /** A service with its name in the lab. */
 export interface NamedVirtualServer {
@@ -12,6 +13,7 @@ export interface NamedVirtualServer {
 /** A director's files in the lab folder: its configuration, and other files keyed by their path in the node. */
 export interface CopiedFiles {
   readonly keepalived: string;
+  readonly setup: string | undefined;
   readonly files: Readonly<Record<string, string>>;
 }
 
@@ -23,10 +25,8 @@ export interface ImportInput {
   readonly sharedInstances: readonly SharedVrrpInstance[];
   readonly services: readonly NamedVirtualServer[];
   readonly machines: readonly MachineFacts[];
-  /** Original paths of the programs supplied with the configurations. */
-  readonly programs: ReadonlySet<string>;
-  /** Maps a program's path to the process it tests for, if any. */
-  readonly watchedProcesses: ReadonlyMap<string, string>;
+  /** By director. */
+  readonly standIns: ReadonlyMap<string, StandIns>;
   readonly copies: ReadonlyMap<string, CopiedFiles>;
 }
 

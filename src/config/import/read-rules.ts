@@ -1,4 +1,5 @@
 import { requireDefined } from '../../core/model/lookup.ts';
+import { modes } from '../../core/modes/index.ts';
 import { type Address, parseAddress } from '../../core/net/cidr.ts';
 import { pluralize } from '../../core/text/pluralize.ts';
 import { findModeByMethodName } from '../../nodes/drivers/methods.ts';
@@ -12,25 +13,58 @@ import {
   UNKNOWN_MARK_REASON,
 } from '../keepalived/marks.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
-import { LIMIT_TOO_LOW_REASON, toConnectionLimit } from '../keepalived/read-service.ts';
+import { LIMIT_TOO_LOW_REASON, readHashFlags, toConnectionLimit, toPrefixLength } from '../keepalived/read-service.ts';
 import type { ConfigLocation } from '../keepalived/source-location.ts';
 import { stripConfigComment, tokenizeConfigLine } from '../keepalived/tokenizer.ts';
 import { parseTunnelOptions } from '../keepalived/tunnels.ts';
 import { readFileSafely } from '../safe-read.ts';
-import { DUPLICATE_SERVER_REASON, isDuplicateServer } from './omissions.ts';
 import { normalizeRuleLines } from './rule-lines.ts';
+import { parseRuleOptions, type RuleOptions } from './rule-options.ts';
 
-/** Matches a rule that adds a service or real server, in `ipvsadm-save` output or a script. */
-const RULE = /^(?:\S*ipvsadm\s+)?(-A|--add-service|-a|--add-server|--add-laddr)\s/;
+/** The arguments of an ipvsadm command, in a script or in `ipvsadm-save` output. */
+const COMMAND = /^(?:\S*ipvsadm\s+)?(-.*)$/;
 /** ipvsadm(8) defaults to direct routing (-g). */
 const DEFAULT_MODE = requireDefined(findModeByMethodName('-g'), 'mode of ipvsadm -g');
+const SERVICE_OPTIONS = [
+  ['tcp', 'tcp-service'],
+  ['udp', 'udp-service'],
+  ['sctp', 'sctp-service'],
+  ['mark', 'fwmark-service'],
+] as const;
+
+/** An ipvsadm command. `service` is the value of `-t`, `-u` or `-f`. */
+interface Rule {
+  readonly text: string;
+  readonly location: ConfigLocation;
+  readonly options: RuleOptions;
+  readonly service: { readonly protocol: string; readonly target: string } | undefined;
+}
+
+/** The last rules for a service and for each of its real servers. */
+interface TableEntry {
+  rule: Rule;
+  readonly servers: Map<string, Rule>;
+}
+
+function parseRules(file: string, text: string): readonly Rule[] {
+  return normalizeRuleLines(text).flatMap(({ line, text: command }) => {
+    const code = stripConfigComment(command).trim();
+    const { tokens } = tokenizeConfigLine(COMMAND.exec(code)?.[1] ?? '');
+    const options = parseRuleOptions(tokens.flatMap((t) => ('word' in t ? t.word : [])));
+    const [service] = SERVICE_OPTIONS.flatMap(([protocol, name]) => {
+      const target = options[name];
+      return target === undefined ? [] : { protocol, target };
+    });
+    return code === '' ? [] : { text: code, location: { file, line }, options, service };
+  });
+}
 
 /** Distinguishes ipvsadm rules from a keepalived.conf. */
 export function containsIpvsadmRules(text: string): boolean {
-  const lines = normalizeRuleLines(text.split('\n', 200).join('\n'));
+  const rules = parseRules('', text.split('\n', 200).join('\n'));
   return (
-    lines.some((line) => RULE.test(line.text)) &&
-    !lines.some((line) => /^(virtual_server|vrrp_instance|global_defs)\b/.test(line.text))
+    rules.some((rule) => rule.service) &&
+    !rules.some((r) => /^(virtual_server|vrrp_instance|global_defs)\b/.test(r.text))
   );
 }
 
@@ -46,13 +80,6 @@ export function tryReadConfigText(
   return result.ok ? result.value.bytes.toString('utf8') : undefined;
 }
 
-interface PendingService extends Omit<VirtualServerConfig, 'realServers' | 'mode'> {
-  readonly realServers: RealServerConfig[];
-}
-
-/** A key maps to several services if it is a firewall mark that covers several endpoints. */
-type ServicesByKey = Map<string, readonly PendingService[]>;
-
 /**
  * Reads a director from `ipvsadm-save -n`, `ipvsadm -Sn` or `ipvsadm -Ln` output, or from a list or script of ipvsadm
  * commands.
@@ -63,50 +90,60 @@ export function readIpvsadmRules(
   marks: readonly FirewallMark[],
   notes: ImportNotes,
 ): DirectorConfig {
-  const services: ServicesByKey = new Map();
-  const lips: Address[] = [];
-  const ignoredLines: { readonly location: ConfigLocation; readonly line: string }[] = [];
-  for (const { line: number, text: command } of normalizeRuleLines(text)) {
-    const location = { file, line: number };
-    const line = stripConfigComment(command).trim();
-    const [, action] = RULE.exec(line) ?? [];
-    const tokens = tokenizeConfigLine(line).tokens.flatMap((t) => ('word' in t ? [t.word] : []));
-    if (action === undefined) {
-      if (line !== '') ignoredLines.push({ location, line });
-    } else if (action === '-A' || action === '--add-service') addService(tokens, location, { services, marks }, notes);
-    else if (action === '--add-laddr') {
-      const lip = parseAddress(getOptionValue(tokens, '-z', '--laddr') ?? '');
-      if (lip && !lips.some((l) => l.text === lip.text)) lips.push(lip);
-    } else addRealServer(tokens, location, services, notes);
+  const rules = parseRules(file, text);
+  const table = new Map<string, TableEntry>();
+  for (const rule of rules) {
+    const error = applyRule(table, rule);
+    if (error !== undefined) notes.warn(rule.location, `${rule.text}: ${error}`);
   }
-  const [first, ...more] = ignoredLines;
+  const [first, ...more] = rules.filter((rule) => !rule.service);
   if (first)
     notes.warn(
       first.location,
       more.length === 0
-        ? `ignored "${first.line.slice(0, 60)}": it does not add a service or real server`
-        : `ignored "${first.line.slice(0, 60)}" and ${pluralize(more.length, 'more line')}: they do not add a service or real server`,
+        ? `ignored "${first.text.slice(0, 60)}": it does not add a service or real server`
+        : `ignored "${first.text.slice(0, 60)}" and ${pluralize(more.length, 'more line')}: they do not add a service or real server`,
     );
   return {
     file,
     instances: [],
     marks: [],
-    // IPVS stores the method per real server, so use the first server's method for the service.
-    services: [...services.values()]
-      .flat()
-      .map((service) => ({ ...service, mode: service.realServers[0]?.mode ?? DEFAULT_MODE })),
-    scripts: new Map(),
+    services: [...table.values()].flatMap((entry) => readServices(entry, marks, notes)),
+    trackers: new Map(),
     staticAddresses: [],
     gateways: [],
-    lips,
+    lips: [...new Set(rules.map(({ options }) => options.laddr ?? ''))].flatMap((lip) => parseAddress(lip) ?? []),
     programs: [],
+    users: [],
+    mailServer: undefined,
     requiredFork: undefined,
   };
 }
 
-function getOptionValue(tokens: readonly string[], ...options: readonly string[]): string | undefined {
-  const index = tokens.findIndex((w) => options.includes(w));
-  return index < 0 ? undefined : tokens[index + 1];
+/**
+ * Changes the table as ipvsadm would, and returns the error if it would refuse. Deletions are skipped: an init script
+ * has them in its `stop` branch.
+ */
+function applyRule(table: Map<string, TableEntry>, rule: Rule): string | undefined {
+  const { options, service } = rule;
+  if (!service) return undefined;
+  if ('delete-service' in options || 'delete-server' in options) return 'deletions are ignored';
+  const key = `${service.protocol} ${service.target}${service.protocol === 'mark' && 'ipv6' in options ? ' IPv6' : ''}`;
+  const entry = table.get(key);
+  if ('add-service' in options) {
+    if (entry) return 'the service already exists';
+    table.set(key, { rule, servers: new Map() });
+  } else if (!entry) return 'there is no such service';
+  else if ('edit-service' in options) entry.rule = rule;
+  else if (options['real-server'] !== undefined) {
+    const endpoint = parseServerEndpoint(rule, parseEndpoint(service.target)?.port ?? 0);
+    if (!endpoint) return 'the real server is not an IP address';
+    const serverKey = `${endpoint.address.text} ${endpoint.port}`;
+    if (entry.servers.has(serverKey) !== 'edit-server' in options)
+      return entry.servers.has(serverKey) ? 'the real server already exists' : 'there is no such real server';
+    entry.servers.set(serverKey, rule);
+  }
+  return undefined;
 }
 
 function parseEndpoint(text: string): { readonly address: Address; readonly port: number } | undefined {
@@ -115,133 +152,99 @@ function parseEndpoint(text: string): { readonly address: Address; readonly port
   return address && { address, port: Number(port ?? 0) };
 }
 
-/** Extracts the key that links a service to its real server rules. */
-function parseServiceKey(
-  tokens: readonly string[],
-): { readonly key: string; readonly target: string; readonly protocol: string } | undefined {
-  for (const [protocol, options] of [
-    ['tcp', ['-t', '--tcp-service']],
-    ['udp', ['-u', '--udp-service']],
-    ['sctp', ['--sctp-service']],
-    ['mark', ['-f', '--fwmark-service']],
-  ] as const) {
-    const target = getOptionValue(tokens, ...options);
-    if (target !== undefined) return { key: `${protocol} ${target}`, target, protocol };
-  }
-  return undefined;
+function readMode({ options }: Rule) {
+  return Object.keys(options).flatMap((name) => findModeByMethodName(`--${name}`) ?? [])[0] ?? DEFAULT_MODE;
+}
+
+/** Returns a real server as the table lists it. In a mode that does not map ports, it has the service's port. */
+function parseServerEndpoint(rule: Rule, servicePort: number) {
+  const endpoint = parseEndpoint(rule.options['real-server'] ?? '');
+  if (!endpoint) return undefined;
+  const port = modes[readMode(rule)].mapsPorts ? endpoint.port || servicePort : servicePort;
+  return { address: endpoint.address, port, declaredPort: endpoint.port };
 }
 
 /** Returns a service's address and port, or the endpoints that its firewall mark covers. */
 function resolveEndpoints(
-  { target, protocol }: NonNullable<ReturnType<typeof parseServiceKey>>,
+  { service, options }: Rule,
   marks: readonly FirewallMark[],
-): readonly Pick<PendingService, 'vip' | 'port' | 'protocol' | 'mark'>[] {
-  if (protocol === 'mark') return resolveMarkedPorts(marks, Number(target), { port: undefined, protocol: undefined });
+): readonly Pick<VirtualServerConfig, 'vip' | 'port' | 'protocol' | 'mark'>[] {
+  const { target = '', protocol = '' } = service ?? {};
+  if (protocol === 'mark') {
+    const ownFamily = marks.filter(({ vip }) => (vip.family === 6) === 'ipv6' in options);
+    return resolveMarkedPorts(ownFamily, Number(target), { port: undefined, protocol: undefined });
+  }
   const endpoint = parseEndpoint(target);
   return endpoint ? [{ vip: endpoint.address, port: endpoint.port, protocol, mark: undefined }] : [];
 }
 
-function addService(
-  tokens: readonly string[],
-  location: ConfigLocation,
-  { services, marks }: { readonly services: ServicesByKey; readonly marks: readonly FirewallMark[] },
+/** Reads a table entry as one service for each of its endpoints. */
+function readServices(
+  { rule, servers }: TableEntry,
+  marks: readonly FirewallMark[],
   notes: ImportNotes,
-): void {
-  const serviceKey = parseServiceKey(tokens);
-  const endpoints = serviceKey ? resolveEndpoints(serviceKey, marks) : [];
-  if (!serviceKey || endpoints.length === 0) {
-    const markReason = marks.some((m) => m.mark === Number(serviceKey?.target))
+): readonly VirtualServerConfig[] {
+  const { options, location, service } = rule;
+  const endpoints = resolveEndpoints(rule, marks);
+  if (endpoints.length === 0) {
+    const markReason = marks.some((m) => m.mark === Number(service?.target))
       ? ALL_PORTS_MARK_REASON
       : UNKNOWN_MARK_REASON;
     const reason =
-      serviceKey?.protocol === 'mark' ? markReason : 'expected a numeric -t ADDRESS:PORT (use ipvsadm-save -n)';
-    notes.warn(location, `${tokens.join(' ')} was not imported: ${reason}`);
-    return;
+      service?.protocol === 'mark' ? markReason : 'expected a numeric -t ADDRESS:PORT (use ipvsadm-save -n)';
+    notes.warn(location, `${rule.text} was not imported: ${reason}`);
   }
-  const persistentIndex = tokens.findIndex((w) => w === '-p' || w === '--persistent');
-  const timeoutSeconds = Number(tokens[persistentIndex + 1]);
-  const mask = parseAddress(getOptionValue(tokens, '-M', '--netmask') ?? '');
-  const flags = (getOptionValue(tokens, '-b', '--sched-flags') ?? '').split(',').filter((f) => f !== '');
-  const hasFlag = (flag: string) => flags.some((f) => f === `sh-${flag}` || f === `mh-${flag}`);
-  const unsupportedFlag = flags.find((f) => !/^[sm]h-(port|fallback)$/.test(f));
-  if (unsupportedFlag !== undefined)
-    notes.warn(location, `${unsupportedFlag} was not imported: lab files do not support this flag yet`);
-  if (tokens.includes('--pe')) notes.warn(location, '--pe was not imported: the lab identifies connections by address');
-  const common = {
-    location,
-    scheduler: getOptionValue(tokens, '-s', '--scheduler') ?? 'wlc',
-    hashesPort: hasFlag('port'),
-    fallsBack: hasFlag('fallback'),
-    persistence:
-      persistentIndex < 0
-        ? undefined
-        : {
-            timeoutMs: 1000 * (Number.isInteger(timeoutSeconds) ? timeoutSeconds : 360),
-            mask: mask?.value.toString(2).replaceAll('0', '').length,
-          },
-    ops: tokens.includes('-o') || tokens.includes('--ops'),
-    intervalMs: 0,
-    quorum: undefined,
-    hysteresis: undefined,
-    alpha: false,
-    haSuspendLocation: undefined,
-    omega: false,
-    sorry: undefined,
-    unsupported: [],
-    importBlocker: undefined,
-  };
-  services.set(
-    serviceKey.key,
-    endpoints.map(({ vip, port, protocol, mark }) => ({ ...common, vip, port, protocol, mark, realServers: [] })),
-  );
+  if (options.pe !== undefined)
+    notes.warn(location, '--pe was not imported: the lab identifies connections by address');
+  const { scheduler = 'wlc', persistent, netmask } = options;
+  return endpoints.map(({ vip, port, protocol, mark }) => {
+    const realServers = [...servers.values()].map((server) => readRealServer(server, port, notes));
+    return {
+      location,
+      vip,
+      port,
+      protocol,
+      mark,
+      // IPVS stores the method per real server.
+      mode: realServers[0]?.mode ?? DEFAULT_MODE,
+      scheduler,
+      ...readHashFlags(scheduler, options['sched-flags']?.split(',') ?? []),
+      persistence: persistent ? { timeoutMs: 1000 * Number(persistent), mask: toPrefixLength(netmask) } : undefined,
+      ops: 'ops' in options,
+      realServers,
+      intervalMs: 0,
+      quorum: undefined,
+      hysteresis: undefined,
+      alpha: false,
+      haSuspendLocation: undefined,
+      omega: false,
+      sorry: undefined,
+      importBlocker: undefined,
+    };
+  });
 }
 
-function addRealServer(
-  tokens: readonly string[],
-  location: ConfigLocation,
-  services: ServicesByKey,
-  notes: ImportNotes,
-): void {
-  const serviceKey = parseServiceKey(tokens);
-  const matchingServices = services.get(serviceKey?.key ?? '');
-  const endpoint = parseEndpoint(getOptionValue(tokens, '-r', '--real-server') ?? '');
-  if (!matchingServices || !endpoint) {
-    notes.warn(
+function readRealServer(rule: Rule, servicePort: number, notes: ImportNotes): RealServerConfig {
+  const { options, location } = rule;
+  const endpoint = requireDefined(parseServerEndpoint(rule, servicePort), 'real server');
+  const mode = readMode(rule);
+  if (![0, endpoint.port].includes(endpoint.declaredPort))
+    notes.remark(
       location,
-      `${tokens.join(' ')}: ${matchingServices ? 'the real server is not an IP address' : 'its service was not imported'}`,
+      `${mode.toUpperCase()} does not rewrite ports, so ipvsadm replaces port ${endpoint.declaredPort} with ${endpoint.port} (mapped-port)`,
     );
-    return;
-  }
-  const weight = Number(getOptionValue(tokens, '-w', '--weight') ?? 1);
-  const [upper, lower] = [
-    getOptionValue(tokens, '-x', '--u-threshold'),
-    getOptionValue(tokens, '-y', '--l-threshold'),
-  ].map((w) => Number(w ?? 0));
-  const limit = toConnectionLimit(upper, lower);
+  const upper = Number(options['u-threshold'] ?? 0);
+  const limit = toConnectionLimit(upper, Number(options['l-threshold'] ?? 0));
   if (upper && !limit) notes.warn(location, `-x ${upper} was not imported: ${LIMIT_TOO_LOW_REASON}`);
-  const realServer = {
-    statement: { tokens, location, endLine: location.line },
-    address: endpoint.address,
-    declaredPort: endpoint.port,
-    weight: Number.isInteger(weight) ? weight : 1,
+  const checksum = ['csum', 'remcsum'].find((name) => `tun-${name}` in options);
+  return {
+    ...endpoint,
+    statement: { tokens: [], location },
+    weight: Number(options.weight ?? 1),
     limit,
     inhibit: false,
     checkers: [],
-    tunnel: parseTunnelOptions(
-      getOptionValue(tokens, '--tun-type'),
-      getOptionValue(tokens, '--tun-port'),
-      tokens.find((w) => w.endsWith('csum'))?.replace('--tun-', ''),
-    ),
-    mode: tokens.map(findModeByMethodName).find((m) => m !== undefined) ?? DEFAULT_MODE,
+    tunnel: parseTunnelOptions(options['tun-type'], options['tun-port'], checksum),
+    mode,
   };
-  const getServerPort = (service: { readonly port: number }) => (endpoint.port === 0 ? service.port : endpoint.port);
-  if (
-    matchingServices.some((service) =>
-      service.realServers.some((r) => isDuplicateServer(r, { ...realServer, port: getServerPort(service) })),
-    )
-  ) {
-    notes.warn(location, `${tokens.join(' ')} was not imported: ${DUPLICATE_SERVER_REASON} (${endpoint.address.text})`);
-    return;
-  }
-  for (const service of matchingServices) service.realServers.push({ ...realServer, port: getServerPort(service) });
 }

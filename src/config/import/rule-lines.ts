@@ -1,3 +1,6 @@
+import { modes } from '../../core/modes/index.ts';
+import { findModeByMethodName, getForwardingMethod } from '../../nodes/drivers/methods.ts';
+
 /** An ipvsadm command from the input, without any shell prompt. */
 export interface RuleLine {
   /** The line number, starting at 1. */
@@ -11,7 +14,7 @@ const SUDO = /^sudo\s+(?:-\S+\s+)*/;
 /** A shell assignment with a literal value. */
 const VARIABLE = /^(?:export\s+|local\s+)?([A-Za-z_]\w*)=(["']?)([^"'\s$`]*)\2\s*(?:#.*)?$/;
 /** The rows of `ipvsadm -Ln`: a service with its scheduler and flags, and a real server with its method and weight. */
-const SERVICE = /^(TCP|UDP|SCTP|FWM)\s+(\S+)(?:\s+IPv6)?\s+([a-z]+)\b(.*)$/;
+const SERVICE = /^(TCP|UDP|SCTP|FWM)\s+(\S+)(\s+IPv6)?\s+([a-z]+)\b(.*)$/;
 const SERVER = /^->\s+(\S+)\s+([A-Z]\w+)\s+(\d+)\s/;
 const OPTIONS: Readonly<Record<string, string>> = { TCP: '-t', UDP: '-u', SCTP: '--sctp-service', FWM: '-f' };
 
@@ -30,13 +33,15 @@ export function normalizeRuleLines(text: string): readonly RuleLine[] {
       return [];
     }
     if (/^(IP Virtual Server version |Prot LocalAddress|-> RemoteAddress|#!)/.test(command)) return [];
-    const [, protocol, endpoint, scheduler, flags = ''] = SERVICE.exec(command) ?? [];
+    const [, protocol, endpoint, ipv6, scheduler, flags = ''] = SERVICE.exec(command) ?? [];
     if (protocol !== undefined) {
-      service = `${OPTIONS[protocol]} ${endpoint}`;
+      service = `${OPTIONS[protocol]} ${endpoint}${ipv6 ? ' -6' : ''}`;
       return [{ line: i + 1, text: `-A ${service} -s ${scheduler}${toServiceOptions(flags)}` }];
     }
     const [, address, method, weight] = SERVER.exec(`${command} `) ?? [];
-    if (address !== undefined) return [{ line: i + 1, text: `-a ${service} -r ${address} ${method} -w ${weight}` }];
+    const mode = findModeByMethodName(method ?? '');
+    const option = mode ? getForwardingMethod(modes[mode].forwardingPath).longOption : '';
+    if (address !== undefined) return [{ line: i + 1, text: `-a ${service} -r ${address} ${option} -w ${weight}` }];
     const expanded = command.replace(/\$(?:(\w+)|\{(\w+)\})/g, (match, a, b) => values.get(a ?? b) ?? match);
     return [{ line: i + 1, text: expanded }];
   });

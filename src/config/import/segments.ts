@@ -137,7 +137,7 @@ function collectAttachments(
     getAttachment(dev).instances.add(name);
     for (const vip of memberConfig.vips) if (vip.dev !== 'lo') addAddress(vip, vip.dev ?? dev, 'the VIP');
     for (const { kind, name: tracked } of memberConfig.tracked)
-      if (kind === 'device' && tracked !== 'lo') getAttachment(tracked);
+      if (kind === 'interface' && tracked !== 'lo') getAttachment(tracked);
     for (const { address } of memberConfig.peers) getAttachment(dev).hostAddresses.push({ address, label: 'the peer' });
   }
   for (const { address, dev } of director.knownAddresses)
@@ -157,6 +157,7 @@ function groupBySegment(attachments: readonly Attachment[]): readonly (readonly 
     ([...a.instances].some((i) => b.instances.has(i)) ||
       (a.dev === b.dev && (isBlank(a) || isBlank(b))) ||
       a.subnets.some((s) => b.subnets.some((t) => subnetsOverlap(s, t))) ||
+      a.hostAddresses.some((x) => b.hostAddresses.some((y) => x.address.text === y.address.text)) ||
       reaches(a, b) ||
       reaches(b, a));
   for (const attachment of attachments) {

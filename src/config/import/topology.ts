@@ -4,7 +4,7 @@ import { type Address, isLoopback, parseAddress, type Subnet, subnetContains, to
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import { AddressAllocator } from './address-allocator.ts';
-import { type ImportedDirector, isUnconfiguredPeer } from './directors.ts';
+import type { ImportedDirector } from './directors.ts';
 import type { ImportInput, NamedVirtualServer } from './input.ts';
 import {
   findInferredSegment,
@@ -49,7 +49,8 @@ export interface InferredTopology {
   readonly directors: ReadonlyMap<string, readonly AddressAssignment[]>;
   readonly router: readonly AddressAssignment[];
   readonly backendRouters: readonly BackendRouter[];
-  readonly client: readonly AddressAssignment[];
+  /** One behind the router, or one on each segment of the directors if there are no services. */
+  readonly clients: readonly { readonly name: string; readonly assignments: readonly AddressAssignment[] }[];
   readonly servers: ReadonlyMap<string, InferredServer>;
   readonly lips: ReadonlyMap<string, readonly Address[]>;
 }
@@ -61,21 +62,15 @@ const CLIENT_SUBNETS = {
 const FALLBACK_SUBNETS = Array.from({ length: 200 }, (_, i) => `10.254.${i}.0/24`);
 
 /**
- * Infers the lab's network from all known addresses. If there are no services, `probeAddress` is the floating address
- * that the client queries instead.
+ * Infers the lab's network from all known addresses.
  */
-export function inferTopology(
-  input: ImportInput,
-  services: readonly NamedVirtualServer[],
-  probeAddress: Address | undefined,
-): InferredTopology {
-  return new TopologyBuilder(input, services, probeAddress).build();
+export function inferTopology(input: ImportInput, services: readonly NamedVirtualServer[]): InferredTopology {
+  return new TopologyBuilder(input, services).build();
 }
 
 class TopologyBuilder {
   readonly #input: ImportInput;
   readonly #services: readonly VirtualServerConfig[];
-  readonly #probeAddress: Address | undefined;
   readonly #allocator = new AddressAllocator();
   readonly #vips: readonly Address[];
   #segments: InferredSegment[] = [];
@@ -83,9 +78,8 @@ class TopologyBuilder {
   /** Segments behind a backend router, mapped to that router's gateway. */
   readonly #backendGateways = new Map<InferredSegment, Address>();
 
-  constructor(input: ImportInput, services: readonly NamedVirtualServer[], probeAddress: Address | undefined) {
+  constructor(input: ImportInput, services: readonly NamedVirtualServer[]) {
     this.#input = input;
-    this.#probeAddress = probeAddress;
     this.#services = services.map((s) => s.config);
     this.#vips = [
       ...input.sharedInstances.flatMap((s) => s.members.flatMap((m) => m.instance.vips.map((v) => v.address))),
@@ -145,7 +139,12 @@ class TopologyBuilder {
       directors: directorAddresses,
       router: [...router, ...gateway, ...(router.length > 0 ? extraAddresses : [])],
       backendRouters,
-      client: [...client, ...(router.length > 0 ? [] : extraAddresses)],
+      clients: this.#segments
+        .map((segment) =>
+          [...client, ...(router.length > 0 ? [] : extraAddresses)].filter((a) => a.segment === segment),
+        )
+        .filter((assignments) => assignments.length > 0)
+        .map((assignments, i) => ({ name: i === 0 ? 'client' : `client${i + 1}`, assignments })),
       servers,
       lips: this.#assignLips(directorAddresses),
     };
@@ -250,12 +249,8 @@ class TopologyBuilder {
   }
 
   #buildBackendRouter(segment: InferredSegment, via: Address): readonly BackendRouter[] {
-    const allocate = (subnet: Subnet, target: InferredSegment): readonly AddressAssignment[] => {
-      const address = this.#allocator.allocate(subnet);
-      return address ? [{ segment: target, subnet, address, isGuessed: true }] : [];
-    };
-    const [front] = this.#locate(via).flatMap((p) => allocate(p.subnet, p.segment));
-    const back = segment.subnets.flatMap((subnet) => allocate(subnet, segment));
+    const [front] = this.#locate(via).flatMap((p) => this.#allocate(p.segment, p.subnet));
+    const back = segment.subnets.flatMap((subnet) => this.#allocate(segment, subnet));
     return front ? [{ front, back, via }] : [];
   }
 
@@ -267,11 +262,10 @@ class TopologyBuilder {
 
   /** Returns a director's known addresses, and allocates any others that it needs. */
   #assignDirectorAddresses(director: ImportedDirector): readonly AddressAssignment[] {
-    const statics = isUnconfiguredPeer(director, this.#input.directors) ? [] : director.config.staticAddresses;
     const known = [
       ...(director.machine?.addresses ?? []).filter((a) => !this.#isFloating(a.address.text)),
       ...director.knownAddresses,
-      ...statics.map((s) => ({ address: s.address, dev: stripDeviceAlias(s.dev ?? 'eth0') })),
+      ...director.config.staticAddresses.map((s) => ({ address: s.address, dev: stripDeviceAlias(s.dev ?? 'eth0') })),
     ].map((a) => a.address);
     const assignments: AddressAssignment[] = [];
     for (const address of known)
@@ -286,7 +280,7 @@ class TopologyBuilder {
           s.realServers.some((r) => modes[r.mode].forwardingPath.outer === 'none' && subnetContains(subnet, r.address)),
         );
         // The director needs an address on this subnet to reach the probing client.
-        const hasProbeAddress = this.#probeAddress !== undefined && subnetContains(subnet, this.#probeAddress);
+        const hasProbeAddress = this.#services.length === 0 && this.#vips.some((vip) => subnetContains(subnet, vip));
         if (hasAddressOnSegment && !hasRealServers && !hasProbeAddress) continue;
         const address = this.#allocator.allocate(subnet);
         const absent = director.machine?.addresses.some((a) => a.address.family === family) === true;
@@ -337,7 +331,7 @@ class TopologyBuilder {
   /** Places the client behind the router and returns the addresses of both on that segment. */
   #placeClient(): { readonly client: readonly AddressAssignment[]; readonly gateway: readonly AddressAssignment[] } {
     const families = [...new Set(this.#services.map((s) => s.vip.family))].sort();
-    if (families.length === 0) return { client: this.#placeOnLinkClient(), gateway: [] };
+    if (families.length === 0) return { client: this.#placeOnLinkClients(), gateway: [] };
     const gateway: AddressAssignment[] = [];
     const segment: InferredSegment = {
       name: 'outside',
@@ -356,35 +350,28 @@ class TopologyBuilder {
     return { client, gateway };
   }
 
-  /** Places the client on the same subnet as the probe address, where it sees which director announces it. */
-  #placeOnLinkClient(): readonly AddressAssignment[] {
-    const probeAddress = this.#probeAddress;
-    const segment = probeAddress && findInferredSegment(this.#segments, probeAddress);
-    const subnet = probeAddress && segment?.subnets.find((s) => subnetContains(s, probeAddress));
-    const address = subnet && this.#allocator.allocate(subnet);
-    return segment && subnet && address ? [{ segment, subnet, address, isGuessed: true }] : [];
+  /** Places a client in each subnet with a VIP, where it sees which director announces it. */
+  #placeOnLinkClients(): readonly AddressAssignment[] {
+    return this.#segments.flatMap((segment) =>
+      segment.subnets
+        .filter((subnet) => this.#vips.some((vip) => subnetContains(subnet, vip)))
+        .flatMap((subnet) => this.#allocate(segment, subnet)),
+    );
   }
 
   /**
-   * Allocates an address for a third node on each director-only segment that cannot be a point-to-point link, because it
-   * carries VIPs or VLANs. `populated` holds the segments that already have other nodes.
+   * Allocates an address for a third node on each director-only segment. On a point-to-point link, a cut would take the
+   * carrier from both directors. `populated` holds the segments that already have other nodes.
    */
   #populateSwitchedSegments(populated: ReadonlySet<InferredSegment>): readonly AddressAssignment[] {
-    const names = this.#segments.flatMap((seg) => [...seg.devices.values()]);
-    const isTrunk = (seg: InferredSegment) =>
-      [...seg.devices.values()].some((dev) => names.some((n) => n.startsWith(`${dev}.`)));
     return this.#segments
-      .filter(
-        (seg) =>
-          seg.devices.size > 1 &&
-          !populated.has(seg) &&
-          (isTrunk(seg) || this.#vips.some((v) => inferredSegmentContains(seg, v))),
-      )
-      .flatMap((segment) => {
-        const [subnet] = segment.subnets;
-        const address = subnet && this.#allocator.allocate(subnet);
-        return address ? [{ segment, subnet, address, isGuessed: true }] : [];
-      });
+      .filter((segment) => segment.devices.size > 1 && !populated.has(segment))
+      .flatMap((segment) => segment.subnets.slice(0, 1).flatMap((subnet) => this.#allocate(segment, subnet)));
+  }
+
+  #allocate(segment: InferredSegment, subnet: Subnet): readonly AddressAssignment[] {
+    const address = this.#allocator.allocate(subnet);
+    return address ? [{ segment, subnet, address, isGuessed: true }] : [];
   }
 
   #buildServers(

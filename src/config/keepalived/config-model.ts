@@ -2,7 +2,7 @@ import type { Mode } from '../../core/model/keywords.ts';
 import type { ConnectionLimit, TunnelOptions } from '../../core/model/service.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import type { ConfigLocation } from './source-location.ts';
-import type { ConfigStatement, Omission } from './syntax-tree.ts';
+import type { ConfigStatement } from './syntax-tree.ts';
 
 /** The parts of a director's keepalived.conf that a lab can represent. Times are in milliseconds. */
 export interface DirectorConfig {
@@ -14,7 +14,8 @@ export interface DirectorConfig {
   readonly services: readonly VirtualServerConfig[];
   /** Firewall marks of services whose addresses and ports are not known. */
   readonly marks: readonly number[];
-  readonly scripts: ReadonlyMap<string, TrackScriptConfig>;
+  /** The scripts, processes and files that instances can track, by `getTrackerKey`. */
+  readonly trackers: ReadonlyMap<string, TrackerConfig>;
   readonly staticAddresses: readonly ConfiguredAddress[];
   /** Gateways of the routes that keepalived sets. */
   readonly gateways: readonly Address[];
@@ -23,20 +24,24 @@ export interface DirectorConfig {
   readonly timeouts?: { readonly tcpMs: number; readonly finMs: number; readonly udpMs: number } | undefined;
   /** One entry for each reference to a program. */
   readonly programs: readonly ReferencedProgram[];
+  /** The accounts under which programs run. */
+  readonly users: readonly { readonly user: string; readonly group: string | undefined }[];
+  readonly mailServer: { readonly host: string; readonly location: ConfigLocation } | undefined;
   /** The keepalived fork that this configuration requires. Undefined if Debian's keepalived accepts it. */
   readonly requiredFork: string | undefined;
 }
 
-/** A program that the configuration runs, or a process that keepalived tracks directly. */
+/** A program that the configuration runs. */
 export interface ReferencedProgram {
-  /** The name or path on the original machine. Undefined if keepalived runs nothing. */
-  readonly path?: string;
-  /** Set if this only tests that a process exists, as with `killall -0 haproxy` or vrrp_track_process. */
-  readonly watchedProcess?: string;
-  /** The statement that runs the program. For a tracked item, this is its entire block. */
+  /** The name or path on the original machine. */
+  readonly path: string;
   readonly statement: ConfigStatement;
-  /** The statements that refer to the tracked item. */
-  readonly references: readonly ConfigStatement[];
+}
+
+/** Why a lab cannot test a part of a configuration. */
+export interface ImportBlocker {
+  readonly location: ConfigLocation;
+  readonly text: string;
 }
 
 /** An address that a configuration puts on a device. */
@@ -47,6 +52,8 @@ export interface ConfiguredAddress {
   readonly dev: string | undefined;
   /** False for a deprecated IPv6 address, which the kernel does not select as a source. */
   readonly usableAsSource: boolean;
+  /** Whether the instance fails with the address's device. */
+  readonly isTracked: boolean;
   readonly location: ConfigLocation;
 }
 
@@ -62,6 +69,8 @@ export interface VrrpInstanceConfig {
   readonly advertIntervalMs: number;
   readonly version: 2 | 3 | undefined;
   readonly password: string | undefined;
+  /** How adverts are authenticated: `PASS`, `AH`, `auth_hmac` or `none`. */
+  readonly authentication: string;
   readonly vips: readonly ConfiguredAddress[];
   readonly source: Address | undefined;
   readonly peers: readonly { readonly address: Address; readonly location: ConfigLocation }[];
@@ -81,19 +90,22 @@ export interface VrrpInstanceConfig {
   /** The keyword that makes keepalived drop packets to the VIPs with netfilter rules, unless the priority is 255. */
   readonly noAcceptLocation: ConfigLocation | undefined;
   /** Set if the instance cannot be imported. */
-  readonly importBlocker: { readonly location: ConfigLocation; readonly text: string } | undefined;
+  readonly importBlocker: ImportBlocker | undefined;
 }
 
-/** A script or device that an instance tracks. */
+/** Something that an instance tracks, directly or through its sync group. */
 export interface TrackedItemConfig {
-  readonly kind: 'script' | 'device';
+  readonly kind: TrackerConfig['kind'] | 'interface';
   readonly name: string;
   readonly weight: number | undefined;
   readonly location: ConfigLocation;
 }
 
-export interface TrackScriptConfig {
-  readonly command: string;
+export interface TrackerConfig {
+  readonly kind: 'script' | 'process' | 'file';
+  readonly name: string;
+  /** The command, the name of the process, or the path of the file. */
+  readonly target: string;
   readonly intervalMs: number;
   readonly weight: number;
   readonly rise: number;
@@ -128,15 +140,14 @@ export interface VirtualServerConfig {
   /** The ha_suspend statement, if effective. It suspends health checks on a director that does not have the VIP. */
   readonly haSuspendLocation: ConfigLocation | undefined;
   readonly sorry: { readonly address: Address; readonly port: number; readonly location: ConfigLocation } | undefined;
-  /** Statements that a lab file cannot express. The service can be imported without them. */
-  readonly unsupported: readonly Omission[];
   /** Set if the service cannot be imported. */
-  readonly importBlocker: { readonly location: ConfigLocation; readonly text: string } | undefined;
+  readonly importBlocker: ImportBlocker | undefined;
 }
 
 export interface RealServerConfig {
   readonly statement: ConfigStatement;
   readonly address: Address;
+  /** The port at which packets arrive. */
   readonly port: number;
   /** The port in the `real_server` statement, which is the default port for health checks. */
   readonly declaredPort: number | undefined;
@@ -176,10 +187,10 @@ export interface CheckerConfig {
   /** The record type of a DNS query. */
   readonly type: string;
   readonly dynamic: boolean;
-  /** Expectations about page content that only the production servers can meet. */
-  readonly contentRequirements: readonly Omission[];
+  /** The statements about page content that only the production servers can meet. */
+  readonly contentRequirements: readonly string[];
   /** Why the check would fail against the lab's servers or cannot be expressed in a lab file. */
-  readonly importBlocker: string | undefined;
+  readonly importBlocker: ImportBlocker | undefined;
 }
 
 /** A tunnel encapsulation: undefined for plain IP-in-IP, or `unknown` if a lab file cannot express it. */

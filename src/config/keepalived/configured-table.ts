@@ -39,12 +39,16 @@ export interface ConfiguredTable {
 }
 
 /** Reads the text of a director's keepalived.conf, following includes into the node's files. */
-export function parseConfiguredTable({ name, files }: Pick<LabNode, 'name' | 'files'>, text: string): ConfiguredTable {
+export function parseConfiguredTable(
+  node: Pick<LabNode, 'name' | 'files' | 'configId' | 'environment'>,
+  text: string,
+): ConfiguredTable {
+  const { name, files, configId: host = name, environment } = node;
   const keepalived = { path: 'keepalived.conf', base64: Buffer.from(text).toString('base64'), mode: 0o644 };
   const notes = new ImportNotes();
   const source = createNodeFileSource({ keepalived, files }, KEEPALIVED_CONF_DIR);
-  const conf = preprocessConfigFrom(source, 'keepalived.conf', name, notes);
-  const read = (marks: readonly FirewallMark[]) => readDirectorConfig(conf, { host: name, marks }, notes);
+  const conf = preprocessConfigFrom(source, 'keepalived.conf', { host, environment }, notes);
+  const read = (marks: readonly FirewallMark[]) => readDirectorConfig(conf, { host, marks }, notes);
   // The table does not depend on which packets get a mark, so any destination will do.
   const vip = { text: '0.0.0.0', value: 0n, family: 4 } as const;
   const { services, timeouts } = read(read([]).marks.map((mark) => ({ mark, vip, port: 1, protocol: undefined })));
@@ -60,8 +64,7 @@ export function parseConfiguredTable({ name, files }: Pick<LabNode, 'name' | 'fi
 function toConfiguredService(service: VirtualServerConfig): ConfiguredService {
   const { mark, vip, port, protocol, scheduler, persistence, realServers } = service;
   const family = (mark === undefined ? vip : (realServers[0]?.address ?? vip)).family;
-  const hasNamedFlags =
-    ['sh', 'mh'].includes(scheduler) && !service.unsupported.some((o) => o.text.startsWith('flag-'));
+  const hasNamedFlags = ['sh', 'mh'].includes(scheduler);
   return {
     ...(mark === undefined
       ? { protocol, address: vip.text, port }
@@ -110,7 +113,7 @@ function toConfiguredServer({
 /** Hashes a part of the configuration without its source locations. */
 function computeDigest(config: unknown): string {
   const json = JSON.stringify(config, (key, value: unknown) => {
-    if (/location$|^endLine$/i.test(key)) return undefined;
+    if (/location$/i.test(key)) return undefined;
     return typeof value === 'bigint' ? String(value) : value;
   });
   return createHash('sha256').update(json).digest('hex').slice(0, 12);

@@ -1,6 +1,3 @@
-import { ok } from '../../core/errors/result.ts';
-import type { ConfigFileSource } from './files.ts';
-
 const NODE_NAME = /^[a-z][a-z0-9-]{0,11}$/;
 
 /**
@@ -28,23 +25,4 @@ export function findFreeDirectorName(taken: ReadonlySet<string>, from = 1): stri
   let number = from;
   while (taken.has(`lb${number}`)) number++;
   return `lb${number}`;
-}
-
-/** Wraps a file source so that hosts in `@` and `@^` conditionals are renamed. */
-export function withRenamedHosts(files: ConfigFileSource, renames: ReadonlyMap<string, string>): ConfigFileSource {
-  if (renames.size === 0) return files;
-  // latin1 round-trips arbitrary bytes.
-  const names = new Map([...renames].map(([host, name]) => [Buffer.from(host).toString('latin1'), name]));
-  const renameHosts = (bytes: Buffer) =>
-    bytes.toString('latin1').replace(/^(\s*@\^?)(\S+)/gm, (line, prefix: string, host: string) => {
-      const name = names.get(host);
-      return name === undefined ? line : `${prefix}${name}`;
-    });
-  return {
-    ...files,
-    read: (file) => {
-      const result = files.read(file);
-      return result.ok ? ok(Buffer.from(renameHosts(result.value), 'latin1')) : result;
-    },
-  };
 }

@@ -1,9 +1,10 @@
 import { findClosestMatch } from '../../core/text/suggest.ts';
+import { describeKeywordVersions } from '../../nodes/keepalived/versions.ts';
 import type { ImportNotes } from './notes.ts';
 import type { ConfigStatement } from './syntax-tree.ts';
 
 /**
- * The keywords that keepalived 2.3.3 accepts in a block (keepalived.conf(5)). `imported` keywords are represented in
+ * The keywords that keepalived 2.4.3 accepts in a block (keepalived.conf(5)). `imported` keywords are represented in
  * the lab file. `ignored` keywords, such as mail, logging and names, do not affect it.
  */
 interface BlockKeywords {
@@ -71,22 +72,21 @@ const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
   ...CHECKERS,
   the_configuration: {
     imported: splitKeywords(
-      'global_defs vrrp_instance vrrp_script vrrp_sync_group virtual_server virtual_server_group static_ipaddress',
+      'global_defs vrrp_instance vrrp_script vrrp_sync_group virtual_server virtual_server_group static_ipaddress vrrp_track_process track_file vrrp_track_file',
     ),
     ignored: splitKeywords('SSL garp_group interface_up_down_delays linkbeat_interfaces child_wait_time'),
-    unverified:
-      splitKeywords(`static_routes static_rules bfd_instance vrrp_track_process track_file vrrp_track_file track_group
+    unverified: splitKeywords(`static_routes static_rules bfd_instance track_group
       net_namespace net_namespace_ipvs namespace_with_ipsets use_pid_dir instance linkbeat_use_polling`),
   },
   global_defs: {
     imported: splitKeywords(
-      'vrrp_mcast_group4 vrrp_version lvs_sync_daemon lvs_timeouts vrrp_garp_master_refresh vrrp_startup_delay default_interface',
+      'vrrp_mcast_group4 vrrp_version lvs_sync_daemon lvs_timeouts vrrp_garp_master_refresh vrrp_startup_delay vrrp_delay_after_boot default_interface',
     ),
     ignored: splitKeywords(`
       notification_email notification_email_from smtp_server smtp_helo_name smtp_connect_timeout smtp_alert
       smtp_alert_vrrp smtp_alert_checker no_email_faults no_checker_emails checker_log_all_failures router_id
       process_names process_name vrrp_process_name checker_process_name lvs_process_name bfd_process_name
-      script_user enable_script_security use_symlink_paths startup_script_timeout shutdown_script_timeout
+      vrrp_strict script_user enable_script_security use_symlink_paths startup_script_timeout shutdown_script_timeout
       vrrp_garp_master_delay vrrp_garp_master_repeat vrrp_garp_master_refresh_repeat vrrp_garp_lower_prio_delay
       vrrp_garp_lower_prio_repeat vrrp_garp_interval vrrp_gna_interval vrrp_min_garp vrrp_garp_extra_if
       vrrp_vmac_garp_intvl vrrp_skip_check_adv_addr vrrp_check_unicast_src vrrp_higher_prio_send_advert
@@ -109,8 +109,7 @@ const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
       umask random_seed reload_check_config reload_time_file reload_repeat reload_file include_check config_save_dir
       tmp_config_directory data_use_instance json_version iproute_usr_dir iproute_etc_dir state_dump_file
       stats_dump_file json_dump_file`),
-    unverified:
-      splitKeywords(`vrrp_strict vrrp_mcast_group6 dynamic_interfaces startup_script shutdown_script nftables_ipvs
+    unverified: splitKeywords(`vrrp_mcast_group6 dynamic_interfaces startup_script shutdown_script nftables_ipvs
       nftables_ipvs_priority nftables_ipvs_start_fwmark vrrp_down_timer_adverts disable_local_igmp
       vmac_prefix vmac_addr_prefix`),
   },
@@ -119,24 +118,21 @@ const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
       state interface virtual_router_id priority advert_int authentication virtual_ipaddress
       virtual_ipaddress_excluded unicast_src_ip mcast_src_ip unicast_peer nopreempt preempt_delay garp_master_refresh
       track_script track_interface version lvs_sync_daemon_interface use_vmac vmac_xmit_base use_ipvlan mcast_dst_ip
-      promote_secondaries`),
+      promote_secondaries track_file track_process auth_hmac`),
     ignored:
       splitKeywords(`${NOTIFY} notify_deleted notify_master_rx_lower_pri notify_priority_changes smtp_alert debug preempt
       garp_master_delay garp_master_repeat garp_master_refresh_repeat garp_lower_prio_delay garp_lower_prio_repeat
       garp_extra_if vmac_garp_intvl native_ipv6 dont_track_primary accept skip_check_adv_addr check_unicast_src
       owner_ignore_adverts unicast_ttl unicast_fault_no_peer old_unicast_checksum v3_checksum_as_v2 kernel_rx_buf_size
       linkbeat_use_polling timer_expired_backup thread_timer_expired`),
-    unverified:
-      splitKeywords(`virtual_routes virtual_rules track_file track_process track_bfd track_src_ip no_accept strict_mode
+    unverified: splitKeywords(`virtual_routes virtual_rules track_bfd track_src_ip no_accept strict_mode
       down_timer_adverts use_vmac_addr vrf lower_prio_no_advert higher_prio_send_advert no_virtual_ipaddress`),
   },
   authentication: { imported: ['auth_type', 'auth_pass'], ignored: [], unverified: [] },
   vrrp_sync_group: {
-    imported: ['group'],
+    imported: splitKeywords('group track_interface track_script track_file track_process'),
     ignored: splitKeywords(`${NOTIFY} notify_priority_changes smtp_alert`),
-    unverified: splitKeywords(
-      'track_interface track_script track_file track_process track_bfd global_tracking sync_group_tracking_weight',
-    ),
+    unverified: splitKeywords('track_bfd global_tracking sync_group_tracking_weight'),
   },
   vrrp_script: {
     imported: splitKeywords('script interval weight rise fall'),
@@ -202,18 +198,16 @@ export function reportUnsupportedKeywords(
         `"${extraKeyword}" is on the same line as ${keyword}; keepalived reads one keyword per line and ignores it`,
       );
     if (keywords.unverified.includes(keyword))
-      notes.warn(
-        statement.location,
-        `${keyword} remains in the configuration, but the lab does not model or verify it`,
-      );
+      notes.warn(statement.location, `${keyword}: the lab does not verify its effect`);
     if (UNSUPPORTED_DPVS_KEYWORDS.includes(keyword))
       notes.warn(statement.location, `${keyword} is specific to DPVS's keepalived and has no lab file equivalent`);
-    if ([...known, ...DPVS_KEYWORDS, ...UNSUPPORTED_DPVS_KEYWORDS].includes(keyword)) continue;
+    const versions = describeKeywordVersions(keyword);
+    if (versions) notes.remark(statement.location, `${versions}; choose the version with --keepalived`);
+    if (versions || [...known, ...DPVS_KEYWORDS, ...UNSUPPORTED_DPVS_KEYWORDS].includes(keyword)) continue;
     const suggestion = REPLACEMENTS[block]?.[keyword] ?? findClosestMatch(keyword, known);
     const text = `unknown keyword "${keyword}" in ${block.replaceAll('_configuration', ' configuration')}${suggestion === undefined ? '' : `; did you mean "${suggestion}"?`}`;
-    notes.invalidStatements.push({ statement, text });
     // Without a close match, the keyword may belong to another keepalived version.
-    if (suggestion === undefined) notes.warn(statement.location, text);
+    if (suggestion === undefined) notes.remark(statement.location, text);
     else notes.rejectKeyword('unknown', statement.location, text);
   }
 }

@@ -1,9 +1,10 @@
 import { DiagnosticCollector } from '../diagnostic.ts';
 import { type ConfigLocation, toDisplayPath } from './source-location.ts';
-import type { Omission } from './syntax-tree.ts';
 
-/** Explains a part of the configuration that the lab does not represent. */
+/** A note on a part of the configuration. */
 export interface ImportWarning {
+  /** The lab leaves it `untested`, has `replaced` it with a stand-in, or only has a `remark` on how it is read. */
+  readonly kind: 'untested' | 'replaced' | 'remark';
   readonly location: ConfigLocation | undefined;
   readonly text: string;
 }
@@ -28,15 +29,12 @@ export class ImportNotes {
     readonly location: ConfigLocation;
     readonly text: string;
   }[] = [];
-  /** Statements that keepalived itself would warn about. */
-  readonly invalidStatements: Omission[] = [];
   /** The text of every file that was read, by path. */
   readonly inputs = new Map<string, string>();
   readonly #warnings = new Map<string, ImportWarning>();
 
-  /** Records a file as it was first read, before any statement was commented out. */
   addInput(path: string, text: string): void {
-    if (!this.inputs.has(path)) this.inputs.set(path, text);
+    this.inputs.set(path, text);
   }
 
   /** Adds an error at a specific line. */
@@ -56,15 +54,29 @@ export class ImportNotes {
     this.diagnostics.add(() => ({ file: toDisplayPath(file), message }));
   }
 
-  /** Records something that was not imported. Duplicates are ignored. */
+  /** Records a note. Duplicates are ignored. */
+  add(note: ImportWarning): void {
+    this.#warnings.set(`${note.location ? formatConfigLocation(note.location) : ''} ${note.text}`, note);
+  }
+
+  /** Records something that the lab does not test. */
   warn(location: ConfigLocation | undefined, text: string): void {
-    const key = `${location ? formatConfigLocation(location) : ''} ${text}`;
-    if (!this.#warnings.has(key)) this.#warnings.set(key, { location, text });
+    this.add({ kind: 'untested', location, text });
+  }
+
+  /** Records something that a stand-in replaces. */
+  replace(location: ConfigLocation, text: string): void {
+    this.add({ kind: 'replaced', location, text });
+  }
+
+  /** Records how keepalived or ipvsadm reads a line, where that may be unexpected. */
+  remark(location: ConfigLocation | undefined, text: string): void {
+    this.add({ kind: 'remark', location, text });
   }
 
   /** Records a keyword that keepalived does not accept. */
   rejectKeyword(reason: KeywordRejection, location: ConfigLocation, text: string): void {
-    this.warn(location, text);
+    this.remark(location, text);
     this.rejectedKeywords.push({ reason, location, text });
   }
 

@@ -1,11 +1,8 @@
 import { dirname, isAbsolute, join } from 'node:path';
-import { withOmissions } from './comment-out.ts';
 import { type ConfigFilePath, type ConfigFileSource, createDiskFileSource, KEEPALIVED_CONF_DIR } from './files.ts';
-import { withRenamedHosts } from './hosts.ts';
 import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
 import type { ImportNotes } from './notes.ts';
 import { type ConfigLocation, toDisplayPath } from './source-location.ts';
-import type { Omission } from './syntax-tree.ts';
 import { stripConfigComment, trimAsciiWhitespace } from './tokenizer.ts';
 import {
   type ConfigVariables,
@@ -33,18 +30,16 @@ export interface PreprocessedConfig {
   readonly files: readonly LoadedConfigFile[];
   /** The host names used in `@` and `@^` conditionals. */
   readonly hosts: readonly string[];
+  /** The first use of each environment variable, by name. */
+  readonly environmentUses: ReadonlyMap<string, ConfigLocation>;
 }
 
-/** Options for `preprocessConfig`. */
-export interface PreprocessOptions {
-  /** Whether files may be outside the folder of the configuration. */
-  readonly allowOutside: boolean;
+/** What a configuration can depend on besides its files. */
+export interface ConfigContext {
   /** The config-id that `@` conditionals are compared with. */
   readonly host: string | undefined;
-  /** Statements to comment out. */
-  readonly omissions: readonly Omission[];
-  /** Maps host names in `@` conditionals to node names. Unlisted hosts are unchanged. */
-  readonly renames?: ReadonlyMap<string, string>;
+  /** `NAME=VALUE` pairs for `${_ENV NAME}`. */
+  readonly environment?: readonly string[] | undefined;
 }
 
 type WorkItem =
@@ -53,44 +48,50 @@ type WorkItem =
 
 const INCLUDE = /^include[rmwba]?\s+(\S.*)$/;
 
-/** Reads a keepalived.conf with its includes, conditions, parameters and repetitions (keepalived.conf(5)). */
+/**
+ * Reads a keepalived.conf with its includes, conditions, parameters and repetitions (keepalived.conf(5)). Files must be
+ * in its folder unless `allowOutside` is set.
+ */
 export function preprocessConfig(
   file: string,
-  { allowOutside, host, omissions, renames = new Map() }: PreprocessOptions,
+  options: ConfigContext & { readonly allowOutside: boolean },
   notes: ImportNotes,
 ): PreprocessedConfig {
-  const files = withRenamedHosts(createDiskFileSource(file, { allowOutside }), renames);
-  return preprocessConfigFrom(withOmissions(files, omissions, notes), file, host, notes);
+  return preprocessConfigFrom(createDiskFileSource(file, options), file, options, notes);
 }
 
-/** Like `preprocessConfig`, but reads from the given file source. `host` is the config-id. */
+/** Like `preprocessConfig`, but reads from the given file source. */
 export function preprocessConfigFrom(
   files: ConfigFileSource,
   localPath: string,
-  host: string | undefined,
+  context: ConfigContext,
   notes: ImportNotes,
 ): PreprocessedConfig {
-  const preprocessor = new Preprocessor(files, host, notes);
+  const preprocessor = new Preprocessor(files, context, notes);
   preprocessor.readFile({ localPath, originalPath: join(KEEPALIVED_CONF_DIR, 'keepalived.conf') }, []);
-  return { lines: preprocessor.lines, files: preprocessor.files, hosts: [...preprocessor.hosts] };
+  const { lines, hosts, environmentUses } = preprocessor;
+  return { lines, files: preprocessor.files, hosts: [...hosts], environmentUses };
 }
 
 class Preprocessor {
   readonly lines: ConfigLine[] = [];
   readonly files: LoadedConfigFile[] = [];
   readonly hosts = new Set<string>();
+  readonly environmentUses = new Map<string, ConfigLocation>();
   readonly #variables: ConfigVariables = new Map();
   readonly #files: ConfigFileSource;
   readonly #host: string | undefined;
   readonly #notes: ImportNotes;
   #aborted = false;
 
-  constructor(files: ConfigFileSource, host: string | undefined, notes: ImportNotes) {
+  constructor(files: ConfigFileSource, { host, environment = [] }: ConfigContext, notes: ImportNotes) {
     this.#files = files;
     this.#host = host;
     this.#notes = notes;
     if (host !== undefined) this.#variables.set('_INSTANCE', host);
     this.#variables.set('_HASH', '#').set('_BANG', '!');
+    for (const pair of environment)
+      this.#variables.set(`_ENV ${pair.split('=', 1)}`, pair.slice(pair.indexOf('=') + 1));
   }
 
   /** Reads a file. `includeChain` lists the include statements that led to it. */
@@ -176,6 +177,8 @@ class Preprocessor {
       const applies = (host === this.#host) !== (negation === '^');
       return applies ? [{ text: rest, location }] : [];
     }
+    for (const [, name = ''] of text.matchAll(/\$\{_ENV (\w+)\}/g))
+      if (!this.environmentUses.has(name)) this.environmentUses.set(name, location);
     const definition = parseVariableDefinition(text);
     if (definition) {
       this.#variables.set(definition.name, definition.value.trim());

@@ -1,4 +1,4 @@
-import type { CheckerConfig, CheckerKind, CheckerUrl } from './config-model.ts';
+import type { CheckerConfig, CheckerKind, CheckerUrl, ImportBlocker } from './config-model.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import type { ImportNotes } from './notes.ts';
 import {
@@ -9,7 +9,7 @@ import {
   readNumberArg,
   readStringArg,
 } from './statements.ts';
-import type { ConfigStatement, Omission } from './syntax-tree.ts';
+import type { ConfigStatement } from './syntax-tree.ts';
 
 const KINDS: Readonly<Record<string, CheckerKind>> = {
   TCP_CHECK: 'tcp',
@@ -80,6 +80,8 @@ function readChecker(
   const fixedRetryDelayMs = isWeb(kind) ? 3000 : 1000;
   const defaultRetryDelayMs = kind === 'dns' ? intervalMs : fixedRetryDelayMs;
   const urls = findStatements(block, 'url');
+  const requirements = urls.flatMap(({ block: url = [] }) => url.flatMap(readContentRequirement));
+  const text = unsupportedReason ?? findImportBlocker(block, defaults.address);
   return {
     kind,
     statement,
@@ -88,7 +90,7 @@ function readChecker(
       readDurationArgMs(block, notes, kind === 'misc' ? 'misc_timeout' : 'connect_timeout') ??
       (kind === 'misc' ? intervalMs : defaults.timeoutMs),
     retry:
-      readNumberArg(block, notes, 'retry', 'nb_get_retry', 'nb_sock_retry') ??
+      readNumberArg(block, notes, 'retry', ...(isWeb(kind) ? ['nb_get_retry'] : [])) ??
       defaults.retry ??
       DEFAULT_RETRIES[kind] ??
       1,
@@ -99,8 +101,8 @@ function readChecker(
     pages: isWeb(kind) ? readUrls(urls, readStringArg(block, 'virtualhost') ?? defaults.host) : [],
     type: (readStringArg(block, 'type') ?? 'SOA').toUpperCase(),
     dynamic: isKeywordEnabled(block, 'misc_dynamic'),
-    contentRequirements: urls.flatMap(({ block: url = [] }) => findContentRequirements(url)),
-    importBlocker: unsupportedReason ?? findImportBlocker(block, defaults.address),
+    contentRequirements: requirements.map((requirement) => requirement.line),
+    importBlocker: text === undefined ? requirements[0] : { location: statement.location, text },
   };
 }
 
@@ -133,21 +135,15 @@ function findImportBlocker(block: readonly ConfigStatement[], address: string): 
   return undefined;
 }
 
-/**
- * Finds the expectations in a `url` block that only the production servers can meet. Without them, keepalived accepts
- * any status from 200 to 299 (keepalived.conf(5), status_code).
- */
-function findContentRequirements(url: readonly ConfigStatement[]): readonly Omission[] {
-  return url.flatMap((statement): readonly Omission[] => {
-    const [keyword = '', ...values] = statement.tokens;
-    if (keyword === 'digest')
-      return [{ statement, text: 'it expects the digest of a page that only the production servers have' }];
-    if (keyword.startsWith('regex'))
-      return [{ statement, text: 'it searches a page that only the production servers have' }];
-    if (keyword === 'status_code' && values.length > 0 && !values.some(includesOk))
-      return [{ statement, text: `it expects status ${values.join(' ')}, but the lab's servers return 200` }];
-    return [];
-  });
+/** Reads a statement of a `url` block, if only the production servers can meet it. */
+function readContentRequirement({ tokens, location }: ConfigStatement): readonly (ImportBlocker & { line: string })[] {
+  const [keyword = '', ...values] = tokens;
+  const explain = (text: string) => [{ location, text, line: tokens.join(' ') }];
+  if (keyword === 'digest') return explain('it expects the digest of a page that only the production servers have');
+  if (keyword.startsWith('regex')) return explain('it searches a page that only the production servers have');
+  if (keyword === 'status_code' && values.length > 0 && !values.some(includesOk))
+    return explain(`it expects status ${values.join(' ')}, but the lab's servers return 200`);
+  return [];
 }
 
 function includesOk(code: string): boolean {

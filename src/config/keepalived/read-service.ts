@@ -5,7 +5,7 @@ import { modes } from '../../core/modes/index.ts';
 import { type Address, formatAddress, isLoopback, parseAddress, parseSubnet, toNetwork } from '../../core/net/cidr.ts';
 import { findClosestMatch } from '../../core/text/suggest.ts';
 import { findModeByMethodName } from '../../nodes/drivers/methods.ts';
-import type { ImportedTunnel, RealServerConfig, VirtualServerConfig } from './config-model.ts';
+import type { ImportBlocker, ImportedTunnel, RealServerConfig, VirtualServerConfig } from './config-model.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
 import {
@@ -27,7 +27,7 @@ import {
   readNumberArg,
   readStringArg,
 } from './statements.ts';
-import type { ConfigStatement, Omission } from './syntax-tree.ts';
+import type { ConfigStatement } from './syntax-tree.ts';
 import { parseTunnelOptions } from './tunnels.ts';
 
 /** keepalived's default health check interval and connection timeout. */
@@ -40,8 +40,6 @@ const METHOD_KEYWORDS = ['lvs_method', 'lb_kind'];
 const DEFAULT_MODE = requireDefined(findModeByMethodName('NAT'), 'mode of lvs_method NAT');
 /** Used when the scheduler is missing or unknown (lbalgo_handler in check/check_parser.c). */
 const DEFAULT_SCHEDULER: Scheduler = 'wlc';
-/** A kernel scheduler that lab files do not support. */
-const UNSUPPORTED_SCHEDULER = 'twos';
 /** Used when persistence_timeout has no value. */
 const DEFAULT_PERSISTENCE_MS = 360_000;
 
@@ -68,8 +66,8 @@ export function readVirtualServers(
     marks,
     groups: new Map(findStatements(tree, 'virtual_server_group').map((g) => [g.tokens[1] ?? '', g])),
   };
-  const services = findStatements(tree, 'virtual_server').flatMap((statement) =>
-    readVirtualServer(statement, sources, notes),
+  const services = mergeServices(
+    findStatements(tree, 'virtual_server').flatMap((statement) => readVirtualServer(statement, sources, notes)),
   );
   const serverAddresses = new Set<string>();
   const firstOverLimit = services.find(({ realServers: servers }) => {
@@ -85,6 +83,22 @@ export function readVirtualServers(
       `this service and the following ones were not imported: ${describeImportLimit(IMPORT_LIMITS.services, 'services')}`,
     );
   return services.slice(0, IMPORT_LIMITS.services);
+}
+
+/** Merges blocks for the same service. The kernel keeps the first one's settings, and gets the real servers of all. */
+function mergeServices(services: readonly VirtualServerConfig[]): readonly VirtualServerConfig[] {
+  const merged = new Map<string, VirtualServerConfig>();
+  for (const service of services) {
+    const key = `${service.protocol} ${service.vip.text} ${service.port} ${service.mark}`;
+    const first = merged.get(key);
+    const servers = new Map<string, RealServerConfig>();
+    for (const server of [...(first?.realServers ?? []), ...service.realServers])
+      if (!servers.has(`${server.address.text} ${server.port}`))
+        servers.set(`${server.address.text} ${server.port}`, server);
+    const importBlocker = first?.importBlocker ?? service.importBlocker;
+    merged.set(key, { ...(first ?? service), realServers: [...servers.values()], importBlocker });
+  }
+  return [...merged.values()];
 }
 
 /** Returns the firewall marks used by virtual servers and their groups. */
@@ -109,18 +123,11 @@ function readVirtualServer(
   reportUnsupportedKeywords('virtual_server', block, notes);
   const { mode, tunnel } = readForwardingMethod(block, notes) ?? { mode: DEFAULT_MODE, tunnel: undefined };
   const scheduler = readScheduler(block, notes);
-  const persistenceStatement = findLastStatement(block, 'persistence_timeout');
-  const persistenceMs =
-    persistenceStatement &&
-    (persistenceStatement.tokens[1] === undefined
-      ? DEFAULT_PERSISTENCE_MS
-      : (readDurationArgMs([persistenceStatement], notes, 'persistence_timeout') ?? 0));
-  const granularity = readStringArg(block, 'persistence_granularity');
   const quorum = readNumberArg(block, notes, 'quorum');
   const hysteresis = findLastStatement(block, 'hysteresis');
   const protocol = readStringArg(block, 'protocol')?.toLowerCase();
   if (protocol === undefined && endpoints.some((p) => !p.marked))
-    notes.warn(
+    notes.remark(
       location,
       'this virtual_server has no protocol, so keepalived defaults to UDP; add protocol TCP if it is a TCP service',
     );
@@ -158,14 +165,13 @@ function readVirtualServer(
       protocol: marked?.protocol ?? protocol ?? DEFAULT_PROTOCOL,
       mode,
       scheduler,
-      hashesPort: isKeywordEnabled(block, 'sh-port') || isKeywordEnabled(block, 'mh-port'),
-      fallsBack: isKeywordEnabled(block, 'sh-fallback') || isKeywordEnabled(block, 'mh-fallback'),
-      persistence:
-        persistenceMs === undefined || persistenceMs === 0
-          ? undefined
-          : { timeoutMs: persistenceMs, mask: granularity === undefined ? undefined : toPrefixLength(granularity) },
+      ...readHashFlags(
+        scheduler,
+        block.flatMap(({ tokens: [keyword = ''] }) => (isKeywordEnabled(block, keyword) ? keyword : [])),
+      ),
+      persistence: readPersistence(block, notes),
       ops: isKeywordEnabled(block, 'ops'),
-      realServers: realServers.map((realServer) => ({ ...realServer, port: realServer.declaredPort || port })),
+      realServers: realServers.map((realServer) => applyServicePort(realServer, port)),
       intervalMs: defaults.intervalMs,
       quorum:
         (quorum ?? 1) > 1 || up !== undefined || down !== undefined
@@ -187,10 +193,42 @@ function readVirtualServer(
               location: sorry.location,
             }
           : undefined,
-      unsupported: findUnsupportedStatements(block),
       importBlocker: findImportBlocker(block, realServers),
     }),
   );
+}
+
+/** In a mode that does not map ports, the port of a `real_server` is only the default of its health checks. */
+function applyServicePort(realServer: Omit<RealServerConfig, 'port'>, port: number): RealServerConfig {
+  const { declaredPort, mode, checkers } = realServer;
+  if (!declaredPort || declaredPort === port || modes[mode].mapsPorts)
+    return { ...realServer, port: declaredPort || port };
+  return {
+    ...realServer,
+    port,
+    checkers: checkers.map((checker) => ({ ...checker, port: checker.port ?? declaredPort })),
+  };
+}
+
+/** Reads the flags of sh and mh from their names. The numbered names stand for the same bits (linux/ip_vs.h). */
+export function readHashFlags(
+  scheduler: string,
+  flags: readonly string[],
+): Pick<VirtualServerConfig, 'hashesPort' | 'fallsBack'> {
+  const has = (name: string, bit: number) =>
+    flags.some((f) => f === `sh-${name}` || f === `mh-${name}` || (f === `flag-${bit}` && /^[sm]h$/.test(scheduler)));
+  return { hashesPort: has('port', 2), fallsBack: has('fallback', 1) };
+}
+
+/** Either keyword turns persistence on (pto_handler and pgr_handler in keepalived's check/check_parser.c). */
+function readPersistence(block: readonly ConfigStatement[], notes: ImportNotes): VirtualServerConfig['persistence'] {
+  const granularity = readStringArg(block, 'persistence_granularity');
+  if (!findLastStatement(block, 'persistence_timeout') && granularity === undefined) return undefined;
+  const timeoutMs =
+    readStringArg(block, 'persistence_timeout') === undefined
+      ? DEFAULT_PERSISTENCE_MS
+      : readDurationArgMs(block, notes, 'persistence_timeout');
+  return timeoutMs ? { timeoutMs, mask: toPrefixLength(granularity) } : undefined;
 }
 
 /** Returns the scheduler that keepalived would use. It only recognizes lower-case names. */
@@ -198,7 +236,7 @@ function readScheduler(block: readonly ConfigStatement[], notes: ImportNotes): s
   const statement = findLastStatement(block, 'lvs_sched', 'lb_algo');
   const name = statement?.tokens[1];
   if (!statement || name === undefined) return DEFAULT_SCHEDULER;
-  if (name === UNSUPPORTED_SCHEDULER || SCHEDULERS.some((s) => s === name)) return name;
+  if (SCHEDULERS.some((s) => s === name)) return name;
   const suggestion = findClosestMatch(name.toLowerCase(), SCHEDULERS);
   notes.rejectKeyword(
     'unknown',
@@ -221,6 +259,8 @@ function findImportBlocker(
       location: unknown.location,
       text: `"${unknown.tokens.join(' ')}" does not specify a known forwarding method`,
     };
+  const [unsupported] = findUnsupportedStatements(block);
+  if (unsupported) return unsupported;
   const loopbackServer = realServers.find((r) => isLoopback(r.address));
   return (
     loopbackServer && {
@@ -240,26 +280,18 @@ export function toConnectionLimit(upper = 0, lower = 0): ConnectionLimit | undef
   return lower === 0 ? { upper } : { upper, lower };
 }
 
-/** Finds statements that the lab cannot use: numbered flags, persistence engines and limits that tests would exceed. */
-function findUnsupportedStatements(block: readonly ConfigStatement[]): readonly Omission[] {
-  const limits = findStatements(block, 'real_server').flatMap(({ block: realServer = [] }) => {
-    const thresholds = findStatements(realServer, 'uthreshold', 'lthreshold');
-    return toConnectionLimit(Number(readStringArg(realServer, 'uthreshold') ?? 0)) ? [] : thresholds;
-  });
+/** Finds statements with which a lab cannot test a service. */
+function findUnsupportedStatements(block: readonly ConfigStatement[]): readonly ImportBlocker[] {
+  const limits = findStatements(block, 'real_server')
+    .flatMap((realServer) => findLastStatement(realServer.block ?? [], 'uthreshold') ?? [])
+    .filter(({ tokens: [, upper] }) => Number(upper) > 0 && !toConnectionLimit(Number(upper)));
   return [
-    ...findStatements(block, 'flag-1', 'flag-2', 'flag-3').map((statement) => ({
-      statement,
-      text: `${statement.tokens[0]}: lab files do not support this flag yet`,
-    })),
     // ip_vs_sip_fill_param in the kernel's ip_vs_pe_sip.c: a datagram without a Call-ID has no real server.
-    ...findStatements(block, 'persistence_engine').map((statement) => ({
-      statement,
-      text: `${statement.tokens.join(' ')}: the director would forward only SIP messages, which the lab's clients do not send`,
+    ...findStatements(block, 'persistence_engine').map(({ tokens, location }) => ({
+      location,
+      text: `${tokens.join(' ')}: the director would forward only SIP messages, which the lab's clients do not send`,
     })),
-    ...limits.map((statement) => ({
-      statement,
-      text: `${statement.tokens[0]}: ${LIMIT_TOO_LOW_REASON}`,
-    })),
+    ...limits.map(({ location }) => ({ location, text: `uthreshold: ${LIMIT_TOO_LOW_REASON}` })),
   ];
 }
 
@@ -397,7 +429,6 @@ function parseEndpoints(
   const single = parseAddress(text);
   const reject = (reason: string): readonly ServiceEndpoint[] => {
     notes.warn(location, reason);
-    notes.invalidStatements.push({ statement, text: reason });
     return [];
   };
   if (!/^\d+$/.test(port) || Number(port) > 65535)
@@ -443,7 +474,8 @@ function parseAddressRange(
 }
 
 /** Converts a netmask to a prefix length. IPv6 masks are already written as a length. */
-function toPrefixLength(mask: string): number | undefined {
+export function toPrefixLength(mask: string | undefined): number | undefined {
+  if (mask === undefined) return undefined;
   const netmask = parseAddress(mask);
   if (netmask) return netmask.value.toString(2).replaceAll('0', '').length;
   const bits = Number(mask);

@@ -1,8 +1,10 @@
-import { VRRP_PASSWORD_PATTERN } from '../../core/model/vrrp.ts';
+import { VRRP_OWNER_PRIORITY, VRRP_PASSWORD_PATTERN } from '../../core/model/vrrp.ts';
 import { type Address, isLinkLocal, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
-import type { ConfiguredAddress, TrackedItemConfig, TrackScriptConfig, VrrpInstanceConfig } from './config-model.ts';
+import type { ConfiguredAddress, TrackedItemConfig, VrrpInstanceConfig } from './config-model.ts';
+import { stripDeviceAlias } from './device-name.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import type { ImportNotes } from './notes.ts';
+import { readTrackedItems } from './read-trackers.ts';
 import type { ConfigLocation } from './source-location.ts';
 import {
   findLastStatement,
@@ -44,49 +46,35 @@ export function readVrrpGlobals(globals: readonly ConfigStatement[], notes: Impo
     group: readStringArg(globals, 'vrrp_mcast_group4'),
     version: version === 2 || version === 3 ? version : undefined,
     garpRefreshMs: readDurationArgMs(globals, notes, 'vrrp_garp_master_refresh') ?? 0,
-    startupDelayMs: readDurationArgMs(globals, notes, 'vrrp_startup_delay') ?? 0,
+    // A lab node starts keepalived as soon as it has booted.
+    startupDelayMs: Math.max(
+      ...['vrrp_startup_delay', 'vrrp_delay_after_boot'].map((k) => readDurationArgMs(globals, notes, k) ?? 0),
+    ),
     device: readStringArg(globals, 'default_interface'),
     daemon: { device, instance: instIndex < 0 ? positionalInstance : daemon[instIndex + 1] },
     strict: findLastStatement(globals, 'vrrp_strict')?.location,
   };
 }
 
-/** Reads every vrrp_script of a configuration, by its name. */
-export function readVrrpScripts(
-  tree: readonly ConfigStatement[],
-  notes: ImportNotes,
-): ReadonlyMap<string, TrackScriptConfig> {
-  const scripts = new Map<string, TrackScriptConfig>();
-  for (const { tokens, location, block = [] } of findStatements(tree, 'vrrp_script')) {
-    reportUnsupportedKeywords('vrrp_script', block, notes);
-    const statement = findLastStatement(block, 'script');
-    const command = statement?.tokens.slice(1).join(' ') ?? '';
-    if (command === '') {
-      notes.warn(location, `ignored script "${tokens[1] ?? ''}": it has no command`);
-      continue;
-    }
-    scripts.set(tokens[1] ?? '', {
-      command,
-      intervalMs: readDurationArgMs(block, notes, 'interval') ?? 1000,
-      weight: readNumberArg(block, notes, 'weight') ?? 0,
-      rise: readNumberArg(block, notes, 'rise') ?? 1,
-      fall: readNumberArg(block, notes, 'fall') ?? 1,
-      location: statement?.location ?? location,
-    });
-  }
-  return scripts;
+interface SyncGroupConfig {
+  readonly name: string;
+  readonly tracked: readonly TrackedItemConfig[];
 }
 
 /** Returns the sync group of each instance, by the instance's name. */
-export function readSyncGroups(tree: readonly ConfigStatement[], notes: ImportNotes): ReadonlyMap<string, string> {
-  const groups = new Map<string, string>();
+export function readSyncGroups(
+  tree: readonly ConfigStatement[],
+  notes: ImportNotes,
+): ReadonlyMap<string, SyncGroupConfig> {
+  const groups = new Map<string, SyncGroupConfig>();
   for (const { tokens, block = [] } of findStatements(tree, 'vrrp_sync_group')) {
     reportUnsupportedKeywords('vrrp_sync_group', block, notes);
     const members = findStatements(block, 'group').flatMap((g) => [
       ...g.tokens.slice(1),
       ...(g.block ?? []).flatMap((s) => s.tokens),
     ]);
-    for (const member of members) groups.set(member, tokens[1] ?? '');
+    for (const member of members)
+      groups.set(member, { name: tokens[1] ?? '', tracked: readTrackedItems(block, notes) });
   }
   return groups;
 }
@@ -95,7 +83,7 @@ export function readSyncGroups(tree: readonly ConfigStatement[], notes: ImportNo
 export function readVrrpInstance(
   statement: ConfigStatement,
   globals: VrrpGlobals,
-  sync: ReadonlyMap<string, string>,
+  sync: ReadonlyMap<string, SyncGroupConfig>,
   notes: ImportNotes,
 ): VrrpInstanceConfig | undefined {
   const { tokens, location, block = [] } = statement;
@@ -120,21 +108,23 @@ export function readVrrpInstance(
   const { daemon } = globals;
   const usesSyncDaemon =
     daemon.instance === undefined ? device !== undefined && device === daemon.device : daemon.instance === name;
-  const authentication = findLastStatement(block, 'authentication');
-  const auth = authentication?.block ?? [];
+  const auth = findLastStatement(block, 'authentication')?.block ?? [];
   reportUnsupportedKeywords('authentication', auth, notes);
-  if (authentication && isIpsec(auth)) notes.invalidStatements.push({ statement: authentication, text: IPSEC_REASON });
+  const startsAsMaster = readStringArg(block, 'state') === 'MASTER';
+  const tracked = [...readTrackedItems(block, notes), ...(sync.get(name)?.tracked ?? [])];
   return {
     name,
     location,
     keywordLocations: new Map(block.map((s) => [s.tokens[0] ?? '', s.location])),
-    startsAsMaster: readStringArg(block, 'state') === 'MASTER',
+    startsAsMaster,
     device,
     id,
-    priority: readNumberArg(block, notes, 'priority') ?? 100,
+    // vrrp_complete_instance in keepalived's vrrp/vrrp.c
+    priority: readNumberArg(block, notes, 'priority') ?? (startsAsMaster ? VRRP_OWNER_PRIORITY : 100),
     advertIntervalMs: readAdvertIntervalMs(block, version === 3 || vips[0]?.address.family === 6, notes),
     version: version === 2 || version === 3 ? version : undefined,
     password: readPassword(auth, notes),
+    authentication: findLastStatement(block, 'auth_hmac')?.tokens[0] ?? readStringArg(auth, 'auth_type') ?? 'none',
     vips,
     source: source && readAddressArg(source.tokens[1], source, notes),
     peers,
@@ -143,17 +133,31 @@ export function readVrrpInstance(
     preemptDelayMs: readDurationArgMs(block, notes, 'preempt_delay') ?? 0,
     startupDelayMs: globals.startupDelayMs,
     garpRefreshMs: readDurationArgMs(block, notes, 'garp_master_refresh') ?? globals.garpRefreshMs,
-    sync: sync.get(name),
+    sync: sync.get(name)?.name,
     syncDaemon: usesSyncDaemon || findLastStatement(block, 'lvs_sync_daemon_interface') !== undefined,
-    tracked: [...readTrackedItems(block, 'track_script', notes), ...readTrackedItems(block, 'track_interface', notes)],
+    tracked: [...tracked, ...listImplicitInterfaces(vips, [device, ...tracked.map((item) => item.name)])],
     vmac: readVmac(block),
     ipvlan: findLastStatement(block, 'use_ipvlan')?.tokens.flatMap(
       (w) => parseSubnet(w)?.address.text ?? parseAddress(w)?.text ?? [],
     )[0],
     promote: isKeywordEnabled(block, 'promote_secondaries'),
     noAcceptLocation: findNoAcceptLocation(block, globals.strict),
-    importBlocker: findImportBlocker(block, auth),
+    importBlocker: findImportBlocker(block),
   };
+}
+
+/** keepalived also tracks each interface that has one of an instance's addresses (keepalived.conf(5), no_track). */
+function listImplicitInterfaces(
+  vips: readonly ConfiguredAddress[],
+  explicit: readonly (string | undefined)[],
+): readonly TrackedItemConfig[] {
+  const known = new Set([...explicit.map((name = '') => stripDeviceAlias(name)), 'lo']);
+  return vips.flatMap(({ dev = 'lo', isTracked, location }) => {
+    const name = stripDeviceAlias(dev);
+    if (!isTracked || known.has(name)) return [];
+    known.add(name);
+    return { kind: 'interface', name, weight: undefined, location };
+  });
 }
 
 /** For VRRPv2, keepalived rounds the interval to whole seconds (vrrp_complete_instance). */
@@ -161,7 +165,7 @@ function readAdvertIntervalMs(block: readonly ConfigStatement[], allowsFractions
   const configuredMs = readDurationArgMs(block, notes, 'advert_int') ?? 1000;
   const effectiveMs = allowsFractions ? configuredMs : Math.max(1000, 1000 * Math.round(configuredMs / 1000));
   if (effectiveMs !== configuredMs)
-    notes.warn(
+    notes.remark(
       findLastStatement(block, 'advert_int')?.location,
       `advert_int ${configuredMs / 1000}: VRRP version 2 only supports whole seconds, so keepalived uses ${effectiveMs / 1000}; add vrrp_version 3 for shorter intervals`,
     );
@@ -180,7 +184,7 @@ function readAdvertisedAddresses(block: readonly ConfigStatement[], notes: Impor
     family ??= addresses[0]?.address.family;
     if (addresses.every((h) => h.address.family === family)) return addresses;
     const text = `keepalived ignores this address because the first one is IPv${family}; move it to virtual_ipaddress_excluded`;
-    notes.invalidStatements.push({ statement, text });
+    notes.remark(statement.location, text);
     return [];
   });
 }
@@ -205,7 +209,6 @@ function readExcludedAddresses(
     );
     if (hasRoutableIpv6 || vip.address.family !== 6 || !isLinkLocal(vip.address)) return vip;
     const text = 'a link-local address on an interface with no other IPv6 address';
-    notes.invalidStatements.push({ statement, text });
     notes.warn(statement.location, `ignored ${vip.address.text}: ${text}`);
     return [];
   });
@@ -223,22 +226,11 @@ function findNoAcceptLocation(
   return isKeywordEnabled(block, 'strict_mode') ? mode.location : undefined;
 }
 
-/** Finds settings that lab files cannot describe: a custom virtual MAC address or IPsec adverts. */
-function findImportBlocker(
-  block: readonly ConfigStatement[],
-  auth: readonly ConfigStatement[],
-): VrrpInstanceConfig['importBlocker'] {
+/** Finds a setting that lab files cannot describe. */
+function findImportBlocker(block: readonly ConfigStatement[]): VrrpInstanceConfig['importBlocker'] {
   const mac = findLastStatement(block, 'use_vmac');
-  if (mac?.tokens.some((w) => /^([0-9a-f]{2}:){4,5}[0-9a-f]{2}$/i.test(w)))
-    return { location: mac.location, text: 'lab files do not support use_vmac with a custom MAC address' };
-  const ah = findLastStatement(auth, 'auth_type');
-  return ah && isIpsec(auth) ? { location: ah.location, text: IPSEC_REASON } : undefined;
-}
-
-const IPSEC_REASON = 'lab files do not support IPsec authentication (auth_type AH)';
-
-function isIpsec(auth: readonly ConfigStatement[]): boolean {
-  return readStringArg(auth, 'auth_type')?.toUpperCase() === 'AH';
+  if (!mac?.tokens.some((w) => /^([0-9a-f]{2}:){4,5}[0-9a-f]{2}$/i.test(w))) return undefined;
+  return { location: mac.location, text: 'lab files do not support use_vmac with a custom MAC address' };
 }
 
 function readVmac(block: readonly ConfigStatement[]): VrrpInstanceConfig['vmac'] {
@@ -250,42 +242,13 @@ function readPassword(auth: readonly ConfigStatement[], notes: ImportNotes): str
   const statement = findLastStatement(auth, 'auth_pass');
   const password = statement?.tokens[1];
   if (!statement || password === undefined) return undefined;
-  if (readStringArg(auth, 'auth_type') !== 'PASS') {
-    notes.warn(
-      statement.location,
-      'auth_pass: without auth_type PASS keepalived uses no password, and neither does the lab',
-    );
-    return undefined;
-  }
+  const type = readStringArg(auth, 'auth_type');
+  if (type !== 'PASS' && type !== 'AH')
+    notes.remark(statement.location, 'auth_pass: without auth_type PASS keepalived uses no password');
   const truncated = password.slice(0, 8);
   if (truncated !== password)
-    notes.warn(statement.location, 'auth_pass: keepalived uses only the first 8 characters, and so does the lab');
-  if (VRRP_PASSWORD_PATTERN.test(truncated)) return truncated;
-  notes.warn(
-    statement.location,
-    'auth_pass was not imported: it contains characters that lab file passwords do not allow',
-  );
-  return undefined;
-}
-
-function readTrackedItems(
-  block: readonly ConfigStatement[],
-  keyword: 'track_script' | 'track_interface',
-  notes: ImportNotes,
-): readonly TrackedItemConfig[] {
-  return findStatements(block, keyword)
-    .flatMap((s) => s.block ?? [])
-    .map((s): TrackedItemConfig => {
-      const weightIndex = s.tokens.indexOf('weight');
-      const weight = weightIndex < 0 ? undefined : Number(s.tokens[weightIndex + 1]);
-      if (s.tokens.includes('reverse')) notes.warn(s.location, 'reverse was not imported');
-      return {
-        kind: keyword === 'track_script' ? 'script' : 'device',
-        name: s.tokens[0] ?? '',
-        weight: weight === undefined || Number.isFinite(weight) ? weight : undefined,
-        location: s.location,
-      };
-    });
+    notes.remark(statement.location, 'auth_pass: keepalived uses only the first 8 characters');
+  return type === 'PASS' && VRRP_PASSWORD_PATTERN.test(truncated) ? truncated : undefined;
 }
 
 /** Reads the local addresses of Full-NAT, which only DPVS's keepalived has. */

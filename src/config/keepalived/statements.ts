@@ -36,8 +36,7 @@ export function readNumberArg(
   // keepalived treats non-ASCII whitespace as part of the token.
   if (/^[\x21-\x7e]+$/.test(token) && Number.isFinite(Number(token))) return Number(token);
   const text = `ignored "${statement.tokens.join(' ')}": expected a number (keepalived also warns about this)`;
-  notes.warn(statement.location, text);
-  notes.invalidStatements.push({ statement, text });
+  notes.remark(statement.location, text);
   return undefined;
 }
 
@@ -70,24 +69,31 @@ export function readAddressBlock(block: readonly ConfigStatement[], notes: Impor
     // keepalived marks IPv6 /128 addresses as deprecated by default.
     const preferred = getOption('preferred_lft') ?? ((prefix ?? 128) === 128 ? '0' : 'forever');
     return [
-      { address, prefix, dev: getOption('dev'), usableAsSource: address.family === 4 || preferred !== '0', location },
+      {
+        address,
+        prefix,
+        dev: getOption('dev'),
+        usableAsSource: address.family === 4 || preferred !== '0',
+        isTracked: !tokens.includes('no_track'),
+        location,
+      },
     ];
   });
 }
 
 /**
- * Parses an IP address, and warns if it is invalid. keepalived does not resolve host names and skips such statements.
+ * Parses an IP address, and warns if it is invalid. keepalived ignores a prefix length, and skips a statement with a
+ * host name.
  */
 export function readAddressArg(
   token: string | undefined,
   statement: ConfigStatement,
   notes: ImportNotes,
 ): Address | undefined {
-  const address = parseAddress(token ?? '');
+  const address = parseAddress(token?.replace(/\/\d+$/, '') ?? '');
   if (address) return address;
   const text = `"${token ?? ''}" is not an address and was ignored (keepalived also warns about this)`;
-  notes.warn(statement.location, text);
-  notes.invalidStatements.push({ statement, text });
+  notes.remark(statement.location, text);
   return undefined;
 }
 

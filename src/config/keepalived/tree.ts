@@ -5,7 +5,6 @@ import type { ConfigStatement } from './syntax-tree.ts';
 import { type ConfigToken, tokenizeConfigLine } from './tokenizer.ts';
 
 interface MutableStatement extends ConfigStatement {
-  endLine: number;
   block?: MutableStatement[];
 }
 
@@ -24,7 +23,7 @@ export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes
   const openBlocks: MutableStatement[] = [];
   for (const { text, location } of lines) {
     const { tokens, hasUnclosedQuote } = tokenizeConfigLine(text);
-    if (hasUnclosedQuote) notes.warn(location, 'unterminated quote (keepalived also warns about this)');
+    if (hasUnclosedQuote) notes.remark(location, 'unterminated quote (keepalived also warns about this)');
     if (tokens.some((token, i) => isTemplateTag(token, tokens[i + 1]))) {
       notes.addError(location, 'this is a template, not a configuration; import the rendered file instead', text);
       return [];
@@ -32,20 +31,19 @@ export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes
     let pendingTokens: string[] = [];
     const currentBlock = () => openBlocks.at(-1)?.block ?? top;
     const finishStatement = () => {
-      if (pendingTokens.length > 0) currentBlock().push({ tokens: pendingTokens, location, endLine: location.line });
+      if (pendingTokens.length > 0) currentBlock().push({ tokens: pendingTokens, location });
       pendingTokens = [];
     };
     for (const token of tokens) {
       if ('word' in token) pendingTokens.push(token.word);
       else if (token.brace === '}') {
         finishStatement();
-        const closed = openBlocks.pop();
-        if (closed) closed.endLine = location.line;
-        else {
-          const text = 'unmatched }: either an earlier { is missing or this brace is extra';
-          notes.warn(location, `${text} (keepalived also warns about this)`);
-          notes.invalidStatements.push({ statement: { tokens: ['}'], location, endLine: location.line }, text });
-        }
+        if (!openBlocks.pop())
+          notes.rejectKeyword(
+            'unknown',
+            location,
+            'unmatched }: either an earlier { is missing or this brace is extra',
+          );
       } else {
         finishStatement();
         const owner = currentBlock().at(-1);

@@ -6,7 +6,7 @@ export type ConfigVariables = Map<string, string>;
 /** A line `$NAME=VALUE`. */
 const DEFINITION = /^\$([A-Za-z_][A-Za-z0-9_]*)=(.*)$/s;
 /** The use of a parameter: `$NAME` before whitespace, `${NAME}` anywhere (keepalived.conf(5)). */
-const REFERENCE = /\$(?:\{([A-Za-z_][A-Za-z0-9_]*)(?: [^{}]*)?\}|([A-Za-z_][A-Za-z0-9_]*)(?=\s|$))/g;
+const REFERENCE = /\$(?:\{(_ENV \w+|[A-Za-z_][A-Za-z0-9_]*)(?: [^{}]*)?\}|([A-Za-z_][A-Za-z0-9_]*)(?=\s|$))/g;
 /** A parameter that is still expanding after this many passes is considered recursive. */
 const MAX_EXPANSION_DEPTH = 32;
 

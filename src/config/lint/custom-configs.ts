@@ -29,8 +29,9 @@ export function readCustomConfigs(lab: Lab, folder: string): CustomConfigs {
     if (!main) return undefined;
     const notes = new ImportNotes();
     // Without a config-id, keepalived uses the host name.
-    const conf = preprocessConfigFrom(nodeFiles, main.localPath, node.name, notes);
-    const director = readDirectorConfig(conf, { host: node.name, marks: [] }, notes);
+    const { configId: host = node.name, environment } = node;
+    const conf = preprocessConfigFrom(nodeFiles, main.localPath, { host, environment }, notes);
+    const director = readDirectorConfig(conf, { host, marks: [] }, notes);
     files.push(...conf.files);
     rejectedKeywords.push(...notes.rejectedKeywords);
     return director;

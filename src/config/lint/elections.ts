@@ -2,6 +2,7 @@ import { getAddressFamily } from '../../core/model/lookup.ts';
 import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../../core/model/vrrp.ts';
 import type { DirectorConfig, TrackedItemConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
+import { getTrackedWeight, getTrackerKey } from '../keepalived/read-trackers.ts';
 import { type LintLocation, type LintSubject, locateKey, locateValue } from './rule.ts';
 
 /** A tracked script or interface that changes a director's priority. */
@@ -36,6 +37,8 @@ export interface ElectionCandidate {
   readonly advertSettings: readonly AdvertSetting[];
   /** The virtual addresses. */
   readonly addresses: readonly string[];
+  /** How a custom configuration authenticates its adverts. */
+  readonly authentication?: string;
   /** keepalived.conf keywords that the lab file implies but this director's configuration omits. */
   readonly missingKeywords: readonly string[];
   /** Unicast peer addresses. Empty for multicast. */
@@ -66,7 +69,10 @@ export function getVrrpElections({ lab, configs }: LintSubject): readonly VrrpEl
         // An IPv4 and an IPv6 instance may have the same id.
         const family = getAddressFamily(vrrp.addresses[0]?.address ?? '');
         const isSameRouter = (i: VrrpInstanceConfig) => i.id === vrrp.id && i.vips[0]?.address.family === family;
-        const instance = [...sameName, ...onDevice].find(isSameRouter) ?? sameName[0];
+        const sharesAddress = (i: VrrpInstanceConfig) =>
+          i.vips.some((v) => v.address.text === vrrp.addresses[0]?.address);
+        const instance =
+          [...sameName, ...onDevice].find(isSameRouter) ?? sameName[0] ?? conf?.instances.find(sharesAddress);
         return conf && instance
           ? {
               ...buildCandidateFromConfig(member.node, instance, conf),
@@ -155,7 +161,7 @@ function findMissingKeywords(instance: VrrpInstanceConfig, vrrp: VrrpInstance): 
     ['a vrrp_sync_group', vrrp.sync, instance.sync],
     ['preempt_delay', vrrp.preemptDelayMs > 0, instance.preemptDelayMs > 0],
     ['track_script', vrrp.track.some((t) => 'script' in t), instance.tracked.some((t) => t.kind === 'script')],
-    ['track_interface', vrrp.track.some((t) => 'segment' in t), instance.tracked.some((t) => t.kind === 'device')],
+    ['track_interface', vrrp.track.some((t) => 'segment' in t), instance.tracked.some((t) => t.kind === 'interface')],
     ['promote_secondaries', vrrp.promoteSecondaries, instance.promote],
     ['garp_master_refresh', vrrp.garpRefreshMs > 0, instance.garpRefreshMs > 0],
   ];
@@ -165,7 +171,7 @@ function findMissingKeywords(instance: VrrpInstanceConfig, vrrp: VrrpInstance): 
 function buildCandidateFromConfig(
   node: string,
   instance: VrrpInstanceConfig,
-  { scripts }: DirectorConfig,
+  { trackers }: DirectorConfig,
 ): Omit<ElectionCandidate, 'missingKeywords'> {
   const locate = (keyword: string): LintLocation => ({
     configLine: instance.keywordLocations.get(keyword) ?? instance.location,
@@ -173,8 +179,8 @@ function buildCandidateFromConfig(
   const family = instance.vips[0]?.address.family ?? 4;
   // keepalived automatically uses version 3 for IPv6.
   const version = family === 6 ? 3 : (instance.version ?? 2);
-  const getWeight = ({ kind, name, weight }: TrackedItemConfig) =>
-    weight ?? (kind === 'script' ? (scripts.get(name)?.weight ?? 0) : 0);
+  // The weight of a file multiplies its content, which is not known.
+  const getWeight = (item: TrackedItemConfig) => (item.kind === 'file' ? 0 : getTrackedWeight(item, trackers));
   const positiveWeights = instance.tracked.reduce((sum, t) => sum + Math.max(0, getWeight(t)), 0);
   return {
     node,
@@ -187,15 +193,16 @@ function buildCandidateFromConfig(
     preempt: instance.preempt,
     startsAsMaster: instance.startsAsMaster,
     weightedTracks: instance.tracked.flatMap((tracked) => {
-      const { kind, name, location } = tracked;
       // A positive weight applies while healthy, so a failure lowers the priority by the same amount
       // (keepalived.conf(5)).
       const priorityDrop = Math.abs(getWeight(tracked));
-      const label = kind === 'script' ? `script "${name}"` : `interface "${name}"`;
-      return priorityDrop === 0 ? [] : [{ label, priorityDrop, location: { configLine: location } }];
+      return priorityDrop === 0
+        ? []
+        : [{ label: getTrackerKey(tracked), priorityDrop, location: { configLine: tracked.location } }];
     }),
     advertSettings: getAdvertSettings({ ...instance, version, family, unicast: instance.peers.length > 0 }, locate),
     addresses: instance.vips.map((v) => v.address.text),
+    authentication: instance.authentication,
     peers: instance.peers.map(({ address }) => address.text),
     locations: {
       instance: { configLine: instance.location },

@@ -20,6 +20,7 @@ import { ovfLowWeightsRule } from './rules/ovf-low-weights.ts';
 import { quorumUnreachableRule } from './rules/quorum-unreachable.ts';
 import { multipleKeywordsRule, unknownKeywordRule } from './rules/rejected-keywords.ts';
 import { asymmetricRouteRule, natClientSegmentRule, replyDroppedRule } from './rules/return-path.ts';
+import { scriptWithoutShellRule } from './rules/script-without-shell.ts';
 import { slowHealthRule } from './rules/slow-health.ts';
 import { sorryUnreachableRule } from './rules/sorry-unreachable.ts';
 import { suspendedChecksRule } from './rules/suspended-checks.ts';
@@ -29,11 +30,13 @@ import { tunnelMtuRule } from './rules/tunnel-mtu.ts';
 import { unsyncedRule } from './rules/unsynced.ts';
 import { vipAsSourceRule } from './rules/vip-as-source.ts';
 import { vipDroppedRule } from './rules/vip-dropped.ts';
+import { vipUnmanagedRule } from './rules/vip-unmanaged.ts';
 
 /** Every rule by its ID. */
 export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   'equal-priorities': equalPrioritiesRule,
   'track-weight': trackWeightRule,
+  'script-without-shell': scriptWithoutShellRule,
   'tracked-peer-link': trackedPeerLinkRule,
   'nopreempt-weight': nopreemptWeightRule,
   'nopreempt-master': nopreemptMasterRule,
@@ -52,6 +55,7 @@ export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   'no-route': noRouteRule,
   'reply-dropped': replyDroppedRule,
   'vip-dropped': vipDroppedRule,
+  'vip-unmanaged': vipUnmanagedRule,
   'vip-as-source': vipAsSourceRule,
   'balanced-twice': balancedTwiceRule,
   'suspended-checks': suspendedChecksRule,

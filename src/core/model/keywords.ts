@@ -114,6 +114,7 @@ export const DNS_TYPE_CODES: Readonly<Record<DnsType, number>> = {
 export const LINT_RULE_IDS = [
   'equal-priorities',
   'track-weight',
+  'script-without-shell',
   'tracked-peer-link',
   'nopreempt-weight',
   'nopreempt-master',
@@ -132,6 +133,7 @@ export const LINT_RULE_IDS = [
   'no-route',
   'reply-dropped',
   'vip-dropped',
+  'vip-unmanaged',
   'vip-as-source',
   'balanced-twice',
   'suspended-checks',

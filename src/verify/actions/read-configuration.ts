@@ -12,7 +12,7 @@ export function createReadConfigurationAction(name: string, director: string): A
       const files = text.includes('include') ? { ...getNode(testbed.lab, director).files } : {};
       for (const [path, file] of Object.entries(files))
         files[path] = { ...file, base64: (await testbed.tryRun(director, ['base64', '-w0', path])).stdout };
-      return parseConfiguredTable({ name: director, files }, text);
+      return parseConfiguredTable({ ...getNode(testbed.lab, director), files }, text);
     },
   };
 }

@@ -3,6 +3,7 @@ import { createNodeFileSource, KEEPALIVED_CONF_DIR } from '../../config/keepaliv
 import { ImportNotes } from '../../config/keepalived/notes.ts';
 import { preprocessConfigFrom } from '../../config/keepalived/preprocessor.ts';
 import { readDirectorConfig } from '../../config/keepalived/read-director.ts';
+import { getTrackerKey } from '../../config/keepalived/read-trackers.ts';
 import { readStringArg } from '../../config/keepalived/statements.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -78,8 +79,9 @@ function readBlocks(lab: Lab, node: LabNode, text: string): readonly SettingsBlo
     return entry?.kind === 'mark' && vip ? [{ mark: entry.mark, vip, port, protocol }] : [];
   });
   const notes = new ImportNotes();
-  const lines = preprocessConfigFrom(files, keepalived.path, node.name, notes);
-  const config = readDirectorConfig(lines, { host: node.name, marks }, notes);
+  const { configId: host = node.name, environment } = node;
+  const lines = preprocessConfigFrom(files, keepalived.path, { host, environment }, notes);
+  const config = readDirectorConfig(lines, { host, marks }, notes);
   const hook = { notify: config.programs.some(({ statement }) => statement.tokens[0]?.startsWith('notify')) };
   return [
     ...config.services.map((service) => toServiceBlock(lab, service)),
@@ -133,7 +135,7 @@ function toServiceBlock(lab: Lab, service: VirtualServerConfig): SettingsBlock {
             'health-check-port': { connect_port: checker.port ?? server.declaredPort },
             'health-check': {
               name: checker.kind === 'dns' && `${checker.target} (${checker.type})`,
-              url: checker.contentRequirements.map(({ statement }) => statement.tokens.join(' ')).join(', '),
+              url: checker.contentRequirements.join(', '),
               path: checker.pages.map((page) => page.path).join(', '),
               virtualhost: checker.pages.flatMap((page) => page.host ?? []).join(', '),
             },
@@ -153,7 +155,9 @@ function toServiceBlock(lab: Lab, service: VirtualServerConfig): SettingsBlock {
 function toInstanceBlock(lab: Lab, config: DirectorConfig, instance: VrrpInstanceConfig): SettingsBlock {
   const addresses = instance.vips.map((vip) => vip.address.text).sort();
   const { name } = lab.vrrp.find((v) => v.addresses.some((a) => addresses.includes(a.address))) ?? instance;
-  const scripts = instance.tracked.flatMap((item) => config.scripts.get(item.name) ?? []);
+  const scripts = instance.tracked.flatMap(
+    (item) => (item.kind === 'script' && config.trackers.get(getTrackerKey(item))) || [],
+  );
   return {
     title: `vrrp_instance ${name}`,
     scope: name,
@@ -177,7 +181,7 @@ function toInstanceBlock(lab: Lab, config: DirectorConfig, instance: VrrpInstanc
       'vrrp-address': { virtual_ipaddress: [...new Set(addresses)].join(', ') },
       'vrrp-tracking': {
         vrrp_sync_group: instance.sync !== undefined,
-        track_interface: instance.tracked.flatMap((item) => (item.kind === 'device' ? item.name : [])).join(', '),
+        track_interface: instance.tracked.flatMap((item) => (item.kind === 'interface' ? item.name : [])).join(', '),
         track_script: scripts.length > 0,
         vrrp_script: scripts
           .map((s) => `{ interval ${s.intervalMs / 1000}, rise ${s.rise}, fall ${s.fall}, weight ${s.weight} }`)

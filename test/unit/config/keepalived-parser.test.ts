@@ -14,11 +14,7 @@ import { writeTempFiles } from '../../support/import-fixtures.ts';
 function parseFiles(files: Readonly<Record<string, string | Buffer>>, host?: string) {
   const folder = writeTempFiles(files);
   const notes = new ImportNotes();
-  const conf = preprocessConfig(
-    join(folder, Object.keys(files)[0] ?? ''),
-    { allowOutside: false, host, omissions: [] },
-    notes,
-  );
+  const conf = preprocessConfig(join(folder, Object.keys(files)[0] ?? ''), { allowOutside: false, host }, notes);
   const tree = parseConfigTree(conf.lines, notes);
   const stripFolder = (text: string) => text.replaceAll(`${folder}/`, '');
   const formatTree = (statements: readonly ConfigStatement[]): string =>

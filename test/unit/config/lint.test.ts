@@ -727,6 +727,24 @@ const CASES: Readonly<
         ),
     ],
   },
+  'script-without-shell': {
+    invalid: [
+      [
+        () => lintCustomConf('', 'vrrp_script s {\n  script "/bin/ss -ltn | grep :80"\n}'),
+        'k.conf:8 script "/bin/ss -ltn | grep :80"',
+      ],
+    ],
+    valid: [() => lintCustomConf('', `vrrp_script s {\n  script "/bin/sh -c 'ss -ltn | grep :80'"\n}`)],
+  },
+  'vip-unmanaged': {
+    invalid: [
+      [() => lintCustomConf('', 'virtual_server 10.0.0.101 80 {\n}'), 'k.conf:7 virtual_server 10.0.0.101 80 {'],
+    ],
+    valid: [
+      () => lintCustomConf('', 'virtual_server 10.9.0.101 80 {\n}'),
+      () => lintCustomConf('', 'static_ipaddress { 10.0.0.101 }\nvirtual_server 10.0.0.101 80 {\n}'),
+    ],
+  },
   'vip-dropped': {
     invalid: [
       [() => lintCustomConf('no_accept'), 'k.conf:4 no_accept'],

@@ -1,4 +1,11 @@
-import { commonFlags, defineCommand, requiredFlag, stringFlag, variadicArgument } from '../define-command.ts';
+import {
+  commonFlags,
+  defineCommand,
+  repeatableFlag,
+  requiredFlag,
+  stringFlag,
+  variadicArgument,
+} from '../define-command.ts';
 
 export const importCommand = defineCommand({
   name: 'import',
@@ -13,6 +20,16 @@ export const importCommand = defineCommand({
       '--facts <dir>',
       'Folder with the output of ip addr, ip route and iptables-save from each host',
       'folder',
+    ),
+    env: repeatableFlag(
+      '--env <[conf:]name=value>',
+      'Value of an environment variable that a config file reads',
+      (input) => {
+        const [, file, name, value] = /^(?:([^=]+):)?(\w+)=(.*)$/.exec(input) ?? [];
+        return name === undefined || value === undefined
+          ? 'expected NAME=VALUE or FILE:NAME=VALUE'
+          : { file, name, value };
+      },
     ),
     allowOutside: commonFlags.allowOutside(),
   },

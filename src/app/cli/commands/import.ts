@@ -2,8 +2,8 @@ import { lstatSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve, sep } from 'node:path';
 import { type Diagnostic, formatDiagnostic } from '../../../config/diagnostic.ts';
 import type { ImportedFile } from '../../../config/import/copies.ts';
-import { importLab } from '../../../config/import/import.ts';
-import { formatConfigLocation } from '../../../config/keepalived/notes.ts';
+import { type EnvironmentValue, importLab } from '../../../config/import/import.ts';
+import { formatConfigLocation, type ImportWarning } from '../../../config/keepalived/notes.ts';
 import { lintLab } from '../../../config/lint/lint.ts';
 import { readLabFile } from '../../../config/read.ts';
 import { resolveLab } from '../../../config/resolve/lab.ts';
@@ -16,18 +16,36 @@ import { ensureFolder } from '../../../core/util/safe-files.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError } from '../../../report/terminal/print.ts';
 
+const WARNING_HEADINGS: Readonly<Record<ImportWarning['kind'], string>> = {
+  replaced: 'replaced by a stand-in',
+  untested: 'not imported or not checked',
+  remark: 'notes',
+};
+
 /**
  * `lab import`: generates a lab from existing configuration files, and lists its assumptions and what was not imported.
  */
 export async function runImport(
   confs: readonly string[],
-  options: { readonly dir: string; readonly role?: string; readonly facts?: string; readonly allowOutside?: boolean },
+  options: {
+    readonly dir: string;
+    readonly role?: string;
+    readonly facts?: string;
+    readonly env?: readonly EnvironmentValue[];
+    readonly allowOutside?: boolean;
+  },
 ): Promise<number> {
   const file = join(options.dir, 'lab.yaml');
   assertNewPath(options.dir, 'lab.yaml');
   const files = sortByRole(confs, options.role);
   const imported = importLab(
-    { files, facts: options.facts, lab: deriveLabName(options.dir), allowOutside: options.allowOutside ?? false },
+    {
+      files,
+      facts: options.facts,
+      environment: options.env,
+      lab: deriveLabName(options.dir),
+      allowOutside: options.allowOutside ?? false,
+    },
     (yaml, written) => validateGeneratedLab(file, yaml, written),
   );
   if (!imported.ok) {
@@ -49,8 +67,11 @@ export async function runImport(
   print(`wrote ${file}: ${pluralize(directors, 'director')}, ${pluralize(services, 'service')}`);
   if (guesses.length > 0) print(`\nassumptions (${guesses.length}); review them in the lab file:`);
   for (const { line, text } of guesses) print(`  ${file}:${line} ${text}`);
-  if (warnings.length > 0) print('\nnot imported or not checked:');
-  for (const { location, text } of warnings) print(`  ${location ? `${formatConfigLocation(location)} ` : ''}${text}`);
+  for (const [kind, heading] of Object.entries(WARNING_HEADINGS)) {
+    const notes = warnings.filter((warning) => warning.kind === kind);
+    if (notes.length > 0) print(`\n${heading}:`);
+    for (const { location, text } of notes) print(`  ${location ? `${formatConfigLocation(location)} ` : ''}${text}`);
+  }
   const loaded = readLabFile(file);
   const lintWarnings = loaded.ok ? lintLab(loaded.value) : [];
   if (lintWarnings.length > 0) print(`\n${formatLintWarnings(lintWarnings)}`);

@@ -14,7 +14,9 @@ export const advertsRejectedRule: LintRule = {
         ? []
         : others.flatMap((other) => {
             const finding =
-              findSettingMismatch(name, best, other) ?? findMissingUnicastPeer(subject, name, best, other);
+              findSettingMismatch(name, best, other) ??
+              findAuthenticationMismatch(name, best, other) ??
+              findMissingUnicastPeer(subject, name, best, other);
             return finding ? [finding] : [];
           }),
     ),
@@ -32,6 +34,16 @@ function findSettingMismatch(name: string, best: ElectionCandidate, other: Elect
     };
   }
   return undefined;
+}
+
+/** Finds auth_hmac or auth_type AH on only one of two directors. A password is among the advert settings. */
+function findAuthenticationMismatch(name: string, a: ElectionCandidate, b: ElectionCandidate): LintFinding | undefined {
+  const signer = [a, b].find(({ authentication }) => authentication === 'auth_hmac' || authentication === 'AH');
+  if (!signer || a.authentication === b.authentication) return undefined;
+  return {
+    location: signer.locations.instance,
+    message: `${signer.node} uses ${signer.authentication} in ${name}, but ${(signer === a ? b : a).node} does not: they reject each other's adverts, and both become master`,
+  };
 }
 
 /** Finds a director whose unicast peers do not include the other director. */

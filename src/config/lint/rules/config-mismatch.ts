@@ -111,7 +111,7 @@ function compareStartupDelay({ lab, configs }: LintSubject): readonly LintFindin
   return [...configs].flatMap(([node, { instances }]) => {
     const [configured] = instances;
     if (!vrrp || !configured || configured.startupDelayMs <= vrrp.startupDelayMs) return [];
-    const description = `${node} waits ${formatMs(configured.startupDelayMs)} after startup (vrrp_startup_delay)`;
+    const description = `${node} waits ${formatMs(configured.startupDelayMs)} after startup (vrrp_startup_delay or vrrp_delay_after_boot)`;
     return [
       {
         location: { configLine: configured.location },
@@ -162,10 +162,6 @@ function describeServiceDifferences(configured: VirtualServerConfig, service: Se
     ...(persistenceTimeouts[0] === persistenceTimeouts[1]
       ? []
       : [`its persistence is ${persistenceTimeouts[0]}, not ${persistenceTimeouts[1]}`]),
-    // Lab files do support connection thresholds.
-    ...configured.unsupported
-      .filter(({ statement }) => !statement.tokens[0]?.endsWith('threshold'))
-      .map(({ text }) => text),
   ];
 }
 

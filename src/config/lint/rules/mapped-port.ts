@@ -12,10 +12,13 @@ export const mappedPortRule: LintRule = {
     [...configs].flatMap(([node, { services }]) =>
       services.flatMap(({ vip, port, realServers }) =>
         realServers
-          .filter((realServer) => port !== 0 && realServer.port !== port && !modes[realServer.mode].mapsPorts)
+          .filter(
+            (realServer) =>
+              port !== 0 && (realServer.declaredPort || port) !== port && !modes[realServer.mode].mapsPorts,
+          )
           .map((realServer) => ({
             location: { configLine: realServer.statement.location },
-            message: `${node} forwards ${formatEndpoint(vip.text, port)} to port ${realServer.port} of ${realServer.address.text} in ${realServer.mode.toUpperCase()} mode, which does not rewrite ports: packets arrive on port ${port}`,
+            message: `${node} forwards ${formatEndpoint(vip.text, port)} to port ${realServer.declaredPort} of ${realServer.address.text} in ${realServer.mode.toUpperCase()} mode, which does not rewrite ports: packets arrive on port ${port}`,
           })),
       ),
     ),

@@ -1,0 +1,118 @@
+import { stripDeviceAlias } from '../keepalived/device-name.ts';
+import type { ImportContext } from './context.ts';
+import { getInstanceDevice, type SharedVrrpInstance } from './directors.ts';
+import type { ImportListItem } from './document.ts';
+import { getStandInPath, NOTIFICATION_LOG } from './stand-ins.ts';
+import {
+  buildRequestCheck,
+  createStep,
+  hasFixedMaster,
+  hasPinnedServer,
+  listInstanceServices,
+  rankMembers,
+} from './steps.ts';
+
+/** A fault in the notation of the lab file. */
+interface FaultSettings {
+  readonly inject: string;
+  readonly during?: readonly object[];
+  readonly healed?: readonly object[];
+}
+
+/** Builds the steps that reload the master under traffic, cut each of its links and kill it. */
+export function buildFailoverSteps(context: ImportContext): readonly ImportListItem[] {
+  const redundant = context.instances.filter((shared) => shared.members.length > 1);
+  const probed = redundant.filter((shared) => findProbe(shared, context));
+  const getMaster = (shared: SharedVrrpInstance) => rankMembers(shared)[0]?.director ?? '';
+  if (probed.length === 0) {
+    const reason = context.services.some((s) => hasPinnedServer(s, context))
+      ? "the real servers' guessed gateway would go down with the master"
+      : 'the lab has no address to send requests to';
+    if (redundant[0]) context.notes.warn(redundant[0].instance.location, `failover is not tested: ${reason}`);
+    return buildSingleDirectorSteps(context);
+  }
+  // In an active-active pair, each director is the master of something.
+  const perMaster = probed.filter((shared, i) => probed.findIndex((s) => getMaster(s) === getMaster(shared)) === i);
+  return perMaster.flatMap((shared, i) => {
+    const master = getMaster(shared);
+    const instances = redundant.filter((other) => getMaster(other) === master);
+    return [
+      ...(i === 0 ? [buildFaultStep(shared, { inject: `reload:${master}/keepalived` }, context)] : []),
+      ...(i === 0 ? buildCutSteps(shared, instances, context) : []),
+      buildFaultStep(shared, { inject: `kill:${master}`, during: buildNotifyChecks(shared, context) }, context),
+    ];
+  });
+}
+
+/** Without a failover, only a reload of the user's configuration can be tested. */
+function buildSingleDirectorSteps({ input, services }: ImportContext): readonly ImportListItem[] {
+  const [director] = input.directors;
+  if (!director || director.generated || !services[0]) return [];
+  return [createStep('a fault:reload', services[0].config.location, { fault: `reload:${director.name}/keepalived` })];
+}
+
+/** Returns the keys of a fault that name what is probed: a service of the instance, or one of its addresses. */
+function findProbe(shared: SharedVrrpInstance, context: ImportContext): object | undefined {
+  const service = listInstanceServices(shared, context).find((s) => !hasPinnedServer(s, context));
+  const target = context.probeTargets.find((t) => t.shared === shared);
+  return service ? { service: service.name } : target && { vip: target.address.text, clients: target.client };
+}
+
+function buildFaultStep(shared: SharedVrrpInstance, settings: FaultSettings, context: ImportContext): ImportListItem {
+  const { services, routedPath } = context;
+  const probe = findProbe(shared, context);
+  // The automatic checks would include the services whose gateway goes down with the master, so list the others.
+  const survivors = services.filter((s) => !hasPinnedServer(s, context));
+  const isPartial = survivors.length < services.length;
+  const responses = [
+    ...(isPartial ? survivors.map(({ name }) => ({ responds: name })) : []),
+    ...(routedPath ? [buildRequestCheck(routedPath, context)] : []),
+  ];
+  const [during, healed] = [settings.during, settings.healed].map((own = []) => {
+    const all = [...own, ...responses];
+    return all.length > 0 ? all : undefined;
+  });
+  const step = { fault: { inject: settings.inject, ...probe, during, healed }, probe: isPartial ? false : undefined };
+  return createStep(`a fault:${settings.inject}`, shared.instance.location, step);
+}
+
+/** Cuts each interface that the master's configuration names. `instances` are those that it is master of. */
+function buildCutSteps(
+  probed: SharedVrrpInstance,
+  instances: readonly SharedVrrpInstance[],
+  context: ImportContext,
+): readonly ImportListItem[] {
+  const cut = new Set<string>();
+  const links = instances.flatMap((shared) => {
+    const [master] = rankMembers(shared);
+    if (!master || master.instance.keywordLocations.has('dont_track_primary')) return [];
+    const tracked = master.instance.tracked.filter(({ kind }) => kind === 'interface');
+    return [{ name: getInstanceDevice(master.instance), weight: 0 }, ...tracked].map((link) => ({ ...link, shared }));
+  });
+  return links.flatMap(({ name, weight, shared }) => {
+    const [master, backup] = rankMembers(shared).map((member) => member.director);
+    const segment = context.topology.segments.find((s) => s.devices.get(master ?? '') === stripDeviceAlias(name));
+    if (!segment || cut.has(segment.name)) return [];
+    cut.add(segment.name);
+    // A weight lowers the priority instead of stopping the adverts, so the step has to expect the failover itself.
+    const expectMaster = (director: string | undefined) => [{ master: director, instance: shared.name }];
+    const expectations = weight
+      ? { during: expectMaster(backup), healed: hasFixedMaster(shared) ? expectMaster(master) : [] }
+      : {};
+    const settings = { inject: `cut:${master}@${segment.name}`, ...expectations };
+    return buildFaultStep(findProbe(shared, context) ? shared : probed, settings, context);
+  });
+}
+
+/** Expects the stand-ins of the notify scripts to have run on the director that takes over. */
+function buildNotifyChecks(shared: SharedVrrpInstance, { input }: ImportContext): readonly object[] {
+  const director = input.directors.find(({ name }) => name === rankMembers(shared)[1]?.director);
+  if (!director || shared.members.length > 2) return [];
+  const paths = director.config.programs
+    .filter(({ statement }) => ['notify', 'notify_master'].includes(statement.tokens[0] ?? ''))
+    .flatMap(({ path }) => getStandInPath(path) ?? [])
+    .filter((path) => input.standIns.get(director.name)?.executables.get(path)?.includes(NOTIFICATION_LOG));
+  return [...new Set(paths)].map((path) => ({
+    run: { on: director.name, command: `grep -F ${path} ${NOTIFICATION_LOG}`, title: `${path} has run`, within: '3s' },
+  }));
+}

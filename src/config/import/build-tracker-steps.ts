@@ -1,0 +1,98 @@
+import type { TrackedItemConfig } from '../keepalived/config-model.ts';
+import { getTrackedWeight, getTrackerKey } from '../keepalived/read-trackers.ts';
+import type { ImportContext } from './context.ts';
+import type { SharedVrrpInstance } from './directors.ts';
+import type { ImportListItem } from './document.ts';
+import {
+  buildCommandStep,
+  buildRequestCheck,
+  createStep,
+  hasFixedMaster,
+  hasPinnedServer,
+  listInstanceServices,
+  rankMembers,
+} from './steps.ts';
+
+type Member = SharedVrrpInstance['members'][number];
+
+/** Makes each tracked script, process and file fail and recover. The VIP must move. */
+export function buildTrackerSteps(context: ImportContext): readonly ImportListItem[] {
+  const tested = new Set<string>();
+  return context.instances.flatMap((shared) => {
+    const [first, second] = rankMembers(shared);
+    if (!first) return [];
+    return first.instance.tracked.flatMap((item) => {
+      const key = getTrackerKey(item);
+      // The instances of a sync group move together.
+      const id = `${key} ${shared.instance.sync ?? shared.name}`;
+      if (item.kind === 'interface' || tested.has(id)) return [];
+      tested.add(id);
+      if (!second || !context.input.standIns.get(first.director)?.switches.has(key)) {
+        const reason = second ? 'the lab cannot make it fail' : 'there is no director to take over';
+        context.notes.warn(item.location, `the tracked ${key}: ${reason}`);
+        return [];
+      }
+      // Without a fixed master, either director may have the VIP. One of the two rounds then takes it away.
+      const targets = hasFixedMaster(shared) ? [second] : [second, first];
+      const failback = hasFixedMaster(shared) ? buildMasterChecks(shared, first, context) : [];
+      return [...targets.flatMap((target) => buildRound(shared, item, target, context)), ...failback].map((step) =>
+        createStep(`the test of a tracker:${id}`, item.location, step),
+      );
+    });
+  });
+}
+
+/** Fails a tracker on every member except `target`, which must become master, and lets it recover. */
+function buildRound(
+  shared: SharedVrrpInstance,
+  item: TrackedItemConfig,
+  target: Member,
+  context: ImportContext,
+): readonly object[] {
+  const key = getTrackerKey(item);
+  const failing = rankMembers(shared).flatMap((member) => {
+    const commands = context.input.standIns.get(member.director)?.switches.get(key);
+    const tracksItem = member.instance.tracked.some((other) => getTrackerKey(other) === key);
+    return member !== target && commands && tracksItem ? { member, ...commands } : [];
+  });
+  if (failing.length === 0) return [];
+  return [
+    ...failing.map(({ member, fail }) => {
+      const title = `the tracked ${key} fails on ${member.director}${describePriorities(item, member, target, context)}`;
+      return buildCommandStep(member.director, fail, title);
+    }),
+    ...buildMasterChecks(shared, target, context),
+    ...failing.map(({ member: { director }, recover }) =>
+      buildCommandStep(director, recover, `the tracked ${key} recovers on ${director}`),
+    ),
+  ];
+}
+
+/** Shows the arithmetic of a weighted tracker, which explains the failure if the VIP does not move. */
+function describePriorities(item: TrackedItemConfig, member: Member, target: Member, { input }: ImportContext): string {
+  const getWeight = ({ director }: Member, tracked: TrackedItemConfig) =>
+    tracked.kind === 'file'
+      ? 0
+      : getTrackedWeight(tracked, input.directors.find((d) => d.name === director)?.config.trackers ?? new Map());
+  const getPriority = (m: Member) =>
+    m.instance.tracked.reduce((sum, t) => sum + Math.max(0, getWeight(m, t)), m.priority);
+  const drop = Math.abs(getWeight(member, item));
+  if (drop === 0) return '';
+  const relation = getPriority(member) - drop < getPriority(target) ? 'below' : 'not below';
+  return ` (${getPriority(member)} − ${drop} is ${relation} ${target.director}'s ${getPriority(target)})`;
+}
+
+/** Expects a director to be master, and clients to get responses. */
+function buildMasterChecks(
+  shared: SharedVrrpInstance,
+  { director }: Member,
+  context: ImportContext,
+): readonly object[] {
+  const service = listInstanceServices(shared, context).find((s) => !hasPinnedServer(s, context));
+  const target = context.probeTargets.find((t) => t.shared === shared);
+  return [
+    { check: { master: director, instance: shared.name } },
+    ...(service ? [{ check: { responds: service.name } }] : []),
+    ...(target ? [buildRequestCheck(target, context)] : []),
+  ];
+}

@@ -1,0 +1,134 @@
+import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
+import { type Address, formatAddress, parseAddress } from '../../core/net/cidr.ts';
+import type { DirectorConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
+import { getTrackedWeight } from '../keepalived/read-trackers.ts';
+import type { ConfigStatement } from '../keepalived/syntax-tree.ts';
+import { isVipUnmanaged } from '../keepalived/unmanaged-vip.ts';
+import type { MachineFacts } from './facts.ts';
+
+/** How far below the given director its peer is, unless a tracker has a smaller weight. */
+const PRIORITY_STEP = 10;
+
+/**
+ * Derives the keepalived.conf of each other director from the only one given: one for each unicast peer, or one backup.
+ * They differ in their own addresses and a lower priority, so that the given configuration is the master's.
+ */
+export function derivePeerConfigs(
+  tree: readonly ConfigStatement[],
+  config: DirectorConfig,
+  machines: readonly MachineFacts[],
+): readonly string[] {
+  const { instances, services } = config;
+  const floating = instances.flatMap((i) => i.vips.map((v) => v.address.text));
+  // A lab cannot fail over a VIP that is routed to the director by other means.
+  const isRouted = services.some((s) => !floating.includes(s.vip.text) && !isVipUnmanaged(config, s));
+  const unicastCount = Math.max(0, ...instances.map((instance) => listOtherPeers(instance).length));
+  const addresses = new AddressPlan(tree, machines);
+  return Array.from({ length: unicastCount || Number(instances.length > 0 && !isRouted) }, (_, index) =>
+    renderStatements(
+      tree.flatMap((statement) => {
+        const [keyword, name] = statement.tokens;
+        const instance = keyword === 'vrrp_instance' ? instances.find((i) => i.name === name) : undefined;
+        if (!instance) return keyword === 'static_ipaddress' ? [] : statement;
+        const priority = Math.max(1, instance.priority - (index + 1) * getPriorityStep(instance, config));
+        const block = (statement.block ?? [])
+          .filter(({ tokens }) => tokens[0] !== 'state' && tokens[0] !== 'priority')
+          .map((line) => swapAddresses(line, instance, index, addresses));
+        return {
+          ...statement,
+          block: [...block, { ...statement, tokens: ['priority', `${priority}`], block: undefined }],
+        };
+      }),
+    ),
+  );
+}
+
+function listOtherPeers({ peers, source }: VrrpInstanceConfig): readonly Address[] {
+  return peers.map((peer) => peer.address).filter(({ text }) => text !== source?.text);
+}
+
+/** Returns a step with which every weighted tracker moves the VIP, because the real difference is not known. */
+function getPriorityStep({ tracked, priority }: VrrpInstanceConfig, { trackers }: DirectorConfig): number {
+  const weights = tracked.flatMap((item) => (item.kind !== 'file' && Math.abs(getTrackedWeight(item, trackers))) || []);
+  if (priority === VRRP_OWNER_PRIORITY) return PRIORITY_STEP;
+  return Math.max(1, Math.min(PRIORITY_STEP, ...weights.map((weight) => weight - 1)));
+}
+
+/** Turns the given director's addresses in a statement of an instance into those of its peer, and the reverse. */
+function swapAddresses(
+  statement: ConfigStatement,
+  instance: VrrpInstanceConfig,
+  index: number,
+  addresses: AddressPlan,
+): ConfigStatement {
+  const peer = listOtherPeers(instance)[index];
+  const replace = (target: ConfigStatement, getText: (address: Address) => string | undefined) => ({
+    ...target,
+    tokens: target.tokens.map((token) => {
+      const address = parseAddress(token.replace(/\/.*/, ''));
+      return address ? token.replace(/^[^/]*/, getText(address) ?? address.text) : token;
+    }),
+  });
+  const [keyword = ''] = statement.tokens;
+  if (keyword === 'use_ipvlan') return replace(statement, (own) => addresses.findNeighbour(own, index));
+  if (keyword.endsWith('cast_src_ip'))
+    return replace(statement, (own) => peer?.text ?? addresses.findNeighbour(own, index));
+  if (keyword !== 'unicast_peer' || !peer) return statement;
+  const own = instance.source?.text ?? addresses.findOwnAddress(peer, instance);
+  const swapped: Readonly<Record<string, string>> = { [peer.text]: own, [own]: peer.text };
+  return { ...statement, block: statement.block?.map((line) => replace(line, ({ text }) => swapped[text])) };
+}
+
+/** Chooses the addresses that a single configuration leaves open. */
+class AddressPlan {
+  readonly #used: Set<string>;
+  readonly #chosen = new Map<string, string>();
+  readonly #machines: readonly MachineFacts[];
+
+  constructor(tree: readonly ConfigStatement[], machines: readonly MachineFacts[]) {
+    this.#machines = machines;
+    const known = machines.flatMap((m) => [
+      ...m.addresses.map((a) => a.address.text),
+      ...m.routes.map((r) => r.via.text),
+    ]);
+    this.#used = new Set([
+      ...known,
+      ...renderStatements(tree)
+        .split(/[\s/]+/)
+        .flatMap((w) => parseAddress(w)?.text ?? []),
+    ]);
+  }
+
+  /** Returns an unused address in the same /24 as `address`; the same one for the same arguments. */
+  findNeighbour({ value, family, text }: Address, index: number): string {
+    const key = `${text} ${index}`;
+    const candidates = Array.from(
+      { length: 254 },
+      (_, i) => (value & ~255n) + (((value & 255n) + BigInt(i)) % 254n) + 1n,
+    );
+    const free = candidates.map((candidate) => formatAddress(candidate, family)).find((t) => !this.#used.has(t));
+    const chosen = this.#chosen.get(key) ?? free ?? text;
+    this.#used.add(chosen);
+    this.#chosen.set(key, chosen);
+    return chosen;
+  }
+
+  /** Returns the given director's address towards a peer: from the facts if they have one, or else an unused one. */
+  findOwnAddress(peer: Address, { peers, vips, device }: VrrpInstanceConfig): string {
+    const isOther = ({ text }: Address) => [...peers, ...vips].some(({ address }) => address.text === text);
+    const known = this.#machines
+      .flatMap((machine) => machine.addresses)
+      .find(({ address, dev }) => dev === device && address.family === peer.family && !isOther(address));
+    return known?.address.text ?? this.findNeighbour(peers[0]?.address ?? peer, 0);
+  }
+}
+
+function renderStatements(statements: readonly ConfigStatement[], indent = ''): string {
+  const quote = (token: string) => (/^[^\s"'{}#!]+$/.test(token) ? token : JSON.stringify(token));
+  return statements
+    .map(({ tokens, block }) => {
+      const body = block ? ` {\n${renderStatements(block, `${indent}    `)}${indent}}` : '';
+      return `${indent}${tokens.map(quote).join(' ')}${body}\n`;
+    })
+    .join('');
+}

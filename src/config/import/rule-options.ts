@@ -1,0 +1,58 @@
+import { type ParseArgsConfig, parseArgs } from 'node:util';
+
+const flag = (short: string) => ({ type: 'boolean', short }) as const;
+const value = (short: string) => ({ type: 'string', short }) as const;
+
+/** The options of ipvsadm(8) that build a table. `-z` and `--add-laddr` are DPVS's. */
+const OPTIONS = {
+  'add-service': flag('A'),
+  'edit-service': flag('E'),
+  'delete-service': flag('D'),
+  'add-server': flag('a'),
+  'edit-server': flag('e'),
+  'delete-server': flag('d'),
+  clear: flag('C'),
+  'add-laddr': { type: 'boolean' },
+  laddr: value('z'),
+  'tcp-service': value('t'),
+  'udp-service': value('u'),
+  'sctp-service': { type: 'string' },
+  'fwmark-service': value('f'),
+  ipv6: flag('6'),
+  scheduler: value('s'),
+  'sched-flags': value('b'),
+  persistent: value('p'),
+  netmask: value('M'),
+  pe: { type: 'string' },
+  ops: flag('o'),
+  'real-server': value('r'),
+  gatewaying: flag('g'),
+  ipip: flag('i'),
+  masquerading: flag('m'),
+  fullnat: { type: 'boolean' },
+  weight: value('w'),
+  'u-threshold': value('x'),
+  'l-threshold': value('y'),
+  'tun-type': { type: 'string' },
+  'tun-port': { type: 'string' },
+} as const satisfies ParseArgsConfig['options'];
+
+/** The options of one ipvsadm command, by long name. An option without a value is the empty string. */
+export type RuleOptions = Readonly<Partial<Record<keyof typeof OPTIONS | 'tun-csum' | 'tun-remcsum', string>>>;
+
+/** The timeout of `-p` without a value (IPVS_SVC_PERSISTENT_TIMEOUT). */
+const DEFAULT_PERSISTENCE_SECONDS = '360';
+
+/** Parses the arguments of ipvsadm in all of their forms: `-At VIP`, `-w3`, `-w=3`, `--weight=3` and `--weight 3`. */
+export function parseRuleOptions(words: readonly string[]): RuleOptions {
+  const args = words.flatMap((word, i) => {
+    const next = words[i + 1] ?? '-';
+    // parseArgs has no optional values. Without one, -b is DPVS's forwarding method.
+    if (/^(-[AE6o]*p|--persistent)$/.test(word) && next.startsWith('-')) return [word, DEFAULT_PERSISTENCE_SECONDS];
+    return word === '-b' && next.startsWith('-') ? '--fullnat' : word;
+  });
+  const { values } = parseArgs({ args, options: OPTIONS, strict: false });
+  return Object.fromEntries(
+    Object.entries(values).map(([name, text]) => [name, typeof text === 'string' ? text.replace(/^=/, '') : '']),
+  );
+}

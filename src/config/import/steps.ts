@@ -1,0 +1,53 @@
+// Building blocks of the steps of an imported scenario, in the notation of the lab file.
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import type { ConfigLocation } from '../keepalived/source-location.ts';
+import type { ImportContext, ProbeTarget } from './context.ts';
+import type { SharedVrrpInstance } from './directors.ts';
+import type { ImportListItem } from './document.ts';
+import type { NamedVirtualServer } from './input.ts';
+
+/** The port on which directors respond to the client if there are no services. */
+export const PROBE_PORT = 80;
+
+/**
+ * Creates a step that is left out, with a warning, if it is invalid. `part` is a description for that warning, then a
+ * colon and a key. Steps with the same part are left out together.
+ */
+export function createStep(part: string, location: ConfigLocation | undefined, value: object): ImportListItem {
+  return { value, location, origin: { kind: 'lab', name: 'the scenario', part } };
+}
+
+/** Runs a command that may interrupt services. */
+export function buildCommandStep(on: string, command: string, title: string): object {
+  return { run: { on, command, title }, probe: false };
+}
+
+/** Expects a response from an address within an election period. */
+export function buildRequestCheck({ client, address }: ProbeTarget, { instances }: ImportContext): object {
+  const advertSeconds = Math.max(...instances.map(({ instance }) => instance.advertIntervalMs)) / 1000;
+  const command = `curl -gfsS -m 1 http://${formatEndpoint(address.text, PROBE_PORT)}/`;
+  const title = `${client} gets a response from ${address.text}`;
+  return { run: { on: client, command, title, within: `${Math.ceil(4 * advertSeconds) + 2}s` } };
+}
+
+export function listInstanceServices({ instance }: SharedVrrpInstance, { services }: ImportContext) {
+  return services.filter(({ config }) => instance.vips.some(({ address }) => address.text === config.vip.text));
+}
+
+/** Returns whether a real server's gateway is one specific director, so that the service cannot fail over. */
+export function hasPinnedServer({ config }: NamedVirtualServer, { topology, pinnedServers }: ImportContext): boolean {
+  return config.realServers
+    .flatMap((r) => topology.servers.get(r.address.text) ?? [])
+    .some((s) => pinnedServers.has(s));
+}
+
+/** Returns an instance's members by descending priority. */
+export function rankMembers({ members }: SharedVrrpInstance): SharedVrrpInstance['members'] {
+  return members.toSorted((a, b) => b.priority - a.priority);
+}
+
+/** Returns whether the same director is master whenever all are healthy. */
+export function hasFixedMaster(shared: SharedVrrpInstance): boolean {
+  const [first, second] = rankMembers(shared);
+  return first?.priority !== second?.priority && (first?.instance.preempt || first?.instance.startsAsMaster) === true;
+}
