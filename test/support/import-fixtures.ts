@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach } from 'vitest';
 import { type Diagnostic, formatDiagnostic } from '../../src/config/diagnostic.ts';
-import { type ImportResult, importLab } from '../../src/config/import/import.ts';
+import { type ImportRequest, type ImportResult, importLab } from '../../src/config/import/import.ts';
 import { formatConfigLocation } from '../../src/config/keepalived/notes.ts';
 import { resolveLab } from '../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../src/config/source.ts';
@@ -39,10 +39,15 @@ export interface ImportedFixture extends Omit<ImportResult, 'warnings'> {
   readonly warnings: readonly string[];
 }
 
+interface FixtureOptions extends Pick<ImportRequest, 'environment'> {
+  readonly confs?: readonly string[];
+  readonly facts?: boolean;
+}
+
 /** Writes the files and imports `confs` (default: all of them). Returns the result, or the errors as text. */
 export function tryImportFixture(
   files: Readonly<Record<string, string | Buffer>>,
-  { confs = Object.keys(files), facts = false }: { readonly confs?: readonly string[]; readonly facts?: boolean } = {},
+  { confs = Object.keys(files), facts = false, environment }: FixtureOptions = {},
 ): ImportedFixture | string {
   const folder = writeTempFiles(files);
   const outcome = importLab(
@@ -51,6 +56,7 @@ export function tryImportFixture(
       facts: facts ? join(folder, 'facts') : undefined,
       lab: 'made',
       allowOutside: false,
+      environment,
     },
     (yaml) => {
       const result = validateYaml(yaml);
@@ -70,7 +76,7 @@ export function tryImportFixture(
 /** Like `tryImportFixture`, but throws if the import fails. */
 export function importFixture(
   files: Readonly<Record<string, string | Buffer>>,
-  options?: { readonly confs?: readonly string[]; readonly facts?: boolean },
+  options?: FixtureOptions,
 ): ImportedFixture {
   const result = tryImportFixture(files, options);
   if (typeof result === 'string') throw new Error(result);

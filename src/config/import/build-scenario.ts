@@ -74,10 +74,10 @@ function isSwitchable({ config: { realServers } }: NamedVirtualServer): boolean 
 }
 
 function buildHealthSteps({ services, topology, notes }: ImportContext): readonly ImportListItem[] {
-  for (const { config } of services.filter((s) => !isSwitchable(s)))
+  for (const { config } of services.filter((s) => !isSwitchable(s) && s.config.realServers.some((r) => r.checkers[0])))
     notes.warn(
       config.location,
-      `the failure of a real server of ${describeVirtualServer(config)}: ${config.realServers.some((r) => r.checkers.length === 0) ? 'it has no health check' : 'its health check does not use the service port'}`,
+      `the failure of a real server of ${describeVirtualServer(config)}: not every real server has a check of the service port`,
     );
   const candidates = services.filter(isSwitchable).flatMap(({ name, config }) =>
     config.realServers

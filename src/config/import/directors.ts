@@ -146,8 +146,10 @@ function inferAddresses(
 ): ImportedDirector['knownAddresses'] {
   // kube-proxy puts node ports on the node's own address, which can also be a real server.
   if (config.instances.length === 0) {
-    const servers = config.services.flatMap((s) => s.realServers.map((r) => r.address.text));
-    const own = config.services.find(({ vip }) => servers.includes(vip.text) && !isLoopback(vip));
+    const hasServer = (service: VirtualServerConfig, { text }: Address) =>
+      service.realServers.some((r) => r.address.text === text);
+    const servers = new Set(config.services.flatMap((s) => s.realServers.map((r) => r.address.text)));
+    const own = config.services.find((s) => servers.has(s.vip.text) && !hasServer(s, s.vip) && !isLoopback(s.vip));
     return own ? [{ address: own.vip, dev: 'eth0' }] : [];
   }
   return config.instances.flatMap((instance) => {

@@ -1,4 +1,5 @@
 import { modes } from '../../core/modes/index.ts';
+import { findTrafficBlocker } from '../keepalived/read-service.ts';
 import { getCommonTunnel } from '../keepalived/tunnels.ts';
 import { isVipUnmanaged } from '../keepalived/unmanaged-vip.ts';
 import { isLocalOnlyService } from './directors.ts';
@@ -39,6 +40,7 @@ export function findInitialExclusions(input: ImportInput): ImportExclusions {
     );
     const reason =
       service.importBlocker ??
+      findTrafficBlocker(service) ??
       explain(
         directors.every((config) => isVipUnmanaged(config, service)),
         'no VRRP instance manages its address',

@@ -207,9 +207,8 @@ function readAll(request: ImportRequest, notes: ImportNotes): ParsedInput | unde
   // An included file is not a separate director.
   const included = new Set(sources.flatMap((s) => s.conf?.files.slice(1).map((f) => resolve(f.localPath)) ?? []));
   const topLevel = sources.filter((s) => !included.has(resolve(s.config.file)));
-  const nonEmpty = topLevel.filter(({ config }) => hasContent(config));
-  for (const { config } of topLevel) reportEmpty(config, nonEmpty.length > 0, notes);
-  const given = selectDirectors(nonEmpty, notes);
+  for (const { config } of topLevel) reportEmpty(config, notes);
+  const given = selectDirectors(topLevel, notes);
   const selected = [...given, ...(given[0] && !given[1] ? derivePeers(given[0], machines, marks) : [])];
   const directors = buildImportedDirectors(selected, machines);
   const copies = new Map<string, CopiedFiles>();
@@ -351,29 +350,11 @@ function selectDirectors(sources: readonly DirectorSource[], notes: ImportNotes)
   return first ? [first] : [];
 }
 
-function hasContent({ services, instances }: DirectorConfig): boolean {
-  return services.length + instances.length > 0;
-}
-
-/** Warns about a configuration without services. This is an error if no configuration has anything to import. */
-function reportEmpty(director: DirectorConfig, anyHasContent: boolean, notes: ImportNotes): void {
-  if (director.services.length > 0) return;
-  if (!anyHasContent) {
-    for (const { location, text } of notes.getWarnings()) if (location) notes.addError(location, text);
-    notes.addError(
-      { file: director.file, line: 1 },
-      'nothing to import: this file has no supported virtual_server or vrrp_instance',
-    );
-    return;
-  }
-  if (!hasContent(director) || director.marks.length > 0)
-    notes.warn({ file: director.file, line: 1 }, describeMissingServices(director));
-}
-
-function describeMissingServices(director: DirectorConfig): string {
-  if (!hasContent(director))
-    return 'this file has no supported virtual_server or vrrp_instance; its director was not imported';
-  return 'only fwmark services remain in this file, and the lab tests none of them';
+/** Reports a configuration with nothing to import, and why. A lab without its director could pass. */
+function reportEmpty({ file, services, instances }: DirectorConfig, notes: ImportNotes): void {
+  if (services.length + instances.length > 0) return;
+  for (const { location, text } of notes.getWarnings()) if (location?.file === file) notes.addError(location, text);
+  notes.addError({ file, line: 1 }, 'nothing to import: this file has no supported virtual_server or vrrp_instance');
 }
 
 /** Assigns a name to each distinct service. Directors in a cluster usually define the same ones. */

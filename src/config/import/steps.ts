@@ -14,7 +14,9 @@ export const PROBE_PORT = 80;
  * colon and a key. Steps with the same part are left out together.
  */
 export function createStep(part: string, location: ConfigLocation | undefined, value: object): ImportListItem {
-  return { value, location, origin: { kind: 'lab', name: 'the scenario', part } };
+  const origin = { kind: 'lab', name: 'the scenario', part } as const;
+  const [only, second] = Object.entries(value).filter(([, setting]) => setting !== undefined);
+  return only && !second ? { key: only[0], value: only[1], location, origin } : { value, location, origin };
 }
 
 /** Runs a command that may interrupt services. */

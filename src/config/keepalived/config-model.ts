@@ -127,6 +127,7 @@ export interface VirtualServerConfig {
   /** Whether a hash scheduler falls back to another server when the selected one is unavailable. */
   readonly fallsBack: boolean;
   readonly persistence: { readonly timeoutMs: number; readonly mask: number | undefined } | undefined;
+  readonly persistenceEngine?: { readonly name: string; readonly location: ConfigLocation } | undefined;
   /** One-packet scheduling: each datagram is scheduled separately. */
   readonly ops: boolean;
   readonly realServers: readonly RealServerConfig[];

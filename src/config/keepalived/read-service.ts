@@ -123,6 +123,7 @@ function readVirtualServer(
   reportUnsupportedKeywords('virtual_server', block, notes);
   const { mode, tunnel } = readForwardingMethod(block, notes) ?? { mode: DEFAULT_MODE, tunnel: undefined };
   const scheduler = readScheduler(block, notes);
+  const engine = findLastStatement(block, 'persistence_engine');
   const quorum = readNumberArg(block, notes, 'quorum');
   const hysteresis = findLastStatement(block, 'hysteresis');
   const protocol = readStringArg(block, 'protocol')?.toLowerCase();
@@ -170,6 +171,7 @@ function readVirtualServer(
         block.flatMap(({ tokens: [keyword = ''] }) => (isKeywordEnabled(block, keyword) ? keyword : [])),
       ),
       persistence: readPersistence(block, notes),
+      persistenceEngine: engine && { name: engine.tokens[1] ?? '', location: engine.location },
       ops: isKeywordEnabled(block, 'ops'),
       realServers: realServers.map((realServer) => applyServicePort(realServer, port)),
       intervalMs: defaults.intervalMs,
@@ -259,8 +261,6 @@ function findImportBlocker(
       location: unknown.location,
       text: `"${unknown.tokens.join(' ')}" does not specify a known forwarding method`,
     };
-  const [unsupported] = findUnsupportedStatements(block);
-  if (unsupported) return unsupported;
   const loopbackServer = realServers.find((r) => isLoopback(r.address));
   return (
     loopbackServer && {
@@ -280,19 +280,18 @@ export function toConnectionLimit(upper = 0, lower = 0): ConnectionLimit | undef
   return lower === 0 ? { upper } : { upper, lower };
 }
 
-/** Finds statements with which a lab cannot test a service. */
-function findUnsupportedStatements(block: readonly ConfigStatement[]): readonly ImportBlocker[] {
-  const limits = findStatements(block, 'real_server')
-    .flatMap((realServer) => findLastStatement(realServer.block ?? [], 'uthreshold') ?? [])
-    .filter(({ tokens: [, upper] }) => Number(upper) > 0 && !toConnectionLimit(Number(upper)));
-  return [
-    // ip_vs_sip_fill_param in the kernel's ip_vs_pe_sip.c: a datagram without a Call-ID has no real server.
-    ...findStatements(block, 'persistence_engine').map(({ tokens, location }) => ({
-      location,
-      text: `${tokens.join(' ')}: the director would forward only SIP messages, which the lab's clients do not send`,
-    })),
-    ...limits.map(({ location }) => ({ location, text: `uthreshold: ${LIMIT_TOO_LOW_REASON}` })),
-  ];
+/** Finds a setting with which the requests of a lab would fail, although the table is as configured. */
+export function findTrafficBlocker({ persistenceEngine, realServers }: VirtualServerConfig): ImportBlocker | undefined {
+  // ip_vs_sip_fill_param in the kernel's ip_vs_pe_sip.c: a datagram without a Call-ID has no real server.
+  if (persistenceEngine)
+    return {
+      location: persistenceEngine.location,
+      text: `persistence_engine ${persistenceEngine.name}: the director would forward only SIP messages, which the lab's clients do not send`,
+    };
+  const threshold = realServers
+    .flatMap(({ statement, limit }) => (limit ? [] : (findLastStatement(statement.block ?? [], 'uthreshold') ?? [])))
+    .find(({ tokens: [, upper] }) => Number(upper) > 0);
+  return threshold && { location: threshold.location, text: `uthreshold: ${LIMIT_TOO_LOW_REASON}` };
 }
 
 /** Settings that a real server inherits from its service. */

@@ -2,6 +2,7 @@ import * as z from 'zod';
 import { createAddressService } from '../../core/model/address-service.ts';
 import { FLOW_OUTCOMES } from '../../core/model/keywords.ts';
 import { findVrrpInstanceByAddress, getServiceClients } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
 import { type AllowedOutage, MAX_FLOWS, type Step } from '../../core/model/step.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
@@ -50,7 +51,7 @@ const shape = z
         with: pathSchema('The new configuration for a reload fault (default: the current one)').optional(),
         service: serviceNameSchema('The service that is probed (default: the first)').optional(),
         vip: addressSchema(
-          'A VRRP address to probe instead of a service. The directors respond on it themselves (`serve`), as a proxy or router would',
+          'A VRRP address to probe instead of a service. The directors respond on it themselves (`serve` or `programs`), as a proxy or router would',
         ).optional(),
         outage: z
           .union([z.enum(['until-healed', 'partial']), durationSchema('Maximum outage', ...WAIT_RANGE)], {
@@ -180,10 +181,15 @@ function resolveAddressService(
   const members = context.nodes.filter((n) => vrrp.members.some((m) => m.node === n.name));
   if (members.length === 0) return undefined;
   const vipServices = context.services.filter((s) => s.vip === vip);
-  const port = (members[0]?.serve ?? [])
-    .filter(({ protocol }) => protocol === 'tcp')
-    .map((served) => served.port)
-    .filter((port) => members.every((n) => n.serve.some((s) => s.port === port && s.protocol === 'tcp')))
+  const listTcpPorts = ({ serve, programs = [] }: LabNode) => [
+    ...serve.flatMap(({ port, protocol }) => (protocol === 'tcp' ? port : [])),
+    ...programs.flatMap(({ ready }) =>
+      ready.flatMap((c) => (c.startsWith('tcp:') ? Number(c.slice('tcp:'.length)) : [])),
+    ),
+  ];
+  const port = members
+    .flatMap(listTcpPorts)
+    .filter((port) => members.every((member) => listTcpPorts(member).includes(port)))
     .find((port) => vipServices.every((s) => s.entry === undefined && s.port !== port));
   if (port === undefined) {
     const names = members.map((n) => n.name).join(' and ');

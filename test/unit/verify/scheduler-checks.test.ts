@@ -31,6 +31,7 @@ const CASES: readonly [id: string, scheduler: string, reals: string, passing: st
   ['ovf', 'ovf', SINGLE, ['aa-'], ['a--', 'aaa']],
   ['ovf', 'ovf', EQUAL, ['aab'], ['abb']],
   ['ovf', 'ovf', 'a: 501, b: 1', ['aaa'], ['aab']],
+  ['twos', 'twos', 'a: 1, b: 9', [`a${'b'.repeat(9)}`.repeat(20)], ['ab'.repeat(100)]],
   ['dh', 'dh', EQUAL, ['b b b'], ['a b b', 'b b -']],
   ['sh', 'sh', EQUAL, ['aa bb cc'], ['aa bb ca', 'aa bb bb', 'aa bb c-']],
   [

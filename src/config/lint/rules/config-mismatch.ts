@@ -162,6 +162,7 @@ function describeServiceDifferences(configured: VirtualServerConfig, service: Se
     ...(persistenceTimeouts[0] === persistenceTimeouts[1]
       ? []
       : [`its persistence is ${persistenceTimeouts[0]}, not ${persistenceTimeouts[1]}`]),
+    ...(configured.persistenceEngine ? [`it has persistence_engine ${configured.persistenceEngine.name}`] : []),
   ];
 }
 

@@ -103,7 +103,7 @@ describe('a virtual_server without a protocol', () => {
   it('defaults to UDP like keepalived and is reported', () => {
     const { lab, warnings } = importFixture({ 'k.conf': `virtual_server 10.0.0.100 80 {\n${REAL_SERVERS}}\n` });
     expect(lab.services[0]?.protocol).toBe('udp');
-    expect(warnings).toEqual([expect.stringMatching(/^k\.conf:1 .* keepalived defaults to UDP; add protocol TCP/)]);
+    expect(warnings[0]).toMatch(/^k\.conf:1 .* keepalived defaults to UDP; add protocol TCP/);
   });
 });
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { importFixture } from '../../../support/import-fixtures.ts';
+import { importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
 
 /** Builds an OpenStack Neutron router configuration with `address` on a different interface than the adverts. */
 const neutronConf = (address: string) => `vrrp_instance VR_1 {
@@ -57,12 +57,9 @@ virtual_server 10.0.0.37 53 {
 `;
     const importPair = (secondPriority: number) =>
       importFixture({ 'a.conf': conf(50), 'b.conf': conf(secondPriority) });
-    expect(importPair(60).lab.scenario).toMatchObject([
-      { expect: { nodes: ['lb2'] } },
-      { fault: { text: 'kill:lb2' } },
-    ]);
-    expect(importPair(50).lab.scenario).toMatchObject([{ fault: { text: 'kill:lb1' } }]);
-    expect(importPair(50).warnings.join()).toMatch(/a\.conf:1 the master of "V" is not checked: lb1 and lb2 have/);
+    expect(importPair(60).lab.scenario.at(-1)).toMatchObject({ fault: { text: 'kill:lb2' } });
+    expect(importPair(50).lab.scenario.at(-1)).toMatchObject({ fault: { text: 'kill:lb1' } });
+    expect(importPair(50).yaml).not.toContain('master:');
   });
 
   it('tests a VIP without virtual servers by having the directors serve requests', () => {
@@ -81,7 +78,7 @@ virtual_server 10.0.0.37 53 {
 `;
     const importPair = (extraLines = '') =>
       importFixture({ 'a.conf': conf('MASTER', extraLines), 'b.conf': conf('BACKUP', extraLines) });
-    expect(importPair().lab.scenario[1]).toMatchObject({
+    expect(importPair().lab.scenario.at(-1)).toMatchObject({
       fault: { text: 'kill:lb1' },
       clients: ['client'],
       addressService: { vip: '2001:db8::37', port: 80, unbalanced: true, realServers: [] },
@@ -96,15 +93,15 @@ virtual_server 10.0.0.37 53 {
       /a\.conf:9 .*keepalived ignores this address because the first one is IPv6/,
     );
     // With no_accept the director drops packets to the VIP, so it cannot respond.
-    expect(importPair('no_accept').lab.scenario.map((s) => s.kind)).toEqual(['check']);
+    expect(importPair('no_accept').lab.scenario.map((s) => s.kind)).toEqual(['vrrp']);
   });
 
-  it('comments out a link-local VIP on an interface without other IPv6 addresses (OpenStack Neutron)', () => {
-    const { lab, written } = importFixture({
+  it('does not model a link-local VIP on an interface without other IPv6 addresses (OpenStack Neutron)', () => {
+    const { lab, warnings } = importFixture({
       'k.conf': neutronConf('fe80::f816:3eff:fe4c:9eb7/64 dev qr-1 scope link'),
     });
     expect(lab.vrrp[0]?.addresses.map((a) => a.address)).toEqual(['169.254.0.1', '10.0.0.1']);
-    expect(written[0]?.bytes.toString()).toContain('\n#    fe80::f816:3eff:fe4c:9eb7/64 dev qr-1 scope link\n');
+    expect(warnings.join()).toContain('ignored fe80::f816:3eff:fe4c:9eb7');
   });
 
   it('imports an advertised IPv6 VIP with an excluded IPv4 VIP', () => {
@@ -140,7 +137,7 @@ virtual_server 10.0.0.200 3306 {
 `;
     const importPair = (secondRealServer: string) =>
       importFixture({ 'a.conf': conf(100, '10.0.0.11'), 'b.conf': conf(90, secondRealServer) });
-    expect(importPair('10.0.0.12').lab.scenario).toMatchObject([{ kind: 'check' }, { fault: { text: 'kill:lb1' } }]);
+    expect(importPair('10.0.0.12').lab.scenario.at(-1)).toMatchObject({ fault: { text: 'kill:lb1' } });
     expect(importPair('10.0.0.12').warnings).toEqual([
       expect.stringMatching(
         /^a\.conf:7 service tcp 10\.0\.0\.200:3306 was not imported: each director forwards it to a different single server/,
@@ -182,22 +179,20 @@ virtual_server 10.0.0.200 3306 {
     expect(warnings.join()).toMatch(/127\.0\.0\.1:30080 was not imported/);
   });
 
-  it('skips and reports a director with nothing to import', () => {
+  it('fails instead of leaving out a director with nothing to import', () => {
     const conf = (id: string) => `vrrp_instance V {
   interface eth0
   ${id}
   virtual_ipaddress { 10.0.0.37/24 }
 }
 `;
-    const { lab, warnings } = importFixture({ 'a.conf': conf('virtual_router_id 1'), 'b.conf': conf('') });
-    expect(lab.nodes.map((n) => n.name)).toEqual(['lb1']);
-    expect(warnings.join()).toMatch(
-      /b\.conf:1 this file has no supported virtual_server or vrrp_instance; its director was not imported/,
+    expect(tryImportFixture({ 'a.conf': conf('virtual_router_id 1'), 'b.conf': conf('') })).toMatch(
+      /b\.conf:1:1 instance "V" was not imported: it has no virtual_router_id[\s\S]*nothing to import/,
     );
   });
 
-  it('renames hosts whose names are not valid node names', () => {
-    const { lab, warnings, written } = importFixture({
+  it('keeps host names that are not valid node names as config-ids', () => {
+    const { lab } = importFixture({
       'k.conf': `vrrp_instance V {
   interface eth0
   virtual_router_id 1
@@ -212,9 +207,7 @@ virtual_server 10.0.0.200 3306 {
       ['lb1', 150],
       ['lb02', 90],
     ]);
-    const copy = String(written.find((w) => w.path.endsWith('keepalived.conf'))?.bytes);
-    expect(copy).toMatch(/^ {2}@lb1 priority 150\n {2}@\^lb1 priority 90\n {2}@lb02 garp/m);
-    expect(warnings.join()).toMatch(/renamed "LB-Prod-EU-West-01" to "lb1" in the lab/);
+    expect(lab.nodes.flatMap((n) => n.configId ?? [])).toEqual(['LB-Prod-EU-West-01', 'LB02']);
   });
 
   it('keeps director names unique across files and peers', () => {

@@ -9,14 +9,10 @@ import { IPVS_DIALECT } from '../../../../src/nodes/drivers/ipvs/dialect.ts';
 import { renderKeepalivedConf } from '../../../../src/nodes/keepalived/conf.ts';
 import { type ImportedFixture, importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
 
-/** Returns the part of a health check that survives an import, which comments out page digests and missing scripts. */
+/** Returns the part of a health check that survives an import. Each real server has a script of its own. */
 function comparableHealthCheck({ health }: Service): unknown {
-  if (health?.probe.kind === 'misc') return undefined;
-  if (health?.probe.kind !== 'http') return health && { ...health, port: undefined };
-  const pages = health.probe.pages.map(({ digest, ...page }) =>
-    digest === undefined ? page : { ...page, status: 200 },
-  );
-  return { ...health, port: undefined, probe: { ...health.probe, pages } };
+  const isScript = health?.probe.kind === 'misc' || health?.probe.kind === 'custom';
+  return health && { ...health, port: undefined, probe: isScript ? 'script' : health.probe };
 }
 
 /** Returns the service settings that keepalived.conf expresses. Full-NAT appears there as NAT. */
@@ -38,7 +34,6 @@ function comparableService(service: Service): unknown {
 
 /**
  * Returns the VRRP settings that keepalived.conf expresses. One sync daemon serves all instances on its interface.
- * Missing tracked scripts are omitted, along with their effect on priorities.
  */
 function comparableInstances({ vrrp }: Lab) {
   return vrrp.map(

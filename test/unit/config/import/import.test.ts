@@ -126,11 +126,9 @@ describe('importing both configurations of a cluster', () => {
     expect(guesses.every((g) => g.line > 0)).toBe(true);
   });
   it('reports omissions with file and line', () =>
-    expect(warnings).toContain(
-      'a.conf:12 auth_pass: keepalived uses only the first 8 characters, and so does the lab',
-    ));
-  it('generates a contract step and a failover step', () =>
-    expect(lab.scenario.map((s) => s.kind)).toEqual(['contract', 'fault']));
+    expect(warnings).toContain('a.conf:12 auth_pass: keepalived uses only the first 8 characters'));
+  it('generates a step for each mechanism', () =>
+    expect([...new Set(lab.scenario.map((s) => s.kind))]).toEqual(['contract', 'vrrp', 'health', 'check', 'fault']));
 });
 
 describe('health check warmup', () => {
@@ -206,20 +204,18 @@ virtual_server 192.0.2.100 53 {
 `;
 
 describe('importing a single configuration', () => {
-  it('generates directors for unicast peers', () => {
+  it('derives directors for unicast peers', () => {
     const { lab, guesses } = importFixture({ 'k.conf': UNICAST });
     const directors = lab.nodes.filter((n) => n.kind === 'director');
     expect(directors.map((n) => [n.name, n.interfaces[0]?.addresses[0]?.address, n.keepalived !== undefined])).toEqual([
       ['lb1', '192.0.2.11', true],
-      ['lb2', '192.0.2.12', false],
-      ['lb3', '192.0.2.13', false],
+      ['lb2', '192.0.2.12', true],
+      ['lb3', '192.0.2.13', true],
     ]);
     expect(lab.vrrp[0]).toMatchObject({ name: 'A_B', unicast: true, preempt: false });
     expect(lab.vrrp[0]?.members.map((m) => m.priority)).toEqual([100, 90, 80]);
     expect(lab.services[0]).toMatchObject({ protocol: 'udp', mode: 'dr', scheduler: 'sh', hashesPort: true });
-    expect(guesses.map((g) => g.text).join('\n')).toMatch(
-      /lb2 has priority 90: its configuration was not provided, and the imported director has nopreempt/,
-    );
+    expect(guesses.map((g) => g.text).join('\n')).toMatch(/lb3 is a backup with the same configuration as lb1/);
   });
 
   it('creates a director for each @host name', () => {
@@ -235,7 +231,7 @@ describe('importing a single configuration', () => {
       ['one', 100],
       ['two', 90],
     ]);
-    expect(written.map((w) => w.path)).toEqual(['one/keepalived.conf']);
+    expect(written.map((w) => w.path)).toEqual(['one/keepalived.conf', 'two/keepalived.conf']);
   });
 
   it('copies includes and scripts to their original paths', () => {
@@ -265,16 +261,15 @@ vrrp_instance V {
     expect(Object.keys(lb?.files ?? {}).sort()).toEqual([
       '/etc/keepalived/chk.sh',
       '/etc/keepalived/conf.d/web.conf',
+      '/opt/gone.sh',
       '/usr/local/bin/notify.sh',
     ]);
     expect(written.map((w) => w.path)).toContain('lb1/conf.d/web.conf');
     expect(lab.vrrp[0]?.track).toEqual([
       expect.objectContaining({ script: '/etc/keepalived/chk.sh web', weight: -20 }),
+      expect.objectContaining({ script: '/opt/gone.sh' }),
     ]);
-    expect(warnings.join('\n')).toMatch(/k\.conf:5 the program \/opt\/gone\.sh is not in the configuration's folder/);
-    expect(warnings.join('\n')).toMatch(
-      /k\.conf:11 tracked script "gone" runs \/opt\/gone\.sh, which is not in the node image/,
-    );
+    expect(warnings).toContain('k.conf:5 /opt/gone.sh, by a script that fails on demand');
   });
 
   it('expands groups and ranges', () => {
@@ -420,7 +415,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
       ['lb1', '10.0.0.1'],
       ['lb2', '10.0.0.2'],
     ]);
-    expect(warnings).toEqual([]);
+    expect(warnings).toEqual(Array(2).fill(expect.stringContaining('a health step of the scenario was not imported')));
   });
 
   it('allows a real server to be the sorry server', () => {
@@ -432,7 +427,10 @@ virtual_server 10.0.0.100 80 { protocol TCP
   real_server 10.0.0.3 80 { TCP_CHECK { connect_timeout 1 } }
 }`,
     });
-    expect([lab.services[0]?.sorry, warnings]).toEqual([{ node: 'rs1', address: '10.0.0.2', port: 80 }, []]);
+    expect([lab.services[0]?.sorry, warnings]).toEqual([
+      { node: 'rs1', address: '10.0.0.2', port: 80 },
+      [expect.stringContaining('it is also a real server')],
+    ]);
   });
 
   it.each(['DR', 'TUN'])('allows a sorry server that has the VIP: %s', (method) => {
@@ -482,257 +480,6 @@ virtual_server 10.0.0.100 80 { protocol TCP
       intervalMs: 3000,
       retry: 2,
     });
-  });
-});
-
-describe('directives that cannot work in a lab', () => {
-  const { lab, warnings, written } = importFixture({
-    'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
-  lb_kind DR
-  real_server 10.0.0.2 80 {
-    uthreshold 1000
-    HTTP_GET {
-      url {
-        path /a.jsp
-        digest 640205b7b0fc66c1ea91c463fac6334d  # ä
-        status_code 200-299
-      }
-      url {
-        path /b
-        regex "^a{2}"
-        status_code 301 302
-      }
-    }
-  }
-}
-`,
-  });
-  it('comments them out in the copy and reports each kind once', () => {
-    const lines = written[0]?.bytes.toString().split('\n') ?? [];
-    expect(lines.flatMap((line, i) => (line.startsWith('#') ? [i + 1] : []))).toEqual([4, 8, 13, 14]);
-    expect(lines[7]).toContain('ä');
-    expect(warnings).toEqual([
-      expect.stringMatching(
-        /^k\.conf:4 "uthreshold 1000" is commented out in the lab's copy: .*would exceed a limit below 10000$/,
-      ),
-      expect.stringMatching(/^k\.conf:8 "digest 6402.*" is commented out .* the digest of a page that only/),
-      expect.stringMatching(/^k\.conf:13 "regex .*" is commented out .* searches a page/),
-      expect.stringMatching(/^k\.conf:14 "status_code 301 302" is commented out .* return 200$/),
-    ]);
-  });
-  it('keeps the service', () => {
-    expect(lab.services[0]?.health).toMatchObject({
-      probe: { kind: 'http', pages: [{ path: '/a.jsp' }, { path: '/b' }] },
-    });
-  });
-  it.each([
-    ['nb_get_retry 3', /unknown keyword "nb_get_retry" in TCP_CHECK; did you mean "retry"\?$/],
-    ['retry 3\u3000\u3000', /expected a number/],
-    ['重试 3', /unknown keyword "重试" in TCP_CHECK$/],
-  ])('comments out a line that keepalived would reject: %s', (line, reason) => {
-    const {
-      lab: importedLab,
-      warnings,
-      written: copies,
-    } = importFixture({
-      'k.conf': `virtual_server 10.0.0.100 80 {
-  protocol TCP
-  lb_kind DR
-  real_server 10.0.0.2 80 {
-    TCP_CHECK {
-      connect_timeout 1
-      ${line}
-    }
-  }
-}
-}
-`,
-    });
-    const commented = copies[0]?.bytes
-      .toString()
-      .split('\n')
-      .filter((l) => l.startsWith('#'));
-    expect(commented).toEqual([`#      ${line}`, '#}']);
-    expect(warnings).toEqual([
-      expect.stringMatching(/^k\.conf:7 ".*" is commented out in the lab's copy: /),
-      expect.stringMatching(/^k\.conf:11 "}" is commented out .* unmatched }/),
-    ]);
-    expect(warnings[0]).toMatch(reason);
-    expect(importedLab.services[0]?.health).toMatchObject({ probe: { kind: 'tcp' } });
-  });
-  it.each([
-    ['"/usr/bin/killall -0 haproxy"', true],
-    ['"pidof haproxy"', true],
-    ['"/usr/bin/pgrep -x keepalived"', false],
-    ['"/usr/bin/killall -0 nginx"', true],
-  ])('comments out a script only if it checks for a process that directors do not run: %s', (script, isOmitted) => {
-    const { written: copies, warnings } = importFixture({
-      'k.conf': `vrrp_script chk {\n  script ${script}\n}\nvrrp_instance V {\n  interface eth0\n  virtual_router_id 5\n  virtual_ipaddress {\n    10.0.0.100/24\n  }\n  track_script {\n    chk\n  }\n}\n`,
-    });
-    const text = copies[0]?.bytes.toString() ?? '';
-    expect([text.includes('#vrrp_script chk'), text.includes('#    chk')]).toEqual([isOmitted, isOmitted]);
-    expect(warnings.some((line) => line.includes('it checks for'))).toBe(isOmitted);
-  });
-  it.each([
-    ['"/bin/sh -c \'[ $(ps -C haproxy --no-headers | wc -l) -gt 0 ]\'"', undefined],
-    ['/etc/keepalived/chk.sh', '#!/bin/sh\nif ! killall -0 haproxy; then\n  killall keepalived\nfi\n'],
-    ['/etc/keepalived/chk.sh', 'A=`ps -C haproxy --no-header |wc -l`\n'],
-    ['/etc/keepalived/chk.sh', 'num=$(ps -ef | grep -v grep | grep "haproxy" | wc -l)\n'],
-    ['/etc/keepalived/chk.sh', 'pid=$(pidof -s haproxy) || exit 1\n'],
-  ])('comments out %s, which checks for a process that directors do not run: %j', (script, text) => {
-    const conf = (process: string) =>
-      importFixture(
-        {
-          'k.conf': `vrrp_script chk {\n  script ${script.replace('haproxy', process)}\n}\nvrrp_instance V {\n  interface eth0\n  virtual_router_id 5\n  virtual_ipaddress {\n    10.0.0.100/24\n  }\n  track_script {\n    chk\n  }\n}\n`,
-          ...(text === undefined ? {} : { 'chk.sh': text.replace('haproxy', process) }),
-        },
-        { confs: ['k.conf'] },
-      );
-    expect(conf('haproxy').warnings.join('\n')).toMatch(
-      /k\.conf:1 "vrrp_script chk" is commented out .*: it checks for haproxy/,
-    );
-    expect(conf('keepalived').warnings.join('\n')).not.toContain('is commented out');
-  });
-  it('comments out a C-style comment after an opening brace', () => {
-    const { written: copies, lab: importedLab } = importFixture({
-      'k.conf': `vrrp_instance V {
-  interface eth0 // uplink
-  virtual_router_id 5
-  authentication { // both alike
-    auth_type PASS
-    auth_pass 1111
-  }
-  virtual_ipaddress { //VIP
-    10.0.0.100/24
-  }
-}
-`,
-    });
-    expect(copies[0]?.bytes.toString()).toMatch(
-      /^ {2}authentication \{# \/\/ both alike$[\s\S]*^ {2}virtual_ipaddress \{# \/\/VIP$/m,
-    );
-    expect(importedLab.vrrp[0]).toMatchObject({ password: '1111', addresses: [{ address: '10.0.0.100' }] });
-  });
-  it.each([
-    ['haproxy', 1, true],
-    ['nginx', 1, true],
-    ['/usr/sbin/nginx', 2, false],
-    ['haproxy', 2, true],
-    ['keepalived', 1, false],
-  ])(
-    'comments out a tracked process only if it does not run (%s, %i directors, omitted: %s)',
-    (process, count, isOmitted) => {
-      const text = `vrrp_track_process chk {
-  process ${process}
-}
-vrrp_instance V {
-  interface eth0
-  virtual_router_id 5
-  priority 1
-  virtual_ipaddress {
-    10.0.0.100/24
-  }
-  track_process {
-    chk
-  }
-}
-`;
-      const confs = Object.fromEntries(
-        Array.from({ length: count }, (_, i) => [`${i}.conf`, text.replace('priority 1', `priority ${100 + i}`)]),
-      );
-      const { written: copies } = importFixture(confs);
-      expect(copies).toHaveLength(count);
-      for (const copy of copies) {
-        const content = copy.bytes.toString();
-        expect([content.includes('#vrrp_track_process chk'), content.includes('#    chk')]).toEqual([
-          isOmitted,
-          isOmitted,
-        ]);
-      }
-    },
-  );
-  it.each([
-    [
-      'a host name used as an address',
-      '  mcast_src_ip node1',
-      /^k\.conf:5 "mcast_src_ip node1" is commented out .*"node1" is not an address/,
-    ],
-    [
-      'IPsec authentication',
-      '  authentication {\n    auth_type AH\n    auth_pass x\n  }',
-      /^k\.conf:5 "authentication" is commented out .*IPsec/,
-    ],
-  ])('comments out %s and keeps the rest of the instance', (_, line, reason) => {
-    const {
-      written: copies,
-      warnings,
-      lab,
-    } = importFixture({
-      'k.conf': `vrrp_instance V {\n  interface eth0\n  virtual_router_id 5\n  priority 100\n${line}\n  virtual_ipaddress {\n    10.0.0.100/24\n  }\n}\n`,
-    });
-    expect(copies[0]?.bytes.toString()).toContain(line.replaceAll(/^/gm, '#'));
-    expect(lab.vrrp.map((v) => v.name)).toEqual(['V']);
-    expect(warnings).toEqual(expect.arrayContaining([expect.stringMatching(reason)]));
-  });
-  it.each([
-    ['state MASTER', ['#vrrp_strict', '#vrrp_garp_interval 0', '#vrrp_gna_interval 0']],
-    ['state BACKUP', ['#vrrp_garp_interval 0', '#vrrp_gna_interval 0']],
-  ])('comments out the incompatible global_defs that distributions ship, with %s', (state, comments) => {
-    const { written: copies } = importFixture({
-      'k.conf': `global_defs {
-vrrp_strict
-vrrp_garp_interval 0
-vrrp_gna_interval 0
-}
-vrrp_instance V {
-  ${state}
-  interface eth0
-  virtual_router_id 1
-  virtual_ipaddress { 10.0.0.100/24 }
-}
-`,
-    });
-    expect(`${copies[0]?.bytes}`.split('\n').filter((l) => l.startsWith('#'))).toEqual(comments);
-  });
-  it('comments out entire blocks and reports repeats once', () => {
-    const realServer = (address: string, port: number) => `  real_server ${address} ${port} {
-    SMTP_CHECK {
-      host {
-        connect_port 25
-      }
-    }
-  }
-`;
-    const {
-      lab: mailLab,
-      warnings,
-      written: copies,
-    } = importFixture({
-      'k.conf': `virtual_server 10.0.0.100 25 { protocol TCP
-  lb_kind NAT
-  lb_algo sh
-  flag-3
-${realServer('10.0.0.2', 25)}${realServer('10.0.0.3', 25)}${realServer('10.0.0.3', 25)}}
-`,
-    });
-    expect(mailLab.services[0]?.realServers.map((r) => r.address)).toEqual(['10.0.0.2', '10.0.0.3']);
-    expect(mailLab.services[0]?.health).toBeUndefined();
-    expect(warnings).toEqual([
-      expect.stringMatching(/^k\.conf:4 "flag-3" is commented out/),
-      expect.stringMatching(
-        /^k\.conf:6 "SMTP_CHECK" \(and 2 more in this file\) is commented out .* do not support SMTP$/,
-      ),
-      expect.stringMatching(
-        /^k\.conf:19 "real_server 10\.0\.0\.3 25" is commented out .* two real servers at the same address/,
-      ),
-    ]);
-    const activeLines = copies[0]?.bytes
-      .toString()
-      .split('\n')
-      .filter((line) => !line.startsWith('#'));
-    expect(activeLines?.join('').replaceAll(/\s+/g, ' ')).toBe(
-      'virtual_server 10.0.0.100 25 { protocol TCP lb_kind NAT lb_algo sh real_server 10.0.0.2 25 { } real_server 10.0.0.3 25 { }}',
-    );
   });
 });
 
@@ -833,11 +580,14 @@ virtual_server 10.0.0.100 80 {
         },
         { confs: ['a.conf', 'b.conf'], facts: true },
       ).lab.scenario.map((s) => s.kind);
-    expect(scenarioKinds('nopreempt')).toEqual(['check', 'check', 'contract']);
-    expect(scenarioKinds('')).toEqual(['contract']);
+    expect(scenarioKinds('nopreempt')).toEqual(['check', 'check', 'contract', 'fault']);
+    expect(scenarioKinds('')).toEqual(['contract', 'fault']);
   });
   it('are directly connected to a single director', () =>
-    expect(importConfs(conf(100)).lab.nodes.find((n) => n.name === 'lb1')?.interfaces).toHaveLength(2));
+    expect(
+      importConfs(conf(100).slice(conf(100).indexOf('virtual_server'))).lab.nodes.find((n) => n.name === 'lb1')
+        ?.interfaces,
+    ).toHaveLength(2));
   it('are directly connected to the directors if another service requires it', () => {
     const { lab } = importConfs(
       ...[100, 90].map(
@@ -857,11 +607,10 @@ describe('director-only segments', () => {
     const { lab } = importFixture({ 'a.conf': conf(extraLines, 100), 'b.conf': conf(extraLines, 90) });
     return lab.segments.map(({ name }) => lab.nodes.filter((n) => n.interfaces.some((i) => i.segment === name)).length);
   };
-  it('get a third node if they carry VIPs or VLANs', () => {
+  it('get a third node, so that a cut leaves the other director its carrier', () => {
     expect(countNodesPerSegment('no_accept')).toEqual([3]);
     expect(countNodesPerSegment('track_interface {\nbond0\n}')).toEqual([3, 3]);
   });
-  it('stay point-to-point otherwise', () => expect(countNodesPerSegment('track_interface {\neth7\n}')).toEqual([3, 2]));
 });
 
 describe('sub-second advert intervals', () => {
@@ -890,22 +639,15 @@ describe('reports unsupported service settings with their location', () => {
     ['real_server 10.0.0.2 80 { SMTP_CHECK { } }', /k\.conf:3 .*SMTP_CHECK: lab servers do not support SMTP/],
     [
       'real_server 10.0.0.2 80 { MISC_CHECK { misc_path /opt/x } }',
-      /k\.conf:3 .*MISC_CHECK runs \/opt\/x, which was not found next to/,
+      /k\.conf:3 \/opt\/x, by a script that always succeeds/,
     ],
     ['real_server 10.0.0.2 80 { uthreshold 9 }', /k\.conf:3 .*uthreshold/],
-    ['real_server 10.0.0.2 81 { }', /k\.conf:1 .*dr does not change the port/],
     ['real_server 127.0.0.1 80 { }', /k\.conf:3 .*real_server 127\.0\.0\.1 is the director itself/],
-    ['flag-1\nreal_server 10.0.0.2 80 { }', /k\.conf:3 .*flag-1: lab files do not support/],
     ['persistence_engine sip\nreal_server 10.0.0.2 80 { }', /k\.conf:3 .*persistence_engine sip: .* only SIP messages/],
     ['ops\nreal_server 10.0.0.2 80 { }', /k\.conf:1 ops of service tcp 10\.0\.0\.100:80 was not imported/],
-    ['lb_algo twos\nreal_server 10.0.0.2 80 { }', /k\.conf:1 .*expected one of rr, wrr/],
     [
       'real_sever 10.0.0.2 80 { }',
       /k\.conf:3 .*unknown keyword "real_sever" in virtual_server; did you mean "real_server"/,
-    ],
-    [
-      'real_server 10.0.0.2 80 { }\nreal_server 10.0.0.2 81 { }',
-      /two real servers at the same address need different ports, .* \(10\.0\.0\.2\)/,
     ],
     [
       'real_server 10.0.0.2 80 {\nTCP_CHECK { connect_timeout 1 connect_port 81 }\n}',
@@ -1066,7 +808,7 @@ describe('input that cannot be imported', () => {
       '',
     );
   const virtualServerConf = (port: number, count: number) =>
-    `virtual_server 10.0.0.1 ${port} { protocol TCP\nlb_kind DR\n${realServers(count)}}\n`;
+    `virtual_server 10.0.0.1 ${port} { protocol TCP\nlb_kind NAT\n${realServers(count)}}\n`;
   it('rejects more real servers than a lab can have', () =>
     expect(tryImportFixture({ 'k.conf': virtualServerConf(80, 901) })).toMatch(
       /^k\.conf:1:1 more than 900 real servers/,

@@ -1,0 +1,85 @@
+/** Imports configurations and tests them without edits. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { runLab, runLabOk } from '../../support/cli.ts';
+import { setUpLabSuite } from '../../support/docker.ts';
+import {
+  renderInstance,
+  renderPair,
+  renderRouterPair,
+  renderScript,
+  renderTrackingPair,
+  renderVirtualServer,
+  TRACK_SCRIPT,
+} from '../../support/keepalived-configs.ts';
+
+const folder = setUpLabSuite('import', (lab) => lab.startsWith('imported-'));
+
+async function importAndTest(name: string, files: Readonly<Record<string, string>>) {
+  const source = join(folder, name);
+  mkdirSync(source);
+  for (const [file, text] of Object.entries(files))
+    writeFileSync(join(source, file), text, { mode: file.endsWith('.sh') ? 0o755 : 0o644 });
+  const confs = Object.keys(files).flatMap((file) => (file.endsWith('.conf') ? join(source, file) : []));
+  const lab = join(folder, `imported-${name}`);
+  await runLabOk(['import', ...confs, '--dir', lab]);
+  return runLab(['test', lab, '--bail', '--report', join(source, 'report')]);
+}
+
+const SYNC_GROUP = 'vrrp_sync_group G {\n  group {\n    FRONT\n    INSIDE\n  }\n}\n';
+const UNICAST = 'unicast_peer {\n    10.40.0.12/24\n  }\n  notify_master /opt/notify.sh';
+const MAIL = 'global_defs {\n  smtp_server mail.example.org\n  script_user ops\n}\n';
+
+it.concurrent.for([
+  ['port', renderTrackingPair('/usr/bin/nc -z 127.0.0.1 5432', 'weight -60'), /program on port 5432, by nginx/],
+  ['nopreempt', renderTrackingPair('/opt/gone.sh', '', 'nopreempt'), /fails on demand/],
+  [
+    'script',
+    {
+      ...renderTrackingPair('/etc/keepalived/check.sh'),
+      'check.sh': '#!/bin/sh\npidof haproxy || systemctl stop keepalived\n',
+    },
+    /haproxy, by an idle process/,
+  ],
+  ['routers', renderRouterPair(SYNC_GROUP), /the directors are routers/],
+  [
+    'single',
+    { 'a.conf': MAIL + renderInstance(100, UNICAST) + renderVirtualServer('sorry_server 10.40.0.9 80') },
+    /Assumed in[\s\S]*lb2 is a backup[\s\S]*Replaced by[\s\S]*Not tested in/,
+  ],
+  ['twos', { 'a.conf': renderVirtualServer('lb_algo twos') }, /pass scheduler\.twos/],
+] as const)('passes the working configuration %s', { timeout: 300_000 }, async ([name, files, expected]) => {
+  const { code, stdout } = await importAndTest(name, files);
+  expect([code, stdout], stdout).toEqual([0, expect.stringMatching(expected)]);
+});
+
+it.concurrent.for([
+  ['ids', { 'a.conf': renderInstance(150), 'b.conf': renderInstance(100, 'virtual_router_id 41') }, /FAIL vrrp\.id/],
+  [
+    'weight',
+    renderTrackingPair('/usr/bin/pidof haproxy', 'weight -5'),
+    /150 − 5 is not below[\s\S]*FAIL expect\.master/,
+  ],
+  ['pipe', renderTrackingPair('/usr/bin/netstat -ltn | grep :5432'), /FAIL expect\.master/],
+  [
+    'late-script',
+    renderPair((p) => renderInstance(p, TRACK_SCRIPT) + renderScript('/usr/bin/pidof nginx')),
+    /FAIL configuration\.clean[\s\S]*track script alive not found/,
+  ],
+  [
+    'hmac',
+    renderPair((p) => renderInstance(p, 'auth_hmac {\n  }')),
+    /auth_hmac exists in keepalived 2\.4\.0 and newer/,
+  ],
+  ['strict', renderPair((p) => `global_defs {\n  vrrp_strict\n}\n${renderInstance(p)}`), /FAIL run client/],
+  [
+    'unmanaged',
+    renderPair((p) => renderInstance(p) + renderVirtualServer('', '10.40.0.101')),
+    /FAIL arp\.\w+ 10\.40\.0\.101/,
+  ],
+  ['unsynced', renderRouterPair(), /link of lb1 on front is cut[\s\S]*FAIL run client/],
+] as const)('fails the broken configuration %s', { timeout: 300_000 }, async ([name, files, expected]) => {
+  const { code, stdout } = await importAndTest(name, files);
+  expect([code, stdout], stdout).toEqual([1, expect.stringMatching(expected)]);
+});

@@ -1,0 +1,50 @@
+/** Renders a vrrp_instance on 10.40.0.100. A keyword in `lines` overrides the default before it. */
+export function renderInstance(priority: number, lines = '', name = 'FRONT', vips = '10.40.0.100/24'): string {
+  return `vrrp_instance ${name} {
+  interface eth0
+  virtual_router_id 40
+  priority ${priority}
+  virtual_ipaddress {
+    ${vips}
+  }
+  ${lines}
+}
+`;
+}
+
+/** Renders a DR service with a TCP check on each real server. */
+export function renderVirtualServer(lines = '', vip = '10.40.0.100', servers = ['10.40.0.21', '10.40.0.22']): string {
+  const check = 'TCP_CHECK {\n      connect_timeout 1\n    }';
+  return `virtual_server ${vip} 80 {
+  delay_loop 1
+  protocol TCP
+  lb_algo rr
+  lb_kind DR
+  ${lines}
+${servers.map((server) => `  real_server ${server} 80 {\n    ${check}\n  }\n`).join('')}}
+`;
+}
+
+export function renderScript(command: string, lines = ''): string {
+  return `vrrp_script alive {\n  script "${command}"\n  interval 1\n  ${lines}\n}\n`;
+}
+
+export const TRACK_SCRIPT = 'track_script {\n    alive\n  }';
+
+/** Renders the files of two directors with the priorities 150 and 100. */
+export function renderPair(render: (priority: number) => string): Readonly<Record<string, string>> {
+  return { 'a.conf': render(150), 'b.conf': render(100) };
+}
+
+/** Renders a pair that tracks a script. */
+export function renderTrackingPair(command: string, scriptLines = '', instanceLines = '') {
+  return renderPair(
+    (p) => renderScript(command, scriptLines) + renderInstance(p, `${instanceLines}\n  ${TRACK_SCRIPT}`),
+  );
+}
+
+/** Renders a pair of routers with an instance on each of two interfaces. */
+export function renderRouterPair(prefix = '') {
+  const inside = 'interface eth1\n  virtual_router_id 41';
+  return renderPair((p) => prefix + renderInstance(p) + renderInstance(p, inside, 'INSIDE', '10.41.0.1/24'));
+}

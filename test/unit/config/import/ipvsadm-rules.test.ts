@@ -1,0 +1,33 @@
+import { expect, it } from 'vitest';
+import { getAddressFamily, getForwardingMode } from '../../../../src/core/model/lookup.ts';
+import { modes } from '../../../../src/core/modes/index.ts';
+import { formatEndpoint } from '../../../../src/core/net/cidr.ts';
+import { getForwardingMethod } from '../../../../src/nodes/drivers/methods.ts';
+import { importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
+import { IPVSADM_RULES, toIpvsadmScript } from '../../../support/ipvsadm-rules.ts';
+
+// test/e2e/import/ipvsadm.test.ts compares the same tables with the kernel's.
+it.each(IPVSADM_RULES)('reads %s', (rules, table) => {
+  const rows = importFixture({ rules: toIpvsadmScript(rules) }).lab.services.flatMap((service) => {
+    const { protocol, vip, port, scheduler, persistence: p } = service;
+    const persistence = p ? `${p.timeoutMs / 1000}/${p.mask ?? (getAddressFamily(vip) === 4 ? 32 : 128)}` : '-';
+    const servers = service.realServers.map((server) => {
+      const { column } = getForwardingMethod(modes[getForwardingMode(service, server)].forwardingPath);
+      return `${formatEndpoint(server.address, server.port)} ${column} ${server.weight}`;
+    });
+    return [`${protocol} ${formatEndpoint(vip, port)} ${scheduler} ${persistence}`, ...servers];
+  });
+  expect(rows.join('; ')).toBe(table);
+});
+
+it('puts a node port on the address of the director, which is also a real server', () => {
+  const rules =
+    '-At 10.96.0.1:443; -at 10.96.0.1:443 -mr 10.40.0.11:6443; -At 10.40.0.11:30080; -at 10.40.0.11:30080 -mr 10.50.0.5:80';
+  const { services } = importFixture({ rules: toIpvsadmScript(rules) }).lab;
+  expect(services.map((s) => s.realServers[0]?.node)).toEqual(['lb1', 'rs1']);
+});
+
+it('fails if nothing can be tested, and says why', () =>
+  expect(tryImportFixture({ rules: toIpvsadmScript('-At 10.9.0.1:80; -at 10.9.0.1:80 -ir [fd09::11]:80') })).toMatch(
+    /nothing to test[\s\S]*a lab has no tunnel between IPv4 and IPv6/,
+  ));

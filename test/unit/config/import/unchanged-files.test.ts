@@ -1,0 +1,236 @@
+import { describe, expect, it } from 'vitest';
+import { formatCaveats } from '../../../../src/report/terminal/caveats.ts';
+import { declareStepChecks } from '../../../../src/verify/steps/plan.ts';
+import { type ImportedFixture, importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
+import {
+  renderInstance,
+  renderPair,
+  renderRouterPair,
+  renderScript,
+  renderTrackingPair,
+  renderVirtualServer,
+  TRACK_SCRIPT,
+} from '../../../support/keepalived-configs.ts';
+
+function readCopy({ written }: ImportedFixture, path: string): string | undefined {
+  return written.find((file) => file.path === path)?.bytes.toString();
+}
+
+/** Lists each step as its command, fault, expected master or kind. Requests are left out. */
+function listSteps({ lab }: ImportedFixture): readonly string[] {
+  return lab.scenario.flatMap((step) => {
+    if (step.kind === 'fault') return step.fault.text;
+    if (step.kind !== 'check') return step.kind;
+    const { expect: e } = step;
+    if (e.kind === 'run') return e.run.command.startsWith('curl') ? [] : `${e.run.node}: ${e.run.command}`;
+    return e.kind === 'master' ? `master ${e.nodes}` : e.kind;
+  });
+}
+
+const FAULTS = ['reload:lb1/keepalived', 'cut:lb1@lan', 'kill:lb1'];
+
+it.each([
+  ['vrrp_strict', 'global_defs {\n  vrrp_strict\n  vrrp_garp_interval 0\n}\n', 'state MASTER'],
+  ['unknown keywords and an extra brace', '}\n', 'nat_mask 255.0.0.0\n  priorty 3'],
+  ['auth_hmac', '', 'auth_hmac {\n    key 1 0123456789\n  }'],
+  ['auth_type AH', '', 'authentication { // both alike\n    auth_type AH\n    auth_pass x\n  }'],
+  ['missing scripts', renderScript('/opt/gone.sh'), `notify /opt/notify.sh\n  ${TRACK_SCRIPT}`],
+  ['a host name as an address', '', 'mcast_src_ip node1'],
+])('copies a configuration with %s byte for byte, and checks the warnings of keepalived', (_, prefix, lines) => {
+  const files = renderPair((priority) => prefix + renderInstance(priority, lines));
+  const imported = importFixture(files);
+  expect(['lb1', 'lb2'].map((name) => readCopy(imported, `${name}/keepalived.conf`))).toEqual(Object.values(files));
+  const checks = imported.lab.scenario.flatMap((step) => declareStepChecks(imported.lab, step));
+  expect(checks[0]?.id).toBe('configuration.clean');
+});
+
+describe('a tracker is made to fail and to recover', () => {
+  it.each([
+    ['/usr/bin/killall -0 haproxy', 'svc stop haproxy', []],
+    ['/bin/systemctl is-active --quiet haproxy.service', 'svc stop haproxy', ['/bin/systemctl']],
+    ['/usr/bin/pidof nginx', 'svc stop nginx', []],
+    ['/usr/bin/nc -z 127.0.0.1 5432', 'svc stop nginx', []],
+    ['/opt/gone.sh 80', 'touch /run/failing-alive', ['/opt/gone.sh']],
+    ['redis-cli ping', 'touch /run/failing-alive', ['/usr/local/bin/redis-cli']],
+    ["/bin/sh -c '[ -f /etc/keepalived/down ] && exit 1 || exit 0'", 'touch /etc/keepalived/down', []],
+  ])('%s by `%s`', (command, fail, executables) => {
+    const imported = importFixture(renderTrackingPair(command));
+    const recover = fail.replace('stop', 'start').replace('touch', 'rm');
+    expect(listSteps(imported)).toEqual([
+      'vrrp',
+      `lb1: ${fail}`,
+      'master lb2',
+      `lb1: ${recover}`,
+      'master lb1',
+      ...FAULTS,
+    ]);
+    expect(Object.keys(imported.lab.nodes[1]?.files ?? {})).toEqual(executables);
+  });
+
+  it.each([
+    ['/usr/bin/curl -sf http://127.0.0.1:8404/ready', { port: 8404, protocol: 'tcp' }],
+    ['/usr/bin/curl -k https://localhost:6443/', { port: 6443, protocol: 'tls' }],
+    ['/usr/bin/netstat -ltn | grep :5432', { port: 5432, protocol: 'tcp' }],
+  ])('%s gets a listener', (command, served) =>
+    expect(importFixture(renderTrackingPair(command)).lab.nodes[1]?.serve).toContainEqual(served),
+  );
+
+  it('keeps a supplied script if it can supply its target, and restarts a keepalived that it stops', () => {
+    const script = '#!/bin/sh\npidof haproxy || systemctl stop keepalived\n';
+    const files = { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script };
+    const imported = importFixture(files, { confs: ['a.conf', 'b.conf'] });
+    expect(readCopy(imported, 'lb1/check.sh')).toBe(script);
+    expect(listSteps(imported)).toContain('lb1: svc start haproxy && svc start keepalived');
+  });
+
+  it.each([
+    ['vrrp_track_process alive {\n  process /usr/sbin/haproxy\n}\n', 'track_process', 'svc stop haproxy'],
+    ['track_file alive {\n  file /run/drain\n}\n', 'track_file', 'echo -254 > /run/drain'],
+  ])('%j', (definition, keyword, fail) => {
+    const files = renderPair((p) => definition + renderInstance(p, `${keyword} {\n    alive\n  }`));
+    expect(listSteps(importFixture(files))).toContain(`lb1: ${fail}`);
+  });
+
+  it('on each director in turn if either may be master', () =>
+    expect(listSteps(importFixture(renderTrackingPair('pidof haproxy', '', 'nopreempt'))).slice(1, -3)).toEqual([
+      'lb1: svc stop haproxy',
+      'master lb2',
+      'lb1: svc start haproxy',
+      'lb2: svc stop haproxy',
+      'master lb1',
+      'lb2: svc start haproxy',
+    ]));
+
+  it('with the arithmetic of its weight', () =>
+    expect(importFixture(renderTrackingPair('pidof haproxy', 'weight -5')).yaml).toContain(
+      "fails on lb1 (150 − 5 is not below lb2's 100)",
+    ));
+
+  it('or is listed as not tested', () =>
+    expect(importFixture(renderTrackingPair('/bin/ping -c1 192.0.2.1')).warnings).toEqual([
+      expect.stringMatching(/^a\.conf:\d+ the tracked script "alive": the lab cannot make it fail$/),
+    ]));
+});
+
+describe('the scenario', () => {
+  it('stops each real server, and reaches the sorry server', () =>
+    expect(
+      listSteps(importFixture({ 'a.conf': renderVirtualServer('quorum 2\n  sorry_server 10.40.0.9 80') })),
+    ).toEqual([
+      'contract',
+      'health',
+      'health',
+      'rs1: svc stop nginx',
+      'responds',
+      'rs1: svc start nginx',
+      'responds',
+      'reload:lb1/keepalived',
+    ]));
+
+  it('states its sample of a large table', () => {
+    const servers = Array.from({ length: 9 }, (_, i) => `10.40.0.${i + 1}`);
+    expect(importFixture({ 'a.conf': renderVirtualServer('', undefined, servers) }).warnings.join()).toMatch(
+      /the failure of 5 of 9 real servers: the sample is rs1 of tcp80, /,
+    );
+  });
+
+  it('routes through a pair of routers while each side is cut', () => {
+    const imported = importFixture(renderRouterPair());
+    expect(listSteps(imported).filter((step) => step.startsWith('cut'))).toEqual(['cut:lb1@front', 'cut:lb1@front2']);
+    expect(imported.lab.scenario.at(-2)).toMatchObject({
+      during: [{ run: { node: 'client', command: expect.stringContaining('10.41.0.') } }],
+    });
+  });
+
+  it('probes every VIP, and puts interfaces with the same VIP on one segment', () => {
+    const vips = '10.40.0.100 dev eth0\n    10.41.0.100 dev eth1';
+    const { lab, yaml } = importFixture(renderPair((p) => renderInstance(p, '', 'FRONT', vips)));
+    expect(lab.segments).toHaveLength(2);
+    expect(yaml).toMatch(/response from 10\.40\.0\.100[\s\S]*response from 10\.41\.0\.100/);
+  });
+
+  it('asks for a VIP that no instance manages', () => {
+    const files = renderPair((p) => renderInstance(p) + renderVirtualServer('', '10.40.0.101'));
+    expect(importFixture(files).lab.scenario[1]).toMatchObject({ kind: 'arp', address: '10.40.0.101', replies: 1 });
+  });
+
+  it('expects a notify script to run', () =>
+    expect(
+      importFixture(renderPair((p) => renderInstance(p, 'notify_master /opt/n.sh'))).lab.scenario.at(-1),
+    ).toMatchObject({
+      during: [{ run: { node: 'lb2', title: '/opt/n.sh has run' } }],
+    }));
+});
+
+describe('the peer of a single configuration', () => {
+  it.each([
+    ['', /^(?![\s\S]*state)[\s\S]*priority 140/],
+    [
+      'unicast_src_ip 10.40.0.11\n  unicast_peer {\n    10.40.0.12\n  }',
+      /src_ip 10\.40\.0\.12\s+unicast_peer \{\s+10\.40\.0\.11/,
+    ],
+    ['unicast_peer {\n    10.40.0.12/24\n  }', /unicast_peer \{\s+10\.40\.0\.13\/24/],
+    [TRACK_SCRIPT, /script "pidof haproxy"[\s\S]*priority 146/],
+  ])('is derived from it: %j', (lines, expected) => {
+    const conf = renderScript('pidof haproxy', 'weight -5') + renderInstance(150, `state MASTER\n  ${lines}`);
+    const imported = importFixture({ 'a.conf': conf });
+    expect(readCopy(imported, 'lb2/keepalived.conf')).toMatch(expected);
+    expect(imported.lab.caveats?.assumed?.join()).toMatch(/lab\.yaml:\d+ lb2 is a backup with the same configuration/);
+  });
+});
+
+describe('the model follows keepalived', () => {
+  it('treats instances with the same VIP as one, even if their IDs differ', () => {
+    const files = { 'a.conf': renderInstance(150), 'b.conf': renderInstance(100, 'virtual_router_id 41', 'OTHER') };
+    expect(importFixture(files).lab.vrrp.map((v) => v.members.length)).toEqual([2]);
+  });
+
+  it('merges two blocks for one service', () => {
+    const conf = renderVirtualServer('', undefined, ['10.40.0.21']) + renderVirtualServer('lb_algo lc');
+    expect(importFixture({ 'a.conf': conf }).lab.services).toMatchObject([{ scheduler: 'rr', realServers: [{}, {}] }]);
+  });
+
+  it('reads vrrp_delay_after_boot, and says which version has it', () => {
+    const { lab, warnings } = importFixture({
+      'a.conf': `global_defs {\n  vrrp_delay_after_boot 12\n}\n${renderInstance(9)}`,
+    });
+    expect(lab.vrrp[0]?.startupDelayMs).toBe(12_000);
+    expect(warnings.join()).toContain('vrrp_delay_after_boot exists in keepalived 2.4.0 and newer');
+  });
+
+  it('needs a value for each environment variable', () => {
+    const files = { 'a.conf': renderInstance(1, `priority \${_ENV PRIO}`) };
+    expect(tryImportFixture(files)).toMatch(
+      /^a\.conf:8:1 the environment variable PRIO has no value; add --env PRIO=VALUE/,
+    );
+    const { lab } = importFixture(files, { environment: [{ file: undefined, name: 'PRIO', value: '170' }] });
+    expect([lab.vrrp[0]?.members[0]?.priority, lab.nodes[1]?.environment]).toEqual([170, ['PRIO=170']]);
+  });
+});
+
+it('creates the users and host names of a configuration', () => {
+  const conf = `global_defs {\n  script_user ops staff\n  smtp_server mail.example.org\n}\n${renderInstance(9)}`;
+  expect(readCopy(importFixture({ 'a.conf': conf }), 'lb1/stand-ins/setup.sh')).toMatch(
+    /groupadd staff\n.*useradd -g staff ops\n.*127\.0\.0\.1 mail\.example\.org/,
+  );
+});
+
+it('lists what was assumed, replaced and not tested, each with its location', () => {
+  const service = renderVirtualServer('lb_kind NAT\n  hysteresis 1\n  quorum_up /opt/up.sh');
+  const { lab } = importFixture({ 'a.conf': renderInstance(100) + service });
+  expect(formatCaveats('x', lab.caveats).join('\n')).toMatch(
+    /Assumed in x:[\s\S]*lab\.yaml:\d+ rs1's default gateway is 10\.40\.0\.100[\s\S]*Replaced by a stand-in in x:\n.*a\.conf:17 \/opt\/up\.sh[\s\S]*Not tested in x:\n.*a\.conf:16 hysteresis/,
+  );
+});
+
+it.each([
+  ['checkinterval=3\nvirtual=10.0.0.1:80\n\treal=10.0.0.2:80 gate\n', 'an ldirectord.cf'],
+  ['global\n  daemon\nfrontend web\n  bind :80\n', 'an HAProxy configuration'],
+  ['events {}\nhttp {\n  server { listen 80; }\n}\n', 'an nginx configuration'],
+  ['vrrp_instance V {\n  priority <%= @priority %>\n}\n', 'an ERB template'],
+  ['vrrp_instance V {\n  priority {{ priority }}\n}\n', 'a template'],
+])('names the format of %j in one sentence', (text, format) =>
+  expect(String(tryImportFixture({ file: text })).match(/^file.*/gm)).toEqual([
+    expect.stringContaining(`this is ${format}`),
+  ]),
+);
