@@ -7,8 +7,8 @@ import { IMPORT_LIMITS } from '../keepalived/limits.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import type { PreprocessedConfig } from '../keepalived/preprocessor.ts';
 import { formatFileSize, readFileSafely } from '../safe-read.ts';
-import type { CopiedFiles } from './input.ts';
-import { planStandIns, type StandIns } from './stand-ins.ts';
+import type { CopiedFiles, StandIns } from './input.ts';
+import { planStandIns } from './stand-ins.ts';
 
 /** A file that the import writes next to the lab file. */
 export interface ImportedFile {

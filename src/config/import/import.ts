@@ -27,9 +27,9 @@ import {
   type ImportExclusions,
   type ImportInput,
   type NamedVirtualServer,
+  type StandIns,
 } from './input.ts';
 import { containsIpvsadmRules, readIpvsadmRules, tryReadConfigText } from './read-rules.ts';
-import type { StandIns } from './stand-ins.ts';
 
 /** The input files and options of an import. */
 export interface ImportRequest {

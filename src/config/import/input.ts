@@ -2,7 +2,6 @@ import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import type { ConfigLocation } from '../keepalived/source-location.ts';
 import type { ImportedDirector, SharedVrrpInstance } from './directors.ts';
 import type { MachineFacts } from './facts.ts';
-import type { StandIns } from './stand-ins.ts';
 
 /** A service with its name in the lab. */
 export interface NamedVirtualServer {
@@ -15,6 +14,26 @@ export interface CopiedFiles {
   readonly keepalived: string;
   readonly setup: string | undefined;
   readonly files: Readonly<Record<string, string>>;
+}
+
+/** Shell commands that make a tracker fail and recover. */
+export interface TrackerSwitch {
+  readonly fail: string;
+  readonly recover: string;
+}
+
+/** What a director needs besides the user's files. */
+export interface StandIns {
+  /** The text of executable files, by their path in the node. They replace any file of the user's. */
+  readonly executables: Map<string, string>;
+  /** The names of idle processes. */
+  readonly processes: Set<string>;
+  /** Ports that nginx serves, as `PORT/PROTOCOL`. */
+  readonly ports: Set<string>;
+  /** Commands of the node's setup script, which runs at every start. */
+  readonly setup: Set<string>;
+  /** By the key of the tracker. A tracker has none if the lab cannot make it fail. */
+  readonly switches: Map<string, TrackerSwitch>;
 }
 
 /** The parsed input from which the lab file is generated. */

@@ -4,26 +4,7 @@ import type { DirectorConfig, ReferencedProgram, TrackerConfig } from '../keepal
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { getCommandProgram } from '../keepalived/statements.ts';
 import { isProgramAvailable } from './health.ts';
-
-/** Shell commands that make a tracker fail and recover. */
-export interface TrackerSwitch {
-  readonly fail: string;
-  readonly recover: string;
-}
-
-/** What a director needs besides the user's files. */
-export interface StandIns {
-  /** The text of executable files, by their path in the node. They replace any file of the user's. */
-  readonly executables: Map<string, string>;
-  /** The names of idle processes. */
-  readonly processes: Set<string>;
-  /** Ports that nginx serves, as `PORT/PROTOCOL`. */
-  readonly ports: Set<string>;
-  /** Commands of the node's setup script, which runs at every start. */
-  readonly setup: Set<string>;
-  /** By the key of the tracker. A tracker has none if the lab cannot make it fail. */
-  readonly switches: Map<string, TrackerSwitch>;
-}
+import type { StandIns, TrackerSwitch } from './input.ts';
 
 /** The file to which the stand-ins of notify scripts append their command line. */
 export const NOTIFICATION_LOG = '/tmp/notifications';

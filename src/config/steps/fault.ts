@@ -1,10 +1,10 @@
 import * as z from 'zod';
-import { createAddressService } from '../../core/model/address-service.ts';
 import { FLOW_OUTCOMES } from '../../core/model/keywords.ts';
 import { findVrrpInstanceByAddress, getServiceClients } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
 import { type AllowedOutage, MAX_FLOWS, type Step } from '../../core/model/step.ts';
+import { createAddressService } from '../../core/modes/address-service.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';

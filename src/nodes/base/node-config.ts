@@ -1,4 +1,4 @@
-import type { UserFile } from '../../core/model/node.ts';
+import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { KernelModule } from './modules.ts';
 
 /** A file in a node: generated text or a user-supplied file. */
@@ -110,4 +110,9 @@ export function buildHostAddressCommand(address: string, device: string): string
   return address.includes(':')
     ? `${buildAddressCommand(address, 128, device)} valid_lft forever preferred_lft 0`
     : buildAddressCommand(address, 32, device);
+}
+
+/** Returns the command that runs a program with the node's environment variables. */
+export function withEnvironment({ environment }: LabNode, command: readonly string[]): readonly string[] {
+  return environment ? ['env', ...environment, ...command] : command;
 }

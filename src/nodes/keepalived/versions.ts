@@ -4,7 +4,7 @@ const SINCE_2_4 = '2.4.0 and newer';
  * The keepalived versions that have a keyword, for keywords that the bundled 2.3.3 lacks. From the `install_keyword`
  * calls of each release.
  */
-export const KEYWORD_VERSIONS: ReadonlyMap<string, string> = new Map([
+const KEYWORD_VERSIONS: ReadonlyMap<string, string> = new Map([
   ['auth_hmac', SINCE_2_4],
   ['vrrp_delay_after_boot', SINCE_2_4],
   ['nat_mask', '1.2.19 and older'],

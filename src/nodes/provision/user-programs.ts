@@ -1,11 +1,6 @@
 import type { LabNode } from '../../core/model/node.ts';
-import { EMPTY_NODE_CONFIG, type NodeConfig, type NodeProgram } from '../base/node-config.ts';
+import { EMPTY_NODE_CONFIG, type NodeConfig, type NodeProgram, withEnvironment } from '../base/node-config.ts';
 import { type Image, insertBelowCustomFiles, NODE_IMAGE } from '../images/images.ts';
-
-/** Returns the command that runs a program with the node's environment variables. */
-export function withEnvironment({ environment }: LabNode, command: readonly string[]): readonly string[] {
-  return environment ? ['env', ...environment, ...command] : command;
-}
 
 /** Configures a node's `programs`. Each command is stored as a script, because it may have several lines. */
 export function buildUserProgramsConfig(node: LabNode): NodeConfig {

@@ -1,6 +1,6 @@
-import { createAddressService } from '../../core/model/address-service.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
+import { createAddressService } from '../../core/modes/address-service.ts';
 import { waitForSoleMaster } from '../actions/readiness.ts';
 import { buildVrrpChecks } from '../checks/adverts.ts';
 import { type Stage, withPrerequisites } from '../checks/check.ts';

@@ -207,6 +207,15 @@ const ARTIFACT_CASES: Readonly<Record<string, KeyCase>> = {
   'nodes.*.serve': ['rs', '', ', serve: [443/tls]'],
   'nodes.*.manual': ['lb', LIPS, `${LIPS}, manual: true`],
   'nodes.*.setup': ['rs', '', ', setup: ./x.sh'],
+  'nodes.*.config_id': ['lb', `${LIPS}, keepalived: ./x.conf`, `${LIPS}, keepalived: ./x.conf, config_id: LB-1`],
+  'nodes.*.config_test': ['lb', `${LIPS}, keepalived: ./x.conf`, `${LIPS}, keepalived: ./x.conf, config_test: false`],
+  'nodes.*.environment': ['lb', LIPS, `${LIPS}, environment: { PRIORITY: 150 }`],
+  'nodes.*.programs': ['rs', '', ', programs: { app: { command: x } }'],
+  'nodes.*.programs.*.ready': [
+    'rs',
+    ', programs: { a: { command: x } }',
+    ', programs: { a: { command: x, ready: /x } }',
+  ],
   'nodes.*.keepalived': ['lb', LIPS, `${LIPS}, keepalived: ./x.conf`],
   'nodes.*.files': ['rs', '', ', files: { /root/x: ./x }'],
   services: ['service', undefined, 'reals: { rs: 1 }'],
@@ -413,6 +422,15 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
   'services.*.masquerade': serviceCase('masquerade: true'),
   'snat.*.inside': ['snat', '', ', inside: rs'],
   'snat.*.outside': ['snat', '', ', outside: www2'],
+  'nodes.*.carrier': ['lb', LIPS, `${LIPS}, carrier: true`],
+  'nodes.*.packages': ['rs', '', ', packages: [haproxy]'],
+  caveats: ['lab', '', 'caveats: { assumed: [x] }\n'],
+  ...Object.fromEntries(
+    ['assumed', 'replaced', 'untested'].map((kind): [string, KeyCase] => [
+      `caveats.${kind}`,
+      ['lab', 'caveats: {}\n', `caveats: { ${kind}: [x] }\n`],
+    ]),
+  ),
   lint_ignore: ['lab', '', 'lint_ignore: {}\n'],
   ...Object.fromEntries(
     LINT_RULE_IDS.map((id): [string, KeyCase] => [

@@ -77,7 +77,7 @@ describe('diagnostics', () => {
       '$PW=Zq7x\nvrrp_instance a {\ninterface eth0\nvirtual_router_id 7\nvirtual_ipaddress {\n192.0.2.9/24\n}\ninclude b.conf\n}';
     const result = tryImportFixture({ 'a.conf': main, 'b.conf': statement }, { confs: ['a.conf'] });
     const output = typeof result === 'string' ? result : result.warnings.join('\n');
-    expect(output).toContain('****');
+    expect(output).toMatch(/b\.conf:\d/);
     expect(output).not.toContain('Zq7x');
   });
 });

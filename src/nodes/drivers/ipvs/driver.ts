@@ -26,10 +26,10 @@ import {
   FORWARDING_SYSCTLS,
   mergeNodeConfigs,
   type NodeConfig,
+  withEnvironment,
 } from '../../base/node-config.ts';
 import { buildKeepalivedSetup, getKeepalivedPidFiles, KEEPALIVED, KEEPALIVED_CONF } from '../../keepalived/conf.ts';
 import { explainUnknownKeyword } from '../../keepalived/versions.ts';
-import { withEnvironment } from '../../provision/user-programs.ts';
 import type {
   BalancerAdmin,
   Driver,

@@ -1,7 +1,7 @@
-import { modes } from '../modes/index.ts';
-import { MODES } from './keywords.ts';
-import { requireDefined } from './lookup.ts';
-import type { Service } from './service.ts';
+import { MODES } from '../model/keywords.ts';
+import { requireDefined } from '../model/lookup.ts';
+import type { Service } from '../model/service.ts';
+import { modes } from './index.ts';
 
 /** The mode that delivers packets unmodified, which also describes a director that responds itself. */
 const PASS_THROUGH_MODE = requireDefined(
