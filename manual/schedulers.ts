@@ -40,8 +40,10 @@ export function buildSchedulerPages(): readonly ManualPage[] {
     const expectation =
       lab &&
       declareStepChecks(lab, { kind: 'contract', service: 'web' }).find((p) => p.id === `scheduler.${scheduler}`);
+    // Only the checks of the catalogue have a page.
+    const renderLink = (id: string) => (labs.length > 0 ? `<a href="${getCheckPageName(id)}.html">${id}</a>` : id);
     const verification = expectation
-      ? `<p>Verified by <a href="${getCheckPageName(expectation.id)}.html">${expectation.id}</a>: ${escapeHtml(expectation.expected)}.</p>`
+      ? `<p>Verified by ${renderLink(expectation.id)}: ${escapeHtml(expectation.expected)}.</p>`
       : '<p>The contract of a service with this scheduler records which real server receives each connection.</p>';
     return {
       name: `scheduler-${scheduler}`,

@@ -1,6 +1,7 @@
 import { Failure } from '../core/errors/failure.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
+import type { Service } from '../core/model/service.ts';
 import { HOST_KERNEL } from '../nodes/kernels/index.ts';
 
 /** IDs of user-provided containers, keyed by the node that each one replaces. */
@@ -17,25 +18,25 @@ export function withContainers(lab: Lab, containers: ContainersByNode): Lab {
   for (const name of names) {
     const node = lab.nodes.find((n) => n.name === name);
     if (!node) throw new Failure('no-node', { lab: lab.name, node: name, nodes: lab.nodes.map((n) => n.name) });
-    const reason = getUnsupportedReason(lab, node);
+    const reason = explainIrreplaceableNode(lab, node);
     if (reason !== undefined) throw new Failure('node-not-replaceable', { lab: lab.name, node: name, reason });
   }
-  return {
-    ...lab,
-    nodes: lab.nodes.map((n) => {
-      const container = Object.hasOwn(containers, n.name) ? containers[n.name] : undefined;
-      return container === undefined ? n : { ...renameInterfaces(n), container, kernel: HOST_KERNEL };
-    }),
-    services: lab.services.map((s) =>
-      s.realServers.some((r) => names.includes(r.node)) ? { ...s, usesCustomContainers: true as const } : s,
-    ),
-  };
+  const nodes = lab.nodes.map((n) => {
+    const id = Object.hasOwn(containers, n.name) ? containers[n.name] : undefined;
+    return id === undefined ? n : { ...renameInterfaces(n), container: { id }, kernel: HOST_KERNEL };
+  });
+  return { ...lab, nodes, services: lab.services.map((service) => markCustomContainers(service, nodes)) };
+}
+
+/** Sets `usesCustomContainers` if a real server of the service is a container of the user's. */
+export function markCustomContainers(service: Service, nodes: readonly LabNode[]): Service {
+  const isCustom = nodes.some((n) => n.container && service.realServers.some((r) => r.node === n.name));
+  return isCustom ? { ...service, usesCustomContainers: true } : service;
 }
 
 /** Returns a clause that explains why a container cannot replace the node, or undefined if it can. */
-function getUnsupportedReason(lab: Lab, node: LabNode): string | undefined {
-  if (node.kind !== 'realserver' && node.kind !== 'client')
-    return `it is a ${node.kind}, not a real server or a client`;
+export function explainIrreplaceableNode(lab: Lab, node: LabNode): string | undefined {
+  if (node.kind === 'director' || node.kind === 'switch') return `it is a ${node.kind}, not a real server or a client`;
   const [device] = node.devices;
   if (device) return `its device ${device.name} would be left behind in the container's network namespace`;
   if (node.setup || node.manual)

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { realpathSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve as resolvePath } from 'node:path';
 import { Failure } from '../core/errors/failure.ts';
@@ -7,7 +8,8 @@ import type { Diagnostic } from './diagnostic.ts';
 import { getLabFolders, isFile, listLabNames, tryStat } from './discovery.ts';
 import { LAB_FILE_LIMITS } from './limits.ts';
 import { type LabOverrides, resolveLab } from './resolve/lab.ts';
-import { type FileContent, formatFileSize, locateCustomBuild, readFileSafely } from './safe-read.ts';
+import type { ReferencedFileReader } from './resolve/resolver.ts';
+import { formatFileSize, locateCustomBuild, readFileSafely } from './safe-read.ts';
 import { type LabSource, parseLabSource } from './source.ts';
 
 /** Returns whether an argument is a path rather than a lab name. */
@@ -45,10 +47,15 @@ export interface ReadOptions extends LabOverrides {
   readonly bytes?: Buffer;
 }
 
-/** Size limit for each referenced file, since files are copied into the running lab. */
-const MAX_USER_FILE_BYTES = 1024 * 1024;
-/** Size limit for all referenced files together. A file counts once for each node that uses it. */
-const MAX_TOTAL_USER_FILE_BYTES = 8 * 1024 * 1024;
+const MB = 1024 * 1024;
+/**
+ * Size limits for referenced files, in bytes. A file counts towards the total once for each node that uses it. Embedded
+ * files are part of the running lab's definition. External ones only pass through the fabric's memory.
+ */
+const USER_FILE_LIMITS = {
+  embedded: { each: MB, total: 8 * MB },
+  external: { each: 128 * MB, total: 512 * MB },
+} as const;
 
 /**
  * Reads, validates and resolves a lab file. Referenced files must be inside its folder unless `allowOutside` is set. On
@@ -78,18 +85,29 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
   if (!content.ok) return fail([{ file: displayPath, message: `the lab file ${content.error}` }]);
   const source = parseLabSource(displayPath, content.value.bytes);
   if (!source.ok) return source;
-  let remainingBytes = MAX_TOTAL_USER_FILE_BYTES;
-  const readReferencedFile = (path: string): Result<FileContent, string> => {
-    const result = readFileSafely(resolvePath(folder, path), { rootDir, maxBytes: MAX_USER_FILE_BYTES });
-    if (!result.ok) return result;
-    remainingBytes -= result.value.bytes.length;
-    return remainingBytes < 0
-      ? fail(`exceeds the total size limit for a lab's files (${formatFileSize(MAX_TOTAL_USER_FILE_BYTES)})`)
-      : result;
-  };
-  const lab = resolveLab(source.value, readReferencedFile, {
+  const lab = resolveLab(source.value, createFileReader(folder, rootDir), {
     ...options,
     findBuild: (path, kind) => locateCustomBuild(resolvePath(folder, path), kind, rootDir),
   });
   return lab.ok ? ok({ lab: lab.value, source: source.value, folder }) : lab;
+}
+
+/** Creates a reader for the files that a lab references, which keeps track of their total size. */
+function createFileReader(folder: string, rootDir: string | undefined): ReferencedFileReader {
+  const usedBytes = { embedded: 0, external: 0 };
+  return (name, mayBeExternal) => {
+    const path = resolvePath(folder, name);
+    const result = readFileSafely(path, {
+      rootDir,
+      maxBytes: USER_FILE_LIMITS[mayBeExternal ? 'external' : 'embedded'].each,
+    });
+    if (!result.ok) return result;
+    const { bytes } = result.value;
+    const kind = bytes.length > USER_FILE_LIMITS.embedded.each ? 'external' : 'embedded';
+    usedBytes[kind] += bytes.length;
+    if (usedBytes[kind] > USER_FILE_LIMITS[kind].total)
+      return fail(`exceeds the total size limit for a lab's files (${formatFileSize(USER_FILE_LIMITS[kind].total)})`);
+    if (kind === 'embedded') return result;
+    return ok({ ...result.value, external: { path, sha256: createHash('sha256').update(bytes).digest('hex') } });
+  };
 }

@@ -14,7 +14,7 @@ import { mapStrings } from '../core/text/escape.ts';
 import { pollUntil } from '../core/util/poll.ts';
 import { scriptCommand } from '../core/util/shell.ts';
 import { getDriver } from '../nodes/drivers/index.ts';
-import { getImageTag, type Image, NODE_IMAGE } from '../nodes/images/images.ts';
+import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
 import { restoreSourcePaths } from '../nodes/keepalived/source-paths.ts';
 import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
 import { buildNodeConfig } from '../nodes/provision/build-node-config.ts';
@@ -22,7 +22,7 @@ import { buildNodeFiles } from '../nodes/provision/files.ts';
 import { getMissingFeatureHint } from '../nodes/provision/kernel-requirements.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
 import { EngineError } from '../runtime/engine/engine-error.ts';
-import { getContainerName, packLab } from '../runtime/engine/labels.ts';
+import { APPLICATION_KIND, getApplicationName, getContainerName, packLab } from '../runtime/engine/labels.ts';
 import {
   buildWiringInput,
   LINKS_SEPARATOR,
@@ -54,6 +54,15 @@ const LOG_POLL_INTERVAL_MS = 100;
 const LOG_SETTLE_TIMEOUT_MS = 2000;
 /** Enough for packet captures and the small guest kernels of netem hops. */
 const FABRIC_MEMORY_MB = 1024;
+
+/** Lets the program of an image listen on any port and switch to its own user. */
+const APPLICATION_REQUIREMENTS: ContainerRequirements = {
+  capabilities: ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'KILL', 'NET_BIND_SERVICE', 'SETGID', 'SETUID'],
+  devices: [],
+  tmpfs: {},
+  writableNetSysctls: false,
+  memoryMb: 1024,
+};
 
 /** Another process created the lab's fabric first, so the container name is taken. */
 export class ConcurrentCreationError extends Error {
@@ -141,7 +150,7 @@ export class PlanRunner {
       case 'create-fabric':
         this.#ids.set(
           op.target,
-          await this.#create(op.target, NODE_IMAGE, {
+          await this.#create(op.target, getImageTag(NODE_IMAGE), {
             hostname: 'fabric',
             labels: {
               [LABEL.node]: '',
@@ -164,32 +173,39 @@ export class PlanRunner {
         this.#reportProgress(node.name, 'creating');
         this.#ids.set(
           node.name,
-          await this.#create(getContainerName(this.#lab.name, node.name), getNodeImage(this.#lab, node, op.kernel), {
-            hostname: node.name,
-            labels: {
-              [LABEL.node]: node.name,
-              [LABEL.kind]: node.kind,
-              [LABEL.kernel]: op.kernel,
-              [LABEL.token]: token,
-              [LABEL.fabric]: this.#getContainerId(getContainerName(this.#lab.name)),
+          await this.#create(
+            getContainerName(this.#lab.name, node.name),
+            getImageTag(getNodeImage(this.#lab, node, op.kernel)),
+            {
+              hostname: node.name,
+              labels: {
+                [LABEL.node]: node.name,
+                [LABEL.kind]: node.kind,
+                [LABEL.kernel]: op.kernel,
+                [LABEL.token]: token,
+                [LABEL.fabric]: this.#getContainerId(getContainerName(this.#lab.name)),
+              },
+              needs: getNodeRequirements(this.#lab, node, op.kernel),
+              command: [
+                ...(node.container === undefined ? scriptCommand('private-network') : scriptCommand('shared-network')),
+                'nodectl',
+                'init',
+                token,
+              ],
+              network: await this.#provideUserContainer(node),
+              volumesFrom: this.#getContainerId(getContainerName(this.#lab.name)),
             },
-            needs: getNodeRequirements(this.#lab, node, op.kernel),
-            command: [
-              ...(node.container === undefined ? scriptCommand('private-network') : scriptCommand('shared-network')),
-              'nodectl',
-              'init',
-              token,
-            ],
-            network: node.container,
-            volumesFrom: this.#getContainerId(getContainerName(this.#lab.name)),
-          }),
+          ),
         );
         this.#reportProgress(node.name, 'created');
         return;
       }
       case 'start':
         this.#reportProgress(op.target, 'starting');
-        await this.#engine.start(this.#getContainerId(op.target));
+        await this.#engine.start(this.#getContainerId(op.target)).catch(async (error: unknown) => {
+          await this.#assertApplicationRuns(op.target);
+          throw error;
+        });
         return;
       case 'lock':
         await this.#engine.start(this.#getContainerId(op.target));
@@ -197,21 +213,51 @@ export class PlanRunner {
         return;
       case 'connect':
         await this.#connectNodes(op.nodes, op);
+        await Promise.all(op.nodes.map((node) => this.#assertApplicationRuns(node)));
         return;
       default:
         unreachable(op);
     }
   }
 
+  /** Returns the ID of the user's container whose network a node shares, if any. Starts it if the node has an image. */
+  async #provideUserContainer({ name, container }: LabNode): Promise<string | undefined> {
+    if (!container || 'id' in container) return container?.id;
+    const containerName = getApplicationName(this.#lab.name, name);
+    await this.#engine.remove(containerName); // left over if the node is being recreated
+    const id = await this.#create(containerName, container.image, {
+      hostname: name,
+      labels: {
+        [LABEL.node]: name,
+        [LABEL.kind]: APPLICATION_KIND,
+        [LABEL.fabric]: this.#getContainerId(getContainerName(this.#lab.name)),
+      },
+      needs: APPLICATION_REQUIREMENTS,
+      command: undefined,
+    });
+    await this.#engine.start(id);
+    return id;
+  }
+
+  /** @throws Failure if the node has an image whose program has exited. */
+  async #assertApplicationRuns(name: string): Promise<void> {
+    const { container } = getNode(this.#lab, name);
+    const id = getApplicationName(this.#lab.name, name);
+    if (!container || 'id' in container || (await this.#engine.isRunning(id))) return;
+    const output = formatLogTail(name, await this.#readLogTail(id));
+    const nodes = [`${name}: the program of image ${container.image} exited`];
+    throw new Failure('nodes-not-up', { nodes, output, reason: undefined });
+  }
+
   async #create(
     name: string,
-    image: Image,
+    image: string,
     spec: Omit<Parameters<Engine['create']>[0], 'name' | 'image'>,
   ): Promise<string> {
     const id = await this.#engine.create({
       ...spec,
       name,
-      image: getImageTag(image),
+      image,
       labels: { ...this.#lab.labels, ...spec.labels, [LABEL.lab]: this.#lab.name },
     });
     this.createdIds.push(id);
@@ -285,16 +331,12 @@ export class PlanRunner {
 
   async #createStartupFailure(failed: readonly string[]): Promise<Failure> {
     const failedNode = getNode(this.#lab, failed[0]?.split(':')[0] ?? '');
-    const log = await this.#readLogTail(failedNode);
+    const log = restoreSourcePaths(failedNode, await this.#readLogTail(this.#getContainerId(failedNode.name)));
     const kernel = kernels[this.#kernels.get(failedNode.name) ?? HOST_KERNEL];
     const reason =
       (failedNode.driver ? getDriver(failedNode).explainStartFailure(log) : undefined) ??
       getMissingFeatureHint(log, kernel);
-    const output = log
-      .split('\n')
-      .slice(-LOG_LINES_SHOWN)
-      .map((line) => `    ${failedNode.name}| ${line}`)
-      .join('\n');
+    const output = formatLogTail(failedNode.name, log);
     const { redact } = collectLabSecrets(this.#lab);
     return new Failure('nodes-not-up', mapStrings({ nodes: failed, output, reason }, redact));
   }
@@ -305,13 +347,12 @@ export class PlanRunner {
     return { node, token: this.#tokens.get(name) ?? '', files: buildNodeFiles(this.#lab, node, kernel) };
   }
 
-  /** Reads a node's last log lines, which may reach the engine after the failure is reported. */
-  async #readLogTail(node: LabNode): Promise<string> {
+  /** Reads a container's last log lines, which may reach the engine after the failure is reported. */
+  async #readLogTail(id: string): Promise<string> {
     const read = async () => {
       const options = { follow: false, tail: LOG_LINES_READ, timestamps: false };
       let text = '';
-      for await (const chunk of await this.#engine.logs(this.#getContainerId(node.name), options))
-        text += String(chunk);
+      for await (const chunk of await this.#engine.logs(id, options)) text += String(chunk);
       return text;
     };
     let text: string | undefined;
@@ -321,8 +362,16 @@ export class PlanRunner {
       return text === previous ? true : undefined;
     };
     await pollUntil(isStable, { timeoutMs: LOG_SETTLE_TIMEOUT_MS, intervalMs: LOG_POLL_INTERVAL_MS });
-    return restoreSourcePaths(node, (text ?? '').replaceAll('\r\n', '\n')).trimEnd(); // a guest console uses CRLF
+    return (text ?? '').replaceAll('\r\n', '\n').trimEnd(); // a guest console uses CRLF
   }
+}
+
+function formatLogTail(node: string, log: string): string {
+  return log
+    .split('\n')
+    .slice(-LOG_LINES_SHOWN)
+    .map((line) => `    ${node}| ${line}`)
+    .join('\n');
 }
 
 /** Returns what a node's container needs: for its kernel, for the driver of a director, and for its programs. */

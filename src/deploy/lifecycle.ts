@@ -38,6 +38,9 @@ type KernelsByNode = ReadonlyMap<string, KernelName>;
 /** Returns the kernels of a lab's nodes. Probes kernels, and builds images that are missing. */
 async function prepare(engine: Engine, lab: Lab, emit: EventSink): Promise<KernelsByNode> {
   const ensure = (images: readonly Image[]) => ensureImages(engine, images, (text) => emit({ type: 'note', text }));
+  for (const { name, container } of lab.nodes)
+    if (container && 'image' in container && !(await engine.inspectImage(container.image)))
+      throw new Failure('no-user-image', { lab: lab.from ?? lab.lab, node: name, image: container.image });
   await ensure(getLabImages(lab));
   return chooseKernels(engine, lab, (image) => ensure([image]));
 }

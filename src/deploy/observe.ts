@@ -3,7 +3,7 @@ import { LABEL } from '../core/model/docker-labels.ts';
 import type { Lab } from '../core/model/lab.ts';
 import { pluralize } from '../core/text/pluralize.ts';
 import type { Container, Engine } from '../runtime/engine/engine.ts';
-import { getFabricId, isFabric, unpackLab } from '../runtime/engine/labels.ts';
+import { APPLICATION_KIND, getFabricId, isFabric, unpackLab } from '../runtime/engine/labels.ts';
 import { findDeploymentProblems } from './diagnose.ts';
 import type { LabDeployment, RunningLab } from './lab-state.ts';
 
@@ -12,7 +12,9 @@ function toDeployment(name: string, containers: readonly Container[]): LabDeploy
   const definition = fabric?.labels[LABEL.definition];
   const createdBy = fabric?.labels[LABEL.createdBy];
   const lab = definition === undefined || createdBy === undefined ? undefined : readDefinition(definition);
-  const nodeContainers = containers.filter((c) => c !== fabric && (!fabric || getFabricId(c) === fabric.id));
+  const nodeContainers = containers.filter(
+    (c) => c !== fabric && c.labels[LABEL.kind] !== APPLICATION_KIND && (!fabric || getFabricId(c) === fabric.id),
+  );
   const nodes = new Map(nodeContainers.map((c) => [c.labels[LABEL.node] ?? c.name, c]));
   return {
     name,

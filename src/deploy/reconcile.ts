@@ -5,7 +5,7 @@ import type { Lab } from '../core/model/lab.ts';
 import { requireDefined } from '../core/model/lookup.ts';
 import type { LabNode } from '../core/model/node.ts';
 import type { Container } from '../runtime/engine/engine.ts';
-import { getContainerName, isFabric } from '../runtime/engine/labels.ts';
+import { getContainerName, getFabricId, isFabric } from '../runtime/engine/labels.ts';
 import type { LabDeployment, UnfinishedNodes } from './lab-state.ts';
 
 /**
@@ -154,8 +154,7 @@ function getRecreateReason(
 
 /** Returns containers with the lab's name that belong to no existing fabric. */
 function findOrphans(running: LabDeployment): readonly Container[] {
-  const known = new Set([running.fabric, ...running.nodes.values()]);
-  return running.containers.filter((c) => !known.has(c));
+  return running.containers.filter((c) => getFabricId(c) !== running.fabric?.id);
 }
 
 function getKernel(kernels: ReadonlyMap<string, KernelName>, node: string): KernelName {

@@ -80,7 +80,7 @@ describe('a file referenced by a lab', () => {
     ['socket', /is a socket, not a file/],
     ['folder', /is a folder, not a file/],
     ['.', /is a folder, not a file/],
-    ['large', /is 5120 MB; the limit is 1 MB/],
+    ['large', /is 5120 MB; the limit is 128 MB/],
     ['link-of-links', /is a symbolic link loop/],
     ['nowhere', /does not exist/],
     ['good.sh/more', /does not exist/],
@@ -122,6 +122,14 @@ describe('a file referenced by a lab', () => {
     expect([code, stderr]).toEqual([2, expect.stringContaining("is outside the lab's folder")]);
     const allowed = await runLab([command, '--allow-outside', file, ...extraArgs], RUN_OPTIONS);
     expect(allowed.stderr).not.toContain("is outside the lab's folder");
+  });
+
+  it.each([
+    ['files', 0],
+    ['setup', 2],
+  ])('of 2 MB under the %s key makes validation exit with %d', async (key, expectedCode) => {
+    writeFileSync(join(labDir, 'binary'), Buffer.alloc(2 * 1024 * 1024));
+    expect((await runLab(['validate', writeLabWithFiles(['binary'], key)], RUN_OPTIONS)).code).toBe(expectedCode);
   });
 
   it('counts toward the total size limit', async () => {

@@ -58,6 +58,16 @@ export function LabView({ lab, filter, route, isOnlyLab }: LabViewProps) {
           <StepView lab={lab} index={index} filter={filter} route={route} heading={isOnlyLab ? 'h3' : 'h2'} />
         ))}
       </div>
+      {lab.caveats?.map(({ heading, texts }) => (
+        <details class="collapsible" open>
+          <summary>{heading}</summary>
+          <ul>
+            {texts.map((text) => (
+              <li>{text}</li>
+            ))}
+          </ul>
+        </details>
+      ))}
       {!isOnlyLab && <Environment entries={getEnvironmentEntries([lab])} software={lab.software} />}
       {lab.tables.length > 0 && (
         <details class="collapsible">

@@ -31,7 +31,9 @@ export function reloadRunningLab(running: Lab, emit: EventSink, options: ReloadO
   }
   const file = findLabFile(argument);
   const allowOutside = options.allowOutside || (origin?.file === resolve(file) && origin.allowOutside);
-  const containers = Object.fromEntries(running.nodes.flatMap((n) => (n.container ? [[n.name, n.container]] : [])));
+  const containers = Object.fromEntries(
+    running.nodes.flatMap((n) => (n.container && 'id' in n.container ? [[n.name, n.container.id]] : [])),
+  );
   const lab = withContainers(loadLab(argument, { ...origin?.overrides, name, allowOutside }), containers);
 
   const changed = [...diffLabs(running, { ...lab, scenario: running.scenario }), ...diffFaultFiles(running, lab)];

@@ -144,12 +144,10 @@ function inferAddresses(
   config: DirectorConfig,
   configs: readonly DirectorConfig[],
 ): ImportedDirector['knownAddresses'] {
-  // kube-proxy puts node ports on the node's own address, which can also be a real server.
+  // Without VRRP, a VIP that is also a real server is the director's own address, as with the node ports of kube-proxy.
   if (config.instances.length === 0) {
-    const hasServer = (service: VirtualServerConfig, { text }: Address) =>
-      service.realServers.some((r) => r.address.text === text);
     const servers = new Set(config.services.flatMap((s) => s.realServers.map((r) => r.address.text)));
-    const own = config.services.find((s) => servers.has(s.vip.text) && !hasServer(s, s.vip) && !isLoopback(s.vip));
+    const own = config.services.find((s) => servers.has(s.vip.text) && !isLoopback(s.vip));
     return own ? [{ address: own.vip, dev: 'eth0' }] : [];
   }
   return config.instances.flatMap((instance) => {

@@ -69,6 +69,7 @@ export function createNodeFileSource(
     },
     read: ({ originalPath }) => {
       const file = Object.hasOwn(nodeFiles, originalPath) ? nodeFiles[originalPath] : undefined;
+      if (file?.external) return fail('is too large for a configuration file');
       return file ? ok(Buffer.from(file.base64, 'base64')) : fail('does not exist');
     },
     describeMissing: (path) => `the lab does not provide ${path} to the node`,

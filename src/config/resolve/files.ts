@@ -85,7 +85,7 @@ export function resolveFiles(resolver: Resolver, node: string, raw: RawLab['node
       const error =
         validateTargetPath(to) ?? (parentFile === undefined ? undefined : `"${parentFile}" is a file, not a directory`);
       if (error !== undefined) resolver.reportError(path, `invalid path ${JSON.stringify(to)}: ${error}`, 'key');
-      const file = resolver.readUserFile(from, path);
+      const file = resolver.readUserFile(from, path, { mayBeExternal: true });
       return file ? [[to, file]] : [];
     }),
   );

@@ -6,6 +6,7 @@ import { durationToMs } from '../../core/net/duration.ts';
 import { formatTableEntryKey, getTableEntryKey, parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
 import { KERNEL_PROGRAM } from '../../nodes/faults/program-effects.ts';
+import { explainIrreplaceableNode, markCustomContainers } from '../containers.ts';
 import { type Diagnostic, DiagnosticCollector } from '../diagnostic.ts';
 import { validateSchema } from '../load.ts';
 import type { RawLab } from '../schema/lab.ts';
@@ -80,7 +81,7 @@ export function resolveLab(
       ...(resolver.mtus.has(segment) ? { mtu: resolver.mtus.get(segment) as number } : {}),
     })),
     nodes,
-    services: services.map((s) => applySharedHealthPort(services, s)),
+    services: services.map((s) => markCustomContainers(applySharedHealthPort(services, s), nodes)),
     snat,
     vrrp,
     ospf,
@@ -100,6 +101,7 @@ export function resolveLab(
         }
       : {}),
   };
+  validateImages(resolver, lab);
   validateProgramNames(resolver, lab);
   validateFaultPrograms(resolver, lab);
   return diagnostics.count > 0 ? fail(diagnostics.list()) : ok(lab);
@@ -113,6 +115,15 @@ function validateShadowedValues(
 ): readonly Diagnostic[] {
   const lab = shadowed && resolveLab(shadowed.source, readFile, overrides);
   return lab && !lab.ok ? lab.error.filter(shadowed.has) : [];
+}
+
+/** Reports nodes that cannot run an image of the user's. This needs the complete model. */
+function validateImages(resolver: Resolver, lab: Lab): void {
+  for (const node of lab.nodes) {
+    const reason = node.container && explainIrreplaceableNode(lab, node);
+    if (reason)
+      resolver.reportError(['nodes', node.name, 'image'], `${node.name} cannot run an image: ${reason}`, 'key');
+  }
 }
 
 /** Reports programs of the user's that have the name of one of lvslab's. This needs the complete model. */

@@ -4,6 +4,7 @@ import type { KniAddress, LabNode, Lip, ServedPort } from '../../core/model/node
 import { getFabricPortName } from '../../core/model/port-name.ts';
 import { parseAddress, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
 import { DEFAULT_DRIVER, drivers } from '../../nodes/drivers/index.ts';
+import { HOST_KERNEL } from '../../nodes/kernels/index.ts';
 import type { RawLab } from '../schema/lab.ts';
 import { validateAssignableAddress } from './address.ts';
 import { getLabKernelChoice } from './builds.ts';
@@ -53,6 +54,8 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     );
   if (raw.driver !== undefined && raw.kind !== 'director')
     resolver.reportError([...path, 'driver'], `only a director has a driver; "${name}" is a ${raw.kind}`, 'key');
+  if (raw.image !== undefined && ![undefined, 'auto', HOST_KERNEL].includes(raw.kernel))
+    resolver.reportError([...path, 'kernel'], `an image runs on the host's kernel; remove kernel from "${name}"`);
   validateWorkers(resolver, name, raw, driver);
   if (raw.ports !== undefined && !portBackends)
     resolver.reportError(
@@ -106,6 +109,7 @@ function resolveUserSoftware(raw: RawNode): Partial<LabNode> {
     ...(raw.config_id === undefined ? {} : { configId: raw.config_id }),
     ...(raw.config_test === false ? { allowsConfigErrors: true } : {}),
     ...(raw.environment ? { environment: Object.entries(raw.environment).map((pair) => pair.join('=')) } : {}),
+    ...(raw.image === undefined ? {} : { container: { image: raw.image }, kernel: HOST_KERNEL }),
     ...(raw.packages ? { packages: [...new Set(raw.packages)].sort() } : {}),
     ...(programs.length > 0 ? { programs } : {}),
   };

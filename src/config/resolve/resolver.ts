@@ -22,7 +22,10 @@ import { MacAllocator } from './mac.ts';
 /**
  * Reads a file referenced by the lab file. An error is a phrase to append to the file name, such as "does not exist".
  */
-export type ReferencedFileReader = (path: string) => Result<FileContent, string>;
+export type ReferencedFileReader = (
+  path: string,
+  mayBeExternal: boolean,
+) => Result<FileContent & Pick<UserFile, 'external'>, string>;
 
 /** Shared state for resolving a lab file: its content, segments, address assignments and the errors found so far. */
 export class Resolver implements StepResolver {
@@ -171,15 +174,15 @@ export class Resolver implements StepResolver {
     return undefined;
   }
 
-  /** Reads a referenced file, or reports an error at `path`. */
-  readUserFile(name: string, path: YamlPath): UserFile | undefined {
-    const result = this.#readFile(name);
+  /** Reads a referenced file, or reports an error at `path`. Only a file that is merely copied may be external. */
+  readUserFile(name: string, path: YamlPath, { mayBeExternal = false } = {}): UserFile | undefined {
+    const result = this.#readFile(name, mayBeExternal);
     if (!result.ok) {
       this.reportError(path, `the file "${name}" ${result.error}`);
       return undefined;
     }
-    const { bytes, mode } = result.value;
-    return { path: name, base64: bytes.toString('base64'), mode };
+    const { bytes, mode, external } = result.value;
+    return { path: name, base64: external ? '' : bytes.toString('base64'), mode, ...(external && { external }) };
   }
 
   /** Finds a node by name. Reports an error if it does not exist or has the wrong kind. */

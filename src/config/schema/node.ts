@@ -269,6 +269,12 @@ export const nodeSchema = z
         )
         .meta({ description: 'Environment variables of keepalived and of `programs`' })
         .optional(),
+      image: stringSchema(
+        'the name of an image, such as my-app:1',
+        'Your image, which the engine must have. Its program replaces the built-in server of a real server, client or host',
+        () => true,
+        /^[a-z0-9][\w.:/@-]*$/,
+      ).optional(),
       packages: z
         .array(
           stringSchema('a Debian package such as haproxy', 'A package', () => true, /^[a-z0-9][a-z0-9+.-]+$/),

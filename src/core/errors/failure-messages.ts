@@ -202,6 +202,11 @@ const FAILURE_MESSAGES = {
       `cannot replace ${details.node} of lab "${details.lab}" with a container: ${details.reason}`,
       'a container can only replace a real server or client that has nothing but interfaces, addresses and routes',
     ),
+  'no-user-image': (details: { lab: string; node: string; image: string }) =>
+    usageError(
+      `${details.lab}: nodes.${details.node}.image: the container engine has no image "${details.image}"`,
+      `build it, or run \`docker pull ${details.image}\``,
+    ),
   'container-not-listening': (details: { node: string; port: string; service: string }) =>
     usageError(
       `the container for ${details.node} is not listening on port ${details.port}, which service ${details.service} forwards to`,
@@ -232,6 +237,11 @@ const FAILURE_MESSAGES = {
     usageError(
       `the lab file of "${details.lab}" has changed since the lab was started: ${details.changed.join(', ')}`,
       `nothing was changed; run \`${details.upCommand} --recreate\` to recreate the lab`,
+    ),
+  'external-file-changed': (details: { path: string }) =>
+    usageError(
+      `${details.path} has changed or is gone since the lab file was read`,
+      'restore the file, or run `lab up --recreate`',
     ),
   'nodes-not-running': (details: { lab: string; nodes: readonly string[]; upCommand: string }) =>
     usageError(

@@ -1,4 +1,5 @@
 import type { BgpDomain } from './bgp.ts';
+import type { Caveats } from './caveats.ts';
 import type { DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
 import type { LabNode } from './node.ts';
 import type { OspfDomain } from './ospf.ts';
@@ -44,9 +45,6 @@ export interface Lab {
   /** Suppressed lint rules, each with the reason. */
   readonly lintSuppressions?: Readonly<Partial<Record<LintRuleId, string>>>;
 }
-
-/** How a lab differs from the system that it stands for. Every verdict ends with this. */
-export type Caveats = Readonly<Partial<Record<'assumed' | 'replaced' | 'untested', readonly string[] | undefined>>>;
 
 /** How a lab was loaded, so that a running lab can be compared with its files. */
 interface LabOrigin {

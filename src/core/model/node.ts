@@ -54,10 +54,10 @@ export interface LabNode {
   readonly packages?: readonly string[];
   readonly programs?: readonly UserProgram[];
   /**
-   * ID of a user-provided container that acts as this node. The node shares its network namespace, and its programs
-   * replace the built-in servers.
+   * A container of the user's that acts as this node: one that is running, or one that the lab creates from an image.
+   * The node shares its network namespace, and its programs replace the built-in servers.
    */
-  readonly container?: string;
+  readonly container?: { readonly id: string } | { readonly image: string };
   /** User-provided files, keyed by their path in the node. */
   readonly files: Readonly<Record<string, UserFile>>;
 }
@@ -140,8 +140,10 @@ export interface KniAddress extends HostAddress {
 export interface UserFile {
   /** The path as written in the lab file. Used only in messages. */
   readonly path: string;
-  /** The content in base64 (RFC 4648 §4). */
+  /** The content in base64 (RFC 4648 §4). Empty if the file is `external`. */
   readonly base64: string;
+  /** Set if the file is too large for the lab's definition. It is read from this absolute path when its node starts. */
+  readonly external?: { readonly path: string; readonly sha256: string };
   /** Permission bits of the original file (chmod(2)), which are preserved in the node. */
   readonly mode: number;
 }

@@ -1,4 +1,5 @@
 import type { Counts, Diagnosis, Verdict } from '../../core/events.ts';
+import type { CaveatList } from '../../core/model/caveats.ts';
 import type { RunVerdict } from '../../verify/results/report-types.ts';
 
 /** The data of an HTML report, built by `buildPageData` from a report folder and rendered by web/report. */
@@ -22,6 +23,8 @@ export interface LabPage {
   readonly abortReason?: string;
   readonly verdict: RunVerdict;
   readonly diagnoses: readonly Diagnosis[];
+  /** What the verdict depends on, and what it does not cover. */
+  readonly caveats?: readonly CaveatList[];
   readonly counts: Counts;
   /** Number of runs of this lab on the page, if more than one. Each run has a distinct name. */
   readonly runs?: number;

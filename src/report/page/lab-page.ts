@@ -1,6 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CheckResult } from '../../core/events.ts';
+import { listCaveats } from '../../core/model/caveats.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { RECORDING_FILE, type RecordingEntry } from '../../verify/recording/entries.ts';
@@ -67,6 +68,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     ...(abortReason === undefined ? {} : { abortReason }),
     verdict: getRunVerdict(report),
     diagnoses: report.diagnoses,
+    ...(report.caveats && { caveats: listCaveats(report.caveats) }),
     counts: report.counts,
     ...(report.history?.flaky ? { flaky: describeFlakiness(report.history) } : {}),
     engine: { version: report.engine.version, kernel: report.engine.kernel },

@@ -45,9 +45,9 @@ export function buildCreateOptions(spec: ContainerSpec, { podman, remapsUsers, a
     ...(spec.name === '' ? {} : { name: spec.name }),
     Image: spec.image,
     // lvslab sets up networking itself. Without NetworkDisabled, the engine needlessly re-executes itself twice per
-    // container.
-    ...(spec.network === undefined ? { Hostname: spec.hostname, NetworkDisabled: true } : {}),
-    Cmd: [...spec.command],
+    // container. It also omits /etc/hosts, which the programs of other images may need.
+    ...(spec.network === undefined ? { Hostname: spec.hostname, NetworkDisabled: spec.command !== undefined } : {}),
+    ...(spec.command && { Cmd: [...spec.command] }),
     Labels: { ...spec.labels },
     ...(spec.sharedVolume === undefined ? {} : { Volumes: { [spec.sharedVolume]: {} } }),
     HostConfig: {

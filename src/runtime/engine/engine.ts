@@ -12,7 +12,8 @@ export interface ContainerSpec {
   readonly network?: string | undefined;
   readonly labels: Readonly<Record<string, string>>;
   readonly needs: ContainerRequirements;
-  readonly command: readonly string[];
+  /** Undefined for the command of the image. */
+  readonly command: readonly string[] | undefined;
   /** Path of a volume that other containers can mount. */
   readonly sharedVolume?: string;
   /** ID of a container whose volume is mounted read-only at the same path. */

@@ -8,6 +8,14 @@ export function getContainerName(lab: string, node?: string): string {
   return node === undefined ? `lvslab.${lab}` : `lvslab.${lab}.${node}`;
 }
 
+/** The `kind` label of a container that runs the `image` of a node. */
+export const APPLICATION_KIND = 'application';
+
+/** Returns the name of the container that runs the `image` of a node. */
+export function getApplicationName(lab: string, node: string): string {
+  return `${getContainerName(lab, node)}.app`;
+}
+
 /** Returns whether a container is the fabric of its lab. */
 export function isFabric(container: Container): boolean {
   return container.name === getContainerName(container.labels[LABEL.lab] ?? '');

@@ -1,6 +1,9 @@
+import { createHash } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
 import { pack } from 'tar-stream';
+import { Failure } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import type { LabNode } from '../../core/model/node.ts';
+import type { LabNode, UserFile } from '../../core/model/node.ts';
 import { getFabricPortName } from '../../core/model/port-name.ts';
 import type { NodeFile } from '../../nodes/base/node-config.ts';
 
@@ -102,12 +105,21 @@ async function packFiles(files: Readonly<Record<string, NodeFile>>): Promise<Buf
     const custom = typeof file === 'string' ? undefined : file;
     const defaultMode = path.endsWith('.sh') ? 0o755 : 0o644;
     const mode = custom ? custom.mode | OWNER_READ : defaultMode;
-    tar.entry({ name: path.slice(1), mode }, custom ? Buffer.from(custom.base64, 'base64') : String(file));
+    tar.entry({ name: path.slice(1), mode }, custom ? await readUserFile(custom) : String(file));
   }
   tar.finalize();
   const chunks: Buffer[] = [];
   for await (const chunk of tar) chunks.push(chunk as Buffer);
   return Buffer.concat(chunks);
+}
+
+/** @throws Failure if an external file is not what it was when the lab file was read. */
+async function readUserFile({ base64, external }: UserFile): Promise<Buffer> {
+  if (!external) return Buffer.from(base64, 'base64');
+  const bytes = await readFile(external.path).catch(() => undefined);
+  if (!bytes || createHash('sha256').update(bytes).digest('hex') !== external.sha256)
+    throw new Failure('external-file-changed', { path: external.path });
+  return bytes;
 }
 
 interface IpLink {

@@ -90,6 +90,7 @@ function findSysctlValue(output: string, name: string): string {
 
 /** Returns the SHA-256 digest of a file's original content, as sha256sum(1) prints it. */
 function hashFile(file: NodeFile): string {
+  if (typeof file !== 'string' && file.external) return file.external.sha256;
   const bytes = typeof file === 'string' ? file : Buffer.from(file.base64, 'base64');
   return createHash('sha256').update(bytes).digest('hex');
 }

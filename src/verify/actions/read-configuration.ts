@@ -11,7 +11,8 @@ export function createReadConfigurationAction(name: string, director: string): A
       const text = await testbed.run(director, ['cat', KEEPALIVED_CONF]);
       const files = text.includes('include') ? { ...getNode(testbed.lab, director).files } : {};
       for (const [path, file] of Object.entries(files))
-        files[path] = { ...file, base64: (await testbed.tryRun(director, ['base64', '-w0', path])).stdout };
+        if (!file.external)
+          files[path] = { ...file, base64: (await testbed.tryRun(director, ['base64', '-w0', path])).stdout };
       return parseConfiguredTable({ ...getNode(testbed.lab, director), files }, text);
     },
   };

@@ -1,6 +1,6 @@
 import type { FailureCategory } from '../../core/errors/failure-kinds.ts';
 import type { CheckResult, Counts, Diagnosis, Verdict } from '../../core/events.ts';
-import type { Caveats } from '../../core/model/lab.ts';
+import type { Caveats } from '../../core/model/caveats.ts';
 
 /** The machine-readable result of a test run (results.json). */
 export interface Report {

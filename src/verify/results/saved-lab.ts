@@ -11,7 +11,7 @@ export const SAVED_LAB_FILE = 'lab.json';
  * and passwords.
  */
 export function redactLab(lab: Lab): Lab {
-  const withoutContent = (file: UserFile): UserFile => ({ ...file, base64: '' });
+  const withoutContent = ({ path, mode }: UserFile): UserFile => ({ path, base64: '', mode });
   const { builds: _, from: __, origin: ___, ...rest } = lab;
   const stripped: Lab = {
     ...rest,

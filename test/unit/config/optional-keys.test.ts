@@ -423,6 +423,7 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
   'snat.*.inside': ['snat', '', ', inside: rs'],
   'snat.*.outside': ['snat', '', ', outside: www2'],
   'nodes.*.carrier': ['lb', LIPS, `${LIPS}, carrier: true`],
+  'nodes.*.image': ['rs', '', ', image: my-app'],
   'nodes.*.packages': ['rs', '', ', packages: [haproxy]'],
   caveats: ['lab', '', 'caveats: { assumed: [x] }\n'],
   ...Object.fromEntries(
