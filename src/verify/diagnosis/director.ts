@@ -1,3 +1,4 @@
+import type { Fault } from '../../core/model/fault.ts';
 import { findEgressLink, getForwardingMode, getNode } from '../../core/model/lookup.ts';
 import type { RealServer, Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
@@ -123,10 +124,18 @@ export function explainElection(incident: Incident): readonly Suspect[] {
   ];
 }
 
-/** Explains why the director with the injected fault is still the only master. */
+/** Returns the command of the step before a `check` step. It is how a scenario makes a tracked item fail. */
+function findPrecedingCommand({ lab, step }: Incident): Pick<Fault, 'node' | 'text'> | undefined {
+  const previous = step?.kind === 'check' ? lab.scenario[lab.scenario.indexOf(step) - 1] : undefined;
+  if (previous?.kind !== 'check' || previous.expect.kind !== 'run') return undefined;
+  return { node: previous.expect.run.node, text: `\`${previous.expect.run.command}\`` };
+}
+
+/** Explains why the director on which a fault or a command broke something is still the only master. */
 export function explainMissingResignation(incident: Incident): readonly Suspect[] {
-  const { lab, fault, recording } = incident;
+  const { lab, recording } = incident;
   return incident.instances.flatMap((vrrp): readonly Suspect[] => {
+    const fault = incident.fault ?? (vrrp.track.length > 0 ? findPrecedingCommand(incident) : undefined);
     const packets = recording.packets({ startUs: recording.nowUs - 2000 * vrrp.advertIntervalMs });
     const [master, rival] = findAdvertSenders(lab, vrrp, packets);
     const backup = vrrp.members.find((member) => member.node !== fault?.node);

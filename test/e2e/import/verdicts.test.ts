@@ -59,7 +59,7 @@ it.concurrent.for([
   [
     'weight',
     renderTrackingPair('/usr/bin/pidof haproxy', 'weight -5'),
-    /150 − 5 is not below[\s\S]*FAIL expect\.master/,
+    /FAIL expect\.master[\s\S]*lowers the priority to 145, which is not below the 100 of lb2/,
   ],
   ['pipe', renderTrackingPair('/usr/bin/netstat -ltn | grep :5432'), /FAIL expect\.master/],
   [

@@ -256,6 +256,23 @@ describe('a failed election', () => {
     expect(JSON.stringify(createSnapshot(LAB, 'lb2', otherPassword))).not.toMatch(/sesame|barley/);
   });
 
+  it.each([
+    [95, 'the track weight lowers the priority to 95, which is not below the 90 of lb2'],
+    [100, 'no track_script or track_interface of VI has reacted to `svc stop app`'],
+  ])('is explained by the tracker if the master has priority %d after a command', (priority, text) => {
+    const plain = createLab('{ run: { on: lb1, command: svc stop app } }, { check: { master: lb2 } }');
+    const track = [{ script: 'pidof app', weight: -5, intervalMs: 1000, rise: 1, fall: 1 }];
+    const lab = { ...plain, vrrp: plain.vrrp.map((vrrp) => ({ ...vrrp, track })) };
+    const [diagnosis] = diagnose({
+      lab,
+      packets: [vrrpPacket(1500, { srcMac: getMac('lb1'), priority })],
+      entries: [{ kind: 'step', timeUs: 0, step: 1 }],
+      result: { id: 'expect.master', subject: 'VI' },
+      nodes: { lb1: { programs: 'app stopped' } },
+    });
+    expect(diagnosis?.summary).toBe(`On lb1, ${text}.`);
+  });
+
   it('is not blamed on a setting that the directors share', () =>
     expect(
       diagnose({ result, nodes: { lb1: otherPassword, lb2: { ...otherPassword, iptables: DROP_RULE } } }),
