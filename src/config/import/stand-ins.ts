@@ -32,6 +32,8 @@ const PORT_PATTERNS = [
 /** A file whose existence fails a script, for maintenance. */
 const FLAG_FILE_PATTERN =
   /\[\[? +-[fe] +(\/[\w./-]+) +\]\]? *(?:&&|;?\s*then)\s*exit +[1-9]|\btest +! +-[fe] +(\/[\w./-]+)/;
+/** A test for a file in the usual document roots of web servers. */
+const PAGE_PATTERN = /\s-[efrs]\s+["']?(\/(?:var\/www|usr\/share\/nginx|srv)(?:\/\w[\w.-]*)+\.(?:html?|php))\b/g;
 /** Matches a script that gives up by stopping keepalived. */
 const STOPS_KEEPALIVED = /\b(?:killall|pkill|stop)\b[^\n]*\bkeepalived\b|\bkeepalived stop\b/;
 
@@ -124,7 +126,7 @@ function addTrackerStandIn(
     return { fail: `echo ${weight > 0 ? -254 : 254} > ${target}`, recover: `echo 0 > ${target}` };
   }
   const program = getCommandProgram(target);
-  const text = `${target}\n${scripts.get(program)?.replaceAll(/^\s*#.*/gm, '') ?? ''}`;
+  const text = `${target}\n${simplifyScript(scripts.get(program) ?? '')}`;
   const managers = (text.match(/(?<![\w./-])(?:\/[\w/]+\/)?(?:systemctl|service)(?= )/g) ?? []).flatMap(
     (m) => getStandInPath(m) ?? [],
   );
@@ -143,7 +145,15 @@ function addTrackerStandIn(
   return { fail: `touch ${flagFile}`, recover: `rm ${flagFile}` };
 }
 
-/** Supplies the process and the port that a script tests for. Returns undefined if it tests for nothing known. */
+/** Removes the comments of a shell script, and replaces variables that are assigned a literal word. */
+function simplifyScript(script: string): string {
+  const text = script.replaceAll(/^\s*#.*/gm, '');
+  const assignments = [...text.matchAll(/^\s*(\w+)=(["']?)([\w:/.-]+)\2\s*$/gm)];
+  const values = new Map(assignments.map(([, name, , value]) => [name, value]));
+  return text.replaceAll(/\$\{?(\w+)\}?/g, (use, name: string) => values.get(name) ?? use);
+}
+
+/** Supplies the process, the port and the pages that a script tests for. Returns undefined if it tests for nothing known. */
 function addScriptTargets(standIns: StandIns, text: string, report: (text: string) => void): TrackerSwitch | undefined {
   const programs = new Set<string>();
   const [process] = PROCESS_PATTERNS.flatMap((pattern) => pattern.exec(text)?.[1] ?? []);
@@ -160,6 +170,10 @@ function addScriptTargets(standIns: StandIns, text: string, report: (text: strin
       ?.slice(1)
       .find((path) => path !== undefined);
     return flagFile === undefined ? undefined : { fail: `touch ${flagFile}`, recover: `rm ${flagFile}` };
+  }
+  for (const [, page = ''] of text.matchAll(PAGE_PATTERN)) {
+    standIns.setup.add(`mkdir -p ${dirname(page)} && echo stand-in > ${page}`);
+    report(`${page}, by a short text`);
   }
   const { fail, recover } = switchProgram(...programs);
   const restart = STOPS_KEEPALIVED.test(text) ? ' && svc start keepalived' : '';

@@ -65,6 +65,7 @@ export function readDirectorConfig(
         ? { tcpMs: readTimeoutMs('tcp', 900), finMs: readTimeoutMs('tcpfin', 120), udpMs: readTimeoutMs('udp', 300) }
         : undefined,
     programs: statements.flatMap(readReferencedProgram),
+    // A word after a notify command is a user too, but usually a misplaced argument, which the lab must not excuse.
     users: findStatements(statements, 'script_user', 'user').flatMap(({ tokens: [, user, group] }) =>
       user === undefined || (user === 'root' && group === undefined) ? [] : { user, group },
     ),

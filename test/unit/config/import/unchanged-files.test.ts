@@ -208,6 +208,16 @@ describe('the model follows keepalived', () => {
   });
 });
 
+it('supplies the port and the page that a script has in variables', () => {
+  const script = '#!/bin/sh\nPORT=8080\nPAGE="/var/www/html/index.html"\nnc -z localhost $PORT && [ -f "$PAGE" ]\n';
+  const result = importFixture(
+    { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script },
+    { confs: ['a.conf', 'b.conf'] },
+  );
+  expect(result.yaml).toContain('8080/tcp');
+  expect(readCopy(result, 'lb1/stand-ins/setup.sh')).toContain('> /var/www/html/index.html');
+});
+
 it('creates the users and host names of a configuration', () => {
   const conf = `global_defs {\n  script_user ops staff\n  smtp_server mail.example.org\n}\n${renderInstance(9)}`;
   expect(readCopy(importFixture({ 'a.conf': conf }), 'lb1/stand-ins/setup.sh')).toMatch(
