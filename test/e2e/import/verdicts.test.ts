@@ -24,7 +24,7 @@ async function importAndTest(name: string, files: Readonly<Record<string, string
   const confs = Object.keys(files).flatMap((file) => (file.endsWith('.conf') ? join(source, file) : []));
   const lab = join(folder, `imported-${name}`);
   await runLabOk(['import', ...confs, '--dir', lab]);
-  return runLab(['test', lab, '--bail', '--report', join(source, 'report')]);
+  return runLab(['test', lab, '--bail', '--verbose', '--report', join(source, 'report')]);
 }
 
 const SYNC_GROUP = 'vrrp_sync_group G {\n  group {\n    FRONT\n    INSIDE\n  }\n}\n';
@@ -48,7 +48,6 @@ it.concurrent.for([
     { 'a.conf': MAIL + renderInstance(100, UNICAST) + renderVirtualServer('sorry_server 10.40.0.9 80') },
     /Assumed in[\s\S]*lb2 is a backup[\s\S]*Replaced by[\s\S]*Not tested in/,
   ],
-  ['twos', { 'a.conf': renderVirtualServer('lb_algo twos') }, /pass scheduler\.twos/],
 ] as const)('passes the working configuration %s', { timeout: 300_000 }, async ([name, files, expected]) => {
   const { code, stdout } = await importAndTest(name, files);
   expect([code, stdout], stdout).toEqual([0, expect.stringMatching(expected)]);
@@ -72,7 +71,6 @@ it.concurrent.for([
     renderPair((p) => renderInstance(p, 'auth_hmac {\n  }')),
     /auth_hmac exists in keepalived 2\.4\.0 and newer/,
   ],
-  ['strict', renderPair((p) => `global_defs {\n  vrrp_strict\n}\n${renderInstance(p)}`), /FAIL run client/],
   [
     'unmanaged',
     renderPair((p) => renderInstance(p) + renderVirtualServer('', '10.40.0.101')),
@@ -83,3 +81,16 @@ it.concurrent.for([
   const { code, stdout } = await importAndTest(name, files);
   expect([code, stdout], stdout).toEqual([1, expect.stringMatching(expected)]);
 });
+
+// These need QEMU, whose emulation would stall a lab beside it.
+it.for([
+  ['twos', { 'a.conf': renderVirtualServer('lb_algo twos') }, 0, /pass scheduler\.twos/],
+  ['strict', renderPair((p) => `global_defs {\n  vrrp_strict\n}\n${renderInstance(p)}`), 1, /FAIL run client/],
+] as const)(
+  'chooses a kernel for the configuration %s',
+  { timeout: 600_000 },
+  async ([name, files, status, expected]) => {
+    const { code, stdout } = await importAndTest(name, files);
+    expect([code, stdout], stdout).toEqual([status, expect.stringMatching(expected)]);
+  },
+);
