@@ -144,10 +144,12 @@ function inferAddresses(
   config: DirectorConfig,
   configs: readonly DirectorConfig[],
 ): ImportedDirector['knownAddresses'] {
-  // Without VRRP, a VIP that is also a real server is the director's own address, as with the node ports of kube-proxy.
+  // Without VRRP, a VIP that is a real server on another port is the director's own address, as with a node port.
   if (config.instances.length === 0) {
-    const servers = new Set(config.services.flatMap((s) => s.realServers.map((r) => r.address.text)));
-    const own = config.services.find((s) => servers.has(s.vip.text) && !isLoopback(s.vip));
+    const servers = config.services.flatMap((s) => s.realServers);
+    const own = config.services.find(
+      ({ vip, port }) => !isLoopback(vip) && servers.some((r) => r.address.text === vip.text && r.port !== port),
+    );
     return own ? [{ address: own.vip, dev: 'eth0' }] : [];
   }
   return config.instances.flatMap((instance) => {

@@ -176,7 +176,8 @@ function addScriptTargets(standIns: StandIns, text: string, report: (text: strin
     report(`${page}, by a short text`);
   }
   const { fail, recover } = switchProgram(...programs);
-  const restart = STOPS_KEEPALIVED.test(text) ? ' && svc start keepalived' : '';
+  // keepalived resigns a second before it exits. `svc stop` waits for that, whereas `svc start` would do nothing yet.
+  const restart = STOPS_KEEPALIVED.test(text) ? ' && svc stop keepalived && svc start keepalived' : '';
   // The script would otherwise repair the failure by starting the lab's nginx.
   return programs.has(WEB_SERVER) && /(^\s*|bin\/)nginx\b/m.test(text)
     ? {

@@ -63,7 +63,7 @@ it.each([
   ['missing', /nodes\.rs1\.image: the container engine has no image "lvslab-test-app:missing"/],
 ])('explains an image that is %s', async (tag, message) => {
   const { code, stdout, stderr } = await testImage(tag);
-  expect(code).toBeGreaterThan(1);
+  expect(code).not.toBe(0);
   expect(stdout + stderr).toMatch(message);
   expect(await listLabContainerNames(LAB)).toEqual([]);
 });

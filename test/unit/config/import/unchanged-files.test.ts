@@ -80,7 +80,7 @@ describe('a tracker is made to fail and to recover', () => {
     const files = { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script };
     const imported = importFixture(files, { confs: ['a.conf', 'b.conf'] });
     expect(readCopy(imported, 'lb1/check.sh')).toBe(script);
-    expect(listSteps(imported)).toContain('lb1: svc start haproxy && svc start keepalived');
+    expect(listSteps(imported)).toContain('lb1: svc start haproxy && svc stop keepalived && svc start keepalived');
   });
 
   it.each([
@@ -216,6 +216,11 @@ it('supplies the port and the page that a script has in variables', () => {
   );
   expect(result.yaml).toContain('8080/tcp');
   expect(readCopy(result, 'lb1/stand-ins/setup.sh')).toContain('> /var/www/html/index.html');
+});
+
+it('makes the director a real server if it forwards to another port of the VIP', () => {
+  const { lab } = importFixture({ rules: '-A -t 10.9.0.1:80 -s rr\n-a -t 10.9.0.1:80 -r 10.9.0.1:8080 -m\n' });
+  expect(lab.services[0]?.realServers).toMatchObject([{ node: 'lb1', port: 8080 }]);
 });
 
 it('creates the users and host names of a configuration', () => {
