@@ -36,10 +36,12 @@ export function buildFailoverSteps(context: ImportContext): readonly ImportListI
   return perMaster.flatMap((shared, i) => {
     const master = getMaster(shared);
     const instances = redundant.filter((other) => getMaster(other) === master);
+    const notifications = buildNotifyChecks(shared, context);
     return [
       ...(i === 0 ? [buildFaultStep(shared, { inject: `reload:${master}/keepalived` }, context)] : []),
-      ...(i === 0 ? buildCutSteps(shared, instances, context) : []),
-      buildFaultStep(shared, { inject: `kill:${master}`, during: buildNotifyChecks(shared, context) }, context),
+      ...buildCutSteps(shared, instances, context),
+      ...(notifications.length > 0 ? [buildNotifyReset(shared)] : []),
+      buildFaultStep(shared, { inject: `kill:${master}`, during: notifications }, context),
     ];
   });
 }
@@ -89,27 +91,42 @@ function buildCutSteps(
     const tracked = master.instance.tracked.filter(({ kind }) => kind === 'interface');
     return [{ name: getInstanceDevice(master.instance), weight: 0 }, ...tracked].map((link) => ({ ...link, shared }));
   });
-  return links.flatMap(({ name, weight, shared }) => {
-    const [master, backup] = rankMembers(shared).map((member) => member.director);
-    const segment = context.topology.segments.find((s) => s.devices.get(master ?? '') === stripDeviceAlias(name));
+  return links.flatMap(({ name, shared }) => {
+    const master = rankMembers(shared)[0]?.director ?? '';
+    const segment = context.topology.segments.find((s) => s.devices.get(master) === stripDeviceAlias(name));
     if (!segment || cut.has(segment.name)) return [];
     cut.add(segment.name);
     // A weight lowers the priority instead of stopping the adverts, so the step has to expect the failover itself.
-    const expectMaster = (director: string | undefined) => [{ master: director, instance: shared.name }];
-    const expectations = weight
-      ? { during: expectMaster(backup), healed: hasFixedMaster(shared) ? expectMaster(master) : [] }
-      : {};
+    const weighted = links.filter((link) => link.name === name && link.weight).map((link) => link.shared);
+    const expectMasters = (affected: readonly SharedVrrpInstance[], rank: number) =>
+      affected.map((instance) => ({ master: rankMembers(instance)[rank]?.director, instance: instance.name }));
+    const expectations = {
+      during: expectMasters(weighted, 1),
+      healed: expectMasters(weighted.filter(hasFixedMaster), 0),
+    };
     const settings = { inject: `cut:${master}@${segment.name}`, ...expectations };
     return buildFaultStep(findProbe(shared, context) ? shared : probed, settings, context);
   });
 }
 
+/** Makes the backup forget the calls of its notify scripts during earlier steps. */
+function buildNotifyReset(shared: SharedVrrpInstance): ImportListItem {
+  const on = rankMembers(shared)[1]?.director;
+  const run = { on, command: `rm -f ${NOTIFICATION_LOG}`, title: `${on} clears the log of its notify scripts` };
+  return createStep(`a command:notify ${on}`, shared.instance.location, { run });
+}
+
 /** Expects the stand-ins of the notify scripts to have run on the director that takes over. */
 function buildNotifyChecks(shared: SharedVrrpInstance, { input }: ImportContext): readonly object[] {
-  const director = input.directors.find(({ name }) => name === rankMembers(shared)[1]?.director);
+  const backup = rankMembers(shared)[1];
+  const director = input.directors.find(({ name }) => name === backup?.director);
   if (!director || shared.members.length > 2) return [];
+  const ofOtherInstances = director.config.instances
+    .filter((instance) => instance !== backup?.instance)
+    .flatMap(({ keywordLocations }) => [...keywordLocations.values()]);
   const paths = director.config.programs
     .filter(({ statement }) => ['notify', 'notify_master'].includes(statement.tokens[0] ?? ''))
+    .filter(({ statement }) => !ofOtherInstances.includes(statement.location))
     .flatMap(({ path }) => getStandInPath(path) ?? [])
     .filter((path) => input.standIns.get(director.name)?.executables.get(path)?.includes(NOTIFICATION_LOG));
   return [...new Set(paths)].map((path) => ({

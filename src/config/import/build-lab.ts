@@ -59,7 +59,7 @@ function createContext(input: ImportInput, document: ImportDocument, notes: Impo
       return client && dev !== 'lo' && !isLinkLocal(address) ? { shared, address, client: client.name } : [];
     }),
   );
-  const routedPath = findRoutedPath(targets, topology);
+  const routedPath = findRoutedPath(targets, topology, notes);
   // Routers need not accept packets for their VIPs. For other directors, only no_accept says that this is intended.
   const probeTargets = targets.filter(
     ({ shared: { instance } }) =>
@@ -72,14 +72,22 @@ function createContext(input: ImportInput, document: ImportDocument, notes: Impo
 function findRoutedPath(
   targets: ImportContext['probeTargets'],
   { clients }: ImportContext['topology'],
+  notes: ImportNotes,
 ): ImportContext['routedPath'] {
   const tracksProgram = ({ instance }: SharedVrrpInstance) =>
     instance.tracked.some(({ kind }) => kind === 'script' || kind === 'process');
   const [near] = targets;
-  if (!near || targets.some(({ shared }) => tracksProgram(shared))) return undefined;
+  if (!near) return undefined;
   const far = targets.find(
     (t) => t.shared !== near.shared && t.client !== near.client && t.address.family === near.address.family,
   );
+  if (far && targets.some(({ shared }) => tracksProgram(shared))) {
+    notes.warn(
+      far.shared.instance.location,
+      'forwarding between the segments: directors that track a program count as proxies',
+    );
+    return undefined;
+  }
   const host =
     far &&
     clients

@@ -21,17 +21,16 @@ export function buildTrackerSteps(context: ImportContext): readonly ImportListIt
   return context.instances.flatMap((shared) => {
     const [first, second] = rankMembers(shared);
     if (!first) return [];
-    return first.instance.tracked.flatMap((item) => {
+    const items = rankMembers(shared).flatMap(({ instance }) => instance.tracked);
+    return items.flatMap((item) => {
       const key = getTrackerKey(item);
       // The instances of a sync group move together.
       const id = `${key} ${shared.instance.sync ?? shared.name}`;
       if (item.kind === 'interface' || tested.has(id)) return [];
       tested.add(id);
-      if (!second || !context.input.standIns.get(first.director)?.switches.has(key)) {
-        const reason = second ? 'the lab cannot make it fail' : 'there is no director to take over';
-        context.notes.warn(item.location, `the tracked ${key}: ${reason}`);
-        return [];
-      }
+      const reason = explainUntestable(item, shared, context);
+      if (reason !== undefined) context.notes.warn(item.location, `the tracked ${key}: ${reason}`);
+      if (reason !== undefined || !second) return [];
       // Without a fixed master, either director may have the VIP. One of the two rounds then takes it away.
       const targets = hasFixedMaster(shared) ? [second] : [second, first];
       const failback = hasFixedMaster(shared) ? buildMasterChecks(shared, first, context) : [];
@@ -40,6 +39,14 @@ export function buildTrackerSteps(context: ImportContext): readonly ImportListIt
       );
     });
   });
+}
+
+function explainUntestable(item: TrackedItemConfig, shared: SharedVrrpInstance, { input }: ImportContext) {
+  const [first, second] = rankMembers(shared);
+  if (!first || !second) return 'there is no director to take over';
+  if (!first.instance.tracked.includes(item)) return `${first.director} does not track it, so it cannot move the VIP`;
+  if (input.standIns.get(first.director)?.switches.has(getTrackerKey(item))) return undefined;
+  return 'the lab has no stand-in for what it tests, so it may always fail or always succeed';
 }
 
 /** Fails a tracker on every member except `target`, which must become master, and lets it recover. */

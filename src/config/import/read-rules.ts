@@ -19,7 +19,7 @@ import { stripConfigComment, tokenizeConfigLine } from '../keepalived/tokenizer.
 import { parseTunnelOptions } from '../keepalived/tunnels.ts';
 import { readFileSafely } from '../safe-read.ts';
 import { normalizeRuleLines } from './rule-lines.ts';
-import { parseRuleOptions, type RuleOptions } from './rule-options.ts';
+import { findUsageError, parseRuleOptions, type RuleOptions } from './rule-options.ts';
 
 /** The arguments of an ipvsadm command, in a script or in `ipvsadm-save` output. */
 const COMMAND = /^(?:\S*ipvsadm\s+)?(-.*)$/;
@@ -93,6 +93,8 @@ export function readIpvsadmRules(
   const rules = parseRules(file, text);
   const table = new Map<string, TableEntry>();
   for (const rule of rules) {
+    const usageError = findUsageError(rule.options);
+    if (usageError !== undefined) notes.addError(rule.location, usageError);
     const error = applyRule(table, rule);
     if (error !== undefined) notes.warn(rule.location, `${rule.text}: ${error}`);
   }
@@ -128,6 +130,8 @@ function applyRule(table: Map<string, TableEntry>, rule: Rule): string | undefin
   const { options, service } = rule;
   if (!service) return undefined;
   if ('delete-service' in options || 'delete-server' in options) return 'deletions are ignored';
+  const variable = Object.values(options).find((value) => value.includes('$'));
+  if (variable !== undefined) return `the value of ${variable} is not known`;
   const key = `${service.protocol} ${service.target}${service.protocol === 'mark' && 'ipv6' in options ? ' IPv6' : ''}`;
   const entry = table.get(key);
   if ('add-service' in options) {

@@ -10,6 +10,8 @@ export interface RuleLine {
 
 /** A shell prompt in a pasted transcript. */
 const PROMPT = /^(?:(?:\[[^\]]*\]|[\w-]+@[\w.-]+(?::\S*)?)\s?)?[$#]\s?/;
+/** A line that no transcript has. In a script, `#` starts a comment instead of being root's prompt. */
+const SCRIPT_LINE = /^[ \t]*(?:#!|(?:\/\S+\/)?ipvsadm |-[Aa])/m;
 const SUDO = /^sudo\s+(?:-\S+\s+)*/;
 /** A shell assignment with a literal value. */
 const VARIABLE = /^(?:export\s+|local\s+)?([A-Za-z_]\w*)=(["']?)([^"'\s$`]*)\2\s*(?:#.*)?$/;
@@ -25,8 +27,7 @@ const OPTIONS: Readonly<Record<string, string>> = { TCP: '-t', UDP: '-u', SCTP: 
 export function normalizeRuleLines(text: string): readonly RuleLine[] {
   const values = new Map<string, string>();
   let service = '';
-  return text.split('\n').flatMap((raw, i): readonly RuleLine[] => {
-    const command = raw.trim().replace(PROMPT, '').replace(SUDO, '');
+  return splitCommands(text).flatMap(({ line, text: command }): readonly RuleLine[] => {
     const [, name, , value] = VARIABLE.exec(command) ?? [];
     if (name !== undefined && value !== undefined) {
       values.set(name, value);
@@ -36,15 +37,34 @@ export function normalizeRuleLines(text: string): readonly RuleLine[] {
     const [, protocol, endpoint, ipv6, scheduler, flags = ''] = SERVICE.exec(command) ?? [];
     if (protocol !== undefined) {
       service = `${OPTIONS[protocol]} ${endpoint}${ipv6 ? ' -6' : ''}`;
-      return [{ line: i + 1, text: `-A ${service} -s ${scheduler}${toServiceOptions(flags)}` }];
+      return [{ line, text: `-A ${service} -s ${scheduler}${toServiceOptions(flags)}` }];
     }
     const [, address, method, weight] = SERVER.exec(`${command} `) ?? [];
     const mode = findModeByMethodName(method ?? '');
     const option = mode ? getForwardingMethod(modes[mode].forwardingPath).longOption : '';
-    if (address !== undefined) return [{ line: i + 1, text: `-a ${service} -r ${address} ${option} -w ${weight}` }];
+    if (address !== undefined) return [{ line, text: `-a ${service} -r ${address} ${option} -w ${weight}` }];
     const expanded = command.replace(/\$(?:(\w+)|\{(\w+)\})/g, (match, a, b) => values.get(a ?? b) ?? match);
-    return [{ line: i + 1, text: expanded }];
+    return [{ line, text: expanded }];
   });
+}
+
+/** Splits a script or a transcript into commands, without prompts and `sudo`. */
+function splitCommands(text: string): readonly RuleLine[] {
+  const isScript = SCRIPT_LINE.test(text);
+  const commands: RuleLine[] = [];
+  let continued: RuleLine | undefined;
+  for (const [index, raw] of text
+    .split('\n')
+    .map((line) => line.trim())
+    .entries()) {
+    if (isScript && raw.startsWith('#')) continue;
+    const { line, text: start } = continued ?? { line: index + 1, text: '' };
+    const joined = start + (continued ? raw : raw.replace(PROMPT, '')).replace(/\s#.*/, '');
+    continued = joined.endsWith('\\') ? { line, text: `${joined.slice(0, -1)} ` } : undefined;
+    if (!continued)
+      commands.push(...joined.split(/&&|;/).map((part) => ({ line, text: part.trim().replace(SUDO, '') })));
+  }
+  return commands;
 }
 
 /** Converts the flags at the end of a service row to ipvsadm options. */

@@ -56,3 +56,17 @@ export function parseRuleOptions(words: readonly string[]): RuleOptions {
     Object.entries(values).map(([name, text]) => [name, typeof text === 'string' ? text.replace(/^=/, '') : '']),
   );
 }
+
+/** Long options that change nothing in a lab's model, most of them DPVS's. */
+const IGNORED_OPTIONS =
+  /^(tun-(no|rem)?csum|numeric|synproxy|conn-timeout|expire-quiescent|hash-target|ifname|match|proxy-protocol|quic)$/;
+
+/** Returns why ipvsadm would refuse the options of a command that adds or edits something, if it would. */
+export function findUsageError(options: RuleOptions): string | undefined {
+  const names = Object.keys(options);
+  if (!names.some((name) => /^(add|edit)-(service|server)$/.test(name))) return undefined;
+  const unknown = names.find((name) => name.length > 1 && !(name in OPTIONS) && !IGNORED_OPTIONS.test(name));
+  if (unknown !== undefined) return `ipvsadm has no option --${unknown}; see ipvsadm(8)`;
+  const methods = names.filter((name) => ['gatewaying', 'ipip', 'masquerading'].includes(name));
+  return methods.length > 1 ? 'ipvsadm accepts only one of -g, -i and -m' : undefined;
+}

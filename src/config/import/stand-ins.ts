@@ -2,6 +2,7 @@
 import { basename, dirname } from 'node:path';
 import type { DirectorConfig, ReferencedProgram, TrackerConfig } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
+import { getTrackerKey } from '../keepalived/read-trackers.ts';
 import { getCommandProgram } from '../keepalived/statements.ts';
 import { isProgramAvailable } from './health.ts';
 import type { StandIns, TrackerSwitch } from './input.ts';
@@ -15,7 +16,7 @@ const SAFE_PATH = /^(\/[\w.@+-]+)+$/;
 
 /** Common shell idioms for testing whether a process is running. */
 const PROCESS_PATTERNS = [
-  /\b(?:(?:killall|pkill)(?= -(?:0|s 0)\b)|pidof|pgrep)(?: -\S+)*(?: 0)? ["']?(?:\/\S*\/)?(\w[\w.-]*)/,
+  /\b(?:(?:killall|pkill)(?= -(?:0|s 0)\b)|pidof|pgrep)(?: -u root| -(?![uUgGP]\b)\S+)*(?: 0)? ["']?(\w[\w.-]*)/,
   /\bps\b[^|\n]* -C ?["']?(\w[\w.-]*)/,
   /\bps\b[^|\n]*\|(?:[^|\n]*\|)*? *e?grep (?!-v)(?:-\S+ )*["']?(\w[\w.-]*)/,
   /\bsystemctl(?: -\S+)* (?:is-active|status)(?: -\S+)* (\w[\w-]*)/,
@@ -32,6 +33,8 @@ const PORT_PATTERNS = [
 /** A file whose existence fails a script, for maintenance. */
 const FLAG_FILE_PATTERN =
   /\[\[? +-[fe] +(\/[\w./-]+) +\]\]? *(?:&&|;?\s*then)\s*exit +[1-9]|\btest +! +-[fe] +(\/[\w./-]+)/;
+/** A command that only tests whether a file exists. */
+const REQUIRED_FILE_PATTERN = /^(?:\/\S+\/)?test -[ef] ((?:\/\w[\w.-]*)+)$/;
 /** A test for a file in the usual document roots of web servers. */
 const PAGE_PATTERN = /\s-[efrs]\s+["']?(\/(?:var\/www|usr\/share\/nginx|srv)(?:\/\w[\w.-]*)+\.(?:html?|php))\b/g;
 /** Matches a script that gives up by stopping keepalived. */
@@ -67,7 +70,9 @@ export function planStandIns(
     switches: new Map(),
   };
   for (const [key, tracker] of config.trackers) {
-    const trackerSwitch = addTrackerStandIn(standIns, tracker, scripts, notes);
+    const use = config.instances.flatMap(({ tracked }) => tracked).find((item) => getTrackerKey(item) === key);
+    const weight = use?.weight ?? tracker.weight;
+    const trackerSwitch = addTrackerStandIn(standIns, { ...tracker, weight }, scripts, notes);
     if (trackerSwitch) standIns.switches.set(key, trackerSwitch);
   }
   for (const program of config.programs.filter(({ statement }) => statement.tokens[0] !== 'script'))
@@ -125,6 +130,12 @@ function addTrackerStandIn(
     // The file's value times the weight is added to the priority (keepalived.conf(5), track_file).
     return { fail: `echo ${weight > 0 ? -254 : 254} > ${target}`, recover: `echo 0 > ${target}` };
   }
+  const [, file] = REQUIRED_FILE_PATTERN.exec(target) ?? [];
+  if (file !== undefined) {
+    standIns.setup.add(`mkdir -p ${dirname(file)} && touch ${file}`);
+    report(`${file}, by an empty file`);
+    return { fail: `rm ${file}`, recover: `touch ${file}` };
+  }
   const program = getCommandProgram(target);
   const text = `${target}\n${simplifyScript(scripts.get(program) ?? '')}`;
   const managers = (text.match(/(?<![\w./-])(?:\/[\w/]+\/)?(?:systemctl|service)(?= )/g) ?? []).flatMap(
@@ -156,8 +167,9 @@ function simplifyScript(script: string): string {
 /** Supplies the process, the port and the pages that a script tests for. Returns undefined if it tests for nothing known. */
 function addScriptTargets(standIns: StandIns, text: string, report: (text: string) => void): TrackerSwitch | undefined {
   const programs = new Set<string>();
-  const [process] = PROCESS_PATTERNS.flatMap((pattern) => pattern.exec(text)?.[1] ?? []);
-  if (process !== undefined && process !== 'keepalived') programs.add(addProcess(standIns, process, report));
+  const matches = PROCESS_PATTERNS.flatMap((pattern) => [...text.matchAll(new RegExp(pattern, 'g'))]);
+  for (const process of new Set(matches.flatMap(([, name]) => name ?? [])))
+    if (process !== 'keepalived') programs.add(addProcess(standIns, process, report));
   const listener = PORT_PATTERNS.map((pattern) => pattern.exec(text)).find((match) => match !== null);
   if (listener) {
     const [, scheme, port = scheme === 'https' ? '443' : '80'] = listener;

@@ -27,6 +27,29 @@ it('puts a node port on the address of the director, which is also a real server
   expect(services.map((s) => s.realServers[0]?.node)).toEqual(['lb1', 'rs1']);
 });
 
+it('reads the comments, continuations and command lists of a script', () => {
+  const rules = `#!/bin/sh
+VIP=10.9.0.1; PORT=80 # front; end
+ipvsadm -A -t $VIP:$PORT \\
+  -s wrr
+# ipvsadm -E -t $VIP:80 -s sh
+ipvsadm -a -t $VIP:80 -r 10.9.0.11 -w 2 && ipvsadm -a -t $VIP:80 -r 10.9.0.12 -w 7
+ipvsadm -a -t $VIP:80 -r 10.9.0.13 -w $WEIGHT
+`;
+  const { lab, warnings } = importFixture({ rules });
+  expect(lab.services).toMatchObject([{ scheduler: 'wrr', realServers: [{ weight: 2 }, { weight: 7 }] }]);
+  expect(warnings.join()).toMatch(/rules:7 .*the value of \$WEIGHT is not known/);
+});
+
+it.each([
+  ['--wieght 3', /rules:\d.* ipvsadm has no option --wieght/],
+  ['-g -m', /only one of -g, -i and -m/],
+])('rejects a real server with %s', (options, message) =>
+  expect(
+    tryImportFixture({ rules: toIpvsadmScript(`-At 10.9.0.1:80; -at 10.9.0.1:80 -r 10.9.0.11 ${options}`) }),
+  ).toMatch(message),
+);
+
 it('fails if nothing can be tested, and says why', () =>
   expect(tryImportFixture({ rules: toIpvsadmScript('-At 10.9.0.1:80; -at 10.9.0.1:80 -ir [fd09::11]:80') })).toMatch(
     /nothing to test[\s\S]*a lab has no tunnel between IPv4 and IPv6/,

@@ -48,6 +48,7 @@ describe('a tracker is made to fail and to recover', () => {
   it.each([
     ['/usr/bin/killall -0 haproxy', 'svc stop haproxy', []],
     ['/bin/systemctl is-active --quiet haproxy.service', 'svc stop haproxy', ['/bin/systemctl']],
+    ['/usr/bin/pgrep -u root haproxy', 'svc stop haproxy', []],
     ['/usr/bin/pidof nginx', 'svc stop nginx', []],
     ['/usr/bin/nc -z 127.0.0.1 5432', 'svc stop nginx', []],
     ['/opt/gone.sh 80', 'touch /run/failing-alive', ['/opt/gone.sh']],
@@ -106,9 +107,27 @@ describe('a tracker is made to fail and to recover', () => {
       "fails on lb1 (150 − 5 is not below lb2's 100)",
     ));
 
+  it.each([
+    ['/usr/bin/test -f /etc/enabled', 'lb1: rm /etc/enabled'],
+    ["/bin/sh -c 'pidof haproxy && pidof varnishd'", 'lb1: svc stop haproxy && svc stop varnishd'],
+  ])('%s by `%s`', (command, step) => expect(listSteps(importFixture(renderTrackingPair(command)))).toContain(step));
+
+  it('with the weight that the instance gives to a file', () => {
+    const render = (priority: number) =>
+      `track_file f {\n  file /run/f\n}\n${renderInstance(priority, 'track_file {\n    f weight -1\n  }')}`;
+    expect(listSteps(importFixture(renderPair(render)))).toContain('lb1: echo 254 > /run/f');
+  });
+
+  it('unless only the backup tracks it', () => {
+    const files = { ...renderTrackingPair('pidof haproxy'), 'a.conf': renderInstance(150) };
+    expect(importFixture(files).warnings.join()).toMatch(
+      /b\.conf:\d+ the tracked script "alive": lb1 does not track it/,
+    );
+  });
+
   it('or is listed as not tested', () =>
     expect(importFixture(renderTrackingPair('/bin/ping -c1 192.0.2.1')).warnings).toEqual([
-      expect.stringMatching(/^a\.conf:\d+ the tracked script "alive": the lab cannot make it fail$/),
+      expect.stringMatching(/^a\.conf:\d+ the tracked script "alive": the lab has no stand-in for what it tests/),
     ]));
 });
 
@@ -126,6 +145,21 @@ describe('the scenario', () => {
       'responds',
       'reload:lb1/keepalived',
     ]));
+
+  it('cuts the links of each master, and expects only its own notify script to run', () => {
+    const render = (priority: number) =>
+      renderInstance(priority, 'notify_master /opt/front.sh') +
+      renderInstance(250 - priority, 'virtual_router_id 41', 'SECOND', '10.40.0.101/24');
+    const imported = importFixture(renderPair(render));
+    expect(listSteps(imported).slice(-6)).toEqual([
+      ...FAULTS.slice(0, 2),
+      'lb2: rm -f /tmp/notifications',
+      'kill:lb1',
+      'cut:lb2@lan',
+      'kill:lb2',
+    ]);
+    expect(imported.yaml.match(/front\.sh has run/g)).toHaveLength(1);
+  });
 
   it('states its sample of a large table', () => {
     const servers = Array.from({ length: 9 }, (_, i) => `10.40.0.${i + 1}`);
