@@ -44,8 +44,6 @@ COPY --from=build /out/bin/ /usr/local/bin/
 COPY --from=build /out/lib/ /usr/local/lib/
 COPY --from=build /out/tls/ /lab/tls/
 COPY lib /usr/local/lib/lab
-# The engine writes no such file for a container whose network it does not set up.
-COPY hosts /etc/hosts
 # `ask` and `response` are aliases that lab files rely on, in commands and in faults such as stop:rs1/response.
 RUN mkdir -p /lab /lib/modules && chmod 755 /usr/local/lib/lab/*.sh \
  && usermod -aG frrvty,frr root && mkdir -p /run/frr && chown root:frr /run/frr && chmod 775 /run/frr && chown root:frr /etc/frr && chmod 755 /etc/frr && touch /etc/frr/vtysh.conf \

@@ -32,7 +32,7 @@ const UNICAST = 'unicast_peer {\n    10.40.0.12/24\n  }\n  notify_master /opt/no
 const MAIL = 'global_defs {\n  smtp_server mail.example.org\n  script_user ops\n}\n';
 
 it.concurrent.for([
-  ['port', renderTrackingPair('/usr/bin/nc -z 127.0.0.1 5432', 'weight -60'), /program on port 5432, by nginx/],
+  ['port', renderTrackingPair('/usr/bin/nc -z localhost 5432', 'weight -60'), /program on port 5432, by nginx/],
   ['nopreempt', renderTrackingPair('/opt/gone.sh', '', 'nopreempt'), /fails on demand/],
   [
     'script',
