@@ -77,9 +77,12 @@ export function planStandIns(
   }
   for (const program of config.programs.filter(({ statement }) => statement.tokens[0] !== 'script'))
     addProgramStandIn(standIns, program, scripts, notes);
-  for (const { user, group = user } of config.users.filter(({ user, group = user }) => SAFE_NAME.test(user + group))) {
+  for (const { user, group = user, location } of config.users.filter(({ user, group = user }) =>
+    SAFE_NAME.test(user + group),
+  )) {
     standIns.setup.add(`getent group ${group} > /dev/null || groupadd ${group}`);
     standIns.setup.add(`getent passwd ${user} > /dev/null || useradd -g ${group} ${user}`);
+    notes.replace(location, `the user ${user}, by one that the lab creates if it is missing`);
   }
   if (config.mailServer) {
     const { host, location } = config.mailServer;
@@ -127,6 +130,7 @@ function addTrackerStandIn(
   if (kind === 'file') {
     if (!SAFE_PATH.test(target)) return undefined;
     standIns.setup.add(`mkdir -p ${dirname(target)} && echo 0 > ${target}`);
+    report(`whatever writes ${target}, by the scenario`);
     // The file's value times the weight is added to the priority (keepalived.conf(5), track_file).
     return { fail: `echo ${weight > 0 ? -254 : 254} > ${target}`, recover: `echo 0 > ${target}` };
   }

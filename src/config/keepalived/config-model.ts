@@ -25,7 +25,11 @@ export interface DirectorConfig {
   /** One entry for each reference to a program. */
   readonly programs: readonly ReferencedProgram[];
   /** The accounts under which programs run. */
-  readonly users: readonly { readonly user: string; readonly group: string | undefined }[];
+  readonly users: readonly {
+    readonly location: ConfigLocation;
+    readonly user: string;
+    readonly group: string | undefined;
+  }[];
   readonly mailServer: { readonly host: string; readonly location: ConfigLocation } | undefined;
   /** The keepalived fork that this configuration requires. Undefined if Debian's keepalived accepts it. */
   readonly requiredFork: string | undefined;

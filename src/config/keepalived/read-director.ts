@@ -66,8 +66,8 @@ export function readDirectorConfig(
         : undefined,
     programs: statements.flatMap(readReferencedProgram),
     // A word after a notify command is a user too, but usually a misplaced argument, which the lab must not excuse.
-    users: findStatements(statements, 'script_user', 'user').flatMap(({ tokens: [, user, group] }) =>
-      user === undefined || (user === 'root' && group === undefined) ? [] : { user, group },
+    users: findStatements(statements, 'script_user', 'user').flatMap(({ tokens: [, user, group], location }) =>
+      user === undefined || (user === 'root' && group === undefined) ? [] : { user, group, location },
     ),
     mailServer: mailServer?.tokens[1] ? { host: mailServer.tokens[1], location: mailServer.location } : undefined,
     requiredFork: Object.values(drivers)

@@ -59,11 +59,11 @@ it('fails if the image listens on another port', async () => {
 });
 
 it.each([
-  ['exiting', /the program of image lvslab-test-app:exiting exited[\s\S]*rs1\| no licence/],
-  ['missing', /nodes\.rs1\.image: the container engine has no image "lvslab-test-app:missing"/],
-])('explains an image that is %s', async (tag, message) => {
+  ['exiting', 1, /the program of image lvslab-test-app:exiting exited[\s\S]*rs1\| no licence/],
+  ['missing', 2, /nodes\.rs1\.image: the container engine has no image "lvslab-test-app:missing"/],
+])('explains an image that is %s', async (tag, expectedCode, message) => {
   const { code, stdout, stderr } = await testImage(tag);
-  expect(code).not.toBe(0);
+  expect(code).toBe(expectedCode);
   expect(stdout + stderr).toMatch(message);
   expect(await listLabContainerNames(LAB)).toEqual([]);
 });

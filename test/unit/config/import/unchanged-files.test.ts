@@ -257,6 +257,13 @@ it('makes the director a real server if it forwards to another port of the VIP',
   expect(lab.services[0]?.realServers).toMatchObject([{ node: 'lb1', port: 8080 }]);
 });
 
+it.each([
+  ['global_defs {\n  script_user ops\n}\n', /a\.conf:2 the user ops, by/],
+  ['track_file f {\n  file /run/f\n}\n', /a\.conf:2 whatever writes \/run\/f, by/],
+])('lists the stand-in for %j in the verdict', (prefix, caveat) =>
+  expect(importFixture({ 'a.conf': prefix + renderInstance(9) }).lab.caveats?.replaced?.join()).toMatch(caveat),
+);
+
 it('creates the users and host names of a configuration', () => {
   const conf = `global_defs {\n  script_user ops staff\n  smtp_server mail.example.org\n}\n${renderInstance(9)}`;
   expect(readCopy(importFixture({ 'a.conf': conf }), 'lb1/stand-ins/setup.sh')).toMatch(
