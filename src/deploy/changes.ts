@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { Failure } from '../core/errors/failure.ts';
 import { ObservationError } from '../core/errors/observation-error.ts';
+import { createTimeoutSignal } from '../core/util/timeout-signal.ts';
 import type { AbortableRunner, CommandRunner } from './command-runner.ts';
 import {
   appendToJournal,
@@ -128,7 +129,7 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
   ): Promise<R[]> {
     const signal = this.#combineSignals(
       this.#undoAbort.signal,
-      AbortSignal.timeout(this.#undoTimeoutMs + extraTimeoutMs),
+      createTimeoutSignal(this.#undoTimeoutMs + extraTimeoutMs),
     );
     const executor = this.#executor.withSignal(signal);
     const undone: { readonly change: JournalEntry; readonly result: R }[] = [];

@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Failure } from '../core/errors/failure.ts';
 import type { EventSink } from '../core/events.ts';
 import { scriptCommand } from '../core/util/shell.ts';
+import { createTimeoutSignal } from '../core/util/timeout-signal.ts';
 import type { Engine, ExecStream } from '../runtime/engine/engine.ts';
 import { EngineError } from '../runtime/engine/engine-error.ts';
 import { raceWithAbort } from '../runtime/engine/streams.ts';
@@ -190,7 +191,7 @@ async function waitForLock(
     throw error;
   });
   if (!request) return undefined;
-  const timeout = AbortSignal.timeout(Math.max(0, Math.round(deadlineMs - performance.now())));
+  const timeout = createTimeoutSignal(Math.max(0, Math.round(deadlineMs - performance.now())));
   const combinedSignal = signal ? AbortSignal.any([timeout, signal]) : timeout;
   let holder = createdBy ?? 'another process';
   try {

@@ -34,6 +34,17 @@ export function buildStoreEnvironment(
   return { ...Object.fromEntries(entries), LAB_CAPTURES: store.getUri(job) };
 }
 
+/** Keeps a request alive as long as its signal. Node's `fetch` ignores the signal once the request is garbage-collected. */
+class AbortableAwsClient extends AwsClient {
+  readonly #requests = new WeakMap<AbortSignal, Request>();
+
+  override async sign(...[input, init]: Parameters<AwsClient['sign']>): Promise<Request> {
+    const request = await super.sign(input, init);
+    if (init?.signal) this.#requests.set(init.signal, request);
+    return request;
+  }
+}
+
 /** A bucket and key prefix in an S3-compatible object store. */
 export class S3Store {
   readonly #bucket: string;
@@ -51,7 +62,7 @@ export class S3Store {
     // AWS prefers virtual-hosted URLs, but its certificate does not cover bucket names with dots.
     if (customEndpoint === undefined && !bucket.includes('.')) this.#url = `https://${bucket}.${aws}`;
     else this.#url = `${customEndpoint ?? `https://${aws}`}/${bucket}`;
-    this.#client = new AwsClient({
+    this.#client = new AbortableAwsClient({
       accessKeyId: env['AWS_ACCESS_KEY_ID'] ?? '',
       secretAccessKey: env['AWS_SECRET_ACCESS_KEY'] ?? '',
       ...(env['AWS_SESSION_TOKEN'] ? { sessionToken: env['AWS_SESSION_TOKEN'] } : {}),

@@ -2,6 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Failure } from '../../core/errors/failure.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { pollUntil } from '../../core/util/poll.ts';
+import { createTimeoutSignal } from '../../core/util/timeout-signal.ts';
 import { CLI_IMAGE, getImageTag } from '../../nodes/images/images.ts';
 import {
   CAPTURES_MOUNT_PATH,
@@ -351,7 +352,7 @@ export class SwarmRun implements FleetRun {
     const ready = (await this.#swarm.listNodes()).filter((n) => n.ready);
     return [
       ...problems,
-      ...(await this.#runOnEachNode('cleanup', {}, ready, AbortSignal.timeout(PREFLIGHT_TIMEOUT_MS))),
+      ...(await this.#runOnEachNode('cleanup', {}, ready, createTimeoutSignal(PREFLIGHT_TIMEOUT_MS))),
     ];
   }
 

@@ -13,6 +13,7 @@ import { formatMs } from '../../core/net/duration.ts';
 import { createRedactingSink } from '../../core/net/pcap.ts';
 import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
 import { pollUntil } from '../../core/util/poll.ts';
+import { createTimeoutSignal } from '../../core/util/timeout-signal.ts';
 import { ABORT_GRACE_MS, createUndoFailure, UNDO_TIMEOUT_MS } from '../../deploy/changes.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import { describeJournalEntry, readJournal } from '../../deploy/journal.ts';
@@ -350,7 +351,7 @@ async function describeEnvironment(
 
 /** Describes the load balancer on each director that responds. */
 async function describeDrivers(engine: Engine, running: RunningLab): Promise<ReadonlyMap<string, string>> {
-  const executor = new LabExecutor(engine, running, AbortSignal.timeout(DRIVER_INFO_TIMEOUT_MS));
+  const executor = new LabExecutor(engine, running, createTimeoutSignal(DRIVER_INFO_TIMEOUT_MS));
   const described = await Promise.all(
     getDirectors(running.lab).map(async (d): Promise<readonly [string, string][]> => {
       const admin = getDriver(d).createAdmin((command) => executor.run(d.name, command), d);

@@ -6,6 +6,8 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { AwsClient } from 'aws4fetch';
 import { afterAll, describe, expect, it } from 'vitest';
 import { getCaptureDestination, saveFullCaptures } from '../../../src/app/fleet/captures.ts';
@@ -127,8 +129,10 @@ describe('failed uploads', () => {
     });
   });
 
-  it('time out', async () => {
-    expect(await saveToFakeStore((request) => request.resume(), 100)).toMatchObject({
+  it('time out, even after a garbage collection', async () => {
+    setFlagsFromString('--expose-gc');
+    const collectGarbage: () => void = runInNewContext('gc');
+    expect(await saveToFakeStore((request) => request.resume().on('end', collectGarbage), 500)).toMatchObject({
       failed: true,
       text: expect.stringMatching(/the object store at http:\S+ did not respond: .*timeout; check AWS_ENDPOINT_URL/),
     });
