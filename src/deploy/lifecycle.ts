@@ -7,6 +7,7 @@ import { getFabricPortName } from '../core/model/port-name.ts';
 import { pluralize } from '../core/text/pluralize.ts';
 import { pollUntil } from '../core/util/poll.ts';
 import type { Image } from '../nodes/images/images.ts';
+import { findUnknownPackage } from '../nodes/images/packages.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
 import { EngineError } from '../runtime/engine/engine-error.ts';
 import { getFabricId } from '../runtime/engine/labels.ts';
@@ -40,9 +41,25 @@ async function prepare(engine: Engine, lab: Lab, emit: EventSink): Promise<Kerne
   const ensure = (images: readonly Image[]) => ensureImages(engine, images, (text) => emit({ type: 'note', text }));
   for (const { name, container } of lab.nodes)
     if (container && 'image' in container && !(await engine.inspectImage(container.image)))
-      throw new Failure('no-user-image', { lab: lab.from ?? lab.lab, node: name, image: container.image });
-  await ensure(getLabImages(lab));
-  return chooseKernels(engine, lab, (image) => ensure([image]));
+      throw new Failure('no-user-image', {
+        position: formatPosition(lab, `nodes.${name}.image`),
+        image: container.image,
+      });
+  try {
+    await ensure(getLabImages(lab));
+    return await chooseKernels(engine, lab, (image) => ensure([image]));
+  } catch (error) {
+    const name = error instanceof Failure ? findUnknownPackage(error.message) : undefined;
+    const node = lab.nodes.find(({ packages }) => name !== undefined && packages?.includes(name));
+    if (name === undefined || !node) throw error;
+    throw new Failure('no-user-package', { position: formatPosition(lab, `nodes.${node.name}.packages`), name });
+  }
+}
+
+/** Formats the position of a key in the lab file as `FILE:LINE KEY`. */
+function formatPosition({ lab, origin }: Lab, key: string): string {
+  const line = origin?.lines?.[key];
+  return `${origin?.file ?? lab}${line === undefined ? '' : `:${line}`} ${key}`;
 }
 
 /** Returns the plan for starting a lab. Probes kernels, and builds images that are missing. */

@@ -18,6 +18,10 @@ export const IPVSADM_RULES: readonly (readonly [rules: string, table: string])[]
     '-A -t 10.9.0.1:80 -s rr -p 9; -a -t 10.9.0.1:80 -r 10.9.0.11 -m -w 2; -E -t 10.9.0.1:80 -s lc; -e -t 10.9.0.1:80 -r 10.9.0.11 -w 7',
     'tcp 10.9.0.1:80 lc -; 10.9.0.11:80 Route 7',
   ],
+  [
+    '-At 10.9.0.2:80; -C; -At 10.9.0.3:80; -At 10.9.0.1:80; -Dt 10.9.0.3:80; -at 10.9.0.1:80 -mr 10.9.0.11:81; -at 10.9.0.1:80 -mr 10.9.0.12; -dt 10.9.0.1:80 -r 10.9.0.11:81',
+    'tcp 10.9.0.1:80 wlc -; 10.9.0.12:80 Masq 1',
+  ],
 ];
 
 /** Turns rules into a script. */

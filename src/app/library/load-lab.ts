@@ -3,6 +3,7 @@ import { formatDiagnostic } from '../../config/diagnostic.ts';
 import { listLabNames } from '../../config/discovery.ts';
 import { findDeprecations, lintLab } from '../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../config/read.ts';
+import type { LabSource } from '../../config/source.ts';
 import { Failure } from '../../core/errors/failure.ts';
 import type { DriverName, KernelChoice, PortBackend } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -53,6 +54,14 @@ function validateLabName(name: string): void {
   }
 }
 
+function findSoftwareLines({ nodes }: Lab, source: LabSource): Readonly<Record<string, number | undefined>> {
+  const paths = nodes.flatMap(({ name, container, packages }) => [
+    ...(container ? [['nodes', name, 'image']] : []),
+    ...(packages ? [['nodes', name, 'packages']] : []),
+  ]);
+  return Object.fromEntries(paths.map((path) => [path.join('.'), source.createDiagnostic(path, '').location?.line]));
+}
+
 /**
  * Finds, reads and validates a lab. With `printWarnings`, summarises lint warnings on stderr.
  * @throws Failure listing all errors in the file.
@@ -77,7 +86,12 @@ export function loadLab(argument: string, options: LabOptions = {}, { printWarni
   const lab: Lab = {
     ...result.value.lab,
     ...(listLabNames().includes(argument) ? {} : { from: resolve(argument) }),
-    origin: { file: resolve(file), allowOutside, overrides },
+    origin: {
+      file: resolve(file),
+      allowOutside,
+      overrides,
+      lines: findSoftwareLines(result.value.lab, result.value.source),
+    },
   };
   if (kernel === undefined) return lab;
   // `--kernel` applies to nodes that need a kernel. It does not override a kernel set in the lab file, or one required

@@ -2,6 +2,7 @@ import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import type { ImportContext } from './context.ts';
 import { getInstanceDevice, type SharedVrrpInstance } from './directors.ts';
 import type { ImportListItem } from './document.ts';
+import { buildMailChecks } from './mail.ts';
 import { getStandInPath, NOTIFICATION_LOG } from './stand-ins.ts';
 import {
   buildRequestCheck,
@@ -112,24 +113,26 @@ function buildCutSteps(
 /** Makes the backup forget the calls of its notify scripts during earlier steps. */
 function buildNotifyReset(shared: SharedVrrpInstance): ImportListItem {
   const on = rankMembers(shared)[1]?.director;
-  const run = { on, command: `rm -f ${NOTIFICATION_LOG}`, title: `${on} clears the log of its notify scripts` };
+  const run = { on, command: `rm -f ${NOTIFICATION_LOG}`, title: `${on} clears its log of notifications` };
   return createStep(`a command:notify ${on}`, shared.instance.location, { run });
 }
 
-/** Expects the stand-ins of the notify scripts to have run on the director that takes over. */
-function buildNotifyChecks(shared: SharedVrrpInstance, { input }: ImportContext): readonly object[] {
+/** Expects the stand-ins of the notify scripts to have run on the director that takes over, and its mail. */
+function buildNotifyChecks(shared: SharedVrrpInstance, context: ImportContext): readonly object[] {
+  const { input } = context;
   const backup = rankMembers(shared)[1];
   const director = input.directors.find(({ name }) => name === backup?.director);
-  if (!director || shared.members.length > 2) return [];
+  if (!backup || !director || shared.members.length > 2) return [];
   const ofOtherInstances = director.config.instances
-    .filter((instance) => instance !== backup?.instance)
+    .filter((instance) => instance !== backup.instance)
     .flatMap(({ keywordLocations }) => [...keywordLocations.values()]);
   const paths = director.config.programs
     .filter(({ statement }) => ['notify', 'notify_master'].includes(statement.tokens[0] ?? ''))
     .filter(({ statement }) => !ofOtherInstances.includes(statement.location))
     .flatMap(({ path }) => getStandInPath(path) ?? [])
     .filter((path) => input.standIns.get(director.name)?.executables.get(path)?.includes(NOTIFICATION_LOG));
-  return [...new Set(paths)].map((path) => ({
+  const scriptChecks = [...new Set(paths)].map((path) => ({
     run: { on: director.name, command: `grep -F ${path} ${NOTIFICATION_LOG}`, title: `${path} has run`, within: '3s' },
   }));
+  return [...scriptChecks, ...buildMailChecks(director, backup.instance, context)];
 }

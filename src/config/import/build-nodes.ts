@@ -1,12 +1,14 @@
 import { MODES } from '../../core/model/keywords.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { type Address, isLoopback, subnetContains } from '../../core/net/cidr.ts';
+import { MSMTPD_PACKAGE } from '../../nodes/apps/smtp.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import { toServedProtocol } from '../resolve/app.ts';
 import type { ImportContext } from './context.ts';
 import { findHighestPriorityMember, type ImportedDirector } from './directors.ts';
 import { type ImportSection, toYamlMap, unwrapSingle } from './document.ts';
 import { inferAppFromCheckers, listHealthCheckPorts } from './health.ts';
+import { buildMailProgram } from './mail.ts';
 import { formatInferredSubnet } from './segments.ts';
 import { buildProcessCommand } from './stand-ins.ts';
 import { PROBE_PORT } from './steps.ts';
@@ -107,7 +109,14 @@ function addDirector(nodes: ImportSection, director: ImportedDirector, context: 
     toYamlMap(director.environment.map((pair) => [pair.replace(/=.*/s, ''), pair.slice(pair.indexOf('=') + 1)])),
   );
   node.add('setup', copies.setup);
-  node.addOptional('programs', toYamlMap([...standIns.processes].map((p) => [p, { command: buildProcessCommand(p) }])));
+  const programs = [...standIns.processes].map(([p, process]): [string, object] => [
+    p,
+    { command: buildProcessCommand(process) },
+  ]);
+  const mailProgram = buildMailProgram(director, context);
+  if (mailProgram) programs.push(['msmtpd', mailProgram]);
+  node.add('packages', mailProgram && [MSMTPD_PACKAGE]);
+  node.addOptional('programs', toYamlMap(programs));
   if (Object.keys(copies.files).length === 0) return;
   const files = node.addSection('files');
   for (const [path, copy] of Object.entries(copies.files)) files.addOptional(path, copy, undefined, `files:${path}`);

@@ -41,12 +41,29 @@ export function buildTrackerSteps(context: ImportContext): readonly ImportListIt
   });
 }
 
-function explainUntestable(item: TrackedItemConfig, shared: SharedVrrpInstance, { input }: ImportContext) {
+function explainUntestable(item: TrackedItemConfig, shared: SharedVrrpInstance, context: ImportContext) {
   const [first, second] = rankMembers(shared);
   if (!first || !second) return 'there is no director to take over';
-  if (!first.instance.tracked.includes(item)) return `${first.director} does not track it, so it cannot move the VIP`;
-  if (input.standIns.get(first.director)?.switches.has(getTrackerKey(item))) return undefined;
+  if (!tracksItem(first, item) && !isMissingOnMaster(item, shared, context))
+    return `${first.director} does not track it`;
+  if (context.input.standIns.get(first.director)?.switches.has(getTrackerKey(item))) return undefined;
   return 'the lab has no stand-in for what it tests, so it may always fail or always succeed';
+}
+
+function tracksItem({ instance }: Member, item: TrackedItemConfig): boolean {
+  return instance.tracked.some((other) => getTrackerKey(other) === getTrackerKey(item));
+}
+
+/** Returns whether only backups track anything, and nothing can raise their priority. The VIP then never moves. */
+function isMissingOnMaster(item: TrackedItemConfig, shared: SharedVrrpInstance, context: ImportContext): boolean {
+  const [first, second] = rankMembers(shared);
+  const tracksNothing = first?.instance.tracked.every(({ kind }) => kind === 'interface') === true;
+  return tracksNothing && second !== undefined && getWeight(second, item, context) <= 0;
+}
+
+function getWeight({ director }: Member, item: TrackedItemConfig, { input }: ImportContext): number {
+  const { trackers = new Map() } = input.directors.find((d) => d.name === director)?.config ?? {};
+  return item.kind === 'file' ? 0 : getTrackedWeight(item, trackers);
 }
 
 /** Fails a tracker on every member except `target`, which must become master, and lets it recover. */
@@ -59,8 +76,8 @@ function buildRound(
   const key = getTrackerKey(item);
   const failing = rankMembers(shared).flatMap((member) => {
     const commands = context.input.standIns.get(member.director)?.switches.get(key);
-    const tracksItem = member.instance.tracked.some((other) => getTrackerKey(other) === key);
-    return member !== target && commands && tracksItem ? { member, ...commands } : [];
+    const isAffected = tracksItem(member, item) || isMissingOnMaster(item, shared, context);
+    return member !== target && commands && isAffected ? { member, ...commands } : [];
   });
   if (failing.length === 0) return [];
   return [
@@ -76,14 +93,11 @@ function buildRound(
 }
 
 /** Shows the arithmetic of a weighted tracker, which explains the failure if the VIP does not move. */
-function describePriorities(item: TrackedItemConfig, member: Member, target: Member, { input }: ImportContext): string {
-  const getWeight = ({ director }: Member, tracked: TrackedItemConfig) =>
-    tracked.kind === 'file'
-      ? 0
-      : getTrackedWeight(tracked, input.directors.find((d) => d.name === director)?.config.trackers ?? new Map());
+function describePriorities(item: TrackedItemConfig, member: Member, target: Member, context: ImportContext): string {
+  if (!tracksItem(member, item)) return ', whose instance does not track it';
   const getPriority = (m: Member) =>
-    m.instance.tracked.reduce((sum, t) => sum + Math.max(0, getWeight(m, t)), m.priority);
-  const drop = Math.abs(getWeight(member, item));
+    m.instance.tracked.reduce((sum, t) => sum + Math.max(0, getWeight(m, t, context)), m.priority);
+  const drop = Math.abs(getWeight(member, item, context));
   if (drop === 0) return '';
   const relation = getPriority(member) - drop < getPriority(target) ? 'below' : 'not below';
   return ` (${getPriority(member)} − ${drop} is ${relation} ${target.director}'s ${getPriority(target)})`;

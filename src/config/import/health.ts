@@ -29,10 +29,12 @@ export function isProgramAvailable(command: string, suppliedPrograms: ReadonlyMa
 
 /** Finds a health check that would take a service's real servers down in the lab, and explains why. */
 export function findFailingHealthCheck(service: VirtualServerConfig): ImportBlocker | undefined {
-  const text = 'HTTP_GET uses a port on which another check expects TLS or DNS';
+  const text = 'HTTP_GET uses a port on which another check expects another protocol';
   for (const realServer of service.realServers)
     for (const check of realServer.checkers) {
       if (check.importBlocker) return check.importBlocker;
+      if (check.kind === 'smtp' && !checksServicePort(check, realServer))
+        return { location: check.statement.location, text: 'lab servers speak SMTP only on the service port' };
       if (check.kind === 'http' && checksServicePort(check, realServer) && inferAppFromCheckers(service) !== undefined)
         return { location: check.statement.location, text };
     }
@@ -49,6 +51,7 @@ export function inferAppFromCheckers({ protocol, realServers }: VirtualServerCon
     realServer.checkers.filter((c) => checksServicePort(c, realServer)).map((c) => c.kind),
   );
   if (kinds.includes('ssl') && protocol === 'tcp') return 'https';
+  if (kinds.includes('smtp') && protocol === 'tcp') return 'smtp';
   return kinds.includes('dns') ? 'dns' : undefined;
 }
 
@@ -70,6 +73,7 @@ export function buildImportedHealth(service: VirtualServerConfig, notes: ImportN
   };
   if (service.realServers.some((r) => r.checkers.length === 0)) return fallBackToCustom('some real servers have none');
   if (service.realServers.some((r) => r.checkers.length > 1)) return fallBackToCustom('a real server has several');
+  if (checks.some((c) => c.kind === 'smtp')) return fallBackToCustom('a lab file has no SMTP check');
   const health = buildChecker(check, service, first);
   if (
     others.some((realServer) =>

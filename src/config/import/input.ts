@@ -26,8 +26,8 @@ export interface TrackerSwitch {
 export interface StandIns {
   /** The text of executable files, by their path in the node. They replace any file of the user's. */
   readonly executables: Map<string, string>;
-  /** The names of idle processes. */
-  readonly processes: Set<string>;
+  /** The name of each idle process, by the name of its program in the lab. */
+  readonly processes: Map<string, string>;
   /** Ports that nginx serves, as `PORT/PROTOCOL`. */
   readonly ports: Set<string>;
   /** Commands of the node's setup script, which runs at every start. */

@@ -92,13 +92,16 @@ export function readIpvsadmRules(
 ): DirectorConfig {
   const rules = parseRules(file, text);
   const table = new Map<string, TableEntry>();
+  // An init script removes the table again in its `stop` branch.
+  const hasStopBranch = /^\s*(function\s+)?["']?\w*stop\w*["']?\s*[(){|]/m.test(text);
   for (const rule of rules) {
     const usageError = findUsageError(rule.options);
     if (usageError !== undefined) notes.addError(rule.location, usageError);
-    const error = applyRule(table, rule);
+    const error =
+      hasStopBranch && isDeletion(rule) ? 'deletions in an init script are ignored' : applyRule(table, rule);
     if (error !== undefined) notes.warn(rule.location, `${rule.text}: ${error}`);
   }
-  const [first, ...more] = rules.filter((rule) => !rule.service);
+  const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule));
   if (first)
     notes.warn(
       first.location,
@@ -122,14 +125,15 @@ export function readIpvsadmRules(
   };
 }
 
-/**
- * Changes the table as ipvsadm would, and returns the error if it would refuse. Deletions are skipped: an init script
- * has them in its `stop` branch.
- */
+function isDeletion({ options }: Rule): boolean {
+  return ['clear', 'delete-service', 'delete-server'].some((name) => name in options);
+}
+
+/** Changes the table as ipvsadm would, and returns the error if it would refuse. */
 function applyRule(table: Map<string, TableEntry>, rule: Rule): string | undefined {
   const { options, service } = rule;
+  if ('clear' in options) table.clear();
   if (!service) return undefined;
-  if ('delete-service' in options || 'delete-server' in options) return 'deletions are ignored';
   const variable = Object.values(options).find((value) => value.includes('$'));
   if (variable !== undefined) return `the value of ${variable} is not known`;
   const key = `${service.protocol} ${service.target}${service.protocol === 'mark' && 'ipv6' in options ? ' IPv6' : ''}`;
@@ -138,14 +142,16 @@ function applyRule(table: Map<string, TableEntry>, rule: Rule): string | undefin
     if (entry) return 'the service already exists';
     table.set(key, { rule, servers: new Map() });
   } else if (!entry) return 'there is no such service';
+  else if ('delete-service' in options) table.delete(key);
   else if ('edit-service' in options) entry.rule = rule;
   else if (options['real-server'] !== undefined) {
     const endpoint = parseServerEndpoint(rule, parseEndpoint(service.target)?.port ?? 0);
     if (!endpoint) return 'the real server is not an IP address';
     const serverKey = `${endpoint.address.text} ${endpoint.port}`;
-    if (entry.servers.has(serverKey) !== 'edit-server' in options)
+    if (entry.servers.has(serverKey) === 'add-server' in options)
       return entry.servers.has(serverKey) ? 'the real server already exists' : 'there is no such real server';
-    entry.servers.set(serverKey, rule);
+    if ('delete-server' in options) entry.servers.delete(serverKey);
+    else entry.servers.set(serverKey, rule);
   }
   return undefined;
 }
@@ -164,7 +170,7 @@ function readMode({ options }: Rule) {
 function parseServerEndpoint(rule: Rule, servicePort: number) {
   const endpoint = parseEndpoint(rule.options['real-server'] ?? '');
   if (!endpoint) return undefined;
-  const port = modes[readMode(rule)].mapsPorts ? endpoint.port || servicePort : servicePort;
+  const port = modes[readMode(rule)].mapsPorts || isDeletion(rule) ? endpoint.port || servicePort : servicePort;
   return { address: endpoint.address, port, declaredPort: endpoint.port };
 }
 

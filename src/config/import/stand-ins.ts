@@ -6,39 +6,15 @@ import { getTrackerKey } from '../keepalived/read-trackers.ts';
 import { getCommandProgram } from '../keepalived/statements.ts';
 import { isProgramAvailable } from './health.ts';
 import type { StandIns, TrackerSwitch } from './input.ts';
+import { findScriptDependencies, type ScriptDependencies } from './script-dependencies.ts';
 
-/** The file to which the stand-ins of notify scripts append their command line. */
+/** The file to which the stand-ins of notify scripts append their command line, and the mail sink its mail. */
 export const NOTIFICATION_LOG = '/tmp/notifications';
 const WEB_SERVER = 'nginx';
+const MAX_IDLE_PROCESSES = 8;
 /** Restricts what goes into generated commands. */
 const SAFE_NAME = /^\w[\w.-]*$/;
 const SAFE_PATH = /^(\/[\w.@+-]+)+$/;
-
-/** Common shell idioms for testing whether a process is running. */
-const PROCESS_PATTERNS = [
-  /\b(?:(?:killall|pkill)(?= -(?:0|s 0)\b)|pidof|pgrep)(?: -u root| -(?![uUgGP]\b)\S+)*(?: 0)? ["']?(\w[\w.-]*)/,
-  /\bps\b[^|\n]* -C ?["']?(\w[\w.-]*)/,
-  /\bps\b[^|\n]*\|(?:[^|\n]*\|)*? *e?grep (?!-v)(?:-\S+ )*["']?(\w[\w.-]*)/,
-  /\bsystemctl(?: -\S+)* (?:is-active|status)(?: -\S+)* (\w[\w-]*)/,
-  /\bservice (\w[\w-]*) status/,
-];
-const LOCALHOST = String.raw`(?:localhost|127\.0\.0\.1)`;
-/** The same for a local port. The groups are the URL scheme, if any, and the port. */
-const PORT_PATTERNS = [
-  new RegExp(String.raw`\bcurl\b[^\n]*?[\s"'](?:(https?)://)?${LOCALHOST}(?::(\d+))?(?![\w:.])`),
-  new RegExp(String.raw`\bnc\b[^\n]* ()${LOCALHOST} (\d+)`),
-  new RegExp(String.raw`/dev/tcp/()${LOCALHOST}/(\d+)`),
-  /\b(?:netstat|ss) [^\n]*?()[:\s"'](\d{2,5})\b/,
-];
-/** A file whose existence fails a script, for maintenance. */
-const FLAG_FILE_PATTERN =
-  /\[\[? +-[fe] +(\/[\w./-]+) +\]\]? *(?:&&|;?\s*then)\s*exit +[1-9]|\btest +! +-[fe] +(\/[\w./-]+)/;
-/** A command that only tests whether a file exists. */
-const REQUIRED_FILE_PATTERN = /^(?:\/\S+\/)?test -[ef] ((?:\/\w[\w.-]*)+)$/;
-/** A test for a file in the usual document roots of web servers. */
-const PAGE_PATTERN = /\s-[efrs]\s+["']?(\/(?:var\/www|usr\/share\/nginx|srv)(?:\/\w[\w.-]*)+\.(?:html?|php))\b/g;
-/** Matches a script that gives up by stopping keepalived. */
-const STOPS_KEEPALIVED = /\b(?:killall|pkill|stop)\b[^\n]*\bkeepalived\b|\bkeepalived stop\b/;
 
 /** Reports on the lab's programs and stops them. It starts none, as when a program is beyond repair. */
 const SERVICE_MANAGER = `#!/bin/sh
@@ -64,7 +40,7 @@ export function planStandIns(
 ): StandIns {
   const standIns: StandIns = {
     executables: new Map(),
-    processes: new Set(),
+    processes: new Map(),
     ports: new Set(),
     setup: new Set(),
     switches: new Map(),
@@ -84,12 +60,9 @@ export function planStandIns(
     standIns.setup.add(`getent passwd ${user} > /dev/null || useradd -g ${group} ${user}`);
     notes.replace(location, `the user ${user}, by one that the lab creates if it is missing`);
   }
-  if (config.mailServer) {
-    const { host, location } = config.mailServer;
-    if (SAFE_NAME.test(host) && /[a-z]/i.test(host))
-      standIns.setup.add(`getent hosts ${host} > /dev/null || echo 127.0.0.1 ${host} >> /etc/hosts`);
-    notes.warn(location, `mail to ${host}: the lab has no mail server`);
-  }
+  const { host = '' } = config.mailServer ?? {};
+  if (SAFE_NAME.test(host) && /[a-z]/i.test(host))
+    standIns.setup.add(`getent hosts ${host} > /dev/null || echo 127.0.0.1 ${host} >> /etc/hosts`);
   return standIns;
 }
 
@@ -120,82 +93,94 @@ function addProgramStandIn(
 
 function addTrackerStandIn(
   standIns: StandIns,
-  { kind, name, target, weight, location }: TrackerConfig,
+  tracker: TrackerConfig,
   scripts: ReadonlyMap<string, string>,
   notes: ImportNotes,
 ): TrackerSwitch | undefined {
+  const { kind, target, weight, quorum, location } = tracker;
   const report = (text: string) => notes.replace(location, text);
+  if (kind === 'script') return addScriptStandIn(standIns, tracker, scripts, report);
   if (kind === 'process')
-    return SAFE_NAME.test(target) ? switchProgram(addProcess(standIns, target, report)) : undefined;
-  if (kind === 'file') {
-    if (!SAFE_PATH.test(target)) return undefined;
-    standIns.setup.add(`mkdir -p ${dirname(target)} && echo 0 > ${target}`);
-    report(`whatever writes ${target}, by the scenario`);
-    // The file's value times the weight is added to the priority (keepalived.conf(5), track_file).
-    return { fail: `echo ${weight > 0 ? -254 : 254} > ${target}`, recover: `echo 0 > ${target}` };
-  }
-  const [, file] = REQUIRED_FILE_PATTERN.exec(target) ?? [];
-  if (file !== undefined) {
-    standIns.setup.add(`mkdir -p ${dirname(file)} && touch ${file}`);
-    report(`${file}, by an empty file`);
-    return { fail: `rm ${file}`, recover: `touch ${file}` };
-  }
+    return SAFE_NAME.test(target) ? switchPrograms(addProcesses(standIns, target, quorum, report)) : undefined;
+  if (!SAFE_PATH.test(target)) return undefined;
+  standIns.setup.add(`mkdir -p ${dirname(target)} && echo 0 > ${target}`);
+  report(`whatever writes ${target}, by the scenario`);
+  // The file's value times the weight is added to the priority (keepalived.conf(5), track_file).
+  return { fail: `echo ${weight > 0 ? -254 : 254} > ${target}`, recover: `echo 0 > ${target}` };
+}
+
+/** Supplies what a tracked script tests for. If that is unknown, or the script is missing, replaces the script. */
+function addScriptStandIn(
+  standIns: StandIns,
+  { name, target }: TrackerConfig,
+  scripts: ReadonlyMap<string, string>,
+  report: (text: string) => void,
+): TrackerSwitch | undefined {
   const program = getCommandProgram(target);
-  const text = `${target}\n${simplifyScript(scripts.get(program) ?? '')}`;
-  const managers = (text.match(/(?<![\w./-])(?:\/[\w/]+\/)?(?:systemctl|service)(?= )/g) ?? []).flatMap(
-    (m) => getStandInPath(m) ?? [],
-  );
-  if (isProgramAvailable(program, scripts) || managers.includes(getStandInPath(program) ?? '')) {
-    const trackerSwitch = addScriptTargets(standIns, text, report);
-    if (trackerSwitch) for (const path of managers) standIns.executables.set(path, SERVICE_MANAGER);
-    if (trackerSwitch && managers[0]) report(`${basename(managers[0])}, by a script that cannot restart a program`);
-    if (trackerSwitch || !scripts.has(program)) return trackerSwitch;
-  }
-  // The script is missing, or it needs something that the lab does not recognize.
+  const dependencies = findScriptDependencies(target, scripts.get(program) ?? '');
+  const canRun = isProgramAvailable(program, scripts) || dependencies.serviceManagers.includes(program);
+  const trackerSwitch = canRun ? addDependencies(standIns, dependencies, report) : undefined;
+  if (trackerSwitch) return trackerSwitch;
+  const isBuiltIn = canRun && !scripts.has(program);
   const path = getStandInPath(program);
-  if (path === undefined) return undefined;
+  if (path === undefined || (isBuiltIn && !dependencies.isNetworkClient)) return undefined;
   const flagFile = `/run/failing-${name.replaceAll(/\W/g, '_')}`;
+  if (isBuiltIn) return addClientWrapper(standIns, target, flagFile, report);
   standIns.executables.set(path, `${standIns.executables.get(path) ?? '#!/bin/sh\n'}[ ! -e ${flagFile} ] || exit 1\n`);
   report(`${program}, by a script that fails on demand`);
-  return { fail: `touch ${flagFile}`, recover: `rm ${flagFile}` };
+  return switchFlagFile(flagFile);
 }
 
-/** Removes the comments of a shell script, and replaces variables that are assigned a literal word. */
-function simplifyScript(script: string): string {
-  const text = script.replaceAll(/^\s*#.*/gm, '');
-  const assignments = [...text.matchAll(/^\s*(\w+)=(["']?)([\w:/.-]+)\2\s*$/gm)];
-  const values = new Map(assignments.map(([, name, , value]) => [name, value]));
-  return text.replaceAll(/\$\{?(\w+)\}?/g, (use, name: string) => values.get(name) ?? use);
+/** Stands in for the remote host of a command such as `ping`. With other arguments, the real program runs. */
+function addClientWrapper(
+  { setup }: StandIns,
+  command: string,
+  flagFile: string,
+  report: (text: string) => void,
+): TrackerSwitch | undefined {
+  // keepalived runs no shell, so a command with shell syntax may be the defect that the lab has to show.
+  if (!/^[\w\s./:=,@-]+$/.test(command)) return undefined;
+  const [program = '', ...args] = command.trim().split(/\s+/);
+  const file = `/usr/bin/${basename(program)}`;
+  const passThrough = `printf '#!/bin/sh\\nexec ${file}.real "$@"\\n' > ${file} && chmod 755 ${file}`;
+  setup.add(`[ -e ${file}.real ] || mv ${file} ${file}.real; ${passThrough}`);
+  setup.add(`sed -i '1a [ "$*" != "${args.join(' ')}" ] || exec test ! -e ${flagFile}' ${file}`);
+  report(`the host that ${basename(program)} contacts, by a script that fails on demand`);
+  return switchFlagFile(flagFile);
 }
 
-/** Supplies the process, the port and the pages that a script tests for. Returns undefined if it tests for nothing known. */
-function addScriptTargets(standIns: StandIns, text: string, report: (text: string) => void): TrackerSwitch | undefined {
-  const programs = new Set<string>();
-  const matches = PROCESS_PATTERNS.flatMap((pattern) => [...text.matchAll(new RegExp(pattern, 'g'))]);
-  for (const process of new Set(matches.flatMap(([, name]) => name ?? [])))
-    if (process !== 'keepalived') programs.add(addProcess(standIns, process, report));
-  const listener = PORT_PATTERNS.map((pattern) => pattern.exec(text)).find((match) => match !== null);
+/** Supplies the dependencies of a script. Returns undefined if it has none that the lab can take away. */
+function addDependencies(
+  standIns: StandIns,
+  dependencies: ScriptDependencies,
+  report: (text: string) => void,
+): TrackerSwitch | undefined {
+  const { processes, listener, requiredFile, flagFile } = dependencies;
+  if (requiredFile !== undefined) {
+    standIns.setup.add(`mkdir -p ${dirname(requiredFile)} && touch ${requiredFile}`);
+    report(`${requiredFile}, by an empty file`);
+    return { fail: `rm ${requiredFile}`, recover: `touch ${requiredFile}` };
+  }
+  const programs = new Set(processes.flatMap((name) => addProcesses(standIns, name, 1, report)));
   if (listener) {
-    const [, scheme, port = scheme === 'https' ? '443' : '80'] = listener;
-    standIns.ports.add(`${port}/${scheme === 'https' ? 'tls' : 'tcp'}`);
+    standIns.ports.add(`${listener.port}/${listener.usesTls ? 'tls' : 'tcp'}`);
     programs.add(WEB_SERVER);
-    report(`the program on port ${port}, by ${WEB_SERVER}`);
+    report(`the program on port ${listener.port}, by ${WEB_SERVER}`);
   }
-  if (programs.size === 0) {
-    const flagFile = FLAG_FILE_PATTERN.exec(text)
-      ?.slice(1)
-      .find((path) => path !== undefined);
-    return flagFile === undefined ? undefined : { fail: `touch ${flagFile}`, recover: `rm ${flagFile}` };
-  }
-  for (const [, page = ''] of text.matchAll(PAGE_PATTERN)) {
+  if (programs.size === 0) return flagFile === undefined ? undefined : switchFlagFile(flagFile);
+  for (const page of dependencies.pages) {
     standIns.setup.add(`mkdir -p ${dirname(page)} && echo stand-in > ${page}`);
     report(`${page}, by a short text`);
   }
-  const { fail, recover } = switchProgram(...programs);
+  for (const path of dependencies.serviceManagers.flatMap((manager) => getStandInPath(manager) ?? [])) {
+    standIns.executables.set(path, SERVICE_MANAGER);
+    report(`${basename(path)}, by a script that cannot restart a program`);
+  }
+  const { fail, recover } = switchPrograms([...programs]);
   // keepalived resigns a second before it exits. `svc stop` waits for that, whereas `svc start` would do nothing yet.
-  const restart = STOPS_KEEPALIVED.test(text) ? ' && svc stop keepalived && svc start keepalived' : '';
+  const restart = dependencies.stopsKeepalived ? ' && svc stop keepalived && svc start keepalived' : '';
   // The script would otherwise repair the failure by starting the lab's nginx.
-  return programs.has(WEB_SERVER) && /(^\s*|bin\/)nginx\b/m.test(text)
+  return programs.has(WEB_SERVER) && dependencies.startsNginx
     ? {
         fail: `mv /etc/nginx/nginx.conf /etc/nginx/disabled.conf && ${fail}`,
         recover: `mv /etc/nginx/disabled.conf /etc/nginx/nginx.conf && ${recover}${restart}`,
@@ -203,11 +188,23 @@ function addScriptTargets(standIns: StandIns, text: string, report: (text: strin
     : { fail, recover: recover + restart };
 }
 
-function addProcess({ processes, ports }: StandIns, name: string, report: (text: string) => void): string {
-  if (name === WEB_SERVER) ports.add('80/tcp');
-  else processes.add(name);
-  report(`${name}, by ${name === WEB_SERVER ? "the lab's own nginx" : 'an idle process of that name'}`);
-  return name;
+/** Supplies `count` processes of a name, and returns the names of their programs. */
+function addProcesses(
+  { processes, ports }: StandIns,
+  name: string,
+  count: number,
+  report: (text: string) => void,
+): readonly string[] {
+  if (name === WEB_SERVER) {
+    ports.add('80/tcp');
+    report(`${name}, by the lab's own nginx`);
+    return [name];
+  }
+  const length = Math.min(Math.max(count, 1), MAX_IDLE_PROCESSES);
+  const programs = Array.from({ length }, (_, i) => (i === 0 ? name : `${name}-${i + 1}`));
+  for (const program of programs) processes.set(program, name);
+  report(`${name}, by ${length === 1 ? 'an idle process' : `${length} idle processes`} of that name`);
+  return programs;
 }
 
 /** Returns the command of an idle process with a given name. */
@@ -215,7 +212,11 @@ export function buildProcessCommand(name: string): string {
   return `ln -sf /usr/bin/sleep /usr/local/sbin/${name} && exec /usr/local/sbin/${name} infinity`;
 }
 
-function switchProgram(...names: readonly string[]): TrackerSwitch {
+function switchFlagFile(path: string): TrackerSwitch {
+  return { fail: `touch ${path}`, recover: `rm ${path}` };
+}
+
+function switchPrograms(names: readonly string[]): TrackerSwitch {
   const toCommand = (action: string) => names.map((name) => `svc ${action} ${name}`).join(' && ');
   return { fail: toCommand('stop'), recover: toCommand('start') };
 }

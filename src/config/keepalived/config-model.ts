@@ -30,9 +30,17 @@ export interface DirectorConfig {
     readonly user: string;
     readonly group: string | undefined;
   }[];
-  readonly mailServer: { readonly host: string; readonly location: ConfigLocation } | undefined;
+  readonly mailServer: MailServerConfig | undefined;
   /** The keepalived fork that this configuration requires. Undefined if Debian's keepalived accepts it. */
   readonly requiredFork: string | undefined;
+}
+
+export interface MailServerConfig {
+  /** A name or an address. */
+  readonly host: string;
+  readonly port: number;
+  readonly hasRecipients: boolean;
+  readonly location: ConfigLocation;
 }
 
 /** A program that the configuration runs. */
@@ -91,6 +99,8 @@ export interface VrrpInstanceConfig {
   /** The director's own address on an IPvlan device that holds the addresses. */
   readonly ipvlan: string | undefined;
   readonly promote: boolean;
+  /** Whether `smtp_alert` applies to the instance. */
+  readonly sendsMail: boolean;
   /** The keyword that makes keepalived drop packets to the VIPs with netfilter rules, unless the priority is 255. */
   readonly noAcceptLocation: ConfigLocation | undefined;
   /** Set if the instance cannot be imported. */
@@ -114,6 +124,8 @@ export interface TrackerConfig {
   readonly weight: number;
   readonly rise: number;
   readonly fall: number;
+  /** How many instances of a process must run. */
+  readonly quorum: number;
   readonly location: ConfigLocation;
 }
 
@@ -165,7 +177,7 @@ export interface RealServerConfig {
   readonly checkers: readonly CheckerConfig[];
 }
 
-export type CheckerKind = 'tcp' | 'http' | 'ssl' | 'misc' | 'dns' | 'udp' | 'ping';
+export type CheckerKind = 'tcp' | 'http' | 'ssl' | 'misc' | 'dns' | 'udp' | 'ping' | 'smtp';
 
 /** A page that HTTP_GET or SSL_GET requests. */
 export interface CheckerUrl {

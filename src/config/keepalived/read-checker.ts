@@ -19,10 +19,10 @@ const KINDS: Readonly<Record<string, CheckerKind>> = {
   DNS_CHECK: 'dns',
   UDP_CHECK: 'udp',
   PING_CHECK: 'ping',
+  SMTP_CHECK: 'smtp',
 };
 /** Checkers that the lab's servers cannot pass, with the reason. */
 const UNSUPPORTED_CHECKERS: Readonly<Record<string, string>> = {
-  SMTP_CHECK: 'lab servers do not support SMTP',
   FILE_CHECK: 'a lab file cannot describe the contents of the tracked file',
   BFD_CHECK: 'lab servers do not support BFD',
 };

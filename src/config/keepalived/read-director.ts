@@ -1,6 +1,6 @@
 import { type Address, parseAddress } from '../../core/net/cidr.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
-import type { DirectorConfig, ReferencedProgram } from './config-model.ts';
+import type { DirectorConfig, MailServerConfig, ReferencedProgram } from './config-model.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import type { FirewallMark } from './marks.ts';
 import type { ImportNotes } from './notes.ts';
@@ -43,7 +43,6 @@ export function readDirectorConfig(
   const instances = findStatements(tree, 'vrrp_instance').flatMap((s) => readVrrpInstance(s, vrrp, sync, notes) ?? []);
   const services = readVirtualServers(tree, marks, notes);
   const statements = flattenTree(tree);
-  const mailServer = findLastStatement(globals, 'smtp_server');
   const daemon = findLastStatement(globals, 'lvs_sync_daemon');
   if (daemon && !instances.some((i) => i.syncDaemon))
     notes.warn(
@@ -69,7 +68,7 @@ export function readDirectorConfig(
     users: findStatements(statements, 'script_user', 'user').flatMap(({ tokens: [, user, group], location }) =>
       user === undefined || (user === 'root' && group === undefined) ? [] : { user, group, location },
     ),
-    mailServer: mailServer?.tokens[1] ? { host: mailServer.tokens[1], location: mailServer.location } : undefined,
+    mailServer: readMailServer(globals),
     requiredFork: Object.values(drivers)
       .flatMap((driver) => driver.keepalivedFork ?? [])
       .find((fork) =>
@@ -78,6 +77,14 @@ export function readDirectorConfig(
         ),
       )?.name,
   };
+}
+
+function readMailServer(globals: readonly ConfigStatement[]): MailServerConfig | undefined {
+  const statement = findLastStatement(globals, 'smtp_server');
+  const [, host, port] = statement?.tokens ?? [];
+  if (!statement || host === undefined) return undefined;
+  const hasRecipients = findStatements(globals, 'notification_email').some(({ block = [] }) => block.length > 0);
+  return { host, port: Number(port) || 25, hasRecipients, location: statement.location };
 }
 
 /** Returns the gateways of routes in blocks: `DESTINATION via [inet] GATEWAY ...`, or `gw` as in keepalived 1. */

@@ -2,22 +2,16 @@ import { type Mode, SCHEDULERS, type Scheduler } from '../../core/model/keywords
 import { requireDefined } from '../../core/model/lookup.ts';
 import type { ConnectionLimit } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
-import { type Address, formatAddress, isLoopback, parseAddress, parseSubnet, toNetwork } from '../../core/net/cidr.ts';
+import { isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { findClosestMatch } from '../../core/text/suggest.ts';
 import { findModeByMethodName } from '../../nodes/drivers/methods.ts';
 import type { ImportBlocker, ImportedTunnel, RealServerConfig, VirtualServerConfig } from './config-model.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
-import {
-  ALL_PORTS_MARK_REASON,
-  type FirewallMark,
-  type FirewallMarkPort,
-  resolveMarkedPorts,
-  UNKNOWN_MARK_REASON,
-} from './marks.ts';
+import type { FirewallMark } from './marks.ts';
 import type { ImportNotes } from './notes.ts';
 import { type CheckerDefaults, readCheckers } from './read-checker.ts';
-import type { ConfigLocation } from './source-location.ts';
+import { type EndpointSources, resolveEndpoints } from './read-endpoints.ts';
 import {
   findLastStatement,
   findStatements,
@@ -42,19 +36,6 @@ const DEFAULT_MODE = requireDefined(findModeByMethodName('NAT'), 'mode of lvs_me
 const DEFAULT_SCHEDULER: Scheduler = 'wlc';
 /** Used when persistence_timeout has no value. */
 const DEFAULT_PERSISTENCE_MS = 360_000;
-
-/** A virtual server's address and port. `marked` is set if they come from a firewall rule. */
-interface ServiceEndpoint {
-  readonly address: Address;
-  readonly port: number;
-  readonly marked?: FirewallMarkPort;
-}
-
-/** The groups and firewall marks that a virtual server can refer to instead of an address. */
-interface EndpointSources {
-  readonly groups: ReadonlyMap<string, ConfigStatement>;
-  readonly marks: readonly FirewallMark[];
-}
 
 /** Reads all virtual servers, expanding groups and firewall marks into one service per endpoint. */
 export function readVirtualServers(
@@ -117,14 +98,14 @@ function readVirtualServer(
   sources: EndpointSources,
   notes: ImportNotes,
 ): readonly VirtualServerConfig[] {
-  const { location, block = [] } = statement;
+  const { location } = statement;
+  const block = omitRejectedZeros(statement, notes);
   const endpoints = resolveEndpoints(statement, sources, notes);
   if (endpoints.length === 0) return [];
   reportUnsupportedKeywords('virtual_server', block, notes);
-  const { mode, tunnel } = readForwardingMethod(block, notes) ?? { mode: DEFAULT_MODE, tunnel: undefined };
+  const { mode, tunnel } = readForwardingMethod(block, { mode: DEFAULT_MODE, tunnel: undefined }, notes);
   const scheduler = readScheduler(block, notes);
   const engine = findLastStatement(block, 'persistence_engine');
-  const quorum = readNumberArg(block, notes, 'quorum');
   const hysteresis = findLastStatement(block, 'hysteresis');
   const protocol = readStringArg(block, 'protocol')?.toLowerCase();
   if (protocol === undefined && endpoints.some((p) => !p.marked))
@@ -147,6 +128,9 @@ function readVirtualServer(
   const realServers = findStatements(block, 'real_server').flatMap(
     (s) => readRealServer(s, { defaults, inhibit, mode, tunnel }, notes) ?? [],
   );
+  // keepalived caps the quorum (validate_check_config in check/check_data.c).
+  const totalWeight = realServers.reduce((sum, { weight }) => sum + weight, 0);
+  const quorum = Math.max(1, Math.min(readNumberArg(block, notes, 'quorum') ?? 1, totalWeight));
   // net/netfilter/ipvs/ip_vs_xmit.c, ip_vs_nat_xmit: "stopping DNAT to loopback address"
   const isSorryUnreachable =
     sorryAddress !== undefined && isLoopback(sorryAddress) && modes[mode].forwardingPath.target === 'real';
@@ -176,8 +160,8 @@ function readVirtualServer(
       realServers: realServers.map((realServer) => applyServicePort(realServer, port)),
       intervalMs: defaults.intervalMs,
       quorum:
-        (quorum ?? 1) > 1 || up !== undefined || down !== undefined
-          ? { weight: quorum ?? 1, ...(up === undefined ? {} : { up }), ...(down === undefined ? {} : { down }) }
+        quorum > 1 || up !== undefined || down !== undefined
+          ? { weight: quorum, ...(up === undefined ? {} : { up }), ...(down === undefined ? {} : { down }) }
           : undefined,
       hysteresis: hysteresis && {
         weight: readNumberArg(block, notes, 'hysteresis') ?? 0,
@@ -198,6 +182,14 @@ function readVirtualServer(
       importBlocker: findImportBlocker(block, realServers),
     }),
   );
+}
+
+/** Returns a block without the settings that keepalived rejects if they are 0. In a checker, `retry 0` is valid. */
+function omitRejectedZeros({ block = [] }: ConfigStatement, notes: ImportNotes): readonly ConfigStatement[] {
+  const rejected = findStatements(block, 'retry', 'persistence_timeout').filter(({ tokens }) => tokens[1] === '0');
+  for (const { tokens, location } of rejected)
+    notes.remark(location, `ignored "${tokens.join(' ')}": expected at least 1 (keepalived also warns about this)`);
+  return block.filter((statement) => !rejected.includes(statement));
 }
 
 /** In a mode that does not map ports, the port of a `real_server` is only the default of its health checks. */
@@ -235,17 +227,21 @@ function readPersistence(block: readonly ConfigStatement[], notes: ImportNotes):
 
 /** Returns the scheduler that keepalived would use. It only recognizes lower-case names. */
 function readScheduler(block: readonly ConfigStatement[], notes: ImportNotes): string {
-  const statement = findLastStatement(block, 'lvs_sched', 'lb_algo');
-  const name = statement?.tokens[1];
-  if (!statement || name === undefined) return DEFAULT_SCHEDULER;
-  if (SCHEDULERS.some((s) => s === name)) return name;
-  const suggestion = findClosestMatch(name.toLowerCase(), SCHEDULERS);
-  notes.rejectKeyword(
-    'unknown',
-    statement.location,
-    `unknown scheduler "${name}", so keepalived uses ${DEFAULT_SCHEDULER} instead${suggestion === undefined ? '' : `; did you mean "${suggestion}"?`}`,
-  );
-  return DEFAULT_SCHEDULER;
+  let scheduler: string = DEFAULT_SCHEDULER;
+  for (const { tokens, location } of findStatements(block, 'lvs_sched', 'lb_algo')) {
+    const [, name = scheduler] = tokens;
+    if (SCHEDULERS.some((s) => s === name)) scheduler = name;
+    else {
+      const suggestion = findClosestMatch(name.toLowerCase(), SCHEDULERS);
+      const hint = suggestion === undefined ? '' : `; did you mean "${suggestion}"?`;
+      notes.rejectKeyword(
+        'unknown',
+        location,
+        `unknown scheduler "${name}", so keepalived uses ${scheduler} instead${hint}`,
+      );
+    }
+  }
+  return scheduler;
 }
 
 /** Finds anything that would make the director's table differ from the imported service. */
@@ -294,12 +290,15 @@ export function findTrafficBlocker({ persistenceEngine, realServers }: VirtualSe
   return threshold && { location: threshold.location, text: `uthreshold: ${LIMIT_TOO_LOW_REASON}` };
 }
 
-/** Settings that a real server inherits from its service. */
-interface InheritedSettings {
-  readonly defaults: Omit<CheckerDefaults, 'address'>;
-  readonly inhibit: boolean;
+interface ForwardingSettings {
   readonly mode: Mode;
   readonly tunnel: ImportedTunnel;
+}
+
+/** Settings that a real server inherits from its service. */
+interface InheritedSettings extends ForwardingSettings {
+  readonly defaults: Omit<CheckerDefaults, 'address'>;
+  readonly inhibit: boolean;
 }
 
 /**
@@ -308,24 +307,24 @@ interface InheritedSettings {
  */
 function readForwardingMethod(
   block: readonly ConfigStatement[],
+  inherited: ForwardingSettings,
   notes: ImportNotes,
-): Pick<InheritedSettings, 'mode' | 'tunnel'> | undefined {
-  const statement = findLastStatement(block, ...METHOD_KEYWORDS);
-  const [, method, ...tokens] = statement?.tokens ?? [];
-  if (!statement || method === undefined) return undefined;
-  const upperCase = method.toUpperCase();
-  if (method !== upperCase && findModeByMethodName(upperCase))
-    notes.rejectKeyword(
-      'unknown',
-      statement.location,
-      `unknown forwarding method "${method}", so keepalived uses ${DEFAULT_MODE.toUpperCase()} instead; did you mean "${upperCase}"?`,
-    );
-  const valueAfter = (word: string) => (tokens.includes(word) ? tokens[tokens.indexOf(word) + 1] : undefined);
-  const checksum = tokens.find((w) => w.endsWith('csum'));
-  return {
-    mode: findModeByMethodName(method) ?? DEFAULT_MODE,
-    tunnel: parseTunnelOptions(valueAfter('type'), valueAfter('port'), checksum),
-  };
+): ForwardingSettings {
+  let settings = inherited;
+  for (const { tokens, location } of findStatements(block, ...METHOD_KEYWORDS)) {
+    const [, method = '', ...options] = tokens;
+    const mode = findModeByMethodName(method);
+    const valueAfter = (word: string) => (options.includes(word) ? options[options.indexOf(word) + 1] : undefined);
+    const checksum = options.find((word) => word.endsWith('csum'));
+    if (mode) settings = { mode, tunnel: parseTunnelOptions(valueAfter('type'), valueAfter('port'), checksum) };
+    else if (findModeByMethodName(method.toUpperCase()))
+      notes.rejectKeyword(
+        'unknown',
+        location,
+        `unknown forwarding method "${method}", so keepalived uses ${settings.mode.toUpperCase()} instead; did you mean "${method.toUpperCase()}"?`,
+      );
+  }
+  return settings;
 }
 
 function readRealServer(
@@ -333,7 +332,8 @@ function readRealServer(
   { defaults, inhibit, mode, tunnel }: InheritedSettings,
   notes: ImportNotes,
 ): Omit<RealServerConfig, 'port'> | undefined {
-  const { tokens, block = [] } = statement;
+  const { tokens } = statement;
+  const block = omitRejectedZeros(statement, notes);
   const address = readAddressArg(tokens[1], statement, notes);
   if (!address) return undefined;
   reportUnsupportedKeywords('real_server', block, notes);
@@ -350,126 +350,12 @@ function readRealServer(
     statement,
     address,
     declaredPort: tokens[2] === undefined ? undefined : Number(tokens[2]),
-    ...(readForwardingMethod(block, notes) ?? { mode, tunnel }),
+    ...readForwardingMethod(block, { mode, tunnel }, notes),
     weight: readNumberArg(block, notes, 'weight') ?? 1,
     limit: toConnectionLimit(readNumberArg(block, notes, 'uthreshold'), readNumberArg(block, notes, 'lthreshold')),
     inhibit: inhibit || isKeywordEnabled(block, 'inhibit_on_failure'),
     checkers: readCheckers(block, checkerDefaults, notes),
   };
-}
-
-/** Returns the addresses and ports of a virtual server: its own, or those of its group or firewall mark. */
-function resolveEndpoints(
-  statement: ConfigStatement,
-  { groups, marks }: EndpointSources,
-  notes: ImportNotes,
-): readonly ServiceEndpoint[] {
-  const { tokens, location, block = [] } = statement;
-  const [, first = '', second] = tokens;
-  if (first === 'fwmark') return resolveMarkEndpoints(Number(second), { location, block }, marks, notes);
-  if (first === 'match') {
-    notes.warn(location, 'virtual_server match was not imported: define it under snat in the lab file');
-    return [];
-  }
-  if (first !== 'group') return parseEndpoints([first, second], statement, notes);
-  const group = groups.get(second ?? '');
-  if (!group) {
-    notes.warn(location, `virtual_server_group "${second ?? ''}" is not defined; the service was not imported`);
-    return [];
-  }
-  return (group.block ?? []).flatMap((s) =>
-    s.tokens[0] === 'fwmark'
-      ? resolveMarkEndpoints(Number(s.tokens[1]), { location: s.location, block }, marks, notes)
-      : parseEndpoints(s.tokens, s, notes),
-  );
-}
-
-/** Resolves a firewall mark to endpoints, taking the default port and protocol from the service's block. */
-function resolveMarkEndpoints(
-  mark: number,
-  { location, block }: { readonly location: ConfigLocation; readonly block: readonly ConfigStatement[] },
-  marks: readonly FirewallMark[],
-  notes: ImportNotes,
-): readonly ServiceEndpoint[] {
-  const realServers = findStatements(block, 'real_server');
-  const checkPorts = realServers.flatMap((realServer) =>
-    (realServer.block ?? []).flatMap((check) => readStringArg(check.block ?? [], 'connect_port')),
-  );
-  const port = [...realServers.map((realServer) => realServer.tokens[2]), ...checkPorts].map(Number).find((p) => p > 0);
-  const endpoints = resolveMarkedPorts(marks, mark, {
-    port,
-    protocol: readStringArg(block, 'protocol')?.toLowerCase(),
-  });
-  const allPortMarks = marks.filter((m) => m.mark === mark && m.port === undefined);
-  if (endpoints.length === 0)
-    notes.warn(
-      location,
-      `fwmark ${mark} was not imported: ${allPortMarks.length > 0 ? ALL_PORTS_MARK_REASON : UNKNOWN_MARK_REASON}`,
-    );
-  else if (allPortMarks.length > 0)
-    notes.warn(
-      location,
-      `fwmark ${mark} covers all ports of ${allPortMarks[0]?.vip.text}; the lab uses only port ${port}`,
-    );
-  return endpoints.map((marked) => ({ address: marked.vip, port: marked.port, marked }));
-}
-
-/**
- * Parses `ADDRESS [PORT]`, where the address may be a range: `A.B.C.D-E`, `A.B.C.D-E.F.G.H` or `A.B.C.D/N`. Like
- * keepalived, warns about an invalid statement and skips it.
- */
-function parseEndpoints(
-  tokens: readonly (string | undefined)[],
-  statement: ConfigStatement,
-  notes: ImportNotes,
-): readonly ServiceEndpoint[] {
-  const { location } = statement;
-  const [text = '', port = '0'] = tokens;
-  const single = parseAddress(text);
-  const reject = (reason: string): readonly ServiceEndpoint[] => {
-    notes.warn(location, reason);
-    return [];
-  };
-  if (!/^\d+$/.test(port) || Number(port) > 65535)
-    return reject(`"${port}" is not a port; the service was not imported`);
-  const toEndpoints = (addresses: readonly Address[]) => addresses.map((address) => ({ address, port: Number(port) }));
-  if (single) return toEndpoints([single]);
-  const range = parseAddressRange(text);
-  if (range === undefined) return reject(`"${text}" is not an address; the service was not imported`);
-  if (range.last - range.first >= BigInt(IMPORT_LIMITS.range) || range.last < range.first) {
-    notes.warn(
-      location,
-      `range ${text} was not imported: ${describeImportLimit(IMPORT_LIMITS.range, 'addresses in one range')}`,
-    );
-    return [];
-  }
-  const addresses: Address[] = [];
-  for (let value = range.first; value <= range.last; value++)
-    addresses.push({ value, family: range.family, text: formatAddress(value, range.family) });
-  return toEndpoints(addresses);
-}
-
-function parseAddressRange(
-  text: string,
-): { readonly first: bigint; readonly last: bigint; readonly family: 4 | 6 } | undefined {
-  const subnet = parseSubnet(text);
-  if (subnet) {
-    const { value, family } = toNetwork(subnet).address;
-    return { first: value, last: value + (1n << BigInt((family === 4 ? 32 : 128) - subnet.prefix)) - 1n, family };
-  }
-  const dash = text.lastIndexOf('-');
-  const from = parseAddress(text.slice(0, dash));
-  if (dash < 0 || !from) return undefined;
-  const to = text.slice(dash + 1);
-  const endAddress = parseAddress(to);
-  if (endAddress)
-    return endAddress.family === from.family
-      ? { first: from.value, last: endAddress.value, family: from.family }
-      : undefined;
-  const [bits, base] = from.family === 4 ? [8n, 10] : [16n, 16];
-  const end = Number.parseInt(to, base);
-  if (!/^[0-9a-f]+$/i.test(to) || end >= 2 ** Number(bits)) return undefined;
-  return { first: from.value, last: ((from.value >> bits) << bits) + BigInt(end), family: from.family };
 }
 
 /** Converts a netmask to a prefix length. IPv6 masks are already written as a length. */

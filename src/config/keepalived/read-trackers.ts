@@ -38,6 +38,7 @@ export function readTrackers(tree: readonly ConfigStatement[], notes: ImportNote
         weight: readNumberArg(block, notes, 'weight') ?? DEFINITIONS[kind].weight,
         rise: readNumberArg(block, notes, 'rise') ?? 1,
         fall: readNumberArg(block, notes, 'fall') ?? 1,
+        quorum: readNumberArg(block, notes, 'quorum') ?? 1,
         location: statement.location,
       });
     }

@@ -18,6 +18,8 @@ import {
 } from './statements.ts';
 import type { ConfigStatement } from './syntax-tree.ts';
 
+const DEFAULT_PRIORITY = 100;
+
 /** lvs_sync_daemon options that take a value (keepalived.conf(5)). */
 const SYNC_DAEMON_OPTIONS = ['inst', 'id', 'maxlen', 'port', 'ttl', 'group'];
 
@@ -32,6 +34,7 @@ export interface VrrpGlobals {
    * The sync daemon's interface and the instance it follows. Without an instance, it always both sends and receives.
    */
   readonly daemon: { readonly device: string | undefined; readonly instance: string | undefined };
+  readonly sendsMail: boolean;
   /** Where strict mode is turned on. */
   readonly strict: ConfigLocation | undefined;
 }
@@ -52,6 +55,7 @@ export function readVrrpGlobals(globals: readonly ConfigStatement[], notes: Impo
     ),
     device: readStringArg(globals, 'default_interface'),
     daemon: { device, instance: instIndex < 0 ? positionalInstance : daemon[instIndex + 1] },
+    sendsMail: isKeywordEnabled(globals, findLastStatement(globals, 'smtp_alert_vrrp')?.tokens[0] ?? 'smtp_alert'),
     strict: findLastStatement(globals, 'vrrp_strict')?.location,
   };
 }
@@ -103,7 +107,8 @@ export function readVrrpInstance(
       const address = readAddressArg(s.tokens[0], s, notes);
       return address ? [{ address, location: s.location }] : [];
     });
-  const version = readNumberArg(block, notes, 'version') ?? globals.version;
+  // Unlike other settings, the first `version` counts (vrrp_version_handler in keepalived's vrrp/vrrp_parser.c).
+  const version = readNumberArg(block.toReversed(), notes, 'version') ?? globals.version;
   const device = readStringArg(block, 'interface') ?? vips.find((v) => v.dev !== undefined)?.dev ?? globals.device;
   const { daemon } = globals;
   const usesSyncDaemon =
@@ -119,8 +124,7 @@ export function readVrrpInstance(
     startsAsMaster,
     device,
     id,
-    // vrrp_complete_instance in keepalived's vrrp/vrrp.c
-    priority: readNumberArg(block, notes, 'priority') ?? (startsAsMaster ? VRRP_OWNER_PRIORITY : 100),
+    priority: readPriority(block, startsAsMaster, notes),
     advertIntervalMs: readAdvertIntervalMs(block, version === 3 || vips[0]?.address.family === 6, notes),
     version: version === 2 || version === 3 ? version : undefined,
     password: readPassword(auth, notes),
@@ -141,9 +145,20 @@ export function readVrrpInstance(
       (w) => parseSubnet(w)?.address.text ?? parseAddress(w)?.text ?? [],
     )[0],
     promote: isKeywordEnabled(block, 'promote_secondaries'),
+    sendsMail: findLastStatement(block, 'smtp_alert') ? isKeywordEnabled(block, 'smtp_alert') : globals.sendsMail,
     noAcceptLocation: findNoAcceptLocation(block, globals.strict),
     importBlocker: findImportBlocker(block),
   };
+}
+
+/** Applies keepalived's defaults (vrrp_prio_handler in vrrp/vrrp_parser.c, vrrp_complete_instance in vrrp/vrrp.c). */
+function readPriority(block: readonly ConfigStatement[], startsAsMaster: boolean, notes: ImportNotes): number {
+  const statement = findLastStatement(block, 'priority');
+  if (!statement) return startsAsMaster ? VRRP_OWNER_PRIORITY : DEFAULT_PRIORITY;
+  const priority = readNumberArg(block, notes, 'priority') ?? DEFAULT_PRIORITY;
+  if (priority >= 1 && priority <= VRRP_OWNER_PRIORITY) return priority;
+  notes.remark(statement.location, `priority ${priority} is not from 1 to 255, so keepalived uses ${DEFAULT_PRIORITY}`);
+  return DEFAULT_PRIORITY;
 }
 
 /** keepalived also tracks each interface that has one of an instance's addresses (keepalived.conf(5), no_track). */

@@ -202,10 +202,15 @@ const FAILURE_MESSAGES = {
       `cannot replace ${details.node} of lab "${details.lab}" with a container: ${details.reason}`,
       'a container can only replace a real server or client that has nothing but interfaces, addresses and routes',
     ),
-  'no-user-image': (details: { lab: string; node: string; image: string }) =>
+  'no-user-image': (details: { position: string; image: string }) =>
     usageError(
-      `${details.lab}: nodes.${details.node}.image: the container engine has no image "${details.image}"`,
+      `${details.position}: the container engine has no image "${details.image}"`,
       `build it, or run \`docker pull ${details.image}\``,
+    ),
+  'no-user-package': (details: { position: string; name: string }) =>
+    usageError(
+      `${details.position}: Debian has no package "${details.name}"`,
+      'use the exact name of a package of Debian 13 (trixie)',
     ),
   'container-not-listening': (details: { node: string; port: string; service: string }) =>
     usageError(

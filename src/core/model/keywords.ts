@@ -87,7 +87,18 @@ export type Scheduler = (typeof SCHEDULERS)[number];
  * read). `toa` reads the client address from TOA, or from UOA over UDP. `websocket` and `download` are HTTP with
  * long-lived connections of that type. `syslog` receives datagrams and never responds.
  */
-export const APPS = ['http', 'https', 'dns', 'banner', 'mysql', 'toa', 'websocket', 'download', 'syslog'] as const;
+export const APPS = [
+  'http',
+  'https',
+  'dns',
+  'banner',
+  'mysql',
+  'smtp',
+  'toa',
+  'websocket',
+  'download',
+  'syslog',
+] as const;
 export type App = (typeof APPS)[number];
 
 /**

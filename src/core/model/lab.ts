@@ -51,6 +51,8 @@ interface LabOrigin {
   /** The absolute path of the lab file. */
   readonly file: string;
   readonly allowOutside: boolean;
+  /** The line of each `nodes.NAME.image` and `nodes.NAME.packages`, whose values only the engine can validate. */
+  readonly lines?: Readonly<Record<string, number | undefined>>;
   readonly overrides: {
     readonly kernel?: KernelChoice;
     readonly driver?: DriverName;

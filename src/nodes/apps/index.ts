@@ -9,6 +9,7 @@ import { echoApp } from './echo.ts';
 import { httpApp, httpsApp } from './http.ts';
 import { mysqlApp } from './mysql.ts';
 import { sctpApp } from './sctp.ts';
+import { smtpApp } from './smtp.ts';
 import { syslogApp } from './syslog.ts';
 import { toaApp } from './toa.ts';
 import { uoaApp } from './uoa.ts';
@@ -21,6 +22,7 @@ const APPS_BY_NAME: Readonly<Record<AppName, AppDefinition>> = {
   dns: dnsApp,
   banner: bannerApp,
   mysql: mysqlApp,
+  smtp: smtpApp,
   toa: toaApp,
   websocket: websocketApp,
   download: downloadApp,

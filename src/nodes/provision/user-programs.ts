@@ -1,6 +1,7 @@
 import type { LabNode } from '../../core/model/node.ts';
 import { EMPTY_NODE_CONFIG, type NodeConfig, type NodeProgram, withEnvironment } from '../base/node-config.ts';
-import { type Image, insertBelowCustomFiles, NODE_IMAGE } from '../images/images.ts';
+import { type Image, insertBelowCustomFiles } from '../images/images.ts';
+import { addPackages } from '../images/packages.ts';
 
 /** Configures a node's `programs`. Each command is stored as a script, because it may have several lines. */
 export function buildUserProgramsConfig(node: LabNode): NodeConfig {
@@ -25,7 +26,5 @@ function toForeground(command: string): string {
 
 /** Adds the layer with a node's `packages` to its image. */
 export function withPackages(image: Image, { packages }: LabNode): Image {
-  if (!packages) return image;
-  const layer = { ...NODE_IMAGE, name: 'packages', arguments: { PACKAGES: packages.join(' ') } };
-  return insertBelowCustomFiles(image, (parent) => ({ ...layer, parent }));
+  return packages ? insertBelowCustomFiles(image, (parent) => addPackages(parent, packages)) : image;
 }

@@ -60,11 +60,20 @@ it('fails if the image listens on another port', async () => {
 
 it.each([
   ['exiting', 1, /the program of image lvslab-test-app:exiting exited[\s\S]*rs1\| no licence/],
-  ['missing', 2, /nodes\.rs1\.image: the container engine has no image "lvslab-test-app:missing"/],
+  ['missing', 2, /\.yaml:\d+ nodes\.rs1\.image: the container engine has no image "lvslab-test-app:missing"/],
 ])('explains an image that is %s', async (tag, expectedCode, message) => {
   const { code, stdout, stderr } = await testImage(tag);
   expect(code).toBe(expectedCode);
   expect(stdout + stderr).toMatch(message);
+  expect(await listLabContainerNames(LAB)).toEqual([]);
+});
+
+it('explains an unknown package', async () => {
+  const { code, stderr } = await runLab(['up', writeServerLab({ packages: ['hapr.xy'] }, [{ contract: 'web' }])]);
+  expect([code, stderr]).toEqual([
+    2,
+    expect.stringMatching(/\.yaml:\d+ nodes\.rs1\.packages: .* no package "hapr\.xy"/),
+  ]);
   expect(await listLabContainerNames(LAB)).toEqual([]);
 });
 

@@ -29,7 +29,9 @@ async function importAndTest(name: string, files: Readonly<Record<string, string
 
 const SYNC_GROUP = 'vrrp_sync_group G {\n  group {\n    FRONT\n    INSIDE\n  }\n}\n';
 const UNICAST = 'unicast_peer {\n    10.40.0.12/24\n  }\n  notify_master /opt/notify.sh';
-const MAIL = 'global_defs {\n  smtp_server mail.example.org\n  script_user ops\n}\n';
+const renderMail = (server: string) =>
+  `global_defs {\n  smtp_server ${server}\n  smtp_alert\n  notification_email {\n    ops@example.org\n  }\n  script_user ops\n}\n`;
+const SMTP_SERVICE = renderVirtualServer().replaceAll(' 80 ', ' 25 ').replaceAll('TCP_CHECK', 'SMTP_CHECK');
 
 it.concurrent.for([
   ['port', renderTrackingPair('/usr/bin/nc -z localhost 5432', 'weight -60'), /program on port 5432, by nginx/],
@@ -42,10 +44,21 @@ it.concurrent.for([
     },
     /haproxy, by an idle process/,
   ],
+  ['ping', renderTrackingPair('/bin/ping -c1 192.0.2.1'), /the host that ping contacts/],
+  [
+    'mail',
+    { 'a.conf': renderMail('192.0.2.25') + renderInstance(100) + SMTP_SERVICE },
+    /pass health\.[\s\S]*lb2 sends mail about FRONT/,
+  ],
   ['routers', renderRouterPair(SYNC_GROUP), /the directors are routers/],
   [
     'single',
-    { 'a.conf': MAIL + renderInstance(100, UNICAST) + renderVirtualServer('sorry_server 10.40.0.9 80') },
+    {
+      'a.conf':
+        renderMail('mail.example.org') +
+        renderInstance(100, UNICAST) +
+        renderVirtualServer('sorry_server 10.40.0.9 80'),
+    },
     /Assumed in[\s\S]*lb2 is a backup[\s\S]*Replaced by[\s\S]*Not tested in/,
   ],
 ] as const)('passes the working configuration %s', { timeout: 300_000 }, async ([name, files, expected]) => {
@@ -59,6 +72,11 @@ it.concurrent.for([
     'weight',
     renderTrackingPair('/usr/bin/pidof haproxy', 'weight -5'),
     /FAIL expect\.master[\s\S]*lowers the priority to 145, which is not below the 100 of lb2/,
+  ],
+  [
+    'untracked',
+    { ...renderTrackingPair('/usr/bin/pidof haproxy'), 'a.conf': renderInstance(150) },
+    /FAIL expect\.master/,
   ],
   ['pipe', renderTrackingPair('/usr/bin/netstat -ltn | grep :5432'), /FAIL expect\.master/],
   [

@@ -636,7 +636,7 @@ describe('reports unsupported service settings with their location', () => {
       /k\.conf:3 service tcp 10\.0\.0\.100:80 .*digest of a page/,
     ],
     ['real_server 10.0.0.2 80 { HTTP_GET { url { status_code 301 } } }', /k\.conf:3 .*expects status 301/],
-    ['real_server 10.0.0.2 80 { SMTP_CHECK { } }', /k\.conf:3 .*SMTP_CHECK: lab servers do not support SMTP/],
+    ['real_server 10.0.0.2 80 { SMTP_CHECK { connect_port 25 } }', /k\.conf:3 .*SMTP only on the service port/],
     [
       'real_server 10.0.0.2 80 { MISC_CHECK { misc_path /opt/x } }',
       /k\.conf:3 \/opt\/x, by a script that always succeeds/,

@@ -52,6 +52,7 @@ describe('a tracker is made to fail and to recover', () => {
     ['/usr/bin/pidof nginx', 'svc stop nginx', []],
     ['/usr/bin/nc -z 127.0.0.1 5432', 'svc stop nginx', []],
     ['/opt/gone.sh 80', 'touch /run/failing-alive', ['/opt/gone.sh']],
+    ['/bin/ping -c1 192.0.2.1', 'touch /run/failing-alive', []],
     ['redis-cli ping', 'touch /run/failing-alive', ['/usr/local/bin/redis-cli']],
     ["/bin/sh -c '[ -f /etc/keepalived/down ] && exit 1 || exit 0'", 'touch /etc/keepalived/down', []],
   ])('%s by `%s`', (command, fail, executables) => {
@@ -118,15 +119,20 @@ describe('a tracker is made to fail and to recover', () => {
     expect(listSteps(importFixture(renderPair(render)))).toContain('lb1: echo 254 > /run/f');
   });
 
-  it('unless only the backup tracks it', () => {
-    const files = { ...renderTrackingPair('pidof haproxy'), 'a.conf': renderInstance(150) };
-    expect(importFixture(files).warnings.join()).toMatch(
-      /b\.conf:\d+ the tracked script "alive": lb1 does not track it/,
-    );
+  it('on a master that does not track it, so that the lab fails', () => {
+    const imported = importFixture({ ...renderTrackingPair('pidof haproxy'), 'a.conf': renderInstance(150) });
+    expect(listSteps(imported).slice(1, 3)).toEqual(['lb1: svc stop haproxy', 'master lb2']);
+    expect(imported.yaml).toContain('fails on lb1, whose instance does not track it');
+  });
+
+  it('with as many processes as the quorum needs', () => {
+    const definition = 'vrrp_track_process web {\n  process httpd\n  quorum 2\n}\n';
+    const files = renderPair((p) => definition + renderInstance(p, 'track_process {\n    web\n  }'));
+    expect(listSteps(importFixture(files))).toContain('lb1: svc stop httpd && svc stop httpd-2');
   });
 
   it('or is listed as not tested', () =>
-    expect(importFixture(renderTrackingPair('/bin/ping -c1 192.0.2.1')).warnings).toEqual([
+    expect(importFixture(renderTrackingPair('/bin/grep -q up /var/state')).warnings).toEqual([
       expect.stringMatching(/^a\.conf:\d+ the tracked script "alive": the lab has no stand-in for what it tests/),
     ]));
 });
