@@ -734,7 +734,7 @@ UDP  10.0.0.1:53 sh (sh-port)
   });
   it('reports all irrelevant lines in one message', () => {
     const { warnings } = importFixture({
-      rules: 'modprobe ip_vs\nipvsadm -C\nipvsadm -A -t 10.0.0.1:80 -s rr\nipvsadm -a -t 10.0.0.1:80 -r 10.0.0.2 -g\n',
+      rules: 'modprobe ip_vs\nsysctl -p\nipvsadm -A -t 10.0.0.1:80 -s rr\nipvsadm -a -t 10.0.0.1:80 -r 10.0.0.2 -g\n',
     });
     expect(warnings).toEqual([
       'rules:1 ignored "modprobe ip_vs" and 1 more line: they do not add a service or real server',
