@@ -11,7 +11,9 @@ tab=$(printf '\t')
 step() { echo "init: $1"; }
 
 # Docker hides the image's hosts file behind an empty one if it does not set up the container's network.
-[ -s /etc/hosts ] || printf '127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n' > /etc/hosts
+# As on Debian, the node's own name resolves too.
+read -r host_name < /proc/sys/kernel/hostname
+[ -s /etc/hosts ] || printf '127.0.0.1 localhost\n127.0.1.1 %s\n::1 localhost ip6-localhost ip6-loopback\n' "$host_name" > /etc/hosts
 
 # The user's files are put in place in the node's kernel: a guest has its own /run, /tmp and /dev/shm. Existing
 # folders stay unchanged, and links to folders (/var/run) are followed.

@@ -50,7 +50,7 @@ export function buildFailoverSteps(context: ImportContext): readonly ImportListI
 /** Without a failover, only a reload of the user's configuration can be tested. */
 function buildSingleDirectorSteps({ input, services }: ImportContext): readonly ImportListItem[] {
   const [director] = input.directors;
-  if (!director || director.generated || !services[0]) return [];
+  if (!director || !input.copies.has(director.name) || !services[0]) return [];
   return [createStep('a fault:reload', services[0].config.location, { fault: `reload:${director.name}/keepalived` })];
 }
 
@@ -88,9 +88,11 @@ function buildCutSteps(
   const cut = new Set<string>();
   const links = instances.flatMap((shared) => {
     const [master] = rankMembers(shared);
-    if (!master || master.instance.keywordLocations.has('dont_track_primary')) return [];
+    if (!master) return [];
+    const tracksPrimary = !master.instance.keywordLocations.has('dont_track_primary');
+    const primary = tracksPrimary ? [{ name: getInstanceDevice(master.instance), weight: 0 }] : [];
     const tracked = master.instance.tracked.filter(({ kind }) => kind === 'interface');
-    return [{ name: getInstanceDevice(master.instance), weight: 0 }, ...tracked].map((link) => ({ ...link, shared }));
+    return [...primary, ...tracked].map((link) => ({ ...link, shared }));
   });
   return links.flatMap(({ name, shared }) => {
     const master = rankMembers(shared)[0]?.director ?? '';
@@ -123,12 +125,10 @@ function buildNotifyChecks(shared: SharedVrrpInstance, context: ImportContext): 
   const backup = rankMembers(shared)[1];
   const director = input.directors.find(({ name }) => name === backup?.director);
   if (!backup || !director || shared.members.length > 2) return [];
-  const ofOtherInstances = director.config.instances
-    .filter((instance) => instance !== backup.instance)
-    .flatMap(({ keywordLocations }) => [...keywordLocations.values()]);
+  const owners = [`vrrp_instance ${backup.instance.name}`, `vrrp_sync_group ${backup.instance.sync}`];
   const paths = director.config.programs
     .filter(({ statement }) => ['notify', 'notify_master'].includes(statement.tokens[0] ?? ''))
-    .filter(({ statement }) => !ofOtherInstances.includes(statement.location))
+    .filter(({ owner }) => owners.includes(owner))
     .flatMap(({ path }) => getStandInPath(path) ?? [])
     .filter((path) => input.standIns.get(director.name)?.executables.get(path)?.includes(NOTIFICATION_LOG));
   const scriptChecks = [...new Set(paths)].map((path) => ({

@@ -75,7 +75,9 @@ function addDirector(nodes: ImportSection, director: ImportedDirector, context: 
     .map((s) => s.config.vip.text)
     .filter((vip) => !floating.includes(vip) && !assignments.some((a) => a.address.text === vip));
   if (fixed[0])
-    guesses.push(`${name} has ${fixed[0]}${new Set(fixed).size > 1 ? ' and the other VIPs' : ''} outside VRRP`);
+    guesses.push(
+      `${name} always has ${fixed[0]}${new Set(fixed).size > 1 ? ' and the other VIPs' : ''}, which no VRRP instance manages`,
+    );
   const node = nodes.addSection(name, { origin: { kind: 'director', name }, guesses });
   node.add('kind', 'director');
   const interfaces = buildInterfaces(assignments);

@@ -17,11 +17,11 @@ const MAX_STOPPED_SERVERS = 4;
 /** Builds the steps that exercise each mechanism of the configuration. */
 export function buildImportedScenario(context: ImportContext): readonly ImportListItem[] {
   const { services, instances, probeTargets, routedPath } = context;
-  const gateways = services.some((s) => hasPinnedServer(s, context)) ? instances.flatMap(buildElectionSteps) : [];
+  const electionSteps = services.some((s) => hasPinnedServer(s, context)) ? instances.flatMap(buildElectionSteps) : [];
   const hasOwnAddresses = (shared: SharedVrrpInstance) =>
     shared.instance.vips.some(({ address }) => !services.some(({ config }) => config.vip.text === address.text));
   return [
-    ...gateways,
+    ...electionSteps,
     ...services.map(
       ({ name }): ImportListItem => ({ key: 'contract', value: name, origin: { kind: 'service', name } }),
     ),

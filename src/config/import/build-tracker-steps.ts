@@ -44,7 +44,7 @@ export function buildTrackerSteps(context: ImportContext): readonly ImportListIt
 function explainUntestable(item: TrackedItemConfig, shared: SharedVrrpInstance, context: ImportContext) {
   const [first, second] = rankMembers(shared);
   if (!first || !second) return 'there is no director to take over';
-  if (!tracksItem(first, item) && !isMissingOnMaster(item, shared, context))
+  if (!tracksItem(first, item) && !masterIgnoresTracker(item, shared, context))
     return `${first.director} does not track it`;
   if (context.input.standIns.get(first.director)?.switches.has(getTrackerKey(item))) return undefined;
   return 'the lab has no stand-in for what it tests, so it may always fail or always succeed';
@@ -54,13 +54,17 @@ function tracksItem({ instance }: Member, item: TrackedItemConfig): boolean {
   return instance.tracked.some((other) => getTrackerKey(other) === getTrackerKey(item));
 }
 
-/** Returns whether only backups track anything, and nothing can raise their priority. The VIP then never moves. */
-function isMissingOnMaster(item: TrackedItemConfig, shared: SharedVrrpInstance, context: ImportContext): boolean {
+/**
+ * Returns whether only backups track anything, and nothing can raise their priority. The VIP then never moves, so the
+ * test is meant to fail.
+ */
+function masterIgnoresTracker(item: TrackedItemConfig, shared: SharedVrrpInstance, context: ImportContext): boolean {
   const [first, second] = rankMembers(shared);
   const tracksNothing = first?.instance.tracked.every(({ kind }) => kind === 'interface') === true;
   return tracksNothing && second !== undefined && getWeight(second, item, context) <= 0;
 }
 
+/** A file counts as 0, because its weight multiplies a value that the scenario chooses. */
 function getWeight({ director }: Member, item: TrackedItemConfig, { input }: ImportContext): number {
   const { trackers = new Map() } = input.directors.find((d) => d.name === director)?.config ?? {};
   return item.kind === 'file' ? 0 : getTrackedWeight(item, trackers);
@@ -76,13 +80,16 @@ function buildRound(
   const key = getTrackerKey(item);
   const failing = rankMembers(shared).flatMap((member) => {
     const commands = context.input.standIns.get(member.director)?.switches.get(key);
-    const isAffected = tracksItem(member, item) || isMissingOnMaster(item, shared, context);
+    const isAffected = tracksItem(member, item) || masterIgnoresTracker(item, shared, context);
     return member !== target && commands && isAffected ? { member, ...commands } : [];
   });
   if (failing.length === 0) return [];
   return [
-    ...failing.map(({ member, fail }) => {
-      const title = `the tracked ${key} fails on ${member.director}${describePriorities(item, member, target, context)}`;
+    ...failing.map(({ member, fail, defect }) => {
+      const title =
+        defect === undefined
+          ? `the tracked ${key} fails on ${member.director}${describePriorities(item, member, target, context)}`
+          : `the tracked ${key} cannot fail on ${member.director}: ${defect}`;
       return buildCommandStep(member.director, fail, title);
     }),
     ...buildMasterChecks(shared, target, context),

@@ -91,8 +91,9 @@ export function collectDirectorFiles(
   );
   for (const [path, { localPath, bytes, mode }] of programs)
     if (!standIns.executables.has(path)) addNodeFile(path, localPath, bytes, mode);
+  // The stand-in of a script that is not executable must not be either.
   const addStandIn = (path: string, text: string) =>
-    addCopy(`/stand-ins${path}`, director.file, Buffer.from(text), 0o755);
+    addCopy(`/stand-ins${path}`, director.file, Buffer.from(text), programs.get(path)?.mode ?? 0o755);
   for (const [path, text] of standIns.executables) files[path] = addStandIn(path, text);
   const setup = standIns.setup.size > 0 ? addStandIn('/setup.sh', `${[...standIns.setup].join('\n')}\n`) : undefined;
   if (remainingBytes < 0)

@@ -20,6 +20,8 @@ export interface CopiedFiles {
 export interface TrackerSwitch {
   readonly fail: string;
   readonly recover: string;
+  /** Why the user's script ignores any failure. The commands then do nothing. */
+  readonly defect?: string;
 }
 
 /** What a director needs besides the user's files. */

@@ -44,6 +44,6 @@ export function buildMailChecks(
   context: ImportContext,
 ): readonly object[] {
   if (!sendsMail || findMailObstacle(director, context) !== undefined) return [];
-  const command = `grep -F '${name.replace(/.*'/, '')} - Entering MASTER state' ${NOTIFICATION_LOG}`;
+  const command = `grep -F '${name.replaceAll("'", String.raw`'\''`)} - Entering MASTER state' ${NOTIFICATION_LOG}`;
   return [{ run: { on: director.name, command, title: `${director.name} sends mail about ${name}`, within: '3s' } }];
 }

@@ -1,6 +1,4 @@
 // Finds out what a tracked command tests for, by common shell idioms. Anything else gets a generic stand-in.
-import { basename } from 'node:path';
-import { getCommandProgram } from '../keepalived/statements.ts';
 
 /** What a tracked command and its script depend on. */
 export interface ScriptDependencies {
@@ -14,7 +12,7 @@ export interface ScriptDependencies {
   readonly requiredFile: string | undefined;
   /** A file whose existence fails the script, for maintenance. */
   readonly flagFile: string | undefined;
-  /** Whether the command is a network client, which needs another host unless it has a `listener`. */
+  /** Whether the command is a network client that exits by itself. Without a `listener`, it needs another host. */
   readonly isNetworkClient: boolean;
   /** The calls of `systemctl` and `service`, as written. */
   readonly serviceManagers: readonly string[];
@@ -45,7 +43,7 @@ const FLAG_FILE_PATTERN =
 const REQUIRED_FILE_PATTERN = /^(?:\/\S+\/)?test -[ef] ((?:\/\w[\w.-]*)+)$/;
 /** A test for a file in the usual document roots of web servers. */
 const PAGE_PATTERN = /\s-[efrs]\s+["']?(\/(?:var\/www|usr\/share\/nginx|srv)(?:\/\w[\w.-]*)+\.(?:html?|php))\b/g;
-const NETWORK_CLIENTS = ['ping', 'arping', 'curl', 'nc'];
+const NETWORK_CLIENT_PATTERN = /^(?:\S*\/)?(?:(?:ar)?ping\b.* -[a-z]*[cw]|curl |nc\b.* -[a-z]*z)/;
 
 /** Analyzes a `script` statement. `script` is the text of the file that it runs, or empty. */
 export function findScriptDependencies(command: string, script: string): ScriptDependencies {
@@ -59,11 +57,23 @@ export function findScriptDependencies(command: string, script: string): ScriptD
     pages: findAll(PAGE_PATTERN),
     requiredFile: REQUIRED_FILE_PATTERN.exec(command)?.[1],
     flagFile: FLAG_FILE_PATTERN.exec(text)?.slice(1).find(Boolean),
-    isNetworkClient: NETWORK_CLIENTS.includes(basename(getCommandProgram(command))),
+    isNetworkClient: NETWORK_CLIENT_PATTERN.test(command),
     serviceManagers: findAll(/(?<![\w./-])((?:\/[\w/]+\/)?(?:systemctl|service))(?= )/g),
     stopsKeepalived: /\b(?:killall|pkill|stop)\b[^\n]*\bkeepalived\b|\bkeepalived stop\b/.test(text),
     startsNginx: /(^\s*|bin\/)nginx\b/m.test(text),
   };
+}
+
+/** Returns why a tracked script file can never fail, or undefined if it may. */
+export function explainNeverFailing(script: string): string | undefined {
+  if (script.startsWith('\x7fELF')) return undefined;
+  // keepalived 2.3.3 counts a file that it cannot execute as successful.
+  if (!script.startsWith('#!')) return 'it has no #! line';
+  const code = simplifyScript(script).trim();
+  const mayFail = /^#!.* -\w*e/.test(script) || /\bset\s+-|\b(?:exec|trap|kill\w*|stop)\b|\bexit(?!\s+0\b)/.test(code);
+  return /^#!.*sh\b/.test(script) && /(?:^|[\n;])\s*exit 0$/.test(code) && !mayFail
+    ? 'it always exits with 0'
+    : undefined;
 }
 
 /** Removes the comments of a shell script, and replaces variables that are assigned a literal word. */

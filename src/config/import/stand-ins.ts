@@ -6,7 +6,7 @@ import { getTrackerKey } from '../keepalived/read-trackers.ts';
 import { getCommandProgram } from '../keepalived/statements.ts';
 import { isProgramAvailable } from './health.ts';
 import type { StandIns, TrackerSwitch } from './input.ts';
-import { findScriptDependencies, type ScriptDependencies } from './script-dependencies.ts';
+import { explainNeverFailing, findScriptDependencies, type ScriptDependencies } from './script-dependencies.ts';
 
 /** The file to which the stand-ins of notify scripts append their command line, and the mail sink its mail. */
 export const NOTIFICATION_LOG = '/tmp/notifications';
@@ -14,6 +14,7 @@ const WEB_SERVER = 'nginx';
 const MAX_IDLE_PROCESSES = 8;
 /** Restricts what goes into generated commands. */
 const SAFE_NAME = /^\w[\w.-]*$/;
+const PLAIN_COMMAND = /^[\w ./:=,@-]+$/;
 const SAFE_PATH = /^(\/[\w.@+-]+)+$/;
 
 /** Reports on the lab's programs and stops them. It starts none, as when a program is beyond repair. */
@@ -51,10 +52,15 @@ export function planStandIns(
     const trackerSwitch = addTrackerStandIn(standIns, { ...tracker, weight }, scripts, notes);
     if (trackerSwitch) standIns.switches.set(key, trackerSwitch);
   }
+  for (const { path, statement } of config.programs.filter((program) => /^\/s?bin\//.test(program.path)))
+    notes.remark(
+      statement.location,
+      `keepalived 2.3.3 does not run ${path} as root where its folder is a symlink, as on Debian; write /usr${path}`,
+    );
   for (const program of config.programs.filter(({ statement }) => statement.tokens[0] !== 'script'))
     addProgramStandIn(standIns, program, scripts, notes);
-  for (const { user, group = user, location } of config.users.filter(({ user, group = user }) =>
-    SAFE_NAME.test(user + group),
+  for (const { user, group = user, location } of config.users.filter(
+    ({ user, group = user }) => SAFE_NAME.test(user) && SAFE_NAME.test(group),
   )) {
     standIns.setup.add(`getent group ${group} > /dev/null || groupadd ${group}`);
     standIns.setup.add(`getent passwd ${user} > /dev/null || useradd -g ${group} ${user}`);
@@ -117,36 +123,37 @@ function addScriptStandIn(
   report: (text: string) => void,
 ): TrackerSwitch | undefined {
   const program = getCommandProgram(target);
-  const dependencies = findScriptDependencies(target, scripts.get(program) ?? '');
+  const script = scripts.get(program);
+  const dependencies = findScriptDependencies(target, script ?? '');
   const canRun = isProgramAvailable(program, scripts) || dependencies.serviceManagers.includes(program);
   const trackerSwitch = canRun ? addDependencies(standIns, dependencies, report) : undefined;
   if (trackerSwitch) return trackerSwitch;
-  const isBuiltIn = canRun && !scripts.has(program);
-  const path = getStandInPath(program);
-  if (path === undefined || (isBuiltIn && !dependencies.isNetworkClient)) return undefined;
+  const defect = script === undefined ? undefined : explainNeverFailing(script);
+  if (defect !== undefined) return { fail: 'true', recover: 'true', defect };
   const flagFile = `/run/failing-${name.replaceAll(/\W/g, '_')}`;
-  if (isBuiltIn) return addClientWrapper(standIns, target, flagFile, report);
-  standIns.executables.set(path, `${standIns.executables.get(path) ?? '#!/bin/sh\n'}[ ! -e ${flagFile} ] || exit 1\n`);
+  // Several trackers may run one program, each with its own arguments.
+  const args = PLAIN_COMMAND.test(target) ? target.trim().split(/\s+/).slice(1).join(' ') : undefined;
+  const unlessOtherArgs = args === undefined ? '' : `[ "$*" != "${args}" ] || `;
+  if (canRun && script === undefined) {
+    // keepalived runs no shell, so a command with shell syntax may be the defect that the lab has to show.
+    if (!dependencies.isNetworkClient || args === undefined) return undefined;
+    addWrapper(standIns, `/usr/bin/${basename(program)}`, `${unlessOtherArgs}exec test ! -e ${flagFile}`);
+    report(`the host that ${basename(program)} contacts, by a script that fails on demand`);
+    return switchFlagFile(flagFile);
+  }
+  const path = getStandInPath(program);
+  if (path === undefined) return undefined;
+  const start = standIns.executables.get(path) ?? '#!/bin/sh\n';
+  standIns.executables.set(path, `${start}${unlessOtherArgs}[ ! -e ${flagFile} ] || exit 1\n`);
   report(`${program}, by a script that fails on demand`);
   return switchFlagFile(flagFile);
 }
 
-/** Stands in for the remote host of a command such as `ping`. With other arguments, the real program runs. */
-function addClientWrapper(
-  { setup }: StandIns,
-  command: string,
-  flagFile: string,
-  report: (text: string) => void,
-): TrackerSwitch | undefined {
-  // keepalived runs no shell, so a command with shell syntax may be the defect that the lab has to show.
-  if (!/^[\w\s./:=,@-]+$/.test(command)) return undefined;
-  const [program = '', ...args] = command.trim().split(/\s+/);
-  const file = `/usr/bin/${basename(program)}`;
-  const passThrough = `printf '#!/bin/sh\\nexec ${file}.real "$@"\\n' > ${file} && chmod 755 ${file}`;
-  setup.add(`[ -e ${file}.real ] || mv ${file} ${file}.real; ${passThrough}`);
-  setup.add(`sed -i '1a [ "$*" != "${args.join(' ')}" ] || exec test ! -e ${flagFile}' ${file}`);
-  report(`the host that ${basename(program)} contacts, by a script that fails on demand`);
-  return switchFlagFile(flagFile);
+/** Makes a program of the node image run a line of shell code first. */
+function addWrapper({ setup }: StandIns, file: string, line: string): void {
+  setup.add(`[ -e ${file}.real ] || mv ${file} ${file}.real`);
+  setup.add(`printf '#!/bin/sh\\nexec ${file}.real "$@"\\n' > ${file} && chmod 755 ${file}`);
+  setup.add(`sed -i '1a ${line}' ${file}`);
 }
 
 /** Supplies the dependencies of a script. Returns undefined if it has none that the lab can take away. */

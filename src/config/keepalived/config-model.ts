@@ -48,6 +48,8 @@ export interface ReferencedProgram {
   /** The name or path on the original machine. */
   readonly path: string;
   readonly statement: ConfigStatement;
+  /** The top-level block that has the statement, such as `vrrp_instance VI_1`. */
+  readonly owner: string;
 }
 
 /** Why a lab cannot test a part of a configuration. */

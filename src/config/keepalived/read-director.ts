@@ -63,7 +63,7 @@ export function readDirectorConfig(
       timeouts.length > 0
         ? { tcpMs: readTimeoutMs('tcp', 900), finMs: readTimeoutMs('tcpfin', 120), udpMs: readTimeoutMs('udp', 300) }
         : undefined,
-    programs: statements.flatMap(readReferencedProgram),
+    programs: tree.flatMap((top) => flattenTree([top]).flatMap((s) => readReferencedProgram(s, top.tokens.join(' ')))),
     // A word after a notify command is a user too, but usually a misplaced argument, which the lab must not excuse.
     users: findStatements(statements, 'script_user', 'user').flatMap(({ tokens: [, user, group], location }) =>
       user === undefined || (user === 'root' && group === undefined) ? [] : { user, group, location },
@@ -106,8 +106,8 @@ function flattenTree(tree: readonly ConfigStatement[]): readonly ConfigStatement
   return tree.flatMap((statement) => [statement, ...flattenTree(statement.block ?? [])]);
 }
 
-function readReferencedProgram(statement: ConfigStatement): readonly ReferencedProgram[] {
+function readReferencedProgram(statement: ConfigStatement, owner: string): readonly ReferencedProgram[] {
   const [keyword = '', ...words] = statement.tokens;
   const path = PROGRAM_KEYWORDS.test(keyword) ? getCommandProgram(words.join(' ')) : '';
-  return path === '' ? [] : [{ path, statement }];
+  return path === '' ? [] : [{ path, statement, owner }];
 }

@@ -57,6 +57,7 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
   if (raw.image !== undefined && ![undefined, 'auto', HOST_KERNEL].includes(raw.kernel))
     resolver.reportError([...path, 'kernel'], `an image runs on the host's kernel; remove kernel from "${name}"`);
   validateWorkers(resolver, name, raw, driver);
+  validateProgramPorts(resolver, name, raw);
   if (raw.ports !== undefined && !portBackends)
     resolver.reportError(
       [...path, 'ports'],
@@ -113,6 +114,19 @@ function resolveUserSoftware(raw: RawNode): Partial<LabNode> {
     ...(raw.packages ? { packages: [...new Set(raw.packages)].sort() } : {}),
     ...(programs.length > 0 ? { programs } : {}),
   };
+}
+
+/** Reports a program's port that is also in `serve`. The built-in server would respond in the program's place. */
+function validateProgramPorts(resolver: Resolver, name: string, { programs = {}, serve = [] }: RawNode): void {
+  for (const [i, { port, protocol }] of serve.map(parseServedPort).entries()) {
+    const condition = `${protocol === 'tls' ? 'tcp' : protocol}:${port}`;
+    const program = Object.keys(programs).find((key) => [programs[key]?.ready].flat().includes(condition));
+    if (program !== undefined)
+      resolver.reportError(
+        ['nodes', name, 'serve', i],
+        `${program} listens on port ${port}, so the built-in server cannot; remove the port from serve`,
+      );
+  }
 }
 
 /** Reports a worker count that the node's driver does not support. */

@@ -77,6 +77,12 @@ it('explains an unknown package', async () => {
   expect(await listLabContainerNames(LAB)).toEqual([]);
 });
 
+it('resolves localhost and the name of the node', async () => {
+  const lookUp = (on: string) => ({ run: { on, command: `getent hosts localhost && getent hosts ${on}` } });
+  const file = writeServerLab({}, [lookUp('lb1'), lookUp('rs1')]);
+  await runLabOk(['test', file, '--report', `${file}.names`]);
+});
+
 it('copies a large file into a node, also after the node restarts', async () => {
   const binary = randomBytes(40 * 1024 * 1024);
   const matches = `^${createHash('sha256').update(binary).digest('hex')}`;

@@ -30,7 +30,7 @@ async function importAndTest(name: string, files: Readonly<Record<string, string
 const SYNC_GROUP = 'vrrp_sync_group G {\n  group {\n    FRONT\n    INSIDE\n  }\n}\n';
 const UNICAST = 'unicast_peer {\n    10.40.0.12/24\n  }\n  notify_master /opt/notify.sh';
 const renderMail = (server: string) =>
-  `global_defs {\n  smtp_server ${server}\n  smtp_alert\n  notification_email {\n    ops@example.org\n  }\n  script_user ops\n}\n`;
+  `global_defs {\n  smtp_server ${server}\n  smtp_alert\n  notification_email {\n    ops@example.org\n  }\n  notification_email_from lb@example.org\n  smtp_helo_name lb\n  script_user ops\n}\n`;
 const SMTP_SERVICE = renderVirtualServer().replaceAll(' 80 ', ' 25 ').replaceAll('TCP_CHECK', 'SMTP_CHECK');
 
 it.concurrent.for([
@@ -44,7 +44,7 @@ it.concurrent.for([
     },
     /haproxy, by an idle process/,
   ],
-  ['ping', renderTrackingPair('/bin/ping -c1 192.0.2.1'), /the host that ping contacts/],
+  ['ping', renderTrackingPair('/usr/bin/ping -c1 192.0.2.1'), /the host that ping contacts/],
   [
     'mail',
     { 'a.conf': renderMail('192.0.2.25') + renderInstance(100) + SMTP_SERVICE },

@@ -125,6 +125,23 @@ describe('a tracker is made to fail and to recover', () => {
     expect(imported.yaml).toContain('fails on lb1, whose instance does not track it');
   });
 
+  it.each([
+    ['check-db\n', 'it has no #! line'],
+    ['#!/bin/bash\ncheck-db || echo down\nexit 0\n', 'it always exits with 0'],
+    ['#!/bin/bash\ncheck-db || exit 1\nexit 0\n', undefined],
+    ['#!/bin/bash -e\ncheck-db\nexit 0\n', undefined],
+  ])('and the script %j is replaced only if it can fail', (script, defect) => {
+    const files = { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script };
+    const imported = importFixture(files, { confs: ['a.conf', 'b.conf'] });
+    expect(/cannot fail on lb1: ([\w #!]+)/.exec(imported.yaml)?.[1]).toBe(defect);
+    expect(readCopy(imported, 'lb1/check.sh')).toBe(defect && script);
+  });
+
+  it('only for its own arguments', () =>
+    expect(readCopy(importFixture(renderTrackingPair('/opt/check db')), 'lb1/stand-ins/opt/check')).toContain(
+      '[ "$*" != "db" ] || [ ! -e /run/failing-alive ] || exit 1',
+    ));
+
   it('with as many processes as the quorum needs', () => {
     const definition = 'vrrp_track_process web {\n  process httpd\n  quorum 2\n}\n';
     const files = renderPair((p) => definition + renderInstance(p, 'track_process {\n    web\n  }'));
@@ -132,7 +149,7 @@ describe('a tracker is made to fail and to recover', () => {
   });
 
   it('or is listed as not tested', () =>
-    expect(importFixture(renderTrackingPair('/bin/grep -q up /var/state')).warnings).toEqual([
+    expect(importFixture(renderTrackingPair('/usr/bin/ping 192.0.2.1')).warnings).toEqual([
       expect.stringMatching(/^a\.conf:\d+ the tracked script "alive": the lab has no stand-in for what it tests/),
     ]));
 });
