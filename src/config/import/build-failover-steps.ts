@@ -112,10 +112,14 @@ function buildCutSteps(
   });
 }
 
-/** Makes the backup forget the calls of its notify scripts during earlier steps. */
+/** Empties the log of the backup. Scripts and the mail sink write to it as different users. */
 function buildNotifyReset(shared: SharedVrrpInstance): ImportListItem {
   const on = rankMembers(shared)[1]?.director;
-  const run = { on, command: `rm -f ${NOTIFICATION_LOG}`, title: `${on} clears its log of notifications` };
+  const run = {
+    on,
+    command: `install -m 666 /dev/null ${NOTIFICATION_LOG}`,
+    title: `${on} clears its log of notifications`,
+  };
   return createStep(`a command:notify ${on}`, shared.instance.location, { run });
 }
 

@@ -11,6 +11,7 @@ import type { SharedVrrpInstance } from './directors.ts';
 import { ImportDocument, unwrapSingle } from './document.ts';
 import type { ImportExclusions, ImportInput } from './input.ts';
 import { formatInferredSubnet } from './segments.ts';
+import { PROBE_PORT } from './steps.ts';
 import { inferTopology } from './topology.ts';
 
 /** Builds the lab file without the excluded entries, and warns about settings that it cannot express. */
@@ -61,9 +62,14 @@ function createContext(input: ImportInput, document: ImportDocument, notes: Impo
   );
   const routedPath = findRoutedPath(targets, topology, notes);
   // Routers need not accept packets for their VIPs. For other directors, only no_accept says that this is intended.
-  const probeTargets = targets.filter(
+  const accepted = targets.filter(
     ({ shared: { instance } }) =>
       !instance.noAcceptLocation || !(routedPath || instance.keywordLocations.has('no_accept')),
+  );
+  // An untested service on the same port would take the requests, and has no real servers in the lab.
+  const probeTargets = accepted.filter(
+    ({ address }) =>
+      !input.services.some(({ config }) => config.vip.text === address.text && [0, PROBE_PORT].includes(config.port)),
   );
   return { input, notes, services, instances, probeTargets, routedPath, topology, pinnedServers: new Set() };
 }

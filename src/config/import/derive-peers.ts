@@ -31,8 +31,10 @@ export function derivePeerConfigs(
         const instance = keyword === 'vrrp_instance' ? instances.find((i) => i.name === name) : undefined;
         if (!instance) return keyword === 'static_ipaddress' ? [] : statement;
         const priority = Math.max(1, instance.priority - (index + 1) * getPriorityStep(instance, config));
+        // keepalived ignores these two with state MASTER, so they must not take effect on the backup either.
+        const omitted = ['state', 'priority', ...(instance.startsAsMaster ? ['nopreempt', 'preempt_delay'] : [])];
         const block = (statement.block ?? [])
-          .filter(({ tokens }) => tokens[0] !== 'state' && tokens[0] !== 'priority')
+          .filter(({ tokens: [first = ''] }) => !omitted.includes(first))
           .map((line) => swapAddresses(line, instance, index, addresses));
         return {
           ...statement,

@@ -14,7 +14,7 @@ export interface ScriptDependencies {
   readonly flagFile: string | undefined;
   /** Whether the command is a network client that exits by itself. Without a `listener`, it needs another host. */
   readonly isNetworkClient: boolean;
-  /** The calls of `systemctl` and `service`, as written. */
+  /** The calls of `systemctl`, `service` and init scripts, as written. */
   readonly serviceManagers: readonly string[];
   /** Whether the script gives up by stopping keepalived. */
   readonly stopsKeepalived: boolean;
@@ -28,7 +28,7 @@ const PROCESS_PATTERNS = [
   /\bps\b[^|\n]* -C ?["']?(\w[\w.-]*)/g,
   /\bps\b[^|\n]*\|(?:[^|\n]*\|)*? *e?grep (?!-v)(?:-\S+ )*["']?(\w[\w.-]*)/g,
   /\bsystemctl(?: -\S+)* (?:is-active|status)(?: -\S+)* (\w[\w-]*)/g,
-  /\bservice (\w[\w-]*) status/g,
+  /(?:\bservice |\/init\.d\/)(\w[\w-]*) status/g,
 ];
 const LOCALHOST = String.raw`(?:localhost|127\.0\.0\.1)`;
 /** The groups are the URL scheme, if any, and the port. */
@@ -58,7 +58,7 @@ export function findScriptDependencies(command: string, script: string): ScriptD
     requiredFile: REQUIRED_FILE_PATTERN.exec(command)?.[1],
     flagFile: FLAG_FILE_PATTERN.exec(text)?.slice(1).find(Boolean),
     isNetworkClient: NETWORK_CLIENT_PATTERN.test(command),
-    serviceManagers: findAll(/(?<![\w./-])((?:\/[\w/]+\/)?(?:systemctl|service))(?= )/g),
+    serviceManagers: findAll(/(?<![\w./-])((?:\/[\w/]+\/)?(?:systemctl|service)|\/etc\/init\.d\/[\w-]+)(?= )/g),
     stopsKeepalived: /\b(?:killall|pkill|stop)\b[^\n]*\bkeepalived\b|\bkeepalived stop\b/.test(text),
     startsNginx: /(^\s*|bin\/)nginx\b/m.test(text),
   };

@@ -19,6 +19,7 @@ const SAFE_PATH = /^(\/[\w.@+-]+)+$/;
 
 /** Reports on the lab's programs and stops them. It starts none, as when a program is beyond repair. */
 const SERVICE_MANAGER = `#!/bin/sh
+name=\${0##*/}
 for word; do
   case $word in
     -*) ;;
@@ -57,6 +58,11 @@ export function planStandIns(
       statement.location,
       `keepalived 2.3.3 does not run ${path} as root where its folder is a symlink, as on Debian; write /usr${path}`,
     );
+  // Distributions differ in which of the two folders has a program.
+  for (const { path } of config.programs.filter(
+    ({ path }) => path.startsWith('/usr/') && isProgramAvailable(path, new Map()),
+  ))
+    standIns.setup.add(`[ -e ${path} ] || ln -s "$(which ${basename(path)})" ${path}`);
   for (const program of config.programs.filter(({ statement }) => statement.tokens[0] !== 'script'))
     addProgramStandIn(standIns, program, scripts, notes);
   for (const { user, group = user, location } of config.users.filter(
@@ -181,7 +187,7 @@ function addDependencies(
   }
   for (const path of dependencies.serviceManagers.flatMap((manager) => getStandInPath(manager) ?? [])) {
     standIns.executables.set(path, SERVICE_MANAGER);
-    report(`${basename(path)}, by a script that cannot restart a program`);
+    report(`${path.startsWith('/etc/') ? path : basename(path)}, by a script that can stop but not start a program`);
   }
   const { fail, recover } = switchPrograms([...programs]);
   // keepalived resigns a second before it exits. `svc stop` waits for that, whereas `svc start` would do nothing yet.

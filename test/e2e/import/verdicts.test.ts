@@ -48,7 +48,7 @@ it.concurrent.for([
   [
     'mail',
     { 'a.conf': renderMail('192.0.2.25') + renderInstance(100) + SMTP_SERVICE },
-    /pass health\.[\s\S]*lb2 sends mail about FRONT/,
+    /pass health\.[\s\S]*FRONT - Entering MASTER state/,
   ],
   ['routers', renderRouterPair(SYNC_GROUP), /the directors are routers/],
   [

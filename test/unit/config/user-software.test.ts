@@ -39,6 +39,7 @@ it.each([
   ['serve: [80/tcp], programs: { nginx: { command: x } }', /lvslab already runs "nginx" on h/],
   ['programs: { app: { command: x, ready: tcp:70000 } }', /expected tcp:PORT, udp:PORT or an absolute path/],
   ['packages: ["a b"]', /expected a Debian package/],
+  ['serve: [80/tcp], programs: { app: { command: x, ready: tcp:80 } }', /app listens on port 80, so the built-in/],
   ['image: my-app, manual: true', /h cannot run an image: it is configured by a script/],
   ['image: my-app, kernel: uml', /an image runs on the host's kernel/],
   ['config_id: one', /config_id applies to your own keepalived\.conf/],

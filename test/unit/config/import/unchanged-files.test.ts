@@ -48,6 +48,7 @@ describe('a tracker is made to fail and to recover', () => {
   it.each([
     ['/usr/bin/killall -0 haproxy', 'svc stop haproxy', []],
     ['/bin/systemctl is-active --quiet haproxy.service', 'svc stop haproxy', ['/bin/systemctl']],
+    ['/etc/init.d/haproxy status', 'svc stop haproxy', ['/etc/init.d/haproxy']],
     ['/usr/bin/pgrep -u root haproxy', 'svc stop haproxy', []],
     ['/usr/bin/pidof nginx', 'svc stop nginx', []],
     ['/usr/bin/nc -z 127.0.0.1 5432', 'svc stop nginx', []],
@@ -137,6 +138,16 @@ describe('a tracker is made to fail and to recover', () => {
     expect(readCopy(imported, 'lb1/check.sh')).toBe(defect && script);
   });
 
+  it('at the path that another distribution has for its program', () =>
+    expect(readCopy(importFixture(renderTrackingPair('/usr/sbin/pidof haproxy')), 'lb1/stand-ins/setup.sh')).toContain(
+      '[ -e /usr/sbin/pidof ] || ln -s',
+    ));
+
+  it('with a derived backup that preempts, if state MASTER cancels nopreempt', () =>
+    expect(
+      readCopy(importFixture({ 'a.conf': renderInstance(100, 'state MASTER\nnopreempt') }), 'lb2/keepalived.conf'),
+    ).not.toContain('nopreempt'));
+
   it('only for its own arguments', () =>
     expect(readCopy(importFixture(renderTrackingPair('/opt/check db')), 'lb1/stand-ins/opt/check')).toContain(
       '[ "$*" != "db" ] || [ ! -e /run/failing-alive ] || exit 1',
@@ -176,7 +187,7 @@ describe('the scenario', () => {
     const imported = importFixture(renderPair(render));
     expect(listSteps(imported).slice(-6)).toEqual([
       ...FAULTS.slice(0, 2),
-      'lb2: rm -f /tmp/notifications',
+      'lb2: install -m 666 /dev/null /tmp/notifications',
       'kill:lb1',
       'cut:lb2@lan',
       'kill:lb2',
@@ -313,3 +324,10 @@ it.each([
     expect.stringContaining(`this is ${format}`),
   ]),
 );
+
+it('sends no requests to the endpoint of a service that is not tested', () => {
+  const conf = renderInstance(100) + renderVirtualServer('persistence_engine sip');
+  const imported = importFixture({ 'a.conf': conf });
+  expect(listSteps(imported)).toEqual(['vrrp']);
+  expect(imported.warnings.join()).toContain('failover is not tested');
+});
