@@ -57,6 +57,8 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^health\.re|^expect\.weight/, (incident) => explainSlowRemoval(incident, incident.directors)],
   [/^(scheduler|persistence)\.|^service\.(affinity|servers)|^expect\.weight/, onDirectors('scheduling', 'service')],
   [/^(dr|tun|[fs]?nat)\./, onDirectors('forwarding-method', 'translation', 'dpvs-network')],
+  // A correct route leads to the wrong director if two masters have the gateway's address.
+  [/\.return$/, explainElection],
   [/\.(return|bypass)$/, explainMisroutedReply],
   [
     /\.clients$/,

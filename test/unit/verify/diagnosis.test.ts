@@ -112,6 +112,15 @@ it.each(['passed', 'inconclusive', 'blocked'] as const)('has no diagnosis for a 
   expect(diagnose({ result: { verdict }, nodes: { rs: { iptables: DROP_RULE } } })).toEqual([]),
 );
 
+it('blames a reply through the backup on a split election, not on the route to the gateway', () =>
+  expect(
+    summarize({
+      packets: [reply(12, 'lb2')],
+      result: { id: 'nat.return', frames: [{ segment: 'lan', timeUs: 12_000, unexpected: true }] },
+      nodes: { lb2: { conf: ['virtual_router_id 51', 'virtual_router_id 52'] } },
+    }),
+  ).toEqual([expect.stringMatching(/^On lb2, keepalived.conf has virtual_router_id 52/)]));
+
 describe('a lost request', () => {
   it.each<[NodeChanges, string]>([
     [{ addresses: '2: eth0    inet 10.0.0.3/24' }, 'the kernel is missing VIP 10.0.0.100'],
