@@ -3,7 +3,7 @@ import { basename, dirname } from 'node:path';
 import type { DirectorConfig, ReferencedProgram, TrackerConfig } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { getTrackerKey } from '../keepalived/read-trackers.ts';
-import { getCommandProgram } from '../keepalived/statements.ts';
+import { getCommandProgram, stripShell } from '../keepalived/statements.ts';
 import { isProgramAvailable } from './health.ts';
 import type { StandIns, TrackerSwitch } from './input.ts';
 import { explainNeverFailing, findScriptDependencies, type ScriptDependencies } from './script-dependencies.ts';
@@ -124,17 +124,19 @@ function addTrackerStandIn(
 /** Supplies what a tracked script tests for. If that is unknown, or the script is missing, replaces the script. */
 function addScriptStandIn(
   standIns: StandIns,
-  { name, target }: TrackerConfig,
+  { name, target: command }: TrackerConfig,
   scripts: ReadonlyMap<string, string>,
   report: (text: string) => void,
 ): TrackerSwitch | undefined {
+  const target = stripShell(command);
   const program = getCommandProgram(target);
   const script = scripts.get(program);
   const dependencies = findScriptDependencies(target, script ?? '');
   const canRun = isProgramAvailable(program, scripts) || dependencies.serviceManagers.includes(program);
   const trackerSwitch = canRun ? addDependencies(standIns, dependencies, report) : undefined;
   if (trackerSwitch) return trackerSwitch;
-  const defect = script === undefined ? undefined : explainNeverFailing(script);
+  const shebang = target === command ? '' : '#!/bin/sh\n';
+  const defect = script === undefined ? undefined : explainNeverFailing(shebang + script);
   if (defect !== undefined) return { fail: 'true', recover: 'true', defect };
   const flagFile = `/run/failing-${name.replaceAll(/\W/g, '_')}`;
   // Several trackers may run one program, each with its own arguments.

@@ -8,7 +8,7 @@ import type { PreprocessedConfig } from './preprocessor.ts';
 import { findReferencedMarks, readVirtualServers } from './read-service.ts';
 import { readTrackers } from './read-trackers.ts';
 import { readLips, readSyncGroups, readVrrpGlobals, readVrrpInstance } from './read-vrrp.ts';
-import { findLastStatement, findStatements, getCommandProgram, readAddressBlock } from './statements.ts';
+import { findLastStatement, findStatements, getCommandProgram, readAddressBlock, stripShell } from './statements.ts';
 import type { ConfigStatement } from './syntax-tree.ts';
 import { parseConfigTree } from './tree.ts';
 
@@ -108,6 +108,6 @@ function flattenTree(tree: readonly ConfigStatement[]): readonly ConfigStatement
 
 function readReferencedProgram(statement: ConfigStatement, owner: string): readonly ReferencedProgram[] {
   const [keyword = '', ...words] = statement.tokens;
-  const path = PROGRAM_KEYWORDS.test(keyword) ? getCommandProgram(words.join(' ')) : '';
+  const path = PROGRAM_KEYWORDS.test(keyword) ? getCommandProgram(stripShell(words.join(' '))) : '';
   return path === '' ? [] : [{ path, statement, owner }];
 }

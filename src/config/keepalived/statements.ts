@@ -106,3 +106,8 @@ export function getCommandProgram(command: string): string {
       .find((part) => part !== undefined) ?? ''
   );
 }
+
+/** Removes the shell from a command such as `bash /opt/check.sh`, so that it starts with the script. */
+export function stripShell(command: string): string {
+  return command.replace(/^\s*(?:\/[\w/]+\/)?(?:ba|da)?sh\s+(?=\/)/, '');
+}

@@ -59,7 +59,7 @@ it.concurrent.for([
         renderInstance(100, UNICAST) +
         renderVirtualServer('sorry_server 10.40.0.9 80'),
     },
-    /Assumed in[\s\S]*lb2 is a backup[\s\S]*Replaced by[\s\S]*Not tested in/,
+    /Assumed in[\s\S]*lb2 is a backup[\s\S]*Replaced by[\s\S]*the mail server mail\.example\.org/,
   ],
 ] as const)('passes the working configuration %s', { timeout: 300_000 }, async ([name, files, expected]) => {
   const { code, stdout } = await importAndTest(name, files);

@@ -54,6 +54,7 @@ describe('a tracker is made to fail and to recover', () => {
     ['/usr/bin/nc -z 127.0.0.1 5432', 'svc stop nginx', []],
     ['/opt/gone.sh 80', 'touch /run/failing-alive', ['/opt/gone.sh']],
     ['/bin/ping -c1 192.0.2.1', 'touch /run/failing-alive', []],
+    ['bash /opt/gone.sh', 'touch /run/failing-alive', ['/opt/gone.sh']],
     ['redis-cli ping', 'touch /run/failing-alive', ['/usr/local/bin/redis-cli']],
     ["/bin/sh -c '[ -f /etc/keepalived/down ] && exit 1 || exit 0'", 'touch /etc/keepalived/down', []],
   ])('%s by `%s`', (command, fail, executables) => {
