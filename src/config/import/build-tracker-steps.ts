@@ -96,7 +96,20 @@ function buildRound(
     ...failing.map(({ member: { director }, recover }) =>
       buildCommandStep(director, recover, `the tracked ${key} recovers on ${director}`),
     ),
+    ...(hasFixedMaster(shared) ? [] : [buildNoFailbackCheck(shared, item, target, context)]),
   ];
+}
+
+/** Expects a master to stay until keepalived has noticed the recovery, so that the next step finds a working backup. */
+function buildNoFailbackCheck(
+  shared: SharedVrrpInstance,
+  item: TrackedItemConfig,
+  { director }: Member,
+  { input }: ImportContext,
+): object {
+  const trackers = input.directors.flatMap(({ config }) => config.trackers.get(getTrackerKey(item)) ?? []);
+  const recoveryMs = Math.max(0, ...trackers.map(({ rise, intervalMs }) => rise * intervalMs));
+  return { check: { master: director, instance: shared.name, for: `${Math.ceil(recoveryMs / 1000) + 1}s` } };
 }
 
 /** Shows the arithmetic of a weighted tracker, which explains the failure if the VIP does not move. */

@@ -100,10 +100,17 @@ describe('a tracker is made to fail and to recover', () => {
       'lb1: svc stop haproxy',
       'master lb2',
       'lb1: svc start haproxy',
+      'master lb2',
       'lb2: svc stop haproxy',
       'master lb1',
       'lb2: svc start haproxy',
+      'master lb1',
     ]));
+
+  it('and without preemption, the next step waits until keepalived has noticed the recovery', () =>
+    expect(importFixture(renderTrackingPair('pidof haproxy', 'interval 15\nrise 2', 'nopreempt')).yaml).toMatch(
+      /master: lb1,.* for: 31s/,
+    ));
 
   it('with the arithmetic of its weight', () =>
     expect(importFixture(renderTrackingPair('pidof haproxy', 'weight -5')).yaml).toContain(
