@@ -17,13 +17,24 @@ const NO_FORWARDING_SYSCTLS: Readonly<Record<string, string>> = { 'net.ipv4.ip_f
 /** Builds a node's configuration apart from its links and addresses: its role, routing and servers. */
 export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
   const source = node.driver ? getDriver(node).announces : 'addresses';
-  return mergeNodeConfigs([
+  const servers = buildServersConfig(lab, node);
+  const config = mergeNodeConfigs([
     buildRoleConfig(lab, node),
     buildRoutingConfig(lab, node, source),
-    buildServersConfig(lab, node),
+    servers,
     buildUserProgramsConfig(node),
     buildRootCapabilities(lab, node),
   ]);
+  return node.keepalived ? startKeepalivedAfter(config, Object.keys(servers.programs)) : config;
+}
+
+/** A user's configuration may track a server on the director. Its first check must not race with that server's start. */
+function startKeepalivedAfter(config: NodeConfig, servers: readonly string[]): NodeConfig {
+  const { keepalived, ...others } = config.programs;
+  if (!keepalived || servers.length === 0) return config;
+  // A program can only wait for those listed before it.
+  const after = [...keepalived.after, ...servers];
+  return { ...config, programs: { ...others, keepalived: { ...keepalived, after } } };
 }
 
 /**

@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { getNode } from '../../../../src/core/model/lookup.ts';
+import { buildNodeConfig } from '../../../../src/nodes/provision/build-node-config.ts';
 import { formatCaveats } from '../../../../src/report/terminal/caveats.ts';
 import { declareStepChecks } from '../../../../src/verify/steps/plan.ts';
 import { type ImportedFixture, importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
@@ -338,4 +340,13 @@ it('sends no requests to the endpoint of a service that is not tested', () => {
   const imported = importFixture({ 'a.conf': conf });
   expect(listSteps(imported)).toEqual(['vrrp']);
   expect(imported.warnings.join()).toContain('failover is not tested');
+});
+
+it('starts keepalived once the stand-in that it tracks is listening', () => {
+  const { lab } = importFixture(renderTrackingPair('/usr/bin/nc -z localhost 5432'));
+  const programs = Object.entries(buildNodeConfig(lab, getNode(lab, 'lb1')).programs);
+  expect(programs.map(([name, { after }]) => [name, after])).toEqual([
+    ['nginx', []],
+    ['keepalived', ['nginx']],
+  ]);
 });
