@@ -21,6 +21,18 @@ export const NODE_IMAGE_PROGRAMS =
 /** The standard locations of these programs on production machines. */
 const BIN_PREFIX = /^\/(usr\/)?s?bin\//;
 
+/** Those of the programs that are in /usr/sbin. Only `ip` is in /usr/bin as well. */
+const SBIN_PROGRAMS = 'ip ipvsadm ipvsadm-restore ipvsadm-save arp sysctl iptables ip6tables nft ifconfig route'.split(
+  ' ',
+);
+
+/** Returns where the node image has a program, if `path` names it in the other one of /usr/bin and /usr/sbin. */
+export function findRelocatedProgram(path: string): string | undefined {
+  const [, name = ''] = /^\/usr\/s?bin\/(.+)$/.exec(path) ?? [];
+  const actual = `/usr/${SBIN_PROGRAMS.includes(name) ? 'sbin' : 'bin'}/${name}`;
+  return NODE_IMAGE_PROGRAMS.includes(name) && name !== 'ip' && actual !== path ? actual : undefined;
+}
+
 /** Returns whether a command's program is in the node image or was supplied with the configuration. */
 export function isProgramAvailable(command: string, suppliedPrograms: ReadonlyMap<string, unknown>): boolean {
   const program = getCommandProgram(command);

@@ -4,7 +4,7 @@ import type { DirectorConfig, ReferencedProgram, TrackerConfig } from '../keepal
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { getTrackerKey } from '../keepalived/read-trackers.ts';
 import { getCommandProgram, stripShell } from '../keepalived/statements.ts';
-import { isProgramAvailable } from './health.ts';
+import { findRelocatedProgram, isProgramAvailable } from './health.ts';
 import type { StandIns, TrackerSwitch } from './input.ts';
 import { explainNeverFailing, findScriptDependencies, type ScriptDependencies } from './script-dependencies.ts';
 
@@ -53,16 +53,7 @@ export function planStandIns(
     const trackerSwitch = addTrackerStandIn(standIns, { ...tracker, weight }, scripts, notes);
     if (trackerSwitch) standIns.switches.set(key, trackerSwitch);
   }
-  for (const { path, statement } of config.programs.filter((program) => /^\/s?bin\//.test(program.path)))
-    notes.remark(
-      statement.location,
-      `keepalived 2.3.3 does not run ${path} as root where its folder is a symlink, as on Debian; write /usr${path}`,
-    );
-  // Distributions differ in which of the two folders has a program.
-  for (const { path } of config.programs.filter(
-    ({ path }) => path.startsWith('/usr/') && isProgramAvailable(path, new Map()),
-  ))
-    standIns.setup.add(`[ -e ${path} ] || ln -s "$(which ${basename(path)})" ${path}`);
+  for (const program of config.programs) adaptProgramPath(standIns, program, notes);
   for (const program of config.programs.filter(({ statement }) => statement.tokens[0] !== 'script'))
     addProgramStandIn(standIns, program, scripts, notes);
   for (const { user, group = user, location } of config.users.filter(
@@ -76,6 +67,23 @@ export function planStandIns(
   if (SAFE_NAME.test(host) && /[a-z]/i.test(host))
     standIns.setup.add(`getent hosts ${host} > /dev/null || echo 127.0.0.1 ${host} >> /etc/hosts`);
   return standIns;
+}
+
+/** Handles a program's path that works on other distributions, but not on Debian. */
+function adaptProgramPath(
+  { setup }: StandIns,
+  { path, statement: { location } }: ReferencedProgram,
+  notes: ImportNotes,
+): void {
+  if (/^\/s?bin\//.test(path))
+    notes.remark(
+      location,
+      `keepalived 2.3.3 does not run ${path} as root where its folder is a symlink, as on Debian; write /usr${path}`,
+    );
+  const actual = findRelocatedProgram(path);
+  if (actual === undefined) return;
+  setup.add(`[ -e ${path} ] || ln -s ${actual} ${path}`);
+  notes.replace(location, `${path}, which Debian does not have, by a link to ${actual}`);
 }
 
 /** Returns where a stand-in for a program goes, or undefined if that is no path that the lab can create. */

@@ -28,7 +28,7 @@ async function importAndTest(name: string, files: Readonly<Record<string, string
 }
 
 const SYNC_GROUP = 'vrrp_sync_group G {\n  group {\n    FRONT\n    INSIDE\n  }\n}\n';
-const UNICAST = 'unicast_peer {\n    10.40.0.12/24\n  }\n  notify_master /opt/notify.sh';
+const UNICAST = 'unicast_peer {\n    10.40.0.12/24\n  }\n  notify_master /opt/notify.sh\n  notify_stop /usr/bin/true';
 const renderMail = (server: string) =>
   `global_defs {\n  smtp_server ${server}\n  smtp_alert\n  notification_email {\n    ops@example.org\n  }\n  notification_email_from lb@example.org\n  smtp_helo_name lb\n  script_user ops\n}\n`;
 const SMTP_SERVICE = renderVirtualServer().replaceAll(' 80 ', ' 25 ').replaceAll('TCP_CHECK', 'SMTP_CHECK');
@@ -59,7 +59,7 @@ it.concurrent.for([
         renderInstance(100, UNICAST) +
         renderVirtualServer('sorry_server 10.40.0.9 80'),
     },
-    /Assumed in[\s\S]*lb2 is a backup[\s\S]*Replaced by[\s\S]*the mail server mail\.example\.org/,
+    /Assumed in[\s\S]*lb2 is a backup[\s\S]*Replaced by[\s\S]*the mail server mail\.example\.org[\s\S]*Not tested in/,
   ],
 ] as const)('passes the working configuration %s', { timeout: 300_000 }, async ([name, files, expected]) => {
   const { code, stdout } = await importAndTest(name, files);

@@ -148,10 +148,12 @@ describe('a tracker is made to fail and to recover', () => {
     expect(readCopy(imported, 'lb1/check.sh')).toBe(defect && script);
   });
 
-  it('at the path that another distribution has for its program', () =>
-    expect(readCopy(importFixture(renderTrackingPair('/usr/sbin/pidof haproxy')), 'lb1/stand-ins/setup.sh')).toContain(
-      '[ -e /usr/sbin/pidof ] || ln -s',
-    ));
+  it('at the path that another distribution has for its program, which the verdict lists', () => {
+    const imported = importFixture(renderTrackingPair('/usr/sbin/pidof haproxy'));
+    expect(readCopy(imported, 'lb1/stand-ins/setup.sh')).toContain('ln -s /usr/bin/pidof /usr/sbin/pidof');
+    expect(imported.yaml).toContain('/usr/sbin/pidof, which Debian does not have, by a link to /usr/bin/pidof');
+    expect(importFixture(renderTrackingPair('/usr/bin/pidof haproxy')).yaml).not.toContain('by a link');
+  });
 
   it('with a derived backup that preempts, if state MASTER cancels nopreempt', () =>
     expect(
