@@ -31,7 +31,7 @@ export function formatInferredSubnet({ address, prefix }: Subnet): string {
 }
 
 /** Returns whether an address is in one of a segment's subnets. */
-export function inferredSegmentContains(segment: InferredSegment, address: Address): boolean {
+function inferredSegmentContains(segment: InferredSegment, address: Address): boolean {
   return segment.subnets.some((s) => subnetContains(s, address));
 }
 
@@ -174,4 +174,16 @@ export function findUnusedSubnet(candidates: readonly string[], segments: readon
   const unused = candidates.flatMap((c) => parseSubnet(c) ?? []).find((s) => !used.some((o) => subnetsOverlap(o, s)));
   if (!unused) throw new Error('every candidate overlaps a subnet of the lab');
   return unused;
+}
+
+/** Names each segment `front` (has one of `vips`), `back` or `far` (has no directors). A single one is named `lan`. */
+export function nameSegments(segments: readonly InferredSegment[], vips: readonly Address[]): void {
+  const unnamed = segments.filter(({ name }) => name === '');
+  const count = { front: 0, back: 0, far: 0 };
+  for (const segment of unnamed) {
+    const side = vips.some((vip) => inferredSegmentContains(segment, vip)) ? 'front' : 'back';
+    const kind = segment.devices.size === 0 ? 'far' : side;
+    count[kind]++;
+    segment.name = unnamed.length === 1 ? 'lan' : `${kind}${count[kind] === 1 ? '' : count[kind]}`;
+  }
 }

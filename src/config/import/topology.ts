@@ -12,8 +12,8 @@ import {
   formatInferredSubnet,
   guessSubnet,
   type InferredSegment,
-  inferredSegmentContains,
   inferSegments,
+  nameSegments,
 } from './segments.ts';
 
 /** A node's address on a segment. */
@@ -124,7 +124,7 @@ class TopologyBuilder {
       this.#buildBackendRouter(segment, via),
     );
     const { client, gateway } = this.#placeClient();
-    this.#nameSegments();
+    nameSegments(this.#segments, this.#services.length === 0 ? this.#vips : this.#services.map((s) => s.vip));
     const servers = this.#buildServers(directorAddresses);
     const others = [
       ...router,
@@ -430,24 +430,6 @@ class TopologyBuilder {
         ];
       }),
     );
-  }
-
-  /** Names each segment `front` (has VIPs), `back` or `far` (has no directors). A single segment is named `lan`. */
-  #nameSegments(): void {
-    const unnamed = this.#segments.filter((seg) => seg.name === '');
-    const isFront = (seg: InferredSegment) =>
-      this.#vips.some(
-        (v) =>
-          inferredSegmentContains(seg, v) &&
-          (this.#services.length === 0 || this.#services.some((s) => s.vip.text === v.text)),
-      );
-    const count = { front: 0, back: 0, far: 0 };
-    for (const segment of unnamed) {
-      const side = isFront(segment) ? 'front' : 'back';
-      const kind = segment.devices.size === 0 ? 'far' : side;
-      count[kind]++;
-      segment.name = unnamed.length === 1 ? 'lan' : `${kind}${count[kind] === 1 ? '' : count[kind]}`;
-    }
   }
 }
 
