@@ -11,8 +11,7 @@ import type { SharedVrrpInstance } from './directors.ts';
 import { ImportDocument, unwrapSingle } from './document.ts';
 import type { ImportExclusions, ImportInput } from './input.ts';
 import { formatInferredSubnet } from './segments.ts';
-import { PROBE_PORT } from './steps.ts';
-import { inferTopology } from './topology.ts';
+import { type InferredServer, inferTopology } from './topology.ts';
 
 /** Builds the lab file without the excluded entries, and warns about settings that it cannot express. */
 export function buildLabDocument(input: ImportInput, exclusions: ImportExclusions, notes: ImportNotes): ImportDocument {
@@ -66,12 +65,13 @@ function createContext(input: ImportInput, document: ImportDocument, notes: Impo
     ({ shared: { instance } }) =>
       !instance.noAcceptLocation || !(routedPath || instance.keywordLocations.has('no_accept')),
   );
-  // An untested service on the same port would take the requests, and has no real servers in the lab.
-  const probeTargets = accepted.filter(
-    ({ address }) =>
-      !input.services.some(({ config }) => config.vip.text === address.text && [0, PROBE_PORT].includes(config.port)),
-  );
-  return { input, notes, services, instances, probeTargets, routedPath, topology, pinnedServers: new Set() };
+  // An untested service takes the requests to its port, or to all ports, and has no real servers in the lab.
+  const untested = input.services.map(({ config }) => config);
+  const probeTargets = accepted.filter(({ address }) => !untested.some((s) => s.vip.text === address.text && !s.port));
+  let probePort = 80;
+  while (untested.some(({ port }) => port === probePort)) probePort++;
+  const pinnedServers = new Set<InferredServer>();
+  return { input, notes, services, instances, probeTargets, probePort, routedPath, topology, pinnedServers };
 }
 
 /** Directors count as routers if they track no program, and have different instances on different segments. */

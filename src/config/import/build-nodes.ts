@@ -11,7 +11,6 @@ import { inferAppFromCheckers, listHealthCheckPorts } from './health.ts';
 import { buildMailProgram } from './mail.ts';
 import { formatInferredSubnet } from './segments.ts';
 import { buildProcessCommand } from './stand-ins.ts';
-import { PROBE_PORT } from './steps.ts';
 import type { AddressAssignment, InferredServer } from './topology.ts';
 
 type RouteEntry = readonly [destination: string, gateway: string];
@@ -42,7 +41,7 @@ export function addImportedNodes(nodes: ImportSection, context: ImportContext): 
 function addClient(
   nodes: ImportSection,
   { name, assignments }: ImportContext['topology']['clients'][number],
-  { topology, instances, routedPath }: ImportContext,
+  { topology, instances, routedPath, probePort }: ImportContext,
 ): void {
   const vips = instances.flatMap(({ instance }) => instance.vips.map((vip) => vip.address));
   const gateways = routedPath
@@ -57,12 +56,12 @@ function addClient(
   if (isTarget)
     guesses.push(`the directors are routers, and their VIPs are the gateways of ${routedPath?.client} and ${name}`);
   const routes = toYamlMap(gateways.map(toDefaultRoute));
-  const serve = isTarget ? [`${PROBE_PORT}/tcp`] : undefined;
+  const serve = isTarget ? [`${probePort}/tcp`] : undefined;
   nodes.add(name, { kind: 'client', ...buildInterfaces(assignments), routes, serve }, { guesses });
 }
 
 function addDirector(nodes: ImportSection, director: ImportedDirector, context: ImportContext): void {
-  const { input, topology, services, instances, probeTargets, routedPath } = context;
+  const { input, topology, services, instances, probeTargets, probePort, routedPath } = context;
   const { name, generated } = director;
   const assignments = topology.directors.get(name) ?? [];
   const guesses = describeGuessedAddresses(assignments, name);
@@ -92,9 +91,10 @@ function addDirector(nodes: ImportSection, director: ImportedDirector, context: 
     config.sorry && isLoopback(config.sorry.address) ? listSorryPorts(config) : [],
   );
   const standIns = generated ? undefined : input.standIns.get(name);
-  ports.push(...(standIns?.ports ?? []));
+  // A fault probes the first port.
   if (probeTargets.some(({ shared }) => shared.members.some((m) => m.director === name)))
-    ports.push(`${PROBE_PORT}/tcp`);
+    ports.push(`${probePort}/tcp`);
+  ports.push(...(standIns?.ports ?? []));
   if (ports.length > 0) node.addOptional('serve', new Set(ports));
   if (routedPath)
     node.add('sysctls', {

@@ -19,6 +19,8 @@ export interface ImportContext {
   readonly topology: InferredTopology;
   /** The VIPs that clients query if there are no services. The directors respond on them themselves. */
   readonly probeTargets: readonly (ProbeTarget & { readonly shared: SharedVrrpInstance })[];
+  /** The port on which they respond. */
+  readonly probePort: number;
   /** Set if the directors are routers: a client on one side, and the address of a client on another. */
   readonly routedPath: ProbeTarget | undefined;
   /** Servers whose guessed gateway is one specific director and cannot fail over. Filled in as nodes are added. */

@@ -6,9 +6,6 @@ import type { SharedVrrpInstance } from './directors.ts';
 import type { ImportListItem } from './document.ts';
 import type { NamedVirtualServer } from './input.ts';
 
-/** The port on which directors respond to the client if there are no services. */
-export const PROBE_PORT = 80;
-
 /**
  * Creates a step that is left out, with a warning, if it is invalid. `part` is a description for that warning, then a
  * colon and a key. Steps with the same part are left out together.
@@ -25,9 +22,9 @@ export function buildCommandStep(on: string, command: string, title: string): ob
 }
 
 /** Expects a response from an address within an election period. */
-export function buildRequestCheck({ client, address }: ProbeTarget, { instances }: ImportContext): object {
+export function buildRequestCheck({ client, address }: ProbeTarget, { instances, probePort }: ImportContext): object {
   const advertSeconds = Math.max(...instances.map(({ instance }) => instance.advertIntervalMs)) / 1000;
-  const command = `curl -gfsS -m 1 http://${formatEndpoint(address.text, PROBE_PORT)}/`;
+  const command = `curl -gfsS -m 1 http://${formatEndpoint(address.text, probePort)}/`;
   const title = `${client} gets a response from ${address.text}`;
   return { run: { on: client, command, title, within: `${Math.ceil(4 * advertSeconds) + 2}s` } };
 }

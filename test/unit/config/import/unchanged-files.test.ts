@@ -337,11 +337,11 @@ it.each([
   ]),
 );
 
-it('sends no requests to the endpoint of a service that is not tested', () => {
+it('tests the failover on another port than that of a service that is not tested', () => {
   const conf = renderInstance(100) + renderVirtualServer('persistence_engine sip');
   const imported = importFixture({ 'a.conf': conf });
-  expect(listSteps(imported)).toEqual(['vrrp']);
-  expect(imported.warnings.join()).toContain('failover is not tested');
+  const ports = imported.lab.scenario.flatMap((step) => (step.kind === 'fault' ? step.addressService?.port : []));
+  expect(ports).toEqual([81, 81, 81]);
 });
 
 it('starts keepalived once the stand-in that it tracks is listening', () => {
