@@ -34,7 +34,8 @@ export const httpApp: AppDefinition = {
       },
       programs: {
         [PROGRAM]: {
-          command: ['nginx', '-g', 'daemon off;'],
+          // Tracked scripts look for the full path, which systemd would put in the command line.
+          command: ['/usr/sbin/nginx', '-g', 'daemon off;'],
           // The ports of a configuration supplied by the user are unknown.
           ready: node.files[CONF_PATH] ? [] : [...tcp, ...tls].map((port) => getListenCondition(httpApp, port)),
           after: [],
