@@ -34,6 +34,7 @@ export const USUAL_FIXES = {
   'vrrp-priority': 'Use the priorities and preemption settings that the lab file declares.',
   'vrrp-address': 'List the same virtual addresses on every director.',
   'vrrp-tracking': 'Track what the service depends on, with no weight or one that exceeds the difference in priority.',
+  'vrrp-sync': 'Put the instances in one vrrp_sync_group, so that the VIP and the gateway fail over together.',
   'vrrp-log': 'Correct the setting or tracked item that keepalived reports.',
   'connection-sync': 'Run lvs_sync_daemon on every director.',
   hook: 'Add the script to keepalived.conf.',

@@ -3,6 +3,7 @@ import {
   describeMacOwner,
   findNodeByAddress,
   findSubnetLink,
+  findVrrpInstanceByAddress,
   getAddressFamily,
   getNode,
   getNodeAddresses,
@@ -99,6 +100,7 @@ export function traceFailedRequest(incident: Incident): Symptom | undefined {
   const path = [hops[0]?.from, ...hops.map((hop) => hop.to)].join(' → ');
   const outcome = last.isReply ? `the reply from ${last.frame.src} ended at ${last.to}` : `it ended at ${last.to}`;
   const balancer = hops.find((hop) => directors.includes(hop.from))?.from;
+  const strayReply = hops.find((hop) => hop.isReply && hop.to !== balancer && directors.includes(hop.to));
   return {
     nodes: [lab.nodes.some(({ name }) => name === last.to) ? last.to : last.from],
     observation: `${request} took the path ${path}, and ${outcome}`,
@@ -113,13 +115,28 @@ export function traceFailedRequest(incident: Incident): Symptom | undefined {
       ),
       ...(balancer ? explainForwardingMethod(incident, balancer) : []),
       ...incident.findSuspects([last.from], 'neighbour'),
-      // Only the director that forwarded a request can translate its reply. Another one gets it if it is master too.
-      ...(hops.some((hop) => hop.isReply && hop.to !== balancer && directors.includes(hop.to))
-        ? incident.findSuspects(directors, 'vrrp-advert')
-        : []),
+      ...(strayReply ? explainStrayReply(incident, strayReply) : []),
       ...(last.isReply ? explainLostReply(incident, last) : explainLostRequest(incident, last, balancer)),
     ],
   };
+}
+
+/** Explains a reply that reached another director than its request did. That director cannot translate it. */
+function explainStrayReply(incident: Incident, { frame, to }: RequestHop): readonly Suspect[] {
+  const { lab, service, recording, directors, fault } = incident;
+  const front = service && findVrrpInstanceByAddress(lab, service.vip);
+  const adverts = recording.packets({ endUs: frame.timeUs }, 'control');
+  const gateway = lab.vrrp.find(
+    (vrrp) =>
+      vrrp !== front &&
+      vrrp.segment === frame.segment &&
+      (vrrp.sync === undefined || vrrp.sync !== front?.sync) &&
+      findAdvertSenders(lab, vrrp, adverts)[0]?.node.name === to,
+  );
+  const twoMasters = incident.findSuspects(directors, 'vrrp-advert');
+  if (!front || !gateway || fault?.node !== to) return twoMasters;
+  const text = `${gateway.name} has not failed over with ${front.name}, so the real servers reply to the wrong director`;
+  return [...twoMasters, { cause: 'vrrp-sync', node: to, text }];
 }
 
 function findOutsideAddress(lab: Lab, { outside, destination, to }: SnatRule): string | undefined {

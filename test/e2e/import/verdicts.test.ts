@@ -44,6 +44,14 @@ it.concurrent.for([
     },
     /haproxy, by an idle process/,
   ],
+  [
+    'path',
+    {
+      ...renderTrackingPair('/etc/keepalived/check.sh'),
+      'check.sh': "#!/bin/sh\nps -ef | grep nginx | grep -q '/usr/sbi[n]/'\n",
+    },
+    /nginx, by the lab's own nginx/,
+  ],
   ['ping', renderTrackingPair('/usr/bin/ping -c1 192.0.2.1'), /the host that ping contacts/],
   [
     'mail',
@@ -95,6 +103,11 @@ it.concurrent.for([
     /FAIL arp\.\w+ 10\.40\.0\.101/,
   ],
   ['unsynced', renderRouterPair(), /link of lb1 on front is cut[\s\S]*FAIL run client/],
+  [
+    'unsynced-nat',
+    renderRouterPair(renderVirtualServer('lb_kind NAT', '10.40.0.100', ['10.41.0.21'])),
+    /On lb1, INSIDE has not failed over with FRONT[\s\S]*vrrp_sync_group/,
+  ],
 ] as const)('fails the broken configuration %s', { timeout: 300_000 }, async ([name, files, expected]) => {
   const { code, stdout } = await importAndTest(name, files);
   expect([code, stdout], stdout).toEqual([1, expect.stringMatching(expected)]);
