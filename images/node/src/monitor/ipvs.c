@@ -259,6 +259,8 @@ int may_ipvs_have_changed(void) {
   char chunk[65536];
   ssize_t n;
   if (fd < 0) fd = open("/proc/net/ip_vs", O_RDONLY | O_CLOEXEC);
+  /* Every query would make the kernel look for the missing module. */
+  if (fd < 0 && errno == ENOENT) return 0;
   while ((n = pread(fd, chunk, sizeof chunk, (off_t)text.len)) > 0) buf_add(&text, chunk, (size_t)n);
   for (char *line = text.data, *end; line && (end = memchr(line, '\n', text.len - (size_t)(line - text.data))); line = end + 1) {
     size_t len = (size_t)(end - line);

@@ -56,7 +56,7 @@ import { IPVS_DIALECT } from './dialect.ts';
 import { configureFullNat, findFullNatConflicts, findLipConflicts } from './full-nat.ts';
 import { configureFwmark } from './marking.ts';
 import { getHashFlags, getIpvsMethod } from './method.ts';
-import { IP_VS, TC_NAT_MODULE } from './module.ts';
+import { IP_VS, TC_NAT_MODULE, usesIpvs } from './module.ts';
 import { configureTcSnat } from './snat.ts';
 import { configureIpvlan, configureVmac } from './vmac.ts';
 
@@ -306,7 +306,7 @@ export const ipvs: Driver = {
     const testCommand = scriptCommand('check-keepalived', node.allowsConfigErrors ? 'lenient' : 'strict', ...options);
     const table: NodeConfig = {
       ...EMPTY_NODE_CONFIG,
-      modules: [IP_VS],
+      modules: usesIpvs(lab, node) ? [IP_VS] : [],
       ip: staticVipCommands,
       // A configuration supplied by the user may also run the lab's commands.
       ...buildKeepalivedSetup(lab, node, IPVS_DIALECT),
