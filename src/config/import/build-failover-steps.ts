@@ -126,17 +126,29 @@ function buildNotifyReset(shared: SharedVrrpInstance): ImportListItem {
 /** Expects the stand-ins of the notify scripts to have run on the director that takes over, and its mail. */
 function buildNotifyChecks(shared: SharedVrrpInstance, context: ImportContext): readonly object[] {
   const { input } = context;
-  const backup = rankMembers(shared)[1];
+  const [master, backup] = rankMembers(shared);
   const director = input.directors.find(({ name }) => name === backup?.director);
   if (!backup || !director || shared.members.length > 2) return [];
-  const owners = [`vrrp_instance ${backup.instance.name}`, `vrrp_sync_group ${backup.instance.sync}`];
-  const paths = director.config.programs
-    .filter(({ statement }) => ['notify', 'notify_master'].includes(statement.tokens[0] ?? ''))
-    .filter(({ owner }) => owners.includes(owner))
+  const [masterProgram] = master ? listTakeoverPrograms(master, context) : [];
+  const programs = listTakeoverPrograms(backup, context);
+  if (masterProgram && programs.length === 0)
+    context.notes.warn(
+      masterProgram.statement.location,
+      `the failover of what ${masterProgram.path} does: ${director.name} runs no script when it becomes master`,
+    );
+  const paths = programs
     .flatMap(({ path }) => getStandInPath(path) ?? [])
     .filter((path) => input.standIns.get(director.name)?.executables.get(path)?.includes(NOTIFICATION_LOG));
   const scriptChecks = [...new Set(paths)].map((path) => ({
     run: { on: director.name, command: `grep -F ${path} ${NOTIFICATION_LOG}`, title: `${path} has run`, within: '3s' },
   }));
   return [...scriptChecks, ...buildMailChecks(director, backup.instance, context)];
+}
+
+/** Lists the programs that a director runs when it becomes master of an instance. */
+function listTakeoverPrograms({ director, instance }: SharedVrrpInstance['members'][number], { input }: ImportContext) {
+  const owners = [`vrrp_instance ${instance.name}`, `vrrp_sync_group ${instance.sync}`];
+  return (input.directors.find(({ name }) => name === director)?.config.programs ?? []).filter(
+    ({ statement, owner }) => ['notify', 'notify_master'].includes(statement.tokens[0] ?? '') && owners.includes(owner),
+  );
 }

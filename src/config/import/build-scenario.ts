@@ -1,4 +1,4 @@
-import { subnetContains } from '../../core/net/cidr.ts';
+import { formatEndpoint, subnetContains } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/list.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import { isVipUnmanaged } from '../keepalived/unmanaged-vip.ts';
@@ -65,11 +65,16 @@ function buildUnmanagedVipSteps({ input, topology }: ImportContext): readonly Im
   });
 }
 
-/** Returns whether stopping the application of a real server makes its health check fail. */
+/**
+ * Returns whether a service has health checks, and stopping the application of a real server makes them fail. A real
+ * server that alone has none is stopped too, to show that it keeps getting requests.
+ */
 function isSwitchable({ config: { realServers } }: NamedVirtualServer): boolean {
-  return realServers.every(
-    ({ checkers, port }) =>
-      checkers.length > 0 && checkers.every((c) => c.kind !== 'ping' && c.kind !== 'misc' && (c.port ?? port) === port),
+  return (
+    realServers.some(({ checkers }) => checkers.length > 0) &&
+    realServers.every(({ checkers, port }) =>
+      checkers.every((c) => c.kind !== 'ping' && c.kind !== 'misc' && (c.port ?? port) === port),
+    )
   );
 }
 
@@ -77,17 +82,19 @@ function buildHealthSteps({ services, topology, notes }: ImportContext): readonl
   for (const { config } of services.filter((s) => !isSwitchable(s) && s.config.realServers.some((r) => r.checkers[0])))
     notes.warn(
       config.location,
-      `the failure of a real server of ${describeVirtualServer(config)}: not every real server has a check of the service port`,
+      `the failure of a real server of ${describeVirtualServer(config)}: not every health check uses the service port`,
     );
   const candidates = services.filter(isSwitchable).flatMap(({ name, config }) =>
     config.realServers
       .filter(({ weight }) => weight > 0)
-      .map(({ address, statement }) => ({
+      .map(({ address, statement, checkers }) => ({
         service: name,
         stop: topology.servers.get(address.text)?.name,
         statement,
+        isChecked: checkers.length > 0,
       })),
   );
+  candidates.sort((a, b) => Number(a.isChecked) - Number(b.isChecked));
   const distinct = candidates.filter(({ stop }, i) => candidates.findIndex((c) => c.stop === stop) === i);
   const sample = distinct.slice(0, MAX_STOPPED_SERVERS);
   if (sample.length < candidates.length)
@@ -123,13 +130,30 @@ function buildQuorumSteps({ name, config }: NamedVirtualServer, context: ImportC
   const program = getServiceAppProgram(config);
   const switchServers = (action: string) =>
     stopped.map((node) => buildCommandStep(node, `svc ${action} ${program}`, `${node} ${action}s ${program}`));
-  const all = [...new Set(realServers.flatMap((r) => getNode(r.address.text) ?? []))];
+  const all = [...new Set(realServers.flatMap((r) => (r.weight > 0 && getNode(r.address.text)) || []))];
+  // Without a sorry server, the remaining servers stay in the table (update_quorum_state in check/ipwrapper.c).
+  const responding = sorryNode ?? all.filter((node) => !stopped.includes(node));
   return [
     ...switchServers('stop'),
-    { check: sorryNode ? { responds: name, by: sorryNode, within } : { unreachable: name, within } },
+    { check: responding.length > 0 ? { responds: name, by: responding, within } : { unreachable: name, within } },
+    ...buildMissingSorryChecks(config, within, context),
     ...switchServers('start'),
     { check: { responds: name, by: all, within } },
   ].map((step) => createStep(`the quorum test:${name}`, location, step));
+}
+
+/** Looks for the sorry server in the table of each director whose file lacks it. Requests only reach the master. */
+function buildMissingSorryChecks(service: VirtualServerConfig, within: string, { input }: ImportContext) {
+  if (!service.sorry) return [];
+  const endpoint = formatEndpoint(service.sorry.address.text, service.sorry.port);
+  const lacksSorry = (s: VirtualServerConfig) =>
+    !s.sorry && describeVirtualServer(s) === describeVirtualServer(service);
+  return input.directors
+    .filter(({ config }) => config.services.some(lacksSorry))
+    .map(({ name }) => {
+      const title = `${name} has the sorry server ${endpoint} in its table too`;
+      return { run: { on: name, command: `ipvsadm -Ln | grep -F '> ${endpoint} '`, title, within }, probe: false };
+    });
 }
 
 /** Returns the longest time in which the health checks of a service notice a change. */

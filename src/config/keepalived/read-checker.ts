@@ -38,8 +38,8 @@ export interface CheckerDefaults {
   readonly intervalMs: number;
   readonly warmupMs: number | undefined;
   readonly host: string | undefined;
-  /** The real server's address. */
-  readonly address: string;
+  /** The addresses of the service's real servers. */
+  readonly addresses: readonly string[];
 }
 
 /** Reads the checkers of a real server. */
@@ -81,7 +81,7 @@ function readChecker(
   const defaultRetryDelayMs = kind === 'dns' ? intervalMs : fixedRetryDelayMs;
   const urls = findStatements(block, 'url');
   const requirements = urls.flatMap(({ block: url = [] }) => url.flatMap(readContentRequirement));
-  const text = unsupportedReason ?? findImportBlocker(block, defaults.address);
+  const text = unsupportedReason ?? findImportBlocker(block, defaults.addresses);
   return {
     kind,
     statement,
@@ -126,10 +126,10 @@ function readUrls(urls: readonly ConfigStatement[], host: string | undefined): r
 }
 
 /** Returns the reason if no lab server can pass the check. */
-function findImportBlocker(block: readonly ConfigStatement[], address: string): string | undefined {
+function findImportBlocker(block: readonly ConfigStatement[], addresses: readonly string[]): string | undefined {
   const connectIp = readStringArg(block, 'connect_ip');
-  if ((connectIp !== undefined && connectIp !== address) || findLastStatement(block, 'host'))
-    return "it connects to an address other than the real server's";
+  if ((connectIp !== undefined && !addresses.includes(connectIp)) || findLastStatement(block, 'host'))
+    return "it connects to an address other than the real servers'";
   if (findLastStatement(block, 'require_reply', 'payload'))
     return "it expects a specific reply, which the lab's servers do not send";
   return undefined;

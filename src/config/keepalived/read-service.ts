@@ -116,13 +116,14 @@ function readVirtualServer(
   const [up, down] = (['quorum_up', 'quorum_down'] as const).map((w) => findLastStatement(block, w)?.tokens[1]);
   const sorry = findLastStatement(block, 'sorry_server');
   const sorryAddress = sorry && readAddressArg(sorry.tokens[1], sorry, notes);
-  const defaults: Omit<CheckerDefaults, 'address'> = {
+  const defaults: CheckerDefaults = {
     intervalMs: readDurationArgMs(block, notes, 'delay_loop') ?? DEFAULT_DELAY_LOOP_MS,
     timeoutMs: readDurationArgMs(block, notes, 'connect_timeout') ?? DEFAULT_CONNECT_TIMEOUT_MS,
     retry: readNumberArg(block, notes, 'retry'),
     retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry'),
     warmupMs: readDurationArgMs(block, notes, 'warmup'),
     host: readStringArg(block, 'virtualhost'),
+    addresses: findStatements(block, 'real_server').flatMap(({ tokens }) => tokens[1] ?? []),
   };
   const inhibit = isKeywordEnabled(block, 'inhibit_on_failure');
   const realServers = findStatements(block, 'real_server').flatMap(
@@ -297,7 +298,7 @@ interface ForwardingSettings {
 
 /** Settings that a real server inherits from its service. */
 interface InheritedSettings extends ForwardingSettings {
-  readonly defaults: Omit<CheckerDefaults, 'address'>;
+  readonly defaults: CheckerDefaults;
   readonly inhibit: boolean;
 }
 
@@ -344,7 +345,7 @@ function readRealServer(
     retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry') ?? defaults.retryDelayMs,
     warmupMs: readDurationArgMs(block, notes, 'warmup') ?? defaults.warmupMs,
     host: readStringArg(block, 'virtualhost') ?? defaults.host,
-    address: address.text,
+    addresses: defaults.addresses,
   };
   return {
     statement,
