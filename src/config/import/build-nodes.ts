@@ -10,7 +10,6 @@ import { type ImportSection, toYamlMap, unwrapSingle } from './document.ts';
 import { inferAppFromCheckers, listHealthCheckPorts } from './health.ts';
 import { buildMailProgram } from './mail.ts';
 import { formatInferredSubnet } from './segments.ts';
-import { buildProcessCommand } from './stand-ins.ts';
 import type { AddressAssignment, InferredServer } from './topology.ts';
 
 type RouteEntry = readonly [destination: string, gateway: string];
@@ -90,11 +89,12 @@ function addDirector(nodes: ImportSection, director: ImportedDirector, context: 
   const ports = services.flatMap(({ config }) =>
     config.sorry && isLoopback(config.sorry.address) ? listSorryPorts(config) : [],
   );
-  const standIns = generated ? undefined : input.standIns.get(name);
+  // The directors of a cluster run the same programs, whichever of them tracks one.
+  const standIns = generated ? [] : [...input.standIns.values()];
   // A fault probes the first port.
   if (probeTargets.some(({ shared }) => shared.members.some((m) => m.director === name)))
     ports.push(`${probePort}/tcp`);
-  ports.push(...(standIns?.ports ?? []));
+  ports.push(...standIns.flatMap((s) => [...s.ports]));
   if (ports.length > 0) node.addOptional('serve', new Set(ports));
   if (routedPath)
     node.add('sysctls', {
@@ -102,7 +102,7 @@ function addDirector(nodes: ImportSection, director: ImportedDirector, context: 
     });
   if (instances.length > 0) node.add('carrier', true);
   const copies = input.copies.get(name);
-  if (!copies || !standIns) return;
+  if (!copies) return;
   node.add('keepalived', copies.keepalived);
   node.add('config_test', false);
   node.add('config_id', director.configId);
@@ -111,10 +111,8 @@ function addDirector(nodes: ImportSection, director: ImportedDirector, context: 
     toYamlMap(director.environment.map((pair) => [pair.replace(/=.*/s, ''), pair.slice(pair.indexOf('=') + 1)])),
   );
   node.add('setup', copies.setup);
-  const programs = [...standIns.processes].map(([p, process]): [string, object] => [
-    p,
-    { command: buildProcessCommand(process) },
-  ]);
+  const commands = new Map(standIns.flatMap((s) => [...s.programs]));
+  const programs = [...commands].map(([program, command]): [string, object] => [program, { command }]);
   const mailProgram = buildMailProgram(director, context);
   if (mailProgram) programs.push(['msmtpd', mailProgram]);
   node.add('packages', mailProgram && [MSMTPD_PACKAGE]);

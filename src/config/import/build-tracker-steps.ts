@@ -3,6 +3,7 @@ import { getTrackedWeight, getTrackerKey } from '../keepalived/read-trackers.ts'
 import type { ImportContext } from './context.ts';
 import type { SharedVrrpInstance } from './directors.ts';
 import type { ImportListItem } from './document.ts';
+import type { TrackerSwitch } from './input.ts';
 import {
   buildCommandStep,
   buildRequestCheck,
@@ -15,53 +16,103 @@ import {
 
 type Member = SharedVrrpInstance['members'][number];
 
+/** A failure that must move the VIP. */
+interface TrackerTest {
+  readonly item: TrackedItemConfig;
+  /** How each director is made to fail. */
+  readonly switches: ReadonlyMap<Member, TrackerSwitch>;
+  /** Set if only other directors or instances track the failure. The test is then meant to fail. */
+  readonly isIgnored: boolean;
+}
+
 /** Makes each tracked script, process and file fail and recover. The VIP must move. */
 export function buildTrackerSteps(context: ImportContext): readonly ImportListItem[] {
   const tested = new Set<string>();
   return context.instances.flatMap((shared) => {
     const [first, second] = rankMembers(shared);
     if (!first) return [];
-    const items = rankMembers(shared).flatMap(({ instance }) => instance.tracked);
-    return items.flatMap((item) => {
-      const key = getTrackerKey(item);
-      // The instances of a sync group move together.
-      const id = `${key} ${shared.instance.sync ?? shared.name}`;
-      if (item.kind === 'interface' || tested.has(id)) return [];
-      tested.add(id);
-      const reason = explainUntestable(item, shared, context);
-      if (reason !== undefined) context.notes.warn(item.location, `the tracked ${key}: ${reason}`);
-      if (reason !== undefined || !second) return [];
-      // Without a fixed master, either director may have the VIP. One of the two rounds then takes it away.
-      const targets = hasFixedMaster(shared) ? [second] : [second, first];
-      const failback = hasFixedMaster(shared) ? buildMasterChecks(shared, first, context) : [];
-      return [...targets.flatMap((target) => buildRound(shared, item, target, context)), ...failback].map((step) =>
-        createStep(`the test of a tracker:${id}`, item.location, step),
-      );
-    });
+    // The instances of a sync group move together.
+    const getId = (item: TrackedItemConfig) => `${getTrackerKey(item)} ${shared.instance.sync ?? shared.name}`;
+    const tests = second ? [...listOwnTests(shared, first, context), ...listIgnoredTests(shared, first, context)] : [];
+    const newTests = tests.filter(({ item }) => !tested.has(getId(item)));
+    for (const item of rankMembers(shared).flatMap(listTrackers)) {
+      if (!tested.has(getId(item)) && !tests.some((test) => getId(test.item) === getId(item)))
+        context.notes.warn(
+          item.location,
+          `the tracked ${getTrackerKey(item)}: ${explainUntested(item, first, second)}`,
+        );
+      tested.add(getId(item));
+    }
+    if (!second) return [];
+    // Without a fixed master, either director may have the VIP. One of the two rounds then takes it away.
+    const targets = hasFixedMaster(shared) ? [second] : [second, first];
+    const failback = hasFixedMaster(shared) ? buildMasterChecks(shared, first, context) : [];
+    return newTests.flatMap((test) =>
+      [...targets.flatMap((target) => buildRound(shared, test, target, context)), ...failback].map((step) =>
+        createStep(`the test of a tracker:${getId(test.item)}`, test.item.location, step),
+      ),
+    );
   });
 }
 
-function explainUntestable(item: TrackedItemConfig, shared: SharedVrrpInstance, context: ImportContext) {
-  const [first, second] = rankMembers(shared);
-  if (!first || !second) return 'there is no director to take over';
-  if (!tracksItem(first, item) && !masterIgnoresTracker(item, shared, context))
-    return `${first.director} does not track it`;
-  if (context.input.standIns.get(first.director)?.switches.has(getTrackerKey(item))) return undefined;
+function explainUntested(item: TrackedItemConfig, first: Member, second: Member | undefined): string {
+  if (!second) return 'there is no director to take over';
+  if (!tracksItem(first, item)) return `${first.director} does not track it`;
   return 'the lab has no stand-in for what it tests, so it may always fail or always succeed';
 }
 
-function tracksItem({ instance }: Member, item: TrackedItemConfig): boolean {
-  return instance.tracked.some((other) => getTrackerKey(other) === getTrackerKey(item));
+function listTrackers({ instance }: Member): readonly TrackedItemConfig[] {
+  const items = instance.tracked.filter(({ kind }) => kind !== 'interface');
+  return [...new Map(items.map((item) => [getTrackerKey(item), item])).values()];
+}
+
+function tracksItem(member: Member, item: TrackedItemConfig): boolean {
+  return listTrackers(member).some((other) => getTrackerKey(other) === getTrackerKey(item));
+}
+
+function getSwitches({ director }: Member, item: TrackedItemConfig, { input }: ImportContext) {
+  return input.standIns.get(director)?.switches.get(getTrackerKey(item)) ?? [];
+}
+
+/** Lists a test for each dependency of each tracker of the master. */
+function listOwnTests(shared: SharedVrrpInstance, master: Member, context: ImportContext): readonly TrackerTest[] {
+  return listTrackers(master).flatMap((item) =>
+    getSwitches(master, item, context).map((_, i) => {
+      const entries = rankMembers(shared).flatMap((member) => {
+        const trackerSwitch = tracksItem(member, item) && getSwitches(member, item, context)[i];
+        return trackerSwitch ? [[member, trackerSwitch] as const] : [];
+      });
+      return { item, switches: new Map(entries), isIgnored: false };
+    }),
+  );
 }
 
 /**
- * Returns whether only backups track anything, and nothing can raise their priority. The VIP then never moves, so the
- * test is meant to fail.
+ * Lists the failures that the master certainly ignores, although its backup tracks them. In an active-active pair, so
+ * may the instance of the other master.
  */
-function masterIgnoresTracker(item: TrackedItemConfig, shared: SharedVrrpInstance, context: ImportContext): boolean {
-  const [first, second] = rankMembers(shared);
-  const tracksNothing = first?.instance.tracked.every(({ kind }) => kind === 'interface') === true;
-  return tracksNothing && second !== undefined && getWeight(second, item, context) <= 0;
+function listIgnoredTests(shared: SharedVrrpInstance, master: Member, context: ImportContext): readonly TrackerTest[] {
+  const own = listTrackers(master).map((item) => getSwitches(master, item, context));
+  if (own.some((switches) => switches.length === 0 || switches.some((s) => !s.processes))) return [];
+  const watched = own.flat().flatMap((s) => s.processes ?? []);
+  const isIgnored = ({ processes = [] }: TrackerSwitch) =>
+    own.length === 0 || processes.some((p) => !watched.includes(p));
+  const backup = rankMembers(shared)[1];
+  const mirror = context.instances
+    .filter(({ instance }) => instance.device === shared.instance.device && !shared.instance.sync)
+    .map((other) => rankMembers(other)[0])
+    .find((other) => other?.director === backup?.director && own.length === 0);
+  const peer = backup && listTrackers(backup).length > 0 ? backup : mirror;
+  if (!peer) return [];
+  // A positive weight that only the backup has may be meant to make it master.
+  const items = listTrackers(peer).filter(
+    (item) => peer === mirror || tracksItem(master, item) || getWeight(peer, item, context) <= 0,
+  );
+  return items.flatMap((item) =>
+    getSwitches(peer, item, context)
+      .filter(isIgnored)
+      .map((trackerSwitch) => ({ item, switches: new Map([[master, trackerSwitch]]), isIgnored: true })),
+  );
 }
 
 /** A file counts as 0, because its weight multiplies a value that the scenario chooses. */
@@ -73,27 +124,26 @@ function getWeight({ director }: Member, item: TrackedItemConfig, { input }: Imp
 /** Fails a tracker on every member except `target`, which must become master, and lets it recover. */
 function buildRound(
   shared: SharedVrrpInstance,
-  item: TrackedItemConfig,
+  { item, switches, isIgnored }: TrackerTest,
   target: Member,
   context: ImportContext,
 ): readonly object[] {
   const key = getTrackerKey(item);
-  const failing = rankMembers(shared).flatMap((member) => {
-    const commands = context.input.standIns.get(member.director)?.switches.get(key);
-    const isAffected = tracksItem(member, item) || masterIgnoresTracker(item, shared, context);
-    return member !== target && commands && isAffected ? { member, ...commands } : [];
-  });
+  const failing = [...switches].filter(([member]) => member !== target);
   if (failing.length === 0) return [];
+  const describeFailure = (member: Member, { defect, processes = [] }: TrackerSwitch) => {
+    if (defect !== undefined) return `the tracked ${key} cannot fail on ${member.director}: ${defect}`;
+    if (isIgnored)
+      return `${processes[0] ?? `the tracked ${key}`} fails on ${member.director}, whose instance does not track it`;
+    const cause = getSwitches(member, item, context).length > 1 && processes[0] ? ` without ${processes[0]}` : '';
+    return `the tracked ${key} fails on ${member.director}${cause}${describePriorities(item, member, target, context)}`;
+  };
   return [
-    ...failing.map(({ member, fail, defect }) => {
-      const title =
-        defect === undefined
-          ? `the tracked ${key} fails on ${member.director}${describePriorities(item, member, target, context)}`
-          : `the tracked ${key} cannot fail on ${member.director}: ${defect}`;
-      return buildCommandStep(member.director, fail, title);
-    }),
+    ...failing.map(([member, commands]) =>
+      buildCommandStep(member.director, commands.fail, describeFailure(member, commands)),
+    ),
     ...buildMasterChecks(shared, target, context),
-    ...failing.map(({ member: { director }, recover }) =>
+    ...failing.map(([{ director }, { recover }]) =>
       buildCommandStep(director, recover, `the tracked ${key} recovers on ${director}`),
     ),
     ...(hasFixedMaster(shared) ? [] : [buildNoFailbackCheck(shared, item, target, context)]),
@@ -114,7 +164,6 @@ function buildNoFailbackCheck(
 
 /** Shows the arithmetic of a weighted tracker, which explains the failure if the VIP does not move. */
 function describePriorities(item: TrackedItemConfig, member: Member, target: Member, context: ImportContext): string {
-  if (!tracksItem(member, item)) return ', whose instance does not track it';
   const getPriority = (m: Member) =>
     m.instance.tracked.reduce((sum, t) => sum + Math.max(0, getWeight(m, t, context)), m.priority);
   const drop = Math.abs(getWeight(member, item, context));

@@ -20,6 +20,8 @@ export interface CopiedFiles {
 export interface TrackerSwitch {
   readonly fail: string;
   readonly recover: string;
+  /** The processes that the commands stop. Undefined if the tracker may depend on others too. */
+  readonly processes?: readonly string[] | undefined;
   /** Why the user's script ignores any failure. The commands then do nothing. */
   readonly defect?: string;
 }
@@ -28,14 +30,14 @@ export interface TrackerSwitch {
 export interface StandIns {
   /** The text of executable files, by their path in the node. They replace any file of the user's. */
   readonly executables: Map<string, string>;
-  /** The name of each idle process, by the name of its program in the lab. */
-  readonly processes: Map<string, string>;
+  /** The commands of idle processes and listeners, by the name of their program in the lab. */
+  readonly programs: Map<string, string>;
   /** Ports that nginx serves, as `PORT/PROTOCOL`. */
   readonly ports: Set<string>;
   /** Commands of the node's setup script, which runs at every start. */
   readonly setup: Set<string>;
-  /** By the key of the tracker. A tracker has none if the lab cannot make it fail. */
-  readonly switches: Map<string, TrackerSwitch>;
+  /** The ways in which each tracker can be made to fail, by its key. */
+  readonly switches: Map<string, readonly TrackerSwitch[]>;
 }
 
 /** The parsed input from which the lab file is generated. */

@@ -70,9 +70,7 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Par
     const director = directors[i];
     if (!director || !conf || director.generated) continue;
     const options = { folder: director.name, allowOutside: request.allowOutside };
-    // A director without trackers gets the stand-ins of its peer, to show that it ignores their failure.
-    const { trackers } = [config, ...selected.map((s) => s.config)].find((c) => c.trackers.size > 0) ?? config;
-    const copied = collectDirectorFiles(conf, { ...config, trackers }, options, derived ? new ImportNotes() : notes);
+    const copied = collectDirectorFiles(conf, config, options, derived ? new ImportNotes() : notes);
     copies.set(director.name, copied.copies);
     standIns.set(director.name, copied.standIns);
     for (const file of copied.written) written.set(file.path, file);

@@ -4,15 +4,19 @@
 export interface ScriptDependencies {
   /** The names of processes that must be running. */
   readonly processes: readonly string[];
-  /** A local port that must accept connections. */
-  readonly listener: { readonly port: string; readonly usesTls: boolean } | undefined;
+  /** Whether one of the processes may be enough. */
+  readonly hasAlternatives: boolean;
+  /** The local ports that must accept connections. */
+  readonly listeners: readonly { readonly port: string; readonly usesTls: boolean }[];
+  /** Whether it expects a response body, which only the user's program can send. */
+  readonly readsResponse: boolean;
   /** Web pages that must exist. */
   readonly pages: readonly string[];
   /** Set if the command only tests that this file exists. */
   readonly requiredFile: string | undefined;
   /** A file whose existence fails the script, for maintenance. */
   readonly flagFile: string | undefined;
-  /** Whether the command is a network client that exits by itself. Without a `listener`, it needs another host. */
+  /** Whether the command is a network client that exits by itself. Without `listeners`, it needs another host. */
   readonly isNetworkClient: boolean;
   /** The calls of `systemctl`, `service` and init scripts, as written. */
   readonly serviceManagers: readonly string[];
@@ -33,11 +37,16 @@ const PROCESS_PATTERNS = [
 const LOCALHOST = String.raw`(?:localhost|127\.0\.0\.1)`;
 /** The groups are the URL scheme, if any, and the port. */
 const PORT_PATTERNS = [
-  new RegExp(String.raw`\bcurl\b[^\n]*?[\s"'](?:(https?)://)?${LOCALHOST}(?::(\d+))?(?![\w:.])`),
-  new RegExp(String.raw`\bnc\b[^\n]* ()${LOCALHOST} (\d+)`),
-  new RegExp(String.raw`/dev/tcp/()${LOCALHOST}/(\d+)`),
-  /\b(?:netstat|ss) [^\n]*?()[:\s"'](\d{2,5})\b/,
+  new RegExp(String.raw`\bcurl\b[^\n]*?[\s"'](?:(https?)://)?${LOCALHOST}(?::(\d+))?(?![\w:.])`, 'g'),
+  new RegExp(String.raw`\bnc\b[^\n]*? ()${LOCALHOST} (\d+)`, 'g'),
+  new RegExp(String.raw`/dev/tcp/()${LOCALHOST}/(\d+)`, 'g'),
+  /\b(?:netstat|ss) [^\n]*?()[:\s"'](\d{2,5})\b/g,
 ];
+/** `a || b`, `! a && ! b`, a second count that must be 0 too, or a success before the end of the script. */
+const ALTERNATIVES_PATTERN = /\|\|(?!\s*(?:exit|\{))|&&\s*[![]|\s-[ao]\s|\belif\b|\bexit 0\s*\S/;
+/** The output of curl goes to a filter or a variable, and the line mentions no status code. */
+const RESPONSE_PATTERN =
+  /^(?!.*(?:200|http_code|HTTP|\s-\w*I|\/dev\/null)).*(?:\bcurl\b[^|\n]*\|[^|]|(?:\$\(|`)\S*curl\b)/m;
 const FLAG_FILE_PATTERN =
   /\[\[? +-[fe] +(\/[\w./-]+) +\]\]? *(?:&&|;?\s*then)\s*exit +[1-9]|\btest +! +-[fe] +(\/[\w./-]+)/;
 const REQUIRED_FILE_PATTERN = /^(?:\/\S+\/)?test -[ef] ((?:\/\w[\w.-]*)+)$/;
@@ -49,11 +58,15 @@ const NETWORK_CLIENT_PATTERN = /^(?:\S*\/)?(?:(?:ar)?ping\b.* -[a-z]*[cw]|curl |
 export function findScriptDependencies(command: string, script: string): ScriptDependencies {
   const text = `${command}\n${simplifyScript(script)}`;
   const findAll = (pattern: RegExp) => [...text.matchAll(pattern)].flatMap(([, value]) => value ?? []);
-  const [portMatch] = PORT_PATTERNS.flatMap((pattern) => [pattern.exec(text)].filter((match) => match !== null));
-  const usesTls = portMatch?.[1] === 'https';
+  const listeners = PORT_PATTERNS.flatMap((pattern) => [...text.matchAll(pattern)]).map(([, scheme, port]) => ({
+    port: port ?? (scheme === 'https' ? '443' : '80'),
+    usesTls: scheme === 'https',
+  }));
   return {
     processes: [...new Set(PROCESS_PATTERNS.flatMap(findAll))].filter((name) => name !== 'keepalived'),
-    listener: portMatch && { port: portMatch[2] ?? (usesTls ? '443' : '80'), usesTls },
+    hasAlternatives: ALTERNATIVES_PATTERN.test(text),
+    listeners: listeners.filter((a) => a.usesTls || !listeners.some((b) => b.port === a.port && b.usesTls)),
+    readsResponse: RESPONSE_PATTERN.test(text),
     pages: findAll(PAGE_PATTERN),
     requiredFile: REQUIRED_FILE_PATTERN.exec(command)?.[1],
     flagFile: FLAG_FILE_PATTERN.exec(text)?.slice(1).find(Boolean),
@@ -71,9 +84,16 @@ export function explainNeverFailing(script: string): string | undefined {
   if (!script.startsWith('#!')) return 'it has no #! line';
   const code = simplifyScript(script).trim();
   const mayFail = /^#!.* -\w*e/.test(script) || /\bset\s+-|\b(?:exec|trap|kill\w*|stop)\b|\bexit(?!\s+0\b)/.test(code);
-  return /^#!.*sh\b/.test(script) && /(?:^|[\n;])\s*exit 0$/.test(code) && !mayFail
-    ? 'it always exits with 0'
-    : undefined;
+  return /^#!.*sh\b/.test(script) && !mayFail && endsWithSuccess(code) ? 'it always exits with 0' : undefined;
+}
+
+/** Returns whether the last command of a script cannot fail, in any branch of a final `if`. */
+function endsWithSuccess(code: string): boolean {
+  const commands = code.split(/[\n;]/).flatMap((command) => command.trim() || []);
+  const endsBranch = (i: number) => commands.at(-1) === 'fi' && /^(?:else|elif|fi)\b/.test(commands[i + 1] ?? '');
+  // A single `>` may write the result to a tracked file.
+  const succeeds = /^(?:then |else )?(?:exit 0|fi|(?:echo|printf|logger) (?:[^|&>]|>>)*)$/;
+  return commands.every((command, i) => (i + 1 < commands.length && !endsBranch(i)) || succeeds.test(command));
 }
 
 /** Removes the comments of a shell script, and replaces variables that are assigned a literal word. */

@@ -29,7 +29,8 @@ for word; do
 done
 case $action in
   stop) exec svc stop "$name" ;;
-  is-active | status) pidof -q "$name" && echo 'active (running)' ;;
+  is-active) pidof -q "$name" && echo active || { echo inactive; exit 3; } ;;
+  status) pidof -q "$name" && echo 'Active: active (running)' ;;
   *) exit 1 ;;
 esac
 `;
@@ -42,7 +43,7 @@ export function planStandIns(
 ): StandIns {
   const standIns: StandIns = {
     executables: new Map(),
-    processes: new Map(),
+    programs: new Map(),
     ports: new Set(),
     setup: new Set(),
     switches: new Map(),
@@ -50,8 +51,7 @@ export function planStandIns(
   for (const [key, tracker] of config.trackers) {
     const use = config.instances.flatMap(({ tracked }) => tracked).find((item) => getTrackerKey(item) === key);
     const weight = use?.weight ?? tracker.weight;
-    const trackerSwitch = addTrackerStandIn(standIns, { ...tracker, weight }, scripts, notes);
-    if (trackerSwitch) standIns.switches.set(key, trackerSwitch);
+    standIns.switches.set(key, addTrackerStandIn(standIns, { ...tracker, weight }, scripts, notes));
   }
   for (const program of config.programs) adaptProgramPath(standIns, program, notes);
   for (const program of config.programs.filter(({ statement }) => statement.tokens[0] !== 'script'))
@@ -116,17 +116,17 @@ function addTrackerStandIn(
   tracker: TrackerConfig,
   scripts: ReadonlyMap<string, string>,
   notes: ImportNotes,
-): TrackerSwitch | undefined {
+): readonly TrackerSwitch[] {
   const { kind, target, weight, quorum, location } = tracker;
   const report = (text: string) => notes.replace(location, text);
   if (kind === 'script') return addScriptStandIn(standIns, tracker, scripts, report);
+  if (!(kind === 'process' ? SAFE_NAME : SAFE_PATH).test(target)) return [];
   if (kind === 'process')
-    return SAFE_NAME.test(target) ? switchPrograms(addProcesses(standIns, target, quorum, report)) : undefined;
-  if (!SAFE_PATH.test(target)) return undefined;
+    return [{ ...switchPrograms(addProcesses(standIns, target, quorum, report)), processes: [target] }];
   standIns.setup.add(`mkdir -p ${dirname(target)} && echo 0 > ${target}`);
   report(`whatever writes ${target}, by the scenario`);
   // The file's value times the weight is added to the priority (keepalived.conf(5), track_file).
-  return { fail: `echo ${weight > 0 ? -254 : 254} > ${target}`, recover: `echo 0 > ${target}` };
+  return [{ fail: `echo ${weight > 0 ? -254 : 254} > ${target}`, recover: `echo 0 > ${target}` }];
 }
 
 /** Supplies what a tracked script tests for. If that is unknown, or the script is missing, replaces the script. */
@@ -135,34 +135,35 @@ function addScriptStandIn(
   { name, target: command }: TrackerConfig,
   scripts: ReadonlyMap<string, string>,
   report: (text: string) => void,
-): TrackerSwitch | undefined {
+): readonly TrackerSwitch[] {
   const target = stripShell(command);
   const program = getCommandProgram(target);
   const script = scripts.get(program);
   const dependencies = findScriptDependencies(target, script ?? '');
   const canRun = isProgramAvailable(program, scripts) || dependencies.serviceManagers.includes(program);
-  const trackerSwitch = canRun ? addDependencies(standIns, dependencies, report) : undefined;
-  if (trackerSwitch) return trackerSwitch;
+  const needsUserProgram = script !== undefined && dependencies.readsResponse;
+  const switches = canRun && !needsUserProgram ? addDependencies(standIns, dependencies, report) : [];
+  if (switches.length > 0) return switches;
   const shebang = target === command ? '' : '#!/bin/sh\n';
   const defect = script === undefined ? undefined : explainNeverFailing(shebang + script);
-  if (defect !== undefined) return { fail: 'true', recover: 'true', defect };
+  if (defect !== undefined) return [{ fail: 'true', recover: 'true', defect }];
   const flagFile = `/run/failing-${name.replaceAll(/\W/g, '_')}`;
   // Several trackers may run one program, each with its own arguments.
   const args = PLAIN_COMMAND.test(target) ? target.trim().split(/\s+/).slice(1).join(' ') : undefined;
   const unlessOtherArgs = args === undefined ? '' : `[ "$*" != "${args}" ] || `;
   if (canRun && script === undefined) {
     // keepalived runs no shell, so a command with shell syntax may be the defect that the lab has to show.
-    if (!dependencies.isNetworkClient || args === undefined) return undefined;
+    if (!dependencies.isNetworkClient || args === undefined) return [];
     addWrapper(standIns, `/usr/bin/${basename(program)}`, `${unlessOtherArgs}exec test ! -e ${flagFile}`);
     report(`the host that ${basename(program)} contacts, by a script that fails on demand`);
-    return switchFlagFile(flagFile);
+    return [switchFlagFile(flagFile)];
   }
   const path = getStandInPath(program);
-  if (path === undefined) return undefined;
+  if (path === undefined) return [];
   const start = standIns.executables.get(path) ?? '#!/bin/sh\n';
   standIns.executables.set(path, `${start}${unlessOtherArgs}[ ! -e ${flagFile} ] || exit 1\n`);
   report(`${program}, by a script that fails on demand`);
-  return switchFlagFile(flagFile);
+  return [switchFlagFile(flagFile)];
 }
 
 /** Makes a program of the node image run a line of shell code first. */
@@ -172,25 +173,22 @@ function addWrapper({ setup }: StandIns, file: string, line: string): void {
   setup.add(`sed -i '1a ${line}' ${file}`);
 }
 
-/** Supplies the dependencies of a script. Returns undefined if it has none that the lab can take away. */
+/** Supplies the dependencies of a script. Returns a switch for each one that the lab can take away on its own. */
 function addDependencies(
   standIns: StandIns,
   dependencies: ScriptDependencies,
   report: (text: string) => void,
-): TrackerSwitch | undefined {
-  const { processes, listener, requiredFile, flagFile } = dependencies;
+): readonly TrackerSwitch[] {
+  const { processes, requiredFile, flagFile } = dependencies;
   if (requiredFile !== undefined) {
     standIns.setup.add(`mkdir -p ${dirname(requiredFile)} && touch ${requiredFile}`);
     report(`${requiredFile}, by an empty file`);
-    return { fail: `rm ${requiredFile}`, recover: `touch ${requiredFile}` };
+    return [{ fail: `rm ${requiredFile}`, recover: `touch ${requiredFile}`, processes }];
   }
-  const programs = new Set(processes.flatMap((name) => addProcesses(standIns, name, 1, report)));
-  if (listener) {
-    standIns.ports.add(`${listener.port}/${listener.usesTls ? 'tls' : 'tcp'}`);
-    programs.add(WEB_SERVER);
-    report(`the program on port ${listener.port}, by ${WEB_SERVER}`);
-  }
-  if (programs.size === 0) return flagFile === undefined ? undefined : switchFlagFile(flagFile);
+  for (const name of processes) addProcesses(standIns, name, 1, report);
+  const listeners = addListeners(standIns, dependencies, report);
+  if (processes.length + listeners.length === 0)
+    return flagFile === undefined ? [] : [{ ...switchFlagFile(flagFile), processes }];
   for (const page of dependencies.pages) {
     standIns.setup.add(`mkdir -p ${dirname(page)} && echo stand-in > ${page}`);
     report(`${page}, by a short text`);
@@ -199,11 +197,37 @@ function addDependencies(
     standIns.executables.set(path, SERVICE_MANAGER);
     report(`${path.startsWith('/etc/') ? path : basename(path)}, by a script that can stop but not start a program`);
   }
-  const { fail, recover } = switchPrograms([...programs]);
+  // The ports may belong to any of the processes, so they close with each.
+  const groups = dependencies.hasAlternatives || processes.length === 0 ? [processes] : processes.map((name) => [name]);
+  return groups.map((group) => ({
+    ...switchScriptPrograms([...new Set([...group, ...listeners])], dependencies),
+    processes: listeners.length === 0 ? group : undefined,
+  }));
+}
+
+/** Opens the ports that a script tests, and returns the names of their programs. */
+function addListeners(
+  { ports, programs }: StandIns,
+  { listeners, processes, startsNginx }: ScriptDependencies,
+  report: (text: string) => void,
+): readonly string[] {
+  return listeners.map(({ port, usesTls }) => {
+    // A port gets its own program if possible, so that closing it does not fail other trackers too.
+    const usesNginx = usesTls || port === '80' || startsNginx || processes.includes(WEB_SERVER);
+    if (usesNginx) ports.add(`${port}/${usesTls ? 'tls' : 'tcp'}`);
+    else programs.set(`port-${port}`, `toa stand-in ${port}`);
+    report(`the program on port ${port}, by ${usesNginx ? WEB_SERVER : 'a web server'}`);
+    return usesNginx ? WEB_SERVER : `port-${port}`;
+  });
+}
+
+/** Stops and starts programs, and undoes what a script does about their failure. */
+function switchScriptPrograms(programs: readonly string[], dependencies: ScriptDependencies): TrackerSwitch {
+  const { fail, recover } = switchPrograms(programs);
   // keepalived resigns a second before it exits. `svc stop` waits for that, whereas `svc start` would do nothing yet.
   const restart = dependencies.stopsKeepalived ? ' && svc stop keepalived && svc start keepalived' : '';
   // The script would otherwise repair the failure by starting the lab's nginx.
-  return programs.has(WEB_SERVER) && dependencies.startsNginx
+  return programs.includes(WEB_SERVER) && dependencies.startsNginx
     ? {
         fail: `mv /etc/nginx/nginx.conf /etc/nginx/disabled.conf && ${fail}`,
         recover: `mv /etc/nginx/disabled.conf /etc/nginx/nginx.conf && ${recover}${restart}`,
@@ -213,7 +237,7 @@ function addDependencies(
 
 /** Supplies `count` processes of a name, and returns the names of their programs. */
 function addProcesses(
-  { processes, ports }: StandIns,
+  { programs, ports }: StandIns,
   name: string,
   count: number,
   report: (text: string) => void,
@@ -224,15 +248,11 @@ function addProcesses(
     return [name];
   }
   const length = Math.min(Math.max(count, 1), MAX_IDLE_PROCESSES);
-  const programs = Array.from({ length }, (_, i) => (i === 0 ? name : `${name}-${i + 1}`));
-  for (const program of programs) processes.set(program, name);
+  const names = Array.from({ length }, (_, i) => (i === 0 ? name : `${name}-${i + 1}`));
+  for (const program of names)
+    programs.set(program, `ln -sf /usr/bin/sleep /usr/local/sbin/${name} && exec /usr/local/sbin/${name} infinity`);
   report(`${name}, by ${length === 1 ? 'an idle process' : `${length} idle processes`} of that name`);
-  return programs;
-}
-
-/** Returns the command of an idle process with a given name. */
-export function buildProcessCommand(name: string): string {
-  return `ln -sf /usr/bin/sleep /usr/local/sbin/${name} && exec /usr/local/sbin/${name} infinity`;
+  return names;
 }
 
 function switchFlagFile(path: string): TrackerSwitch {

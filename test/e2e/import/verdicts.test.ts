@@ -34,13 +34,13 @@ const renderMail = (server: string) =>
 const SMTP_SERVICE = renderVirtualServer().replaceAll(' 80 ', ' 25 ').replaceAll('TCP_CHECK', 'SMTP_CHECK');
 
 it.concurrent.for([
-  ['port', renderTrackingPair('/usr/bin/nc -z localhost 5432', 'weight -60'), /program on port 5432, by nginx/],
+  ['port', renderTrackingPair('/usr/bin/nc -z localhost 5432', 'weight -60'), /program on port 5432, by a web server/],
   ['nopreempt', renderTrackingPair('/opt/gone.sh', '', 'nopreempt'), /fails on demand/],
   [
     'script',
     {
       ...renderTrackingPair('/etc/keepalived/check.sh'),
-      'check.sh': '#!/bin/sh\npidof haproxy || systemctl stop keepalived\n',
+      'check.sh': '#!/bin/sh\n[ "$(systemctl is-active haproxy)" = active ] || systemctl stop keepalived\n',
     },
     /haproxy, by an idle process/,
   ],
@@ -58,6 +58,7 @@ it.concurrent.for([
     { 'a.conf': renderMail('192.0.2.25') + renderInstance(100) + SMTP_SERVICE },
     /pass health\.[\s\S]*FRONT - Entering MASTER state/,
   ],
+  ['quorum', { 'a.conf': renderVirtualServer('quorum 2') }, /rs1 stops nginx/],
   ['routers', renderRouterPair(SYNC_GROUP), /the directors are routers/],
   [
     'single',

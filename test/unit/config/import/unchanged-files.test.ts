@@ -53,7 +53,7 @@ describe('a tracker is made to fail and to recover', () => {
     ['/etc/init.d/haproxy status', 'svc stop haproxy', ['/etc/init.d/haproxy']],
     ['/usr/bin/pgrep -u root haproxy', 'svc stop haproxy', []],
     ['/usr/bin/pidof nginx', 'svc stop nginx', []],
-    ['/usr/bin/nc -z 127.0.0.1 5432', 'svc stop nginx', []],
+    ['/usr/bin/nc -z 127.0.0.1 5432', 'svc stop port-5432', []],
     ['/opt/gone.sh 80', 'touch /run/failing-alive', ['/opt/gone.sh']],
     ['/bin/ping -c1 192.0.2.1', 'touch /run/failing-alive', []],
     ['bash /opt/gone.sh', 'touch /run/failing-alive', ['/opt/gone.sh']],
@@ -74,9 +74,8 @@ describe('a tracker is made to fail and to recover', () => {
   });
 
   it.each([
-    ['/usr/bin/curl -sf http://127.0.0.1:8404/ready', { port: 8404, protocol: 'tcp' }],
+    ['/usr/bin/curl -sf http://127.0.0.1/ready', { port: 80, protocol: 'tcp' }],
     ['/usr/bin/curl -k https://localhost:6443/', { port: 6443, protocol: 'tls' }],
-    ['/usr/bin/netstat -ltn | grep :5432', { port: 5432, protocol: 'tcp' }],
   ])('%s gets a listener', (command, served) =>
     expect(importFixture(renderTrackingPair(command)).lab.nodes[1]?.serve).toContainEqual(served),
   );
@@ -121,7 +120,11 @@ describe('a tracker is made to fail and to recover', () => {
 
   it.each([
     ['/usr/bin/test -f /etc/enabled', 'lb1: rm /etc/enabled'],
-    ["/bin/sh -c 'pidof haproxy && pidof varnishd'", 'lb1: svc stop haproxy && svc stop varnishd'],
+    ["/bin/sh -c 'pidof httpd || pidof apache2'", 'lb1: svc stop httpd && svc stop apache2'],
+    ["/bin/sh -c 'pidof haproxy; pidof stunnel'", 'lb1: svc stop haproxy'],
+    ["/bin/sh -c 'pidof haproxy; pidof stunnel'", 'lb1: svc stop stunnel'],
+    ["/bin/sh -c 'nc -z localhost 80 && nc -z localhost 443'", 'lb1: svc stop nginx && svc stop port-443'],
+    ['/usr/bin/netstat -ltn | grep :5432', 'lb1: svc stop port-5432'],
   ])('%s by `%s`', (command, step) => expect(listSteps(importFixture(renderTrackingPair(command)))).toContain(step));
 
   it('with the weight that the instance gives to a file', () => {
@@ -137,9 +140,30 @@ describe('a tracker is made to fail and to recover', () => {
   });
 
   it.each([
+    ['a misspelled process', 'pidof haporxy', 'haporxy'],
+    ['a process beside a maintenance file', '/usr/bin/test ! -f /etc/down', 'haproxy'],
+  ])('for the process of the backup, if the master tracks %s', (_, command, process) => {
+    const [typo, other] = [renderTrackingPair(command), renderTrackingPair('pidof haproxy')];
+    const [master, backup] = process === 'haproxy' ? [typo, other] : [other, typo];
+    const { yaml } = importFixture({ 'a.conf': master['a.conf'] ?? '', 'b.conf': backup['b.conf'] ?? '' });
+    expect(yaml).toContain(`${process} fails on lb1, whose instance does not track it`);
+  });
+
+  it('on the second master of an active-active pair, whose instance tracks nothing', () => {
+    const render = (priority: number) =>
+      renderScript('pidof haproxy') +
+      renderInstance(priority, TRACK_SCRIPT) +
+      renderInstance(250 - priority, 'virtual_router_id 41', 'SECOND', '10.40.0.101/24');
+    expect(importFixture(renderPair(render)).yaml).toContain('haproxy fails on lb2, whose instance does not track it');
+  });
+
+  it.each([
     ['check-db\n', 'it has no #! line'],
     ['#!/bin/bash\ncheck-db || echo down\nexit 0\n', 'it always exits with 0'],
     ['#!/bin/bash\ncheck-db || exit 1\nexit 0\n', undefined],
+    ['#!/bin/sh\nif check-db; then\n  echo up\nelse\n  echo down >> /tmp/log\nfi\n', 'it always exits with 0'],
+    ['#!/bin/sh\nif check-db; then\n  echo up\nelse\n  false\nfi\n', undefined],
+    ['#!/bin/sh\ncurl -s http://localhost:8080/health | grep -q UP\n', undefined],
     ['#!/bin/bash -e\ncheck-db\nexit 0\n', undefined],
   ])('and the script %j is replaced only if it can fail', (script, defect) => {
     const files = { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script };
@@ -191,6 +215,30 @@ describe('the scenario', () => {
       'responds',
       'reload:lb1/keepalived',
     ]));
+
+  it('expects the remaining server to respond without a quorum, if there is no sorry server', () =>
+    expect(importFixture({ 'a.conf': renderVirtualServer('quorum 2') }).yaml).toMatch(
+      /responds: tcp80, by: \[ rs2 \]/,
+    ));
+
+  it('looks for the sorry server on a backup that lacks it', () => {
+    const render = (p: number) => renderInstance(p) + renderVirtualServer(p > 100 ? 'sorry_server 10.40.0.9 80' : '');
+    expect(listSteps(importFixture(renderPair(render)))).toContain("lb2: ipvsadm -Ln | grep -F '> 10.40.0.9:80 '");
+  });
+
+  it.each([
+    ['has no health check', /TCP_CHECK \{[^}]*\}/, ''],
+    ["has another server's connect_ip", 'connect_timeout', 'connect_ip 10.40.0.22\nconnect_timeout'],
+  ])('stops a real server that %s', (_, pattern, replacement) =>
+    expect(importFixture({ 'a.conf': renderVirtualServer().replace(pattern, replacement) }).yaml).toContain(
+      'stop: rs1',
+    ),
+  );
+
+  it('reports a notify script that only the master has', () =>
+    expect(
+      importFixture(renderPair((p) => renderInstance(p, p > 100 ? 'notify_master /opt/n.sh' : ''))).warnings.join(),
+    ).toContain('lb2 runs no script when it becomes master'));
 
   it('cuts the links of each master, and expects only its own notify script to run', () => {
     const render = (priority: number) =>
@@ -294,7 +342,7 @@ it('supplies the port and the page that a script has in variables', () => {
     { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script },
     { confs: ['a.conf', 'b.conf'] },
   );
-  expect(result.yaml).toContain('8080/tcp');
+  expect(result.yaml).toContain('svc stop port-8080');
   expect(readCopy(result, 'lb1/stand-ins/setup.sh')).toContain('> /var/www/html/index.html');
 });
 
@@ -345,10 +393,19 @@ it('tests the failover on another port than that of a service that is not tested
 });
 
 it('starts keepalived once the stand-in that it tracks is listening', () => {
-  const { lab } = importFixture(renderTrackingPair('/usr/bin/nc -z localhost 5432'));
+  const { lab } = importFixture(renderTrackingPair('/usr/bin/nc -z localhost 80'));
   const programs = Object.entries(buildNodeConfig(lab, getNode(lab, 'lb1')).programs);
   expect(programs.map(([name, { after }]) => [name, after])).toEqual([
     ['nginx', []],
     ['keepalived', ['nginx']],
   ]);
+});
+
+it.each([
+  ['only VRRP', '', []],
+  ['a service that is not tested', renderVirtualServer('persistence_engine sip'), ['ip_vs']],
+])('a director with %s loads only the modules that it needs', (_, service, modules) => {
+  const { lab } = importFixture({ 'a.conf': renderInstance(100) + service });
+  const keepalived = { path: 'a.conf', base64: btoa(renderInstance(100) + service), mode: 0o644 };
+  expect(buildNodeConfig(lab, { ...getNode(lab, 'lb1'), keepalived }).modules.map(({ name }) => name)).toEqual(modules);
 });
