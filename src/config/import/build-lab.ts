@@ -36,7 +36,7 @@ export function buildLabDocument(input: ImportInput, exclusions: ImportExclusion
       udp: formatLabDuration(udpMs),
     });
   }
-  if (services.length > 0) addImportedServices(root, context);
+  addImportedServices(root, context);
   if (instances.length > 0) {
     const vrrp = root.addSection('vrrp');
     for (const shared of instances) addImportedInstance(vrrp, shared, context);

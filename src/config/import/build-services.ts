@@ -11,8 +11,9 @@ import { describeVirtualServer } from './input.ts';
 
 /** Adds `services` and `untested` to the lab file. */
 export function addImportedServices(root: ImportSection, context: ImportContext): void {
-  const services = root.addSection('services');
+  let services: ImportSection | undefined;
   for (const { name, config } of context.services) {
+    services ??= root.addSection('services');
     const section = services.addSection(name, { origin: { kind: 'service', name }, location: config.location });
     addBalancingSettings(section, config);
     section.add('reals', toYamlMap(config.realServers.map((r) => buildRealServer(r, config, context))) ?? {});

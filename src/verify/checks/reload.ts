@@ -33,6 +33,7 @@ export function planReloadChecks(
 ): Record<'before' | 'after', readonly Stage[]> {
   if (faultDefinitions[fault.kind].losslessReason === undefined) return { before: [], after: [] };
   const { node } = fault;
+  const { untestedServices = [] } = lab;
   const readOld = createReadConfigurationAction(`configuration before ${phase}`, node);
   const readNew = createReadConfigurationAction(`configuration after ${phase}`, node);
   const readCheckers: Action<DirectorCheckers> = {
@@ -45,11 +46,11 @@ export function planReloadChecks(
     const [oldConfig, config] = [recording.result(readOld).value, recording.result(readNew).value];
     const history = getTableHistory(recording, node, reload.startUs);
     const { checkers = [] } = recording.result(readCheckers).value;
-    const changes = findServiceChanges(history);
+    const changes = findServiceChanges(history).filter(({ key }) => !untestedServices.includes(key));
     const isUnchanged = (key: string) =>
       (findByKey(oldConfig, key) ?? oldConfig).digest === (findByKey(config, key) ?? config).digest;
     const flaps = changes.filter((c) => c.flappedMs > 0).map((c) => `${c.key} flapped for ${formatMs(c.flappedMs)}`);
-    const unapplied = findUnapplied(recording.table(node), config, oldConfig, checkers);
+    const unapplied = findUnapplied(recording.table(node), config, oldConfig, checkers, untestedServices);
     const changedServices = (history[0]?.table.services ?? []).filter((s) => !isUnchanged(formatTableEntryKey(s)));
     const problems = [
       ...flaps,
@@ -69,8 +70,7 @@ export function planReloadChecks(
       return { verdict: 'inconclusive', actual: 'the table is still changing' };
     return {
       verdict: 'passed',
-      actual:
-        changes.map((c) => `${c.key}: ${c.outcome}`).join(', ') || 'no services are configured, and the table is empty',
+      actual: changes.map((c) => `${c.key}: ${c.outcome}`).join(', ') || 'the table has no service to test',
     };
   };
   const check = {
@@ -147,8 +147,10 @@ function findUnapplied(
   config: ConfiguredTable,
   oldConfig: ConfiguredTable,
   checkers: readonly CheckerStatus[],
+  untestedKeys: readonly string[],
 ): readonly string[] {
   const keys = new Set([...config.services, ...oldConfig.services].map(formatTableEntryKey));
+  for (const key of untestedKeys) keys.delete(key);
   const differences = [...keys].flatMap((key) => {
     const [service, entry] = [findByKey(config, key), findByKey(table, key)];
     if (!service) return entry ? `${key} is still in the table` : [];

@@ -25,6 +25,7 @@ function evaluateReload(
   tables: readonly ServiceTable[],
   checkers: CheckerStatus[] = [],
   nowMs = 5000,
+  untestedServices: readonly string[] = [],
 ) {
   const entries = [
     actionEntry('configuration before fault', parseConfiguredTable({ name: 'lb', files }, before)),
@@ -33,9 +34,11 @@ function evaluateReload(
     actionEntry('checkers after fault', { checkers }),
     ...tables.map((t, i) => tableEntry('lb', t, 100 * i)),
   ];
-  return planReloadChecks(lab, lab.scenario[0] as FaultStep, 'fault').after[0]?.checks?.[0]?.evaluate(
-    buildRecording(lab, { entries, nowMs }),
-  );
+  return planReloadChecks(
+    { ...lab, untestedServices },
+    lab.scenario[0] as FaultStep,
+    'fault',
+  ).after[0]?.checks?.[0]?.evaluate(buildRecording(lab, { entries, nowMs }));
 }
 
 function evaluate(...args: Parameters<typeof evaluateReload>) {
@@ -44,6 +47,11 @@ function evaluate(...args: Parameters<typeof evaluateReload>) {
 }
 
 describe('the table during a reload', () => {
+  it('may change in a service that is not tested', () => {
+    const tables = [table(3, 4), table(3)];
+    expect(evaluate(TWO, TWO, tables)).toMatch(/^failed/);
+    expect(evaluate(TWO, TWO, tables, [], 5000, [KEY])).toMatch(/^passed/);
+  });
   it.each([
     ['same', TWO, TWO, [table(3, 4), table(4, 3)]],
     ['new', '', TWO, [EMPTY, table(), table(3), table(3, 4)]],
@@ -89,7 +97,7 @@ describe('the table during a reload', () => {
   });
 
   it('may be empty without services', () =>
-    expect(evaluate('', '', [EMPTY])).toBe('passed: no services are configured, and the table is empty'));
+    expect(evaluate('', '', [EMPTY])).toBe('passed: the table has no service to test'));
   it('must be stable for a second', () => {
     expect(evaluate(ONE, TWO, [table(3), table(3, 4)], [], 1099)).toBe('inconclusive: the table is still changing');
     expect(evaluate(ONE, TWO, [table(3), table(3, 4)], [], 1100)).toMatch(/^passed/);
