@@ -22,8 +22,8 @@ export interface TrackerSwitch {
   readonly recover: string;
   /** The processes that the commands stop. Undefined if the tracker may depend on others too. */
   readonly processes?: readonly string[] | undefined;
-  /** Why the user's script ignores any failure. The commands then do nothing. */
-  readonly defect?: string;
+  /** Why the user's script ignores any failure. */
+  readonly defect?: string | undefined;
 }
 
 /** What a director needs besides the user's files. */

@@ -8,7 +8,7 @@ export interface ScriptDependencies {
   readonly hasAlternatives: boolean;
   /** The local ports that must accept connections. */
   readonly listeners: readonly { readonly port: string; readonly usesTls: boolean }[];
-  /** Whether it expects a response body, which only the user's program can send. */
+  /** Whether it expects a response that only the user's program can send. */
   readonly readsResponse: boolean;
   /** Web pages that must exist. */
   readonly pages: readonly string[];
@@ -30,7 +30,7 @@ export interface ScriptDependencies {
 const PROCESS_PATTERNS = [
   /\b(?:(?:killall|pkill)(?= -(?:0|s 0)\b)|pidof|pgrep)(?: -u root| -(?![uUgGP]\b)\S+)*(?: 0)? ["']?(\w[\w.-]*)/g,
   /\bps\b[^|\n]* -C ?["']?(\w[\w.-]*)/g,
-  /\bps\b[^|\n]*\|(?:[^|\n]*\|)*? *e?grep (?!-v)(?:-\S+ )*["']?(\w[\w.-]*)/g,
+  /(?<!(?:docker|compose|podman) )\bps\b[^|\n]*\|(?:[^|\n]*\|)*? *e?grep (?!-v)(?:-\S+ )*["']?(\w[\w.-]*)/g,
   /\bsystemctl(?: -\S+)* (?:is-active|status)(?: -\S+)* (\w[\w-]*)/g,
   /(?:\bservice |\/init\.d\/)(\w[\w-]*) status/g,
 ];
@@ -47,6 +47,7 @@ const ALTERNATIVES_PATTERN = /\|\|(?!\s*(?:exit|\{))|&&\s*[![]|\s-[ao]\s|\belif\
 /** The output of curl goes to a filter or a variable, and the line mentions no status code. */
 const RESPONSE_PATTERN =
   /^(?!.*(?:200|http_code|HTTP|\s-\w*I|\/dev\/null)).*(?:\bcurl\b[^|\n]*\|[^|]|(?:\$\(|`)\S*curl\b)/m;
+const APPLICATION_CLIENT_PATTERN = /\b(?:mysql(?:admin)? +-|redis-cli |psql |pg_isready|dig |nslookup )/;
 const FLAG_FILE_PATTERN =
   /\[\[? +-[fe] +(\/[\w./-]+) +\]\]? *(?:&&|;?\s*then)\s*exit +[1-9]|\btest +! +-[fe] +(\/[\w./-]+)/;
 const REQUIRED_FILE_PATTERN = /^(?:\/\S+\/)?test -[ef] ((?:\/\w[\w.-]*)+)$/;
@@ -66,13 +67,13 @@ export function findScriptDependencies(command: string, script: string): ScriptD
     processes: [...new Set(PROCESS_PATTERNS.flatMap(findAll))].filter((name) => name !== 'keepalived'),
     hasAlternatives: ALTERNATIVES_PATTERN.test(text),
     listeners: listeners.filter((a) => a.usesTls || !listeners.some((b) => b.port === a.port && b.usesTls)),
-    readsResponse: RESPONSE_PATTERN.test(text),
+    readsResponse: RESPONSE_PATTERN.test(text) || APPLICATION_CLIENT_PATTERN.test(text),
     pages: findAll(PAGE_PATTERN),
     requiredFile: REQUIRED_FILE_PATTERN.exec(command)?.[1],
     flagFile: FLAG_FILE_PATTERN.exec(text)?.slice(1).find(Boolean),
     isNetworkClient: NETWORK_CLIENT_PATTERN.test(command),
     serviceManagers: findAll(/(?<![\w./-])((?:\/[\w/]+\/)?(?:systemctl|service)|\/etc\/init\.d\/[\w-]+)(?= )/g),
-    stopsKeepalived: /\b(?:killall|pkill|stop)\b[^\n]*\bkeepalived\b|\bkeepalived stop\b/.test(text),
+    stopsKeepalived: /^(?=.*\b(?:p?kill|killall|stop)\b).*\bkeepalived\b/m.test(text),
     startsNginx: /(^\s*|bin\/)nginx\b/m.test(text),
   };
 }
@@ -82,6 +83,7 @@ export function explainNeverFailing(script: string): string | undefined {
   if (script.startsWith('\x7fELF')) return undefined;
   // keepalived 2.3.3 counts a file that it cannot execute as successful.
   if (!script.startsWith('#!')) return 'it has no #! line';
+  if (/^#![^\s]+\r/.test(script)) return 'it has Windows line endings';
   const code = simplifyScript(script).trim();
   const mayFail = /^#!.* -\w*e/.test(script) || /\bset\s+-|\b(?:exec|trap|kill\w*|stop)\b|\bexit(?!\s+0\b)/.test(code);
   return /^#!.*sh\b/.test(script) && !mayFail && endsWithSuccess(code) ? 'it always exits with 0' : undefined;

@@ -143,9 +143,9 @@ function addScriptStandIn(
   const canRun = isProgramAvailable(program, scripts) || dependencies.serviceManagers.includes(program);
   const needsUserProgram = script !== undefined && dependencies.readsResponse;
   const switches = canRun && !needsUserProgram ? addDependencies(standIns, dependencies, report) : [];
-  if (switches.length > 0) return switches;
   const shebang = target === command ? '' : '#!/bin/sh\n';
   const defect = script === undefined ? undefined : explainNeverFailing(shebang + script);
+  if (switches.length > 0) return switches.map((commands) => ({ ...commands, defect }));
   if (defect !== undefined) return [{ fail: 'true', recover: 'true', defect }];
   const flagFile = `/run/failing-${name.replaceAll(/\W/g, '_')}`;
   // Several trackers may run one program, each with its own arguments.
@@ -249,10 +249,15 @@ function addProcesses(
   }
   const length = Math.min(Math.max(count, 1), MAX_IDLE_PROCESSES);
   const names = Array.from({ length }, (_, i) => (i === 0 ? name : `${name}-${i + 1}`));
-  for (const program of names)
-    programs.set(program, `ln -sf /usr/bin/sleep /usr/local/sbin/${name} && exec /usr/local/sbin/${name} infinity`);
+  for (const program of names) programs.set(program, buildIdleCommand(name));
   report(`${name}, by ${length === 1 ? 'an idle process' : `${length} idle processes`} of that name`);
   return names;
+}
+
+/** A daemon runs as the user of its name, if there is one. A `script_user` of that name may then signal it. */
+function buildIdleCommand(name: string): string {
+  const path = `/usr/local/sbin/${name}`;
+  return `ln -sf /usr/bin/sleep ${path} && exec setpriv --reuid=$(id -u ${name} 2> /dev/null || echo 0) ${path} infinity`;
 }
 
 function switchFlagFile(path: string): TrackerSwitch {

@@ -52,6 +52,11 @@ it.concurrent.for([
     },
     /nginx, by the lab's own nginx/,
   ],
+  [
+    'user',
+    renderPair((p) => renderScript('/usr/bin/killall -0 haproxy', 'user haproxy') + renderInstance(p, TRACK_SCRIPT)),
+    /the user haproxy, by one/,
+  ],
   ['ping', renderTrackingPair('/usr/bin/ping -c1 192.0.2.1'), /the host that ping contacts/],
   [
     'mail',
@@ -114,7 +119,7 @@ it.concurrent.for([
   expect([code, stdout], stdout).toEqual([1, expect.stringMatching(expected)]);
 });
 
-// These need QEMU, whose emulation would stall a lab beside it.
+// These may need QEMU, whose emulation would stall a lab beside it.
 it.for([
   ['twos', { 'a.conf': renderVirtualServer('lb_algo twos') }, 0, /pass scheduler\.twos/],
   ['strict', renderPair((p) => `global_defs {\n  vrrp_strict\n}\n${renderInstance(p)}`), 1, /FAIL run client/],

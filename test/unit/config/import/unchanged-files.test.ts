@@ -80,13 +80,16 @@ describe('a tracker is made to fail and to recover', () => {
     expect(importFixture(renderTrackingPair(command)).lab.nodes[1]?.serve).toContainEqual(served),
   );
 
-  it('keeps a supplied script if it can supply its target, and restarts a keepalived that it stops', () => {
-    const script = '#!/bin/sh\npidof haproxy || systemctl stop keepalived\n';
-    const files = { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script };
-    const imported = importFixture(files, { confs: ['a.conf', 'b.conf'] });
-    expect(readCopy(imported, 'lb1/check.sh')).toBe(script);
-    expect(listSteps(imported)).toContain('lb1: svc start haproxy && svc stop keepalived && svc start keepalived');
-  });
+  it.each(['systemctl stop keepalived', 'kill $(pidof keepalived)'])(
+    'keeps a supplied script, and restarts keepalived after `%s`',
+    (command) => {
+      const script = `#!/bin/sh\npidof haproxy || ${command}\n`;
+      const files = { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script };
+      const imported = importFixture(files, { confs: ['a.conf', 'b.conf'] });
+      expect(readCopy(imported, 'lb1/check.sh')).toBe(script);
+      expect(listSteps(imported)).toContain('lb1: svc start haproxy && svc stop keepalived && svc start keepalived');
+    },
+  );
 
   it.each([
     ['vrrp_track_process alive {\n  process /usr/sbin/haproxy\n}\n', 'track_process', 'svc stop haproxy'],
@@ -159,6 +162,9 @@ describe('a tracker is made to fail and to recover', () => {
 
   it.each([
     ['check-db\n', 'it has no #! line'],
+    ['#!/bin/bash\r\ncheck-db\r\n', 'it has Windows line endings'],
+    ['#!/bin/sh\ndocker ps | grep nginx\n', undefined],
+    ['#!/bin/sh\npidof redis-server && redis-cli ping\n', undefined],
     ['#!/bin/bash\ncheck-db || echo down\nexit 0\n', 'it always exits with 0'],
     ['#!/bin/bash\ncheck-db || exit 1\nexit 0\n', undefined],
     ['#!/bin/sh\nif check-db; then\n  echo up\nelse\n  echo down >> /tmp/log\nfi\n', 'it always exits with 0'],
@@ -390,6 +396,7 @@ it('tests the failover on another port than that of a service that is not tested
   const imported = importFixture({ 'a.conf': conf });
   const ports = imported.lab.scenario.flatMap((step) => (step.kind === 'fault' ? step.addressService?.port : []));
   expect(ports).toEqual([81, 81, 81]);
+  expect(imported.lab.untestedServices).toEqual(['tcp 10.40.0.100:80']);
 });
 
 it('starts keepalived once the stand-in that it tracks is listening', () => {
