@@ -21,7 +21,7 @@ const LAYERS = {
 const SUBFOLDER_ORDER = {
   core: ['net', 'model', 'modes'],
   nodes: ['images', 'base|frr', 'apps', 'kernels', 'drivers|keepalived', 'provision', 'faults', 'paths'],
-  config: ['schema|resolve|steps', 'keepalived', 'lint'],
+  config: ['keepalived', 'schema|resolve|steps', 'lint'],
   runtime: ['engine|images', 'fabric'],
   verify: ['recording|results', 'actions|checks|collect|diagnosis', 'steps', 'scenario'],
   report: ['graph', 'terminal', 'page'],

@@ -2,7 +2,7 @@ import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 
 /** End-to-end tests that need the engine to themselves: they use catalogue lab names, fill the machine or remove images. */
-const EXCLUSIVE = ['test/e2e/{catalogue,registry,swarm,kubernetes}/*.test.ts', 'test/e2e/dpvs/labs.test.ts'];
+const EXCLUSIVE = ['test/e2e/{catalogue,registry,swarm,kubernetes}/*.test.ts', 'test/e2e/dpvs/{labs,checklist}.test.ts'];
 
 const cpus = availableParallelism();
 

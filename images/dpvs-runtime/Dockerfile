@@ -17,4 +17,5 @@ RUN apt-get update -q \
  && rm -rf /var/lib/apt/lists/* /usr/share/doc/* /usr/share/locale/* /usr/share/man/* /var/cache/apt/*.bin /var/cache/apt/archives/*.deb
 COPY --from=build /idle.so /usr/local/lib/
 COPY lib /usr/local/lib/lab
-RUN chmod 755 /usr/local/lib/lab/*.sh
+# DPVS's tutorial runs ./dpip and ./ipvsadm. Shells and setup scripts start in the root folder.
+RUN chmod 755 /usr/local/lib/lab/*.sh && ln -s /usr/local/sbin/dpip /usr/local/sbin/ipvsadm /

@@ -52,11 +52,15 @@ scenario:
   - fault: { inject: 'delay:lb1=50ms' }
   - fault: { inject: 'delay:rs1=50ms', during: [ { run: { on: client, command: "ping -c 3 192.168.100.2", matches: "min/avg/max/mdev = [5-9]\\d" } } ], healed: [ { run: { on: client, command: "ping -c 3 192.168.100.2", matches: "min/avg/max/mdev = [0-4]?\\d\\." } } ] }
   - fault: { inject: 'rate:lb1=1mbit' }
-  - fault: { inject: 'flap:lb1=300ms', outage: partial }
+  # Before the next failover: keepalived repeats its gratuitous ARP 5 s after one, which would undo this fault.
   - fault: { inject: 'poison:rs2=192.168.100.254', during: [ { run: { on: client, command: "ip neigh show 192.168.100.254", matches: "02:00:c0:a8:64:03", within: 2s } } ] , healed: [ { responds: web, by: [rs1, rs2], within: 10s } ] }
+  - fault: { inject: 'flap:lb1=300ms', outage: partial }
   - fault: { inject: 'kill:lb1/keepalived' }
   - fault: { inject: 'hang:lb1/keepalived' }
+  # DPVS on packet sockets has no kernel of its own
   - fault: { inject: 'hang:lb1/kernel' }
+    driver: ipvs
   - fault: { inject: 'kill:lb1/kernel' }
+    driver: ipvs
   - fault: { inject: 'stop:lb1' }
   - fault: { inject: 'kill:lb2' }

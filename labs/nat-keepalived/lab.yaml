@@ -49,12 +49,17 @@ scenario:
       flow: breaks
       during:
         - run: { on: lb2, command: ip -4 addr show eth1, title: the gateway is on lb2, matches: 172.16.0.252 }
+          driver: ipvs
+        - run: { on: lb2, command: dpip addr show dev dpdk1, title: the gateway is on lb2, matches: 172.16.0.252 }
+          driver: dpvs
   - fault: stop:lb1/keepalived
   - fault: pause:lb1
+  # Before the cut, a director refreshes both addresses at the same moment. Afterwards, two masters would keep taking
+  # the VIP and the gateway from each other at different moments.
+  - fault: partition:lb1+lb2
   # the two instances are independent: the VIP moves, the gateway does not
   - fault:
       inject: cut:lb1@wan
       outage: until-healed
       during:
         - { master: lb1, instance: VI_2 }
-  - fault: partition:lb1+lb2

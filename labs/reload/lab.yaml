@@ -19,3 +19,7 @@ scenario:
         - run: { on: client, command: curl -s -m 1 10.20.0.100:81, matches: rs1, within: 10s, title: the service on port 81 is there }
       healed:
         - run: { on: client, command: curl -s -m 1 10.20.0.100:81, exit_code: 7, within: 10s, title: the service on port 81 is removed }
+          driver: ipvs
+        # DPVS does not refuse a connection to a port without a service
+        - run: { on: client, command: curl -s -m 1 10.20.0.100:81, exit_code: 28, within: 10s, title: the service on port 81 is removed }
+          driver: dpvs

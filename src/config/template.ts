@@ -1,5 +1,5 @@
-import { MODES } from '../core/model/keywords.ts';
-import { describeMatchingModes, modes, requiresDirectorAsGateway } from '../core/modes/index.ts';
+import { type DriverName, MODES } from '../core/model/keywords.ts';
+import { modes, requiresDirectorAsGateway } from '../core/modes/index.ts';
 import type { ModeDefinition } from '../core/modes/mode.ts';
 
 /** The modes that `lab init` offers. */
@@ -7,7 +7,7 @@ export const TEMPLATE_MODES = [...MODES, 'snat'] as const;
 export const TEMPLATE_ARMS = ['one', 'two'] as const;
 export const TEMPLATE_FAMILIES = ['4', '6'] as const;
 export const TEMPLATE_PROTOCOLS = ['tcp', 'udp', 'both'] as const;
-export const TEMPLATE_HA = ['none', 'vrrp'] as const;
+export const TEMPLATE_HA = ['none', 'vrrp', 'ospf'] as const;
 
 /** The options of `lab init`. */
 export interface LabTemplate {
@@ -18,152 +18,169 @@ export interface LabTemplate {
   readonly family: (typeof TEMPLATE_FAMILIES)[number];
   readonly protocol: (typeof TEMPLATE_PROTOCOLS)[number];
   readonly ha: (typeof TEMPLATE_HA)[number];
+  readonly driver?: DriverName;
 }
 
-/** The client-side and server-side subnets of an address family, and how to write host addresses in them. */
-interface AddressPlan {
-  readonly wan: string;
-  readonly lan: string;
-  readonly default: string;
-  readonly hostAddress: (side: 'wan' | 'lan', host: number) => string;
-}
+/** The networks of a template. With OSPF, clients are on `net`, behind a router, and the VIP is on none of the segments. */
+type Network = 'wan' | 'lan' | 'net' | 'routed';
 
-const ADDRESS_PLANS: Readonly<Record<LabTemplate['family'], AddressPlan>> = {
-  '4': {
-    wan: '10.0.0.0/24',
-    lan: '192.168.100.0/24',
-    default: 'default',
-    hostAddress: (side, host) => `${side === 'wan' ? '10.0.0' : '192.168.100'}.${host}`,
-  },
-  '6': {
-    wan: '"2001:db8:0:1::/64"',
-    lan: '"2001:db8:0:2::/64"',
-    default: '"::/0"',
-    hostAddress: (side, host) => `"2001:db8:0:${side === 'wan' ? 1 : 2}::${host.toString(16)}"`,
-  },
-};
+const IPV4_PREFIXES = { wan: '10.0.0', lan: '192.168.100', net: '198.51.100', routed: '203.0.113' };
+const IPV6_PREFIXES = { wan: '2001:db8:0:1', lan: '2001:db8:0:2', net: '2001:db8:0:3', routed: '2001:db8:0:4' };
 
-const HOST_NUMBERS = {
-  director: 1,
-  backup: 12,
-  rs1: 2,
-  rs2: 3,
-  client: 48,
-  www: 80,
-  vip: 100,
-  lip: 200,
-  backupLip: 201,
-  gateway: 254,
-} as const;
-
-/** Returns the template's forwarding mode, or undefined for SNAT, which has no service. */
-function getModeDefinition({ mode }: LabTemplate): ModeDefinition | undefined {
-  return mode === 'snat' ? undefined : modes[mode];
-}
+const HOST_NUMBERS = { rs1: 2, rs2: 3, client: 48, www: 80, vip: 100, gateway: 254 } as const;
+const DIRECTORS = [
+  { name: 'lb1', host: 1, lip: 200, priority: 100 },
+  { name: 'lb2', host: 12, lip: 201, priority: 90 },
+] as const;
 
 /** Returns an error message if the combination of options is unsupported. */
-export function validateTemplate(template: LabTemplate): string | undefined {
-  if (template.ha === 'none') return undefined;
-  const mode = getModeDefinition(template);
-  if (!mode) return `${template.mode} has no VIP for VRRP to move`;
-  if (requiresDirectorAsGateway(mode.forwardingPath))
-    return `with ${template.mode} the real servers need a gateway address that fails over with the VIP, which lab init does not generate yet; ${describeMatchingModes((m) => !requiresDirectorAsGateway(m.forwardingPath), 'and')} do not need one`;
-  if (template.family === '6') return '`lab init` supports VRRP only for IPv4';
-  return undefined;
+export function validateTemplate({ mode, ha }: LabTemplate): string | undefined {
+  return mode === 'snat' && ha === 'ospf' ? 'snat has no VIP for OSPF to announce; use --ha vrrp' : undefined;
 }
 
 /** Generates a working lab file from options that passed `validateTemplate`. */
 export function renderTemplate(template: LabTemplate): string {
-  const plan = ADDRESS_PLANS[template.family];
-  const mode = getModeDefinition(template);
-  const lines = mode ? renderBalancedLab(template, mode, plan) : renderSnatLab(template, plan);
-  return `lab: ${template.name}\nsource: lab init (${template.mode}, ${template.arm}-arm, IPv${template.family}${template.ha === 'vrrp' ? ', VRRP' : ''})\n\n${lines.join('\n')}\n`;
-}
-
-/**
- * Renders the segments. In a one-arm lab, modes that route between client and real server need both subnets on the one
- * segment.
- */
-function renderSegments(template: LabTemplate, plan: AddressPlan): string[] {
-  const mode = getModeDefinition(template);
-  const routed = !mode || requiresDirectorAsGateway(mode.forwardingPath);
-  if (template.arm === 'two') return ['segments:', `  wan: ${plan.wan}`, `  lan: ${plan.lan}`];
-  return ['segments:', `  lan: ${routed ? `[${plan.wan}, ${plan.lan}]` : plan.lan}`];
-}
-
-function renderBalancedLab(template: LabTemplate, mode: ModeDefinition, plan: AddressPlan): string[] {
-  const { hostAddress } = plan;
-  const routed = requiresDirectorAsGateway(mode.forwardingPath);
-  const clientSide = template.arm === 'two' || routed ? 'wan' : 'lan';
-  const clientSegment = template.arm === 'two' ? 'wan' : 'lan';
-  const vip = hostAddress(clientSide, HOST_NUMBERS.vip);
-  const repliesDirectly = mode.forwardingPath.replySender === 'real-server';
-  const needsGateway = template.arm === 'two' && repliesDirectly;
-  const renderDirector = (name: string, host: number, lip: number) => {
-    const addresses =
-      template.arm === 'two'
-        ? `wan: ${hostAddress('wan', host)}, lan: ${hostAddress('lan', host)}`
-        : `lan: ${routed ? `[${hostAddress('wan', host)}, ${hostAddress('lan', host)}]` : hostAddress('lan', host)}`;
-    return `  ${name}: { kind: director, ${addresses}${mode.needsLips ? `, lips: [${hostAddress('lan', lip)}]` : ''} }`;
-  };
-  const returnRoute =
-    routed || needsGateway
-      ? `, routes: { ${plan.default}: ${hostAddress('lan', routed ? HOST_NUMBERS.director : HOST_NUMBERS.gateway)} }`
-      : '';
-  const protocols = template.protocol === 'both' ? ['tcp', 'udp'] : [template.protocol];
-  const renderService = (protocol: string) => {
-    const name = protocol === 'tcp' ? 'web' : 'echo';
-    return `  ${name}: { vip: ${vip}, port: 80, protocol: ${protocol}, mode: ${template.mode}, scheduler: rr, reals: { rs1: 1, rs2: 1 } }`;
-  };
-  const names = protocols.map((p) => (p === 'tcp' ? 'web' : 'echo'));
-  return [
-    ...renderSegments(template, plan),
-    '',
-    'nodes:',
-    `  client: { kind: client, ${clientSegment}: ${hostAddress(clientSide, HOST_NUMBERS.client)} }`,
-    renderDirector('lb1', HOST_NUMBERS.director, HOST_NUMBERS.lip),
-    ...(template.ha === 'vrrp' ? [renderDirector('lb2', HOST_NUMBERS.backup, HOST_NUMBERS.backupLip)] : []),
-    ...(needsGateway
-      ? [
-          "  # the real servers' route to the client, bypassing the director",
-          `  gw: { kind: switch, wan: ${hostAddress('wan', HOST_NUMBERS.gateway)}, lan: ${hostAddress('lan', HOST_NUMBERS.gateway)} }`,
-        ]
-      : []),
-    `  rs1: { kind: realserver, lan: ${hostAddress('lan', HOST_NUMBERS.rs1)}${returnRoute} }`,
-    `  rs2: { kind: realserver, lan: ${hostAddress('lan', HOST_NUMBERS.rs2)}${returnRoute} }`,
-    '',
-    'services:',
-    ...protocols.map(renderService),
-    ...(template.ha === 'vrrp'
-      ? [
-          '',
-          'vrrp:',
-          `  VI_1: { on: ${clientSegment}, id: 51, priorities: { lb1: 100, lb2: 90 }, addresses: [${names.join(', ')}] }`,
-          '',
-          'scenario:',
-          ...names.map((n) => `  - contract: ${n}`),
-          ...(names.includes('web') ? ['  - failover: { service: web, kill: lb1, to: lb2 }'] : []),
-        ]
-      : []),
+  const { name, mode, arm, family, ha, driver } = template;
+  const header = [
+    `lab: ${name}`,
+    `source: lab init (${mode}, ${arm}-arm, IPv${family}${ha === 'none' ? '' : `, ${ha.toUpperCase()}`})`,
+    ...(driver ? [`driver: ${driver}`] : []),
   ];
+  const sections = Object.entries(new TemplateBuilder(template).build())
+    .filter(([, entries]) => entries.length > 0)
+    .map(([section, entries]) => [`${section}:`, ...entries.map((entry) => `  ${entry}`)]);
+  return `${[header, ...sections].map((lines) => lines.join('\n')).join('\n\n')}\n`;
 }
 
-function renderSnatLab(template: LabTemplate, plan: AddressPlan): string[] {
-  const { hostAddress } = plan;
-  const addresses =
-    template.arm === 'two'
-      ? `wan: ${hostAddress('wan', HOST_NUMBERS.director)}, lan: ${hostAddress('lan', HOST_NUMBERS.director)}`
-      : `lan: [${hostAddress('wan', HOST_NUMBERS.director)}, ${hostAddress('lan', HOST_NUMBERS.director)}]`;
-  const protocols = template.protocol === 'both' ? 'tcp, udp, icmp' : `${template.protocol}, icmp`;
-  return [
-    ...renderSegments(template, plan),
-    '',
-    'nodes:',
-    `  www: { kind: host, ${template.arm === 'two' ? 'wan' : 'lan'}: ${hostAddress('wan', HOST_NUMBERS.www)}, serve: [80/tcp, 80/udp] }`,
-    `  lb1: { kind: director, ${addresses} }`,
-    `  host1: { kind: host, lan: ${hostAddress('lan', HOST_NUMBERS.rs1)}, routes: { ${plan.default}: ${hostAddress('lan', HOST_NUMBERS.director)} } }`,
-    '',
-    'snat:',
-    `  out: { from: ${plan.lan}, to: ${hostAddress('wan', HOST_NUMBERS.director)}, out: ${template.arm === 'two' ? 'wan' : 'lan'}, protocols: [${protocols}] }`,
-  ];
+class TemplateBuilder {
+  readonly #template: LabTemplate;
+  /** Undefined for SNAT, which has no service. */
+  readonly #mode: ModeDefinition | undefined;
+  /** Whether the director routes between the two sides, which then need different subnets even on one segment. */
+  readonly #isGateway: boolean;
+  /** The network and the segment on which the directors receive requests. */
+  readonly #front: { readonly network: Network; readonly segment: string };
+  readonly #directors: readonly (typeof DIRECTORS)[number][];
+
+  constructor(template: LabTemplate) {
+    const { mode, arm, ha } = template;
+    this.#template = template;
+    this.#mode = mode === 'snat' ? undefined : modes[mode];
+    this.#isGateway = !this.#mode || requiresDirectorAsGateway(this.#mode.forwardingPath);
+    const segment = arm === 'two' ? 'wan' : 'lan';
+    this.#front = { network: this.#isGateway && ha !== 'ospf' ? 'wan' : segment, segment };
+    // Replies must return through the director that forwarded the request, which equal-cost routes cannot ensure.
+    this.#directors = ha === 'none' || (ha === 'ospf' && this.#isGateway) ? DIRECTORS.slice(0, 1) : DIRECTORS;
+  }
+
+  /** Returns the lines of each section. */
+  build(): Readonly<Record<string, readonly string[]>> {
+    const { ha, protocol, mode } = this.#template;
+    const protocols = protocol === 'both' ? ['tcp', 'udp'] : [protocol];
+    const names = this.#mode ? protocols.map((p) => (p === 'tcp' ? 'web' : 'echo')) : ['out'];
+    const vip = this.#address(ha === 'ospf' ? 'routed' : this.#front.network, HOST_NUMBERS.vip);
+    const translated = ha === 'none' ? this.#address('wan', DIRECTORS[0].host) : vip;
+    const snat = `out: { from: ${this.#subnet('lan')}, to: ${translated}, out: ${this.#front.segment}, protocols: [${protocols.join(', ')}, icmp] }`;
+    const renderService = (name: string, i: number) =>
+      `${name}: { vip: ${vip}, port: 80, protocol: ${protocols[i]}, mode: ${mode}, scheduler: rr, reals: { rs1: 1, rs2: 1 } }`;
+    const announcement = `uplink: { on: [${this.#front.segment}], hello: 1s, dead: 4s, throttle: 50ms, addresses: [${names.join(', ')}] }`;
+    return {
+      segments: this.#renderSegments(),
+      nodes: this.#renderNodes(),
+      services: this.#mode ? names.map(renderService) : [],
+      snat: this.#mode ? [] : [snat],
+      vrrp: ha === 'vrrp' ? this.#renderInstances(this.#mode ? names.join(', ') : vip) : [],
+      ospf: ha === 'ospf' ? [announcement] : [],
+      scenario: ha === 'none' ? [] : [...names.map((name) => `- contract: ${name}`), ...this.#renderFailover()],
+    };
+  }
+
+  #address(network: Network, host: number): string {
+    return this.#template.family === '4'
+      ? `${IPV4_PREFIXES[network]}.${host}`
+      : `"${IPV6_PREFIXES[network]}::${host.toString(16)}"`;
+  }
+
+  #subnet(network: Network): string {
+    return this.#template.family === '4' ? `${IPV4_PREFIXES[network]}.0/24` : `"${IPV6_PREFIXES[network]}::/64"`;
+  }
+
+  #defaultRoute(network: Network, host: number): string {
+    return `, routes: { ${this.#template.family === '4' ? 'default' : '"::/0"'}: ${this.#address(network, host)} }`;
+  }
+
+  /** Renders a value for each side of the director, keyed by segment. */
+  #renderSides(render: (network: Network) => string): readonly string[] {
+    if (this.#template.arm === 'two') return [`wan: ${render('wan')}`, `lan: ${render('lan')}`];
+    return [`lan: ${this.#front.network === 'wan' ? `[${render('wan')}, ${render('lan')}]` : render('lan')}`];
+  }
+
+  #renderSegments(): readonly string[] {
+    const sides = this.#renderSides((network) => this.#subnet(network));
+    return this.#template.ha === 'ospf' ? [`net: ${this.#subnet('net')}`, ...sides] : sides;
+  }
+
+  #renderNodes(): readonly string[] {
+    const { ha, arm } = this.#template;
+    const { network, segment } = this.#front;
+    const { gateway, client, www, rs1, rs2 } = HOST_NUMBERS;
+    const renderAddresses = (host: number) => this.#renderSides((side) => this.#address(side, host)).join(', ');
+    const directors = this.#directors.map(({ name, host, lip }) => {
+      const lips = this.#mode?.needsLips ? `, lips: [${this.#address('lan', lip)}]` : '';
+      return `${name}: { kind: director, ${renderAddresses(host)}${lips}${ha === 'ospf' ? this.#defaultRoute(network, gateway) : ''} }`;
+    });
+    const repliesViaRouter =
+      this.#mode?.forwardingPath.replySender === 'real-server' && (arm === 'two' || ha === 'ospf');
+    const serverGateway = this.#isGateway && ha !== 'vrrp' ? DIRECTORS[0].host : gateway;
+    const route = this.#isGateway || repliesViaRouter ? this.#defaultRoute('lan', serverGateway) : '';
+    if (!this.#mode)
+      return [
+        `www: { kind: host, ${segment}: ${this.#address('wan', www)}, serve: [80/tcp, 80/udp] }`,
+        ...directors,
+        `host1: { kind: host, lan: ${this.#address('lan', rs1)}${route} }`,
+      ];
+    const routerAddresses = repliesViaRouter
+      ? renderAddresses(gateway)
+      : `${segment}: ${this.#address(network, gateway)}`;
+    return [
+      ...(ha === 'ospf'
+        ? [
+            `client: { kind: client, net: ${this.#address('net', client)}${this.#defaultRoute('net', gateway)} }`,
+            `gw: { kind: switch, net: ${this.#address('net', gateway)}, ${routerAddresses} }`,
+          ]
+        : [`client: { kind: client, ${segment}: ${this.#address(network, client)} }`]),
+      ...directors,
+      ...(repliesViaRouter && ha !== 'ospf'
+        ? [
+            "# the real servers' route to the client, bypassing the director",
+            `gw: { kind: switch, ${routerAddresses} }`,
+          ]
+        : []),
+      ...[rs1, rs2].map((host, i) => `rs${i + 1}: { kind: realserver, lan: ${this.#address('lan', host)}${route} }`),
+    ];
+  }
+
+  #renderInstances(addresses: string): readonly string[] {
+    const priorities = this.#directors.map(({ name, priority }) => `${name}: ${priority}`).join(', ');
+    const render = (number: number, segment: string, floating: string) =>
+      `VI_${number}: { on: ${segment}, id: ${50 + number}, priorities: { ${priorities} }, addresses: [${floating}] }`;
+    const gateway = [
+      '# the inside gateway fails over too',
+      render(2, 'lan', this.#address('lan', HOST_NUMBERS.gateway)),
+    ];
+    return [render(1, this.#front.segment, addresses), ...(this.#isGateway ? gateway : [])];
+  }
+
+  #renderFailover(): readonly string[] {
+    if (!this.#mode)
+      return [
+        '- run: { on: lb1, command: svc stop keepalived }',
+        '- check: { master: lb2 }',
+        '- contract: out',
+        '- run: { on: lb1, command: svc start keepalived }',
+      ];
+    return this.#directors.length > 1
+      ? ['- fault: kill:lb1']
+      : ['- fault: { inject: withdraw:lb1, outage: until-healed }'];
+  }
 }

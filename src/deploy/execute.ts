@@ -333,9 +333,10 @@ export class PlanRunner {
     const failedNode = getNode(this.#lab, failed[0]?.split(':')[0] ?? '');
     const log = restoreSourcePaths(failedNode, await this.#readLogTail(this.#getContainerId(failedNode.name)));
     const kernel = kernels[this.#kernels.get(failedNode.name) ?? HOST_KERNEL];
+    const driver = failedNode.driver && getDriver(failedNode);
+    const canChangeKernel = driver?.supportsGuestKernels ?? true;
     const reason =
-      (failedNode.driver ? getDriver(failedNode).explainStartFailure(log) : undefined) ??
-      getMissingFeatureHint(log, kernel);
+      driver?.explainStartFailure(log) ?? (canChangeKernel ? getMissingFeatureHint(log, kernel) : undefined);
     const output = formatLogTail(failedNode.name, log);
     const { redact } = collectLabSecrets(this.#lab);
     return new Failure('nodes-not-up', mapStrings({ nodes: failed, output, reason }, redact));

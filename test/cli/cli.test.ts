@@ -141,7 +141,7 @@ describe('lab', () => {
       code: 2,
       stderr: expect.stringContaining('already exists'),
     });
-    expect(await runLab(['init', 'made', '--mode', 'snat', '--ha', 'vrrp', '--dir', join(folder, 'no')])).toMatchObject(
+    expect(await runLab(['init', 'made', '--mode', 'snat', '--ha', 'ospf', '--dir', join(folder, 'no')])).toMatchObject(
       {
         code: 2,
         stderr: expect.stringContaining('snat has no VIP'),

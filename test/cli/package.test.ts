@@ -50,6 +50,7 @@ describe('the package', () => {
       'LICENSE',
       'README.md',
       'bin',
+      'checklist',
       'dist',
       'images',
       'lab.schema.json',

@@ -1,78 +1,41 @@
-import { readdirSync, readFileSync } from 'node:fs';
-import { parse } from 'yaml';
-import { z } from 'zod';
+import { relative } from 'node:path';
 import { readLab } from '../../src/config/read.ts';
-import type { Lab } from '../../src/core/model/lab.ts';
 import { pluralize } from '../../src/core/text/pluralize.ts';
-import { declareStepChecks, getStepHandler } from '../../src/verify/steps/plan.ts';
-import { DPVS_LABS } from './dpvs-labs.ts';
-
-const checklistSchema = z.record(
-  z.string(),
-  z.record(
-    z.string(),
-    z.strictObject({ priority: z.int().min(1).max(4), description: z.string(), open: z.string().optional() }),
-  ),
-);
-
-/** An item of DPVS's release checklist (docs/dpvs-checklist.yaml). */
-export interface ChecklistItem {
-  readonly id: string;
-  readonly group: string;
-  readonly priority: number;
-  readonly description: string;
-  /** Why no lab covers the item, if known. */
-  readonly open?: string | undefined;
-}
-
-export function readChecklistItems(): readonly ChecklistItem[] {
-  const groups = checklistSchema.parse(parse(readFileSync('docs/dpvs-checklist.yaml', 'utf8')));
-  return Object.entries(groups).flatMap(([group, items]) =>
-    Object.entries(items).map(([id, item]) => ({ id, group, ...item })),
-  );
-}
+import { type ChecklistItem, listChecklistLabFiles } from '../../src/report/checklist.ts';
+import { declareStepChecks } from '../../src/verify/steps/plan.ts';
 
 /** A scenario step that declares which checklist items it covers. */
 export interface CoveringStep {
   readonly lab: string;
-  readonly title: string;
+  /** Relative to the project. */
+  readonly file: string;
   readonly covers: readonly string[];
   /** Number of checks in the step. */
   readonly checks: number;
 }
 
-/** Returns the steps that cover checklist items, from all labs that are tested with DPVS. */
 export function findCoveringSteps(): readonly CoveringStep[] {
-  return readdirSync('labs').flatMap((name) => {
-    const lab = loadDpvsLab(name);
-    return (lab?.scenario ?? []).flatMap((step) =>
-      lab && step.covers
-        ? {
-            lab: name,
-            title: getStepHandler(step).title(lab, step),
-            covers: step.covers,
-            checks: declareStepChecks(lab, step).length,
-          }
-        : [],
+  return listChecklistLabFiles().flatMap((path) => {
+    const result = readLab(path, { driver: 'dpvs' });
+    if (!result.ok) throw new Error(`${path} is invalid with DPVS`);
+    const lab = result.value;
+    const file = relative('.', path);
+    return lab.scenario.flatMap((step) =>
+      step.covers ? { lab: lab.name, file, covers: step.covers, checks: declareStepChecks(lab, step).length } : [],
     );
   });
-}
-
-/** Loads a lab with the DPVS driver. Returns undefined if the tests do not run it with DPVS. */
-function loadDpvsLab(name: string): Lab | undefined {
-  const path = `labs/${name}/lab.yaml`;
-  const lab = DPVS_LABS.includes(name) ? readLab(path, { driver: 'dpvs' }) : readLab(path);
-  return lab.ok && lab.value.nodes.some((n) => n.driver === 'dpvs') ? lab.value : undefined;
 }
 
 function formatChecklistRow(
   { id, description, priority, open }: ChecklistItem,
   steps: readonly CoveringStep[],
 ): string {
-  const links = steps
-    .filter((c) => c.covers.includes(id))
-    .map((c) => `[${c.lab}](../labs/${c.lab}): ${c.title} (${pluralize(c.checks, 'check')})`);
-  return `| ${description} | P${priority} | ${links.join('; ')} | ${links.length > 0 ? '' : (open ?? 'no lab')} |`;
+  const covering = steps.filter((step) => step.covers.includes(id));
+  const links = [...new Map(covering.map(({ lab, file }) => [lab, file]))].map(([lab, file]) => {
+    const checks = covering.filter((step) => step.lab === lab).reduce((sum, step) => sum + step.checks, 0);
+    return `[${lab}](../${file}) (${pluralize(checks, 'check')})`;
+  });
+  return `| \`${id}\` | ${description} | P${priority} | ${links.join(', ') || `Not testable: ${open}`} |`;
 }
 
 /** Describes how many items the labs cover. */
@@ -110,14 +73,23 @@ export function renderChecklist(items: readonly ChecklistItem[], steps: readonly
 DPVS lists its release tests, with priorities from P1 to P4, in \`test/release/checklist.md\` in its repository.
 ${summarizeCoverage(items, steps)}.
 
-An item counts only if the test suite checks all of it with DPVS. This page is generated from \`docs/dpvs-checklist.yaml\` and the
-\`covers\` keys in \`labs/*/lab.yaml\`. To update it, run \`npx vitest run test/unit/repo/dpvs-checklist.test.ts -u\`.
+\`lab checklist\` runs these labs against a build and reports each item as passed, failed, inconclusive or not testable:
+
+    lab checklist --dpvs ~/dpvs/bin              # the labs that use packet sockets
+    lab checklist --dpvs ~/dpvs/bin --virtio     # also those that need a virtual machine, such as for KNI
+    lab checklist --items synproxy ka-quorum     # only the labs that cover these items
+
+An item passes if every check of every step that \`covers\` it passes. The steps check traffic or state, not just exit codes.
+[DPVS](dpvs.md#release-checklist) has the results for version 1.10.2.
+
+This page is generated from \`checklist/items.yaml\` and the lab files. To update it, run
+\`npx vitest run test/unit/repo/dpvs-checklist.test.ts -u\`.
 ${groups
   .map(
     (group) => `
 ## ${group}
 
-| Item | Priority | Covered by | Reason if not covered |
+| ID | Item | Priority | Covered by |
 | --- | --- | --- | --- |
 ${items
   .filter((i) => i.group === group)

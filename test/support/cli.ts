@@ -1,7 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { parse, stringify } from 'yaml';
+import type { Report } from '../../src/verify/results/report-types.ts';
 
 export interface CliResult {
   readonly code: number | null;
@@ -111,4 +112,27 @@ export function writeLab(
   writeFileSync(path, stringify(file, { aliasDuplicateObjects: false }));
   for (const [name, content] of Object.entries(extraFiles)) writeFileSync(join(dirname(path), name), content);
   return path;
+}
+
+/** The part of a lab's report that most tests look at. */
+export type TestedLab = Pick<Report, 'lab' | 'error' | 'results' | 'caveats'>;
+
+/** Runs `lab test` with these labs and options. The reports are saved in a new subfolder of `folder`. */
+export async function testLabFiles(args: readonly string[], folder: string): Promise<readonly TestedLab[]> {
+  const { stdout, stderr } = await runLab([
+    'test',
+    ...args,
+    '--json',
+    '--report',
+    mkdtempSync(join(folder, 'report-')),
+  ]);
+  if (stdout === '') throw new Error(stderr);
+  return [JSON.parse(stdout) as TestedLab | TestedLab[]].flat();
+}
+
+/** Lists why a lab did not pass. */
+export function listProblems(report: TestedLab | undefined): readonly string[] {
+  if (!report?.results.some(({ verdict }) => verdict === 'passed')) return [report?.error ?? 'no check passed'];
+  const problems = report.results.filter(({ verdict }) => verdict !== 'passed' && verdict !== 'measured');
+  return [...(report.error ? [report.error] : []), ...problems.map((r) => `${r.id} ${r.subject}: ${r.actual}`)];
 }

@@ -1,26 +1,30 @@
 #!/bin/sh
 # Usage: dpvs-setup.sh INTERVAL_SECONDS TIMEOUT_SECONDS PORT...
-# After each DPVS start, waits for its ports, runs /lab/dpvs.commands and creates /run/dpvs.ready. Then polls DPVS with
-# the given interval and timeout. While DPVS is healthy, the kernel has a route for OSPF to announce for each VIP in
-# /lab/dpvs.announced. These are blackhole routes because DPVS handles the packets.
+# After each DPVS start, waits for its ports, runs /lab/dpvs.commands and creates /run/dpvs.ready. A command that starts
+# with `- ` may fail. Then polls DPVS with the given interval and timeout. While DPVS is healthy, the kernel has a route for
+# OSPF to announce for each VIP in /lab/dpvs.announced. These are blackhole routes because DPVS handles the packets.
 set -eu
 interval_seconds=$1
 shift
 lib=${0%/*}
 configured=
+last_action=
 
 configure() {
   while read -r command; do
     # shellcheck disable=SC2086 # generated arguments, without spaces or globs
-    $command || {
-      echo "DPVS rejected the command: $command"
+    ${command#- } < /dev/null || [ "${command#- }" != "$command" ] || {
+      echo "DPVS setup failed: $command"
       exit 1
     }
   done < /lab/dpvs.commands
 }
 
 # Usage: announce replace|del
+# Acts only on a change, so that a quorum script can withdraw a VIP.
 announce() {
+  [ "$1" != "$last_action" ] || return 0
+  last_action=$1
   while read -r vip; do
     ip route "$1" blackhole "$vip" 2> /dev/null || true
   done < /lab/dpvs.announced

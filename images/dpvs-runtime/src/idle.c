@@ -38,7 +38,7 @@
 /*
  * The DPVS clock advances by at most one 1 ms tick each time it services its timers: once per loop iteration, and at
  * most once per `schedule_interval` (timer_defs, in us). So sleep for less than a tick, and run several iterations
- * between sleeps. With the default interval of 10, the clock then catches up after delays.
+ * between sleeps. With an interval of 1, the clock then catches up after delays.
  */
 static const struct timespec MAX_SLEEP = {.tv_nsec = 700000};
 

@@ -51,7 +51,7 @@ fi
 
 if [ -e /lab/setup.sh ]; then
   step "$(cat /lab/setup.name)"
-  bash -Eeu "$lib/setup.sh"
+  bash -Eeu "$lib/setup.sh" /lab/setup.sh
 fi
 
 # Validate all configurations in parallel. Each line holds a program, its file and the command to run.

@@ -1,5 +1,6 @@
 import { bisectCommand } from './commands/bisect.command.ts';
 import { captureCommand } from './commands/capture.command.ts';
+import { checklistCommand } from './commands/checklist.command.ts';
 import { compareCommand } from './commands/compare.command.ts';
 import { completionCommands } from './commands/completion.command.ts';
 import * as config from './commands/config.command.ts';
@@ -54,6 +55,7 @@ export const cliCommands: readonly (CliCommand | CommandGroup)[] = [
   measureCommand,
   compareCommand,
   bisectCommand,
+  checklistCommand,
   {
     name: 'report',
     summary: 'Manage test reports',

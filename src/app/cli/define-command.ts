@@ -169,17 +169,21 @@ export const commonFlags = {
       60_000,
       '60s',
     ),
-  /** Flags that override or supplement the lab file. */
-  lab: () => ({
-    name: stringFlag('--name <name>', 'Run a copy of the lab under this name'),
-    kernel: choiceFlag('--kernel <kernel>', 'Kernel for nodes that need features such as IPVS', KERNEL_CHOICES),
+  /** Flags that select the load balancer. */
+  driver: () => ({
     driver: choiceFlag('--driver <driver>', 'Load balancer for directors without `driver:`', DRIVERS),
-    dpvs: commonFlags.dpvs(),
     dpvsPorts: choiceFlag(
       '--dpvs-ports <ports>',
       'Port type for DPVS directors without `ports:`: packet sockets (af_packet, the default) or virtio NICs in a virtual machine',
       PORT_BACKENDS,
     ),
+  }),
+  /** Flags that override or supplement the lab file. */
+  lab: () => ({
+    name: stringFlag('--name <name>', 'Run a copy of the lab under this name'),
+    kernel: choiceFlag('--kernel <kernel>', 'Kernel for nodes that need features such as IPVS', KERNEL_CHOICES),
+    ...commonFlags.driver(),
+    dpvs: commonFlags.dpvs(),
     keepalived: stringFlag(
       '--keepalived <path|version>',
       'Custom keepalived for kernel LVS directors: a binary, a folder with the binary and its libraries, or a version packaged by Debian, such as 2.2.7 (default: $LAB_KEEPALIVED)',

@@ -1,5 +1,6 @@
 import { Failure } from '../../core/errors/failure.ts';
 import { DRIVERS, KERNELS, STOCK_KERNELS } from '../../core/model/keywords.ts';
+import { CUSTOM_BUILD_DRIVER } from '../../nodes/drivers/index.ts';
 import { CUSTOMIZABLE_KERNEL } from '../../nodes/kernels/index.ts';
 import type { LabOptions } from '../library/load-lab.ts';
 
@@ -19,6 +20,7 @@ const anyValue = (description: string): AxisValues => ({ description, accepts: (
 const AXES = {
   kernel: oneOf([...KERNELS, ...STOCK_KERNELS]),
   driver: oneOf(DRIVERS),
+  dpvs: anyValue('the bin folder of a DPVS build, or an image that contains it'),
   qemu: anyValue('a version packaged by Debian, such as 6.1, or a folder containing a kernel'),
   keepalived: anyValue(
     '`image` for the bundled version, a version packaged by Debian, such as 2.2.7, or the path to a binary or its folder',
@@ -45,7 +47,7 @@ export interface MatrixCell {
   readonly number: number;
   /** For example `qemu=6.1 keepalived=./mine`. */
   readonly label: string;
-  readonly options: Pick<LabOptions, 'kernel' | 'driver' | 'qemu' | 'keepalived' | 'frr'>;
+  readonly options: Pick<LabOptions, 'kernel' | 'driver' | 'dpvs' | 'qemu' | 'keepalived' | 'frr'>;
 }
 
 /** Parses `AXIS=VALUE,VALUE`. Returns an error message if the text is invalid. */
@@ -63,11 +65,11 @@ export function parseAxis(text: string): MatrixAxis | string {
 
 /**
  * Returns all combinations of axis values, with the last axis varying fastest. A kernel version, on either the `qemu`
- * or the `kernel` axis, implies `--kernel qemu` unless a kernel is set explicitly.
+ * or the `kernel` axis, implies `--kernel qemu` unless a kernel is set explicitly. A DPVS build implies `--driver dpvs` likewise.
  */
 export function expandMatrix(
   axes: readonly MatrixAxis[],
-  baseOptions: Pick<LabOptions, 'kernel'>,
+  baseOptions: Pick<LabOptions, 'kernel'> & { readonly driver?: string },
 ): readonly MatrixCell[] {
   const combinations = axes.reduce<readonly (readonly (readonly [AxisName, string])[])[]>(
     (cells, { name, values }) => cells.flatMap((cell) => values.map((value) => [...cell, [name, value] as const])),
@@ -84,10 +86,15 @@ export function expandMatrix(
     );
     const impliesQemu =
       options[CUSTOMIZABLE_KERNEL] !== undefined && (options['kernel'] ?? baseOptions.kernel) === undefined;
+    const impliesDpvs = options['dpvs'] !== undefined && (options['driver'] ?? baseOptions.driver) === undefined;
     return {
       number: i + 1,
       label: pairs.map(([name, value]) => `${name}=${value}`).join(' '),
-      options: { ...options, ...(impliesQemu ? { kernel: CUSTOMIZABLE_KERNEL } : {}) },
+      options: {
+        ...options,
+        ...(impliesQemu ? { kernel: CUSTOMIZABLE_KERNEL } : {}),
+        ...(impliesDpvs ? { driver: CUSTOM_BUILD_DRIVER } : {}),
+      },
     };
   });
 }

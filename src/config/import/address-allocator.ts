@@ -6,6 +6,7 @@ import {
   subnetContains,
   toNetwork,
 } from '../../core/net/cidr.ts';
+import type { AddressRange } from '../keepalived/config-model.ts';
 
 /** The host ID from which allocation counts down in a large IPv6 subnet. */
 const MAX_IPV6_HOST_ID = 0xfffen;
@@ -19,8 +20,8 @@ export class AddressAllocator {
     for (const { text } of addresses) this.#used.add(text);
   }
 
-  /** Allocates the highest free address in a subnet. Returns undefined if the subnet is full. */
-  allocate(subnet: Subnet): Address | undefined {
+  /** Allocates the highest free address in a subnet, and in `range` if given. Returns undefined if there is none. */
+  allocate(subnet: Subnet, range?: AddressRange): Address | undefined {
     const { value, family } = toNetwork(subnet).address;
     const hostBits = BigInt((family === 4 ? 32 : 128) - subnet.prefix);
     if (hostBits < 2n) return undefined;
@@ -28,7 +29,12 @@ export class AddressAllocator {
       family === 4
         ? value + (1n << hostBits) - 2n
         : value + (hostBits > 16n ? MAX_IPV6_HOST_ID : (1n << hostBits) - 2n);
-    for (let candidate = highest; candidate > value; candidate--) {
+    const first = range && range.first.value > value ? range.first.value : value + 1n;
+    for (
+      let candidate = range && range.last.value < highest ? range.last.value : highest;
+      candidate >= first;
+      candidate--
+    ) {
       const address = parseAddress(formatAddress(candidate, family));
       if (!address || !subnetContains(subnet, address) || this.#used.has(address.text)) continue;
       this.#used.add(address.text);

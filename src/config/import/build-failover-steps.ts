@@ -50,7 +50,7 @@ export function buildFailoverSteps(context: ImportContext): readonly ImportListI
 /** Without a failover, only a reload of the user's configuration can be tested. */
 function buildSingleDirectorSteps({ input, services }: ImportContext): readonly ImportListItem[] {
   const [director] = input.directors;
-  if (!director || !input.copies.has(director.name) || !services[0]) return [];
+  if (!director || !input.copies.get(director.name)?.keepalived || !services[0]) return [];
   return [createStep('a fault:reload', services[0].config.location, { fault: `reload:${director.name}/keepalived` })];
 }
 

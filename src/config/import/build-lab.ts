@@ -1,10 +1,11 @@
 import { isLinkLocal, subnetContains } from '../../core/net/cidr.ts';
-import { drivers } from '../../nodes/drivers/index.ts';
+import { CUSTOM_BUILD_DRIVER } from '../../nodes/drivers/index.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { formatLabDuration } from '../keepalived/time-format.ts';
 import { addImportedNodes } from './build-nodes.ts';
 import { buildImportedScenario } from './build-scenario.ts';
 import { addImportedServices } from './build-services.ts';
+import { addImportedSnat } from './build-snat.ts';
 import { addImportedInstance } from './build-vrrp.ts';
 import type { ImportContext } from './context.ts';
 import type { SharedVrrpInstance } from './directors.ts';
@@ -21,8 +22,14 @@ export function buildLabDocument(input: ImportInput, exclusions: ImportExclusion
   const { root } = document;
   root.add('lab', input.lab);
   root.add('source', input.source);
-  if (services.some(({ config }) => config.realServers.some((r) => r.address.family !== config.vip.family)))
-    root.add('driver', Object.values(drivers).find((d) => d.mixedFamilyError === undefined)?.name);
+  const mixesFamilies = services.some(({ config }) =>
+    config.realServers.some((r) => r.address.family !== config.vip.family),
+  );
+  const needsDpvs = mixesFamilies || services.some(({ config }) => Object.keys(config.dpvs).length > 0);
+  root.add(
+    'driver',
+    input.directors.find(({ config }) => config.driver)?.config.driver ?? (needsDpvs ? CUSTOM_BUILD_DRIVER : undefined),
+  );
   const segments = root.addSection('segments');
   for (const { name, subnets, guesses } of topology.segments)
     segments.add(name, unwrapSingle(subnets.map(formatInferredSubnet)), { guesses });
@@ -37,6 +44,7 @@ export function buildLabDocument(input: ImportInput, exclusions: ImportExclusion
     });
   }
   addImportedServices(root, context);
+  addImportedSnat(root, context);
   if (instances.length > 0) {
     const vrrp = root.addSection('vrrp');
     for (const shared of instances) addImportedInstance(vrrp, shared, context);
@@ -53,7 +61,7 @@ function createContext(input: ImportInput, document: ImportDocument, notes: Impo
   );
   const instances = input.sharedInstances.filter(({ name }) => !document.isExcluded({ kind: 'instance', name }));
   const topology = inferTopology(input, services);
-  const targets = (services.length > 0 ? [] : instances).flatMap((shared) =>
+  const targets = (services.length + topology.snat.length > 0 ? [] : instances).flatMap((shared) =>
     shared.instance.vips.flatMap(({ address, dev }) => {
       const client = topology.clients.find((c) => c.assignments.some(({ subnet }) => subnetContains(subnet, address)));
       return client && dev !== 'lo' && !isLinkLocal(address) ? { shared, address, client: client.name } : [];

@@ -1,9 +1,13 @@
+import { addsAddressWithDpip } from '../../core/model/dpip.ts';
 import { MODES } from '../../core/model/keywords.ts';
+import { parseKniName } from '../../core/model/kni.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { type Address, isLoopback, subnetContains } from '../../core/net/cidr.ts';
 import { MSMTPD_PACKAGE } from '../../nodes/apps/smtp.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import { toServedProtocol } from '../resolve/app.ts';
+import { listImportedLips } from './build-services.ts';
+import { addSnatHosts } from './build-snat.ts';
 import type { ImportContext } from './context.ts';
 import { findHighestPriorityMember, type ImportedDirector } from './directors.ts';
 import { type ImportSection, toYamlMap, unwrapSingle } from './document.ts';
@@ -35,6 +39,7 @@ export function addImportedNodes(nodes: ImportSection, context: ImportContext): 
   }
   for (const director of context.input.directors) addDirector(nodes, director, context);
   for (const server of new Set(servers.values())) if (!directors.has(server.name)) addServer(nodes, server, context);
+  addSnatHosts(nodes, context);
 }
 
 function addClient(
@@ -61,7 +66,7 @@ function addClient(
 
 function addDirector(nodes: ImportSection, director: ImportedDirector, context: ImportContext): void {
   const { input, topology, services, instances, probeTargets, probePort, routedPath } = context;
-  const { name, generated } = director;
+  const { name, config } = director;
   const assignments = topology.directors.get(name) ?? [];
   const guesses = describeGuessedAddresses(assignments, name);
   if (director.derived)
@@ -71,26 +76,43 @@ function addDirector(nodes: ImportSection, director: ImportedDirector, context: 
   const floating = instances.flatMap(({ instance }) => instance.vips.map((vip) => vip.address.text));
   const fixed = services
     .map((s) => s.config.vip.text)
+    .filter((vip) => !config.portAddresses.some(({ address }) => address.text === vip))
+    .filter((vip) => !services.some(({ config: s }) => s.vip.text === vip && addsAddressWithDpip(s.quorum?.up ?? '')))
     .filter((vip) => !floating.includes(vip) && !assignments.some((a) => a.address.text === vip));
   if (fixed[0])
     guesses.push(
       `${name} always has ${fixed[0]}${new Set(fixed).size > 1 ? ' and the other VIPs' : ''}, which no VRRP instance manages`,
     );
+  const virtualPorts = topology.segments.flatMap(
+    ({ devices }) => /^(bond.*|.*\.\d+)\.kni$/.exec(devices.get(name) ?? '')?.[1] ?? [],
+  );
+  if (virtualPorts.length > 0) guesses.push(`${virtualPorts.join(' and ')} of ${name} behaves like a plain port`);
+  if (config.driver && listDirectorRoutes(director, context).length > 0)
+    guesses.push(`DPVS on ${name} has routes to its neighbours and the clients`);
   const node = nodes.addSection(name, { origin: { kind: 'director', name }, guesses });
   node.add('kind', 'director');
   const interfaces = buildInterfaces(assignments);
   const segments = topology.segments.filter((s) => s.name in interfaces);
   for (const segment of segments) node.add(segment.name, interfaces[segment.name]);
   const devices = segments.filter((s) => s.devices.has(name)).map((s) => [s.name, s.devices.get(name)] as const);
-  if (!generated) node.addOptional('interface_names', toYamlMap(devices));
+  node.addOptional('interface_names', toYamlMap(devices));
+  const portNames = devices.flatMap(([segment, device = '']) => {
+    const port = config.ports.get(device);
+    return port === undefined || port === parseKniName(device) ? [] : [[segment, port] as const];
+  });
+  node.add('port_names', toYamlMap(portNames));
   node.addOptional('routes', toYamlMap(listDirectorRoutes(director, context)));
-  const lips = (topology.lips.get(name) ?? []).map((lip) => lip.text);
-  if (lips.length > 0) node.add('lips', lips);
+  const lips = listImportedLips(name, context);
+  const guessedLips = lips.filter((lip) => !config.lips.some(({ text }) => text === lip));
+  if (lips.length > 0)
+    node.add('lips', lips, {
+      guesses: guessedLips.map((lip) => `${name} has no LIP of its own for these real servers; expecting ${lip}`),
+    });
   const ports = services.flatMap(({ config }) =>
     config.sorry && isLoopback(config.sorry.address) ? listSorryPorts(config) : [],
   );
   // The directors of a cluster run the same programs, whichever of them tracks one.
-  const standIns = generated ? [] : [...input.standIns.values()];
+  const standIns = [...input.standIns.values()];
   // A fault probes the first port.
   if (probeTargets.some(({ shared }) => shared.members.some((m) => m.director === name)))
     ports.push(`${probePort}/tcp`);
@@ -104,7 +126,8 @@ function addDirector(nodes: ImportSection, director: ImportedDirector, context: 
   const copies = input.copies.get(name);
   if (!copies) return;
   node.add('keepalived', copies.keepalived);
-  node.add('config_test', false);
+  if (copies.keepalived) node.add('config_test', false);
+  else node.add('manual', true);
   node.add('config_id', director.configId);
   node.add(
     'environment',

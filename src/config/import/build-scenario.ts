@@ -4,6 +4,7 @@ import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import { isVipUnmanaged } from '../keepalived/unmanaged-vip.ts';
 import { buildFailoverSteps } from './build-failover-steps.ts';
 import { getServiceAppProgram } from './build-services.ts';
+import { buildSnatSteps } from './build-snat.ts';
 import { buildTrackerSteps } from './build-tracker-steps.ts';
 import type { ImportContext } from './context.ts';
 import { findHighestPriorityMember, type SharedVrrpInstance } from './directors.ts';
@@ -25,6 +26,7 @@ export function buildImportedScenario(context: ImportContext): readonly ImportLi
     ...services.map(
       ({ name }): ImportListItem => ({ key: 'contract', value: name, origin: { kind: 'service', name } }),
     ),
+    ...buildSnatSteps(context),
     ...instances
       .filter((shared) => hasOwnAddresses(shared) || listInstanceServices(shared, context).length === 0)
       .map(({ name }): ImportListItem => ({ key: 'contract', value: name, origin: { kind: 'instance', name } })),

@@ -1,5 +1,7 @@
-import { isLoopback } from '../../core/net/cidr.ts';
+import { modes } from '../../core/modes/index.ts';
+import { type Address, isLoopback } from '../../core/net/cidr.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
+import { DPVS_OPTION_KEYS } from '../../nodes/drivers/driver.ts';
 import { formatTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import type { RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
 import { formatLabDuration } from '../keepalived/time-format.ts';
@@ -18,6 +20,7 @@ export function addImportedServices(root: ImportSection, context: ImportContext)
     addBalancingSettings(section, config);
     section.add('reals', toYamlMap(config.realServers.map((r) => buildRealServer(r, config, context))) ?? {});
     addHealthSettings(section, config, context);
+    addDpvsSettings(section, config, context);
   }
   const untested = listUntestedEntries(context);
   if (untested.length > 0) root.add('untested', untested);
@@ -50,6 +53,38 @@ function addBalancingSettings(section: ImportSection, service: VirtualServerConf
   if (typeof tunnel === 'object')
     section.add('tunnel', tunnel.checksum ? { kind: tunnel.kind, checksum: true } : tunnel.kind);
   if (service.ops) section.addOptional('ops', true);
+}
+
+/** Returns the LIPs that the directors' files give a service, or none if one of them gives it none. */
+function listServiceLips(service: VirtualServerConfig, { input }: ImportContext): readonly string[] {
+  const lists = input.directors.map(({ config }) =>
+    config.services
+      .filter((s) => describeVirtualServer(s) === describeVirtualServer(service))
+      .flatMap((s) => s.lips.map((lip) => lip.text)),
+  );
+  const lips = lists.flat();
+  return lists.some((list) => list.length === 0) || new Set(lips).size < lips.length ? [] : lips;
+}
+
+/** Returns the LIPs of a director that some service uses. */
+export function listImportedLips(director: string, context: ImportContext): readonly string[] {
+  const isUsedBy = (lip: Address, service: VirtualServerConfig) => {
+    const lips = listServiceLips(service, context);
+    const needsLip = service.realServers.some((r) => modes[r.mode].needsLips && r.address.family === lip.family);
+    return needsLip && (lips.length === 0 || lips.includes(lip.text));
+  };
+  const lips = context.topology.lips.get(director) ?? [];
+  return lips.filter((lip) => context.services.some(({ config }) => isUsedBy(lip, config))).map((lip) => lip.text);
+}
+
+function addDpvsSettings(section: ImportSection, service: VirtualServerConfig, context: ImportContext): void {
+  const lips = listServiceLips(service, context);
+  const allLips = context.input.directors.flatMap(({ name }) => listImportedLips(name, context));
+  if (modes[service.mode].needsLips && lips.length > 0 && lips.length < allLips.length) section.add('lips', lips);
+  const { establishedTimeoutMs, ...options } = service.dpvs;
+  for (const [option, value] of Object.entries(options))
+    section.add(DPVS_OPTION_KEYS[option as keyof typeof options], value);
+  section.add('established_timeout', establishedTimeoutMs && formatLabDuration(establishedTimeoutMs));
 }
 
 function buildRealServer(

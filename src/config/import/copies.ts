@@ -104,6 +104,24 @@ export function collectDirectorFiles(
   return { copies: { keepalived, setup, files }, written, standIns };
 }
 
+/** Copies a script of dpip and ipvsadm commands, which becomes the director's setup script. */
+export function collectSetupScript(
+  director: DirectorConfig,
+  { folder, allowOutside }: { readonly folder: string; readonly allowOutside: boolean },
+  notes: ImportNotes,
+): DirectorFiles {
+  const { file } = director;
+  const rootDir = allowOutside ? undefined : resolveConfigFolder(file);
+  const script = readFileSafely(file, { rootDir, maxBytes: IMPORT_LIMITS.bytes });
+  if (!script.ok) notes.addFileError(file, script.error);
+  const path = join(folder, basename(file));
+  return {
+    copies: { keepalived: undefined, setup: `./${path}`, files: {} },
+    written: script.ok ? [{ path, original: file, bytes: script.value.bytes, mode: getConfigMode(file) }] : [],
+    standIns: planStandIns(director, new Map(), notes),
+  };
+}
+
 function getConfigMode(path: string): number {
   return statSync(path).mode & MAX_CONFIG_MODE;
 }

@@ -1,6 +1,7 @@
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { type Address, formatAddress, parseAddress } from '../../core/net/cidr.ts';
 import type { DirectorConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
+import { readGroupEntry } from '../keepalived/read-dpvs.ts';
 import { getTrackedWeight } from '../keepalived/read-trackers.ts';
 import type { ConfigStatement } from '../keepalived/syntax-tree.ts';
 import { isVipUnmanaged } from '../keepalived/unmanaged-vip.ts';
@@ -11,7 +12,7 @@ const PRIORITY_STEP = 10;
 
 /**
  * Derives the keepalived.conf of each other director from the only one given: one for each unicast peer, or one backup.
- * They differ in their own addresses and a lower priority, so that the given configuration is the master's.
+ * They differ in their own addresses, their LIPs and a lower priority, so that the given configuration is the master's.
  */
 export function derivePeerConfigs(
   tree: readonly ConfigStatement[],
@@ -23,12 +24,14 @@ export function derivePeerConfigs(
   // A lab cannot fail over a VIP that is routed to the director by other means.
   const isRouted = services.some((s) => !floating.includes(s.vip.text) && !isVipUnmanaged(config, s));
   const unicastCount = Math.max(0, ...instances.map((instance) => listOtherPeers(instance).length));
-  const addresses = new AddressPlan(tree, machines);
+  const addresses = new AddressPlan(tree, machines, config.lips);
   return Array.from({ length: unicastCount || Number(instances.length > 0 && !isRouted) }, (_, index) =>
     renderStatements(
       tree.flatMap((statement) => {
         const [keyword, name] = statement.tokens;
         const instance = keyword === 'vrrp_instance' ? instances.find((i) => i.name === name) : undefined;
+        if (keyword === 'local_address_group') return replaceLips(statement, index, addresses);
+        if (keyword === 'virtual_server') return replaceCheckSources(statement, config, index, addresses);
         if (!instance) return keyword === 'static_ipaddress' ? [] : statement;
         const priority = Math.max(1, instance.priority - (index + 1) * getPriorityStep(instance, config));
         // keepalived ignores these two with state MASTER, so they must not take effect on the backup either.
@@ -43,6 +46,31 @@ export function derivePeerConfigs(
       }),
     ),
   );
+}
+
+/** Each DPVS director needs LIPs of its own, because a backup answers ARP requests for them too. */
+function replaceLips(group: ConfigStatement, index: number, addresses: AddressPlan): ConfigStatement {
+  const block = group.block?.flatMap((entry) =>
+    readGroupEntry(entry).map((lip) => ({
+      ...entry,
+      tokens: entry.tokens.with(0, addresses.findNeighbour(lip, index)),
+    })),
+  );
+  return { ...group, block };
+}
+
+function replaceCheckSources(
+  statement: ConfigStatement,
+  config: DirectorConfig,
+  index: number,
+  addresses: AddressPlan,
+): ConfigStatement {
+  const [keyword, value] = statement.tokens;
+  const own = config.checkSources.find(({ text }) => keyword === 'bindto' && text === parseAddress(value ?? '')?.text);
+  if (!own)
+    return { ...statement, block: statement.block?.map((line) => replaceCheckSources(line, config, index, addresses)) };
+  const [peer] = config.instances.flatMap((i) => (i.source?.text === own.text ? (listOtherPeers(i)[index] ?? []) : []));
+  return { ...statement, tokens: ['bindto', peer?.text ?? addresses.findNeighbour(own, index)] };
 }
 
 function listOtherPeers({ peers, source }: VrrpInstanceConfig): readonly Address[] {
@@ -87,7 +115,7 @@ class AddressPlan {
   readonly #chosen = new Map<string, string>();
   readonly #machines: readonly MachineFacts[];
 
-  constructor(tree: readonly ConfigStatement[], machines: readonly MachineFacts[]) {
+  constructor(tree: readonly ConfigStatement[], machines: readonly MachineFacts[], lips: readonly Address[]) {
     this.#machines = machines;
     const known = machines.flatMap((m) => [
       ...m.addresses.map((a) => a.address.text),
@@ -95,6 +123,7 @@ class AddressPlan {
     ]);
     this.#used = new Set([
       ...known,
+      ...lips.map((lip) => lip.text),
       ...renderStatements(tree)
         .split(/[\s/]+/)
         .flatMap((w) => parseAddress(w)?.text ?? []),

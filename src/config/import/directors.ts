@@ -15,8 +15,6 @@ export interface ImportedDirector {
   readonly environment: readonly string[];
   /** Set if its configuration was derived from that of the first director. */
   readonly derived: boolean;
-  /** Whether the lab generates this director's keepalived.conf. */
-  readonly generated: boolean;
   readonly machine: MachineFacts | undefined;
   /** The director's addresses and their devices, inferred from its configuration or those of its peers. */
   readonly knownAddresses: readonly { readonly address: Address; readonly dev: string }[];
@@ -112,7 +110,6 @@ export function buildImportedDirectors(
       configId,
       environment,
       derived,
-      generated: config.requiredFork !== undefined,
       machine,
       knownAddresses,
     };

@@ -1,3 +1,4 @@
+import { basename } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { HealthCheck } from '../../core/model/health.ts';
 import type { App } from '../../core/model/keywords.ts';
@@ -26,8 +27,12 @@ const SBIN_PROGRAMS = 'ip ipvsadm ipvsadm-restore ipvsadm-save arp sysctl iptabl
   ' ',
 );
 
-/** Returns where the node image has a program, if `path` names it in the other one of /usr/bin and /usr/sbin. */
+/** A configuration that calls dpip runs on DPVS, whose image has it here. */
+const DPIP = '/usr/local/sbin/dpip';
+
+/** Returns where a program is, if `path` names it in the other one of /usr/bin and /usr/sbin, or is a path of dpip. */
 export function findRelocatedProgram(path: string): string | undefined {
+  if (/^(\/[\w.+-]+)+\/dpip$/.test(path) && path !== DPIP) return DPIP;
   const [, name = ''] = /^\/usr\/s?bin\/(.+)$/.exec(path) ?? [];
   const actual = `/usr/${SBIN_PROGRAMS.includes(name) ? 'sbin' : 'bin'}/${name}`;
   return NODE_IMAGE_PROGRAMS.includes(name) && name !== 'ip' && actual !== path ? actual : undefined;
@@ -36,7 +41,11 @@ export function findRelocatedProgram(path: string): string | undefined {
 /** Returns whether a command's program is in the node image or was supplied with the configuration. */
 export function isProgramAvailable(command: string, suppliedPrograms: ReadonlyMap<string, unknown>): boolean {
   const program = getCommandProgram(command);
-  return NODE_IMAGE_PROGRAMS.includes(program.replace(BIN_PREFIX, '')) || suppliedPrograms.has(program);
+  return (
+    NODE_IMAGE_PROGRAMS.includes(program.replace(BIN_PREFIX, '')) ||
+    basename(program) === 'dpip' ||
+    suppliedPrograms.has(program)
+  );
 }
 
 /** Finds a health check that would take a service's real servers down in the lab, and explains why. */

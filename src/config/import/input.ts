@@ -11,7 +11,8 @@ export interface NamedVirtualServer {
 
 /** A director's files in the lab folder: its configuration, and other files keyed by their path in the node. */
 export interface CopiedFiles {
-  readonly keepalived: string;
+  /** Undefined if the setup script configures the director. */
+  readonly keepalived: string | undefined;
   readonly setup: string | undefined;
   readonly files: Readonly<Record<string, string>>;
 }

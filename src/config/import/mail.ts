@@ -6,9 +6,9 @@ import type { ImportedDirector } from './directors.ts';
 import { NOTIFICATION_LOG } from './stand-ins.ts';
 
 /** Returns why the lab cannot receive a director's mail, or undefined if it can. */
-function findMailObstacle({ config, generated }: ImportedDirector, { topology }: ImportContext): string | undefined {
+function findMailObstacle({ config }: ImportedDirector, { topology }: ImportContext): string | undefined {
   const { mailServer, instances } = config;
-  if (generated || !mailServer || !instances.some((i) => i.sendsMail)) return 'no VRRP instance has smtp_alert';
+  if (!mailServer || !instances.some((i) => i.sendsMail)) return 'no VRRP instance has smtp_alert';
   if (!mailServer.hasRecipients) return 'there is no notification_email';
   const addresses = [
     ...[...topology.directors.values()].flat(),

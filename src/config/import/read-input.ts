@@ -1,4 +1,5 @@
 import { basename, dirname, resolve } from 'node:path';
+import { modes } from '../../core/modes/index.ts';
 import type { DirectorConfig } from '../keepalived/config-model.ts';
 import { createNodeFileSource } from '../keepalived/files.ts';
 import { mapHostsToNodeNames } from '../keepalived/hosts.ts';
@@ -7,7 +8,7 @@ import { ImportNotes } from '../keepalived/notes.ts';
 import { type PreprocessedConfig, preprocessConfig, preprocessConfigFrom } from '../keepalived/preprocessor.ts';
 import { readDirectorConfig } from '../keepalived/read-director.ts';
 import { parseConfigTree } from '../keepalived/tree.ts';
-import { collectDirectorFiles, type ImportedFile } from './copies.ts';
+import { collectDirectorFiles, collectSetupScript, type ImportedFile } from './copies.ts';
 import { derivePeerConfigs } from './derive-peers.ts';
 import { buildImportedDirectors, groupVrrpInstances, type ImportedDirector, isLocalOnlyService } from './directors.ts';
 import { readMachineFacts } from './facts.ts';
@@ -68,18 +69,16 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Par
   const written = new Map<string, ImportedFile>();
   for (const [i, { conf, config, derived }] of selected.entries()) {
     const director = directors[i];
-    if (!director || !conf || director.generated) continue;
+    if (!director || !(conf ?? config.driver)) continue;
     const options = { folder: director.name, allowOutside: request.allowOutside };
-    const copied = collectDirectorFiles(conf, config, options, derived ? new ImportNotes() : notes);
+    const copied = conf
+      ? collectDirectorFiles(conf, config, options, derived ? new ImportNotes() : notes)
+      : collectSetupScript(config, options, notes);
     copies.set(director.name, copied.copies);
     standIns.set(director.name, copied.standIns);
     for (const file of copied.written) written.set(file.path, file);
   }
-  for (const { config } of given.filter((s) => s.config.requiredFork))
-    notes.warn(
-      { file: config.file, line: 1 },
-      `this configuration requires ${config.requiredFork}; the lab's directors use a generated configuration instead`,
-    );
+  for (const { config } of given) reportMissingLips(config, notes);
   const shared = groupVrrpInstances(directors, notes);
   const configs = directors.filter((d) => !d.derived).map((d) => d.config);
   return {
@@ -203,10 +202,18 @@ function selectDirectors(sources: readonly DirectorSource[], notes: ImportNotes)
 }
 
 /** Reports a configuration with nothing to import, and why. A lab without its director could pass. */
-function reportEmpty({ file, services, instances }: DirectorConfig, notes: ImportNotes): void {
-  if (services.length + instances.length > 0) return;
+function reportEmpty({ file, services, instances, snat }: DirectorConfig, notes: ImportNotes): void {
+  if (services.length + instances.length + snat.length > 0) return;
   for (const { location, text } of notes.getWarnings()) if (location?.file === file) notes.addError(location, text);
   notes.addError({ file, line: 1 }, 'nothing to import: this file has no supported virtual_server or vrrp_instance');
+}
+
+function reportMissingLips({ driver, services }: DirectorConfig, notes: ImportNotes): void {
+  for (const service of services.filter((s) => driver && modes[s.mode].needsLips && s.lips.length === 0))
+    notes.remark(
+      service.location,
+      `${describeVirtualServer(service)} has no LIP, so DPVS cannot connect to its real servers; add laddr_group_name, or ipvsadm --add-laddr`,
+    );
 }
 
 /** Assigns a name to each distinct service. Directors in a cluster usually define the same ones. */

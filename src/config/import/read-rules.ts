@@ -1,9 +1,17 @@
+import { formatKniName } from '../../core/model/kni.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
 import { modes } from '../../core/modes/index.ts';
-import { type Address, parseAddress } from '../../core/net/cidr.ts';
+import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { pluralize } from '../../core/text/pluralize.ts';
+import { CUSTOM_BUILD_DRIVER } from '../../nodes/drivers/index.ts';
 import { findModeByMethodName } from '../../nodes/drivers/methods.ts';
-import type { DirectorConfig, RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
+import type {
+  ConfiguredAddress,
+  DirectorConfig,
+  ImportBlocker,
+  RealServerConfig,
+  VirtualServerConfig,
+} from '../keepalived/config-model.ts';
 import { resolveConfigFolder } from '../keepalived/files.ts';
 import { IMPORT_LIMITS } from '../keepalived/limits.ts';
 import {
@@ -13,13 +21,15 @@ import {
   UNKNOWN_MARK_REASON,
 } from '../keepalived/marks.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
+import { explainUntestableProxyProtocol, toDpvsOptions, toPortAddress, toSnatConfig } from '../keepalived/read-dpvs.ts';
 import { LIMIT_TOO_LOW_REASON, readHashFlags, toConnectionLimit, toPrefixLength } from '../keepalived/read-service.ts';
 import type { ConfigLocation } from '../keepalived/source-location.ts';
 import { stripConfigComment, tokenizeConfigLine } from '../keepalived/tokenizer.ts';
 import { parseTunnelOptions } from '../keepalived/tunnels.ts';
 import { readFileSafely } from '../safe-read.ts';
-import { normalizeRuleLines } from './rule-lines.ts';
-import { findUsageError, parseRuleOptions, type RuleOptions } from './rule-options.ts';
+import { type DpipSetup, parseDpipCommand, readDpipCommands } from './read-dpip.ts';
+import { isShellScript, normalizeRuleLines } from './rule-lines.ts';
+import { findUsageError, parseRuleOptions, type RuleOptions, usesDpvsOption } from './rule-options.ts';
 
 /** The arguments of an ipvsadm command, in a script or in `ipvsadm-save` output. */
 const COMMAND = /^(?:\S*ipvsadm\s+)?(-.*)$/;
@@ -30,6 +40,7 @@ const SERVICE_OPTIONS = [
   ['udp', 'udp-service'],
   ['sctp', 'sctp-service'],
   ['mark', 'fwmark-service'],
+  ['match', 'match'],
 ] as const;
 
 /** An ipvsadm command. `service` is the value of `-t`, `-u` or `-f`. */
@@ -44,7 +55,12 @@ interface Rule {
 interface TableEntry {
   rule: Rule;
   readonly servers: Map<string, Rule>;
+  /** The rules that added its LIPs and the entries of its access lists, by option and value. */
+  readonly lists: Map<string, Rule>;
 }
+
+/** The DPVS options that name a LIP, a denied client and an allowed one. */
+const LIST_OPTIONS = ['laddr', 'blklst', 'whtlst'] as const;
 
 function parseRules(file: string, text: string): readonly Rule[] {
   return normalizeRuleLines(text).flatMap(({ line, text: command }) => {
@@ -91,6 +107,8 @@ export function readIpvsadmRules(
   notes: ImportNotes,
 ): DirectorConfig {
   const rules = parseRules(file, text);
+  const needsDpvs = rules.some((rule) => usesDpvsOption(rule.options) || parseDpipCommand(rule.text));
+  const isRun = needsDpvs && isShellScript(text);
   const table = new Map<string, TableEntry>();
   // An init script removes the table again in its `stop` branch.
   const hasStopBranch = /^\s*(function\s+)?["']?\w*stop\w*["']?\s*[(){|]/m.test(text);
@@ -98,10 +116,10 @@ export function readIpvsadmRules(
     const usageError = findUsageError(rule.options);
     if (usageError !== undefined) notes.addError(rule.location, usageError);
     const error =
-      hasStopBranch && isDeletion(rule) ? 'deletions in an init script are ignored' : applyRule(table, rule);
+      hasStopBranch && isDeletion(rule) ? 'deletions in an init script are ignored' : applyRule(table, rule, needsDpvs);
     if (error !== undefined) notes.warn(rule.location, `${rule.text}: ${error}`);
   }
-  const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule));
+  const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule) && !isRun);
   if (first)
     notes.warn(
       first.location,
@@ -109,20 +127,80 @@ export function readIpvsadmRules(
         ? `ignored "${first.text.slice(0, 60)}": it does not add a service or real server`
         : `ignored "${first.text.slice(0, 60)}" and ${pluralize(more.length, 'more line')}: they do not add a service or real server`,
     );
+  const { addresses, networks, gateways, ipsets } = readDpipCommands(rules);
+  const isSnat = ({ rule }: TableEntry) => rule.service?.protocol === 'match';
+  const entries = [...table.values()];
+  const services = entries
+    .filter((entry) => !isSnat(entry))
+    .flatMap((entry) => readServices(entry, marks, ipsets, notes));
+  const lips = entries.flatMap(readLips);
+  const isVip = ({ address }: ConfiguredAddress) => services.some(({ vip }) => vip.text === address.text);
   return {
     file,
     instances: [],
     marks: [],
-    services: [...table.values()].flatMap((entry) => readServices(entry, marks, notes)),
+    services,
     trackers: new Map(),
-    staticAddresses: [],
-    gateways: [],
-    lips: [...new Set(rules.map(({ options }) => options.laddr ?? ''))].flatMap((lip) => parseAddress(lip) ?? []),
+    staticAddresses: addresses.filter((address) => !isVip(address)),
+    checkSources: [],
+    gateways,
+    lips: [...new Map(lips.map(({ address }) => [address.text, address])).values()],
+    portAddresses: [...addresses.filter(isVip), ...networks, ...(isRun ? lips : [])],
+    ports: new Map(),
+    snat: entries.filter(isSnat).flatMap((entry) => readSnat(entry, notes)),
     programs: [],
     users: [],
     mailServer: undefined,
-    requiredFork: undefined,
+    driver: isRun ? CUSTOM_BUILD_DRIVER : undefined,
   };
+}
+
+function readLips({ lists }: TableEntry): readonly ConfiguredAddress[] {
+  return [...lists.values()].flatMap(({ options: { laddr = '', ifname = 'dpdk0' }, location }) => {
+    const address = parseEndpoint(laddr)?.address;
+    return address ? toPortAddress(address, formatKniName(ifname), location) : [];
+  });
+}
+
+function readSnat({ rule, servers }: TableEntry, notes: ImportNotes) {
+  const fields = new Map((rule.options.match ?? '').split(',').map((field) => field.split('=') as [string, string]));
+  const targets = [...servers.values()].map((server) => parseServerEndpoint(server, 0)?.address.text ?? '');
+  return toSnatConfig((key) => fields.get(key), targets, rule.location, notes);
+}
+
+function readDpvsOptions({ rule: { options }, lists }: TableEntry, ipsets: DpipSetup['ipsets']) {
+  const readList = (name: 'blklst' | 'whtlst') =>
+    [...lists.values()]
+      .flatMap((rule) => rule.options[name] ?? [])
+      .flatMap((entry) => (entry.startsWith('ipset:') ? (ipsets.get(entry.slice('ipset:'.length)) ?? []) : entry));
+  return toDpvsOptions({
+    synproxy: options.synproxy === 'enable',
+    expiresQuiescent: 'expire-quiescent' in options,
+    passiveHealth: options['dest-check'] === 'default',
+    timeoutSeconds: options['conn-timeout'],
+    proxyProtocol: options['proxy-protocol'],
+    deny: readList('blklst'),
+    allow: readList('whtlst'),
+  });
+}
+
+/** Finds an option or access list of a service that a lab file cannot state. */
+function findImportBlocker({ rule, lists }: TableEntry, ipsets: DpipSetup['ipsets']): ImportBlocker | undefined {
+  for (const { options, location } of lists.values()) {
+    const [, name] = /^ipset:(.*)/.exec(options.blklst ?? options.whtlst ?? '') ?? [];
+    if (name !== undefined && !ipsets.get(name)?.every((entry) => parseSubnet(entry) ?? parseAddress(entry)))
+      return { location, text: `this file does not define the ipset ${name} as a list of addresses and subnets` };
+  }
+  const { 'dest-check': check = 'default', 'proxy-protocol': version } = rule.options;
+  const text = ['default', 'disable'].includes(check)
+    ? explainUntestableProxyProtocol(version)
+    : `the lab tests --dest-check default, not ${check}`;
+  return text === undefined ? undefined : { location: rule.location, text };
+}
+
+/** Unlike that of kernel LVS, DPVS's `ipvsadm -E` keeps the options that it does not name, except for two. */
+function mergeDpvsEdit({ options: { 'conn-timeout': _, 'proxy-protocol': __, ...kept } }: Rule, edit: Rule): Rule {
+  return { ...edit, options: { ...kept, ...edit.options } };
 }
 
 function isDeletion({ options }: Rule): boolean {
@@ -130,7 +208,7 @@ function isDeletion({ options }: Rule): boolean {
 }
 
 /** Changes the table as ipvsadm would, and returns the error if it would refuse. */
-function applyRule(table: Map<string, TableEntry>, rule: Rule): string | undefined {
+function applyRule(table: Map<string, TableEntry>, rule: Rule, isDpvs: boolean): string | undefined {
   const { options, service } = rule;
   if ('clear' in options) table.clear();
   if (!service) return undefined;
@@ -140,10 +218,10 @@ function applyRule(table: Map<string, TableEntry>, rule: Rule): string | undefin
   const entry = table.get(key);
   if ('add-service' in options) {
     if (entry) return 'the service already exists';
-    table.set(key, { rule, servers: new Map() });
+    table.set(key, { rule, servers: new Map(), lists: new Map() });
   } else if (!entry) return 'there is no such service';
   else if ('delete-service' in options) table.delete(key);
-  else if ('edit-service' in options) entry.rule = rule;
+  else if ('edit-service' in options) entry.rule = isDpvs ? mergeDpvsEdit(entry.rule, rule) : rule;
   else if (options['real-server'] !== undefined) {
     const endpoint = parseServerEndpoint(rule, parseEndpoint(service.target)?.port ?? 0);
     if (!endpoint) return 'the real server is not an IP address';
@@ -152,7 +230,10 @@ function applyRule(table: Map<string, TableEntry>, rule: Rule): string | undefin
       return entry.servers.has(serverKey) ? 'the real server already exists' : 'there is no such real server';
     if ('delete-server' in options) entry.servers.delete(serverKey);
     else entry.servers.set(serverKey, rule);
-  }
+  } else
+    for (const name of LIST_OPTIONS)
+      if (`add-${name}` in options) entry.lists.set(`${name} ${options[name]}`, rule);
+      else entry.lists.delete(`${name} ${options[name]}`);
   return undefined;
 }
 
@@ -190,10 +271,12 @@ function resolveEndpoints(
 
 /** Reads a table entry as one service for each of its endpoints. */
 function readServices(
-  { rule, servers }: TableEntry,
+  entry: TableEntry,
   marks: readonly FirewallMark[],
+  ipsets: DpipSetup['ipsets'],
   notes: ImportNotes,
 ): readonly VirtualServerConfig[] {
+  const { rule, servers } = entry;
   const { options, location, service } = rule;
   const endpoints = resolveEndpoints(rule, marks);
   if (endpoints.length === 0) {
@@ -221,6 +304,8 @@ function readServices(
       ...readHashFlags(scheduler, options['sched-flags']?.split(',') ?? []),
       persistence: persistent ? { timeoutMs: 1000 * Number(persistent), mask: toPrefixLength(netmask) } : undefined,
       ops: 'ops' in options,
+      dpvs: readDpvsOptions(entry, ipsets),
+      lips: readLips(entry).map(({ address }) => address),
       realServers,
       intervalMs: 0,
       quorum: undefined,
@@ -229,7 +314,7 @@ function readServices(
       haSuspendLocation: undefined,
       omega: false,
       sorry: undefined,
-      importBlocker: undefined,
+      importBlocker: findImportBlocker(entry, ipsets),
     };
   });
 }

@@ -1,38 +1,24 @@
 import { modes } from '../../core/modes/index.ts';
 import { findModeByMethodName, getForwardingMethod } from '../../nodes/drivers/methods.ts';
-
-/** An ipvsadm command from the input, without any shell prompt. */
-export interface RuleLine {
-  /** The line number, starting at 1. */
-  readonly line: number;
-  readonly text: string;
-}
+import { expandScript, type ScriptLine } from './expand-script.ts';
 
 /** A shell prompt in a pasted transcript. */
 const PROMPT = /^(?:(?:\[[^\]]*\]|[\w-]+@[\w.-]+(?::\S*)?)\s?)?[$#]\s?/;
 /** A line that no transcript has. In a script, `#` starts a comment instead of being root's prompt. */
-const SCRIPT_LINE = /^[ \t]*(?:#!|(?:\/\S+\/)?ipvsadm |-[Aa])/m;
+const SCRIPT_LINE = /^[ \t]*(?:#!|(?:\S*\/)?(?:ipvsadm|dpip) |-[Aa]|\w+=\S*(?:ipvsadm|dpip))/m;
 const SUDO = /^sudo\s+(?:-\S+\s+)*/;
-/** A shell assignment with a literal value. */
-const VARIABLE = /^(?:export\s+|local\s+)?([A-Za-z_]\w*)=(["']?)([^"'\s$`]*)\2\s*(?:#.*)?$/;
 /** The rows of `ipvsadm -Ln`: a service with its scheduler and flags, and a real server with its method and weight. */
 const SERVICE = /^(TCP|UDP|SCTP|FWM)\s+(\S+)(\s+IPv6)?\s+([a-z]+)\b(.*)$/;
 const SERVER = /^->\s+(\S+)\s+([A-Z]\w+)\s+(\d+)\s/;
 const OPTIONS: Readonly<Record<string, string>> = { TCP: '-t', UDP: '-u', SCTP: '--sctp-service', FWM: '-f' };
 
 /**
- * Converts text to ipvsadm commands by stripping prompts, expanding script variables and translating `ipvsadm -Ln`
+ * Converts text to ipvsadm commands by stripping prompts, expanding variables and loops and translating `ipvsadm -Ln`
  * rows. Assignments and headers are dropped.
  */
-export function normalizeRuleLines(text: string): readonly RuleLine[] {
-  const values = new Map<string, string>();
+export function normalizeRuleLines(text: string): readonly ScriptLine[] {
   let service = '';
-  return splitCommands(text).flatMap(({ line, text: command }): readonly RuleLine[] => {
-    const [, name, , value] = VARIABLE.exec(command) ?? [];
-    if (name !== undefined && value !== undefined) {
-      values.set(name, value);
-      return [];
-    }
+  return expandScript(splitCommands(text)).flatMap(({ line, text: command }): readonly ScriptLine[] => {
     if (/^(IP Virtual Server version |Prot LocalAddress|-> RemoteAddress|#!)/.test(command)) return [];
     const [, protocol, endpoint, ipv6, scheduler, flags = ''] = SERVICE.exec(command) ?? [];
     if (protocol !== undefined) {
@@ -43,23 +29,28 @@ export function normalizeRuleLines(text: string): readonly RuleLine[] {
     const mode = findModeByMethodName(method ?? '');
     const option = mode ? getForwardingMethod(modes[mode].forwardingPath).longOption : '';
     if (address !== undefined) return [{ line, text: `-a ${service} -r ${address} ${option} -w ${weight}` }];
-    const expanded = command.replace(/\$(?:(\w+)|\{(\w+)\})/g, (match, a, b) => values.get(a ?? b) ?? match);
-    return [{ line, text: expanded }];
+    return [{ line, text: command }];
   });
 }
 
+/** Returns whether a shell can run the text, unlike a transcript with prompts or the output of ipvsadm. */
+export function isShellScript(text: string): boolean {
+  return /^[ \t]*(?:\S*\/)?(?:ipvsadm|dpip) /m.test(text) || text.startsWith('#!');
+}
+
 /** Splits a script or a transcript into commands, without prompts and `sudo`. */
-function splitCommands(text: string): readonly RuleLine[] {
+function splitCommands(text: string): readonly ScriptLine[] {
   const isScript = SCRIPT_LINE.test(text);
-  const commands: RuleLine[] = [];
-  let continued: RuleLine | undefined;
+  const commands: ScriptLine[] = [];
+  let continued: ScriptLine | undefined;
   for (const [index, raw] of text
     .split('\n')
     .map((line) => line.trim())
     .entries()) {
     if (isScript && raw.startsWith('#')) continue;
     const { line, text: start } = continued ?? { line: index + 1, text: '' };
-    const joined = start + (continued ? raw : raw.replace(PROMPT, '')).replace(/\s#.*/, '');
+    const joined =
+      start + (continued || (isScript && /^\$[\w{]/.test(raw)) ? raw : raw.replace(PROMPT, '')).replace(/\s#.*/, '');
     continued = joined.endsWith('\\') ? { line, text: `${joined.slice(0, -1)} ` } : undefined;
     if (!continued)
       commands.push(...joined.split(/&&|;/).map((part) => ({ line, text: part.trim().replace(SUDO, '') })));

@@ -3,8 +3,31 @@ import { type ParseArgsConfig, parseArgs } from 'node:util';
 const flag = (short: string) => ({ type: 'boolean', short }) as const;
 const value = (short: string) => ({ type: 'string', short }) as const;
 
-/** The options of ipvsadm(8) that build a table. `-z` and `--add-laddr` are DPVS's. */
+/** The options of ipvsadm that only DPVS has. */
+const DPVS_OPTIONS = {
+  fullnat: { type: 'boolean' },
+  snat: flag('J'),
+  match: value('H'),
+  'add-laddr': flag('P'),
+  'del-laddr': flag('Q'),
+  laddr: value('z'),
+  ifname: value('F'),
+  'add-blklst': flag('U'),
+  'del-blklst': flag('V'),
+  blklst: value('k'),
+  'add-whtlst': flag('O'),
+  'del-whtlst': flag('Y'),
+  whtlst: value('2'),
+  synproxy: value('j'),
+  'conn-timeout': { type: 'string' },
+  'proxy-protocol': { type: 'string' },
+  'dest-check': { type: 'string' },
+  'expire-quiescent': { type: 'boolean' },
+} as const satisfies ParseArgsConfig['options'];
+
+/** The options of ipvsadm(8) that build a table. */
 const OPTIONS = {
+  ...DPVS_OPTIONS,
   'add-service': flag('A'),
   'edit-service': flag('E'),
   'delete-service': flag('D'),
@@ -12,8 +35,6 @@ const OPTIONS = {
   'edit-server': flag('e'),
   'delete-server': flag('d'),
   clear: flag('C'),
-  'add-laddr': { type: 'boolean' },
-  laddr: value('z'),
   'tcp-service': value('t'),
   'udp-service': value('u'),
   'sctp-service': { type: 'string' },
@@ -29,7 +50,6 @@ const OPTIONS = {
   gatewaying: flag('g'),
   ipip: flag('i'),
   masquerading: flag('m'),
-  fullnat: { type: 'boolean' },
   weight: value('w'),
   'u-threshold': value('x'),
   'l-threshold': value('y'),
@@ -57,9 +77,12 @@ export function parseRuleOptions(words: readonly string[]): RuleOptions {
   );
 }
 
-/** Long options that change nothing in a lab's model, most of them DPVS's. */
-const IGNORED_OPTIONS =
-  /^(tun-(no|rem)?csum|numeric|synproxy|conn-timeout|expire-quiescent|hash-target|ifname|match|proxy-protocol|quic)$/;
+export function usesDpvsOption(options: RuleOptions): boolean {
+  return Object.keys(options).some((name) => name in DPVS_OPTIONS);
+}
+
+/** Long options that change nothing in a lab's model. The last two are DPVS's. */
+const IGNORED_OPTIONS = /^(tun-(no|rem)?csum|numeric|hash-target|quic)$/;
 
 /** Returns why ipvsadm would refuse the options of a command that adds or edits something, if it would. */
 export function findUsageError(options: RuleOptions): string | undefined {

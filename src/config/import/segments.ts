@@ -10,6 +10,7 @@ import {
 import type { ConfiguredAddress } from '../keepalived/config-model.ts';
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import { getInstanceDevice, type ImportedDirector, type SharedVrrpInstance } from './directors.ts';
+import { listSnatAddresses } from './snat.ts';
 
 /** A segment of the lab, with the devices that are on it. */
 export interface InferredSegment {
@@ -143,6 +144,8 @@ function collectAttachments(
   for (const { address, dev } of director.knownAddresses)
     getAttachment(dev).hostAddresses.unshift({ address, label: 'the address' });
   for (const configured of director.config.staticAddresses)
+    addAddress(configured, configured.dev ?? 'eth0', 'the address');
+  for (const configured of [...director.config.portAddresses, ...listSnatAddresses(director.config)])
     addAddress(configured, configured.dev ?? 'eth0', 'the address');
   return [...attachments.values()];
 }

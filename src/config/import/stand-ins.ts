@@ -82,7 +82,7 @@ function adaptProgramPath(
     );
   const actual = findRelocatedProgram(path);
   if (actual === undefined) return;
-  setup.add(`[ -e ${path} ] || ln -s ${actual} ${path}`);
+  setup.add(`[ -e ${path} ] || { mkdir -p ${dirname(path)} && ln -s ${actual} ${path}; }`);
   notes.replace(location, `${path}, which Debian does not have, by a link to ${actual}`);
 }
 

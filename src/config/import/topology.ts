@@ -1,6 +1,14 @@
 import type { Mode } from '../../core/model/keywords.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
-import { type Address, isLoopback, parseAddress, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
+import {
+  type Address,
+  getHostRange,
+  isLoopback,
+  parseAddress,
+  type Subnet,
+  subnetContains,
+  toNetwork,
+} from '../../core/net/cidr.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import { AddressAllocator } from './address-allocator.ts';
@@ -15,6 +23,7 @@ import {
   inferSegments,
   nameSegments,
 } from './segments.ts';
+import { type InferredSnatRule, inferSnatRules } from './snat.ts';
 
 /** A node's address on a segment. */
 export interface AddressAssignment {
@@ -53,6 +62,7 @@ export interface InferredTopology {
   readonly clients: readonly { readonly name: string; readonly assignments: readonly AddressAssignment[] }[];
   readonly servers: ReadonlyMap<string, InferredServer>;
   readonly lips: ReadonlyMap<string, readonly Address[]>;
+  readonly snat: readonly InferredSnatRule[];
 }
 
 const CLIENT_SUBNETS = {
@@ -101,6 +111,8 @@ class TopologyBuilder {
         ...p.config.lips,
         ...p.config.staticAddresses.map((s) => s.address),
         ...p.config.gateways,
+        ...p.config.checkSources,
+        ...p.config.snat.map((rule) => rule.to),
       ]),
       ...machines.flatMap((m) => [...m.addresses.map((a) => a.address), ...m.routes.map((r) => r.via)]),
       ...sharedInstances.flatMap((s) => s.instance.peers.map((p) => p.address)),
@@ -147,6 +159,11 @@ class TopologyBuilder {
         .map((assignments, i) => ({ name: i === 0 ? 'client' : `client${i + 1}`, assignments })),
       servers,
       lips: this.#assignLips(directorAddresses),
+      snat: inferSnatRules(
+        directors[0]?.config.snat ?? [],
+        (address) => this.#locate(address)[0]?.subnet,
+        this.#allocator,
+      ),
     };
   }
 
@@ -266,7 +283,12 @@ class TopologyBuilder {
       ...(director.machine?.addresses ?? []).filter((a) => !this.#isFloating(a.address.text)),
       ...director.knownAddresses,
       ...director.config.staticAddresses.map((s) => ({ address: s.address, dev: stripDeviceAlias(s.dev ?? 'eth0') })),
-    ].map((a) => a.address);
+    ]
+      .map((a) => a.address)
+      .concat(
+        director.config.checkSources,
+        director.config.snat.flatMap(({ to }) => (this.#isFloating(to.text) ? [] : to)),
+      );
     const assignments: AddressAssignment[] = [];
     for (const address of known)
       if (!assignments.some((p) => p.address.text === address.text))
@@ -281,7 +303,7 @@ class TopologyBuilder {
         );
         // The director needs an address on this subnet to reach the probing client.
         const hasProbeAddress = this.#services.length === 0 && this.#vips.some((vip) => subnetContains(subnet, vip));
-        if (hasAddressOnSegment && !hasRealServers && !hasProbeAddress) continue;
+        if (hasAddressOnSegment && !hasRealServers && !hasProbeAddress && director.config.snat.length === 0) continue;
         const address = this.#allocator.allocate(subnet);
         const absent = director.machine?.addresses.some((a) => a.address.family === family) === true;
         if (address) assignments.push({ segment, subnet, address, isGuessed: true, isAbsentOnMachine: absent });
@@ -340,9 +362,22 @@ class TopologyBuilder {
       devices: new Map(),
     };
     const client = families.flatMap((family): AddressAssignment[] => {
-      const subnet = findUnusedSubnet(CLIENT_SUBNETS[family], this.#segments);
+      // The client must be on the allow list, if there is one.
+      const allowed = this.#services
+        .flatMap(
+          ({ dpvs }) =>
+            dpvs.allow?.flatMap(
+              (entry) => parseAddress(entry.includes('/') ? getHostRange(entry).last : entry) ?? [],
+            ) ?? [],
+        )
+        .find((address) => address.family === family && !findInferredSegment(this.#segments, address));
+      const known = this.#segments.flatMap((seg) => seg.subnets);
+      const subnet = allowed ? guessSubnet(allowed, known) : findUnusedSubnet(CLIENT_SUBNETS[family], this.#segments);
       segment.subnets.push(subnet);
-      const [clientAddress, gatewayAddress] = [10n, 1n].map((n) => parseAddress(formatHostAddress(subnet, n)));
+      const clientAddress = allowed ?? parseAddress(formatHostAddress(subnet, 10n));
+      const gatewayAddress = [1n, 2n]
+        .map((n) => parseAddress(formatHostAddress(subnet, n)))
+        .find((a) => a?.text !== allowed?.text);
       if (gatewayAddress) gateway.push({ segment, subnet, address: gatewayAddress, isGuessed: false });
       return clientAddress ? [{ segment, subnet, address: clientAddress, isGuessed: false }] : [];
     });
@@ -417,7 +452,10 @@ class TopologyBuilder {
     return new Map(
       this.#input.directors.map((director) => {
         const configuredLips = director.config.lips.filter(
-          (l) => !used.has(l.text) && directorAddresses.get(director.name)?.some((p) => subnetContains(p.subnet, l)),
+          (l, i, all) =>
+            !used.has(l.text) &&
+            all.findIndex(({ text }) => text === l.text) === i &&
+            directorAddresses.get(director.name)?.some((p) => subnetContains(p.subnet, l)),
         );
         for (const lip of configuredLips) used.add(lip.text);
         const subnets = new Set(fullNatServers.flatMap((r) => this.#locate(r.address).map((p) => p.subnet)));

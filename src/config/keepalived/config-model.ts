@@ -1,5 +1,5 @@
-import type { Mode } from '../../core/model/keywords.ts';
-import type { ConnectionLimit, TunnelOptions } from '../../core/model/service.ts';
+import type { DriverName, Mode } from '../../core/model/keywords.ts';
+import type { ConnectionLimit, DpvsServiceOptions, TunnelOptions } from '../../core/model/service.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import type { ConfigLocation } from './source-location.ts';
 import type { ConfigStatement } from './syntax-tree.ts';
@@ -17,10 +17,17 @@ export interface DirectorConfig {
   /** The scripts, processes and files that instances can track, by `getTrackerKey`. */
   readonly trackers: ReadonlyMap<string, TrackerConfig>;
   readonly staticAddresses: readonly ConfiguredAddress[];
+  /** The addresses that health checks are sent from (`bindto`), other than VIPs. */
+  readonly checkSources: readonly Address[];
   /** Gateways of the routes that keepalived sets. */
   readonly gateways: readonly Address[];
   /** Local addresses of Full-NAT (DPVS). */
   readonly lips: readonly Address[];
+  /** Addresses and networks on the ports of DPVS, other than the director's own. `dev` is the port's kernel device. */
+  readonly portAddresses: readonly ConfiguredAddress[];
+  /** The DPVS port of each kernel device that VRRP uses. */
+  readonly ports: ReadonlyMap<string, string>;
+  readonly snat: readonly SnatConfig[];
   readonly timeouts?: { readonly tcpMs: number; readonly finMs: number; readonly udpMs: number } | undefined;
   /** One entry for each reference to a program. */
   readonly programs: readonly ReferencedProgram[];
@@ -31,8 +38,26 @@ export interface DirectorConfig {
     readonly group: string | undefined;
   }[];
   readonly mailServer: MailServerConfig | undefined;
-  /** The keepalived fork that this configuration requires. Undefined if Debian's keepalived accepts it. */
-  readonly requiredFork: string | undefined;
+  /** The driver that this configuration requires. Undefined if kernel LVS accepts it. */
+  readonly driver: DriverName | undefined;
+}
+
+/** An inclusive range of addresses. */
+export interface AddressRange {
+  readonly first: Address;
+  readonly last: Address;
+}
+
+/** A DPVS match service that translates the source address of one protocol. */
+export interface SnatConfig {
+  readonly location: ConfigLocation;
+  readonly protocol: string;
+  readonly source: AddressRange;
+  readonly destination: AddressRange | undefined;
+  /** The incoming and outgoing ports. */
+  readonly iif: string | undefined;
+  readonly oif: string;
+  readonly to: Address;
 }
 
 export interface MailServerConfig {
@@ -148,6 +173,9 @@ export interface VirtualServerConfig {
   readonly persistenceEngine?: { readonly name: string; readonly location: ConfigLocation } | undefined;
   /** One-packet scheduling: each datagram is scheduled separately. */
   readonly ops: boolean;
+  readonly dpvs: DpvsServiceOptions;
+  /** The LIPs that the configuration gives a Full-NAT service. */
+  readonly lips: readonly Address[];
   readonly realServers: readonly RealServerConfig[];
   readonly intervalMs: number;
   readonly quorum: { readonly weight: number; readonly up?: string; readonly down?: string } | undefined;

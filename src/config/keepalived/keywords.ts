@@ -61,12 +61,12 @@ const CHECKERS: Readonly<Record<string, BlockKeywords>> = {
   BFD_CHECK: { imported: [], ignored: [], unverified: ['name', 'alpha'] },
 };
 
-/** Keywords specific to DPVS's keepalived. Such a configuration is parsed but not run. */
-const DPVS_KEYWORDS = splitKeywords('local_address_group laddr_group_name syn_proxy dpdk_interface');
-/** DPVS keywords that a lab file cannot express (tools/keepalived/keepalived/check/check_parser.c, DPVS 1.10.2). */
-const UNSUPPORTED_DPVS_KEYWORDS = splitKeywords(`
-  deny_address_group daddr_group_name allow_address_group waddr_group_name establish_timeout proxy_protocol quic
-  expire_quiescent_conn hash_target bps limit_proportion`);
+/** Keywords specific to DPVS's keepalived (tools/keepalived/keepalived/check/check_parser.c, DPVS 1.10.2). */
+const DPVS_KEYWORDS = splitKeywords(`
+  local_address_group laddr_group_name dpdk_interface syn_proxy deny_address_group daddr_group_name allow_address_group
+  waddr_group_name establish_timeout proxy_protocol expire_quiescent_conn`);
+/** Those that a lab file cannot express. */
+const UNSUPPORTED_DPVS_KEYWORDS = splitKeywords('quic hash_target bps limit_proportion vip_bind_dev tunnel_group');
 
 const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
   ...CHECKERS,

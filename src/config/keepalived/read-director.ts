@@ -5,9 +5,10 @@ import { reportUnsupportedKeywords } from './keywords.ts';
 import type { FirewallMark } from './marks.ts';
 import type { ImportNotes } from './notes.ts';
 import type { PreprocessedConfig } from './preprocessor.ts';
+import { readDpvsNetwork } from './read-dpvs.ts';
 import { findReferencedMarks, readVirtualServers } from './read-service.ts';
 import { readTrackers } from './read-trackers.ts';
-import { readLips, readSyncGroups, readVrrpGlobals, readVrrpInstance } from './read-vrrp.ts';
+import { readSyncGroups, readVrrpGlobals, readVrrpInstance } from './read-vrrp.ts';
 import { findLastStatement, findStatements, getCommandProgram, readAddressBlock, stripShell } from './statements.ts';
 import type { ConfigStatement } from './syntax-tree.ts';
 import { parseConfigTree } from './tree.ts';
@@ -57,8 +58,11 @@ export function readDirectorConfig(
     marks: findReferencedMarks(tree).filter((mark) => !services.some((s) => s.mark === mark)),
     trackers: readTrackers(tree, notes),
     staticAddresses: findStatements(tree, 'static_ipaddress').flatMap((s) => readAddressBlock(s.block ?? [], notes)),
+    checkSources: findStatements(statements, 'bindto')
+      .flatMap(({ tokens }) => parseAddress(tokens[1] ?? '') ?? [])
+      .filter(({ text }) => !instances.some(({ vips }) => vips.some(({ address }) => address.text === text))),
     gateways: findGateways([tree, ...findStatements(tree, 'vrrp_instance').map((s) => s.block ?? [])]),
-    lips: readLips(tree),
+    ...readDpvsNetwork(tree, notes),
     timeouts:
       timeouts.length > 0
         ? { tcpMs: readTimeoutMs('tcp', 900), finMs: readTimeoutMs('tcpfin', 120), udpMs: readTimeoutMs('udp', 300) }
@@ -69,13 +73,9 @@ export function readDirectorConfig(
       user === undefined || (user === 'root' && group === undefined) ? [] : { user, group, location },
     ),
     mailServer: readMailServer(globals),
-    requiredFork: Object.values(drivers)
-      .flatMap((driver) => driver.keepalivedFork ?? [])
-      .find((fork) =>
-        statements.some(({ tokens }) =>
-          fork.statements.some((start) => `${tokens.join(' ')} `.startsWith(`${start} `)),
-        ),
-      )?.name,
+    driver: Object.values(drivers).find(({ keepalivedFork }) =>
+      statements.some(({ tokens }) => keepalivedFork && isForkStatement(tokens.join(' '), keepalivedFork.statements)),
+    )?.name,
   };
 }
 
@@ -110,4 +110,9 @@ function readReferencedProgram(statement: ConfigStatement, owner: string): reado
   const [keyword = '', ...words] = statement.tokens;
   const path = PROGRAM_KEYWORDS.test(keyword) ? getCommandProgram(stripShell(words.join(' '))) : '';
   return path === '' ? [] : [{ path, statement, owner }];
+}
+
+/** Returns whether a statement starts with one of a fork's own, or runs DPVS's dpip. */
+function isForkStatement(text: string, starts: readonly string[]): boolean {
+  return starts.some((start) => `${text} `.startsWith(`${start} `)) || /[\s/]dpip\s/.test(text);
 }

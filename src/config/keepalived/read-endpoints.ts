@@ -1,4 +1,5 @@
 import { type Address, formatAddress, parseAddress, parseSubnet, toNetwork } from '../../core/net/cidr.ts';
+import type { AddressRange } from './config-model.ts';
 import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
 import {
   ALL_PORTS_MARK_REASON,
@@ -34,10 +35,7 @@ export function resolveEndpoints(
   const { tokens, location, block = [] } = statement;
   const [, first = '', second] = tokens;
   if (first === 'fwmark') return resolveMarkEndpoints(Number(second), { location, block }, marks, notes);
-  if (first === 'match') {
-    notes.warn(location, 'virtual_server match was not imported: define it under snat in the lab file');
-    return [];
-  }
+  if (first === 'match') return []; // see readSnatServers
   if (first !== 'group') return parseEndpoints([first, second], statement, notes);
   const group = groups.get(second ?? '');
   if (!group) {
@@ -103,38 +101,40 @@ function parseEndpoints(
   if (single) return toEndpoints([single]);
   const range = parseAddressRange(text);
   if (range === undefined) return reject(`"${text}" is not an address; the service was not imported`);
-  if (range.last - range.first >= BigInt(IMPORT_LIMITS.range) || range.last < range.first) {
-    notes.warn(
-      location,
-      `range ${text} was not imported: ${describeImportLimit(IMPORT_LIMITS.range, 'addresses in one range')}`,
-    );
-    return [];
-  }
-  const addresses: Address[] = [];
-  for (let value = range.first; value <= range.last; value++)
-    addresses.push({ value, family: range.family, text: formatAddress(value, range.family) });
-  return toEndpoints(addresses);
+  const addresses = expandAddressRange(range);
+  if (addresses.length > 0) return toEndpoints(addresses);
+  return reject(
+    `range ${text} was not imported: ${describeImportLimit(IMPORT_LIMITS.range, 'addresses in one range')}`,
+  );
 }
 
-function parseAddressRange(
-  text: string,
-): { readonly first: bigint; readonly last: bigint; readonly family: 4 | 6 } | undefined {
+/** Returns the addresses of a range, or none if it is reversed or too large. */
+export function expandAddressRange({ first, last }: AddressRange): readonly Address[] {
+  const size = last.value - first.value + 1n;
+  return Array.from({ length: size > IMPORT_LIMITS.range ? 0 : Number(size) }, (_, i) =>
+    toAddress(first.value + BigInt(i), first),
+  );
+}
+
+function toAddress(value: bigint, { family }: Address): Address {
+  return { value, family, text: formatAddress(value, family) };
+}
+
+/** Parses `A.B.C.D`, `A.B.C.D-E`, `A.B.C.D-E.F.G.H` or `A.B.C.D/N`. */
+export function parseAddressRange(text: string): AddressRange | undefined {
   const subnet = parseSubnet(text);
   if (subnet) {
-    const { value, family } = toNetwork(subnet).address;
-    return { first: value, last: value + (1n << BigInt((family === 4 ? 32 : 128) - subnet.prefix)) - 1n, family };
+    const { address } = toNetwork(subnet);
+    const size = 1n << BigInt((address.family === 4 ? 32 : 128) - subnet.prefix);
+    return { first: address, last: toAddress(address.value + size - 1n, address) };
   }
-  const dash = text.lastIndexOf('-');
-  const from = parseAddress(text.slice(0, dash));
-  if (dash < 0 || !from) return undefined;
-  const to = text.slice(dash + 1);
-  const endAddress = parseAddress(to);
-  if (endAddress)
-    return endAddress.family === from.family
-      ? { first: from.value, last: endAddress.value, family: from.family }
-      : undefined;
-  const [bits, base] = from.family === 4 ? [8n, 10] : [16n, 16];
+  const [from = '', to = from, extra] = text.split('-');
+  const first = parseAddress(from);
+  if (!first || extra !== undefined) return undefined;
+  const last = parseAddress(to);
+  if (last) return last.family === first.family ? { first, last } : undefined;
+  const [bits, base] = first.family === 4 ? [8n, 10] : [16n, 16];
   const end = Number.parseInt(to, base);
-  if (!/^[0-9a-f]+$/i.test(to) || end >= 2 ** Number(bits)) return undefined;
-  return { first: from.value, last: ((from.value >> bits) << bits) + BigInt(end), family: from.family };
+  if (!/^[0-9a-f]+$/i.test(to) || !(end < 2 ** Number(bits))) return undefined;
+  return { first, last: toAddress(((first.value >> bits) << bits) + BigInt(end), first) };
 }

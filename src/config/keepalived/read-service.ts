@@ -11,6 +11,7 @@ import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
 import type { FirewallMark } from './marks.ts';
 import type { ImportNotes } from './notes.ts';
 import { type CheckerDefaults, readCheckers } from './read-checker.ts';
+import { explainUntestableProxyProtocol, readDpvsOptions } from './read-dpvs.ts';
 import { type EndpointSources, resolveEndpoints } from './read-endpoints.ts';
 import {
   findLastStatement,
@@ -48,7 +49,7 @@ export function readVirtualServers(
     groups: new Map(findStatements(tree, 'virtual_server_group').map((g) => [g.tokens[1] ?? '', g])),
   };
   const services = mergeServices(
-    findStatements(tree, 'virtual_server').flatMap((statement) => readVirtualServer(statement, sources, notes)),
+    findStatements(tree, 'virtual_server').flatMap((statement) => readVirtualServer(statement, tree, sources, notes)),
   );
   const serverAddresses = new Set<string>();
   const firstOverLimit = services.find(({ realServers: servers }) => {
@@ -95,6 +96,7 @@ export function findReferencedMarks(tree: readonly ConfigStatement[]): readonly 
 
 function readVirtualServer(
   statement: ConfigStatement,
+  tree: readonly ConfigStatement[],
   sources: EndpointSources,
   notes: ImportNotes,
 ): readonly VirtualServerConfig[] {
@@ -158,6 +160,7 @@ function readVirtualServer(
       persistence: readPersistence(block, notes),
       persistenceEngine: engine && { name: engine.tokens[1] ?? '', location: engine.location },
       ops: isKeywordEnabled(block, 'ops'),
+      ...readDpvsOptions(block, tree, notes),
       realServers: realServers.map((realServer) => applyServicePort(realServer, port)),
       intervalMs: defaults.intervalMs,
       quorum:
@@ -258,6 +261,9 @@ function findImportBlocker(
       location: unknown.location,
       text: `"${unknown.tokens.join(' ')}" does not specify a known forwarding method`,
     };
+  const proxy = findLastStatement(block, 'proxy_protocol');
+  const text = explainUntestableProxyProtocol(proxy?.tokens[1]);
+  if (proxy && text !== undefined) return { location: proxy.location, text };
   const loopbackServer = realServers.find((r) => isLoopback(r.address));
   return (
     loopbackServer && {

@@ -1,5 +1,5 @@
 import { VRRP_OWNER_PRIORITY, VRRP_PASSWORD_PATTERN } from '../../core/model/vrrp.ts';
-import { type Address, isLinkLocal, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { isLinkLocal, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import type { ConfiguredAddress, TrackedItemConfig, VrrpInstanceConfig } from './config-model.ts';
 import { stripDeviceAlias } from './device-name.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
@@ -264,11 +264,4 @@ function readPassword(auth: readonly ConfigStatement[], notes: ImportNotes): str
   if (truncated !== password)
     notes.remark(statement.location, 'auth_pass: keepalived uses only the first 8 characters');
   return type === 'PASS' && VRRP_PASSWORD_PATTERN.test(truncated) ? truncated : undefined;
-}
-
-/** Reads the local addresses of Full-NAT, which only DPVS's keepalived has. */
-export function readLips(tree: readonly ConfigStatement[]): readonly Address[] {
-  return findStatements(tree, 'local_address_group').flatMap((g) =>
-    (g.block ?? []).flatMap((s) => parseAddress(s.tokens[0] ?? '') ?? []),
-  );
 }

@@ -6,6 +6,13 @@ import { advertsRejectedRule } from './rules/adverts-rejected.ts';
 import { balancedTwiceRule } from './rules/balanced-twice.ts';
 import { configMismatchRule } from './rules/config-mismatch.ts';
 import { deadHostUndetectedRule } from './rules/dead-host-undetected.ts';
+import {
+  dpvsFlowRulesRule,
+  dpvsForwardingRule,
+  proxyServerFirstRule,
+  synproxyDirectReplyRule,
+  uoaUnreadRule,
+} from './rules/dpvs.ts';
 import { equalPrioritiesRule } from './rules/equal-priorities.ts';
 import { ftpAddressRule } from './rules/ftp-address.ts';
 import { hashDrainedRule, hashRemapRule, hashWeightsRule } from './rules/hash-table.ts';
@@ -71,6 +78,11 @@ export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   'tunnel-mtu': tunnelMtuRule,
   'not-served': notServedRule,
   'ftp-address': ftpAddressRule,
+  'synproxy-direct-reply': synproxyDirectReplyRule,
+  'proxy-server-first': proxyServerFirstRule,
+  'uoa-unread': uoaUnreadRule,
+  'dpvs-forwarding': dpvsForwardingRule,
+  'dpvs-flow-rules': dpvsFlowRulesRule,
 };
 
 /** Generates the Markdown reference of all lint rules. */

@@ -2,9 +2,9 @@ import { describeDeprecation, getAliases, getOldNames } from '../../core/depreca
 import { LINT_RULE_IDS, type LintRuleId } from '../../core/model/keywords.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { type Diagnostic, redactDiagnostic } from '../diagnostic.ts';
+import { type CustomConfigs, readCustomConfigs } from '../keepalived/custom-configs.ts';
 import { type ConfigLocation, toDisplayPath } from '../keepalived/source-location.ts';
 import type { LabFile } from '../read.ts';
-import { type CustomConfigs, readCustomConfigs } from './custom-configs.ts';
 import { lintRules } from './index.ts';
 
 const IGNORE_DIRECTIVES = ['lint_ignore', ...getOldNames('lintComment', 'lint_ignore')].join('|');

@@ -38,7 +38,9 @@ export function resolveInterfaces(
       return resolveSegmentAddress(resolver, text, segment, addressPath, `the address of node "${node}"`) ?? [];
     });
     const resolvedMtu = resolveInterfaceMtu(resolver, { segment, addresses, mtu }, path);
+    const port = raw.port_names?.[segment];
     return {
+      ...(port === undefined ? {} : { port }),
       name: customName?.name ?? getDefaultName(i),
       segment,
       addresses,
@@ -60,15 +62,16 @@ function collectInterfaceSpecs(resolver: Resolver, node: string, raw: RawNode): 
     const customName = name === undefined ? undefined : { name, path: ['nodes', node, 'interface_names', segment] };
     specs.push({ segment, value: raw[segment], path: ['nodes', node, segment], customName });
   }
-  for (const [segment] of Object.entries(raw.interface_names ?? {}))
-    if (!specs.some((spec) => spec.segment === segment) && !resolver.isInvalidEntry(`segments.${segment}`))
-      resolver.reportError(
-        ['nodes', node, 'interface_names', segment],
-        resolver.segments.has(segment)
-          ? `"${node}" has no interface on segment "${segment}"; add ${segment}: ADDRESS to the node`
-          : `there is no segment "${segment}"${didYouMean(segment, resolver.segments.keys())}`,
-        'key',
-      );
+  for (const key of ['interface_names', 'port_names'] as const)
+    for (const segment of Object.keys(raw[key] ?? {}))
+      if (!specs.some((spec) => spec.segment === segment) && !resolver.isInvalidEntry(`segments.${segment}`))
+        resolver.reportError(
+          ['nodes', node, key, segment],
+          resolver.segments.has(segment)
+            ? `"${node}" has no interface on segment "${segment}"; add ${segment}: ADDRESS to the node`
+            : `there is no segment "${segment}"${didYouMean(segment, resolver.segments.keys())}`,
+          'key',
+        );
   for (const [i, iface] of (raw.interfaces ?? []).entries()) {
     const path = ['nodes', node, 'interfaces', i];
     const customName = iface.name === undefined ? undefined : { name: iface.name, path: [...path, 'name'] };

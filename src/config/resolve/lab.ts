@@ -3,6 +3,7 @@ import type { DriverName, PortBackend } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Service } from '../../core/model/service.ts';
 import { durationToMs } from '../../core/net/duration.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
 import { formatTableEntryKey, getTableEntryKey, parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
 import { KERNEL_PROGRAM } from '../../nodes/faults/program-effects.ts';
@@ -14,6 +15,7 @@ import type { LabSource } from '../source.ts';
 import { resolveBgp } from './bgp.ts';
 import { type BuildLocator, resolveBuilds } from './builds.ts';
 import { crossCheck, reportUnusedSettings } from './cross-check.ts';
+import { inheritDpvsOptions, validateClientAccess } from './dpvs-options.ts';
 import { validateSegmentMtus } from './mtu.ts';
 import { resolveNode } from './node.ts';
 import { resolveOspf } from './ospf.ts';
@@ -87,7 +89,7 @@ export function resolveLab(
     ospf,
     ...(bgp.length > 0 ? { bgp } : {}),
     scenario,
-    ...(raw.caveats ? { caveats: raw.caveats } : {}),
+    ...resolveCaveats(raw, nodes),
     ...(builds ? { builds } : {}),
     ...(raw.lint_ignore ? { lintSuppressions: resolveLintSuppressions(raw.lint_ignore) } : {}),
     ...(untested.length > 0 ? { untestedServices: untested } : {}),
@@ -104,7 +106,15 @@ export function resolveLab(
   validateImages(resolver, lab);
   validateProgramNames(resolver, lab);
   validateFaultPrograms(resolver, lab);
-  return diagnostics.count > 0 ? fail(diagnostics.list()) : ok(lab);
+  validateClientAccess(resolver, lab);
+  return diagnostics.count > 0 ? fail(diagnostics.list()) : ok({ ...lab, services: inheritDpvsOptions(resolver, lab) });
+}
+
+/** Adds the settings that drivers override to the caveats of the lab file. */
+function resolveCaveats({ caveats }: RawLab, nodes: Lab['nodes']): Pick<Lab, 'caveats'> {
+  const overrides = new Set(nodes.flatMap((node) => (node.driver && getDriver(node).listOverrides?.(node)) ?? []));
+  if (overrides.size === 0) return caveats ? { caveats } : {};
+  return { caveats: { ...caveats, replaced: [...(caveats?.replaced ?? []), ...overrides] } };
 }
 
 /** Returns the errors in values that a duplicate key overrides. */

@@ -1,5 +1,5 @@
 import { type DriverName, PORT_BACKENDS } from '../../core/model/keywords.ts';
-import { findSubnetLink } from '../../core/model/lookup.ts';
+import { findSubnetLink, getLinks } from '../../core/model/lookup.ts';
 import type { KniAddress, LabNode, Lip, ServedPort } from '../../core/model/node.ts';
 import { getFabricPortName } from '../../core/model/port-name.ts';
 import { parseAddress, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
@@ -66,6 +66,15 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
         : `driver ${driver} does not support ports: the kernel manages the interfaces`,
       'key',
     );
+  for (const key of ['port_names', 'uoa', 'dpvs_conf'] as const)
+    if (raw[key] !== undefined && !portBackends)
+      resolver.reportError([...path, key], `only a director with driver dpvs has ${key}`, 'key');
+  if (raw.uoa !== undefined && raw.dpvs_conf !== undefined)
+    resolver.reportError([...path, 'uoa'], `set uoa_mode in ${raw.dpvs_conf} instead`, 'key');
+  if (resolver.raw.timeouts !== undefined && raw.dpvs_conf !== undefined)
+    resolver.reportError(['timeouts'], `set the timeouts in ${raw.dpvs_conf} instead`, 'key');
+  const dpvsConf =
+    raw.dpvs_conf === undefined ? undefined : resolver.readUserFile(raw.dpvs_conf, [...path, 'dpvs_conf']);
   const devices = resolveDevices(resolver, name, raw, interfaces);
   const setup = raw.setup === undefined ? undefined : resolver.readUserFile(raw.setup, [...path, 'setup']);
   const keepalived =
@@ -78,6 +87,8 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     ...(driver === undefined ? {} : { driver }),
     ...(raw.workers === undefined ? {} : { workers: raw.workers }),
     ...(ports === undefined || ports === PORT_BACKENDS[0] ? {} : { ports }),
+    ...(raw.uoa === undefined ? {} : { uoa: raw.uoa }),
+    ...(dpvsConf ? { dpvsConf } : {}),
     interfaces,
     devices,
     carrier: raw.carrier ?? needsCarrier(resolver.raw, name),
@@ -190,7 +201,7 @@ function resolveKniAddresses(resolver: Resolver, node: LabNode, raw: RawNode): r
     resolver.claimAddress(address, path, `a KNI address of director "${node.name}"`);
     validateAssignableAddress(resolver, address, path);
     if (address.family !== 4) resolver.reportError(path, `${text} is IPv6; only IPv4 KNI addresses are supported`);
-    const matches = node.interfaces.flatMap((iface) => {
+    const matches = getLinks(node).flatMap((iface) => {
       const sameSubnet = iface.addresses.find((a) => {
         const subnet = parseSubnet(`${a.address}/${a.prefix}`);
         return subnet && subnetContains(subnet, address);
@@ -198,7 +209,7 @@ function resolveKniAddresses(resolver: Resolver, node: LabNode, raw: RawNode): r
       return sameSubnet ? [{ address: address.text, prefix: sameSubnet.prefix, interface: iface.name }] : [];
     });
     if (matches.length === 0 && !resolver.isIncomplete('segments'))
-      resolver.reportError(path, `KNI address ${text} is not on the subnet of any interface of "${node.name}"`);
+      resolver.reportError(path, `KNI address ${text} is not on the subnet of any link of "${node.name}"`);
     return matches.slice(0, 1);
   });
 }

@@ -22,6 +22,7 @@ import type { RawRealServer, RawService } from '../schema/raw-service.ts';
 import type { YamlPath } from '../source.ts';
 import { validateAssignableAddress } from './address.ts';
 import { resolveApp, toServedProtocol, validateApp } from './app.ts';
+import { resolveDpvsOptions } from './dpvs-options.ts';
 import { resolveHealthMonitoring, validateHealthOptions } from './health.ts';
 import type { Resolver } from './resolver.ts';
 import { resolveMultiPortEntry, resolveTablePort, validateOnePacketScheduling } from './table-entry.ts';
@@ -116,6 +117,7 @@ export function resolveService(resolver: Resolver, name: string, nodes: readonly
     ...(raw.suspend ? { suspends: raw.suspend === 'table' ? raw.suspend : 'checks' } : {}),
     ...(persistence ? { persistence } : {}),
     ...(sorry ? { sorry } : {}),
+    ...resolveDpvsOptions(resolver, name, raw),
   };
 }
 

@@ -3,7 +3,7 @@ import type { Step } from '../../core/model/step.ts';
 import type { RawLab } from '../schema/lab.ts';
 import type { YamlPath } from '../source.ts';
 import { stepDefinitions } from '../steps/index.ts';
-import type { StepResolveContext } from '../steps/step-definition.ts';
+import { type StepResolveContext, usesDriver } from '../steps/step-definition.ts';
 import type { Resolver } from './resolver.ts';
 
 type RawStep = NonNullable<RawLab['scenario']>[number];
@@ -32,6 +32,7 @@ function resolveStep(
     path: YamlPath,
   ) => Step | undefined;
   const resolved = resolve(resolver, context, step[keyword], [...stepPath, keyword]);
+  if (!usesDriver(context, step.driver)) return undefined;
   return (
     resolved && {
       ...resolved,

@@ -5,10 +5,10 @@ import {
   KERNEL_CHOICES,
   NODE_KINDS,
   OPTIONAL_KERNEL_FEATURES,
-  PORT_BACKENDS,
   SERVED_PROTOCOLS,
 } from '../../core/model/keywords.ts';
 import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { dpvsNodeKeys } from './dpvs.ts';
 import {
   addressListSchema,
   addressSchema,
@@ -157,11 +157,7 @@ export const nodeSchema = z
         "Kernel features required in addition to the lab's: `netfilter` (iptables, nftables and their modules), `sctp`, `processes` (process events, for keepalived's `track_process`), `dummy` (dummy devices), `twos` (the scheduler). `kernel: auto` picks a kernel that has them",
       ).optional(),
       driver: enumSchema('Load balancer that the director runs (default: the lab setting)', DRIVERS).optional(),
-      workers: integerSchema('Number of forwarding threads on a DPVS director (default 1)', 1, 16).optional(),
-      ports: enumSchema(
-        "How a DPVS director accesses its NICs: through packet sockets on the engine's kernel (`af_packet`, the default), or exclusively as virtio NICs of a virtual machine (`virtio`)",
-        PORT_BACKENDS,
-      ).optional(),
+      ...dpvsNodeKeys,
       interfaces: interfacesSchema.optional(),
       interface_names: interfaceNamesSchema.optional(),
       devices: z
@@ -203,17 +199,6 @@ export const nodeSchema = z
           description: 'Local addresses (LIPs): the source addresses of this director towards real servers in Full-NAT',
         })
         .optional(),
-      kni: z
-        .array(
-          addressSchema("A kernel address on one of the DPVS director's segments"),
-          expecting('a list of addresses'),
-        )
-        .min(1, { error: 'expected at least one address' })
-        .meta({
-          description:
-            'Kernel addresses on KNI devices (such as dpdk0.kni), for programs that run alongside DPVS (dpvs only; requires `ports: virtio`, or /dev/vhost-net on the engine host)',
-        })
-        .optional(),
       sysctls: z
         .record(
           stringSchema('a sysctl under net., such as net.ipv4.ip_forward', 'A sysctl of the node', (v) =>
@@ -240,10 +225,10 @@ export const nodeSchema = z
         .meta({ description: 'Ports that the node serves, in addition to those of its services' })
         .optional(),
       manual: booleanSchema(
-        'Skip automatic service setup (IPVS table, VIPs, sysctls, tunnels) and leave it to your setup script',
+        'Skip automatic service setup (IPVS table, VIPs, sysctls, tunnels) and leave it to your setup script. DPVS gets only its `routes`, and its addresses if the script has no `dpip addr` command',
       ).optional(),
       setup: pathSchema(
-        "Your shell script; it runs after the node's addresses are set and before its services start",
+        "Your shell script; it runs after the node's addresses are set and before its services start. On a DPVS director, it runs after each start of DPVS",
       ).optional(),
       keepalived: pathSchema('Your keepalived.conf, used unchanged in place of the generated one').optional(),
       config_id: stringSchema(

@@ -10,6 +10,7 @@ import {
 } from '../../core/model/keywords.ts';
 import { MAX_WEIGHT } from '../../core/model/service.ts';
 import { GUE_PORT, TUNNEL_KINDS } from '../../core/net/packet.ts';
+import { dpvsServiceKeys } from './dpvs.ts';
 import {
   addressSchema,
   booleanSchema,
@@ -332,6 +333,7 @@ export const serviceSchema = z
         "Application on the real servers: http (default), https or dns (default if the real servers serve the port as tls or dns, or the health check uses that protocol), toa (HTTP that reads the client address from TOA or UOA), websocket or download (HTTP with long-lived connections, to show how faults affect them), syslog (one-way datagrams), mysql (MariaDB), smtp (a mail sink), banner (a custom server that sends a greeting, such as sshd or an FTP server, started by the real servers' `setup`)",
         APPS,
       ).optional(),
+      ...dpvsServiceKeys,
     },
     expecting('a service: { vip: ..., port: ..., mode: ..., reals: ... }'),
   )

@@ -1,11 +1,11 @@
 import * as z from 'zod';
-import { STEP_KEYWORDS, type StepKeyword } from '../../core/model/keywords.ts';
+import { DRIVERS, STEP_KEYWORDS, type StepKeyword } from '../../core/model/keywords.ts';
 import { stepDefinitions } from '../steps/index.ts';
-import { booleanSchema, expecting, identifierSchema, oneOrMore } from './primitives.ts';
+import { booleanSchema, enumSchema, expecting, identifierSchema, oneOrMore } from './primitives.ts';
 
 type StepSchemas = { readonly [K in StepKeyword]: z.ZodOptional<(typeof stepDefinitions)[K]['shape']> };
 
-/** A scenario step: exactly one step keyword, plus optional `covers` labels and `probe`. */
+/** A scenario step: exactly one step keyword, plus optional `covers` labels, `probe` and `driver`. */
 export const stepSchema = z
   .strictObject(
     {
@@ -15,6 +15,7 @@ export const stepSchema = z
       probe: booleanSchema(
         'Set to false to pause the background probe, in a step that interrupts a service on purpose or counts its connections',
       ).optional(),
+      driver: enumSchema('Run the step only if a director uses this driver', DRIVERS).optional(),
       covers: oneOrMore(
         identifierSchema('An item'),
         'a name',

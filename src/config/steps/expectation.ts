@@ -1,6 +1,6 @@
 import * as z from 'zod';
 import { SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
-import { EXPECTATION_KINDS } from '../../core/model/keywords.ts';
+import { DRIVERS, EXPECTATION_KINDS } from '../../core/model/keywords.ts';
 import { getRealServerName } from '../../core/model/lookup.ts';
 import { MAX_WEIGHT } from '../../core/model/service.ts';
 import type { Expectation } from '../../core/model/step.ts';
@@ -11,6 +11,7 @@ import { didYouMean } from '../../core/text/suggest.ts';
 import {
   commandSchema,
   durationSchema,
+  enumSchema,
   expecting,
   identifierSchema,
   integerSchema,
@@ -25,6 +26,7 @@ import {
   resolveServiceName,
   type StepResolveContext,
   serviceNameSchema,
+  usesDriver,
   validateClientAddressCount,
   WAIT_RANGE,
 } from './step-definition.ts';
@@ -74,6 +76,7 @@ export const expectationSchema = z
       service: serviceNameSchema('The service that `weight` refers to (default: the first)').optional(),
       run: runCommandSchema.optional(),
       output: documentedOutputSchema.optional(),
+      driver: enumSchema('Check this only if a director uses this driver', DRIVERS).optional(),
       within: durationSchema("Timeout (default: derived from the lab's timers)", ...WAIT_RANGE).optional(),
       interval: durationSchema('Polling interval (default 50ms)', '10ms', '60m').optional(),
       for: durationSchema('How long the condition must keep holding', ...WAIT_RANGE).optional(),
@@ -130,6 +133,7 @@ export function resolveExpectation(
     durationMs: raw.for === undefined ? 0 : durationToMs(raw.for),
   });
   reportMisplacedOptions(resolver, raw, path);
+  if (!usesDriver(context, raw.driver)) return undefined;
   if (raw.master !== undefined) return resolveMasterExpectation(resolver, context, raw, path, resolveTiming);
   if (raw.responds !== undefined) {
     const by = [raw.by ?? []].flat();

@@ -1,6 +1,7 @@
 import type { z } from 'zod';
 import type { BgpDomain } from '../../core/model/bgp.ts';
 import { countExtraClientAddresses } from '../../core/model/client-addresses.ts';
+import type { DriverName } from '../../core/model/keywords.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { OspfDomain } from '../../core/model/ospf.ts';
 import type { Service } from '../../core/model/service.ts';
@@ -64,4 +65,9 @@ export function validateClientAddressCount(
       path,
       `this step needs ${required} extra client addresses, but the subnet has room for ${available}; use a larger subnet`,
     );
+}
+
+/** Returns whether a step or expectation with this `driver` key applies to the lab. */
+export function usesDriver({ nodes }: StepResolveContext, driver: DriverName | undefined): boolean {
+  return driver === undefined || nodes.some((node) => node.driver === driver);
 }

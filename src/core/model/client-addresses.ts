@@ -1,4 +1,4 @@
-import { describeReservedAddress, formatAddress, parseSubnet, toNetwork } from '../net/cidr.ts';
+import { describeReservedAddress, formatAddress, isInNetwork, parseSubnet, toNetwork } from '../net/cidr.ts';
 import type { Lab } from './lab.ts';
 import { getAddressFamily, getEgressLinkOrFirst, getNodeAddresses, getPrimaryClient } from './lookup.ts';
 import type { HostAddress } from './node.ts';
@@ -6,6 +6,9 @@ import type { Service } from './service.ts';
 
 /** Number of client addresses used when scheduling depends on the source address. */
 export const SOURCE_ADDRESS_COUNT = 32;
+
+/** How many addresses to search for those that pass an access list. An IPv6 subnet is too large to search fully. */
+export const ACCESS_SEARCH_SIZE = 256;
 
 /** The parts of a lab that allocate addresses. */
 type LabAddresses = Pick<Lab, 'nodes' | 'services' | 'vrrp'>;
@@ -23,8 +26,21 @@ export function findClientAddress({ nodes }: LabAddresses, service: Service): Ho
  * family.
  */
 export function countExtraClientAddresses(lab: LabAddresses, service: Service, wanted: number): number | undefined {
+  return findClientAddress(lab, service) && findExtraClientAddresses(lab, service, wanted).length;
+}
+
+/** Returns up to `count` unused addresses in the client's subnet that the service admits. */
+export function findExtraClientAddresses(lab: LabAddresses, service: Service, count: number): readonly string[] {
   const clientAddress = findClientAddress(lab, service);
-  return clientAddress && findFreeAddresses(lab, clientAddress, wanted).length;
+  const candidateCount = service.allow || service.deny ? count + ACCESS_SEARCH_SIZE : count;
+  const candidates = clientAddress ? findFreeAddresses(lab, clientAddress, candidateCount) : [];
+  return candidates.filter((address) => isClientAdmitted(service, address)).slice(0, count);
+}
+
+/** Returns whether a client address passes the allow and deny lists of a service. */
+export function isClientAdmitted({ allow, deny = [] }: Pick<Service, 'allow' | 'deny'>, address: string): boolean {
+  const matches = (entry: string) => entry === address || isInNetwork(address, entry);
+  return (allow?.some(matches) ?? true) && !deny.some(matches);
 }
 
 /** Returns up to `count` unused addresses that follow `clientAddress` in its subnet. */

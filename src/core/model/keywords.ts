@@ -40,6 +40,14 @@ export type DriverChoice = (typeof DRIVER_CHOICES)[number];
 export const PORT_BACKENDS = ['af_packet', 'virtio'] as const;
 export type PortBackend = (typeof PORT_BACKENDS)[number];
 
+/** How DPVS passes the client address with UDP: in an IPv4 option, or in a header of its own IP protocol. */
+export const UOA_MODES = ['ipo', 'opp'] as const;
+export type UoaMode = (typeof UOA_MODES)[number];
+
+/** The text and the binary form of the PROXY protocol. */
+export const PROXY_VERSIONS = ['v1', 'v2'] as const;
+export type ProxyVersion = (typeof PROXY_VERSIONS)[number];
+
 export const DEVICE_KINDS = ['bond', 'vlan', 'bridge', 'gre', 'ipip'] as const;
 export type DeviceKind = (typeof DEVICE_KINDS)[number];
 /** Bonding modes. 0: round robin; 1: active and backup; 4: LACP (IEEE 802.3ad). */
@@ -160,6 +168,11 @@ export const LINT_RULE_IDS = [
   'tunnel-mtu',
   'not-served',
   'ftp-address',
+  'synproxy-direct-reply',
+  'proxy-server-first',
+  'uoa-unread',
+  'dpvs-forwarding',
+  'dpvs-flow-rules',
 ] as const;
 export type LintRuleId = (typeof LINT_RULE_IDS)[number];
 

@@ -7,6 +7,7 @@ import type {
   OptionalKernelFeature,
   PortBackend,
   ServedProtocol,
+  UoaMode,
 } from './keywords.ts';
 
 export interface LabNode {
@@ -21,6 +22,10 @@ export interface LabNode {
   readonly workers?: number;
   /** How the driver accesses the NICs, for drivers that offer a choice. Defaults to the first option. */
   readonly ports?: PortBackend;
+  /** The UOA mode of the generated dpvs.conf. Defaults to the first. */
+  readonly uoa?: UoaMode;
+  /** A custom dpvs.conf, whose hardware settings are overridden. */
+  readonly dpvsConf?: UserFile;
   /** Interfaces in segment order, followed by those declared on the node. */
   readonly interfaces: readonly Interface[];
   /**
@@ -79,6 +84,8 @@ export interface HostAddress {
 export interface Interface {
   /** Name inside the node: as set in the lab file, or else eth0, eth1 and so on (or the driver's equivalent). */
   readonly name: string;
+  /** The name of the DPVS port, if the lab file sets it. */
+  readonly port?: string;
   readonly segment: string;
   readonly addresses: readonly HostAddress[];
   /** Unique in the lab; derived from the first address if possible, so that a capture is readable. */

@@ -1,8 +1,25 @@
 import type { TunnelKind } from '../net/packet.ts';
 import type { HealthMonitoring } from './health.ts';
-import type { App, Mode, Protocol, Scheduler } from './keywords.ts';
+import type { App, Mode, Protocol, ProxyVersion, Scheduler } from './keywords.ts';
 
-export interface Service extends HealthMonitoring {
+/** The options of a service that only DPVS has. */
+export interface DpvsServiceOptions {
+  /** The director completes the TCP handshake with the client before it connects to a real server. */
+  readonly synproxy?: true;
+  readonly proxyProtocol?: ProxyVersion;
+  /** Addresses and networks (CIDR). If present, the director ignores all other clients. */
+  readonly allow?: readonly string[];
+  /** Addresses and networks (CIDR) that the director ignores, even if they are allowed. */
+  readonly deny?: readonly string[];
+  /** How long an established connection may be idle. */
+  readonly establishedTimeoutMs?: number;
+  /** A connection ends with its next packet once its real server has weight 0 or was removed. */
+  readonly expiresQuiescent?: true;
+  /** The director stops using a real server that refuses a client's connection. */
+  readonly passiveHealth?: true;
+}
+
+export interface Service extends HealthMonitoring, DpvsServiceOptions {
   readonly name: string;
   readonly vip: string;
   /** The port that clients connect to. For a wildcard-port `entry`, the first of the tested ports. */

@@ -74,6 +74,8 @@ export interface TcpPacket extends IpPacket {
   readonly ack: boolean;
   readonly rst: boolean;
   readonly fin: boolean;
+  /** The advertised window, if the SYN flag is set. */
+  readonly window?: number;
   /** The content of the TOA option, if present. */
   readonly toa?: ClientAddress;
   readonly payload: Buffer;
@@ -85,6 +87,8 @@ export interface UdpPacket extends IpPacket {
   readonly dstPort: number;
   /** The content of the UOA IP option, if present. */
   readonly uoa?: ClientAddress;
+  /** The content of the UOA header, if the datagram came in IP protocol 248. */
+  readonly opp?: ClientAddress;
   readonly payload: Buffer;
 }
 

@@ -9,6 +9,7 @@ import {
   type QuotedPacket,
   type SctpPacket,
   type TcpPacket,
+  type UdpPacket,
 } from './packet.ts';
 import type { Frame } from './pcap.ts';
 
@@ -29,6 +30,8 @@ const PROTO_ICMPV6 = 58;
 const PROTO_DESTINATION_OPTIONS = 60;
 const PROTO_VRRP = 112;
 const PROTO_SCTP = 132;
+/** A header with UOA in front of UDP (DPVS, `uoa_mode opp`; include/uoa.h). */
+const PROTO_OPP = 248;
 /** SCTP chunk types (RFC 9260 §3.2). */
 const SCTP_CHUNKS: Readonly<Record<number, SctpPacket['chunk']>> = { 0: 'data', 1: 'init', 6: 'abort' };
 /** TCP option that carries the client address (DPVS kmod/toa). It uses an experimental option number (RFC 4727). */
@@ -190,6 +193,8 @@ function parseTransport(
       return parseTcp(data, ip);
     case PROTO_UDP:
       return parseGue(data, ip) ?? parseUdp(data, ip, options);
+    case PROTO_OPP:
+      return parseOpp(data, ip);
     case PROTO_SCTP:
       return parseSctp(data, ip);
     case PROTO_ICMP:
@@ -266,7 +271,7 @@ function findOption(options: Buffer, optionKind: number, lengths: readonly numbe
   return undefined;
 }
 
-function parseUdp(data: Buffer, ip: IpHeader, options: Buffer): Packet {
+function parseUdp(data: Buffer, ip: IpHeader, options: Buffer): UdpPacket {
   const uoa = parseClientOption(options, OPTION_UOA);
   return {
     ...ip,
@@ -276,6 +281,12 @@ function parseUdp(data: Buffer, ip: IpHeader, options: Buffer): Packet {
     ...(uoa ? { uoa } : {}),
     payload: data.subarray(8),
   };
+}
+
+function parseOpp(data: Buffer, ip: IpHeader): Packet | undefined {
+  const length = data.readUInt16BE(2);
+  const opp = parseClientOption(data.subarray(4, length), OPTION_UOA);
+  return opp && data[1] === PROTO_UDP ? { ...parseUdp(data.subarray(length), ip, Buffer.of()), opp } : undefined;
 }
 
 function parseSctp(data: Buffer, ip: IpHeader): Packet {
@@ -316,6 +327,7 @@ function parseTcp(data: Buffer, ip: IpHeader): Packet {
   if (ip.vlan !== undefined) tcp.vlan = ip.vlan;
   if (ip.outer) tcp.outer = ip.outer;
   if (toa) tcp.toa = toa;
+  if (tcp.syn) tcp.window = data.readUInt16BE(14);
   if (!tcp.ack) return tcp;
   tcp.ackSeq = data.readUInt32BE(8);
   const sack = findOption(options, OPTION_SACK, [10, 18, 26, 34]);

@@ -5,7 +5,7 @@ import { EMPTY_NODE_CONFIG, type NodeConfig } from '../base/node-config.ts';
 import type { Image } from '../images/images.ts';
 
 /** What a port serves: a protocol from the node's `serve` list (`443/tls`), or the app of a service. */
-export type PortKind = ServedProtocol | AppName;
+export type PortKind = ServedProtocol | AppName | `${'tcp' | 'tls'} with PROXY protocol`;
 
 /** A port that a server listens on. */
 export interface ServerPort {

@@ -1,7 +1,7 @@
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { EMPTY_NODE_CONFIG } from '../base/node-config.ts';
-import { type AppDefinition, getListenCondition } from './app.ts';
+import { type AppDefinition, getListenCondition, type PortKind, type ServerPort } from './app.ts';
 
 const PROGRAM = 'nginx';
 /** A lab file can replace the generated configuration by providing a file at this path. */
@@ -19,9 +19,6 @@ export const httpApp: AppDefinition = {
   portKind: 'tcp',
   program: PROGRAM,
   buildConfig(node, ports) {
-    const getPorts = (kind: string) => ports.filter((p) => p.portKind === kind).map((p) => p.port);
-    const tcp = getPorts('tcp');
-    const tls = getPorts('tls');
     return {
       ...EMPTY_NODE_CONFIG,
       // nginx drops root, and its folders belong to the user that it switches to.
@@ -29,7 +26,7 @@ export const httpApp: AppDefinition = {
       capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID', 'NET_BIND_SERVICE'],
       checks: [{ program: PROGRAM, file: CONF_PATH, command: ['nginx', '-t', '-q'] }],
       files: {
-        [CONF_PATH]: renderNginxConf(node.name, tcp, tls),
+        [CONF_PATH]: renderNginxConf(node.name, ports),
         '/lab/www/big': `${'x'.repeat(LARGE_RESPONSE_BYTES - 1)}\n`,
       },
       programs: {
@@ -37,7 +34,7 @@ export const httpApp: AppDefinition = {
           // Tracked scripts look for the full path, which systemd would put in the command line.
           command: ['/usr/sbin/nginx', '-g', 'daemon off;'],
           // The ports of a configuration supplied by the user are unknown.
-          ready: node.files[CONF_PATH] ? [] : [...tcp, ...tls].map((port) => getListenCondition(httpApp, port)),
+          ready: node.files[CONF_PATH] ? [] : ports.map(({ port }) => getListenCondition(httpApp, port)),
           after: [],
         },
       },
@@ -64,7 +61,28 @@ export const httpsApp: AppDefinition = {
     shellCommand('until curl -s -k -g -m 1 "$1"; do sleep 0.05; done', `https://${formatEndpoint(vip, port)}`),
 };
 
-function renderNginxConf(name: string, ports: readonly number[], tls: readonly number[]): string {
+/** Returns the variant of an nginx app that expects a PROXY protocol header. Other apps have none. */
+export function withProxyProtocol(app: AppDefinition): AppDefinition {
+  if (app !== httpApp && app !== httpsApp) return app;
+  return { ...app, sharedServer: httpApp, portKind: `${app === httpApp ? 'tcp' : 'tls'} with PROXY protocol` };
+}
+
+const LISTEN_OPTIONS: Readonly<Partial<Record<PortKind, string>>> = {
+  tcp: 'reuseport',
+  tls: 'ssl',
+  'tcp with PROXY protocol': 'proxy_protocol',
+  'tls with PROXY protocol': 'ssl proxy_protocol',
+};
+
+const TLS_SETTINGS = `        ssl_certificate /lab/tls/cert.pem;
+        ssl_certificate_key /lab/tls/key.pem;
+        http2 on;
+`;
+
+function renderNginxConf(name: string, ports: readonly ServerPort[]): string {
+  const listeners = ports.flatMap(({ port, portKind }) =>
+    ['', '[::]:'].map((address) => `        listen ${address}${port} ${LISTEN_OPTIONS[portKind]};\n`),
+  );
   return `worker_processes 1;
 error_log stderr notice;
 pid /run/nginx.pid;
@@ -77,13 +95,17 @@ http {
     # an IPv6 address stands in brackets before its port
     map $remote_addr $client { ~: "[$remote_addr]:$remote_port"; default "$remote_addr:$remote_port"; }
     map $server_addr $asked { ~: "[$server_addr]:$server_port"; default "$server_addr:$server_port"; }
+    map $proxy_protocol_addr $proxy {
+        "" "";
+        ~: ',"proxy":"[$proxy_protocol_addr]:$proxy_protocol_port"';
+        default ',"proxy":"$proxy_protocol_addr:$proxy_protocol_port"';
+    }
     server {
-${ports.flatMap((port) => [`        listen ${port} reuseport;`, `        listen [::]:${port} reuseport;`]).join('\n')}
-${tls.map((port) => `        listen ${port} ssl;\n        listen [::]:${port} ssl;\n`).join('')}${tls.length > 0 ? '        ssl_certificate /lab/tls/cert.pem;\n        ssl_certificate_key /lab/tls/key.pem;\n        http2 on;\n' : ''}        add_header X-Server ${name} always;
+${listeners.join('')}${ports.some(({ portKind }) => portKind.startsWith('tls')) ? TLS_SETTINGS : ''}        add_header X-Server ${name} always;
         client_max_body_size 0;
         location = /json {
             default_type application/json;
-            return 200 '{"server":"${name}","client":"$client","asked":"$asked","host":"$http_host"}\\n';
+            return 200 '{"server":"${name}","client":"$client","asked":"$asked","host":"$http_host"$proxy}\\n';
         }
         location = /big { root /lab/www; }
         location / {

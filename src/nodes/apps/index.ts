@@ -6,7 +6,7 @@ import { adaptForCustomServer } from './custom-server.ts';
 import { dnsApp, dnsOverUdpApp } from './dns.ts';
 import { downloadApp } from './download.ts';
 import { echoApp } from './echo.ts';
-import { httpApp, httpsApp } from './http.ts';
+import { httpApp, httpsApp, withProxyProtocol } from './http.ts';
 import { mysqlApp } from './mysql.ts';
 import { sctpApp } from './sctp.ts';
 import { smtpApp } from './smtp.ts';
@@ -62,10 +62,12 @@ export const serverDefinitions: readonly ServerDefinition[] = [
 export function getServiceApp({
   app,
   protocol,
+  proxyProtocol,
   usesCustomContainers: isCustom,
-}: Pick<Service, 'app' | 'protocol' | 'usesCustomContainers'>): AppDefinition {
+}: Pick<Service, 'app' | 'protocol' | 'proxyProtocol' | 'usesCustomContainers'>): AppDefinition {
   const builtIn = (protocol === 'tcp' ? undefined : APPS_BY_TRANSPORT[protocol][app]) ?? APPS_BY_NAME[app];
-  return isCustom ? adaptForCustomServer(builtIn) : builtIn;
+  if (isCustom) return adaptForCustomServer(builtIn);
+  return proxyProtocol ? withProxyProtocol(builtIn) : builtIn;
 }
 
 /** Returns whether a service serves HTTP or HTTPS over TCP, so that curl can be its client. */

@@ -46,10 +46,14 @@ interface ConfigCheck {
 }
 
 /**
- * Sysctls and `ip -batch` input for links that a program creates after boot. That program's setup applies them, sysctls
- * first.
+ * Sysctls and `ip -batch` input for links that a program creates after boot, and a setup script that needs that program.
+ * The program's setup applies them in this order.
  */
-export const LATE_SETUP_FILES = { sysctls: '/lab/late-sysctl.conf', ip: '/lab/late-ip.batch' } as const;
+export const LATE_SETUP_FILES = {
+  sysctls: '/lab/late-sysctl.conf',
+  ip: '/lab/late-ip.batch',
+  script: '/lab/late-setup.sh',
+} as const;
 
 export const EMPTY_NODE_CONFIG: NodeConfig = {
   capabilities: [],

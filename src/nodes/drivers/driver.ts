@@ -1,8 +1,9 @@
 import type { ContainerRequirements, ImageInspector } from '../../core/model/container.ts';
 import type { DriverName, Mode, PortBackend, Protocol, Scheduler } from '../../core/model/keywords.ts';
 import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
+import { getLinks, type Link } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { RealServer, Service } from '../../core/model/service.ts';
+import type { DpvsServiceOptions, RealServer, Service } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import type { NodeConfig } from '../base/node-config.ts';
 import type { AnnouncementSource } from '../frr/domain.ts';
@@ -19,6 +20,18 @@ import type {
 /** Runs a command inside a node and returns its output. */
 export type RunInNode = (command: readonly string[]) => Promise<string>;
 
+/** The lab-file key of each option that only DPVS has. */
+export const DPVS_OPTION_KEYS = {
+  synproxy: 'synproxy',
+  proxyProtocol: 'proxy_protocol',
+  allow: 'allow',
+  deny: 'deny',
+  establishedTimeoutMs: 'established_timeout',
+  expiresQuiescent: 'expire_quiescent',
+  passiveHealth: 'passive_health',
+} as const satisfies Record<keyof DpvsServiceOptions, string>;
+type DpvsOptionKey = (typeof DPVS_OPTION_KEYS)[keyof DpvsServiceOptions];
+
 /** A service feature that a driver does not support, with the lab-file key that enables it. */
 export interface UnsupportedServiceFeature {
   readonly key:
@@ -34,7 +47,8 @@ export interface UnsupportedServiceFeature {
     | 'health'
     | 'lips'
     | 'tunnel'
-    | 'limit';
+    | 'limit'
+    | DpvsOptionKey;
   /** Set if the key belongs to a real server rather than to the service. */
   readonly realServer?: string;
   readonly reason: string;
@@ -76,6 +90,9 @@ export interface TableWatchCommand {
   parse(text: string): ServiceTable;
 }
 
+/** The addresses and subnets on a service's lists. */
+export type AccessLists = Required<Pick<Service, 'allow' | 'deny'>>;
+
 /**
  * Inspects and modifies the load balancer on a running director.
  * Query methods run immediately and throw ObservationError if the output cannot be parsed. Modifying methods only
@@ -110,6 +127,8 @@ export interface BalancerAdmin {
    * routes or addresses of other nodes.
    */
   findDifferences(lab: Lab): Promise<readonly string[]>;
+  /** Present if the driver `supportsAccessLists`. */
+  readAccessLists?(service: Service): Promise<AccessLists>;
   /** Describes the load balancer's version and how it runs, for reports. */
   describe(): Promise<string>;
   /** Returns how many connections have failed to allocate a LIP port so far. */
@@ -140,14 +159,26 @@ export interface DirectorRequirement {
 export interface KernelNetworkScope {
   /** If false, links can only be configured after the load balancer has created them. */
   readonly interfaces: boolean;
+  /** The links that the kernel has. */
+  readonly links: readonly Link[];
   /** Link addresses and routes. */
   readonly addresses: boolean;
   /** Bonds, VLANs, bridges and tunnels. */
   readonly devices: boolean;
+  /** If false, the user's setup script can only run after the load balancer has started. */
+  readonly setup: boolean;
 }
 
-/** The option that carries the client address to a real server: a TCP option (TOA) or, for UDP, an IP option (UOA). */
-export type ClientOption = 'toa' | 'uoa';
+/** Returns the scope of a node whose kernel manages its whole network. */
+export function getFullKernelScope(node: LabNode): KernelNetworkScope {
+  return { interfaces: true, links: getLinks(node), addresses: true, devices: true, setup: true };
+}
+
+/**
+ * What carries the client address to a real server: a TCP option (TOA), UOA as an IP option or as a protocol of its own
+ * (`opp`), or a PROXY protocol header.
+ */
+export type ClientOption = 'toa' | 'uoa' | 'opp' | 'proxy';
 
 /** A load balancer implementation: its capabilities, and how to provision and administer a director. */
 export interface Driver {
@@ -156,6 +187,8 @@ export interface Driver {
   readonly families: readonly (4 | 6)[];
   readonly schedulers: readonly Scheduler[];
   readonly protocols: readonly Protocol[];
+  /** Whether a service can have allow and deny lists. */
+  readonly supportsAccessLists?: true;
   /** Whether one table entry can match several ports, using port 0 or a firewall mark. */
   readonly supportsMultiPortEntries: boolean;
   /** The error to report if a VIP and its real servers differ in address family. Undefined if that is supported. */
@@ -173,11 +206,8 @@ export interface Driver {
   inspectBuild?(engine: ImageInspector): Promise<void>;
   /** Describes where the user-supplied build comes from. */
   describeBuild?(): string;
-  /**
-   * The bundled keepalived, if its syntax differs from Debian's: a display name and the prefixes of the statements that
-   * only it accepts.
-   */
-  readonly keepalivedFork?: { readonly name: string; readonly statements: readonly string[] };
+  /** If the driver has its own keepalived, the prefixes of the statements that only it accepts. */
+  readonly keepalivedFork?: { readonly statements: readonly string[] };
   /** The base image for the user's build, if it differs from the standard node image. */
   readonly runtime?: Image;
   /** Returns the image of a director's container. */
@@ -242,7 +272,13 @@ export interface Driver {
    * Returns the option that Full-NAT uses to pass the client address to real servers. Undefined if there is none or the
    * mode preserves the address.
    */
-  clientOption(service: Service): ClientOption | undefined;
+  clientOption(service: Service, node: LabNode): ClientOption | undefined;
+  /** Returns whether synproxy advertises a zero window until the real server is connected. */
+  closesSynproxyWindow?(node: LabNode): boolean;
+  /** Describes each setting in the user's files that the driver overrides, starting with its file and line. */
+  listOverrides?(node: LabNode): readonly string[];
+  /** Returns the complaint about the user's own configuration file in a line of a director's log, if there is one. */
+  parseConfigWarning?(line: string): string | undefined;
   /** Returns how a correctly configured service appears in the table. */
   getExpectedEntry(service: Service): ExpectedTableEntry;
   /** Returns the table entries for an SNAT rule. Empty if SNAT is implemented outside the table. */

@@ -15,6 +15,9 @@ export const drivers: Readonly<Record<DriverName, Driver>> = { ipvs, dpvs };
 /** Used when the lab file does not specify a driver. */
 export const DEFAULT_DRIVER: DriverName = DRIVERS[0];
 
+/** The driver that runs a build of the user's, and reads the files of that build's tools. */
+export const CUSTOM_BUILD_DRIVER: DriverName = dpvs.name;
+
 /** Returns the driver of a director. */
 export function getDriver(node: LabNode): Driver {
   return drivers[requireDefined(node.driver, `driver of ${node.name}`)];

@@ -130,7 +130,8 @@ function alignWithEntry(service: Service, entry: TableService): Service {
  * listed port is 0, the entry is persistent or the method is not NAT (ip_vs_sched_persist in ip_vs_core.c).
  */
 function preservesDestinationPort({ protocol, port, persistence }: TableService, row: TableRealServer): boolean {
-  if (protocol !== 'fwm' && port !== 0) return false;
+  // DPVS lists port 0 if none was given, which does no harm unless the method translates addresses.
+  if (protocol !== 'fwm' && port !== 0) return row.port === 0 && ['Route', 'Tunnel'].includes(row.forward);
   return row.port === 0 || persistence !== undefined || row.forward !== 'Masq';
 }
 

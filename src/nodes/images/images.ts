@@ -42,7 +42,7 @@ export const NODE_IMAGE: Image = {
  */
 export const CLI_IMAGE: Image = {
   name: 'lab',
-  projectFiles: ['bin', 'dist', 'images', 'labs', 'package.json', 'lab.schema.json', 'LICENSE'],
+  projectFiles: ['bin', 'checklist', 'dist', 'images', 'labs', 'package.json', 'lab.schema.json', 'LICENSE'],
 };
 
 /**

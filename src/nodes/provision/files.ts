@@ -4,7 +4,7 @@ import { getAddressFamily, getLinks, getNodeAddresses } from '../../core/model/l
 import type { LabNode, Route, UserFile } from '../../core/model/node.ts';
 import { buildDevicesConfig, buildMtuCommands } from '../base/devices.ts';
 import { buildAddressCommand, EMPTY_NODE_CONFIG, LATE_SETUP_FILES, type NodeFile } from '../base/node-config.ts';
-import type { KernelNetworkScope } from '../drivers/driver.ts';
+import { getFullKernelScope, type KernelNetworkScope } from '../drivers/driver.ts';
 import { getDriver, requiredHugePagesMb } from '../drivers/index.ts';
 import type { Kernel } from '../kernels/kernel.ts';
 import { buildNodeConfig } from './build-node-config.ts';
@@ -31,7 +31,7 @@ export function getNodeSysctls(lab: Lab, node: LabNode): Readonly<Record<string,
         }
       : Object.fromEntries(node.interfaces.map((i) => [`net/ipv6/conf/${i.name}/disable_ipv6`, '1']))),
     ...(usesIpv6 ? { 'net.ipv6.conf.all.accept_dad': '0' } : {}),
-    ...(usesIpv6 && (stack.interfaces || stack.addresses) ? getIpv6LinkSysctls(node) : {}),
+    ...(usesIpv6 && stack.links.length > 0 ? getIpv6LinkSysctls(stack.links) : {}),
     ...buildNodeConfig(lab, node).sysctls,
     ...node.sysctls,
   };
@@ -58,7 +58,7 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
   const mtus = stack.interfaces ? node.interfaces.flatMap(buildMtuCommands) : [];
   const links = ['link set lo up', ...interfaces.ip, ...mtus, ...deviceConfig.ip];
   const ip = [
-    ...(stack.devices ? getLinks(node) : node.interfaces).flatMap((l) => [
+    ...stack.links.flatMap((l) => [
       `link set dev ${l.name} up`,
       ...(stack.addresses ? l.addresses.map((a) => buildAddressCommand(a.address, a.prefix, l.name)) : []),
     ]),
@@ -87,7 +87,9 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
     '/lab/offload': interfaces.offload.map((device) => `${device}\n`).join(''),
     '/lab/checks': config.checks.map((c) => `${c.program}\t${c.file}\t${c.command.join(' ')}\n`).join(''),
     ...(node.environment ? { '/lab/environment': node.environment.map((pair) => `${pair}\n`).join('') } : {}),
-    ...(node.setup ? { [SETUP_SCRIPT_PATH]: node.setup, [SETUP_NAME_PATH]: node.setup.path } : {}),
+    ...(node.setup
+      ? { [stack.setup ? SETUP_SCRIPT_PATH : LATE_SETUP_FILES.script]: node.setup, [SETUP_NAME_PATH]: node.setup.path }
+      : {}),
     ...Object.fromEntries(getFaultFiles(lab, node).map((file) => [getFaultFilePath(file), file])),
     ...Object.fromEntries(Object.entries(node.files).map(([path, file]) => [`${STAGING_FOLDER}${path}`, file])),
   };
@@ -95,7 +97,7 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
 
 /** Returns the link setup files, applied either at boot or after a program has created the links. */
 function buildLinkSetupFiles(
-  files: Readonly<Record<keyof typeof LATE_SETUP_FILES, string>>,
+  files: Readonly<Record<'ip' | 'sysctls', string>>,
   { interfaces }: KernelNetworkScope,
 ): Readonly<Record<string, string>> {
   const bootFiles = { '/lab/ip.batch': files.ip, '/lab/sysctl-links.conf': files.sysctls };
@@ -129,7 +131,7 @@ export function needsModules(lab: Lab, node: LabNode): boolean {
 
 /** Returns which parts of a node's network the kernel manages: all of them, unless its driver takes some over. */
 export function getNetworkStack(lab: Lab, node: LabNode): KernelNetworkScope {
-  return node.driver ? getDriver(node).getKernelScope(lab, node) : { interfaces: true, addresses: true, devices: true };
+  return node.driver ? getDriver(node).getKernelScope(lab, node) : getFullKernelScope(node);
 }
 
 /**
@@ -137,9 +139,9 @@ export function getNetworkStack(lab: Lab, node: LabNode): KernelNetworkScope {
  * blocks neighbour resolution for up to two seconds. Redirects are ignored because Linux always sends them when
  * forwarding out of the incoming interface, and hosts would then bypass a one-arm director.
  */
-function getIpv6LinkSysctls(node: LabNode): Readonly<Record<string, string>> {
+function getIpv6LinkSysctls(links: KernelNetworkScope['links']): Readonly<Record<string, string>> {
   return Object.fromEntries(
-    getLinks(node).flatMap((l) => [
+    links.flatMap((l) => [
       [`net/ipv6/conf/${l.name}/accept_dad`, '0'],
       [`net/ipv6/conf/${l.name}/accept_redirects`, '0'],
     ]),

@@ -73,7 +73,7 @@ async function inspectNode(testbed: Testbed, node: LabNode) {
     routes: rest.slice(0, routes.length),
     sysctls: Object.fromEntries(sysctls.map((name) => [name, findSysctlValue(sysctlLines, name)])),
     changedFiles: Object.entries(files).flatMap(([path, file]) =>
-      rest.at(-1)?.includes(`${hashFile(file)}  ${path}\n`) ? [] : path,
+      rest.at(-1)?.includes(`${hashFile(node.files[path] ?? file)}  ${path}\n`) ? [] : path,
     ),
     balancerDifferences: node.kind === 'director' ? await testbed.getAdmin(node.name).findDifferences(testbed.lab) : [],
   };

@@ -1,5 +1,5 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
-import { findClientAddress, findFreeAddresses } from '../../core/model/client-addresses.ts';
+import { findExtraClientAddresses } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getAddressFamily,
@@ -125,16 +125,24 @@ const REMOVE_ADDRESSES_SCRIPT =
   'prefix=$1 device=$2; shift 3; for a; do ip addr del $a/$prefix dev $device 2> /dev/null || true; done';
 
 /** Runs `work` with `count` extra addresses on the client's interface towards the service, then removes them. */
-export async function withExtraClientAddresses<T>(
+export function withExtraClientAddresses<T>(
   testbed: Testbed,
   service: Service,
   count: number,
   work: (sources: readonly string[]) => Promise<T>,
 ): Promise<T> {
+  return withClientAddresses(testbed, service, findExtraClientAddresses(testbed.lab, service, count), work);
+}
+
+/** Like `withExtraClientAddresses`, with these addresses. */
+export async function withClientAddresses<T>(
+  testbed: Testbed,
+  service: Service,
+  sources: readonly string[],
+  work: (sources: readonly string[]) => Promise<T>,
+): Promise<T> {
   const client = getPrimaryClient(testbed.lab, service);
   const device = getEgressLinkOrFirst(client, service.vip);
-  const clientAddress = findClientAddress(testbed.lab, service);
-  const sources = clientAddress ? findFreeAddresses(testbed.lab, clientAddress, count) : [];
   const family = getAddressFamily(service.vip);
   const prefix = family === 4 ? 32 : 128;
   if (sources.length === 0) return work(sources);
@@ -167,14 +175,15 @@ export async function sendFromClients(
 const OPEN_TIMEOUT_MS = 15_000;
 
 /**
- * Opens connections one by one and keeps them open while `whileOpen` runs. Stops early after three failures.
+ * Opens connections one by one and keeps them open until `whileOpen` ends or closes them. Stops early after three
+ * failures.
  * @throws ObservationError if opening the connections times out.
  */
 export function holdConnections(
   testbed: Testbed,
   service: Service,
   options: RequestOptions,
-  whileOpen?: () => Promise<void>,
+  whileOpen?: (close: () => void) => Promise<void>,
 ): Promise<RequestBatch> {
   return sendBatch(testbed, service, { ...options, hold: true }, async (client, command) => {
     const child = await testbed.spawn(client, command);
@@ -189,7 +198,7 @@ export function holdConnections(
         throw new ObservationError(
           `timed out after ${OPEN_TIMEOUT_MS / 1000} s opening connections to ${service.name}`,
         );
-      await whileOpen?.();
+      await whileOpen?.(() => child.stdin.end());
     } finally {
       child.stdin.end();
     }

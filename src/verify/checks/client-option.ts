@@ -1,10 +1,11 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getNodeMacs } from '../../core/model/lookup.ts';
+import { getDirectors, getNodeMacs } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { ClientAddress, Packet, TcpPacket } from '../../core/net/packet.ts';
+import { parseProxyHeader } from '../../core/net/proxy-protocol.ts';
 import type { ClientOption } from '../../nodes/drivers/driver.ts';
-import { getLabDrivers } from '../../nodes/drivers/index.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
 import { type Check, passIf } from './check.ts';
 import { citeFrames } from './frames.ts';
 import { defineTrafficCheck, type GetTraffic } from './request-path.ts';
@@ -20,15 +21,38 @@ import {
   type TransportPacket,
 } from './traffic.ts';
 
-/** Message fragments for each option. */
-const OPTION_LABELS: Readonly<Record<ClientOption, { name: string; flowNoun: string; position: string }>> = {
-  toa: { name: 'TOA', flowNoun: 'connection', position: 'in the handshake ACK or the first data segment' },
-  uoa: { name: 'UOA', flowNoun: 'UDP flow', position: 'in the first datagram' },
+interface OptionDefinition {
+  /** Completes "carries the client's address and port". */
+  readonly description: string;
+  read(packet: TransportPacket, service: Service): ClientAddress | undefined;
+}
+
+const OPTIONS: Readonly<Record<ClientOption, OptionDefinition>> = {
+  toa: {
+    description: 'as a TOA option in the handshake ACK or the first data segment',
+    read: (packet) => (packet.kind === 'tcp' ? packet.toa : undefined),
+  },
+  uoa: {
+    description: 'as a UOA option in the first datagram',
+    read: (packet) => (packet.kind === 'udp' ? packet.uoa : undefined),
+  },
+  opp: {
+    description: 'as a UOA header (IP protocol 248) in the first datagram',
+    read: (packet) => (packet.kind === 'udp' ? packet.opp : undefined),
+  },
+  proxy: {
+    description: "and the VIP in a PROXY protocol header, in the same packet as the client's first data",
+    read: ({ payload }, { proxyProtocol, vip, port }) => {
+      const header = parseProxyHeader(payload);
+      if (!header || header.version !== proxyProtocol || payload.length <= header.lengthBytes) return undefined;
+      return header.destination.address === vip && header.destination.port === port ? header.source : undefined;
+    },
+  },
 };
 
 /** Returns the option that all directors of a lab write for a service, if they agree on one. */
 export function getClientOption(lab: Lab, service: Service): ClientOption | undefined {
-  const [first, ...others] = new Set(getLabDrivers(lab).map((d) => d.clientOption(service)));
+  const [first, ...others] = new Set(getDirectors(lab).map((d) => getDriver(d).clientOption(service, d)));
   return others.length === 0 ? first : undefined;
 }
 
@@ -48,13 +72,14 @@ function getHandshakeKey(p: TransportPacket): string {
   return `${getSourceEndpoint(p)} ${getDestinationEndpoint(p)} ${p.kind === 'tcp' ? p.seq : ''}`;
 }
 
-function readClientOption(packet: TransportPacket): ClientAddress | undefined {
-  if (packet.kind === 'tcp') return packet.toa;
-  return packet.kind === 'udp' ? packet.uoa : undefined;
-}
-
 /** Returns the connections that reached the real servers, with the client option each one carried. */
-function findArrivedConnections(lab: Lab, service: Service, batch: Traffic): readonly ArrivedConnection[] {
+function findArrivedConnections(
+  lab: Lab,
+  service: Service,
+  batch: Traffic,
+  option: ClientOption,
+): readonly ArrivedConnection[] {
+  const readClientOption = (packet: TransportPacket) => OPTIONS[option].read(packet, service);
   const inOrder = [...batch.packets].sort((a, b) => a.timeUs - b.timeUs);
   const firstPackets = new Map<string, TransportPacket>();
   for (const p of findServerArrivals(lab, service, inOrder))
@@ -93,7 +118,7 @@ function followsSyn(syn: TcpPacket, p: Packet): boolean {
 }
 
 /**
- * Checks that a director that rewrites the source address passes the client's address and port in TOA or UOA.
+ * Checks that a director that rewrites the source address passes the client's address and port to real servers.
  * If the response identifies the connection, the option must match that client. Otherwise it may match any client that
  * no other connection claims. Real servers that decode the option must report the same client.
  */
@@ -103,10 +128,10 @@ export function buildClientOptionCheck(
   getTraffic: GetTraffic,
   option: ClientOption,
 ): Check {
-  const { name, flowNoun, position } = OPTION_LABELS[option];
-  const expected = `every ${flowNoun} to a real server carries the client's address and port as a ${name} option ${position}`;
+  const flowNoun = service.protocol === 'udp' ? 'UDP flow' : 'connection';
+  const expected = `every ${flowNoun} to a real server carries the client's address and port ${OPTIONS[option].description}`;
   return defineTrafficCheck(`${service.mode}.${option}`, service, expected, getTraffic, (batch) => {
-    const connections = findArrivedConnections(lab, service, batch);
+    const connections = findArrivedConnections(lab, service, batch, option);
     const getPossibleClients = (a: ArrivedConnection) => {
       const matching = batch.requests.filter((r) => r.peerEndpoint === a.from && r.serverEndpoint === a.to);
       return (matching.length > 0 ? matching : batch.requests).map(getRequestEndpoint);

@@ -1,19 +1,41 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
 import { parseKeepalivedStartup } from '../../nodes/keepalived/log.ts';
 import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
 import { explainUnknownKeyword } from '../../nodes/keepalived/versions.ts';
 import type { Recording } from '../recording/recording.ts';
-import type { Check, Evaluation } from './check.ts';
+import { type Check, type Evaluation, passIf } from './check.ts';
 
 /** Time allowed for startup warnings to appear. keepalived 2.0 does not log the end of its startup. */
 const STARTUP_LOG_TIMEOUT_MS = 2000;
+
+/** Checks that the user's configuration files were loaded without warnings. */
+export function buildConfigurationChecks(lab: Lab, subject: string): readonly Check[] {
+  return [...buildKeepalivedChecks(lab, subject), ...buildDataPlaneChecks(lab)];
+}
+
+/** A director is up only after its data plane has read its configuration, so there is nothing to wait for. */
+function buildDataPlaneChecks(lab: Lab): readonly Check[] {
+  return getDirectors(lab).flatMap((node) => {
+    if (!node.dpvsConf) return [];
+    const evaluate = (recording: Recording): Evaluation => {
+      recording.requireCollector('log', node.name);
+      const warnings = recording
+        .logs(node.name)
+        .flatMap(({ text }) => getDriver(node).parseConfigWarning?.(text) ?? []);
+      return { verdict: passIf(warnings.length === 0), actual: [...new Set(warnings)].join('; ') || 'no warnings' };
+    };
+    const expected = `DPVS loads ${node.dpvsConf.path} on ${node.name} without warnings`;
+    return { id: 'configuration.clean', subject: node.name, expected, evaluate };
+  });
+}
 
 /**
  * Checks that keepalived loaded custom configurations without warnings. An unknown keyword, a script that is not
  * allowed to run or a missing interface shows up only in the log, yet can break every later check.
  */
-export function buildConfigurationChecks(lab: Lab, subject: string): readonly Check[] {
+function buildKeepalivedChecks(lab: Lab, subject: string): readonly Check[] {
   const nodes = getDirectors(lab).filter((d) => d.keepalived !== undefined);
   if (nodes.length === 0) return [];
   const evaluate = (recording: Recording): Evaluation => {

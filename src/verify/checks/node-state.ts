@@ -16,7 +16,9 @@ const SETTLE_TIMEOUT_MS = 2000;
  * the lab has no scenario.
  */
 export function getStepsBeforeContract(lab: Lab, subject: string): readonly Step[] {
-  const contractIndex = lab.scenario.findLastIndex((s) => s.kind === 'contract' && s.service === subject);
+  const contractIndex = lab.scenario.findLastIndex(
+    (s) => (s.kind === 'contract' && s.service === subject) || (s.kind === 'snat' && s.rule === subject),
+  );
   return lab.scenario.slice(0, Math.max(contractIndex, 0));
 }
 
@@ -56,11 +58,11 @@ function findDifferences(lab: Lab, node: LabNode, state: InspectedNode, labAddre
   const allowed = getAllowedAddresses(lab, node);
   const normalize = (value: string | number = '') => String(value).trim().replaceAll(/\s+/g, ' ');
   const problems = [
-    ...(kernelStack.interfaces || kernelStack.addresses ? node.interfaces : []).flatMap((i) =>
-      describeInterfaceProblems(node, i, states),
+    ...node.interfaces.flatMap((i) =>
+      kernelStack.links.includes(i) ? describeInterfaceProblems(node, i, states) : [],
     ),
     ...(kernelStack.devices ? node.devices.flatMap((d) => describeDeviceProblems(d, states)) : []),
-    ...(kernelStack.addresses ? [...node.interfaces, ...node.devices] : []).flatMap((l) =>
+    ...(kernelStack.addresses ? kernelStack.links : []).flatMap((l) =>
       l.addresses
         .filter(
           (a) =>

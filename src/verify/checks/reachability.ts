@@ -1,3 +1,4 @@
+import { isClientAdmitted } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findUnusedClients,
@@ -6,6 +7,7 @@ import {
   getRealServerName,
   getServiceClients,
 } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import { getRoundLength } from '../../core/model/scheduling.ts';
 import type { Service } from '../../core/model/service.ts';
 import { formatList } from '../../core/text/list.ts';
@@ -121,7 +123,11 @@ export function planClientsCheck(lab: Lab, service: Service): readonly Stage[] {
   const unconnected = findUnusedClients(lab).filter((n) =>
     getNodeAddresses(n).some((a) => getAddressFamily(a) === getAddressFamily(service.vip)),
   );
-  const others = [...more, ...unconnected].map((n) => n.name);
+  const isAdmitted = (n: LabNode) =>
+    getNodeAddresses(n).every(
+      (a) => getAddressFamily(a) !== getAddressFamily(service.vip) || isClientAdmitted(service, a),
+    );
+  const others = [...more, ...unconnected].filter(isAdmitted).map((n) => n.name);
   if (!first || others.length === 0 || getServiceApp(service).oneWay) return [];
   const count = Math.min(2 * service.realServers.length, MAX_REQUESTS_PER_CLIENT);
   const actions = others.map((client) => createBatchAction(`send requests from ${client}`, service, { client, count }));

@@ -51,8 +51,8 @@ export interface RequestResult {
   readonly peerEndpoint: string;
   readonly serverEndpoint: string;
   /**
-   * The client endpoint that the real server read from TOA or UOA: `none` if the option was absent, empty if the server
-   * does not read it.
+   * The client endpoint that the real server read from TOA, UOA or the PROXY protocol: `none` if the option was absent,
+   * empty if the server does not read it.
    */
   readonly optionClient: string;
 }
@@ -82,7 +82,14 @@ const REQUEST_SCHEMA = z.strictObject({
 });
 
 const RESPONSE_BODY_SCHEMA = z
-  .object({ server: z.string(), client: z.string(), asked: z.string(), toa: z.string(), uoa: z.string() })
+  .object({
+    server: z.string(),
+    client: z.string(),
+    asked: z.string(),
+    toa: z.string(),
+    uoa: z.string(),
+    proxy: z.string(),
+  })
   .partial();
 
 /** Adds what the response says about the connection. Any status from a custom server counts as 200. */
@@ -92,14 +99,14 @@ export function toRequestResult(
 ): RequestResult {
   // The body is untrusted and may not be the built-in server's JSON.
   const body = parseJsonWithSchema(RESPONSE_BODY_SCHEMA, answer) ?? {};
-  const { server = '', client = '', asked = '', toa = '', uoa = toa } = body;
+  const { server = '', client = '', asked = '', toa = '', uoa = toa, proxy = uoa } = body;
   return {
     ...request,
     status: service?.usesCustomContainers && request.status !== 0 ? 200 : request.status,
     server: service ? getServerNameByPort(service, server, Number(asked.split(':').at(-1))) : server,
     peerEndpoint: client,
     serverEndpoint: asked,
-    optionClient: uoa,
+    optionClient: proxy,
   };
 }
 

@@ -324,9 +324,7 @@ function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNod
   const getExpected = (d: LabNode) =>
     formatSorted([
       ...describeEntries(lab.services.filter((s) => !optional.includes(s))),
-      ...new Set(
-        lab.snat.filter((rule) => rule.director === d.name).flatMap((rule) => getSnatMatchExpressions(d, rule)),
-      ),
+      ...new Set(getDirectorSnatRules(lab.snat, d.name).flatMap((rule) => getSnatMatchExpressions(d, rule))),
     ]);
   // A custom configuration may match a service with a wildcard-port or firewall mark entry.
   const createEntryMatcher = (table: ServiceTable) => {
@@ -336,7 +334,11 @@ function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNod
   const getActual = (table: ServiceTable) => {
     const getMatchedServices = createEntryMatcher(table);
     const describe = (s: TableService) => (s.protocol === 'match' ? [s.address] : getMatchedServices(s));
-    const present = table.services.flatMap((s) => (describe(s).length > 0 ? describe(s) : [formatTableEntryKey(s)]));
+    // The lab file does not say how a custom configuration spells its SNAT rules.
+    const ignoresSnat = lab.snat.length > 0 && nodes.some(hasCustomTable);
+    const present = table.services
+      .filter((s) => !ignoresSnat || s.protocol !== 'match')
+      .flatMap((s) => (describe(s).length > 0 ? describe(s) : [formatTableEntryKey(s)]));
     return formatSorted(present.filter((s) => !describeEntries(optional).includes(s) && !untestedServices.includes(s)));
   };
   const notes = (table: ServiceTable, director: string) => {
@@ -350,8 +352,13 @@ function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNod
   return buildPropertyCheck(subject, nodes, waitMs, property, getActual);
 }
 
-/** Returns the match expressions that represent an SNAT rule in a director's table. */
+function hasCustomTable({ manual, keepalived }: LabNode): boolean {
+  return manual || keepalived !== undefined;
+}
+
+/** Returns the match expressions that represent an SNAT rule in a director's table, if the lab generates them. */
 function getSnatMatchExpressions(director: LabNode, rule: SnatRule): readonly string[] {
+  if (hasCustomTable(director)) return [];
   return getDriver(director)
     .getExpectedSnatEntries(director, rule)
     .map((s) => s.address);
@@ -376,6 +383,7 @@ function buildDirectorSnatChecks(lab: Lab, rule: SnatRule, waitMs: number): read
   const director = getNode(lab, rule.director);
   const shown = getDriver(director).getExpectedSnatEntries(director, rule);
   if (shown.length === 0) return [];
+  if (hasCustomTable(director)) return [buildCustomSnatCheck(lab, rule, shown, waitMs)];
   const describe = (
     s: Pick<TableService, 'address' | 'scheduler'> & { readonly realServers: ExpectedSnatEntry['realServers'] },
   ) =>
@@ -388,4 +396,17 @@ function buildDirectorSnatChecks(lab: Lab, rule: SnatRule, waitMs: number): read
     buildPropertyCheck(rule.name, [director], waitMs, property, getActual),
     buildServiceListCheck(lab, rule.name, [director], waitMs),
   ];
+}
+
+/** A custom configuration may spell a match otherwise, but backups too must translate each protocol to the address. */
+function buildCustomSnatCheck(lab: Lab, rule: SnatRule, entries: readonly ExpectedSnatEntry[], waitMs: number): Check {
+  const getProtocol = ({ address }: { readonly address: string }) => address.replace(/,.*/, '');
+  const protocols = entries.map(getProtocol);
+  const directors = getDirectors(lab).filter(({ name }) => getDirectorSnatRules([rule], name).length > 0);
+  const label = `protocols translated to ${rule.to}`;
+  const property = { id: 'table.snat', label, getExpected: () => formatSorted(protocols) };
+  return buildPropertyCheck(rule.name, directors, waitMs, property, ({ services }) => {
+    const active = services.filter((s) => s.realServers.some((r) => r.address === rule.to && r.weight > 0));
+    return formatSorted(protocols.filter((protocol) => active.some((s) => getProtocol(s) === protocol)));
+  });
 }

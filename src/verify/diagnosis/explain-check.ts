@@ -116,6 +116,7 @@ const TABLE_KEYWORDS: Readonly<Record<string, readonly string[]>> = {
   'table.timeouts': ['lvs_timeouts'],
   'table.servers': ['real_server'],
   'table.services': ['virtual_server'],
+  'table.access': ['daddr_group_name', 'waddr_group_name'],
   'table.snat': ['virtual_server match'],
 };
 

@@ -3,6 +3,8 @@ import { findNodeByAddress, getLinks, getNode, getNodeMacs } from '../../core/mo
 import type { LabNode } from '../../core/model/node.ts';
 import { formatEndpoint, parseAddress, parseDestination, subnetContains } from '../../core/net/cidr.ts';
 import type { NodeConfig } from '../../nodes/base/node-config.ts';
+import type { KernelNetworkScope } from '../../nodes/drivers/driver.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
 import { buildNodeConfig } from '../../nodes/provision/build-node-config.ts';
 import { getNetworkStack } from '../../nodes/provision/files.ts';
 import type { Cause, Suspect } from './causes.ts';
@@ -34,9 +36,9 @@ export function buildReferenceConfig(lab: Lab, { keepalived: _, ...node }: LabNo
 export function listNodeSuspects(lab: Lab, snapshot: NodeSnapshot): readonly Suspect[] {
   const node = getNode(lab, snapshot.node);
   const reference = buildReferenceConfig(lab, node);
-  const usesKernelStack = getNetworkStack(lab, node).addresses;
+  const stack = getNetworkStack(lab, node);
   const settings = [
-    ...(usesKernelStack ? [...inspectLinks(node, reference, snapshot), ...inspectSysctls(node, snapshot)] : []),
+    ...(stack.addresses ? [...inspectLinks(node, stack, reference, snapshot), ...inspectSysctls(node, snapshot)] : []),
     ...inspectAddresses(lab, node, reference, snapshot),
     ...inspectFirewall(lab, snapshot),
     ...inspectFilters(node.manual ? [] : reference.tc, snapshot),
@@ -50,16 +52,25 @@ export function listNodeSuspects(lab: Lab, snapshot: NodeSnapshot): readonly Sus
   ];
 }
 
-function* inspectLinks(node: LabNode, reference: NodeConfig, { output }: NodeSnapshot): Settings {
+function isKernelForwarding(node: LabNode): boolean {
+  return !node.driver || !getDriver(node).dataPlane;
+}
+
+function* inspectLinks(
+  node: LabNode,
+  stack: KernelNetworkScope,
+  reference: NodeConfig,
+  { output }: NodeSnapshot,
+): Settings {
   const findLink = (name: string) => output.links.split('\n').find((line) => line.split(/: |@/)[1] === name) ?? '';
   const tunnels = reference.ip.flatMap((line) => /^link set (\S+) up/.exec(line)?.[1] ?? []);
-  for (const name of [...getLinks(node).map((link) => link.name), ...tunnels])
+  for (const name of [...stack.links.map((link) => link.name), ...tunnels])
     if (!/[<,]UP[,>]/.test(findLink(name))) yield ['link', `${name} is ${findLink(name) ? 'down' : 'missing'}`];
   for (const { name, mtu = 1500 } of node.interfaces) {
     const actual = Number(/ mtu (\d+)/.exec(findLink(name))?.[1]);
     if (actual < mtu) yield ['mtu', `${name} has MTU ${actual} instead of ${mtu}`];
   }
-  for (const device of node.devices) {
+  for (const device of stack.devices ? node.devices : []) {
     const id = /vlan protocol \S+ id (\d+)/.exec(findLink(device.name))?.[1];
     if (device.kind === 'vlan' && id && Number(id) !== device.id)
       yield ['link', `${device.name} has VLAN ID ${id} instead of ${device.id}`];
@@ -77,7 +88,9 @@ export function findAddressDevices({ output }: NodeSnapshot, address: string): r
 function* inspectAddresses(lab: Lab, node: LabNode, reference: NodeConfig, snapshot: NodeSnapshot): Settings {
   const usesKernelStack = getNetworkStack(lab, node).addresses;
   const listStatic = (n: LabNode) => [...getLinks(n).flatMap((l) => l.addresses), ...n.lips].map((a) => a.address);
-  const expected = [...listStatic(node), ...reference.ip.flatMap((line) => /^addr \S+ (\S+)\//.exec(line)?.[1] ?? [])];
+  // DPVS keeps its LIPs to itself.
+  const own = listStatic(isKernelForwarding(node) ? node : { ...node, lips: [] });
+  const expected = [...own, ...reference.ip.flatMap((line) => /^addr \S+ (\S+)\//.exec(line)?.[1] ?? [])];
   const vips = lab.services.map((service) => service.vip);
   for (const address of new Set([...expected, ...vips, ...lab.nodes.flatMap(listStatic)])) {
     const scope = vips.includes(address) ? address : undefined;
@@ -110,7 +123,7 @@ const REQUIRED_SYSCTLS: readonly (readonly [Cause, name: string, scope?: string]
 function* inspectSysctls(node: LabNode, { output }: NodeSnapshot): Settings {
   const values = new Map(output.sysctls.split('\n').map((line) => line.split(' = ') as [string, string]));
   for (const [cause, name, scope] of REQUIRED_SYSCTLS)
-    if (values.get(name) === '0') yield [cause, `${name} is 0`, scope];
+    if (isKernelForwarding(node) && values.get(name) === '0') yield [cause, `${name} is 0`, scope];
   for (const family of [4, 6]) {
     const prefix = `net.ipv${family}.fib_multipath_hash`;
     // Policy 3 hashes the configured fields, of which 0x10 is the source port (ip-sysctl).

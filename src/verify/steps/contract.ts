@@ -8,6 +8,10 @@ import { createConvergenceAction, createServerWaitAction, waitForServiceResponse
 import { buildVrrpChecks } from '../checks/adverts.ts';
 import { type Stage, withPrerequisites } from '../checks/check.ts';
 import { buildConfigurationChecks } from '../checks/configuration.ts';
+import { planAccessChecks } from '../checks/dpvs/access.ts';
+import { planExpiryChecks } from '../checks/dpvs/expiry.ts';
+import { planPassiveHealthChecks } from '../checks/dpvs/passive-health.ts';
+import { buildSynproxyChecks } from '../checks/dpvs/synproxy.ts';
 import { buildHealthTrafficChecks, tableTimeoutMs } from '../checks/health.ts';
 import { getHealthPrerequisites, planHealthResults } from '../checks/health-results.ts';
 import { buildModeChecks, planIsolatedModeChecks } from '../checks/mode.ts';
@@ -95,7 +99,10 @@ function planTraffic(lab: Lab, service: Service): readonly Stage[] {
   const checks = [
     ...buildModeChecks(lab, service, traffic),
     buildReachabilityCheck(lab, service, traffic),
-    ...withPrerequisites([responds], buildRoundRobinChecks(lab, service, traffic)),
+    ...withPrerequisites(
+      [responds],
+      [...buildRoundRobinChecks(lab, service, traffic), ...buildSynproxyChecks(lab, service, traffic)],
+    ),
     buildErrorPacketsCheck(lab, service.name, (recording) => [
       ...recording.packets({ startUs: recording.result(send).startUs }).filter(isRoutingError),
       ...traffic(recording).packets,
@@ -108,5 +115,9 @@ function planTraffic(lab: Lab, service: Service): readonly Stage[] {
     ),
     { actions: [sendToMissed], checks },
     ...(service.protocol === 'udp' ? [] : [planRetransmissionCheck(lab, service.name, batches, sendAgain)]),
+    ...withPrerequisites(
+      [responds],
+      [...planAccessChecks(lab, service), ...planExpiryChecks(lab, service), ...planPassiveHealthChecks(lab, service)],
+    ),
   ];
 }

@@ -50,7 +50,7 @@ describe('a test matrix', () => {
   it.each([
     [
       'colour=red',
-      /^expected AXIS=VALUE,VALUE, such as qemu=5.10,6.1, where AXIS is one of kernel, driver, qemu, keepalived, frr/,
+      /^expected AXIS=VALUE,VALUE, such as qemu=5.10,6.1, where AXIS is one of kernel, driver, dpvs, qemu, keepalived, frr/,
     ],
     ['kernel', /^each value of kernel must be one of host, uml, qemu/],
     ['kernel=linux', /^each value of kernel must be one of host, uml, qemu, 5.10, 6.1, 6.12$/],

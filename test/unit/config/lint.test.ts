@@ -267,6 +267,14 @@ services:
   web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 } }
 `;
 
+/** A DPVS director with extra keys on the director and on its Full-NAT service. */
+const dpvsLab = (director: string, service = '') =>
+  poolLab('rr', `{ rs1: 1 }${service}`)
+    .replace('10.0.0.1 }', `10.0.0.1, lips: [10.0.0.200], driver: dpvs${director} }`)
+    .replace('mode: dr', 'mode: fnat');
+const lintDpvsConf = (key: string, flowRules: string) =>
+  lintYaml(dpvsLab(`, ${key}`), { 'd.conf': `sa_pool {\n  <init> flow_enable ${flowRules}\n}\n` });
+
 /** For each rule: inputs that trigger it, with the expected location, and similar inputs that do not. */
 const CASES: Readonly<
   Record<
@@ -682,6 +690,32 @@ const CASES: Readonly<
   'ftp-address': {
     invalid: [[() => lintYaml(ftpLab('nat')), 'lab.yaml:9 port']],
     valid: [() => lintYaml(ftpLab('dr')), () => lintYaml(ftpLab('nat').replace('port: 21', 'port: 22'))],
+  },
+  'synproxy-direct-reply': {
+    invalid: [[() => lintYaml(`driver: dpvs\n${poolLab('rr', '{ rs1: 1 }, synproxy: true')}`), 'lab.yaml:10 synproxy']],
+    valid: [() => lintYaml(dpvsLab('', ', synproxy: true'))],
+  },
+  'proxy-server-first': {
+    invalid: [[() => lintYaml(dpvsLab('', ', proxy_protocol: v2, app: smtp')), 'lab.yaml:9 proxy_protocol']],
+    valid: [() => lintYaml(dpvsLab('', ', proxy_protocol: v2')), () => lintYaml(dpvsLab('', ', app: smtp'))],
+  },
+  'uoa-unread': {
+    invalid: [[() => lintYaml(dpvsLab(', uoa: opp', ', protocol: udp')), 'lab.yaml:9 protocol']],
+    valid: [
+      () => lintYaml(dpvsLab(', uoa: opp', ', protocol: udp, app: toa')),
+      () => lintYaml(dpvsLab('', ', protocol: udp')),
+    ],
+  },
+  'dpvs-forwarding': {
+    invalid: [[() => lintYaml(dpvsLab(', sysctls: { net.ipv4.ip_forward: 1 }')), 'lab.yaml:5 net.ipv4.ip_forward']],
+    valid: [() => lintYaml(dpvsLab(', ports: virtio, sysctls: { net.ipv4.ip_forward: 1 }'))],
+  },
+  'dpvs-flow-rules': {
+    invalid: [[() => lintDpvsConf('files: { /etc/dpvs.conf: d.conf }', 'on'), 'lab.yaml:5 /etc/dpvs.conf']],
+    valid: [
+      () => lintDpvsConf('files: { /etc/dpvs.conf: d.conf }', 'off'),
+      () => lintDpvsConf('dpvs_conf: d.conf', 'on'),
+    ],
   },
   'tunnel-mtu': {
     invalid: [[() => lintYaml(tunnelMtuLab(9000)), 'lab.yaml:9 web']],

@@ -409,11 +409,6 @@ describe('MTU', () => {
       'bare: none, devices: { b: { bond: 1, over: bare, mtu: 1600 } } }',
       /cannot exceed 1500, the MTU of the underlying/,
     ],
-    [
-      'lips: [10.0.0.200]',
-      'lips: [10.0.0.200], driver: dpvs, devices: { t: { vlan: 3, over: wan, mtu: 1400 } }',
-      /does not support setting the MTU/,
-    ],
   ])('rejects replacing %s with %s', (from, to, expected) =>
     expect(collectLabErrors(VALID_LAB_YAML.replace(from, to)).join('\n')).toMatch(expected),
   );

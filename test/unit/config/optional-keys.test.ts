@@ -147,6 +147,18 @@ services:
   own: { vip: 10.0.0.100, port: 81, mode: fnat, reals: { rs: 1 }${extra} }
 `;
 
+/** Compares the second service of `withLips` on DPVS without and with a key. */
+const dpvsServiceCase = (variant: string): KeyCase => [
+  'whole',
+  `driver: dpvs\n${withLips('')}`,
+  `driver: dpvs\n${withLips(`, ${variant}`)}`,
+];
+const dpvsDirectorCase = (variant: string): KeyCase => [
+  'lb',
+  `${LIPS}, driver: dpvs`,
+  `${LIPS}, driver: dpvs, ${variant}`,
+];
+
 /** For each optional key that affects generated output: the YAML without and with it. */
 const ARTIFACT_CASES: Readonly<Record<string, KeyCase>> = {
   driver: ['lab', 'driver: ipvs\n', 'driver: dpvs\n'],
@@ -194,8 +206,11 @@ const ARTIFACT_CASES: Readonly<Record<string, KeyCase>> = {
     ', devices: { d: { bridge: true, address: 10.9.0.1/24 } }',
   ],
   'nodes.*.routes': ['rs', '', ', routes: { default: 10.0.0.9 }'],
-  'nodes.*.workers': ['lb', `${LIPS}, driver: dpvs`, `${LIPS}, driver: dpvs, workers: 2`],
-  'nodes.*.ports': ['lb', `${LIPS}, driver: dpvs`, `${LIPS}, driver: dpvs, ports: virtio`],
+  'nodes.*.workers': dpvsDirectorCase('workers: 2'),
+  'nodes.*.ports': dpvsDirectorCase('ports: virtio'),
+  'nodes.*.port_names': dpvsDirectorCase('port_names: { lan: dpdk7 }'),
+  'nodes.*.uoa': dpvsDirectorCase('uoa: opp'),
+  'nodes.*.dpvs_conf': dpvsDirectorCase('dpvs_conf: ./dpvs.conf'),
   'nodes.*.driver': ['lb', `${LIPS}, driver: ipvs`, `${LIPS}, driver: dpvs`],
   'nodes.*.lips': ['lb', LIPS, ', lips: [10.0.0.200, 10.0.0.201]'],
   'nodes.*.kni': [
@@ -301,6 +316,13 @@ const ARTIFACT_CASES: Readonly<Record<string, KeyCase>> = {
   'services.*.suspend': serviceCase('suspend: true', HEALTH_CHECKED_POOL),
   'services.*.omega': serviceCase('omega: true', `${HEALTH_CHECKED_POOL}, quorum: { weight: 1, down: "true" }`),
   'services.*.lips': ['whole', withLips(''), withLips(', lips: [10.0.0.201]')],
+  'services.*.synproxy': dpvsServiceCase('synproxy: true'),
+  'services.*.proxy_protocol': dpvsServiceCase('proxy_protocol: v2'),
+  'services.*.allow': dpvsServiceCase('allow: [10.0.0.9]'),
+  'services.*.deny': dpvsServiceCase('deny: [10.0.0.77]'),
+  'services.*.established_timeout': dpvsServiceCase('established_timeout: 5s'),
+  'services.*.expire_quiescent': dpvsServiceCase('expire_quiescent: true'),
+  'services.*.passive_health': dpvsServiceCase('passive_health: true'),
   'services.*.sorry': serviceCase('sorry: www', HEALTH_CHECKED_POOL),
   'services.*.app': serviceCase('app: mysql'),
   snat: ['snat', undefined, ', protocols: [tcp]'],
@@ -391,6 +413,7 @@ const EXPECTATION_CASES: Readonly<Record<string, readonly [baseline: string, var
   within: ['responds: web', 'responds: web, within: 9s'],
   interval: ['responds: web', 'responds: web, interval: 1s'],
   for: ['responds: web', 'responds: web, for: 1s'],
+  driver: ['responds: web', 'responds: web, driver: dpvs'],
 };
 /** The optional keys of a `run` command. */
 const RUN_CASES: Readonly<Record<string, string>> = {
@@ -465,6 +488,7 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
   'scenario[].fault.repeat': faultCase('repeat: 2'),
   'scenario[].check': ['steps', '{ contract: web }', '{ check: { responds: web } }'],
   'scenario[].covers': ['steps', '{ contract: web }', '{ contract: web, covers: it }'],
+  'scenario[].driver': ['steps', '{ contract: web }', '{ contract: web, driver: dpvs }'],
   'scenario[].probe': ['steps', '{ contract: web }', '{ contract: web, probe: false }'],
   'scenario[].persistence': ['steps', '{ contract: two }', '{ persistence: two }'],
   'scenario[].run': ['steps', '{ contract: web }', '{ run: { on: c, command: x } }'],

@@ -49,11 +49,8 @@ describe('lab init', () => {
   });
 
   it('explains why a combination is unsupported', () => {
-    expect(validateTemplate({ name: 'x', mode: 'snat', arm: 'one', family: '4', protocol: 'tcp', ha: 'vrrp' })).toMatch(
+    expect(validateTemplate({ name: 'x', mode: 'snat', arm: 'one', family: '4', protocol: 'tcp', ha: 'ospf' })).toMatch(
       /no VIP/,
-    );
-    expect(validateTemplate({ name: 'x', mode: 'nat', arm: 'two', family: '4', protocol: 'tcp', ha: 'vrrp' })).toMatch(
-      /gateway/,
     );
   });
 });

@@ -180,6 +180,14 @@ describe('packet parsing', () => {
       ttl: 64,
     });
   });
+  it('parses UDP behind the UOA header of DPVS', () => {
+    const frame = hex(`${eth} 0800 ${ip4('f8', '002b', '1011000c 1f08a5b6 0a000009 27100035 000b0000 61736b')}`);
+    expect(parsePacket({ timeUs: 1, bytes: frame }, 'lan')).toMatchObject({
+      kind: 'udp',
+      srcPort: 10000,
+      opp: { address: '10.0.0.9', port: 42422 },
+    });
+  });
   it('parses the MTU in ICMP fragmentation needed', () => {
     const frame = hex(`${eth} 0800 ${ip4('01', '001c', '0304 0000 0000 05c8')}`);
     expect(parsePacket({ timeUs: 1, bytes: frame }, 'lan')).toMatchObject({

@@ -146,10 +146,8 @@ describe('virtio port validation', () => {
   ])('rejects virtio ports %s', (_label, directorKeys, extraYaml, expectedMessage) =>
     expect(diagnosticsFor(directorKeys, extraYaml)).toMatch(expectedMessage),
   );
-  it('rejects virtio ports with keepalived and IPv6', () =>
-    expect(diagnosticsFor('interfaces: [{ on: lan, address: "fd00::1" }]', vrrp('advert: 1s'))).toMatch(
-      /requires IPv4 addresses/,
-    ));
+  it('accepts virtio ports with keepalived and IPv6', () =>
+    expect(diagnosticsFor('interfaces: [{ on: lan, address: "fd00::1" }]', vrrp('advert: 1s'))).toBe(''));
   it('rejects virtio ports on IPVS directors and other kinds of node', () => {
     const labYaml = (node: string) =>
       `lab: x\nsegments: { lan: 10.0.0.0/24 }\nnodes: { n: { ${node}, lan: 10.0.0.9 } }\n`;

@@ -104,7 +104,7 @@ worker_defs {
     }
 }
 timer_defs {
-    schedule_interval 10
+    schedule_interval 1
 }
 neigh_defs {
     <init> unres_queue_length 128
@@ -130,6 +130,11 @@ ipvs_defs {
     }
     udp {
         uoa_mode ipo
+    }
+    tcp {
+        synproxy {
+            close_client_window
+        }
     }
 }
 sa_pool {
@@ -162,7 +167,6 @@ timeouts: { tcp: 9s, fin: 2s, udp: 3s }`);
             close_wait 2
             last_ack 2
         }
-    }
 `);
   });
 });
@@ -429,7 +433,7 @@ local_address_group laddr_g1 {
     192.168.100.201 dpdk0
 }
 vrrp_script dpvs_is_alive {
-    script "/usr/local/lib/lab/dpvs-alive.sh 1 dpdk0"
+    script "/usr/local/lib/lab/dpvs-alive.sh 1"
     interval 1
     timeout 2
 }
@@ -486,7 +490,7 @@ virtual_server group 192.168.100.254-80 {
   it('puts LIPs on the inner port and VRRP on the outer port in a two-arm lab', () => {
     const conf = directorFile(loadDpvsLab('fnat-keepalived-two-arm'), 'lb1', KEEPALIVED_CONF);
     expect(conf).toContain('local_address_group laddr_g1 {\n    192.168.229.201 dpdk1\n}\n');
-    expect(conf).toContain('script "/usr/local/lib/lab/dpvs-alive.sh 1 dpdk0 dpdk1"');
+    expect(conf).toContain('script "/usr/local/lib/lab/dpvs-alive.sh 1"');
     expect(conf).toContain(
       '    state MASTER\n    interface eth0\n    dpdk_interface dpdk0\n    virtual_router_id 201\n',
     );
@@ -533,7 +537,7 @@ describe('director devices', () => {
   it('defines bonds in dpvs.conf and assigns them to workers instead of their slaves', () => {
     const conf = directorFile(lab, 'lb', DPVS_CONF);
     expect(conf).toContain(
-      '    <init> bonding bond1 {\n        mode 4\n        slave dpdk2\n        slave dpdk3\n        primary dpdk2\n        options dedicated_queues=off\n    }\n',
+      '    <init> bonding bond1 {\n        mode 4\n        slave dpdk2\n        slave dpdk3\n        primary dpdk2\n        options dedicated_queues=off\n        kni_name bond1.kni\n    }\n',
     );
     expect(conf.match(/port \S+/g)).toEqual(['port dpdk0', 'port dpdk1', 'port bond1']);
     const bond = getNode(lab, 'lb').devices.find((d) => d.name === 'bond1');
@@ -621,22 +625,10 @@ describe('features unsupported by DPVS', () => {
     ));
   it.each([
     [
-      'NAT mode with keepalived',
-      'services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs4: 1 }, health: { tcp: 1s, interval: 1s } } }',
-      undefined,
-      /nat needs them in DPVS; use fnat/,
-    ],
-    [
-      'SNAT alongside keepalived services',
+      "SNAT to the director's own address beside keepalived",
       'services: { web: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs4: 1 }, health: { tcp: 1s, interval: 1s } } }\nsnat: { out: { from: 192.168.100.0/24, to: 10.0.0.1, out: wan, inside: rs4, outside: c } }',
       'lan: 192.168.100.1, wan: 10.0.0.1, lips: [192.168.100.200]',
-      /SNAT needs them in DPVS/,
-    ],
-    [
-      'a setup script',
-      'services: {}',
-      'lan: 192.168.100.1, manual: true',
-      /a director's script runs before DPVS starts/,
+      /has 10\.0\.0\.1 too and would reset DPVS's connections/,
     ],
     [
       'more LIPs than fit in memory',
@@ -665,21 +657,14 @@ describe('features unsupported by DPVS', () => {
   ])('rejects %s', (_, extra, lb, expected) =>
     expect(collectLabErrors(labYaml(extra, lb)).join('\n')).toMatch(expected),
   );
-  it('rejects connection limits', () => {
-    const realServers = 'reals: { rs4: { weight: 1, limit: 9 } }';
-    const errors = collectLabErrors(
-      labYaml(`services: { web: { vip: 10.0.0.100, port: 80, mode: nat, ${realServers} } }`),
-    );
-    expect(errors.join('\n')).toMatch(/the dpvs driver does not support connection limits/);
-  });
   it('rejects unsupported schedulers and hash options', () => {
     const errorsWith = (settings: string) =>
       collectLabErrors(
         labYaml(`services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs4: 1 }, ${settings} } }`),
       ).join('\n');
     expect(errorsWith('scheduler: mh')).toBe('');
-    expect(errorsWith('scheduler: mh, hash: port')).toMatch(/the dpvs driver does not support hashing the client port/);
-    expect(errorsWith('scheduler: mh, fallback: true')).toMatch(/the dpvs driver does not support scheduler fallback/);
+    expect(errorsWith('scheduler: mh, hash: port')).toMatch(/DPVS cannot hash the client port/);
+    expect(errorsWith('scheduler: mh, fallback: true')).toMatch(/DPVS has no scheduler fallback/);
     expect(errorsWith('scheduler: sh')).toMatch(
       /driver dpvs does not support scheduler sh; it supports rr, wrr, wlc, conhash, mh, fo/,
     );

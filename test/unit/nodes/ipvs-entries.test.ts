@@ -83,7 +83,7 @@ describe('wildcard-port service', () => {
     [ALL_PORTS.replace('mode: dr', 'mode: fnat'), ', lips: [10.0.0.200]', '', /only translates the configured port/],
     [ALL_PORTS.replace('mode: dr', 'mode: dr, app: mysql'), '', '', /mysql cannot listen on more than one/],
     [ALL_PORTS.replace('mode: dr', 'mode: dr, mark: 7'), '', '', /one service with this mark for each port/],
-    [ALL_PORTS, ', driver: dpvs', '', /does not support port 0/],
+    [ALL_PORTS, ', driver: dpvs', '', /DPVS has no services for all ports/],
   ])('rejects %s', (services, lb, rs, message) => expect(errorsWith(services, lb, rs)).toMatch(message));
   it('is rejected if its real servers have no port in common', () =>
     expect(
@@ -273,7 +273,6 @@ describe('per-server forwarding modes', () => {
       /Full-NAT cannot be mixed with other modes/,
     ],
     [serviceYaml('rs1: { weight: 1, mode: dr, port: 81 }', 'nat'), '', /dr does not change the port \(80\)/],
-    [serviceYaml('rs1: { weight: 1, mode: dr }, rs2: 1'), ', driver: dpvs', /supports one mode per service/],
   ])('rejects %s', (services, lb, message) => expect(errorsWith(services, lb)).toMatch(message));
 });
 
@@ -315,6 +314,5 @@ describe('one-packet scheduling', () => {
       '',
       /keeps no connection entry, which nat needs to translate replies; use dr or tun/,
     ],
-    [logService('protocol: udp, mode: dr'), ', driver: dpvs', /does not support one-packet scheduling/],
   ])('rejects %s', (services, lb, message) => expect(errorsWith(services, lb)).toMatch(message));
 });

@@ -82,7 +82,7 @@ describe('KNI address validation', () => {
       'an address outside the interface subnets',
       'lan: 10.0.0.1, kni: [10.7.0.20]',
       'dpvs',
-      /10\.7\.0\.20 is not on the subnet of any interface of "lb"/,
+      /10\.7\.0\.20 is not on the subnet of any link of "lb"/,
     ],
     [
       'an IPv6 address',

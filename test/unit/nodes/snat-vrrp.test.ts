@@ -38,5 +38,4 @@ it('rejects a SNAT address that no director has, and suggests how to assign it',
     /no director has the address 203\.0\.113\.10; assign it to a director or a vrrp instance/,
   ));
 
-it('rejects SNAT to a VRRP address with DPVS', () =>
-  expect(collectLabErrors(labYaml(VRRP, 'dpvs')).join()).toMatch(/SNAT needs them in DPVS/));
+it('accepts SNAT to a VRRP address with DPVS', () => expect(collectLabErrors(labYaml(VRRP, 'dpvs'))).toEqual([]));

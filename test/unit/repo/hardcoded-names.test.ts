@@ -3,13 +3,13 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { DRIVERS, KERNELS, MODES } from '../../../src/core/model/keywords.ts';
 
-/** Files that may name a mode, driver or kernel: its implementation, its registry and the keyword lists. */
+/** Files that may name a mode, driver or kernel: its implementation, its lint rules, its registry and the keyword lists. */
 const DEFINING_FILES =
-  /^src\/(core\/modes\/|nodes\/drivers\/(\w+\/|index\.ts)|nodes\/kernels\/|core\/model\/keywords\.ts)/;
+  /^src\/(core\/modes\/|nodes\/drivers\/(\w+\/|index\.ts)|nodes\/kernels\/|core\/model\/keywords\.ts|config\/lint\/rules\/dpvs\.ts)/;
 
 /** Locations where the name means something else or is part of an example. */
 const EXCEPTIONS: readonly RegExp[] = [
-  /^src\/app\/cli\/commands\/[\w.-]+: '(dpvs|qemu)'$/, // command-line options
+  /^src\/app\/cli\/(commands\/[\w.-]+|matrix\.ts): '(dpvs|qemu)'$/, // command-line options
   /^src\/config\/schema\/service\.ts: 'dr'$/, // an example service
   /^src\/nodes\/base\/modules\.ts: 'tun'$/, // a kernel module
 ];

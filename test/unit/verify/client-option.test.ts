@@ -171,7 +171,8 @@ describe('client address option', () => {
     expect(ids('toa', { ...V4, nodes: V4.nodes.filter((n) => n.kind !== 'director') })).not.toContain('fnat.toa');
   });
   it('is not inserted by kernel LVS', () => {
-    for (const service of [...V4.services, ...V6.services]) expect(drivers.ipvs.clientOption(service)).toBeUndefined();
+    for (const service of [...V4.services, ...V6.services])
+      expect(drivers.ipvs.clientOption(service, getNode(V4, 'lb'))).toBeUndefined();
   });
 });
 

@@ -8,8 +8,6 @@ import {
   variadicArgument,
 } from '../define-command.ts';
 
-const { driver: _, ...flags } = commonFlags.lab();
-
 export const bisectCommand = defineCommand({
   name: 'bisect',
   summary: 'Find the commit of a program that broke a check',
@@ -23,7 +21,7 @@ export const bisectCommand = defineCommand({
     bad: requiredFlag('--bad <revision>', 'Later commit at which the check fails'),
     repo: stringFlag('--repo <dir>', 'Git repository of the program (default: current folder)', 'folder'),
     firstParent: booleanFlag('--first-parent', 'Follow only the first parent of merge commits'),
-    ...flags,
+    ...commonFlags.lab(),
     allowOutside: commonFlags.allowOutside(),
     timeout: commonFlags.timeout(),
   },
@@ -35,6 +33,7 @@ export const bisectCommand = defineCommand({
   ],
   examples: [
     'lab bisect vrrp --check failover.outage --good v2.2.8 --bad master --repo ~/keepalived --keepalived ~/keepalived/bin/keepalived -- make -j4',
+    'lab bisect fnat-two-arm --driver dpvs --check fnat.toa --good v1.9.8 --bad master --repo ~/dpvs --dpvs ~/dpvs/bin -- make all install',
   ],
   run: async ({ lab, command }, options) => (await import('./bisect.ts')).runBisect(lab, command, options),
 });

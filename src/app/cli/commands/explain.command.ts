@@ -12,7 +12,7 @@ export const explainCommand = defineCommand({
     service: optionalArgument('[service]', 'Service or SNAT rule (default: all)', 'service'),
   },
   flags: {
-    driver: commonFlags.lab().driver,
+    ...commonFlags.driver(),
     json: commonFlags.json(),
     allowOutside: commonFlags.allowOutside(),
   },

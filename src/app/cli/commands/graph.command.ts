@@ -13,6 +13,7 @@ export const graphCommand = defineCommand({
   flags: {
     svg: booleanFlag('--svg', 'Output SVG'),
     mermaid: booleanFlag('--mermaid', 'Output a Mermaid flowchart'),
+    ...commonFlags.driver(),
     allowOutside: commonFlags.allowOutside(),
   },
   examples: ['lab graph dr-two-arm', 'lab graph dr-two-arm --svg > dr-two-arm.svg', 'lab graph dr-two-arm --mermaid'],

@@ -5,7 +5,7 @@ import {
   TEMPLATE_MODES,
   TEMPLATE_PROTOCOLS,
 } from '../../../config/template.ts';
-import { DEFAULT_MODE } from '../../../core/model/keywords.ts';
+import { DEFAULT_MODE, DRIVERS } from '../../../core/model/keywords.ts';
 import { choiceFlag, defineCommand, requiredArgument, stringFlag } from '../define-command.ts';
 
 export const initCommand = defineCommand({
@@ -25,14 +25,16 @@ export const initCommand = defineCommand({
     ),
     ha: choiceFlag(
       '--ha <ha>',
-      'High availability: a single director, or two that share the VIP',
+      'High availability: a single director, a VRRP pair, or directors that announce the VIP by OSPF',
       TEMPLATE_HA,
     ).withDefault('none'),
+    driver: choiceFlag('--driver <driver>', 'Load balancer (default: kernel LVS)', DRIVERS),
     dir: stringFlag('--dir <dir>', 'Output folder (default: labs/NAME)', 'folder'),
   },
   examples: [
     'lab init mine',
     'lab init mine --mode dr --arm one --ha vrrp',
+    'lab init mine --mode nat --ha ospf --driver dpvs',
     'lab init mine --mode tun --family 6 --protocol both',
   ],
   run: async ({ name }, options) => (await import('./init.ts')).runInit(name, options),

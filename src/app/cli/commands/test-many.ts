@@ -143,7 +143,8 @@ async function prepareImages(
   return undefined;
 }
 
-async function testAll(
+/** Tests labs in parallel, without a final summary. */
+export async function testAll(
   session: CommandSession,
   targets: readonly TestTarget[],
   { options, shardPrefix, stop }: BatchContext,

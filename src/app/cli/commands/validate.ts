@@ -6,11 +6,12 @@ import { pluralize } from '../../../core/text/pluralize.ts';
 import { warnDeprecatedInFile } from '../../../report/terminal/deprecation-warnings.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
+import type { LabOptions } from '../../library/load-lab.ts';
 
 /** `lab validate`: reports all errors in lab files, and lint warnings for valid ones. Does not need an engine. */
 export async function runValidate(
   names: readonly string[],
-  options: { json?: boolean; allowOutside?: boolean },
+  options: Pick<LabOptions, 'driver' | 'dpvsPorts' | 'allowOutside'> & { json?: boolean },
 ): Promise<number> {
   const results = names.map((name) => {
     const file = findLabFile(name);

@@ -5,8 +5,8 @@ import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getSilentServerBudget } from '../../../nodes/faults/health-budget.ts';
 import type { RealServerConfig, VirtualServerConfig } from '../../keepalived/config-model.ts';
+import { matchesLabService } from '../../keepalived/custom-configs.ts';
 import { formatLabDuration } from '../../keepalived/time-format.ts';
-import { matchesLabService } from '../custom-configs.ts';
 import { buildCandidateFromLab, getVrrpElections, type VrrpElection } from '../elections.ts';
 import type { LintFinding, LintRule, LintSubject } from '../rule.ts';
 

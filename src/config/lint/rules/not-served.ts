@@ -3,8 +3,8 @@ import type { Lab } from '../../../core/model/lab.ts';
 import { getHealthCheckPort, getNode, getRealServerName, getRealServerPorts } from '../../../core/model/lookup.ts';
 import type { RealServer, Service } from '../../../core/model/service.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
+import { matchesLabService } from '../../keepalived/custom-configs.ts';
 import { findLastStatement } from '../../keepalived/statements.ts';
-import { matchesLabService } from '../custom-configs.ts';
 import { type LintFinding, type LintRule, type LintSubject, locateValue } from '../rule.ts';
 
 export const notServedRule: LintRule = {

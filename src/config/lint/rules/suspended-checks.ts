@@ -1,5 +1,5 @@
 import { formatEndpoint } from '../../../core/net/cidr.ts';
-import { matchesLabService } from '../custom-configs.ts';
+import { matchesLabService } from '../../keepalived/custom-configs.ts';
 import type { LintRule } from '../rule.ts';
 
 export const suspendedChecksRule: LintRule = {

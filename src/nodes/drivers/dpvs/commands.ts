@@ -1,66 +1,27 @@
+import { addsAddressWithDpip } from '../../../core/model/dpip.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import {
-  findRoutingDomain,
-  findSubnetLink,
-  findVrrpInstanceByAddress,
-  getAddressFamily,
-  getLinks,
-  getNodeVrrpInstances,
-  getServiceLips,
-  requireDefined,
-} from '../../../core/model/lookup.ts';
-import type { Device, LabNode, Route } from '../../../core/model/node.ts';
+import { getAddressFamily, getForwardingMode, getServiceLips } from '../../../core/model/lookup.ts';
+import type { LabNode } from '../../../core/model/node.ts';
 import type { RealServer, Service } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
-import {
-  formatEndpoint,
-  formatNetmask,
-  parseAddress,
-  parseSubnet,
-  type Subnet,
-  subnetContains,
-  toNetworkCidr,
-} from '../../../core/net/cidr.ts';
+import { formatEndpoint, formatNetmask } from '../../../core/net/cidr.ts';
+import { scriptCommand } from '../../../core/util/shell.ts';
 import { LATE_SETUP_FILES } from '../../base/node-config.ts';
-import type { DriverLabView } from '../driver.ts';
 import { getForwardingMethod } from '../methods.ts';
-import { getDpvsPort, getDpvsPortByLinkName, getKniDevice, isVirtio } from './ports.ts';
+import { buildNetworkCommands, buildRouteCommands } from './network.ts';
+import { buildIpsetCommands, listAccessEntries, listServiceOptions } from './options.ts';
+import { getDpvsPortByLinkName } from './ports.ts';
+import { isManagedByKeepalived } from './scope.ts';
 import { buildDpvsSnatCommands } from './snat.ts';
 
 type Command = readonly string[];
 
-/**
- * Returns whether the node's addresses belong to the kernel rather than to DPVS. This is required when VRRP, health
- * checks or OSPF run on the director, because they use the kernel's network stack. DPVS then has only VIPs, LIPs and
- * routes, so that exactly one stack answers ARP for each address.
- */
-export function kernelHasAddresses(lab: DriverLabView, node: LabNode): boolean {
-  return (
-    node.keepalived !== undefined ||
-    getNodeVrrpInstances(lab, node).length > 0 ||
-    lab.services.some((s) => isManagedByKeepalived(lab, s) || findRoutingDomain(lab, s.name) !== undefined)
-  );
-}
-
-/** keepalived configures a service if it has a floating VIP, a health check, a quorum or a sorry server. */
-function isManagedByKeepalived(lab: DriverLabView, service: Service): boolean {
-  const { health, quorum, sorry } = service;
-  return (
-    findVrrpInstanceByAddress(lab, service.vip) !== undefined ||
-    health !== undefined ||
-    quorum !== undefined ||
-    sorry !== undefined
-  );
-}
-
-/** Returns the services that keepalived sets up. */
-export function getKeepalivedServices(lab: DriverLabView): readonly Service[] {
-  return lab.services.filter((s) => isManagedByKeepalived(lab, s));
-}
+/** Marks a command that may fail, for dpvs-setup.sh. */
+const IGNORE_ERRORS = '-';
 
 /** Returns the ipvsadm arguments that identify a service. */
 function toServiceArgs({ protocol, vip, port }: Service): Command {
-  return [protocol === 'tcp' ? '-t' : '-u', formatEndpoint(vip, port)];
+  return [{ tcp: '-t', udp: '-u', sctp: '--sctp-service' }[protocol], formatEndpoint(vip, port)];
 }
 
 /**
@@ -73,20 +34,26 @@ export function buildDpvsServerCommand(
   realServer: RealServer,
   weight?: number,
 ): Command {
-  return [
+  const command = [
     'ipvsadm',
     action,
     ...toServiceArgs(service),
     '-r',
     formatEndpoint(realServer.address, realServer.port),
-    ...(weight === undefined
-      ? []
-      : [getForwardingMethod(modes[service.mode].forwardingPath).option, '-w', String(weight)]),
+  ];
+  if (weight === undefined) return command;
+  const { option } = getForwardingMethod(modes[getForwardingMode(service, realServer)].forwardingPath);
+  return [
+    ...command,
+    option,
+    '-w',
+    String(weight),
+    ...(realServer.limit ? ['-x', String(realServer.limit.upper)] : []),
   ];
 }
 
 /** Builds the commands that add a service, its real servers and its LIPs, following the DPVS tutorial. */
-function buildServiceCommands(node: LabNode, service: Service): readonly Command[] {
+function buildServiceCommands(lab: Lab, node: LabNode, service: Service): readonly Command[] {
   const { scheduler, persistence, vip, realServers } = service;
   const lips = modes[service.mode].needsLips ? getServiceLips(node, service) : [];
   return [
@@ -100,6 +67,7 @@ function buildServiceCommands(node: LabNode, service: Service): readonly Command
       ...(persistence === undefined || persistence.mask >= (getAddressFamily(vip) === 4 ? 32 : 128)
         ? []
         : ['-M', formatNetmask(persistence.mask, getAddressFamily(vip))]),
+      ...listServiceOptions(service).flatMap((option) => option.args),
     ],
     ...realServers.map((r) => buildDpvsServerCommand('-a', service, r, r.weight)),
     ...lips.map((l) => [
@@ -111,190 +79,46 @@ function buildServiceCommands(node: LabNode, service: Service): readonly Command
       '-F',
       getDpvsPortByLinkName(node, l.interface),
     ]),
-  ];
-}
-
-/** An address assigned to a DPVS port. */
-interface DpvsAddress {
-  readonly address: string;
-  readonly port: string;
-  /** Whether the address has a source port pool (`sapool`) for SNAT. */
-  readonly pool: boolean;
-}
-
-/** A DPVS route. `source` is the source address of outer tunnel headers. */
-interface DpvsRoute {
-  readonly to: string;
-  readonly via?: string;
-  readonly source?: string;
-  readonly port: string;
-  /** Whether DPVS passes matching packets to the kernel through the port's KNI device. */
-  readonly toKernel?: true;
-}
-
-/**
- * Returns the addresses and routes configured at DPVS startup. As in the DPVS tutorial, node addresses come before
- * VIPs. Floating VIPs are left to keepalived.
- */
-export function planDpvsNetwork(
-  lab: Lab,
-  node: LabNode,
-): { readonly addresses: readonly DpvsAddress[]; readonly routes: readonly DpvsRoute[] } {
-  const kernelOwnsAddresses = kernelHasAddresses(lab, node);
-  const links = getLinks(node).flatMap((link) =>
-    link.addresses.map(({ address, prefix }) => ({ address, prefix, port: getDpvsPort(node, link) })),
-  );
-  const pools = lab.snat.filter((rule) => rule.director === node.name).map((rule) => rule.to);
-  const nodeAddresses = links.map(({ address, prefix, port }) => ({
-    address: `${address}/${prefix}`,
-    port,
-    pool: pools.includes(address),
-  }));
-  const vips = lab.services
-    .filter(
-      (s) => findVrrpInstanceByAddress(lab, s.vip) === undefined && !links.some(({ address }) => address === s.vip),
-    )
-    .map((s) => ({ vip: s.vip, port: findVipPort(lab, node, s) }));
-  return {
-    addresses: [
-      ...(kernelOwnsAddresses ? [] : nodeAddresses),
-      ...vips
-        .filter(({ vip }, i) => vips.findIndex((other) => other.vip === vip) === i)
-        .map(({ vip, port }) => ({ address: `${vip}/${getAddressFamily(vip) === 4 ? 32 : 128}`, port, pool: false })),
-    ],
-    routes: [
-      ...(kernelOwnsAddresses
-        ? links.map(({ address, prefix, port }) => ({ to: toNetworkCidr(address, prefix), port }))
-        : []),
-      ...node.routes.map((route) => toDpvsRoute(lab, node, route)),
-      ...(kernelOwnsAddresses && isVirtio(node) ? links.map((link) => buildKniRoute(link)) : []),
-      ...(node.kni ?? []).map(({ address, interface: name }) =>
-        buildKniRoute({ address, port: getDpvsPortByLinkName(node, name) }),
-      ),
-    ],
-  };
-}
-
-/** Builds the host route for a kernel address on a port's KNI device. */
-function buildKniRoute({ address, port }: { readonly address: string; readonly port: string }): DpvsRoute {
-  return { to: `${address}/32`, port, toKernel: true };
-}
-
-/** Returns the port for a VIP: the one on its subnet, or else the one facing the OSPF router. */
-function findVipPort(lab: Lab, node: LabNode, service: Service): string {
-  const announced = findRoutingDomain(lab, service.name)?.segments ?? [];
-  const link = findSubnetLink(node, service.vip) ?? node.interfaces.find((iface) => announced.includes(iface.segment));
-  return getDpvsPort(node, link ?? requireDefined(node.interfaces[0], `interface of ${node.name}`));
-}
-
-/** In tunnel mode, the outer header takes its source address from the route (DPVS tutorial, Tunnel). */
-function toDpvsRoute(lab: Lab, node: LabNode, { to, via, dev }: Route): DpvsRoute {
-  const family = getAddressFamily(via ?? to);
-  const link = dev === undefined ? findSubnetLink(node, via ?? to) : getLinks(node).find((l) => l.name === dev);
-  const egressLink = requireDefined(link, `link of ${node.name} towards ${via ?? to}`);
-  const usesTunnels =
-    lab.services.some((s) => modes[s.mode].forwardingPath.outer !== 'none') ||
-    (via !== undefined && node.devices.some((d) => d.kind === 'gre' || d.kind === 'ipip'));
-  const source =
-    usesTunnels && family === 4
-      ? egressLink.addresses.find((a) => getAddressFamily(a.address) === 4)?.address
-      : undefined;
-  return {
-    to: isDefault(to) ? 'default' : to,
-    ...(via === undefined ? {} : { via }),
-    ...(source === undefined ? {} : { source }),
-    port: getDpvsPort(node, egressLink),
-  };
-}
-
-function isDefault(to: string): boolean {
-  return to === 'default' || to === '0.0.0.0/0' || to === '::/0';
-}
-
-/**
- * Builds the command that creates a VLAN or tunnel. Bonds are defined in dpvs.conf (DPVS tutorial, virtual devices).
- */
-function buildDeviceCommands(node: LabNode, device: Device): readonly Command[] {
-  const { name } = device;
-  switch (device.kind) {
-    case 'vlan': {
-      const parentPort = getDpvsPortByLinkName(node, device.over[0] ?? '');
-      return [['dpip', 'vlan', 'add', name, 'link', parentPort, 'proto', '802.1q', 'id', String(device.id)]];
-    }
-    case 'gre':
-    case 'ipip':
-      return [['dpip', 'tunnel', 'add', 'mode', device.kind, name, 'local', device.local, 'remote', device.remote]];
-    case 'bond':
-    case 'bridge':
-      return [];
-  }
-}
-
-function buildAddressCommand({ address, port, pool }: DpvsAddress): Command {
-  return ['dpip', 'addr', 'add', address, 'dev', port, ...(pool ? ['sapool'] : [])];
-}
-
-function buildRouteCommand({ to, via, source, port, toKernel }: DpvsRoute): Command {
-  return [
-    'dpip',
-    ...(getAddressFamily(via ?? to) === 6 ? ['-6'] : []),
-    'route',
-    'add',
-    to,
-    ...(via === undefined ? [] : ['via', via]),
-    ...(source === undefined ? [] : ['src', source]),
-    'dev',
-    port,
-    ...(toKernel ? ['scope', 'kni_host'] : []),
+    ...listAccessEntries(lab, service, 'deny').map((entry) => [
+      'ipvsadm',
+      '-U',
+      ...toServiceArgs(service),
+      '-k',
+      entry,
+    ]),
+    ...listAccessEntries(lab, service, 'allow').map((entry) => [
+      'ipvsadm',
+      '-O',
+      ...toServiceArgs(service),
+      '-2',
+      entry,
+    ]),
   ];
 }
 
 /**
- * Builds the commands that add kernel addresses and gateway routes to the KNI devices, which DPVS creates at startup
- * (DPVS tutorial, KNI). If the kernel has no other interfaces, the KNI devices are the node's links.
+ * Builds the commands that configure a freshly started DPVS as a director, following the DPVS tutorial. A custom
+ * keepalived.conf sets up all services and SNAT rules itself. A manual director starts empty, and gets addresses only if
+ * its script adds none.
  */
-function buildKniCommands(lab: Lab, node: LabNode): readonly Command[] {
-  if (isVirtio(node) && kernelHasAddresses(lab, node))
-    return [
-      ['sysctl', '-q', '-p', LATE_SETUP_FILES.sysctls],
-      ['ip', '-batch', LATE_SETUP_FILES.ip],
-    ];
-  return (node.kni ?? []).flatMap(({ address, prefix, interface: name }) => {
-    const device = getKniDevice(node, name);
-    const subnet = parseSubnet(`${address}/${prefix}`);
-    const isOnLink = (via: string) => subnet !== undefined && isInSubnet(subnet, via);
-    return [
-      ['ip', 'addr', 'replace', `${address}/${prefix}`, 'dev', device],
-      ['ip', 'link', 'set', device, 'up'],
-      ...node.routes.flatMap(({ to, via }) =>
-        via !== undefined && isOnLink(via) ? [['ip', 'route', 'replace', to, 'via', via, 'dev', device]] : [],
-      ),
-    ];
-  });
-}
-
-function isInSubnet(subnet: Subnet, address: string): boolean {
-  const parsed = parseAddress(address);
-  return parsed !== undefined && subnetContains(subnet, parsed);
-}
-
-/** Builds the commands that configure a freshly started DPVS as a director, following the DPVS tutorial. */
 export function buildDpvsSetupCommands(lab: Lab, node: LabNode): readonly Command[] {
-  const { addresses, routes } = planDpvsNetwork(lab, node);
-  return [
-    ...node.devices.flatMap((device) => buildDeviceCommands(node, device)),
-    ...addresses.map(buildAddressCommand),
-    ...buildKniCommands(lab, node),
-    ...routes.map(buildRouteCommand),
-    ...lab.services
-      .filter((s) => !isManagedByKeepalived(lab, s))
-      .flatMap((service) => buildServiceCommands(node, service)),
-    ...deduplicate(buildDpvsSnatCommands(lab.snat, node)),
+  const script = node.setup ? [['bash', '-Eeu', ...scriptCommand('setup', LATE_SETUP_FILES.script)]] : [];
+  if (node.manual) {
+    const lacksAddresses = node.setup && !addsAddressWithDpip(Buffer.from(node.setup.base64, 'base64').toString());
+    if (lacksAddresses) return [...buildNetworkCommands(lab, node), ...script];
+    // The script may have added the same routes.
+    return [...script, ...buildRouteCommands(lab, node).map((command) => [IGNORE_ERRORS, ...command])];
+  }
+  const services = lab.services.filter((s) => !isManagedByKeepalived(lab, s));
+  const table = [
+    ...services.flatMap((service) => buildServiceCommands(lab, node, service)),
+    ...buildDpvsSnatCommands(lab.snat, node),
   ];
-}
-
-/** SNAT rules for hosts on the same network map to the same service. */
-function deduplicate(commands: readonly Command[]): readonly Command[] {
-  const texts = commands.map((c) => c.join(' '));
-  return commands.filter((_, i) => texts.indexOf(texts[i] ?? '') === i);
+  return [
+    ...buildNetworkCommands(lab, node),
+    ...lab.services.flatMap((service) => buildIpsetCommands(lab, service)),
+    // SNAT rules for hosts on the same network map to the same service.
+    ...(node.keepalived ? [] : new Map(table.map((command) => [command.join(' '), command])).values()),
+    ...script,
+  ];
 }

@@ -1,16 +1,21 @@
+import { UOA_MODES, type UoaMode } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import type { LabNode } from '../../../core/model/node.ts';
+import { splitServiceByMode } from '../../../core/model/lookup.ts';
+import type { Interface, LabNode } from '../../../core/model/node.ts';
+import { findReturnPathDirectors } from '../../../core/model/routing.ts';
+import { modes } from '../../../core/modes/index.ts';
 import { type ConfigBlock, renderConfigBlocks } from '../../keepalived/config-blocks.ts';
-import { kernelHasAddresses } from './commands.ts';
+import { applyHardwareSettings, findSetting } from './custom-conf.ts';
 import {
   type Bond,
-  formatDpdkPortName,
   getActiveDpvsPorts,
   getBonds,
+  getDpvsPort,
   getDpvsPortByLinkName,
   getKniDevice,
   isVirtio,
 } from './ports.ts';
+import { kernelHasAddresses } from './scope.ts';
 
 /** The path of DPVS's configuration. */
 export const DPVS_CONF = '/etc/dpvs.conf';
@@ -21,10 +26,18 @@ function listWorkerIndexes(workers: number): readonly number[] {
 }
 
 /** Defines a port with one RX and one TX queue per worker. */
-function buildDeviceBlock(port: string, workers: number, kni: string | undefined): ConfigBlock {
-  const queue = [`queue_number ${workers}`, 'descriptor_number 256'];
-  const name = kni === undefined ? [] : [`kni_name ${kni}`];
-  return [`<init> device ${port}`, [['rx', [...queue, 'rss all']], ['tx', queue], 'promisc_mode', ...name]];
+function buildDeviceBlock(node: LabNode, iface: Interface, kni: boolean): ConfigBlock {
+  const queue = [`queue_number ${getWorkerCount(node)}`, 'descriptor_number 256'];
+  return [
+    `<init> device ${getDpvsPort(node, iface)}`,
+    [
+      ['rx', [...queue, 'rss all']],
+      ['tx', queue],
+      'promisc_mode',
+      ...(iface.mtu === undefined ? [] : [`mtu ${iface.mtu}`]),
+      ...(kni ? [`kni_name ${getKniDevice(node, iface.name)}`] : []),
+    ],
+  ];
 }
 
 /** Dedicated queues are disabled because they require multi-queue NICs. */
@@ -37,6 +50,7 @@ function buildBondBlock(node: LabNode, { name, mode, over }: Bond): ConfigBlock 
       ...slaves.map((slave) => `slave ${slave}`),
       `primary ${slaves[0]}`,
       'options dedicated_queues=off',
+      `kni_name ${getKniDevice(node, name)}`,
     ],
   ];
 }
@@ -97,27 +111,55 @@ export function hasKni(lab: Lab, node: LabNode): boolean {
   return node.kni !== undefined || (isVirtio(node) && kernelHasAddresses(lab, node));
 }
 
+/** Returns whether a director is the gateway of a real server that replies from the VIP. */
+function routesDirectReplies(lab: Lab, { name }: LabNode): boolean {
+  return lab.services
+    .flatMap(splitServiceByMode)
+    .filter(({ mode }) => modes[mode].forwardingPath.replySender === 'real-server')
+    .some((service) => service.realServers.some((r) => findReturnPathDirectors(lab, service, r.node).includes(name)));
+}
+
+/** Returns the user's dpvs.conf, whether or not its hardware settings are overridden. */
+function getCustomConf({ files, dpvsConf }: LabNode) {
+  return files[DPVS_CONF] ?? dpvsConf;
+}
+
+export function getUoaMode(node: LabNode): UoaMode {
+  const conf = getCustomConf(node);
+  if (!conf) return node.uoa ?? UOA_MODES[0];
+  return findSetting(conf, 'ipvs_defs udp uoa_mode') === 'ipo' ? 'ipo' : 'opp';
+}
+
+export function closesSynproxyWindow(node: LabNode): boolean {
+  const conf = getCustomConf(node);
+  return !conf || findSetting(conf, 'ipvs_defs tcp synproxy close_client_window') !== undefined;
+}
+
+export function renderDpvsConf(lab: Lab, node: LabNode): string {
+  const blocks = buildConfBlocks(lab, node);
+  return node.dpvsConf ? applyHardwareSettings(node.dpvsConf, blocks) : renderConfigBlocks(blocks);
+}
+
 /**
- * Renders a director's dpvs.conf (see conf/dpvs.conf.items in DPVS). Pools are small because a lab has little memory
+ * Builds a director's dpvs.conf (see conf/dpvs.conf.items in DPVS). Pools are small because a lab has little memory
  * and few connections.
  */
-export function renderDpvsConf(lab: Lab, node: LabNode): string {
+function buildConfBlocks(lab: Lab, node: LabNode): readonly ConfigBlock[] {
   const bonds = getBonds(node);
   // Workers serve a bond, not its slaves.
   const ports = getActiveDpvsPorts(node);
   const { tcp, udp } = buildTimeoutBlocks(lab);
   const workers = getWorkerCount(node);
   const kni = hasKni(lab, node);
-  return renderConfigBlocks([
+  const forwarding = `forwarding ${routesDirectReplies(lab, node) ? 'on' : 'off'}`;
+  return [
     ['global_defs', ['log_level INFO', 'log_async_mode off', `kni ${kni ? 'on' : 'off'}`, 'lldp off']],
     [
       'netif_defs',
       [
         '<init> pktpool_size 16383',
         '<init> pktpool_cache 256',
-        ...node.interfaces.map((iface, i) =>
-          buildDeviceBlock(formatDpdkPortName(i), workers, kni ? getKniDevice(node, iface.name) : undefined),
-        ),
+        ...node.interfaces.map((iface) => buildDeviceBlock(node, iface, kni)),
         ...bonds.map((b) => buildBondBlock(node, b)),
       ],
     ],
@@ -128,21 +170,22 @@ export function renderDpvsConf(lab: Lab, node: LabNode): string {
         ...listWorkerIndexes(workers).map((i) => buildWorkerBlock(i + 1, 'slave', ports)),
       ],
     ],
-    ['timer_defs', ['schedule_interval 10']],
+    // Every loop iteration services the timers, so that the clock keeps up although threads sleep (see idle.c).
+    ['timer_defs', ['schedule_interval 1']],
     ['neigh_defs', ['<init> unres_queue_length 128', 'timeout 60']],
-    ['ipv4_defs', ['forwarding off', 'default_ttl 64']],
-    ['ipv6_defs', ['disable off', 'forwarding off']],
+    ['ipv4_defs', [forwarding, 'default_ttl 64']],
+    ['ipv6_defs', ['disable off', forwarding]],
     // Workers respond slowly on a busy CPU. `ipvsadm -G` failed with the default of 20 ms.
     ['ctrl_defs', [['lcore_msg', ['sync_msg_timeout_us 2000000']]]],
     [
       'ipvs_defs',
       [
         ['conn', ['<init> conn_pool_size 65536', '<init> conn_pool_cache 256', ...buildRedirectLines(workers)]],
-        // `ipo` puts the client's address into an IP option; the default, `opp`, is a protocol that plain servers drop.
-        ['udp', ['uoa_mode ipo', ...udp]],
-        ...(tcp.length > 0 ? [['tcp', tcp] as ConfigBlock] : []),
+        ['udp', [`uoa_mode ${getUoaMode(node)}`, ...udp]],
+        // As in DPVS's samples. With an open window, synproxy drops all but the first three segments of a request.
+        ['tcp', [...tcp, ['synproxy', ['close_client_window']]]],
       ],
     ],
     ['sa_pool', [`<init> pool_hash_size ${PORT_POOLS}`, 'flow_enable off']],
-  ]);
+  ];
 }

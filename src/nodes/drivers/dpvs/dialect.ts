@@ -1,15 +1,18 @@
 import type { Lab } from '../../../core/model/lab.ts';
-import { getNodeVrrpInstances, getServiceLips } from '../../../core/model/lookup.ts';
+import { getNodeVrrpInstances, getServiceLips, getVrrpMember } from '../../../core/model/lookup.ts';
 import type { LabNode, Lip } from '../../../core/model/node.ts';
 import type { Service } from '../../../core/model/service.ts';
+import type { VrrpInstance } from '../../../core/model/vrrp.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { scriptCommand } from '../../../core/util/shell.ts';
 import { formatKeepalivedAddress } from '../../keepalived/conf.ts';
 import type { ConfigBlock } from '../../keepalived/config-blocks.ts';
 import type { KeepalivedDialect } from '../../keepalived/dialect.ts';
+import type { KeepalivedScript } from '../../keepalived/scripts.ts';
 import { getForwardingMethod } from '../methods.ts';
-import { getKeepalivedServices } from './commands.ts';
-import { getActiveDpvsPorts, getDpvsPortByLinkName, isVirtio } from './ports.ts';
+import { ACCESS_LISTS, getAccessListName, listAccessEntries, listServiceOptions } from './options.ts';
+import { getDpvsPortByLinkName, isVirtio } from './ports.ts';
+import { getKeepalivedServices } from './scope.ts';
 
 /** The track script that lets VRRP instances detect a dead or hung DPVS. */
 const LIVENESS_SCRIPT = 'dpvs_is_alive';
@@ -22,17 +25,40 @@ function getLivenessScripts(node: LabNode): readonly string[] {
   return isVirtio(node) ? [] : [LIVENESS_SCRIPT];
 }
 
-function buildLivenessBlock(node: LabNode): ConfigBlock {
-  const ports = getActiveDpvsPorts(node);
-  return [
-    `vrrp_script ${LIVENESS_SCRIPT}`,
-    [`script "${scriptCommand('dpvs-alive', '1', ...ports).join(' ')}"`, 'interval 1', 'timeout 2'],
-  ];
+/** The script ignores the state of the ports, because the instances decide which links they track. */
+const LIVENESS_BLOCK: ConfigBlock = [
+  `vrrp_script ${LIVENESS_SCRIPT}`,
+  [`script "${scriptCommand('dpvs-alive', '1').join(' ')}"`, 'interval 1', 'timeout 2'],
+];
+
+/** keepalived adds an address without a port pool, which SNAT needs (dpvs_fill_addrconf in vrrp_ipaddress.c). */
+function buildSnatPoolScript(lab: Lab, node: LabNode, instance: VrrpInstance): KeepalivedScript | undefined {
+  const port = getDpvsPortByLinkName(node, getVrrpMember(instance, node.name).device);
+  const commands = instance.addresses
+    .filter(({ address }) => lab.snat.some((rule) => rule.to === address))
+    .map(({ address, prefix }) => `${address}/${prefix} dev ${port}`)
+    .flatMap((address) => [`dpip addr del ${address}`, `dpip addr add ${address} sapool`]);
+  if (commands.length === 0) return undefined;
+  return {
+    path: `/lab/scripts/notify.${instance.name}.sh`,
+    command: ['[ "$3" = MASTER ] || exit 0', ...commands].join('\n'),
+  };
+}
+
+/** The keyword with which a `virtual_server` refers to each kind of address group. */
+const ACCESS_GROUP_KEYWORDS = { deny: 'daddr_group_name', allow: 'waddr_group_name' };
+
+function listAccessGroups(lab: Lab, service: Service) {
+  return ACCESS_LISTS.filter((list) => service[list]).map((list) => {
+    const name = getAccessListName(lab, service, list);
+    const block: ConfigBlock = [`${list}_address_group ${name}`, listAccessEntries(lab, service, list)];
+    return { block, reference: `${ACCESS_GROUP_KEYWORDS[list]} ${name}` };
+  });
 }
 
 /** Returns a service's `virtual_server_group` name, such as `192.168.100.254-80`. */
 function getServerGroupName({ vip, port, protocol }: Service): string {
-  return `${vip}-${port}${protocol === 'udp' ? '-udp' : ''}`;
+  return `${vip}-${port}${protocol === 'tcp' ? '' : `-${protocol}`}`;
 }
 
 /** A `local_address_group`, shared by all services with the same LIPs. */
@@ -57,7 +83,15 @@ function sameLips(a: readonly Lip[], b: readonly Lip[]): boolean {
 export const DPVS_ONLY_STATEMENTS = [
   'local_address_group',
   'laddr_group_name',
+  'deny_address_group',
+  'allow_address_group',
   'dpdk_interface',
+  'syn_proxy',
+  'establish_timeout',
+  'proxy_protocol',
+  'expire_quiescent_conn',
+  'virtual_server match',
+  'lb_algo conhash',
   'lb_kind FNAT',
   'lvs_method FNAT',
 ];
@@ -72,12 +106,13 @@ export const DPVS_DIALECT: KeepalivedDialect = {
         lips.map((lip) => `${lip.address} ${getDpvsPortByLinkName(node, lip.interface)}`),
       ],
     ),
-    ...(getNodeVrrpInstances(lab, node).length > 0 ? getLivenessScripts(node).map(() => buildLivenessBlock(node)) : []),
+    ...getKeepalivedServices(lab).flatMap((service) => listAccessGroups(lab, service).map(({ block }) => block)),
+    ...(getNodeVrrpInstances(lab, node).length > 0 ? getLivenessScripts(node).map(() => LIVENESS_BLOCK) : []),
   ],
   trackedScripts: getLivenessScripts,
   interface: (node, device) => [`interface ${device}`, `dpdk_interface ${getDpvsPortByLinkName(node, device)}`],
   address: (address) => formatKeepalivedAddress(address),
-  notify: () => undefined,
+  notify: buildSnatPoolScript,
   server: (_, service) => ({
     before: [[`virtual_server_group ${getServerGroupName(service)}`, [`${service.vip} ${service.port}`]]],
     head: `group ${getServerGroupName(service)}`,
@@ -90,7 +125,8 @@ export const DPVS_DIALECT: KeepalivedDialect = {
           .filter(({ lips }) => sameLips(lips, getServiceLips(node, service)))
           .map(({ name }) => `laddr_group_name ${name}`)
       : []),
+    ...listServiceOptions(service).flatMap((option) => option.keepalived ?? []),
+    ...listAccessGroups(lab, service).map(({ reference }) => reference),
   ],
-  // Per-server modes are rejected during validation.
-  forwarding: () => [],
+  forwarding: ({ mode }) => [`lvs_method ${getForwardingMethod(modes[mode].forwardingPath).keepalived}`],
 };

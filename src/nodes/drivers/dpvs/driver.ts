@@ -1,21 +1,18 @@
+import { formatKniName } from '../../../core/model/kni.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   getAddressFamily,
   getInitialMac,
-  getNodeAddresses,
   getNodeVrrpInstances,
   getRoutingDomains,
   getService,
-  getServiceLips,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { Service } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
-import { formatEndpoint, toNetworkCidr } from '../../../core/net/cidr.ts';
 import { scriptCommand, shellCommand } from '../../../core/util/shell.ts';
 import { parseIpAddrOutput } from '../../base/addresses.ts';
 import { VHOST_NET } from '../../base/modules.ts';
-import { EMPTY_NODE_CONFIG, type NodeConfig } from '../../base/node-config.ts';
+import { EMPTY_NODE_CONFIG, type NodeConfig, withEnvironment } from '../../base/node-config.ts';
 import type { Image } from '../../images/images.ts';
 import { buildKeepalivedSetup, getKeepalivedPidFiles, KEEPALIVED } from '../../keepalived/conf.ts';
 import type { KeepalivedScope } from '../../keepalived/scope.ts';
@@ -29,6 +26,7 @@ import {
 } from '../ipvsadm.ts';
 import { getForwardingMethod } from '../methods.ts';
 import type { ServiceTable } from '../service-table.ts';
+import { parseAccessLists } from './access-lists.ts';
 import {
   checkDpvsBuild,
   DPVS_RUNTIME_IMAGE,
@@ -37,33 +35,17 @@ import {
   inspectDpvsBuild,
   isDpvsBuildAbsent,
 } from './build.ts';
-import {
-  buildDpvsServerCommand,
-  buildDpvsSetupCommands,
-  getKeepalivedServices,
-  kernelHasAddresses,
-  planDpvsNetwork,
-} from './commands.ts';
-import { DPVS_CONF, getWorkerCount, hasKni, renderDpvsConf } from './conf.ts';
+import { buildDpvsServerCommand, buildDpvsSetupCommands } from './commands.ts';
+import { closesSynproxyWindow, DPVS_CONF, getUoaMode, getWorkerCount, hasKni, renderDpvsConf } from './conf.ts';
+import { describeOverrides, parseConfigWarning } from './custom-conf.ts';
 import { DPVS_DIALECT, DPVS_ONLY_STATEMENTS } from './dialect.ts';
-import {
-  formatDpdkPortName,
-  formatKniName,
-  getActiveDpvsPorts,
-  getDpvsPortByLinkName,
-  getLinkNameForPort,
-  isVirtio,
-} from './ports.ts';
+import { findNetworkDifferences } from './differences.ts';
+import { listServiceOptions } from './options.ts';
+import { formatDpdkPortName, getActiveDpvsPorts, getLinkNameForPort, isVirtio } from './ports.ts';
+import { dpvsHasAddresses, getKeepalivedServices, getKernelLinks, kernelHasAddresses } from './scope.ts';
 import { getExpectedSnatEntries, getKeepalivedSnatServers } from './snat.ts';
 import { explainDpvsStartFailure } from './start-failures.ts';
-import {
-  parseDpvsAddresses,
-  parseDpvsConnections,
-  parseDpvsRoutes,
-  parseLips,
-  type ServiceLips,
-  sumPortAllocationFailures,
-} from './tables.ts';
+import { parseDpvsAddresses, parseDpvsConnections, sumPortAllocationFailures } from './tables.ts';
 import { validateDpvsDirector, validateDpvsService } from './unsupported.ts';
 
 /** Program names for DPVS and for the script that configures it. */
@@ -95,7 +77,12 @@ async function readTable(run: RunInNode): Promise<ServiceTable> {
   ]);
 }
 
-const LIST_TABLE = `ipvsadm -ln && echo ${MARKER} && ipvsadm -ln --thresholds`;
+/**
+ * ipvsadm first asks DPVS for the number of real servers and then for that many. It fails if a health check changed the
+ * number in between, and the listing is then repeated.
+ */
+const LIST_TABLE = `list() { out=$(ipvsadm "$@") || out=$(ipvsadm "$@") || exit; echo "$out"; }; list -ln; echo ${MARKER}; list -ln --thresholds`;
+const LIST_RULES = shellCommand('out=$(ipvsadm -Sn) || out=$(ipvsadm -Sn); echo "$out"');
 
 /** Reads the whole table at each interval. On an emulated CPU, ipvsadm takes seconds to start. */
 function buildSlowMonitorCommand(intervalMs: number): readonly string[] {
@@ -104,7 +91,7 @@ function buildSlowMonitorCommand(intervalMs: number): readonly string[] {
 
 /** Polls the one listing that has no counters every 50 ms. Reads the others when it changes, and once per second. */
 const tableMonitor: Driver['tableMonitor'] = {
-  command: ['monitor', '50', '1000', '2000', LIST_TABLE, 'ipvsadm', '-Sn'],
+  command: ['monitor', '50', '1000', '2000', LIST_TABLE, ...LIST_RULES],
   parse(text) {
     const [table = '', limits = ''] = text.trimStart().split(MARKER);
     return mergeTableDetails(parseIpvsadmTable(table), [parseRealServerRows(limits, parseThresholdColumns)]);
@@ -139,7 +126,10 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
       }));
       return [...parseIpAddrOutput(kernel), ...dpvsAddresses];
     },
-    findDifferences: async (lab) => findNetworkDifferences(lab, node, await run(scriptCommand('dpvs-network', MARKER))),
+    findDifferences: async (lab) =>
+      findNetworkDifferences(lab, node, (await run(scriptCommand('dpvs-network', MARKER))).split(`${MARKER}\n`)),
+    readAccessLists: async (service) =>
+      parseAccessLists(service, (await run(scriptCommand('dpvs-access', MARKER))).split(`${MARKER}\n`)),
     describe: async () => {
       const [version = '', ...details] = (await run(scriptCommand('dpvs-info'))).trim().split('\n');
       return [`DPVS ${version}`, ...details].join(', ');
@@ -147,72 +137,6 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
     countPortAllocationFailures: async () =>
       sumPortAllocationFailures(parseDpvsAddresses(await run(['dpip', '-s', 'addr', 'show']))),
   };
-}
-
-/**
- * Compares DPVS's addresses, LIPs and routes with the lab. Everything configured at startup must be present, no address
- * may belong to another node, and each listed service must have the expected LIPs.
- */
-function findNetworkDifferences(lab: Lab, node: LabNode, output: string): readonly string[] {
-  const [addressOutput = '', lips = '', ...routeOutputs] = output.split(`${MARKER}\n`);
-  const actualAddresses = parseDpvsAddresses(addressOutput);
-  const routes = parseDpvsRoutes(routeOutputs.join(''));
-  const serviceLips = parseLips(lips);
-  const expected = planDpvsNetwork(lab, node);
-  const otherNodeAddresses = new Set(lab.nodes.filter((n) => n.name !== node.name).flatMap(getNodeAddresses));
-  return [
-    ...expected.addresses.flatMap((a) => {
-      const actual = actualAddresses.find((h) => h.port === a.port && h.address === a.address);
-      if (!actual) return [`${a.port} is missing ${a.address}`];
-      // DPVS adds the route to an IPv4 subnet along with the address, but lets it be deleted separately.
-      const [address = '', prefix] = a.address.split('/');
-      const subnet = toNetworkCidr(address, Number(prefix));
-      if (!address.includes(':') && prefix !== '32' && !routes.some((r) => r.to === subnet))
-        return [`${a.port} has no route to ${subnet}`];
-      return a.pool && actual.allocationFailures === undefined
-        ? [`${a.address} on ${a.port} has no port pool (sapool)`]
-        : [];
-    }),
-    ...actualAddresses
-      .filter((h) => otherNodeAddresses.has(h.address.split('/')[0] ?? ''))
-      .map((h) => `${h.port} has ${h.address}, which belongs to another node`),
-    ...describeLipDifferences(lab, node, serviceLips),
-    ...node.lips.flatMap((lip) => {
-      const port = getDpvsPortByLinkName(node, lip.interface);
-      const ports = actualAddresses.filter((h) => h.address.startsWith(`${lip.address}/`)).map((h) => h.port);
-      if (ports.includes(port) || !serviceLips.some((s) => s.lips.includes(lip.address))) return [];
-      return ports[0]
-        ? `LIP ${lip.address} is on ${ports[0]} instead of ${port}`
-        : `${port} is missing LIP ${lip.address}`;
-    }),
-    ...expected.routes
-      .filter((r) => !routes.some((s) => s.to === r.to && s.via === r.via && s.dev === r.port))
-      .map((r) => `no route to ${r.to}${r.via === undefined ? '' : ` via ${r.via}`} dev ${r.port}`),
-  ];
-}
-
-/**
- * Describes the services whose LIPs differ from the lab. DPVS does not list the protocol, so the TCP and UDP services on
- * one address and port may match in either order. Missing and extra services are left to the table checks.
- */
-function describeLipDifferences(lab: Lab, node: LabNode, actualLips: readonly ServiceLips[]): readonly string[] {
-  const formatLips = (addresses: readonly string[]) => [...new Set(addresses)].sort().join(', ') || 'none';
-  const unmatched = new Set(actualLips);
-  const claimEntry = ({ vip, port }: Service, lips?: string) => {
-    const candidates = [...unmatched].filter((s) => s.address === vip && s.port === port);
-    const entry = candidates.find((s) => lips === undefined || formatLips(s.lips) === lips);
-    if (entry) unmatched.delete(entry);
-    return entry;
-  };
-  const formatExpected = (service: Service) =>
-    formatLips(modes[service.mode].needsLips ? getServiceLips(node, service).map((lip) => lip.address) : []);
-  return lab.services
-    .filter((service) => !claimEntry(service, formatExpected(service)) && modes[service.mode].needsLips)
-    .flatMap((service) => {
-      const entry = claimEntry(service);
-      const endpoint = formatEndpoint(service.vip, service.port);
-      return entry ? [`the LIPs of ${endpoint} are ${formatLips(entry.lips)}, not ${formatExpected(service)}`] : [];
-    });
 }
 
 /**
@@ -234,18 +158,30 @@ const KERNEL_SYSCTLS: Readonly<Record<string, string>> = {
   'net.ipv4.conf.default.rp_filter': '0',
 };
 
+/** Keeps the kernel from handling the packets that it receives along with DPVS. */
+function buildSharedInterfaceSysctls(lab: Lab, node: LabNode): Readonly<Record<string, string>> {
+  const sharesAddresses = kernelHasAddresses(lab, node) && dpvsHasAddresses(lab, node);
+  const forwarding = node.sysctls['net.ipv4.ip_forward'] === '1' ? node.interfaces : [];
+  return {
+    // Without a route, the kernel would report DPVS's addresses as unreachable from its link-local address.
+    ...(kernelHasAddresses(lab, node) ? {} : { 'net.ipv6.conf.all.disable_ipv6': '1' }),
+    ...(sharesAddresses ? { 'net.ipv4.icmp_echo_ignore_all': '1', 'net.ipv6.icmp.echo_ignore_all': '1' } : {}),
+    ...Object.fromEntries(forwarding.map(({ name }) => [`net/ipv4/conf/${name}/forwarding`, '0'])),
+  };
+}
+
 function configureKeepalived(lab: Lab, node: LabNode): Partial<NodeConfig> {
   const managed: KeepalivedScope = {
     services: getKeepalivedServices(lab),
     snat: getKeepalivedSnatServers(lab.snat, node),
   };
   const isUnused = managed.services.length + managed.snat.length + getNodeVrrpInstances(lab, node).length === 0;
-  if (node.keepalived === undefined && isUnused) return {};
+  if (node.manual || (node.keepalived === undefined && isUnused)) return {};
   return {
     ...buildKeepalivedSetup(lab, node, DPVS_DIALECT, managed),
     programs: {
       [KEEPALIVED]: {
-        command: [KEEPALIVED, '-n', '-l', '-D'],
+        command: withEnvironment(node, [KEEPALIVED, '-n', '-l', '-D', ...(node.configId ? ['-i', node.configId] : [])]),
         ready: getKeepalivedPidFiles(lab, node, managed),
         after: [DPVS],
       },
@@ -308,7 +244,8 @@ export const dpvs: Driver = {
   modes: ['nat', 'fnat', 'dr', 'tun'],
   families: [4, 6],
   schedulers: ['rr', 'wrr', 'wlc', 'conhash', 'mh', 'fo'],
-  protocols: ['tcp', 'udp'],
+  protocols: ['tcp', 'udp', 'sctp'],
+  supportsAccessLists: true,
   supportsMultiPortEntries: false,
   mixedFamilyError: undefined,
   validateService: validateDpvsService,
@@ -319,7 +256,7 @@ export const dpvs: Driver = {
   image: (): Image => getDpvsImage(),
   inspectBuild: inspectDpvsBuild,
   describeBuild: () => describeDpvsBuild(),
-  keepalivedFork: { name: "DPVS's keepalived", statements: DPVS_ONLY_STATEMENTS },
+  keepalivedFork: { statements: DPVS_ONLY_STATEMENTS },
   ports: { af_packet: (index) => `eth${index}`, virtio: (index) => formatKniName(formatDpdkPortName(index)) },
   maxWorkers: 4,
   supportsGuestKernels: false,
@@ -332,8 +269,10 @@ export const dpvs: Driver = {
   announces: 'routes',
   getKernelScope: (lab, node) => ({
     interfaces: !isVirtio(node),
+    links: getKernelLinks(lab, node),
     addresses: kernelHasAddresses(lab, node),
     devices: false,
+    setup: false,
   }),
 
   configureDirector(lab: Lab, node: LabNode): NodeConfig {
@@ -344,7 +283,7 @@ export const dpvs: Driver = {
     return {
       ...EMPTY_NODE_CONFIG,
       capabilities: keepalivedSetup.capabilities ?? [],
-      sysctls: KERNEL_SYSCTLS,
+      sysctls: { ...KERNEL_SYSCTLS, ...(isVirtio(node) ? {} : buildSharedInterfaceSysctls(lab, node)) },
       modules: isVirtio(node) && hasKni(lab, node) ? [VHOST_NET] : [],
       ip: isVirtio(node) ? [] : buildSharedInterfaceCommands(lab, node),
       files: {
@@ -374,6 +313,7 @@ export const dpvs: Driver = {
   },
 
   explainStartFailure: explainDpvsStartFailure,
+  parseConfigWarning,
 
   capabilityProbe: {
     modules: [],
@@ -394,15 +334,18 @@ export const dpvs: Driver = {
   // src/ipvs/ip_vs_xmit.c: xmit_ttl is off by default
   tunnelDecrementsTtl: false,
   maxExpiryDelayMs: () => 2500,
-  // `uoa_mode ipo` (conf.ts) is for IPv4
-  clientOption: ({ mode, protocol, vip }) => {
-    if (modes[mode].forwardingPath.source !== 'lip') return undefined;
+  clientOption: ({ mode, protocol, vip, proxyProtocol }, node) => {
+    if (modes[mode].forwardingPath.source !== 'lip' || protocol === 'sctp') return undefined;
+    if (proxyProtocol) return 'proxy';
     if (protocol === 'tcp') return 'toa';
+    if (getUoaMode(node) === 'opp') return 'opp';
     return getAddressFamily(vip) === 4 ? 'uoa' : undefined;
   },
+  closesSynproxyWindow,
+  listOverrides: ({ dpvsConf }) => (dpvsConf ? describeOverrides(dpvsConf) : []),
   getExpectedEntry: (service) => ({
     forward: getForwardingMethod(modes[service.mode].forwardingPath).column,
-    flags: service.scheduler === 'conhash' ? ['sip'] : [],
+    flags: [...(service.scheduler === 'conhash' ? ['sip'] : []), ...listServiceOptions(service).map((o) => o.listed)],
   }),
   getExpectedSnatEntries,
   tableMonitor,

@@ -1,3 +1,4 @@
+import { formatKniName, parseKniName } from '../../../core/model/kni.ts';
 import type { Link } from '../../../core/model/lookup.ts';
 import { getLinks, requireDefined } from '../../../core/model/lookup.ts';
 import type { Device, LabNode } from '../../../core/model/node.ts';
@@ -10,12 +11,7 @@ export function formatDpdkPortName(index: number): string {
 /** Returns the DPVS name of a link. Bonds, VLANs and tunnels keep their lab-file names. */
 export function getDpvsPort(node: LabNode, { name }: Pick<Link, 'name'>): string {
   const index = node.interfaces.findIndex((iface) => iface.name === name);
-  return index < 0 ? name : formatDpdkPortName(index);
-}
-
-/** Returns the default kernel name of a port's KNI device. */
-export function formatKniName(port: string): string {
-  return `${port}.kni`;
+  return index < 0 ? name : (node.interfaces[index]?.port ?? parseKniName(name) ?? formatDpdkPortName(index));
 }
 
 /** Returns whether DPVS owns the director's NICs, rather than using packet sockets on kernel interfaces. */
@@ -24,11 +20,12 @@ export function isVirtio({ ports }: Pick<LabNode, 'ports'>): boolean {
 }
 
 /**
- * Returns the name of an interface's KNI device. With virtio it is the only kernel device, so it has the interface's
+ * Returns the name of a link's KNI device. With virtio an interface has no other kernel device, so the two have the same
  * name.
  */
-export function getKniDevice(node: LabNode, iface: string): string {
-  return isVirtio(node) ? iface : formatKniName(getDpvsPortByLinkName(node, iface));
+export function getKniDevice(node: LabNode, link: string): string {
+  const isInterface = node.interfaces.some((iface) => iface.name === link);
+  return isVirtio(node) && isInterface ? link : formatKniName(getDpvsPortByLinkName(node, link));
 }
 
 /** A bond of a node. */

@@ -1,7 +1,7 @@
 import type { SnatProtocol } from '../../../core/model/keywords.ts';
 import { getAddressFamily } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import { SNAT_WEIGHT, type SnatRule } from '../../../core/model/snat.ts';
+import { getDirectorSnatRules, SNAT_WEIGHT, type SnatRule } from '../../../core/model/snat.ts';
 import { formatEndpoint, getHostRange } from '../../../core/net/cidr.ts';
 import type { SnatServer } from '../../keepalived/scope.ts';
 import type { ExpectedSnatEntry, UnsupportedLabSetting } from '../driver.ts';
@@ -82,13 +82,9 @@ function isKeepalivedSnatRule({ health }: SnatRule): boolean {
   return health !== undefined;
 }
 
-function getDirectorRules(rules: readonly SnatRule[], node: LabNode): readonly SnatRule[] {
-  return rules.filter((rule) => rule.director === node.name);
-}
-
 /** Builds the commands for rules that keepalived does not manage, with one service per protocol. */
 export function buildDpvsSnatCommands(rules: readonly SnatRule[], node: LabNode): readonly (readonly string[])[] {
-  return getDirectorRules(rules, node)
+  return getDirectorSnatRules(rules, node.name)
     .filter((rule) => !isKeepalivedSnatRule(rule))
     .flatMap((rule) => buildMatches(node, rule))
     .flatMap((match) => {
@@ -102,7 +98,7 @@ export function buildDpvsSnatCommands(rules: readonly SnatRule[], node: LabNode)
 
 /** Returns the SNAT services that keepalived manages on a director. Rules that match the same packets are merged. */
 export function getKeepalivedSnatServers(rules: readonly SnatRule[], node: LabNode): readonly SnatServer[] {
-  const matches = getDirectorRules(rules, node)
+  const matches = getDirectorSnatRules(rules, node.name)
     .filter(isKeepalivedSnatRule)
     .flatMap((rule) => buildMatches(node, rule));
   const texts = matches.map(formatMatchOption);
@@ -134,7 +130,7 @@ export function getExpectedSnatEntries(node: LabNode, rule: SnatRule): readonly 
  * keepalived manages at least one of them.
  */
 export function findConflictingSnatRules(rules: readonly SnatRule[], node: LabNode): readonly UnsupportedLabSetting[] {
-  const directorRules = getDirectorRules(rules, node);
+  const directorRules = getDirectorSnatRules(rules, node.name);
   return directorRules.flatMap((rule, i) => {
     const texts = buildMatches(node, rule).map(formatMatchOption);
     const earlier = directorRules

@@ -1,5 +1,10 @@
-import { getAddressFamily, getLocalServices, getNodeAddresses, getRealServerName } from '../../../core/model/lookup.ts';
-import { hasCustomMtu } from '../../../core/model/mtu.ts';
+import {
+  getAddressFamily,
+  getLinks,
+  getLocalServices,
+  getRealServerName,
+  hasAddress,
+} from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import type { Service } from '../../../core/model/service.ts';
 import { getDirectorSnatRules } from '../../../core/model/snat.ts';
@@ -7,9 +12,9 @@ import type { VrrpInstance } from '../../../core/model/vrrp.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { kernels, PASSTHROUGH_KERNEL } from '../../kernels/index.ts';
 import type { DriverLabView, UnsupportedLabSetting, UnsupportedServiceFeature } from '../driver.ts';
-import { kernelHasAddresses } from './commands.ts';
 import { getWorkerCount } from './conf.ts';
-import { isVirtio } from './ports.ts';
+import { getDpvsPort, isVirtio } from './ports.ts';
+import { isManagedByKeepalived, kernelHasAddresses } from './scope.ts';
 import { findConflictingSnatRules } from './snat.ts';
 
 /** Reports combinations of address families that DPVS cannot translate. */
@@ -23,72 +28,68 @@ function checkAddressFamilies({ mode, vip, realServers }: Service): readonly Uns
     : [{ key: 'mode', reason: `DPVS translates from IPv6 to IPv4 in Full-NAT only, not in ${mode}` }];
 }
 
-/** Reports service features that only kernel LVS supports. */
-function checkIpvsOnlyFeatures({
-  entry,
-  ops,
-  realServers,
-  mode,
-  tunnel,
-}: Service): readonly UnsupportedServiceFeature[] {
-  return [
-    ...(entry?.kind === 'ports'
-      ? [{ key: 'port' as const, reason: 'the dpvs driver does not support port 0; specify a port or use driver ipvs' }]
-      : []),
-    ...(entry?.kind === 'mark'
-      ? [{ key: 'mark' as const, reason: 'packets reach DPVS without a firewall mark; use driver ipvs' }]
-      : []),
-    ...(tunnel
-      ? [
-          {
-            key: 'tunnel' as const,
-            reason: 'DPVS only supports IP-in-IP encapsulation; remove this key or use driver ipvs',
-          },
-        ]
-      : []),
-    ...(ops ? [{ key: 'ops' as const, reason: 'the dpvs driver does not support one-packet scheduling' }] : []),
-    ...realServers
-      .filter((r) => r.mode !== undefined)
-      .map((r) => ({
-        key: 'mode' as const,
-        realServer: getRealServerName(r),
-        reason: `the dpvs driver supports one mode per service, and this service uses ${mode}; remove this key or use driver ipvs`,
-      })),
-  ];
-}
-
 /** Returns the features of a service that DPVS does not support. */
 export function validateDpvsService(service: Service): readonly UnsupportedServiceFeature[] {
+  const { entry, tunnel, health, suspends, fallsBack, hashesPort, mode, protocol, proxyProtocol } = service;
+  const needsTcp = `DPVS supports this only for TCP, and the service uses ${protocol}`;
+  const conflicts: readonly (readonly [unknown, UnsupportedServiceFeature['key'], string])[] = [
+    [entry?.kind === 'ports', 'port', 'DPVS has no services for all ports; specify a port or use driver ipvs'],
+    [entry?.kind === 'mark', 'mark', 'packets reach DPVS without a firewall mark; use driver ipvs'],
+    [tunnel, 'tunnel', 'DPVS only supports IP-in-IP encapsulation; remove this key or use driver ipvs'],
+    // tools/keepalived/keepalived/check of DPVS 1.10.2
+    [
+      health?.probe.kind === 'ping',
+      'health',
+      "DPVS's keepalived does not support PING_CHECK; use another health check",
+    ],
+    [suspends === 'checks', 'suspend', 'keepalived cannot see addresses assigned in DPVS; remove this key'],
+    [fallsBack, 'fallback', 'DPVS has no scheduler fallback; remove this key'],
+    [hashesPort, 'scheduler', 'DPVS cannot hash the client port'],
+    [service.passiveHealth && protocol !== 'tcp', 'passive_health', needsTcp],
+    [proxyProtocol === 'v1' && protocol !== 'tcp', 'proxy_protocol', `${needsTcp}; use v2`],
+    [
+      proxyProtocol && !modes[mode].needsLips,
+      'proxy_protocol',
+      `DPVS sends the header only in fnat mode, not in ${mode}`,
+    ],
+  ];
   return [
     ...checkAddressFamilies(service),
-    ...checkIpvsOnlyFeatures(service),
-    // tools/keepalived/keepalived/check of DPVS 1.10.2
-    ...(service.health?.probe.kind === 'ping'
-      ? [{ key: 'health' as const, reason: "DPVS's keepalived does not support PING_CHECK; use another health check" }]
-      : []),
+    ...conflicts.flatMap(([applies, key, reason]) => (applies ? { key, reason } : [])),
     ...service.realServers
-      .filter((r) => r.limit !== undefined)
+      .filter((r) => r.limit?.lower !== undefined)
       .map((r) => ({
         key: 'limit' as const,
         realServer: getRealServerName(r),
-        reason: 'the dpvs driver does not support connection limits; remove this key or use driver ipvs',
+        reason: 'DPVS accepts a lower limit but never applies it; specify only the upper limit',
       })),
-    ...(service.suspends === 'checks'
-      ? [{ key: 'suspend' as const, reason: 'keepalived cannot see addresses assigned in DPVS; remove this key' }]
-      : []),
-    ...(service.fallsBack
-      ? [{ key: 'fallback' as const, reason: 'the dpvs driver does not support scheduler fallback; remove this key' }]
-      : []),
-    ...(service.hashesPort
-      ? [{ key: 'scheduler' as const, reason: 'the dpvs driver does not support hashing the client port' }]
-      : []),
   ];
 }
 
 /** Reports settings that conflict with running DPVS on the host kernel's packet sockets. */
-function checkAfPacketDirector({ name, kernel, needs }: LabNode): readonly UnsupportedLabSetting[] {
+function checkAfPacketDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
+  const { name, kernel, needs } = node;
   const unsupported = (key: string, reason: string) => ({ path: ['nodes', name, key], reason });
+  const servedAddresses = [
+    ...lab.services.map((s) => ({ address: s.vip, path: ['services', s.name, 'vip'] })),
+    ...getDirectorSnatRules(lab.snat, name).map((rule) => ({ address: rule.to, path: ['snat', rule.name, 'to'] })),
+  ];
+  const sharingConflicts = [
+    ...servedAddresses
+      .filter(({ address }) => hasAddress(node, address))
+      .map(({ address, path }) => ({
+        path,
+        reason: `with packet sockets beside keepalived or OSPF, the kernel of "${name}" has ${address} too and would reset DPVS's connections; use a VRRP address, or ports: virtio`,
+      })),
+    ...node.devices
+      .filter(({ kind }) => kind === 'bond' || kind === 'vlan')
+      .map((device) => ({
+        path: ['nodes', name, 'devices', device.name],
+        reason: `keepalived and OSPF can use a ${device.kind} of DPVS only through KNI; set ports: virtio`,
+      })),
+  ];
   return [
+    ...(kernelHasAddresses(lab, node) ? sharingConflicts : []),
     ...(kernel !== 'auto' && kernels[kernel].isGuest
       ? [
           unsupported(
@@ -121,14 +122,6 @@ function checkVirtioDirector(lab: DriverLabView, node: LabNode): readonly Unsupp
           ),
         ]
       : []),
-    ...(kernelHasAddresses(lab, node) && getNodeAddresses(node).some((a) => getAddressFamily(a) === 6)
-      ? [
-          unsupported(
-            'ports',
-            'with keepalived or OSPF, ports: virtio requires IPv4 addresses, because DPVS only passes those to the kernel',
-          ),
-        ]
-      : []),
     ...instances.flatMap((v) => [
       ...(v.sync === undefined ? [] : [{ path: ['vrrp', v.name, 'sync'], reason: NO_LINK_DETECTION }]),
       ...(v.track.some((t) => 'segment' in t) ? [{ path: ['vrrp', v.name, 'track'], reason: NO_LINK_DETECTION }] : []),
@@ -145,24 +138,27 @@ const NO_LINK_DETECTION =
  * workers ignore the LIP.
  */
 const MAX_LIPS = 40;
+/** A packet socket needs room for its own header in each 2 KB frame. */
+const MAX_MTU = 1900;
 
 /** Returns the lab settings that DPVS does not support on this director. */
 export function validateDpvsDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
   const unsupported = (key: string, reason: string) => ({ path: ['nodes', node.name, key], reason });
   const kernelOwnsAddresses = kernelHasAddresses(lab, node);
   const isMember = (v: VrrpInstance) => v.members.some((m) => m.node === node.name);
-  const usesVirtualDevice = (v: VrrpInstance) =>
-    v.members.some((m) => m.node === node.name && !node.interfaces.some((iface) => iface.name === m.device));
+  const ports = getLinks(node).map((link) => getDpvsPort(node, link));
+  const duplicatePort = ports.find((port, i) => ports.indexOf(port) < i);
   return [
-    ...(node.manual || node.setup
-      ? [
-          unsupported(
-            node.manual ? 'manual' : 'setup',
-            "a director's script runs before DPVS starts, so it cannot configure DPVS",
-          ),
-        ]
+    ...(duplicatePort
+      ? [unsupported('port_names', `two links would be the DPVS port ${duplicatePort}; name each port`)]
       : []),
-    ...(isVirtio(node) ? checkVirtioDirector(lab, node) : checkAfPacketDirector(node)),
+    ...Object.keys(node.sysctls)
+      .filter((name) => /^net.ipv4.vs./.test(name))
+      .map((name) => ({
+        path: ['nodes', node.name, 'sysctls', name],
+        reason: 'DPVS has none of the sysctls of kernel LVS',
+      })),
+    ...(isVirtio(node) ? checkVirtioDirector(lab, node) : checkAfPacketDirector(lab, node)),
     ...(node.lips.length > MAX_LIPS
       ? [
           unsupported(
@@ -171,8 +167,13 @@ export function validateDpvsDirector(lab: DriverLabView, node: LabNode): readonl
           ),
         ]
       : []),
-    ...(hasCustomMtu({ segments: [], nodes: [node] })
-      ? [unsupported('driver', 'the dpvs driver does not support setting the MTU; its ports always use 1500 bytes')]
+    ...(node.interfaces.some(({ mtu = 0 }) => mtu > MAX_MTU)
+      ? [
+          unsupported(
+            'driver',
+            `DPVS's 2 KB packet buffers cannot hold a jumbo frame from a virtual NIC; use an MTU of at most ${MAX_MTU}`,
+          ),
+        ]
       : []),
     ...(node.kni && kernelOwnsAddresses
       ? [
@@ -182,18 +183,19 @@ export function validateDpvsDirector(lab: DriverLabView, node: LabNode): readonl
           ),
         ]
       : []),
-    ...node.devices.flatMap((device) => {
-      if (!kernelOwnsAddresses && device.kind !== 'bridge') return [];
-      const reason = kernelOwnsAddresses
-        ? 'with keepalived or OSPF, DPVS shares interfaces with the kernel, but it cannot share a bond, VLAN or tunnel'
-        : 'DPVS does not support bridges';
-      return [{ path: ['nodes', node.name, 'devices', device.name], reason }];
+    ...node.devices.flatMap(({ name, kind }) => {
+      const path = ['nodes', node.name, 'devices', name];
+      if (kind === 'bridge') return { path, reason: 'DPVS does not support bridges' };
+      const isTunnel = kind === 'gre' || kind === 'ipip';
+      return isTunnel && kernelOwnsAddresses
+        ? { path, reason: 'a tunnel of DPVS has no KNI device, which keepalived and OSPF need' }
+        : [];
     }),
     ...lab.services
-      .filter((s) => kernelOwnsAddresses && modes[s.mode].forwardingPath.source === 'client')
-      .map(({ name, mode }) => ({
-        path: ['services', name, 'mode'],
-        reason: `with keepalived or OSPF, the director's addresses belong to the kernel, but ${mode} needs them in DPVS; use fnat`,
+      .filter((s) => s.passiveHealth && (node.keepalived || isManagedByKeepalived(lab, s)))
+      .map(({ name }) => ({
+        path: ['services', name, 'passive_health'],
+        reason: "keepalived configures this service, and DPVS's keepalived has no keyword for passive health checks",
       })),
     ...lab.services
       .filter(
@@ -222,22 +224,12 @@ export function validateDpvsDirector(lab: DriverLabView, node: LabNode): readonl
         path: ['vrrp', v.name, 'ipvlan'],
         reason: 'the VIPs are assigned in DPVS, not on a kernel device; remove ipvlan',
       })),
-    ...getDirectorSnatRules(kernelOwnsAddresses ? lab.snat : [], node.name).map(({ name }) => ({
-      path: ['snat', name],
-      reason: "with keepalived or OSPF, the director's addresses belong to the kernel, but SNAT needs them in DPVS",
-    })),
     ...findConflictingSnatRules(lab.snat, node),
     ...lab.vrrp
       .filter((v) => isMember(v) && v.syncDaemon)
       .map(({ name }) => ({
         path: ['vrrp', name, 'syncdaemon'],
         reason: 'DPVS has no sync daemon: it does not synchronise connections',
-      })),
-    ...lab.vrrp
-      .filter((v) => isMember(v) && usesVirtualDevice(v))
-      .map(({ name }) => ({
-        path: ['vrrp', name, 'on'],
-        reason: 'with DPVS, VRRP must run on a physical interface, because bonds and VLANs exist only inside DPVS',
       })),
   ];
 }

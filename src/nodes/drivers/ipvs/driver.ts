@@ -39,6 +39,7 @@ import type {
   UnsupportedLabSetting,
   UnsupportedServiceFeature,
 } from '../driver.ts';
+import { DPVS_OPTION_KEYS, getFullKernelScope } from '../driver.ts';
 import {
   mergeTableDetails,
   parseCounterColumns,
@@ -277,6 +278,9 @@ export const ipvs: Driver = {
   mixedFamilyError:
     'kernel LVS cannot translate between address families (DPVS can, with nat64), and labs do not support cross-family tunnels',
   validateService: (service, services) => [
+    ...Object.entries(DPVS_OPTION_KEYS).flatMap(([option, key]) =>
+      option in service ? { key, reason: `kernel LVS has no ${key}; remove this key or use driver dpvs` } : [],
+    ),
     ...checkFtp(service),
     ...checkWildcardPort(service),
     ...findLipConflicts(service, services).map((reason) => ({ key: 'lips' as const, reason })),
@@ -293,7 +297,7 @@ export const ipvs: Driver = {
   image: getIpvsDirectorImage,
   supportsGuestKernels: true,
   announces: 'addresses',
-  getKernelScope: () => ({ interfaces: true, addresses: true, devices: true }),
+  getKernelScope: (_, node) => getFullKernelScope(node),
   needs: { capabilities: [], devices: [], tmpfs: {}, memoryMb: 0 },
   getExtraRequirement: () => undefined,
 

@@ -4,7 +4,7 @@
 Devices:
   bond-0: { priority: 1, description: 'bond, mode 0' }
   bond-4: { priority: 1, description: 'bond, mode 4 (LACP)' }
-  bond-others: { priority: 4, description: 'bond, modes 1, 2, 3, 5, 6', open: 'the tutorial names modes 0 and 4 only' }
+  bond-others: { priority: 4, description: 'bond, modes 1, 2, 3, 5, 6', open: 'a lab has no bond in modes 2, 3, 5 and 6' }
   vlan: { priority: 1, description: 'VLAN' }
   bond-vlan: { priority: 1, description: 'VLAN on a bond' }
   gre: { priority: 1, description: 'GRE tunnel' }
@@ -49,8 +49,8 @@ Forwarding:
   persistence: { priority: 1, description: 'persistence' }
   quiescent-template: { priority: 3, description: 'persistence with expire_quiescent_template' }
   denied: { priority: 2, description: 'lists of denied clients' }
-  defence-udp: { priority: 3, description: 'defence_udp_drop' }
-  defence-tcp: { priority: 3, description: 'defence_tcp_drop' }
+  defence-udp: { priority: 3, description: 'defence_udp_drop', open: 'no lab yet; the effect shows only on a KNI device' }
+  defence-tcp: { priority: 3, description: 'defence_tcp_drop', open: 'no lab yet; the effect shows only on a KNI device' }
   snat-tcp-udp: { priority: 1, description: 'SNAT, TCP and UDP, IPv4' }
   snat-icmp: { priority: 1, description: 'SNAT, ICMP, IPv4, with redirection' }
   tun-4to4: { priority: 1, description: 'tunnelling, IPv4' }
@@ -78,23 +78,23 @@ TOA and UOA:
   toa-versions: { priority: 2, description: 'TOA of older versions', open: 'real servers read the option from packets; labs do not load DPVS kernel modules' }
   uoa-module: { priority: 1, description: 'UOA module loaded and unloaded in use', open: 'real servers read the option from packets; labs do not load DPVS kernel modules' }
   uoa-4to4: { priority: 1, description: 'UOA, IPv4 to IPv4' }
-  uoa-6to4: { priority: 2, description: 'UOA, IPv6 to IPv4', open: 'the driver sets `uoa_mode ipo`, an IPv4 option' }
-  uoa-6to6: { priority: 3, description: 'UOA, IPv6 to IPv6', open: 'the driver sets `uoa_mode ipo`, an IPv4 option' }
+  uoa-6to4: { priority: 2, description: 'UOA, IPv6 to IPv4' }
+  uoa-6to6: { priority: 3, description: 'UOA, IPv6 to IPv6' }
   uoa-versions: { priority: 2, description: 'UOA of older versions', open: 'real servers read the option from packets; labs do not load DPVS kernel modules' }
 dpip:
   link-show: { priority: 1, description: 'ports listed, with counters and details' }
   cpu-show: { priority: 1, description: 'workers listed, with counters and details' }
   counters-zero: { priority: 4, description: 'counters of ports and workers set to zero', open: 'dpip 1.10.2 has no command for it' }
   promisc: { priority: 2, description: 'promiscuous mode' }
-  forward2kni: { priority: 3, description: 'forward2kni', open: 'the lab file has no key for it' }
-  link-up-down: { priority: 2, description: 'a port up and down' }
+  forward2kni: { priority: 3, description: 'forward2kni' }
+  link-up-down: { priority: 2, description: 'a port up and down', open: 'packet sockets cannot set the state of a link' }
   dpip-addr-4: { priority: 1, description: 'IPv4 addresses and LIPs added, listed, removed' }
   dpip-addr-6: { priority: 1, description: 'IPv6 addresses and LIPs added, listed, removed' }
   addr-flush: { priority: 3, description: 'all addresses of a port removed' }
   dpip-route-4: { priority: 1, description: 'IPv4 routes to hosts, by gateways, to KNI, default' }
   dpip-route-6: { priority: 1, description: 'IPv6 routes to hosts, by gateways, to KNI, default' }
   route-flush: { priority: 2, description: 'all routes removed' }
-  outwall: { priority: 3, description: 'routes of table outwall' }
+  outwall: { priority: 3, description: 'routes of table outwall', open: 'DPVS 1.10.2 has no such table' }
   neigh-show: { priority: 1, description: 'neighbours listed' }
   neigh-static: { priority: 2, description: 'neighbours added and removed' }
   dpip-vlan: { priority: 1, description: 'VLANs added, listed, removed' }

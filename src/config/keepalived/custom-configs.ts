@@ -2,11 +2,11 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
-import type { DirectorConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
-import { createNodeFileSource } from '../keepalived/files.ts';
-import { ImportNotes } from '../keepalived/notes.ts';
-import { type LoadedConfigFile, preprocessConfigFrom } from '../keepalived/preprocessor.ts';
-import { readDirectorConfig } from '../keepalived/read-director.ts';
+import type { DirectorConfig, VirtualServerConfig } from './config-model.ts';
+import { createNodeFileSource } from './files.ts';
+import { ImportNotes } from './notes.ts';
+import { type LoadedConfigFile, preprocessConfigFrom } from './preprocessor.ts';
+import { readDirectorConfig } from './read-director.ts';
 
 /** The directors' parsed custom configurations and their source files. */
 export interface CustomConfigs {

@@ -1,0 +1,3 @@
+#!/bin/sh
+# Usage: log-event WORD
+echo "$1" >> /run/events

@@ -1,0 +1,75 @@
+import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import { formatColumns } from '../../../core/text/columns.ts';
+import { didYouMean } from '../../../core/text/suggest.ts';
+import { requiredHugePagesMb } from '../../../nodes/drivers/index.ts';
+import {
+  type ChecklistResult,
+  evaluateChecklist,
+  listChecklistLabFiles,
+  readChecklistItems,
+} from '../../../report/checklist.ts';
+import { print, printJson } from '../../../report/terminal/print.ts';
+import { loadLab } from '../../library/load-lab.ts';
+import { tryWriteHtmlReport } from '../report-page.ts';
+import { INTERRUPTED, withSession } from '../session.ts';
+import { testAll } from './test-many.ts';
+import { createStopCondition, type TestCommandOptions } from './test-options.ts';
+
+interface ChecklistOptions extends Pick<TestCommandOptions, 'dpvs' | 'jobs' | 'report' | 'json' | 'timeout'> {
+  readonly items?: readonly string[];
+  readonly virtio?: boolean;
+}
+
+/** `lab checklist`: tests the labs that cover DPVS's release checklist, and reports by item. */
+export async function runChecklist({ items: ids, virtio, ...options }: ChecklistOptions): Promise<number> {
+  const allIds = readChecklistItems().map(({ id }) => id);
+  const unknown = ids?.find((id) => !allIds.includes(id));
+  if (unknown !== undefined)
+    throw new Failure('incompatible-options', {
+      reason: `the checklist has no item "${unknown}"${didYouMean(unknown, allIds)}`,
+    });
+  const items = readChecklistItems().filter(({ id }) => ids?.includes(id) ?? true);
+  const targets = listChecklistLabFiles()
+    .map((argument) => ({ ...options, argument, driver: 'dpvs' as const }))
+    .map((target) => ({ target, lab: loadLab(target.argument, target) }))
+    .filter(({ lab }) => lab.scenario.some((step) => items.some(({ id }) => step.covers?.includes(id))));
+  const isSelected = (lab: Lab) => virtio || lab.nodes.every((node) => requiredHugePagesMb(node) === undefined);
+  return withSession({ quiet: options.json ?? false }, async (session) => {
+    const selected = targets.filter(({ lab }) => isSelected(lab)).map(({ target }) => target);
+    const { results: outcomes } = await testAll(session, selected, {
+      options,
+      shardPrefix: '',
+      stop: createStopCondition(options),
+    });
+    if (session.signal.aborted) throw INTERRUPTED;
+    const pageError = tryWriteHtmlReport(options.report, session.emit);
+    if (pageError) session.emit({ type: 'note', text: pageError });
+    const runs = targets.map(({ lab }) => ({
+      lab,
+      report: outcomes.find(({ report }) => report.lab === lab.name)?.report ?? 'needs a virtual machine; add --virtio',
+    }));
+    const results = evaluateChecklist(items, runs);
+    if (options.json) printJson(results);
+    else print(formatChecklist(results));
+    return getExitCode(results.map(({ verdict }) => verdict));
+  });
+}
+
+function formatChecklist(results: readonly ChecklistResult[]): string {
+  const rows = results.map(({ verdict, priority, id, description, reason }) => [
+    verdict,
+    `P${priority}`,
+    id,
+    reason || description,
+  ]);
+  const count = (verdict: ChecklistResult['verdict']) =>
+    `${results.filter((r) => r.verdict === verdict).length} ${verdict}`;
+  const counts = (['passed', 'failed', 'inconclusive', 'not testable'] as const).map(count);
+  return `${formatColumns(rows)}\n\n${results.length} items: ${counts.join(', ')}`;
+}
+
+function getExitCode(verdicts: readonly ChecklistResult['verdict'][]): number {
+  if (verdicts.includes('failed')) return EXIT_CODES.failed;
+  return verdicts.includes('inconclusive') || !verdicts.includes('passed') ? EXIT_CODES.environment : EXIT_CODES.ok;
+}
