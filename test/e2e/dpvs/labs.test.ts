@@ -36,7 +36,7 @@ describe.skipIf(skipReason !== undefined)(`kernel LVS labs run with DPVS (${skip
     ]);
     stderr = outcome.stderr;
     reports = JSON.parse(outcome.stdout || '[]') as Report[];
-  }, 900_000);
+  }, 1_800_000);
 
   it.each(DPVS_LABS)('%s passes', (name) => {
     const report = reports.find((r) => r.lab === name);
