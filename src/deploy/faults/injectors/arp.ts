@@ -1,4 +1,4 @@
-import { getDirectors, getNode } from '../../../core/model/lookup.ts';
+import { getNode } from '../../../core/model/lookup.ts';
 import { shellCommand } from '../../../core/util/shell.ts';
 import type { FaultInjector } from '../injector.ts';
 
@@ -18,18 +18,8 @@ export const poisonInjector: FaultInjector = {
   async heal(executor, { node, amount = '' }) {
     const device = getNode(executor.lab, node).interfaces[0]?.name ?? '';
     const { startedAtUs } = await executor.tryRunTimed(node, ['ip', 'addr', 'del', `${amount}/32`, 'dev', device]);
-    // Have the real owner announce the address again, as an operator would.
-    await Promise.all(
-      getDirectors(executor.lab).map((d) =>
-        executor.tryRun(
-          d.name,
-          shellCommand(
-            `dev=$(ip -o addr show to $1 | awk '{ print $2; exit }'); [ -z "$dev" ] || arping -q -U -c 2 -w 1 -I $dev -s $1 $1`,
-            amount,
-          ),
-        ),
-      ),
-    );
+    // The wrong entries would otherwise outlast the fault until they fail their next reachability probe.
+    await Promise.all(executor.lab.nodes.map((n) => executor.tryRun(n.name, ['ip', 'neigh', 'flush', 'to', amount])));
     return startedAtUs;
   },
 };
