@@ -28,8 +28,6 @@ describe.skipIf(skipReason !== undefined)(`kernel LVS labs run with DPVS (${skip
       ...DPVS_LABS,
       '--driver',
       'dpvs',
-      '--retries',
-      '2',
       '--json',
       '--report',
       join(folder, 'labs'),
