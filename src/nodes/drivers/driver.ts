@@ -2,7 +2,7 @@ import type { ContainerRequirements, ImageInspector } from '../../core/model/con
 import type { DriverName, Mode, PortBackend, Protocol, Scheduler } from '../../core/model/keywords.ts';
 import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
 import { getLinks, type Link } from '../../core/model/lookup.ts';
-import type { LabNode } from '../../core/model/node.ts';
+import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { DpvsServiceOptions, RealServer, Service } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import type { NodeConfig } from '../base/node-config.ts';
@@ -88,6 +88,12 @@ export interface TableWatchCommand {
    * @throws ObservationError if the output is malformed.
    */
   parse(text: string): ServiceTable;
+}
+
+export interface ConfigWarnings {
+  readonly warnings: readonly string[];
+  /** The settings of the file that keep warnings out of the log. */
+  readonly hidingSettings: readonly string[];
 }
 
 /** The addresses and subnets on a service's lists. */
@@ -277,8 +283,8 @@ export interface Driver {
   closesSynproxyWindow?(node: LabNode): boolean;
   /** Describes each setting in the user's files that the driver overrides, starting with its file and line. */
   listOverrides?(node: LabNode): readonly string[];
-  /** Returns the complaint about the user's own configuration file in a line of a director's log, if there is one. */
-  parseConfigWarning?(line: string): string | undefined;
+  /** Finds the warnings about the user's configuration file in the lines of a director's log. */
+  findConfigWarnings?(conf: UserFile, log: readonly string[]): ConfigWarnings;
   /** Returns how a correctly configured service appears in the table. */
   getExpectedEntry(service: Service): ExpectedTableEntry;
   /** Returns the table entries for an SNAT rule. Empty if SNAT is implemented outside the table. */

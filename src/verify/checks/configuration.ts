@@ -5,7 +5,7 @@ import { parseKeepalivedStartup } from '../../nodes/keepalived/log.ts';
 import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
 import { explainUnknownKeyword } from '../../nodes/keepalived/versions.ts';
 import type { Recording } from '../recording/recording.ts';
-import { type Check, type Evaluation, passIf } from './check.ts';
+import type { Check, Evaluation } from './check.ts';
 
 /** Time allowed for startup warnings to appear. keepalived 2.0 does not log the end of its startup. */
 const STARTUP_LOG_TIMEOUT_MS = 2000;
@@ -18,15 +18,19 @@ export function buildConfigurationChecks(lab: Lab, subject: string): readonly Ch
 /** A director is up only after its data plane has read its configuration, so there is nothing to wait for. */
 function buildDataPlaneChecks(lab: Lab): readonly Check[] {
   return getDirectors(lab).flatMap((node) => {
-    if (!node.dpvsConf) return [];
+    const { dpvsConf } = node;
+    const { findConfigWarnings } = getDriver(node);
+    if (!dpvsConf || !findConfigWarnings) return [];
     const evaluate = (recording: Recording): Evaluation => {
       recording.requireCollector('log', node.name);
-      const warnings = recording
-        .logs(node.name)
-        .flatMap(({ text }) => getDriver(node).parseConfigWarning?.(text) ?? []);
-      return { verdict: passIf(warnings.length === 0), actual: [...new Set(warnings)].join('; ') || 'no warnings' };
+      const log = recording.logs(node.name).map(({ text }) => text);
+      const { warnings, hidingSettings } = findConfigWarnings(dpvsConf, log);
+      if (warnings.length > 0) return { verdict: 'failed', actual: warnings.join('; ') };
+      if (hidingSettings.length === 0) return { verdict: 'passed', actual: 'no warnings' };
+      const actual = `warnings cannot be seen with ${hidingSettings.join(' and ')}`;
+      return { verdict: 'measured', value: 'not checked', actual };
     };
-    const expected = `DPVS loads ${node.dpvsConf.path} on ${node.name} without warnings`;
+    const expected = `DPVS loads ${dpvsConf.path} on ${node.name} without warnings`;
     return { id: 'configuration.clean', subject: node.name, expected, evaluate };
   });
 }

@@ -1,10 +1,8 @@
 import type { Lab } from '../../core/model/lab.ts';
 import {
-  findVrrpInstanceByAddress,
   getAddressFamily,
   getDirectors,
   getForwardingMode,
-  getNode,
   getRealServerName,
   requireDefined,
 } from '../../core/model/lookup.ts';
@@ -14,7 +12,6 @@ import { getDirectorSnatRules, type SnatRule } from '../../core/model/snat.ts';
 import { runsCustomCommand } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/list.ts';
-import type { ExpectedSnatEntry } from '../../nodes/drivers/driver.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import type { ServiceTable, TableRealServer, TableService, TableTimeouts } from '../../nodes/drivers/service-table.ts';
 import {
@@ -28,7 +25,6 @@ import { getEffectiveTimeouts } from '../../nodes/drivers/timeouts.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import { type Check, passIf } from './check.ts';
-import { getMaster } from './directors.ts';
 import { getHealthCheckingDirectors } from './health.ts';
 import { formatFirstItems } from './tally.ts';
 
@@ -188,7 +184,7 @@ function getTableProperties(lab: Lab, service: Service): readonly TableProperty[
   ];
 }
 
-const ABSENT = 'no such service';
+export const ABSENT = 'no such service';
 
 /** Describes the extra and missing items in a director's list. */
 function describeListDifference(director: LabNode, expected: string, actual: string): readonly string[] {
@@ -206,7 +202,7 @@ function describeListDifference(director: LabNode, expected: string, actual: str
   ];
 }
 
-function formatSorted(values: readonly string[]): string {
+export function formatSorted(values: readonly string[]): string {
   return [...values].sort().join(', ');
 }
 
@@ -240,7 +236,7 @@ function formatPerDirector(names: readonly string[], values: readonly string[]):
 }
 
 /** Returns a check that each of these directors' tables has the expected value. */
-function buildPropertyCheck(
+export function buildPropertyCheck(
   subject: string,
   nodes: readonly LabNode[],
   waitMs: number,
@@ -309,7 +305,7 @@ function findServicesAddedLater(lab: Lab, subject: string): readonly Service[] {
 }
 
 /** Returns the check that the tables of these directors hold the lab's services and SNAT rules, and nothing else. */
-function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNode[], waitMs: number): Check {
+export function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNode[], waitMs: number): Check {
   const masterOnly = lab.services.filter((s) => s.suspends === 'table');
   // Services that exist only on the master are covered by their own table checks.
   const optional = [...findServicesAddedLater(lab, subject), ...masterOnly];
@@ -352,7 +348,7 @@ function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNod
   return buildPropertyCheck(subject, nodes, waitMs, property, getActual);
 }
 
-function hasCustomTable({ manual, keepalived }: LabNode): boolean {
+export function hasCustomTable({ manual, keepalived }: LabNode): boolean {
   return manual || keepalived !== undefined;
 }
 
@@ -362,51 +358,4 @@ function getSnatMatchExpressions(director: LabNode, rule: SnatRule): readonly st
   return getDriver(director)
     .getExpectedSnatEntries(director, rule)
     .map((s) => s.address);
-}
-
-/**
- * Checks that the director's table contains an SNAT rule and no unexpected entries. Skipped if the driver does not list
- * SNAT rules.
- */
-export function buildSnatTableChecks(lab: Lab, rule: SnatRule, waitMs: number): readonly Check[] {
-  const vrrp = rule.backups && findVrrpInstanceByAddress(lab, rule.to);
-  return buildDirectorSnatChecks(lab, rule, waitMs).map((check, i) => ({
-    ...check,
-    evaluate: (recording) => {
-      const [active = rule] = vrrp ? getDirectorSnatRules([rule], getMaster(recording, vrrp).name) : [];
-      return (buildDirectorSnatChecks(lab, active, waitMs)[i] ?? check).evaluate(recording);
-    },
-  }));
-}
-
-function buildDirectorSnatChecks(lab: Lab, rule: SnatRule, waitMs: number): readonly Check[] {
-  const director = getNode(lab, rule.director);
-  const shown = getDriver(director).getExpectedSnatEntries(director, rule);
-  if (shown.length === 0) return [];
-  if (hasCustomTable(director)) return [buildCustomSnatCheck(lab, rule, shown, waitMs)];
-  const describe = (
-    s: Pick<TableService, 'address' | 'scheduler'> & { readonly realServers: ExpectedSnatEntry['realServers'] },
-  ) =>
-    `${s.address} ${s.scheduler} → ${formatSorted(s.realServers.map((r) => `${formatEndpoint(r.address, r.port)} ${r.forward} ${r.weight}`)) || 'no address'}`;
-  const property = { id: 'table.snat', label: 'SNAT services', getExpected: () => formatSorted(shown.map(describe)) };
-  const addresses = shown.map((s) => s.address);
-  const getActual = ({ services }: ServiceTable) =>
-    formatSorted(services.filter((s) => addresses.includes(s.address)).map(describe)) || ABSENT;
-  return [
-    buildPropertyCheck(rule.name, [director], waitMs, property, getActual),
-    buildServiceListCheck(lab, rule.name, [director], waitMs),
-  ];
-}
-
-/** A custom configuration may spell a match otherwise, but backups too must translate each protocol to the address. */
-function buildCustomSnatCheck(lab: Lab, rule: SnatRule, entries: readonly ExpectedSnatEntry[], waitMs: number): Check {
-  const getProtocol = ({ address }: { readonly address: string }) => address.replace(/,.*/, '');
-  const protocols = entries.map(getProtocol);
-  const directors = getDirectors(lab).filter(({ name }) => getDirectorSnatRules([rule], name).length > 0);
-  const label = `protocols translated to ${rule.to}`;
-  const property = { id: 'table.snat', label, getExpected: () => formatSorted(protocols) };
-  return buildPropertyCheck(rule.name, directors, waitMs, property, ({ services }) => {
-    const active = services.filter((s) => s.realServers.some((r) => r.address === rule.to && r.weight > 0));
-    return formatSorted(protocols.filter((protocol) => active.some((s) => getProtocol(s) === protocol)));
-  });
 }

@@ -4,7 +4,7 @@ import { tableTimeoutMs } from '../checks/health.ts';
 import { buildErrorPacketsCheck, planRetransmissionCheck } from '../checks/network-errors.ts';
 import { planNodeStateCheck } from '../checks/node-state.ts';
 import { buildSnatChecks } from '../checks/snat.ts';
-import { buildSnatTableChecks } from '../checks/table.ts';
+import { buildSnatTableChecks } from '../checks/snat-table.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
 
 export const snatStepHandler: StepHandler<StepOf<'snat'>> = {

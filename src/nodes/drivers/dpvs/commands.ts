@@ -9,7 +9,7 @@ import { scriptCommand } from '../../../core/util/shell.ts';
 import { LATE_SETUP_FILES } from '../../base/node-config.ts';
 import { getForwardingMethod } from '../methods.ts';
 import { buildNetworkCommands, buildRouteCommands } from './network.ts';
-import { buildIpsetCommands, listAccessEntries, listServiceOptions } from './options.ts';
+import { ACCESS_LISTS, buildIpsetCommands, listAccessEntries, listServiceOptions } from './options.ts';
 import { getDpvsPortByLinkName } from './ports.ts';
 import { isManagedByKeepalived } from './scope.ts';
 import { buildDpvsSnatCommands } from './snat.ts';
@@ -18,6 +18,9 @@ type Command = readonly string[];
 
 /** Marks a command that may fail, for dpvs-setup.sh. */
 const IGNORE_ERRORS = '-';
+
+/** How ipvsadm adds an entry to each list. */
+const ACCESS_LIST_ARGS = { deny: { command: '-U', option: '-k' }, allow: { command: '-O', option: '-2' } };
 
 /** Returns the ipvsadm arguments that identify a service. */
 function toServiceArgs({ protocol, vip, port }: Service): Command {
@@ -79,20 +82,16 @@ function buildServiceCommands(lab: Lab, node: LabNode, service: Service): readon
       '-F',
       getDpvsPortByLinkName(node, l.interface),
     ]),
-    ...listAccessEntries(lab, service, 'deny').map((entry) => [
-      'ipvsadm',
-      '-U',
-      ...toServiceArgs(service),
-      '-k',
-      entry,
-    ]),
-    ...listAccessEntries(lab, service, 'allow').map((entry) => [
-      'ipvsadm',
-      '-O',
-      ...toServiceArgs(service),
-      '-2',
-      entry,
-    ]),
+    ...ACCESS_LISTS.flatMap((list) => {
+      const { command, option } = ACCESS_LIST_ARGS[list];
+      return listAccessEntries(lab, service, list).map((entry) => [
+        'ipvsadm',
+        command,
+        ...toServiceArgs(service),
+        option,
+        entry,
+      ]);
+    }),
   ];
 }
 

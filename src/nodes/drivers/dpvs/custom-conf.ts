@@ -1,5 +1,6 @@
 import type { UserFile } from '../../../core/model/node.ts';
 import { type ConfigBlock, renderConfigBlocks } from '../../keepalived/config-blocks.ts';
+import type { ConfigWarnings } from '../driver.ts';
 
 /** The settings that depend on a machine's memory, CPUs and NICs, by path. A block includes its contents. */
 const HARDWARE_SETTINGS: Readonly<Record<string, string>> = {
@@ -22,6 +23,10 @@ const HARMLESS_DEFAULTS = /daemon|log_async_mode|pdump|conn_pool_cache|ipset_has
 /** Without flow rules, several workers need this setting. It is added if the lab has it, and never removed. */
 const REDIRECT = 'ipvs_defs conn redirect';
 
+const CONFIG_WARNING = /^dpvs: [A-Z\d_]+: (not supported keyword .*|invalid .*)/;
+/** set_log_level in DPVS's global_conf.c compares prefixes. */
+const LEVELS_ABOVE_WARNING = /^(EMERG|ALERT|CRIT|ERR)/;
+
 /** A line of dpvs.conf. `path` names the enclosing blocks and then its keyword, separated by spaces. */
 interface ConfLine {
   readonly text: string;
@@ -30,7 +35,7 @@ interface ConfLine {
 }
 
 /** Removes comments. Besides `#` and `!`, dpvs.conf has inline ones in angle brackets, such as `<init>`. */
-function splitWords(line: string): readonly string[] {
+function tokenize(line: string): readonly string[] {
   return (
     line
       .replace(/[#!].*/, '')
@@ -47,13 +52,13 @@ function parseConf({ base64 }: UserFile): readonly ConfLine[] {
     .trimEnd()
     .split('\n')
     .map((text) => {
-      const words = splitWords(text);
-      const [first, ...values] = words.filter((word) => !'{}'.includes(word));
+      const tokens = tokenize(text);
+      const [first, ...values] = tokens.filter((token) => !'{}'.includes(token));
       // An opening brace may be on the line after its keyword.
       keyword = first ?? keyword;
-      const path = [...blocks, ...(first !== undefined || words.includes('{') ? [keyword] : [])].join(' ');
-      if (words.includes('{')) blocks.push(keyword);
-      if (words.includes('}')) blocks.pop();
+      const path = [...blocks, ...(first !== undefined || tokens.includes('{') ? [keyword] : [])].join(' ');
+      if (tokens.includes('{')) blocks.push(keyword);
+      if (tokens.includes('}')) blocks.pop();
       return { text, path, value: values.join(' ') };
     });
 }
@@ -69,7 +74,7 @@ function findHardwareSetting(path: string): string | undefined {
 
 function selectHardwareSettings(items: ConfigBlock[1], parents: readonly string[] = []): ConfigBlock[1] {
   return items.flatMap((item): ConfigBlock[1] => {
-    const path = [...parents, splitWords(typeof item === 'string' ? item : item[0])[0] ?? ''];
+    const path = [...parents, tokenize(typeof item === 'string' ? item : item[0])[0] ?? ''];
     if (findHardwareSetting(path.join(' ')) || path.join(' ') === REDIRECT) return [item];
     const body = typeof item === 'string' ? [] : selectHardwareSettings(item[1], path);
     return body.length > 0 ? [[item[0], body]] : [];
@@ -104,6 +109,12 @@ export function describeOverrides(conf: UserFile): readonly string[] {
 }
 
 /** DPVS skips an unknown keyword and replaces an invalid value with its default. It only logs that, as a warning. */
-export function parseConfigWarning(line: string): string | undefined {
-  return /^dpvs: [A-Z\d_]+: (not supported keyword .*|invalid .*)/.exec(line)?.[1];
+export function findConfigWarnings(conf: UserFile, log: readonly string[]): ConfigWarnings {
+  const warnings = log.flatMap((line) => CONFIG_WARNING.exec(line)?.[1] ?? []);
+  const level = findSetting(conf, 'global_defs log_level') ?? '';
+  const hidingSettings = [
+    ...(LEVELS_ABOVE_WARNING.test(level) ? [`log_level ${level}`] : []),
+    ...(findSetting(conf, 'global_defs log_file') === undefined ? [] : ['log_file']),
+  ];
+  return { warnings: [...new Set(warnings)], hidingSettings };
 }

@@ -37,7 +37,7 @@ import {
 } from './build.ts';
 import { buildDpvsServerCommand, buildDpvsSetupCommands } from './commands.ts';
 import { closesSynproxyWindow, DPVS_CONF, getUoaMode, getWorkerCount, hasKni, renderDpvsConf } from './conf.ts';
-import { describeOverrides, parseConfigWarning } from './custom-conf.ts';
+import { describeOverrides, findConfigWarnings } from './custom-conf.ts';
 import { DPVS_DIALECT, DPVS_ONLY_STATEMENTS } from './dialect.ts';
 import { findNetworkDifferences } from './differences.ts';
 import { listServiceOptions } from './options.ts';
@@ -313,7 +313,7 @@ export const dpvs: Driver = {
   },
 
   explainStartFailure: explainDpvsStartFailure,
-  parseConfigWarning,
+  findConfigWarnings,
 
   capabilityProbe: {
     modules: [],

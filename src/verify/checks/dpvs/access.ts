@@ -11,6 +11,7 @@ import {
   getNodeAddresses,
   getPrimaryClient,
   hasAddress,
+  requireDefined,
 } from '../../../core/model/lookup.ts';
 import type { Service } from '../../../core/model/service.ts';
 import { formatAddressSet } from '../../../core/net/address-set.ts';
@@ -85,7 +86,7 @@ function planListCheck(lab: Lab, service: Service): readonly Stage[] {
     run: (testbed) =>
       Promise.all(
         directors.map(async ({ name }) =>
-          describeLists((await testbed.getAdmin(name).readAccessLists?.(service)) ?? {}),
+          describeLists(requireDefined(await testbed.getAdmin(name).readAccessLists?.(service), `lists of ${name}`)),
         ),
       ),
   };
@@ -94,7 +95,8 @@ function planListCheck(lab: Lab, service: Service): readonly Stage[] {
     const checked = service.suspends === 'table' ? getHealthCheckingDirectors(recording, service) : directors;
     return {
       verdict: passIf(
-        directors.every((d, i) => lists[i] === describeLists(service) || !checked.some((c) => c.name === d.name)),
+        checked.length > 0 &&
+          directors.every((d, i) => lists[i] === describeLists(service) || !checked.some((c) => c.name === d.name)),
       ),
       actual: directors.map(({ name }, i) => `${name} ${lists[i]}`).join('; '),
     };
