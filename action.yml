@@ -5,7 +5,7 @@ branding: { icon: activity, color: green }
 
 inputs:
   labs:
-    description: Space-separated lab names (folders in labs/) or paths to lab files. Defaults to all labs
+    description: Space-separated lab names (folders in labs/) or paths to lab files. Defaults to all labs in the repository's labs/
     default: ''
   shard:
     description: Shard to test, such as 2/8. A shard without labs fails

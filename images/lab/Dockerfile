@@ -10,7 +10,8 @@ RUN echo 'Acquire::Check-Valid-Until "false";' > /etc/apt/apt.conf.d/90lag \
 ARG PROJECT=project
 COPY ${PROJECT} /opt/lvslab
 RUN sh /opt/lvslab/images/lab/build.sh && ln -s /opt/lvslab/images/lab/entrypoint.sh /usr/local/bin/lab
-ENV HOME=/tmp
+# With LAB_IMAGE, `lab test --all` tests the bundled labs if /work has none.
+ENV HOME=/tmp LAB_IMAGE=1
 WORKDIR /work
 ENTRYPOINT ["lab"]
 CMD ["--help"]

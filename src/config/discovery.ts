@@ -2,9 +2,12 @@ import { readdirSync, type Stats, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { PACKAGE_ROOT } from '../core/util/package-root.ts';
 
-/** Returns the folders that hold labs: the working directory's labs/, then the project's. */
+/** The catalogue that comes with lvslab. */
+export const BUNDLED_LABS_FOLDER = join(PACKAGE_ROOT, 'labs');
+
+/** Returns the folders that hold labs: the working directory's labs/, then the bundled one. */
 export function getLabFolders(): readonly string[] {
-  return [...new Set([resolve('labs'), join(PACKAGE_ROOT, 'labs')])];
+  return [...new Set([resolve('labs'), BUNDLED_LABS_FOLDER])];
 }
 
 /** Lists the labs that can be referred to by name. */
@@ -12,9 +15,10 @@ export function listLabNames(): readonly string[] {
   return [...new Set(getLabFolders().flatMap((folder) => listLabsInFolder(folder)))].sort();
 }
 
-function listLabsInFolder(folder: string): string[] {
+/** Lists the names of the subfolders that have a lab.yaml. */
+export function listLabsInFolder(folder: string): string[] {
   try {
-    return readdirSync(folder).filter((name) => isFile(join(folder, name, 'lab.yaml')));
+    return readdirSync(folder).filter((name) => isFile(join(folder, name, 'lab.yaml'))).sort();
   } catch {
     return [];
   }

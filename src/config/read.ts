@@ -5,7 +5,7 @@ import { Failure } from '../core/errors/failure.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { Diagnostic } from './diagnostic.ts';
-import { getLabFolders, isFile, listLabNames, tryStat } from './discovery.ts';
+import { BUNDLED_LABS_FOLDER, getLabFolders, isFile, listLabNames, tryStat } from './discovery.ts';
 import { LAB_FILE_LIMITS } from './limits.ts';
 import { type LabOverrides, resolveLab } from './resolve/lab.ts';
 import type { ReferencedFileReader } from './resolve/resolver.ts';
@@ -37,6 +37,12 @@ export function findLabFile(argument: string): string {
     labs: listLabNames(),
     ...(isFile(join(argument, 'lab.yaml')) ? { localPath: `./${argument}` } : {}),
   });
+}
+
+/** Returns whether an argument is the name of a bundled lab that no lab in the working directory's labs/ hides. */
+export function isBundledLabName(argument: string): boolean {
+  const bundled = join(BUNDLED_LABS_FOLDER, argument, 'lab.yaml');
+  return !isLabPath(argument) && isFile(bundled) && realpathSync(findLabFile(argument)) === realpathSync(bundled);
 }
 
 /** Options for reading a lab file. */

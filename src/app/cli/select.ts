@@ -1,5 +1,7 @@
 import { statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { BUNDLED_LABS_FOLDER, listLabsInFolder } from '../../config/discovery.ts';
+import { isBundledLabName } from '../../config/read.ts';
 import { Failure } from '../../core/errors/failure.ts';
 import { DURATIONS_FILE, readDurations } from '../../report/durations.ts';
 import { type LastRun, readLastRuns, toLastRuns } from '../../report/last-runs.ts';
@@ -7,6 +9,7 @@ import { readReports } from '../../report/read.ts';
 import type { ShardManifest } from '../../report/shard-file.ts';
 import { type Shard, splitIntoShards } from '../../report/shards.ts';
 import { warnDeprecatedInPattern } from '../../report/terminal/deprecation-warnings.ts';
+import { printError } from '../../report/terminal/print.ts';
 import { groupReportsByLab } from '../../verify/results/history.ts';
 import { grepLab } from '../../verify/scenario/grep.ts';
 import { type LabOptions, loadLab } from '../library/load-lab.ts';
@@ -21,6 +24,8 @@ export interface TestTarget extends LabOptions {
 
 /** Options that filter labs and steps. */
 export interface TestSelection {
+  /** Select the bundled labs instead of the project's. */
+  readonly bundled?: boolean;
   readonly grep?: RegExp;
   readonly shard?: Shard;
   readonly durations?: string;
@@ -28,6 +33,29 @@ export interface TestSelection {
   readonly failedIn?: string;
   /** The `--on` target. Remote runs use the durations to decide which labs start first. */
   readonly on?: string;
+}
+
+/**
+ * Returns the labs selected by `--all`: those in the working directory's labs/, or the bundled ones with `--bundled`.
+ * Without labs of its own, a cluster job or the `lab` image (which sets LAB_IMAGE) also gets the bundled ones.
+ * @throws Failure if the project has no labs.
+ */
+export function listAllLabs({ bundled, on }: TestSelection): readonly string[] {
+  if (!bundled) {
+    const folder = resolve('labs');
+    const names = listLabsInFolder(folder);
+    if (names.length > 0) return names;
+    if (!runsInLabImage(on) && !process.env['LAB_IMAGE']) throw new Failure('no-project-labs', { folder });
+    printError(`no labs in ${folder}; testing the bundled labs`);
+  }
+  return listLabsInFolder(BUNDLED_LABS_FOLDER).map((name) =>
+    isBundledLabName(name) ? name : join(BUNDLED_LABS_FOLDER, name),
+  );
+}
+
+/** Returns whether the tasks of an `--on` target run in the `lab` image, which has only the bundled labs. */
+export function runsInLabImage(on: string | undefined): boolean {
+  return on === 'swarm' || on === 'kubernetes';
 }
 
 /** Returns the labs selected by `--last-failed` or `--failed-in`, or undefined if neither is set. */

@@ -48,7 +48,12 @@ const FAILURE_MESSAGES = {
       'no lab specified',
       `use \`lab ${details.command} NAME\` or \`lab ${details.command} --all\`${details.command === 'down' ? '; `lab ls` lists running labs' : ''}`,
     ),
-  'all-with-lab-names': () => usageError('--all cannot be combined with lab names'),
+  'all-with-lab-names': () => usageError('--all and --bundled cannot be combined with lab names'),
+  'no-project-labs': (details: { folder: string }) =>
+    usageError(
+      `--all found no labs in ${details.folder}`,
+      'create labs/NAME/lab.yaml with `lab init`, name a lab elsewhere as in `lab test ./mine`, or test the bundled labs with `lab test --bundled`',
+    ),
   'conflicting-kernel-versions': () =>
     usageError('--matrix kernel=VERSION and --matrix qemu both specify kernel versions', 'use only one of them'),
   'name-with-multiple-labs': () =>

@@ -41,7 +41,7 @@ export const JOB_FAILURE_MESSAGES = {
   'lab-not-available-remotely': (details: { argument: string }) =>
     usageError(
       `${details.argument} is a local file, which other machines cannot access`,
-      'with --on, specify labs from labs/ by name',
+      'with --on array, specify labs in labs/ by name; Swarm and Kubernetes tasks have only the bundled labs (--bundled)',
     ),
   'no-store-address': () =>
     usageError(

@@ -64,11 +64,12 @@ export function getRepeatPolicy({ repeat, untilFailure, retries }: TestCommandOp
 /** Returns whether to skip labs that need a driver which the user has neither installed nor asked for. */
 export function skipsAbsentDrivers({
   all = false,
+  bundled = false,
   strict,
   matrix,
   driver = DEFAULT_DRIVER,
 }: TestCommandOptions): boolean {
-  return all && !strict && !matrix && driver === DEFAULT_DRIVER;
+  return (all || bundled) && !strict && !matrix && driver === DEFAULT_DRIVER;
 }
 
 /** Implements `--fail-fast`. */

@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { stringify } from 'yaml';
-import { isLabPath } from '../../../config/read.ts';
+import { findLabFile, isBundledLabName, isLabPath } from '../../../config/read.ts';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
 import { sumCounts } from '../../../core/events.ts';
 import { PROGRAM_VERSION_PATTERN } from '../../../core/model/keywords.ts';
@@ -31,7 +31,7 @@ import { loadLab } from '../../library/load-lab.ts';
 import { appendSummary, createAnnotator } from '../ci.ts';
 import { expandMatrix } from '../matrix.ts';
 import { tryWriteHtmlReport } from '../report-page.ts';
-import { loadLabDurations, type TestTarget } from '../select.ts';
+import { loadLabDurations, runsInLabImage, type TestTarget } from '../select.ts';
 import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
 import { type RemoteTarget, toFlagName } from './remote-targets.ts';
 import { createBriefEmitter } from './test-many.ts';
@@ -313,6 +313,9 @@ function assertCanRunRemotely(labs: readonly TestTarget[], options: TestCommandO
     ...axes.map(({ name }) => `--matrix ${name}=FILE`),
   ];
   if (unsupported.length > 0) throw new Failure('flag-not-supported-remotely', { flags: unsupported });
-  const localLab = labs.find(({ argument }) => isLabPath(argument));
-  if (localLab) throw new Failure('lab-not-available-remotely', { argument: localLab.argument });
+  for (const { argument } of labs) {
+    // A task would not find a project's lab, or would test the bundled lab of the same name.
+    if (isLabPath(argument) || (runsInLabImage(options.on) && !isBundledLabName(argument)))
+      throw new Failure('lab-not-available-remotely', { argument: isLabPath(argument) ? argument : findLabFile(argument) });
+  }
 }

@@ -26,8 +26,9 @@ export const testCommand = defineCommand({
     ),
   },
   flags: {
-    all: booleanFlag('--all', 'Test all labs in labs/, but skip those that need DPVS if no build is installed'),
-    strict: booleanFlag('--strict', 'With --all: exit with 3 instead of skipping labs that need DPVS'),
+    all: booleanFlag('--all', 'Test all labs in ./labs, but skip those that need DPVS if no build is installed'),
+    bundled: booleanFlag('--bundled', 'Like --all, but test the labs that come with lvslab'),
+    strict: booleanFlag('--strict', 'With --all or --bundled: exit with 3 instead of skipping labs that need DPVS'),
     jobs: positiveIntegerFlag(
       '-j, --jobs <n>',
       'Number of labs to test in parallel (default: based on CPUs and memory)',
@@ -110,9 +111,9 @@ export const testCommand = defineCommand({
     'lab test --all --shard 2/8 --durations ./earlier --report ./report',
     'lab test dr-one-arm --matrix qemu=5.10,6.1,6.12 --matrix keepalived=image,./keepalived',
     'lab test --last-failed',
-    'lab test --all --on swarm --report ./report',
+    'lab test --bundled --on swarm --report ./report',
     'lab test --all --on array > job.json',
-    'lab test --all --on kubernetes --report ./report',
+    'lab test --bundled --on kubernetes --report ./report',
   ],
   run: async ({ labs }, options) => (await import('./test.ts')).runTest(labs, options),
 });

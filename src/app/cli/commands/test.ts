@@ -1,6 +1,5 @@
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { listLabNames } from '../../../config/discovery.ts';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
 import { DRIVERS } from '../../../core/model/keywords.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
@@ -19,7 +18,7 @@ import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
 import { appendSummary, createAnnotator } from '../ci.ts';
 import { tryWriteHtmlReport } from '../report-page.ts';
-import { findPreviousFailures, selectTestTargets, type TestTarget } from '../select.ts';
+import { findPreviousFailures, listAllLabs, selectTestTargets, type TestTarget } from '../select.ts';
 import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
 import { MODES_BY_FLAG, toFlagName } from './remote-targets.ts';
 import { testMultipleLabs } from './test-many.ts';
@@ -31,16 +30,17 @@ import { createStopCondition, getRepeatPolicy, resolveLabToTest, type TestComman
  */
 export async function runTest(args: readonly string[], options: TestCommandOptions): Promise<number> {
   validateFlagsForMode(options);
+  const all = options.all || options.bundled;
   if (options.attach !== undefined) {
-    if (args.length > 0 || options.all || options.on === 'array') throw new Failure('attach-conflict', {});
+    if (args.length > 0 || all || options.on === 'array') throw new Failure('attach-conflict', {});
     return (await import('./test-remote.ts')).attachToJob(options.attach, options);
   }
+  if (all && args.length > 0) throw new Failure('all-with-lab-names', {});
   const failed = findPreviousFailures(options);
   let labArguments = args;
-  if (options.all) labArguments = listLabNames();
+  if (all) labArguments = listAllLabs(options);
   else if (args.length === 0) labArguments = failed?.map((run) => run.argument) ?? [];
   if (labArguments.length === 0 && !failed) throw new Failure('no-lab-specified', { command: 'test' });
-  if (options.all && args.length > 0) throw new Failure('all-with-lab-names', {});
   if ((labArguments.length > 1 || options.matrix) && options.name !== undefined)
     throw new Failure('name-with-multiple-labs', {});
   const { driver, ...rest } = options;
@@ -57,7 +57,7 @@ export async function runTest(args: readonly string[], options: TestCommandOptio
   const [firstTarget] = targets;
   applyBuildOverrides(options);
   const github = createAnnotator(options);
-  const isSingleLab = firstTarget && labArguments.length === 1 && driver !== 'both' && !sharding && !options.matrix;
+  const isSingleLab = firstTarget && labArguments.length === 1 && !all && driver !== 'both' && !sharding && !options.matrix;
   const displayOptions = options.json ? { quiet: true } : ({ stream: 'stdout', verbose: options.verbose } as const);
   return withSession(displayOptions, async (session) => {
     const results = isSingleLab
