@@ -18,7 +18,9 @@ export function listLabNames(): readonly string[] {
 /** Lists the names of the subfolders that have a lab.yaml. */
 export function listLabsInFolder(folder: string): string[] {
   try {
-    return readdirSync(folder).filter((name) => isFile(join(folder, name, 'lab.yaml'))).sort();
+    return readdirSync(folder)
+      .filter((name) => isFile(join(folder, name, 'lab.yaml')))
+      .sort();
   } catch {
     return [];
   }

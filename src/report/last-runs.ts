@@ -20,9 +20,14 @@ export interface LastRun {
   readonly passed: boolean;
 }
 
+/** Returns the folder for data that outlives a command, under $XDG_STATE_HOME or ~/.local/state. */
+export function getStateFolder(): string {
+  return join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state'), 'lvslab');
+}
+
 /** The file stores each lab's latest outcome per working directory. */
 function getStateFile(): string {
-  return join(process.env['XDG_STATE_HOME'] ?? join(homedir(), '.local', 'state'), 'lvslab', 'tests.json');
+  return join(getStateFolder(), 'tests.json');
 }
 
 function readState(): z.infer<typeof stateSchema> {

@@ -1,4 +1,13 @@
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
@@ -57,7 +66,10 @@ describe('lab test --all', () => {
 
   it.each(['swarm', 'kubernetes'])("does not replace a project's lab with a bundled one on %s", async (target) => {
     const { code, stderr } = await runLab(['test', '--all', '--on', target], { cwd: hiding, env });
-    expect([code, stderr]).toEqual([2, expect.stringContaining(`${join(hiding, 'labs/vrrp/lab.yaml')} is a local file`)]);
+    expect([code, stderr]).toEqual([
+      2,
+      expect.stringContaining(`${join(hiding, 'labs/vrrp/lab.yaml')} is a local file`),
+    ]);
   });
 });
 

@@ -101,6 +101,14 @@ describe('lab test --on kubernetes', () => {
     ]);
   });
 
+  it('saves the report of a run without --report for lab report open', async () => {
+    respond = fakeCluster();
+    await runLab(args, { env });
+    const { code, stdout } = await runLab(['report', 'open'], { env });
+    expect([code, stdout]).toEqual([0, expect.stringContaining(`file://${folder}/lvslab/reports/run-`)]);
+    expect(existsSync(new URL(stdout.trim()))).toBe(true);
+  });
+
   it.each([
     [403, 'the cluster denied the request: jobs are not yours', 'kubectl auth can-i'],
     [502, '`kubectl` cannot reach the cluster: jobs are not yours', 'kubectl config get-contexts'],

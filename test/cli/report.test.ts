@@ -158,12 +158,26 @@ describe('lab report merge', () => {
 });
 
 describe('lab report open', () => {
-  it('prints the URL of the page, or reports that it is missing', async () => {
+  it('prints the URL of the page, which it writes only if it is missing', async () => {
     writeRun('page', 'a');
+    const page = join(folder, 'page', 'report.html');
     const open = () => runLab(['report', 'open', join(folder, 'page')], NO_ENGINE);
-    expect(await open()).toMatchObject({ code: 2, stderr: expect.stringContaining('has no report.html') });
-    writeFileSync(join(folder, 'page', 'report.html'), '');
-    expect(await open()).toMatchObject({ code: 0, stdout: `file://${join(folder, 'page', 'report.html')}\n` });
-    expect((await runLab(['report', 'open', join(folder, 'nowhere')])).code).toBe(2);
+    expect(await open()).toMatchObject({ code: 0, stdout: `file://${page}\n` });
+    expect(readFileSync(page, 'utf8')).toContain('<title>lvslab test report</title>');
+    writeFileSync(page, 'existing');
+    expect(await open()).toMatchObject({ code: 0, stdout: `file://${page}\n` });
+    expect(readFileSync(page, 'utf8')).toBe('existing');
+  });
+
+  it('fails if there is no report', async () => {
+    mkdirSync(join(folder, 'no-results'));
+    const env = { XDG_STATE_HOME: join(folder, 'no-state') };
+    const open = (...args: string[]) => runLab(['report', 'open', ...args], { env });
+    expect(await open()).toMatchObject({ code: 2, stderr: expect.stringContaining('run `lab test LAB` first') });
+    expect(await open(join(folder, 'no-results'))).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('no results.json'),
+    });
+    expect((await open(join(folder, 'nowhere'))).code).toBe(2);
   });
 });

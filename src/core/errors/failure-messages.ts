@@ -123,10 +123,10 @@ const FAILURE_MESSAGES = {
       details.shell === '' ? 'cannot detect the shell from $SHELL' : `completion is not available for ${details.shell}`,
       `use --shell with one of ${details.shells.join(', ')}`,
     ),
-  'no-page': (details: { folder: string }) =>
+  'no-last-report': () =>
     usageError(
-      `${details.folder} has no report.html: the report was written without an HTML page`,
-      'the same results are in results.json and junit.xml',
+      'there is no report of an earlier run',
+      'run `lab test LAB` first, or specify a report folder: `lab report open DIR`',
     ),
   'no-manual': (details: { folder: string }) =>
     usageError(

@@ -16,6 +16,8 @@ export interface RepeatOptions {
   readonly untilFailure: boolean;
   /** How many times to retry a run that a stall made inconclusive. */
   readonly retries: number;
+  /** Delete the report folder of a run that passed when the next run starts. */
+  readonly discardPassedRuns: boolean;
 }
 
 /** Decides when to stop testing early, across all labs. */
@@ -64,7 +66,7 @@ export async function testUntilConclusive(
 
 /**
  * Tests a lab repeatedly and returns every outcome. Stops early if the machine cannot run the lab, on interrupt, or
- * when `shouldStop` returns true. Temporary report folders of passing runs are deleted.
+ * when `shouldStop` returns true.
  */
 export async function testRepeatedly(
   engine: Engine,
@@ -81,6 +83,9 @@ export async function testRepeatedly(
   const folder = run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-'));
   const outcomes: TestOutcome[] = [];
   while (outcomes.length < options.times && !signal.aborted && !shouldStop()) {
+    const previous = outcomes.at(-1)?.report;
+    if (options.discardPassedRuns && previous && getRunVerdict(previous) === 'passed' && !previous.attempts)
+      rmSync(join(folder, `run-${outcomes.length}`), { recursive: true, force: true });
     const runNumber = outcomes.length + 1;
     emit({
       type: 'run',
@@ -93,8 +98,6 @@ export async function testRepeatedly(
     const outcome = await testUntilConclusive(engine, nextRun, options.retries, emit, signal);
     outcomes.push(outcome);
     onRunEnd(outcome);
-    if (run.report === undefined && getRunVerdict(outcome.report) === 'passed' && !outcome.report.attempts)
-      rmSync(report, { recursive: true, force: true });
     if (outcome.failure !== undefined && !hasRunFailed(outcome)) break;
     if (['untested', 'skipped'].includes(getRunVerdict(outcome.report))) break;
     if (options.untilFailure && hasRunFailed(outcome)) break;

@@ -1,5 +1,5 @@
 import { addAbortListener, setMaxListeners } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Failure } from '../../core/errors/failure.ts';
@@ -64,8 +64,8 @@ export interface TestRun {
   readonly cellFailure?: Failure | undefined;
   /** Set to skip the lab without an error, for this reason. */
   readonly skipReason?: string | undefined;
-  /** What to do with the evidence unless the run had a problem. By default it is kept as it is. */
-  readonly evidenceCleanup?: 'compress' | 'delete';
+  /** Whether to compress the recording and the captures, unless the run had a problem. */
+  readonly compressEvidence?: boolean;
   /** The reports of earlier runs of the same lab, when it is tested several times. */
   readonly previousReports?: readonly Report[];
   /** Waits until no other lab of the same test runs. */
@@ -226,8 +226,7 @@ export async function testLab(
   record({ type: 'note', text: `report: ${evidence.folder}` });
   evidence.close();
   if (['passed', 'skipped'].includes(getRunVerdict(report)) && !report.attempts && !evidence.writeError) {
-    if (run.evidenceCleanup === 'compress') await evidence.compress(recordingFiles);
-    if (run.evidenceCleanup === 'delete') rmSync(evidence.folder, { recursive: true });
+    if (run.compressEvidence) await evidence.compress(recordingFiles);
   }
   failure ??= evidence.writeError;
   return { report, files: evidence.fileNames, ...(failure === undefined ? {} : { failure }) };

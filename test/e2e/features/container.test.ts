@@ -79,6 +79,11 @@ describe.skipIf(composeCommand === undefined || !host.startsWith('unix://') || p
       expect(await listLabContainerNames(LAB)).toEqual([]);
     });
 
+    it('selects the bundled labs with --all if the working folder has none', async () => {
+      const { stdout } = await runContainerizedLab('test', '--all', '--on', 'array');
+      expect(JSON.parse(stdout).tasks).toHaveLength(readdirSync('labs').length);
+    });
+
     it('runs without root privileges and passes the exit code through', async () => {
       const { stdout } = await compose(
         'run',

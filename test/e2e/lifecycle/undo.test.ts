@@ -20,7 +20,7 @@ import {
 import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 
 const folder = setUpLabSuite('undo', (name) => name.startsWith('undo-'));
-process.env['TMPDIR'] = folder; // the default location for reports
+process.env['TMPDIR'] = folder; // the library's default location for reports
 afterAll(async () => {
   const names = new Set((await listLabContainerNames()).flatMap((c) => /lvslab\.(undo-[a-z0-9-]+)/.exec(c)?.[1] ?? []));
   if (names.size > 0) await runLabOk(['down', ...names]);

@@ -11,6 +11,7 @@ import {
 } from '../../../report/checklist.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { loadLab } from '../../library/load-lab.ts';
+import { withReportFolder } from '../report-folder.ts';
 import { tryWriteHtmlReport } from '../report-page.ts';
 import { INTERRUPTED, withSession } from '../session.ts';
 import { testAll } from './test-many.ts';
@@ -37,11 +38,13 @@ export async function runChecklist({ items: ids, virtio, ...options }: Checklist
   const isSelected = (lab: Lab) => virtio || lab.nodes.every((node) => requiredHugePagesMb(node) === undefined);
   return withSession({ quiet: options.json ?? false }, async (session) => {
     const selected = targets.filter(({ lab }) => isSelected(lab)).map(({ target }) => target);
-    const { results: outcomes } = await testAll(session, selected, {
-      options,
-      shardPrefix: '',
-      stop: createStopCondition(options),
-    });
+    const { results: outcomes } = await withReportFolder(options.report, session.emit, (folder) =>
+      testAll(session, selected, {
+        options: { ...options, ...folder },
+        shardPrefix: '',
+        stop: createStopCondition(options),
+      }),
+    );
     if (session.signal.aborted) throw INTERRUPTED;
     const pageError = tryWriteHtmlReport(options.report, session.emit);
     if (pageError) session.emit({ type: 'note', text: pageError });

@@ -12,6 +12,7 @@ import { type MetricDistribution, summarizeOutages } from '../../../verify/resul
 import { testLab } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, type LabOptions } from '../../library/load-lab.ts';
 import { buildMeasurementStep, type MeasurementSpec, validateMeasurement } from '../../library/measurement.ts';
+import { withReportFolder } from '../report-folder.ts';
 import { tryWriteHtmlReport } from '../report-page.ts';
 import { withSession } from '../session.ts';
 import { findLab, type TestCommandOptions } from './test-options.ts';
@@ -29,19 +30,21 @@ export async function runMeasure(argument: string, options: MeasureOptions): Pro
     const { engine, emit, signal } = session;
     const { lab, alreadyRunning } = await findLab(session, argument, options);
     const step = buildMeasurementStep(lab, options);
-    const { report, failure } = await testLab(
-      engine,
-      {
-        lab: { ...lab, scenario: [step] },
-        argument,
-        alreadyRunning,
-        report: options.report,
-        bail: false,
-        keep: options.keep ?? false,
-        bootTimeoutMs: options.timeout,
-      },
-      emit,
-      signal,
+    const { report, failure } = await withReportFolder(options.report, emit, (folder) =>
+      testLab(
+        engine,
+        {
+          lab: { ...lab, scenario: [step] },
+          argument,
+          alreadyRunning,
+          report: folder.report,
+          bail: false,
+          keep: options.keep ?? false,
+          bootTimeoutMs: options.timeout,
+        },
+        emit,
+        signal,
+      ),
     );
     const pageError = tryWriteHtmlReport(options.report, emit);
     if (pageError !== undefined) emit({ type: 'note', text: pageError });

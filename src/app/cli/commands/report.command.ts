@@ -2,6 +2,7 @@ import {
   booleanFlag,
   commonFlags,
   defineCommand,
+  optionalArgument,
   requiredArgument,
   requiredFlag,
   stringFlag,
@@ -44,9 +45,13 @@ export const reportMergeCommand = defineCommand({
 export const reportOpenCommand = defineCommand({
   name: 'open',
   summary: 'Open an HTML report in a browser (prints the URL if there is no terminal)',
-  arguments: { folder: requiredArgument('<folder>', 'Report folder', 'folder') },
+  arguments: { folder: optionalArgument('[folder]', 'Report folder (default: that of the last run)', 'folder') },
   flags: {},
-  examples: ['lab report open ./report'],
+  notes: [
+    'Without --report, `lab test`, `lab measure` and `lab checklist` save their report in $XDG_STATE_HOME/lvslab/reports',
+    '(default: ~/.local/state). The oldest are removed when there are more than 20, or more than 200 MB.',
+  ],
+  examples: ['lab report open', 'lab report open ./report'],
   run: async ({ folder }) => (await import('./report.ts')).runReportOpen(folder),
 });
 

@@ -6,7 +6,8 @@ import { sumCounts } from '../../../core/events.ts';
 import { getReportsExitCode } from '../../../report/exit.ts';
 import { getReportsSpanMs, type MergedReports } from '../../../report/merge.ts';
 import { mergeReportFolders, writeMergedFolder } from '../../../report/merge-folders.ts';
-import { writeHtml } from '../../../report/page/write.ts';
+import { PAGE_FILE, writeHtml } from '../../../report/page/write.ts';
+import { findLastReport } from '../../../report/saved-reports.ts';
 import { printDiagnoses } from '../../../report/terminal/diagnoses.ts';
 import { formatLabsSummary } from '../../../report/terminal/format.ts';
 import { print } from '../../../report/terminal/print.ts';
@@ -50,11 +51,15 @@ function writeMergedReport(merged: MergedReports, out: string, summary: string |
   return getReportsExitCode(reports) || (summaryError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment);
 }
 
-/** `lab report open`: prints the URL of an HTML report and opens it in the browser if possible. */
-export async function runReportOpen(folder: string): Promise<number> {
-  const page = join(resolve(folder), 'report.html');
+/**
+ * `lab report open`: prints the URL of an HTML report and opens it in the browser if possible. A run without `--report`
+ * does not spend time on the page, so it is written here.
+ */
+export async function runReportOpen(folder = findLastReport()): Promise<number> {
+  if (folder === undefined) throw new Failure('no-last-report', {});
   if (!statSync(folder, { throwIfNoEntry: false })?.isDirectory())
     throw new Failure('no-report', { path: folder, reason: 'no such folder' });
-  if (!statSync(page, { throwIfNoEntry: false })?.isFile()) throw new Failure('no-page', { folder });
+  const page = resolve(folder, PAGE_FILE);
+  if (!statSync(page, { throwIfNoEntry: false })?.isFile()) writeHtml(folder);
   return openPage(page);
 }

@@ -180,7 +180,7 @@ export async function testAll(
         {
           ...run,
           waitUntilAlone: alone,
-          evidenceCleanup: options.report === undefined ? 'delete' : 'compress',
+          compressEvidence: true,
           report: options.report === undefined ? undefined : prepareOutputPath(join(options.report, run.lab.name)),
           keep: options.keep ?? false,
           bail: options.bail ?? false,

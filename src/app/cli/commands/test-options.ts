@@ -20,6 +20,8 @@ export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSele
   /** Show the details of passed checks. */
   readonly verbose?: boolean;
   readonly report?: string;
+  /** Of a lab's repeated runs that pass, keep the evidence of only the last. */
+  readonly discardPassedRuns?: boolean;
   readonly keep?: boolean;
   /** Stop testing a lab after the first step with a failed check. */
   readonly bail?: boolean;
@@ -53,11 +55,17 @@ export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSele
   readonly failFast?: boolean;
 }
 
-export function getRepeatPolicy({ repeat, untilFailure, retries }: TestCommandOptions): RepeatOptions {
+export function getRepeatPolicy({
+  repeat,
+  untilFailure,
+  retries,
+  discardPassedRuns,
+}: TestCommandOptions): RepeatOptions {
   return {
     times: repeat ?? (untilFailure ? Number.POSITIVE_INFINITY : 1),
     untilFailure: untilFailure ?? false,
     retries: retries ?? 0,
+    discardPassedRuns: discardPassedRuns ?? false,
   };
 }
 

@@ -30,6 +30,7 @@ import { countTaskSlots, SwarmRun } from '../../fleet/swarm-run.ts';
 import { loadLab } from '../../library/load-lab.ts';
 import { appendSummary, createAnnotator } from '../ci.ts';
 import { expandMatrix } from '../matrix.ts';
+import { withReportFolder } from '../report-folder.ts';
 import { tryWriteHtmlReport } from '../report-page.ts';
 import { loadLabDurations, runsInLabImage, type TestTarget } from '../select.ts';
 import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
@@ -206,7 +207,7 @@ async function removeJob({ run, job }: StartedJob, options: { readonly aborted: 
 }
 
 /** Prints the job's summary and writes its report. Returns the exit code. */
-function reportJobResults(
+async function reportJobResults(
   merged: MergedReports,
   options: Pick<TestCommandOptions, 'report' | 'json' | 'summary'> & { readonly matrix: boolean },
   {
@@ -218,12 +219,9 @@ function reportJobResults(
     readonly elapsedMs: number;
     readonly github: ReturnType<typeof createAnnotator>;
   },
-): number {
+): Promise<number> {
   const { emit, signal } = session;
-  const reports =
-    options.report === undefined
-      ? [...merged.stored.map((k) => k.report), ...merged.missing]
-      : writeMergedFolder(options.report, merged);
+  const reports = await withReportFolder(options.report, emit, ({ report }) => writeMergedFolder(report, merged));
   const notes = [...merged.notes];
   const problem = options.matrix ? undefined : saveLastRuns(resolve(), toLastRuns(groupReportsByLab(reports)));
   if (problem !== undefined) notes.push(`cannot record this run for --last-failed: ${problem}`);
@@ -316,6 +314,8 @@ function assertCanRunRemotely(labs: readonly TestTarget[], options: TestCommandO
   for (const { argument } of labs) {
     // A task would not find a project's lab, or would test the bundled lab of the same name.
     if (isLabPath(argument) || (runsInLabImage(options.on) && !isBundledLabName(argument)))
-      throw new Failure('lab-not-available-remotely', { argument: isLabPath(argument) ? argument : findLabFile(argument) });
+      throw new Failure('lab-not-available-remotely', {
+        argument: isLabPath(argument) ? argument : findLabFile(argument),
+      });
   }
 }

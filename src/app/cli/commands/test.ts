@@ -17,6 +17,7 @@ import { isRepeated, testRepeatedly } from '../../../verify/scenario/repeat.ts';
 import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
 import { appendSummary, createAnnotator } from '../ci.ts';
+import { withReportFolder } from '../report-folder.ts';
 import { tryWriteHtmlReport } from '../report-page.ts';
 import { findPreviousFailures, listAllLabs, selectTestTargets, type TestTarget } from '../select.ts';
 import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
@@ -57,12 +58,15 @@ export async function runTest(args: readonly string[], options: TestCommandOptio
   const [firstTarget] = targets;
   applyBuildOverrides(options);
   const github = createAnnotator(options);
-  const isSingleLab = firstTarget && labArguments.length === 1 && !all && driver !== 'both' && !sharding && !options.matrix;
+  const isSingleLab =
+    firstTarget && labArguments.length === 1 && !all && driver !== 'both' && !sharding && !options.matrix;
   const displayOptions = options.json ? { quiet: true } : ({ stream: 'stdout', verbose: options.verbose } as const);
   return withSession(displayOptions, async (session) => {
-    const results = isSingleLab
-      ? await testSingleLab(session, firstTarget, options)
-      : await testMultipleLabs(session, targets, options, sharding);
+    const results = await withReportFolder(options.report, session.emit, (folder) =>
+      isSingleLab
+        ? testSingleLab(session, firstTarget, { ...options, ...folder })
+        : testMultipleLabs(session, targets, { ...options, ...folder }, sharding),
+    );
     const reports = results.map((t) => t.report);
     // Matrix instances cannot be rerun by name, so they are not recorded.
     const historyError = options.matrix ? undefined : saveLastRuns(resolve(), toLastRuns(groupReportsByLab(reports)));

@@ -1,0 +1,87 @@
+import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { PRIVATE_MODES } from '../core/util/permissions.ts';
+import { ensureFolder } from '../core/util/safe-files.ts';
+import { getStateFolder } from './last-runs.ts';
+
+/** Limits for the reports of runs without `--report`. The newest one is kept whatever its size. */
+export const MAX_SAVED_REPORTS = 20;
+export const MAX_SAVED_BYTES = 200_000_000;
+/** Leaves time to read the report of a run that ended together with others. */
+const MIN_AGE_MS = 60_000;
+/** A report that is still unfinished after this time belongs to a process that was killed. */
+const ABANDONED_AGE_MS = 7 * 24 * 3_600_000;
+/** Marks a report as finished and holds its size in bytes. */
+const SIZE_FILE = '.size';
+
+function getReportsFolder(): string {
+  return join(getStateFolder(), 'reports');
+}
+
+function getLastReportFile(): string {
+  return join(getStateFolder(), 'last-report');
+}
+
+/** Creates an empty report folder in the user's state folder. Call `finishSavedReport` after writing to it. */
+export function createSavedReport(): string {
+  ensureFolder(getReportsFolder(), PRIVATE_MODES.folder);
+  return mkdtempSync(join(getReportsFolder(), 'run-'));
+}
+
+/** Marks a report as finished, and removes the oldest finished reports that exceed the limits. */
+export function finishSavedReport(folder: string): void {
+  const bytes = readdirSync(folder, { recursive: true, encoding: 'utf8' }).reduce(
+    (sum, name) => sum + statSync(join(folder, name)).size,
+    0,
+  );
+  writeFileSync(join(folder, SIZE_FILE), String(bytes));
+  for (const expired of listExpiredReports()) rmSync(expired, { recursive: true, force: true });
+}
+
+function listExpiredReports(): readonly string[] {
+  const reports = readdirSync(getReportsFolder())
+    .map((name) => inspectReport(join(getReportsFolder(), name)))
+    .sort((a, b) => a.ageMs - b.ageMs);
+  let count = 0;
+  let totalBytes = 0;
+  const expired: string[] = [];
+  for (const { folder, ageMs, bytes } of reports) {
+    if (bytes === undefined) {
+      if (ageMs > ABANDONED_AGE_MS) expired.push(folder);
+      continue;
+    }
+    count++;
+    totalBytes += bytes;
+    if (ageMs > MIN_AGE_MS && (count > MAX_SAVED_REPORTS || totalBytes > MAX_SAVED_BYTES)) expired.push(folder);
+  }
+  return expired;
+}
+
+/** `bytes` is absent if the report is unfinished, or if another process is removing it. */
+function inspectReport(folder: string): { readonly folder: string; readonly ageMs: number; readonly bytes?: number } {
+  const getAgeMs = (path: string) => Date.now() - (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? Date.now());
+  const sizeFile = join(folder, SIZE_FILE);
+  try {
+    return { folder, bytes: Number(readFileSync(sizeFile, 'utf8')), ageMs: getAgeMs(sizeFile) };
+  } catch {
+    return { folder, ageMs: getAgeMs(folder) };
+  }
+}
+
+/** Records the report folder of the run that ended last. A concurrent reader gets either the old or the new one. */
+export function setLastReport(folder: string): void {
+  ensureFolder(getStateFolder(), PRIVATE_MODES.folder);
+  const draft = `${getLastReportFile()}.${process.pid}`;
+  writeFileSync(draft, resolve(folder));
+  renameSync(draft, getLastReportFile());
+}
+
+/** Returns the report folder of the run that ended last, if it still exists. */
+export function findLastReport(): string | undefined {
+  try {
+    const folder = readFileSync(getLastReportFile(), 'utf8');
+    return statSync(folder).isDirectory() ? folder : undefined;
+  } catch {
+    return undefined;
+  }
+}
