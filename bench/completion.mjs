@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // Measures shell completion latency relative to Node startup time. Does not need an engine.
-import { spawnSync } from 'node:child_process';
+import { $ } from 'zx';
 
 const ROUNDS = 10;
 const env = { ...process.env, DOCKER_HOST: 'tcp://127.0.0.1:1' };
@@ -8,7 +8,7 @@ const env = { ...process.env, DOCKER_HOST: 'tcp://127.0.0.1:1' };
 function measureMedianMs(args) {
   const durationsMs = Array.from({ length: ROUNDS }, () => {
     const startMs = performance.now();
-    spawnSync(process.execPath, args, { env });
+    $.sync({ env, quiet: true })`${process.execPath} ${args}`;
     return performance.now() - startMs;
   });
   return durationsMs.sort((a, b) => a - b)[ROUNDS / 2];

@@ -6,18 +6,17 @@
 // NAME=DOCKER_HOST uses a running engine, which must have the images (`lab images build` or `lab images load FILE`).
 // --tls serves a socket over TCP with TLS and tests it there. Without any of these, DEFAULT_ENGINES are tested.
 // --cache keeps the unpacked releases for the next run.
-import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { parseArgs, promisify } from 'node:util';
+import { parseArgs } from 'node:util';
+import { $ } from 'zx';
 import { exposeOverSsh, startTestEngine } from './engines/sandbox.mjs';
 import { exposeOverTls } from './engines/tls.mjs';
 
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
 const print = (line) => process.stdout.write(`${line}\n`);
-const run = promisify(execFile);
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: { tls: { type: 'string', multiple: true }, labs: { type: 'string' }, cache: { type: 'string' } },
@@ -46,11 +45,12 @@ const splitPair = (text) => [text.slice(0, text.indexOf('=')), text.slice(text.i
 
 /** Runs `lab` and returns its output regardless of the exit code. */
 const runLab = (args, env) =>
-  run(process.execPath, ['bin/lab', ...args], {
+  $({
     env: { ...process.env, ...env },
-    maxBuffer: 64e6,
-    timeout: 900_000,
-  }).catch((error) => error);
+    timeout: '15m',
+    nothrow: true,
+    quiet: true,
+  })`${process.execPath} bin/lab ${args}`;
 
 const firstLine = (text) => (text ?? '').trim().split('\n')[0];
 
@@ -102,7 +102,7 @@ async function startAndTestEngine(name, releasesDir, images) {
   try {
     const localEnv = { DOCKER_HOST: `unix://${engine.socket}` };
     const loaded = await runLab(['images', 'load', images], localEnv);
-    if (loaded.code) throw new Error(firstLine(loaded.stderr));
+    if (!loaded.ok) throw new Error(firstLine(loaded.stderr));
     engine.forbid?.();
     if (kind === 'docker-ssh') return await testEngine(name, await exposeOverSsh(engine, workDir));
     if (kind !== 'docker-tls') return await testEngine(name, localEnv);
@@ -123,7 +123,6 @@ try {
   print(`| --- | --- | ${labs.map(() => '---').join(' | ')} |`);
   for (const text of externalEngines) await testEngine(splitPair(text)[0], { DOCKER_HOST: splitPair(text)[1] });
   for (const text of values.tls ?? []) {
-    // The proxy runs in this process, so spawnSync would block it.
     const { env, close } = await exposeOverTls(splitPair(text)[1], folder);
     await testEngine(splitPair(text)[0], env).finally(close);
   }

@@ -4,13 +4,13 @@
 //
 // Usage: node bench/flakes.mjs [--rounds N] [--for 90m] [--jobs N] [--load N] [--negative|--only-negative] [--out DIR]
 // [LAB...]
-import { spawn, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
+import { $ } from 'zx';
 
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
@@ -53,30 +53,19 @@ const runs = existsSync(RUNS_FILE)
       .map((line) => JSON.parse(line))
   : [];
 
-const commit = spawnSync('git', ['rev-parse', '--short', 'HEAD'], { encoding: 'utf8' }).stdout.trim();
+const commit = (await $({ nothrow: true, quiet: true })`git rev-parse --short HEAD`).stdout.trim();
 const interrupt = new AbortController();
 process.once('SIGINT', () => interrupt.abort());
 process.once('SIGTERM', () => interrupt.abort());
 
 /** Runs a command in its own process group; forwards an interruption to the whole group, and waits for it. */
-function run(command, args) {
-  return new Promise((done) => {
-    const child = spawn(command, args, { detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
-    const forwardInterrupt = () => process.kill(-child.pid, 'SIGINT');
-    interrupt.signal.addEventListener('abort', forwardInterrupt, { once: true });
-    let stdout = '';
-    let stderr = '';
-    child.stdout.on('data', (chunk) => {
-      stdout += chunk;
-    });
-    child.stderr.on('data', (chunk) => {
-      stderr += chunk;
-    });
-    child.once('close', (code) => {
-      interrupt.signal.removeEventListener('abort', forwardInterrupt);
-      done({ code, stdout, stderr });
-    });
-  });
+async function run(command, args) {
+  const running = $({ detached: true, nothrow: true, quiet: true })`exec ${command} ${args} </dev/null`;
+  const forwardInterrupt = () => process.kill(-running.pid, 'SIGINT');
+  interrupt.signal.addEventListener('abort', forwardInterrupt, { once: true });
+  const { exitCode, stdout, stderr } = await running;
+  interrupt.signal.removeEventListener('abort', forwardInterrupt);
+  return { code: exitCode, stdout, stderr };
 }
 
 /** Identifies a check across runs. */

@@ -3,18 +3,18 @@
 // work.
 //
 // Usage: node bench/generated-labs.mjs [FROM] [TO] [OUT]
-import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { stringify } from 'yaml';
+import { $ } from 'zx';
 import { generateLab } from './generated-labs/lab.mjs';
 
 const [from = '1', to = '40', out = 'generated-labs'] = process.argv.slice(2);
 const folder = resolve(out);
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
 const print = (line) => process.stdout.write(`${line}\n`);
-const runLab = (...args) => spawnSync('bin/lab', args, { encoding: 'utf8', maxBuffer: 2 ** 30 });
+const runLab = (...args) => $({ nothrow: true, quiet: true })`bin/lab ${args}`;
 
 /** Lint warnings that mean a lab cannot work as written. */
 const FATAL_LINT_RULES = /reply-dropped|hash-drained|asymmetric-route|nat-client-segment|ovf-low-weights|tunnel-mtu/;
@@ -24,9 +24,9 @@ for (let seed = Number(from); seed <= Number(to); seed++) {
   const path = join(folder, `generated${seed}`);
   mkdirSync(path, { recursive: true });
   writeFileSync(join(path, 'lab.yaml'), stringify(generateLab(seed), { aliasDuplicateObjects: false }));
-  const { status, stdout } = runLab('validate', path, '--json');
-  if (status === 0 && !FATAL_LINT_RULES.test(stdout)) labs.push(path);
-  else if (status !== 0)
+  const { ok, stdout } = await runLab('validate', path, '--json');
+  if (ok && !FATAL_LINT_RULES.test(stdout)) labs.push(path);
+  else if (!ok)
     rejected.push(
       `${path}: ${JSON.parse(stdout)[0]
         .errors.map((m) => m.message)
@@ -36,7 +36,7 @@ for (let seed = Number(from); seed <= Number(to); seed++) {
 print(`${labs.length} of ${Number(to) - Number(from) + 1} labs are valid`);
 for (const line of rejected) print(`  ${line}`);
 if (labs.length === 0) process.exit(2);
-const { stdout, stderr } = runLab('test', ...labs, '--retries', '2', '--report', join(folder, 'report'));
+const { stdout, stderr } = await runLab('test', ...labs, '--retries', '2', '--report', join(folder, 'report'));
 print(stdout.split('\n').findLast((line) => line.includes(' passed')) ?? '');
 for (const path of labs) {
   const results = join(folder, 'report', path.slice(folder.length + 1), 'results.json');

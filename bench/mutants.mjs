@@ -9,7 +9,6 @@
 // --max N tries N mutations per lab, spread across kinds.
 // --full retries survivors with the complete scenario; --survivors retries them with the contracts.
 // --out appends results as JSON lines. Mutations already in the file are skipped.
-import { spawn } from 'node:child_process';
 import {
   appendFileSync,
   cpSync,
@@ -26,6 +25,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { build } from 'esbuild';
 import { parse, stringify } from 'yaml';
+import { $ } from 'zx';
 import { equivalent } from './mutants/equivalent.mjs';
 import { listMutations, sampleEvenly } from './mutants/mutations.mjs';
 import { renderMutationTable } from './mutants/table.mjs';
@@ -62,18 +62,7 @@ const previousResults = existsSync(options.out)
 
 /** Runs `lab` and returns its exit code and its output. */
 function runLab(...args) {
-  return new Promise((resolve) => {
-    const child = spawn(process.execPath, ['bin/lab', ...args], { timeout: COMMAND_TIMEOUT_MS });
-    let stdout = '';
-    let stderr = '';
-    child.stdout.on('data', (chunk) => {
-      stdout += chunk;
-    });
-    child.stderr.on('data', (chunk) => {
-      stderr += chunk;
-    });
-    child.on('close', (code) => resolve({ code, stdout, stderr }));
-  });
+  return $({ timeout: COMMAND_TIMEOUT_MS, nothrow: true, quiet: true })`${process.execPath} bin/lab ${args}`;
 }
 
 /** Builds and imports the lab file reader. */
@@ -110,13 +99,13 @@ function copyLab(name, fullScenario) {
 /** Recreates a lab and waits until it is ready. */
 async function recreateLab({ name, path }) {
   await runLab('down', name);
-  const { code, stderr } = await runLab('up', path);
-  if (code !== 0) throw new Error(`${name} failed to start: ${stderr.slice(-400)}`);
+  const { ok, stderr } = await runLab('up', path);
+  if (!ok) throw new Error(`${name} failed to start: ${stderr.slice(-400)}`);
 }
 
 /** Tests the lab and returns the outcome with the IDs of any failed checks. */
 async function testLab({ name }) {
-  const { code, stdout, stderr } = await runLab('test', name, '--json', '--bail', '--retries', '1');
+  const { ok, stdout, stderr } = await runLab('test', name, '--json', '--bail', '--retries', '1');
   let report;
   try {
     report = JSON.parse(stdout);
@@ -127,7 +116,7 @@ async function testLab({ name }) {
   const failedChecks = [...new Set(failed.map((r) => r.id))];
   if (failedChecks.length > 0) return { result: 'caught', failedChecks };
   const inconclusive = report.results.filter((r) => r.verdict === 'inconclusive').map((r) => `${r.id}: ${r.actual}`);
-  return inconclusive.length > 0 || code !== 0
+  return inconclusive.length > 0 || !ok
     ? { result: 'inconclusive', failedChecks: [], details: inconclusive.join('; ').slice(0, 300) }
     : { result: 'survived', failedChecks: [] };
 }
@@ -137,14 +126,14 @@ const execInNode = (runningLab, node, line) => runLab('exec', runningLab.name, n
 /** Tries one mutation on a running lab, and undoes it; `dirty` means that the lab must be recreated. */
 async function tryMutation(runningLab, mutation) {
   const applied = await execInNode(runningLab, mutation.node, mutation.apply);
-  if (applied.code !== 0)
+  if (!applied.ok)
     return {
       outcome: { result: 'not applicable', failedChecks: [], details: applied.stderr.slice(-200) },
       dirty: mutation.undo === undefined,
     };
   const outcome = await testLab(runningLab);
   const undone = mutation.undo === undefined ? undefined : await execInNode(runningLab, mutation.node, mutation.undo);
-  return { outcome, dirty: undone?.code !== 0 };
+  return { outcome, dirty: !undone?.ok };
 }
 
 function record(mutation, outcome, stage) {

@@ -2,9 +2,9 @@
 // that a route change breaks.
 //
 // Usage: node bench/outages.mjs [RUNS] [JOBS]
-import { spawn } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { $ } from 'zx';
 
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
 const print = (line) => process.stdout.write(`${line}\n`);
@@ -39,26 +39,11 @@ const [runs = '10', jobs = '1'] = process.argv.slice(2);
 const formatDuration = (ms) => (ms >= 1000 ? `${(ms / 1000).toFixed(2)} s` : `${Math.round(ms)} ms`);
 
 /** Runs `lab measure` and returns its JSON; throws with its output if there is none. */
-function measure(lab, fault, name, extraArgs = []) {
-  return new Promise((resolve, reject) => {
-    const args = ['bin/lab', 'measure', lab, '--name', name, '--fault', fault, '--runs', runs, '--json', ...extraArgs];
-    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] });
-    let out = '';
-    let err = '';
-    child.stdout.on('data', (chunk) => {
-      out += chunk;
-    });
-    child.stderr.on('data', (chunk) => {
-      err += chunk;
-    });
-    child.once('close', () => {
-      try {
-        resolve(JSON.parse(out));
-      } catch {
-        reject(new Error(`${lab} ${fault}: ${err}`));
-      }
-    });
-  });
+async function measure(lab, fault, name, extraArgs = []) {
+  const args = [lab, '--name', name, '--fault', fault, '--runs', runs, '--json', ...extraArgs];
+  const { stdout, stderr } = await $({ nothrow: true, quiet: true })`${process.execPath} bin/lab measure ${args}`;
+  if (stdout === '') throw new Error(`${lab} ${fault}: ${stderr}`);
+  return JSON.parse(stdout);
 }
 
 const outages = new Array(ROWS.length);

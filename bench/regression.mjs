@@ -6,13 +6,12 @@
 //   single     fnat-keepalived
 //   services   the contracts of a lab with 300 services
 //   images     building the node image; only with --only, because it removes all of lvslab's images first
-import { execFileSync, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { $ } from 'zx';
 
 const SERVICE_COUNT = 300;
 /** USER_HZ, the unit of /proc/stat (proc(5)). */
@@ -29,7 +28,7 @@ const { values: options, positionals } = parseArgs({
 const [commit] = positionals;
 const root = fileURLToPath(new URL('..', import.meta.url));
 const print = (line) => process.stdout.write(`${line}\n`);
-const run = (cwd, program, ...args) => execFileSync(program, args, { cwd, encoding: 'utf8', stdio: 'pipe' });
+const run = (cwd, program, ...args) => $.sync({ cwd, quiet: true })`${program} ${args}`.stdout;
 
 function listCommonLabs(trees) {
   const listLabs = (tree) =>
@@ -83,19 +82,15 @@ async function measure(tree, buildArgs) {
   const report = mkdtempSync(join(tmpdir(), 'lvslab-regression-report-'));
   const args = buildArgs(report);
   const before = readMachineCounters();
-  const child = spawn(process.execPath, ['bin/lab', ...args], { cwd: tree });
-  let output = '';
-  for (const stream of [child.stdout, child.stderr])
-    stream.on('data', (chunk) => {
-      output += chunk;
-    });
+  // With exec, the child is `lab` itself and not a shell around it.
+  const lab = $({ cwd: tree, nothrow: true, quiet: true })`exec ${process.execPath} bin/lab ${args}`;
   let peakMb = 0;
   const timer = setInterval(() => {
     // The process stays in /proc until its exit has been handled, but without its memory figures.
-    const status = child.exitCode === null ? readFileSync(`/proc/${child.pid}/status`, 'utf8') : '';
+    const status = lab.child.exitCode === null ? readFileSync(`/proc/${lab.pid}/status`, 'utf8') : '';
     peakMb = Math.max(peakMb, Number(/^VmHWM:\s+(\d+)/m.exec(status)?.[1] ?? 0) / 1024);
   }, 250);
-  const [code] = await once(child, 'exit');
+  const { exitCode: code, stdall: output } = await lab;
   clearInterval(timer);
   const after = readMachineCounters();
   if (code !== 0) print(`lab exited with code ${code} in ${tree}:\n${output}`);

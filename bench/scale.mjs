@@ -1,10 +1,10 @@
 // Runs labs of 6 to 300 plain nodes on one segment, once each. Measures the per-node time to create, start and remove
 // nodes, which must stay constant, and the total time to connect and boot them.
-import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { $ } from 'zx';
 
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
 const sizes = process.argv.length > 2 ? process.argv.slice(2).map(Number) : [6, 20, 60, 150, 300];
@@ -23,19 +23,15 @@ scenario:
 }
 
 /** Runs a lab of `size` nodes once, and reads its times from its event log. */
-function measure(size) {
+async function measure(size) {
   const file = join(folder, `scale-${size}.yaml`);
   const report = join(folder, `report-${size}`);
   writeFileSync(file, generateLabFile(size));
-  const { status, stdout, stderr } = spawnSync(
-    process.execPath,
-    ['bin/lab', 'test', file, '--report', report, '--timeout', '120s'],
-    {
-      encoding: 'utf8',
-      timeout: 300_000,
-    },
-  );
-  if (status !== 0) throw new Error(`the ${size}-node lab exited with code ${status}\n${stdout}\n${stderr}`);
+  // If the lab fails, the error includes stderr.
+  await $({
+    timeout: '5m',
+    quiet: true,
+  })`${process.execPath} bin/lab test ${file} --report ${report} --timeout 120s 1>&2`;
   const events = readFileSync(join(report, 'events.ndjson'), 'utf8')
     .trim()
     .split('\n')
@@ -57,7 +53,7 @@ try {
   const rows = [];
   print('nodes  create+start per node  connect and boot all  remove per node');
   for (const size of sizes) {
-    const row = measure(size);
+    const row = await measure(size);
     rows.push(row);
     print(
       `${String(size).padStart(5)}  ${`${row.createMs.toFixed(1)} ms`.padStart(21)}  ${`${(row.bootMs / 1000).toFixed(2)} s`.padStart(20)}  ${`${row.removeMs.toFixed(1)} ms`.padStart(15)}`,

@@ -4,14 +4,13 @@
 //
 // EXTRA_LABS starts that many small labs for a second measurement. Set ENGINE_PID if the engine's PID is not in
 // /var/run/docker.pid.
-import { execFile, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { loadavg, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import Docker from 'dockerode';
 import { chromium } from 'playwright-core';
+import { $ } from 'zx';
 
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
 const ROUNDS = Number(process.argv[2] ?? 10);
@@ -27,7 +26,7 @@ const docker = new Docker();
 const ENGINE_PID = Number(process.env.ENGINE_PID ?? readFileSync('/var/run/docker.pid', 'utf8'));
 
 /** Runs `lab` and rejects if it fails. */
-const runLab = (...args) => promisify(execFile)(process.execPath, ['bin/lab', ...args]);
+const runLab = (...args) => $({ quiet: true })`${process.execPath} bin/lab ${args}`;
 
 function writeLabFile(folder, name, text) {
   const path = join(folder, name, 'lab.yaml');
@@ -155,7 +154,7 @@ let ui;
 let browser;
 try {
   await runLab('up', writeLabFile(folder, LAB, MAIN_LAB));
-  ui = spawn(process.execPath, ['bin/lab', 'ui', '--no-open'], { stdio: ['ignore', 'pipe', 'inherit'] });
+  ui = $({ nothrow: true })`exec ${process.execPath} bin/lab ui --no-open`;
   const address = String(await new Promise((resolve) => ui.stdout.once('data', resolve))).trim();
   browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--no-sandbox', '--disable-gpu'] });
 
@@ -318,7 +317,7 @@ try {
   }
 } finally {
   await browser?.close();
-  ui?.kill('SIGINT');
+  ui?.child.kill('SIGINT');
   const all = await docker.listContainers({ all: true, filters: { label: ['lvslab.lab'] } });
   const names = new Set(all.map((c) => c.Labels['lvslab.lab']));
   await runLab('down', ...[LAB, ...small].filter((name) => names.has(name)));

@@ -1,6 +1,7 @@
 // Lists the oversized and malformed inputs that take longest to process. Each should take well under 10 s;
 // quadratic behaviour would take minutes.
-import { execFileSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { $ } from 'zx';
 
 const FILES = [
   'test/unit/config/lab-file-limits.test.ts',
@@ -10,11 +11,9 @@ const FILES = [
 ];
 const TITLES = 'lab file limits|very many errors|a large file|very long';
 
-const output = execFileSync('npx', ['vitest', 'run', '--reporter=json', '-t', TITLES, ...FILES], {
-  cwd: new URL('..', import.meta.url),
-  encoding: 'utf8',
-});
-const cases = JSON.parse(output).testResults.flatMap((file) =>
+const cwd = fileURLToPath(new URL('..', import.meta.url));
+const { stdout } = await $({ cwd })`npx vitest run --reporter=json -t ${TITLES} ${FILES}`;
+const cases = JSON.parse(stdout).testResults.flatMap((file) =>
   file.assertionResults.filter((test) => test.status === 'passed'),
 );
 for (const { duration, title } of cases.sort((a, b) => b.duration - a.duration).slice(0, 10))

@@ -4,10 +4,10 @@
 //
 // Pass '' to skip an axis. Kernels are tested with the image's keepalived, and keepalived versions with the `auto`
 // kernel. Unsupported combinations show a reason, and inconclusive checks are counted separately.
-import { spawn } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { $ } from 'zx';
 
 /** The labs in the README's table. */
 const LABS = [
@@ -37,22 +37,9 @@ const labs = values.labs.split(',');
 
 /** Tests the labs with each value of an axis; returns the reports. Progress goes to stderr. */
 async function runMatrix(axis, axisValues) {
-  const args = [
-    'bin/lab',
-    'test',
-    ...labs,
-    '--matrix',
-    `${axis}=${axisValues}`,
-    '--timeout',
-    '300s',
-    '--retries',
-    '1',
-    '--json',
-  ];
-  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
-  let json = '';
-  for await (const chunk of child.stdout) json += chunk;
-  return JSON.parse(json);
+  const args = [...labs, '--matrix', `${axis}=${axisValues}`, '--timeout', '300s', '--retries', '1', '--json'];
+  const { stdout } = await $({ nothrow: true })`${process.execPath} bin/lab test ${args}`;
+  return JSON.parse(stdout);
 }
 
 /** Summarizes a lab's verdict and failed checks. */

@@ -1,8 +1,8 @@
 // Writes the type declarations reachable from the public API to dist/types.
-import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { $ } from 'zx';
 
 const OUTPUT_DIR = 'dist/types';
 const ENTRY_POINTS = ['app/library/index.d.ts', 'app/library/testcontainers.d.ts'];
@@ -11,7 +11,7 @@ const RELATIVE_IMPORT = /(from |import\()'(\.[^']*)\.ts'/g;
 
 const tempDir = mkdtempSync(join(tmpdir(), 'lvslab-types-'));
 try {
-  execFileSync('node_modules/.bin/tsc', ['-p', 'tsconfig.library.json', '--outDir', tempDir], { stdio: 'inherit' });
+  await $({ stdio: 'inherit' })`node_modules/.bin/tsc -p tsconfig.library.json --outDir ${tempDir}`;
   rmSync(OUTPUT_DIR, { recursive: true, force: true });
   const reachable = new Set(ENTRY_POINTS);
   for (const file of reachable) {

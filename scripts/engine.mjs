@@ -1,5 +1,5 @@
 // Uses the running container engine, or installs and starts Debian's docker.io.
-import { existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -94,9 +94,7 @@ async function start(report) {
     await $({ quiet: true })`systemctl restart docker`;
   } else {
     report('starting dockerd (log: /var/log/dockerd.log)');
-    const { spawn } = await import('node:child_process');
-    const log = openSync('/var/log/dockerd.log', 'a');
-    spawn('dockerd', [], { detached: true, stdio: ['ignore', log, log] }).unref();
+    await $`setsid --fork dockerd </dev/null >>/var/log/dockerd.log 2>&1`;
   }
   for (const deadlineMs = Date.now() + START_TIMEOUT_MS; Date.now() < deadlineMs; await delay(100))
     if (await pingEngine()) return;

@@ -1,7 +1,6 @@
 // npm run test:host [-- LAB...]: tests labs with --kernel host on the engine at DOCKER_HOST, or the default engine.
 // Skips labs that the machine cannot run, and exits with code 3 if all are skipped.
 
-import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,6 +8,9 @@ import { classifyOutcome } from './outcome.mjs';
 import { logStep, runOrExit, setup } from './setup.mjs';
 
 await setup();
+// Imported late because setup() installs it.
+const { $ } = await import('zx');
+const run = $({ stdio: 'inherit', nothrow: true });
 const totals = { passed: 0, failed: 0, skipped: 0 };
 const labs = process.argv.length > 2 ? process.argv.slice(2) : readdirSync('labs');
 const reports = mkdtempSync(join(tmpdir(), 'lvslab-host-'));
@@ -25,14 +27,11 @@ let interrupted = false;
 for (const lab of labs) {
   logStep(`lab test ${lab} --kernel host`);
   const report = join(reports, lab);
-  const { status } = spawnSync(
-    process.execPath,
-    ['bin/lab', 'test', lab, '--name', `host-${lab}`, '--kernel', 'host', '--report', report],
-    { stdio: 'inherit' },
-  );
-  interrupted = status === 130;
+  const { exitCode } =
+    await run`${process.execPath} bin/lab test ${lab} --name host-${lab} --kernel host --report ${report}`;
+  interrupted = exitCode === 130;
   if (interrupted) break;
-  const outcome = classifyOutcome(status, readCounts(report));
+  const outcome = classifyOutcome(exitCode, readCounts(report));
   totals[outcome]++;
   // Keep the captures and logs of failed labs.
   if (outcome !== 'failed') rmSync(report, { recursive: true, force: true });

@@ -2,7 +2,6 @@
 //
 //   npm test [-- VITEST_OPTION...]                      the fast tier
 //   npm run test:full [-- AREA... VITEST_OPTION...]     everything, or the given areas
-import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -29,18 +28,18 @@ function parseArguments(args) {
 }
 
 /** Runs an npm script and counts it as one test. */
-function runStaticCheck(script) {
+async function runStaticCheck(script) {
   logStep(script);
-  const { status } = spawnSync('npm', ['run', '--silent', script], { stdio: 'inherit' });
-  return status === 0 ? { passed: 1 } : { failed: 1 };
+  const { ok } = await run`npm run --silent ${script}`;
+  return ok ? { passed: 1 } : { failed: 1 };
 }
 
-function runVitest(args) {
+async function runVitest(args) {
   logStep('tests');
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-vitest-'));
   const file = join(folder, 'results.json');
   const reporters = ['--reporter=verbose', '--reporter=json', `--outputFile.json=${file}`];
-  const { status } = spawnSync('node_modules/.bin/vitest', ['run', ...reporters, ...args], { stdio: 'inherit' });
+  const { ok } = await run`node_modules/.bin/vitest run ${reporters} ${args}`;
   const results = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined;
   rmSync(folder, { recursive: true, force: true });
   if (!results) return { failed: 1 };
@@ -50,25 +49,26 @@ function runVitest(args) {
   return {
     passed: results.numPassedTests,
     // An unhandled error or a failed global teardown shows only in the exit code.
-    failed: Math.max(results.numFailedTests + failedHooks.length, status === 0 ? 0 : 1),
+    failed: Math.max(results.numFailedTests + failedHooks.length, ok ? 0 : 1),
     skipped: results.numPendingTests + results.numTodoTests,
   };
 }
 
 const { areas, vitestOptions } = parseArguments(process.argv.slice(2));
 await setup();
-// Imported late because it needs the npm packages that setup() installs.
+// Imported late because they need the npm packages that setup() installs.
+const { $ } = await import('zx');
 const { installOptionalTools } = await import('./engine.mjs');
+const run = $({ stdio: 'inherit', nothrow: true });
 await installOptionalTools(logStep, TEST_TOOLS);
 
 // Otherwise the first test that needs one of these images would spend its time limit building it.
 if (areas.some((area) => area !== 'fast')) runOrExit(process.execPath, ['bin/lab', 'images', 'build', '--all']);
 
 const staticChecks = areas.includes('fast') ? ['types', 'lint', 'lint:imports', 'lint:unused'] : [];
-const counts = [
-  ...staticChecks.map(runStaticCheck),
-  runVitest([...areas.flatMap((area) => AREAS.get(area)), ...vitestOptions]),
-];
+const counts = [];
+for (const script of staticChecks) counts.push(await runStaticCheck(script));
+counts.push(await runVitest([...areas.flatMap((area) => AREAS.get(area)), ...vitestOptions]));
 const sum = (outcome) => counts.reduce((total, count) => total + (count[outcome] ?? 0), 0);
 process.stdout.write(`${sum('passed')} passed, ${sum('failed')} failed, ${sum('skipped')} skipped\n`);
 process.exitCode = sum('failed') > 0 ? 1 : 0;

@@ -1,9 +1,9 @@
-import { spawn } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { $ } from 'zx';
 import { startAuthzPlugin } from './authz.mjs';
 
 const ENGINE_SCRIPT = join(dirname(fileURLToPath(import.meta.url)), 'engine-sandbox.sh');
@@ -15,10 +15,8 @@ const START_TIMEOUT_MS = 60_000;
  * @throws Error with the last output line if the program fails.
  */
 async function runLogged(file, program, args) {
-  const logFd = openSync(file, 'a');
-  const child = spawn(program, args, { stdio: ['ignore', logFd, logFd] });
-  const code = await new Promise((done) => child.once('close', done));
-  if (code !== 0) throw new Error(`${program} ${args[0]}: ${readLastLine(file)}`);
+  const { ok } = await $`${program} ${args} </dev/null >>${file} 2>&1`.nothrow();
+  if (!ok) throw new Error(`${program} ${args[0]}: ${readLastLine(file)}`);
 }
 
 const readLastLine = (file) => readFileSync(file, 'utf8').trim().split('\n').at(-1);
@@ -47,25 +45,25 @@ export async function startTestEngine(kind, suite, folder) {
   if (!existsSync(join(root, 'home/lab')))
     await runLogged(join(folder, `${suite}.log`), 'sh', [ENGINE_SCRIPT, 'unpack', suite, root]);
   const plugin = kind === 'docker-authz' ? await startAuthzPlugin(root) : undefined;
-  const logFd = openSync(log, 'w');
-  const child = spawn('sh', [ENGINE_SCRIPT, 'serve', root, kind], { stdio: ['ignore', logFd, logFd] });
-  const exited = new Promise((done) => child.once('close', done));
+  writeFileSync(log, '');
+  // With exec, the child is the script itself and not a shell around it.
+  const server = $({ nothrow: true })`exec sh ${ENGINE_SCRIPT} serve ${root} ${kind} </dev/null >>${log} 2>&1`;
   const stop = async () => {
-    child.kill('SIGKILL');
-    await exited;
+    server.child.kill('SIGKILL');
+    await server;
     plugin?.close();
     await runLogged(log, 'sh', [ENGINE_SCRIPT, 'cleanup']);
   };
   const socket = join(root, 'run/engine/docker.sock');
   const deadlineMs = Date.now() + START_TIMEOUT_MS;
   while (!(await pingEngine(socket))) {
-    if (Date.now() > deadlineMs || child.exitCode !== null) {
+    if (Date.now() > deadlineMs || server.child.exitCode !== null) {
       await stop();
       throw new Error(`the engine failed to start: ${readLastLine(log)}`);
     }
     await delay(200);
   }
-  return { socket, pid: child.pid, root, stop, forbid: plugin?.forbid };
+  return { socket, pid: server.pid, root, stop, forbid: plugin?.forbid };
 }
 
 /**

@@ -1,12 +1,12 @@
-import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { createServer } from 'node:tls';
+import { $ } from 'zx';
 
 /** Creates CA, loopback server and client certificates with the file names that the Docker CLI expects. */
 function createCertificates(folder) {
-  const openssl = (...args) => execFileSync('openssl', args, { cwd: folder, stdio: 'ignore' });
+  const openssl = (...args) => $.sync({ cwd: folder, quiet: true })`openssl ${args}`;
   const request = ['req', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
   openssl(...request, '-x509', '-days', '2', '-subj', '/CN=lvslab-ca', '-keyout', 'ca-key.pem', '-out', 'ca.pem');
   writeFileSync(join(folder, 'server.ext'), 'subjectAltName=IP:127.0.0.1\n');
