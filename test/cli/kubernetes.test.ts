@@ -80,6 +80,8 @@ function fakeCluster(): typeof respond {
     if (requestLine.startsWith('POST') && !requestLine.includes('dryRun') && requestLine.endsWith('/jobs'))
       job = JSON.parse(body) as IndexedJob;
     if (requestLine.startsWith('POST')) return [201, { metadata: { uid: 'an-id' } }];
+    if (requestLine.startsWith('DELETE')) job = undefined;
+    if (!job) return [200, { items: [] }];
     if (requestLine.includes('/log?')) return [200, podLog()];
     return [200, { items: requestLine.includes('/jobs?') ? [job] : [pod()] }];
   };
