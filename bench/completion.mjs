@@ -5,19 +5,20 @@ import { $ } from 'zx';
 const ROUNDS = 10;
 const env = { ...process.env, DOCKER_HOST: 'tcp://127.0.0.1:1' };
 
-function measureMedianMs(args) {
-  const durationsMs = Array.from({ length: ROUNDS }, () => {
+async function measureMedianMs(args) {
+  const durationsMs = [];
+  for (let round = 0; round < ROUNDS; round++) {
     const startMs = performance.now();
-    $.sync({ env, quiet: true })`${process.execPath} ${args}`;
-    return performance.now() - startMs;
-  });
+    await $({ env, quiet: true })`${process.execPath} ${args}`;
+    durationsMs.push(performance.now() - startMs);
+  }
   return durationsMs.sort((a, b) => a - b)[ROUNDS / 2];
 }
 
-const baselineMs = measureMedianMs(['-e', '0']);
+const baselineMs = await measureMedianMs(['-e', '0']);
 process.stdout.write(`node startup ${baselineMs.toFixed(0)} ms\n`);
 for (const argv of [['t'], ['exec', ''], ['up', 'fnat']]) {
-  const ms = measureMedianMs(['bin/lab', '__complete', ...argv]);
+  const ms = await measureMedianMs(['bin/lab', '__complete', ...argv]);
   process.stdout.write(
     `lab ${argv.join(' ')}<TAB> ${ms.toFixed(0)} ms, ${(ms / baselineMs).toFixed(1)} times node startup\n`,
   );

@@ -28,7 +28,7 @@ const { values: options, positionals } = parseArgs({
 const [commit] = positionals;
 const root = fileURLToPath(new URL('..', import.meta.url));
 const print = (line) => process.stdout.write(`${line}\n`);
-const run = (cwd, program, ...args) => $.sync({ cwd, quiet: true })`${program} ${args}`.stdout;
+const run = (cwd, program, ...args) => $({ cwd, quiet: true })`${program} ${args}`;
 
 function listCommonLabs(trees) {
   const listLabs = (tree) =>
@@ -80,7 +80,7 @@ function measureFolderMb(folder) {
 /** Runs `lab` in a tree. `buildArgs` gets an empty folder for the report, which is kept if `lab` fails. */
 async function measure(tree, buildArgs) {
   const report = mkdtempSync(join(tmpdir(), 'lvslab-regression-report-'));
-  const args = buildArgs(report);
+  const args = await buildArgs(report);
   const before = readMachineCounters();
   // With exec, the child is `lab` itself and not a shell around it.
   const lab = $({ cwd: tree, nothrow: true, quiet: true })`exec ${process.execPath} bin/lab ${args}`;
@@ -116,9 +116,9 @@ function printComparison(name, results) {
   }
 }
 
-function removeImages() {
-  const tags = run(root, 'docker', 'images', '--format', '{{.Repository}}:{{.Tag}}', 'lvslab/*').split('\n');
-  if (tags[0]) run(root, 'docker', 'rmi', ...tags.filter(Boolean));
+async function removeImages() {
+  const tags = await run(root, 'docker', 'images', '--format', '{{.Repository}}:{{.Tag}}', 'lvslab/*').lines();
+  if (tags[0]) await run(root, 'docker', 'rmi', ...tags);
 }
 
 function defineWorkloads(trees, folder) {
@@ -129,8 +129,8 @@ function defineWorkloads(trees, folder) {
     catalogue: test(...(options.labs?.split(',') ?? listCommonLabs(trees))),
     single: test('fnat-keepalived'),
     services: test(writeServicesLab(folder)),
-    images: () => {
-      removeImages();
+    images: async () => {
+      await removeImages();
       return ['images', 'build'];
     },
   };
@@ -138,16 +138,16 @@ function defineWorkloads(trees, folder) {
 
 async function compare(folder) {
   const trees = [join(folder, 'baseline'), root];
-  run(root, 'git', 'clone', '--quiet', root, trees[0]);
-  run(trees[0], 'git', 'checkout', '--quiet', run(root, 'git', 'rev-parse', commit).trim());
-  run(trees[0], 'npm', 'ci', '--ignore-scripts');
-  for (const tree of trees) run(tree, 'npm', 'run', 'build');
+  await run(root, 'git', 'clone', '--quiet', root, trees[0]);
+  await run(trees[0], 'git', 'checkout', '--quiet', (await run(root, 'git', 'rev-parse', commit)).stdout.trim());
+  await run(trees[0], 'npm', 'ci', '--ignore-scripts');
+  for (const tree of trees) await run(tree, 'npm', 'run', 'build');
   const workloads = defineWorkloads(trees, folder);
   for (const name of options.only.split(',')) {
     if (!workloads[name]) throw new Error(`--only: expected ${Object.keys(workloads).join(', ')}, not "${name}"`);
     // Images and kernel probes must not count as part of a test.
     for (const tree of name === 'images' ? [] : trees)
-      run(tree, process.execPath, 'bin/lab', 'test', name === 'catalogue' ? 'nat-mysql' : 'dr-one-arm');
+      await run(tree, process.execPath, 'bin/lab', 'test', name === 'catalogue' ? 'nat-mysql' : 'dr-one-arm');
     const results = trees.map(() => []);
     for (let round = 0; round < Number(options.rounds); round++)
       for (const [i, tree] of trees.entries()) results[i].push(await measure(tree, workloads[name]));

@@ -5,18 +5,18 @@ import { createServer } from 'node:tls';
 import { $ } from 'zx';
 
 /** Creates CA, loopback server and client certificates with the file names that the Docker CLI expects. */
-function createCertificates(folder) {
-  const openssl = (...args) => $.sync({ cwd: folder, quiet: true })`openssl ${args}`;
+async function createCertificates(folder) {
+  const openssl = (...args) => $({ cwd: folder, quiet: true })`openssl ${args}`;
   const request = ['req', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
-  openssl(...request, '-x509', '-days', '2', '-subj', '/CN=lvslab-ca', '-keyout', 'ca-key.pem', '-out', 'ca.pem');
+  await openssl(...request, '-x509', '-days', '2', '-subj', '/CN=lvslab-ca', '-keyout', 'ca-key.pem', '-out', 'ca.pem');
   writeFileSync(join(folder, 'server.ext'), 'subjectAltName=IP:127.0.0.1\n');
   for (const [name, extra] of [
     ['server-', ['-extfile', 'server.ext']],
     ['', []],
   ]) {
-    openssl(...request, '-subj', '/CN=lvslab', '-keyout', `${name}key.pem`, '-out', `${name}req.pem`);
+    await openssl(...request, '-subj', '/CN=lvslab', '-keyout', `${name}key.pem`, '-out', `${name}req.pem`);
     const signingArgs = ['-CA', 'ca.pem', '-CAkey', 'ca-key.pem', '-CAcreateserial', '-days', '2', ...extra];
-    openssl('x509', '-req', '-in', `${name}req.pem`, ...signingArgs, '-out', `${name}cert.pem`);
+    await openssl('x509', '-req', '-in', `${name}req.pem`, ...signingArgs, '-out', `${name}cert.pem`);
   }
 }
 
@@ -25,7 +25,7 @@ function createCertificates(folder) {
  * variables.
  */
 export async function exposeOverTls(socket, folder) {
-  createCertificates(folder);
+  await createCertificates(folder);
   const read = (name) => readFileSync(join(folder, name));
   const options = { key: read('server-key.pem'), cert: read('server-cert.pem'), ca: read('ca.pem') };
   const server = createServer(
