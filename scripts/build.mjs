@@ -2,7 +2,7 @@
 // report template and the live page.
 import { rmSync, writeFileSync } from 'node:fs';
 import { build } from 'esbuild';
-import { collectLicenses } from './licenses.mjs';
+import { bundledPackages, collectLicenses } from './licenses.mjs';
 import { buildLivePage, buildReportTemplate } from './page.mjs';
 
 /**
@@ -48,3 +48,5 @@ const { metafile } = await build({
 writeFileSync('dist/licenses.txt', collectLicenses(metafile));
 writeFileSync('dist/report.html', await buildReportTemplate());
 writeFileSync('dist/live.html', await buildLivePage());
+// Read by scripts/audit.mjs.
+writeFileSync('dist/bundled-packages.json', `${JSON.stringify([...bundledPackages.values()], null, 2)}\n`);

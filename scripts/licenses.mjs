@@ -4,6 +4,9 @@ import { join } from 'node:path';
 
 const PACKAGE = /^.*node_modules\/(?:@[^/]+\/)?[^/]+(?=\/)/;
 
+/** Every package that `collectLicenses` has found in a bundle so far, by its folder. */
+export const bundledPackages = new Map();
+
 /** Returns the deduplicated licence texts of the packages in an esbuild metafile. */
 export function collectLicenses({ outputs }) {
   const files = Object.values(outputs).flatMap(({ inputs }) => Object.entries(inputs));
@@ -11,6 +14,7 @@ export function collectLicenses({ outputs }) {
   const packagesByLicense = new Map();
   for (const folder of [...new Set(folders)].sort()) {
     const { name, version, license, author } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
+    bundledPackages.set(folder, { name, version, path: folder });
     const texts = readdirSync(folder)
       .filter((file) => /^(licen[cs]e|copying|notice)/i.test(file))
       .map((file) => readFileSync(join(folder, file), 'utf8').trim());

@@ -1,10 +1,18 @@
 name: test
-on: [push, pull_request]
+on:
+  push:
+    branches: ['**']
+  pull_request:
+  # The release workflow runs this one for tags.
+  workflow_call:
+permissions:
+  contents: read
 jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     strategy:
+      fail-fast: false
       matrix:
         node: [20, 22, 24]
     steps:

@@ -16,7 +16,8 @@ if [ ! -e dist/main.js ]; then
   # Install everything in package-lock.json except these large, test-only packages.
   node "$work/package/bin/npm-cli.js" uninstall --no-save --ignore-scripts --no-audit --no-fund --no-update-notifier \
     --loglevel=error --strict-ssl=false --cache "$work/cache" \
-    @biomejs/biome axe-core fast-check jsdom kubernetes-models playwright-core testcontainers typescript vitest zx
+    @arethetypeswrong/cli @biomejs/biome axe-core fast-check jsdom kubernetes-models playwright-core publint \
+    testcontainers typescript vitest zx
   node scripts/build.mjs
   rm -rf "$work" node_modules dist/*.map
 fi

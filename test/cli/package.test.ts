@@ -88,6 +88,20 @@ describe('the package', () => {
     expect(readFileSync(join(dist, 'report.html'), 'utf8')).toMatch(/^preact .*\n\nThe MIT License/m);
   });
 
+  it('lists the packages bundled into the program and the pages, for the audit', () => {
+    const bundled = JSON.parse(readFileSync(join(installed, 'dist', 'bundled-packages.json'), 'utf8')) as {
+      name: string;
+    }[];
+    const names = bundled.map(({ name }) => name);
+    expect(names).toEqual(expect.arrayContaining(['dockerode', 'docker-modem', 'preact', '@xterm/xterm']));
+    expect(names).not.toContain('vitest');
+  });
+
+  it('prints its version', () => {
+    const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
+    expect(run(process.execPath, [join(installed, 'bin', 'lab'), '--version'])).toBe(`${version}\n`);
+  });
+
   it('includes the manual, with no broken links', () => {
     const pages = readdirSync(join(installed, 'site'));
     expect(pages).toEqual(expect.arrayContaining(['index.html', 'mode-dr.html', 'fault-kill.html', 'tutorial.html']));

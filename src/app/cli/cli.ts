@@ -1,4 +1,5 @@
 import { Command, CommanderError, Option } from 'commander';
+import packageJson from '../../../package.json' with { type: 'json' };
 import { describeAliasConflict, getAliases } from '../../core/deprecations.ts';
 import { EXIT_CODES, Failure } from '../../core/errors/failure.ts';
 import { toFileAccessFailure } from '../../core/util/safe-files.ts';
@@ -55,7 +56,7 @@ function createProgram(): Command {
     .description(
       'Run real LVS clusters in containers: start them in seconds, verify them with packet captures, and measure failover.',
     )
-    .version('0.3.0')
+    .version(packageJson.version)
     .enablePositionalOptions()
     .showSuggestionAfterError(true)
     .exitOverride()
