@@ -614,6 +614,21 @@ describe('the JSON schema', () => {
     expect(JSON.parse(readFileSync('lab.schema.json', 'utf8'))).toEqual(buildJsonSchema()));
   it('matches the reference documentation', () =>
     expect(readFileSync('docs/lab-file.md', 'utf8').trim()).toBe(renderLabFileReference().trim()));
+  it('has exactly the keys that the reference documents, each with a description', () => {
+    // This traversal knows no schema keywords but these three, so it also finds keys below any that the generator skips.
+    const listKeys = (value: unknown, path: string): string[] =>
+      Object.entries(typeof value === 'object' ? (value ?? {}) : {}).flatMap(([keyword, child]) => {
+        if (keyword === 'properties')
+          return Object.entries(child).flatMap(([key, s]) => [`${path}.${key}`, ...listKeys(s, `${path}.${key}`)]);
+        if (keyword === 'additionalProperties') return listKeys(child, `${path}.NAME`);
+        return listKeys(child, keyword === 'items' ? `${path}[]` : path);
+      });
+    const schemaKeys = [...new Set(listKeys(buildJsonSchema(), ''))].map((key) => key.slice(1));
+    const rows = readFileSync('docs/lab-file.md', 'utf8').matchAll(/^\| `(\S+)` \| (?:yes)? \| [^.]/gm);
+    const documentedKeys = [...rows].map(([, key = '']) => key).filter((key) => !key.endsWith('.NAME'));
+    expect(schemaKeys).toContain('scenario[].fault.during[].master');
+    expect(documentedKeys.sort()).toEqual(schemaKeys.sort());
+  });
   it('accepts all of its examples', async () => {
     const { Ajv2020 } = await import('ajv/dist/2020.js');
     const ajv = new Ajv2020({ strict: false });
