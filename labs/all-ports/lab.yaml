@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: all-ports
-source: every port of a VIP (port 0), beside a port of its own; one-packet scheduling
+source: a wildcard service (port 0) beside a specific port, and one-packet scheduling
 
 segments:
   lan: 10.20.0.0/24

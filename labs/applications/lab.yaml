@@ -1,5 +1,5 @@
 lab: applications
-source: what operators balance beside plain HTTP; keepalived.conf(5), SSL_GET, DNS_CHECK, PING_CHECK and virtualhost
+source: keepalived.conf(5), SSL_GET, DNS_CHECK, PING_CHECK and virtualhost
 segments: { lan: 10.20.0.0/24 }
 nodes:
   client: { kind: client, lan: 10.20.0.48 }

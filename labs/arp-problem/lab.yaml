@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: arp-problem
-source: LVS + Keepalived, the ARP problem
+source: LVS and Keepalived by example, the ARP problem
 
 segments:
   lan: 192.168.18.0/24

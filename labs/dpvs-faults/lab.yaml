@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: dpvs-faults
-source: DPVS tutorial, Full-NAT with Keepalived (one-arm), and what can happen to DPVS there
+source: DPVS tutorial, Full-NAT with Keepalived (one-arm), with DPVS faults
 driver: dpvs
 
 segments:

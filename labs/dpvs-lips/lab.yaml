@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: dpvs-lips
-source: LIPs of single services (local_address_group, ipvsadm --add-laddr)
+source: per-service LIPs (local_address_group, ipvsadm --add-laddr)
 driver: dpvs
 
 segments:

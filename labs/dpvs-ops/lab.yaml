@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: dpvs-ops
-source: reports of UDP Full-NAT without answers, with one-packet scheduling
+source: reports of missing UDP replies in Full-NAT with one-packet scheduling
 driver: dpvs
 
 segments:

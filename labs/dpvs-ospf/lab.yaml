@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: dpvs-ospf
-source: DPVS tutorial, OSPF/ECMP, and what can happen to DPVS there; fast timers and BFD
+source: DPVS tutorial, OSPF/ECMP, with fast timers, BFD and DPVS faults
 driver: dpvs
 
 segments:

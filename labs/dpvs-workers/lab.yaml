@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: dpvs-workers
-source: reports of Full-NAT that works only sometimes (local ports and workers)
+source: reports of intermittent Full-NAT failures with multiple workers
 driver: dpvs
 
 segments:

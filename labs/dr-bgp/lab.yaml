@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: dr-bgp
-source: two directors announce a VIP by BGP; routers spread connections over them, one is lost, withdrawn, shut down gracefully
+source: direct routing behind BGP and ECMP, with failure, withdrawal and graceful shutdown
 
 segments:
   net: 10.21.0.0/24

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: dr-localnode
-source: two boxes, each a director and a real server
+source: two nodes that are both director and real server
 
 segments: { lan: 10.20.0.0/24 }
 

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: dr-ospf
-source: DPVS tutorial, OSPF/ECMP; with LVS-DR, to show which connections mh on all directors keeps
+source: DPVS tutorial, OSPF/ECMP, with direct routing and Maglev hashing
 
 segments:
   net: 10.0.0.0/24

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: hybrid
-source: one service with real servers by DR, by a tunnel behind a router, and by NAT
+source: one service with DR, TUN and NAT real servers
 
 segments:
   lan: 10.20.0.0/24

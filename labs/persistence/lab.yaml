@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: persistence
-source: LVS + Keepalived (persistence_timeout) and ipvsadm(8); shorter times
+source: LVS and Keepalived by example (persistence_timeout) and ipvsadm(8), with shorter timeouts
 
 segments:
   lan: 192.168.100.0/24

@@ -1,5 +1,5 @@
 lab: pmtu
-source: a server segment with jumbo frames, and a client behind a link that carries 1300 bytes
+source: jumbo frames on the server segment, and a client behind a link with an MTU of 1300
 segments:
   far: 10.21.0.0/24
   mid: { subnet: 10.22.0.0/24, mtu: 1300 }

@@ -1,5 +1,5 @@
 lab: reload
-source: keepalived reloads under traffic; services that the new configuration leaves alone lose nothing
+source: keepalived reloads under traffic, without loss on unchanged services
 segments: { lan: 10.20.0.0/24 }
 nodes:
   client: { kind: client, lan: 10.20.0.48 }

@@ -1,8 +1,8 @@
 # the host's own SSH server, which the health check connects to
 dropbear -R -p 172.17.42.40:22
 
-# iptables -t nat -A PREROUTING -d 172.17.42.200/32 -p tcp --dport 36000 -j DNAT --to-destination 172.18.0.2:22
-# where the kernel has no iptables, tc-ct does the same: it translates requests as they
+# Forward the VIP's port to the container.
+# Where the kernel has no iptables, tc-ct does the same: it translates requests as they
 # leave the tunnel, and replies on their way to the client
 iptables -t nat -A PREROUTING -d 172.17.42.200/32 -p tcp --dport 36000 -j DNAT --to-destination 172.18.0.2:22 && exit 0
 modprobe -a act_ct cls_flower sch_ingress

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: udp-flow
-source: a client that keeps its port goes on sending to a real server that is gone (net.ipv4.vs.expire_nodest_conn)
+source: a UDP flow with a fixed source port whose real server fails (net.ipv4.vs.expire_nodest_conn)
 
 segments: { wan: 10.21.0.0/24, lan: 10.20.0.0/24 }
 

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: vrrp-equal
-source: directors with equal priorities, as cluster installers write them
+source: directors with equal VRRP priorities
 
 segments: { lan: 10.20.0.0/24 }
 

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../lab.schema.json
 lab: vrrp-tracks
-source: "keepalived.conf(5): what the priority of a director may depend on, and what moves with its addresses"
+source: keepalived.conf(5), track_file, track_bfd, virtual_routes and virtual_rules
 
 segments:
   wan: 10.21.0.0/24

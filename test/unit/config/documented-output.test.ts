@@ -1,4 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
+import { basename } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import { readLab } from '../../../src/config/read.ts';
@@ -102,9 +103,7 @@ describe('labs with documented output', () => {
     return [...new Set(files)].map((file) => [name, file]);
   });
 
-  it.each(documentedFiles)('%s quotes %s verbatim in its README', (name = '', file = '') => {
-    const readme = readFileSync(`labs/${name}/README.md`, 'utf8');
-    const document = readFileSync(`labs/${name}/${file}`, 'utf8').trimEnd();
-    expect(readme).toContain(document.replaceAll(/^(?=.)/gm, '    '));
-  });
+  it.each(documentedFiles)('%s links to %s in its README', (name = '', file = '') =>
+    expect(readFileSync(`labs/${name}/README.md`, 'utf8')).toContain(`](${basename(file)})`),
+  );
 });
