@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { $ } from 'zx';
 
-/** The labs in the README's table. */
+/** The labs to test by default. */
 const LABS = [
   'dr-one-arm',
   'tun-one-arm',

@@ -1,4 +1,4 @@
-// Formats the results of bench/mutants as the table of docs/mutants.md.
+// Formats the results of bench/mutants as Markdown tables.
 
 /** Returns the latest result of each mutation, with a reason if it is a known equivalent. */
 function classifyResults(results, equivalent) {

@@ -45,9 +45,9 @@ function summarizeCoverage(items: readonly ChecklistItem[], steps: readonly Cove
   return `${covered.length} of the ${items.length} items are covered by a lab (P1: ${countPriority1(covered)} of ${countPriority1(items)})`;
 }
 
-/** Returns the README with an updated table of covered items per group. */
+/** Returns a page with an updated table of covered items per group. */
 export function updateChecklistCounts(
-  readme: string,
+  page: string,
   items: readonly ChecklistItem[],
   steps: readonly CoveringStep[],
 ): string {
@@ -62,7 +62,7 @@ export function updateChecklistCounts(
   ];
   const marker = '<!-- counted by test/unit/repo/dpvs-checklist.test.ts -->';
   const lines = table.map((cells) => `| ${cells.join(' | ')} |`).join('\n');
-  return readme.replace(new RegExp(`${marker}\\n(\\|.*\\n)*`), () => `${marker}\n${lines}\n`);
+  return page.replace(new RegExp(`${marker}\\n(\\|.*\\n)*`), () => `${marker}\n${lines}\n`);
 }
 
 /** Renders the full checklist as Markdown. */

@@ -44,8 +44,6 @@ describe('lab test --all', () => {
       declaredChecks.map((p) => `${p.id} ${p.subject}`),
     );
     expect(declaredChecks.length).toBeGreaterThan(0);
-    expect(readFileSync(`labs/${name}/README.md`, 'utf8')).toContain(`lab up ${name}`);
-    expect(readFileSync('README.md', 'utf8')).toContain(`(labs/${name})`);
     skip(skipReason !== undefined, skipReason);
   });
 

@@ -31,9 +31,9 @@ describe('DPVS release checklist', () => {
   it('matches docs/dpvs-checklist.md (update with -u)', () =>
     expect(renderChecklist(items, covers)).toMatchFileSnapshot('../../../docs/dpvs-checklist.md'));
 
-  it('matches the counts in the README (update with -u)', () =>
-    expect(updateChecklistCounts(readFileSync('README.md', 'utf8'), items, covers)).toMatchFileSnapshot(
-      '../../../README.md',
+  it('matches the counts in docs/dpvs.md (update with -u)', () =>
+    expect(updateChecklistCounts(readFileSync('docs/dpvs.md', 'utf8'), items, covers)).toMatchFileSnapshot(
+      '../../../docs/dpvs.md',
     ));
 });
 

@@ -71,7 +71,7 @@ export const testCommand = defineCommand({
     ),
     matrix: repeatableFlag(
       '--matrix <axis=values>',
-      'Test each lab with every combination of values (axes: kernel, driver, qemu, keepalived, frr)',
+      'Test each lab with every combination of values (axes: kernel, driver, dpvs, qemu, keepalived, frr)',
       parseAxis,
     ),
     on: choiceFlag(
