@@ -2,8 +2,9 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { declareStepChecks } from '../src/verify/steps/plan.ts';
 import { catalogue, renderLabLinks } from './labs.ts';
-import { renderPacketPath } from './PacketPath.tsx';
-import { escapeHtml, getCheckPageName, type ManualPage } from './page.ts';
+import { joinBlocks, renderList } from './markdown.ts';
+
+const MAX_LISTED_LABS = 5;
 
 interface CheckUsage {
   readonly expectations: readonly string[];
@@ -37,26 +38,20 @@ function findNegativeTests(): ReadonlyMap<string, readonly string[]> {
   return defectsById;
 }
 
-/** Builds a page per check: what it expects, which hops it inspects, and what makes it fail. */
-export function buildCheckPages(): readonly ManualPage[] {
+/** Lists the checks of the catalogue: what each expects, and which defects it is known to detect. */
+export function renderCheckReference(): string {
   const negativeTests = findNegativeTests();
-  return [...collectCheckUsage()].map(([id, { expectations, labs }]) => {
-    const lab = catalogue.get(labs[0] ?? '');
-    const defects = negativeTests.get(id) ?? [];
-    return {
-      name: getCheckPageName(id),
-      title: id,
-      section: 'Checks' as const,
-      body: [
-        `<p>Expected result in ${labs[0]}: ${escapeHtml(expectations[0] ?? '')}.</p>`,
-        defects.length > 0
-          ? `<h2>What makes it fail</h2><p>The lvslab test suite verifies that this check detects the following defects:</p><ul>${defects.map((f) => `<li>${escapeHtml(f)}</li>`).join('')}</ul>`
-          : '',
-        '<h2>Packet path</h2>',
-        lab ? renderPacketPath({ lab, checkId: id }) : '',
-        '<h2>Labs</h2>',
-        renderLabLinks(labs),
-      ].join('\n'),
-    };
-  });
+  const sections = [...collectCheckUsage()].map(([id, { expectations, labs }]) =>
+    joinBlocks(
+      `## ${id}`,
+      `Expected in ${labs[0]}: ${expectations[0]}.`,
+      renderList('The test suite verifies that it detects these defects:', [...new Set(negativeTests.get(id))]),
+      renderLabLinks(labs.slice(0, MAX_LISTED_LABS)),
+    ),
+  );
+  return joinBlocks(
+    '# Checks',
+    `lvslab derives checks from the lab file. These are the checks that the [bundled labs](/labs.md) use, each with up to ${MAX_LISTED_LABS} examples. [Verdicts](/verdicts.md) explains the results.`,
+    ...sections,
+  );
 }

@@ -6,8 +6,7 @@ import { faultDefinitions } from '../src/nodes/faults/index.ts';
 import { formatFaultSyntax, parseFault } from '../src/nodes/faults/parse.ts';
 import { declareStepChecks } from '../src/verify/steps/plan.ts';
 import { catalogue, filterCatalogue, renderLabLinks } from './labs.ts';
-import { renderPacketPath } from './PacketPath.tsx';
-import { escapeHtml, getCheckPageName, type ManualPage } from './page.ts';
+import { joinBlocks, linkToCheck, renderCode, renderList, toSentence } from './markdown.ts';
 
 const ADVERT_EFFECTS = {
   continue: 'continue',
@@ -26,32 +25,27 @@ const SERVING_EFFECTS = {
 /** Labs to use for examples, in order of preference. */
 const EXAMPLE_LABS = ['fnat-keepalived', 'dr-ospf', 'faults', 'reload'];
 
-/** Builds a page per fault: what it does, how it is detected, and the maximum client impact. */
-export function buildFaultPages(): readonly ManualPage[] {
-  return (Object.keys(faultDefinitions) as FaultKind[]).map((kind) => {
+/** Lists each fault: what it does, and what a test expects while it is active. */
+export function renderFaultReference(): string {
+  const sections = (Object.keys(faultDefinitions) as FaultKind[]).map((kind) => {
     const definition = faultDefinitions[kind];
     const labs = filterCatalogue((lab) => lab.scenario.some((s) => s.kind === 'fault' && s.fault.kind === kind));
-    const example = renderExample(kind, definition, [...EXAMPLE_LABS, ...labs]);
-    return {
-      name: `fault-${kind}`,
-      title: kind,
-      section: 'Faults' as const,
-      body: [
-        `<p>${escapeHtml(toSentence(definition.summary))}</p>`,
-        `<p>Syntax: <code>${escapeHtml(formatFaultSyntax(kind))}</code></p>`,
-        example,
-        '<h2>Labs</h2>',
-        renderLabLinks(labs),
-      ].join('\n'),
-    };
+    return joinBlocks(
+      `## ${kind}`,
+      toSentence(definition.summary),
+      `Syntax: \`${formatFaultSyntax(kind)}\``,
+      renderExample(kind, definition, [...EXAMPLE_LABS, ...labs]),
+      renderLabLinks(labs),
+    );
   });
+  return joinBlocks(
+    '# Faults',
+    'Inject a fault with `lab fault` and undo it with `lab heal`. `lab measure` and the [`fault` step](/writing.md#expected-outages) do both, and measure the outage.',
+    ...sections,
+  );
 }
 
-function toSentence(text: string): string {
-  return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
-}
-
-/** Renders commands, effects, expectations and the packet path for the first lab that supports the fault. */
+/** Renders the command, effects and expectations for the first lab that supports the fault. */
 function renderExample(kind: FaultKind, definition: FaultDefinition, names: readonly string[]): string {
   for (const name of names) {
     const lab = catalogue.get(name);
@@ -74,16 +68,14 @@ function renderExample(kind: FaultKind, definition: FaultDefinition, names: read
     const expectations = declareStepChecks(lab, buildMeasurementStep(lab, { fault: text, runs: 1, flows: 1 })).filter(
       (p) => !p.id.startsWith('table.'), // table checks run in every step
     );
-    return [
-      `<h2>${escapeHtml(text)} in ${name}</h2>`,
-      `<pre><code>lab up ${name}\nlab fault ${name} ${escapeHtml(text)}\nlab heal ${name}\nlab measure ${name} --fault ${escapeHtml(text)} --runs 10</code></pre>`,
-      effects.length > 0 ? `<ul>${effects.map((line) => `<li>${escapeHtml(line)}</li>`).join('')}</ul>` : '',
-      expectations.length > 0
-        ? `<h3>What the test verifies</h3><ul>${expectations.map((p) => `<li><a href="${getCheckPageName(p.id)}.html">${p.id}</a>: ${escapeHtml(p.expected)}</li>`).join('')}</ul>`
-        : '',
-      '<h3>Packet path before the fault</h3>',
-      renderPacketPath({ lab }),
-    ].join('\n');
+    return joinBlocks(
+      renderCode('sh', `lab fault ${name} ${text}`),
+      renderList('In this example:', effects),
+      renderList(
+        'A test expects:',
+        expectations.map(({ id, expected }) => `${linkToCheck(id)}: ${expected}`),
+      ),
+    );
   }
   return '';
 }

@@ -2,7 +2,7 @@ import { listLabNames } from '../src/config/discovery.ts';
 import { findLabFile, readLab } from '../src/config/read.ts';
 import { resolveLab } from '../src/config/resolve/lab.ts';
 import { parseLabSource } from '../src/config/source.ts';
-import { type LabTemplate, renderTemplate, validateTemplate } from '../src/config/template.ts';
+import { type LabTemplate, renderTemplate } from '../src/config/template.ts';
 import { fail, type Result } from '../src/core/errors/result.ts';
 import type { Lab } from '../src/core/model/lab.ts';
 
@@ -11,8 +11,8 @@ function unwrap<T>(subject: string, result: Result<T, unknown>): T {
   return result.value;
 }
 
-/** Returns the lab that `lab init` would generate, or undefined if the combination is unsupported. */
-export function createTemplateLab(choices: Partial<LabTemplate>): Lab | undefined {
+/** Returns the lab that `lab init` would generate. */
+export function createTemplateLab(choices: Partial<LabTemplate>): Lab {
   const template: LabTemplate = {
     name: 'mine',
     mode: 'fnat',
@@ -22,7 +22,6 @@ export function createTemplateLab(choices: Partial<LabTemplate>): Lab | undefine
     ha: 'none',
     ...choices,
   };
-  if (validateTemplate(template) !== undefined) return undefined;
   const source = unwrap('the template', parseLabSource('lab.yaml', Buffer.from(renderTemplate(template))));
   return unwrap(
     'the template',
@@ -40,10 +39,7 @@ export function filterCatalogue(predicate: (lab: Lab) => boolean): readonly stri
   return [...catalogue].filter(([, lab]) => predicate(lab)).map(([name]) => name);
 }
 
-/** Renders links to labs and the command that tests the first one. */
+/** Renders links to labs, or nothing if there are none. */
 export function renderLabLinks(names: readonly string[]): string {
-  const [first] = names;
-  if (first === undefined) return '<p>No catalogue lab uses this.</p>';
-  const links = names.map((name) => `<a href="lab-${name}.html">${name}</a>`).join(', ');
-  return `<p>${links}</p><pre><code>lab test ${first}</code></pre>`;
+  return names.length === 0 ? '' : `Labs: ${names.map((name) => `[${name}](/lab-${name}.md)`).join(', ')}.`;
 }

@@ -1,39 +1,42 @@
 import { readFileSync } from 'node:fs';
-import { type CommandGroup, cliCommands } from '../src/app/cli/commands.ts';
+import { cliCommands } from '../src/app/cli/commands.ts';
 import type { CliCommand } from '../src/app/cli/define-command.ts';
-import { renderManualMarkdown } from './guides.ts';
-import { escapeHtml, type ManualPage } from './page.ts';
+import { joinBlocks, renderCode, toSentence } from './markdown.ts';
 
-/** Builds the CLI reference from the command definitions. */
-export function buildCommandReference(): ManualPage {
+/** Generates the CLI reference from the command definitions. */
+export function renderCommandReference(): string {
   const sections = cliCommands.flatMap((entry) =>
-    'commands' in entry ? renderGroup(entry) : [renderCommand(entry.name, entry)],
+    'commands' in entry
+      ? [
+          `## lab ${entry.name}`,
+          toSentence(entry.summary),
+          ...entry.commands.map((command) => renderCommand(`### lab ${entry.name} ${command.name}`, command)),
+        ]
+      : renderCommand(`## lab ${entry.name}`, entry),
   );
-  return { name: 'commands', title: 'Commands', section: 'Reference', body: sections.join('\n') };
+  return joinBlocks(
+    '# Commands',
+    'A lab is given as the name of a folder in `labs/`, or as a path. [Run in CI](/ci.md#options-for-ci) lists the exit codes.',
+    ...sections,
+  );
 }
 
-function renderGroup({ name, commands: subcommands }: CommandGroup): readonly string[] {
-  return subcommands.map((command) => renderCommand(`${name} ${command.name}`, command));
-}
-
-function renderCommand(name: string, command: CliCommand): string {
+function renderCommand(heading: string, command: CliCommand): string {
+  const escapeCell = (text: string) => text.replaceAll('|', '\\|');
   const rows = [
-    ...Object.values(command.arguments).map((a) => [a.syntax, a.help]),
-    ...Object.values(command.flags).map(({ option }) => [option.flags, option.description]),
-  ];
-  return [
-    `<h2 id="${name.replaceAll(' ', '-')}">lab ${name}</h2>`,
-    `<p>${escapeHtml(toSentence(command.summary))}</p>`,
-    ...command.notes.map((note) => `<p>${escapeHtml(note)}</p>`),
-    rows.length > 0
-      ? `<table><tbody>${rows.map(([form = '', help = '']) => `<tr><td><code>${escapeHtml(form)}</code></td><td>${escapeHtml(help)}</td></tr>`).join('')}</tbody></table>`
-      : '',
-    `<pre><code>${command.examples.map(escapeHtml).join('\n')}</code></pre>`,
-  ].join('\n');
-}
-
-function toSentence(text: string): string {
-  return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+    ...Object.values(command.arguments).map(({ syntax, help }) => [syntax, help]),
+    ...Object.values(command.flags).flatMap(({ option }) =>
+      option.hidden ? [] : [[option.flags, option.description]],
+    ),
+  ].map(([syntax = '', help = '']) => `| \`${escapeCell(syntax)}\` | ${escapeCell(help)} |`);
+  return joinBlocks(
+    heading,
+    toSentence(command.summary),
+    rows.length > 0 ? ['| Argument or option | Description |', '| --- | --- |', ...rows].join('\n') : '',
+    // Notes are laid out for the terminal, and some contain columns.
+    command.notes.length > 0 ? renderCode('', command.notes.join('\n')) : '',
+    renderCode('sh', command.examples.join('\n')),
+  );
 }
 
 /** An exported declaration of a .d.ts file, with its comment. */
@@ -45,14 +48,14 @@ const ENTRY_POINTS = {
   'lvslab/testcontainers': 'app/library/testcontainers.d.ts',
 } as const;
 
-/** Builds the library reference from the API snapshot, which a test keeps up to date. */
-export function buildLibraryReference(): ManualPage {
+/** Generates the library reference from the API snapshot, which a test keeps up to date. */
+export function renderLibraryReference(): string {
   const apiSnapshot = readFileSync('test/cli/library.txt', 'utf8');
   const [, ...files] = apiSnapshot.split(/^\/\/ (?=[\w./-]+\.d\.ts$)/m);
   const findFileText = (name: string) => files.find((file) => file.startsWith(name)) ?? '';
   const exported = findFileText(ENTRY_POINTS.lvslab).match(/\{[^}]*\}/g) ?? [];
   const publicNames = new Set(exported.flatMap((names) => names.match(/\w+/g) ?? []));
-  const reasons = [...findFileText('failure-words.d.ts').matchAll(/^ {4}'?([a-z-]+)'?: \(/gm)].map(
+  const reasons = [...findFileText('core/errors/failure-messages.d.ts').matchAll(/^ {4}'?([a-z-]+)'?: \(/gm)].map(
     ([, reason]) => reason,
   );
   const body = Object.entries(ENTRY_POINTS).flatMap(([entry, file]) => {
@@ -62,20 +65,21 @@ export function buildLibraryReference(): ManualPage {
         : [findFileText(file)];
     const declarations = texts.flatMap((text) => [...text.matchAll(EXPORTED_DECLARATION)]);
     return [
-      `<h2>import … from '${entry}'</h2>`,
+      `## ${entry}`,
       ...declarations
         .filter(([, , name = '']) => file !== ENTRY_POINTS.lvslab || publicNames.has(name))
         .map(([match, comment = '', name = '']) => {
           const description = comment.replaceAll(/^\s*\/?\*+\/? ?|\*\/$/gm, '').trim();
-          const code = escapeHtml(match.slice(comment.length).trim());
-          return `<h3 id="${name}">${name}</h3>\n${renderManualMarkdown(description, 'src/library')}\n<pre><code>${code}</code></pre>`;
+          return joinBlocks(`### ${name}`, description, renderCode('ts', match.slice(comment.length)));
         }),
     ];
   });
-  const reasonsSection = [
-    '<h2 id="reasons">Failure reasons</h2>',
-    '<p>Each reason has its own typed details, a message and a hint.</p>',
-    `<p>${reasons.map((reason) => `<code>${reason}</code>`).join(', ')}</p>`,
-  ];
-  return { name: 'api', title: 'Library', section: 'Reference', body: [...body, ...reasonsSection].join('\n') };
+  return joinBlocks(
+    '# Library API',
+    'See [Use lvslab as a library](/library.md) for examples.',
+    ...body,
+    '## Failure reasons',
+    'Each reason has its own typed details, a message and a hint.',
+    reasons.map((reason) => `\`${reason}\``).join(', '),
+  );
 }

@@ -1,9 +1,6 @@
 import { SCHEDULERS, type Scheduler } from '../src/core/model/keywords.ts';
-import type { Lab } from '../src/core/model/lab.ts';
-import { declareStepChecks } from '../src/verify/steps/plan.ts';
-import { createTemplateLab, filterCatalogue, renderLabLinks } from './labs.ts';
-import { renderPacketPath } from './PacketPath.tsx';
-import { escapeHtml, getCheckPageName, type ManualPage } from './page.ts';
+import { filterCatalogue, renderLabLinks } from './labs.ts';
+import { joinBlocks, linkToCheck } from './markdown.ts';
 
 const DESCRIPTIONS: Readonly<Record<Scheduler, string>> = {
   rr: 'Round robin: each new connection goes to the next real server in turn.',
@@ -24,38 +21,17 @@ const DESCRIPTIONS: Readonly<Record<Scheduler, string>> = {
     'Consistent hashing (DPVS): hashes the client address. Removing a real server only remaps the clients of that server.',
 };
 
-/** Builds a page per scheduler: how it selects a real server and how that is verified. */
-export function buildSchedulerPages(): readonly ManualPage[] {
-  return SCHEDULERS.map((scheduler) => {
+/** Lists each scheduler, with the check that verifies it. */
+export function renderSchedulerReference(): string {
+  const sections = SCHEDULERS.map((scheduler) => {
     const labs = filterCatalogue((lab) => lab.services.some((s) => s.scheduler === scheduler));
-    const baseLab = createTemplateLab({ mode: 'dr', name: scheduler });
-    const lab: Lab | undefined = baseLab && {
-      ...baseLab,
-      services: baseLab.services.map((s) => ({
-        ...s,
-        scheduler,
-        realServers: s.realServers.map((r, i) => ({ ...r, weight: 2 - i })),
-      })),
-    };
-    const expectation =
-      lab &&
-      declareStepChecks(lab, { kind: 'contract', service: 'web' }).find((p) => p.id === `scheduler.${scheduler}`);
-    // Only the checks of the catalogue have a page.
-    const renderLink = (id: string) => (labs.length > 0 ? `<a href="${getCheckPageName(id)}.html">${id}</a>` : id);
-    const verification = expectation
-      ? `<p>Verified by ${renderLink(expectation.id)}: ${escapeHtml(expectation.expected)}.</p>`
-      : '<p>The contract of a service with this scheduler records which real server receives each connection.</p>';
-    return {
-      name: `scheduler-${scheduler}`,
-      title: scheduler,
-      section: 'Schedulers' as const,
-      body: [
-        `<p>${DESCRIPTIONS[scheduler]}</p>`,
-        verification,
-        lab ? renderPacketPath({ lab }) : '',
-        '<h2>Labs</h2>',
-        renderLabLinks(labs),
-      ].join('\n'),
-    };
+    // Only the checks of the catalogue are in the manual.
+    const verification = labs.length > 0 ? `Verified by ${linkToCheck(`scheduler.${scheduler}`)}.` : '';
+    return joinBlocks(`## ${scheduler}`, DESCRIPTIONS[scheduler], verification, renderLabLinks(labs));
   });
+  return joinBlocks(
+    '# Schedulers',
+    "A service's `scheduler` selects the real server for each new connection.",
+    ...sections,
+  );
 }

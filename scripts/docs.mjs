@@ -1,27 +1,17 @@
-// npm run docs: builds the manual in site/ from the Markdown docs, the source code and the labs.
-import { rmSync, writeFileSync } from 'node:fs';
-import { pathToFileURL } from 'node:url';
-import { build } from 'esbuild';
-import { bundle } from './page.mjs';
+// npm run docs: builds the manual in site/ with VitePress. A dead link fails the build.
+import { writeFileSync } from 'node:fs';
+import { build } from 'vitepress';
+import { collectLicenses } from './licenses.mjs';
 
-const PROGRAM = 'manual/.built.mjs';
-const jsx = { jsx: 'automatic', jsxImportSource: 'preact' };
+/** The modules that end up in the site, in the format of esbuild's metafile. */
+const inputs = {};
+const recordModules = {
+  name: 'record-modules',
+  renderChunk(_code, { modules }) {
+    for (const [id, { renderedLength }] of Object.entries(modules))
+      if (renderedLength > 0) inputs[id.replace('\0', '')] = { bytesInOutput: renderedLength };
+  },
+};
 
-try {
-  await build({
-    ...jsx,
-    entryPoints: ['manual/main.ts'],
-    outfile: PROGRAM,
-    bundle: true,
-    logLevel: 'warning',
-    packages: 'external',
-    platform: 'node',
-    format: 'esm',
-    target: 'node20.19',
-  });
-  await import(pathToFileURL(PROGRAM).href);
-} finally {
-  rmSync(PROGRAM, { force: true });
-}
-writeFileSync('site/manual.js', await bundle('manual/client.tsx', { ...jsx, format: 'iife', target: 'es2022' }));
-writeFileSync('site/manual.css', await bundle('manual/manual.css', { target: 'es2022' }));
+await build('manual', { rollupOptions: { plugins: [recordModules] } });
+writeFileSync('site/licenses.txt', collectLicenses({ outputs: { site: { inputs } } }));

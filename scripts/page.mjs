@@ -5,7 +5,7 @@ import { build } from 'esbuild';
 import { collectLicenses } from './licenses.mjs';
 
 /** Bundles a script or stylesheet. Licences are appended because pages are shared as single files. */
-export async function bundle(entry, options) {
+async function bundle(entry, options) {
   const { outputFiles, metafile } = await build({
     entryPoints: [entry],
     bundle: true,

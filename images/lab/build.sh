@@ -17,7 +17,7 @@ if [ ! -e dist/main.js ]; then
   node "$work/package/bin/npm-cli.js" uninstall --no-save --ignore-scripts --no-audit --no-fund --no-update-notifier \
     --loglevel=error --strict-ssl=false --cache "$work/cache" \
     @arethetypeswrong/cli @biomejs/biome axe-core fast-check jsdom kubernetes-models playwright-core publint \
-    testcontainers typescript vitest zx
+    testcontainers typescript vitepress vitest zx
   node scripts/build.mjs
   rm -rf "$work" node_modules dist/*.map
 fi

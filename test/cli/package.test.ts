@@ -35,7 +35,6 @@ try {
 
 beforeAll(() => {
   execFileSync(process.execPath, ['scripts/declarations.mjs']);
-  execFileSync(process.execPath, ['scripts/docs.mjs']);
   execFileSync('npm', ['pack', '--ignore-scripts', '--silent', '--pack-destination', folder]);
   const [tarball = ''] = readdirSync(folder).filter((f) => f.endsWith('.tgz'));
   mkdirSync(installed, { recursive: true });
@@ -45,7 +44,12 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('the package', () => {
   it('contains only the required files', () => {
-    expect(readdirSync(installed).sort()).toEqual([
+    // The manual is slow to build, so test/e2e/features/manual.test.ts checks it.
+    expect(
+      readdirSync(installed)
+        .filter((name) => name !== 'site')
+        .sort(),
+    ).toEqual([
       'CHANGELOG.md',
       'LICENSE',
       'README.md',
@@ -56,7 +60,6 @@ describe('the package', () => {
       'lab.schema.json',
       'labs',
       'package.json',
-      'site',
     ]);
     expect(readdirSync(join(installed, 'dist')).filter((f) => f.endsWith('.map'))).toEqual([]);
   });
@@ -100,23 +103,6 @@ describe('the package', () => {
   it('prints its version', () => {
     const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string };
     expect(run(process.execPath, [join(installed, 'bin', 'lab'), '--version'])).toBe(`${version}\n`);
-  });
-
-  it('includes the manual, with no broken links', () => {
-    const pages = readdirSync(join(installed, 'site'));
-    expect(pages).toEqual(expect.arrayContaining(['index.html', 'mode-dr.html', 'fault-kill.html', 'tutorial.html']));
-    const brokenLinks = pages
-      .filter((page) => page.endsWith('.html'))
-      .flatMap((page) =>
-        [...readFileSync(join(installed, 'site', page), 'utf8').matchAll(/href="([\w-]+\.html)/g)]
-          .filter(([, to = '']) => !pages.includes(to))
-          .map(([, to]) => `${page}: ${to}`),
-      );
-    expect(brokenLinks).toEqual([]);
-    const runDocs = (...args: string[]) => run(process.execPath, [join(installed, 'bin', 'lab'), 'docs', ...args]);
-    expect(runDocs()).toMatch(/^file:.*\/site\/index\.html\n$/);
-    expect(runDocs('dr.return')).toMatch(/check-dr-return\.html\n$/);
-    expect(() => runDocs('killl')).toThrow('did you mean "kill"');
   });
 
   it('runs with no other packages installed', () =>

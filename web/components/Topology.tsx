@@ -12,14 +12,12 @@ export interface TopologyProps {
   readonly badges?: Readonly<Record<string, NodeBadge>>;
   /** Descriptions of current traffic by service name. */
   readonly flows?: Readonly<Record<string, readonly string[]>>;
-  /** Index of the initially selected path. */
-  readonly initialPath?: number | undefined;
 }
 
 /** Draws a lab's segments, nodes and addresses, and highlights the packet path of the selected service. */
-export function Topology({ diagram, name, badges = {}, flows = {}, initialPath }: TopologyProps) {
+export function Topology({ diagram, name, badges = {}, flows = {} }: TopologyProps) {
   const [hovered, setHovered] = useState<number>();
-  const [pinned, setPinned] = useState(initialPath);
+  const [pinned, setPinned] = useState<number>();
   const activeIndex = hovered ?? pinned;
   const activePath = activeIndex === undefined ? undefined : diagram.paths[activeIndex];
   return (

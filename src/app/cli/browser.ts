@@ -7,7 +7,7 @@ import { PRIVATE_MODES } from '../../core/util/permissions.ts';
 import { isTerminal, print } from '../../report/terminal/print.ts';
 
 /** Opens a URL in the browser. Errors are ignored because callers also print the URL. */
-async function openBrowser(url: string): Promise<void> {
+export async function openBrowser(url: string): Promise<void> {
   const { default: openInBrowser } = await import('open');
   const browser = await openInBrowser(url).catch(() => undefined);
   browser?.on('error', () => undefined);

@@ -1,33 +1,53 @@
-import { readdirSync } from 'node:fs';
+import { once } from 'node:events';
+import { existsSync, readFileSync } from 'node:fs';
+import { createServer, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { Failure } from '../../../core/errors/failure.ts';
+import sirv from 'sirv';
+import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
 import { PACKAGE_ROOT } from '../../../core/util/package-root.ts';
 import { resolveDeprecatedName } from '../../../report/terminal/deprecation-warnings.ts';
-import { openPage } from '../browser.ts';
+import { isTerminal, print } from '../../../report/terminal/print.ts';
+import { openBrowser } from '../browser.ts';
 
 /** The manual, as built by scripts/docs.mjs. */
 const SITE_DIR = join(PACKAGE_ROOT, 'site');
-/** Page name prefixes, in lookup order. */
-const PAGE_PREFIXES = ['', 'mode-', 'scheduler-', 'fault-', 'check-', 'lab-', 'document-'];
 
-/** `lab docs`: opens the manual, optionally at the page for a mode, scheduler, fault, check, lab or document. */
-export async function runDocs(word: string | undefined): Promise<number> {
-  const topic = resolveDeprecatedName('checkId', word?.toLowerCase() ?? 'index');
-  const pages = listPages(SITE_DIR);
-  if (pages.length === 0) throw new Failure('no-manual', { folder: SITE_DIR });
-  const name = topic.replaceAll(/[. ]/g, '-');
-  const page = PAGE_PREFIXES.map((prefix) => `${prefix}${name}`).find((candidate) => pages.includes(candidate));
-  if (word !== undefined && page === undefined) {
-    const topics = pages.map((candidate) => candidate.replace(/^(mode|scheduler|fault|check|lab|document)-/, ''));
-    throw new Failure('no-docs-page', { page: word, pages: topics });
+/** `lab docs`: serves the manual until interrupted. Its scripts and its search do not work from `file:` URLs. */
+export async function runDocs(
+  word: string | undefined,
+  { port = 0, open }: { readonly port?: number; readonly open: boolean },
+): Promise<number> {
+  const path = findTopic(word ?? 'index');
+  const server = await serveSite(port);
+  const interrupted = Promise.race(['SIGINT', 'SIGTERM'].map((signal) => once(process, signal)));
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`;
+  print(url);
+  if (isTerminal('stdout')) {
+    print('Press Ctrl-C to stop.');
+    if (open) await openBrowser(url);
   }
-  return openPage(join(SITE_DIR, `${page}.html`));
+  await interrupted;
+  server.close();
+  server.closeAllConnections();
+  return EXIT_CODES.ok;
 }
 
-function listPages(folder: string): readonly string[] {
-  try {
-    return readdirSync(folder).flatMap((file) => (file.endsWith('.html') ? file.slice(0, -'.html'.length) : []));
-  } catch {
-    return []; // the manual has not been built
-  }
+/** Returns the URL path of a topic. */
+function findTopic(word: string): string {
+  const file = join(SITE_DIR, 'topics.json');
+  if (!existsSync(file)) throw new Failure('no-manual', { folder: SITE_DIR });
+  const topics = new Map<string, string>(Object.entries(JSON.parse(readFileSync(file, 'utf8'))));
+  const path = topics.get(resolveDeprecatedName('checkId', word.toLowerCase()));
+  if (path === undefined) throw new Failure('no-docs-page', { page: word, pages: [...topics.keys()] });
+  return path;
+}
+
+async function serveSite(port: number): Promise<Server> {
+  // sirv lists the folder once, and serves nothing but those files.
+  const server = createServer(sirv(SITE_DIR));
+  await once(server.listen(port, '127.0.0.1'), 'listening').catch((error: NodeJS.ErrnoException) => {
+    throw new Failure('no-port', { port, code: error.code ?? error.message });
+  });
+  return server;
 }

@@ -1,0 +1,42 @@
+import { readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { collectManual, getTitle } from '../../../manual/collect.ts';
+import { findDeadLinks } from '../../../manual/markdown.ts';
+import { listSections } from '../../../manual/sidebar.ts';
+import { listLabNames } from '../../../src/config/discovery.ts';
+
+describe('the manual', () => {
+  it('has no dead links, and a page for each sidebar entry and topic', () => {
+    const { pages, topics } = collectManual();
+    for (const name of listSections().flatMap(({ names }) => names)) expect(getTitle(pages, name)).not.toBe('');
+    expect(topics).toMatchObject({
+      index: '/index.html',
+      dr: '/modes.html#dr',
+      wrr: '/schedulers.html#wrr',
+      kill: '/faults.html#kill',
+      'failover.outage': '/checks.html#failoveroutage',
+      up: '/commands.html#lab-up',
+      'dr-one-arm': '/lab-dr-one-arm.html',
+      'slow-health': '/lint.html#slow-health',
+    });
+  });
+
+  it('reports links to missing pages and headings, but not code or external links', () => {
+    const pages = new Map([
+      [
+        'a',
+        '# A\n[1](/b.md#one-two) [2](#a) [3](/c.md) [4](/b.md#x) [5](#y) `[6](/d.md)` [7](https://example.org/e.md)',
+      ],
+      ['b', '## One, `two`\n```sh\n# x\n[8](/f.md)\n```'],
+    ]);
+    expect(findDeadLinks(pages)).toEqual(['a: /c.md', 'a: /b.md#x', 'a: #y']);
+  });
+
+  it('lists every lab, and each README shows how to start it', () => {
+    const index = readFileSync('docs/labs.md', 'utf8');
+    for (const name of listLabNames()) {
+      expect(index.includes(`(../labs/${name})`), `docs/labs.md has a row for ${name}`).toBe(true);
+      expect(readFileSync(`labs/${name}/README.md`, 'utf8')).toContain(`lab up ${name}`);
+    }
+  });
+});
