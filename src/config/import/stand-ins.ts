@@ -3,10 +3,14 @@ import { basename, dirname } from 'node:path';
 import type { DirectorConfig, ReferencedProgram, TrackerConfig } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { getTrackerKey } from '../keepalived/read-trackers.ts';
+import {
+  explainNeverFailing,
+  findScriptDependencies,
+  type ScriptDependencies,
+} from '../keepalived/script-dependencies.ts';
 import { getCommandProgram, stripShell } from '../keepalived/statements.ts';
 import { findRelocatedProgram, isProgramAvailable } from './health.ts';
 import type { StandIns, TrackerSwitch } from './input.ts';
-import { explainNeverFailing, findScriptDependencies, type ScriptDependencies } from './script-dependencies.ts';
 
 /** The file to which the stand-ins of notify scripts append their command line, and the mail sink its mail. */
 export const NOTIFICATION_LOG = '/tmp/notifications';
