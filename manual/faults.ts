@@ -92,5 +92,6 @@ function listCandidateTargets({ nodes, services }: Lab): readonly string[] {
     ...names.map((n) => `${n}=100ms`),
     ...names.map((n) => `${n}=1mbit`),
     ...services.flatMap((s) => s.realServers.map((r) => `${r.node}=${s.vip}`)),
+    ...services.map((s) => `${names[0]}=${s.vip}`),
   ];
 }

@@ -196,6 +196,8 @@ export const FAULT_KINDS = [
   'drain',
   'withdraw',
   'reload',
+  'delvip',
+  'flush',
   'slow',
   'reset',
   'halfopen',

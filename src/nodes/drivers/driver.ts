@@ -120,6 +120,10 @@ export interface BalancerAdmin {
    * checker adds it again.
    */
   restoreWeight(service: Service, realServer: RealServer, weight: number): readonly string[];
+  /** Returns the command that deletes all services, or the one that brings them back if they were deleted. */
+  changeTable(action: 'flush' | 'restore'): readonly string[];
+  /** Returns the command that deletes a VIP, or the one that adds it again if it was deleted. */
+  changeVip(action: 'delete' | 'restore', vip: string): readonly string[];
   /**
    * Returns all connection entries: local ones, those synchronised from another director, and persistence templates.
    */
@@ -232,6 +236,8 @@ export interface Driver {
   reschedulesFlows(node: LabNode): boolean;
   /** Returns whether persistent clients are still sent to a real server with weight 0. */
   persistsToDrainedServers(node: LabNode): boolean;
+  /** Whether keepalived notices that a VRRP address was deleted, and adds it again. */
+  readonly restoresDeletedVips: boolean;
   /** Whether a director can run on a guest kernel instead of the host kernel. */
   readonly supportsGuestKernels: boolean;
   /** Container requirements, including memory, in addition to those of the kernel. */

@@ -3,9 +3,11 @@ import type { FaultDefinition } from './fault.ts';
 import { cutFault } from './kinds/cut.ts';
 import { deafFault } from './kinds/deaf.ts';
 import { delayFault } from './kinds/delay.ts';
+import { deleteVipFault } from './kinds/delvip.ts';
 import { drainFault } from './kinds/drain.ts';
 import { duplicateFault } from './kinds/duplicate.ts';
 import { flapFault } from './kinds/flap.ts';
+import { flushFault } from './kinds/flush.ts';
 import { halfOpenFault } from './kinds/halfopen.ts';
 import { hangFault } from './kinds/hang.ts';
 import { killFault } from './kinds/kill.ts';
@@ -42,6 +44,8 @@ export const faultDefinitions: Readonly<Record<FaultKind, FaultDefinition>> = {
   drain: drainFault,
   withdraw: withdrawFault,
   reload: reloadFault,
+  delvip: deleteVipFault,
+  flush: flushFault,
   slow: slowFault,
   reset: resetFault,
   halfopen: halfOpenFault,

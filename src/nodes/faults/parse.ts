@@ -14,6 +14,7 @@ const TARGET_SYNTAX: Readonly<Record<FaultTargetKind, string>> = {
   links: 'NODE or NODE@SEGMENT',
   pair: 'NODE+NODE',
   server: 'NODE',
+  director: 'DIRECTOR',
   'routing director': 'DIRECTOR',
   'server or routing director': 'NODE',
 };
@@ -63,6 +64,7 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
     links: !has.program && !has.other,
     pair: has.other && !has.program && !has.segment && other !== name,
     server: !has.program && !has.segment && !has.other,
+    director: !has.program && !has.segment && !has.other,
     'routing director': !has.program && !has.segment && !has.other,
     'server or routing director': !has.program && !has.segment && !has.other,
   };
@@ -75,6 +77,7 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
   const nodeSegments = [...new Set(node.interfaces.map((i) => i.segment))];
   if (segment !== undefined && !nodeSegments.includes(segment))
     return fail(`"${name}" has no interface on segment "${segment}"${didYouMean(segment, nodeSegments)}`);
+  if (definition.targetKind === 'director' && node.kind !== 'director') return fail(`"${name}" is not a director`);
   const announces = getAnnouncingDomains(lab, name).length > 0;
   if (definition.targetKind === 'routing director' && !announces)
     return fail(`"${name}" does not announce any VIP over OSPF or BGP`);

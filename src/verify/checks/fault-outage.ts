@@ -1,6 +1,6 @@
 import type { Budget } from '../../core/model/check-summary.ts';
 import type { Fault } from '../../core/model/fault.ts';
-import { getNode, getRealServerName, getServiceVrrpInstances } from '../../core/model/lookup.ts';
+import { getNode, getPreferredMasters, getRealServerName, getServiceVrrpInstances } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import type { FaultStep } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
@@ -182,11 +182,13 @@ function getRecoveryBudget(faultCase: FaultCase): Budget {
   const hasLimit = getFaultBudget(faultCase) !== undefined;
   // A director that received no adverts may have become a second master, and now yields.
   const maySplit = !hasLimit && faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab);
+  const restarts = faultDefinitions[fault.kind].healsByRestart?.(fault, lab);
   const changing = getServiceVrrpInstances(lab, service).filter(
     (vrrp) =>
       failovers.some((m) => m.failsBack && m.vrrp === vrrp) ||
       findSplitBrainInstances(lab, fault).includes(vrrp) ||
       expectsFailback(step, vrrp) ||
+      (restarts && getPreferredMasters(vrrp).some((m) => m.node === fault.node)) ||
       (maySplit && vrrp.members.some((m) => m.node === fault.node)),
   );
   const handover = getHandoverBudget(lab, fault, changing);

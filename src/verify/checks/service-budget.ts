@@ -85,6 +85,8 @@ export function getOutageBudget(
 ): Budget | undefined {
   const lossless = getLosslessBudget(fault);
   if (lossless) return lossless;
+  const repair = faultDefinitions[fault.kind].getRepairBudget?.(fault, service, lab);
+  if (repair) return repair;
   const withdrawals = predictWithdrawals(lab, fault)
     .filter((w) => w.domain.services.includes(service.name))
     .map(getWithdrawalBudget);

@@ -18,6 +18,7 @@ import { formatEndpoint, isInNetwork } from '../../core/net/cidr.ts';
 import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
+import { getDeletedVip } from '../../nodes/faults/kinds/delvip.ts';
 import { isUnreachableError } from '../checks/network-errors.ts';
 import { findAdvertSenders } from '../checks/vrrp-sender.ts';
 import type { Suspect, Symptom } from './causes.ts';
@@ -207,7 +208,7 @@ export function explainMissingVip(incident: Incident): readonly Suspect[] {
 function explainLostRequest(incident: Incident, hop: RequestHop, balancer: string | undefined): readonly Suspect[] {
   const { service, fault, directors, lab } = incident;
   const { frame, to } = hop;
-  const hasFault = to === fault?.node && fault.kind !== 'reload';
+  const hasFault = to === fault?.node && !['reload', 'flush', 'delvip'].includes(fault.kind);
   const servers = service?.realServers ?? [];
   if (service && !balancer && directors.includes(to)) {
     const stale = explainStaleNeighbour(incident, hop);
@@ -221,6 +222,7 @@ function explainLostRequest(incident: Incident, hop: RequestHop, balancer: strin
     const { entry } = service;
     const tableProblems = explainTable(incident, [to]);
     return [
+      ...explainDeletedVip(incident, hop),
       ...incident.findSuspects([to], 'vip-dropped', 'dpvs-network', 'link', 'address', 'duplicate-address'),
       ...(service.unbalanced ? explainSilentServer(incident, hop) : []),
       ...incident
@@ -241,6 +243,13 @@ function explainLostRequest(incident: Incident, hop: RequestHop, balancer: strin
   if (!servers.some(({ node }) => node === to) && findNodeByAddress(lab, frame.dst)?.name !== to)
     return [...explainRouter(incident, hop), ...(balancer ? [] : explainMissingVip(incident))];
   return hasFault && balancer ? explainSlowRemoval(incident, [balancer]) : explainSilentServer(incident, hop);
+}
+
+function explainDeletedVip({ fault, snapshots }: Incident, { frame, to }: RequestHop): readonly Suspect[] {
+  const snapshot = snapshots.get(to);
+  if (fault?.kind !== 'delvip' || fault.node !== to || getDeletedVip(fault) !== frame.dst) return [];
+  if (snapshot && findAddressDevices(snapshot, frame.dst).length > 0) return [];
+  return [{ cause: 'address', node: to, text: `nothing has restored the deleted VIP ${frame.dst}` }];
 }
 
 function explainMissingMark({ snapshots }: Incident, node: string, mark: number): readonly Suspect[] {

@@ -35,6 +35,24 @@ const IPVS_TESTS: readonly NegativeTest[] = [
       },
     ],
   },
+  {
+    lab: 'fnat-keepalived',
+    broken: 'the table of the master is flushed',
+    diagnosis: { node: 'lb1', setting: /no virtual server/ },
+    caughtBy: 'fault.impact',
+    actual: /did not recover/,
+    scenario: [{ fault: 'flush:lb1' }],
+  },
+  {
+    lab: 'fnat-keepalived',
+    node: 'lb1',
+    broken: 'keepalived does not track a VIP that is deleted',
+    diagnosis: { setting: /nothing has restored the deleted VIP/ },
+    caughtBy: 'fault.outage',
+    actual: /did not recover/,
+    conf: [/192\.168\.100\.254 dev eth0/, '$& no_track'],
+    scenario: [{ fault: 'delvip:lb1=192.168.100.254' }],
+  },
 ];
 
 const DPVS_TESTS: readonly NegativeTest[] = [

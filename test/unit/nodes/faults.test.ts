@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { buildMeasurementStep } from '../../../src/app/library/measurement.ts';
 import { readLab } from '../../../src/config/read.ts';
 import type { Fault } from '../../../src/core/model/fault.ts';
 import type { HealthProbe } from '../../../src/core/model/health.ts';
@@ -15,6 +16,8 @@ import { formatFaultSyntax, parseFault } from '../../../src/nodes/faults/parse.t
 import { findMasterIntervals, splitBrainDurationMs } from '../../../src/verify/checks/adverts.ts';
 import { hasAnnouncementRace } from '../../../src/verify/checks/announcements.ts';
 import { extendForAnnouncementRace } from '../../../src/verify/checks/budget.ts';
+import { createFaultCase } from '../../../src/verify/checks/fault-case.ts';
+import { maxHealOutageMs } from '../../../src/verify/checks/fault-outage.ts';
 import { getOutageBudget, getUdpFlowBudget } from '../../../src/verify/checks/service-budget.ts';
 import { buildHistogram, computeDistribution } from '../../../src/verify/results/distribution.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
@@ -56,6 +59,9 @@ describe('fault syntax', () => {
     ['poison:rs2', /poison needs the IPv4 address to claim/],
     ['kill:lb1=5', /kill does not take a value/],
     ['drain:client', /"client" is not a real server of any service/],
+    ['flush:rs1', /"rs1" is not a director/],
+    ['flush:lb1/keepalived', /use flush:DIRECTOR/],
+    ['delvip:lb1', /delvip needs the VIP to delete after "="; use delvip:DIRECTOR=VIP/],
     ['withdraw:lb1', /"lb1" does not announce any VIP over OSPF/],
   ])('rejects %s with a helpful message', (text, expected) => {
     const parsed = parseFault(text, lab);
@@ -154,6 +160,7 @@ describe('failovers and route withdrawals caused by a fault', () => {
     ['hang:lb1/bgpd', { notified: false, detectedByBfd: false }],
     ['withdraw:lb1', { notified: true }],
     ['drain:lb1', { notified: true }],
+    ['delvip:lb1=198.51.100.7', { notified: true }],
   ])('withdraws the BGP route after %s', (text, expected) => {
     const testLab = loadBundledLab('dr-bgp');
     expect(predictWithdrawals(testLab, fault(text, testLab))).toMatchObject([{ from: 'lb1', ...expected }]);
@@ -169,6 +176,8 @@ describe('outage budget', () => {
     ['kill:lb1', 3687.5],
     ['stop:lb1/keepalived', 687.5],
     ['kill:lb2', 0],
+    ['flush:lb2', 0],
+    ['delvip:lb1=192.168.100.254', 687.5],
     ['drain:rs1', 0],
     ['stop:rs1/nginx', 3000 + 2 * 1000],
     ['reset:rs1', 3000 + 2 * 1000],
@@ -177,6 +186,20 @@ describe('outage budget', () => {
   it.each(['loss:lb1', 'starve:lb1', 'halfopen:rs1', 'pause:rs1', 'slow:rs1'])('is unbounded for %s', (text) =>
     expect(budget(text)).toBeUndefined(),
   );
+  const dpvsLab = { ...lab, nodes: lab.nodes.map((n) => (n.driver ? { ...n, driver: 'dpvs' as const } : n)) };
+  it.each([
+    ['flush:lb1', 1000],
+    ['flush:lb2', 0],
+  ])('allows for a failback when DPVS restarts to heal %s: %d ms', (text, expectedMs) => {
+    const getHealMs = (testLab: Lab) =>
+      maxHealOutageMs(createFaultCase(testLab, buildMeasurementStep(testLab, { fault: text, runs: 1, flows: 1 })));
+    expect(getHealMs(dpvsLab) - getHealMs(lab)).toBe(expectedMs);
+  });
+  it('is unbounded if keepalived does not repair the director', () => {
+    expect(budget('flush:lb1')).toBeUndefined();
+    expect(budget('delvip:lb1=192.168.100.254', dpvsLab)).toBeUndefined();
+    expect(budget('delvip:lb1=192.168.100.254', { ...lab, vrrp: [] })).toBeUndefined();
+  });
   it.each([
     ['sh', false, undefined],
     ['mh', false, undefined],

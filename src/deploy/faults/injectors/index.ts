@@ -2,6 +2,7 @@ import type { FaultKind } from '../../../core/model/keywords.ts';
 import type { FaultInjector } from '../injector.ts';
 import { netemInjector } from '../shape.ts';
 import { poisonInjector } from './arp.ts';
+import { deleteVipInjector, flushInjector } from './balancer.ts';
 import { pauseInjector, starveInjector } from './container.ts';
 import { drainInjector, reloadInjector, withdrawInjector } from './director.ts';
 import { cutInjector, deafInjector, flapInjector, lossInjector, muteInjector, partitionInjector } from './link.ts';
@@ -25,6 +26,8 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   drain: drainInjector,
   withdraw: withdrawInjector,
   reload: reloadInjector,
+  delvip: deleteVipInjector,
+  flush: flushInjector,
   slow: slowInjector,
   reset: resetInjector,
   halfopen: halfopenInjector,

@@ -115,6 +115,8 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
         'why=$("$@" 2>&1) || case $why in *"not exist"*) ;; *) echo "$why" >&2; exit 1 ;; esac',
         ...buildDpvsServerCommand('-e', service, realServer, weight),
       ),
+    changeTable: (action) => scriptCommand('dpvs-flush', action),
+    changeVip: (action, vip) => scriptCommand('dpvs-vip', action, vip),
     listConnections: () => list(),
     listTemplates: () => list('--persistent-conn'),
     listAddresses: async () => {
@@ -259,6 +261,8 @@ export const dpvs: Driver = {
   keepalivedFork: { statements: DPVS_ONLY_STATEMENTS },
   ports: { af_packet: (index) => `eth${index}`, virtio: (index) => formatKniName(formatDpdkPortName(index)) },
   maxWorkers: 4,
+  // Its keepalived watches the kernel's addresses, but adds the VIPs to DPVS.
+  restoresDeletedVips: false,
   supportsGuestKernels: false,
   needs: { capabilities: [], devices: [], tmpfs: {}, memoryMb: 900 },
   getExtraRequirement(node) {

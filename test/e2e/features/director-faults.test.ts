@@ -1,0 +1,53 @@
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { DRIVERS } from '../../../src/core/model/keywords.ts';
+import { drivers } from '../../../src/nodes/drivers/index.ts';
+import { listProblems, runLab, runLabOk, testLabFiles } from '../../support/cli.ts';
+import { setUpLabSuite } from '../../support/docker.ts';
+import { NEGATIVE_TEST_TIMEOUT_MS, runAndCollectChecks, writeBrokenLab } from '../../support/negative.ts';
+
+const FIXTURES = 'test/fixtures/director-faults';
+const VIP = '10.41.0.100';
+const POLLING = { timeout: 30_000, interval: 200 };
+const folder = setUpLabSuite('director-faults', (lab) => lab.startsWith('director-'));
+const options = { timeout: NEGATIVE_TEST_TIMEOUT_MS };
+
+for (const driver of DRIVERS)
+  describe.skipIf(drivers[driver].checkBuild() !== undefined)(driver, options, () => {
+    it.each(['vrrp.yaml', 'static.yaml'])('heals a deleted VIP and a flushed table in %s', async (file) => {
+      const [report] = await testLabFiles([`${FIXTURES}/${file}`, '--driver', driver], folder);
+      expect(listProblems(report)).toEqual([]);
+    });
+
+    it('does not undo what keepalived has done since the fault', async () => {
+      const lab = 'director-vrrp';
+      onTestFinished(async () => void (await runLabOk(['down', lab])));
+      await runLabOk(['up', `${FIXTURES}/vrrp.yaml`, '--driver', driver]);
+      const read = async (node: string, command: string) =>
+        (await runLabOk(['exec', lab, node, '--', 'sh', '-c', command])).stdout;
+      const readAddresses = (node: string) => read(node, 'ip address show; dpip addr show || true');
+      await expect.poll(() => readAddresses('lb1'), POLLING).toContain(VIP);
+
+      const onBackup = await runLab(['fault', lab, `delvip:lb2=${VIP}`]);
+      expect(onBackup.stderr).toContain(`lb2 does not have ${VIP}`);
+      expect(onBackup.code).not.toBe(0);
+
+      for (const fault of [`delvip:lb1=${VIP}`, 'flush:lb1', 'stop:lb1/keepalived'])
+        await runLabOk(['fault', lab, fault]);
+      await expect.poll(() => readAddresses('lb2'), POLLING).toContain(VIP);
+      await runLabOk(['heal', lab, `delvip:lb1=${VIP}`]);
+      expect(await readAddresses('lb1')).not.toContain(VIP);
+
+      // keepalived fills the table when it starts, before the flush is healed.
+      await runLabOk(['heal', lab]);
+      await expect.poll(() => read('lb1', 'ipvsadm -Sn | grep -c "^-a" || true'), POLLING).toMatch(/^3\s*$/);
+    });
+  });
+
+it('expects routers to drop a director that loses its only VIP', options, async () => {
+  const scenario = [{ fault: 'delvip:lb1=198.51.100.7' }];
+  const { code, output } = await runAndCollectChecks(
+    writeBrokenLab(folder, { lab: 'dr-bgp', scenario }, 'director-bgp'),
+  );
+  expect(code, output).toBe(0);
+  expect(output).toMatch(/^passed failover.nexthops/m);
+});
