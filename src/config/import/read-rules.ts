@@ -137,6 +137,7 @@ export function readIpvsadmRules(
   const isVip = ({ address }: ConfiguredAddress) => services.some(({ vip }) => vip.text === address.text);
   return {
     file,
+    tree: [],
     instances: [],
     marks: [],
     services,

@@ -10,6 +10,8 @@ export interface DirectorConfig {
   readonly file: string;
   /** The director's name in `@host` conditionals, if the configuration uses them. */
   readonly host?: string | undefined;
+  /** The top-level statements in the order in which keepalived reads them, with includes expanded. */
+  readonly tree: readonly ConfigStatement[];
   readonly instances: readonly VrrpInstanceConfig[];
   readonly services: readonly VirtualServerConfig[];
   /** Firewall marks of services whose addresses and ports are not known. */

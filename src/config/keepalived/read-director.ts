@@ -53,6 +53,7 @@ export function readDirectorConfig(
   return {
     file: file?.localPath ?? '',
     host,
+    tree,
     instances,
     services,
     marks: findReferencedMarks(tree).filter((mark) => !services.some((s) => s.mark === mark)),

@@ -13,21 +13,26 @@ import {
   synproxyDirectReplyRule,
   uoaUnreadRule,
 } from './rules/dpvs.ts';
+import { dynamicWeightReloadRule } from './rules/dynamic-weight-reload.ts';
 import { equalPrioritiesRule } from './rules/equal-priorities.ts';
 import { ftpAddressRule } from './rules/ftp-address.ts';
-import { hashDrainedRule, hashRemapRule, hashWeightsRule } from './rules/hash-table.ts';
+import { hashDrainedRule, hashOrderRule, hashRemapRule, hashWeightsRule, mhWeightsRule } from './rules/hash-table.ts';
 import { healthPortZeroRule } from './rules/health-port-zero.ts';
 import { inhibitPersistentRule } from './rules/inhibit-persistent.ts';
+import { connMaxZeroRule, ecmpSocketHashRule, highFwmarkRule } from './rules/kernel-settings.ts';
 import { limitCountsInactiveRule } from './rules/limit-counts-inactive.ts';
 import { mappedPortRule } from './rules/mapped-port.ts';
+import { ignoredSettingRule, impliedSettingRule, scriptDefinedLateRule } from './rules/misread-settings.ts';
 import { noRouteRule } from './rules/no-route.ts';
 import { nopreemptMasterRule, nopreemptWeightRule, preemptDelayRule } from './rules/nopreempt.ts';
 import { notServedRule } from './rules/not-served.ts';
 import { ovfLowWeightsRule } from './rules/ovf-low-weights.ts';
+import { quorumIneffectiveRule } from './rules/quorum-ineffective.ts';
 import { quorumUnreachableRule } from './rules/quorum-unreachable.ts';
 import { multipleKeywordsRule, unknownKeywordRule } from './rules/rejected-keywords.ts';
 import { asymmetricRouteRule, natClientSegmentRule, replyDroppedRule } from './rules/return-path.ts';
 import { scriptWithoutShellRule } from './rules/script-without-shell.ts';
+import { ownerStartupDelayRule, processTrackerRule, scriptLibraryPathRule } from './rules/scripts.ts';
 import { slowHealthRule } from './rules/slow-health.ts';
 import { sorryUnreachableRule } from './rules/sorry-unreachable.ts';
 import { suspendedChecksRule } from './rules/suspended-checks.ts';
@@ -44,6 +49,10 @@ export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   'equal-priorities': equalPrioritiesRule,
   'track-weight': trackWeightRule,
   'script-without-shell': scriptWithoutShellRule,
+  'script-defined-late': scriptDefinedLateRule,
+  'script-library-path': scriptLibraryPathRule,
+  'process-tracker': processTrackerRule,
+  'owner-startup-delay': ownerStartupDelayRule,
   'tracked-peer-link': trackedPeerLinkRule,
   'nopreempt-weight': nopreemptWeightRule,
   'nopreempt-master': nopreemptMasterRule,
@@ -52,11 +61,14 @@ export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   'adverts-rejected': advertsRejectedRule,
   'slow-health': slowHealthRule,
   'dead-host-undetected': deadHostUndetectedRule,
+  'dynamic-weight-reload': dynamicWeightReloadRule,
   'config-mismatch': configMismatchRule,
   'mapped-port': mappedPortRule,
   'health-port-zero': healthPortZeroRule,
   'multiple-keywords': multipleKeywordsRule,
   'unknown-keyword': unknownKeywordRule,
+  'ignored-setting': ignoredSettingRule,
+  'implied-setting': impliedSettingRule,
   'nat-client-segment': natClientSegmentRule,
   'asymmetric-route': asymmetricRouteRule,
   'no-route': noRouteRule,
@@ -68,13 +80,19 @@ export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   'suspended-checks': suspendedChecksRule,
   unsynced: unsyncedRule,
   'quorum-unreachable': quorumUnreachableRule,
+  'quorum-ineffective': quorumIneffectiveRule,
   'sorry-unreachable': sorryUnreachableRule,
   'inhibit-persistent': inhibitPersistentRule,
   'hash-drained': hashDrainedRule,
   'hash-weights': hashWeightsRule,
   'hash-remap': hashRemapRule,
+  'hash-order': hashOrderRule,
+  'mh-weights': mhWeightsRule,
   'ovf-low-weights': ovfLowWeightsRule,
   'limit-counts-inactive': limitCountsInactiveRule,
+  'conn-max-zero': connMaxZeroRule,
+  'high-fwmark': highFwmarkRule,
+  'ecmp-socket-hash': ecmpSocketHashRule,
   'tunnel-mtu': tunnelMtuRule,
   'not-served': notServedRule,
   'ftp-address': ftpAddressRule,

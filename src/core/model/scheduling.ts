@@ -35,6 +35,6 @@ export function getRoundLength(service: Service): number {
 }
 
 /** Returns the greatest common divisor. */
-function gcd(a: number, b: number): number {
+export function gcd(a: number, b: number): number {
   return b === 0 ? a : gcd(b, a % b);
 }

@@ -181,6 +181,44 @@ const fallbackLab = (scheduler: string, realServers: string) =>
     '  rs3: { kind: realserver, lan: 10.0.0.5 }\nservices:',
   );
 
+const HEALTH = 'health: { tcp: 1s, interval: 1s }';
+const INHIBIT = 'health: { tcp: 1s, interval: 1s, inhibit: true }';
+/** Lints a custom keepalived.conf whose virtual_server starts in line 7. */
+const lintService = (lines: string, server = '', head = '10.0.0.100 80') =>
+  lintCustomConf(
+    'priority 80',
+    `virtual_server ${head} {\n${lines}\nprotocol TCP\nreal_server 10.0.0.3 80 {\n${server}\n}\n}\nvirtual_server_group G {\n10.0.0.100 80\n}`,
+  );
+const scriptBlock = (command: string, name = 'S') => `vrrp_script ${name} {\nscript "${command}"\n}\n`;
+/** Lints a custom keepalived.conf that has `before` above its instance. */
+const lintTracking = (before: string, instance = 'track_script {\nS\n}', node = '', files = {}) =>
+  lintYaml(vrrpPairLab({ lb2: KEEPALIVED + node }), { ...files, 'k.conf': before + customConf(instance)['k.conf'] });
+const lintOwner = (priority: number, vrrp: string) =>
+  lintYaml(vrrpPairLab({ priorities: `{ lb1: ${priority}, lb2: 80 }`, vrrp }));
+const STARTUP_DELAY = 'global_defs {\nvrrp_startup_delay 5\n}\n';
+/** Lints a pair in which lb2 lists two real servers in its own order. */
+const lintServerOrder = (scheduler: string, hosts: readonly number[]) =>
+  lintYaml(
+    vrrpPairLab({ lb2: KEEPALIVED, service: `, scheduler: ${scheduler}` })
+      .replace('rs: 1', 'rs: 1, rs2: 1')
+      .replace('services:', '  rs2: { kind: realserver, lan: 10.0.0.4 }\nservices:'),
+    customConf(
+      '',
+      `virtual_server 10.0.0.100 80 {\nprotocol TCP\n${hosts.map((host) => `real_server 10.0.0.${host} 80 {\n}\n`).join('')}}`,
+    ),
+  );
+const lintEcmpPool = (service: string) =>
+  lintYaml(
+    ecmpLab('dr')
+      .replace('reals: { rs: 1 }', `reals: { rs: 1, rs2: 1 }, ${service}`)
+      .replace('services:', '  rs2: { kind: realserver, lan: 172.16.0.4 }\nservices:'),
+  );
+const lintHashPolicy = (policy: number, router = '') =>
+  lintYaml(
+    ecmpLab('dr').replace('switch,', `switch, ${router} sysctls: { net.ipv4.fib_multipath_hash_policy: ${policy} },`),
+  );
+const LIBRARY_PATH = ', environment: { LD_LIBRARY_PATH: /opt/lib }';
+
 /** A health check of a page that redirects. */
 const redirectLab = vrrpPairLab({
   service: ', health: { http: { path: /, status: 301 }, interval: 1s, timeout: 10ms }',
@@ -648,6 +686,7 @@ const CASES: Readonly<
     invalid: [
       [() => lintYaml(poolLab('sh', '{ rs1: 1, rs2: 0 }')), 'lab.yaml:9 rs2'],
       [() => lintYaml(poolLab('dh', '{ rs1: 1, rs2: 0 }')), 'lab.yaml:9 rs2'],
+      [() => lintYaml(poolLab('mh', `{ rs1: 1, rs2: 1 }, ${INHIBIT}`)), 'lab.yaml:9 inhibit'],
       [() => lintYaml(`${poolLab('mh', '{ rs1: 1, rs2: 1 }')}scenario: [fault: drain:rs2]\n`), 'lab.yaml:9 rs2'],
     ],
     valid: [
@@ -655,6 +694,7 @@ const CASES: Readonly<
       () => lintYaml(poolLab('sh', '{ rs1: 1, rs2: 1 }')),
       () => lintYaml(poolLab('mh', '{ rs1: 1, rs2: 0 }')),
       () => lintYaml(poolLab('sh', '{ rs1: 0, rs2: 0 }')),
+      () => lintYaml(fallbackLab('mh', `{ rs1: 1, rs2: 1 }, ${INHIBIT}`)),
     ],
   },
   'hash-weights': {
@@ -831,6 +871,155 @@ const CASES: Readonly<
           customConf('', virtualServerWith('ha_suspend').replaceAll(' 80 {', ' 0 {')),
         ),
     ],
+  },
+  'script-defined-late': {
+    invalid: [[() => lintCustomConf('track_script {\nS\n}', scriptBlock('/usr/bin/true')), 'k.conf:5 S']],
+    valid: [
+      () => lintTracking(scriptBlock('/usr/bin/true')),
+      () => lintCustomConf('priority 80', scriptBlock('/usr/bin/true')),
+    ],
+  },
+  'script-library-path': {
+    invalid: [
+      [() => lintYaml(vrrpPairLab({ lb2: LIBRARY_PATH, vrrp: trackScript(-30) })), 'lab.yaml:6 LD_LIBRARY_PATH'],
+      [() => lintTracking(scriptBlock('/opt/check'), undefined, LIBRARY_PATH), 'lab.yaml:6 LD_LIBRARY_PATH'],
+    ],
+    valid: [
+      () => lintYaml(vrrpPairLab({ lb2: LIBRARY_PATH })),
+      () => lintYaml(vrrpPairLab({ lb2: ', environment: { PATH: /opt/bin }', vrrp: trackScript(-30) })),
+    ],
+  },
+  'process-tracker': {
+    invalid: [
+      [() => lintYaml(vrrpPairLab({ vrrp: ', track: [{ script: pidof haproxy }]' })), 'lab.yaml:11 script'],
+      [() => lintTracking(scriptBlock('killall -0 haproxy')), 'k.conf:2 script "killall -0 haproxy"'],
+      [
+        () => lintTracking('vrrp_track_process P {\nprocess haproxy\n}\n', 'track_process {\nP\n}'),
+        'k.conf:2 process haproxy',
+      ],
+      [
+        () => lintTracking(scriptBlock('/c.sh'), undefined, ', files: { /c.sh: ./c.sh }', { 'c.sh': 'pgrep haproxy' }),
+        'k.conf:2 script "/c.sh"',
+      ],
+    ],
+    valid: [
+      () => lintYaml(vrrpPairLab({ vrrp: trackScript(-30) })),
+      () => lintYaml(vrrpPairLab({ vrrp: ', track: [{ script: pidof haproxy }, { script: curl -fm 1 localhost }]' })),
+      () => lintTracking(scriptBlock('killall -0 haproxy'), 'priority 80'),
+    ],
+  },
+  'owner-startup-delay': {
+    invalid: [
+      [() => lintOwner(255, ', startup: 5s, track: [{ script: "true" }]'), 'lab.yaml:11 lb1'],
+      [
+        () => lintTracking(STARTUP_DELAY + scriptBlock('/usr/bin/true'), 'priority 255\ntrack_script {\nS\n}'),
+        'k.conf:7 vrrp_instance V {',
+      ],
+    ],
+    valid: [
+      () => lintOwner(254, ', startup: 5s, track: [{ script: "true" }]'),
+      () => lintOwner(255, ', startup: 5s'),
+      () => lintOwner(255, ', track: [{ script: "true" }]'),
+      () => lintTracking(STARTUP_DELAY, 'priority 255'),
+    ],
+  },
+  'dynamic-weight-reload': {
+    invalid: [
+      [
+        () => lintYaml(vrrpPairLab({ service: ', health: { misc: { script: "true", dynamic: true }, interval: 1s }' })),
+        'lab.yaml:9 misc',
+      ],
+      [() => lintService('', 'MISC_CHECK {\nmisc_path /c.sh\nmisc_dynamic\n}'), 'k.conf:11 MISC_CHECK {'],
+    ],
+    valid: [
+      () => lintYaml(vrrpPairLab({ service: ', health: { misc: "true", interval: 1s }' })),
+      () => lintService('', 'MISC_CHECK {\nmisc_path /c.sh\n}'),
+    ],
+  },
+  'ignored-setting': {
+    invalid: [
+      [() => lintService('sh-port\nlvs_sched sh'), 'k.conf:8 sh-port'],
+      [() => lintService('retry 0'), 'k.conf:8 retry 0'],
+      [() => lintService('', 'retry 0'), 'k.conf:11 retry 0'],
+      [
+        () => lintService('persistence_granularity 255.0.0.0', '', 'group G'),
+        'k.conf:8 persistence_granularity 255.0.0.0',
+      ],
+    ],
+    valid: [
+      () => lintService('lvs_sched sh\nsh-port'),
+      () => lintService('retry 1', 'TCP_CHECK {\nretry 0\n}'),
+      () => lintService('persistence_granularity 255.0.0.0'),
+    ],
+  },
+  'implied-setting': {
+    invalid: [
+      [() => lintCustomConf('state MASTER'), 'k.conf:4 state MASTER'],
+      [
+        () => lintService('persistence_granularity 255.0.0.0\nlb_kind DR'),
+        'k.conf:8 persistence_granularity 255.0.0.0',
+      ],
+      [() => lintService(''), 'k.conf:7 virtual_server 10.0.0.100 80 {'],
+    ],
+    valid: [
+      () => lintCustomConf('state MASTER\npriority 80'),
+      () => lintCustomConf('state BACKUP'),
+      () => lintService('persistence_granularity 255.0.0.0\npersistence_timeout 60\nlb_kind DR'),
+      () => lintService('', 'lvs_method DR'),
+    ],
+  },
+  'quorum-ineffective': {
+    invalid: [
+      [() => lintYaml(poolLab('rr', `{ rs1: 1, rs2: 1 }, ${HEALTH}, quorum: { weight: 2 }`)), 'lab.yaml:9 quorum'],
+      [() => lintService('quorum 2', 'weight 2'), 'k.conf:8 quorum 2'],
+      [() => lintService('quorum 3\nsorry_server 10.0.0.4 80', 'weight 2'), 'k.conf:8 quorum 3'],
+    ],
+    valid: [
+      () => lintYaml(poolLab('rr', `{ rs1: 1, rs2: 1 }, ${HEALTH}, quorum: { weight: 2, down: "true" }`)),
+      () => lintYaml(poolLab('rr', `{ rs1: 1, rs2: 1 }, ${HEALTH}, quorum: { weight: 1 }`)),
+      () => lintService('quorum 2\nsorry_server 10.0.0.4 80', 'weight 2'),
+    ],
+  },
+  'hash-order': {
+    invalid: [
+      [() => lintServerOrder('sh', [4, 3]), 'lab.yaml:10 scheduler'],
+      [() => lintEcmpPool(`scheduler: sh, ${HEALTH}`), 'lab.yaml:11 scheduler'],
+    ],
+    valid: [
+      () => lintServerOrder('sh', [3, 4]),
+      () => lintServerOrder('mh', [4, 3]),
+      () => lintEcmpPool('scheduler: sh'),
+      () => lintEcmpPool(`scheduler: sh, fallback: true, ${INHIBIT}`),
+    ],
+  },
+  'mh-weights': {
+    invalid: [
+      [() => lintYaml(poolLab('mh', '{ rs1: 10000, rs2: 1 }')), 'lab.yaml:9 rs2'],
+      [() => lintYaml(poolLab('mh', '{ rs1: 1000, rs2: 31 }')), 'lab.yaml:9 rs2'],
+    ],
+    valid: [
+      () => lintYaml(poolLab('mh', '{ rs1: 63, rs2: 1 }')),
+      () => lintYaml(poolLab('mh', '{ rs1: 6300, rs2: 100 }')),
+      () => lintYaml(poolLab('mh', '{ rs1: 0, rs2: 0 }')),
+      () => lintYaml(poolLab('wrr', '{ rs1: 10000, rs2: 1 }')),
+    ],
+  },
+  'conn-max-zero': {
+    invalid: [
+      [
+        () => lintYaml(vrrpPairLab({ lb2: ', sysctls: { net.ipv4.vs.conn_max: 0 }' })),
+        'lab.yaml:6 net.ipv4.vs.conn_max',
+      ],
+    ],
+    valid: [() => lintYaml(vrrpPairLab({ lb2: ', sysctls: { net.ipv4.vs.conn_max: 1000000 }' }))],
+  },
+  'high-fwmark': {
+    invalid: [[() => lintYaml(vrrpPairLab({ service: ', mark: 2147483648' })), 'lab.yaml:9 mark']],
+    valid: [() => lintYaml(vrrpPairLab({ service: ', mark: 2147483647' }))],
+  },
+  'ecmp-socket-hash': {
+    invalid: [[() => lintHashPolicy(1), 'lab.yaml:5 net.ipv4.fib_multipath_hash_policy']],
+    valid: [() => lintHashPolicy(3), () => lintHashPolicy(1, 'kernel: uml,')],
   },
   'no-route': {
     invalid: [

@@ -6,7 +6,7 @@ export const quorumUnreachableRule: LintRule = {
   id: 'quorum-unreachable',
   title: 'a quorum that real servers cannot reach',
   reason:
-    'keepalived adds real servers to the table once the total weight of the healthy ones reaches `quorum` plus `hysteresis` (keepalived.conf(5)). If all servers together weigh less, only the sorry server ever responds, if there is one. *Evidence:* with two servers of weight 1, `quorum 2` and `hysteresis 1`, keepalived 2.3.3 lists only the sorry server.',
+    'A service gains quorum once the total weight of its healthy real servers reaches `quorum` plus `hysteresis` (keepalived.conf(5)). If all servers together weigh less, quorum_up never runs, and a sorry server never gives way to them. *Evidence:* with two servers of weight 1, `quorum 2` and `hysteresis 1`, keepalived 2.3.3 lists only the sorry server.',
   fix: 'Keep quorum plus hysteresis at or below the total weight of the real servers.',
   find: ({ configs }) =>
     [...configs].flatMap(([node, { services }]) =>

@@ -1,0 +1,111 @@
+import { getNode, getNodeVrrpInstances, getVrrpMember } from '../../../core/model/lookup.ts';
+import type { LabNode } from '../../../core/model/node.ts';
+import { VRRP_OWNER_PRIORITY } from '../../../core/model/vrrp.ts';
+import { listKeepalivedScripts } from '../../../nodes/keepalived/scripts.ts';
+import { getTrackerKey } from '../../keepalived/read-trackers.ts';
+import { findScriptDependencies } from '../../keepalived/script-dependencies.ts';
+import { getCommandProgram, stripShell } from '../../keepalived/statements.ts';
+import { type LintFinding, type LintLocation, type LintRule, locateKey } from '../rule.ts';
+import { getUpstreamDirectors } from '../upstream-keepalived.ts';
+
+/** A tracked command, or with `isProcess` the name of a process that keepalived watches itself. */
+interface TrackedTarget {
+  readonly target: string;
+  readonly isProcess: boolean;
+  readonly location: LintLocation;
+}
+
+/** Returns the processes whose existence a tracker tests, and whether it also sends a request. */
+function analyzeTracker({ files }: LabNode, { target, isProcess }: TrackedTarget) {
+  if (isProcess) return { processes: [target], sendsRequest: false };
+  const script = Buffer.from(files[getCommandProgram(stripShell(target))]?.base64 ?? '', 'base64').toString();
+  const { processes, readsResponse } = findScriptDependencies(target, script);
+  return { processes, sendsRequest: readsResponse || /\b(?:curl|wget|nc|socat)\b|\/dev\/tcp\//.test(target + script) };
+}
+
+function findProcessTrackers(node: LabNode, tracked: readonly TrackedTarget[]): readonly LintFinding[] {
+  const trackers = tracked.map((tracker) => ({ ...tracker, ...analyzeTracker(node, tracker) }));
+  if (trackers.some((tracker) => tracker.sendsRequest)) return [];
+  return trackers.flatMap(({ processes: [name], location }) =>
+    name === undefined
+      ? []
+      : { location, message: `this only tests that ${name} exists: the VIP stays if it stops responding` },
+  );
+}
+
+export const processTrackerRule: LintRule = {
+  id: 'process-tracker',
+  title: 'a tracker that only tests whether a process exists',
+  reason:
+    '`killall -0`, `pidof`, `pgrep` and vrrp_track_process succeed as long as the process exists. HAProxy 3.0.11 still exists during a soft stop, when it refuses connections, and while its worker is suspended. *Evidence:* in lab haproxy-keepalived, such a VIP stays on a director that does not respond.',
+  fix: 'Track a request with a timeout, such as `curl -fsS -m 1 http://127.0.0.1/`.',
+  find: ({ lab, configs }) => [
+    ...lab.vrrp.flatMap(({ name, members, track }) => {
+      const tracked = track.flatMap((t, i) =>
+        'script' in t
+          ? { target: t.script, isProcess: false, location: locateKey('vrrp', name, 'track', i, 'script') }
+          : [],
+      );
+      return members.flatMap(({ node }) => (configs.has(node) ? [] : findProcessTrackers(getNode(lab, node), tracked)));
+    }),
+    ...[...configs].flatMap(([node, { instances, trackers }]) =>
+      instances.flatMap((instance) => {
+        const tracked = instance.tracked
+          .flatMap((item) => trackers.get(getTrackerKey(item)) ?? [])
+          .filter(({ kind }) => kind !== 'file')
+          .map(({ kind, target, location }) => ({
+            target,
+            isProcess: kind === 'process',
+            location: { configLine: location },
+          }));
+        return findProcessTrackers(getNode(lab, node), tracked);
+      }),
+    ),
+  ],
+};
+
+export const ownerStartupDelayRule: LintRule = {
+  id: 'owner-startup-delay',
+  title: 'a startup delay that the address owner skips',
+  reason:
+    'In keepalived 2.3.3, an instance with priority 255 that tracks a script becomes master as soon as the script succeeds, without waiting for vrrp_startup_delay (`startup`). Version 2.4.3 waits.',
+  fix: 'Use a priority of 254 or less, or upgrade keepalived.',
+  find: ({ lab, configs }) =>
+    getUpstreamDirectors(lab).flatMap((node) => {
+      const describe = (name: string) =>
+        `${node.name} has priority 255 in ${name} and tracks a script, so keepalived 2.3.3 skips the startup delay`;
+      const custom = configs.get(node.name)?.instances;
+      if (custom)
+        return custom
+          .filter((i) => i.priority === VRRP_OWNER_PRIORITY && i.startupDelayMs > 0)
+          .filter((i) => i.tracked.some(({ kind }) => kind === 'script'))
+          .map((i): LintFinding => ({ location: { configLine: i.location }, message: describe(i.name) }));
+      const instances = getNodeVrrpInstances(lab, node);
+      // The longest delay applies to all instances of a director.
+      if (instances.every((v) => v.startupDelayMs === 0)) return [];
+      return instances
+        .filter((v) => getVrrpMember(v, node.name).priority === VRRP_OWNER_PRIORITY)
+        .filter((v) => v.track.some((t) => 'script' in t))
+        .map((v) => ({ location: locateKey('vrrp', v.name, 'priorities', node.name), message: describe(v.name) }));
+    }),
+};
+
+export const scriptLibraryPathRule: LintRule = {
+  id: 'script-library-path',
+  title: 'scripts that inherit LD_LIBRARY_PATH from keepalived',
+  reason:
+    'keepalived 2.3.3 passes LD_LIBRARY_PATH on to its scripts, but 2.4.3 removes it and keeps PATH (core/notify.c). A script that needs those libraries starts to fail after an upgrade.',
+  fix: 'Set LD_LIBRARY_PATH in the script itself.',
+  find: ({ lab, configs }) =>
+    getUpstreamDirectors(lab)
+      .filter(({ environment = [] }) => environment.some((variable) => variable.startsWith('LD_LIBRARY_PATH=')))
+      .filter((node) => {
+        const scripts =
+          configs.get(node.name)?.programs ?? listKeepalivedScripts(lab, node, { services: lab.services, snat: [] });
+        return scripts.length > 0;
+      })
+      .map(({ name }) => ({
+        location: locateKey('nodes', name, 'environment', 'LD_LIBRARY_PATH'),
+        message: `keepalived 2.4.3 does not pass LD_LIBRARY_PATH on to the scripts of ${name}`,
+      })),
+};
