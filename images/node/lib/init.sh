@@ -54,6 +54,10 @@ if [ -e /lab/setup.sh ]; then
   bash -Eeu "$lib/setup.sh" /lab/setup.sh
 fi
 
+# After a restart, timers run before a test can start its own heartbeat here. See src/verify/collect/heartbeat.ts.
+if [ -e /lab/booted ]; then timeout 20 heartbeat 25 100 500 > /run/boot-heartbeat 2>&1 & fi
+: > /lab/booted
+
 # Validate all configurations in parallel. Each line holds a program, its file and the command to run.
 [ -s /lab/checks ] || exit 0
 step configurations

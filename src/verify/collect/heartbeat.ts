@@ -1,3 +1,4 @@
+import { shellCommand } from '../../core/util/shell.ts';
 import { HEARTBEAT_TICK_MS } from '../recording/entries.ts';
 import type { Recorder } from './recorder.ts';
 
@@ -7,6 +8,11 @@ const MIN_STALL_MS = 100;
 const MIN_JITTER_MS = 2;
 const REPORT_INTERVAL_MS = 500;
 const COMMAND = ['heartbeat', ...[HEARTBEAT_TICK_MS, MIN_STALL_MS, REPORT_INTERVAL_MS].map(String)];
+/** Begins with the stalls since a restart, which images/node/lib/init.sh saves. The busier a node, the later this starts. */
+const RESTART_COMMAND = shellCommand(
+  'grep -sv jitter /run/boot-heartbeat || true; rm -f /run/boot-heartbeat; exec "$@"',
+  ...COMMAND,
+);
 
 /** Records a node's stalls and jitter (images/node/src/heartbeat/heartbeat.c). */
 export function createHeartbeatCollector(recorder: Recorder, node: string) {
@@ -15,9 +21,10 @@ export function createHeartbeatCollector(recorder: Recorder, node: string) {
   return {
     async start(): Promise<void> {
       if (isRunning()) return;
+      const command = current.reportedUs > 0 ? RESTART_COMMAND : COMMAND;
       const heartbeat = { reportedUs: 0 };
       current = heartbeat;
-      await recorder.startCollector('heartbeat', node, COMMAND, (line) => {
+      await recorder.startCollector('heartbeat', node, command, (line) => {
         const match = /^\{"at":(\d{1,16}),"late":(\d{1,12})(?:,"jitter":(\d{1,6}))?\}$/.exec(line);
         // A stall that ends after its collector was stopped was intended.
         if (!match || heartbeat !== current || !isRunning()) return;

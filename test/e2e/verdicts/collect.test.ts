@@ -2,11 +2,14 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { type LabOptions, loadLab } from '../../../src/app/library/load-lab.ts';
 import { getDirectors, getRoutingDomains } from '../../../src/core/model/lookup.ts';
+import { healFault } from '../../../src/deploy/faults/active.ts';
 import { bringUp, takeDown } from '../../../src/deploy/lifecycle.ts';
 import { drivers } from '../../../src/nodes/drivers/index.ts';
 import type { ServiceTable } from '../../../src/nodes/drivers/service-table.ts';
+import { parseFaultOrThrow } from '../../../src/nodes/faults/enumerate.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { startPacketCapture } from '../../../src/runtime/fabric/capture.ts';
+import { createInjectAction } from '../../../src/verify/actions/faults.ts';
 import { Testbed } from '../../../src/verify/collect/testbed.ts';
 import type { Recording } from '../../../src/verify/recording/recording.ts';
 import { Evidence } from '../../../src/verify/results/evidence.ts';
@@ -67,6 +70,19 @@ describe('collectors', () => {
         ipvsadm --set 11 12 13`,
       ),
     ));
+
+  it('record a stall between the restart of a node and that of its heartbeat', () =>
+    withTestbed('dr-one-arm', {}, async (testbed) => {
+      const fault = parseFaultOrThrow(testbed.lab, 'kill:lb');
+      await createInjectAction(fault).run(testbed);
+      await healFault(testbed, fault, TIMEOUT_MS);
+      const { startedAtUs } = await testbed.runTimed('lb', ['true']);
+      await testbed.runTimedInContainer('lb', ['sh', '-c', 'pkill -STOP linux.uml; sleep 0.5; pkill -CONT linux.uml']);
+      await testbed.watchNodes();
+      await testbed.sync();
+      const stalls = testbed.recording.entries('stall').filter((s) => s.node === 'lb' && s.timeUs > startedAtUs);
+      expect(Math.max(...stalls.map((s) => s.timeUs - s.startUs))).toBeGreaterThan(400_000);
+    }));
 
   it('record IPVS changes without being asked, also those that /proc does not show', () =>
     withTestbed('dr-one-arm', {}, async (testbed) => {
