@@ -92,7 +92,7 @@ const FIRST_LINE = /EAL: Detected/;
 export function explainDpvsStartFailure(output: string): string | undefined {
   if (CRASH.test(output))
     return FIRST_LINE.test(output)
-      ? "DPVS crashed while reading dpvs.conf; a device or a worker's port refers to an undefined name"
+      ? 'DPVS crashed while reading dpvs.conf; compare it with the sample configuration of your release'
       : 'DPVS crashed before printing anything: release 1.10.2 seeds the random number generator before DPDK is initialized, which crashes some DPDK releases; move rte_srand after rte_eal_init and rebuild';
   for (const { pattern, explanation } of FAILURES) {
     const match = pattern.exec(output);
