@@ -5,6 +5,7 @@ set -eu
 saved=/run/flushed-table
 
 # A rule's service is everything between its command and its first other option.
+# shellcheck disable=SC2016 # an awk program
 service='function service() { return $2 " " $3 ($4 == "-6" ? " -6" : "") }'
 
 # ipvsadm-save omits connection limits, and sorts real servers although sh depends on their order. Take both from the
