@@ -112,7 +112,7 @@ export async function runInspect(name: string, options: { json?: boolean }): Pro
       );
     for (const node of view.nodes) for (const message of node.unreadable) print(`${node.name}: ${message}`);
     for (const node of view.nodes)
-      if (node.table)
+      if (node.table && node.table.services.length + view.services.length > 0)
         print(
           `\n${node.name}${node.masterOf.length > 0 ? ` is master of ${node.masterOf.join(', ')}` : ' is backup'}\n${formatServiceTable(node.table)}`,
         );
