@@ -1,4 +1,4 @@
-import { buildNodeBadges, describeServiceTraffic } from '../../src/app/live/badges.ts';
+import { buildNodeBadges, describeServiceTraffic, hideAbsentVips } from '../../src/app/live/badges.ts';
 import { TimelineView } from '../components/TimelineView.tsx';
 import { Topology } from '../components/Topology.tsx';
 import { CapturePanel } from './Capture.tsx';
@@ -78,7 +78,7 @@ export function LiveLab({ lab, hasLabFile, page }: LiveLabProps) {
             )}
           </section>
           <Topology
-            diagram={info.picture}
+            diagram={hideAbsentVips(info, state)}
             name={name}
             badges={buildNodeBadges(state)}
             flows={describeServiceTraffic(state.tables)}

@@ -1,5 +1,5 @@
-import type { NodeBadge } from '../../report/page/data.ts';
-import type { LiveRealServer, LiveState, LiveTable } from './messages.ts';
+import type { Diagram, DiagramLabel, NodeBadge } from '../../report/page/data.ts';
+import type { LiveRealServer, LiveState, LiveTable, StaticLabInfo } from './messages.ts';
 
 /**
  * Returns a status badge for each node: master or backup, a real server's weights (or "out" if it is in no table), or
@@ -25,6 +25,25 @@ export function buildNodeBadges({ nodes, masters, tables }: LiveState): Readonly
     return [[name, { tone, text: `weight ${weights.join(', ')}`, detail: formatConnectionStats(entries) }]];
   });
   return Object.fromEntries(badges);
+}
+
+/** Returns the diagram without the VIPs of nodes that are down, and of directors that are not the master for them. */
+export function hideAbsentVips(
+  { picture, instancesByVip }: Pick<StaticLabInfo, 'picture' | 'instancesByVip'>,
+  { nodes, masters }: LiveState,
+): Diagram {
+  const isShownOn = (name: string) => (label: DiagramLabel) => {
+    if (label.kind !== 'vip') return true;
+    const node = nodes.find((n) => n.name === name);
+    const instance = node?.kind === 'director' ? instancesByVip[label.text.split(/[ ,]/)[1] ?? ''] : undefined;
+    if (instance === undefined) return node?.state === 'running';
+    return masters.some((m) => m.instance === instance && m.nodes.includes(name));
+  };
+  return {
+    ...picture,
+    links: picture.links.map((link) => ({ ...link, labels: link.labels.filter(isShownOn(link.node)) })),
+    boxes: picture.boxes.map((box) => ({ ...box, lines: box.lines.filter(isShownOn(box.name)) })),
+  };
 }
 
 /** Returns, by service name, one line per director with its traffic to each real server. */

@@ -19,6 +19,8 @@ export interface StaticLabInfo {
   /** All faults that can be injected, such as `kill:lb1`. */
   readonly faults: readonly string[];
   readonly segments: readonly string[];
+  /** The VRRP instance that moves each address. */
+  readonly instancesByVip: Readonly<Record<string, string>>;
 }
 
 /** The current state of a node. */

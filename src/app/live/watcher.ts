@@ -244,6 +244,9 @@ export class LabWatcher {
         graph: buildGraph(executor.lab),
         faults: listAllFaults(executor.lab),
         segments: executor.lab.segments.map((s) => s.name),
+        instancesByVip: Object.fromEntries(
+          executor.lab.vrrp.flatMap((v) => v.addresses.map((a) => [a.address, v.name])),
+        ),
       };
       this.#options.send({ type: 'lab-info', lab: this.name, info: this.#labInfo });
     }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { renderWatchScreen } from '../../../src/app/cli/commands/watch.ts';
-import { buildNodeBadges, describeServiceTraffic } from '../../../src/app/live/badges.ts';
+import { buildNodeBadges, describeServiceTraffic, hideAbsentVips } from '../../../src/app/live/badges.ts';
 import { describeStateChanges } from '../../../src/app/live/changes.ts';
 import { GapDetector } from '../../../src/app/live/gaps.ts';
 import type { LiveState } from '../../../src/app/live/messages.ts';
@@ -117,6 +117,19 @@ it('shows traffic for each director and its real servers', () => {
     web: ['→ lb1 (2 open, 6/s) → rs1 (1 open, 3/s), rs2 (1 open, 3/s)'],
   });
   expect(buildNodeBadges(STATE)['lb1']).toEqual({ tone: 'master', text: 'master', detail: '2 open, 6/s' });
+});
+
+it('shows a VIP only on the directors that hold it', () => {
+  const picture = buildDiagram(fnatLab());
+  const listHolders = (instancesByVip: Record<string, string>, state: LiveState) =>
+    hideAbsentVips({ picture, instancesByVip }, state).links.flatMap((l) =>
+      l.labels.some((t) => t.kind === 'vip') ? l.node : [],
+    );
+  const nodes = ['lb1', 'lb2'].map((name) => ({ name, kind: 'director', state: 'running' }));
+  const withMasters = (...names: string[]) => ({ ...STATE, nodes, masters: [{ instance: 'VI_1', nodes: names }] });
+  for (const masters of [[], ['lb2'], ['lb1', 'lb2']])
+    expect(listHolders({ '192.168.100.254': 'VI_1' }, withMasters(...masters))).toEqual(masters);
+  expect(listHolders({}, { ...STATE, nodes: nodes.slice(1) })).toEqual(['lb2']);
 });
 
 it('makes a node box wide enough for its name and status', () => {
