@@ -6,7 +6,19 @@ const HOW_TO_GUIDES = 'How-to guides';
 /** Page names in navigation order. A page is a file in docs/ or the root folder, or is generated. */
 const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   Tutorial: ['index', 'tutorial'],
-  [HOW_TO_GUIDES]: ['writing', 'import', 'live', 'ci', 'many-machines', 'library', 'kernels', 'dpvs', 'images'],
+  [HOW_TO_GUIDES]: [
+    'writing',
+    'import',
+    'edit',
+    'load',
+    'live',
+    'ci',
+    'many-machines',
+    'library',
+    'kernels',
+    'dpvs',
+    'images',
+  ],
   Reference: [
     'commands',
     'lab-file',

@@ -1,3 +1,5 @@
+import type { LoadSecond } from './model/load.ts';
+
 /** A progress event. The output layer renders events as text, and reports store them unchanged. */
 export type Event =
   | { readonly type: 'note'; readonly text: string }
@@ -12,7 +14,7 @@ export type Event =
   | {
       readonly type: 'lab';
       readonly lab: string;
-      readonly state: 'up' | 'unchanged' | 'down';
+      readonly state: 'up' | 'updated' | 'unchanged' | 'down';
       readonly detail: string;
       readonly ms: number;
     }
@@ -92,6 +94,8 @@ export interface CheckResult {
   readonly ms: number;
   /** Machine-readable metrics, such as outage times in milliseconds. */
   readonly metrics?: Readonly<Record<string, number>>;
+  /** The figures of a load, second by second. */
+  readonly series?: readonly LoadSecond[];
   /** The captured frames that the verdict is based on, if any. */
   readonly frames?: readonly FrameRef[];
   /** The check is inconclusive because a node stalled or the machine was too busy. A re-run may reach a verdict. */

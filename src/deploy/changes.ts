@@ -21,6 +21,8 @@ export const UNDO_TIMEOUT_MS = 60_000;
 export interface UndoableChange<Runner> {
   readonly change: JournalEntry;
   readonly undo: (executor: Runner) => Promise<unknown>;
+  /** Set if the following steps of the scenario build on the change. */
+  readonly outlastsStep?: true;
 }
 
 /**
@@ -174,10 +176,11 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
    * Undoes every change that this process made and that is still active. Returns what could not be undone, with the
    * reason.
    */
-  async undoAll(): Promise<readonly string[]> {
+  async undoAll(scope: 'step' | 'test' = 'test'): Promise<readonly string[]> {
     const remaining: string[] = [];
     for (const entry of [...this.#pending.values()].reverse()) {
       if (this.#labRemoved?.aborted) return [];
+      if (scope === 'step' && entry.outlastsStep) continue;
       await this.undo([entry]).catch((error: unknown) => {
         remaining.unshift(
           `${describeJournalEntry(entry.change)} (${error instanceof Error ? error.message : String(error)})`,

@@ -3,7 +3,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Failure } from '../core/errors/failure.ts';
 import { unreachable } from '../core/errors/result.ts';
 import type { EventSink } from '../core/events.ts';
-import type { ContainerRequirements } from '../core/model/container.ts';
 import { LABEL } from '../core/model/docker-labels.ts';
 import type { KernelName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
@@ -17,7 +16,6 @@ import { getDriver } from '../nodes/drivers/index.ts';
 import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
 import { restoreSourcePaths } from '../nodes/keepalived/source-paths.ts';
 import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
-import { buildNodeConfig } from '../nodes/provision/build-node-config.ts';
 import { buildNodeFiles } from '../nodes/provision/files.ts';
 import { getMissingFeatureHint } from '../nodes/provision/kernel-requirements.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
@@ -34,12 +32,15 @@ import { getNodeImage } from './kernels/choose-kernels.ts';
 import { describeCurrentProcess, LabLock } from './lab-lock.ts';
 import type { LabDeployment } from './lab-state.ts';
 import type { DeploymentPlan, PlanOperation } from './reconcile.ts';
+import { APPLICATION_REQUIREMENTS, findHopKernel, getFabricRequirements, getNodeRequirements } from './requirements.ts';
 
 export interface ExecuteOptions {
   readonly emit: EventSink;
   readonly signal?: AbortSignal | undefined;
   /** How long nodes may take to boot. Slow kernels raise this to their `minBootTimeoutMs`. */
   readonly bootTimeoutMs: number;
+  /** Images to use instead of those that the lab defines, by node. */
+  readonly imageTags?: ReadonlyMap<string, string | undefined>;
 }
 
 /** The folder of the fabric's socket, in the fabric and in every node. */
@@ -52,29 +53,10 @@ const LIVENESS_INTERVAL_MS = 1000;
 /** A failed node's log is polled until it stops changing. */
 const LOG_POLL_INTERVAL_MS = 100;
 const LOG_SETTLE_TIMEOUT_MS = 2000;
-/** Enough for packet captures and the small guest kernels of netem hops. */
-const FABRIC_MEMORY_MB = 1024;
-
-/** Lets the program of an image listen on any port and switch to its own user. */
-const APPLICATION_REQUIREMENTS: ContainerRequirements = {
-  capabilities: ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'KILL', 'NET_BIND_SERVICE', 'SETGID', 'SETUID'],
-  devices: [],
-  tmpfs: {},
-  writableNetSysctls: false,
-  memoryMb: 1024,
-};
 
 /** Another process created the lab's fabric first, so the container name is taken. */
 export class ConcurrentCreationError extends Error {
   override readonly name = 'ConcurrentCreationError';
-}
-
-/**
- * Returns the fabric's container requirements, including those of netem hops if one of the lab's kernels supports them.
- */
-function getFabricRequirements(nodeKernels: ReadonlyMap<string, KernelName>): ContainerRequirements {
-  const [hop] = [...nodeKernels.values()].flatMap((name) => kernels[name].hop ?? []);
-  return { ...(hop?.needs ?? kernels[HOST_KERNEL].needs), memoryMb: FABRIC_MEMORY_MB };
 }
 
 /** Executes a deployment plan. All decisions are made beforehand, in `reconcile`. */
@@ -155,6 +137,7 @@ export class PlanRunner {
             labels: {
               [LABEL.node]: '',
               [LABEL.kind]: 'fabric',
+              [LABEL.kernel]: findHopKernel(this.#kernels) ?? HOST_KERNEL,
               [LABEL.createdBy]: describeCurrentProcess(),
               [LABEL.definition]: packLab(this.#lab),
             },
@@ -168,34 +151,32 @@ export class PlanRunner {
         return;
       case 'create': {
         const node = getNode(this.#lab, op.target);
+        const image = this.#options.imageTags?.get(node.name) ?? getImageTag(getNodeImage(this.#lab, node, op.kernel));
         const token = randomBytes(16).toString('hex');
         this.#tokens.set(node.name, token);
         this.#reportProgress(node.name, 'creating');
         this.#ids.set(
           node.name,
-          await this.#create(
-            getContainerName(this.#lab.name, node.name),
-            getImageTag(getNodeImage(this.#lab, node, op.kernel)),
-            {
-              hostname: node.name,
-              labels: {
-                [LABEL.node]: node.name,
-                [LABEL.kind]: node.kind,
-                [LABEL.kernel]: op.kernel,
-                [LABEL.token]: token,
-                [LABEL.fabric]: this.#getContainerId(getContainerName(this.#lab.name)),
-              },
-              needs: getNodeRequirements(this.#lab, node, op.kernel),
-              command: [
-                ...(node.container === undefined ? scriptCommand('private-network') : scriptCommand('shared-network')),
-                'nodectl',
-                'init',
-                token,
-              ],
-              network: await this.#provideUserContainer(node),
-              volumesFrom: this.#getContainerId(getContainerName(this.#lab.name)),
+          await this.#create(getContainerName(this.#lab.name, node.name), image, {
+            hostname: node.name,
+            labels: {
+              [LABEL.node]: node.name,
+              [LABEL.kind]: node.kind,
+              [LABEL.kernel]: op.kernel,
+              [LABEL.image]: image,
+              [LABEL.token]: token,
+              [LABEL.fabric]: this.#getContainerId(getContainerName(this.#lab.name)),
             },
-          ),
+            needs: getNodeRequirements(this.#lab, node, op.kernel),
+            command: [
+              ...(node.container === undefined ? scriptCommand('private-network') : scriptCommand('shared-network')),
+              'nodectl',
+              'init',
+              token,
+            ],
+            network: await this.#provideUserContainer(node),
+            volumesFrom: this.#getContainerId(getContainerName(this.#lab.name)),
+          }),
         );
         this.#reportProgress(node.name, 'created');
         return;
@@ -337,7 +318,10 @@ export class PlanRunner {
     const canChangeKernel = driver?.supportsGuestKernels ?? true;
     const reason =
       driver?.explainStartFailure(log) ?? (canChangeKernel ? getMissingFeatureHint(log, kernel) : undefined);
-    const output = formatLogTail(failedNode.name, log);
+    // Other programs can push the error of the one that exited out of the last lines.
+    const [, program] = /: (\S+) exited with code/.exec(failed[0] ?? '') ?? [];
+    const programLog = log.split('\n').filter((line) => program !== undefined && line.startsWith(`${program}: `));
+    const output = formatLogTail(failedNode.name, programLog.join('\n') || log);
     const { redact } = collectLabSecrets(this.#lab);
     return new Failure('nodes-not-up', mapStrings({ nodes: failed, output, reason }, redact));
   }
@@ -373,19 +357,4 @@ function formatLogTail(node: string, log: string): string {
     .slice(-LOG_LINES_SHOWN)
     .map((line) => `    ${node}| ${line}`)
     .join('\n');
-}
-
-/** Returns what a node's container needs: for its kernel, for the driver of a director, and for its programs. */
-function getNodeRequirements(lab: Lab, node: LabNode, kernel: KernelName): ContainerRequirements {
-  const { needs, capabilities } = kernels[kernel];
-  const driverNeeds = node.driver ? getDriver(node).needs : { capabilities: [], devices: [], tmpfs: {}, memoryMb: 0 };
-  const devices = node.driver ? (getDriver(node).getExtraRequirement(node)?.devices ?? []) : [];
-  const extraCapabilities = capabilities([...buildNodeConfig(lab, node).capabilities, ...driverNeeds.capabilities]);
-  return {
-    ...needs,
-    capabilities: [...new Set([...needs.capabilities, ...extraCapabilities])],
-    devices: [...new Set([...needs.devices, ...driverNeeds.devices, ...devices])],
-    tmpfs: { ...needs.tmpfs, ...driverNeeds.tmpfs },
-    memoryMb: needs.memoryMb + driverNeeds.memoryMb,
-  };
 }

@@ -90,18 +90,21 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
 
   /**
    * Runs a command in a node and returns its result regardless of the exit code.
+   * @param input Data for its stdin.
    * @throws ObservationError if the node is not running.
    */
-  async tryRun(node: string, command: readonly string[]): Promise<ContainerExecResult> {
-    return this.#exec(this.getContainerId(node), this.#wrapCommand(command), node);
+  async tryRun(node: string, command: readonly string[], input?: Buffer): Promise<ContainerExecResult> {
+    // A tethered command would be terminated by the end of its input.
+    const wrapped = input ? ['nodectl', 'exec', '--', ...this.addChangeMarker(command)] : this.#wrapCommand(command);
+    return this.#exec(this.getContainerId(node), wrapped, node, input);
   }
 
   /**
    * Runs a command in a node and returns its stdout.
    * @throws ObservationError if the command fails.
    */
-  async run(node: string, command: readonly string[]): Promise<string> {
-    return assertSuccess(node, command, await this.tryRun(node, command)).stdout;
+  async run(node: string, command: readonly string[], input?: Buffer): Promise<string> {
+    return assertSuccess(node, command, await this.tryRun(node, command, input)).stdout;
   }
 
   /**
@@ -162,8 +165,17 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
     return ['nodectl', 'exec', '--tether', '--', ...this.addChangeMarker(command)];
   }
 
-  async #exec(container: string, command: readonly string[], location: string): Promise<ContainerExecResult> {
-    const options = { signal: this.signal, timeoutMs: COMMAND_TIMEOUT_MS, lane: this.#lane };
+  async #exec(
+    container: string,
+    command: readonly string[],
+    location: string,
+    input?: Buffer,
+  ): Promise<ContainerExecResult> {
+    const options = {
+      signal: this.signal,
+      timeoutMs: COMMAND_TIMEOUT_MS,
+      ...(input ? { input } : { lane: this.#lane }),
+    };
     return this.engine.exec(container, command, options).catch((error: unknown) => {
       if (error instanceof EngineError) throw new ObservationError(error.message, error.hint);
       if (error instanceof CommandLimitError)

@@ -11,6 +11,8 @@ export interface LabDeployment {
   readonly lab?: Lab;
   /** The container that holds the lab's network segments and its definition. */
   readonly fabric?: Container;
+  /** The container that holds the definition, if the lab has been edited since it started. */
+  readonly revision?: Container;
   /** A description of the process that created the fabric. */
   readonly createdBy?: string;
   /** The nodes that belong to the fabric, by name. */

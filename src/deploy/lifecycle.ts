@@ -37,7 +37,7 @@ export interface LabUpResult {
 type KernelsByNode = ReadonlyMap<string, KernelName>;
 
 /** Returns the kernels of a lab's nodes. Probes kernels, and builds images that are missing. */
-async function prepare(engine: Engine, lab: Lab, emit: EventSink): Promise<KernelsByNode> {
+export async function prepareLab(engine: Engine, lab: Lab, emit: EventSink): Promise<KernelsByNode> {
   const ensure = (images: readonly Image[]) => ensureImages(engine, images, (text) => emit({ type: 'note', text }));
   for (const { name, container } of lab.nodes)
     if (container && 'image' in container && !(await engine.inspectImage(container.image)))
@@ -64,7 +64,7 @@ function formatPosition({ lab, origin }: Lab, key: string): string {
 
 /** Returns the plan for starting a lab. Probes kernels, and builds images that are missing. */
 export async function planUp(engine: Engine, lab: Lab, options: DeployOptions): Promise<DeploymentPlan> {
-  const kernels = await prepare(engine, lab, options.emit);
+  const kernels = await prepareLab(engine, lab, options.emit);
   const state = await acquireLabLock(engine, lab.name, { ...options, timeoutMs: options.bootTimeoutMs });
   state.lock?.release();
   return buildPlan(lab, kernels, state, options);
@@ -94,7 +94,7 @@ function buildPlan(
 export async function bringUp(engine: Engine, lab: Lab, options: DeployOptions): Promise<LabUpResult> {
   const startedAtMs = performance.now();
   const [kernels, initial] = await Promise.all([
-    prepare(engine, lab, options.emit),
+    prepareLab(engine, lab, options.emit),
     inspectDeployment(engine, lab.name),
   ]);
   for (;;) {

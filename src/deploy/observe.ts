@@ -3,17 +3,24 @@ import { LABEL } from '../core/model/docker-labels.ts';
 import type { Lab } from '../core/model/lab.ts';
 import { pluralize } from '../core/text/pluralize.ts';
 import type { Container, Engine } from '../runtime/engine/engine.ts';
-import { APPLICATION_KIND, getFabricId, isFabric, unpackLab } from '../runtime/engine/labels.ts';
+import { APPLICATION_KIND, getFabricId, HELPER_KIND, isFabric, unpackLab } from '../runtime/engine/labels.ts';
 import { findDeploymentProblems } from './diagnose.ts';
 import type { LabDeployment, RunningLab } from './lab-state.ts';
 
 function toDeployment(name: string, containers: readonly Container[]): LabDeployment {
   const fabric = containers.find(isFabric);
-  const definition = fabric?.labels[LABEL.definition];
+  const getRevision = ({ labels }: Container) => Number(labels[LABEL.revision] ?? 0);
+  const [revision] = containers
+    .filter((c) => getRevision(c) > 0 && getFabricId(c) === fabric?.id)
+    .sort((a, b) => getRevision(b) - getRevision(a));
+  const definition = (revision ?? fabric)?.labels[LABEL.definition];
   const createdBy = fabric?.labels[LABEL.createdBy];
   const lab = definition === undefined || createdBy === undefined ? undefined : readDefinition(definition);
   const nodeContainers = containers.filter(
-    (c) => c !== fabric && c.labels[LABEL.kind] !== APPLICATION_KIND && (!fabric || getFabricId(c) === fabric.id),
+    (c) =>
+      c !== fabric &&
+      ![APPLICATION_KIND, HELPER_KIND].includes(c.labels[LABEL.kind] ?? '') &&
+      (!fabric || getFabricId(c) === fabric.id),
   );
   const nodes = new Map(nodeContainers.map((c) => [c.labels[LABEL.node] ?? c.name, c]));
   return {
@@ -22,6 +29,7 @@ function toDeployment(name: string, containers: readonly Container[]): LabDeploy
     nodes,
     ...(lab ? { lab } : {}),
     ...(fabric ? { fabric } : {}),
+    ...(revision ? { revision } : {}),
     ...(createdBy === undefined ? {} : { createdBy }),
   };
 }

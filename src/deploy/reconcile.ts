@@ -80,52 +80,10 @@ export function reconcile(
   { recreate = false, unfinished = [] }: { readonly recreate?: boolean; readonly unfinished?: UnfinishedNodes } = {},
 ): DeploymentPlan {
   const reason = getRecreateReason(running, { recreate, unfinished });
-  if (reason === undefined && running.fabric) {
-    const interrupted = lab.nodes
-      .filter((n) => unfinished.includes(n.name) && running.nodes.has(n.name))
-      .map((n) => n.name);
-    const exited = lab.nodes
-      .filter((n) => running.nodes.get(n.name)?.running === false && !interrupted.includes(n.name))
-      .map((n) => n.name);
-    const absent = lab.nodes.filter((n) => !running.nodes.has(n.name)).map((n) => n.name);
-    const toCreate = [...absent, ...interrupted];
-    const toStart = [...exited, ...toCreate];
-    if (toStart.length === 0) return [];
-    return [
-      [
-        ...findOrphans(running).map(
-          (c): PlanOperation => ({ op: 'remove', target: c.name, id: c.id, cause: 'left over from another run' }),
-        ),
-        ...interrupted.map((n): PlanOperation => {
-          const { name, id } = requireDefined(running.nodes.get(n), `container of ${n}`);
-          return { op: 'remove', target: name, id, cause: 'start-up was interrupted' };
-        }),
-      ],
-      toCreate.map(
-        (n): PlanOperation => ({
-          op: 'create',
-          target: n,
-          kernel: getKernel(kernels, n),
-          cause: interrupted.includes(n) ? 'start-up was interrupted' : 'container is missing',
-        }),
-      ),
-      toStart.map(
-        (n): PlanOperation => ({ op: 'start', target: n, cause: exited.includes(n) ? 'container exited' : 'new' }),
-      ),
-      [
-        {
-          op: 'connect',
-          target: getContainerName(lab.name),
-          nodes: toStart,
-          bridges: false,
-          cause: 'links were lost with the network namespaces',
-        },
-      ],
-    ].filter((stage): stage is PlanOperation[] => stage.length > 0);
-  }
+  if (reason === undefined) return planRepair(lab, kernels, running, unfinished);
   const names = lab.nodes.map((n) => n.name);
   const stages: (readonly PlanOperation[])[] = [
-    ...planRemoval(running.containers, reason ?? ''),
+    ...planRemoval(running.containers, reason),
     // Create the fabric first, so that everything else can be found and removed through it.
     [{ op: 'create-fabric', target: getContainerName(lab.name), cause: 'new' }],
     [
@@ -136,6 +94,57 @@ export function reconcile(
     [{ op: 'connect', target: getContainerName(lab.name), nodes: names, bridges: true, cause: 'new' }],
   ];
   return stages.filter((stage) => stage.length > 0);
+}
+
+/** Plans the start of the nodes that a running fabric lacks. */
+export function planRepair(
+  lab: Lab,
+  kernels: ReadonlyMap<string, KernelName>,
+  running: LabDeployment,
+  unfinished: UnfinishedNodes = [],
+): DeploymentPlan {
+  const interrupted = lab.nodes
+    .filter((n) => unfinished.includes(n.name) && running.nodes.has(n.name))
+    .map((n) => n.name);
+  const exited = lab.nodes
+    .filter((n) => running.nodes.get(n.name)?.running === false && !interrupted.includes(n.name))
+    .map((n) => n.name);
+  const absent = lab.nodes.filter((n) => !running.nodes.has(n.name)).map((n) => n.name);
+  const toCreate = [...absent, ...interrupted];
+  const toStart = [...exited, ...toCreate];
+  const orphans = findOrphans(lab, running).map(
+    (c): PlanOperation => ({ op: 'remove', target: c.name, id: c.id, cause: 'left over from another run' }),
+  );
+  if (toStart.length === 0) return orphans.length > 0 ? [orphans] : [];
+  return [
+    [
+      ...orphans,
+      ...interrupted.map((n): PlanOperation => {
+        const { name, id } = requireDefined(running.nodes.get(n), `container of ${n}`);
+        return { op: 'remove', target: name, id, cause: 'start-up was interrupted' };
+      }),
+    ],
+    toCreate.map(
+      (n): PlanOperation => ({
+        op: 'create',
+        target: n,
+        kernel: getKernel(kernels, n),
+        cause: interrupted.includes(n) ? 'start-up was interrupted' : 'container is missing',
+      }),
+    ),
+    toStart.map(
+      (n): PlanOperation => ({ op: 'start', target: n, cause: exited.includes(n) ? 'container exited' : 'new' }),
+    ),
+    [
+      {
+        op: 'connect',
+        target: getContainerName(lab.name),
+        nodes: toStart,
+        bridges: false,
+        cause: 'links were lost with the network namespaces',
+      },
+    ],
+  ].filter((stage): stage is PlanOperation[] => stage.length > 0);
 }
 
 /** Returns why the lab must be recreated: '' if it does not exist yet, undefined if it can be reused. */
@@ -152,9 +161,10 @@ function getRecreateReason(
   return undefined;
 }
 
-/** Returns containers with the lab's name that belong to no existing fabric. */
-function findOrphans(running: LabDeployment): readonly Container[] {
-  return running.containers.filter((c) => getFabricId(c) !== running.fabric?.id);
+/** Returns containers with the lab's name that belong to no existing fabric, or to a node that an interrupted edit added. */
+function findOrphans(lab: Lab, running: LabDeployment): readonly Container[] {
+  const isUnknownNode = (node = '') => node !== '' && !lab.nodes.some(({ name }) => name === node);
+  return running.containers.filter((c) => getFabricId(c) !== running.fabric?.id || isUnknownNode(c.labels[LABEL.node]));
 }
 
 function getKernel(kernels: ReadonlyMap<string, KernelName>, node: string): KernelName {

@@ -4,12 +4,13 @@ import { computeDistribution } from '../verify/results/distribution.ts';
 import type { Report } from '../verify/results/report-types.ts';
 import { minRankSumPValue, rankSumPValue } from './rank-sum.ts';
 
-/** A metric to compare. Lower is better. */
+/** A metric to compare. */
 interface MetricDefinition {
   readonly name: string;
   readonly unit: 'ms' | '';
   /** Measured by the probe, so its resolution is limited by the probe's interval and lag. */
   readonly probed?: true;
+  readonly isHigherBetter?: true;
 }
 const METRICS = {
   outageMs: { name: 'outage', unit: 'ms', probed: true },
@@ -19,6 +20,11 @@ const METRICS = {
   flaps: { name: 'flaps', unit: '' },
   firstAdvertMs: { name: 'first advert', unit: 'ms' },
   convergenceMs: { name: 'routes', unit: 'ms' },
+  latencyMs: { name: 'latency', unit: 'ms' },
+  requestsPerSecond: { name: 'requests per second', unit: '', isHigherBetter: true },
+  errors: { name: 'errors', unit: '' },
+  p50Ms: { name: 'latency p50', unit: 'ms' },
+  p99Ms: { name: 'latency p99', unit: 'ms' },
   expiryMs: { name: 'persistence expired', unit: 'ms' },
 } as const satisfies Record<string, MetricDefinition>;
 type MetricKey = keyof typeof METRICS;
@@ -266,13 +272,14 @@ function detectMetricChange(
   ];
   const pValue = rankSumPValue(beforeValues, afterValues);
   if (pValue > threshold || Math.abs(after - before) <= uncertainty) return undefined;
+  const { isHigherBetter }: MetricDefinition = METRICS[metric];
   return {
     kind: 'metric',
     lab: checkPair.lab,
     check: checkPair.check,
     metric: METRICS[metric].name,
     unit: METRICS[metric].unit,
-    direction: after > before ? 'worse' : 'better',
+    direction: (isHigherBetter ? after < before : after > before) ? 'worse' : 'better',
     before,
     after,
     runs: [beforeValues.length, afterValues.length],

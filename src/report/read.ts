@@ -24,6 +24,16 @@ const resultSchema = z.looseObject({
   evidence: z.array(z.string()).default([]),
   ms: z.number().default(0),
   metrics: z.record(z.string(), z.number()).optional(),
+  series: z
+    .array(
+      z.object({
+        responses: z.number(),
+        errors: z.number(),
+        p50Ms: z.number().exactOptional(),
+        p99Ms: z.number().exactOptional(),
+      }),
+    )
+    .optional(),
   frames: z
     .array(z.object({ segment: z.string(), timeUs: z.number(), unexpected: z.literal(true).optional() }))
     .optional(),
@@ -59,6 +69,7 @@ const attemptSchema = z.looseObject({
       kernel: z.string(),
       kernelVersion: z.string(),
       driver: z.string().optional(),
+      software: z.array(z.string()).optional(),
     }),
   ),
   software: z.array(z.string()),

@@ -110,7 +110,9 @@ export function Editor({ lab, file, validation, canStart, send, onClose }: Edito
         </span>
       </div>
       {!canStart && (
-        <p class="muted">Changes do not affect the running lab. Take it down and start it again to apply them.</p>
+        <p class="muted">
+          Saving does not affect the running lab. Run <code>lab up</code> to apply the changes.
+        </p>
       )}
       <div class="editor" ref={container} />
       <p class={errorCount > 0 ? 'state-bad' : 'muted'} role="status">

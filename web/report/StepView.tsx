@@ -4,7 +4,8 @@ import { CheckList } from '../components/CheckList.tsx';
 import { CheckRow } from '../components/CheckRow.tsx';
 import { DotPlot } from '../components/DotPlot.tsx';
 import type { CheckFilter } from '../components/FilterBar.tsx';
-import { formatMs, summarizeVerdict } from '../components/format.ts';
+import { formatCountWithNoun, formatMs, summarizeVerdict } from '../components/format.ts';
+import { LoadPlot } from '../components/LoadPlot.tsx';
 import { TimelineView } from '../components/TimelineView.tsx';
 import { VerdictMark } from '../components/VerdictMark.tsx';
 import { checkMatchesFilter, isFiltering } from './filter.ts';
@@ -60,10 +61,12 @@ export function StepView({ lab, index, filter, route, heading: Heading }: StepVi
         <span class="step-number">{index + 1}</span>
         <a href={`#${anchor}`}>{step.title}</a>
         <span class="muted step-count">
-          {isFiltering(filter) ? `${checks.length} of ${step.checks.length}` : step.checks.length} checks
+          {isFiltering(filter) && `${checks.length} of `}
+          {formatCountWithNoun(step.checks.length, 'check')}
         </span>
       </Heading>
       <Timelines step={step} lab={lab} index={index} />
+      {step.checks.map(({ series }) => series && <LoadPlot series={series} />)}
       <CheckList
         checks={checks}
         expandBlocked={isFiltering(filter) || checks.some((check) => check.verdict === 'blocked' && isCurrent(check))}

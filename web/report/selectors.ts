@@ -91,8 +91,21 @@ export function getEnvironmentEntries(labs: readonly LabPage[]): readonly Enviro
       label: 'Node kernels',
       values: tally(nodes.filter((n) => n.kernel !== 'none').map((n) => `${n.kernel} ${n.kernelVersion}`)),
     },
+    { label: 'Versions', values: labs.length === 1 ? nodes.flatMap(describeNodeVersions) : [] },
     { label: 'Load balancers', values: tally(nodes.flatMap((n) => n.driver ?? [])) },
   ].filter((fact) => fact.values.length > 0);
+}
+
+/** The programs that matter on each kind of node. The image has all of them. */
+const PROGRAMS_BY_KIND: Readonly<Record<string, RegExp>> = {
+  director: /^keepalived /,
+  switch: /^frr /,
+  realserver: /^nginx /,
+};
+
+function describeNodeVersions({ name, kind, software = [] }: LabPage['nodes'][number]): string[] {
+  const versions = software.filter((line) => PROGRAMS_BY_KIND[kind]?.test(line));
+  return versions.length > 0 ? [`${name}: ${versions.join('; ')}`] : [];
 }
 
 /** Returns the dot plot rows for all steps of all labs. */

@@ -15,9 +15,11 @@ import * as images from './commands/images.command.ts';
 import { importCommand } from './commands/import.command.ts';
 import { initCommand } from './commands/init.command.ts';
 import { inspectCommand } from './commands/inspect.command.ts';
+import { loadCommand } from './commands/load.command.ts';
 import { logsCommand } from './commands/logs.command.ts';
 import { lsCommand } from './commands/ls.command.ts';
 import { measureCommand } from './commands/measure.command.ts';
+import { portForwardCommand } from './commands/port-forward.command.ts';
 import * as report from './commands/report.command.ts';
 import { schemaCommand } from './commands/schema.command.ts';
 import { taskCommand } from './commands/task.command.ts';
@@ -42,6 +44,7 @@ export const cliCommands: readonly (CliCommand | CommandGroup)[] = [
   inspectCommand,
   execCommand,
   interactiveShellCommand,
+  portForwardCommand,
   captureCommand,
   watchCommand,
   uiCommand,
@@ -53,6 +56,7 @@ export const cliCommands: readonly (CliCommand | CommandGroup)[] = [
   faultCommand,
   healCommand,
   measureCommand,
+  loadCommand,
   compareCommand,
   bisectCommand,
   checklistCommand,

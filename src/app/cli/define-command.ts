@@ -144,7 +144,7 @@ export function repeatableFlag<T>(
 }
 
 /** A duration, parsed to milliseconds. */
-function durationFlag(syntax: string, help: string): Flag<number | undefined> {
+export function durationFlag(syntax: string, help: string): Flag<number | undefined> {
   return new Flag(
     new Option(syntax, help).argParser((input: string) => {
       const ms = parseDuration(input);

@@ -25,8 +25,6 @@ export async function buildTcpdumpCommand(
   const point = await findCapturePoint(running, location);
   const tcpdump = [
     'tcpdump',
-    '-Z',
-    'root',
     '-i',
     point.device,
     '-nn',

@@ -83,6 +83,9 @@ export function loadLab(argument: string, options: LabOptions = {}, { printWarni
   const kernel = options.kernel ?? (options.qemu === undefined ? undefined : CUSTOMIZABLE_KERNEL);
   const { driver, dpvsPorts, allowOutside = false } = options;
   const overrides = { ...(kernel && { kernel }), ...(driver && { driver }), ...(dpvsPorts && { dpvsPorts }) };
+  const buildFlags = ['keepalived', 'frr', CUSTOMIZABLE_KERNEL].flatMap((name) =>
+    process.env[`LAB_${name.toUpperCase()}`] ? `--${name}` : [],
+  );
   const lab: Lab = {
     ...result.value.lab,
     ...(listLabNames().includes(argument) ? {} : { from: resolve(argument) }),
@@ -90,6 +93,7 @@ export function loadLab(argument: string, options: LabOptions = {}, { printWarni
       file: resolve(file),
       allowOutside,
       overrides,
+      ...(buildFlags.length > 0 && { buildFlags }),
       lines: findSoftwareLines(result.value.lab, result.value.source),
     },
   };

@@ -1,7 +1,8 @@
 import { Failure } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getPrimaryClient, getService } from '../../core/model/lookup.ts';
-import { type FaultStep, MAX_FLOWS } from '../../core/model/step.ts';
+import { getPrimaryClient } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { type FaultStep, listAddressServices, MAX_FLOWS } from '../../core/model/step.ts';
 import { parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
 
 export interface MeasurementSpec {
@@ -23,13 +24,11 @@ export function validateMeasurement({ runs, flows }: MeasurementSpec): void {
 
 /** @throws Failure if the service or a client does not exist. */
 export function buildMeasurementStep(lab: Lab, options: MeasurementSpec): FaultStep {
-  const service = options.service ?? lab.services[0]?.name;
-  if (service === undefined || !lab.services.some((s) => s.name === service))
-    throw new Failure('no-service', { lab: lab.name, service });
+  const service = selectService(lab, options.service);
   return {
     kind: 'fault',
     fault: parseFaultOrThrow(lab, options.fault),
-    service,
+    ...toStepTarget(lab, service),
     clients: selectClients(lab, service, options.clients),
     flows: options.flows,
     expectsSameServer: false,
@@ -40,10 +39,27 @@ export function buildMeasurementStep(lab: Lab, options: MeasurementSpec): FaultS
   };
 }
 
+/**
+ * Returns the requested service or VRRP address, or else the first. The scenario says on which addresses directors respond.
+ * @throws Failure if there is none.
+ */
+export function selectService(lab: Lab, requested: string | undefined): Service {
+  const services = [...lab.services, ...listAddressServices(lab.scenario)];
+  const service = services.find(({ name }) => name === (requested ?? name));
+  if (!service)
+    throw new Failure('no-service', { lab: lab.name, service: requested, names: services.map((s) => s.name) });
+  return service;
+}
+
+/** Returns the properties with which a step refers to a result of `selectService`. */
+export function toStepTarget(lab: Lab, service: Service): Pick<FaultStep, 'service' | 'addressService'> {
+  return { service: service.name, ...(lab.services.includes(service) ? {} : { addressService: service }) };
+}
+
 /** @throws Failure if a requested client does not exist. */
-function selectClients(lab: Lab, service: string, requested: readonly string[] | undefined): readonly string[] {
+function selectClients(lab: Lab, service: Service, requested: readonly string[] | undefined): readonly string[] {
   const clients = lab.nodes.filter((n) => n.kind === 'client').map((n) => n.name);
   const unknownClient = requested?.find((name) => !clients.includes(name));
   if (unknownClient !== undefined) throw new Failure('no-client', { lab: lab.name, client: unknownClient, clients });
-  return requested === undefined ? [getPrimaryClient(lab, getService(lab, service)).name] : [...new Set(requested)];
+  return requested === undefined ? [getPrimaryClient(lab, service).name] : [...new Set(requested)];
 }

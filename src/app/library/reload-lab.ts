@@ -23,7 +23,7 @@ interface ReloadOptions {
  * @throws Failure if the files are invalid, or differ from the running lab in more than the scenario.
  */
 export function reloadRunningLab(running: Lab, emit: EventSink, options: ReloadOptions = {}): Lab {
-  const { name, origin, labels } = running;
+  const { name, origin } = running;
   const argument = options.argument ?? findOriginalArgument(running);
   if (argument === undefined) {
     emit({ type: 'note', text: `cannot find the lab file of ${name}; testing the lab as it was started` });
@@ -31,21 +31,35 @@ export function reloadRunningLab(running: Lab, emit: EventSink, options: ReloadO
   }
   const file = findLabFile(argument);
   const allowOutside = options.allowOutside || (origin?.file === resolve(file) && origin.allowOutside);
-  const containers = Object.fromEntries(
-    running.nodes.flatMap((n) => (n.container && 'id' in n.container ? [[n.name, n.container.id]] : [])),
-  );
-  const lab = withContainers(loadLab(argument, { ...origin?.overrides, name, allowOutside }), containers);
+  const lab = withAttachments(loadLab(argument, { ...origin?.overrides, name, allowOutside }), running);
 
   const changed = [...diffLabs(running, { ...lab, scenario: running.scenario }), ...diffFaultFiles(running, lab)];
   if (changed.length > 0)
     throw new Failure('stale-lab', { lab: name, file, changed, upCommand: formatUpCommand({ name, lab }) });
-  for (const node of lab.nodes)
-    if (!node.setup && runsCustomCommand(node, lab.scenario) && !runsCustomCommand(node, running.scenario))
+  noteMissingCapabilities(running, lab, emit);
+  return lab;
+}
+
+/** Adds the containers and labels that a user of the library attached to a running lab. Its file does not have them. */
+export function withAttachments(lab: Lab, { nodes, labels }: Lab): Lab {
+  const attached = nodes.filter(({ name }) => lab.nodes.some((node) => node.name === name));
+  const containers = attached.flatMap((n) => (n.container && 'id' in n.container ? [[n.name, n.container.id]] : []));
+  return { ...withContainers(lab, Object.fromEntries(containers)), ...(labels && { labels }) };
+}
+
+/** Reports the nodes in which a new scenario runs commands, apart from those that were `started` with it. */
+export function noteMissingCapabilities(
+  running: Lab,
+  lab: Lab,
+  emit: EventSink,
+  started: readonly string[] = [],
+): void {
+  for (const node of lab.nodes.filter(({ name, setup }) => !setup && !started.includes(name)))
+    if (runsCustomCommand(node, lab.scenario) && !runsCustomCommand(node, running.scenario))
       emit({
         type: 'note',
         text: `${node.name} was started without the extra capabilities for \`run\` steps (such as CAP_KILL); recreate the lab if a command needs them`,
       });
-  return labels ? { ...lab, labels } : lab;
 }
 
 /** Returns undefined if the lab file was deleted or is on another machine. */

@@ -59,7 +59,7 @@ export class LabWatcher {
   #tables: readonly LiveTable[] = [];
   #labInfo: StaticLabInfo | undefined;
   #connection:
-    | { readonly fabric: string; readonly session: LiveSession; readonly tables: ServiceTableStreams }
+    | { readonly definition: string; readonly session: LiveSession; readonly tables: ServiceTableStreams }
     | undefined;
   readonly #pollTimer = new WakeableTimer();
   readonly #listener: ChangeListener;
@@ -220,7 +220,8 @@ export class LabWatcher {
 
   async #poll(executor: LabExecutor, startMs: number): Promise<void> {
     const fabric = executor.running.fabric.id;
-    if (this.#connection?.fabric !== fabric || this.#connection.session.isDisconnected) {
+    const definition = executor.running.revision?.id ?? fabric;
+    if (this.#connection?.definition !== definition || this.#connection.session.isDisconnected) {
       await this.#close({ gone: true });
       const detectors = new Map<string, GapDetector>();
       const onSample = (sample: ProbeSample) => {
@@ -236,7 +237,7 @@ export class LabWatcher {
         this.#refreshMasters(),
       );
       const tables = new ServiceTableStreams((node, table) => this.#handleTable(executor.lab, node, table));
-      this.#connection = { fabric, session, tables };
+      this.#connection = { definition, session, tables };
       this.#labInfo = {
         name: this.name,
         source: executor.lab.source,

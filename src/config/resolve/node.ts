@@ -79,6 +79,13 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
   const setup = raw.setup === undefined ? undefined : resolver.readUserFile(raw.setup, [...path, 'setup']);
   const keepalived =
     raw.keepalived === undefined ? undefined : resolver.readUserFile(raw.keepalived, [...path, 'keepalived']);
+  const build =
+    raw.builds &&
+    resolver.resolveKeepalivedBuild({ name, ...(driver && { driver }) }, raw.builds.keepalived, [
+      ...path,
+      'builds',
+      'keepalived',
+    ]);
   const baseNode = {
     name,
     kind: raw.kind,
@@ -100,6 +107,7 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     files: resolveFiles(resolver, name, raw),
     ...(setup ? { setup } : {}),
     ...(keepalived ? { keepalived } : {}),
+    ...(build ? { builds: { keepalived: build } } : {}),
     ...resolveUserSoftware(raw),
   } satisfies LabNode;
   const kni = resolveKniAddresses(resolver, baseNode, raw);

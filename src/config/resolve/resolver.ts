@@ -1,5 +1,10 @@
-import type { Result } from '../../core/errors/result.ts';
-import type { DriverName, PortBackend } from '../../core/model/keywords.ts';
+import { ok, type Result } from '../../core/errors/result.ts';
+import {
+  BUNDLED_BUILD,
+  type DriverName,
+  type PortBackend,
+  PROGRAM_VERSION_PATTERN,
+} from '../../core/model/keywords.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import {
   type Address,
@@ -11,6 +16,7 @@ import {
   toNetwork,
 } from '../../core/net/cidr.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
+import { drivers } from '../../nodes/drivers/index.ts';
 import { getDeviceNameConflict } from '../../nodes/kernels/device-names.ts';
 import type { DiagnosticCollector } from '../diagnostic.ts';
 import type { FileContent } from '../safe-read.ts';
@@ -27,6 +33,18 @@ export type ReferencedFileReader = (
   mayBeExternal: boolean,
 ) => Result<FileContent & Pick<UserFile, 'external'>, string>;
 
+/**
+ * Returns the absolute path of a custom build. An error is a phrase to append to the build's name, such as "does not
+ * exist".
+ */
+export type BuildLocator = (path: string, kind: 'file' | 'folder' | 'file or folder') => Result<string, string>;
+
+interface ResolverOptions {
+  readonly driver?: DriverName | undefined;
+  readonly dpvsPorts?: PortBackend | undefined;
+  readonly findBuild?: BuildLocator | undefined;
+}
+
 /** Shared state for resolving a lab file: its content, segments, address assignments and the errors found so far. */
 export class Resolver implements StepResolver {
   readonly segments = new Map<string, readonly Subnet[]>();
@@ -41,6 +59,7 @@ export class Resolver implements StepResolver {
   readonly #claims = new Map<string, { path: YamlPath; usage: string }>();
   readonly #source: LabSource;
   readonly #readFile: ReferencedFileReader;
+  readonly #findBuild: BuildLocator;
   readonly #dropped: ReadonlySet<string>;
   readonly #incompleteSections: ReadonlySet<string>;
   readonly #diagnostics: DiagnosticCollector;
@@ -54,11 +73,9 @@ export class Resolver implements StepResolver {
     source: LabSource,
     readFile: ReferencedFileReader,
     { dropped, diagnostics }: { readonly dropped: ReadonlySet<string>; readonly diagnostics: DiagnosticCollector },
-    {
-      driver,
-      dpvsPorts,
-    }: { readonly driver?: DriverName | undefined; readonly dpvsPorts?: PortBackend | undefined } = {},
+    { driver, dpvsPorts, findBuild = ok }: ResolverOptions = {},
   ) {
+    this.#findBuild = findBuild;
     this.driver = driver;
     this.ports = dpvsPorts;
     this.raw = raw;
@@ -183,6 +200,26 @@ export class Resolver implements StepResolver {
     }
     const { bytes, mode, external } = result.value;
     return { path: name, base64: external ? '' : bytes.toString('base64'), mode, ...(external && { external }) };
+  }
+
+  /** Returns a package version as it is, and a path as `locateBuild` does. */
+  resolveBuild(name: string, kind: Parameters<BuildLocator>[1], path: YamlPath): string | undefined {
+    return PROGRAM_VERSION_PATTERN.test(name) ? name : this.locateBuild(name, kind, path);
+  }
+
+  /** Returns the absolute path of a build, or reports an error. */
+  locateBuild(name: string, kind: Parameters<BuildLocator>[1], path: YamlPath): string | undefined {
+    const result = this.#findBuild(name, kind);
+    if (!result.ok) this.reportError(path, `"${name}" ${result.error}`);
+    return result.ok ? result.value : undefined;
+  }
+
+  resolveKeepalivedBuild({ name, driver }: Pick<LabNode, 'name' | 'driver'>, build: string, path: YamlPath) {
+    if (driver !== undefined && drivers[driver].customKeepalived)
+      return build === BUNDLED_BUILD ? build : this.resolveBuild(build, 'file or folder', path);
+    const reason = driver ? `driver ${driver} only works with the keepalived of its own build` : 'it is not a director';
+    this.reportError(path, `"${name}" cannot run another keepalived: ${reason}`);
+    return undefined;
   }
 
   /** Finds a node by name. Reports an error if it does not exist or has the wrong kind. */

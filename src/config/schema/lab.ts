@@ -2,6 +2,7 @@ import * as z from 'zod';
 import { DRIVERS, KERNEL_CHOICES, LINT_RULE_IDS } from '../../core/model/keywords.ts';
 import { parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { bgpSchema } from './bgp.ts';
+import { buildsSchema } from './builds.ts';
 import { kernelRequirementsSchema, nodeSchema } from './node.ts';
 import { ospfSchema } from './ospf.ts';
 import {
@@ -59,22 +60,6 @@ const kernelSchema = z
     description:
       'Kernel for nodes that may need a guest kernel (default auto): `auto`, `host`, `uml`, `qemu`, or `{ qemu: VERSION }`, where VERSION is a Debian kernel (6.1, 6.12 or "5.10") or a folder containing bzImage and lib/modules',
   });
-
-/** A custom build or a Debian package version. Versions must be strings, because YAML would read 10.10 as 10.1. */
-const programSchema = (description: string, version: string) =>
-  stringSchema(
-    `a path relative to the lab file, or a quoted version from a Debian release ("${version}")`,
-    description,
-    (v) => v !== '',
-  ).optional();
-
-const buildsSchema = z.strictObject(
-  {
-    keepalived: programSchema('The keepalived binary for IPVS directors, or its build or install folder', '2.2.7'),
-    frr: programSchema('The folder in which FRR was built or installed, for nodes that run OSPF or BGP', '10.3'),
-  },
-  expecting('replacements for the bundled programs: { keepalived: ./build/keepalived, frr: "10.3" }'),
-);
 
 const reasonSchema = stringSchema(
   'a short explanation',

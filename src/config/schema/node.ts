@@ -8,6 +8,7 @@ import {
   SERVED_PROTOCOLS,
 } from '../../core/model/keywords.ts';
 import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { nodeBuildsSchema } from './builds.ts';
 import { dpvsNodeKeys } from './dpvs.ts';
 import {
   addressListSchema,
@@ -231,6 +232,7 @@ export const nodeSchema = z
         "Your shell script; it runs after the node's addresses are set and before its services start. On a DPVS director, it runs after each start of DPVS",
       ).optional(),
       keepalived: pathSchema('Your keepalived.conf, used unchanged in place of the generated one').optional(),
+      builds: nodeBuildsSchema.optional(),
       config_id: stringSchema(
         'letters, digits, dots, hyphens and underscores',
         "The name that keepalived compares with `@` conditionals (default: the node's name)",

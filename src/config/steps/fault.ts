@@ -1,11 +1,7 @@
 import * as z from 'zod';
 import { FLOW_OUTCOMES } from '../../core/model/keywords.ts';
-import { findVrrpInstanceByAddress, getServiceClients } from '../../core/model/lookup.ts';
-import type { LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
-import { type AllowedOutage, MAX_FLOWS, type Step } from '../../core/model/step.ts';
-import { createAddressService } from '../../core/modes/address-service.ts';
-import { parseAddress } from '../../core/net/cidr.ts';
+import { getServiceClients } from '../../core/model/lookup.ts';
+import { type AllowedOutage, type FaultStep, MAX_FLOWS } from '../../core/model/step.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
 import { disablesLastServer } from '../../nodes/faults/server-effects.ts';
@@ -23,7 +19,9 @@ import {
   stringSchema,
 } from '../schema/primitives.ts';
 import type { YamlPath } from '../source.ts';
+import { resolveAddressService } from './address-service.ts';
 import { expectationSchema, resolveExpectation } from './expectation.ts';
+import { backgroundLoadSchema, resolveLoad } from './load.ts';
 import {
   resolveServiceName,
   type StepResolveContext,
@@ -42,50 +40,46 @@ const faultSchema = stringSchema(
 /** Minimum number of clients needed to verify that clients stay on their real servers. */
 const MIN_AFFINITY_CLIENTS = 4;
 
+export const faultOptionsSchema = z.strictObject({
+  inject: faultSchema,
+  with: pathSchema('The new configuration for a reload fault (default: the current one)').optional(),
+  service: serviceNameSchema('The service that is probed (default: the first)').optional(),
+  vip: addressSchema(
+    'A VRRP address to probe instead of a service. The directors respond on it themselves (`serve` or `programs`), as a proxy or router would',
+  ).optional(),
+  outage: z
+    .union([z.enum(['until-healed', 'partial']), durationSchema('Maximum outage', ...WAIT_RANGE)], {
+      error: `expected ${describeDurationRange(...WAIT_RANGE)}, until-healed or partial`,
+    })
+    .meta({
+      description:
+        'Longest allowed outage (default: derived from the configured timers), `partial` if some requests keep failing, or `until-healed` if the outage continues until the fault is healed (default for a fault on the only real server)',
+    })
+    .optional(),
+  clients: oneOrMore(
+    nodeNameSchema('A client'),
+    'a client',
+    'The clients that probe the service (default: the first)',
+  ).optional(),
+  flows: integerSchema('Connections that each client holds open (default 1)', 1, MAX_FLOWS).optional(),
+  flow: enumSchema('Expected effect on established connections: all survive, or some break', FLOW_OUTCOMES).optional(),
+  sticky: booleanSchema('Clients must stay on the same real servers while the fault is active').optional(),
+  during: z
+    .array(expectationSchema, expecting('a list of expectations'))
+    .meta({ description: 'Expectations while the fault is active, in this order' })
+    .optional(),
+  healed: z
+    .array(expectationSchema, expecting('a list of expectations'))
+    .meta({ description: 'Expectations after the fault is healed, in this order' })
+    .optional(),
+  load: backgroundLoadSchema.optional(),
+  repeat: integerSchema('Number of repetitions (default 1)', 1, 1000).optional(),
+});
+
 const shape = z
-  .union(
-    [
-      faultSchema,
-      z.strictObject({
-        inject: faultSchema,
-        with: pathSchema('The new configuration for a reload fault (default: the current one)').optional(),
-        service: serviceNameSchema('The service that is probed (default: the first)').optional(),
-        vip: addressSchema(
-          'A VRRP address to probe instead of a service. The directors respond on it themselves (`serve` or `programs`), as a proxy or router would',
-        ).optional(),
-        outage: z
-          .union([z.enum(['until-healed', 'partial']), durationSchema('Maximum outage', ...WAIT_RANGE)], {
-            error: `expected ${describeDurationRange(...WAIT_RANGE)}, until-healed or partial`,
-          })
-          .meta({
-            description:
-              'Longest allowed outage (default: derived from the configured timers), `partial` if some requests keep failing, or `until-healed` if the outage continues until the fault is healed (default for a fault on the only real server)',
-          })
-          .optional(),
-        clients: oneOrMore(
-          nodeNameSchema('A client'),
-          'a client',
-          'The clients that probe the service (default: the first)',
-        ).optional(),
-        flows: integerSchema('Connections that each client holds open (default 1)', 1, MAX_FLOWS).optional(),
-        flow: enumSchema(
-          'Expected effect on established connections: all survive, or some break',
-          FLOW_OUTCOMES,
-        ).optional(),
-        sticky: booleanSchema('Clients must stay on the same real servers while the fault is active').optional(),
-        during: z
-          .array(expectationSchema, expecting('a list of expectations'))
-          .meta({ description: 'Expectations while the fault is active, in this order' })
-          .optional(),
-        healed: z
-          .array(expectationSchema, expecting('a list of expectations'))
-          .meta({ description: 'Expectations after the fault is healed, in this order' })
-          .optional(),
-        repeat: integerSchema('Number of repetitions (default 1)', 1, 1000).optional(),
-      }),
-    ],
-    { error: 'expected a fault such as kill:lb1, or { inject: kill:lb1, during: [...], healed: [...] }' },
-  )
+  .union([faultSchema, faultOptionsSchema], {
+    error: 'expected a fault such as kill:lb1, or { inject: kill:lb1, during: [...], healed: [...] }',
+  })
   .meta({
     description: 'Injects a fault, measures its impact on clients and heals it. Specify a fault, or `{ inject, ... }`',
   });
@@ -95,7 +89,7 @@ function resolve(
   context: StepResolveContext,
   raw: z.infer<typeof shape>,
   path: YamlPath,
-): Step | undefined {
+): FaultStep | undefined {
   const options = typeof raw === 'string' ? { inject: raw } : raw;
   const faultPath = typeof raw === 'string' ? path : [...path, 'inject'];
   const parsed = parseFault(options.inject, context);
@@ -153,56 +147,9 @@ function resolve(
     during: resolveExpectations('during'),
     healed: resolveExpectations('healed'),
     repeat: options.repeat ?? 1,
+    ...(options.load && { load: resolveLoad(resolver, service, options.load, [...path, 'load']) }),
     ...(options.flow === undefined ? {} : { flow: options.flow }),
   };
-}
-
-/**
- * Builds a pseudo-service for a VRRP address, on a TCP port that all of its directors serve. Reports an error if there
- * is none.
- */
-function resolveAddressService(
-  resolver: StepResolver,
-  context: StepResolveContext,
-  text: string,
-  path: YamlPath,
-): Service | undefined {
-  const vip = parseAddress(text)?.text ?? text;
-  const vrrp = findVrrpInstanceByAddress(context, vip);
-  if (!vrrp) {
-    const virtualAddresses = context.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
-    if (!resolver.isIncomplete('vrrp'))
-      resolver.reportError(
-        path,
-        `no VRRP instance manages ${vip}${virtualAddresses.length > 0 ? `; the VRRP addresses are ${virtualAddresses.join(', ')}` : ''}`,
-      );
-    return undefined;
-  }
-  const members = context.nodes.filter((n) => vrrp.members.some((m) => m.node === n.name));
-  if (members.length === 0) return undefined;
-  const vipServices = context.services.filter((s) => s.vip === vip);
-  const listTcpPorts = ({ serve, programs = [] }: LabNode) => [
-    ...serve.flatMap(({ port, protocol }) => (protocol === 'tcp' ? port : [])),
-    ...programs.flatMap(({ ready }) =>
-      ready.flatMap((c) => (c.startsWith('tcp:') ? Number(c.slice('tcp:'.length)) : [])),
-    ),
-  ];
-  const port = members
-    .flatMap(listTcpPorts)
-    .filter((port) => members.every((member) => listTcpPorts(member).includes(port)))
-    .find((port) => vipServices.every((s) => s.entry === undefined && s.port !== port));
-  if (port === undefined) {
-    const names = members.map((n) => n.name).join(' and ');
-    const [service] = vipServices.map((s) => s.name);
-    resolver.reportError(
-      path,
-      service === undefined
-        ? `${names} serve no common TCP port, so nothing responds on ${vip}; add serve: [80/tcp] to each`
-        : `${vip} is served by the real servers of "${service}", not by the directors; use service: ${service}`,
-    );
-    return undefined;
-  }
-  return createAddressService(vip, port);
 }
 
 function parseAllowedOutage(outage: string): AllowedOutage {

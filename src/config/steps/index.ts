@@ -7,9 +7,11 @@ import { cutStepDefinition } from './cut.ts';
 import { failoverStepDefinition } from './failover.ts';
 import { faultStepDefinition } from './fault.ts';
 import { healthStepDefinition } from './health.ts';
+import { loadStepDefinition } from './load.ts';
 import { persistenceStepDefinition } from './persistence.ts';
 import { runStepDefinition } from './run.ts';
 import type { StepDefinition } from './step-definition.ts';
+import { upgradeStepDefinition } from './upgrade.ts';
 
 /** All step definitions by keyword, in the order of the reference documentation. */
 export const stepDefinitions = {
@@ -22,6 +24,8 @@ export const stepDefinitions = {
   run: runStepDefinition,
   arp: arpStepDefinition,
   cut: cutStepDefinition,
+  load: loadStepDefinition,
+  upgrade: upgradeStepDefinition,
 } satisfies {
   readonly [K in StepKeyword]: StepDefinition<z.ZodType>;
 };

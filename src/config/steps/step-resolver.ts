@@ -19,6 +19,8 @@ export interface StepResolver {
   ): void;
   /** Reads a file that the lab file refers to. Reports an error if it cannot be read. */
   readUserFile(name: string, path: YamlPath): UserFile | undefined;
+  /** Resolves the keepalived of one director, as in `LabNode.builds`. Reports an error if the node cannot run it. */
+  resolveKeepalivedBuild(node: Pick<LabNode, 'name' | 'driver'>, build: string, path: YamlPath): string | undefined;
   /** Finds a node by name. Reports an error if it does not exist or is of another kind. */
   resolveNodeName(
     nodes: readonly LabNode[],

@@ -164,7 +164,7 @@ const FAILURE_MESSAGES = {
   'stale-lab': (details: { lab: string; file: string; changed: readonly string[]; upCommand: string }) =>
     usageError(
       `the running lab "${details.lab}" differs from ${details.file}: ${details.changed.join(', ')}`,
-      `nothing was tested; run \`${details.upCommand} --recreate\` or \`lab down ${details.lab}\`, then test again`,
+      `nothing was tested; run \`${details.upCommand}\` to apply the changes, then test again`,
     ),
   'nothing-matches': (details: { pattern: string; labs: number }) =>
     usageError(
@@ -178,12 +178,14 @@ const FAILURE_MESSAGES = {
     usageError(`--flows must be between 1 and ${details.max}, got ${details.flows}`),
   'invalid-fault': (details: { diagnostic: string }) =>
     usageError(details.diagnostic, '`lab fault` lists every kind of fault'),
-  'no-service': (details: { lab: string; service: string | undefined }) =>
+  'no-service': (details: { lab: string; service: string | undefined; names: readonly string[] }) =>
     usageError(
       details.service === undefined
         ? `lab "${details.lab}" has no service`
         : `lab "${details.lab}" has no service "${details.service}"`,
-      'the impact of a fault is measured at the clients of a service',
+      details.names.length > 0
+        ? `choose one of ${details.names.join(', ')}`
+        : 'add a service, or a fault step with `vip` for an address on which the directors respond',
     ),
   'nothing-to-explain': (details: { lab: string; requested: string | undefined; names: readonly string[] }) =>
     details.requested === undefined
@@ -246,8 +248,41 @@ const FAILURE_MESSAGES = {
   'lab-changed': (details: { lab: string; changed: readonly string[]; upCommand: string }) =>
     usageError(
       `the lab file of "${details.lab}" has changed since the lab was started: ${details.changed.join(', ')}`,
-      `nothing was changed; run \`${details.upCommand} --recreate\` to recreate the lab`,
+      `nothing was changed; run \`${details.upCommand}\` to apply the changes`,
     ),
+  'edit-rejected': (details: { lab: string; node: string; output: string }) =>
+    usageError(
+      `${details.node} rejected its new configuration:\n${details.output.replaceAll(/^/gm, '    ')}`,
+      `"${details.lab}" runs as before; fix the file and try again`,
+    ),
+  'edit-during-fault': (details: { lab: string; changes: readonly string[] }) =>
+    usageError(
+      `cannot change the nodes of "${details.lab}" while it has active faults or changes: ${details.changes.join(', ')}`,
+      `nothing was changed; run \`lab heal ${details.lab}\` first`,
+    ),
+  'build-flag-omitted': (details: { lab: string; flags: readonly string[] }) =>
+    usageError(
+      `"${details.lab}" was started with ${details.flags.join(' and ')}`,
+      'nothing was changed; pass the same again, or add --recreate to go back to the bundled software',
+    ),
+  'edited-before-test': (details: { lab: string }) =>
+    usageError(`"${details.lab}" was edited while this test waited for it`, 'nothing was tested; test again'),
+  'invalid-forward': (details: { spec: string; reason: string; targets: readonly string[] }) =>
+    usageError(
+      `cannot forward "${details.spec}": ${details.reason}`,
+      `use [LOCAL_PORT:]SERVICE or [LOCAL_PORT:]ADDRESS:PORT${details.targets[0] ? `; the lab has ${details.targets.join(', ')}` : ''}`,
+    ),
+  'cannot-listen': (details: { port: number; code: string }) =>
+    usageError(
+      `cannot listen on local port ${details.port}: ${details.code}`,
+      'choose another port, or omit it to get a free one',
+    ),
+  'watch-conflict': () =>
+    usageError(
+      '--watch tests a single lab on this engine',
+      'name one lab, without --on, --matrix, --shard, --json or --driver both',
+    ),
+  'invalid-load': (details: { reason: string }) => usageError(details.reason),
   'external-file-changed': (details: { path: string }) =>
     usageError(
       `${details.path} has changed or is gone since the lab file was read`,
@@ -273,7 +308,7 @@ const FAILURE_MESSAGES = {
       `lab "${details.lab}" is being started by ${details.holder}`,
       `wait for it, or stop it with \`lab down ${details.lab}\``,
     ),
-  'taken-down': (details: { lab: string; activity: 'started' | 'tested' }) =>
+  'taken-down': (details: { lab: string; activity: 'started' | 'tested' | 'forwarded to' }) =>
     environmentError(
       `${details.lab} was taken down while it was being ${details.activity}`,
       'try again; use a unique `--name` to avoid conflicts with other runs',

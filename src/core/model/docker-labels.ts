@@ -5,7 +5,7 @@ export const LABEL = {
   /** The node's name; empty on the fabric. */
   node: 'lvslab.node',
   kind: 'lvslab.kind',
-  /** The kernel that the node was created for. */
+  /** The kernel that the node was created for. On the fabric: the one for its netem hops. */
   kernel: 'lvslab.kernel',
   /** On nodes: the token by which the fabric identifies the node. */
   token: 'lvslab.token',
@@ -15,6 +15,10 @@ export const LABEL = {
   createdBy: 'lvslab.by',
   /** On the fabric: the resolved lab, so that a running lab needs no file. */
   definition: 'lvslab.definition',
+  /** On a helper container whose `definition` replaces that of the fabric: the number of the edit, starting at 1. */
+  revision: 'lvslab.revision',
+  /** On nodes: the tag of the image. */
+  image: 'lvslab.image',
   /** On images: digest of the folder from which it was built. */
   digest: 'lvslab.digest',
   /** On images: the tag of the parent image. */

@@ -19,6 +19,8 @@ export const KERNEL_VERSION_PATTERN = /^\d+\.\d+$/;
 export const STOCK_KERNELS: readonly string[] = ['5.10', '6.1', '6.12'];
 /** Matches the version of a Debian keepalived or FRR package, as opposed to the path of a custom build. */
 export const PROGRAM_VERSION_PATTERN = /^\d+(\.\d+)+$/;
+/** Names the build of a program that the node image has. */
+export const BUNDLED_BUILD = 'image';
 
 /**
  * Optional kernel features that a node can require, such as netfilter (iptables, nftables and their modules) and SCTP.
@@ -235,6 +237,8 @@ export const STEP_KEYWORDS = [
   'run',
   'arp',
   'cut',
+  'load',
+  'upgrade',
 ] as const;
 export type StepKeyword = (typeof STEP_KEYWORDS)[number];
 /** The kinds of expectations in a scenario. */

@@ -53,6 +53,8 @@ interface LabOrigin {
   readonly allowOutside: boolean;
   /** The line of each `nodes.NAME.image` and `nodes.NAME.packages`, whose values only the engine can validate. */
   readonly lines?: Readonly<Record<string, number | undefined>>;
+  /** The flags, such as `--keepalived`, whose builds the lab uses. Their variables count too. */
+  readonly buildFlags?: readonly string[];
   readonly overrides: {
     readonly kernel?: KernelChoice;
     readonly driver?: DriverName;

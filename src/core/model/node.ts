@@ -49,6 +49,8 @@ export interface LabNode {
   readonly setup?: UserFile;
   /** A custom keepalived.conf. */
   readonly keepalived?: UserFile;
+  /** This director's keepalived: a Debian package version, the absolute path of a build, or `BUNDLED_BUILD`. */
+  readonly builds?: { readonly keepalived: string };
   /** The name that keepalived compares with `@` conditionals. Defaults to the node's name. */
   readonly configId?: string;
   /** Set if keepalived starts although it skips parts of its configuration, as it would in production. */

@@ -1,5 +1,6 @@
 import type { Fault } from './fault.ts';
 import type { ExpectationKind, FlowOutcome } from './keywords.ts';
+import type { Load } from './load.ts';
 import type { Service } from './service.ts';
 
 /** A scenario step. `covers` holds the author's labels for what the step demonstrates. */
@@ -10,6 +11,10 @@ export type Step = { readonly covers?: readonly string[]; readonly pausesProbe?:
   | { readonly kind: 'health'; readonly service: string; readonly stop: string }
   | FaultStep
   | { readonly kind: 'check'; readonly expect: Expectation }
+  | ({ readonly kind: 'load'; readonly load: Load; readonly durationMs: number } & Pick<
+      FaultStep,
+      'service' | 'addressService'
+    >)
   | { readonly kind: 'persistence'; readonly service: string }
   | {
       readonly kind: 'arp';
@@ -48,6 +53,10 @@ export interface FaultStep {
   readonly during: readonly Expectation[];
   readonly healed: readonly Expectation[];
   readonly repeat: number;
+  /** Runs from before the fault until the service has recovered. */
+  readonly load?: Load;
+  /** The build of keepalived that replaces the one that the fault stops. See `LabNode.builds`. */
+  readonly upgrade?: string;
 }
 
 /**
@@ -105,12 +114,18 @@ export interface DocumentedOutput {
   readonly lines: readonly string[];
 }
 
+/** Returns the VRRP addresses that steps probe, on which directors respond themselves. Each is listed once. */
+export function listAddressServices(steps: readonly Step[]): readonly Service[] {
+  const services = steps.flatMap((step) => ('addressService' in step && step.addressService) || []);
+  return [...new Map(services.map((service) => [service.vip, service])).values()];
+}
+
 /** Returns whether any of the steps runs a custom command in the node. */
 export function runsCustomCommand(node: { readonly name: string }, steps: readonly Step[]): boolean {
   return steps.some((step) => getExpectations(step).some((e) => e.kind === 'run' && e.run.node === node.name));
 }
 
-function getExpectations(step: Step): readonly Expectation[] {
+export function getExpectations(step: Step): readonly Expectation[] {
   if (step.kind === 'check') return [step.expect];
   return step.kind === 'fault' ? [...step.during, ...step.healed] : [];
 }

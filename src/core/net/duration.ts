@@ -24,3 +24,8 @@ export function formatClock(timeMs: number): string {
 export function durationToMs(text: string): number {
   return parseDuration(text) ?? 0;
 }
+
+/** Like `formatMs`, but with enough digits for the latencies in a lab: `0.42 ms`. */
+export function formatLatencyMs(ms: number): string {
+  return ms > 0 && ms < 10 ? `${ms.toFixed(2)} ms` : formatMs(ms);
+}

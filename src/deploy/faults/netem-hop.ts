@@ -1,10 +1,13 @@
+import { LABEL } from '../../core/model/docker-labels.ts';
+import type { KernelName } from '../../core/model/keywords.ts';
 import { getSegmentMtu } from '../../core/model/mtu.ts';
 import type { Interface, LabNode } from '../../core/model/node.ts';
 import { getFabricPortName } from '../../core/model/port-name.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
-import { kernels } from '../../nodes/kernels/index.ts';
+import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { getRunningKernels } from '../reconcile.ts';
+import { findHopKernel } from '../requirements.ts';
 
 /** How many times, 20 ms apart, to check whether netem has sent its queue. What it holds for longer is dropped. */
 export const MAX_DRAIN_POLLS = 50;
@@ -40,7 +43,12 @@ export async function insertNetemHop(
   iface: Interface,
   netem: string,
 ): Promise<void> {
-  const [hop] = [...getRunningKernels(executor.running).values()].flatMap((name) => kernels[name].hop ?? []);
+  const { running } = executor;
+  const { hop } = kernels[(running.fabric.labels[LABEL.kernel] as KernelName | undefined) ?? HOST_KERNEL];
+  if (!hop && findHopKernel(getRunningKernels(running)))
+    throw new ObservationError(
+      `${running.name} was started without the guest kernel that this fault needs; run \`lab up\` with --recreate`,
+    );
   if (!hop)
     throw new ObservationError(
       `the kernel of ${node.name} does not support netem, and the lab has no guest kernel that could run it instead`,

@@ -1,7 +1,7 @@
 import { Failure } from '../../core/errors/failure.ts';
 import { KERNELS, type KernelChoice, type KernelName } from '../../core/model/keywords.ts';
 import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
-import { requireDefined } from '../../core/model/lookup.ts';
+import { getNode, requireDefined } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Driver } from '../../nodes/drivers/driver.ts';
 import {
@@ -57,7 +57,31 @@ export function getLabImages(lab: Lab): readonly Image[] {
   const usesRouting = lab.nodes.some((n) => getNodeDomains(lab, n).length > 0);
   const reason = usesRouting ? validateCustomFrr(lab.builds) : undefined;
   if (reason !== undefined) throw new UnsupportedLabError('custom-build-unavailable', { program: 'FRR', reason });
-  return [NODE_IMAGE, ...images, ...lab.nodes.map((node) => getNodeImage(lab, node, HOST_KERNEL))];
+  return [
+    NODE_IMAGE,
+    ...images,
+    ...lab.nodes.map((node) => getNodeImage(lab, node, HOST_KERNEL)),
+    ...getUpgradeImages(lab),
+  ];
+}
+
+/** Returns the images from which the scenario takes new versions of keepalived. */
+function getUpgradeImages(lab: Lab): readonly Image[] {
+  return lab.scenario.flatMap((step) =>
+    step.kind === 'fault' && step.upgrade ? getKeepalivedImage(getNode(lab, step.fault.node), step.upgrade) : [],
+  );
+}
+
+/**
+ * Returns the image of a director with its own keepalived.
+ * @throws UnsupportedLabError if the build cannot be used.
+ */
+export function getKeepalivedImage(node: LabNode, build: string): Image {
+  const { findProblem, getImage } = requireDefined(getDriver(node).customKeepalived, `keepalived of ${node.name}`);
+  const reason = findProblem(build);
+  if (reason !== undefined)
+    throw new UnsupportedLabError('custom-build-unavailable', { program: 'keepalived', reason });
+  return getImage(build);
 }
 
 /**
@@ -103,14 +127,14 @@ function getCustomImages(lab: Lab): readonly Image[] {
     image,
     ...(image.parent ? withAncestors(image.parent) : []),
   ];
-  return lab.nodes
-    .flatMap((node) => KERNELS.flatMap((kernel) => withAncestors(getNodeImage(lab, node, kernel))))
-    .filter(isCustomImage);
+  const nodeImages = lab.nodes.flatMap((node) => KERNELS.map((kernel) => getNodeImage(lab, node, kernel)));
+  return [...nodeImages, ...getUpgradeImages(lab)].flatMap(withAncestors).filter(isCustomImage);
 }
 
 /** Returns a node's image without the kernel and server layers: the driver image, plus the custom FRR if applicable. */
 function getNodeBaseImage(lab: Lab, node: LabNode): Image {
-  const image = node.driver ? getDriver(node).image(lab.builds) : NODE_IMAGE;
+  const driverImage = node.driver ? getDriver(node).image(lab.builds) : NODE_IMAGE;
+  const image = node.builds ? getKeepalivedImage(node, node.builds.keepalived) : driverImage;
   return getNodeDomains(lab, node).length > 0 ? withCustomFrr(image, lab.builds) : image;
 }
 

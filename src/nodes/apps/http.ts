@@ -36,6 +36,7 @@ export const httpApp: AppDefinition = {
           // The ports of a configuration supplied by the user are unknown.
           ready: node.files[CONF_PATH] ? [] : ports.map(({ port }) => getListenCondition(httpApp, port)),
           after: [],
+          configPaths: [CONF_PATH],
         },
       },
     };

@@ -4,6 +4,11 @@ import type { KernelModule } from './modules.ts';
 /** A file in a node: generated text or a user-supplied file. */
 export type NodeFile = string | UserFile;
 
+/** Returns an empty string for a missing or external file. */
+export function readFileText(file: NodeFile = ''): string {
+  return typeof file === 'string' ? file : Buffer.from(file.base64, 'base64').toString();
+}
+
 /**
  * A mergeable piece of a node's configuration. It is installed as files, which the node's init process applies in this
  * order.
@@ -35,6 +40,8 @@ export interface NodeProgram {
   readonly ready: readonly string[];
   /** Programs that must be ready before it starts, if they start too. */
   readonly after: readonly string[];
+  /** Files, and folders with a trailing slash, whose changes take effect after SIGHUP. */
+  readonly configPaths?: readonly string[];
 }
 
 /** A command that validates a program's configuration file and fails with the program's error message. */

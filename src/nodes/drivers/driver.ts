@@ -218,6 +218,12 @@ export interface Driver {
   describeBuild?(): string;
   /** If the driver has its own keepalived, the prefixes of the statements that only it accepts. */
   readonly keepalivedFork?: { readonly statements: readonly string[] };
+  /** Present if each director can run its own keepalived. A build is written as in `LabNode.builds`. */
+  readonly customKeepalived?: {
+    /** Returns an error message if the build cannot be used. */
+    findProblem(build: string): string | undefined;
+    getImage(build: string): Image;
+  };
   /** The base image for the user's build, if it differs from the standard node image. */
   readonly runtime?: Image;
   /** Returns the image of a director's container. */

@@ -1,6 +1,6 @@
 import { closeSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
-import { join, resolve } from 'node:path';
-import { PROGRAM_VERSION_PATTERN } from '../../core/model/keywords.ts';
+import { basename, join, resolve } from 'node:path';
+import { BUNDLED_BUILD, PROGRAM_VERSION_PATTERN } from '../../core/model/keywords.ts';
 import type { CustomBuilds } from '../../core/model/lab.ts';
 import type { Image } from './images.ts';
 
@@ -42,13 +42,30 @@ export function resolveCustomBuild(
     : { ...override, value: resolve(override.value), isVersion: false };
 }
 
-/** Applies a lab's overrides to an image's `NAME VERSION` lines. */
-export function applyCustomVersions(software: readonly string[], builds: CustomBuilds | undefined): readonly string[] {
+/**
+ * Applies a lab's overrides to an image's `NAME VERSION` lines.
+ * @param keepalived The node's own build, if it has one.
+ */
+export function applyCustomVersions(
+  software: readonly string[],
+  builds: CustomBuilds | undefined,
+  keepalived?: string,
+): readonly string[] {
+  const overrides = new Map([
+    ['keepalived', keepalived ?? resolveCustomBuild('keepalived', builds)?.value],
+    ['frr', resolveCustomBuild('frr', builds)?.value],
+  ]);
   return software.map((line) => {
-    const [name] = line.split(' ');
-    const custom = name === 'keepalived' || name === 'frr' ? resolveCustomBuild(name, builds) : undefined;
-    return custom === undefined ? line : `${name} ${custom.value}`;
+    const [name = ''] = line.split(' ');
+    const build = overrides.get(name) ?? BUNDLED_BUILD;
+    return build === BUNDLED_BUILD ? line : `${name} ${build}`;
   });
+}
+
+/** Names a build as in `LabNode.builds`, without the local folder. */
+export function formatBuild(build: string): string {
+  if (build === BUNDLED_BUILD) return 'from the node image';
+  return PROGRAM_VERSION_PATTERN.test(build) ? build : `from ${basename(build)}`;
 }
 
 /** Defines an image that installs a given version of a program from a Debian release. */

@@ -201,6 +201,8 @@ export function renderKeepalivedConf(
 export const KEEPALIVED = 'keepalived';
 /** The path of keepalived's configuration. */
 export const KEEPALIVED_CONF = '/etc/keepalived/keepalived.conf';
+/** The folders with the files that it includes and the scripts that it runs. */
+export const KEEPALIVED_FOLDERS = ['/etc/keepalived/', '/lab/scripts/'];
 
 /**
  * Returns keepalived's configuration (custom or generated), scripts and container capabilities.

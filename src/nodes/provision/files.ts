@@ -16,6 +16,9 @@ const SETUP_SCRIPT_PATH = '/lab/setup.sh';
 /** The file with the script's name from the lab file, for messages. */
 const SETUP_NAME_PATH = '/lab/setup.name';
 
+/** Holds the files that faults of the scenario install. */
+export const FAULT_FILES_FOLDER = '/lab/reload-configs/';
+
 /** Returns the sysctls of a node by name: those that its kind needs, overridden by the lab file's. */
 export function getNodeSysctls(lab: Lab, node: LabNode): Readonly<Record<string, string>> {
   const usesIpv6 = [...getNodeAddresses(node), ...lab.services.map((s) => s.vip), ...node.routes.map((r) => r.to)].some(
@@ -95,6 +98,12 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
   };
 }
 
+/** Like `buildNodeFiles`, but with the user's files at their final paths, where they replace generated ones. */
+export function buildInstalledFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonly<Record<string, NodeFile>> {
+  const files = Object.entries(buildNodeFiles(lab, node, kernel));
+  return { ...Object.fromEntries(files.filter(([path]) => !path.startsWith(`${STAGING_FOLDER}/`))), ...node.files };
+}
+
 /** Returns the link setup files, applied either at boot or after a program has created the links. */
 function buildLinkSetupFiles(
   files: Readonly<Record<'ip' | 'sysctls', string>>,
@@ -120,7 +129,7 @@ export function getFaultFiles(lab: Lab, node: LabNode): readonly UserFile[] {
 
 /** Returns the in-node path of a file supplied with a fault. */
 export function getFaultFilePath({ base64 }: UserFile): string {
-  return `/lab/reload-configs/${createHash('sha256').update(base64).digest('hex').slice(0, 16)}`;
+  return `${FAULT_FILES_FOLDER}${createHash('sha256').update(base64).digest('hex').slice(0, 16)}`;
 }
 
 /** Returns whether a node needs kernel modules, and thus a kernel that has them. */

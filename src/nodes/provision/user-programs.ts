@@ -6,7 +6,7 @@ import { addPackages } from '../images/packages.ts';
 /** Configures a node's `programs`. Each command is stored as a script, because it may have several lines. */
 export function buildUserProgramsConfig(node: LabNode): NodeConfig {
   const { programs = [] } = node;
-  const getPath = (name: string) => `/lab/scripts/program.${name}.sh`;
+  const getPath = (name: string) => `/lab/programs/${name}.sh`;
   const entries = programs.map(({ name, ready }): [string, NodeProgram] => [
     name,
     { command: withEnvironment(node, ['sh', '-e', getPath(name)]), ready, after: [] },

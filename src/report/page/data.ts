@@ -1,5 +1,6 @@
 import type { Counts, Diagnosis, Verdict } from '../../core/events.ts';
 import type { CaveatList } from '../../core/model/caveats.ts';
+import type { LoadSecond } from '../../core/model/load.ts';
 import type { RunVerdict } from '../../verify/results/report-types.ts';
 
 /** The data of an HTML report, built by `buildPageData` from a report folder and rendered by web/report. */
@@ -48,6 +49,7 @@ interface NodeEnvironment {
   readonly kernel: string;
   readonly kernelVersion: string;
   readonly driver?: string;
+  readonly software?: readonly string[];
 }
 
 /** A scenario step and its checks, in result order. */
@@ -70,6 +72,7 @@ export interface CheckViewModel {
   readonly value: string | undefined;
   readonly reproduce: string | undefined;
   readonly metrics: Readonly<Record<string, number>>;
+  readonly series?: readonly LoadSecond[];
   readonly frames: readonly FrameViewModel[];
 }
 

@@ -57,6 +57,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     value: result.value,
     reproduce: result.reproduce,
     metrics: result.metrics ?? {},
+    ...(result.series && { series: result.series }),
     frames: lab ? decodeReferencedFrames(lab, result.frames ?? [], packets.referenced) : [],
   });
   return {

@@ -16,11 +16,13 @@ const MAX_RESPONSE_BYTES = 32 * 1024 * 1024;
 export async function listLabsForCompletion(): Promise<readonly Lab[]> {
   try {
     const containers = JSON.parse(await fetchContainerList()) as readonly ContainerSummary[];
-    return containers.flatMap(({ Names: [name = ''], Labels: labels }) => {
+    const labs = containers.flatMap(({ Names: [name = ''], Labels: labels }) => {
       const definition = labels[LABEL.definition];
       const isFabric = name === `/${getContainerName(labels[LABEL.lab] ?? '')}`;
-      return isFabric && definition !== undefined ? parseDefinition(definition) : [];
+      return (isFabric || LABEL.revision in labels) && definition !== undefined ? parseDefinition(definition) : [];
     });
+    // The newest container comes first.
+    return labs.filter((lab) => lab === labs.find(({ name }) => name === lab.name));
   } catch {
     return [];
   }

@@ -11,6 +11,9 @@ export function getContainerName(lab: string, node?: string): string {
 /** The `kind` label of a container that runs the `image` of a node. */
 export const APPLICATION_KIND = 'application';
 
+/** The `kind` label of a container that belongs to a lab but not to its network. */
+export const HELPER_KIND = 'helper';
+
 /** Returns the name of the container that runs the `image` of a node. */
 export function getApplicationName(lab: string, node: string): string {
   return `${getContainerName(lab, node)}.app`;

@@ -35,17 +35,7 @@ export function buildLinkBatch(
   targets: readonly WiringTarget[],
   { bridges }: { readonly bridges: boolean },
 ): string {
-  const lines: string[] = [];
-  if (bridges) {
-    lines.push('link set lo up');
-    for (const segment of lab.segments) {
-      // No snooping: VRRP's multicast must reach every port, as on a plain switch.
-      lines.push(
-        `link add name ${segment.name} type bridge stp_state 0 forward_delay 0 mcast_snooping 0`,
-        `link set dev ${segment.name} up promisc on`,
-      );
-    }
-  }
+  const lines = bridges ? ['link set lo up', ...lab.segments.flatMap(({ name }) => buildBridgeCommands(name))] : [];
   for (const [targetIndex, { node }] of targets.entries()) {
     for (const [i, iface] of node.interfaces.entries()) {
       const port = getFabricPortName(node.name, i);
@@ -59,6 +49,15 @@ export function buildLinkBatch(
     }
   }
   return `${lines.join('\n')}\n`;
+}
+
+/** Returns the `ip -batch` lines that create a segment's bridge. */
+export function buildBridgeCommands(segment: string): readonly string[] {
+  // No snooping: VRRP's multicast must reach every port, as on a plain switch.
+  return [
+    `link add name ${segment} type bridge stp_state 0 forward_delay 0 mcast_snooping 0`,
+    `link set dev ${segment} up promisc on`,
+  ];
 }
 
 /** Returns the `ip link` MTU option for a segment, or an empty string for the default MTU. */
@@ -99,7 +98,7 @@ const OWNER_READ = 0o400;
  * Packs files into a tar archive relative to the root. Generated scripts are executable, and user files keep their
  * mode.
  */
-async function packFiles(files: Readonly<Record<string, NodeFile>>): Promise<Buffer> {
+export async function packFiles(files: Readonly<Record<string, NodeFile>>): Promise<Buffer> {
   const tar = pack();
   for (const [path, file] of Object.entries(files)) {
     const custom = typeof file === 'string' ? undefined : file;

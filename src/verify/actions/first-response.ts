@@ -9,7 +9,9 @@ import {
   requireDefined,
 } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
+import { listAddressServices } from '../../core/model/step.ts';
 import { JITTER_MS, masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { pollUntil } from '../../core/util/poll.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
@@ -21,7 +23,6 @@ import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { maxElectionMs } from '../checks/adverts.ts';
 import { getAdjacencyBudget } from '../checks/budget.ts';
 import { SCHEDULING_MARGIN_MS } from '../checks/tolerance.ts';
-import { getServiceUrl } from '../checks/traffic.ts';
 import { KEEPALIVED_START_TIMEOUT_MS } from './readiness.ts';
 import { buildRequestCommand } from './requests.ts';
 
@@ -38,27 +39,29 @@ const RESPONSE_TIMEOUT_MS = 2000;
  * Waits for every service of a newly started lab to respond, and reports each response. A VIP is only up after its
  * directors have started and elected a master. A timeout is reported rather than thrown, so the lab stays up for
  * debugging.
+ * @param hasElection Whether the directors have just started.
  */
 export async function waitForFirstResponses(
   engine: Engine,
   running: RunningLab,
   emit: EventSink,
   signal: AbortSignal,
+  hasElection = true,
 ): Promise<void> {
   const { lab } = running;
-  const services = lab.services.filter((s) => !getServiceApp(s).oneWay);
+  const services = [...lab.services, ...listAddressServices(lab.scenario)].filter((s) => !getServiceApp(s).oneWay);
   if (services.length === 0) return;
   const startMs = performance.now();
-  const members = lab.vrrp.flatMap((vrrp) => vrrp.members.map((m) => m.node));
+  const members = hasElection ? lab.vrrp.flatMap((vrrp) => vrrp.members.map((m) => m.node)) : [];
   for (const { id } of [...new Set(members)].flatMap((name) => running.nodes.get(name) ?? [])) {
     const findStartupEnd = async () =>
       findStartupEndIndex((await readContainerLog(engine, id, { timestamps: false })).split(/\r?\n/));
     await pollUntil(findStartupEnd, { timeoutMs: KEEPALIVED_START_TIMEOUT_MS, intervalMs: 100, signal });
   }
-  const electedMs = performance.now() + maxStartupPreemptionMs(lab);
+  const electedMs = performance.now() + (hasElection ? maxStartupPreemptionMs(lab) : 0);
   const report = (service: Service, code: number, output: string) => {
-    const successText = `responded at ${getServiceUrl(service)} after ${formatMs(performance.now() - startMs)}: ${output.trim().replaceAll('\r', ' / ')}`;
-    const timeoutText = `did not respond at ${getServiceUrl(service)} within ${startupTimeoutSeconds(lab, service)} s; run \`lab inspect ${lab.name}\` or \`lab logs ${lab.name}\` for details`;
+    const successText = `responded at ${formatEndpoint(service.vip, service.port)} after ${formatMs(performance.now() - startMs)}: ${output.trim().replaceAll('\r', ' / ')}`;
+    const timeoutText = `did not respond at ${formatEndpoint(service.vip, service.port)} within ${startupTimeoutSeconds(lab, service)} s; run \`lab inspect ${lab.name}\` or \`lab logs ${lab.name}\` for details`;
     emit({ type: 'note', text: `${service.name} ${code === 0 ? successText : timeoutText}` });
   };
   const pollFromClient = async (client: string, targets: readonly Service[]) => {
@@ -75,7 +78,11 @@ export async function waitForFirstResponses(
   };
   const pollServices = async (targets: readonly Service[]) => {
     for (const service of targets)
-      emit({ type: 'wait', lab: lab.name, text: `service ${service.name} to respond at ${getServiceUrl(service)}` });
+      emit({
+        type: 'wait',
+        lab: lab.name,
+        text: `service ${service.name} to respond at ${formatEndpoint(service.vip, service.port)}`,
+      });
     const clients = new Set(targets.map((service) => getPrimaryClient(lab, service).name));
     const getClientServices = (client: string) =>
       targets.filter((service) => getPrimaryClient(lab, service).name === client);

@@ -1,6 +1,7 @@
 import type { HealthTimers } from '../../core/model/health.ts';
 import type { Service } from '../../core/model/service.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
+import type { LabExecutor } from '../../deploy/executor.ts';
 import { findTableEntry, getTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { getSilentServerBudget } from '../../nodes/faults/health-budget.ts';
 import { type CheckerStatus, parseCheckerDump, selectEntryCheckers } from '../../nodes/keepalived/checker-dump.ts';
@@ -23,8 +24,8 @@ const STARTUP_RECOVERY_MS = 5000;
 const MAX_READ_INTERVAL_MS = 1000;
 
 /** Asks keepalived for its checkers. Unlike the log, this shows every kind, however long ago it last changed state. */
-export async function readCheckerStates(testbed: Testbed, director: string): Promise<DirectorCheckers> {
-  const [uptime, ...dump] = (await testbed.run(director, scriptCommand('dump-checkers'))).trim().split('\n');
+export async function readCheckerStates(executor: LabExecutor, director: string): Promise<DirectorCheckers> {
+  const [uptime, ...dump] = (await executor.run(director, scriptCommand('dump-checkers'))).trim().split('\n');
   if (!uptime) return { director };
   return {
     director,

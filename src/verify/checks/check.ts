@@ -6,7 +6,7 @@ import type { TimingFailure } from './stalls.ts';
 
 /** What the recording shows about one check. */
 export interface Evaluation
-  extends Partial<Pick<CheckResult, 'value' | 'reproduce' | 'evidence' | 'metrics' | 'frames' | 'stalled'>> {
+  extends Partial<Pick<CheckResult, 'value' | 'reproduce' | 'evidence' | 'metrics' | 'series' | 'frames' | 'stalled'>> {
   /** The verdict if the recording ended here. `passed` needs positive evidence that covers the whole time window. */
   readonly verdict: 'passed' | 'failed' | 'inconclusive' | 'measured';
   readonly actual: string;

@@ -1,5 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { parseKeepalivedStartup } from '../../nodes/keepalived/log.ts';
 import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
@@ -12,7 +13,7 @@ const STARTUP_LOG_TIMEOUT_MS = 2000;
 
 /** Checks that the user's configuration files were loaded without warnings. */
 export function buildConfigurationChecks(lab: Lab, subject: string): readonly Check[] {
-  return [...buildKeepalivedChecks(lab, subject), ...buildDataPlaneChecks(lab)];
+  return [...buildKeepalivedChecks(getDirectors(lab), subject), ...buildDataPlaneChecks(lab)];
 }
 
 /** A director is up only after its data plane has read its configuration, so there is nothing to wait for. */
@@ -39,8 +40,8 @@ function buildDataPlaneChecks(lab: Lab): readonly Check[] {
  * Checks that keepalived loaded custom configurations without warnings. An unknown keyword, a script that is not
  * allowed to run or a missing interface shows up only in the log, yet can break every later check.
  */
-function buildKeepalivedChecks(lab: Lab, subject: string): readonly Check[] {
-  const nodes = getDirectors(lab).filter((d) => d.keepalived !== undefined);
+export function buildKeepalivedChecks(directors: readonly LabNode[], subject: string): readonly Check[] {
+  const nodes = directors.filter((d) => d.keepalived !== undefined);
   if (nodes.length === 0) return [];
   const evaluate = (recording: Recording): Evaluation => {
     const startups = nodes.map((node) => {

@@ -5,7 +5,7 @@ import type { Service } from '../../core/model/service.ts';
 import type { FaultStep } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
-import { formatMs, parseDuration } from '../../core/net/duration.ts';
+import { formatLatencyMs, formatMs, parseDuration } from '../../core/net/duration.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import { findSplitBrainInstances } from '../../nodes/faults/failovers.ts';
 import { getSilentServerBudget, pinsClientsToDeadServers } from '../../nodes/faults/health-budget.ts';
@@ -27,6 +27,7 @@ import { adjustRecoveryBudget, findVrrpSettleTimeUs } from './failover.ts';
 import type { FaultCase } from './fault-case.ts';
 import { maxHealthSettleMs } from './health.ts';
 import { buildOutageCheck, buildUnreachableCheck } from './outage.ts';
+import { measureLatency } from './outage-measurement.ts';
 import { getFaultProbe, getProbeSubject, readProbe, WATCH_MS } from './recovery.ts';
 import { getLosslessBudget, getOutageBudget, getServiceRecoveryBudget, getUdpFlowBudget } from './service-budget.ts';
 import { findServerWeight, getServerWeights } from './table.ts';
@@ -148,7 +149,25 @@ export function buildFaultOutageCheck(faultCase: FaultCase, client: string): Che
     streamBudget: streamBudget === budget ? undefined : streamBudget,
     ...(allowsLastingLoss(faultCase) && { mustSucceed: step.outage === 'partial' ? partialShare : 'most' }),
   });
-  return withSplitBrainMetric(faultCase, check);
+  return withSplitBrainMetric(
+    faultCase,
+    faultDefinitions[fault.kind].netem ? withLatency(faultCase, client, check) : check,
+  );
+}
+
+/** Adds the effect on latency, which is all that a fault may have if it only slows down a link. */
+function withLatency({ step, service }: FaultCase, client: string, check: Check): Check {
+  const evaluate = (recording: Recording) => {
+    const result = check.evaluate(recording);
+    if (!result.evidence) return result;
+    const { requests } = readProbe(recording, getFaultProbe(service, client));
+    const latency = measureLatency(requests, recording.result(createInjectAction(step.fault)).value);
+    if (!latency) return result;
+    const text = `median latency ${formatLatencyMs(latency.latencyMs)} (${formatLatencyMs(latency.latencyBeforeMs)} before)`;
+    const [actual, value] = [`${result.actual}, ${text}`, [result.value ?? [], text].flat().join(', ')];
+    return { ...result, actual, value, metrics: { ...result.metrics, ...latency } };
+  };
+  return { ...check, evaluate };
 }
 
 function withSplitBrainMetric({ lab, step, failovers }: FaultCase, check: Check): Check {

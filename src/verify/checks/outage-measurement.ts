@@ -1,6 +1,8 @@
 import { formatMs } from '../../core/net/duration.ts';
 import { pluralize } from '../../core/text/pluralize.ts';
 import type { ProbeSample } from '../recording/probe-sample.ts';
+import type { TimeRange } from '../recording/recording.ts';
+import { computeDistribution } from '../results/distribution.ts';
 
 /**
  * Measures an outage from the start of the first lost connection to the start of the first success after the last loss.
@@ -23,6 +25,15 @@ export function measureOutage(requests: readonly ProbeSample[], sinceUs: number)
   ];
   const metrics = { lost: lost.length, attempts: attempts.length, flaps, ...(lost[0] && { firstLossMs }) };
   return { attempts, lost, startUs, endUs, lagMs: lagUs / 1000, description: descriptions.join(', '), metrics };
+}
+
+/** Returns the median time from a connection attempt to its response, before and after a change. */
+export function measureLatency(requests: readonly ProbeSample[], { startUs, endUs }: TimeRange) {
+  const getMedianMs = (samples: readonly ProbeSample[]) =>
+    computeDistribution(samples.filter((s) => s.ok).map((s) => (s.end - s.at) / 1000))?.median;
+  const latencyBeforeMs = getMedianMs(requests.filter((s) => s.end < startUs));
+  const latencyMs = getMedianMs(requests.filter((s) => s.at >= endUs));
+  return latencyBeforeMs === undefined || latencyMs === undefined ? undefined : { latencyBeforeMs, latencyMs };
 }
 
 /**

@@ -142,7 +142,7 @@ function findServiceChanges(history: readonly RecordingEntry<'table'>[]) {
 }
 
 /** Describes how a table differs from the configuration. Entries that neither configuration has are not keepalived's. */
-function findUnapplied(
+export function findUnapplied(
   table: ServiceTable,
   config: ConfiguredTable,
   oldConfig: ConfiguredTable,

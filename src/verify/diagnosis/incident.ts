@@ -66,7 +66,7 @@ export class Incident {
       target && 'service' in target ? target.service : '',
     ];
     const [declared] = names.flatMap((name) => lab.services.filter((service) => service.name === name));
-    const service = declared ?? (step?.kind === 'fault' ? step.addressService : undefined);
+    const service = declared ?? (step && 'addressService' in step ? step.addressService : undefined);
     const subjectInstances = lab.vrrp.filter((instance) => instance.name === failure.subject);
     const related = service ? getServiceVrrpInstances(lab, service) : lab.vrrp;
     this.service = service;

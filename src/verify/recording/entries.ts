@@ -1,4 +1,5 @@
 import type { ServiceTable } from '../../nodes/drivers/service-table.ts';
+import type { LoadBatch } from './load-batch.ts';
 import type { ProbeSample } from './probe-sample.ts';
 
 export const RECORDING_FILE = 'recording.ndjson';
@@ -22,6 +23,8 @@ interface EntryFields {
   collector: { name: string; node: string; state: 'started' | 'stopped' | 'exited' | 'overflowed' };
   /** A probe request finished. `probe` is the name of its collector. */
   sample: { probe: string; service: string; node: string; sample: ProbeSample };
+  /** Requests of a load have finished, the last one at `timeUs`. */
+  load: LoadBatch;
   /** A director's table, when first read and after each change other than its counters, which happened after `sinceUs`. */
   table: { node: string; table: ServiceTable; sinceUs?: number };
   /** A router's next hop addresses for a destination, when first read and after each change. */

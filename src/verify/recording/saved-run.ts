@@ -11,6 +11,7 @@ import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { getPcapFileName } from '../results/evidence.ts';
 import { SAVED_LAB_FILE } from '../results/saved-lab.ts';
 import { type EntryKind, RECORDING_FILE, type RecordingEntry } from './entries.ts';
+import { LOAD_BATCH_SCHEMA } from './load-batch.ts';
 import type { PacketSource } from './recording.ts';
 
 /** A finished run: the lab with the scenario that ran, and everything that was recorded. */
@@ -32,6 +33,7 @@ const ENTRY_FIELDS: Record<EntryKind, z.ZodRawShape> = {
   fault: { text, healed: z.boolean() },
   collector: { name: text, node: text, state: text },
   sample: { service: text, node: text, sample: z.looseObject({ at: number, end: number, ok: z.boolean() }) },
+  load: LOAD_BATCH_SCHEMA.shape,
   table: { node: text, table: z.looseObject({ services: objects({ realServers: objects({ weight: number }) }) }) },
   route: { node: text, destination: text, nextHops: z.array(text) },
   log: { node: text, text },

@@ -8,10 +8,15 @@ export interface Distribution {
   readonly values: readonly number[];
 }
 
-/** Uses nearest-rank percentiles. Returns undefined if there are no values. */
+/** Returns a nearest-rank percentile, or 0 if there are no values. `fraction` is from 0 to 1. */
+export function getPercentile(sorted: readonly number[], fraction: number): number {
+  return sorted[Math.max(0, Math.ceil(fraction * sorted.length) - 1)] ?? 0;
+}
+
+/** Returns undefined if there are no values. */
 export function computeDistribution(values: readonly number[]): Distribution | undefined {
   const sorted = [...values].sort((a, b) => a - b);
-  const quantile = (fraction: number) => sorted[Math.max(0, Math.ceil(fraction * sorted.length) - 1)] ?? 0;
+  const quantile = (fraction: number) => getPercentile(sorted, fraction);
   if (sorted.length === 0) return undefined;
   return {
     runs: sorted.length,

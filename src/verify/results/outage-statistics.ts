@@ -18,6 +18,8 @@ const METRICS: readonly MetricDefinition[] = [
   { ids: ['failover.master'], metric: 'firstAdvertMs', name: 'first advert' },
   { ids: FAULT_IDS, metric: 'firstLossMs', name: 'first loss' },
   { ids: FAULT_IDS, metric: 'outageMs', name: 'outage' },
+  { ids: FAULT_IDS, metric: 'latencyBeforeMs', name: 'latency before' },
+  { ids: FAULT_IDS, metric: 'latencyMs', name: 'latency' },
   { ids: FAULT_IDS, metric: 'splitBrainMs', name: 'two masters' },
   { ids: FAULT_IDS, metric: 'flowsBroken', denominator: 'flows', name: 'held connections broken' },
   { ids: ['return.master'], metric: 'firstAdvertMs', name: 'first advert on failback' },

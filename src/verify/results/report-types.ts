@@ -30,6 +30,8 @@ export interface Report {
     readonly kernelVersion: string;
     /** A director's load balancer; absent if the director did not respond. */
     readonly driver?: string;
+    /** The programs in its image as `NAME VERSION`, with any upgrades. */
+    readonly software?: readonly string[];
   }[];
   readonly software: readonly string[];
   readonly counts: Counts;

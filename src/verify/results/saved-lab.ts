@@ -1,3 +1,4 @@
+import { basename } from 'node:path';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import type { UserFile } from '../../core/model/node.ts';
@@ -15,18 +16,22 @@ export function redactLab(lab: Lab): Lab {
   const { builds: _, from: __, origin: ___, ...rest } = lab;
   const stripped: Lab = {
     ...rest,
-    nodes: lab.nodes.map(({ setup, keepalived, ...node }) => ({
+    nodes: lab.nodes.map(({ setup, keepalived, builds: _, ...node }) => ({
       ...node,
       ...(setup ? { setup: withoutContent(setup) } : {}),
       ...(keepalived ? { keepalived: withoutContent(keepalived) } : {}),
       files: Object.fromEntries(Object.entries(node.files).map(([path, file]) => [path, withoutContent(file)])),
     })),
     vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance),
-    scenario: lab.scenario.map((step) =>
-      step.kind === 'fault' && step.fault.configFile
-        ? { ...step, fault: { ...step.fault, configFile: withoutContent(step.fault.configFile) } }
-        : step,
-    ),
+    scenario: lab.scenario.map((step) => {
+      if (step.kind !== 'fault') return step;
+      const { fault, upgrade } = step;
+      return {
+        ...step,
+        ...(fault.configFile && { fault: { ...fault, configFile: withoutContent(fault.configFile) } }),
+        ...(upgrade && { upgrade: basename(upgrade) }),
+      };
+    }),
   };
   return mapStrings(stripped, collectLabSecrets(lab).redact);
 }

@@ -29,7 +29,7 @@ export async function runScenario(testbed: Testbed, bail: boolean, results: Chec
           emit({ type: 'check', lab: lab.name, result });
         }
       // A failed undo is tried once more at the end of the test, then reported.
-      await testbed.changes.undoAll();
+      await testbed.changes.undoAll('step');
     }
     if (bail && results.some((r) => r.verdict === 'failed')) return;
   }

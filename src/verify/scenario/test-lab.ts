@@ -4,29 +4,20 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Failure } from '../../core/errors/failure.ts';
 import { type CheckResult, countResults, type EventSink } from '../../core/events.ts';
-import { LABEL } from '../../core/model/docker-labels.ts';
-import type { KernelName } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
-import { getDirectors } from '../../core/model/lookup.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { createRedactingSink } from '../../core/net/pcap.ts';
 import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
 import { pollUntil } from '../../core/util/poll.ts';
-import { createTimeoutSignal } from '../../core/util/timeout-signal.ts';
 import { ABORT_GRACE_MS, createUndoFailure, UNDO_TIMEOUT_MS } from '../../deploy/changes.ts';
-import { LabExecutor } from '../../deploy/executor.ts';
 import { describeJournalEntry, readJournal } from '../../deploy/journal.ts';
 import { UnsupportedLabError } from '../../deploy/kernels/choose-kernels.ts';
-import { probeKernel } from '../../deploy/kernels/probe.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { bringUp, createTakenDownFailure, takeDown } from '../../deploy/lifecycle.ts';
 import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
 import { acquireTestLock } from '../../deploy/test-lock.ts';
-import { DEFAULT_DRIVER, drivers, getDriver } from '../../nodes/drivers/index.ts';
-import { applyCustomVersions } from '../../nodes/images/custom-build.ts';
-import { kernels as kinds } from '../../nodes/kernels/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { EngineError } from '../../runtime/engine/engine-error.ts';
 import { retryWhileEngineDown } from '../../runtime/engine/retry.ts';
@@ -42,6 +33,7 @@ import { redactDiagnosis, redactEvent, redactResult } from '../results/redact.ts
 import { formatJunit } from '../results/report.ts';
 import type { Report } from '../results/report-types.ts';
 import { redactLab, SAVED_LAB_FILE } from '../results/saved-lab.ts';
+import { describeEnvironment } from './environment.ts';
 import { runScenario, skipScenario } from './run-scenario.ts';
 
 /** A lab to be tested. */
@@ -82,7 +74,6 @@ export interface TestOutcome {
 
 /** Maximum time between the removal of a lab's first node and the removal of its fabric. */
 const TEARDOWN_TIMEOUT_MS = 2000;
-const DRIVER_INFO_TIMEOUT_MS = 3000;
 /** Booting takes all the CPU time that it can get, and must not delay the timers of a lab that is being tested. */
 const TESTED_LAB_CPU_WEIGHT = 16;
 
@@ -141,6 +132,11 @@ export async function testLab(
       }
       releaseLock = await acquireTestLock(engine, running, record, signal);
     }
+    if (
+      createdFabricId === undefined &&
+      (await inspectDeployment(engine, lab.name)).revision?.id !== running.revision?.id
+    )
+      throw new Failure('edited-before-test', { lab: lab.name });
     if (alreadyRunning) collectLabSecrets(running.lab, redactor);
     engine.waitForExit(running.fabric.id, fabricWatch.signal).then(
       () => labRemoved.abort(createTakenDownFailure(lab.name, 'tested')),
@@ -187,7 +183,7 @@ export async function testLab(
         intervalMs: 20,
       });
     const alive = labRemoved.signal.aborted ? undefined : running;
-    report = { ...report, ...(await describeEnvironment(engine, lab, getRunningKernels(observed), alive)) };
+    report = { ...report, ...(await describeEnvironment(engine, lab, getRunningKernels(observed), alive, report)) };
   });
   fabricWatch.abort();
   if (labRemoved.signal.aborted) failure = labRemoved.signal.reason;
@@ -314,53 +310,6 @@ async function runTest(
         text: `${droppedPackets} packets are missing from the captures of ${running.name}: the machine was too busy`,
       });
   }
-}
-
-/** Describes the test environment: the engine, each node's kernel, and the software in the images. */
-async function describeEnvironment(
-  engine: Engine,
-  lab: Lab,
-  kernels: ReadonlyMap<string, KernelName>,
-  running: RunningLab | undefined,
-): Promise<Pick<Report, 'engine' | 'nodes' | 'software'>> {
-  const info = await engine.info();
-  const versions = new Map<KernelName, string>();
-  for (const name of new Set(kernels.values())) {
-    const probeVersion = async () =>
-      (await probeKernel(engine, name, drivers[DEFAULT_DRIVER], { builds: lab.builds })).version;
-    versions.set(name, await kinds[name].version(info.kernel, probeVersion));
-  }
-  const software = (running?.containers ?? []).flatMap((c) => c.labels[LABEL.software]?.split('\n') ?? []);
-  const driverInfo = running ? await describeDrivers(engine, running) : new Map<string, string>();
-  return {
-    engine: { version: info.version, apiVersion: info.apiVersion, kernel: info.kernel, address: info.address },
-    nodes: lab.nodes.map((n) => {
-      const kernel = kernels.get(n.name);
-      return {
-        name: n.name,
-        kind: n.kind,
-        kernel: kernel ?? 'none',
-        kernelVersion: (kernel && versions.get(kernel)) ?? '',
-        ...(driverInfo.has(n.name) ? { driver: driverInfo.get(n.name) ?? '' } : {}),
-      };
-    }),
-    software: applyCustomVersions([...new Set(software)], lab.builds),
-  };
-}
-
-/** Describes the load balancer on each director that responds. */
-async function describeDrivers(engine: Engine, running: RunningLab): Promise<ReadonlyMap<string, string>> {
-  const executor = new LabExecutor(engine, running, createTimeoutSignal(DRIVER_INFO_TIMEOUT_MS));
-  const described = await Promise.all(
-    getDirectors(running.lab).map(async (d): Promise<readonly [string, string][]> => {
-      const admin = getDriver(d).createAdmin((command) => executor.run(d.name, command), d);
-      return admin.describe().then(
-        (description) => [[d.name, description]],
-        () => [], // it exited or hung, which the check results already show
-      );
-    }),
-  );
-  return new Map(described.flat());
 }
 
 async function saveLogs(engine: Engine, evidence: Evidence, nodes: RunningLab['nodes']): Promise<void> {

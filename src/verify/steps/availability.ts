@@ -42,6 +42,8 @@ import { PROBE_INTERVAL_MS } from '../recording/probe-sample.ts';
 import type { Recording } from '../recording/recording.ts';
 
 const BACKGROUND_PROBE = 'probe background';
+/** The steps that replace it with probes of their own. */
+const OWN_PROBE_KINDS: readonly Step['kind'][] = ['fault', 'cut', 'load'];
 /** Time between background requests to a service. With many services it grows, so that the total rate stays low. */
 const BACKGROUND_INTERVAL_MS = 100;
 /** Time allowed for a custom container to start serving. */
@@ -144,7 +146,7 @@ function optsOut(lab: Lab, step: Step): boolean {
 /** Returns whether a step judges packets, counters or templates that other requests would change, or opts out. */
 function pausesProbe(lab: Lab, step: Step): boolean {
   if (optsOut(lab, step)) return true;
-  return step.kind === 'check' ? step.expect.kind === 'output' : !['fault', 'cut', 'health'].includes(step.kind);
+  return step.kind === 'check' ? step.expect.kind === 'output' : ![...OWN_PROBE_KINDS, 'health'].includes(step.kind);
 }
 
 /** Returns whether a step expects a service, or one of its real servers, to be down. */
@@ -157,7 +159,7 @@ function expectsDown(step: Step | undefined, service: Service): boolean {
 
 function requiresResponse(step: Step, { name }: Service): boolean {
   if (step.kind === 'check') return step.expect.kind === 'responds' && step.expect.service === name;
-  return ['contract', 'fault', 'cut'].includes(step.kind) && 'service' in step && step.service === name;
+  return ['contract', ...OWN_PROBE_KINDS].includes(step.kind) && 'service' in step && step.service === name;
 }
 
 /** Returns what a step expects of a service, unless it leads up to a check that expects the service to be down. */
@@ -271,7 +273,7 @@ function planStartupWait(lab: Lab): Stage {
 /** Keeps the background probes running through a step, and checks afterwards that they lost no requests. */
 export function withAvailabilityStages(lab: Lab, step: Step, ownStages: readonly Stage[]): readonly Stage[] {
   const stages = [...ownStages, ...planCommandWait(lab, step)];
-  const hasOwnProbes = step.kind === 'fault' || step.kind === 'cut';
+  const hasOwnProbes = OWN_PROBE_KINDS.includes(step.kind);
   const pause = planProbeStop(BACKGROUND_PROBE);
   const cleanup = hasOwnProbes ? [planProbeStop('probe fault ', 'probe heal ')] : [];
   const probes = pausesProbe(lab, step) ? [] : listBackgroundProbes(lab);

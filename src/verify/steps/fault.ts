@@ -4,6 +4,7 @@ import type { Service } from '../../core/model/service.ts';
 import type { FaultStep } from '../../core/model/step.ts';
 import { predictFailovers, predictWithdrawals } from '../../nodes/faults/failovers.ts';
 import { faultDefinitions } from '../../nodes/faults/index.ts';
+import { formatBuild } from '../../nodes/images/custom-build.ts';
 import type { Action } from '../actions/action.ts';
 import { createAdvertWaitAction, createHealthWaitAction, createRestartWaitAction } from '../actions/fault-waits.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
@@ -24,11 +25,13 @@ import { createFaultCase, type FaultCase, listAffectedServices } from '../checks
 import { allowsLastingLoss, buildFaultOutageCheck, buildHealOutageCheck } from '../checks/fault-outage.ts';
 import { maxHealthSettleMs } from '../checks/health.ts';
 import { planFailoverTransferCheck } from '../checks/large-transfer.ts';
+import { planLoad } from '../checks/load.ts';
 import { planRequestsCheck } from '../checks/reachability.ts';
 import { WATCH_MS } from '../checks/recovery.ts';
 import { planReloadChecks } from '../checks/reload.ts';
 import { buildTableChecks } from '../checks/table.ts';
 import { SCHEDULING_MARGIN_MS } from '../checks/tolerance.ts';
+import { planUpgrade } from '../checks/upgrade.ts';
 import { createProbeAction, planProbeStart, planSurvey, withHealthBaseline } from './availability.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
 
@@ -37,13 +40,22 @@ function planFaultStep(lab: Lab, step: FaultStep): readonly Stage[] {
   const faultCase = createFaultCase(lab, step);
   const start = planProbeStart({ ...step, service: faultCase.service });
   const outages = step.clients.map((client) => buildFaultOutageCheck(faultCase, client));
+  const [client] = step.clients;
+  const load = step.load && client !== undefined ? planLoad(faultCase.service, client, step.load, true) : undefined;
+  const upgrade = step.upgrade === undefined ? undefined : planUpgrade(lab, step.fault, step.upgrade);
+  const stages = [
+    load?.start,
+    ...planInjection(faultCase, outages),
+    upgrade?.install,
+    ...planRecovery(faultCase, outages),
+    upgrade?.confirm,
+    load?.stop,
+  ].filter((stage) => stage !== undefined);
   return withHealthBaseline(lab, step, faultCase.service, [
+    ...(upgrade ? [upgrade.copy] : []),
     { requires: start.requires ?? [], actions: [createPrepareAction(faultCase)] },
     start,
-    ...withPrerequisites(start.checks ?? [], [
-      ...planInjection(faultCase, outages),
-      ...planRecovery(faultCase, outages),
-    ]),
+    ...withPrerequisites(start.checks ?? [], stages),
   ]);
 }
 
@@ -128,8 +140,10 @@ function planRecovery(faultCase: FaultCase, faultOutages: readonly Check[]): rea
   ];
 }
 
-function describeFaultStep(lab: Lab, { service, fault, outage, repeat }: FaultStep): string {
-  const [description] = faultDefinitions[fault.kind].describe(fault);
+function describeFaultStep(lab: Lab, { service, fault, outage, repeat, load, upgrade }: FaultStep): string {
+  const [injected] = faultDefinitions[fault.kind].describe(fault);
+  const change = upgrade === undefined ? injected : `${fault.node} is upgraded to keepalived ${formatBuild(upgrade)}`;
+  const description = load ? `${change} under load` : change;
   const suffix = repeat > 1 ? ` (${repeat} runs)` : '';
   if (outage === 'until-healed') return `${service} goes down when ${description}, then recovers${suffix}`;
   if (outage === 'partial') return `${service} is degraded when ${description}, then recovers${suffix}`;

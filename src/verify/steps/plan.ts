@@ -10,6 +10,7 @@ import { contractStepHandler } from './contract.ts';
 import { cutStepHandler } from './cut.ts';
 import { faultStepHandler } from './fault.ts';
 import { healthStepHandler } from './health.ts';
+import { loadStepHandler } from './load.ts';
 import { persistenceStepHandler } from './persistence.ts';
 import { snatStepHandler } from './snat.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
@@ -73,6 +74,7 @@ const STEP_HANDLERS: { readonly [K in Step['kind']]: StepHandler<StepOf<K>> } = 
   persistence: persistenceStepHandler,
   arp: arpStepHandler,
   cut: cutStepHandler,
+  load: loadStepHandler,
 };
 
 export function getStepHandler(step: Step): StepHandler {

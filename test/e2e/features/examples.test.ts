@@ -50,7 +50,7 @@ describe('the package', () => {
     const runInstalledCli = (...args: string[]) => run('npx', ['--no-install', 'lab', ...args], { cwd });
     try {
       const { stderr } = await runInstalledCli('up', 'fnat-keepalived', '--name', PACKED);
-      expect(stderr).toMatch(/web responded at http:\/\/192\.168\.100\.254:80 .*I am rs/);
+      expect(stderr).toMatch(/web responded at 192\.168\.100\.254:80 .*I am rs/);
     } finally {
       await runInstalledCli('down', PACKED);
     }

@@ -31,7 +31,7 @@ it('tests a running lab against the files on disk, by path, by name and from the
     expect(await runLab(['test', argument])).toMatchObject({
       code: 2,
       stdout: '',
-      stderr: expect.stringMatching(/node client has changed \(motd\)\n.*nothing was tested.*--recreate/),
+      stderr: expect.stringMatching(/node client has changed \(motd\)\n.*nothing was tested.*lab up/),
     });
   await expect(lab.test()).rejects.toMatchObject({ reason: 'stale-lab' });
 });

@@ -104,6 +104,11 @@ const serviceCase = (variant: string, baseline = 'reals: { rs: 1, rs2: 1 }'): Ke
   baseline,
   `${baseline}, ${variant}`,
 ];
+const upgradeCase = (variant: string, baseline = 'service: fnat'): KeyCase => [
+  'steps',
+  `{ upgrade: { node: lb, keepalived: image, ${baseline} } }`,
+  `{ upgrade: { node: lb, keepalived: image, ${variant} } }`,
+];
 const HEALTH_CHECKED_POOL = 'reals: { rs: 1, rs2: 1 }, health: { interval: 1s, tcp: 1s }';
 
 /** A lab in which one of two directors has a custom configuration. */
@@ -378,9 +383,9 @@ const ARTIFACT_CASES: Readonly<Record<string, KeyCase>> = {
   'ospf.*.throttle': ['ospf', '', ', throttle: 1s'],
 };
 
-const faultCase = (extra: string): KeyCase => [
+const faultCase = (extra: string, baseline = 'repeat: 1'): KeyCase => [
   'steps',
-  '{ fault: { inject: kill:lb } }',
+  `{ fault: { inject: kill:lb, ${baseline} } }`,
   `{ fault: { inject: kill:lb, ${extra} } }`,
 ];
 
@@ -485,6 +490,37 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
   ],
   'scenario[].fault.during': faultCase('during: [{ unreachable: web }]'),
   'scenario[].fault.healed': faultCase('healed: [{ responds: web }]'),
+  'scenario[].fault.load': faultCase('load: true'),
+  'scenario[].fault.load.rate': faultCase('load: { rate: 9 }', 'load: true'),
+  'scenario[].fault.load.connections': faultCase('load: { connections: 2 }', 'load: true'),
+  'scenario[].load': ['steps', '{ contract: web }', '{ load: web }'],
+  ...Object.fromEntries(
+    Object.entries({ rate: 9, connections: 2, duration: '5s' }).map(([key, value]): [string, KeyCase] => [
+      `scenario[].load.${key}`,
+      ['steps', '{ load: web }', `{ load: { service: web, ${key}: ${value} } }`],
+    ]),
+  ),
+  'scenario[].load.service': ['steps', '{ load: {} }', '{ load: { service: web } }'],
+  'scenario[].load.vip': [
+    'whole',
+    vrrpOnlyLab('172.16.0.99').replace(/fault: \{ inject: [\w:]+,/, 'load: {'),
+    vrrpOnlyLab('172.16.0.98').replace(/fault: \{ inject: [\w:]+,/, 'load: {'),
+  ],
+  'nodes.*.builds': ['lb', LIPS, `${LIPS}, builds: { keepalived: "2.2.7" }`],
+  'scenario[].upgrade': ['steps', '{ fault: stop:lb/keepalived }', '{ upgrade: { node: lb, keepalived: image } }'],
+  'scenario[].upgrade.service': upgradeCase('service: web'),
+  'scenario[].upgrade.vip': [
+    'whole',
+    ...(['172.16.0.99', '172.16.0.98'].map((vip) =>
+      vrrpOnlyLab(vip).replace(/fault: \{ inject: kill:(\w+)/, 'upgrade: { node: $1, keepalived: image'),
+    ) as [string, string]),
+  ],
+  'scenario[].upgrade.outage': upgradeCase('outage: 1s'),
+  'scenario[].upgrade.flows': upgradeCase('flows: 9'),
+  'scenario[].upgrade.flow': upgradeCase('flow: breaks'),
+  'scenario[].upgrade.load': upgradeCase('load: true'),
+  'scenario[].upgrade.load.rate': upgradeCase('load: { rate: 9 }', 'load: true'),
+  'scenario[].upgrade.load.connections': upgradeCase('load: { connections: 2 }', 'load: true'),
   'scenario[].fault.repeat': faultCase('repeat: 2'),
   'scenario[].check': ['steps', '{ contract: web }', '{ check: { responds: web } }'],
   'scenario[].covers': ['steps', '{ contract: web }', '{ contract: web, covers: it }'],

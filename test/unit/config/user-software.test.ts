@@ -20,11 +20,11 @@ it.each([
   const { lab, node } = buildLab(`environment: { A: 1 }, programs: { app: { command: "${command}", ready: tcp:80 } }`);
   const { programs, files } = buildNodeConfig(lab, node);
   expect(programs['app']).toEqual({
-    command: ['env', 'A=1', 'sh', '-e', '/lab/scripts/program.app.sh'],
+    command: ['env', 'A=1', 'sh', '-e', '/lab/programs/app.sh'],
     ready: ['tcp:80'],
     after: [],
   });
-  expect(files['/lab/scripts/program.app.sh']).toBe(script);
+  expect(files['/lab/programs/app.sh']).toBe(script);
 });
 
 it('shares one image between nodes with the same packages', () => {

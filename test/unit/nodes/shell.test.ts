@@ -115,10 +115,10 @@ describe('shell scripts', () => {
     const scripts = ['images/node/lib', 'images/dpvs-runtime/lib', 'images/qemu/lib', 'images/frr/lib'].flatMap(
       (folder) => readdirSync(folder).map((f) => `${folder}/${f}`),
     );
-    const calledInImage = ['images/node/src/nodectl/nodectl.h', ...scripts].flatMap((f) =>
+    const calledInImage = ['images/node/src/nodectl/nodectl.h', 'images/node/Dockerfile', ...scripts].flatMap((f) =>
       [...readFileSync(f, 'utf8').matchAll(/(?:\$lib|\/lib\/lab)\/([\w-]+)\.sh/g)].map(([, name]) => name ?? ''),
     );
-    const existing = scripts.map((f) => basename(f, '.sh'));
+    const existing = scripts.filter((f) => f.endsWith('.sh')).map((f) => basename(f, '.sh'));
     expect([...new Set([...called, ...booted, ...calledInImage])].sort()).toEqual(existing.sort());
   });
 

@@ -180,6 +180,14 @@ describe('report comparison', () => {
     });
   });
 
+  it('counts a lower request rate and a higher latency as regressions', () => {
+    const loadReports = (rate: number, p99Ms: number) =>
+      sequence(8).map((i) => makeReport([makeResult('passed', { requestsPerSecond: rate + i, p99Ms: p99Ms + i })]));
+    const [fast, slow] = [loadReports(500, 2), loadReports(100, 50)];
+    expect(compareReports(fast, slow, 25).changes.map((c) => c.direction)).toEqual(['worse', 'worse']);
+    expect(compareReports(slow, fast, 25).changes.map((c) => c.direction)).toEqual(['better', 'better']);
+  });
+
   it('reports differences in the environment', () => {
     const after = makeReport([makeResult('passed')], 'keepalived 2.3.3');
     expect(compareReports([makeReport([makeResult('passed')])], [after], 25).setup).toEqual([

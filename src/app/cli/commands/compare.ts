@@ -1,5 +1,5 @@
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
-import { formatMs } from '../../../core/net/duration.ts';
+import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
 import { formatColumns } from '../../../core/text/columns.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
 import {
@@ -62,7 +62,7 @@ function formatComparison(
     `${pluralize(metricsCompared, 'metric')} compared (Wilcoxon-Mann-Whitney rank-sum test, false positive rate at most ${SIGNIFICANCE_LEVEL * 100}%)`,
     ...(metricsSkipped > 0
       ? [
-          `${pluralize(metricsSkipped, 'metric')} not compared: too few runs for a significant result; collect more with \`lab measure --runs 20 --report DIR\``,
+          `${pluralize(metricsSkipped, 'metric')} not compared: too few runs for a significant result; collect more with \`--runs 20\` of \`lab measure\` or \`lab load\``,
         ]
       : []),
   ].join('\n');
@@ -84,7 +84,7 @@ function describeVerdictChange({ before, after, actual }: VerdictChange): string
 }
 
 function describeMetricChange({ metric, unit, before, after, runs, pValue, uncertainty }: MetricChange): string {
-  const formatValue = (n: number) => (unit === 'ms' ? formatMs(n) : String(n));
+  const formatValue = (n: number) => (unit === 'ms' ? formatLatencyMs(n) : String(n));
   const uncertaintyText = uncertainty > 0 ? `, each ± ${formatMs(uncertainty)}` : '';
   const pValueText = pValue < 1e-4 ? 'p < 0.0001' : `p = ${pValue.toFixed(4)}`;
   return `${metric}: median ${formatValue(before)} over ${pluralize(runs[0], 'run')}, now ${formatValue(after)} over ${runs[1]} (${pValueText}${uncertaintyText})`;

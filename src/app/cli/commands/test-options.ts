@@ -23,6 +23,8 @@ export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSele
   /** Of a lab's repeated runs that pass, keep the evidence of only the last. */
   readonly discardPassedRuns?: boolean;
   readonly keep?: boolean;
+  /** Test again whenever a file of the lab changes. */
+  readonly watch?: boolean;
   /** Stop testing a lab after the first step with a failed check. */
   readonly bail?: boolean;
   readonly timeout: number;
@@ -122,7 +124,7 @@ const STARTUP_FLAGS = [
 export async function findLab(
   { engine, emit, signal }: CommandSession,
   argument: string,
-  options: LabOptions & { readonly timeout: number; readonly printWarnings?: boolean },
+  options: LabOptions & Pick<TestCommandOptions, 'timeout' | 'watch'> & { readonly printWarnings?: boolean },
 ): Promise<{ lab: Lab; alreadyRunning: boolean }> {
   const name = options.name ?? (isLabPath(argument) ? loadLab(argument, options).name : argument);
   const { running, unfinished, lock } = await acquireLabLock(engine, name, {
@@ -140,7 +142,7 @@ export async function findLab(
   if (stoppedNodes.length > 0)
     throw new Failure('nodes-not-running', { lab: name, nodes: stoppedNodes, upCommand: formatUpCommand(running) });
   const ignoredFlags = STARTUP_FLAGS.filter(([key]) => options[key] !== undefined).map(([, flag]) => flag);
-  if (ignoredFlags.length > 0)
+  if (ignoredFlags.length > 0 && !options.watch)
     emit({
       type: 'note',
       text: `${name} is already running, ignoring ${ignoredFlags.join(' and ')}; run \`lab down ${name}\` first, or start a copy with --name`,

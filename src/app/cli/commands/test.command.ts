@@ -53,6 +53,7 @@ export const testCommand = defineCommand({
       'Append a Markdown summary to this file (default: $GITHUB_STEP_SUMMARY, if set)',
       'file',
     ),
+    watch: booleanFlag('--watch', 'Apply the changes and test again whenever a file of the lab is saved'),
     keep: booleanFlag('--keep', 'Leave the lab running afterwards'),
     bail: booleanFlag('--bail', 'Stop testing a lab after the first step with a failed check'),
     retries: countFlag(
@@ -105,6 +106,7 @@ export const testCommand = defineCommand({
     'lab test fnat-keepalived',
     'lab test fnat-keepalived --report ./report',
     'lab test fnat-keepalived --json',
+    'lab test ./my/lab.yaml --watch',
     'lab test --all -j 4 --report ./report',
     'lab test fnat-two-arm fnat-keepalived --driver both',
     'lab test vrrp --grep "killed" --repeat 20',

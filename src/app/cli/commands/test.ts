@@ -24,6 +24,7 @@ import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
 import { MODES_BY_FLAG, toFlagName } from './remote-targets.ts';
 import { testMultipleLabs } from './test-many.ts';
 import { createStopCondition, getRepeatPolicy, resolveLabToTest, type TestCommandOptions } from './test-options.ts';
+import { watchLab } from './test-watch.ts';
 
 /**
  * `lab test`: starts labs that are not running, runs their scenarios, writes reports, and removes the labs it started.
@@ -51,6 +52,8 @@ export async function runTest(args: readonly string[], options: TestCommandOptio
       : [{ ...rest, argument, ...(driver === undefined ? {} : { driver }) }],
   );
   const { targets, sharding } = selectTestTargets(requested, options, failed);
+  if (options.watch && (targets.length !== 1 || all || sharding || options.on || options.matrix || options.json))
+    throw new Failure('watch-conflict', {});
   if (options.on && targets.length > 0)
     return (await import('./test-remote.ts')).testRemotely(options.on, targets, options);
   if (sharding && options.report !== undefined) writeShardManifest(options.report, sharding);
@@ -61,7 +64,7 @@ export async function runTest(args: readonly string[], options: TestCommandOptio
   const isSingleLab =
     firstTarget && labArguments.length === 1 && !all && driver !== 'both' && !sharding && !options.matrix;
   const displayOptions = options.json ? { quiet: true } : ({ stream: 'stdout', verbose: options.verbose } as const);
-  return withSession(displayOptions, async (session) => {
+  const testTargets = async (session: CommandSession) => {
     const results = await withReportFolder(options.report, session.emit, (folder) =>
       isSingleLab
         ? testSingleLab(session, firstTarget, { ...options, ...folder })
@@ -84,7 +87,10 @@ export async function runTest(args: readonly string[], options: TestCommandOptio
     const [untested] = reports.flatMap((report) => findUntestedFailure(report) ?? []);
     if (untested?.exitCode === exitCode) throw untested;
     return exitCode || (writeErrors.length === 0 ? EXIT_CODES.ok : EXIT_CODES.environment);
-  });
+  };
+  return withSession(displayOptions, (session) =>
+    options.watch && firstTarget ? watchLab(session, firstTarget, options, testTargets) : testTargets(session),
+  );
 }
 
 /** @throws Failure if a flag would have no effect in this mode. */

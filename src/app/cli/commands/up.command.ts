@@ -2,7 +2,7 @@ import { booleanFlag, commonFlags, defineCommand, negatedFlag, requiredArgument 
 
 export const upCommand = defineCommand({
   name: 'up',
-  summary: 'Start a lab, or any parts of it that are not running',
+  summary: 'Start a lab, or apply the changes in its files to the running lab',
   arguments: { lab: requiredArgument('<lab>', 'Lab name (a folder in labs/) or path to a lab file', 'lab') },
   flags: {
     ...commonFlags.lab(),

@@ -1,9 +1,11 @@
-import { startLab } from '../../../deploy/faults/start.ts';
+import { describeNodeEdit } from '../../../deploy/edit/plan-edit.ts';
 import { createTakenDownFailure, isBeingTakenDown, planUp, takeDown } from '../../../deploy/lifecycle.ts';
 import { formatPlan } from '../../../deploy/reconcile.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { waitForFirstResponses } from '../../../verify/actions/first-response.ts';
+import { listForwardTargets } from '../../library/forward-target.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
+import { findEdit, startOrUpdateLab, withRunningOverrides } from '../../library/update-lab.ts';
 import { withSession } from '../session.ts';
 
 export interface UpCommandOptions extends LabOptions {
@@ -14,20 +16,23 @@ export interface UpCommandOptions extends LabOptions {
   readonly timeout: number;
 }
 
-/** `lab up`: starts a lab, or the missing parts of it. */
+/** `lab up`: starts a lab or its missing parts, or applies the changes to its files. */
 export async function runUp(argument: string, options: UpCommandOptions): Promise<number> {
-  const lab = loadLab(argument, options, { printWarnings: true });
+  const loaded = loadLab(argument, options, { printWarnings: true });
+  const load = (overrides: LabOptions) => loadLab(argument, { ...overrides, ...options });
   await withSession({}, async ({ engine, emit, signal }) => {
+    const lab = options.recreate ? loaded : await withRunningOverrides(engine, loaded, load);
     const upOptions = { emit, signal, recreate: options.recreate ?? false, bootTimeoutMs: options.timeout };
     if (options.dryRun) {
-      const plan = await planUp(engine, lab, upOptions);
-      print(plan.length === 0 ? 'nothing to do' : formatPlan(plan));
+      const { plan } = (await findEdit(engine, lab, upOptions)) ?? {};
+      if (plan) print([...plan.changes, ...plan.nodes.map(describeNodeEdit)].join('\n'));
+      else print(formatPlan(await planUp(engine, lab, upOptions)) || 'nothing to do');
       return;
     }
-    const { outcome, running } = await startLab(engine, lab, upOptions);
+    const { outcome, running, hasElection } = await startOrUpdateLab(engine, lab, upOptions);
     if (outcome === 'unchanged' || !options.wait) return;
     try {
-      await waitForFirstResponses(engine, running, emit, signal);
+      await waitForFirstResponses(engine, running, emit, signal, hasElection);
     } catch (error) {
       const fabric = running.fabric.id;
       if (signal.aborted && outcome === 'created') await takeDown(engine, lab.name, emit, fabric);
@@ -36,6 +41,12 @@ export async function runUp(argument: string, options: UpCommandOptions): Promis
         throw createTakenDownFailure(lab.name, 'started');
       throw error;
     }
+    const [service] = listForwardTargets(lab);
+    if (service && outcome === 'created')
+      emit({
+        type: 'note',
+        text: `to reach ${service} from this machine, run: lab port-forward ${lab.name} ${service}`,
+      });
   });
   return 0;
 }

@@ -31,8 +31,8 @@ const PID_FILE = '/run/keepalived.pid';
 /** How long to wait for keepalived to log the reload. */
 const RELOAD_TIMEOUT_MS = 10_000;
 
-/** Counts the reload messages in keepalived's log. */
-async function countReloads(executor: LabExecutor, node: string): Promise<number> {
+/** Returns the lines about reloads in keepalived's log. */
+export async function listReloadMessages(executor: LabExecutor, node: string): Promise<readonly string[]> {
   const stream = await executor.engine.logs(executor.getContainerId(node), {
     follow: false,
     timestamps: false,
@@ -40,12 +40,12 @@ async function countReloads(executor: LabExecutor, node: string): Promise<number
   });
   let text = '';
   for await (const chunk of stream) text += String(chunk);
-  return text.split('\n').filter((line) => line.startsWith(`${KEEPALIVED}: `) && /\breload/i.test(line)).length;
+  return text.split('\n').filter((line) => line.startsWith(`${KEEPALIVED}: `) && /\breload/i.test(line));
 }
 
 export const reloadInjector: FaultInjector = {
   async inject(executor, { node, configFile }) {
-    const initialCount = await countReloads(executor, node);
+    const initialCount = (await listReloadMessages(executor, node)).length;
     const { startedAtUs } = await executor.runTimed(
       node,
       scriptCommand(
@@ -56,7 +56,8 @@ export const reloadInjector: FaultInjector = {
         ...(configFile ? [getFaultFilePath(configFile)] : []),
       ),
     );
-    const hasReloaded = async () => ((await countReloads(executor, node)) > initialCount ? true : undefined);
+    const hasReloaded = async () =>
+      (await listReloadMessages(executor, node)).length > initialCount ? true : undefined;
     if (!(await pollUntil(hasReloaded, { timeoutMs: RELOAD_TIMEOUT_MS, intervalMs: 50, signal: executor.signal })))
       throw new ObservationError(`keepalived on ${node} did not react to SIGHUP`);
     return startedAtUs;

@@ -14,7 +14,7 @@ import { parseIpAddrOutput } from '../../base/addresses.ts';
 import { VHOST_NET } from '../../base/modules.ts';
 import { EMPTY_NODE_CONFIG, type NodeConfig, withEnvironment } from '../../base/node-config.ts';
 import type { Image } from '../../images/images.ts';
-import { buildKeepalivedSetup, getKeepalivedPidFiles, KEEPALIVED } from '../../keepalived/conf.ts';
+import { buildKeepalivedSetup, getKeepalivedPidFiles, KEEPALIVED, KEEPALIVED_FOLDERS } from '../../keepalived/conf.ts';
 import type { KeepalivedScope } from '../../keepalived/scope.ts';
 import type { BalancerAdmin, DataPlane, DirectorRequirement, Driver, RunInNode } from '../driver.ts';
 import {
@@ -186,6 +186,7 @@ function configureKeepalived(lab: Lab, node: LabNode): Partial<NodeConfig> {
         command: withEnvironment(node, [KEEPALIVED, '-n', '-l', '-D', ...(node.configId ? ['-i', node.configId] : [])]),
         ready: getKeepalivedPidFiles(lab, node, managed),
         after: [DPVS],
+        configPaths: KEEPALIVED_FOLDERS,
       },
     },
   };

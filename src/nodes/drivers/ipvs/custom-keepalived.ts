@@ -1,3 +1,5 @@
+import { isAbsolute } from 'node:path';
+import { BUNDLED_BUILD } from '../../../core/model/keywords.ts';
 import type { CustomBuilds } from '../../../core/model/lab.ts';
 import { shellCommand } from '../../../core/util/shell.ts';
 import {
@@ -15,10 +17,14 @@ const PROGRAM = 'keepalived';
 /** Returns an error message if a custom keepalived is configured but cannot be used. */
 export function checkCustomKeepalived(builds?: CustomBuilds): string | undefined {
   const build = resolveCustomBuild(PROGRAM, builds);
-  if (build === undefined || build.isVersion) return undefined;
-  const problem = findPathProblem(build.value);
+  return build && findBuildProblem(build.value, build.origin);
+}
+
+/** @param build As in `LabNode.builds`. */
+export function findBuildProblem(build: string, origin = 'the lab file specifies'): string | undefined {
+  const problem = isAbsolute(build) ? findPathProblem(build) : undefined;
   if (problem === undefined) return undefined;
-  return `${build.origin} ${build.value}, ${problem}; specify the executable you built (bin/keepalived in the keepalived source tree), a folder that contains it and its libraries, or a version packaged by Debian (2.2.7)`;
+  return `${origin} ${build}, ${problem}; specify the executable you built (bin/keepalived in the keepalived source tree), a folder that contains it and its libraries, or a version packaged by Debian (2.2.7)`;
 }
 
 function findPathProblem(path: string): string | undefined {
@@ -36,16 +42,19 @@ function listBuildFiles(path: string): BuildArtifacts {
 
 /** Returns the image for a kernel LVS director, including the custom keepalived if one is configured. */
 export function getIpvsDirectorImage(builds?: CustomBuilds): Image {
-  const build = resolveCustomBuild(PROGRAM, builds);
-  if (build === undefined) return NODE_IMAGE;
-  return build.isVersion
-    ? createDebianImage(NODE_IMAGE, PROGRAM, build.value)
-    : {
-        name: 'keepalived',
-        parent: NODE_IMAGE,
-        customFiles: listBuildFiles(build.value),
-        projectFiles: LIBRARY_CHECK_FILES,
-      };
+  return getBuildImage(resolveCustomBuild(PROGRAM, builds)?.value ?? BUNDLED_BUILD);
+}
+
+/** @param build As in `LabNode.builds`. */
+export function getBuildImage(build: string): Image {
+  if (build === BUNDLED_BUILD) return NODE_IMAGE;
+  if (!isAbsolute(build)) return createDebianImage(NODE_IMAGE, PROGRAM, build);
+  return {
+    name: 'keepalived',
+    parent: NODE_IMAGE,
+    customFiles: listBuildFiles(build),
+    projectFiles: LIBRARY_CHECK_FILES,
+  };
 }
 
 /** Prints the version of a custom keepalived, and nothing for the default one. */

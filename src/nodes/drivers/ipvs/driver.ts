@@ -28,7 +28,13 @@ import {
   type NodeConfig,
   withEnvironment,
 } from '../../base/node-config.ts';
-import { buildKeepalivedSetup, getKeepalivedPidFiles, KEEPALIVED, KEEPALIVED_CONF } from '../../keepalived/conf.ts';
+import {
+  buildKeepalivedSetup,
+  getKeepalivedPidFiles,
+  KEEPALIVED,
+  KEEPALIVED_CONF,
+  KEEPALIVED_FOLDERS,
+} from '../../keepalived/conf.ts';
 import { explainUnknownKeyword } from '../../keepalived/versions.ts';
 import type {
   BalancerAdmin,
@@ -52,7 +58,13 @@ import {
 } from '../ipvsadm.ts';
 import type { ServiceTable, TableRealServer } from '../service-table.ts';
 import { getListedPort, getServiceModes, getTableEntryKey } from '../table-entry.ts';
-import { checkCustomKeepalived, getIpvsDirectorImage, KEEPALIVED_VERSION_COMMAND } from './custom-keepalived.ts';
+import {
+  checkCustomKeepalived,
+  findBuildProblem,
+  getBuildImage,
+  getIpvsDirectorImage,
+  KEEPALIVED_VERSION_COMMAND,
+} from './custom-keepalived.ts';
 import { IPVS_DIALECT } from './dialect.ts';
 import { configureFullNat, findFullNatConflicts, findLipConflicts } from './full-nat.ts';
 import { configureFwmark } from './marking.ts';
@@ -298,6 +310,7 @@ export const ipvs: Driver = {
   checkBuild: checkCustomKeepalived,
   image: getIpvsDirectorImage,
   restoresDeletedVips: true,
+  customKeepalived: { findProblem: findBuildProblem, getImage: getBuildImage },
   supportsGuestKernels: true,
   announces: 'addresses',
   getKernelScope: (_, node) => getFullKernelScope(node),
@@ -330,6 +343,7 @@ export const ipvs: Driver = {
           ]),
           ready: getKeepalivedPidFiles(lab, node),
           after: [],
+          configPaths: KEEPALIVED_FOLDERS,
         },
       },
     };

@@ -1,0 +1,60 @@
+import { Failure } from '../../../core/errors/failure.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import { DEFAULT_LOAD, DEFAULT_LOAD_DURATION_MS, LOAD_DISCLAIMER } from '../../../core/model/load.ts';
+import type { Step } from '../../../core/model/step.ts';
+import { formatLatencyMs } from '../../../core/net/duration.ts';
+import { formatColumns } from '../../../core/text/columns.ts';
+import { findLoadProblem } from '../../../nodes/apps/load.ts';
+import type { Report } from '../../../verify/results/report-types.ts';
+import { buildMeasurementStep, selectService, toStepTarget } from '../../library/measurement.ts';
+import { type MeasurementOptions, runMeasurement } from './run-measurement.ts';
+
+export interface LoadOptions extends MeasurementOptions {
+  readonly service?: string;
+  readonly rate: number;
+  readonly connections?: number;
+  /** In milliseconds. */
+  readonly duration?: number;
+  readonly fault?: string;
+  readonly runs: number;
+}
+
+const COUNTS = { requestsPerSecond: 'requests/s', responses: 'responses', errors: 'errors' } as const;
+const LATENCIES = { p50Ms: 'p50', p90Ms: 'p90', p99Ms: 'p99', maxMs: 'max' } as const;
+
+/** `lab load`: sends HTTP load through a VIP, alone or during a fault. */
+export async function runLoad(argument: string, options: LoadOptions): Promise<number> {
+  if (options.fault !== undefined && options.duration !== undefined)
+    throw new Failure('invalid-load', {
+      reason: 'with --fault, the load lasts until the service has recovered; remove --duration',
+    });
+  return runMeasurement(argument, options, (lab) => ({ scenario: buildLoadScenario(lab, options), summarize }));
+}
+
+/** @throws Failure if the service, the fault or the load is invalid. */
+function buildLoadScenario(lab: Lab, options: LoadOptions): readonly Step[] {
+  const { fault, runs, duration: durationMs = DEFAULT_LOAD_DURATION_MS } = options;
+  const service = selectService(lab, options.service);
+  const load = {
+    requestsPerSecond: options.rate,
+    connections: options.connections ?? Math.min(options.rate, DEFAULT_LOAD.connections),
+  };
+  const reason = findLoadProblem(service, load, durationMs);
+  if (reason !== undefined) throw new Failure('invalid-load', { reason });
+  if (fault !== undefined) return [{ ...buildMeasurementStep(lab, { ...options, fault, flows: 1 }), load }];
+  return Array.from({ length: runs }, () => ({ kind: 'load', ...toStepTarget(lab, service), load, durationMs }));
+}
+
+function summarize({ lab, counts, results }: Report) {
+  const runs = results.flatMap(({ id, metrics }) => (id === 'load.requests' && metrics ? [metrics] : []));
+  const rows = runs.map((metrics, i) => [
+    String(i + 1),
+    ...Object.keys(COUNTS).map((key) => String(metrics[key])),
+    ...Object.keys(LATENCIES).map((key) => formatLatencyMs(metrics[key] ?? 0)),
+  ]);
+  const table = formatColumns([['run', ...Object.values({ ...COUNTS, ...LATENCIES })], ...rows]);
+  return {
+    json: { lab, counts, runs, note: LOAD_DISCLAIMER },
+    text: runs.length > 0 ? `${table}\n${LOAD_DISCLAIMER}` : 'no load was measured',
+  };
+}

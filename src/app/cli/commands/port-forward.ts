@@ -1,0 +1,81 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { setTimeout as delay } from 'node:timers/promises';
+import { Failure } from '../../../core/errors/failure.ts';
+import { scriptCommand } from '../../../core/util/shell.ts';
+import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
+import { print } from '../../../report/terminal/print.ts';
+import { startSignalableExec } from '../../../runtime/engine/signalable-exec.ts';
+import { type ForwardTarget, listForwardTargets, parseForwardTarget } from '../../library/forward-target.ts';
+import { type CommandSession, withSession } from '../session.ts';
+
+const LOOPBACK = '127.0.0.1';
+/** How long the relays in the client get to exit. */
+const STOP_TIMEOUT_MS = 2000;
+
+/** `lab port-forward`: relays local TCP connections through the lab's client until it is interrupted. */
+export async function runPortForward(name: string, specs: readonly string[]): Promise<number> {
+  return withSession({}, async (session) => {
+    const { engine, signal } = session;
+    const running = await requireRunningLab(engine, name);
+    const [first = ''] = listForwardTargets(running.lab);
+    const targets = (specs.length > 0 ? specs : [first]).map((spec) => parseForwardTarget(running.lab, spec));
+    const servers: Server[] = [];
+    const relays = new Map<Socket, Promise<unknown>>();
+    try {
+      for (const target of targets) {
+        const server = await listen(target.localPort, (socket) => {
+          relays.set(
+            socket,
+            relay(session, name, target, socket).finally(() => relays.delete(socket)),
+          );
+        });
+        servers.push(server);
+        const { port } = server.address() as AddressInfo;
+        print(`forwarding ${target.scheme}://${LOOPBACK}:${port} to ${target.name} through ${target.client}`);
+      }
+      await engine.waitForExit(running.fabric.id, signal);
+      throw new Failure('taken-down', { lab: name, activity: 'forwarded to' });
+    } finally {
+      for (const server of servers) server.close();
+      for (const socket of relays.keys()) socket.destroy();
+      await Promise.race([Promise.all(relays.values()), delay(STOP_TIMEOUT_MS, undefined, { ref: false })]);
+    }
+  });
+}
+
+/** @throws Failure if the port is in use or privileged. */
+async function listen(port: number, onConnection: (socket: Socket) => void): Promise<Server> {
+  const server = createServer({ allowHalfOpen: true, noDelay: true }, onConnection).listen(port, LOOPBACK);
+  await once(server, 'listening').catch((error: NodeJS.ErrnoException) => {
+    throw new Failure('cannot-listen', { port, code: error.code ?? error.message });
+  });
+  return server;
+}
+
+/** Relays one connection. If that fails, reports why and resets it. */
+async function relay({ engine, emit }: CommandSession, lab: string, target: ForwardTarget, socket: Socket) {
+  socket.on('error', () => undefined); // the local client is gone, which `close` handles
+  try {
+    // An edit may have recreated the client since the last connection.
+    const { id } = await requireNodeContainer(await requireRunningLab(engine, lab), target.client);
+    const command = ['nodectl', 'exec', '--', ...scriptCommand('forward', target.address, String(target.port))];
+    const child = await startSignalableExec(engine, id, command, { tty: false, term: 'dumb' });
+    const { stdin, stdout, stderr, exit } = child;
+    const disconnect = () => {
+      if (!stdout.readableEnded) void child.signal('SIGTERM');
+      stdout.resume();
+    };
+    socket.once('close', disconnect).pipe(stdin.on('error', () => undefined));
+    stdout.pipe(socket, { end: false });
+    if (socket.destroyed) disconnect();
+    const [code, message] = await Promise.all([exit, text(stderr), once(stdout, 'end')]);
+    if (code !== 0) throw new Error(message.trim().split(': ').at(-1));
+    socket.end().resume().unref();
+  } catch (error) {
+    if (socket.destroyed) return;
+    emit({ type: 'note', text: `connection to ${target.name} failed: ${(error as Error).message}` });
+    socket.resetAndDestroy();
+  }
+}

@@ -1,0 +1,114 @@
+import { setMaxListeners } from 'node:events';
+import { readdirSync, statSync } from 'node:fs';
+import { dirname, isAbsolute, resolve } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { findLabFile } from '../../../config/read.ts';
+import { Failure } from '../../../core/errors/failure.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import { getExpectations } from '../../../core/model/step.ts';
+import { pollUntil } from '../../../core/util/poll.ts';
+import { takeDown } from '../../../deploy/lifecycle.ts';
+import { getFaultFiles } from '../../../nodes/provision/files.ts';
+import { waitForFirstResponses } from '../../../verify/actions/first-response.ts';
+import { type LabOptions, loadLab } from '../../library/load-lab.ts';
+import { startOrUpdateLab, withRunningOverrides } from '../../library/update-lab.ts';
+import type { TestTarget } from '../select.ts';
+import { type CommandSession, INTERRUPTED } from '../session.ts';
+import type { TestCommandOptions } from './test-options.ts';
+
+/** Polling also works with editors that replace files, and on network file systems. */
+const POLL_INTERVAL_MS = 200;
+
+/**
+ * `lab test --watch`: applies a lab's files and tests it, and starts over whenever one of them is saved. Runs until it is
+ * interrupted, then removes the lab if it started it.
+ * @param test Tests the running lab and prints the results.
+ */
+export async function watchLab(
+  session: CommandSession,
+  target: TestTarget,
+  { timeout, keep }: TestCommandOptions,
+  test: (session: CommandSession) => Promise<unknown>,
+): Promise<never> {
+  const { engine, emit, signal } = session;
+  const { argument } = target;
+  const labFile = resolve(findLabFile(argument));
+  /** The name of each lab that this command created, by the ID of its fabric. */
+  const created = new Map<string, string>();
+  const report = (error: unknown) => {
+    if (!(error instanceof Failure) || signal.aborted) throw error;
+    if (error.kind !== 'interrupted') emit({ type: 'note', text: [error.message, error.hint ?? []].flat().join('\n') });
+    return undefined;
+  };
+  const load = (overrides: LabOptions) => loadLab(argument, { ...overrides, ...target });
+  const applyAndTest = async (lab: Lab, saved: AbortSignal) => {
+    // An edit is not interrupted by the next one, because its nodes would have to be recreated.
+    const up = await startOrUpdateLab(engine, lab, { emit, signal, recreate: false, bootTimeoutMs: timeout });
+    if (up.outcome === 'created') created.set(up.running.fabric.id, lab.name);
+    try {
+      if (up.hasElection) await waitForFirstResponses(engine, up.running, () => undefined, saved);
+      await test({ engine, emit, signal: saved });
+    } catch (error) {
+      throw saved.aborted && !(error instanceof Failure) ? INTERRUPTED : error;
+    }
+  };
+  const stopped = new AbortController();
+  let paths = [labFile];
+  try {
+    for (;;) {
+      const timesBeforeLoad = readChangeTimes(paths);
+      const lab = await (async () =>
+        withRunningOverrides(engine, loadLab(argument, target, { printWarnings: true }), load))().catch(report);
+      // An invalid lab does not say which files it needs.
+      const names = lab ? listLabFiles(lab) : ['.', ...readdirSync(dirname(labFile))];
+      paths = [labFile, ...names.map((name) => resolve(dirname(labFile), name))];
+      const times = new Map([...readChangeTimes(paths)].map(([path, ms]) => [path, timesBeforeLoad.get(path) ?? ms]));
+      const saved = watchFiles(times, AbortSignal.any([signal, stopped.signal]));
+      if (lab) await applyAndTest(lab, saved.signal).catch(report);
+      if (!saved.signal.aborted)
+        emit({ type: 'note', text: `watching ${labFile} and its files; press Ctrl-C to stop` });
+      await saved.done;
+      signal.throwIfAborted();
+    }
+  } finally {
+    stopped.abort();
+    for (const [fabric, name] of keep ? [] : created) await takeDown(engine, name, emit, fabric);
+  }
+}
+
+/** Returns the paths of the files that a lab refers to. They are relative to its folder, except for custom builds. */
+function listLabFiles(lab: Lab): readonly string[] {
+  const outputs = lab.scenario
+    .flatMap(getExpectations)
+    .flatMap((e) => (e.kind === 'output' ? e.documentedOutput.file : []));
+  const upgrades = lab.scenario.flatMap((step) => (step.kind === 'fault' && step.upgrade) || []);
+  const builds = [...upgrades, ...[lab, ...lab.nodes].flatMap(({ builds }) => builds?.keepalived ?? [])].filter(
+    (build) => isAbsolute(build),
+  );
+  const files = lab.nodes.flatMap((n) => [
+    n.keepalived,
+    n.setup,
+    n.dpvsConf,
+    ...Object.values(n.files),
+    ...getFaultFiles(lab, n),
+  ]);
+  return [...files.flatMap((file) => file?.path ?? []), ...outputs, ...builds];
+}
+
+/** A missing file has the time 0. */
+function readChangeTimes(paths: readonly string[]): ReadonlyMap<string, number> {
+  return new Map(paths.map((path) => [path, statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0]));
+}
+
+/** The returned signal aborts, and `done` resolves, when a file's time differs or `stop` aborts. */
+function watchFiles(times: ReadonlyMap<string, number>, stop: AbortSignal) {
+  const controller = new AbortController();
+  setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
+  const abort = () => controller.abort(INTERRUPTED);
+  const hasChanged = () => !isDeepStrictEqual(readChangeTimes([...times.keys()]), times) || undefined;
+  const done = pollUntil(hasChanged, { timeoutMs: Infinity, intervalMs: POLL_INTERVAL_MS, signal: stop }).then(
+    abort,
+    abort,
+  );
+  return { signal: controller.signal, done };
+}

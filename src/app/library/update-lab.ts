@@ -1,0 +1,135 @@
+import { isDeepStrictEqual } from 'node:util';
+import { Failure } from '../../core/errors/failure.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getNode } from '../../core/model/lookup.ts';
+import { applyEdit } from '../../deploy/edit/apply-edit.ts';
+import { describeNodeEdit, type EditPlan, listNodes, planEdit } from '../../deploy/edit/plan-edit.ts';
+import { LabExecutor } from '../../deploy/executor.ts';
+import { startLab } from '../../deploy/faults/start.ts';
+import { describeJournalEntry, type JournalEntry, readJournal } from '../../deploy/journal.ts';
+import { acquireLabLock, type LockedLabState } from '../../deploy/lab-lock.ts';
+import type { LabDeployment, RunningLab } from '../../deploy/lab-state.ts';
+import { createTakenDownFailure, type DeployOptions, type LabUpResult, prepareLab } from '../../deploy/lifecycle.ts';
+import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
+import { acquireTestLock } from '../../deploy/test-lock.ts';
+import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { prepareReloadConfirmation } from '../../verify/actions/confirm-reload.ts';
+import type { LabOptions } from './load-lab.ts';
+import { noteMissingCapabilities, withAttachments } from './reload-lab.ts';
+
+type UpdateOptions = DeployOptions & { readonly signal: AbortSignal };
+
+export interface LabUpdateResult extends Pick<LabUpResult, 'running'> {
+  readonly outcome: LabUpResult['outcome'] | 'updated';
+  /** Whether a VRRP election may be under way, so that a VIP can still move. */
+  readonly hasElection: boolean;
+}
+
+/**
+ * Loads a lab with the options that it is running with, such as `--driver`, so that omitting them is not an edit.
+ * @param lab The lab as loaded without them.
+ */
+export async function withRunningOverrides(
+  engine: Engine,
+  lab: Lab,
+  load: (overrides: LabOptions) => Lab,
+): Promise<Lab> {
+  const overrides = toEditableLab(await inspectDeployment(engine, lab.name))?.lab.origin?.overrides ?? {};
+  return Object.keys(overrides).length > 0 ? load(overrides) : lab;
+}
+
+/**
+ * Starts a lab, or applies the differences if it is running.
+ * @throws Failure if the edit is invalid or the lab has active faults. The running lab is then as it was before.
+ */
+export async function startOrUpdateLab(engine: Engine, lab: Lab, options: UpdateOptions): Promise<LabUpdateResult> {
+  const edit = await findEdit(engine, lab, options);
+  const updated =
+    edit &&
+    (await withLocks(engine, edit.running, options, (...state) => updateLab(engine, edit.plan, ...state, options)));
+  if (updated) return updated;
+  const up = await startLab(engine, lab, options);
+  return { ...up, hasElection: up.outcome !== 'unchanged' };
+}
+
+/**
+ * Returns how to apply a lab's definition, if it is running with another one. Builds missing images.
+ * @throws Failure if a custom build that the lab was started with is not specified now.
+ */
+export async function findEdit(engine: Engine, lab: Lab, options: DeployOptions) {
+  const running = options.recreate ? undefined : toEditableLab(await inspectDeployment(engine, lab.name));
+  if (!running) return undefined;
+  const flags = (running.lab.origin?.buildFlags ?? []).filter((flag) => !lab.origin?.buildFlags?.includes(flag));
+  if (flags.length > 0) throw new Failure('build-flag-omitted', { lab: lab.name, flags });
+  const desired = withAttachments(lab, running.lab);
+  const plan = planEdit(running, desired, await prepareLab(engine, desired, options.emit));
+  return plan && { running, plan };
+}
+
+function toEditableLab(deployment: LabDeployment): RunningLab | undefined {
+  const { lab, fabric, nodes } = deployment;
+  return lab && fabric?.running && nodes.size > 0 ? { ...deployment, lab, fabric } : undefined;
+}
+
+/** Runs `work` while no other process tests or changes the lab. A test takes its own lock first too. */
+async function withLocks<T>(
+  engine: Engine,
+  running: RunningLab,
+  options: UpdateOptions,
+  work: (state: LockedLabState, journal: readonly JournalEntry[]) => Promise<T>,
+): Promise<T> {
+  const releaseTestLock = await acquireTestLock(engine, running, options.emit, options.signal);
+  if (!releaseTestLock) throw createTakenDownFailure(running.name, 'started');
+  let state: LockedLabState | undefined;
+  try {
+    const journal = readJournal(new LabExecutor(engine, running, options.signal));
+    journal.catch(() => undefined); // thrown below, where the lock is released
+    state = await acquireLabLock(engine, running.name, { ...options, timeoutMs: options.bootTimeoutMs });
+    return await work(state, await journal);
+  } finally {
+    state?.lock?.release();
+    releaseTestLock();
+  }
+}
+
+/** Plans the edit again, because another process may have held the lock. Returns undefined if nothing is left of it. */
+async function updateLab(
+  engine: Engine,
+  { lab, kernels }: EditPlan,
+  { lock, unfinished, running: deployment }: LockedLabState,
+  journal: readonly JournalEntry[],
+  options: UpdateOptions,
+): Promise<LabUpdateResult | undefined> {
+  const { emit, signal } = options;
+  const startedAtMs = performance.now();
+  const running = toEditableLab(deployment);
+  if (!lock || !running || unfinished === 'all') return undefined;
+  const plan = planEdit(running, lab, kernels, unfinished);
+  if (!plan) return undefined;
+  // Healing restores the state from before the fault, which would undo a part of the edit.
+  if (plan.nodes.length > 0 && journal.length > 0)
+    throw new Failure('edit-during-fault', { lab: lab.name, changes: journal.map(describeJournalEntry) });
+  const oldFile = running.lab.origin?.file;
+  if (oldFile !== lab.origin?.file)
+    emit({ type: 'note', text: `${lab.name} was started from ${oldFile ?? 'another file'}` });
+  for (const node of plan.nodes) emit({ type: 'note', text: describeNodeEdit(node) });
+
+  const executor = new LabExecutor(engine, running, signal);
+  const reloaded = plan.nodes.flatMap((e) =>
+    e.action === 'update' && e.programs.some((p) => p.name === KEEPALIVED) ? e.node : [],
+  );
+  const confirmReloads = await prepareReloadConfirmation(executor, lab, reloaded, emit);
+  const started = listNodes(plan, 'add', 'recreate');
+  let hasElection =
+    !isDeepStrictEqual(running.lab.vrrp, lab.vrrp) || started.some((name) => getNode(lab, name).kind === 'director');
+  const confirm = async () => {
+    if ((await confirmReloads()).length > 0) hasElection = true;
+  };
+  await applyEdit(executor, lock, plan, { ...options, unfinished, confirm });
+
+  noteMissingCapabilities(running.lab, lab, emit, started);
+  const detail = plan.changes.join(', ') || 'the software has changed';
+  emit({ type: 'lab', lab: lab.name, state: 'updated', detail, ms: performance.now() - startedAtMs });
+  return { outcome: 'updated', hasElection, running: await requireRunningLab(engine, lab.name) };
+}

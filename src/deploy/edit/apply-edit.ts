@@ -1,0 +1,188 @@
+import { Failure } from '../../core/errors/failure.ts';
+import { LABEL } from '../../core/model/docker-labels.ts';
+import type { KernelName } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
+import { getNode } from '../../core/model/lookup.ts';
+import { scriptCommand } from '../../core/util/shell.ts';
+import type { NodeFile } from '../../nodes/base/node-config.ts';
+import { NODE_IMAGE } from '../../nodes/images/images.ts';
+import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
+import { packLab } from '../../runtime/engine/labels.ts';
+import { buildBridgeCommands, packFiles } from '../../runtime/fabric/wiring.ts';
+import { type ExecuteOptions, PlanRunner } from '../execute.ts';
+import type { LabExecutor } from '../executor.ts';
+import { startHelper } from '../helper.ts';
+import type { LabLock } from '../lab-lock.ts';
+import { inspectDeployment } from '../observe.ts';
+import { getRunningKernels, planRepair } from '../reconcile.ts';
+import { NETWORK_FILES } from './network-files.ts';
+import { type EditPlan, listNodes, type NodeUpdate, sortBackupsFirst } from './plan-edit.ts';
+
+interface ApplyOptions extends ExecuteOptions {
+  /** The nodes that the lock recorded as unfinished before this edit. */
+  readonly unfinished: readonly string[];
+  /** Verifies the reloaded programs. If it throws, the next `lab up` recreates the affected nodes. */
+  readonly confirm: () => Promise<void>;
+}
+
+/**
+ * Applies an edit to a locked lab. If this process dies, the lock records the affected nodes, and the next `lab up`
+ * recreates them.
+ * @throws Failure if a program rejects its new configuration or a node does not start. The lab is then as it was before.
+ */
+export async function applyEdit(executor: LabExecutor, lock: LabLock, plan: EditPlan, options: ApplyOptions) {
+  const { lab: oldLab } = executor;
+  const updates = plan.nodes.filter((node) => node.action === 'update');
+  await lock.begin(plan.nodes.map(({ node }) => node));
+
+  const rejections = await Promise.all(updates.map((update) => stageUpdate(executor, plan.lab, update)));
+  const rejection = rejections.find((failure) => failure !== undefined);
+  if (rejection) {
+    await revertUpdates(executor, updates);
+    await lock.begin(options.unfinished);
+    throw rejection;
+  }
+
+  const replaced: string[] = [];
+  try {
+    await changeBridges(executor, listExtraSegments(plan.lab, oldLab).flatMap(buildBridgeCommands));
+    for (const nodes of groupReplacements(plan)) {
+      replaced.push(...nodes);
+      await replaceNodes(executor, plan, nodes, options);
+    }
+  } catch (error) {
+    if (executor.signal.aborted) throw error;
+    options.emit({ type: 'note', text: `restoring ${oldLab.name} as it was` });
+    await rollBack(executor, plan.lab, { updates, replaced }, options).then(
+      () => lock.begin(options.unfinished.filter((node) => !replaced.includes(node))),
+      (cause: Error) => options.emit({ type: 'note', text: `cannot restore ${oldLab.name}: ${cause.message}` }),
+    );
+    throw error;
+  }
+
+  const results = await Promise.allSettled([
+    commitEdit(executor, plan, updates, options),
+    storeDefinition(executor, plan.lab),
+  ]);
+  for (const result of results) if (result.status === 'rejected') throw result.reason;
+  await lock.commit();
+}
+
+/** Installs a node's new files. Returns the failure if a program rejects them. */
+async function stageUpdate(executor: LabExecutor, lab: Lab, update: NodeUpdate): Promise<Failure | undefined> {
+  const toText = (lines: readonly string[] = []) => lines.map((line) => `${line}\n`).join('');
+  const files: Record<string, NodeFile> = {
+    '/paths': toText(Object.keys(update.files)),
+    '/checks': toText(update.checks.map((command) => command.join(' '))),
+    '/programs': toText(update.programs.map(({ name, ready }) => [name, ...ready].join(' '))),
+  };
+  for (const batch of Object.values(NETWORK_FILES)) files[`/${batch}`] = toText(update.network[batch]);
+  for (const [path, file] of Object.entries(update.files)) if (file !== undefined) files[`/new${path}`] = file;
+  const { code, stdout } = await executor.tryRun(update.node, scriptCommand('edit', 'stage'), await packFiles(files));
+  if (code === 0) return undefined;
+  const output = collectLabSecrets(lab).redact(restoreSourcePaths(getNode(lab, update.node), stdout.trim()));
+  return new Failure('edit-rejected', { lab: lab.name, node: update.node, output });
+}
+
+async function revertUpdates(executor: LabExecutor, updates: readonly NodeUpdate[]): Promise<void> {
+  await Promise.all(updates.map(({ node }) => executor.run(node, scriptCommand('edit', 'revert'))));
+}
+
+/** Directors that exist are recreated one at a time, so that one which fails to start does not take the others with it. */
+function groupReplacements(plan: EditPlan): readonly (readonly string[])[] {
+  const directors = listNodes(plan, 'recreate').filter((name) => getNode(plan.lab, name).kind === 'director');
+  const others = listNodes(plan, 'add', 'recreate').filter((name) => !directors.includes(name));
+  return [others, ...sortBackupsFirst(plan.lab, directors).map((name) => [name])];
+}
+
+/** Recreates the replaced nodes from their old definitions and images. A custom build may have changed on disk. */
+async function rollBack(
+  executor: LabExecutor,
+  newLab: Lab,
+  { updates, replaced }: { readonly updates: readonly NodeUpdate[]; readonly replaced: readonly string[] },
+  options: ExecuteOptions,
+): Promise<void> {
+  const { lab, running } = executor;
+  const imageTags = new Map([...running.nodes].map(([name, { labels }]) => [name, labels[LABEL.image]]));
+  await revertUpdates(executor, updates);
+  await replaceNodes(executor, { lab, kernels: getRunningKernels(running) }, replaced, { ...options, imageTags });
+  await deleteBridges(executor, listExtraSegments(newLab, lab));
+}
+
+/** The order keeps directors from sending connections to a real server that is not ready for them, or is gone. */
+async function commitEdit(
+  executor: LabExecutor,
+  plan: EditPlan,
+  updates: readonly NodeUpdate[],
+  { confirm, emit }: ApplyOptions,
+) {
+  const commit = async ({ node }: NodeUpdate) => {
+    const output = (await executor.run(node, scriptCommand('edit', 'commit'))).trim();
+    if (output !== '') emit({ type: 'note', text: `${node}: ${output}` });
+  };
+  const isDirector = ({ node }: NodeUpdate) => getNode(plan.lab, node).kind === 'director';
+  await Promise.all(updates.filter((update) => !isDirector(update)).map(commit));
+  await Promise.all(updates.filter(isDirector).map(commit));
+  await confirm();
+  // keepalived deletes an address that is no longer its own, even if it has just become a static one.
+  for (const { node, network } of updates.filter(isDirector)) {
+    const addresses = network['ip.batch']?.filter((line) => line.startsWith('addr replace ')) ?? [];
+    if (addresses.length > 0) await executor.run(node, ['ip', '-batch', '-'], Buffer.from(`${addresses.join('\n')}\n`));
+  }
+  await removeNodes(executor, listNodes(plan, 'remove'));
+  await deleteBridges(executor, listExtraSegments(executor.lab, plan.lab));
+}
+
+/** Labels cannot be changed, so a new container takes over the definition. */
+async function storeDefinition(executor: LabExecutor, lab: Lab): Promise<void> {
+  const { revision } = executor.running;
+  const number = String(Number(revision?.labels[LABEL.revision] ?? 0) + 1);
+  await startHelper(executor, NODE_IMAGE, { [LABEL.revision]: number, [LABEL.definition]: packLab(lab) });
+  if (revision) await executor.engine.remove(revision.id);
+}
+
+/** Returns the names of the segments that `other` lacks. */
+function listExtraSegments(lab: Lab, other: Lab): readonly string[] {
+  return lab.segments.map(({ name }) => name).filter((name) => !other.segments.some((s) => s.name === name));
+}
+
+function deleteBridges(executor: LabExecutor, segments: readonly string[]): Promise<void> {
+  return changeBridges(
+    executor,
+    segments.map((name) => `link del dev ${name}`),
+  );
+}
+
+/** Ignores errors, since an interrupted edit may have made the change. A node reports a bridge that is missing. */
+async function changeBridges({ engine, running }: LabExecutor, commands: readonly string[]): Promise<void> {
+  if (commands.length > 0)
+    await engine.exec(running.fabric.id, ['ip', '-force', '-batch', '-'], { input: `${commands.join('\n')}\n` });
+}
+
+async function removeNodes({ engine, running }: LabExecutor, nodes: readonly string[]): Promise<void> {
+  if (nodes.length === 0) return;
+  const { containers } = await inspectDeployment(engine, running.name);
+  const obsolete = containers.filter(({ labels }) => nodes.includes(labels[LABEL.node] ?? ''));
+  await Promise.all(obsolete.map(({ id }) => engine.remove(id)));
+}
+
+/** Removes the containers of these nodes, and creates those that the lab has. */
+async function replaceNodes(
+  executor: LabExecutor,
+  { lab, kernels }: { readonly lab: Lab; readonly kernels: ReadonlyMap<string, KernelName> },
+  nodes: readonly string[],
+  options: ExecuteOptions,
+): Promise<void> {
+  if (nodes.length === 0) return;
+  await removeNodes(executor, nodes);
+  const remaining = await inspectDeployment(executor.engine, lab.name);
+  // Other nodes wait for their turn, and those that the edit removes stay for now.
+  const stages = planRepair(
+    { ...lab, nodes: lab.nodes.filter(({ name }) => nodes.includes(name) && kernels.has(name)) },
+    kernels,
+    remaining,
+  );
+  const runner = new PlanRunner(executor.engine, lab, kernels, remaining, options);
+  await runner.run(stages.map((stage) => stage.filter(({ op }) => op !== 'remove')));
+}

@@ -1,0 +1,199 @@
+import { posix } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { LABEL } from '../../core/model/docker-labels.ts';
+import type { KernelName } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { requireDefined } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { formatList } from '../../core/text/list.ts';
+import { type NodeFile, type NodeProgram, readFileText } from '../../nodes/base/node-config.ts';
+import { getImageTag } from '../../nodes/images/images.ts';
+import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
+import { kernels } from '../../nodes/kernels/index.ts';
+import { buildNodeConfig } from '../../nodes/provision/build-node-config.ts';
+import { buildInstalledFiles, FAULT_FILES_FOLDER } from '../../nodes/provision/files.ts';
+import { getNodeImage } from '../kernels/choose-kernels.ts';
+import type { RunningLab } from '../lab-state.ts';
+import { diffLabs } from '../reconcile.ts';
+import { getNodeRequirements } from '../requirements.ts';
+import { diffNetworkFile, NETWORK_FILES } from './network-files.ts';
+
+/** A change to a node that keeps running. See images/node/lib/edit.sh. */
+export interface NodeUpdate {
+  readonly action: 'update';
+  readonly node: string;
+  /** The new contents by path. A file without contents is deleted. */
+  readonly files: Readonly<Record<string, NodeFile | undefined>>;
+  /** Commands that validate the new files. */
+  readonly checks: readonly (readonly string[])[];
+  /** The commands that change the network, by the name of their batch file. */
+  readonly network: Readonly<Record<string, readonly string[]>>;
+  /** The programs to reload, with the readiness conditions that they did not have before. */
+  readonly programs: readonly { readonly name: string; readonly ready: readonly string[] }[];
+}
+
+export type NodeEdit =
+  | NodeUpdate
+  | { readonly action: 'add' | 'remove'; readonly node: string }
+  | { readonly action: 'recreate'; readonly node: string; readonly cause: string };
+
+/** How to turn a running lab into the desired one. */
+export interface EditPlan {
+  /** The desired lab, and the kernel of each of its nodes. */
+  readonly lab: Lab;
+  readonly kernels: ReadonlyMap<string, KernelName>;
+  /** The differences between the two definitions, in words. */
+  readonly changes: readonly string[];
+  /** The nodes that are affected. */
+  readonly nodes: readonly NodeEdit[];
+}
+
+/** These files are only read on demand. The list of programs is compared separately. */
+const PASSIVE_PATHS = [FAULT_FILES_FOLDER, '/lab/checks', '/lab/services'];
+
+/**
+ * Compares what each node was started with against what it would be started with now. Returns undefined if neither the
+ * definition nor an image has changed.
+ * @param unfinished Nodes whose start or last edit was interrupted.
+ */
+export function planEdit(
+  running: RunningLab,
+  lab: Lab,
+  nodeKernels: ReadonlyMap<string, KernelName>,
+  unfinished: readonly string[] = [],
+): EditPlan | undefined {
+  const getKernel = (node: LabNode) => requireDefined(nodeKernels.get(node.name), `kernel of ${node.name}`);
+  const hasOtherImage = (node: LabNode) => {
+    const tag = running.nodes.get(node.name)?.labels[LABEL.image];
+    return tag !== undefined && tag !== getImageTag(getNodeImage(lab, node, getKernel(node)));
+  };
+  const changes = diffLabs(running.lab, lab);
+  if (changes.length === 0 && !lab.nodes.some(hasOtherImage)) return undefined;
+
+  const edits = lab.nodes.flatMap((node): NodeEdit | [] => {
+    const recreate = (cause: string): NodeEdit => ({ action: 'recreate', node: node.name, cause });
+    const container = running.nodes.get(node.name);
+    const previous = running.lab.nodes.find(({ name }) => name === node.name);
+    if (!container) return { action: 'add', node: node.name };
+    if (!previous || unfinished.includes(node.name)) return recreate('its start or last edit was interrupted');
+    if (!container.running) return recreate('it is not running');
+    if (container.labels[LABEL.kernel] !== getKernel(node)) return recreate('its kernel has changed');
+    if (hasOtherImage(node)) return recreate('its software has changed');
+    const result = planNodeUpdate(
+      renderNode(running.lab, previous, getKernel(node)),
+      renderNode(lab, node, getKernel(node)),
+    );
+    if (typeof result === 'string') return recreate(restoreSourcePaths(node, result));
+    return Object.keys(result.files).length > 0 ? result : [];
+  });
+  const removed = [...running.nodes.keys()].filter((name) => !nodeKernels.has(name));
+  return {
+    lab,
+    kernels: nodeKernels,
+    changes,
+    nodes: [...edits, ...removed.map((node): NodeEdit => ({ action: 'remove', node }))],
+  };
+}
+
+type RenderedNode = ReturnType<typeof renderNode>;
+
+function renderNode(lab: Lab, node: LabNode, kernel: KernelName) {
+  const { programs, checks } = buildNodeConfig(lab, node);
+  // The scenario asks for capabilities too, but must not restart anything.
+  const { capabilities, ...resources } = getNodeRequirements({ ...lab, scenario: [] }, node, kernel);
+  const files = buildInstalledFiles(lab, node, kernels[kernel]);
+  // Addresses are in the files.
+  const links = node.interfaces.map(({ addresses: _, ...link }) => link);
+  return { node, links, programs, checks, capabilities, resources, files };
+}
+
+/** Returns how to change a running node, or else the reason why it must be recreated. */
+function planNodeUpdate(before: RenderedNode, after: RenderedNode): NodeUpdate | string {
+  const { node } = after;
+  if (!isDeepStrictEqual(before.links, after.links)) return 'its interfaces have changed';
+  if (!isDeepStrictEqual(before.node.container, node.container)) return 'its image has changed';
+  if (!keepsPrograms(before.programs, after.programs) || !isDeepStrictEqual(before.node.programs, node.programs))
+    return 'its programs have changed';
+  if (!isDeepStrictEqual(before.resources, after.resources) || !isSubset(after.capabilities, before.capabilities))
+    return 'it needs other privileges';
+  if (!isDeepStrictEqual(before.node.sysctls, node.sysctls)) return 'its sysctls have changed';
+
+  const paths = Object.keys({ ...before.files, ...after.files }).filter(
+    (path) => !isDeepStrictEqual(before.files[path], after.files[path]),
+  );
+  const setupScript = readFileText(node.setup);
+  const network: Record<string, string[]> = {};
+  const reloaded = new Set<string>();
+  for (const path of paths) {
+    const batch = NETWORK_FILES[path];
+    const program = Object.keys(after.programs).find((name) => isUnder(path, after.programs[name]?.configPaths));
+    if (batch) {
+      const commands = diffNetworkFile(readFileText(before.files[path]), readFileText(after.files[path]));
+      if (!commands) return 'a part of its network setup is gone';
+      network[batch] = [...(network[batch] ?? []), ...commands];
+    } else if (program !== undefined) {
+      if (setupScript.includes(posix.dirname(path))) return `its setup script may work on ${path}, which has changed`;
+      if (findSyncDaemon(before.files[path]) !== findSyncDaemon(after.files[path]))
+        return 'a reload does not change the sync daemon';
+      reloaded.add(program);
+    } else if (!isUnder(path, PASSIVE_PATHS)) return `${path} has changed`;
+  }
+  // The files are validated before the network changes.
+  if (node.kind !== 'director' && network['ip.batch'] && paths.some((path) => path in node.files))
+    return 'its files may need its new addresses';
+  return {
+    action: 'update',
+    node: node.name,
+    files: Object.fromEntries(paths.map((path) => [path, after.files[path]])),
+    checks: after.checks.filter(({ program }) => reloaded.has(program)).map(({ command }) => command),
+    network,
+    programs: [...reloaded].map((name) => ({
+      name,
+      ready: after.programs[name]?.ready.filter((condition) => !before.programs[name]?.ready.includes(condition)) ?? [],
+    })),
+  };
+}
+
+/** keepalived 2.3.3 leaves the kernel's sync daemons running if a reload removes them. */
+function findSyncDaemon(file: NodeFile | undefined): string | undefined {
+  return /^[^#!\n]*\blvs_sync_daemon\b.*/m.exec(readFileText(file))?.[0].trim();
+}
+
+/** The init process reads its list of programs once, so that list must stay valid. */
+function keepsPrograms(before: Readonly<Record<string, NodeProgram>>, after: typeof before): boolean {
+  return Object.keys({ ...before, ...after }).every((name) => {
+    const [a, b] = [before[name], after[name]];
+    return a && b && isDeepStrictEqual([a.command, a.after], [b.command, b.after]) && isSubset(a.ready, b.ready);
+  });
+}
+
+function isSubset(items: readonly string[], all: readonly string[]): boolean {
+  return items.every((item) => all.includes(item));
+}
+
+function isUnder(path: string, prefixes: readonly string[] = []): boolean {
+  return prefixes.some((prefix) => path.startsWith(prefix));
+}
+
+/** Returns the nodes to which a plan does one of these things. */
+export function listNodes({ nodes }: EditPlan, ...actions: readonly NodeEdit['action'][]): readonly string[] {
+  return nodes.filter(({ action }) => actions.includes(action)).map(({ node }) => node);
+}
+
+/** Orders directors so that restarting them one at a time moves a VIP as little as possible. */
+export function sortBackupsFirst({ vrrp }: Lab, directors: readonly string[]): readonly string[] {
+  const getPriority = (name: string) =>
+    Math.max(0, ...vrrp.flatMap((v) => v.members.find((m) => m.node === name)?.priority ?? []));
+  return directors.toSorted((a, b) => getPriority(a) - getPriority(b));
+}
+
+/** Describes what happens to a node, such as `lb1: reload keepalived`. */
+export function describeNodeEdit(edit: NodeEdit): string {
+  if (edit.action === 'recreate') return `${edit.node}: recreate, because ${edit.cause}`;
+  if (edit.action !== 'update') return `${edit.node}: ${edit.action}`;
+  const parts = [
+    ...(Object.keys(edit.network).length > 0 ? ['update the network'] : []),
+    ...edit.programs.map(({ name }) => `reload ${name}`),
+  ];
+  return `${edit.node}: ${formatList(parts) || 'copy files'}`;
+}

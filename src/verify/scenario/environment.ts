@@ -1,0 +1,75 @@
+import { basename } from 'node:path';
+import { LABEL } from '../../core/model/docker-labels.ts';
+import type { KernelName } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { createTimeoutSignal } from '../../core/util/timeout-signal.ts';
+import { LabExecutor } from '../../deploy/executor.ts';
+import { probeKernel } from '../../deploy/kernels/probe.ts';
+import type { RunningLab } from '../../deploy/lab-state.ts';
+import { DEFAULT_DRIVER, drivers, getDriver } from '../../nodes/drivers/index.ts';
+import { applyCustomVersions } from '../../nodes/images/custom-build.ts';
+import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
+import { kernels as kinds } from '../../nodes/kernels/index.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { UPGRADE_CHECK_ID } from '../checks/upgrade.ts';
+import type { Report } from '../results/report-types.ts';
+
+const DRIVER_INFO_TIMEOUT_MS = 3000;
+
+/** Describes the test environment: the engine, each node's kernel, and the software of each node. */
+export async function describeEnvironment(
+  engine: Engine,
+  lab: Lab,
+  kernels: ReadonlyMap<string, KernelName>,
+  running: RunningLab | undefined,
+  { results }: Pick<Report, 'results'>,
+): Promise<Pick<Report, 'engine' | 'nodes' | 'software'>> {
+  const info = await engine.info();
+  const versions = new Map<KernelName, string>();
+  for (const name of new Set(kernels.values())) {
+    const probeVersion = async () =>
+      (await probeKernel(engine, name, drivers[DEFAULT_DRIVER], { builds: lab.builds })).version;
+    versions.set(name, await kinds[name].version(info.kernel, probeVersion));
+  }
+  const listSoftware = ({ name, builds }: LabNode) => {
+    const lines = running?.nodes.get(name)?.labels[LABEL.software]?.split('\n') ?? [];
+    return applyCustomVersions(lines, lab.builds, builds && basename(builds.keepalived));
+  };
+  const addUpgrades = (node: string, line: string) => {
+    const upgrades = results.filter((r) => r.id === UPGRADE_CHECK_ID && r.subject === node && r.verdict === 'passed');
+    return [line, ...(line.startsWith(`${KEEPALIVED} `) ? upgrades.map((r) => `upgraded ${r.actual}`) : [])].join(', ');
+  };
+  const driverInfo = running ? await describeDrivers(engine, running) : new Map<string, string>();
+  return {
+    engine: { version: info.version, apiVersion: info.apiVersion, kernel: info.kernel, address: info.address },
+    nodes: lab.nodes.map((n) => {
+      const kernel = kernels.get(n.name);
+      return {
+        name: n.name,
+        kind: n.kind,
+        kernel: kernel ?? 'none',
+        kernelVersion: (kernel && versions.get(kernel)) ?? '',
+        ...(driverInfo.has(n.name) ? { driver: driverInfo.get(n.name) ?? '' } : {}),
+        software: listSoftware(n).map((line) => addUpgrades(n.name, line)),
+      };
+    }),
+    software: [...new Set(lab.nodes.flatMap(listSoftware))],
+  };
+}
+
+/** Describes the load balancer on each director that responds. */
+async function describeDrivers(engine: Engine, running: RunningLab): Promise<ReadonlyMap<string, string>> {
+  const executor = new LabExecutor(engine, running, createTimeoutSignal(DRIVER_INFO_TIMEOUT_MS));
+  const described = await Promise.all(
+    getDirectors(running.lab).map(async (d): Promise<readonly [string, string][]> => {
+      const admin = getDriver(d).createAdmin((command) => executor.run(d.name, command), d);
+      return admin.describe().then(
+        (description) => [[d.name, description]],
+        () => [], // it exited or hung, which the check results already show
+      );
+    }),
+  );
+  return new Map(described.flat());
+}

@@ -1,0 +1,272 @@
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
+import fc from 'fast-check';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { LABEL } from '../../../src/core/model/docker-labels.ts';
+import { type LabFile, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
+import { docker, dockerExec, setUpLabSuite } from '../../support/docker.ts';
+
+const LAB = 'edit';
+const folder = setUpLabSuite(LAB, (lab) => lab === LAB);
+afterEach(() => runLab(['down', LAB]));
+
+const NODES = {
+  client: { kind: 'client', lan: '10.45.0.9' },
+  lb: { kind: 'director', lan: '10.45.0.1', lips: ['10.45.0.200'] },
+  rs1: { kind: 'realserver', lan: '10.45.0.21' },
+  rs2: { kind: 'realserver', lan: '10.45.0.22' },
+};
+const RS3 = { kind: 'realserver', lan: '10.45.0.23' };
+const WEB = { vip: '10.45.0.100', port: 80, mode: 'fnat', scheduler: 'wrr', reals: { rs1: 1, rs2: 1 } };
+
+/** Writes the lab file with changes to its service, nodes or top-level keys, and returns its path. */
+function edit({ web, nodes, ...rest }: { web?: object; nodes?: object; [key: string]: unknown } = {}, files = {}) {
+  const lab = { lab: LAB, segments: { lan: '10.45.0.0/24' }, services: { web: { ...WEB, ...web } }, ...rest };
+  return writeLab(folder, { ...lab, nodes: { ...NODES, ...nodes } } as unknown as LabFile, files);
+}
+
+async function up(file: string, ...flags: string[]): Promise<string> {
+  const { stdout, stderr } = await runLabOk(['up', file, ...flags]);
+  return stdout + stderr;
+}
+
+async function runIn(node: string, script: string): Promise<string> {
+  return (await dockerExec(`lvslab.${LAB}.${node}`, ['nodectl', 'exec', '--', 'sh', '-c', script])).stdout;
+}
+
+/** Returns the container ID of each node. */
+async function listNodes(): Promise<Record<string, string>> {
+  const containers = await docker.listContainers({ all: true, filters: { label: [`${LABEL.lab}=${LAB}`] } });
+  return Object.fromEntries(containers.map((c) => [c.Labels[LABEL.node], c.Id]).filter(([node]) => node));
+}
+
+/** Starts the CLI and collects its output while it runs. */
+function startLab(args: readonly string[]) {
+  const { child, done } = spawnLab(args);
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) stream?.on('data', (chunk: Buffer) => (output += chunk));
+  const waitFor = async (pattern: RegExp) => {
+    await vi.waitFor(() => expect(output).toMatch(pattern), { timeout: 60_000 });
+    const match = pattern.exec(output) as RegExpExecArray;
+    output = output.slice(match.index + match[0].length);
+    return match;
+  };
+  return { waitFor, stop: () => child.kill('SIGINT') && done };
+}
+
+async function withForwardedPort(test: (port: number, forwarder: ReturnType<typeof startLab>) => Promise<void>) {
+  const forwarder = startLab(['port-forward', LAB, 'web']);
+  try {
+    await test(Number((await forwarder.waitFor(/http:\/\/127\.0\.0\.1:(\d+) /))[1]), forwarder);
+  } finally {
+    await forwarder.stop();
+  }
+}
+
+describe('lab up on a running lab', () => {
+  it('changes a weight, a scenario and the set of real servers without breaking a connection', async () => {
+    expect(await up(edit({ web: { reals: { rs1: 1, rs2: 0 } } }))).toContain('lab port-forward edit web');
+    const before = await listNodes();
+    await withForwardedPort(async (port) => {
+      const socket = connect(port, '127.0.0.1');
+      const request = async () => {
+        socket.write('GET / HTTP/1.1\r\nHost: web\r\n\r\n');
+        return String(await once(socket, 'data'));
+      };
+      expect(await request()).toContain('I am rs1');
+
+      const heavier = { web: { reals: { rs1: 1, rs2: 7 } } };
+      expect(await up(edit(heavier), '--dry-run')).toBe('service web has changed\nlb: reload keepalived\n');
+      expect(await runIn('lb', 'ipvsadm -Sn')).toContain('-w 0');
+      await up(edit(heavier));
+      expect(await runIn('lb', 'ipvsadm -Sn')).toContain('10.45.0.22:80 -m -w 7');
+      expect(await up(edit({ ...heavier, scenario: [] }))).toMatch(/^edit updated: the scenario has changed/);
+
+      await up(edit({ nodes: { rs3: RS3 }, web: { reals: { rs1: 1, rs2: 1, rs3: 1 } } }));
+      expect(await listNodes()).toEqual({ ...before, rs3: expect.any(String) });
+      await runLabOk(['test', LAB]);
+      await up(edit());
+      expect(await request()).toContain('I am rs1');
+      socket.destroy();
+    });
+    expect(await listNodes()).toEqual(before);
+    await runLabOk(['test', LAB]);
+  });
+
+  it('recreates only a node that has changed, and adds its segment', async () => {
+    await up(edit());
+    const { client, ...others } = await listNodes();
+    const segments = { lan: '10.45.0.0/24', side: '10.46.0.0/24' };
+    const output = await up(edit({ segments, nodes: { client: { ...NODES.client, side: '10.46.0.9' } } }));
+    expect(output).toContain('client: recreate, because its interfaces have changed');
+    expect(await listNodes()).toEqual({ ...others, client: expect.not.stringMatching(client ?? '') });
+    await runLabOk(['test', LAB]);
+  });
+
+  it('restarts keepalived if a reload does not apply a connection limit', async () => {
+    await up(edit());
+    const output = await up(
+      edit({ web: { reals: { rs1: { weight: 1, limit: { upper: 500, lower: 400 } }, rs2: 1 } } }),
+    );
+    expect(output).toMatch(/lb: restarting keepalived, because after the reload .* uthreshold 0 instead of 500/);
+    expect(await runIn('lb', 'ipvsadm -Ln --thresholds')).toMatch(/10\.45\.0\.21:80 +500/);
+  });
+
+  it('leaves the lab as it was after an invalid edit', async () => {
+    await up(edit());
+    const conf = await runIn('lb', 'cat /etc/keepalived/keepalived.conf');
+    const own = { lb: { ...NODES.lb, keepalived: 'own.conf' } };
+    await up(edit({ nodes: own }, { 'own.conf': conf }));
+    const [nodes, state] = [await listNodes(), await readState()];
+
+    const invalidFile = await runLab(['up', edit({ nodes: own, web: { port: 70_000 } })]);
+    const invalidConf = await runLab(['up', edit({ nodes: own }, { 'own.conf': conf.replace('lb_algo', 'lb_alga') })]);
+    expect([invalidFile.code, invalidConf.code]).toEqual([2, 2]);
+    expect(invalidConf.stderr).toMatch(/lb rejected its new configuration:\n.*own\.conf.*lb_alga/);
+    expect([await listNodes(), await readState()]).toEqual([nodes, state]);
+
+    const broken = { nodes: { ...own, rs2: { ...NODES.rs2, setup: 'setup.sh' } } };
+    const files = { 'own.conf': conf.replace('weight 1', 'weight 3'), 'setup.sh': 'exit 1\n' };
+    expect((await runLab(['up', edit(broken, files)])).stderr).toContain('nodes failed to start: rs2');
+    expect(await readState()).toEqual(state);
+    expect(await up(edit({ nodes: own }, { 'own.conf': conf }))).toContain('edit unchanged');
+  });
+
+  it('removes the sync daemon, and keeps a VIP that leaves its VRRP instance', async () => {
+    const withInstance = (changes: object) =>
+      edit({
+        vrrp: { VI: { on: 'lan', id: 7, priorities: { lb: 100 }, addresses: ['web', '10.45.0.101'], ...changes } },
+      });
+    await up(withInstance({ syncdaemon: true }));
+    expect(await runIn('lb', 'ipvsadm -L --daemon')).toContain('sync daemon');
+    await up(withInstance({}));
+    expect(await runIn('lb', 'ipvsadm -L --daemon')).toBe('');
+    expect(await up(withInstance({ addresses: ['10.45.0.101'] }))).toContain('web responded');
+  });
+
+  it('restarts nginx if it keeps its old configuration after a reload', async () => {
+    const withListener = (listen: string, body: string) =>
+      edit(
+        { nodes: { rs1: { ...NODES.rs1, files: { '/etc/nginx/nginx.conf': 'nginx.conf' } } } },
+        { 'nginx.conf': `events {} http { server { listen ${listen}; return 200 ${body}; } }` },
+      );
+    await up(withListener('80', 'old'));
+    expect(await up(withListener('10.45.0.21:80', 'new'))).toContain('rs1: restarting nginx');
+    expect(await runIn('client', 'curl -s 10.45.0.21')).toBe('new');
+  });
+
+  it('refuses to change nodes during a fault', async () => {
+    await up(edit());
+    await runLabOk(['fault', LAB, 'drain:rs1']);
+    const { code, stderr } = await runLab(['up', edit({ web: { scheduler: 'rr' } })]);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/drain:rs1\n.*lab heal edit/)]);
+  });
+});
+
+/** Prints a node's configuration and its effects, without counters and other values that differ between starts. */
+const STATE_SCRIPT = `
+  { ipvsadm -Sn; ipvsadm -Ln --timeout; ipvsadm -Ln --thresholds | awk '/->/ { print $2, $3, $4 }'; } 2> /dev/null
+  ip -o addr | awk '$4 !~ /^fe80/ { print $2, $4 }'; ip route
+  for direction in ingress egress; do tc filter show dev eth0 $direction | grep -E '_ip |_port |action order'; done
+  sysctl net.ipv4.conf.all net.ipv4.conf.lo
+  ss -Hltun | awk '{ print $1, $5 }' | sort -u
+  svc status | cut -d ' ' -f 1,2
+  cat /etc/keepalived/keepalived.conf /lab/scripts/* /lab/services 2> /dev/null`;
+
+async function readState(): Promise<Record<string, readonly string[]>> {
+  const read = async (node: string) => [node, (await runIn(node, STATE_SCRIPT)).split('\n').sort()];
+  return Object.fromEntries(await Promise.all(Object.keys(await listNodes()).map(read)));
+}
+
+const serviceArbitrary = (vip: string, port: number) =>
+  fc.record(
+    {
+      vip: fc.constantFrom(vip, '10.45.0.110'),
+      port: fc.constant(port),
+      mode: fc.constantFrom('fnat', 'fnat', 'dr'),
+      scheduler: fc.constantFrom('rr', 'wrr', 'wlc'),
+      reals: fc.dictionary(fc.constantFrom('rs1', 'rs2', 'rs3'), fc.integer({ min: 1, max: 9 }), { minKeys: 1 }),
+      persistence: fc.constantFrom('30s', '60s'),
+      health: fc.constant({ tcp: '1s', interval: '1s' }),
+    },
+    { requiredKeys: ['vip', 'port', 'mode', 'scheduler', 'reals'] },
+  );
+
+const labArbitrary = fc
+  .record(
+    {
+      services: fc.record(
+        { web: serviceArbitrary('10.45.0.100', 80), api: serviceArbitrary('10.45.0.101', 8080) },
+        { requiredKeys: ['web'] },
+      ),
+      timeouts: fc.constant({ tcp: '100s', fin: '10s', udp: '20s' }),
+    },
+    { requiredKeys: ['services'] },
+  )
+  .map((lab) => {
+    const services = Object.values(lab.services);
+    const ifUsed = (name: string, node: object) => (services.some((s) => name in s.reals) ? node : undefined);
+    const lips = services.some((s) => s.mode === 'fnat') ? NODES.lb.lips : undefined;
+    const servers = { rs1: ifUsed('rs1', NODES.rs1), rs2: ifUsed('rs2', NODES.rs2), rs3: ifUsed('rs3', RS3) };
+    return { ...lab, nodes: { lb: { ...NODES.lb, lips }, ...servers } };
+  });
+
+it('ends in the same state after any edits as after a fresh start', { timeout: 900_000 }, async () => {
+  await up(edit());
+  const property = fc.asyncProperty(fc.array(labArbitrary, { minLength: 1, maxLength: 3 }), async (labs) => {
+    let file = '';
+    for (const lab of labs) {
+      file = edit(lab);
+      await up(file);
+    }
+    const edited = await readState();
+    await up(file, '--recreate');
+    expect(edited).toEqual(await readState());
+  });
+  await fc.assert(property, { numRuns: Number(process.env['LAB_EDIT_RUNS'] ?? 6), endOnFailure: true });
+});
+
+it('lab test --watch tests again after each save, and survives an invalid one', async () => {
+  const watcher = startLab(['test', edit(), '--watch']);
+  try {
+    await watcher.waitFor(/edit: \d+ passed, 0 failed[\s\S]*watching/);
+    edit({ web: { port: 70_000 } });
+    await watcher.waitFor(/not 70000[\s\S]*watching/);
+    edit(
+      { nodes: { rs2: { ...NODES.rs2, setup: 'setup.sh' } } },
+      { 'setup.sh': 'ip route add blackhole 10.45.0.200\n' },
+    );
+    await watcher.waitFor(/rs2: recreate[\s\S]*FAIL[\s\S]*watching/);
+    edit({ nodes: { rs2: { ...NODES.rs2, setup: 'setup.sh' } } }, { 'setup.sh': 'true\n' });
+    await watcher.waitFor(/edit: \d+ passed, 0 failed[\s\S]*watching/);
+  } finally {
+    await watcher.stop();
+  }
+  expect(await listNodes()).toEqual({});
+});
+
+it('lab port-forward passes on a close in either direction, and reports a refusal', async () => {
+  await up(edit());
+  await withForwardedPort(async (port, forwarder) => {
+    expect(await (await fetch(`http://127.0.0.1:${port}/big`)).text()).toHaveLength(60_000);
+    const closedByServer = connect(port, '127.0.0.1');
+    closedByServer.write('GET / HTTP/1.0\r\n\r\n');
+    expect(await text(closedByServer)).toContain('I am rs');
+    expect(await text(connect(port, '127.0.0.1').end('GET / HTTP/1.1\r\nHost: web\r\n\r\n'))).toContain('I am rs');
+    const { code, stderr } = await runLab(['port-forward', LAB, `${port}:web`]);
+    expect([code, stderr]).toEqual([2, expect.stringContaining('EADDRINUSE')]);
+
+    await runIn('lb', 'ipvsadm -C');
+    await expect(text(connect(port, '127.0.0.1'))).rejects.toThrow('ECONNRESET');
+    await forwarder.waitFor(/connection to web failed: Connection refused/);
+  });
+});
+
+it('tcpdump works without options on the host kernel and in a guest', async () => {
+  await up(edit());
+  for (const node of ['client', 'lb'])
+    expect(await runIn(node, 'ping -qw 2 -i 0.2 10.45.0.21 & timeout 5 tcpdump -ni eth0 -c 1 icmp; wait')).toContain(
+      'ICMP echo',
+    );
+});

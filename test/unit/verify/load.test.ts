@@ -1,0 +1,56 @@
+import { expect, it } from 'vitest';
+import { getService } from '../../../src/core/model/lookup.ts';
+import { planLoad } from '../../../src/verify/checks/load.ts';
+import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
+import { fnatLab } from '../../support/lab-fixtures.ts';
+import { actionEntry, buildRecording } from '../../support/recording.ts';
+
+const lab = fnatLab();
+
+/** One request of a connection every 500 ms, from 1 s on. Each takes 2 ms. */
+function buildBatches(connection: number, statuses: readonly number[]): RecordingEntry[] {
+  return statuses.map((status, i) => {
+    const startUs = 1e6 + 5e5 * i;
+    return { kind: 'load', timeUs: startUs + 2000, connection, requests: [[startUs, 2000, status]] };
+  });
+}
+const ok = (count: number) => Array.from({ length: count }, () => 200);
+
+/** Evaluates a load on two connections that runs from 1 s to 6.25 s. */
+function evaluate(batches: readonly RecordingEntry[], { allowsErrors = false, wasRunning = true } = {}) {
+  const { stop } = planLoad(getService(lab, 'web'), 'client', { requestsPerSecond: 4, connections: 2 }, allowsErrors);
+  const actions = [actionEntry('start the load', undefined, 900, 1010), actionEntry('stop the load', wasRunning, 6250)];
+  return stop.checks?.[0]?.evaluate(buildRecording(lab, { entries: [...batches, ...actions] }));
+}
+
+it('reports the rate, the latency and each second of a load', () => {
+  expect(evaluate([...buildBatches(1, ok(10)), ...buildBatches(2, ok(10))])).toMatchObject({
+    verdict: 'passed',
+    metrics: { requestsPerSecond: 4, responses: 20, errors: 0, p50Ms: 2, maxMs: 2 },
+    series: Array.from({ length: 5 }, () => ({ responses: 4, errors: 0, p50Ms: 2, p99Ms: 2 })),
+  });
+});
+
+it.each([
+  ['an error status', [...ok(9), 503], 'status 503 ×1'],
+  ['a failed connection', [0, ...ok(9)], 'connection failed ×1'],
+  ['a connection that hangs', ok(3), 'no response ×1'],
+  ['a connection that never opens', [], 'no response ×1'],
+])('fails for %s, and only counts it during a fault', (_, statuses, error) => {
+  const batches = [...buildBatches(1, ok(10)), ...buildBatches(2, statuses)];
+  expect(evaluate(batches)).toMatchObject({ verdict: 'failed', actual: expect.stringContaining(error) });
+  expect(evaluate(batches, { allowsErrors: true })).toMatchObject({ verdict: 'measured', metrics: { errors: 1 } });
+});
+
+it('fails without any response, even during a fault', () => {
+  expect(evaluate([], { allowsErrors: true })?.verdict).toBe('failed');
+});
+
+it('is inconclusive if wrk ended early', () => {
+  expect(evaluate(buildBatches(1, ok(10)), { wasRunning: false })?.verdict).toBe('inconclusive');
+});
+
+it('does not trust the times that the client reports', () => {
+  const forged: RecordingEntry = { kind: 'load', timeUs: 2e6, connection: 1, requests: [[-1e18, 1e18, 200]] };
+  expect(evaluate([forged])?.series).toHaveLength(5);
+});
