@@ -51,10 +51,12 @@ jobs:
       - run: package/bin/lab images build --all
       - uses: docker/login-action@v3
         with:
-          registry: ghcr.io
+          registry: ${{ vars.IMAGE_REGISTRY }}
           username: ${{ github.actor }}
           password: ${{ github.token }}
-      - run: package/bin/lab images push --registry "ghcr.io/${GITHUB_REPOSITORY,,}"
+      - run: package/bin/lab images push --registry "$REGISTRY/${GITHUB_REPOSITORY,,}"
+        env:
+          REGISTRY: ${{ vars.IMAGE_REGISTRY }}
       - uses: actions/upload-artifact@v4
         with:
           name: digests-${{ matrix.runner }}
@@ -71,7 +73,7 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 24
-          registry-url: https://registry.npmjs.org
+          registry-url: ${{ vars.NPM_REGISTRY_URL }}
       - uses: actions/download-artifact@v4
         with:
           pattern: '{package,digests-*}'
