@@ -232,7 +232,7 @@ describe('a running lab', () => {
     expect(await listLabContainerNames('slice')).toHaveLength(6);
   });
 
-  it('is unchanged by a second lab up, which rejects a modified file and restarts stopped nodes', async () => {
+  it('is unchanged by a second lab up, which applies a modified file and restarts stopped nodes', async () => {
     const unchangedPath = writeLab(folder, { ...readFnatLabFile(), lab: 'slice', scenario: [{ contract: 'web' }] });
     expect((await runLabOk(['up', unchangedPath])).stderr).toContain('slice unchanged: 5 nodes running');
     expect((await runLabOk(['up', unchangedPath, '--dry-run'])).stdout).toBe('nothing to do\n');
@@ -243,11 +243,10 @@ describe('a running lab', () => {
       scenario: [{ contract: 'web' }],
       services: { web: { ...file.services['web'], scheduler: 'wrr' } },
     });
-    expect(await runLab(['up', changedPath])).toMatchObject({
-      code: 2,
-      stderr: expect.stringContaining('service web has changed'),
-    });
+    await runLabOk(['up', changedPath]);
+    expect((await runLabOk(['exec', 'slice', 'lb1', '--', 'ipvsadm', '-Sn'])).stdout).toContain('-s wrr');
     const restoredPath = writeLab(folder, { ...readFnatLabFile(), lab: 'slice', scenario: [{ contract: 'web' }] });
+    expect((await runLabOk(['up', restoredPath])).stderr).toContain('slice updated: service web has changed');
     await docker.getContainer('lvslab.slice.rs1').kill();
     expect((await runLabOk(['up', restoredPath])).stderr).toContain('rs1 ready');
     expect((await runLabOk(['exec', 'slice', 'client', '--', 'ping', '-c1', '-W2', '192.168.100.2'])).code).toBe(0);
