@@ -20,6 +20,9 @@ const renderVirtualServer = (vip: string) => `virtual_server ${vip} 80 {
 `;
 const DROP_LARGE = `nft add table ip t; nft add chain ip t c '{ type filter hook prerouting priority 0; }'
 nft add rule ip t c ip length gt 1000 drop\n`;
+// A second master that announces the VIP resets any connection in progress, and that failure would come first.
+const DROP_VIP_ARP = `nft add table netdev t; nft add chain netdev t c '{ type filter hook egress device eth0 priority 0; }'
+nft add rule netdev t c arp saddr ip ${web.vip} drop\n`;
 const renderConfig = (id: number, vips: readonly string[]) => `vrrp_instance VI {
   interface eth0
   virtual_router_id ${id}
@@ -69,6 +72,8 @@ it.each([
   {
     name: 'reload-splits-vrrp',
     services: { web },
+    broken: [2],
+    setup: DROP_VIP_ARP,
     step: { fault: { inject: 'reload:lb2/keepalived', with: './other-id.conf' } },
     failure: 'vrrp.master VI',
   },
