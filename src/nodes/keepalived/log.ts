@@ -1,16 +1,18 @@
-/** What keepalived logged about its configuration at startup. */
-export interface KeepalivedStartup {
+/** What keepalived logged while it loaded its configuration. */
+export interface ConfigLoad {
   /** Distinct warnings, verbatim, including the file and line where keepalived reports them. */
   readonly warnings: readonly string[];
-  /** Whether "Startup complete" was logged, so no more warnings will follow. keepalived 2.0 never logs it. */
-  readonly started: boolean;
+  /** Whether the end was logged, so no more warnings will follow. keepalived 2.0 never logs it. */
+  readonly complete: boolean;
 }
 
 /** A timestamped keepalived line in a node's log. */
 const LOG_LINE = /^keepalived: \w{3} \w{3} [ \d]\d \d\d:\d\d:\d\d \d{4}: (.*)$/;
-/** The first and last messages of a startup. */
+/** The first message of a startup, and of a reload (reload_config in core/main.c). */
 const STARTUP_BEGIN = /^Starting Keepalived v/;
-const STARTUP_COMPLETE = /^Startup complete$/;
+const RELOAD_BEGIN = /^Reloading \.\.\./;
+/** The last message of either. */
+const LOAD_COMPLETE = /^(Startup|Reload) complete$/;
 
 /**
  * Messages meaning that part of the configuration was ignored or overridden (report_config_error in lib/parser.c, and
@@ -70,16 +72,16 @@ const INFORMATIONAL_MESSAGES = [
 /** keepalived rejects `persistence_timeout 0`, but the result is the intended one: no persistence. */
 const NO_PERSISTENCE = /^.* number '0' outside range .*\n.* persistence_timeout invalid$/gm;
 
-/** Parses keepalived's most recent startup from a node's log. */
-export function parseKeepalivedStartup(log: string): KeepalivedStartup {
+/** Parses keepalived's most recent startup or reload from a node's log. */
+export function parseLatestConfigLoad(log: string): ConfigLoad {
   const lines = log.split(/\r?\n/).flatMap((line) => LOG_LINE.exec(line.replace(/\r$/, ''))?.[1] ?? []);
   const sinceStart = lines.slice(
     Math.max(
-      lines.findLastIndex((line) => STARTUP_BEGIN.test(line)),
+      lines.findLastIndex((line) => STARTUP_BEGIN.test(line) || RELOAD_BEGIN.test(line)),
       0,
     ),
   );
-  const end = sinceStart.findIndex((line) => STARTUP_COMPLETE.test(line));
+  const end = sinceStart.findIndex((line) => LOAD_COMPLETE.test(line));
   const messages = (end < 0 ? sinceStart : sinceStart.slice(0, end)).map((line) => line.trimEnd());
   const relevant = messages.join('\n').replaceAll(NO_PERSISTENCE, '').split('\n');
   const warnings = relevant.filter(
@@ -87,7 +89,7 @@ export function parseKeepalivedStartup(log: string): KeepalivedStartup {
       CONFIG_WARNINGS.some((c) => c.test(line)) &&
       ![...HARMLESS_WARNINGS, ...INFORMATIONAL_MESSAGES].some((h) => h.test(line)),
   );
-  return { warnings: [...new Set(warnings)], started: end >= 0 };
+  return { warnings: [...new Set(warnings)], complete: end >= 0 };
 }
 
 /** Shows that VRRP is running. keepalived 2.0 logs only the state transition. */

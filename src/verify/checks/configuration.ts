@@ -2,7 +2,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
-import { parseKeepalivedStartup } from '../../nodes/keepalived/log.ts';
+import { parseLatestConfigLoad } from '../../nodes/keepalived/log.ts';
 import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
 import { explainUnknownKeyword } from '../../nodes/keepalived/versions.ts';
 import type { Recording } from '../recording/recording.ts';
@@ -47,12 +47,12 @@ export function buildKeepalivedChecks(directors: readonly LabNode[], subject: st
     const startups = nodes.map((node) => {
       recording.requireCollector('log', node.name);
       const lines = recording.logs(node.name).filter(({ text }) => text.startsWith('keepalived: '));
-      const { warnings, started } = parseKeepalivedStartup(lines.map(({ text }) => text).join('\n'));
+      const { warnings, complete } = parseLatestConfigLoad(lines.map(({ text }) => text).join('\n'));
       // The absence of warnings proves something only while keepalived runs.
       const last = lines.at(-1);
       const endUs = last?.text.startsWith('keepalived: ended ') ? last.timeUs : recording.nowUs;
       const ageUs = endUs - (lines[0]?.timeUs ?? endUs);
-      return { node, warnings, isOver: started || ageUs >= 1000 * STARTUP_LOG_TIMEOUT_MS };
+      return { node, warnings, isOver: complete || ageUs >= 1000 * STARTUP_LOG_TIMEOUT_MS };
     });
     const starting = startups.find((s) => !s.isOver);
     const actual = startups

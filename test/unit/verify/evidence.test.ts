@@ -10,7 +10,7 @@ import {
   findFaultStateMessages,
   findServerRemovalMessage,
   isTableChangeLine,
-  parseKeepalivedStartup,
+  parseLatestConfigLoad,
 } from '../../../src/nodes/keepalived/log.ts';
 import { getFirstHealthCheckBudget } from '../../../src/verify/checks/budget.ts';
 import {
@@ -30,7 +30,7 @@ const keepalivedLog = (...lines: readonly string[]) =>
 describe('keepalived startup log', () => {
   it('ignores harmless messages', () =>
     expect(
-      parseKeepalivedStartup(
+      parseLatestConfigLoad(
         keepalivedLog(
           'Starting Keepalived v2.3.3 (03/30,2025)',
           'WARNING - keepalived was built for newer Linux 6.12.21, running on Linux 5.10.0',
@@ -60,7 +60,7 @@ describe('keepalived startup log', () => {
           'Startup complete',
         ),
       ),
-    ).toEqual({ warnings: [], started: true }));
+    ).toEqual({ warnings: [], complete: true }));
   it.each([
     "(./keepalived.conf: Line 14) Unknown keyword 'real_sever'",
     "Configuration file '/etc/keepalived/web.conf' is not a regular non-executable file - skipping",
@@ -79,17 +79,30 @@ describe('keepalived startup log', () => {
     '(VI2) nopreempt is incompatible with priority 255. resetting nopreempt',
   ])('reports: %s', (complaint) =>
     expect(
-      parseKeepalivedStartup(keepalivedLog('Starting Keepalived v2.3.3', complaint, complaint, 'Startup complete')),
+      parseLatestConfigLoad(keepalivedLog('Starting Keepalived v2.3.3', complaint, complaint, 'Startup complete')),
     ).toEqual({
       warnings: [complaint],
-      started: true,
+      complete: true,
     }),
   );
+  it('replaces the warnings of the startup with those of a reload', () => {
+    const [old, added] = ["(Line 1) Unknown keyword 'old'", "(Line 2) Unknown keyword 'new'"];
+    const log = keepalivedLog(
+      'Starting Keepalived v2.3.3',
+      old,
+      'Startup complete',
+      'Reloading ...',
+      added,
+      'Reloading',
+      'Reload complete',
+    );
+    expect(parseLatestConfigLoad(log)).toEqual({ warnings: [added], complete: true });
+  });
   it('considers only messages logged during the latest startup', () => {
     const old = "(Line 1) Unknown keyword 'old'";
     const late = 'received advert - ignoring';
     expect(
-      parseKeepalivedStartup(
+      parseLatestConfigLoad(
         keepalivedLog(
           'Starting Keepalived v2.3.3',
           old,
@@ -99,14 +112,14 @@ describe('keepalived startup log', () => {
           late,
         ),
       ),
-    ).toEqual({ warnings: [], started: true });
+    ).toEqual({ warnings: [], complete: true });
     expect(
-      parseKeepalivedStartup(
+      parseLatestConfigLoad(
         keepalivedLog('Starting Keepalived v2.3.3', 'Startup complete', 'Starting Keepalived v2.3.3', old),
       ),
     ).toEqual({
       warnings: [old],
-      started: false,
+      complete: false,
     });
   });
 });
