@@ -201,6 +201,8 @@ export function renderKeepalivedConf(
 export const KEEPALIVED = 'keepalived';
 /** The path of keepalived's configuration. */
 export const KEEPALIVED_CONF = '/etc/keepalived/keepalived.conf';
+/** Passed to keepalived as `--pid`, because `instance` and `use_pid_dir` move the default file (keepalived.conf(5)). */
+export const KEEPALIVED_PID_FILE = '/run/keepalived.pid';
 /** The folders with the files that it includes and the scripts that it runs. */
 export const KEEPALIVED_FOLDERS = ['/etc/keepalived/', '/lab/scripts/'];
 
@@ -239,9 +241,9 @@ export function getKeepalivedPidFiles(
   node: LabNode,
   { services, snat } = getDefaultKeepalivedScope(lab),
 ): readonly string[] {
-  if (node.keepalived || node.setup || node.files[KEEPALIVED_CONF]) return ['/run/keepalived.pid'];
+  if (node.keepalived || node.setup || node.files[KEEPALIVED_CONF]) return [KEEPALIVED_PID_FILE];
   return [
-    '/run/keepalived.pid',
+    KEEPALIVED_PID_FILE,
     ...(getNodeVrrpInstances(lab, node).length > 0 ? ['/run/vrrp.pid'] : []),
     ...(services.length + snat.length > 0 ? ['/run/checkers.pid'] : []),
   ];

@@ -1,8 +1,9 @@
 import { pollUntil } from '../../../core/util/poll.ts';
 import { scriptCommand } from '../../../core/util/shell.ts';
 import { getAnnouncingDomains } from '../../../nodes/faults/announcements.ts';
-import { KEEPALIVED, KEEPALIVED_CONF } from '../../../nodes/keepalived/conf.ts';
+import { KEEPALIVED, KEEPALIVED_CONF, KEEPALIVED_PID_FILE } from '../../../nodes/keepalived/conf.ts';
 import { getFaultFilePath } from '../../../nodes/provision/files.ts';
+import { readContainerLog } from '../../../runtime/engine/streams.ts';
 import { type LabExecutor, ObservationError } from '../../executor.ts';
 import type { FaultInjector } from '../injector.ts';
 import { buildPreferenceCommands, buildVipCommands, configureFrr } from '../routing.ts';
@@ -26,21 +27,13 @@ export const withdrawInjector: FaultInjector = {
   heal: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, '')),
 };
 
-/** keepalived's PID file. */
-const PID_FILE = '/run/keepalived.pid';
 /** How long to wait for keepalived to log the reload. */
 const RELOAD_TIMEOUT_MS = 10_000;
 
 /** Returns the lines about reloads in keepalived's log. */
 export async function listReloadMessages(executor: LabExecutor, node: string): Promise<readonly string[]> {
-  const stream = await executor.engine.logs(executor.getContainerId(node), {
-    follow: false,
-    timestamps: false,
-    signal: executor.signal,
-  });
-  let text = '';
-  for await (const chunk of stream) text += String(chunk);
-  return text.split('\n').filter((line) => line.startsWith(`${KEEPALIVED}: `) && /\breload/i.test(line));
+  const log = await readContainerLog(executor.engine, executor.getContainerId(node), { timestamps: false });
+  return log.split('\n').filter((line) => line.startsWith(`${KEEPALIVED}: `) && /\breload/i.test(line));
 }
 
 export const reloadInjector: FaultInjector = {
@@ -52,7 +45,7 @@ export const reloadInjector: FaultInjector = {
         'reload',
         'apply',
         KEEPALIVED_CONF,
-        PID_FILE,
+        KEEPALIVED_PID_FILE,
         ...(configFile ? [getFaultFilePath(configFile)] : []),
       ),
     );
@@ -63,5 +56,6 @@ export const reloadInjector: FaultInjector = {
     return startedAtUs;
   },
   heal: async (executor, { node }) =>
-    (await executor.runTimed(node, scriptCommand('reload', 'restore', KEEPALIVED_CONF, PID_FILE))).startedAtUs,
+    (await executor.runTimed(node, scriptCommand('reload', 'restore', KEEPALIVED_CONF, KEEPALIVED_PID_FILE)))
+      .startedAtUs,
 };

@@ -14,7 +14,13 @@ import { parseIpAddrOutput } from '../../base/addresses.ts';
 import { VHOST_NET } from '../../base/modules.ts';
 import { EMPTY_NODE_CONFIG, type NodeConfig, withEnvironment } from '../../base/node-config.ts';
 import type { Image } from '../../images/images.ts';
-import { buildKeepalivedSetup, getKeepalivedPidFiles, KEEPALIVED, KEEPALIVED_FOLDERS } from '../../keepalived/conf.ts';
+import {
+  buildKeepalivedSetup,
+  getKeepalivedPidFiles,
+  KEEPALIVED,
+  KEEPALIVED_FOLDERS,
+  KEEPALIVED_PID_FILE,
+} from '../../keepalived/conf.ts';
 import type { KeepalivedScope } from '../../keepalived/scope.ts';
 import type { BalancerAdmin, DataPlane, DirectorRequirement, Driver, RunInNode } from '../driver.ts';
 import {
@@ -179,11 +185,12 @@ function configureKeepalived(lab: Lab, node: LabNode): Partial<NodeConfig> {
   };
   const isUnused = managed.services.length + managed.snat.length + getNodeVrrpInstances(lab, node).length === 0;
   if (node.manual || (node.keepalived === undefined && isUnused)) return {};
+  const options = node.configId ? ['-i', node.configId] : [];
   return {
     ...buildKeepalivedSetup(lab, node, DPVS_DIALECT, managed),
     programs: {
       [KEEPALIVED]: {
-        command: withEnvironment(node, [KEEPALIVED, '-n', '-l', '-D', ...(node.configId ? ['-i', node.configId] : [])]),
+        command: withEnvironment(node, [KEEPALIVED, '-n', '-l', '-D', '-p', KEEPALIVED_PID_FILE, ...options]),
         ready: getKeepalivedPidFiles(lab, node, managed),
         after: [DPVS],
         configPaths: KEEPALIVED_FOLDERS,

@@ -34,6 +34,7 @@ import {
   KEEPALIVED,
   KEEPALIVED_CONF,
   KEEPALIVED_FOLDERS,
+  KEEPALIVED_PID_FILE,
 } from '../../keepalived/conf.ts';
 import { explainUnknownKeyword } from '../../keepalived/versions.ts';
 import type {
@@ -323,6 +324,7 @@ export const ipvs: Driver = {
       .filter((s) => !findVrrpInstanceByAddress(lab, s.vip) && !hasAddress(node, s.vip))
       .map((s) => buildHostAddressCommand(s.vip, findSubnetLink(node, s.vip)?.name ?? 'lo'));
     const options = node.configId === undefined ? [] : [`--config-id=${node.configId}`];
+    const flags = ['--dont-fork', '--log-console', '--log-detail', '--no-syslog'];
     const testCommand = scriptCommand('check-keepalived', node.allowsConfigErrors ? 'lenient' : 'strict', ...options);
     const table: NodeConfig = {
       ...EMPTY_NODE_CONFIG,
@@ -333,14 +335,7 @@ export const ipvs: Driver = {
       checks: [{ program: KEEPALIVED, file: KEEPALIVED_CONF, command: testCommand }],
       programs: {
         [KEEPALIVED]: {
-          command: withEnvironment(node, [
-            KEEPALIVED,
-            '--dont-fork',
-            '--log-console',
-            '--log-detail',
-            '--no-syslog',
-            ...options,
-          ]),
+          command: withEnvironment(node, [KEEPALIVED, ...flags, `--pid=${KEEPALIVED_PID_FILE}`, ...options]),
           ready: getKeepalivedPidFiles(lab, node),
           after: [],
           configPaths: KEEPALIVED_FOLDERS,
