@@ -7,7 +7,7 @@ import { scriptCommand } from '../../../core/util/shell.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { startSignalableExec } from '../../../runtime/engine/signalable-exec.ts';
-import { type ForwardTarget, listForwardTargets, parseForwardTarget } from '../../library/forward-target.ts';
+import { listForwardTargets, parseForwardTarget } from '../../library/forward-target.ts';
 import { type CommandSession, withSession } from '../session.ts';
 
 const LOOPBACK = '127.0.0.1';
@@ -28,7 +28,7 @@ export async function runPortForward(name: string, specs: readonly string[]): Pr
         const server = await listen(target.localPort, (socket) => {
           relays.set(
             socket,
-            relay(session, name, target, socket).finally(() => relays.delete(socket)),
+            relay(session, name, target.name, socket).finally(() => relays.delete(socket)),
           );
         });
         servers.push(server);
@@ -55,11 +55,13 @@ async function listen(port: number, onConnection: (socket: Socket) => void): Pro
 }
 
 /** Relays one connection. If that fails, reports why and resets it. */
-async function relay({ engine, emit }: CommandSession, lab: string, target: ForwardTarget, socket: Socket) {
+async function relay({ engine, emit }: CommandSession, lab: string, name: string, socket: Socket) {
   socket.on('error', () => undefined); // the local client is gone, which `close` handles
   try {
-    // An edit may have recreated the client since the last connection.
-    const { id } = await requireNodeContainer(await requireRunningLab(engine, lab), target.client);
+    // An edit may have moved the service or recreated the client since the last connection.
+    const running = await requireRunningLab(engine, lab);
+    const target = parseForwardTarget(running.lab, `0:${name}`);
+    const { id } = await requireNodeContainer(running, target.client);
     const command = ['nodectl', 'exec', '--', ...scriptCommand('forward', target.address, String(target.port))];
     const child = await startSignalableExec(engine, id, command, { tty: false, term: 'dumb' });
     const { stdin, stdout, stderr, exit } = child;
@@ -75,7 +77,7 @@ async function relay({ engine, emit }: CommandSession, lab: string, target: Forw
     socket.end().resume().unref();
   } catch (error) {
     if (socket.destroyed) return;
-    emit({ type: 'note', text: `connection to ${target.name} failed: ${(error as Error).message}` });
+    emit({ type: 'note', text: `connection to ${name} failed: ${(error as Error).message}` });
     socket.resetAndDestroy();
   }
 }

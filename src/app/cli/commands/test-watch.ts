@@ -60,8 +60,8 @@ export async function watchLab(
       const lab = await (async () =>
         withRunningOverrides(engine, loadLab(argument, target, { printWarnings: true }), load))().catch(report);
       // An invalid lab does not say which files it needs.
-      const names = lab ? listLabFiles(lab) : ['.', ...readdirSync(dirname(labFile))];
-      paths = [labFile, ...names.map((name) => resolve(dirname(labFile), name))];
+      const names = lab ? listLabFiles(lab) : ['.', ...readdirSync(dirname(labFile)), ...paths];
+      paths = [...new Set([labFile, ...names.map((name) => resolve(dirname(labFile), name))])];
       const times = new Map([...readChangeTimes(paths)].map(([path, ms]) => [path, timesBeforeLoad.get(path) ?? ms]));
       const saved = watchFiles(times, AbortSignal.any([signal, stopped.signal]));
       if (lab) await applyAndTest(lab, saved.signal).catch(report);
@@ -82,7 +82,7 @@ function listLabFiles(lab: Lab): readonly string[] {
     .flatMap(getExpectations)
     .flatMap((e) => (e.kind === 'output' ? e.documentedOutput.file : []));
   const upgrades = lab.scenario.flatMap((step) => (step.kind === 'fault' && step.upgrade) || []);
-  const builds = [...upgrades, ...[lab, ...lab.nodes].flatMap(({ builds }) => builds?.keepalived ?? [])].filter(
+  const builds = [...upgrades, ...[lab, ...lab.nodes].flatMap(({ builds }) => Object.values(builds ?? {}))].filter(
     (build) => isAbsolute(build),
   );
   const files = lab.nodes.flatMap((n) => [
