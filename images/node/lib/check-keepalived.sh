@@ -6,7 +6,7 @@
 # Otherwise keepalived runs as it would in production, and the configuration.clean check reports the warnings. Exit
 # code 6 (a script without enable_script_security, see keepalived(8)) is accepted.
 #
-# With script security and no script_user, scripts run as keepalived_script. That user is created only when needed,
+# With script security and no script_user, scripts run as keepalived_script. That user exists only while needed,
 # because keepalived does not run scripts as root once it exists.
 set -u
 mode=$1
@@ -18,7 +18,9 @@ case $(grep -rhosE 'enable_script_security|script_user|keepalived_script' /etc/k
   *) needs_user= ;;
 esac
 if [ -n "$needs_user" ] && ! grep -q '^keepalived_script:' /etc/passwd; then
-  useradd --system --no-create-home --shell /usr/sbin/nologin keepalived_script
+  useradd --system --no-create-home --comment lvslab --shell /usr/sbin/nologin keepalived_script
+elif [ -z "$needs_user" ] && grep -q '^keepalived_script:.*:lvslab:' /etc/passwd; then
+  userdel --force keepalived_script 2> /dev/null
 fi
 output=$(keepalived --config-test "$@" 2>&1)
 code=$?

@@ -22,39 +22,55 @@ install_files() {
       cp -p "$1$path" "$path.next"
       mv "$path.next" "$path"
     elif [ $# = 1 ] || [ ! -x "$path" ]; then
-      rm -f "$path" "/lab/files$path"
+      rm -f "$path"
     fi
   done < paths
 }
 
-# Usage: reload_program NAME
-reload_program() {
-  status=$(svc status "$1")
-  pid=${status##* }
-  case $status in
-    *' running '*) ;;
-    *)
-      svc start "$1"
-      return
-      ;;
-  esac
-  # The caller confirms a reload of keepalived, which keeps its processes.
-  if [ "$1" = keepalived ]; then
-    kill -s HUP "$pid"
-    return
+run_checks() {
+  if [ -e /lab/environment ]; then
+    while IFS= read -r variable; do export "${variable?}"; done < /lab/environment
   fi
-  workers=$(pgrep -d ' ' -P "$pid") || true
-  kill -s HUP "$pid"
-  # nginx tries to bind its ports for 2.5 s, and then goes on with its old workers and configuration.
+  xargs -r -L 1 env < checks
+}
+
+# Usage: get_pid NAME
+# Fails if the program is not running.
+get_pid() {
+  status=$(svc status "$1")
+  case $status in *' running '*) echo "${status##* }" ;; *) return 1 ;; esac
+}
+
+# Usage: wait_for_new_worker PID OLD_WORKERS
+# nginx tries to bind its ports for 2.5 s. It then keeps its old workers and configuration, or exits if it has none.
+wait_for_new_worker() {
   for _ in $(seq 80); do
-    for worker in $(pgrep -P "$pid"); do
-      case " $workers " in *" $worker "*) ;; *) return 0 ;; esac
+    for worker in $(pgrep -P "$1"); do
+      case " $2 " in *" $worker "*) ;; *) return 0 ;; esac
     done
     sleep 0.05
   done
-  echo "restarting $1, because the reload had no effect"
-  svc stop "$1"
+  return 1
+}
+
+# Usage: reload_program NAME
+reload_program() {
+  # The caller confirms a reload of keepalived, which keeps its processes.
+  if [ "$1" = keepalived ]; then
+    if pid=$(get_pid "$1"); then kill -s HUP "$pid"; else svc start "$1"; fi
+    return
+  fi
+  if pid=$(get_pid "$1"); then
+    workers=$(pgrep -d ' ' -P "$pid") || true
+    kill -s HUP "$pid"
+    ! wait_for_new_worker "$pid" "$workers" || return 0
+    echo "restarting $1, because the reload had no effect"
+    svc stop "$1"
+  fi
   svc start "$1"
+  pid=$(get_pid "$1") && wait_for_new_worker "$pid" '' && return
+  echo "$1 did not start with its new configuration"
+  exit 1
 }
 
 case $1 in
@@ -69,15 +85,14 @@ case $1 in
     : > saved
     # keepalived runs its old scripts until it reloads.
     install_files new keep-scripts
-    if [ -e /lab/environment ]; then
-      while IFS= read -r variable; do export "${variable?}"; done < /lab/environment
-    fi
-    xargs -r -L 1 env < checks
+    run_checks
     ;;
   revert)
     [ -e $folder/saved ] || exit 0
     cd $folder
     install_files old
+    # The checks also create and delete the users that the files need.
+    run_checks > /dev/null || true
     ;;
   commit)
     cd $folder
@@ -96,7 +111,9 @@ case $1 in
       done
     done < programs
     while IFS= read -r path; do
-      [ -e "new$path" ] || rm -f "$path" "/lab/files$path"
+      [ -e "new$path" ] || rm -f "$path"
+      # A restart would install the old copy. It is given the user's current files again.
+      rm -f "/lab/files$path"
     done < paths
     ;;
 esac

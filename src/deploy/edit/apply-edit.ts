@@ -9,27 +9,38 @@ import type { NodeFile } from '../../nodes/base/node-config.ts';
 import { NODE_IMAGE } from '../../nodes/images/images.ts';
 import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
 import { packLab } from '../../runtime/engine/labels.ts';
+import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { buildBridgeCommands, packFiles } from '../../runtime/fabric/wiring.ts';
 import { type ExecuteOptions, PlanRunner } from '../execute.ts';
 import type { LabExecutor } from '../executor.ts';
 import { startHelper } from '../helper.ts';
 import type { LabLock } from '../lab-lock.ts';
+import type { LabDeployment } from '../lab-state.ts';
 import { inspectDeployment } from '../observe.ts';
 import { getRunningKernels, planRepair } from '../reconcile.ts';
 import { NETWORK_FILES } from './network-files.ts';
 import { type EditPlan, listNodes, type NodeUpdate, sortBackupsFirst } from './plan-edit.ts';
 
+const LOG_LINE_COUNT = 15;
+
 interface ApplyOptions extends ExecuteOptions {
   /** The nodes that the lock recorded as unfinished before this edit. */
   readonly unfinished: readonly string[];
-  /** Verifies the reloaded programs. If it throws, the next `lab up` recreates the affected nodes. */
+  /** Verifies the reloaded programs. If it throws, the edit is rolled back. */
   readonly confirm: () => Promise<void>;
+}
+
+interface EditProgress {
+  readonly updates: readonly NodeUpdate[];
+  /** The nodes that can only be restored by recreating them. */
+  readonly modified: string[];
 }
 
 /**
  * Applies an edit to a locked lab. If this process dies, the lock records the affected nodes, and the next `lab up`
  * recreates them.
- * @throws Failure if a program rejects its new configuration or a node does not start. The lab is then as it was before.
+ * @throws Failure if a program rejects its new configuration or a node does not start or reload. The lab is then as
+ * it was before.
  */
 export async function applyEdit(executor: LabExecutor, lock: LabLock, plan: EditPlan, options: ApplyOptions) {
   const { lab: oldLab } = executor;
@@ -44,29 +55,35 @@ export async function applyEdit(executor: LabExecutor, lock: LabLock, plan: Edit
     throw rejection;
   }
 
-  const replaced: string[] = [];
+  const modified: string[] = [];
   try {
     await changeBridges(executor, listExtraSegments(plan.lab, oldLab).flatMap(buildBridgeCommands));
     for (const nodes of groupReplacements(plan)) {
-      replaced.push(...nodes);
+      modified.push(...nodes);
       await replaceNodes(executor, plan, nodes, options);
     }
+    await waitForAll([
+      commitUpdates(executor, plan.lab, { updates, modified }, options),
+      storeDefinition(executor, plan.lab, executor.running),
+    ]);
   } catch (error) {
     if (executor.signal.aborted) throw error;
     options.emit({ type: 'note', text: `restoring ${oldLab.name} as it was` });
-    await rollBack(executor, plan.lab, { updates, replaced }, options).then(
-      () => lock.begin(options.unfinished.filter((node) => !replaced.includes(node))),
+    await rollBack(executor, plan.lab, { updates, modified }, options).then(
+      () => lock.begin(options.unfinished.filter((node) => !modified.includes(node))),
       (cause: Error) => options.emit({ type: 'note', text: `cannot restore ${oldLab.name}: ${cause.message}` }),
     );
     throw error;
   }
 
-  const results = await Promise.allSettled([
-    commitEdit(executor, plan, updates, options),
-    storeDefinition(executor, plan.lab),
-  ]);
-  for (const result of results) if (result.status === 'rejected') throw result.reason;
+  await removeNodes(executor, listNodes(plan, 'remove'));
+  await deleteBridges(executor, listExtraSegments(oldLab, plan.lab));
   await lock.commit();
+}
+
+/** Like `Promise.all`, but nothing is still running when it rejects. */
+async function waitForAll(promises: readonly Promise<unknown>[]): Promise<void> {
+  for (const result of await Promise.allSettled(promises)) if (result.status === 'rejected') throw result.reason;
 }
 
 /** Installs a node's new files. Returns the failure if a program rejects them. */
@@ -80,9 +97,19 @@ async function stageUpdate(executor: LabExecutor, lab: Lab, update: NodeUpdate):
   for (const batch of Object.values(NETWORK_FILES)) files[`/${batch}`] = toText(update.network[batch]);
   for (const [path, file] of Object.entries(update.files)) if (file !== undefined) files[`/new${path}`] = file;
   const { code, stdout } = await executor.tryRun(update.node, scriptCommand('edit', 'stage'), await packFiles(files));
-  if (code === 0) return undefined;
-  const output = collectLabSecrets(lab).redact(restoreSourcePaths(getNode(lab, update.node), stdout.trim()));
-  return new Failure('edit-rejected', { lab: lab.name, node: update.node, output });
+  return code === 0 ? undefined : createRejection(lab, update.node, stdout);
+}
+
+function createRejection(lab: Lab, node: string, reason: string): Failure {
+  const output = collectLabSecrets(lab).redact(restoreSourcePaths(getNode(lab, node), reason.trim()));
+  return new Failure('edit-rejected', { lab: lab.name, node, output });
+}
+
+/** Returns the error for a node that did not reload. It quotes the node's log, which the rollback deletes. */
+export async function createReloadFailure(executor: LabExecutor, lab: Lab, node: string, reason: string) {
+  const log = await readContainerLog(executor.engine, executor.getContainerId(node), { timestamps: false });
+  const lines = log.trimEnd().split(/\r?\n/).slice(-LOG_LINE_COUNT);
+  return createRejection(lab, node, [reason, 'its log ends with:', ...lines].join('\n'));
 }
 
 async function revertUpdates(executor: LabExecutor, updates: readonly NodeUpdate[]): Promise<void> {
@@ -96,47 +123,51 @@ function groupReplacements(plan: EditPlan): readonly (readonly string[])[] {
   return [others, ...sortBackupsFirst(plan.lab, directors).map((name) => [name])];
 }
 
-/** Recreates the replaced nodes from their old definitions and images. A custom build may have changed on disk. */
+/** Recreates the modified nodes from their old definitions and images. A custom build may have changed on disk. */
 async function rollBack(
   executor: LabExecutor,
   newLab: Lab,
-  { updates, replaced }: { readonly updates: readonly NodeUpdate[]; readonly replaced: readonly string[] },
+  { updates, modified }: EditProgress,
   options: ExecuteOptions,
 ): Promise<void> {
   const { lab, running } = executor;
   const imageTags = new Map([...running.nodes].map(([name, { labels }]) => [name, labels[LABEL.image]]));
-  await revertUpdates(executor, updates);
-  await replaceNodes(executor, { lab, kernels: getRunningKernels(running) }, replaced, { ...options, imageTags });
+  await revertUpdates(
+    executor,
+    updates.filter(({ node }) => !modified.includes(node)),
+  );
+  await storeDefinition(executor, lab, await inspectDeployment(executor.engine, lab.name));
+  await replaceNodes(executor, { lab, kernels: getRunningKernels(running) }, modified, { ...options, imageTags });
   await deleteBridges(executor, listExtraSegments(newLab, lab));
 }
 
-/** The order keeps directors from sending connections to a real server that is not ready for them, or is gone. */
-async function commitEdit(
+/** The order keeps directors from sending connections to a real server that is not ready for them. */
+async function commitUpdates(
   executor: LabExecutor,
-  plan: EditPlan,
-  updates: readonly NodeUpdate[],
+  lab: Lab,
+  { updates, modified }: EditProgress,
   { confirm, emit }: ApplyOptions,
 ) {
   const commit = async ({ node }: NodeUpdate) => {
-    const output = (await executor.run(node, scriptCommand('edit', 'commit'))).trim();
+    modified.push(node);
+    const { code, stdout } = await executor.tryRun(node, scriptCommand('edit', 'commit'));
+    const output = stdout.trim();
+    if (code !== 0) throw await createReloadFailure(executor, lab, node, output);
     if (output !== '') emit({ type: 'note', text: `${node}: ${output}` });
   };
-  const isDirector = ({ node }: NodeUpdate) => getNode(plan.lab, node).kind === 'director';
-  await Promise.all(updates.filter((update) => !isDirector(update)).map(commit));
-  await Promise.all(updates.filter(isDirector).map(commit));
+  const isDirector = ({ node }: NodeUpdate) => getNode(lab, node).kind === 'director';
+  await waitForAll(updates.filter((update) => !isDirector(update)).map(commit));
+  await waitForAll(updates.filter(isDirector).map(commit));
   await confirm();
   // keepalived deletes an address that is no longer its own, even if it has just become a static one.
   for (const { node, network } of updates.filter(isDirector)) {
     const addresses = network['ip.batch']?.filter((line) => line.startsWith('addr replace ')) ?? [];
     if (addresses.length > 0) await executor.run(node, ['ip', '-batch', '-'], Buffer.from(`${addresses.join('\n')}\n`));
   }
-  await removeNodes(executor, listNodes(plan, 'remove'));
-  await deleteBridges(executor, listExtraSegments(executor.lab, plan.lab));
 }
 
 /** Labels cannot be changed, so a new container takes over the definition. */
-async function storeDefinition(executor: LabExecutor, lab: Lab): Promise<void> {
-  const { revision } = executor.running;
+async function storeDefinition(executor: LabExecutor, lab: Lab, { revision }: LabDeployment): Promise<void> {
   const number = String(Number(revision?.labels[LABEL.revision] ?? 0) + 1);
   await startHelper(executor, NODE_IMAGE, { [LABEL.revision]: number, [LABEL.definition]: packLab(lab) });
   if (revision) await executor.engine.remove(revision.id);

@@ -128,6 +128,7 @@ function planNodeUpdate(before: RenderedNode, after: RenderedNode): NodeUpdate |
     const batch = NETWORK_FILES[path];
     const program = Object.keys(after.programs).find((name) => isUnder(path, after.programs[name]?.configPaths));
     if (batch) {
+      if (node.setup) return 'its setup script must run after its network setup, which has changed';
       const commands = diffNetworkFile(readFileText(before.files[path]), readFileText(after.files[path]));
       if (!commands) return 'a part of its network setup is gone';
       network[batch] = [...(network[batch] ?? []), ...commands];

@@ -3,8 +3,9 @@ import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import { pollUntil } from '../../core/util/poll.ts';
+import { createReloadFailure } from '../../deploy/edit/apply-edit.ts';
 import { sortBackupsFirst } from '../../deploy/edit/plan-edit.ts';
-import { type LabExecutor, ObservationError } from '../../deploy/executor.ts';
+import type { LabExecutor } from '../../deploy/executor.ts';
 import { listReloadMessages } from '../../deploy/faults/injectors/director.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
@@ -23,7 +24,7 @@ const REFUSAL = /Cannot change .* at a reload/;
  * Returns a function to call after these directors were told to reload. It waits until they match the new configuration.
  * If one does not, it says why and restarts its keepalived. It resolves to the restarted directors.
  * @param executor Its lab is the one from before the reload.
- * @throws ObservationError from that function, if a restart does not help.
+ * @throws Failure from that function, if a restart does not help.
  */
 export async function prepareReloadConfirmation(
   executor: LabExecutor,
@@ -54,12 +55,15 @@ export async function prepareReloadConfirmation(
     for (const name of restarted) {
       emit({ type: 'note', text: `${name}: restarting ${KEEPALIVED}, because after the reload ${problems.get(name)}` });
       await executor.run(name, ['svc', 'stop', KEEPALIVED]);
-      await executor.run(name, ['svc', 'start', KEEPALIVED]);
+      // If it does not start, waitForTable says so.
+      await executor.tryRun(name, ['svc', 'start', KEEPALIVED]);
       const remaining = await waitForTable(executor, lab, name);
       if (remaining.length > 0)
-        throw new ObservationError(
-          `${name} differs from its configuration after a restart of ${KEEPALIVED}: ${remaining.join('; ')}`,
-          `see \`lab logs ${lab.name} ${name}\`; the next \`lab up\` recreates the node`,
+        throw await createReloadFailure(
+          executor,
+          lab,
+          name,
+          `after a restart of ${KEEPALIVED}, ${remaining.join('; ')}`,
         );
     }
     return restarted;

@@ -104,6 +104,14 @@ describe('lab up on a running lab', () => {
     await runLabOk(['test', LAB]);
   });
 
+  it('runs a setup script after the network setup, as a fresh start does', async () => {
+    const nodes = { lb: { ...NODES.lb, lips: undefined }, rs1: { ...NODES.rs1, setup: 'setup.sh' } };
+    const files = { 'setup.sh': 'sysctl -q net.ipv4.conf.all.arp_ignore=0\n' };
+    await up(edit({ nodes: { rs1: nodes.rs1 } }, files));
+    expect(await up(edit({ nodes, web: { mode: 'dr' } }, files))).toContain('rs1: recreate, because its setup script');
+    expect(await runIn('rs1', 'sysctl -n net.ipv4.conf.all.arp_ignore')).toBe('0\n');
+  });
+
   it('restarts keepalived if a reload does not apply a connection limit', async () => {
     await up(edit());
     const output = await up(
@@ -154,6 +162,52 @@ describe('lab up on a running lab', () => {
     await up(withListener('80', 'old'));
     expect(await up(withListener('10.45.0.21:80', 'new'))).toContain('rs1: restarting nginx');
     expect(await runIn('client', 'curl -s 10.45.0.21')).toBe('new');
+  });
+
+  it('restores a real server whose nginx cannot bind its new port', async () => {
+    const programs = { listener: { command: 'nc -lk 81', ready: 'tcp:81' } };
+    const withListener = (listen: string) =>
+      edit(
+        { nodes: { rs1: { ...NODES.rs1, programs, files: { '/etc/nginx/nginx.conf': 'nginx.conf' } } } },
+        { 'nginx.conf': `events {} http { server { listen ${listen}; return 200 ok; } }` },
+      );
+    await up(withListener('80'));
+    const { code, stderr } = await runLab(['up', withListener('81')]);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/nginx did not start[\s\S]*Address already in use/)]);
+    expect(await runIn('client', 'curl -s 10.45.0.21')).toBe('ok');
+    expect(await up(withListener('80'))).toContain('edit unchanged');
+  });
+
+  it('keeps edited and removed files that way when a node restarts', async () => {
+    const withBody = (body: string) =>
+      edit(
+        { nodes: { rs1: { ...NODES.rs1, files: { '/etc/nginx/nginx.conf': 'nginx.conf' } } } },
+        { 'nginx.conf': `events {} http { server { listen 80; return 200 ${body}; } }` },
+      );
+    const requestAfterRestart = async () => {
+      await runLabOk(['fault', LAB, 'kill:rs1']);
+      await runLabOk(['heal', LAB]);
+      return runIn('client', 'curl -s 10.45.0.21');
+    };
+    await up(withBody('old'));
+    await up(withBody('new'));
+    expect(await requestAfterRestart()).toBe('new');
+    await up(edit());
+    expect(await requestAfterRestart()).toContain('I am rs1');
+  });
+
+  it("tests the warnings of the edited keepalived.conf, wherever it puts keepalived's PID files", async () => {
+    await up(edit());
+    const conf = `use_pid_dir\ninstance mine\n${await runIn('lb', 'cat /etc/keepalived/keepalived.conf')}`;
+    const withExtra = (text: string) =>
+      edit({ nodes: { lb: { ...NODES.lb, keepalived: 'own.conf' } } }, { 'own.conf': conf + text });
+    await up(withExtra(''));
+    const instance =
+      'vrrp_instance VI {\ninterface eth0\nvirtual_router_id 7\npriority PRIORITY\nvirtual_ipaddress {\n10.45.0.101\n}\n}\n';
+    expect(await up(withExtra(instance.replace('PRIORITY', '300')))).toContain('lb: reload keepalived');
+    expect((await runLab(['test', LAB])).stdout).toMatch(/FAIL +configuration\.clean[\s\S]*Using default 100/);
+    await up(withExtra(instance.replace('PRIORITY', '100')));
+    await runLabOk(['test', LAB]);
   });
 
   it('refuses to change nodes during a fault', async () => {
@@ -256,6 +310,9 @@ it('lab port-forward passes on a close in either direction, and reports a refusa
     expect(await text(connect(port, '127.0.0.1').end('GET / HTTP/1.1\r\nHost: web\r\n\r\n'))).toContain('I am rs');
     const { code, stderr } = await runLab(['port-forward', LAB, `${port}:web`]);
     expect([code, stderr]).toEqual([2, expect.stringContaining('EADDRINUSE')]);
+
+    await up(edit({ web: { vip: '10.45.0.110' } }));
+    expect(await text(connect(port, '127.0.0.1').end('GET / HTTP/1.0\r\n\r\n'))).toContain('I am rs');
 
     await runIn('lb', 'ipvsadm -C');
     await expect(text(connect(port, '127.0.0.1'))).rejects.toThrow('ECONNRESET');
