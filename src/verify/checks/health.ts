@@ -23,7 +23,7 @@ import { describeFrames } from './frames.ts';
 import { getHealthCheckSignature, type HealthCheckSignature, matchesHealthCheck } from './health-packets.ts';
 import { formatTally } from './tally.ts';
 import { SCHEDULING_MARGIN_MS } from './tolerance.ts';
-import { getDestinationEndpoint, getDirectorAddresses, isEchoReply } from './traffic.ts';
+import { getDestinationEndpoint, getDirectorAddresses, getVirtualSourceAddresses, isEchoReply } from './traffic.ts';
 
 /** Returns how many pages a health check (including a custom one) requests. Each page takes one interval. */
 function countCheckedPages({ probe }: HealthCheck): number {
@@ -112,7 +112,10 @@ export function buildHealthTrafficChecks(lab: Lab, service: Service): readonly C
     const checkers = getHealthCheckingDirectors(recording, service);
     const lastIntervalStartUs = recording.nowUs - health.intervalMs * 1000;
     const results = pairs.map(({ director, realServer }) => {
-      const addresses = getEgressLinkOrFirst(director, realServer.address).addresses.map((a) => a.address);
+      const addresses = [
+        ...getEgressLinkOrFirst(director, realServer.address).addresses.map((a) => a.address),
+        ...getVirtualSourceAddresses(lab),
+      ];
       // Tunnelled packets leave through the underlying interface.
       const macs = getNodeMacs(director);
       const sent = packets.filter(

@@ -1,6 +1,7 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
+  getAddressFamily,
   getDirectors,
   getNode,
   getNodeAddresses,
@@ -120,9 +121,21 @@ export function getRealServerNodes(lab: Lab, service: Service): readonly LabNode
   return service.realServers.map((r) => getNode(lab, r.node));
 }
 
-/** Returns the directors' own addresses, from which they send health checks. */
+/** Returns the addresses from which directors send health checks. */
 export function getDirectorAddresses(lab: Lab): ReadonlySet<string> {
-  return new Set(getDirectors(lab).flatMap(getNodeAddresses));
+  return new Set([...getDirectors(lab).flatMap(getNodeAddresses), ...getVirtualSourceAddresses(lab)]);
+}
+
+/**
+ * Returns the VRRP addresses that a master may choose as the source of its own connections, except LIPs. IPv6 has no
+ * primary address (RFC 6724 §5), and keepalived deprecates only /128 addresses (keepalived.conf(5), preferred_lft).
+ */
+export function getVirtualSourceAddresses(lab: Lab): readonly string[] {
+  const lips = getDirectors(lab).flatMap((director) => director.lips.map(({ address }) => address));
+  return lab.vrrp
+    .flatMap(({ addresses }) => addresses)
+    .filter(({ address, prefix }) => getAddressFamily(address) === 6 && prefix < 128 && !lips.includes(address))
+    .map(({ address }) => address);
 }
 
 /**
