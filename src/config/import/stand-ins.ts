@@ -8,7 +8,7 @@ import {
   findScriptDependencies,
   type ScriptDependencies,
 } from '../keepalived/script-dependencies.ts';
-import { getCommandProgram, stripShell } from '../keepalived/statements.ts';
+import { findLastStatement, getCommandProgram, stripShell } from '../keepalived/statements.ts';
 import { findRelocatedProgram, isProgramAvailable } from './health.ts';
 import type { StandIns, TrackerSwitch } from './input.ts';
 
@@ -67,10 +67,23 @@ export function planStandIns(
     standIns.setup.add(`getent passwd ${user} > /dev/null || useradd -g ${group} ${user}`);
     notes.replace(location, `the user ${user}, by one that the lab creates if it is missing`);
   }
+  addNamespace(standIns, config, notes);
   const { host = '' } = config.mailServer ?? {};
   if (SAFE_NAME.test(host) && /[a-z]/i.test(host))
     standIns.setup.add(`getent hosts ${host} > /dev/null || echo 127.0.0.1 ${host} >> /etc/hosts`);
   return standIns;
+}
+
+/** Gives the director's only network namespace the name under which keepalived enters it (ip-netns(8)). */
+function addNamespace({ setup }: StandIns, { tree }: DirectorConfig, notes: ImportNotes): void {
+  const statement = findLastStatement(tree, 'net_namespace');
+  const name = statement?.tokens[1] ?? '';
+  if (!statement || !SAFE_NAME.test(name)) return;
+  setup.add(`mkdir -p /run/netns && ln -sfT /proc/self/ns/net /run/netns/${name}`);
+  notes.replace(
+    statement.location,
+    `the network namespace ${name}, by the one that has all of the director's interfaces`,
+  );
 }
 
 /** Handles a program's path that works on other distributions, but not on Debian. */

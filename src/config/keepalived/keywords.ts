@@ -72,11 +72,11 @@ const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
   ...CHECKERS,
   the_configuration: {
     imported: splitKeywords(
-      'global_defs vrrp_instance vrrp_script vrrp_sync_group virtual_server virtual_server_group static_ipaddress vrrp_track_process track_file vrrp_track_file',
+      'global_defs vrrp_instance vrrp_script vrrp_sync_group virtual_server virtual_server_group static_ipaddress vrrp_track_process track_file vrrp_track_file net_namespace',
     ),
     ignored: splitKeywords('SSL garp_group interface_up_down_delays linkbeat_interfaces child_wait_time'),
     unverified: splitKeywords(`static_routes static_rules bfd_instance track_group
-      net_namespace net_namespace_ipvs namespace_with_ipsets use_pid_dir instance linkbeat_use_polling`),
+      net_namespace_ipvs namespace_with_ipsets use_pid_dir instance linkbeat_use_polling`),
   },
   global_defs: {
     imported: splitKeywords(

@@ -155,7 +155,7 @@ export const nodeSchema = z
         KERNEL_CHOICES,
       ).optional(),
       needs: kernelRequirementsSchema(
-        "Kernel features required in addition to the lab's: `netfilter` (iptables, nftables and their modules), `sctp`, `processes` (process events, for keepalived's `track_process`), `dummy` (dummy devices), `twos` (the scheduler). `kernel: auto` picks a kernel that has them",
+        "Kernel features required in addition to the lab's: `netfilter` (iptables, nftables and their modules), `sctp`, `processes` (process events, for keepalived's `track_process`), `dummy` (dummy devices), `twos` (the scheduler), `namespaces` (entering network namespaces, for keepalived's `net_namespace`). `kernel: auto` picks a kernel that has them",
       ).optional(),
       driver: enumSchema('Load balancer that the director runs (default: the lab setting)', DRIVERS).optional(),
       ...dpvsNodeKeys,

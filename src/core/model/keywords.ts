@@ -25,7 +25,7 @@ export const BUNDLED_BUILD = 'image';
 /**
  * Optional kernel features that a node can require, such as netfilter (iptables, nftables and their modules) and SCTP.
  */
-export const OPTIONAL_KERNEL_FEATURES = ['netfilter', 'sctp', 'processes', 'dummy', 'twos'] as const;
+export const OPTIONAL_KERNEL_FEATURES = ['netfilter', 'sctp', 'processes', 'dummy', 'twos', 'namespaces'] as const;
 export type OptionalKernelFeature = (typeof OPTIONAL_KERNEL_FEATURES)[number];
 
 /** The load balancers that a director can run; the first is the default. */

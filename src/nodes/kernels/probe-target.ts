@@ -12,6 +12,7 @@ const FEATURE_PROBES: Readonly<
   processes: { description: 'process events', script: scriptCommand('try-processes')[0] },
   dummy: { description: 'dummy devices', script: scriptCommand('try-dummy')[0] },
   twos: { description: 'the twos scheduler', script: scriptCommand('try-twos')[0] },
+  namespaces: { description: 'network namespaces', script: scriptCommand('try-namespaces')[0] },
 };
 
 /** Combines an optional driver and a node's required features into one probe target. */

@@ -1,6 +1,7 @@
 import { OPTIONAL_KERNEL_FEATURES, type OptionalKernelFeature } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { findCustomStatement } from '../keepalived/custom-conf.ts';
 import { needsModules } from './files.ts';
 
 /** A kernel feature that a node needs in addition to its modules, and the reason. */
@@ -63,24 +64,21 @@ function inferFromSchedulers(lab: Lab, node: LabNode): readonly KernelRequiremen
 }
 
 /**
- * keepalived.conf(5) keywords that have no effect without a kernel feature: netfilter to drop packets to the VIPs, or
- * process events to track processes.
+ * keepalived.conf(5) keywords that have no effect without a kernel feature: netfilter to drop packets to the VIPs,
+ * process events to track processes, or the right to enter a network namespace.
  */
 const KEEPALIVED_KEYWORDS: Readonly<Partial<Record<OptionalKernelFeature, RegExp>>> = {
   netfilter: /^[ \t]*(vrrp_strict|no_accept|strict_mode[ \t]+(?:on|yes|true))\b/m,
   processes: /^[ \t]*(vrrp_track_process)\b/m,
+  namespaces: /^[ \t]*(net_namespace)\b/m,
 };
 
 /** Returns the requirements of a custom keepalived configuration. */
-function inferFromKeepalived({ keepalived, files }: LabNode): readonly KernelRequirement[] {
-  if (!keepalived) return [];
-  const includedFiles = Object.entries(files).flatMap(([path, file]) =>
-    path.startsWith('/etc/keepalived/') ? [file] : [],
-  );
-  const texts = [keepalived, ...includedFiles].map(({ base64 }) => Buffer.from(base64, 'base64').toString('utf8'));
+function inferFromKeepalived(node: LabNode): readonly KernelRequirement[] {
   return OPTIONAL_KERNEL_FEATURES.flatMap((need) => {
-    const [keyword] = texts.flatMap((text) => KEEPALIVED_KEYWORDS[need]?.exec(text)?.[1] ?? []);
-    return keyword === undefined ? [] : [{ need, reason: `${keepalived.path} uses ${keyword}` }];
+    const pattern = KEEPALIVED_KEYWORDS[need];
+    const keyword = pattern && findCustomStatement(node, pattern);
+    return keyword === undefined ? [] : [{ need, reason: `${node.keepalived?.path} uses ${keyword}` }];
   });
 }
 

@@ -33,7 +33,17 @@ const renderMail = (server: string) =>
   `global_defs {\n  smtp_server ${server}\n  smtp_alert\n  notification_email {\n    ops@example.org\n  }\n  notification_email_from lb@example.org\n  smtp_helo_name lb\n  script_user ops\n}\n`;
 const SMTP_SERVICE = renderVirtualServer().replaceAll(' 80 ', ' 25 ').replaceAll('TCP_CHECK', 'SMTP_CHECK');
 
+/** With this prefix length, the master sends its health checks from the VIP. */
+const renderIpv6Pair = (mode: string) =>
+  renderPair(
+    (p) =>
+      renderInstance(p, '', 'FRONT', 'fd00:40::100/64') +
+      renderVirtualServer(`lb_kind ${mode}`, 'fd00:40::100', ['fd00:40::21', 'fd00:40::22']),
+  );
+
 it.concurrent.for([
+  ['namespace', renderPair((p) => `net_namespace front\n${renderInstance(p)}`), /the network namespace front, by/],
+  ['ipv6-nat', renderIpv6Pair('NAT'), /pass health\.check.*\n.*\n.*lb1 \(fd00:40::100\)/],
   ['port', renderTrackingPair('/usr/bin/nc -z localhost 5432', 'weight -60'), /program on port 5432, by a web server/],
   ['nopreempt', renderTrackingPair('/opt/gone.sh', '', 'nopreempt'), /fails on demand/],
   [
@@ -108,6 +118,7 @@ it.concurrent.for([
     renderPair((p) => renderInstance(p) + renderVirtualServer('', '10.40.0.101')),
     /FAIL arp\.\w+ 10\.40\.0\.101/,
   ],
+  ['ipv6-dr', renderIpv6Pair('DR'), /FAIL health\./],
   ['unsynced', renderRouterPair(), /link of lb1 on front is cut[\s\S]*FAIL run client/],
   [
     'unsynced-nat',
