@@ -68,7 +68,8 @@ reload_program() {
     svc stop "$1"
   fi
   svc start "$1"
-  pid=$(get_pid "$1") && wait_for_new_worker "$pid" '' && return
+  # With `master_process off`, nginx runs without workers.
+  if pid=$(get_pid "$1") && { wait_for_new_worker "$pid" '' || get_pid "$1" > /dev/null; }; then return; fi
   echo "$1 did not start with its new configuration"
   exit 1
 }

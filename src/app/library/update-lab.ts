@@ -124,7 +124,9 @@ async function updateLab(
   let hasElection =
     !isDeepStrictEqual(running.lab.vrrp, lab.vrrp) || started.some((name) => getNode(lab, name).kind === 'director');
   const confirm = async () => {
-    if ((await confirmReloads()).length > 0) hasElection = true;
+    const { restarted, stale } = await confirmReloads();
+    if (restarted.length > 0) hasElection = true;
+    return stale;
   };
   await applyEdit(executor, lock, plan, { ...options, unfinished, confirm });
 

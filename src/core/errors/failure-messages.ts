@@ -255,6 +255,11 @@ const FAILURE_MESSAGES = {
       `${details.node} rejected its new configuration:\n${details.output.replaceAll(/^/gm, '    ')}`,
       `"${details.lab}" runs as before; fix the file and try again`,
     ),
+  'edit-not-restored': (details: { lab: string; error: string; cause: string }) =>
+    usageError(
+      `${details.error}\ncannot restore "${details.lab}": ${details.cause}`,
+      'some nodes are down; fix the file and run `lab up` again',
+    ),
   'edit-during-fault': (details: { lab: string; changes: readonly string[] }) =>
     usageError(
       `cannot change the nodes of "${details.lab}" while it has active faults or changes: ${details.changes.join(', ')}`,

@@ -26,8 +26,8 @@ const LOG_LINE_COUNT = 15;
 interface ApplyOptions extends ExecuteOptions {
   /** The nodes that the lock recorded as unfinished before this edit. */
   readonly unfinished: readonly string[];
-  /** Verifies the reloaded programs. If it throws, the edit is rolled back. */
-  readonly confirm: () => Promise<void>;
+  /** Verifies the reloaded programs, and returns the nodes to recreate. If it throws, the edit is rolled back. */
+  readonly confirm: () => Promise<readonly string[]>;
 }
 
 interface EditProgress {
@@ -40,7 +40,7 @@ interface EditProgress {
  * Applies an edit to a locked lab. If this process dies, the lock records the affected nodes, and the next `lab up`
  * recreates them.
  * @throws Failure if a program rejects its new configuration or a node does not start or reload. The lab is then as
- * it was before.
+ * it was before, unless the error says otherwise.
  */
 export async function applyEdit(executor: LabExecutor, lock: LabLock, plan: EditPlan, options: ApplyOptions) {
   const { lab: oldLab } = executor;
@@ -63,16 +63,21 @@ export async function applyEdit(executor: LabExecutor, lock: LabLock, plan: Edit
       await replaceNodes(executor, plan, nodes, options);
     }
     await waitForAll([
-      commitUpdates(executor, plan.lab, { updates, modified }, options),
+      commitUpdates(executor, plan, { updates, modified }, options),
       storeDefinition(executor, plan.lab, executor.running),
     ]);
   } catch (error) {
     if (executor.signal.aborted) throw error;
     options.emit({ type: 'note', text: `restoring ${oldLab.name} as it was` });
-    await rollBack(executor, plan.lab, { updates, modified }, options).then(
-      () => lock.begin(options.unfinished.filter((node) => !modified.includes(node))),
-      (cause: Error) => options.emit({ type: 'note', text: `cannot restore ${oldLab.name}: ${cause.message}` }),
-    );
+    await rollBack(executor, plan.lab, { updates, modified }, options).catch((cause: Error) => {
+      if (executor.signal.aborted) throw cause;
+      throw new Failure('edit-not-restored', {
+        lab: oldLab.name,
+        error: (error as Error).message,
+        cause: cause.message,
+      });
+    });
+    await lock.begin(options.unfinished.filter((node) => !modified.includes(node)));
     throw error;
   }
 
@@ -137,33 +142,40 @@ async function rollBack(
     updates.filter(({ node }) => !modified.includes(node)),
   );
   await storeDefinition(executor, lab, await inspectDeployment(executor.engine, lab.name));
-  await replaceNodes(executor, { lab, kernels: getRunningKernels(running) }, modified, { ...options, imageTags });
+  // A node whose large file has changed cannot be restored, and must not take the others with it.
+  const atRisk = lab.nodes
+    .filter(({ name, files }) => modified.includes(name) && Object.values(files).some((file) => file.external))
+    .map(({ name }) => name);
+  for (const nodes of [modified.filter((name) => !atRisk.includes(name)), ...atRisk.map((name) => [name])])
+    await replaceNodes(executor, { lab, kernels: getRunningKernels(running) }, nodes, { ...options, imageTags });
   await deleteBridges(executor, listExtraSegments(newLab, lab));
 }
 
 /** The order keeps directors from sending connections to a real server that is not ready for them. */
 async function commitUpdates(
   executor: LabExecutor,
-  lab: Lab,
+  plan: EditPlan,
   { updates, modified }: EditProgress,
-  { confirm, emit }: ApplyOptions,
+  options: ApplyOptions,
 ) {
+  const { lab } = plan;
   const commit = async ({ node }: NodeUpdate) => {
     modified.push(node);
     const { code, stdout } = await executor.tryRun(node, scriptCommand('edit', 'commit'));
     const output = stdout.trim();
     if (code !== 0) throw await createReloadFailure(executor, lab, node, output);
-    if (output !== '') emit({ type: 'note', text: `${node}: ${output}` });
+    if (output !== '') options.emit({ type: 'note', text: `${node}: ${output}` });
   };
   const isDirector = ({ node }: NodeUpdate) => getNode(lab, node).kind === 'director';
   await waitForAll(updates.filter((update) => !isDirector(update)).map(commit));
   await waitForAll(updates.filter(isDirector).map(commit));
-  await confirm();
+  const stale = await options.confirm();
   // keepalived deletes an address that is no longer its own, even if it has just become a static one.
   for (const { node, network } of updates.filter(isDirector)) {
     const addresses = network['ip.batch']?.filter((line) => line.startsWith('addr replace ')) ?? [];
     if (addresses.length > 0) await executor.run(node, ['ip', '-batch', '-'], Buffer.from(`${addresses.join('\n')}\n`));
   }
+  for (const node of stale) await replaceNodes(executor, plan, [node], options);
 }
 
 /** Labels cannot be changed, so a new container takes over the definition. */

@@ -8,6 +8,8 @@ import type { LabNode } from '../../core/model/node.ts';
 import { formatList } from '../../core/text/list.ts';
 import { type NodeFile, type NodeProgram, readFileText } from '../../nodes/base/node-config.ts';
 import { getImageTag } from '../../nodes/images/images.ts';
+import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
+import { hasStartupScript } from '../../nodes/keepalived/custom-conf.ts';
 import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
 import { buildNodeConfig } from '../../nodes/provision/build-node-config.ts';
@@ -139,6 +141,8 @@ function planNodeUpdate(before: RenderedNode, after: RenderedNode): NodeUpdate |
       reloaded.add(program);
     } else if (!isUnder(path, PASSIVE_PATHS)) return `${path} has changed`;
   }
+  if (reloaded.has(KEEPALIVED) && [before.node, node].some(hasStartupScript))
+    return 'a reload does not run its startup_script';
   // The files are validated before the network changes.
   if (node.kind !== 'director' && network['ip.batch'] && paths.some((path) => path in node.files))
     return 'its files may need its new addresses';

@@ -1,10 +1,18 @@
 /** What keepalived logged while it loaded its configuration. */
 export interface ConfigLoad {
+  readonly kind: 'startup' | 'reload';
+  /** The index of its first line in the log. */
+  readonly lineIndex: number;
+  /** Why keepalived kept its old configuration, verbatim. */
+  readonly refusal: string | undefined;
   /** Distinct warnings, verbatim, including the file and line where keepalived reports them. */
   readonly warnings: readonly string[];
   /** Whether the end was logged, so no more warnings will follow. keepalived 2.0 never logs it. */
   readonly complete: boolean;
 }
+
+/** Time allowed for the messages of a startup or reload that does not log its end. */
+export const CONFIG_LOAD_TIMEOUT_MS = 2000;
 
 /** A timestamped keepalived line in a node's log. */
 const LOG_LINE = /^keepalived: \w{3} \w{3} [ \d]\d \d\d:\d\d:\d\d \d{4}: (.*)$/;
@@ -13,6 +21,8 @@ const STARTUP_BEGIN = /^Starting Keepalived v/;
 const RELOAD_BEGIN = /^Reloading \.\.\./;
 /** The last message of either. */
 const LOAD_COMPLETE = /^(Startup|Reload) complete$/;
+/** The last message of a reload that keepalived abandons. */
+const REFUSAL = /^Cannot change .* at a reload/;
 
 /**
  * Messages meaning that part of the configuration was ignored or overridden (report_config_error in lib/parser.c, and
@@ -72,24 +82,29 @@ const INFORMATIONAL_MESSAGES = [
 /** keepalived rejects `persistence_timeout 0`, but the result is the intended one: no persistence. */
 const NO_PERSISTENCE = /^.* number '0' outside range .*\n.* persistence_timeout invalid$/gm;
 
-/** Parses keepalived's most recent startup or reload from a node's log. */
-export function parseLatestConfigLoad(log: string): ConfigLoad {
-  const lines = log.split(/\r?\n/).flatMap((line) => LOG_LINE.exec(line.replace(/\r$/, ''))?.[1] ?? []);
-  const sinceStart = lines.slice(
-    Math.max(
-      lines.findLastIndex((line) => STARTUP_BEGIN.test(line) || RELOAD_BEGIN.test(line)),
-      0,
-    ),
-  );
-  const end = sinceStart.findIndex((line) => LOAD_COMPLETE.test(line));
-  const messages = (end < 0 ? sinceStart : sinceStart.slice(0, end)).map((line) => line.trimEnd());
-  const relevant = messages.join('\n').replaceAll(NO_PERSISTENCE, '').split('\n');
+/** Parses keepalived's startups and reloads from the lines of a node's log, oldest first. */
+export function parseConfigLoads(lines: readonly string[]): readonly ConfigLoad[] {
+  const messages = lines.map((line) => LOG_LINE.exec(line.trimEnd())?.[1] ?? '');
+  const begins = messages.flatMap((message, i) => (STARTUP_BEGIN.test(message) || RELOAD_BEGIN.test(message) ? i : []));
+  return begins.map((lineIndex, i) => parseConfigLoad(messages.slice(lineIndex, begins[i + 1]), lineIndex));
+}
+
+function parseConfigLoad(messages: readonly string[], lineIndex: number): ConfigLoad {
+  const end = messages.findIndex((message) => LOAD_COMPLETE.test(message) || REFUSAL.test(message));
+  const loading = (end < 0 ? messages : messages.slice(0, end)).filter((message) => message !== '');
+  const relevant = loading.join('\n').replaceAll(NO_PERSISTENCE, '').split('\n');
   const warnings = relevant.filter(
     (line) =>
       CONFIG_WARNINGS.some((c) => c.test(line)) &&
       ![...HARMLESS_WARNINGS, ...INFORMATIONAL_MESSAGES].some((h) => h.test(line)),
   );
-  return { warnings: [...new Set(warnings)], complete: end >= 0 };
+  return {
+    kind: STARTUP_BEGIN.test(messages[0] ?? '') ? 'startup' : 'reload',
+    lineIndex,
+    refusal: REFUSAL.exec(messages[end] ?? '')?.[0],
+    warnings: [...new Set(warnings)],
+    complete: end >= 0,
+  };
 }
 
 /** Shows that VRRP is running. keepalived 2.0 logs only the state transition. */

@@ -6,25 +6,32 @@ import { pollUntil } from '../../core/util/poll.ts';
 import { createReloadFailure } from '../../deploy/edit/apply-edit.ts';
 import { sortBackupsFirst } from '../../deploy/edit/plan-edit.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
-import { listReloadMessages } from '../../deploy/faults/injectors/director.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { formatTableEntryKey, getTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { KEEPALIVED, KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
+import { CONFIG_LOAD_TIMEOUT_MS, type ConfigLoad, parseConfigLoads } from '../../nodes/keepalived/log.ts';
 import { buildNodeConfig } from '../../nodes/provision/build-node-config.ts';
+import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { findUnapplied } from '../checks/reload.ts';
 import { readCheckerStates } from './health-checkers.ts';
 
 /** How long keepalived gets to reload, and to bring the table in line with its configuration. */
 const APPLY_TIMEOUT_MS = 3000;
-/** What keepalived logs if it keeps its old configuration (reload_config in core/main.c). */
-const REFUSAL = /Cannot change .* at a reload/;
+const NOT_RUNNING = 'it is not running';
+
+/** The directors on which a reload was not enough. */
+interface ReloadOutcome {
+  readonly restarted: readonly string[];
+  /** Those that must be recreated, because their table is still wrong. DPVS keeps entries when keepalived stops. */
+  readonly stale: readonly string[];
+}
 
 /**
  * Returns a function to call after these directors were told to reload. It waits until they match the new configuration.
- * If one does not, it says why and restarts its keepalived. It resolves to the restarted directors.
+ * If one does not, it says why and restarts its keepalived.
  * @param executor Its lab is the one from before the reload.
- * @throws Failure from that function, if a restart does not help.
+ * @throws Failure from that function, if keepalived does not start.
  */
 export async function prepareReloadConfirmation(
   executor: LabExecutor,
@@ -33,40 +40,60 @@ export async function prepareReloadConfirmation(
   emit: EventSink,
 ) {
   const names = sortBackupsFirst(lab, directors);
-  const oldMessages = await Promise.all(names.map((name) => listReloadMessages(executor, name)));
+  const waitForReloads = await Promise.all(names.map((name) => watchNextLoad(executor, name)));
   const findProblems = async (name: string, i: number) => {
-    const listNewMessages = async () => (await listReloadMessages(executor, name)).slice(oldMessages[i]?.length);
-    const hasReloaded = async () => (await listNewMessages()).length > 0 || undefined;
-    if (!(await pollUntil(hasReloaded, { timeoutMs: APPLY_TIMEOUT_MS, intervalMs: 20, signal: executor.signal })))
-      return ['it has not read its configuration'];
-    const differences = await waitForTable(executor, lab, name);
-    const refusals = (await listNewMessages()).flatMap((line) => REFUSAL.exec(line)?.[0] ?? []);
-    return [
-      ...refusals.map((text) => `it logged "${text}"`),
-      ...listDynamicWeights(readConfiguredTable(lab, name)),
-      ...differences,
-    ];
+    const reload = await waitForReloads[i]?.();
+    // For example, because the new file fails `reload_check_config`.
+    if (!reload) return ['it has not read its configuration'];
+    if (reload.refusal) return [`it logged "${reload.refusal}"`];
+    return [...listDynamicWeights(readConfiguredTable(lab, name)), ...(await waitForTable(executor, lab, name))];
   };
-  return async (): Promise<readonly string[]> => {
+  return async (): Promise<ReloadOutcome> => {
     const problems = new Map(
       await Promise.all(names.map(async (name, i) => [name, (await findProblems(name, i)).join('; ')] as const)),
     );
     const restarted = names.filter((name) => problems.get(name));
+    const stale: string[] = [];
     for (const name of restarted) {
       emit({ type: 'note', text: `${name}: restarting ${KEEPALIVED}, because after the reload ${problems.get(name)}` });
-      await executor.run(name, ['svc', 'stop', KEEPALIVED]);
-      // If it does not start, waitForTable says so.
-      await executor.tryRun(name, ['svc', 'start', KEEPALIVED]);
-      const remaining = await waitForTable(executor, lab, name);
-      if (remaining.length > 0)
-        throw await createReloadFailure(
-          executor,
-          lab,
-          name,
-          `after a restart of ${KEEPALIVED}, ${remaining.join('; ')}`,
-        );
+      const remaining = await restartKeepalived(executor, lab, name);
+      if (remaining.length === 0) continue;
+      const reason = `after a restart of ${KEEPALIVED}, ${remaining.join('; ')}`;
+      if (remaining.includes(NOT_RUNNING)) throw await createReloadFailure(executor, lab, name, reason);
+      emit({ type: 'note', text: `${name}: recreate, because ${reason}` });
+      stale.push(name);
     }
-    return restarted;
+    return { restarted, stale };
+  };
+}
+
+/** Returns the differences from the configuration that remain afterwards. */
+async function restartKeepalived(executor: LabExecutor, lab: Lab, name: string): Promise<readonly string[]> {
+  await executor.run(name, ['svc', 'stop', KEEPALIVED]);
+  const waitForStartup = await watchNextLoad(executor, name);
+  // If it does not start, waitForTable says so.
+  await executor.tryRun(name, ['svc', 'start', KEEPALIVED]);
+  await waitForStartup();
+  return waitForTable(executor, lab, name);
+}
+
+/**
+ * Returns a function that waits for the end of keepalived's next startup or reload, until which it can still exit on an
+ * error in its configuration. That function resolves to undefined if none began.
+ */
+async function watchNextLoad(executor: LabExecutor, name: string): Promise<() => Promise<ConfigLoad | undefined>> {
+  const { engine, signal } = executor;
+  const readLoads = async () =>
+    parseConfigLoads(
+      (await readContainerLog(engine, executor.getContainerId(name), { timestamps: false })).split('\n'),
+    );
+  const { length } = await readLoads();
+  const readNext = async () => (await readLoads())[length];
+  const readIfComplete = () => readNext().then((load) => (load?.complete ? load : undefined));
+  return async () => {
+    const load = await pollUntil(readNext, { timeoutMs: APPLY_TIMEOUT_MS, intervalMs: 20, signal });
+    if (!load || load.complete) return load;
+    return (await pollUntil(readIfComplete, { timeoutMs: CONFIG_LOAD_TIMEOUT_MS, intervalMs: 20, signal })) ?? load;
   };
 }
 
@@ -88,7 +115,7 @@ async function waitForTable(executor: LabExecutor, lab: Lab, name: string): Prom
       executor.run(name, ['svc', 'status', KEEPALIVED]),
       findTableDifferences(),
     ]);
-    differences = status.includes(' running ') ? table : ['it is not running'];
+    differences = status.includes(' running ') ? table : [NOT_RUNNING];
     return differences.length === 0 || undefined;
   };
   await pollUntil(isApplied, { timeoutMs: APPLY_TIMEOUT_MS, intervalMs: 50, signal: executor.signal });

@@ -2,14 +2,12 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
-import { parseLatestConfigLoad } from '../../nodes/keepalived/log.ts';
+import { hasStartupScript } from '../../nodes/keepalived/custom-conf.ts';
+import { CONFIG_LOAD_TIMEOUT_MS, parseConfigLoads } from '../../nodes/keepalived/log.ts';
 import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
 import { explainUnknownKeyword } from '../../nodes/keepalived/versions.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Check, Evaluation } from './check.ts';
-
-/** Time allowed for startup warnings to appear. keepalived 2.0 does not log the end of its startup. */
-const STARTUP_LOG_TIMEOUT_MS = 2000;
 
 /** Checks that the user's configuration files were loaded without warnings. */
 export function buildConfigurationChecks(lab: Lab, subject: string): readonly Check[] {
@@ -47,12 +45,15 @@ export function buildKeepalivedChecks(directors: readonly LabNode[], subject: st
     const startups = nodes.map((node) => {
       recording.requireCollector('log', node.name);
       const lines = recording.logs(node.name).filter(({ text }) => text.startsWith('keepalived: '));
-      const { warnings, complete } = parseLatestConfigLoad(lines.map(({ text }) => text).join('\n'));
+      const loads = parseConfigLoads(lines.map(({ text }) => text));
+      const latest = loads.at(-1);
+      const startup = hasStartupScript(node) ? loads.findLast(({ kind }) => kind === 'startup') : undefined;
+      const warnings = [...new Set([startup, latest].flatMap((load) => load?.warnings ?? []))];
       // The absence of warnings proves something only while keepalived runs.
       const last = lines.at(-1);
       const endUs = last?.text.startsWith('keepalived: ended ') ? last.timeUs : recording.nowUs;
-      const ageUs = endUs - (lines[0]?.timeUs ?? endUs);
-      return { node, warnings, isOver: complete || ageUs >= 1000 * STARTUP_LOG_TIMEOUT_MS };
+      const ageUs = endUs - ((latest && lines[latest.lineIndex])?.timeUs ?? endUs);
+      return { node, warnings, isOver: latest?.complete || ageUs >= 1000 * CONFIG_LOAD_TIMEOUT_MS };
     });
     const starting = startups.find((s) => !s.isOver);
     const actual = startups
@@ -65,5 +66,5 @@ export function buildKeepalivedChecks(directors: readonly LabNode[], subject: st
     return { verdict: 'passed', actual: 'no warnings' };
   };
   const expected = `keepalived loads ${nodes.map((n) => `${n.keepalived?.path} on ${n.name}`).join(' and ')} without warnings`;
-  return [{ id: 'configuration.clean', subject, expected, waitMs: 2 * STARTUP_LOG_TIMEOUT_MS, evaluate }];
+  return [{ id: 'configuration.clean', subject, expected, waitMs: 2 * CONFIG_LOAD_TIMEOUT_MS, evaluate }];
 }

@@ -4,6 +4,7 @@ import { text } from 'node:stream/consumers';
 import fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
+import { drivers } from '../../../src/nodes/drivers/index.ts';
 import { type LabFile, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
 import { docker, dockerExec, setUpLabSuite } from '../../support/docker.ts';
 
@@ -209,6 +210,65 @@ describe('lab up on a running lab', () => {
     await up(withExtra(instance.replace('PRIORITY', '100')));
     await runLabOk(['test', LAB]);
   });
+
+  it('does not take a failed reload_check_config for a reload, or lose the warning about a startup_script', async () => {
+    await up(edit());
+    const conf = await runIn('lb', 'cat /etc/keepalived/keepalived.conf');
+    const withGlobals = (lines: string) =>
+      edit(
+        { nodes: { lb: { ...NODES.lb, keepalived: 'own.conf', config_test: false } } },
+        { 'own.conf': `global_defs {\n${lines}\n}\n${conf}` },
+      );
+    await up(withGlobals('reload_check_config'));
+    const { code, stderr } = await runLab(['up', withGlobals('reload_check_config\nrouter_idd x')]);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/has not read its configuration[\s\S]*router_idd/)]);
+
+    expect(await up(withGlobals('startup_script /etc/hostname'))).toContain('does not run its startup_script');
+    await runIn('lb', 'kill -s HUP $(cat /run/keepalived.pid)');
+    await vi.waitFor(async () => expect((await runLabOk(['logs', LAB, 'lb'])).stdout).toContain('Reload complete'), {
+      timeout: 30_000,
+    });
+    expect((await runLab(['test', LAB, '--bail'])).stdout).toMatch(/FAIL +configuration\.clean[\s\S]*\/etc\/hostname/);
+  });
+
+  it('restores the other nodes, and says so, if a node with a changed large file cannot be restored', async () => {
+    const withListen = (listen: string) => {
+      const rs1 = { ...NODES.rs1, files: { '/opt/large': 'large' } };
+      const programs = { listener: { command: 'nc -lk 81', ready: 'tcp:81' } };
+      const rs2 = { ...NODES.rs2, programs, files: { '/etc/nginx/nginx.conf': 'nginx.conf' } };
+      const conf = `events {} http { server { listen ${listen}; return 200 ok; } }`;
+      return edit({ nodes: { rs1, rs2 } }, { large: listen.repeat(1_000_000), 'nginx.conf': conf });
+    };
+    await up(withListen('80'));
+    const { code, stderr } = await runLab(['up', withListen('81')]);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/nginx did not start[\s\S]*cannot restore "edit"/)]);
+    expect(await runIn('client', 'curl -s 10.45.0.22')).toBe('ok');
+    await up(withListen('80'));
+    expect(await runIn('client', 'curl -s 10.45.0.21')).toContain('I am rs1');
+  });
+
+  it.skipIf(drivers.dpvs.checkBuild() !== undefined)(
+    'recreates a DPVS director that keeps a removed service',
+    async () => {
+      const withPort = (port: number, lb = {}, files = {}) =>
+        edit(
+          {
+            driver: 'dpvs',
+            web: { port, health: { tcp: '1s', interval: '1s' } },
+            nodes: { lb: { ...NODES.lb, ...lb } },
+          },
+          files,
+        );
+      await up(withPort(80));
+      const conf = await runIn('lb', 'cat /etc/keepalived/keepalived.conf');
+      const own = { keepalived: 'own.conf' };
+      await up(withPort(80, own, { 'own.conf': conf }));
+      const output = await up(withPort(81, own, { 'own.conf': conf.replaceAll(/ 80\b/g, ' 81') }));
+      expect(output).toContain('lb: recreate, because after a restart of keepalived');
+      expect(await runIn('lb', 'ipvsadm -ln')).not.toContain(':80 ');
+      await runLabOk(['test', LAB]);
+    },
+  );
 
   it('refuses to change nodes during a fault', async () => {
     await up(edit());

@@ -10,7 +10,7 @@ import {
   findFaultStateMessages,
   findServerRemovalMessage,
   isTableChangeLine,
-  parseLatestConfigLoad,
+  parseConfigLoads,
 } from '../../../src/nodes/keepalived/log.ts';
 import { getFirstHealthCheckBudget } from '../../../src/verify/checks/budget.ts';
 import {
@@ -28,6 +28,24 @@ const keepalivedLog = (...lines: readonly string[]) =>
   lines.map((line) => `keepalived: Sun Nov 29 17:53:36 2026: ${line}\r\n`).join('nginx: started\r\n');
 
 describe('keepalived startup log', () => {
+  const parseLatestConfigLoad = (log: string) => {
+    const { warnings, complete } = parseConfigLoads(log.split('\n')).at(-1) ?? {};
+    return { warnings, complete };
+  };
+  it('tells a refused reload from one that never began', () => {
+    const refusal = 'Cannot change instance name at a reload';
+    const log = keepalivedLog(
+      'Starting Keepalived v2.3.3',
+      'Startup complete',
+      'validate conf before Reload',
+      'Reloading ...',
+      `${refusal} - please restart keepalived`,
+    );
+    expect(parseConfigLoads(log.split('\n'))).toMatchObject([
+      { kind: 'startup', refusal: undefined, complete: true },
+      { kind: 'reload', refusal, complete: true },
+    ]);
+  });
   it('ignores harmless messages', () =>
     expect(
       parseLatestConfigLoad(

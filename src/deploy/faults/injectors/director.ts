@@ -31,7 +31,7 @@ export const withdrawInjector: FaultInjector = {
 const RELOAD_TIMEOUT_MS = 10_000;
 
 /** Returns the lines about reloads in keepalived's log. */
-export async function listReloadMessages(executor: LabExecutor, node: string): Promise<readonly string[]> {
+async function listReloadMessages(executor: LabExecutor, node: string): Promise<readonly string[]> {
   const log = await readContainerLog(executor.engine, executor.getContainerId(node), { timestamps: false });
   return log.split('\n').filter((line) => line.startsWith(`${KEEPALIVED}: `) && /\breload/i.test(line));
 }
