@@ -3,6 +3,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import {
   getAddressFamily,
   getDirectors,
+  getForwardingMode,
   getNode,
   getNodeAddresses,
   getNodeMacs,
@@ -11,6 +12,7 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
+import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
@@ -127,14 +129,19 @@ export function getDirectorAddresses(lab: Lab): ReadonlySet<string> {
 }
 
 /**
- * Returns the VRRP addresses that a master may choose as the source of its own connections, except LIPs. IPv6 has no
- * primary address (RFC 6724 §5), and keepalived deprecates only /128 addresses (keepalived.conf(5), preferred_lft).
+ * Returns the VRRP addresses from which a master may send working health checks. IPv6 has no primary address (RFC 6724
+ * §5), and keepalived deprecates only /128 addresses (keepalived.conf(5), preferred_lft).
  */
 export function getVirtualSourceAddresses(lab: Lab): readonly string[] {
   const lips = getDirectors(lab).flatMap((director) => director.lips.map(({ address }) => address));
+  // A real server that has the VIP responds to itself.
+  const sharedVips = lab.services
+    .filter((s) => s.realServers.some((r) => modes[getForwardingMode(s, r)].forwardingPath.target === 'vip'))
+    .map(({ vip }) => vip);
+  const excluded = [...lips, ...sharedVips];
   return lab.vrrp
     .flatMap(({ addresses }) => addresses)
-    .filter(({ address, prefix }) => getAddressFamily(address) === 6 && prefix < 128 && !lips.includes(address))
+    .filter(({ address, prefix }) => getAddressFamily(address) === 6 && prefix < 128 && !excluded.includes(address))
     .map(({ address }) => address);
 }
 
