@@ -4,7 +4,8 @@
 # file on SIGUSR1 (keepalived(8)). Prints only the age if no file appears, and nothing if the process is not running.
 set -eu
 
-pid=$(cat /run/checkers*.pid /run/keepalived/checkers*.pid 2> /dev/null) || :
+# `instance`, `use_pid_dir` and `net_namespace` move the PID file.
+pid=$(cat /run/checkers*.pid /run/keepalived/checkers*.pid /run/keepalived/*/checkers*.pid 2> /dev/null) || :
 ps -o etimes= -p "$pid" 2> /dev/null || exit 0
 rm -f /tmp/keepalived_check*.data
 kill -USR1 "$pid"

@@ -43,6 +43,7 @@ const renderIpv6Pair = (mode: string) =>
 
 it.concurrent.for([
   ['namespace', renderPair((p) => `net_namespace front\n${renderInstance(p)}`), /the network namespace front, by/],
+  ['namespace-lvs', { 'a.conf': `net_namespace front\n${renderVirtualServer()}` }, /pass health\.result/],
   ['ipv6-nat', renderIpv6Pair('NAT'), /pass health\.check.*\n.*\n.*lb1 \(fd00:40::100\)/],
   ['port', renderTrackingPair('/usr/bin/nc -z localhost 5432', 'weight -60'), /program on port 5432, by a web server/],
   ['nopreempt', renderTrackingPair('/opt/gone.sh', '', 'nopreempt'), /fails on demand/],
