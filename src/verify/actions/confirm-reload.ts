@@ -18,12 +18,11 @@ import { readCheckerStates } from './health-checkers.ts';
 
 /** How long keepalived gets to reload, and to bring the table in line with its configuration. */
 const APPLY_TIMEOUT_MS = 3000;
-const NOT_RUNNING = 'it is not running';
 
 /** The directors on which a reload was not enough. */
 interface ReloadOutcome {
   readonly restarted: readonly string[];
-  /** Those that must be recreated, because their table is still wrong. DPVS keeps entries when keepalived stops. */
+  /** Those that must be recreated, because their table has old entries. DPVS keeps them when keepalived stops. */
   readonly stale: readonly string[];
 }
 
@@ -31,7 +30,7 @@ interface ReloadOutcome {
  * Returns a function to call after these directors were told to reload. It waits until they match the new configuration.
  * If one does not, it says why and restarts its keepalived.
  * @param executor Its lab is the one from before the reload.
- * @throws Failure from that function, if keepalived does not start.
+ * @throws Failure from that function, if a restart does not apply the new configuration.
  */
 export async function prepareReloadConfirmation(
   executor: LabExecutor,
@@ -56,25 +55,29 @@ export async function prepareReloadConfirmation(
     const stale: string[] = [];
     for (const name of restarted) {
       emit({ type: 'note', text: `${name}: restarting ${KEEPALIVED}, because after the reload ${problems.get(name)}` });
-      const remaining = await restartKeepalived(executor, lab, name);
-      if (remaining.length === 0) continue;
-      const reason = `after a restart of ${KEEPALIVED}, ${remaining.join('; ')}`;
-      if (remaining.includes(NOT_RUNNING)) throw await createReloadFailure(executor, lab, name, reason);
-      emit({ type: 'note', text: `${name}: recreate, because ${reason}` });
+      await restartKeepalived(executor, lab, name);
+      const leftovers = await waitForTable(executor, lab, name);
+      if (leftovers.length === 0) continue;
+      emit({ type: 'note', text: `${name}: recreate, because ${describeAfterRestart(leftovers)}` });
       stale.push(name);
     }
     return { restarted, stale };
   };
 }
 
-/** Returns the differences from the configuration that remain afterwards. */
-async function restartKeepalived(executor: LabExecutor, lab: Lab, name: string): Promise<readonly string[]> {
+function describeAfterRestart(differences: readonly string[]): string {
+  return `after a restart of ${KEEPALIVED}, ${differences.join('; ')}`;
+}
+
+/** @throws Failure if it does not start, or the table lacks a part of its configuration. */
+async function restartKeepalived(executor: LabExecutor, lab: Lab, name: string): Promise<void> {
   await executor.run(name, ['svc', 'stop', KEEPALIVED]);
   const waitForStartup = await watchNextLoad(executor, name);
   // If it does not start, waitForTable says so.
   await executor.tryRun(name, ['svc', 'start', KEEPALIVED]);
   await waitForStartup();
-  return waitForTable(executor, lab, name);
+  const differences = await waitForTable(executor, lab, name, lab);
+  if (differences.length > 0) throw await createReloadFailure(executor, lab, name, describeAfterRestart(differences));
 }
 
 /**
@@ -97,9 +100,17 @@ async function watchNextLoad(executor: LabExecutor, name: string): Promise<() =>
   };
 }
 
-/** Waits until keepalived runs and the table matches its configuration. Returns the differences on timeout. */
-async function waitForTable(executor: LabExecutor, lab: Lab, name: string): Promise<readonly string[]> {
-  const [oldConfig, config] = [readConfiguredTable(executor.lab, name), readConfiguredTable(lab, name)];
+/**
+ * Waits until keepalived runs and the table matches its configuration. Returns the differences on timeout.
+ * @param oldLab The entries that only this lab has must be gone.
+ */
+async function waitForTable(
+  executor: LabExecutor,
+  lab: Lab,
+  name: string,
+  oldLab = executor.lab,
+): Promise<readonly string[]> {
+  const [oldConfig, config] = [readConfiguredTable(oldLab, name), readConfiguredTable(lab, name)];
   const director = getNode(lab, name);
   const admin = getDriver(director).createAdmin((command) => executor.run(name, command), director);
   // A backup has no entries for a service with ha_suspend.
@@ -115,7 +126,7 @@ async function waitForTable(executor: LabExecutor, lab: Lab, name: string): Prom
       executor.run(name, ['svc', 'status', KEEPALIVED]),
       findTableDifferences(),
     ]);
-    differences = status.includes(' running ') ? table : [NOT_RUNNING];
+    differences = status.includes(' running ') ? table : ['it is not running'];
     return differences.length === 0 || undefined;
   };
   await pollUntil(isApplied, { timeoutMs: APPLY_TIMEOUT_MS, intervalMs: 50, signal: executor.signal });

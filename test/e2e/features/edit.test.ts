@@ -231,6 +231,24 @@ describe('lab up on a running lab', () => {
     expect((await runLab(['test', LAB, '--bail'])).stdout).toMatch(/FAIL +configuration\.clean[\s\S]*\/etc\/hostname/);
   });
 
+  it('rolls back an edit that a restart of keepalived does not apply either', async () => {
+    await up(edit());
+    const conf = await runIn('lb', 'cat /etc/keepalived/keepalived.conf');
+    const withLimits = (lines: string) =>
+      edit(
+        { nodes: { lb: { ...NODES.lb, keepalived: 'own.conf' } } },
+        { 'own.conf': conf.replace('weight 1', `weight 1\n${lines}`) },
+      );
+    await up(withLimits(''));
+    // The kernel refuses a lower threshold that exceeds the upper one.
+    const { code, stderr } = await runLab(['up', withLimits('uthreshold 10\nlthreshold 20')]);
+    expect([code, stderr]).toEqual([
+      2,
+      expect.stringMatching(/after a restart of keepalived, 10\.45\.0\.21 .* missing/),
+    ]);
+    expect(await runIn('lb', 'ipvsadm -Ln')).toContain('10.45.0.21');
+  });
+
   it('restores the other nodes, and says so, if a node with a changed large file cannot be restored', async () => {
     const withListen = (listen: string) => {
       const rs1 = { ...NODES.rs1, files: { '/opt/large': 'large' } };

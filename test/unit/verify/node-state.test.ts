@@ -126,8 +126,9 @@ it('configuration.clean', () => {
   const custom = withNode(withNode(lab, 'lb1', { keepalived: USER_FILE }), 'lb2', { keepalived: USER_FILE });
   const check = requireDefined(buildConfigurationChecks(custom, 'web')[0], 'check');
   const log = (text: string, node = 'lb2') => logEntry(node, `keepalived: Mon Jan  5 10:00:00 2026: ${text}`, 1000);
+  const peerLog = [log('Starting Keepalived v2', 'lb1'), log('Startup complete', 'lb1')];
   const run = (nowMs: number, ...entries: RecordingEntry[]) =>
-    evaluateCheck(check, buildRecording(custom, { entries: [log('Startup complete', 'lb1'), ...entries], nowMs }));
+    evaluateCheck(check, buildRecording(custom, { entries: [...peerLog, ...entries], nowMs }));
   const [begin, end] = [log('Starting Keepalived v2'), log('Startup complete')];
   const warning = log(`(${KEEPALIVED_CONF}: Line 3) Unknown keyword 'x'`);
   expectVerdicts({
@@ -138,6 +139,12 @@ it('configuration.clean', () => {
     },
     inconclusive: {
       'quiet for less': run(2999, begin),
+      'still reloading': run(
+        9000,
+        begin,
+        end,
+        logEntry('lb2', 'keepalived: Mon Jan  5 10:00:08 2026: Reloading ...', 8000),
+      ),
       'exited during startup': run(
         9000,
         begin,
