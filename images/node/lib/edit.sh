@@ -68,8 +68,9 @@ reload_program() {
     svc stop "$1"
   fi
   svc start "$1"
-  # With `master_process off`, nginx runs without workers.
-  if pid=$(get_pid "$1") && { wait_for_new_worker "$pid" '' || get_pid "$1" > /dev/null; }; then return; fi
+  pid=$(get_pid "$1") && wait_for_new_worker "$pid" '' && return
+  # Only with `master_process off` does nginx serve requests without workers.
+  nginx -T 2> /dev/null | grep -Eq '^[^#]*master_process\s+off' && get_pid "$1" > /dev/null && return
   echo "$1 did not start with its new configuration"
   exit 1
 }

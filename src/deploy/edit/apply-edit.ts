@@ -143,10 +143,13 @@ async function rollBack(
   );
   await storeDefinition(executor, lab, await inspectDeployment(executor.engine, lab.name));
   // A node whose large file has changed cannot be restored, and must not take the others with it.
-  const atRisk = lab.nodes
+  const withLargeFiles = lab.nodes
     .filter(({ name, files }) => modified.includes(name) && Object.values(files).some((file) => file.external))
     .map(({ name }) => name);
-  for (const nodes of [modified.filter((name) => !atRisk.includes(name)), ...atRisk.map((name) => [name])])
+  for (const nodes of [
+    modified.filter((name) => !withLargeFiles.includes(name)),
+    ...withLargeFiles.map((name) => [name]),
+  ])
     await replaceNodes(executor, { lab, kernels: getRunningKernels(running) }, nodes, { ...options, imageTags });
   await deleteBridges(executor, listExtraSegments(newLab, lab));
 }

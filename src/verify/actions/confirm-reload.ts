@@ -55,29 +55,26 @@ export async function prepareReloadConfirmation(
     const stale: string[] = [];
     for (const name of restarted) {
       emit({ type: 'note', text: `${name}: restarting ${KEEPALIVED}, because after the reload ${problems.get(name)}` });
-      await restartKeepalived(executor, lab, name);
-      const leftovers = await waitForTable(executor, lab, name);
-      if (leftovers.length === 0) continue;
-      emit({ type: 'note', text: `${name}: recreate, because ${describeAfterRestart(leftovers)}` });
+      await restartKeepalived(executor, name);
+      const differences = await waitForTable(executor, lab, name);
+      if (differences.length === 0) continue;
+      const reason = `after a restart of ${KEEPALIVED}, ${differences.join('; ')}`;
+      // Recreating only removes old entries, so everything else must be right already.
+      if ((await waitForTable(executor, lab, name, lab)).length > 0)
+        throw await createReloadFailure(executor, lab, name, reason);
+      emit({ type: 'note', text: `${name}: recreate, because ${reason}` });
       stale.push(name);
     }
     return { restarted, stale };
   };
 }
 
-function describeAfterRestart(differences: readonly string[]): string {
-  return `after a restart of ${KEEPALIVED}, ${differences.join('; ')}`;
-}
-
-/** @throws Failure if it does not start, or the table lacks a part of its configuration. */
-async function restartKeepalived(executor: LabExecutor, lab: Lab, name: string): Promise<void> {
+async function restartKeepalived(executor: LabExecutor, name: string): Promise<void> {
   await executor.run(name, ['svc', 'stop', KEEPALIVED]);
   const waitForStartup = await watchNextLoad(executor, name);
   // If it does not start, waitForTable says so.
   await executor.tryRun(name, ['svc', 'start', KEEPALIVED]);
   await waitForStartup();
-  const differences = await waitForTable(executor, lab, name, lab);
-  if (differences.length > 0) throw await createReloadFailure(executor, lab, name, describeAfterRestart(differences));
 }
 
 /**

@@ -47,6 +47,7 @@ export function buildKeepalivedChecks(directors: readonly LabNode[], subject: st
       const lines = recording.logs(node.name).filter(({ text }) => text.startsWith('keepalived: '));
       const loads = parseConfigLoads(lines.map(({ text }) => text));
       const latest = loads.at(-1);
+      // A reload repeats every warning except those about a startup script.
       const startup = hasStartupScript(node) ? loads.findLast(({ kind }) => kind === 'startup') : undefined;
       const warnings = [...new Set([startup, latest].flatMap((load) => load?.warnings ?? []))];
       // The absence of warnings proves something only while keepalived runs.

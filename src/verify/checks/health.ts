@@ -3,6 +3,7 @@ import type { HealthCheck } from '../../core/model/health.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   describeMacOwner,
+  findSubnetLink,
   findVrrpInstanceByAddress,
   getDirectors,
   getEgressLinkOrFirst,
@@ -112,9 +113,10 @@ export function buildHealthTrafficChecks(lab: Lab, service: Service): readonly C
     const checkers = getHealthCheckingDirectors(recording, service);
     const lastIntervalStartUs = recording.nowUs - health.intervalMs * 1000;
     const results = pairs.map(({ director, realServer }) => {
+      const link = getEgressLinkOrFirst(director, realServer.address);
       const addresses = [
-        ...getEgressLinkOrFirst(director, realServer.address).addresses.map((a) => a.address),
-        ...getVirtualSourceAddresses(lab),
+        ...link.addresses.map((a) => a.address),
+        ...getVirtualSourceAddresses(lab).filter((address) => findSubnetLink(director, address)?.name === link.name),
       ];
       // Tunnelled packets leave through the underlying interface.
       const macs = getNodeMacs(director);

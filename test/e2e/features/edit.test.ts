@@ -179,6 +179,20 @@ describe('lab up on a running lab', () => {
     expect(await up(withListener('80'))).toContain('edit unchanged');
   });
 
+  it('accepts an nginx without workers only with master_process off', async () => {
+    const withMain = (directive: string, body: string) =>
+      edit(
+        { nodes: { rs1: { ...NODES.rs1, files: { '/etc/nginx/nginx.conf': 'nginx.conf' } } } },
+        { 'nginx.conf': `${directive}; events {} http { server { listen 80; return 200 ${body}; } }` },
+      );
+    await up(withMain('worker_processes 1', 'old'));
+    const { code, stderr } = await runLab(['up', withMain('worker_processes 0', 'new')]);
+    expect([code, stderr]).toEqual([2, expect.stringContaining('nginx did not start')]);
+    await up(withMain('master_process off', 'old'));
+    await up(withMain('master_process off', 'new'));
+    expect(await runIn('client', 'curl -s 10.45.0.21')).toBe('new');
+  });
+
   it('keeps edited and removed files that way when a node restarts', async () => {
     const withBody = (body: string) =>
       edit(

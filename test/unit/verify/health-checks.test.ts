@@ -17,6 +17,7 @@ import {
   USER_FILE,
   withNode,
 } from '../../support/check-cases.ts';
+import { labFromYaml } from '../../support/lab-fixtures.ts';
 import {
   actionEntry,
   arpPacket,
@@ -95,6 +96,28 @@ describe('health.check', () => {
         "another service's port": shared(sent({ dstPort: 81 })),
       },
     });
+  });
+
+  it.each([
+    ['nat', 'fd00:1::100/64', 'passed'],
+    ['nat', 'fd00:1::100/128', 'failed'],
+    ['nat', 'fd00:2::100/64', 'failed'],
+    ['dr', 'fd00:1::100/64', 'failed'],
+  ])('in %s mode, judges a UDP check from the VRRP address %s as %s', (mode, cidr, verdict) => {
+    const [vip = ''] = cidr.split('/');
+    const lab = labFromYaml(`lab: x
+segments: { lan: 'fd00:1::/64', wan: 'fd00:2::/64' }
+nodes:
+  c: { kind: client, lan: 'fd00:1::9', wan: 'fd00:2::9' }
+  lb1: { kind: director, lan: 'fd00:1::1', wan: 'fd00:2::1' }
+  rs: { kind: realserver, lan: 'fd00:1::3' }
+services:
+  web: { vip: '${vip}', port: 80, protocol: udp, mode: ${mode}, reals: { rs: 1 }, health: { udp: 1s, interval: 1s } }
+vrrp:
+  VI: { on: ${vip.startsWith('fd00:1') ? 'lan' : 'wan'}, id: 1, advert: 1s, priorities: { lb1: 100 }, addresses: [web, '${cidr}'] }
+`);
+    const probe = udpPacket(10, { ...getHopMacs(lab, 'lb1', 'rs'), src: vip, dst: 'fd00:1::3', dstPort: 80 });
+    expect(run(getService(lab, 'web'), [probe], lab).verdict).toBe(verdict);
   });
 
   it('needs every page of an HTTP check', () => {
