@@ -24,12 +24,15 @@ elif [ -z "$needs_user" ] && grep -q '^keepalived_script:.*:lvslab:' /etc/passwd
 fi
 output=$(keepalived --config-test "$@" 2>&1)
 code=$?
+if [ -z "$output" ]; then
+  [ $code -ne 6 ] || code=0
+  exit $code
+fi
 max_lines=10
-[ -z "$output" ] || printf '%s\n' "$output" | head -n $max_lines
+printf '%s\n' "$output" | head -n $max_lines
 rest=$(($(printf '%s\n' "$output" | wc -l) - max_lines))
 [ $rest -le 0 ] || echo "and $rest more lines"
 [ $code -eq 0 ] || [ $code -eq 6 ] && exit 0
-[ -n "$output" ] || exit $code
 skipped_pattern="Unknown keyword|[Mm]issing (a parameter|terminating|')|Extra '|Unexpected '|[Uu]nmatched|Unterminated|Unable to (read|find)"
 skipped_pattern="$skipped_pattern|[Ss]kipping|- removing$|(ignoring|disabling) instance|has no (real servers|virtual router)|doesn't exist"
 fatal_pattern="router id must be set|VRID .* not valid|VRID conflict|both use VRID|([Uu]nknown|[Nn]on-existent) interface|No VIP specified; at least one is required"

@@ -27,6 +27,7 @@ program udp-server "$@" udp-server/udp-server.c common/address.c common/clients.
 program heartbeat "$@" heartbeat/heartbeat.c common/numbers.c
 program toa "$@" toa/toa.c common/address.c common/response.c common/buf.c common/clients.c common/numbers.c common/option.c toa/http-request.c common/segment.c toa/handshake.c common/websocket.c common/die.c -lmbedcrypto
 program tcp-reset "$@" tcp-reset/tcp-reset.c common/segment.c common/numbers.c
+program dump-checkers "$@" dump-checkers/dump-checkers.c common/die.c
 program monitor "$@" monitor/*.c common/address.c common/buf.c common/numbers.c common/die.c
 # Only the fabric runs this one, and tcpdump has installed libpcap there.
 compile "$@" -o "$out/bin/capture" capture/capture.c common/buf.c common/die.c -lpcap

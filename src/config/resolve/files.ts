@@ -22,6 +22,7 @@ const PROGRAMS = [
   'probe',
   'heartbeat',
   'monitor',
+  'dump-checkers',
   'request',
   'ask',
   'udp-server',

@@ -1,6 +1,5 @@
 import type { HealthTimers } from '../../core/model/health.ts';
 import type { Service } from '../../core/model/service.ts';
-import { scriptCommand } from '../../core/util/shell.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
 import { findTableEntry, getTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { getSilentServerBudget } from '../../nodes/faults/health-budget.ts';
@@ -25,7 +24,7 @@ const MAX_READ_INTERVAL_MS = 1000;
 
 /** Asks keepalived for its checkers. Unlike the log, this shows every kind, however long ago it last changed state. */
 export async function readCheckerStates(executor: LabExecutor, director: string): Promise<DirectorCheckers> {
-  const [uptime, ...dump] = (await executor.run(director, scriptCommand('dump-checkers'))).trim().split('\n');
+  const [uptime, ...dump] = (await executor.run(director, ['dump-checkers'])).trim().split('\n');
   if (!uptime) return { director };
   return {
     director,

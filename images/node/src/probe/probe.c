@@ -394,6 +394,7 @@ int main(int argc, char **argv) {
   for (int i = 0; i < target_count; i++) parse_target(i == 0 ? &argv[1] : &argv[4 + 3 * i], &targets[i]);
   const struct mode *mode = targets[0].mode;
   long long interval_us = require_int_argument("INTERVAL_MS", argv[4], 1, INT_MAX) * 1000, timeout_us = require_int_argument("TIMEOUT_MS", argv[5], 1, INT_MAX) * 1000, n_started = 0;
+  int used_slots = 0; /* attempts beyond these have never been opened */
   int count = (int)require_int_argument("HELD", argv[6], 0, MAX_HELD);
   write_held_request(mode, argv[2]);
   for (int i = 0; i < MAX_ATTEMPTS; i++) attempts[i].conn.fd = -1;
@@ -410,6 +411,7 @@ int main(int argc, char **argv) {
         if (attempts[i].conn.fd < 0) {
           const struct target *target = &targets[n_started % target_count];
           open_attempt(&attempts[i], target, NEW, ++n_started, lag_us);
+          if (i == used_slots) used_slots++;
           break;
         }
       if (mode->protocol == HTTP && count > 0) send_held_requests(count, interval_us);
@@ -421,8 +423,8 @@ int main(int argc, char **argv) {
     struct attempt *polled[MAX_HELD + MAX_ATTEMPTS];
     nfds_t n = 0;
     long long now_us = wall_us();
-    for (int i = -MAX_HELD; i < MAX_ATTEMPTS; i++) {
-      struct attempt *a = i < 0 ? &held[i + MAX_HELD] : &attempts[i];
+    for (int i = -count; i < used_slots; i++) {
+      struct attempt *a = i < 0 ? &held[i + count] : &attempts[i];
       if (a->conn.fd < 0) continue;
       polled[n] = a;
       polls[n++] = (struct pollfd){a->conn.fd, a->sent ? POLLIN : a->conn.poll_events, 0};
