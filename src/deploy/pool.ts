@@ -87,46 +87,45 @@ export async function runWithinCapacity<T, R>(
   work: (item: T, acquireExclusive: () => Promise<void>) => Promise<R>,
   signal: AbortSignal,
 ): Promise<readonly R[]> {
-  const waiting = items.map((item, index) => ({ item, index }));
+  const waiting = items.map((item, index) => ({ item, index, demand: getDemand(item) }));
   const results = new Map<number, R>();
   const running = new Set<Promise<void>>();
   const used = { labs: 0, memoryMb: 0 };
-  const adjustUsage = (item: T, sign: 1 | -1) => {
-    const { labs, memoryMb } = getDemand(item);
+  const adjustUsage = ({ labs, memoryMb }: ResourceDemand, sign: 1 | -1) => {
     used.labs += sign * labs;
     used.memoryMb += sign * memoryMb;
   };
-  const fits = (item: T) =>
-    used.labs + getDemand(item).labs <= capacity.labs && used.memoryMb + getDemand(item).memoryMb <= capacity.memoryMb;
+  const fits = ({ labs, memoryMb }: ResourceDemand) =>
+    used.labs + labs <= capacity.labs && used.memoryMb + memoryMb <= capacity.memoryMb;
   let failure: { readonly error: unknown } | undefined;
   let active = 0;
   let wake = () => {};
   /** Jobs waiting to run alone. */
   const exclusiveQueue: (() => void)[] = [];
-  const enter = (item: T) => {
-    adjustUsage(item, 1);
+  const enter = (demand: ResourceDemand) => {
+    adjustUsage(demand, 1);
     active++;
   };
-  const leave = (item: T) => {
-    adjustUsage(item, -1);
+  const leave = (demand: ResourceDemand) => {
+    adjustUsage(demand, -1);
     active--;
     wake();
   };
-  const createExclusiveRequest = (item: T) => () =>
+  const createExclusiveRequest = (demand: ResourceDemand) => () =>
     new Promise<void>((done) => {
       exclusiveQueue.push(() => {
-        enter(item);
+        enter(demand);
         done();
       });
-      leave(item);
+      leave(demand);
     });
   while (waiting.length > 0 || running.size > 0) {
-    const nextIndex = waiting.findIndex(({ item }) => active === 0 || fits(item));
+    const nextIndex = waiting.findIndex(({ demand }) => active === 0 || fits(demand));
     if (nextIndex >= 0 && !signal.aborted && !failure) {
       const [next] = waiting.splice(nextIndex, 1);
       if (!next) break;
-      enter(next.item);
-      const job = work(next.item, createExclusiveRequest(next.item))
+      enter(next.demand);
+      const job = work(next.item, createExclusiveRequest(next.demand))
         .then(
           (result) => void results.set(next.index, result),
           (error: unknown) => {
@@ -134,7 +133,7 @@ export async function runWithinCapacity<T, R>(
           },
         )
         .finally(() => {
-          leave(next.item);
+          leave(next.demand);
           running.delete(job);
         });
       running.add(job);

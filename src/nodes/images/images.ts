@@ -107,21 +107,22 @@ function listSourceFiles(folder: string, subfolder = ''): string[] {
     .sort();
 }
 
-/** File contents by image folder. See `readImageFiles`. */
-const contentCache = new Map<string, readonly (readonly [string, Buffer])[]>();
+/** Digests by image folder. These folders are part of lvslab, so they do not change while it runs. */
+const folderDigests = new Map<string, string>();
 
-/**
- * Reads the files in an image's folder. The result is cached for the current event loop turn, because a lab computes
- * the image tags of all its nodes in a row.
- */
-function readImageFiles(image: Image): readonly (readonly [string, Buffer])[] {
+function hashImageFolder(image: Image): string {
   const folder = getImageFolder(image);
-  const cached = contentCache.get(folder);
+  const cached = folderDigests.get(folder);
   if (cached) return cached;
-  if (contentCache.size === 0) setImmediate(() => contentCache.clear());
-  const content = listSourceFiles(folder).map((file) => [file, readFileSync(join(folder, file))] as const);
-  contentCache.set(folder, content);
-  return content;
+  const hash = createHash('sha256');
+  for (const file of listSourceFiles(folder))
+    hash
+      .update(`${file}\0`)
+      .update(readFileSync(join(folder, file)))
+      .update('\0');
+  const digest = hash.digest('hex');
+  folderDigests.set(folder, digest);
+  return digest;
 }
 
 /**
@@ -132,7 +133,7 @@ export function getImageTag(image: Image): string {
   const hash = createHash('sha256');
   const add = (name: string, content: string | Buffer) => hash.update(name).update('\0').update(content).update('\0');
   if (image.parent) add('on', getImageTag(image.parent));
-  for (const [file, content] of readImageFiles(image)) add(file, content);
+  add('folder', hashImageFolder(image));
   for (const { path, name } of listCustomFiles(image)) {
     const { size, mtimeMs, mode } = statSync(path);
     add(name, `${size} ${mtimeMs} ${mode}`);
