@@ -87,6 +87,16 @@ async function registerCrun() {
   writeFileSync(DAEMON_CONFIG, `${JSON.stringify({ runtimes: { crun: { path: '/usr/bin/crun' } } }, null, 2)}\n`);
 }
 
+/**
+ * Without systemd, Docker puts all containers in one cgroup, which gets as much CPU time as a single process beside it.
+ * At the root, the CPU weight of a lab under test also counts against the engine, `lab` and other work (docs/flakes.md).
+ */
+function getDaemonFlags() {
+  // dockerd refuses an option that is also in its configuration.
+  const isConfigured = existsSync(DAEMON_CONFIG) && readFileSync(DAEMON_CONFIG, 'utf8').includes('cgroup');
+  return isConfigured ? [] : ['--cgroup-parent=/'];
+}
+
 async function start(report) {
   if (existsSync('/run/systemd/system')) {
     report('starting the engine with systemctl');
@@ -94,7 +104,7 @@ async function start(report) {
     await $({ quiet: true })`systemctl restart docker`;
   } else {
     report('starting dockerd (log: /var/log/dockerd.log)');
-    await $`setsid --fork dockerd </dev/null >>/var/log/dockerd.log 2>&1`;
+    await $`setsid --fork dockerd ${getDaemonFlags()} </dev/null >>/var/log/dockerd.log 2>&1`;
   }
   for (const deadlineMs = Date.now() + START_TIMEOUT_MS; Date.now() < deadlineMs; await delay(100))
     if (await pingEngine()) return;
