@@ -1,10 +1,13 @@
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import { findStartupEndIndex } from '../../nodes/keepalived/log.ts';
-import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 
-type LogLine = RecordingEntry<'log'>;
+/**
+ * keepalived 2.3.3 can log "Startup complete" while a tracked script with a weight is still on its first run. This is a
+ * script's default timeout (keepalived.conf(5)).
+ */
+const FIRST_SCRIPT_RESULT_MS = 1000;
 
 /** Returns when keepalived last finished starting: Infinity while it is starting, and 0 if it never ran. */
 export function findKeepalivedReadyUs(recording: Recording, node: string): number {
@@ -33,7 +36,7 @@ export function findKeepalivedLaunchUs(recording: Recording, node: string, since
 
 /**
  * Returns when the running keepalived started an instance's timers after `sinceUs`: when it first entered the BACKUP
- * state, or when the first results of its trackers changed its priority.
+ * state, or when the first results of its tracked scripts changed its priority.
  */
 export function findTimerStartUs(
   recording: Recording,
@@ -45,28 +48,12 @@ export function findTimerStartUs(
   const transitions = lines.filter(({ text }) => text.includes(') Entering BACKUP STATE'));
   // A custom configuration may name its instances differently.
   const backup = transitions.find(({ text }) => text.includes(`(${vrrp.name})`)) ?? transitions.at(-1);
-  const priority = findInitialPriorityChange(lines, vrrp);
+  const completeUs = lines.find(({ text }) => text.includes('Startup complete'))?.timeUs ?? 0;
+  const firstResultsUs = completeUs + 1000 * FIRST_SCRIPT_RESULT_MS;
+  const priority = lines.findLast(
+    ({ text, timeUs }) => timeUs <= firstResultsUs && text.includes(`(${vrrp.name}) Changing effective priority`),
+  );
   // vrrp_register_workers in vrrp_scheduler.c starts no timer until every instance has its initial state.
   const initialized = transitions.findLast(({ text }) => text.includes('(init)'));
   return backup && Math.max(backup.timeUs, initialized?.timeUs ?? 0, priority?.timeUs ?? 0);
-}
-
-/**
- * Returns the last change of an instance's priority that is part of keepalived's startup. A script with a weight can give
- * its first result after "Startup complete" (keepalived 2.3.3). Later results do not count, nor do any after a takeover.
- */
-function findInitialPriorityChange(lines: readonly LogLine[], { name }: VrrpInstance): LogLine | undefined {
-  const scripts = new Set<string>();
-  let isInitial = true;
-  let change: LogLine | undefined;
-  for (const line of lines) {
-    if (line.text.includes(`(${name}) Entering MASTER STATE`)) break;
-    const script = /VRRP_Script\((.+?)\) /.exec(line.text)?.[1];
-    if (script !== undefined) {
-      isInitial = !scripts.has(script);
-      scripts.add(script);
-    } else if (line.text.includes('Startup complete')) isInitial = false;
-    else if (isInitial && line.text.includes(`(${name}) Changing effective priority`)) change = line;
-  }
-  return change;
 }

@@ -228,20 +228,16 @@ describe('after healing', () => {
       `${verdict}: first advert from lb1 after ${text}`,
     ),
   );
-  const [complete, failure, success] = ['Startup complete', 'VRRP_Script(a) failed', 'VRRP_Script(a) succeeded'];
   it.each([
-    ['during startup', [], 'passed'],
-    ['after startup', [complete], 'failed'],
-    ["on a script's first result after startup", [complete, success], 'passed'],
-    ["on a script's second result", [complete, failure, success], 'failed'],
-    ['after the takeover', [complete, '(VI) Entering MASTER STATE', success], 'failed'],
-  ])('return.master, 3.65 s after the BACKUP state, with a priority change %s', (_, lines, verdict) => {
+    [2400, 'passed'],
+    [3400, 'passed'],
+    [3401, 'failed'],
+  ])('return.master with a priority change at %i ms and the end of startup at 2400 ms has %s', (ms, verdict) => {
     const logs = [
       log('lb1', 'Starting Keepalived v2.3.3', 1900),
       log('lb1', '(VI) Entering BACKUP STATE (init)', 2000),
-      ...lines.map((line) => log('lb1', line, 2300)),
-      log('lb1', '(VI) Changing effective priority from 100 to 192', 2400),
-      log('lb1', complete, 2500),
+      log('lb1', '(VI) Changing effective priority from 100 to 192', ms),
+      log('lb1', 'Startup complete', 2400),
     ];
     expect(evaluate(killed, [steady('lb1', 5650)], logs)).toMatch(new RegExp(`^${verdict}`));
   });
