@@ -48,6 +48,8 @@ export async function waitForHealthResults(
   service: Service,
   { bail = false } = {},
 ): Promise<readonly DirectorCheckers[]> {
+  // Without a virtual server, keepalived starts no checker process to wait for.
+  if (service.unbalanced) return [];
   const startUs = await testbed.sync();
   const downSinceMs = new Map<string, number>();
   const getElapsedMs = () => (testbed.recording.nowUs - startUs) / 1000;

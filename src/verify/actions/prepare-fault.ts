@@ -43,7 +43,7 @@ export function createPrepareAction({ lab, step: { fault }, service }: FaultCase
       await handOver(testbed, service, affected, fault);
       for (const vrrp of affected) await waitForBackups(testbed, vrrp);
       // A first health check can still add or remove a server on any director, and keepalived does not retry it.
-      if (!service.unbalanced) await waitForHealthResults(testbed, service);
+      await waitForHealthResults(testbed, service);
       // Held connections are not retried, so the service must be up first.
       await waitForServiceResponse(testbed, service);
     },

@@ -205,7 +205,7 @@ export function planSurvey(
         run: async (testbed) => {
           await waitForServersListening(testbed, service);
           if (step.kind !== 'fault') await waitForConvergence(testbed, service);
-          if (!service.unbalanced) await waitForHealthResults(testbed, service);
+          await waitForHealthResults(testbed, service);
           await waitForServiceResponse(testbed, service);
         },
       };
