@@ -107,7 +107,8 @@ function listSourceFiles(folder: string, subfolder = ''): string[] {
     .sort();
 }
 
-/** Digests by image folder. These folders are part of lvslab, so they do not change while it runs. */
+/** One command computes the same tags many times. In a checkout, the folders can change under a long-running one. */
+const DIGEST_CACHE_MS = 2000;
 const folderDigests = new Map<string, string>();
 
 function hashImageFolder(image: Image): string {
@@ -122,6 +123,7 @@ function hashImageFolder(image: Image): string {
       .update('\0');
   const digest = hash.digest('hex');
   folderDigests.set(folder, digest);
+  setTimeout(() => folderDigests.delete(folder), DIGEST_CACHE_MS).unref();
   return digest;
 }
 
