@@ -70,7 +70,7 @@ reload_program() {
   svc start "$1"
   pid=$(get_pid "$1") && wait_for_new_worker "$pid" '' && return
   # Only with `master_process off` does nginx serve requests without workers.
-  nginx -T 2> /dev/null | grep -Eq '^[^#]*master_process\s+off' && get_pid "$1" > /dev/null && return
+  nginx -T 2> /dev/null | grep -Eq '^[^#]*master_process\s+"?off' && get_pid "$1" > /dev/null && return
   echo "$1 did not start with its new configuration"
   exit 1
 }
