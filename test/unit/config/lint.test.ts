@@ -807,6 +807,14 @@ const CASES: Readonly<
         () => lintCustomConf('', 'vrrp_script s {\n  script "/bin/ss -ltn | grep :80"\n}'),
         'k.conf:8 script "/bin/ss -ltn | grep :80"',
       ],
+      [
+        () =>
+          lintCustomConf(
+            '',
+            'virtual_server 10.0.0.100 80 {\n real_server 10.0.0.2 80 {\n MISC_CHECK {\n misc_path "/bin/curl rs > /dev/null"\n}\n}\n}',
+          ),
+        'k.conf:10 misc_path "/bin/curl rs > /dev/null"',
+      ],
     ],
     valid: [() => lintCustomConf('', `vrrp_script s {\n  script "/bin/sh -c 'ss -ltn | grep :80'"\n}`)],
   },
