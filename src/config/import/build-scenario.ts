@@ -31,6 +31,7 @@ export function buildImportedScenario(context: ImportContext): readonly ImportLi
       .filter((shared) => hasOwnAddresses(shared) || listInstanceServices(shared, context).length === 0)
       .map(({ name }): ImportListItem => ({ key: 'contract', value: name, origin: { kind: 'instance', name } })),
     ...buildUnmanagedVipSteps(context),
+    ...buildScriptFormatSteps(context),
     ...[...probeTargets, ...(routedPath ? [routedPath] : [])].map((target) =>
       createStep(`a request:${target.address.text}`, undefined, buildRequestCheck(target, context)),
     ),
@@ -65,6 +66,17 @@ function buildUnmanagedVipSteps({ input, topology }: ImportContext): readonly Im
     const arp = { address: vip.text, from, replies: 1 };
     return from === undefined ? [] : createStep(`an ARP request:${vip.text}`, location, { arp });
   });
+}
+
+/** Tests the first line of each script that keepalived would skip silently. The step passes once the script is repaired. */
+function buildScriptFormatSteps({ input }: ImportContext): readonly ImportListItem[] {
+  return [...input.standIns].flatMap(([on, { unexecutable }]) =>
+    [...unexecutable].map(([path, { reason, location }]) => {
+      const command = `head -n 1 ${path} | grep -x '#![[:print:]]*'`;
+      const title = `keepalived on ${on} can execute ${path} (the import found that ${reason})`;
+      return createStep(`the test of a script:${on} ${path}`, location, { run: { on, command, title } });
+    }),
+  );
 }
 
 /**

@@ -39,6 +39,10 @@ export interface StandIns {
   readonly setup: Set<string>;
   /** The ways in which each tracker can be made to fail, by its key. */
   readonly switches: Map<string, readonly TrackerSwitch[]>;
+  /** The user's notify and health check scripts that keepalived cannot execute, by their path. */
+  readonly unexecutable: Map<string, { readonly reason: string; readonly location: ConfigLocation }>;
+  /** The ports of real servers. nginx already serves them on a director that is also a real server. */
+  readonly realServerPorts: ReadonlySet<string>;
 }
 
 /** The parsed input from which the lab file is generated. */

@@ -5,6 +5,7 @@ import type { ImportNotes } from '../keepalived/notes.ts';
 import { getTrackerKey } from '../keepalived/read-trackers.ts';
 import {
   explainNeverFailing,
+  explainUnexecutable,
   findScriptDependencies,
   type ScriptDependencies,
 } from '../keepalived/script-dependencies.ts';
@@ -51,6 +52,8 @@ export function planStandIns(
     ports: new Set(),
     setup: new Set(),
     switches: new Map(),
+    unexecutable: new Map(),
+    realServerPorts: new Set(config.services.flatMap(({ realServers }) => realServers.map(({ port }) => String(port)))),
   };
   for (const [key, tracker] of config.trackers) {
     const use = config.instances.flatMap(({ tracked }) => tracked).find((item) => getTrackerKey(item) === key);
@@ -111,7 +114,7 @@ export function getStandInPath(program: string): string | undefined {
 
 /** Supplies a missing program that keepalived runs on an event, or as a health check. */
 function addProgramStandIn(
-  { executables }: StandIns,
+  { executables, unexecutable }: StandIns,
   { path, statement: { tokens, location } }: ReferencedProgram,
   scripts: ReadonlyMap<string, string>,
   notes: ImportNotes,
@@ -119,8 +122,11 @@ function addProgramStandIn(
   const isHealthCheck = tokens[0] === 'misc_path';
   const target = isProgramAvailable(path, scripts) ? undefined : getStandInPath(path);
   if (target === undefined) {
-    if (!isHealthCheck)
-      notes.warn(location, `the effect of ${tokens[0]}: ${path} runs, but nothing checks what it does`);
+    // A shell that is named before the script can run it anyway.
+    const script = getCommandProgram(tokens[1] ?? '') === path && SAFE_PATH.test(path) ? scripts.get(path) : undefined;
+    const reason = script === undefined ? undefined : explainUnexecutable(script);
+    if (reason !== undefined) unexecutable.set(path, { reason, location });
+    if (!isHealthCheck) notes.warn(location, `the effect of ${tokens[0]}: nothing checks what ${path} does`);
     return;
   }
   if (!executables.has(target))
@@ -224,13 +230,14 @@ function addDependencies(
 
 /** Opens the ports that a script tests, and returns the names of their programs. */
 function addListeners(
-  { ports, programs }: StandIns,
+  { ports, programs, realServerPorts }: StandIns,
   { listeners, processes, startsNginx }: ScriptDependencies,
   report: (text: string) => void,
 ): readonly string[] {
   return listeners.map(({ port, usesTls }) => {
     // A port gets its own program if possible, so that closing it does not fail other trackers too.
-    const usesNginx = usesTls || port === '80' || startsNginx || processes.includes(WEB_SERVER);
+    const usesNginx =
+      usesTls || port === '80' || realServerPorts.has(port) || startsNginx || processes.includes(WEB_SERVER);
     if (usesNginx) ports.add(`${port}/${usesTls ? 'tls' : 'tcp'}`);
     else programs.set(`port-${port}`, `toa stand-in ${port}`);
     report(`the program on port ${port}, by ${usesNginx ? WEB_SERVER : 'a web server'}`);

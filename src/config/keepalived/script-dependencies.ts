@@ -78,12 +78,20 @@ export function findScriptDependencies(command: string, script: string): ScriptD
   };
 }
 
+/**
+ * Returns why execve(2) rejects a file, or undefined if it may run. keepalived 2.3.3 counts such a file as successful and
+ * logs nothing (system_call_script in lib/notify.c).
+ */
+export function explainUnexecutable(script: string): string | undefined {
+  if (script.startsWith('\x7fELF')) return undefined;
+  if (!script.startsWith('#!')) return 'it has no #! line';
+  return /^#![^\s]+\r/.test(script) ? 'it has Windows line endings' : undefined;
+}
+
 /** Returns why a tracked script file can never fail, or undefined if it may. */
 export function explainNeverFailing(script: string): string | undefined {
-  if (script.startsWith('\x7fELF')) return undefined;
-  // keepalived 2.3.3 counts a file that it cannot execute as successful.
-  if (!script.startsWith('#!')) return 'it has no #! line';
-  if (/^#![^\s]+\r/.test(script)) return 'it has Windows line endings';
+  const defect = explainUnexecutable(script);
+  if (defect !== undefined) return defect;
   const code = simplifyScript(script).trim();
   const mayFail = /^#!.* -\w*e/.test(script) || /\bset\s+-|\b(?:exec|trap|kill\w*|stop)\b|\bexit(?!\s+0\b)/.test(code);
   return /^#!.*sh\b/.test(script) && !mayFail && endsWithSuccess(code) ? 'it always exits with 0' : undefined;

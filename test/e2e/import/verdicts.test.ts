@@ -103,6 +103,11 @@ it.concurrent.for([
     { ...renderTrackingPair('/usr/bin/pidof haproxy'), 'a.conf': renderInstance(150) },
     /FAIL expect\.master/,
   ],
+  [
+    'notify',
+    { ...renderPair((p) => renderInstance(p, 'notify_master /opt/promote.sh')), 'promote.sh': 'touch /tmp/promoted\n' },
+    /can execute \/opt\/promote\.sh \(the import found that it has no #! line\)\n {2}FAIL run lb1/,
+  ],
   ['pipe', renderTrackingPair('/usr/bin/netstat -ltn | grep :5432'), /FAIL expect\.master/],
   [
     'late-script',

@@ -294,6 +294,17 @@ describe('the scenario', () => {
     ).toMatchObject({
       during: [{ run: { node: 'lb2', title: '/opt/n.sh has run' } }],
     }));
+
+  it.each([
+    ['/opt/n.sh', 'echo master\n', 2],
+    ['/opt/n.sh', '#!/bin/sh\r\necho master\r\n', 2],
+    ['/opt/n.sh', '#!/bin/sh\necho master\n', 0],
+    ['"/usr/bin/bash /opt/n.sh"', 'echo master\n', 0],
+  ])('tests whether keepalived can execute %s with %j on %i directors', (command, script, count) => {
+    const files = { ...renderPair((p) => renderInstance(p, `notify_master ${command}`)), 'n.sh': script };
+    const steps = listSteps(importFixture(files, { confs: ['a.conf', 'b.conf'] }));
+    expect(steps.filter((step) => step.includes('head -n 1 /opt/n.sh'))).toHaveLength(count);
+  });
 });
 
 describe('the peer of a single configuration', () => {
@@ -350,6 +361,17 @@ it('supplies the port and the page that a script has in variables', () => {
   );
   expect(result.yaml).toContain('svc stop port-8080');
   expect(readCopy(result, 'lb1/stand-ins/setup.sh')).toContain('> /var/www/html/index.html');
+});
+
+it('lets nginx stand in on a tracked port that a director may also serve as a real server', () => {
+  const service = renderVirtualServer('', '10.40.0.100', ['10.40.0.11', '10.40.0.12']).replaceAll(' 80 ', ' 8443 ');
+  const instance = renderInstance(
+    100,
+    `unicast_src_ip 10.40.0.11\n  unicast_peer {\n 10.40.0.12\n }\n  ${TRACK_SCRIPT}`,
+  );
+  const result = importFixture({ 'a.conf': renderScript('/usr/bin/nc -z localhost 8443') + instance + service });
+  expect(listSteps(result)).toContain('lb1: svc stop nginx');
+  expect(result.yaml).not.toContain('port-8443');
 });
 
 it('makes the director a real server if it forwards to another port of the VIP', () => {
