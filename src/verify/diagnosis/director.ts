@@ -145,7 +145,7 @@ export function explainMissingResignation(incident: Incident): readonly Suspect[
     const hasDropped = vrrp.members.some((member) => member.node === node && priority < member.priority);
     const obstacle =
       priority < backup.priority
-        ? `but ${backup.node} does not preempt (nopreempt, preempt_delay)`
+        ? `but ${backup.node} does not preempt: it has nopreempt or preempt_delay, or its own tracker fails too`
         : `which is not below the ${backup.priority} of ${backup.node}`;
     const text = hasDropped
       ? `the track weight lowers the priority to ${priority}, ${obstacle}`
