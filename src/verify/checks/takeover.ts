@@ -12,7 +12,13 @@ import type { Recording } from '../recording/recording.ts';
 import { getMissedAdvertsTiming, maxElectionMs } from './adverts.ts';
 import { getBackupWaitBudget, getPreemptionBudget, getRejoinBudget } from './budget.ts';
 import { type Check, type Evaluation, passIf } from './check.ts';
-import { findMasterPeriods, getCurrentMasters, isSoleMaster, type MasterPeriod } from './directors.ts';
+import {
+  advertLifetimeMs,
+  findMasterPeriods,
+  getCurrentMasters,
+  isSoleMaster,
+  type MasterPeriod,
+} from './directors.ts';
 import { citeFrames } from './frames.ts';
 import { findKeepalivedLaunchUs, findKeepalivedReadyUs, findTimerStartUs } from './keepalived-startup.ts';
 import { describeSilentMasters } from './silent-masters.ts';
@@ -146,11 +152,19 @@ function minPreemptionMs({ vrrp, from, restarts }: VrrpFailover): number {
  * no other timer while it adds the addresses and sends gratuitous ARP.
  */
 function measureTakeoverBacklogMs(recording: Recording, node: string, advertUs: number): number {
-  const takeovers = recording.logs(node).filter((l) => l.timeUs < advertUs && l.text.includes('Entering MASTER STATE'));
-  const busySinceUs = takeovers.reduceRight(
-    (sinceUs, { timeUs }) => (sinceUs - timeUs <= 1000 * MAX_TAKEOVER_MS ? timeUs : sinceUs),
-    advertUs,
-  );
+  const { lab, stageStartUs } = recording;
+  const logged = recording.logs(node).filter(({ text }) => text.includes('Entering MASTER STATE'));
+  // A guest kernel may relay the log only once keepalived is idle again, so first adverts count too.
+  const advertised = lab.vrrp
+    .flatMap(
+      (vrrp) =>
+        findAdverts(recording, vrrp, [getNode(lab, node)], stageStartUs - 1000 * advertLifetimeMs(vrrp))[0] ?? [],
+    )
+    .filter(({ timeUs }) => timeUs > stageStartUs);
+  const busySinceUs = [...logged, ...advertised]
+    .flatMap(({ timeUs }) => (timeUs < advertUs ? timeUs : []))
+    .sort((a, b) => b - a)
+    .reduce((sinceUs, timeUs) => (sinceUs - timeUs <= 1000 * MAX_TAKEOVER_MS ? timeUs : sinceUs), advertUs);
   return (advertUs - busySinceUs) / 1000;
 }
 

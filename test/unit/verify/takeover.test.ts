@@ -190,6 +190,19 @@ describe('failover.master', () => {
     const recording = record(killed, [adverts('lb1', 500), steady('lb2', ms)], entries);
     expect(summarize(buildFailoverChecks(killed)[0], recording)).toMatch(verdict);
   });
+  it.each([
+    [4000, 4300, 'passed'],
+    [4000, 4301, 'failed'],
+    [4026, 4100, 'failed'],
+  ])('with the first advert of another instance at %i ms, one at %i ms has %s', (otherMs, ms, verdict) => {
+    const pair = createCase(
+      'kill:lb1',
+      ' }, GW: { on: lan, id: 52, priorities: { lb1: 192, lb2: 128 }, addresses: [10.0.0.1]',
+    );
+    const other = [vrrpPacket(otherMs, { srcMac: mac('lb2'), id: 52 })];
+    const recording = record(pair, [adverts('lb1', 500), steady('lb2', ms), other]);
+    expect(summarize(buildFailoverChecks(pair)[0], recording)).toMatch(verdict);
+  });
   it.each([3700, 4700])('ignores the adverts of a muted master, with a takeover at %i ms', (ms) =>
     expect(evaluate([steady('lb1', 200), steady('lb1', 4200), steady('lb2', ms)], createCase('mute:lb1'))).toMatch(
       /^passed/,
