@@ -204,9 +204,10 @@ export function resolveExpectation(
  * Returns the worst-case time for a change of master, including track script detection and the slowest member's timers.
  */
 function maxMasterChangeMs(vrrp: VrrpInstance): number {
+  // The last run can take until its timeout, which defaults to the interval (vrrp_script in keepalived.conf(5)).
   const detectionMs = Math.max(
     0,
-    ...vrrp.track.map((t) => ('script' in t ? t.intervalMs * Math.max(t.rise, t.fall) : 0)),
+    ...vrrp.track.map((t) => ('script' in t ? t.intervalMs * (Math.max(t.rise, t.fall) + 1) : 0)),
   );
   const electionMs = Math.max(...vrrp.members.map((m) => masterDownIntervalMs(vrrp, m.priority)));
   return detectionMs + vrrp.startupDelayMs + vrrp.preemptDelayMs + electionMs + soleMasterConfirmationMs(vrrp);
