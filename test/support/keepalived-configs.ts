@@ -25,6 +25,14 @@ ${servers.map((server) => `  real_server ${server} 80 {\n    ${check}\n  }\n`).j
 `;
 }
 
+/** Renders a director whose only real server is its own database. /opt/down.sh runs when that fails. */
+export function renderDatabaseDirector(priority: number, address: string, instanceLines = ''): string {
+  const service = renderVirtualServer('', '10.40.0.100', [address]).replaceAll(' 80 ', ' 3306 ');
+  return (
+    renderInstance(priority, instanceLines) + service.replace('TCP_CHECK', 'notify_down /opt/down.sh\n    TCP_CHECK')
+  );
+}
+
 export function renderScript(command: string, lines = ''): string {
   return `vrrp_script alive {\n  script "${command}"\n  interval 1\n  ${lines}\n}\n`;
 }

@@ -1,8 +1,10 @@
 import { formatEndpoint, subnetContains } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/list.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
+import { getCommandProgram } from '../keepalived/statements.ts';
 import { isVipUnmanaged } from '../keepalived/unmanaged-vip.ts';
 import { buildFailoverSteps } from './build-failover-steps.ts';
+import { buildLocalServerSteps } from './build-local-server-steps.ts';
 import { getServiceAppProgram } from './build-services.ts';
 import { buildSnatSteps } from './build-snat.ts';
 import { buildTrackerSteps } from './build-tracker-steps.ts';
@@ -10,7 +12,15 @@ import type { ImportContext } from './context.ts';
 import { findHighestPriorityMember, type SharedVrrpInstance } from './directors.ts';
 import type { ImportListItem } from './document.ts';
 import { describeVirtualServer, type NamedVirtualServer } from './input.ts';
-import { buildCommandStep, buildRequestCheck, createStep, hasPinnedServer, listInstanceServices } from './steps.ts';
+import { FAILING_SERVER_FILE } from './stand-ins.ts';
+import {
+  buildCommandStep,
+  buildRequestCheck,
+  createStep,
+  hasPinnedServer,
+  listInstanceServices,
+  maxDetectionMs,
+} from './steps.ts';
 
 /** Stopping a real server takes two health check cycles, so large tables get a sample. */
 const MAX_STOPPED_SERVERS = 4;
@@ -36,7 +46,11 @@ export function buildImportedScenario(context: ImportContext): readonly ImportLi
       createStep(`a request:${target.address.text}`, undefined, buildRequestCheck(target, context)),
     ),
     ...buildHealthSteps(context),
+    ...services
+      .filter((s) => !isSwitchable(s) && s.config.realServers.some((r) => r.checkers[0]))
+      .flatMap((service) => buildCheckScriptSteps(service, context)),
     ...services.filter(isSwitchable).flatMap((service) => buildQuorumSteps(service, context)),
+    ...buildLocalServerSteps(context),
     ...buildTrackerSteps(context),
     ...buildFailoverSteps(context),
   ];
@@ -92,12 +106,40 @@ function isSwitchable({ config: { realServers } }: NamedVirtualServer): boolean 
   );
 }
 
+/** Fails the health check stand-in of one real server of a service, which must then leave the table and return. */
+function buildCheckScriptSteps(
+  { name, config }: NamedVirtualServer,
+  context: ImportContext,
+): readonly ImportListItem[] {
+  const { input, topology, notes } = context;
+  const hasStandIn = (program: string) =>
+    [...input.standIns.values()].every(({ executables }) => executables.get(program)?.includes(FAILING_SERVER_FILE));
+  const server = config.realServers.find(({ address, weight, checkers }) =>
+    checkers.some(
+      ({ kind, target }) =>
+        kind === 'misc' &&
+        weight > 0 &&
+        target.split(/\s+/).includes(address.text) &&
+        hasStandIn(getCommandProgram(target)),
+    ),
+  );
+  const real = server && topology.servers.get(server.address.text)?.name;
+  if (!server || real === undefined) {
+    const reason = 'not every health check uses the service port';
+    notes.warn(config.location, `the failure of a real server of ${describeVirtualServer(config)}: ${reason}`);
+    return [];
+  }
+  const runOnDirectors = (command: string, change: string) =>
+    input.directors.map((d) => buildCommandStep(d.name, command, `the health check of ${real} ${change} on ${d.name}`));
+  return [
+    ...runOnDirectors(`echo ${server.address.text} > ${FAILING_SERVER_FILE}`, 'fails'),
+    { check: { weight: server.inhibit ? 0 : 'none', real, service: name } },
+    ...runOnDirectors(`rm ${FAILING_SERVER_FILE}`, 'recovers'),
+    { check: { weight: server.weight, real, service: name } },
+  ].map((step) => createStep(`the test of a health check script:${name}`, server.statement.location, step));
+}
+
 function buildHealthSteps({ services, topology, notes }: ImportContext): readonly ImportListItem[] {
-  for (const { config } of services.filter((s) => !isSwitchable(s) && s.config.realServers.some((r) => r.checkers[0])))
-    notes.warn(
-      config.location,
-      `the failure of a real server of ${describeVirtualServer(config)}: not every health check uses the service port`,
-    );
   const candidates = services.filter(isSwitchable).flatMap(({ name, config }) =>
     config.realServers
       .filter(({ weight }) => weight > 0)
@@ -168,14 +210,4 @@ function buildMissingSorryChecks(service: VirtualServerConfig, within: string, {
       const title = `${name} has the sorry server ${endpoint} in its table too`;
       return { run: { on: name, command: `ipvsadm -Ln | grep -F '> ${endpoint} '`, title, within }, probe: false };
     });
-}
-
-/** Returns the longest time in which the health checks of a service notice a change. */
-function maxDetectionMs({ realServers, intervalMs }: VirtualServerConfig): number {
-  const checkers = realServers.flatMap((r) => r.checkers);
-  return Math.max(
-    ...checkers.map(
-      (c) => (c.intervalMs ?? intervalMs) * Math.max(1, c.pages.length) + c.retry * c.retryDelayMs + c.timeoutMs,
-    ),
-  );
 }

@@ -6,6 +6,7 @@ import { getTrackedWeight } from '../keepalived/read-trackers.ts';
 import type { ConfigStatement } from '../keepalived/syntax-tree.ts';
 import { isVipUnmanaged } from '../keepalived/unmanaged-vip.ts';
 import type { MachineFacts } from './facts.ts';
+import { findLocalServers } from './local-servers.ts';
 
 /** How far below the given director its peer is, unless a tracker has a smaller weight. */
 const PRIORITY_STEP = 10;
@@ -31,7 +32,7 @@ export function derivePeerConfigs(
         const [keyword, name] = statement.tokens;
         const instance = keyword === 'vrrp_instance' ? instances.find((i) => i.name === name) : undefined;
         if (keyword === 'local_address_group') return replaceLips(statement, index, addresses);
-        if (keyword === 'virtual_server') return replaceCheckSources(statement, config, index, addresses);
+        if (keyword === 'virtual_server') return replaceOwnAddresses(statement, config, index, addresses);
         if (!instance) return keyword === 'static_ipaddress' ? [] : statement;
         const priority = Math.max(1, instance.priority - (index + 1) * getPriorityStep(instance, config));
         // keepalived ignores these two with state MASTER, so they must not take effect on the backup either.
@@ -59,18 +60,22 @@ function replaceLips(group: ConfigStatement, index: number, addresses: AddressPl
   return { ...group, block };
 }
 
-function replaceCheckSources(
+/** Replaces the director's own address in a virtual server: as the source of health checks, or as a real server. */
+function replaceOwnAddresses(
   statement: ConfigStatement,
   config: DirectorConfig,
   index: number,
   addresses: AddressPlan,
 ): ConfigStatement {
-  const [keyword, value] = statement.tokens;
-  const own = config.checkSources.find(({ text }) => keyword === 'bindto' && text === parseAddress(value ?? '')?.text);
-  if (!own)
-    return { ...statement, block: statement.block?.map((line) => replaceCheckSources(line, config, index, addresses)) };
+  const [keyword = '', value = ''] = statement.tokens;
+  const block = statement.block?.map((line) => replaceOwnAddresses(line, config, index, addresses));
+  const servers = keyword === 'real_server' ? findLocalServers(config).map(({ server }) => server.address) : [];
+  const own = (keyword === 'bindto' ? config.checkSources : servers).find(
+    ({ text }) => text === parseAddress(value)?.text,
+  );
+  if (!own) return { ...statement, block };
   const [peer] = config.instances.flatMap((i) => (i.source?.text === own.text ? (listOtherPeers(i)[index] ?? []) : []));
-  return { ...statement, tokens: ['bindto', peer?.text ?? addresses.findNeighbour(own, index)] };
+  return { ...statement, tokens: statement.tokens.with(1, peer?.text ?? addresses.findNeighbour(own, index)), block };
 }
 
 function listOtherPeers({ peers, source }: VrrpInstanceConfig): readonly Address[] {

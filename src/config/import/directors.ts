@@ -4,6 +4,7 @@ import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import { findFreeDirectorName } from '../keepalived/hosts.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import type { MachineFacts } from './facts.ts';
+import { findLocalServers, type LocalServer } from './local-servers.ts';
 
 /** A director in the imported lab. */
 export interface ImportedDirector {
@@ -59,6 +60,11 @@ export function isLocalOnlyService(
   );
 }
 
+/** Lists a director's local servers, except those that the other directors forward to as well. */
+export function listOwnServers(config: DirectorConfig, configs: readonly DirectorConfig[]): readonly LocalServer[] {
+  return findLocalServers(config).filter(({ service }) => isLocalOnlyService(configs, service));
+}
+
 /** Returns an instance's device, without any alias suffix. */
 export function getInstanceDevice({ device }: Pick<VrrpInstanceConfig, 'device'>): string {
   return stripDeviceAlias(device ?? 'eth0');
@@ -86,7 +92,10 @@ export function buildImportedDirectors(
     taken.add(name);
     return name;
   };
-  const addressesByDirector = configs.map((d) => inferAddresses(d, configs));
+  const addressesByDirector = configs.map((d) => [
+    ...inferAddresses(d, configs),
+    ...listOwnServers(d, configs).map((local) => ({ address: local.server.address, dev: getInstanceDevice(local) })),
+  ]);
   const unmatchedMachines = [...machines];
   return sources.map(({ config, configId, environment, derived }, i): ImportedDirector => {
     const name = assignName(config, i);

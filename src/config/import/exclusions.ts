@@ -47,7 +47,10 @@ export function findInitialExclusions(input: ImportInput): ImportExclusions {
       ) ??
       explain(isCrossFamilyTunnel, 'a lab has no tunnel between IPv4 and IPv6') ??
       explain(
-        isLocalOnlyService(directors, service),
+        isLocalOnlyService(
+          input.directors.map(({ config }) => config),
+          service,
+        ),
         'each director forwards it to a different single server, probably itself, but a lab requires the same real servers on all directors',
       ) ??
       findFailingHealthCheck(service) ??

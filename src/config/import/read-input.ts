@@ -1,5 +1,6 @@
 import { basename, dirname, resolve } from 'node:path';
 import { modes } from '../../core/modes/index.ts';
+import { isLinkLocal } from '../../core/net/cidr.ts';
 import type { DirectorConfig } from '../keepalived/config-model.ts';
 import { createNodeFileSource } from '../keepalived/files.ts';
 import { mapHostsToNodeNames } from '../keepalived/hosts.ts';
@@ -7,6 +8,7 @@ import type { FirewallMark } from '../keepalived/marks.ts';
 import { ImportNotes } from '../keepalived/notes.ts';
 import { type PreprocessedConfig, preprocessConfig, preprocessConfigFrom } from '../keepalived/preprocessor.ts';
 import { readDirectorConfig } from '../keepalived/read-director.ts';
+import { toDisplayPath } from '../keepalived/source-location.ts';
 import { parseConfigTree } from '../keepalived/tree.ts';
 import { collectDirectorFiles, collectSetupScript, type ImportedFile } from './copies.ts';
 import { derivePeerConfigs } from './derive-peers.ts';
@@ -62,6 +64,8 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Par
   const topLevel = sources.filter((s) => !included.has(resolve(s.config.file)));
   for (const { config } of topLevel) reportEmpty(config, notes);
   const given = selectDirectors(topLevel, notes);
+  reportSharedSources(given, notes);
+  if (notes.diagnostics.count > 0) return undefined;
   const selected = [...given, ...(given[0] && !given[1] ? derivePeers(given[0], machines, marks) : [])];
   const directors = buildImportedDirectors(selected, machines);
   const copies = new Map<string, CopiedFiles>();
@@ -214,6 +218,23 @@ function reportMissingLips({ driver, services }: DirectorConfig, notes: ImportNo
       service.location,
       `${describeVirtualServer(service)} has no LIP, so DPVS cannot connect to its real servers; add laddr_group_name, or ipvsadm --add-laddr`,
     );
+}
+
+/** Rejects directors that claim the same own address, as happens when a file is copied to the backup unchanged. */
+function reportSharedSources(sources: readonly DirectorSource[], notes: ImportNotes): void {
+  const vips = sources.flatMap(({ config }) => config.instances.flatMap((i) => i.vips.map((vip) => vip.address.text)));
+  const owners = new Map<string, DirectorConfig>();
+  for (const { config } of sources)
+    for (const { source, keywordLocations, location } of config.instances) {
+      if (!source || vips.includes(source.text) || isLinkLocal(source)) continue;
+      const owner = owners.get(source.text) ?? config;
+      owners.set(source.text, owner);
+      if (owner !== config)
+        notes.addError(
+          keywordLocations.get('unicast_src_ip') ?? keywordLocations.get('mcast_src_ip') ?? location,
+          `${source.text} is also the source address of the director in ${toDisplayPath(owner.file)}; give each director its own address`,
+        );
+    }
 }
 
 /** Assigns a name to each distinct service. Directors in a cluster usually define the same ones. */

@@ -12,9 +12,13 @@ import {
 import { findLastStatement, getCommandProgram, stripShell } from '../keepalived/statements.ts';
 import { findRelocatedProgram, isProgramAvailable } from './health.ts';
 import type { StandIns, TrackerSwitch } from './input.ts';
+import { findLocalServers } from './local-servers.ts';
 
 /** The file to which the stand-ins of notify scripts append their command line, and the mail sink its mail. */
 export const NOTIFICATION_LOG = '/tmp/notifications';
+/** The stand-in of a health check script fails if its arguments have the address that is in this file. */
+export const FAILING_SERVER_FILE = '/run/failing-server';
+const HEALTH_CHECK_SCRIPT = `#!/bin/sh\n[ ! -e ${FAILING_SERVER_FILE} ] || ! echo "$*" | grep -qwFf ${FAILING_SERVER_FILE}\n`;
 const WEB_SERVER = 'nginx';
 const MAX_IDLE_PROCESSES = 8;
 /** Restricts what goes into generated commands. */
@@ -59,6 +63,14 @@ export function planStandIns(
     const use = config.instances.flatMap(({ tracked }) => tracked).find((item) => getTrackerKey(item) === key);
     const weight = use?.weight ?? tracker.weight;
     standIns.switches.set(key, addTrackerStandIn(standIns, { ...tracker, weight }, scripts, notes));
+  }
+  for (const { server, program } of findLocalServers(config)) {
+    const report = (text: string) => notes.replace(server.statement.location, text);
+    standIns.ports.add(`${server.port}/tcp`);
+    report(
+      `the program on port ${server.port}, by ${WEB_SERVER}, assuming that this real server is the director itself`,
+    );
+    addServiceManagers(standIns, findScriptDependencies('', scripts.get(program) ?? ''), report);
   }
   for (const program of config.programs) adaptProgramPath(standIns, program, notes);
   for (const program of config.programs.filter(({ statement }) => statement.tokens[0] !== 'script'))
@@ -130,8 +142,8 @@ function addProgramStandIn(
     return;
   }
   if (!executables.has(target))
-    executables.set(target, isHealthCheck ? '#!/bin/sh\n' : `#!/bin/sh\necho "$0 $*" >> ${NOTIFICATION_LOG}\n`);
-  notes.replace(location, `${path}, by a script that ${isHealthCheck ? 'always succeeds' : 'logs its calls'}`);
+    executables.set(target, isHealthCheck ? HEALTH_CHECK_SCRIPT : `#!/bin/sh\necho "$0 $*" >> ${NOTIFICATION_LOG}\n`);
+  notes.replace(location, `${path}, by a script that ${isHealthCheck ? 'fails only on demand' : 'logs its calls'}`);
 }
 
 function addTrackerStandIn(
@@ -216,16 +228,24 @@ function addDependencies(
     standIns.setup.add(`mkdir -p ${dirname(page)} && echo stand-in > ${page}`);
     report(`${page}, by a short text`);
   }
-  for (const path of dependencies.serviceManagers.flatMap((manager) => getStandInPath(manager) ?? [])) {
-    standIns.executables.set(path, SERVICE_MANAGER);
-    report(`${path.startsWith('/etc/') ? path : basename(path)}, by a script that can stop but not start a program`);
-  }
+  addServiceManagers(standIns, dependencies, report);
   // The ports may belong to any of the processes, so they close with each.
   const groups = dependencies.hasAlternatives || processes.length === 0 ? [processes] : processes.map((name) => [name]);
   return groups.map((group) => ({
     ...switchScriptPrograms([...new Set([...group, ...listeners])], dependencies),
     processes: listeners.length === 0 ? group : undefined,
   }));
+}
+
+function addServiceManagers(
+  { executables }: StandIns,
+  { serviceManagers }: ScriptDependencies,
+  report: (text: string) => void,
+): void {
+  for (const path of serviceManagers.flatMap((manager) => getStandInPath(manager) ?? [])) {
+    executables.set(path, SERVICE_MANAGER);
+    report(`${path.startsWith('/etc/') ? path : basename(path)}, by a script that can stop but not start a program`);
+  }
 }
 
 /** Opens the ports that a script tests, and returns the names of their programs. */

@@ -1,5 +1,6 @@
 // Building blocks of the steps of an imported scenario, in the notation of the lab file.
 import { formatEndpoint } from '../../core/net/cidr.ts';
+import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import type { ConfigLocation } from '../keepalived/source-location.ts';
 import type { ImportContext, ProbeTarget } from './context.ts';
 import type { SharedVrrpInstance } from './directors.ts';
@@ -49,4 +50,14 @@ export function rankMembers({ members }: SharedVrrpInstance): SharedVrrpInstance
 export function hasFixedMaster(shared: SharedVrrpInstance): boolean {
   const [first, second] = rankMembers(shared);
   return first?.priority !== second?.priority && (first?.instance.preempt || first?.instance.startsAsMaster) === true;
+}
+
+/** Returns the longest time in which the health checks of a service notice a change. */
+export function maxDetectionMs({ realServers, intervalMs }: VirtualServerConfig): number {
+  const checkers = realServers.flatMap((r) => r.checkers);
+  return Math.max(
+    ...checkers.map(
+      (c) => (c.intervalMs ?? intervalMs) * Math.max(1, c.pages.length) + c.retry * c.retryDelayMs + c.timeoutMs,
+    ),
+  );
 }

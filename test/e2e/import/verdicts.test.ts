@@ -5,6 +5,7 @@ import { expect, it } from 'vitest';
 import { runLab, runLabOk } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import {
+  renderDatabaseDirector,
   renderInstance,
   renderPair,
   renderRouterPair,
@@ -74,6 +75,24 @@ it.concurrent.for([
     { 'a.conf': renderMail('192.0.2.25') + renderInstance(100) + SMTP_SERVICE },
     /pass health\.[\s\S]*FRONT - Entering MASTER state/,
   ],
+  [
+    'database',
+    {
+      'a.conf': renderDatabaseDirector(100, '10.40.0.11', 'nopreempt'),
+      'down.sh': '#!/bin/sh\nsystemctl stop keepalived\n',
+    },
+    /10\.40\.0\.11:3306 fails on lb1[\s\S]*10\.40\.0\.12:3306 fails on lb2/,
+  ],
+  [
+    'misc-check',
+    {
+      'a.conf': renderVirtualServer().replaceAll(
+        /(\S+) 80 \{\s+TCP_CHECK \{[^}]+/g,
+        '$1 80 {\n MISC_CHECK {\n misc_path "/opt/gone.sh $1"\n',
+      ),
+    },
+    /rs1 is not in the table[\s\S]*rs1 has weight 1/,
+  ],
   ['quorum', { 'a.conf': renderVirtualServer('quorum 2') }, /rs1 stops nginx/],
   ['routers', renderRouterPair(SYNC_GROUP), /the directors are routers/],
   [
@@ -107,6 +126,14 @@ it.concurrent.for([
     'notify',
     { ...renderPair((p) => renderInstance(p, 'notify_master /opt/promote.sh')), 'promote.sh': 'touch /tmp/promoted\n' },
     /can execute \/opt\/promote\.sh \(the import found that it has no #! line\)\n {2}FAIL run lb1/,
+  ],
+  [
+    'database-stays',
+    {
+      ...renderPair((p) => renderDatabaseDirector(p, `10.40.0.${p + 1}`)),
+      'down.sh': '#!/bin/sh\npkill keepalive_d\n',
+    },
+    /3306 fails on lb1[\s\S]*FAIL expect\.master/,
   ],
   ['pipe', renderTrackingPair('/usr/bin/netstat -ltn | grep :5432'), /FAIL expect\.master/],
   [

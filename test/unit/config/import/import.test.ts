@@ -639,7 +639,7 @@ describe('reports unsupported service settings with their location', () => {
     ['real_server 10.0.0.2 80 { SMTP_CHECK { connect_port 25 } }', /k\.conf:3 .*SMTP only on the service port/],
     [
       'real_server 10.0.0.2 80 { MISC_CHECK { misc_path /opt/x } }',
-      /k\.conf:3 \/opt\/x, by a script that always succeeds/,
+      /k\.conf:3 \/opt\/x, by a script that fails only on demand/,
     ],
     ['real_server 10.0.0.2 80 { uthreshold 9 }', /k\.conf:3 .*uthreshold/],
     ['real_server 127.0.0.1 80 { }', /k\.conf:3 .*real_server 127\.0\.0\.1 is the director itself/],

@@ -5,6 +5,7 @@ import { formatCaveats } from '../../../../src/report/terminal/caveats.ts';
 import { declareStepChecks } from '../../../../src/verify/steps/plan.ts';
 import { type ImportedFixture, importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
 import {
+  renderDatabaseDirector,
   renderInstance,
   renderPair,
   renderRouterPair,
@@ -361,6 +362,23 @@ it('supplies the port and the page that a script has in variables', () => {
   );
   expect(result.yaml).toContain('svc stop port-8080');
   expect(readCopy(result, 'lb1/stand-ins/setup.sh')).toContain('> /var/www/html/index.html');
+});
+
+it('rejects two directors with the same source address, at its line', () =>
+  expect(tryImportFixture(renderPair((p) => renderInstance(p, 'unicast_src_ip 10.40.0.11')))).toMatch(
+    /^b\.conf:8:1 10\.40\.0\.11 is also the source address of the director in a\.conf/,
+  ));
+
+describe('a single real server with a notify_down script', () => {
+  it('is the director itself, and its stand-in script must run', () => {
+    const result = importFixture({ 'a.conf': renderDatabaseDirector(100, '10.40.0.11') });
+    expect(getNode(result.lab, 'lb1').interfaces[0]?.addresses[0]?.address).toBe('10.40.0.11');
+    expect(readCopy(result, 'lb2/keepalived.conf')).toContain('real_server 10.40.0.12 3306');
+    expect(listSteps(result)).toContain('lb1: grep -F /opt/down.sh /tmp/notifications');
+  });
+
+  it('is another machine if both directors forward to it', () =>
+    expect(listSteps(importFixture(renderPair((p) => renderDatabaseDirector(p, '10.40.0.21'))))).toContain('health'));
 });
 
 it('lets nginx stand in on a tracked port that a director may also serve as a real server', () => {
