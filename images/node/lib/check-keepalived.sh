@@ -11,7 +11,7 @@
 set -u
 mode=$1
 shift
-case $(grep -rhosE 'enable_script_security|script_user|keepalived_script' /etc/keepalived) in
+case $(grep -rhosE '^[^#!]*(enable_script_security|script_user|keepalived_script)' /etc/keepalived) in
   *keepalived_script*) needs_user=yes ;;
   *script_user*) needs_user= ;;
   *enable*) needs_user=yes ;;

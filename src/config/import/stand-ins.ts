@@ -9,7 +9,7 @@ import {
   findScriptDependencies,
   type ScriptDependencies,
 } from '../keepalived/script-dependencies.ts';
-import { findLastStatement, getCommandProgram, stripShell } from '../keepalived/statements.ts';
+import { findLastStatement, findStatements, getCommandProgram, stripShell } from '../keepalived/statements.ts';
 import { findRelocatedProgram, isProgramAvailable } from './health.ts';
 import type { StandIns, TrackerSwitch } from './input.ts';
 import { findLocalServers } from './local-servers.ts';
@@ -82,11 +82,23 @@ export function planStandIns(
     standIns.setup.add(`getent passwd ${user} > /dev/null || useradd -g ${group} ${user}`);
     notes.replace(location, `the user ${user}, by one that the lab creates if it is missing`);
   }
+  reportDefaultScriptUser(config, notes);
   addNamespace(standIns, config, notes);
   const { host = '' } = config.mailServer ?? {};
   if (SAFE_NAME.test(host) && /[a-z]/i.test(host))
     standIns.setup.add(`getent hosts ${host} > /dev/null || echo 127.0.0.1 ${host} >> /etc/hosts`);
   return standIns;
+}
+
+/** images/node/lib/check-keepalived.sh creates this user. Debian's package does not. */
+function reportDefaultScriptUser({ tree, programs }: DirectorConfig, notes: ImportNotes): void {
+  const globals = findStatements(tree, 'global_defs').flatMap(({ block }) => block ?? []);
+  const security = findLastStatement(globals, 'enable_script_security');
+  if (!security || programs.length === 0 || findLastStatement(globals, 'script_user')) return;
+  notes.replace(
+    security.location,
+    'the user keepalived_script, by one that the lab creates; if your machine lacks it, keepalived disables the scripts that name no user',
+  );
 }
 
 /** Gives the director's only network namespace the name under which keepalived enters it (ip-netns(8)). */

@@ -69,6 +69,13 @@ it.concurrent.for([
     renderPair((p) => renderScript('/usr/bin/killall -0 haproxy', 'user haproxy') + renderInstance(p, TRACK_SCRIPT)),
     /the user haproxy, by one/,
   ],
+  [
+    'comment',
+    renderPair(
+      (p) => `! enable_script_security\n${renderScript('/usr/bin/pidof haproxy')}${renderInstance(p, TRACK_SCRIPT)}`,
+    ),
+    /haproxy, by an idle process/,
+  ],
   ['ping', renderTrackingPair('/usr/bin/ping -c1 192.0.2.1'), /the host that ping contacts/],
   [
     'mail',

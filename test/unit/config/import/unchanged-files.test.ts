@@ -364,6 +364,15 @@ it('supplies the port and the page that a script has in variables', () => {
   expect(readCopy(result, 'lb1/stand-ins/setup.sh')).toContain('> /var/www/html/index.html');
 });
 
+it.each([
+  ['enable_script_security', true],
+  ['enable_script_security\n  script_user root', false],
+  ['! enable_script_security', false],
+])('with %j, lists the user keepalived_script as a stand-in: %s', (globals, isListed) => {
+  const conf = `global_defs {\n  ${globals}\n}\n${renderScript('/usr/bin/pidof haproxy')}${renderInstance(100, TRACK_SCRIPT)}`;
+  expect(importFixture({ 'a.conf': conf }).yaml.includes('the user keepalived_script')).toBe(isListed);
+});
+
 it('rejects two directors with the same source address, at its line', () =>
   expect(tryImportFixture(renderPair((p) => renderInstance(p, 'unicast_src_ip 10.40.0.11')))).toMatch(
     /^b\.conf:8:1 10\.40\.0\.11 is also the source address of the director in a\.conf/,
