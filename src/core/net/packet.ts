@@ -66,6 +66,8 @@ export interface TcpPacket extends IpPacket {
   readonly srcPort: number;
   readonly dstPort: number;
   readonly seq: number;
+  /** The Identification field of IPv4 (RFC 791). Linux increments it for each packet of a connection. */
+  readonly ipId?: number;
   /** The acknowledgement number, if the ACK flag is set. */
   readonly ackSeq?: number;
   /** What the first SACK block reports: data beyond a gap (RFC 2018), or data that arrived twice (RFC 2883). */

@@ -156,7 +156,9 @@ function parseIpv4(data: Buffer, common: PacketBase, outer?: OuterHeader): Packe
   };
   if (common.vlan !== undefined) ip.vlan = common.vlan;
   if (outer) ip.outer = outer;
-  return parseTransport(data.readUInt8(9), data.subarray(headerLength, length), ip, 4, data.subarray(20, headerLength));
+  const [protocol, payload] = [data.readUInt8(9), data.subarray(headerLength, length)];
+  if (protocol === PROTO_TCP) return parseTcp(payload, ip, data.readUInt16BE(4));
+  return parseTransport(protocol, payload, ip, 4, data.subarray(20, headerLength));
 }
 
 function parseIpv6(data: Buffer, common: PacketBase, outer?: OuterHeader): Packet | undefined {
@@ -300,7 +302,7 @@ function parseSctp(data: Buffer, ip: IpHeader): Packet {
   };
 }
 
-function parseTcp(data: Buffer, ip: IpHeader): Packet {
+function parseTcp(data: Buffer, ip: IpHeader, ipId?: number): Packet {
   const flags = data.readUInt8(13);
   const headerLength = (data.readUInt8(12) >> 4) << 2;
   const options = data.subarray(20, headerLength);
@@ -327,6 +329,7 @@ function parseTcp(data: Buffer, ip: IpHeader): Packet {
   if (ip.vlan !== undefined) tcp.vlan = ip.vlan;
   if (ip.outer) tcp.outer = ip.outer;
   if (toa) tcp.toa = toa;
+  if (ipId !== undefined) tcp.ipId = ipId;
   if (tcp.syn) tcp.window = data.readUInt16BE(14);
   if (!tcp.ack) return tcp;
   tcp.ackSeq = data.readUInt32BE(8);

@@ -50,14 +50,21 @@ export function findLossyTransfers(transfers: readonly TcpTransfer[]): readonly 
   return transfers.filter((t) => hasLoss(t.sent, t.received, roundTripUs) || hasLoss(t.received, t.sent, roundTripUs));
 }
 
+/** Returns whether the sender is known to have sent one packet before another. The IDs wrap at 2^16. */
+function wasSentBefore(a: TcpPacket, b: TcpPacket): boolean {
+  return a.ipId !== undefined && b.ipId !== undefined && (a.ipId - b.ipId) << 16 < 0;
+}
+
 /**
  * A segment was lost if the receiver reported a gap and the sender filled it. Reordering between CPUs also leaves gaps,
- * but they close faster than a retransmission could, or the receiver then reports a duplicate (D-SACK, RFC 2883).
+ * but the late segment was sent first, closes the gap faster than a retransmission could, or is then reported as a
+ * duplicate (D-SACK, RFC 2883).
  */
 function hasLoss(data: readonly TcpPacket[], acks: readonly TcpPacket[], roundTripUs: number): boolean {
   const retransmissions = data.filter((late) => {
     const overtaking = data.find((p) => bytesBetween(late.seq, p.seq) > 0);
     if (late.payload.length === 0 || !overtaking || late.timeUs - overtaking.timeUs < roundTripUs / 2) return false;
+    if (wasSentBefore(late, overtaking)) return false;
     const reports = acks.filter((p) => p.ackSeq === late.seq && p.payload.length === 0);
     return reports.some((p) => p.sack === 'gap') || reports.length > DUPLICATE_ACK_THRESHOLD;
   });

@@ -33,6 +33,8 @@ describe.each([
     ['a reported gap is filled', 1, [gap, late]],
     ['the gap closes faster than a retransmission', 0, [gap, data(10.9, { seq: 100, payload })]],
     ['the retransmission was spurious', 0, [gap, late, ack(12, { sack: 'duplicate' })]],
+    ['the late segment was sent first', 0, [gap, { ...late, ipId: 65_535 }]],
+    ['the late segment was sent last', 1, [gap, { ...late, ipId: 1 }]],
     ['the gap is elsewhere', 0, [{ ...gap, ackSeq: 99 }, late]],
     ['the late packet has no data', 0, [gap, data(11, { seq: 100 })]],
     ['two duplicate ACKs', 0, [...Array(3).fill(ack(10, { ackSeq: 100 })), late]],
@@ -41,7 +43,11 @@ describe.each([
     ['another connection', 0, [gap, { ...late, srcPort: 2, dstPort: 2 }]],
     ['the port is reused', 0, [gap, sent(10.5, { syn: true }), late]],
   ])('%s', (_name, count, packets) => {
-    const transfers = findTcpTransfers(lab, round.uploads, [...HANDSHAKE, data(10, { seq: 200, payload }), ...packets]);
+    const transfers = findTcpTransfers(lab, round.uploads, [
+      ...HANDSHAKE,
+      data(10, { seq: 200, payload, ipId: 0 }),
+      ...packets,
+    ]);
     expect(findLossyTransfers(transfers)).toHaveLength(count);
   });
 });
