@@ -68,7 +68,7 @@ export function planStandIns(
     const report = (text: string) => notes.replace(server.statement.location, text);
     standIns.ports.add(`${server.port}/tcp`);
     report(
-      `the program on port ${server.port}, by ${WEB_SERVER}, assuming that this real server is the director itself`,
+      `the program on port ${server.port}, by ${WEB_SERVER}; this real server is assumed to be the director itself, unless the others forward to it too`,
     );
     addServiceManagers(standIns, findScriptDependencies('', scripts.get(program) ?? ''), report);
   }

@@ -1,6 +1,7 @@
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import { findStartupEndIndex } from '../../nodes/keepalived/log.ts';
+import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 
 /**
@@ -48,12 +49,27 @@ export function findTimerStartUs(
   const transitions = lines.filter(({ text }) => text.includes(') Entering BACKUP STATE'));
   // A custom configuration may name its instances differently.
   const backup = transitions.find(({ text }) => text.includes(`(${vrrp.name})`)) ?? transitions.at(-1);
-  const completeUs = lines.find(({ text }) => text.includes('Startup complete'))?.timeUs ?? 0;
-  const firstResultsUs = completeUs + 1000 * FIRST_SCRIPT_RESULT_MS;
-  const priority = lines.findLast(
-    ({ text, timeUs }) => timeUs <= firstResultsUs && text.includes(`(${vrrp.name}) Changing effective priority`),
-  );
+  const priority = findInitialPriorityChange(lines, vrrp);
   // vrrp_register_workers in vrrp_scheduler.c starts no timer until every instance has its initial state.
   const initialized = transitions.findLast(({ text }) => text.includes('(init)'));
   return backup && Math.max(backup.timeUs, initialized?.timeUs ?? 0, priority?.timeUs ?? 0);
+}
+
+/** Returns the last change of an instance's priority during startup, or by a script's result just afterwards. */
+function findInitialPriorityChange(lines: readonly RecordingEntry<'log'>[], { name }: VrrpInstance) {
+  const findTimeUs = (part: string) => lines.find(({ text }) => text.includes(part))?.timeUs;
+  const completeUs = findTimeUs('Startup complete') ?? 0;
+  // A change that follows the takeover cannot have delayed it.
+  const takeoverUs = findTimeUs(`(${name}) Entering MASTER STATE`) ?? Number.POSITIVE_INFINITY;
+  const deadlineUs = Math.min(completeUs + 1000 * FIRST_SCRIPT_RESULT_MS, takeoverUs);
+  const followsScript = (index: number) =>
+    lines
+      .slice(0, index)
+      .findLast(({ text }) => /VRRP_Script\(|\) (?!Changing effective priority)/.test(text))
+      ?.text.includes('VRRP_Script(');
+  return lines.findLast(
+    ({ text, timeUs }, i) =>
+      text.includes(`(${name}) Changing effective priority`) &&
+      (timeUs <= completeUs || (timeUs <= deadlineUs && followsScript(i))),
+  );
 }

@@ -241,19 +241,27 @@ describe('after healing', () => {
       `${verdict}: first advert from lb1 after ${text}`,
     ),
   );
+  const scriptResult = 'VRRP_Script(a) succeeded';
   it.each([
-    [2400, 'passed'],
-    [3400, 'passed'],
-    [3401, 'failed'],
-  ])('return.master with a priority change at %i ms and the end of startup at 2400 ms has %s', (ms, verdict) => {
-    const logs = [
-      log('lb1', 'Starting Keepalived v2.3.3', 1900),
-      log('lb1', '(VI) Entering BACKUP STATE (init)', 2000),
-      log('lb1', '(VI) Changing effective priority from 100 to 192', ms),
-      log('lb1', 'Startup complete', 2400),
-    ];
-    expect(evaluate(killed, [steady('lb1', 5650)], logs)).toMatch(new RegExp(`^${verdict}`));
-  });
+    [2400, [], 'passed'],
+    [2401, [], 'failed'],
+    [3400, [scriptResult], 'passed'],
+    [3401, [scriptResult], 'failed'],
+    [3400, [scriptResult, '(VI) master set to 10.0.0.12'], 'failed'],
+    [3400, ['(VI) Entering MASTER STATE', scriptResult], 'failed'],
+  ])(
+    'return.master with startup ending at 2400 ms and a priority change at %i ms after %j has %s',
+    (ms, lines, verdict) => {
+      const logs = [
+        log('lb1', 'Starting Keepalived v2.3.3', 1900),
+        log('lb1', '(VI) Entering BACKUP STATE (init)', 2000),
+        log('lb1', 'Startup complete', 2400),
+        ...lines.map((line) => log('lb1', line, ms - 1)),
+        log('lb1', '(VI) Changing effective priority from 100 to 192', ms),
+      ];
+      expect(evaluate(killed, [steady('lb1', 5650)], logs)).toMatch(new RegExp(`^${verdict}`));
+    },
+  );
   it.each([
     [5650, 'passed'],
     [5700, 'failed'],
