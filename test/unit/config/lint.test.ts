@@ -949,6 +949,8 @@ const CASES: Readonly<
       [() => lintService('sh-port\nlvs_sched sh'), 'k.conf:8 sh-port'],
       [() => lintService('retry 0'), 'k.conf:8 retry 0'],
       [() => lintService('', 'retry 0'), 'k.conf:11 retry 0'],
+      [() => lintService('', 'UDP_CHECK {\nrequire_reply\nmin_reply_length 4\n}'), 'k.conf:13 min_reply_length 4'],
+      [() => lintTracking('vrrp_script S {\nscript /c.sh\nweight -30\ninit_fail\n}\n'), 'k.conf:4 init_fail'],
       [
         () => lintService('persistence_granularity 255.0.0.0', '', 'group G'),
         'k.conf:8 persistence_granularity 255.0.0.0',
@@ -956,6 +958,8 @@ const CASES: Readonly<
     ],
     valid: [
       () => lintService('lvs_sched sh\nsh-port'),
+      () => lintService('', 'UDP_CHECK {\nrequire_reply XX\nmin_reply_length 4\n}'),
+      () => lintTracking('vrrp_script S {\nscript /c.sh\nweight 30\ninit_fail\n}\n'),
       () => lintService('retry 1', 'TCP_CHECK {\nretry 0\n}'),
       () => lintService('persistence_granularity 255.0.0.0'),
     ],

@@ -13,25 +13,38 @@ function findIgnoredSettings({ tokens, block = [] }: ConfigStatement): readonly 
   const zeroRetries = [block, ...findStatements(block, 'real_server').map((server) => server.block ?? [])]
     .flatMap((statements) => findStatements(statements, 'retry'))
     .filter((retry) => retry.tokens[1] === '0');
+  const replyLengths = findStatements(block, 'real_server')
+    .flatMap((server) => findStatements(server.block ?? [], 'UDP_CHECK'))
+    .filter((checker) => readStringArg(checker.block ?? [], 'require_reply') === undefined)
+    .flatMap((checker) => findStatements(checker.block ?? [], 'min_reply_length', 'max_reply_length'));
   return [
     ...earlyFlags.map((flag) => reportAt(flag, `${flag.tokens[0]} is ignored because it comes before the scheduler`)),
     ...granularities.map((granularity) =>
       reportAt(granularity, 'persistence_granularity is ignored with a group: clients persist by single address'),
     ),
     ...zeroRetries.map((retry) => reportAt(retry, 'retry 0 is ignored outside a checker')),
+    ...replyLengths.map((limit) => reportAt(limit, `${limit.tokens[0]} is ignored unless require_reply has a pattern`)),
   ];
+}
+
+function findIgnoredInitialState({ block = [] }: ConfigStatement): readonly LintFinding[] {
+  const isNegative = Number(readStringArg(block, 'weight')) < 0;
+  return (isNegative ? findStatements(block, 'init_fail') : []).map((statement) =>
+    reportAt(statement, 'init_fail is ignored with a negative weight: the priority drops only after the first run'),
+  );
 }
 
 export const ignoredSettingRule: LintRule = {
   id: 'ignored-setting',
   title: 'a setting that keepalived ignores where it is',
   reason:
-    'keepalived 2.3.3 ignores the flags of sh and mh above `lvs_sched`, `retry 0` in a virtual_server or real_server, and `persistence_granularity` in a virtual_server that uses a group. keepalived.conf(5) mentions none of these restrictions.',
-  fix: 'Move the flags below the scheduler and `retry 0` into the checker. To use a granularity, write one virtual_server for each address.',
+    'keepalived 2.3.3 ignores the flags of sh and mh above `lvs_sched`, `retry 0` in a virtual_server or real_server, `persistence_granularity` in a virtual_server that uses a group, the reply lengths of a UDP_CHECK without a reply pattern, and `init_fail` with a negative weight. keepalived.conf(5) mentions none of these restrictions.',
+  fix: 'Move the flags below the scheduler and `retry 0` into the checker. To use a granularity, write one virtual_server for each address. Give `require_reply` the pattern `XX`, which matches any byte. Use `init_fail` with a positive weight.',
   find: (subject) =>
-    getUpstreamConfigs(subject).flatMap(({ tree }) =>
-      findStatements(tree, 'virtual_server').flatMap(findIgnoredSettings),
-    ),
+    getUpstreamConfigs(subject).flatMap(({ tree }) => [
+      ...findStatements(tree, 'virtual_server').flatMap(findIgnoredSettings),
+      ...findStatements(tree, 'vrrp_script').flatMap(findIgnoredInitialState),
+    ]),
 };
 
 function findImpliedServiceSettings(service: ConfigStatement): readonly LintFinding[] {
