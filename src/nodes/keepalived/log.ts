@@ -102,9 +102,18 @@ function parseConfigLoad(messages: readonly string[], lineIndex: number): Config
     kind: STARTUP_BEGIN.test(messages[0] ?? '') ? 'startup' : 'reload',
     lineIndex,
     refusal: REFUSAL.exec(messages[end] ?? '')?.[0],
-    warnings: [...new Set(warnings)],
+    // One process names the file, and another gives only the line.
+    warnings: [...new Set(warnings)].filter(
+      (warning) => !warning.startsWith('(Line ') || !warnings.some((other) => other.endsWith(`: ${warning.slice(1)}`)),
+    ),
     complete: end >= 0,
   };
+}
+
+/** Returns the warnings of the latest startup or reload that disable or ignore a tracked item. */
+export function findTrackerWarnings(log: string): readonly string[] {
+  const { warnings = [] } = parseConfigLoads(log.split('\n')).at(-1) ?? {};
+  return warnings.filter((warning) => /\btrack(ed)?[ _](script|file|process|interface)\b/.test(warning));
 }
 
 /** Shows that VRRP is running. keepalived 2.0 logs only the state transition. */

@@ -188,8 +188,10 @@ function evaluateTakeover(
     return evaluateTimer(recording, timer, undefined, `no adverts from ${formatAlternatives(candidates)}`);
   const rival = senders.find((s) => s !== master && s.node !== muted);
   const errorMs = (timer.errorMs ?? 0) + measureTakeoverBacklogMs(recording, master.node, first.timeUs);
+  const [priority, expectedPriority] = [getPriority(vrrp, master), getVrrpMember(vrrp, master.node).priority];
+  const event = `first advert from ${master.node}${priority < expectedPriority ? ` (priority ${priority} instead of ${expectedPriority})` : ''}`;
   const result = {
-    ...evaluateTimer(recording, { ...timer, errorMs }, first.timeUs, `first advert from ${master.node}`),
+    ...evaluateTimer(recording, { ...timer, errorMs }, first.timeUs, event),
     ...citeFrames([first, ...senders.map((s) => s.packet)]),
   };
   if (result.verdict === 'failed') return result;

@@ -82,11 +82,11 @@ function readBlocks(lab: Lab, node: LabNode, text: string): readonly SettingsBlo
   const { configId: host = node.name, environment } = node;
   const lines = preprocessConfigFrom(files, keepalived.path, { host, environment }, notes);
   const config = readDirectorConfig(lines, { host, marks }, notes);
-  const hook = { notify: config.programs.some(({ statement }) => statement.tokens[0]?.startsWith('notify')) };
+  const notifies = config.programs.some(({ statement }) => statement.tokens[0]?.startsWith('notify'));
   return [
     ...config.services.map((service) => toServiceBlock(lab, service)),
     ...config.instances.map((instance) => toInstanceBlock(lab, config, instance)),
-    { title: 'a vrrp_instance', cause: 'hook', settings: { hook } },
+    ...(notifies ? [{ title: 'notify script', cause: 'hook', settings: {} } as const] : []),
   ];
 }
 

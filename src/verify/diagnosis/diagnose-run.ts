@@ -16,8 +16,8 @@ const REQUEST_CHECKS =
 
 /**
  * Names the causes of a run's failures: one for the first step that failed, and one for each later step that failed
- * because of a different node and setting. An unknown cause comes last. `results` must be in the order in which they
- * were reported.
+ * because of a different node and setting. Warnings about a configuration follow, and an unknown cause comes last.
+ * `results` must be in the order in which they were reported.
  */
 export function diagnoseRun(
   { lab, entries, capture }: SavedRun,
@@ -26,13 +26,16 @@ export function diagnoseRun(
   const log = new EntryLog();
   const pending = [...results];
   const symptomsByStep: Symptom[][] = [];
+  // A warning may be harmless, so it must not hide the cause of another failure.
+  const warnings = new Map<string, Diagnosis>();
   for (const [index, entry] of entries.entries()) {
     log.append(entry);
     if (entry.kind === 'step') symptomsByStep.push([]);
     if (entry.kind !== 'checkpoint') continue;
     for (const failure of pending.splice(0, entry.checks.length).filter(({ verdict }) => verdict === 'failed')) {
       const incident = new Incident(new Recording(lab, log, capture, entry), failure, findSnapshots(entries, index));
-      symptomsByStep.at(-1)?.push(...listSymptoms(incident));
+      if (failure.id === 'configuration.clean') warnings.set(failure.actual, diagnoseWarnings(incident));
+      else symptomsByStep.at(-1)?.push(...listSymptoms(incident));
     }
   }
   const diagnoses = symptomsByStep.flatMap((symptoms) => toDiagnosis(symptoms) ?? []);
@@ -44,7 +47,21 @@ export function diagnoseRun(
           cause !== 'unknown' && (earlier.cause === 'unknown' || !earlier.nodes.some((node) => nodes.includes(node))),
       ),
   );
-  return distinct.sort((a, b) => Number(a.cause === 'unknown') - Number(b.cause === 'unknown'));
+  return [...distinct, ...warnings.values()].sort(
+    (a, b) => Number(a.cause === 'unknown') - Number(b.cause === 'unknown'),
+  );
+}
+
+function diagnoseWarnings(incident: Incident): Diagnosis {
+  const { nodes } = describeFailedCheck(incident);
+  const summary = `On ${formatList(nodes)}, the configuration was loaded with warnings.`;
+  return {
+    cause: 'configuration',
+    nodes,
+    summary,
+    evidence: [incident.failure.actual],
+    fix: USUAL_FIXES.configuration,
+  };
 }
 
 function listSymptoms(incident: Incident): readonly Symptom[] {

@@ -4,11 +4,13 @@ import type { RealServer, Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
+import { pinsClientsToDeadServers } from '../../nodes/faults/health-budget.ts';
 import {
   findAdvertRejection,
   findFailingTrackScripts,
   findFaultStateMessages,
   findServerRemovalMessage,
+  findTrackerWarnings,
 } from '../../nodes/keepalived/log.ts';
 import { findAdvertSenders } from '../checks/vrrp-sender.ts';
 import type { Suspect } from './causes.ts';
@@ -17,7 +19,7 @@ import { isListening } from './node-settings.ts';
 
 /** Explains why a service or its real servers are not in a director's table. Returns nothing if they all are. */
 export function explainTable(incident: Incident, directors = incident.directors): readonly Suspect[] {
-  const { recording, service, fault } = incident;
+  const { recording, service } = incident;
   if (!service || service.unbalanced) return [];
   return directors.flatMap((node): readonly Suspect[] => {
     const configured = incident.findSuspects([node], 'service', 'program');
@@ -28,7 +30,9 @@ export function explainTable(incident: Incident, directors = incident.directors)
     if (!entry && service.suspends === 'table') return configured;
     if (!entry) return [...configured, missing(`virtual server ${formatEndpoint(service.vip, service.port)}`)];
     return service.realServers
-      .filter((server) => server.node !== fault?.node && server.weight > 0 && !findRealServerRow(entry, server)?.weight)
+      .filter(
+        (server) => !incident.isFaulty(server.node) && server.weight > 0 && !findRealServerRow(entry, server)?.weight,
+      )
       .flatMap((server) => {
         const log = incident.readLog(node).split('\n');
         const removal = findServerRemovalMessage(log, [server.address]);
@@ -82,8 +86,11 @@ export function explainHealthCheck(
 
 /** Explains why a director keeps using a real server that has failed. */
 export function explainSlowRemoval(incident: Incident, directors: readonly string[]): readonly Suspect[] {
-  const { service, fault, lab } = incident;
-  const text = `${service?.name} has no health check, so ${fault?.node} stays in the table after it fails`;
+  const { service, lab } = incident;
+  const failed = service?.realServers.find(({ node }) => incident.isFaulty(node))?.node ?? incident.fault?.node;
+  const text = `${service?.name} has no health check, so ${failed} stays in the table after it fails`;
+  const keptText = `inhibit_on_failure keeps ${failed} in the table, and persistence keeps sending its clients there`;
+  const keeping = service && pinsClientsToDeadServers(lab, service) ? directors : [];
   const unchecked = directors.filter((node) => !service?.health && !getNode(lab, node).keepalived);
   return [
     ...unchecked.map((node): Suspect => ({ cause: 'no-health-check', node, text })),
@@ -95,7 +102,20 @@ export function explainSlowRemoval(incident: Incident, directors: readonly strin
       'health-check-port',
       'health-check',
     ),
+    ...keeping.map((node): Suspect => ({ cause: 'inhibit-persistent', node, text: keptText })),
   ];
+}
+
+/** Returns a suspect for each message that one of the functions finds in a director's log. */
+function quoteLog(
+  incident: Incident,
+  node: string,
+  ...finders: readonly ((log: string) => string | readonly string[] | undefined)[]
+): readonly Suspect[] {
+  const log = incident.readLog(node);
+  return finders
+    .flatMap((find) => find(log) ?? [])
+    .map((message) => ({ cause: 'vrrp-log', node, text: `keepalived reports "${message}"` }));
 }
 
 /** Explains why VRRP has no master, two masters or the wrong one. */
@@ -106,16 +126,8 @@ export function explainElection(incident: Incident): readonly Suspect[] {
   const isShared = ({ text }: Suspect) =>
     members.every((n) => advertSettings.some((s) => s.node === n && s.text === text));
   const logged = members
-    .filter((node) => node !== incident.fault?.node)
-    .flatMap((node) => {
-      const log = incident.readLog(node);
-      const messages = [
-        findAdvertRejection(log) ?? [],
-        findFaultStateMessages(log),
-        findFailingTrackScripts(log),
-      ].flat();
-      return messages.map((message): Suspect => ({ cause: 'vrrp-log', node, text: `keepalived reports "${message}"` }));
-    });
+    .filter((node) => !incident.isFaulty(node))
+    .flatMap((node) => quoteLog(incident, node, findAdvertRejection, findFaultStateMessages, findFailingTrackScripts));
   return [
     ...incident.findSuspects(members, 'program', 'link'),
     ...advertSettings.filter((suspect) => !isShared(suspect)),
@@ -135,7 +147,9 @@ function findPrecedingCommand({ lab, step }: Incident): Pick<Fault, 'node' | 'te
 export function explainMissingResignation(incident: Incident): readonly Suspect[] {
   const { lab, recording } = incident;
   return incident.instances.flatMap((vrrp): readonly Suspect[] => {
-    const fault = incident.fault ?? (vrrp.track.length > 0 ? findPrecedingCommand(incident) : undefined);
+    const command = findPrecedingCommand(incident);
+    const mayBeTracked = command && (vrrp.track.length > 0 || incident.isFaulty(command.node));
+    const fault = incident.fault ?? (mayBeTracked ? command : undefined);
     const packets = recording.packets({ startUs: recording.nowUs - 2000 * vrrp.advertIntervalMs });
     const [master, rival] = findAdvertSenders(lab, vrrp, packets);
     const backup = vrrp.members.find((member) => member.node !== fault?.node);
@@ -145,12 +159,17 @@ export function explainMissingResignation(incident: Incident): readonly Suspect[
     const hasDropped = vrrp.members.some((member) => member.node === node && priority < member.priority);
     const obstacle =
       priority < backup.priority
-        ? `but ${backup.node} does not preempt: it has nopreempt or preempt_delay, or its own tracker fails too`
+        ? `but ${backup.node} does not preempt: it has nopreempt or preempt_delay, or a lower priority than expected`
         : `which is not below the ${backup.priority} of ${backup.node}`;
     const text = hasDropped
       ? `the track weight lowers the priority to ${priority}, ${obstacle}`
       : `no track_script or track_interface of ${vrrp.name} has reacted to ${fault.text}`;
     const evidence = `${node} still sends adverts for ${vrrp.name} with priority ${priority}`;
-    return [...incident.findSuspects([node], 'vrrp-tracking'), { cause: 'vrrp-tracking', node, text, evidence }];
+    return [
+      ...quoteLog(incident, node, findTrackerWarnings),
+      ...(incident.isFaulty(backup.node) ? [] : quoteLog(incident, backup.node, findFailingTrackScripts)),
+      ...incident.findSuspects([node], 'vrrp-tracking'),
+      { cause: 'vrrp-tracking', node, text, evidence },
+    ];
   });
 }

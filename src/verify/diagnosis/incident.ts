@@ -11,6 +11,7 @@ import {
 import type { Service } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { createStopFault } from '../../nodes/faults/program-effects.ts';
 import { getNetworkStack } from '../../nodes/provision/files.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Cause, Suspect } from './causes.ts';
@@ -31,6 +32,21 @@ export function findActiveFault(recording: Recording): Fault | undefined {
   return step?.kind === 'fault' ? step.fault : undefined;
 }
 
+/** Returns the programs that a `check` step expects to be down: an earlier command stopped them, and none started them. */
+function findStoppedPrograms({ scenario }: Lab, step: Step | undefined): readonly Fault[] {
+  const stopped = new Map<string, Fault>();
+  for (const earlier of step?.kind === 'check' ? scenario.slice(0, scenario.indexOf(step)) : []) {
+    if (earlier.kind !== 'check' || earlier.expect.kind !== 'run') continue;
+    const { node, command } = earlier.expect.run;
+    for (const [, action, program = ''] of command.matchAll(/\bsvc (start|stop) ([\w.-]+)/g)) {
+      const fault = createStopFault(node, program);
+      if (action === 'stop') stopped.set(fault.text, fault);
+      else stopped.delete(fault.text);
+    }
+  }
+  return [...stopped.values()];
+}
+
 /** The settings that injected faults change on purpose. */
 const FAULT_EFFECTS: readonly Cause[] = ['program', 'link', 'firewall'];
 
@@ -45,6 +61,7 @@ export class Incident {
   readonly instances: readonly VrrpInstance[];
   readonly directors: readonly string[];
   readonly snapshots: ReadonlyMap<string, NodeSnapshot>;
+  readonly #stoppedPrograms: readonly Fault[];
   readonly #suspects: readonly Suspect[];
 
   constructor(recording: Recording, failure: CheckResult, snapshots: readonly (NodeSnapshot | OfflineSnapshot)[]) {
@@ -55,6 +72,7 @@ export class Incident {
     this.failure = failure;
     this.step = step;
     this.fault = findActiveFault(recording);
+    this.#stoppedPrograms = findStoppedPrograms(lab, step);
     this.directors = getDirectors(lab).map((director) => director.name);
     this.snapshots = new Map(snapshots.filter((s) => 'output' in s).map((snapshot) => [snapshot.node, snapshot]));
 
@@ -83,13 +101,19 @@ export class Incident {
       .filter((suspect) => !this.#isIntended(suspect));
   }
 
-  /** Returns whether a setting is an expected effect of the step's fault. */
+  /** Returns whether a setting is an expected effect of the step's fault, or of an earlier command. */
   #isIntended({ node, cause, scope, text }: Suspect): boolean {
     const { step, fault, lab } = this;
+    if (this.#stoppedPrograms.some((p) => p.node === node && text === `${p.program} is stopped`)) return true;
     if (step?.kind === 'cut') return node === step.node && text.endsWith(' is down');
     // A director withdraws its route by removing the VIP.
     if (fault && cause === 'address' && scope) return getRoutingDomains(lab).some((d) => d.members.includes(node));
     return node === fault?.node && FAULT_EFFECTS.includes(cause);
+  }
+
+  /** Returns whether the scenario has broken something on a node on purpose. */
+  isFaulty(node: string): boolean {
+    return [this.fault, ...this.#stoppedPrograms].some((fault) => fault?.node === node);
   }
 
   /** Returns the suspects on some nodes, in the order of `causes`. */

@@ -208,7 +208,7 @@ export function explainMissingVip(incident: Incident): readonly Suspect[] {
 function explainLostRequest(incident: Incident, hop: RequestHop, balancer: string | undefined): readonly Suspect[] {
   const { service, fault, directors, lab } = incident;
   const { frame, to } = hop;
-  const hasFault = to === fault?.node && !['reload', 'flush', 'delvip'].includes(fault.kind);
+  const hasFault = incident.isFaulty(to) && !['reload', 'flush', 'delvip'].includes(fault?.kind ?? '');
   const servers = service?.realServers ?? [];
   if (service && !balancer && directors.includes(to)) {
     const stale = explainStaleNeighbour(incident, hop);
@@ -230,7 +230,7 @@ function explainLostRequest(incident: Incident, hop: RequestHop, balancer: strin
         .filter(({ text }) => tableProblems.length > 0 && text.includes('sorry_server')),
       ...tableProblems,
       ...servers.flatMap(({ address }) => incident.findBadRoutes([to], address)),
-      ...(servers.some(({ node }) => node === fault?.node) ? explainSlowRemoval(incident, [to]) : []),
+      ...(servers.some(({ node }) => incident.isFaulty(node)) ? explainSlowRemoval(incident, [to]) : []),
       ...incident.findSuspects([to], 'rp-filter', 'firewall', 'forwarding-method', 'translation'),
       ...incident.findSuspects(
         servers.map(({ node }) => node),

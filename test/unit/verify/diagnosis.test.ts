@@ -282,6 +282,21 @@ describe('a failed election', () => {
     expect(diagnosis?.summary).toBe(`On lb1, ${text}.`);
   });
 
+  it.each([
+    ['lb1', 'Disabling track script alive due to insecure'],
+    ['lb2', 'Script `alive` now returning 2'],
+  ])('is explained by the log of %s, and not by the program that the scenario stopped', (node, message) => {
+    const log = ['Starting Keepalived v2.3.3', message].map((text) => `keepalived: Sun Dec 27 12:00:00 2026: ${text}`);
+    const [diagnosis] = diagnose({
+      lab: createLab('{ run: { on: lb1, command: svc stop app } }, { check: { master: lb2 } }'),
+      packets: [vrrpPacket(1500, { srcMac: getMac('lb1'), priority: 100 })],
+      entries: [{ kind: 'step', timeUs: 0, step: 1 }, ...log.map((line) => logEntry(node, line))],
+      result: { id: 'expect.master', subject: 'VI' },
+      nodes: { lb1: { programs: 'app stopped' } },
+    });
+    expect(diagnosis?.summary).toBe(`On ${node}, keepalived reports "${message}".`);
+  });
+
   it('is not blamed on a setting that the directors share', () =>
     expect(
       diagnose({ result, nodes: { lb1: otherPassword, lb2: { ...otherPassword, iptables: DROP_RULE } } }),
@@ -297,3 +312,30 @@ it('finds no difference in a keepalived.conf that uses defaults, synonyms and ot
   ] as const;
   expect(edits.flatMap((conf) => createSnapshot(LAB, 'lb1', { conf }).differences)).toEqual([]);
 });
+
+it.each([
+  ['svc stop nginx', 'inhibit-persistent'],
+  ['svc stop nginx; svc start nginx', 'program'],
+])('blames a request to a stopped server after `%s` on %s', (command, cause) => {
+  const steps = `{ run: { on: rs, command: "${command}" } }, { check: { responds: web } }`;
+  const [diagnosis] = diagnose({
+    lab: createLab(steps, 'persistence: 60s, health: { tcp: 1s, interval: 2s, inhibit: true }'),
+    entries: [{ kind: 'step', timeUs: 0, step: 1 }],
+    result: { id: 'expect.responds' },
+    nodes: { rs: { programs: 'nginx stopped' } },
+  });
+  expect(diagnosis?.cause).toBe(cause);
+});
+
+it('reports the warnings about a configuration once', () =>
+  expect(diagnose({ result: { id: 'configuration.clean', actual: "lb2: Unknown keyword 'priorty'" } })).toMatchObject([
+    { cause: 'configuration', nodes: ['lb2'], evidence: ["lb2: Unknown keyword 'priorty'"] },
+  ]));
+
+it('does not blame a failed command on a notify script that the lab file lacks', () =>
+  expect(
+    diagnose({
+      result: { id: 'run', subject: 'lb1' },
+      nodes: { lb1: { conf: ['priority 100', 'priority 100\nnotify /opt/notify.sh'] } },
+    }),
+  ).toMatchObject([{ cause: 'unknown' }]));
