@@ -83,3 +83,14 @@ export function importFixture(
   if (typeof result === 'string') throw new Error(result);
   return result;
 }
+
+/** Lists each step as its command, fault, expected master or kind. Requests are left out. */
+export function listImportedSteps({ lab }: ImportedFixture): readonly string[] {
+  return lab.scenario.flatMap((step) => {
+    if (step.kind === 'fault') return step.fault.text;
+    if (step.kind !== 'check') return step.kind;
+    const { expect: e } = step;
+    if (e.kind === 'run') return e.run.command.startsWith('curl') ? [] : `${e.run.node}: ${e.run.command}`;
+    return e.kind === 'master' ? `master ${e.nodes}` : e.kind;
+  });
+}

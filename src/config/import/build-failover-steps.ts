@@ -1,10 +1,11 @@
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import type { ImportContext } from './context.ts';
-import { getInstanceDevice, type SharedVrrpInstance } from './directors.ts';
+import { getInstanceDevice, listTakeoverPrograms, type SharedVrrpInstance } from './directors.ts';
 import type { ImportListItem } from './document.ts';
 import { buildMailChecks } from './mail.ts';
 import { getStandInPath, NOTIFICATION_LOG } from './stand-ins.ts';
 import {
+  buildCommandStep,
   buildRequestCheck,
   createStep,
   hasFixedMaster,
@@ -24,17 +25,19 @@ interface FaultSettings {
 export function buildFailoverSteps(context: ImportContext): readonly ImportListItem[] {
   const redundant = context.instances.filter((shared) => shared.members.length > 1);
   const probed = redundant.filter((shared) => findProbe(shared, context));
-  const getMaster = (shared: SharedVrrpInstance) => rankMembers(shared)[0]?.director ?? '';
   if (probed.length === 0) {
     const reason = context.services.some((s) => hasPinnedServer(s, context))
       ? "the real servers' guessed gateway would go down with the master"
       : 'the lab has no address to send requests to';
-    if (redundant[0]) context.notes.warn(redundant[0].instance.location, `failover is not tested: ${reason}`);
-    return buildSingleDirectorSteps(context);
+    const [shared] = [...redundant, ...context.instances];
+    const text = redundant[0] ? `traffic during a failover: ${reason}` : 'failover: import the file of the backup too';
+    if (shared) context.notes.warn(shared.instance.location, text);
+    return [
+      ...buildReloadSteps(context),
+      ...selectOnePerMaster(redundant).flatMap((shared) => buildTakeoverSteps(shared, context)),
+    ];
   }
-  // In an active-active pair, each director is the master of something.
-  const perMaster = probed.filter((shared, i) => probed.findIndex((s) => getMaster(s) === getMaster(shared)) === i);
-  return perMaster.flatMap((shared, i) => {
+  return selectOnePerMaster(probed).flatMap((shared, i) => {
     const master = getMaster(shared);
     const instances = redundant.filter((other) => getMaster(other) === master);
     const notifications = buildNotifyChecks(shared, context);
@@ -47,8 +50,41 @@ export function buildFailoverSteps(context: ImportContext): readonly ImportListI
   });
 }
 
-/** Without a failover, only a reload of the user's configuration can be tested. */
-function buildSingleDirectorSteps({ input, services }: ImportContext): readonly ImportListItem[] {
+function getMaster(shared: SharedVrrpInstance): string {
+  return rankMembers(shared)[0]?.director ?? '';
+}
+
+/** In an active-active pair, each director is the master of something. */
+function selectOnePerMaster(instances: readonly SharedVrrpInstance[]): readonly SharedVrrpInstance[] {
+  return instances.filter((shared) => instances.find((other) => getMaster(other) === getMaster(shared)) === shared);
+}
+
+/** Tests a failover without traffic, by stopping keepalived on each director in turn while the other is its backup. */
+function buildTakeoverSteps(shared: SharedVrrpInstance, context: ImportContext): readonly ImportListItem[] {
+  const [first, second, ...others] = rankMembers(shared).map(({ director }) => director);
+  if (first === undefined || second === undefined) return [];
+  const expectMaster = (master: string) => ({ check: { master, instance: shared.name } });
+  const switchKeepalived = (action: string, directors: readonly string[]) =>
+    directors.map((on) => buildCommandStep(on, `svc ${action} keepalived`, `${on} ${action}s keepalived`));
+  const handOver = (stopped: readonly string[], successor: string, checks: readonly object[] = []) => [
+    ...switchKeepalived('stop', stopped),
+    expectMaster(successor),
+    ...checks.map((check) => ({ check })),
+    ...switchKeepalived('start', stopped),
+  ];
+  const notifications = buildNotifyChecks(shared, context);
+  const toStep = (step: object) => createStep(`a takeover:${shared.name}`, shared.instance.location, step);
+  // Without a fixed master, either director may have the role at first.
+  const isFixed = hasFixedMaster(shared);
+  return [
+    ...(isFixed ? [] : handOver([second, ...others], first)).map(toStep),
+    ...(notifications.length > 0 ? [buildNotifyReset(shared)] : []),
+    ...[...handOver([first], second, notifications), ...(isFixed ? [expectMaster(first)] : [])].map(toStep),
+  ];
+}
+
+/** Reloads the first director under traffic, if it has a service. */
+function buildReloadSteps({ input, services }: ImportContext): readonly ImportListItem[] {
   const [director] = input.directors;
   if (!director || !input.copies.get(director.name)?.keepalived || !services[0]) return [];
   return [createStep('a fault:reload', services[0].config.location, { fault: `reload:${director.name}/keepalived` })];
@@ -95,7 +131,7 @@ function buildCutSteps(
     return [...primary, ...tracked].map((link) => ({ ...link, shared }));
   });
   return links.flatMap(({ name, shared }) => {
-    const master = rankMembers(shared)[0]?.director ?? '';
+    const master = getMaster(shared);
     const segment = context.topology.segments.find((s) => s.devices.get(master) === stripDeviceAlias(name));
     if (!segment || cut.has(segment.name)) return [];
     cut.add(segment.name);
@@ -129,8 +165,8 @@ function buildNotifyChecks(shared: SharedVrrpInstance, context: ImportContext): 
   const [master, backup] = rankMembers(shared);
   const director = input.directors.find(({ name }) => name === backup?.director);
   if (!backup || !director || shared.members.length > 2) return [];
-  const [masterProgram] = master ? listTakeoverPrograms(master, context) : [];
-  const programs = listTakeoverPrograms(backup, context);
+  const [masterProgram] = master ? listTakeoverPrograms(master, input) : [];
+  const programs = listTakeoverPrograms(backup, input);
   if (masterProgram && programs.length === 0)
     context.notes.warn(
       masterProgram.statement.location,
@@ -143,12 +179,4 @@ function buildNotifyChecks(shared: SharedVrrpInstance, context: ImportContext): 
     run: { on: director.name, command: `grep -F ${path} ${NOTIFICATION_LOG}`, title: `${path} has run`, within: '3s' },
   }));
   return [...scriptChecks, ...buildMailChecks(director, backup.instance, context)];
-}
-
-/** Lists the programs that a director runs when it becomes master of an instance. */
-function listTakeoverPrograms({ director, instance }: SharedVrrpInstance['members'][number], { input }: ImportContext) {
-  const owners = [`vrrp_instance ${instance.name}`, `vrrp_sync_group ${instance.sync}`];
-  return (input.directors.find(({ name }) => name === director)?.config.programs ?? []).filter(
-    ({ statement, owner }) => ['notify', 'notify_master'].includes(statement.tokens[0] ?? '') && owners.includes(owner),
-  );
 }

@@ -17,7 +17,7 @@ export function addImportedServices(root: ImportSection, context: ImportContext)
   for (const { name, config } of context.services) {
     services ??= root.addSection('services');
     const section = services.addSection(name, { origin: { kind: 'service', name }, location: config.location });
-    addBalancingSettings(section, config);
+    addBalancingSettings(section, config, context);
     section.add('reals', toYamlMap(config.realServers.map((r) => buildRealServer(r, config, context))) ?? {});
     addHealthSettings(section, config, context);
     addDpvsSettings(section, config, context);
@@ -34,10 +34,11 @@ export function getServiceAppProgram(service: VirtualServerConfig): string | und
   }).program;
 }
 
-function addBalancingSettings(section: ImportSection, service: VirtualServerConfig): void {
+function addBalancingSettings(section: ImportSection, service: VirtualServerConfig, { input }: ImportContext): void {
   section.add('vip', service.vip.text);
   section.add('port', service.port);
-  section.add('mark', service.mark);
+  const guess = `a firewall rule marks the packets of ${describeVirtualServer(service)}; give the real rules with --facts`;
+  section.add('mark', service.mark, { guesses: input.assumesMarks ? [guess] : [] });
   if (service.protocol !== 'tcp') section.add('protocol', service.protocol);
   section.add('mode', service.mode);
   section.add('scheduler', service.scheduler);

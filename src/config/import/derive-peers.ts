@@ -1,5 +1,5 @@
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
-import { type Address, formatAddress, parseAddress } from '../../core/net/cidr.ts';
+import { type Address, formatAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import type { DirectorConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
 import { readGroupEntry } from '../keepalived/read-dpvs.ts';
 import { getTrackedWeight } from '../keepalived/read-trackers.ts';
@@ -73,7 +73,7 @@ function replaceOwnAddresses(
   const own = (keyword === 'bindto' ? config.checkSources : servers).find(
     ({ text }) => text === parseAddress(value)?.text,
   );
-  if (!own) return { ...statement, block };
+  if (!own || isLoopback(own)) return { ...statement, block };
   const [peer] = config.instances.flatMap((i) => (i.source?.text === own.text ? (listOtherPeers(i)[index] ?? []) : []));
   return { ...statement, tokens: statement.tokens.with(1, peer?.text ?? addresses.findNeighbour(own, index)), block };
 }

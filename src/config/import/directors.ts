@@ -52,7 +52,7 @@ export function isLocalOnlyService(
       .filter((s) => s.vip.text === vip.text && s.port === port && s.protocol === protocol)
       .flatMap((s) => s.realServers),
   );
-  const machines = serversByDirector.flat().map((r) => r.address.text);
+  const machines = serversByDirector.flat().map(({ address }, i) => (isLoopback(address) ? i : address.text));
   return (
     serversByDirector.length > 1 &&
     serversByDirector.every((realServers) => realServers.length === 1) &&
@@ -94,7 +94,9 @@ export function buildImportedDirectors(
   };
   const addressesByDirector = configs.map((d) => [
     ...inferAddresses(d, configs),
-    ...listOwnServers(d, configs).map((local) => ({ address: local.server.address, dev: getInstanceDevice(local) })),
+    ...listOwnServers(d, configs)
+      .map((local) => ({ address: local.server.address, dev: getInstanceDevice(local) }))
+      .filter(({ address }) => !isLoopback(address)),
   ]);
   const unmatchedMachines = [...machines];
   return sources.map(({ config, configId, environment, derived }, i): ImportedDirector => {
@@ -228,4 +230,15 @@ function reportDifferences(a: VrrpInstanceConfig, b: VrrpInstanceConfig, notes: 
       .sort()
       .join(', ');
   compare('virtual_ipaddress', formatVips(a), formatVips(b));
+}
+
+/** Lists the programs that a director runs when it becomes master of an instance. */
+export function listTakeoverPrograms(
+  { director, instance }: SharedVrrpInstance['members'][number],
+  { directors }: { readonly directors: readonly ImportedDirector[] },
+): DirectorConfig['programs'] {
+  const owners = [`vrrp_instance ${instance.name}`, `vrrp_sync_group ${instance.sync}`];
+  return (directors.find(({ name }) => name === director)?.config.programs ?? []).filter(
+    ({ statement, owner }) => ['notify', 'notify_master'].includes(statement.tokens[0] ?? '') && owners.includes(owner),
+  );
 }

@@ -2,7 +2,7 @@ import { modes } from '../../core/modes/index.ts';
 import { findTrafficBlocker } from '../keepalived/read-service.ts';
 import { getCommonTunnel } from '../keepalived/tunnels.ts';
 import { isVipUnmanaged } from '../keepalived/unmanaged-vip.ts';
-import { isLocalOnlyService } from './directors.ts';
+import { isLocalOnlyService, listTakeoverPrograms } from './directors.ts';
 import { findFailingHealthCheck } from './health.ts';
 import {
   describeVirtualServer,
@@ -15,10 +15,11 @@ import {
 /** Finds the instances and services that cannot be imported at all, with the reason for each. */
 export function findInitialExclusions(input: ImportInput): ImportExclusions {
   const exclusions = new Map<string, { location: EntrySource['location']; text: string }>();
-  for (const { name, instance } of input.sharedInstances) {
-    const reason =
-      instance.importBlocker ??
-      (instance.vips.length === 0 ? { location: instance.location, text: 'it has no virtual addresses' } : undefined);
+  for (const { name, instance, members } of input.sharedInstances) {
+    // In a cloud, a notify script moves the address.
+    const hasEffect = instance.vips.length > 0 || members.some((m) => listTakeoverPrograms(m, input).length > 0);
+    const text = 'it has no virtual addresses, and runs no script when it becomes master';
+    const reason = instance.importBlocker ?? (hasEffect ? undefined : { location: instance.location, text });
     if (reason)
       exclusions.set(getOriginKey({ kind: 'instance', name }), {
         location: reason.location,

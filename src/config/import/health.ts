@@ -1,7 +1,7 @@
 import { basename } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { HealthCheck } from '../../core/model/health.ts';
-import type { App } from '../../core/model/keywords.ts';
+import type { App, ServedProtocol } from '../../core/model/keywords.ts';
 import type {
   CheckerConfig,
   ImportBlocker,
@@ -133,7 +133,16 @@ export function listHealthCheckPorts(service: VirtualServerConfig, realServer: R
   return realServer.checkers.flatMap((check) => getExtraPort(check, service, realServer));
 }
 
-const CHECKER_PROTOCOLS: Partial<Record<CheckerConfig['kind'], string>> = { ssl: 'tls', dns: 'dns', udp: 'udp' };
+const CHECKER_PROTOCOLS: Partial<Record<CheckerConfig['kind'], ServedProtocol>> = {
+  ssl: 'tls',
+  dns: 'dns',
+  udp: 'udp',
+};
+
+/** Returns the protocol that a real server must serve on the port of a health check. */
+export function getCheckerProtocol({ kind }: CheckerConfig): ServedProtocol {
+  return CHECKER_PROTOCOLS[kind] ?? 'tcp';
+}
 
 function getExtraPort(
   check: CheckerConfig,
@@ -141,7 +150,7 @@ function getExtraPort(
   realServer: RealServerConfig,
 ): readonly string[] {
   const port = check.port ?? realServer.port;
-  const protocol = CHECKER_PROTOCOLS[check.kind] ?? 'tcp';
+  const protocol = getCheckerProtocol(check);
   const isServicePort =
     port === realServer.port && (protocol === service.protocol || (protocol === 'tls' && service.protocol === 'tcp'));
   return check.kind === 'misc' || check.kind === 'ping' || isServicePort ? [] : [`${port}/${protocol}`];

@@ -53,6 +53,8 @@ export interface ImportInput {
   readonly sharedInstances: readonly SharedVrrpInstance[];
   readonly services: readonly NamedVirtualServer[];
   readonly machines: readonly MachineFacts[];
+  /** Whether the firewall rules of `fwmark` services are assumed, because there are no facts. */
+  readonly assumesMarks: boolean;
   /** By director. */
   readonly standIns: ReadonlyMap<string, StandIns>;
   readonly copies: ReadonlyMap<string, CopiedFiles>;

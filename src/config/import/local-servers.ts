@@ -19,11 +19,12 @@ export function findLocalServers({ services, instances }: DirectorConfig): reado
   return services.flatMap((service) => {
     const [server, other] = service.realServers;
     const instance = instances.find(({ vips }) => vips.some(({ address }) => address.text === service.vip.text));
-    if (!server || other || !instance || service.protocol !== 'tcp' || isLoopback(server.address)) return [];
+    if (!server || other || !instance || service.protocol !== 'tcp') return [];
     const command = findLastStatement(server.statement.block ?? [], 'notify_down')?.tokens[1];
     const canPass = server.checkers.every((c) => c.kind === 'tcp' && (c.port ?? server.port) === server.port);
     // With unicast, the director's address comes from the instance.
-    const isElsewhere = (instance.source ?? instance.peers[0]) && instance.source?.text !== server.address.text;
+    const isOwn = isLoopback(server.address) || instance.source?.text === server.address.text;
+    const isElsewhere = (instance.source ?? instance.peers[0]) && !isOwn;
     if (command === undefined || server.checkers.length === 0 || !canPass || isElsewhere) return [];
     return { service, server, device: instance.device, program: getCommandProgram(stripShell(command)) };
   });

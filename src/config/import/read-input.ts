@@ -10,6 +10,7 @@ import { type PreprocessedConfig, preprocessConfig, preprocessConfigFrom } from 
 import { readDirectorConfig } from '../keepalived/read-director.ts';
 import { toDisplayPath } from '../keepalived/source-location.ts';
 import { parseConfigTree } from '../keepalived/tree.ts';
+import { assumeFirewallMarks } from './assume-marks.ts';
 import { collectDirectorFiles, collectSetupScript, type ImportedFile } from './copies.ts';
 import { derivePeerConfigs } from './derive-peers.ts';
 import { buildImportedDirectors, groupVrrpInstances, type ImportedDirector, isLocalOnlyService } from './directors.ts';
@@ -50,14 +51,12 @@ export interface ParsedInput {
 /** Reads the files of an import. Returns undefined if they have errors, which `notes` then lists. */
 export function readImportInput(request: ImportRequest, notes: ImportNotes): ParsedInput | undefined {
   const machines = request.facts === undefined ? [] : readMachineFacts(request.facts, notes);
-  const marks = collectMarks(machines);
-  const sources: DirectorSource[] = [];
-  for (const file of request.files) {
-    const earlierHosts = new Map(
-      sources.flatMap(({ configId, config: { host } }) => (host ? [[configId ?? host, host]] : [])),
-    );
-    sources.push(...readDirectorsFromFile(file, { ...request, marks, earlierHosts }, notes));
-  }
+  // A rule that is missing from the facts may be the user's bug, so the lab must not supply it.
+  const assumesMarks = request.facts === undefined;
+  const marks = assumesMarks
+    ? assumeFirewallMarks((rules) => readSources(request, rules, new ImportNotes()).map(({ config }) => config))
+    : collectMarks(machines);
+  const sources = readSources(request, marks, notes);
   if (notes.diagnostics.count > 0) return undefined;
   // An included file is not a separate director.
   const included = new Set(sources.flatMap((s) => s.conf?.files.slice(1).map((f) => resolve(f.localPath)) ?? []));
@@ -94,10 +93,22 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Par
       sharedInstances: shared,
       services: nameServices(configs, notes),
       machines,
+      assumesMarks,
       standIns,
       copies,
     },
   };
+}
+
+function readSources(request: ImportRequest, marks: readonly FirewallMark[], notes: ImportNotes): DirectorSource[] {
+  const sources: DirectorSource[] = [];
+  for (const file of request.files) {
+    const earlierHosts = new Map(
+      sources.flatMap(({ configId, config: { host } }) => (host ? [[configId ?? host, host]] : [])),
+    );
+    sources.push(...readDirectorsFromFile(file, { ...request, marks, earlierHosts }, notes));
+  }
+  return sources;
 }
 
 /** Collects the distinct firewall marks. Directors in a cluster usually have the same rules. */

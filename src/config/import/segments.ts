@@ -8,7 +8,7 @@ import {
   toNetwork,
 } from '../../core/net/cidr.ts';
 import type { ConfiguredAddress } from '../keepalived/config-model.ts';
-import { stripDeviceAlias } from '../keepalived/device-name.ts';
+import { stripDeviceAlias, TUNNEL_DEVICE } from '../keepalived/device-name.ts';
 import { getInstanceDevice, type ImportedDirector, type SharedVrrpInstance } from './directors.ts';
 import { listSnatAddresses } from './snat.ts';
 
@@ -136,7 +136,9 @@ function collectAttachments(
     if (!members.some((m) => m.director === director.name)) continue;
     const dev = getInstanceDevice(memberConfig);
     getAttachment(dev).instances.add(name);
-    for (const vip of memberConfig.vips) if (vip.dev !== 'lo') addAddress(vip, vip.dev ?? dev, 'the VIP');
+    // Linux answers ARP requests for a VIP on the tunnel device too, so clients reach it on the instance's link.
+    for (const vip of memberConfig.vips.filter((v) => v.dev !== 'lo'))
+      addAddress(vip, vip.dev === TUNNEL_DEVICE ? dev : (vip.dev ?? dev), 'the VIP');
     for (const { kind, name: tracked } of memberConfig.tracked)
       if (kind === 'interface' && tracked !== 'lo') getAttachment(tracked);
     for (const { address } of memberConfig.peers) getAttachment(dev).hostAddresses.push({ address, label: 'the peer' });

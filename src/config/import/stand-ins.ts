@@ -1,6 +1,7 @@
 // A director runs its configuration unchanged, so the lab supplies what that refers to: programs, processes and users.
 import { basename, dirname } from 'node:path';
 import type { DirectorConfig, ReferencedProgram, TrackerConfig } from '../keepalived/config-model.ts';
+import { TUNNEL_DEVICE } from '../keepalived/device-name.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { getTrackerKey } from '../keepalived/read-trackers.ts';
 import {
@@ -16,9 +17,12 @@ import { findLocalServers } from './local-servers.ts';
 
 /** The file to which the stand-ins of notify scripts append their command line, and the mail sink its mail. */
 export const NOTIFICATION_LOG = '/tmp/notifications';
-/** The stand-in of a health check script fails if its arguments have the address that is in this file. */
+/** The stand-in of a health check script fails if its arguments have an address that is in this file. */
 export const FAILING_SERVER_FILE = '/run/failing-server';
-const HEALTH_CHECK_SCRIPT = `#!/bin/sh\n[ ! -e ${FAILING_SERVER_FILE} ] || ! echo "$*" | grep -qwFf ${FAILING_SERVER_FILE}\n`;
+/** `tr` separates an IPv4 address from an option such as `-h`. */
+const HEALTH_CHECK_SCRIPT = `#!/bin/sh
+[ ! -e ${FAILING_SERVER_FILE} ] || ! { echo "$*"; echo "$*" | tr -c 0-9. ' '; } | grep -qwFf ${FAILING_SERVER_FILE}
+`;
 const WEB_SERVER = 'nginx';
 const MAX_IDLE_PROCESSES = 8;
 /** Restricts what goes into generated commands. */
@@ -64,7 +68,8 @@ export function planStandIns(
     const weight = use?.weight ?? tracker.weight;
     standIns.switches.set(key, addTrackerStandIn(standIns, { ...tracker, weight }, scripts, notes));
   }
-  for (const { server, program } of findLocalServers(config)) {
+  const localServers = findLocalServers(config);
+  for (const { server, program } of localServers) {
     const report = (text: string) => notes.replace(server.statement.location, text);
     standIns.ports.add(`${server.port}/tcp`);
     report(
@@ -73,7 +78,10 @@ export function planStandIns(
     addServiceManagers(standIns, findScriptDependencies('', scripts.get(program) ?? ''), report);
   }
   for (const program of config.programs) adaptProgramPath(standIns, program, notes);
-  for (const program of config.programs.filter(({ statement }) => statement.tokens[0] !== 'script'))
+  // The scenario tests the effect of tracked scripts, and of the user's notify_down for a local server.
+  const isTested = ({ path, statement }: ReferencedProgram) =>
+    statement.tokens[0] === 'script' || (scripts.has(path) && localServers.some(({ program }) => program === path));
+  for (const program of config.programs.filter((program) => !isTested(program)))
     addProgramStandIn(standIns, program, scripts, notes);
   for (const { user, group = user, location } of config.users.filter(
     ({ user, group = user }) => SAFE_NAME.test(user) && SAFE_NAME.test(group),
@@ -84,6 +92,7 @@ export function planStandIns(
   }
   reportDefaultScriptUser(config, notes);
   addNamespace(standIns, config, notes);
+  addTunnelDevice(standIns, config, notes);
   const { host = '' } = config.mailServer ?? {};
   if (SAFE_NAME.test(host) && /[a-z]/i.test(host))
     standIns.setup.add(`getent hosts ${host} > /dev/null || echo 127.0.0.1 ${host} >> /etc/hosts`);
@@ -110,6 +119,17 @@ function addNamespace({ setup }: StandIns, { tree }: DirectorConfig, notes: Impo
   notes.replace(
     statement.location,
     `the network namespace ${name}, by the one that has all of the director's interfaces`,
+  );
+}
+
+function addTunnelDevice({ setup }: StandIns, { instances }: DirectorConfig, notes: ImportNotes): void {
+  const vip = instances.flatMap(({ vips }) => vips).find(({ dev }) => dev === TUNNEL_DEVICE);
+  if (!vip) return;
+  setup.add(`ip link set ${TUNNEL_DEVICE} up 2> /dev/null || { modprobe ipip && ip link set ${TUNNEL_DEVICE} up; }`);
+  notes.replace(vip.location, `whatever brings ${TUNNEL_DEVICE} up, by the lab`);
+  notes.remark(
+    vip.location,
+    `keepalived sends no gratuitous ARP for a VIP on ${TUNNEL_DEVICE}, so clients keep using the old master after a failover; remove "dev ${TUNNEL_DEVICE}"`,
   );
 }
 

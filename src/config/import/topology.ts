@@ -99,10 +99,7 @@ class TopologyBuilder {
 
   build(): InferredTopology {
     const { directors, sharedInstances, machines, services } = this.#input;
-    const serverAddresses = services.flatMap(({ config }) => [
-      ...config.realServers.map((r) => r.address),
-      ...(config.sorry && !isLoopback(config.sorry.address) ? [config.sorry.address] : []),
-    ]);
+    const serverAddresses = services.flatMap(({ config }) => listServers(config).map(({ address }) => address));
     this.#allocator.reserve([
       ...this.#vips,
       ...serverAddresses,
@@ -208,12 +205,7 @@ class TopologyBuilder {
   /** Puts each real and sorry server on a matching segment, a segment with no subnet yet, or a new one. */
   #placeServers(): void {
     for (const service of this.#services)
-      for (const { address, mode } of [
-        ...service.realServers,
-        ...(service.sorry && !isLoopback(service.sorry.address)
-          ? [{ address: service.sorry.address, mode: service.mode }]
-          : []),
-      ]) {
+      for (const { address, mode } of listServers(service)) {
         if (findInferredSegment(this.#segments, address)) continue;
         const isTunnelled = modes[mode].forwardingPath.outer !== 'none';
         const emptySegment = isTunnelled ? undefined : this.#segments.find((seg) => seg.subnets.length === 0);
@@ -224,14 +216,14 @@ class TopologyBuilder {
         if (via) this.#backendGateways.set(segment, via);
       }
     // Drop the backend router if another mode needs the directors directly on the segment.
-    for (const { address, mode } of this.#services.flatMap((s) => s.realServers)) {
+    for (const { address, mode } of this.#services.flatMap(listServers)) {
       const segment = findInferredSegment(this.#segments, address);
       const { outer } = modes[mode].forwardingPath;
       if (segment && outer === 'none' && !requiresDirectorAsGateway(modes[mode].forwardingPath))
         this.#backendGateways.delete(segment);
     }
     for (const service of this.#services) {
-      for (const { address, mode } of service.realServers) {
+      for (const { address, mode } of listServers(service)) {
         const segment = findInferredSegment(this.#segments, address);
         if (!segment) continue;
         const { outer, replySender } = modes[mode].forwardingPath;
@@ -299,7 +291,9 @@ class TopologyBuilder {
         if (assignments.some((p) => p.subnet === subnet)) continue;
         const hasAddressOnSegment = assignments.some((p) => p.segment === segment && p.address.family === family);
         const hasRealServers = this.#services.some((s) =>
-          s.realServers.some((r) => modes[r.mode].forwardingPath.outer === 'none' && subnetContains(subnet, r.address)),
+          listServers(s).some(
+            (r) => modes[r.mode].forwardingPath.outer === 'none' && subnetContains(subnet, r.address),
+          ),
         );
         // The director needs an address on this subnet to reach the probing client.
         const hasProbeAddress = this.#services.length === 0 && this.#vips.some((vip) => subnetContains(subnet, vip));
@@ -339,7 +333,7 @@ class TopologyBuilder {
           this.#services.some(
             (s) =>
               subnetContains(subnet, s.vip) ||
-              s.realServers.some(
+              listServers(s).some(
                 (r) => !requiresDirectorAsGateway(modes[r.mode].forwardingPath) && subnetContains(subnet, r.address),
               ),
           );
@@ -469,6 +463,11 @@ class TopologyBuilder {
       }),
     );
   }
+}
+
+/** Lists the addresses that a service forwards to: its real servers, and its sorry server unless that is the director. */
+function listServers({ realServers, sorry, mode }: VirtualServerConfig): readonly { address: Address; mode: Mode }[] {
+  return [...realServers, ...(sorry && !isLoopback(sorry.address) ? [{ address: sorry.address, mode }] : [])];
 }
 
 function formatHostAddress(subnet: Subnet, host: bigint): string {

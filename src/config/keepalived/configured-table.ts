@@ -5,7 +5,7 @@ import { formatTunnelColumn, getForwardingMethod } from '../../nodes/drivers/met
 import type { TableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import type { RealServerConfig, VirtualServerConfig } from './config-model.ts';
 import { createNodeFileSource, KEEPALIVED_CONF_DIR } from './files.ts';
-import type { FirewallMark } from './marks.ts';
+import { type FirewallMark, markAnyAddress } from './marks.ts';
 import { ImportNotes } from './notes.ts';
 import { preprocessConfigFrom } from './preprocessor.ts';
 import { readDirectorConfig } from './read-director.ts';
@@ -50,8 +50,7 @@ export function parseConfiguredTable(
   const conf = preprocessConfigFrom(source, 'keepalived.conf', { host, environment }, notes);
   const read = (marks: readonly FirewallMark[]) => readDirectorConfig(conf, { host, marks }, notes);
   // The table does not depend on which packets get a mark, so any destination will do.
-  const vip = { text: '0.0.0.0', value: 0n, family: 4 } as const;
-  const { services, timeouts } = read(read([]).marks.map((mark) => ({ mark, vip, port: 1, protocol: undefined })));
+  const { services, timeouts } = read(read([]).marks.map((mark) => markAnyAddress(mark, 1)));
   // A timeout of 0 keeps the current value.
   const toSeconds = (ms = 0) => ms / 1000 || undefined;
   return {

@@ -118,7 +118,7 @@ const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
       state interface virtual_router_id priority advert_int authentication virtual_ipaddress
       virtual_ipaddress_excluded unicast_src_ip mcast_src_ip unicast_peer nopreempt preempt_delay garp_master_refresh
       track_script track_interface version lvs_sync_daemon_interface use_vmac vmac_xmit_base use_ipvlan mcast_dst_ip
-      promote_secondaries track_file track_process auth_hmac`),
+      promote_secondaries track_file track_process auth_hmac no_virtual_ipaddress`),
     ignored:
       splitKeywords(`${NOTIFY} notify_deleted notify_master_rx_lower_pri notify_priority_changes smtp_alert debug preempt
       garp_master_delay garp_master_repeat garp_master_refresh_repeat garp_lower_prio_delay garp_lower_prio_repeat
@@ -126,7 +126,7 @@ const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
       owner_ignore_adverts unicast_ttl unicast_fault_no_peer old_unicast_checksum v3_checksum_as_v2 kernel_rx_buf_size
       linkbeat_use_polling timer_expired_backup thread_timer_expired`),
     unverified: splitKeywords(`virtual_routes virtual_rules track_bfd track_src_ip no_accept strict_mode
-      down_timer_adverts use_vmac_addr vrf lower_prio_no_advert higher_prio_send_advert no_virtual_ipaddress`),
+      down_timer_adverts use_vmac_addr vrf lower_prio_no_advert higher_prio_send_advert`),
   },
   authentication: { imported: ['auth_type', 'auth_pass'], ignored: [], unverified: [] },
   vrrp_sync_group: {
@@ -143,8 +143,8 @@ const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
     imported: splitKeywords(`
       lvs_sched lb_algo lvs_method lb_kind persistence_timeout persistence_granularity protocol delay_loop quorum
       quorum_up quorum_down persistence_engine alpha omega ha_suspend sorry_server real_server inhibit_on_failure sh-port mh-port flag-1 flag-2 flag-3 sh-fallback
-      mh-fallback ops connect_timeout retry delay_before_retry warmup`),
-    ignored: splitKeywords('smtp_alert snmp_name virtualhost weight'),
+      mh-fallback ops connect_timeout retry delay_before_retry warmup weight`),
+    ignored: splitKeywords('smtp_alert snmp_name virtualhost'),
     unverified: splitKeywords('hysteresis sorry_server_inhibit sorry_server_lvs_method ip_family hashed'),
   },
   real_server: {

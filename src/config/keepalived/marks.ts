@@ -117,3 +117,8 @@ function expandPortRange(token: string): readonly number[] {
   const count = Number(to) - Number(from) + 1;
   return count >= 1 && count <= IMPORT_LIMITS.range ? Array.from({ length: count }, (_, i) => Number(from) + i) : [];
 }
+
+/** Returns a placeholder rule, with which a mark's service can be read although its address is unknown. */
+export function markAnyAddress(mark: number, port: number | undefined): FirewallMark {
+  return { mark, vip: { text: '0.0.0.0', value: 0n, family: 4 }, port, protocol: undefined };
+}

@@ -33,6 +33,8 @@ const DEFAULT_RETRIES: Readonly<Partial<Record<CheckerKind, number>>> = { dns: 3
 /** Settings that a checker inherits from its virtual or real server. */
 export interface CheckerDefaults {
   readonly timeoutMs: number;
+  /** The virtual server's interval, even if the checker has another (misc_check_thread in check/check_misc.c). */
+  readonly scriptTimeoutMs: number;
   readonly retry: number | undefined;
   readonly retryDelayMs: number | undefined;
   readonly intervalMs: number;
@@ -88,7 +90,7 @@ function readChecker(
     intervalMs,
     timeoutMs:
       readDurationArgMs(block, notes, kind === 'misc' ? 'misc_timeout' : 'connect_timeout') ??
-      (kind === 'misc' ? intervalMs : defaults.timeoutMs),
+      (kind === 'misc' ? defaults.scriptTimeoutMs : defaults.timeoutMs),
     retry:
       readNumberArg(block, notes, 'retry', ...(isWeb(kind) ? ['nb_get_retry'] : [])) ??
       defaults.retry ??

@@ -44,6 +44,9 @@ export function readDirectorConfig(
   const instances = findStatements(tree, 'vrrp_instance').flatMap((s) => readVrrpInstance(s, vrrp, sync, notes) ?? []);
   const services = readVirtualServers(tree, marks, notes);
   const statements = flattenTree(tree);
+  const driver = Object.values(drivers).find(({ keepalivedFork }) =>
+    statements.some(({ tokens }) => keepalivedFork && isForkStatement(tokens.join(' '), keepalivedFork.statements)),
+  )?.name;
   const daemon = findLastStatement(globals, 'lvs_sync_daemon');
   if (daemon && !instances.some((i) => i.syncDaemon))
     notes.warn(
@@ -63,7 +66,7 @@ export function readDirectorConfig(
       .flatMap(({ tokens }) => parseAddress(tokens[1] ?? '') ?? [])
       .filter(({ text }) => !instances.some(({ vips }) => vips.some(({ address }) => address.text === text))),
     gateways: findGateways([tree, ...findStatements(tree, 'vrrp_instance').map((s) => s.block ?? [])]),
-    ...readDpvsNetwork(tree, notes),
+    ...readDpvsNetwork(driver ? tree : [], notes),
     timeouts:
       timeouts.length > 0
         ? { tcpMs: readTimeoutMs('tcp', 900), finMs: readTimeoutMs('tcpfin', 120), udpMs: readTimeoutMs('udp', 300) }
@@ -74,9 +77,7 @@ export function readDirectorConfig(
       user === undefined || (user === 'root' && group === undefined) ? [] : { user, group, location },
     ),
     mailServer: readMailServer(globals),
-    driver: Object.values(drivers).find(({ keepalivedFork }) =>
-      statements.some(({ tokens }) => keepalivedFork && isForkStatement(tokens.join(' '), keepalivedFork.statements)),
-    )?.name,
+    driver,
   };
 }
 

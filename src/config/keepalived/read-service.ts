@@ -118,8 +118,10 @@ function readVirtualServer(
   const [up, down] = (['quorum_up', 'quorum_down'] as const).map((w) => findLastStatement(block, w)?.tokens[1]);
   const sorry = findLastStatement(block, 'sorry_server');
   const sorryAddress = sorry && readAddressArg(sorry.tokens[1], sorry, notes);
+  const intervalMs = readDurationArgMs(block, notes, 'delay_loop') ?? DEFAULT_DELAY_LOOP_MS;
   const defaults: CheckerDefaults = {
-    intervalMs: readDurationArgMs(block, notes, 'delay_loop') ?? DEFAULT_DELAY_LOOP_MS,
+    intervalMs,
+    scriptTimeoutMs: intervalMs,
     timeoutMs: readDurationArgMs(block, notes, 'connect_timeout') ?? DEFAULT_CONNECT_TIMEOUT_MS,
     retry: readNumberArg(block, notes, 'retry'),
     retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry'),
@@ -127,21 +129,26 @@ function readVirtualServer(
     host: readStringArg(block, 'virtualhost'),
     addresses: findStatements(block, 'real_server').flatMap(({ tokens }) => tokens[1] ?? []),
   };
-  const inhibit = isKeywordEnabled(block, 'inhibit_on_failure');
+  // Only in a real_server does this keyword take a value.
+  const inhibit = findLastStatement(block, 'inhibit_on_failure') !== undefined;
+  const weight = readNumberArg(block, notes, 'weight') || 1;
   const realServers = findStatements(block, 'real_server').flatMap(
-    (s) => readRealServer(s, { defaults, inhibit, mode, tunnel }, notes) ?? [],
+    (s) => readRealServer(s, { defaults, inhibit, weight, mode, tunnel }, notes) ?? [],
   );
   // keepalived caps the quorum (validate_check_config in check/check_data.c).
   const totalWeight = realServers.reduce((sum, { weight }) => sum + weight, 0);
   const quorum = Math.max(1, Math.min(readNumberArg(block, notes, 'quorum') ?? 1, totalWeight));
   // net/netfilter/ipvs/ip_vs_xmit.c, ip_vs_nat_xmit: "stopping DNAT to loopback address"
-  const isSorryUnreachable =
-    sorryAddress !== undefined && isLoopback(sorryAddress) && modes[mode].forwardingPath.target === 'real';
-  if (sorry && isSorryUnreachable)
-    notes.warn(
+  if (sorry && sorryAddress && isLoopback(sorryAddress) && modes[mode].forwardingPath.target === 'real')
+    notes.remark(
       sorry.location,
       `sorry_server ${sorryAddress.text}: in ${mode.toUpperCase()} mode the kernel does not forward to a loopback address, so clients get no response`,
     );
+  // keepalived makes a service for all ports persistent, as the kernel requires (validate_check_config).
+  const coversAllPorts = endpoints.some(({ port, marked }) => port === 0 && !marked);
+  const persistence =
+    readPersistence(block, notes) ??
+    (coversAllPorts ? { timeoutMs: DEFAULT_PERSISTENCE_MS, mask: undefined } : undefined);
   // In modes that do not map ports, keepalived uses the service port for the sorry server.
   const preservesPort = !modes[mode].mapsPorts;
   return endpoints.map(
@@ -157,12 +164,12 @@ function readVirtualServer(
         scheduler,
         block.flatMap(({ tokens: [keyword = ''] }) => (isKeywordEnabled(block, keyword) ? keyword : [])),
       ),
-      persistence: readPersistence(block, notes),
+      persistence,
       persistenceEngine: engine && { name: engine.tokens[1] ?? '', location: engine.location },
       ops: isKeywordEnabled(block, 'ops'),
       ...readDpvsOptions(block, tree, notes),
       realServers: realServers.map((realServer) => applyServicePort(realServer, port)),
-      intervalMs: defaults.intervalMs,
+      intervalMs,
       quorum:
         quorum > 1 || up !== undefined || down !== undefined
           ? { weight: quorum, ...(up === undefined ? {} : { up }), ...(down === undefined ? {} : { down }) }
@@ -176,7 +183,7 @@ function readVirtualServer(
       // ha_suspend does not apply to fwmark services (validate_check_config in check/check_data.c).
       haSuspendLocation: endpoints.some((p) => p.marked) ? undefined : findLastStatement(block, 'ha_suspend')?.location,
       sorry:
-        sorry && sorryAddress && !isSorryUnreachable
+        sorry && sorryAddress
           ? {
               address: sorryAddress,
               port: preservesPort ? port : Number(sorry.tokens[2] ?? port),
@@ -306,6 +313,7 @@ interface ForwardingSettings {
 interface InheritedSettings extends ForwardingSettings {
   readonly defaults: CheckerDefaults;
   readonly inhibit: boolean;
+  readonly weight: number;
 }
 
 /**
@@ -336,7 +344,7 @@ function readForwardingMethod(
 
 function readRealServer(
   statement: ConfigStatement,
-  { defaults, inhibit, mode, tunnel }: InheritedSettings,
+  { defaults, inhibit, weight, mode, tunnel }: InheritedSettings,
   notes: ImportNotes,
 ): Omit<RealServerConfig, 'port'> | undefined {
   const { tokens } = statement;
@@ -345,22 +353,22 @@ function readRealServer(
   if (!address) return undefined;
   reportUnsupportedKeywords('real_server', block, notes);
   const checkerDefaults: CheckerDefaults = {
+    ...defaults,
     intervalMs: readDurationArgMs(block, notes, 'delay_loop') ?? defaults.intervalMs,
     timeoutMs: readDurationArgMs(block, notes, 'connect_timeout') ?? defaults.timeoutMs,
     retry: readNumberArg(block, notes, 'retry') ?? defaults.retry,
     retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry') ?? defaults.retryDelayMs,
     warmupMs: readDurationArgMs(block, notes, 'warmup') ?? defaults.warmupMs,
     host: readStringArg(block, 'virtualhost') ?? defaults.host,
-    addresses: defaults.addresses,
   };
   return {
     statement,
     address,
     declaredPort: tokens[2] === undefined ? undefined : Number(tokens[2]),
     ...readForwardingMethod(block, { mode, tunnel }, notes),
-    weight: readNumberArg(block, notes, 'weight') ?? 1,
+    weight: readNumberArg(block, notes, 'weight') ?? weight,
     limit: toConnectionLimit(readNumberArg(block, notes, 'uthreshold'), readNumberArg(block, notes, 'lthreshold')),
-    inhibit: inhibit || isKeywordEnabled(block, 'inhibit_on_failure'),
+    inhibit: findLastStatement(block, 'inhibit_on_failure') ? isKeywordEnabled(block, 'inhibit_on_failure') : inhibit,
     checkers: readCheckers(block, checkerDefaults, notes),
   };
 }

@@ -1,7 +1,7 @@
 import { VRRP_OWNER_PRIORITY, VRRP_PASSWORD_PATTERN } from '../../core/model/vrrp.ts';
 import { isLinkLocal, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import type { ConfiguredAddress, TrackedItemConfig, VrrpInstanceConfig } from './config-model.ts';
-import { stripDeviceAlias } from './device-name.ts';
+import { stripDeviceAlias, TUNNEL_DEVICE } from './device-name.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import type { ImportNotes } from './notes.ts';
 import { readTrackedItems } from './read-trackers.ts';
@@ -166,7 +166,7 @@ function listImplicitInterfaces(
   vips: readonly ConfiguredAddress[],
   explicit: readonly (string | undefined)[],
 ): readonly TrackedItemConfig[] {
-  const known = new Set([...explicit.map((name = '') => stripDeviceAlias(name)), 'lo']);
+  const known = new Set([...explicit.map((name = '') => stripDeviceAlias(name)), 'lo', TUNNEL_DEVICE]);
   return vips.flatMap(({ dev = 'lo', isTracked, location }) => {
     const name = stripDeviceAlias(dev);
     if (!isTracked || known.has(name)) return [];

@@ -1,4 +1,4 @@
-import { getAddressFamily } from '../../core/model/lookup.ts';
+import { getAddressFamily, getAdvertFamily } from '../../core/model/lookup.ts';
 import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../../core/model/vrrp.ts';
 import type { DirectorConfig, TrackedItemConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
@@ -67,7 +67,7 @@ export function getVrrpElections({ lab, configs }: LintSubject): readonly VrrpEl
         const sameName = conf?.instances.filter((i) => i.name === vrrp.name) ?? [];
         const onDevice = conf?.instances.filter((i) => stripDeviceAlias(i.device ?? '') === member.device) ?? [];
         // An IPv4 and an IPv6 instance may have the same id.
-        const family = getAddressFamily(vrrp.addresses[0]?.address ?? '');
+        const family = getAdvertFamily(vrrp);
         const isSameRouter = (i: VrrpInstanceConfig) => i.id === vrrp.id && i.vips[0]?.address.family === family;
         const sharesAddress = (i: VrrpInstanceConfig) =>
           i.vips.some((v) => v.address.text === vrrp.addresses[0]?.address);

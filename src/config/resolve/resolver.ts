@@ -244,4 +244,10 @@ export class Resolver implements StepResolver {
     }
     return node;
   }
+
+  /** Like `resolveNodeName`, for a real server. A director can be one too. */
+  resolveRealServerName(nodes: readonly LabNode[], name: string, path: YamlPath, target?: 'key'): LabNode | undefined {
+    const isDirector = nodes.some((n) => n.name === name && n.kind === 'director');
+    return this.resolveNodeName(nodes, name, isDirector ? 'director' : 'realserver', path, target);
+  }
 }

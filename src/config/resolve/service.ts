@@ -185,8 +185,7 @@ function resolveRealServer(
 ): RealServer | undefined {
   const path = ['services', service, 'reals', key];
   const { node, port: keyPort } = parseRealServerKey(key);
-  const isDirector = nodes.some((n) => n.name === node && n.kind === 'director');
-  const realServer = resolver.resolveNodeName(nodes, node, isDirector ? 'director' : 'realserver', path, 'key');
+  const realServer = resolver.resolveRealServerName(nodes, node, path, 'key');
   if (!realServer) return undefined;
   const {
     weight,

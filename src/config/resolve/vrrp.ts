@@ -40,12 +40,11 @@ export function resolveVrrp(
   const members = resolveMembers(resolver, raw, nodes, path);
   const { addresses, serviceNames } = resolveAddresses(resolver, name, raw, services, path);
   const families = new Set(addresses.map((a) => getAddressFamily(a.address)));
-  const first = addresses[0] && getAddressFamily(addresses[0].address);
-  const family = first === 6 && (raw.version === 3 || !families.has(4)) ? 6 : 4;
+  const family = inferAdvertFamily(raw, services);
   const version = raw.version === 3 || (raw.version === undefined && family === 6) ? 3 : 2;
   // An IPv4 and an IPv6 instance are two virtual routers, even with the same ID (RFC 5798 §5.2.3).
   const duplicate = Object.entries(resolver.raw.vrrp ?? {}).find(
-    ([other, v]) => other < name && v.on === raw.on && v.id === raw.id && getAdvertFamily(v, services) === family,
+    ([other, v]) => other < name && v.on === raw.on && v.id === raw.id && inferAdvertFamily(v, services) === family,
   );
   if (duplicate)
     resolver.reportError([...path, 'id'], `instance "${duplicate[0]}" already has id ${raw.id} on segment "${raw.on}"`);
@@ -113,13 +112,13 @@ export function resolveVrrp(
 }
 
 /** Returns the address family of adverts: IPv6 if all addresses are IPv6, or in version 3 if the first one is. */
-function getAdvertFamily({ addresses, version }: RawVrrp, services: readonly Service[]): 4 | 6 {
+function inferAdvertFamily({ addresses, version }: RawVrrp, services: readonly Service[]): 4 | 6 {
   const families = addresses.map(
     (text) =>
       parseAddress(text.split('/')[0] ?? '')?.family ??
       getAddressFamily(services.find((s) => s.name === text)?.vip ?? ''),
   );
-  return families.includes(4) && !(version === 3 && families[0] === 6) ? 4 : 6;
+  return families[0] === 6 && (version === 3 || !families.includes(4)) ? 6 : 4;
 }
 
 /** Track weights cannot raise a priority above this (vrrp_set_effective_priority in keepalived's vrrp_scheduler.c). */

@@ -89,10 +89,9 @@ export const vrrpSchema = z
           ),
           expecting('a list of services and addresses'),
         )
-        .min(1, { error: 'expected at least one service or address' })
         .meta({
           description:
-            'Virtual addresses, given as service names or literal addresses. With mixed families, adverts list only the IPv4 addresses, or with `version: 3` those in the family of the first entry (virtual_ipaddress_excluded)',
+            'Virtual addresses, given as service names or literal addresses. With mixed families, adverts list only the IPv4 addresses, or with `version: 3` those in the family of the first entry (virtual_ipaddress_excluded). An instance with an empty list only elects a master',
         }),
       unicast: booleanSchema('Adverts are sent by unicast to the other members (unicast_peer)').optional(),
       group: addressSchema('Multicast group of the adverts (vrrp_mcast_group4)').optional(),

@@ -28,7 +28,7 @@ function resolve(
   path: YamlPath,
 ): Step | undefined {
   const service = resolveServiceName(resolver, context, raw.service, [...path, 'service']);
-  const server = resolver.resolveNodeName(context.nodes, raw.stop, 'realserver', [...path, 'stop']);
+  const server = resolver.resolveRealServerName(context.nodes, raw.stop, [...path, 'stop']);
   if (server && service && !service.realServers.some((realServer) => realServer.node === raw.stop)) {
     const names = [...new Set(service.realServers.map((realServer) => realServer.node))];
     resolver.reportError(

@@ -29,4 +29,6 @@ export interface StepResolver {
     path: YamlPath,
     target?: 'key' | 'value',
   ): LabNode | undefined;
+  /** Like `resolveNodeName`, for a real server. A director can be one too. */
+  resolveRealServerName(nodes: readonly LabNode[], name: string, path: YamlPath): LabNode | undefined;
 }

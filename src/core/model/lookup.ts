@@ -129,6 +129,11 @@ export function getAddressFamily(address: string): 4 | 6 {
   return address.includes(':') ? 6 : 4;
 }
 
+/** Returns the address family of an instance's adverts and of the addresses they list. IPv4 if it has none. */
+export function getAdvertFamily({ addresses }: VrrpInstance): 4 | 6 {
+  return getAddressFamily(addresses[0]?.address ?? '');
+}
+
 /** Returns the family of a service's real servers, which is the VIP's unless the director translates (NAT64). */
 export function getRealServerFamily({ vip, realServers }: Service): 4 | 6 {
   return getAddressFamily(realServers[0]?.address ?? vip);

@@ -1,6 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getAddressFamily,
+  getAdvertFamily,
   getLinks,
   getNode,
   getNodeVrrpInstances,
@@ -18,11 +19,6 @@ import type { KeepalivedDialect } from './dialect.ts';
 import type { KeepalivedScope } from './scope.ts';
 import { buildTrackScript, type KeepalivedScript, listKeepalivedScripts } from './scripts.ts';
 import { buildSnatBlock, buildVirtualServerBlocks, formatKeepalivedSeconds, quoteScriptPath } from './server.ts';
-
-/** Returns the address family of an instance's adverts and of the addresses they list. */
-function getAdvertFamily({ name, addresses }: VrrpInstance): 4 | 6 {
-  return getAddressFamily(requireDefined(addresses[0], `address of ${name}`).address);
-}
 
 /**
  * Builds the unicast peer list. IPv6 needs an explicit source, because keepalived defaults to the link-local address
@@ -99,7 +95,7 @@ function buildVrrpBlock(lab: Lab, node: LabNode, instance: VrrpInstance, dialect
       ...(scripts.length > 0 ? [['track_script', scripts] as ConfigBlock] : []),
       ...(notify ? [`notify ${quoteScriptPath(notify)}`] : []),
       ...(interfaces.length > 0 ? [['track_interface', interfaces] as ConfigBlock] : []),
-      ['virtual_ipaddress', formatAddresses(advertised)],
+      advertised.length > 0 ? ['virtual_ipaddress', formatAddresses(advertised)] : 'no_virtual_ipaddress',
       ...(excluded.length > 0 ? [['virtual_ipaddress_excluded', formatAddresses(excluded)] as ConfigBlock] : []),
     ],
   ];

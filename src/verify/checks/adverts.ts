@@ -4,7 +4,7 @@ import {
   describeElectionTie,
   describeMacOwner,
   findNodeByAddress,
-  getAddressFamily,
+  getAdvertFamily,
   getNode,
   getPreferredMasters,
   getVrrpMember,
@@ -227,7 +227,7 @@ function describeAdvertSettings(version: number, intervalMs: number, destination
 
 /** Checks that the master's adverts match the lab file. A custom configuration may differ from it. */
 export function buildVrrpAdvertsCheck(vrrp: VrrpInstance): Check {
-  const family = getAddressFamily(vrrp.addresses[0]?.address ?? '');
+  const family = getAdvertFamily(vrrp);
   const group = family === 6 ? 'ff02::12' : (vrrp.group ?? '224.0.0.18');
   // Unicast adverts may go to a member's link-local address, which is not in the lab file.
   const describeDestination = ({ dst }: VrrpPacket) =>

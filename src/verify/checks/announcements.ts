@@ -50,18 +50,19 @@ export function hasAnnouncementRace(
 }
 
 /** Checks that the new master announces every address of an instance after a change (RFC 5798 §6.4). */
-export function buildAnnouncementCheck(
+export function buildAnnouncementChecks(
   phase: 'failover' | 'return',
   vrrp: VrrpInstance,
   masters: readonly LabNode[],
   change: Action<TimeRange>,
   timeoutMs: number,
-): Check {
+): readonly Check[] {
   const addresses = vrrp.addresses.map((a) => a.address);
+  if (addresses.length === 0) return [];
   const methods = new Set(
     addresses.map((a) => (getAddressFamily(a) === 6 ? 'neighbour advertisement' : 'gratuitous ARP')),
   );
-  return {
+  const check: Check = {
     id: `${phase}.garp`,
     subject: vrrp.name,
     expected: `${formatAlternatives(masters)} announces ${formatList(addresses)} by ${[...methods].join(' or ')}`,
@@ -92,4 +93,5 @@ export function buildAnnouncementCheck(
       };
     },
   };
+  return [check];
 }

@@ -17,7 +17,7 @@ import { waitForKeepalivedStartup } from '../actions/readiness.ts';
 import { createBfdAction } from '../actions/routing.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import { buildSoleMasterCheck, evaluateMasters, getVrrpMemberNames, maxElectionMs } from './adverts.ts';
-import { buildAnnouncementCheck, hasAnnouncementRace } from './announcements.ts';
+import { buildAnnouncementChecks, hasAnnouncementRace } from './announcements.ts';
 import {
   extendForAnnouncementRace,
   getPreemptionBudget,
@@ -53,7 +53,7 @@ export function buildFailoverChecks({ lab, step: { fault }, failovers }: FaultCa
   return [
     ...failovers.flatMap((failover) => [
       buildTakeoverCheck(fault, failover),
-      buildAnnouncementCheck(
+      ...buildAnnouncementChecks(
         'failover',
         failover.vrrp,
         getPossibleSuccessors(failover),
@@ -89,7 +89,7 @@ export function buildReturnChecks({ lab, step: { fault }, failovers }: FaultCase
       if (!failsBack) return buildNoPreemptionCheck(fault, failover);
       if (maySkipGarp && vrrp.garpRefreshMs === 0) return buildFailbackCheck(fault, failover);
       const timeoutMs = getPreemptionBudget(failover).ms + (maySkipGarp ? vrrp.garpRefreshMs : 0);
-      return [buildFailbackCheck(fault, failover), buildAnnouncementCheck('return', vrrp, [from], heal, timeoutMs)];
+      return [buildFailbackCheck(fault, failover), ...buildAnnouncementChecks('return', vrrp, [from], heal, timeoutMs)];
     }),
     ...findSplitBrainInstances(lab, fault).map((vrrp) => buildMastersCheck(vrrp, [vrrp.members[0]?.node ?? ''], heal)),
     ...predictWithdrawals(lab, fault).map((withdrawal) => buildRouteRecoveryCheck(lab, fault, withdrawal)),

@@ -1,5 +1,12 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getAddressFamily, getLinks, getNode, getNodeMacs, getVirtualMacs } from '../../core/model/lookup.ts';
+import {
+  getAddressFamily,
+  getAdvertFamily,
+  getLinks,
+  getNode,
+  getNodeMacs,
+  getVirtualMacs,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { macToLinkLocal } from '../../core/net/cidr.ts';
@@ -12,7 +19,7 @@ import type { Recording } from '../recording/recording.ts';
  */
 export function isAdvertForInstance(vrrp: VrrpInstance, packet: Packet): packet is VrrpPacket {
   if (packet.kind !== 'vrrp' || packet.id !== vrrp.id || packet.segment !== vrrp.segment) return false;
-  return getAddressFamily(packet.src) === getAddressFamily(vrrp.addresses[0]?.address ?? '');
+  return getAddressFamily(packet.src) === getAdvertFamily(vrrp);
 }
 
 /**

@@ -50,7 +50,15 @@ const checker = fc
   .tuple(fc.constantFrom(...Object.entries(CHECKER_BODIES)), generateStatements(...TIMERS, 'connect_port 88'))
   .map(([[keyword, body], lines]) => `${keyword} {\n${body}\n${lines}\n}`);
 const realServer = fc
-  .tuple(generateStatements(...TIMERS, 'weight 0|weight 3|weight 100000', 'lvs_method DR|lvs_method NAT'), checker)
+  .tuple(
+    generateStatements(
+      ...TIMERS,
+      'weight 0|weight 3|weight 100000',
+      'lvs_method DR|lvs_method NAT',
+      'inhibit_on_failure|inhibit_on_failure off',
+    ),
+    checker,
+  )
   .map((parts) => parts.join('\n'));
 const service = generateStatements(
   ...TIMERS,
@@ -60,6 +68,8 @@ const service = generateStatements(
   'persistence_timeout|persistence_timeout 50|persistence_timeout 0',
   'persistence_granularity 255.255.0.0',
   'quorum 2|quorum 0',
+  'weight 7',
+  'inhibit_on_failure|inhibit_on_failure off',
 );
 const instance = generateStatements(
   'state MASTER|state BACKUP|state SLAVE',
@@ -109,7 +119,7 @@ function summarizeModel({ instances, services }: DirectorConfig) {
         scheduler,
         persistence: persistence && [persistence.timeoutMs, persistence.mask],
         quorum: quorum?.weight ?? 1,
-        server: [server?.mode, server?.weight],
+        server: [server?.mode, server?.weight, server?.inhibit],
         check: [
           check?.intervalMs,
           check?.retry,
@@ -146,7 +156,11 @@ function summarizeDump(dump: string) {
         scheduler: read(s, 'lvs_sched'),
         persistence: timeoutMs ? [timeoutMs, toPrefixLength(read(s, 'persistence granularity'))] : undefined,
         quorum: Number(read(s, 'quorum')) || 1,
-        server: [read(server, 'forwarding method')?.toLowerCase(), Number(read(server, 'WEIGHT'))],
+        server: [
+          read(server, 'forwarding method')?.toLowerCase(),
+          Number(read(server, 'WEIGHT')),
+          /Inhibit on failure is ON/.test(server),
+        ],
         check: [
           Number(read(check, 'Delay loop')) / 1000,
           Number(read(check, 'Retries')),

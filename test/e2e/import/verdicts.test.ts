@@ -100,6 +100,23 @@ it.concurrent.for([
     },
     /rs1 is not in the table[\s\S]*rs1 has weight 1/,
   ],
+  [
+    'other-port',
+    { 'a.conf': renderVirtualServer('sorry_server 10.40.0.9 80').replaceAll('connect_timeout 1', 'connect_port 81') },
+    /rs1 is not in the table[\s\S]*sorry1/,
+  ],
+  ['no-vip', renderPair((p) => renderInstance(p, 'notify /opt/move.sh', 'FRONT', '')), /\/opt\/move\.sh has run/],
+  [
+    'fwmark',
+    { 'a.conf': renderVirtualServer().replace('10.40.0.100 80', 'fwmark 3').replace('protocol TCP', '') },
+    /a firewall rule marks/,
+  ],
+  ['tun-sorry', { 'a.conf': renderVirtualServer('lb_kind TUN\n  sorry_server 10.50.0.9 80') }, /sorry1/],
+  [
+    'local-node',
+    { 'a.conf': renderVirtualServer('lb_kind NAT', '10.40.0.11', ['10.40.0.11']).replace('80', '8080') },
+    /pass health\.removed/,
+  ],
   ['quorum', { 'a.conf': renderVirtualServer('quorum 2') }, /rs1 stops nginx/],
   ['routers', renderRouterPair(SYNC_GROUP), /the directors are routers/],
   [
@@ -157,6 +174,12 @@ it.concurrent.for([
     'unmanaged',
     renderPair((p) => renderInstance(p) + renderVirtualServer('', '10.40.0.101')),
     /FAIL arp\.\w+ 10\.40\.0\.101/,
+  ],
+  ['nat-sorry', { 'a.conf': renderVirtualServer('lb_kind NAT\n  sorry_server 127.0.0.1 80') }, /FAIL expect\.responds/],
+  [
+    'tunl0',
+    renderPair((p) => renderInstance(p, '', 'FRONT', '10.40.0.100 dev tunl0') + renderVirtualServer('lb_kind TUN')),
+    /pass health\.restored[\s\S]*FAIL failover\.garp/,
   ],
   ['ipv6-dr', renderIpv6Pair('DR'), /FAIL health\./],
   ['unsynced', renderRouterPair(), /link of lb1 on front is cut[\s\S]*FAIL run client/],

@@ -11,7 +11,7 @@ import {
   buildVrrpMasterCheck,
   findMasterIntervals,
 } from '../../../src/verify/checks/adverts.ts';
-import { buildAnnouncementCheck, hasAnnouncementRace } from '../../../src/verify/checks/announcements.ts';
+import { buildAnnouncementChecks, hasAnnouncementRace } from '../../../src/verify/checks/announcements.ts';
 import type { Check } from '../../../src/verify/checks/check.ts';
 import { getActiveDirectors, getCurrentMasters } from '../../../src/verify/checks/directors.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
@@ -173,8 +173,8 @@ it('vrrp.adverts', () => {
 it('announcements must cover every address', () => {
   const change = { name: 'change' } as Action<TimeRange>;
   const announce = (addresses: string[], ...packets: Packet[]) => {
-    const check = buildAnnouncementCheck('failover', withAddresses(...addresses), [lb2], change, 1000);
-    return evaluateFirstCheck(lab, { actions: [change], checks: [check] }, [{ startUs: 0 }], packets);
+    const checks = buildAnnouncementChecks('failover', withAddresses(...addresses), [lb2], change, 1000);
+    return evaluateFirstCheck(lab, { actions: [change], checks }, [{ startUs: 0 }], packets);
   };
   const [master, master6] = [advert('lb2', 1), advert('lb2', 1, { src: 'fe80::2' })];
   const ndp = { ...garp('lb2', 2, VIP6), kind: 'neighbour', op: 'advertisement', dstMac: '33:33:00:00:00:01' } as const;
@@ -204,7 +204,7 @@ it('describes the election and its announcements', () => {
     buildVrrpMasterCheck(slow),
     buildVrrpIdCheck({ ...lab, vrrp: [vrrp, slow] }, slow),
     buildVrrpAdvertsCheck(slow),
-    buildAnnouncementCheck('return', slow, [lb1], { name: 'heal' } as Action<TimeRange>, 1000),
+    ...buildAnnouncementChecks('return', slow, [lb1], { name: 'heal' } as Action<TimeRange>, 1000),
   ];
   expect(checks.map(describePlannedCheck)).toMatchSnapshot();
 });

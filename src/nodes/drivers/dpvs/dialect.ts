@@ -79,12 +79,11 @@ function sameLips(a: readonly Lip[], b: readonly Lip[]): boolean {
   return a.length === b.length && a.every(({ address }, i) => address === b[i]?.address);
 }
 
-/** Prefixes of the statements that only DPVS's keepalived accepts. */
+/** Prefixes of the statements that need DPVS's keepalived. An address group has no effect until a service refers to it. */
 export const DPVS_ONLY_STATEMENTS = [
-  'local_address_group',
   'laddr_group_name',
-  'deny_address_group',
-  'allow_address_group',
+  'daddr_group_name',
+  'waddr_group_name',
   'dpdk_interface',
   'syn_proxy',
   'establish_timeout',

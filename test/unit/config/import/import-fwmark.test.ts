@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { importFixture } from '../../../support/import-fixtures.ts';
+import { renderInstance, renderVirtualServer } from '../../../support/keepalived-configs.ts';
 import { collectLabErrors, labFromYaml } from '../../../support/lab-fixtures.ts';
 
 const REAL_SERVERS = 'lb_kind DR\nreal_server 10.0.0.2 { }\nreal_server 10.0.0.3 0 { }\n';
@@ -70,6 +71,33 @@ describe('importing a fwmark service', () => {
     expect(warnings.join('\n')).toMatch(
       /^k\.conf:1 fwmark 7 was not imported: its address and port are defined only by firewall rules/m,
     );
+  });
+});
+
+describe('without facts, the firewall rule', () => {
+  const renderMarked = (mark: number, lines = '') =>
+    renderVirtualServer(lines).replace('10.40.0.100 80', `fwmark ${mark}`);
+  const twoVips = renderInstance(100, '', 'FRONT', '10.40.0.1/24\n10.39.0.1/24');
+
+  it.each([
+    ['the VRRP address', renderInstance(100) + renderMarked(1), ['10.40.0.100']],
+    ['the VRRP address beside DR servers', twoVips + renderMarked(1), ['10.40.0.1']],
+    [
+      'the VRRP address that is not the gateway of NAT servers',
+      twoVips + renderMarked(1, 'lb_kind NAT'),
+      ['10.39.0.1'],
+    ],
+    ['a free address for each mark', renderMarked(1) + renderMarked(2), ['10.40.0.100', '10.40.0.101']],
+    ['an address outside the subnet of NAT servers', renderMarked(1, 'lb_kind NAT'), ['192.0.2.100']],
+  ])('is assumed for %s', (_, conf, vips) => {
+    const { lab } = importFixture({ 'k.conf': conf });
+    expect(lab.services.map((s) => [s.vip, s.port, s.entry?.kind])).toEqual(vips.map((vip) => [vip, 80, 'mark']));
+    expect(lab.caveats?.assumed?.join()).toContain(`a firewall rule marks the packets of service tcp ${vips[0]}:80`);
+  });
+
+  it('is not assumed for the address and port of another service', () => {
+    const { lab } = importFixture({ 'k.conf': renderInstance(100) + renderVirtualServer() + renderMarked(1) });
+    expect(lab.untestedServices).toEqual(['fwm 1']);
   });
 });
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
+import { importFixture, listImportedSteps, tryImportFixture } from '../../../support/import-fixtures.ts';
 
 /** Builds an OpenStack Neutron router configuration with `address` on a different interface than the adverts. */
 const neutronConf = (address: string) => `vrrp_instance VR_1 {
@@ -93,7 +93,9 @@ virtual_server 10.0.0.37 53 {
       /a\.conf:9 .*keepalived ignores this address because the first one is IPv6/,
     );
     // With no_accept the director drops packets to the VIP, so it cannot respond.
-    expect(importPair('no_accept').lab.scenario.map((s) => s.kind)).toEqual(['vrrp']);
+    const withoutRequests = importPair('no_accept');
+    expect(JSON.stringify(withoutRequests.lab.scenario)).not.toContain('curl');
+    expect(listImportedSteps(withoutRequests).slice(0, 3)).toEqual(['vrrp', 'lb1: svc stop keepalived', 'master lb2']);
   });
 
   it('does not model a link-local VIP on an interface without other IPv6 addresses (OpenStack Neutron)', () => {

@@ -112,9 +112,9 @@ describe('importing multiple configurations', () => {
     expect(warnings.join()).toMatch(/b\.conf:1 this director was not imported: it shares no vrrp_instance/);
   });
   it('fails and lists the omissions if nothing can be imported', () => {
-    const conf = virtualServerConf('fwmark 7');
+    const conf = virtualServerConf('group missing');
     expect(tryImportFixture({ 'a.conf': conf, 'b.conf': conf })).toMatch(
-      /fwmark 7 was not imported[\s\S]*nothing to import/,
+      /the service was not imported[\s\S]*nothing to import/,
     );
   });
   it('accepts timeouts without an importable service', () => {

@@ -3,7 +3,12 @@ import { getNode } from '../../../../src/core/model/lookup.ts';
 import { buildNodeConfig } from '../../../../src/nodes/provision/build-node-config.ts';
 import { formatCaveats } from '../../../../src/report/terminal/caveats.ts';
 import { declareStepChecks } from '../../../../src/verify/steps/plan.ts';
-import { type ImportedFixture, importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
+import {
+  type ImportedFixture,
+  importFixture,
+  listImportedSteps,
+  tryImportFixture,
+} from '../../../support/import-fixtures.ts';
 import {
   renderDatabaseDirector,
   renderInstance,
@@ -17,17 +22,6 @@ import {
 
 function readCopy({ written }: ImportedFixture, path: string): string | undefined {
   return written.find((file) => file.path === path)?.bytes.toString();
-}
-
-/** Lists each step as its command, fault, expected master or kind. Requests are left out. */
-function listSteps({ lab }: ImportedFixture): readonly string[] {
-  return lab.scenario.flatMap((step) => {
-    if (step.kind === 'fault') return step.fault.text;
-    if (step.kind !== 'check') return step.kind;
-    const { expect: e } = step;
-    if (e.kind === 'run') return e.run.command.startsWith('curl') ? [] : `${e.run.node}: ${e.run.command}`;
-    return e.kind === 'master' ? `master ${e.nodes}` : e.kind;
-  });
 }
 
 const FAULTS = ['reload:lb1/keepalived', 'cut:lb1@lan', 'kill:lb1'];
@@ -63,7 +57,7 @@ describe('a tracker is made to fail and to recover', () => {
   ])('%s by `%s`', (command, fail, executables) => {
     const imported = importFixture(renderTrackingPair(command));
     const recover = fail.replace('stop', 'start').replace('touch', 'rm');
-    expect(listSteps(imported)).toEqual([
+    expect(listImportedSteps(imported)).toEqual([
       'vrrp',
       `lb1: ${fail}`,
       'master lb2',
@@ -88,7 +82,9 @@ describe('a tracker is made to fail and to recover', () => {
       const files = { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script };
       const imported = importFixture(files, { confs: ['a.conf', 'b.conf'] });
       expect(readCopy(imported, 'lb1/check.sh')).toBe(script);
-      expect(listSteps(imported)).toContain('lb1: svc start haproxy && svc stop keepalived && svc start keepalived');
+      expect(listImportedSteps(imported)).toContain(
+        'lb1: svc start haproxy && svc stop keepalived && svc start keepalived',
+      );
     },
   );
 
@@ -97,20 +93,22 @@ describe('a tracker is made to fail and to recover', () => {
     ['track_file alive {\n  file /run/drain\n}\n', 'track_file', 'echo -254 > /run/drain'],
   ])('%j', (definition, keyword, fail) => {
     const files = renderPair((p) => definition + renderInstance(p, `${keyword} {\n    alive\n  }`));
-    expect(listSteps(importFixture(files))).toContain(`lb1: ${fail}`);
+    expect(listImportedSteps(importFixture(files))).toContain(`lb1: ${fail}`);
   });
 
   it('on each director in turn if either may be master', () =>
-    expect(listSteps(importFixture(renderTrackingPair('pidof haproxy', '', 'nopreempt'))).slice(1, -3)).toEqual([
-      'lb1: svc stop haproxy',
-      'master lb2',
-      'lb1: svc start haproxy',
-      'master lb2',
-      'lb2: svc stop haproxy',
-      'master lb1',
-      'lb2: svc start haproxy',
-      'master lb1',
-    ]));
+    expect(listImportedSteps(importFixture(renderTrackingPair('pidof haproxy', '', 'nopreempt'))).slice(1, -3)).toEqual(
+      [
+        'lb1: svc stop haproxy',
+        'master lb2',
+        'lb1: svc start haproxy',
+        'master lb2',
+        'lb2: svc stop haproxy',
+        'master lb1',
+        'lb2: svc start haproxy',
+        'master lb1',
+      ],
+    ));
 
   it('and without preemption, the next step waits until keepalived has noticed the recovery', () =>
     expect(importFixture(renderTrackingPair('pidof haproxy', 'interval 15\nrise 2', 'nopreempt')).yaml).toMatch(
@@ -129,17 +127,19 @@ describe('a tracker is made to fail and to recover', () => {
     ["/bin/sh -c 'pidof haproxy; pidof stunnel'", 'lb1: svc stop stunnel'],
     ["/bin/sh -c 'nc -z localhost 80 && nc -z localhost 443'", 'lb1: svc stop nginx && svc stop port-443'],
     ['/usr/bin/netstat -ltn | grep :5432', 'lb1: svc stop port-5432'],
-  ])('%s by `%s`', (command, step) => expect(listSteps(importFixture(renderTrackingPair(command)))).toContain(step));
+  ])('%s by `%s`', (command, step) =>
+    expect(listImportedSteps(importFixture(renderTrackingPair(command)))).toContain(step),
+  );
 
   it('with the weight that the instance gives to a file', () => {
     const render = (priority: number) =>
       `track_file f {\n  file /run/f\n}\n${renderInstance(priority, 'track_file {\n    f weight -1\n  }')}`;
-    expect(listSteps(importFixture(renderPair(render)))).toContain('lb1: echo 254 > /run/f');
+    expect(listImportedSteps(importFixture(renderPair(render)))).toContain('lb1: echo 254 > /run/f');
   });
 
   it('on a master that does not track it, so that the lab fails', () => {
     const imported = importFixture({ ...renderTrackingPair('pidof haproxy'), 'a.conf': renderInstance(150) });
-    expect(listSteps(imported).slice(1, 3)).toEqual(['lb1: svc stop haproxy', 'master lb2']);
+    expect(listImportedSteps(imported).slice(1, 3)).toEqual(['lb1: svc stop haproxy', 'master lb2']);
     expect(imported.yaml).toContain('fails on lb1, whose instance does not track it');
   });
 
@@ -199,7 +199,7 @@ describe('a tracker is made to fail and to recover', () => {
   it('with as many processes as the quorum needs', () => {
     const definition = 'vrrp_track_process web {\n  process httpd\n  quorum 2\n}\n';
     const files = renderPair((p) => definition + renderInstance(p, 'track_process {\n    web\n  }'));
-    expect(listSteps(importFixture(files))).toContain('lb1: svc stop httpd && svc stop httpd-2');
+    expect(listImportedSteps(importFixture(files))).toContain('lb1: svc stop httpd && svc stop httpd-2');
   });
 
   it('or is listed as not tested', () =>
@@ -211,7 +211,7 @@ describe('a tracker is made to fail and to recover', () => {
 describe('the scenario', () => {
   it('stops each real server, and reaches the sorry server', () =>
     expect(
-      listSteps(importFixture({ 'a.conf': renderVirtualServer('quorum 2\n  sorry_server 10.40.0.9 80') })),
+      listImportedSteps(importFixture({ 'a.conf': renderVirtualServer('quorum 2\n  sorry_server 10.40.0.9 80') })),
     ).toEqual([
       'contract',
       'health',
@@ -230,7 +230,9 @@ describe('the scenario', () => {
 
   it('looks for the sorry server on a backup that lacks it', () => {
     const render = (p: number) => renderInstance(p) + renderVirtualServer(p > 100 ? 'sorry_server 10.40.0.9 80' : '');
-    expect(listSteps(importFixture(renderPair(render)))).toContain("lb2: ipvsadm -Ln | grep -F '> 10.40.0.9:80 '");
+    expect(listImportedSteps(importFixture(renderPair(render)))).toContain(
+      "lb2: ipvsadm -Ln | grep -F '> 10.40.0.9:80 '",
+    );
   });
 
   it.each([
@@ -252,7 +254,7 @@ describe('the scenario', () => {
       renderInstance(priority, 'notify_master /opt/front.sh') +
       renderInstance(250 - priority, 'virtual_router_id 41', 'SECOND', '10.40.0.101/24');
     const imported = importFixture(renderPair(render));
-    expect(listSteps(imported).slice(-6)).toEqual([
+    expect(listImportedSteps(imported).slice(-6)).toEqual([
       ...FAULTS.slice(0, 2),
       'lb2: install -m 666 /dev/null /tmp/notifications',
       'kill:lb1',
@@ -271,7 +273,10 @@ describe('the scenario', () => {
 
   it('routes through a pair of routers while each side is cut', () => {
     const imported = importFixture(renderRouterPair());
-    expect(listSteps(imported).filter((step) => step.startsWith('cut'))).toEqual(['cut:lb1@front', 'cut:lb1@front2']);
+    expect(listImportedSteps(imported).filter((step) => step.startsWith('cut'))).toEqual([
+      'cut:lb1@front',
+      'cut:lb1@front2',
+    ]);
     expect(imported.lab.scenario.at(-2)).toMatchObject({
       during: [{ run: { node: 'client', command: expect.stringContaining('10.41.0.') } }],
     });
@@ -303,7 +308,7 @@ describe('the scenario', () => {
     ['"/usr/bin/bash /opt/n.sh"', 'echo master\n', 0],
   ])('tests whether keepalived can execute %s with %j on %i directors', (command, script, count) => {
     const files = { ...renderPair((p) => renderInstance(p, `notify_master ${command}`)), 'n.sh': script };
-    const steps = listSteps(importFixture(files, { confs: ['a.conf', 'b.conf'] }));
+    const steps = listImportedSteps(importFixture(files, { confs: ['a.conf', 'b.conf'] }));
     expect(steps.filter((step) => step.includes('head -n 1 /opt/n.sh'))).toHaveLength(count);
   });
 });
@@ -383,11 +388,13 @@ describe('a single real server with a notify_down script', () => {
     const result = importFixture({ 'a.conf': renderDatabaseDirector(100, '10.40.0.11') });
     expect(getNode(result.lab, 'lb1').interfaces[0]?.addresses[0]?.address).toBe('10.40.0.11');
     expect(readCopy(result, 'lb2/keepalived.conf')).toContain('real_server 10.40.0.12 3306');
-    expect(listSteps(result)).toContain('lb1: grep -F /opt/down.sh /tmp/notifications');
+    expect(listImportedSteps(result)).toContain('lb1: grep -F /opt/down.sh /tmp/notifications');
   });
 
   it('is another machine if both directors forward to it', () =>
-    expect(listSteps(importFixture(renderPair((p) => renderDatabaseDirector(p, '10.40.0.21'))))).toContain('health'));
+    expect(listImportedSteps(importFixture(renderPair((p) => renderDatabaseDirector(p, '10.40.0.21'))))).toContain(
+      'health',
+    ));
 });
 
 it('lets nginx stand in on a tracked port that a director may also serve as a real server', () => {
@@ -397,7 +404,7 @@ it('lets nginx stand in on a tracked port that a director may also serve as a re
     `unicast_src_ip 10.40.0.11\n  unicast_peer {\n 10.40.0.12\n }\n  ${TRACK_SCRIPT}`,
   );
   const result = importFixture({ 'a.conf': renderScript('/usr/bin/nc -z localhost 8443') + instance + service });
-  expect(listSteps(result)).toContain('lb1: svc stop nginx');
+  expect(listImportedSteps(result)).toContain('lb1: svc stop nginx');
   expect(result.yaml).not.toContain('port-8443');
 });
 

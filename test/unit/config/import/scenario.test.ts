@@ -1,0 +1,127 @@
+import { describe, expect, it } from 'vitest';
+import { getNode } from '../../../../src/core/model/lookup.ts';
+import { importFixture, listImportedSteps, tryImportFixture } from '../../../support/import-fixtures.ts';
+import {
+  renderDatabaseDirector,
+  renderInstance,
+  renderPair,
+  renderScript,
+  renderVirtualServer,
+} from '../../../support/keepalived-configs.ts';
+
+const importSteps = (conf: string) => listImportedSteps(importFixture({ 'k.conf': conf }));
+
+describe('an instance without VIPs', () => {
+  const renderElection = (lines: string) => renderPair((p) => renderInstance(p, lines, 'FRONT', ''));
+  const TAKEOVER = [
+    'lb2: install -m 666 /dev/null /tmp/notifications',
+    'lb1: svc stop keepalived',
+    'master lb2',
+    'lb2: grep -F /opt/move.sh /tmp/notifications',
+    'lb1: svc start keepalived',
+  ];
+
+  it('must run its notify script after a takeover', () =>
+    expect(listImportedSteps(importFixture(renderElection('notify_master /opt/move.sh')))).toEqual([
+      'vrrp',
+      ...TAKEOVER,
+      'master lb1',
+    ]));
+
+  it('first gets a known master if it does not preempt', () =>
+    expect(listImportedSteps(importFixture(renderElection('nopreempt\nnotify /opt/move.sh')))).toEqual([
+      'vrrp',
+      'lb2: svc stop keepalived',
+      'master lb1',
+      'lb2: svc start keepalived',
+      ...TAKEOVER,
+    ]));
+
+  it('is rejected if it runs no script either', () =>
+    expect(JSON.stringify(tryImportFixture(renderElection('')))).toMatch(/no virtual addresses, and runs no script/));
+});
+
+describe('a real server fails', () => {
+  const withCheck = (check: string, lines = '') =>
+    renderVirtualServer(lines).replaceAll(/(\S+) 80 \{\s+TCP_CHECK \{[^}]+/g, `$1 80 {\n${check}\n`);
+
+  it.each(['/opt/gone.sh $1', '/opt/gone.sh -h$1 -P80', '/opt/gone.sh @$1', '/opt/gone.sh http://$1:80/'])(
+    'through the stand-in of `%s`',
+    (command) =>
+      expect(importSteps(withCheck(`MISC_CHECK {\nmisc_path "${command}"`))).toContain(
+        'lb1: echo 10.40.0.21 >> /run/failing-server',
+      ),
+  );
+
+  it('on the other port that its health check uses, which leaves its own port untested', () => {
+    const imported = importFixture({ 'k.conf': withCheck('TCP_CHECK {\nconnect_port 8080') });
+    expect(listImportedSteps(imported).slice(1, 5)).toEqual([
+      'rs1: svc stop nginx',
+      'weight',
+      'rs1: svc start nginx',
+      'weight',
+    ]);
+    expect(imported.warnings.join()).toMatch(/on its own port alone: no health check uses that port/);
+  });
+
+  it('together with the others, so that a sorry server responds despite a script as the health check', () =>
+    expect(importSteps(withCheck('MISC_CHECK {\nmisc_path "/opt/gone.sh $1"', 'sorry_server 10.40.0.9 80'))).toEqual(
+      expect.arrayContaining(['lb1: echo 10.40.0.22 >> /run/failing-server', 'responds']),
+    ));
+
+  it.each([
+    ['', true],
+    [renderScript('/usr/bin/pidof nginx'), false],
+  ])('if it is a director, unless that has a tracker: %j', (script, isStopped) => {
+    const conf = script + renderInstance(100, 'mcast_src_ip 10.40.0.21') + renderVirtualServer();
+    const { scenario } = importFixture({ 'k.conf': conf }).lab;
+    expect(scenario.some((step) => step.kind === 'health' && step.stop === 'lb1')).toBe(isStopped);
+  });
+
+  it('if it is the database of a director at 127.0.0.1', () =>
+    expect(importSteps(renderDatabaseDirector(100, '127.0.0.1'))).toContain(
+      'lb1: grep -F /opt/down.sh /tmp/notifications',
+    ));
+});
+
+it('expects a response from a sorry server at 127.0.0.1 in NAT mode, which the kernel never delivers', () =>
+  expect(
+    importFixture({ 'k.conf': renderVirtualServer('lb_kind NAT\nsorry_server 127.0.0.1 80') }).lab.scenario,
+  ).toContainEqual(expect.objectContaining({ expect: expect.objectContaining({ kind: 'responds', by: ['lb1'] }) })));
+
+it('connects a TUN sorry server in its own subnet to the router', () => {
+  const { lab } = importFixture({ 'k.conf': renderVirtualServer('lb_kind TUN\nsorry_server 10.50.0.9 80') });
+  expect(getNode(lab, 'sorry1').routes).toHaveLength(1);
+});
+
+it('makes a service for all ports persistent, as keepalived does', () => {
+  const conf = renderVirtualServer().replaceAll(' 80 ', ' 0 ').replaceAll('connect_timeout 1', 'connect_port 80');
+  expect(importFixture({ 'k.conf': conf }).lab.services[0]?.persistence).toMatchObject({ timeoutMs: 360_000 });
+});
+
+it('keeps kernel LVS for an address group that no service uses', () => {
+  const { lab } = importFixture({ 'k.conf': `local_address_group g {\n10.40.0.9\n}\n${renderInstance(100)}` });
+  expect(getNode(lab, 'lb1').driver).toBe('ipvs');
+});
+
+it('puts a VIP on tunl0 in the subnet of its instance, and does not treat tunl0 as a link', () => {
+  const conf = renderInstance(100, '', 'FRONT', '10.40.0.100 dev tunl0') + renderVirtualServer('lb_kind TUN');
+  const { lab } = importFixture({ 'k.conf': conf });
+  expect(getNode(lab, 'lb1').interfaces.map(({ segment }) => segment)).toEqual([lab.vrrp[0]?.segment]);
+});
+
+it('says that failover is not tested if it derives no backup', () => {
+  const { warnings } = importFixture({ 'k.conf': renderInstance(100) + renderVirtualServer('', '10.60.0.1') });
+  expect(warnings.join()).toMatch(/failover: import the file of the backup too/);
+});
+
+it("gives a script without misc_timeout the virtual server's interval as its timeout", () => {
+  const conf = renderVirtualServer('delay_loop 9').replaceAll(
+    /TCP_CHECK \{[^}]+/g,
+    'MISC_CHECK {\nmisc_path /c.sh\ndelay_loop 2\n',
+  );
+  expect(importFixture({ 'k.conf': conf }).lab.services[0]?.health).toMatchObject({
+    intervalMs: 2000,
+    timeoutMs: 9000,
+  });
+});
