@@ -1,12 +1,12 @@
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/list.ts';
 import { serversByProtocol } from '../../nodes/apps/index.ts';
-import type { CheckerConfig, RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
+import type { RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
 import { getCommandProgram } from '../keepalived/statements.ts';
 import { getServiceAppProgram } from './build-services.ts';
 import type { ImportContext } from './context.ts';
 import type { ImportListItem } from './document.ts';
-import { getCheckerProtocol } from './health.ts';
+import { checksApplication, getCheckerProtocol } from './health.ts';
 import { describeVirtualServer, type NamedVirtualServer } from './input.ts';
 import { FAILING_SERVER_FILE } from './stand-ins.ts';
 import { buildCommandStep, createStep, maxDetectionMs } from './steps.ts';
@@ -30,12 +30,8 @@ export function buildHealthSteps(context: ImportContext): readonly ImportListIte
   ];
 }
 
-function checksApplication({ kind, port }: CheckerConfig, server: RealServerConfig): boolean {
-  return kind !== 'ping' && kind !== 'misc' && (port ?? server.port) === server.port;
-}
-
-function checksOnlyApplication({ config: { realServers } }: NamedVirtualServer): boolean {
-  return realServers.every((server) => server.checkers.every((checker) => checksApplication(checker, server)));
+function checksOnlyApplication({ config }: NamedVirtualServer): boolean {
+  return config.realServers.every((server) => server.checkers.every((c) => checksApplication(c, config, server)));
 }
 
 /** Returns a real server's node, unless it is a director whose trackers may restart a program or stop keepalived. */
@@ -78,8 +74,11 @@ function buildRemovalSteps({ name, config }: NamedVirtualServer, context: Import
     return [];
   }
   const { server, fail, recover } = candidate;
-  if (!server.checkers.some((checker) => checker.kind === 'misc' || checksApplication(checker, server)))
-    context.notes.warn(config.location, `${subject} on its own port alone: no health check uses that port`);
+  if (!server.checkers.some((checker) => checker.kind === 'misc' || checksApplication(checker, config, server)))
+    context.notes.warn(
+      config.location,
+      `${subject} on its own port alone: no health check uses that port and protocol`,
+    );
   const real = context.topology.servers.get(server.address.text)?.name;
   return [
     ...fail,
@@ -98,7 +97,7 @@ function findServerSwitch(
   const { checkers } = server;
   const node = findStoppableNode(server, context);
   const portChecker = checkers.find(({ kind }) => kind !== 'misc' && kind !== 'ping');
-  const checksPort = checkers.length === 0 || checkers.some((checker) => checksApplication(checker, server));
+  const checksPort = checkers.length === 0 || checkers.some((checker) => checksApplication(checker, service, server));
   const program = checksPort
     ? getServiceAppProgram(service)
     : portChecker && serversByProtocol[getCheckerProtocol(portChecker)].program;

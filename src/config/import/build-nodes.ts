@@ -11,7 +11,7 @@ import { addSnatHosts } from './build-snat.ts';
 import type { ImportContext } from './context.ts';
 import { findHighestPriorityMember, type ImportedDirector } from './directors.ts';
 import { type ImportSection, toYamlMap, unwrapSingle } from './document.ts';
-import { inferAppFromCheckers, listHealthCheckPorts } from './health.ts';
+import { inferServiceApp, listHealthCheckPorts } from './health.ts';
 import { buildMailProgram } from './mail.ts';
 import { formatInferredSubnet } from './segments.ts';
 import type { AddressAssignment, InferredServer } from './topology.ts';
@@ -246,7 +246,7 @@ function toDefaultRoute(gateway: Address): RouteEntry {
 /** Returns the sorry server's port as `PORT/PROTOCOL`, if the service has one. */
 function listSorryPorts(service: VirtualServerConfig): readonly string[] {
   const { sorry, protocol } = service;
-  return sorry ? [`${sorry.port}/${toServedProtocol(inferAppFromCheckers(service) ?? 'http', protocol)}`] : [];
+  return sorry ? [`${sorry.port}/${toServedProtocol(inferServiceApp(service) ?? 'http', protocol)}`] : [];
 }
 
 /** Groups a node's addresses by segment name. */

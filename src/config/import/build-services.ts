@@ -8,7 +8,7 @@ import { formatLabDuration } from '../keepalived/time-format.ts';
 import { getCommonTunnel } from '../keepalived/tunnels.ts';
 import type { ImportContext } from './context.ts';
 import { type ImportSection, toYamlMap } from './document.ts';
-import { buildImportedHealth, inferAppFromCheckers } from './health.ts';
+import { buildImportedHealth, inferServiceApp } from './health.ts';
 import { describeVirtualServer } from './input.ts';
 
 /** Adds `services` and `untested` to the lab file. */
@@ -29,7 +29,7 @@ export function addImportedServices(root: ImportSection, context: ImportContext)
 /** Returns the program that serves a service on its real servers. */
 export function getServiceAppProgram(service: VirtualServerConfig): string | undefined {
   return getServiceApp({
-    app: inferAppFromCheckers(service) ?? 'http',
+    app: inferServiceApp(service) ?? 'http',
     protocol: service.protocol === 'udp' ? 'udp' : 'tcp',
   }).program;
 }
@@ -42,7 +42,9 @@ function addBalancingSettings(section: ImportSection, service: VirtualServerConf
   if (service.protocol !== 'tcp') section.add('protocol', service.protocol);
   section.add('mode', service.mode);
   section.add('scheduler', service.scheduler);
-  section.add('app', inferAppFromCheckers(service));
+  const app = inferServiceApp(service);
+  const oneWay = `${describeVirtualServer(service)} sends no replies, which could not return with ops`;
+  section.add('app', app, { guesses: app === 'syslog' ? [oneWay] : [] });
   if (service.hashesPort) section.add('hash', 'port');
   if (service.fallsBack) section.addOptional('fallback', true);
   if (service.persistence) {
@@ -96,10 +98,11 @@ function buildRealServer(
   const { address, port, mode, weight, limit } = realServer;
   const node = topology.servers.get(address.text);
   const sharesNode = service.realServers.some((r) => r !== realServer && topology.servers.get(r.address.text) === node);
+  const addresses = topology.directors.get(node?.name ?? '') ?? node?.assignments ?? [];
   const options = {
     mode: mode === service.mode ? undefined : mode,
     port: sharesNode || port === service.port ? undefined : port,
-    address: node && node.assignments.length > 1 ? address.text : undefined,
+    address: addresses.length > 1 ? address.text : undefined,
     limit: limit?.lower === undefined ? limit?.upper : { upper: limit.upper, lower: limit.lower },
   };
   const name = node?.name ?? 'unknown';
@@ -130,7 +133,8 @@ function addHealthSettings(section: ImportSection, service: VirtualServerConfig,
   if (quorum) section.addOptional('quorum', { weight: quorum.weight, up: quorum.up, down: quorum.down });
   if (service.alpha) section.addOptional('alpha', true);
   if (service.omega && quorum?.down !== undefined) section.addOptional('omega', true);
-  if (haSuspendLocation) section.addOptional('suspend', true, haSuspendLocation);
+  if ([...context.input.standIns.values()].some((s) => s.clearsTable)) section.addOptional('suspend', 'table');
+  else if (haSuspendLocation) section.addOptional('suspend', true, haSuspendLocation);
   if (!sorry) return;
   const { address, location } = sorry;
   const target = isLoopback(address) ? address.text : context.topology.servers.get(address.text)?.name;

@@ -2,6 +2,7 @@ import { basename } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { HealthCheck } from '../../core/model/health.ts';
 import type { App, ServedProtocol } from '../../core/model/keywords.ts';
+import { modes } from '../../core/modes/index.ts';
 import type {
   CheckerConfig,
   ImportBlocker,
@@ -56,7 +57,11 @@ export function findFailingHealthCheck(service: VirtualServerConfig): ImportBloc
       if (check.importBlocker) return check.importBlocker;
       if (check.kind === 'smtp' && !checksServicePort(check, realServer))
         return { location: check.statement.location, text: 'lab servers speak SMTP only on the service port' };
-      if (check.kind === 'http' && checksServicePort(check, realServer) && inferAppFromCheckers(service) !== undefined)
+      if (
+        check.kind === 'http' &&
+        checksApplication(check, service, realServer) &&
+        inferServiceApp(service) !== undefined
+      )
         return { location: check.statement.location, text };
     }
   return undefined;
@@ -66,14 +71,26 @@ function checksServicePort(check: CheckerConfig, realServer: RealServerConfig): 
   return check.port === undefined || check.port === realServer.port;
 }
 
-/** Infers the application protocol from the health checks on the service port. Returns undefined for HTTP. */
-export function inferAppFromCheckers({ protocol, realServers }: VirtualServerConfig): App | undefined {
+/** Returns whether a health check contacts the application. A TCP_CHECK of a UDP service does not, even on its port. */
+export function checksApplication(
+  check: CheckerConfig,
+  { protocol }: VirtualServerConfig,
+  realServer: RealServerConfig,
+): boolean {
+  if (check.kind === 'misc' || check.kind === 'ping' || !checksServicePort(check, realServer)) return false;
+  return check.kind === 'dns' || protocol === (check.kind === 'udp' ? 'udp' : 'tcp');
+}
+
+/** Infers the application protocol, mostly from the health checks on the service port. Returns undefined for HTTP. */
+export function inferServiceApp({ protocol, realServers, ops, mode }: VirtualServerConfig): App | undefined {
   const kinds = realServers.flatMap((realServer) =>
     realServer.checkers.filter((c) => checksServicePort(c, realServer)).map((c) => c.kind),
   );
   if (kinds.includes('ssl') && protocol === 'tcp') return 'https';
   if (kinds.includes('smtp') && protocol === 'tcp') return 'smtp';
-  return kinds.includes('dns') ? 'dns' : undefined;
+  if (kinds.includes('dns')) return 'dns';
+  // One-packet scheduling keeps no entry with which the director could translate a reply.
+  return ops && protocol === 'udp' && modes[mode].forwardingPath.replySender === 'director' ? 'syslog' : undefined;
 }
 
 /**

@@ -41,6 +41,8 @@ export interface StandIns {
   readonly switches: Map<string, readonly TrackerSwitch[]>;
   /** The user's notify and health check scripts that keepalived cannot execute, by their path. */
   readonly unexecutable: Map<string, { readonly reason: string; readonly location: ConfigLocation }>;
+  /** Whether the user's notify script empties the table of a backup. */
+  readonly clearsTable: boolean;
   /** The ports of real servers. nginx already serves them on a director that is also a real server. */
   readonly realServerPorts: ReadonlySet<string>;
 }

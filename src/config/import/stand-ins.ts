@@ -5,10 +5,13 @@ import { TUNNEL_DEVICE } from '../keepalived/device-name.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { getTrackerKey } from '../keepalived/read-trackers.ts';
 import {
+  clearsIpvsTable,
   explainNeverFailing,
   explainUnexecutable,
   findScriptDependencies,
+  needsBashAsSh,
   type ScriptDependencies,
+  SOCKET_REDIRECTION,
 } from '../keepalived/script-dependencies.ts';
 import { findLastStatement, findStatements, getCommandProgram, stripShell } from '../keepalived/statements.ts';
 import { findRelocatedProgram, isProgramAvailable } from './health.ts';
@@ -61,6 +64,10 @@ export function planStandIns(
     setup: new Set(),
     switches: new Map(),
     unexecutable: new Map(),
+    clearsTable: config.programs.some(
+      ({ path, statement }) =>
+        /^notify(_backup)?$/.test(statement.tokens[0] ?? '') && clearsIpvsTable(scripts.get(path) ?? ''),
+    ),
     realServerPorts: new Set(config.services.flatMap(({ realServers }) => realServers.map(({ port }) => String(port)))),
   };
   for (const [key, tracker] of config.trackers) {
@@ -91,6 +98,7 @@ export function planStandIns(
     notes.replace(location, `the user ${user}, by one that the lab creates if it is missing`);
   }
   reportDefaultScriptUser(config, notes);
+  addShell(standIns, config, scripts, notes);
   addNamespace(standIns, config, notes);
   addTunnelDevice(standIns, config, notes);
   const { host = '' } = config.mailServer ?? {};
@@ -120,6 +128,20 @@ function addNamespace({ setup }: StandIns, { tree }: DirectorConfig, notes: Impo
     statement.location,
     `the network namespace ${name}, by the one that has all of the director's interfaces`,
   );
+}
+
+function addShell(
+  { setup }: StandIns,
+  { programs }: DirectorConfig,
+  scripts: ReadonlyMap<string, string>,
+  notes: ImportNotes,
+): void {
+  const program = programs.find(({ path, statement }) =>
+    needsBashAsSh(statement.tokens.slice(1).join(' '), scripts.get(path)),
+  );
+  if (!program) return;
+  setup.add('ln -sf bash /usr/bin/sh');
+  notes.replace(program.statement.location, "/bin/sh, by bash as on Red Hat; Debian's dash cannot run this script");
 }
 
 function addTunnelDevice({ setup }: StandIns, { instances }: DirectorConfig, notes: ImportNotes): void {
@@ -207,7 +229,10 @@ function addScriptStandIn(
   const program = getCommandProgram(target);
   const script = scripts.get(program);
   const dependencies = findScriptDependencies(target, script ?? '');
-  const canRun = isProgramAvailable(program, scripts) || dependencies.serviceManagers.includes(program);
+  const canRun =
+    isProgramAvailable(program, scripts) ||
+    dependencies.serviceManagers.includes(program) ||
+    (SOCKET_REDIRECTION.test(command) && dependencies.listeners.length > 0);
   const needsUserProgram = script !== undefined && dependencies.readsResponse;
   const switches = canRun && !needsUserProgram ? addDependencies(standIns, dependencies, report) : [];
   const shebang = target === command ? '' : '#!/bin/sh\n';

@@ -138,12 +138,8 @@ function readVirtualServer(
   // keepalived caps the quorum (validate_check_config in check/check_data.c).
   const totalWeight = realServers.reduce((sum, { weight }) => sum + weight, 0);
   const quorum = Math.max(1, Math.min(readNumberArg(block, notes, 'quorum') ?? 1, totalWeight));
-  // net/netfilter/ipvs/ip_vs_xmit.c, ip_vs_nat_xmit: "stopping DNAT to loopback address"
-  if (sorry && sorryAddress && isLoopback(sorryAddress) && modes[mode].forwardingPath.target === 'real')
-    notes.remark(
-      sorry.location,
-      `sorry_server ${sorryAddress.text}: in ${mode.toUpperCase()} mode the kernel does not forward to a loopback address, so clients get no response`,
-    );
+  for (const server of realServers) reportLoopbackTranslation(server.statement, server.mode, notes);
+  if (sorry) reportLoopbackTranslation(sorry, mode, notes);
   // keepalived makes a service for all ports persistent, as the kernel requires (validate_check_config).
   const coversAllPorts = endpoints.some(({ port, marked }) => port === 0 && !marked);
   const persistence =
@@ -192,6 +188,16 @@ function readVirtualServer(
           : undefined,
       importBlocker: findImportBlocker(block, realServers),
     }),
+  );
+}
+
+/** net/netfilter/ipvs/ip_vs_xmit.c, ip_vs_nat_xmit: "stopping DNAT to loopback address" */
+function reportLoopbackTranslation({ tokens, location }: ConfigStatement, mode: Mode, notes: ImportNotes): void {
+  const address = parseAddress(tokens[1] ?? '');
+  if (!address || !isLoopback(address) || modes[mode].forwardingPath.target !== 'real') return;
+  notes.remark(
+    location,
+    `${tokens[0]} ${address.text}: in ${mode.toUpperCase()} mode the kernel does not forward to a loopback address, so clients get no response`,
   );
 }
 

@@ -88,6 +88,20 @@ export function explainUnexecutable(script: string): string | undefined {
   return /^#![^\s]+\r/.test(script) ? 'it has Windows line endings' : undefined;
 }
 
+/** A command that keepalived passes to /bin/sh instead of executing it (check_script_secure in lib/notify.c). */
+export const SOCKET_REDIRECTION = /^<\s*\/dev\/tcp\//;
+const BASH_SYNTAX = /\[\[ |\[ [^\]\n]* == |^\s*(?:function|source|let|declare) |\/dev\/tcp\//m;
+
+/** Returns whether a command, or the script that it runs, works only where /bin/sh is bash. */
+export function needsBashAsSh(command: string, script = ''): boolean {
+  const usesSh = /^(?:\S*\/)?sh\s/.test(command) || /^#!.*[ /]sh\b/.test(script);
+  return SOCKET_REDIRECTION.test(command) || (usesSh && BASH_SYNTAX.test(`${command}\n${simplifyScript(script)}`));
+}
+
+export function clearsIpvsTable(script: string): boolean {
+  return /\bipvsadm +(?:-C|--clear)\b/.test(simplifyScript(script));
+}
+
 /** Returns why a tracked script file can never fail, or undefined if it may. */
 export function explainNeverFailing(script: string): string | undefined {
   const defect = explainUnexecutable(script);

@@ -47,6 +47,8 @@ it.concurrent.for([
   ['namespace-lvs', { 'a.conf': `net_namespace front\n${renderVirtualServer()}` }, /pass health\.result/],
   ['ipv6-nat', renderIpv6Pair('NAT'), /pass health\.check.*\n.*\n.*lb1 \(fd00:40::100\)/],
   ['port', renderTrackingPair('/usr/bin/nc -z localhost 5432', 'weight -60'), /program on port 5432, by a web server/],
+  ['dev-tcp', renderTrackingPair('</dev/tcp/127.0.0.1/5432'), /\/bin\/sh, by bash/],
+  ['ops-nat', { 'a.conf': renderVirtualServer('protocol UDP\n  lb_kind NAT\n  ops') }, /rs1 is not in the table/],
   ['nopreempt', renderTrackingPair('/opt/gone.sh', '', 'nopreempt'), /fails on demand/],
   [
     'script',

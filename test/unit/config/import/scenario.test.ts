@@ -6,6 +6,7 @@ import {
   renderInstance,
   renderPair,
   renderScript,
+  renderTrackingPair,
   renderVirtualServer,
 } from '../../../support/keepalived-configs.ts';
 
@@ -63,6 +64,9 @@ describe('a real server fails', () => {
     ]);
     expect(imported.warnings.join()).toMatch(/on its own port alone: no health check uses that port/);
   });
+
+  it('on TCP if that is how a UDP service is checked', () =>
+    expect(importSteps(renderVirtualServer('protocol UDP')).slice(1, 3)).toEqual(['rs1: svc stop nginx', 'weight']));
 
   it('together with the others, so that a sorry server responds despite a script as the health check', () =>
     expect(importSteps(withCheck('MISC_CHECK {\nmisc_path "/opt/gone.sh $1"', 'sorry_server 10.40.0.9 80'))).toEqual(
@@ -124,4 +128,38 @@ it("gives a script without misc_timeout the virtual server's interval as its tim
     intervalMs: 2000,
     timeoutMs: 9000,
   });
+});
+
+it('names the address of a director that is a real server on one of its segments', () => {
+  const inside = 'interface eth1\nvirtual_router_id 41\nmcast_src_ip 10.41.0.21';
+  const conf =
+    renderInstance(100, 'mcast_src_ip 10.40.0.21') +
+    renderInstance(100, inside, 'INSIDE', '10.41.0.100/24') +
+    renderVirtualServer('', '10.41.0.100', ['10.41.0.21']);
+  expect(importFixture({ 'k.conf': conf }).lab.services[0]?.realServers[0]?.address).toBe('10.41.0.21');
+});
+
+it('assumes that a NAT service with one-packet scheduling sends no replies', () => {
+  const { lab } = importFixture({ 'k.conf': renderVirtualServer('protocol UDP\nlb_kind NAT\nops') });
+  expect(lab.services[0]).toMatchObject({ app: 'syslog', ops: true });
+});
+
+it('expects no table on a backup whose notify script clears it', () => {
+  const conf = renderInstance(100, 'notify_backup /opt/backup.sh') + renderVirtualServer();
+  const { lab } = importFixture({ 'k.conf': conf, 'backup.sh': '#!/bin/sh\nipvsadm -C\n' }, { confs: ['k.conf'] });
+  expect(lab.services[0]?.suspends).toBe('table');
+});
+
+it.each([
+  ['</dev/tcp/127.0.0.1/5432', '', true],
+  ['/opt/check.sh', '#!/bin/sh\n[ "$(pidof haproxy | wc -w)" == 1 ]\n', true],
+  ['/opt/check.sh', '#!/bin/bash\n[[ $(pidof haproxy) ]]\n', false],
+  ['/opt/check.sh', '#!/bin/sh\n# [[ is not portable\npidof haproxy\n', false],
+])('for the tracker %s %j, makes /bin/sh bash: %s', (command, script, usesBash) => {
+  const imported = importFixture(
+    { ...renderTrackingPair(command), 'check.sh': script },
+    { confs: ['a.conf', 'b.conf'] },
+  );
+  expect(imported.warnings.join().includes('/bin/sh, by bash')).toBe(usesBash);
+  expect(listImportedSteps(imported)).toContain('master lb2');
 });
