@@ -3,7 +3,8 @@ import type { ImportContext } from './context.ts';
 import { getInstanceDevice, listTakeoverPrograms, type SharedVrrpInstance } from './directors.ts';
 import type { ImportListItem } from './document.ts';
 import { buildMailChecks } from './mail.ts';
-import { getStandInPath, NOTIFICATION_LOG } from './stand-ins.ts';
+import { getStandInPath } from './stand-in-paths.ts';
+import { NOTIFICATION_LOG } from './stand-ins.ts';
 import {
   buildCommandStep,
   buildRequestCheck,
@@ -24,30 +25,38 @@ interface FaultSettings {
 /** Builds the steps that reload the master under traffic, cut each of its links and kill it. */
 export function buildFailoverSteps(context: ImportContext): readonly ImportListItem[] {
   const redundant = context.instances.filter((shared) => shared.members.length > 1);
-  const probed = redundant.filter((shared) => findProbe(shared, context));
-  if (probed.length === 0) {
-    const reason = context.services.some((s) => hasPinnedServer(s, context))
-      ? "the real servers' guessed gateway would go down with the master"
-      : 'the lab has no address to send requests to';
-    const [shared] = [...redundant, ...context.instances];
-    const text = redundant[0] ? `traffic during a failover: ${reason}` : 'failover: import the file of the backup too';
-    if (shared) context.notes.warn(shared.instance.location, text);
-    return [
-      ...buildReloadSteps(context),
-      ...selectOnePerMaster(redundant).flatMap((shared) => buildTakeoverSteps(shared, context)),
-    ];
-  }
-  return selectOnePerMaster(probed).flatMap((shared, i) => {
-    const master = getMaster(shared);
-    const instances = redundant.filter((other) => getMaster(other) === master);
-    const notifications = buildNotifyChecks(shared, context);
-    return [
-      ...(i === 0 ? [buildFaultStep(shared, { inject: `reload:${master}/keepalived` }, context)] : []),
-      ...buildCutSteps(shared, instances, context),
-      ...(notifications.length > 0 ? [buildNotifyReset(shared)] : []),
-      buildFaultStep(shared, { inject: `kill:${master}`, during: notifications }, context),
-    ];
-  });
+  const probed = selectOnePerMaster(redundant.filter((shared) => findProbe(shared, context)));
+  if (probed.length === 0) reportMissingProbe(redundant, context);
+  // Each instance without VIPs has a script to check. The others are covered by any fault of their master.
+  const unprobed = redundant.filter(
+    (shared) =>
+      shared.instance.vips.length === 0 || (probed.length === 0 && selectOnePerMaster(redundant).includes(shared)),
+  );
+  return [
+    ...(probed[0]
+      ? [buildFaultStep(probed[0], { inject: `reload:${getMaster(probed[0])}/keepalived` }, context)]
+      : buildReloadSteps(context)),
+    ...probed.flatMap((shared) => {
+      const master = getMaster(shared);
+      const instances = redundant.filter((other) => getMaster(other) === master);
+      const notifications = buildNotifyChecks(shared, context);
+      return [
+        ...buildCutSteps(shared, instances, context),
+        ...(notifications.length > 0 ? [buildNotifyReset(shared)] : []),
+        buildFaultStep(shared, { inject: `kill:${master}`, during: notifications }, context),
+      ];
+    }),
+    ...unprobed.flatMap((shared) => buildTakeoverSteps(shared, context)),
+  ];
+}
+
+function reportMissingProbe([shared]: readonly SharedVrrpInstance[], context: ImportContext): void {
+  const { notes, services, instances } = context;
+  const reason = services.some((s) => hasPinnedServer(s, context))
+    ? "the real servers' guessed gateway would go down with the master"
+    : 'the lab has no address to send requests to';
+  if (shared) notes.warn(shared.instance.location, `traffic during a failover: ${reason}`);
+  else if (instances[0]) notes.warn(instances[0].instance.location, 'failover: no other director has this instance');
 }
 
 function getMaster(shared: SharedVrrpInstance): string {
@@ -59,7 +68,7 @@ function selectOnePerMaster(instances: readonly SharedVrrpInstance[]): readonly 
   return instances.filter((shared) => instances.find((other) => getMaster(other) === getMaster(shared)) === shared);
 }
 
-/** Tests a failover without traffic, by stopping keepalived on each director in turn while the other is its backup. */
+/** Tests a failover without traffic, by stopping keepalived on every director but the backup. */
 function buildTakeoverSteps(shared: SharedVrrpInstance, context: ImportContext): readonly ImportListItem[] {
   const [first, second, ...others] = rankMembers(shared).map(({ director }) => director);
   if (first === undefined || second === undefined) return [];
@@ -79,7 +88,7 @@ function buildTakeoverSteps(shared: SharedVrrpInstance, context: ImportContext):
   return [
     ...(isFixed ? [] : handOver([second, ...others], first)).map(toStep),
     ...(notifications.length > 0 ? [buildNotifyReset(shared)] : []),
-    ...[...handOver([first], second, notifications), ...(isFixed ? [expectMaster(first)] : [])].map(toStep),
+    ...[...handOver([...others, first], second, notifications), ...(isFixed ? [expectMaster(first)] : [])].map(toStep),
   ];
 }
 

@@ -84,11 +84,15 @@ function buildRemovalSteps({ name, config }: NamedVirtualServer, context: Import
     ...fail,
     { check: { weight: server.inhibit ? 0 : 'none', real, service: name } },
     ...recover,
-    { check: { weight: server.weight, real, service: name } },
+    { check: { weight: server.weight, real, service: name, within: formatDetectionTimeout(config) } },
   ].map((step) => createStep(`the test of a health check:${name}`, server.statement.location, step));
 }
 
-/** Prefers to stop the application. Otherwise closes another port that is checked, or fails a script's stand-in. */
+function formatDetectionTimeout(service: VirtualServerConfig): string {
+  return `${Math.ceil(maxDetectionMs(service) / 1000) + 2}s`;
+}
+
+/** Prefers to stop the application. Otherwise stops the program on another checked port, or fails a script's stand-in. */
 function findServerSwitch(
   service: VirtualServerConfig,
   server: RealServerConfig,
@@ -149,7 +153,7 @@ function buildQuorumSteps({ name, config }: NamedVirtualServer, context: ImportC
     context.notes.warn(sorry?.location ?? location, `${subject}: ${reason}`);
     return [];
   }
-  const within = `${Math.ceil(maxDetectionMs(config) / 1000) + 2}s`;
+  const within = formatDetectionTimeout(config);
   const all = [...new Set(realServers.flatMap((r) => (r.weight > 0 && getNode(r)) || []))];
   // Without a sorry server, the remaining servers stay in the table (update_quorum_state in check/ipwrapper.c).
   const responding = sorryNode ?? all.filter((node) => !failing.has(node));

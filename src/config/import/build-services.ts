@@ -43,7 +43,7 @@ function addBalancingSettings(section: ImportSection, service: VirtualServerConf
   section.add('mode', service.mode);
   section.add('scheduler', service.scheduler);
   const app = inferServiceApp(service);
-  const oneWay = `${describeVirtualServer(service)} sends no replies, which could not return with ops`;
+  const oneWay = `${describeVirtualServer(service)} is one-way, like syslog; with ops, no reply could return`;
   section.add('app', app, { guesses: app === 'syslog' ? [oneWay] : [] });
   if (service.hashesPort) section.add('hash', 'port');
   if (service.fallsBack) section.addOptional('fallback', true);
@@ -133,8 +133,7 @@ function addHealthSettings(section: ImportSection, service: VirtualServerConfig,
   if (quorum) section.addOptional('quorum', { weight: quorum.weight, up: quorum.up, down: quorum.down });
   if (service.alpha) section.addOptional('alpha', true);
   if (service.omega && quorum?.down !== undefined) section.addOptional('omega', true);
-  if ([...context.input.standIns.values()].some((s) => s.clearsTable)) section.addOptional('suspend', 'table');
-  else if (haSuspendLocation) section.addOptional('suspend', true, haSuspendLocation);
+  if (haSuspendLocation) section.addOptional('suspend', true, haSuspendLocation);
   if (!sorry) return;
   const { address, location } = sorry;
   const target = isLoopback(address) ? address.text : context.topology.servers.get(address.text)?.name;

@@ -1,7 +1,7 @@
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import type { VrrpInstanceConfig } from '../keepalived/config-model.ts';
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
-import { getTrackerKey } from '../keepalived/read-trackers.ts';
+import { getTrackedWeight, getTrackerKey } from '../keepalived/read-trackers.ts';
 import { formatLabDuration } from '../keepalived/time-format.ts';
 import type { ImportContext } from './context.ts';
 import { findHighestPriorityMember, type SharedVrrpInstance } from './directors.ts';
@@ -23,7 +23,9 @@ export function addImportedInstance(vrrp: ImportSection, shared: SharedVrrpInsta
   if (instance.version === 3 || (families[0] === 6 && families.includes(4))) section.add('version', 3);
   section.add('advert', formatLabDuration(instance.advertIntervalMs));
   section.addOptional('password', instance.password);
-  section.add('priorities', toYamlMap(members.map((m) => [m.director, m.priority])));
+  section.add('priorities', toYamlMap(members.map((m) => [m.director, m.priority])), {
+    guesses: describeDerivedPriorities(shared, context),
+  });
   section.add('addresses', listAddresses(instance, context));
   if (instance.peers.length > 0) section.add('unicast', true);
   else if (instance.group !== DEFAULT_MULTICAST_GROUP) section.add('group', instance.group);
@@ -48,6 +50,16 @@ export function addImportedInstance(vrrp: ImportSection, shared: SharedVrrpInsta
     return value ? [{ value, origin: { ...origin, part }, location: tracked.location }] : [];
   });
   section.addList('track', tracks);
+}
+
+/** The derived backup is close enough for every weight, so the lab cannot show that a weight is too small. */
+function describeDerivedPriorities({ instance, members }: SharedVrrpInstance, { input }: ImportContext): string[] {
+  const backup = members.find((m) => input.directors.some(({ name, derived }) => derived && name === m.director));
+  const trackers = input.directors[0]?.config.trackers ?? new Map();
+  if (!backup || !instance.tracked.some((item) => item.kind !== 'file' && getTrackedWeight(item, trackers))) return [];
+  return [
+    `${backup.director} has priority ${backup.priority}; if your backup's is lower, a tracker's weight may be too small to move the VIP`,
+  ];
 }
 
 /** Lists an instance's services (advertised family first), then the VIPs that have a prefix or no service. */

@@ -72,6 +72,7 @@ export function getInstanceDevice({ device }: Pick<VrrpInstanceConfig, 'device'>
 
 /** Returns whether two instances of different directors are meant to be the same one, even if their IDs differ. */
 function isSameInstance(a: VrrpInstanceConfig, b: VrrpInstanceConfig): boolean {
+  if (a.vips.length + b.vips.length === 0) return a.id === b.id || a.name === b.name;
   const routable = a.vips.filter((v) => !isLinkLocal(v.address));
   return (
     (a.id === b.id && a.name === b.name) ||

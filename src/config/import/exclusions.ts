@@ -1,8 +1,9 @@
 import { modes } from '../../core/modes/index.ts';
+import type { ImportBlocker } from '../keepalived/config-model.ts';
 import { findTrafficBlocker } from '../keepalived/read-service.ts';
 import { getCommonTunnel } from '../keepalived/tunnels.ts';
 import { isVipUnmanaged } from '../keepalived/unmanaged-vip.ts';
-import { isLocalOnlyService, listTakeoverPrograms } from './directors.ts';
+import { isLocalOnlyService, listTakeoverPrograms, type SharedVrrpInstance } from './directors.ts';
 import { findFailingHealthCheck } from './health.ts';
 import {
   describeVirtualServer,
@@ -15,11 +16,9 @@ import {
 /** Finds the instances and services that cannot be imported at all, with the reason for each. */
 export function findInitialExclusions(input: ImportInput): ImportExclusions {
   const exclusions = new Map<string, { location: EntrySource['location']; text: string }>();
-  for (const { name, instance, members } of input.sharedInstances) {
-    // In a cloud, a notify script moves the address.
-    const hasEffect = instance.vips.length > 0 || members.some((m) => listTakeoverPrograms(m, input).length > 0);
-    const text = 'it has no virtual addresses, and runs no script when it becomes master';
-    const reason = instance.importBlocker ?? (hasEffect ? undefined : { location: instance.location, text });
+  for (const shared of input.sharedInstances) {
+    const { name, instance } = shared;
+    const reason = instance.importBlocker ?? findIneffectiveMember(shared, input);
     if (reason)
       exclusions.set(getOriginKey({ kind: 'instance', name }), {
         location: reason.location,
@@ -70,4 +69,18 @@ export function findInitialExclusions(input: ImportInput): ImportExclusions {
       });
   }
   return exclusions;
+}
+
+/** An instance without VIPs only makes sense if a notify script moves an address, as in a cloud. */
+function findIneffectiveMember(
+  { instance, members }: SharedVrrpInstance,
+  input: ImportInput,
+): ImportBlocker | undefined {
+  if (instance.vips.length > 0) return undefined;
+  const idle = members.find((member) => listTakeoverPrograms(member, input).length === 0);
+  if (!idle && members.length > 1) return undefined;
+  const reason = idle
+    ? `${idle.director} runs no script when it becomes master`
+    : 'no other director shares its name or ID';
+  return { location: (idle?.instance ?? instance).location, text: `it has no virtual addresses, and ${reason}` };
 }

@@ -81,8 +81,11 @@ export function checksApplication(
   return check.kind === 'dns' || protocol === (check.kind === 'udp' ? 'udp' : 'tcp');
 }
 
+/** SNMP traps, syslog, NetFlow, IPFIX, sFlow, StatsD and GELF. */
+const ONE_WAY_PORTS = [162, 514, 2055, 4739, 6343, 8125, 12_201];
+
 /** Infers the application protocol, mostly from the health checks on the service port. Returns undefined for HTTP. */
-export function inferServiceApp({ protocol, realServers, ops, mode }: VirtualServerConfig): App | undefined {
+export function inferServiceApp({ protocol, port, realServers, ops, mode }: VirtualServerConfig): App | undefined {
   const kinds = realServers.flatMap((realServer) =>
     realServer.checkers.filter((c) => checksServicePort(c, realServer)).map((c) => c.kind),
   );
@@ -90,7 +93,8 @@ export function inferServiceApp({ protocol, realServers, ops, mode }: VirtualSer
   if (kinds.includes('smtp') && protocol === 'tcp') return 'smtp';
   if (kinds.includes('dns')) return 'dns';
   // One-packet scheduling keeps no entry with which the director could translate a reply.
-  return ops && protocol === 'udp' && modes[mode].forwardingPath.replySender === 'director' ? 'syslog' : undefined;
+  const losesReplies = ops && protocol === 'udp' && modes[mode].forwardingPath.replySender === 'director';
+  return losesReplies && ONE_WAY_PORTS.includes(port) ? 'syslog' : undefined;
 }
 
 /**

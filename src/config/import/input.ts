@@ -21,7 +21,7 @@ export interface CopiedFiles {
 export interface TrackerSwitch {
   readonly fail: string;
   readonly recover: string;
-  /** The processes that the commands stop. Undefined if the tracker may depend on others too. */
+  /** The processes that the commands stop, or the page that they remove. Undefined if others may be affected too. */
   readonly processes?: readonly string[] | undefined;
   /** Why the user's script ignores any failure. */
   readonly defect?: string | undefined;
@@ -41,8 +41,6 @@ export interface StandIns {
   readonly switches: Map<string, readonly TrackerSwitch[]>;
   /** The user's notify and health check scripts that keepalived cannot execute, by their path. */
   readonly unexecutable: Map<string, { readonly reason: string; readonly location: ConfigLocation }>;
-  /** Whether the user's notify script empties the table of a backup. */
-  readonly clearsTable: boolean;
   /** The ports of real servers. nginx already serves them on a director that is also a real server. */
   readonly realServerPorts: ReadonlySet<string>;
 }

@@ -52,12 +52,15 @@ export function hasFixedMaster(shared: SharedVrrpInstance): boolean {
   return first?.priority !== second?.priority && (first?.instance.preempt || first?.instance.startsAsMaster) === true;
 }
 
-/** Returns the longest time in which the health checks of a service notice a change. */
+/**
+ * Returns the longest time in which the health checks of a service notice a change. A server returns after each of its
+ * pages has responded, one per interval, and the interval in progress.
+ */
 export function maxDetectionMs({ realServers, intervalMs }: VirtualServerConfig): number {
   const checkers = realServers.flatMap((r) => r.checkers);
   return Math.max(
     ...checkers.map(
-      (c) => (c.intervalMs ?? intervalMs) * Math.max(1, c.pages.length) + c.retry * c.retryDelayMs + c.timeoutMs,
+      (c) => (c.intervalMs ?? intervalMs) * (c.pages.length + 1) + c.retry * c.retryDelayMs + c.timeoutMs,
     ),
   );
 }

@@ -4,6 +4,8 @@
 export interface ScriptDependencies {
   /** The names of processes that must be running. */
   readonly processes: readonly string[];
+  /** Searched command lines that have arguments, such as `unbound -d`. */
+  readonly commandLines: readonly string[];
   /** Whether one of the processes may be enough. */
   readonly hasAlternatives: boolean;
   /** The local ports that must accept connections. */
@@ -34,6 +36,7 @@ const PROCESS_PATTERNS = [
   /\bsystemctl(?: -\S+)* (?:is-active|status)(?: -\S+)* (\w[\w-]*)/g,
   /(?:\bservice |\/init\.d\/)(\w[\w-]*) status/g,
 ];
+const COMMAND_LINE_PATTERN = /\b[ep]?grep (?:-\S+ )*["'](\w[\w.-]* [\w ./:=-]+)["']/g;
 const LOCALHOST = String.raw`(?:localhost|127\.0\.0\.1)`;
 /** The groups are the URL scheme, if any, and the port. */
 const PORT_PATTERNS = [
@@ -65,6 +68,7 @@ export function findScriptDependencies(command: string, script: string): ScriptD
   }));
   return {
     processes: [...new Set(PROCESS_PATTERNS.flatMap(findAll))].filter((name) => name !== 'keepalived'),
+    commandLines: findAll(COMMAND_LINE_PATTERN),
     hasAlternatives: ALTERNATIVES_PATTERN.test(text),
     listeners: listeners.filter((a) => a.usesTls || !listeners.some((b) => b.port === a.port && b.usesTls)),
     readsResponse: RESPONSE_PATTERN.test(text) || APPLICATION_CLIENT_PATTERN.test(text),
@@ -98,10 +102,6 @@ export function needsBashAsSh(command: string, script = ''): boolean {
   return SOCKET_REDIRECTION.test(command) || (usesSh && BASH_SYNTAX.test(`${command}\n${simplifyScript(script)}`));
 }
 
-export function clearsIpvsTable(script: string): boolean {
-  return /\bipvsadm +(?:-C|--clear)\b/.test(simplifyScript(script));
-}
-
 /** Returns why a tracked script file can never fail, or undefined if it may. */
 export function explainNeverFailing(script: string): string | undefined {
   const defect = explainUnexecutable(script);
@@ -120,10 +120,16 @@ function endsWithSuccess(code: string): boolean {
   return commands.every((command, i) => (i + 1 < commands.length && !endsBranch(i)) || succeeds.test(command));
 }
 
-/** Removes the comments of a shell script, and replaces variables that are assigned a literal word. */
+/** Removes the comments of a shell script, and replaces variables whose value or default is a literal word. */
 function simplifyScript(script: string): string {
+  const values = new Map<string, string>();
+  const expand = (text: string) =>
+    text.replaceAll(
+      /\$(?:\{(\w+)(?::-([\w:/.-]+))?\}|(\w+))/g,
+      (use, braced?: string, fallback?: string, name = braced) => values.get(name) ?? fallback ?? use,
+    );
   const text = script.replaceAll(/^\s*#.*/gm, '');
-  const assignments = [...text.matchAll(/^\s*(\w+)=(["']?)([\w:/.-]+)\2\s*$/gm)];
-  const values = new Map(assignments.map(([, name, , value]) => [name, value]));
-  return text.replaceAll(/\$\{?(\w+)\}?/g, (use, name: string) => values.get(name) ?? use);
+  for (const [, name = '', , value = ''] of text.matchAll(/^\s*(\w+)=(["']?)([\w:/.${}-]+)\2\s*$/gm))
+    if (!expand(value).includes('$')) values.set(name, expand(value));
+  return expand(text);
 }

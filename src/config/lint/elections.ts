@@ -68,7 +68,7 @@ export function getVrrpElections({ lab, configs }: LintSubject): readonly VrrpEl
         const onDevice = conf?.instances.filter((i) => stripDeviceAlias(i.device ?? '') === member.device) ?? [];
         // An IPv4 and an IPv6 instance may have the same id.
         const family = getAdvertFamily(vrrp);
-        const isSameRouter = (i: VrrpInstanceConfig) => i.id === vrrp.id && i.vips[0]?.address.family === family;
+        const isSameRouter = (i: VrrpInstanceConfig) => i.id === vrrp.id && (i.vips[0]?.address.family ?? 4) === family;
         const sharesAddress = (i: VrrpInstanceConfig) =>
           i.vips.some((v) => v.address.text === vrrp.addresses[0]?.address);
         const instance =

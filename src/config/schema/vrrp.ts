@@ -91,7 +91,7 @@ export const vrrpSchema = z
         )
         .meta({
           description:
-            'Virtual addresses, given as service names or literal addresses. With mixed families, adverts list only the IPv4 addresses, or with `version: 3` those in the family of the first entry (virtual_ipaddress_excluded). An instance with an empty list only elects a master',
+            'Virtual addresses, given as service names or literal addresses. With mixed families, adverts list only the IPv4 addresses, or with `version: 3` those in the family of the first entry (virtual_ipaddress_excluded). An instance with an empty list only elects a master, over IPv4 (no_virtual_ipaddress, keepalived 2.2.8 or newer)',
         }),
       unicast: booleanSchema('Adverts are sent by unicast to the other members (unicast_peer)').optional(),
       group: addressSchema('Multicast group of the adverts (vrrp_mcast_group4)').optional(),

@@ -27,6 +27,7 @@ function planVrrpStep(lab: Lab, { instance }: StepOf<'vrrp'>): readonly Stage[] 
 
 /** The contract of a VRRP instance, which needs no service. */
 export const vrrpStepHandler: StepHandler<StepOf<'vrrp'>> = {
-  title: (_lab, { instance }) => `${instance} has one master, which holds its addresses`,
+  title: ({ vrrp }, { instance }) =>
+    `${instance} has one master${vrrp.some((v) => v.name === instance && v.addresses[0]) ? ', which holds its addresses' : ''}`,
   plan: planVrrpStep,
 };

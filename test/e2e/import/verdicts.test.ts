@@ -48,7 +48,11 @@ it.concurrent.for([
   ['ipv6-nat', renderIpv6Pair('NAT'), /pass health\.check.*\n.*\n.*lb1 \(fd00:40::100\)/],
   ['port', renderTrackingPair('/usr/bin/nc -z localhost 5432', 'weight -60'), /program on port 5432, by a web server/],
   ['dev-tcp', renderTrackingPair('</dev/tcp/127.0.0.1/5432'), /\/bin\/sh, by bash/],
-  ['ops-nat', { 'a.conf': renderVirtualServer('protocol UDP\n  lb_kind NAT\n  ops') }, /rs1 is not in the table/],
+  [
+    'ops-nat',
+    { 'a.conf': renderVirtualServer('protocol UDP\n  lb_kind NAT\n  ops').replaceAll(' 80 ', ' 514 ') },
+    /rs1 is not in the table/,
+  ],
   ['nopreempt', renderTrackingPair('/opt/gone.sh', '', 'nopreempt'), /fails on demand/],
   [
     'script',
@@ -57,6 +61,14 @@ it.concurrent.for([
       'check.sh': '#!/bin/sh\n[ "$(systemctl is-active haproxy)" = active ] || systemctl stop keepalived\n',
     },
     /haproxy, by an idle process/,
+  ],
+  [
+    'arguments',
+    {
+      ...renderTrackingPair('/etc/keepalived/check.sh'),
+      'check.sh': "#!/bin/sh\npgrep -f 'unbound -d' || exit 1\n[ -f /var/www/html/up.html ] || exit 1\n",
+    },
+    /without unbound[\s\S]*without \/var\/www\/html\/up\.html/,
   ],
   [
     'path',

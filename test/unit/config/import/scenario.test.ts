@@ -38,8 +38,24 @@ describe('an instance without VIPs', () => {
       ...TAKEOVER,
     ]));
 
-  it('is rejected if it runs no script either', () =>
-    expect(JSON.stringify(tryImportFixture(renderElection('')))).toMatch(/no virtual addresses, and runs no script/));
+  it('is tested beside an instance with a VIP', () => {
+    const election = (priority: number) =>
+      renderInstance(priority, 'virtual_router_id 41\nnotify /opt/move.sh', 'CLOUD', '');
+    const steps = listImportedSteps(importFixture(renderPair((p) => renderInstance(p) + election(p))));
+    expect(steps.slice(-7)).toEqual(['kill:lb1', ...TAKEOVER, 'master lb1']);
+  });
+
+  it('is one instance in two files whose IDs differ, so that the lab shows two masters', () => {
+    const files = renderPair((p) => renderInstance(p, `virtual_router_id ${p}\nnotify /opt/move.sh`, 'FRONT', ''));
+    expect(importFixture(files).lab.vrrp.map(({ members }) => members.length)).toEqual([2]);
+  });
+
+  it.each([
+    [renderInstance(100, '', 'FRONT', ''), 'lb2 runs no script when it becomes master'],
+    [renderInstance(100, 'virtual_router_id 41\nnotify /opt/move.sh', 'OTHER', ''), 'no other director shares'],
+  ])('is rejected if the backup cannot move the address: %#', (backup, reason) =>
+    expect(tryImportFixture({ ...renderElection('notify /opt/move.sh'), 'b.conf': backup })).toContain(reason),
+  );
 });
 
 describe('a real server fails', () => {
@@ -116,7 +132,7 @@ it('puts a VIP on tunl0 in the subnet of its instance, and does not treat tunl0 
 
 it('says that failover is not tested if it derives no backup', () => {
   const { warnings } = importFixture({ 'k.conf': renderInstance(100) + renderVirtualServer('', '10.60.0.1') });
-  expect(warnings.join()).toMatch(/failover: import the file of the backup too/);
+  expect(warnings.join()).toMatch(/failover: no other director has this instance/);
 });
 
 it("gives a script without misc_timeout the virtual server's interval as its timeout", () => {
@@ -139,15 +155,12 @@ it('names the address of a director that is a real server on one of its segments
   expect(importFixture({ 'k.conf': conf }).lab.services[0]?.realServers[0]?.address).toBe('10.41.0.21');
 });
 
-it('assumes that a NAT service with one-packet scheduling sends no replies', () => {
-  const { lab } = importFixture({ 'k.conf': renderVirtualServer('protocol UDP\nlb_kind NAT\nops') });
-  expect(lab.services[0]).toMatchObject({ app: 'syslog', ops: true });
-});
-
-it('expects no table on a backup whose notify script clears it', () => {
-  const conf = renderInstance(100, 'notify_backup /opt/backup.sh') + renderVirtualServer();
-  const { lab } = importFixture({ 'k.conf': conf, 'backup.sh': '#!/bin/sh\nipvsadm -C\n' }, { confs: ['k.conf'] });
-  expect(lab.services[0]?.suspends).toBe('table');
+it.each([
+  [514, 'syslog'],
+  [53, 'http'],
+])('gives a NAT service with one-packet scheduling on port %d the app %s', (port, app) => {
+  const conf = renderVirtualServer('protocol UDP\nlb_kind NAT\nops').replaceAll(' 80 ', ` ${port} `);
+  expect(importFixture({ 'k.conf': conf }).lab.services[0]?.app).toBe(app);
 });
 
 it.each([
@@ -162,4 +175,28 @@ it.each([
   );
   expect(imported.warnings.join().includes('/bin/sh, by bash')).toBe(usesBash);
   expect(listImportedSteps(imported)).toContain('master lb2');
+});
+
+describe('a tracked script', () => {
+  const importScript = (lines: string) =>
+    importFixture(
+      { ...renderTrackingPair('/opt/check.sh'), 'check.sh': `#!/bin/bash\n${lines}\n` },
+      { confs: ['a.conf', 'b.conf'] },
+    );
+
+  it('loses each page that it requires, even if variables name it', () => {
+    const lines = 'ROOT=/var/www\nPAGE="$ROOT/index.html"\npidof nginx || exit 1\n[ -f "$PAGE" ] || exit 1';
+    expect(listImportedSteps(importScript(lines))).toContain('lb1: mv /var/www/index.html /var/www/index.html.removed');
+  });
+
+  it('gets the port that is the default of a variable', () =>
+    // biome-ignore lint/suspicious/noTemplateCurlyInString: shell syntax
+    expect(listImportedSteps(importScript('PORT="${PORT:-5432}"\nnc -z localhost $PORT'))).toContain(
+      'lb1: svc stop port-5432',
+    ));
+});
+
+it('says that a derived backup cannot show a weight that is too small', () => {
+  const { lab } = importFixture({ 'k.conf': renderTrackingPair('/usr/bin/pidof nginx', 'weight -2')['a.conf'] ?? '' });
+  expect(lab.caveats?.assumed?.join()).toContain("lb2 has priority 149; if your backup's is lower");
 });
