@@ -2,7 +2,9 @@ import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import type { ImportContext } from './context.ts';
 import { getInstanceDevice, listTakeoverPrograms, type SharedVrrpInstance } from './directors.ts';
 import type { ImportListItem } from './document.ts';
+import type { NamedVirtualServer } from './input.ts';
 import { buildMailChecks } from './mail.ts';
+import { findInferredSegment, type InferredSegment } from './segments.ts';
 import { getStandInPath } from './stand-in-paths.ts';
 import { NOTIFICATION_LOG } from './stand-ins.ts';
 import {
@@ -148,13 +150,29 @@ function buildCutSteps(
     const weighted = links.filter((link) => link.name === name && link.weight).map((link) => link.shared);
     const expectMasters = (affected: readonly SharedVrrpInstance[], rank: number) =>
       affected.map((instance) => ({ master: rankMembers(instance)[rank]?.director, instance: instance.name }));
+    const moving = links.filter((link) => link.name === name).map((link) => link.shared);
+    const stranded = listStrandedServices(segment, instances, moving, context);
     const expectations = {
-      during: expectMasters(weighted, 1),
+      during: [...expectMasters(weighted, 1), ...stranded.map((service) => ({ responds: service.name }))],
       healed: expectMasters(weighted.filter(hasFixedMaster), 0),
     };
     const settings = { inject: `cut:${master}@${segment.name}`, ...expectations };
     return buildFaultStep(findProbe(shared, context) ? shared : probed, settings, context);
   });
+}
+
+/** Lists the services whose master keeps their VIP when it loses the segment of one of their real servers. */
+function listStrandedServices(
+  segment: InferredSegment,
+  instances: readonly SharedVrrpInstance[],
+  moving: readonly SharedVrrpInstance[],
+  context: ImportContext,
+): readonly NamedVirtualServer[] {
+  const groups = moving.flatMap(({ instance }) => instance.sync ?? []);
+  return instances
+    .filter((shared) => !moving.includes(shared) && !groups.some((group) => group === shared.instance.sync))
+    .flatMap((shared) => listInstanceServices(shared, context))
+    .filter(({ config }) => config.realServers.some(({ address }) => findInferredSegment([segment], address)));
 }
 
 /** Empties the log of the backup. Scripts and the mail sink write to it as different users. */

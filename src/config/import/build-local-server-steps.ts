@@ -10,6 +10,7 @@ import {
   createStep,
   hasFixedMaster,
   maxDetectionMs,
+  RESTART_KEEPALIVED,
   rankMembers,
 } from './steps.ts';
 
@@ -58,7 +59,7 @@ function buildFailureSteps(
   const hasStandIn = input.standIns.get(failing)?.executables.get(program)?.includes(NOTIFICATION_LOG);
   const run = { on: failing, command: `grep -F ${program} ${NOTIFICATION_LOG}`, title: `${program} has run`, within };
   const name = `the server at ${formatEndpoint(server.address.text, server.port)}`;
-  const recover = 'svc start nginx && svc stop keepalived && svc start keepalived';
+  const recover = `svc start nginx && ${RESTART_KEEPALIVED}`;
   return [
     buildCommandStep(failing, `rm -f ${NOTIFICATION_LOG} && svc stop nginx`, `${name} fails on ${failing}`),
     ...(hasStandIn ? [{ run }] : [{ check: { master: other, instance: shared.name, within } }, request]),

@@ -39,7 +39,7 @@ export function buildTrackerSteps(context: ImportContext): readonly ImportListIt
       if (!tested.has(getId(item)) && !tests.some((test) => getId(test.item) === getId(item)))
         context.notes.warn(
           item.location,
-          `the tracked ${getTrackerKey(item)}: ${explainUntested(item, first, second)}`,
+          `the tracked ${getTrackerKey(item)}: ${explainUntested(item, first, second, context)}`,
         );
       tested.add(getId(item));
     }
@@ -55,9 +55,15 @@ export function buildTrackerSteps(context: ImportContext): readonly ImportListIt
   });
 }
 
-function explainUntested(item: TrackedItemConfig, first: Member, second: Member | undefined): string {
+function explainUntested(
+  item: TrackedItemConfig,
+  first: Member,
+  second: Member | undefined,
+  { input }: ImportContext,
+): string {
   if (!second) return 'there is no director to take over';
   if (!tracksItem(first, item)) return `${first.director} does not track it`;
+  if (!input.standIns.get(first.director)?.switches.has(getTrackerKey(item))) return 'it is not defined';
   return 'the lab has no stand-in for what it tests, so it may always fail or always succeed';
 }
 

@@ -237,12 +237,18 @@ function reportSharedSources(sources: readonly DirectorSource[], notes: ImportNo
   const owners = new Map<string, DirectorConfig>();
   for (const { config } of sources)
     for (const { source, keywordLocations, location } of config.instances) {
+      const unicastSource = keywordLocations.get('unicast_src_ip');
+      if (source && unicastSource && vips.includes(source.text))
+        notes.addError(
+          unicastSource,
+          `${source.text} is a VIP, which a backup does not have; use the director's own address`,
+        );
       if (!source || vips.includes(source.text) || isLinkLocal(source)) continue;
       const owner = owners.get(source.text) ?? config;
       owners.set(source.text, owner);
       if (owner !== config)
         notes.addError(
-          keywordLocations.get('unicast_src_ip') ?? keywordLocations.get('mcast_src_ip') ?? location,
+          unicastSource ?? keywordLocations.get('mcast_src_ip') ?? location,
           `${source.text} is also the source address of the director in ${toDisplayPath(owner.file)}; give each director its own address`,
         );
     }

@@ -8,6 +8,13 @@ import type { ImportListItem } from './document.ts';
 import type { NamedVirtualServer } from './input.ts';
 
 /**
+ * Starts keepalived again after a script has stopped it. It resigns a second before it exits, and after SIGKILL its
+ * child processes keep their pid files for as long.
+ */
+export const RESTART_KEEPALIVED =
+  'svc stop keepalived && while pidof -q keepalived; do sleep 0.1; done && svc start keepalived';
+
+/**
  * Creates a step that is left out, with a warning, if it is invalid. `part` is a description for that warning, then a
  * colon and a key. Steps with the same part are left out together.
  */

@@ -12,6 +12,7 @@ import { getCommandProgram, stripShell } from '../keepalived/statements.ts';
 import { isProgramAvailable } from './health.ts';
 import type { StandIns, TrackerSwitch } from './input.ts';
 import { getStandInPath, PLAIN_COMMAND, SAFE_NAME, SAFE_PATH } from './stand-in-paths.ts';
+import { RESTART_KEEPALIVED } from './steps.ts';
 
 export const WEB_SERVER = 'nginx';
 const MAX_IDLE_PROCESSES = 8;
@@ -172,9 +173,8 @@ function addListeners(
   });
 }
 
-/** keepalived resigns a second before it exits. `svc stop` waits for that, whereas `svc start` would do nothing yet. */
 function buildKeepalivedRestart({ stopsKeepalived }: ScriptDependencies): string {
-  return stopsKeepalived ? ' && svc stop keepalived && svc start keepalived' : '';
+  return stopsKeepalived ? ` && ${RESTART_KEEPALIVED}` : '';
 }
 
 /** Stops and starts programs, and undoes what a script does about their failure. */

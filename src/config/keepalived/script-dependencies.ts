@@ -88,7 +88,7 @@ export function findScriptDependencies(command: string, script: string): ScriptD
  */
 export function explainUnexecutable(script: string): string | undefined {
   if (script.startsWith('\x7fELF')) return undefined;
-  if (!script.startsWith('#!')) return 'it has no #! line';
+  if (!script.startsWith('#!')) return /^\s+#!/.test(script) ? 'it has white space before #!' : 'it has no #! line';
   return /^#![^\s]+\r/.test(script) ? 'it has Windows line endings' : undefined;
 }
 
@@ -129,7 +129,7 @@ function simplifyScript(script: string): string {
       (use, braced?: string, fallback?: string, name = braced) => values.get(name) ?? fallback ?? use,
     );
   const text = script.replaceAll(/^\s*#.*/gm, '');
-  for (const [, name = '', , value = ''] of text.matchAll(/^\s*(\w+)=(["']?)([\w:/.${}-]+)\2\s*$/gm))
+  for (const [, name = '', , value = ''] of text.matchAll(/^\s*(\w+)=(["']?)([\w:/.${}-]+)\2(?:[ \t]+#.*)?\s*$/gm))
     if (!expand(value).includes('$')) values.set(name, expand(value));
   return expand(text);
 }

@@ -140,7 +140,8 @@ export function explainElection(incident: Incident): readonly Suspect[] {
 function findPrecedingCommand({ lab, step }: Incident): Pick<Fault, 'node' | 'text'> | undefined {
   const previous = step?.kind === 'check' ? lab.scenario[lab.scenario.indexOf(step) - 1] : undefined;
   if (previous?.kind !== 'check' || previous.expect.kind !== 'run') return undefined;
-  return { node: previous.expect.run.node, text: `\`${previous.expect.run.command}\`` };
+  const { node, title } = previous.expect.run;
+  return { node, text: `the step "${title}"` };
 }
 
 /** Explains why the director on which a fault or a command broke something is still the only master. */

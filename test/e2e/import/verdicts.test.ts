@@ -63,6 +63,14 @@ it.concurrent.for([
     /haproxy, by an idle process/,
   ],
   [
+    'sigkill',
+    {
+      ...renderTrackingPair('/etc/keepalived/check.sh', 'weight -60'),
+      'check.sh': '#!/bin/sh\npidof haproxy || kill -9 "$(cat /run/keepalived.pid)"\n',
+    },
+    /recovers on lb1/,
+  ],
+  [
     'arguments',
     {
       ...renderTrackingPair('/etc/keepalived/check.sh'),
@@ -194,6 +202,13 @@ it.concurrent.for([
     'tunl0',
     renderPair((p) => renderInstance(p, '', 'FRONT', '10.40.0.100 dev tunl0') + renderVirtualServer('lb_kind TUN')),
     /pass health\.restored[\s\S]*FAIL failover\.garp/,
+  ],
+  [
+    'stranded',
+    renderRouterPair(
+      renderVirtualServer('', '10.40.0.100', ['10.41.0.21']) + renderVirtualServer('', '10.41.0.1', ['10.41.0.22']),
+    ),
+    /FAIL expect\.responds tcp80\s/,
   ],
   ['ipv6-dr', renderIpv6Pair('DR'), /FAIL health\./],
   ['unsynced', renderRouterPair(), /link of lb1 on front is cut[\s\S]*FAIL run client/],

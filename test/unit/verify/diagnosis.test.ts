@@ -267,7 +267,7 @@ describe('a failed election', () => {
 
   it.each([
     [95, 'the track weight lowers the priority to 95, which is not below the 90 of lb2'],
-    [100, 'no track_script or track_interface of VI has reacted to `svc stop app`'],
+    [100, 'no track_script or track_interface of VI has reacted to the step "lb1: svc stop app"'],
   ])('is explained by the tracker if the master has priority %d after a command', (priority, text) => {
     const plain = createLab('{ run: { on: lb1, command: svc stop app } }, { check: { master: lb2 } }');
     const track = [{ script: 'pidof app', weight: -5, intervalMs: 1000, rise: 1, fall: 1 }];

@@ -5,6 +5,7 @@ import {
   renderDatabaseDirector,
   renderInstance,
   renderPair,
+  renderRouterPair,
   renderScript,
   renderTrackingPair,
   renderVirtualServer,
@@ -200,3 +201,24 @@ it('says that a derived backup cannot show a weight that is too small', () => {
   const { lab } = importFixture({ 'k.conf': renderTrackingPair('/usr/bin/pidof nginx', 'weight -2')['a.conf'] ?? '' });
   expect(lab.caveats?.assumed?.join()).toContain("lb2 has priority 149; if your backup's is lower");
 });
+
+it.each([
+  ['', [expect.objectContaining({ kind: 'responds', service: 'tcp80' })]],
+  ['vrrp_sync_group G {\ngroup {\nFRONT\nINSIDE\n}\n}\n', []],
+])('with %j, expects of a service that loses the link to its real servers: %j', (group, expectations) => {
+  const services =
+    renderVirtualServer('', '10.40.0.100', ['10.41.0.21']) + renderVirtualServer('', '10.41.0.1', ['10.41.0.22']);
+  const { scenario } = importFixture(renderRouterPair(group + services)).lab;
+  const cut = scenario.findLast((step) => step.kind === 'fault' && step.fault.kind === 'cut');
+  expect(cut).toMatchObject({ service: 'tcp80-2', during: expectations });
+});
+
+it('reads a virtual_server whose opening brace is missing, as keepalived does', () => {
+  const { lab, warnings } = importFixture({ 'k.conf': renderVirtualServer().replace(' {', '') });
+  expect([lab.services[0]?.realServers.length, warnings[0]]).toEqual([2, expect.stringContaining('a { is missing')]);
+});
+
+it('rejects a VIP as the source of unicast adverts', () =>
+  expect(tryImportFixture({ 'k.conf': renderInstance(100, 'unicast_src_ip 10.40.0.100') })).toMatch(
+    /k\.conf:8.*10\.40\.0\.100 is a VIP/,
+  ));

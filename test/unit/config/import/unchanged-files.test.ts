@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { RESTART_KEEPALIVED } from '../../../../src/config/import/steps.ts';
 import { getNode } from '../../../../src/core/model/lookup.ts';
 import { buildNodeConfig } from '../../../../src/nodes/provision/build-node-config.ts';
 import { formatCaveats } from '../../../../src/report/terminal/caveats.ts';
@@ -82,9 +83,7 @@ describe('a tracker is made to fail and to recover', () => {
       const files = { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script };
       const imported = importFixture(files, { confs: ['a.conf', 'b.conf'] });
       expect(readCopy(imported, 'lb1/check.sh')).toBe(script);
-      expect(listImportedSteps(imported)).toContain(
-        'lb1: svc start haproxy && svc stop keepalived && svc start keepalived',
-      );
+      expect(listImportedSteps(imported)).toContain(`lb1: svc start haproxy && ${RESTART_KEEPALIVED}`);
     },
   );
 
