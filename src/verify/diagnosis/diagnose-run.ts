@@ -54,14 +54,11 @@ export function diagnoseRun(
 
 function diagnoseWarnings(incident: Incident): Diagnosis {
   const { nodes } = describeFailedCheck(incident);
-  const summary = `On ${formatList(nodes)}, the configuration was loaded with warnings.`;
-  return {
-    cause: 'configuration',
-    nodes,
-    summary,
-    evidence: [incident.failure.actual],
-    fix: USUAL_FIXES.configuration,
-  };
+  const { actual } = incident.failure;
+  // `actual` has the form "NODE: WARNING; NODE: WARNING".
+  const [, first] = actual.split(new RegExp(`(?:^|; )(?:${nodes.join('|')}): `));
+  const summary = `On ${formatList(nodes)}, loading the configuration gave the warning "${first ?? actual}".`;
+  return { cause: 'configuration', nodes, summary, evidence: [actual], fix: USUAL_FIXES.configuration };
 }
 
 function listSymptoms(incident: Incident): readonly Symptom[] {

@@ -329,7 +329,10 @@ it.each([
 
 it('reports the warnings about a configuration once', () =>
   expect(diagnose({ result: { id: 'configuration.clean', actual: "lb2: Unknown keyword 'priorty'" } })).toMatchObject([
-    { cause: 'configuration', nodes: ['lb2'], evidence: ["lb2: Unknown keyword 'priorty'"] },
+    {
+      cause: 'configuration',
+      summary: `On lb2, loading the configuration gave the warning "Unknown keyword 'priorty'".`,
+    },
   ]));
 
 it('does not blame a failed command on a notify script that the lab file lacks', () =>
