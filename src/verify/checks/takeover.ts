@@ -168,6 +168,13 @@ function measureTakeoverBacklogMs(recording: Recording, node: string, advertUs: 
   return (advertUs - busySinceUs) / 1000;
 }
 
+/** Mentions a lower priority than expected, because that lengthens the master down interval. */
+function describeFirstAdvert(vrrp: VrrpInstance, period: MasterPeriod): string {
+  const actual = getPriority(vrrp, period);
+  const expected = getVrrpMember(vrrp, period.node).priority;
+  return `first advert from ${period.node}${actual < expected ? ` (priority ${actual} instead of ${expected})` : ''}`;
+}
+
 /** Evaluates a candidate's first advert. The others must yield by its second one, and it must then advertise alone. */
 function evaluateTakeover(
   recording: Recording,
@@ -188,10 +195,8 @@ function evaluateTakeover(
     return evaluateTimer(recording, timer, undefined, `no adverts from ${formatAlternatives(candidates)}`);
   const rival = senders.find((s) => s !== master && s.node !== muted);
   const errorMs = (timer.errorMs ?? 0) + measureTakeoverBacklogMs(recording, master.node, first.timeUs);
-  const [priority, expectedPriority] = [getPriority(vrrp, master), getVrrpMember(vrrp, master.node).priority];
-  const event = `first advert from ${master.node}${priority < expectedPriority ? ` (priority ${priority} instead of ${expectedPriority})` : ''}`;
   const result = {
-    ...evaluateTimer(recording, { ...timer, errorMs }, first.timeUs, event),
+    ...evaluateTimer(recording, { ...timer, errorMs }, first.timeUs, describeFirstAdvert(vrrp, master)),
     ...citeFrames([first, ...senders.map((s) => s.packet)]),
   };
   if (result.verdict === 'failed') return result;
