@@ -10,8 +10,8 @@ const DOCUMENTATION_NETWORKS = { 4: 0xc000_0200n, 6: 0x2001_0db8n << 96n } as co
 const FIRST_FREE_HOST = 100n;
 
 /**
- * Assumes a firewall rule for each `fwmark` service. It marks the port of the real servers, on a VRRP
- * address if there is one. `readConfigs` reads the directors' configurations with the given rules.
+ * Assumes a firewall rule for each `fwmark` service. It marks the port of the real servers, on a VRRP address if there
+ * is one. `readConfigs` reads the directors' configurations with the given rules.
  */
 export function assumeFirewallMarks(
   readConfigs: (marks: readonly FirewallMark[]) => readonly DirectorConfig[],

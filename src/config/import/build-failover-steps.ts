@@ -28,27 +28,31 @@ interface FaultSettings {
 export function buildFailoverSteps(context: ImportContext): readonly ImportListItem[] {
   const redundant = context.instances.filter((shared) => shared.members.length > 1);
   const probed = selectOnePerMaster(redundant.filter((shared) => findProbe(shared, context)));
-  if (probed.length === 0) reportMissingProbe(redundant, context);
-  // Each instance without VIPs has a script to check. The others are covered by any fault of their master.
-  const unprobed = redundant.filter(
-    (shared) =>
-      shared.instance.vips.length === 0 || (probed.length === 0 && selectOnePerMaster(redundant).includes(shared)),
-  );
+  const [first] = probed;
+  if (!first) reportMissingProbe(redundant, context);
+  // An instance without VIPs always has a script to check. For the others, one failover of their master is enough.
+  const untested = first ? [] : selectOnePerMaster(redundant);
+  const unprobed = redundant.filter((shared) => shared.instance.vips.length === 0 || untested.includes(shared));
   return [
-    ...(probed[0]
-      ? [buildFaultStep(probed[0], { inject: `reload:${getMaster(probed[0])}/keepalived` }, context)]
-      : buildReloadSteps(context)),
-    ...probed.flatMap((shared) => {
-      const master = getMaster(shared);
-      const instances = redundant.filter((other) => getMaster(other) === master);
-      const notifications = buildNotifyChecks(shared, context);
-      return [
-        ...buildCutSteps(shared, instances, context),
-        ...(notifications.length > 0 ? [buildNotifyReset(shared)] : []),
-        buildFaultStep(shared, { inject: `kill:${master}`, during: notifications }, context),
-      ];
-    }),
+    ...buildReloadSteps(first, context),
+    ...probed.flatMap((shared) => buildMasterFaultSteps(shared, redundant, context)),
     ...unprobed.flatMap((shared) => buildTakeoverSteps(shared, context)),
+  ];
+}
+
+/** Cuts each link of an instance's master, and then kills it. */
+function buildMasterFaultSteps(
+  shared: SharedVrrpInstance,
+  redundant: readonly SharedVrrpInstance[],
+  context: ImportContext,
+): readonly ImportListItem[] {
+  const master = getMaster(shared);
+  const instances = redundant.filter((other) => getMaster(other) === master);
+  const notifications = buildNotifyChecks(shared, context);
+  return [
+    ...buildCutSteps(shared, instances, context),
+    ...(notifications.length > 0 ? [buildNotifyReset(shared)] : []),
+    buildFaultStep(shared, { inject: `kill:${master}`, during: notifications }, context),
   ];
 }
 
@@ -94,8 +98,10 @@ function buildTakeoverSteps(shared: SharedVrrpInstance, context: ImportContext):
   ];
 }
 
-/** Reloads the first director under traffic, if it has a service. */
-function buildReloadSteps({ input, services }: ImportContext): readonly ImportListItem[] {
+/** Reloads the master of the probed instance under traffic, or else the first director if it has a service. */
+function buildReloadSteps(probed: SharedVrrpInstance | undefined, context: ImportContext): readonly ImportListItem[] {
+  if (probed) return [buildFaultStep(probed, { inject: `reload:${getMaster(probed)}/keepalived` }, context)];
+  const { input, services } = context;
   const [director] = input.directors;
   if (!director || !input.copies.get(director.name)?.keepalived || !services[0]) return [];
   return [createStep('a fault:reload', services[0].config.location, { fault: `reload:${director.name}/keepalived` })];
@@ -161,7 +167,7 @@ function buildCutSteps(
   });
 }
 
-/** Lists the services whose master keeps their VIP when it loses the segment of one of their real servers. */
+/** Lists the services whose master keeps their VIP when it loses the segment of their real servers. */
 function listStrandedServices(
   segment: InferredSegment,
   instances: readonly SharedVrrpInstance[],
@@ -172,7 +178,7 @@ function listStrandedServices(
   return instances
     .filter((shared) => !moving.includes(shared) && !groups.some((group) => group === shared.instance.sync))
     .flatMap((shared) => listInstanceServices(shared, context))
-    .filter(({ config }) => config.realServers.some(({ address }) => findInferredSegment([segment], address)));
+    .filter(({ config }) => config.realServers.every(({ address }) => findInferredSegment([segment], address)));
 }
 
 /** Empties the log of the backup. Scripts and the mail sink write to it as different users. */
