@@ -189,11 +189,11 @@ export const ABSENT = 'no such service';
 /** Describes the extra and missing items in a director's list. */
 function describeListDifference(director: LabNode, expected: string, actual: string): readonly string[] {
   if (actual.startsWith(ABSENT)) return [];
-  const [expectedItems, actualItems] = [expected, actual].map((list) =>
-    list.split(', ').filter((entry) => entry !== ''),
+  const [expectedItems, actualItems] = [expected, actual].map(
+    (list) => new Set(list.split(', ').filter((entry) => entry !== '')),
   );
-  const subtract = (items: readonly string[] = [], others: readonly string[] = []) =>
-    items.filter((entry) => !others.includes(entry)).join(', ');
+  const subtract = (items = new Set<string>(), others = new Set<string>()) =>
+    [...items].filter((entry) => !others.has(entry)).join(', ');
   const extra = subtract(actualItems, expectedItems);
   const missing = subtract(expectedItems, actualItems);
   return [
@@ -297,6 +297,7 @@ function findServicesAddedLater(lab: Lab, subject: string): readonly Service[] {
   const findContractIndex = (name: string) =>
     lab.scenario.findIndex((s) => s.kind === 'contract' && s.service === name);
   const customDirectors = getDirectors(lab).filter((d) => d.keepalived !== undefined);
+  if (customDirectors.length === 0) return [];
   const contractIndex = findContractIndex(subject);
   return lab.services.filter((service) => {
     const between = lab.scenario.slice(contractIndex, Math.max(contractIndex, findContractIndex(service.name)));
@@ -324,8 +325,12 @@ export function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly
     ]);
   // A custom configuration may match a service with a wildcard-port or firewall mark entry.
   const createEntryMatcher = (table: ServiceTable) => {
-    const matches = lab.services.map((service) => ({ service, entry: findTableEntry(table, service)?.entry }));
-    return (entry: TableService) => describeEntries(matches.filter((t) => t.entry === entry).map((t) => t.service));
+    const matches = new Map<TableService | undefined, readonly Service[]>();
+    for (const service of lab.services) {
+      const entry = findTableEntry(table, service)?.entry;
+      matches.set(entry, [...(matches.get(entry) ?? []), service]);
+    }
+    return (entry: TableService) => describeEntries(matches.get(entry) ?? []);
   };
   const getActual = (table: ServiceTable) => {
     const getMatchedServices = createEntryMatcher(table);
@@ -335,7 +340,8 @@ export function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly
     const present = table.services
       .filter((s) => !ignoresSnat || s.protocol !== 'match')
       .flatMap((s) => (describe(s).length > 0 ? describe(s) : [formatTableEntryKey(s)]));
-    return formatSorted(present.filter((s) => !describeEntries(optional).includes(s) && !untestedServices.includes(s)));
+    const skipped = new Set([...describeEntries(optional), ...untestedServices]);
+    return formatSorted(present.filter((s) => !skipped.has(s)));
   };
   const notes = (table: ServiceTable, director: string) => {
     const getMatchedServices = createEntryMatcher(table);
