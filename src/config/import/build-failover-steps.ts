@@ -30,9 +30,9 @@ export function buildFailoverSteps(context: ImportContext): readonly ImportListI
   const probed = selectOnePerMaster(redundant.filter((shared) => findProbe(shared, context)));
   const [first] = probed;
   if (!first) reportMissingProbe(redundant, context);
-  // An instance without VIPs always has a script to check. For the others, one failover of their master is enough.
-  const untested = first ? [] : selectOnePerMaster(redundant);
-  const unprobed = redundant.filter((shared) => shared.instance.vips.length === 0 || untested.includes(shared));
+  // A takeover without traffic tests each script that moves an address, and each master that no fault step kills.
+  const spared = selectOnePerMaster(redundant).filter((s) => !probed.some((p) => getMaster(p) === getMaster(s)));
+  const unprobed = redundant.filter((shared) => shared.instance.vips.length === 0 || spared.includes(shared));
   return [
     ...buildReloadSteps(first, context),
     ...probed.flatMap((shared) => buildMasterFaultSteps(shared, redundant, context)),
@@ -48,7 +48,8 @@ function buildMasterFaultSteps(
 ): readonly ImportListItem[] {
   const master = getMaster(shared);
   const instances = redundant.filter((other) => getMaster(other) === master);
-  const notifications = buildNotifyChecks(shared, context);
+  // Among several backups, the fault step accepts more than one successor.
+  const notifications = shared.members.length > 2 ? [] : buildNotifyChecks(shared, context);
   return [
     ...buildCutSteps(shared, instances, context),
     ...(notifications.length > 0 ? [buildNotifyReset(shared)] : []),
@@ -132,39 +133,62 @@ function buildFaultStep(shared: SharedVrrpInstance, settings: FaultSettings, con
   return createStep(`a fault:${settings.inject}`, shared.instance.location, step);
 }
 
-/** Cuts each interface that the master's configuration names. `instances` are those that it is master of. */
+/** Cuts each link that the master tracks, or that leads to real servers. `instances` are those that it is master of. */
 function buildCutSteps(
   probed: SharedVrrpInstance,
   instances: readonly SharedVrrpInstance[],
   context: ImportContext,
 ): readonly ImportListItem[] {
-  const cut = new Set<string>();
-  const links = instances.flatMap((shared) => {
-    const [master] = rankMembers(shared);
-    if (!master) return [];
-    const tracksPrimary = !master.instance.keywordLocations.has('dont_track_primary');
-    const primary = tracksPrimary ? [{ name: getInstanceDevice(master.instance), weight: 0 }] : [];
-    const tracked = master.instance.tracked.filter(({ kind }) => kind === 'interface');
-    return [...primary, ...tracked].map((link) => ({ ...link, shared }));
-  });
-  return links.flatMap(({ name, shared }) => {
-    const master = getMaster(shared);
-    const segment = context.topology.segments.find((s) => s.devices.get(master) === stripDeviceAlias(name));
-    if (!segment || cut.has(segment.name)) return [];
-    cut.add(segment.name);
-    // A weight lowers the priority instead of stopping the adverts, so the step has to expect the failover itself.
-    const weighted = links.filter((link) => link.name === name && link.weight).map((link) => link.shared);
-    const expectMasters = (affected: readonly SharedVrrpInstance[], rank: number) =>
-      affected.map((instance) => ({ master: rankMembers(instance)[rank]?.director, instance: instance.name }));
-    const moving = links.filter((link) => link.name === name).map((link) => link.shared);
+  const master = getMaster(probed);
+  const { segments } = context.topology;
+  const links = instances.flatMap((shared) =>
+    listTrackedInterfaces(shared).flatMap(({ name, weight }) => {
+      const segment = segments.find(({ devices }) => devices.get(master) === stripDeviceAlias(name));
+      return segment ? { segment, weight, shared } : [];
+    }),
+  );
+  const expectMasters = (affected: readonly SharedVrrpInstance[], rank: number) =>
+    affected.map((instance) => ({ master: rankMembers(instance)[rank]?.director, instance: instance.name }));
+  return [...new Set([...links.map(({ segment }) => segment), ...segments])].flatMap((segment) => {
+    const trackers = links.filter((link) => link.segment === segment);
+    const moving = trackers.map(({ shared }) => shared);
     const stranded = listStrandedServices(segment, instances, moving, context);
-    const expectations = {
-      during: [...expectMasters(weighted, 1), ...stranded.map((service) => ({ responds: service.name }))],
+    if (moving.length === 0 && !isUntrackedLinkTestable(master, segment, stranded, context)) return [];
+    // A weight lowers the priority instead of stopping the adverts, so the step has to expect the failover itself.
+    const weighted = trackers.flatMap(({ weight, shared }) => (weight ? shared : []));
+    const settings = {
+      inject: `cut:${master}@${segment.name}`,
+      during: [...expectMasters(weighted, 1), ...stranded.map((service) => expectRealServers(service, context))],
       healed: expectMasters(weighted.filter(hasFixedMaster), 0),
     };
-    const settings = { inject: `cut:${master}@${segment.name}`, ...expectations };
-    return buildFaultStep(findProbe(shared, context) ? shared : probed, settings, context);
+    return buildFaultStep(moving.find((shared) => findProbe(shared, context)) ?? probed, settings, context);
   });
+}
+
+/** Lists the interfaces whose state affects an instance on its master. */
+function listTrackedInterfaces(shared: SharedVrrpInstance): readonly { name: string; weight?: number | undefined }[] {
+  const { instance } = rankMembers(shared)[0] ?? shared;
+  const primary = instance.keywordLocations.has('dont_track_primary') ? [] : [{ name: getInstanceDevice(instance) }];
+  return [...primary, ...instance.tracked.filter(({ kind }) => kind === 'interface')];
+}
+
+/** Returns whether cutting a link that no instance tracks would show a defect. A link that the lab guessed would not. */
+function isUntrackedLinkTestable(
+  master: string,
+  segment: InferredSegment,
+  stranded: readonly NamedVirtualServer[],
+  context: ImportContext,
+): boolean {
+  const service = stranded.find((s) => !hasPinnedServer(s, context));
+  const director = context.input.directors.find(({ name }) => name === master);
+  if (!service || !director || !segment.devices.has(master)) return false;
+  const known = [...director.config.staticAddresses, ...(director.machine?.addresses ?? [])];
+  if (known.some(({ address }) => findInferredSegment([segment], address))) return true;
+  context.notes.warn(
+    service.config.location,
+    `the loss of ${master}'s link to the real servers: no instance tracks it, and the configuration has no address on it`,
+  );
+  return false;
 }
 
 /** Lists the services whose master keeps their VIP when it loses the segment of their real servers. */
@@ -179,6 +203,12 @@ function listStrandedServices(
     .filter((shared) => !moving.includes(shared) && !groups.some((group) => group === shared.instance.sync))
     .flatMap((shared) => listInstanceServices(shared, context))
     .filter(({ config }) => config.realServers.every(({ address }) => findInferredSegment([segment], address)));
+}
+
+/** Expects a response that does not come from the sorry server. */
+function expectRealServers({ name, config }: NamedVirtualServer, { topology }: ImportContext): object {
+  const nodes = config.realServers.flatMap(({ address }) => topology.servers.get(address.text)?.name ?? []);
+  return { responds: name, by: config.sorry && [...new Set(nodes)] };
 }
 
 /** Empties the log of the backup. Scripts and the mail sink write to it as different users. */
@@ -197,7 +227,7 @@ function buildNotifyChecks(shared: SharedVrrpInstance, context: ImportContext): 
   const { input } = context;
   const [master, backup] = rankMembers(shared);
   const director = input.directors.find(({ name }) => name === backup?.director);
-  if (!backup || !director || shared.members.length > 2) return [];
+  if (!backup || !director) return [];
   const [masterProgram] = master ? listTakeoverPrograms(master, input) : [];
   const programs = listTakeoverPrograms(backup, input);
   if (masterProgram && programs.length === 0)

@@ -99,10 +99,9 @@ function listOwnTests(shared: SharedVrrpInstance, master: Member, context: Impor
  */
 function listIgnoredTests(shared: SharedVrrpInstance, master: Member, context: ImportContext): readonly TrackerTest[] {
   const own = listTrackers(master).map((item) => getSwitches(master, item, context));
-  if (own.some((switches) => switches.length === 0 || switches.some((s) => !s.processes))) return [];
-  const watched = own.flat().flatMap((s) => s.processes ?? []);
-  const isIgnored = ({ processes = [] }: TrackerSwitch) =>
-    own.length === 0 || processes.some((p) => !watched.includes(p));
+  if (own.some((switches) => switches.length === 0 || switches.some((s) => !s.removes))) return [];
+  const watched = own.flat().flatMap((s) => s.removes ?? []);
+  const isIgnored = ({ removes = [] }: TrackerSwitch) => own.length === 0 || removes.some((p) => !watched.includes(p));
   const backup = rankMembers(shared)[1];
   const mirror = context.instances
     .filter(({ instance }) => instance.device === shared.instance.device && !shared.instance.sync)
@@ -137,11 +136,11 @@ function buildRound(
   const key = getTrackerKey(item);
   const failing = [...switches].filter(([member]) => member !== target);
   if (failing.length === 0) return [];
-  const describeFailure = (member: Member, { defect, processes = [] }: TrackerSwitch) => {
+  const describeFailure = (member: Member, { defect, removes = [] }: TrackerSwitch) => {
     if (defect !== undefined) return `the tracked ${key} cannot fail on ${member.director}: ${defect}`;
     if (isIgnored)
-      return `${processes[0] ?? `the tracked ${key}`} fails on ${member.director}, whose instance does not track it`;
-    const cause = getSwitches(member, item, context).length > 1 && processes[0] ? ` without ${processes[0]}` : '';
+      return `${removes[0] ?? `the tracked ${key}`} fails on ${member.director}, whose instance does not track it`;
+    const cause = getSwitches(member, item, context).length > 1 && removes[0] ? ` without ${removes[0]}` : '';
     return `the tracked ${key} fails on ${member.director}${cause}${describePriorities(item, member, target, context)}`;
   };
   return [

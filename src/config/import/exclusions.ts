@@ -1,5 +1,6 @@
 import { modes } from '../../core/modes/index.ts';
 import type { ImportBlocker } from '../keepalived/config-model.ts';
+import type { ImportNotes } from '../keepalived/notes.ts';
 import { findTrafficBlocker } from '../keepalived/read-service.ts';
 import { getCommonTunnel } from '../keepalived/tunnels.ts';
 import { isVipUnmanaged } from '../keepalived/unmanaged-vip.ts';
@@ -18,7 +19,7 @@ export function findInitialExclusions(input: ImportInput): ImportExclusions {
   const exclusions = new Map<string, { location: EntrySource['location']; text: string }>();
   for (const shared of input.sharedInstances) {
     const { name, instance } = shared;
-    const reason = instance.importBlocker ?? findIneffectiveMember(shared, input);
+    const reason = instance.importBlocker ?? explainIneffectiveInstance(shared, input);
     if (reason)
       exclusions.set(getOriginKey({ kind: 'instance', name }), {
         location: reason.location,
@@ -72,15 +73,26 @@ export function findInitialExclusions(input: ImportInput): ImportExclusions {
 }
 
 /** An instance without VIPs only makes sense if a notify script moves an address, as in a cloud. */
-function findIneffectiveMember(
+function explainIneffectiveInstance(
   { instance, members }: SharedVrrpInstance,
   input: ImportInput,
 ): ImportBlocker | undefined {
-  if (instance.vips.length > 0) return undefined;
-  const idle = members.find((member) => listTakeoverPrograms(member, input).length === 0);
-  if (!idle && members.length > 1) return undefined;
-  const reason = idle
-    ? `${idle.director} runs no script when it becomes master`
-    : 'no other director shares its name or ID';
-  return { location: (idle?.instance ?? instance).location, text: `it has no virtual addresses, and ${reason}` };
+  const hasScript = members.some((member) => listTakeoverPrograms(member, input).length > 0);
+  if (instance.vips.length > 0 || (hasScript && members.length > 1)) return undefined;
+  const reason = hasScript
+    ? 'no other director shares its name or ID'
+    : 'no script runs when a director becomes master';
+  return { location: instance.location, text: `it has no virtual addresses, and ${reason}` };
+}
+
+/** Rejects an instance without VIPs whose address only some of its directors can take over. */
+export function reportMissingTakeoverScripts(input: ImportInput, notes: ImportNotes): void {
+  for (const { members } of input.sharedInstances.filter(({ instance }) => instance.vips.length === 0)) {
+    const idle = members.filter((member) => listTakeoverPrograms(member, input).length === 0);
+    for (const { director, instance } of idle.length < members.length ? idle : [])
+      notes.addError(
+        instance.location,
+        `instance "${instance.name}" has no virtual addresses, and ${director} runs no script when it becomes master; add the notify script of its peer`,
+      );
+  }
 }

@@ -22,7 +22,7 @@ export interface TrackerSwitch {
   readonly fail: string;
   readonly recover: string;
   /** The processes that the commands stop, or the page that they remove. Undefined if others may be affected too. */
-  readonly processes?: readonly string[] | undefined;
+  readonly removes?: readonly string[] | undefined;
   /** Why the user's script ignores any failure. */
   readonly defect?: string | undefined;
 }

@@ -41,7 +41,8 @@ export function planStandIns(
     const weight = use?.weight ?? tracker.weight;
     standIns.switches.set(key, addTrackerStandIn(standIns, { ...tracker, weight }, scripts, notes));
   }
-  for (const { server, program } of findLocalServers(config)) {
+  const localServers = findLocalServers(config);
+  for (const { server, program } of localServers) {
     const report = (text: string) => notes.replace(server.statement.location, text);
     standIns.ports.add(`${server.port}/tcp`);
     report(
@@ -50,8 +51,12 @@ export function planStandIns(
     addServiceManagers(standIns, findScriptDependencies('', scripts.get(program) ?? ''), report);
   }
   for (const program of config.programs) adaptProgramPath(standIns, program, notes);
-  for (const program of config.programs.filter(({ statement }) => statement.tokens[0] !== 'script'))
-    addProgramStandIn(standIns, program, scripts, notes);
+  for (const program of config.programs.filter(({ statement }) => statement.tokens[0] !== 'script')) {
+    const { path, statement } = program;
+    const isTested = statement.tokens[0] === 'misc_path' || localServers.some((local) => local.program === path);
+    if (!addProgramStandIn(standIns, program, scripts, notes) && !isTested)
+      notes.warn(statement.location, `the effect of ${statement.tokens[0]}: nothing checks what ${path} does`);
+  }
   for (const { user, group = user, location } of config.users.filter(
     ({ user, group = user }) => SAFE_NAME.test(user) && SAFE_NAME.test(group),
   )) {
@@ -134,13 +139,13 @@ function adaptProgramPath(
   notes.replace(location, `${path}, which Debian does not have, by a link to ${actual}`);
 }
 
-/** Supplies a missing program that keepalived runs on an event, or as a health check. */
+/** Supplies a missing program that keepalived runs on an event, or as a health check. Returns whether it did. */
 function addProgramStandIn(
   { executables, unexecutable }: StandIns,
   { path, statement: { tokens, location } }: ReferencedProgram,
   scripts: ReadonlyMap<string, string>,
   notes: ImportNotes,
-): void {
+): boolean {
   const isHealthCheck = tokens[0] === 'misc_path';
   const target = isProgramAvailable(path, scripts) ? undefined : getStandInPath(path);
   if (target === undefined) {
@@ -148,10 +153,10 @@ function addProgramStandIn(
     const script = getCommandProgram(tokens[1] ?? '') === path && SAFE_PATH.test(path) ? scripts.get(path) : undefined;
     const reason = script === undefined ? undefined : explainUnexecutable(script);
     if (reason !== undefined) unexecutable.set(path, { reason, location });
-    if (!isHealthCheck) notes.warn(location, `the effect of ${tokens[0]}: nothing checks what ${path} does`);
-    return;
+    return false;
   }
   if (!executables.has(target))
     executables.set(target, isHealthCheck ? HEALTH_CHECK_SCRIPT : `#!/bin/sh\necho "$0 $*" >> ${NOTIFICATION_LOG}\n`);
   notes.replace(location, `${path}, by a script that ${isHealthCheck ? 'fails only on demand' : 'logs its calls'}`);
+  return true;
 }

@@ -17,7 +17,7 @@ import { RESTART_KEEPALIVED } from './steps.ts';
 export const WEB_SERVER = 'nginx';
 const MAX_IDLE_PROCESSES = 8;
 
-/** Reports on the lab's programs and stops them. It starts only those again: any other is beyond repair. */
+/** Reports on the lab's programs and stops them. It starts a program only if it has stopped that program itself. */
 const SERVICE_MANAGER = `#!/bin/sh
 name=\${0##*/}
 for word; do
@@ -48,9 +48,7 @@ export function addTrackerStandIn(
   if (kind === 'script') return addScriptStandIn(standIns, tracker, scripts, report);
   if (!(kind === 'process' ? SAFE_NAME : SAFE_PATH).test(target)) return [];
   if (kind === 'process')
-    return [
-      { ...switchPrograms(addProcesses(standIns, { name: target, count: quorum }, report)), processes: [target] },
-    ];
+    return [{ ...switchPrograms(addProcesses(standIns, { name: target, count: quorum }, report)), removes: [target] }];
   standIns.setup.add(`mkdir -p ${dirname(target)} && echo 0 > ${target}`);
   report(`whatever writes ${target}, by the scenario`);
   // The file's value times the weight is added to the priority (keepalived.conf(5), track_file).
@@ -114,7 +112,7 @@ function addDependencies(
   if (requiredFile !== undefined) {
     standIns.setup.add(`mkdir -p ${dirname(requiredFile)} && touch ${requiredFile}`);
     report(`${requiredFile}, by an empty file`);
-    return [{ fail: `rm ${requiredFile}`, recover: `touch ${requiredFile}`, processes }];
+    return [{ fail: `rm ${requiredFile}`, recover: `touch ${requiredFile}`, removes: processes }];
   }
   for (const name of processes) {
     const title = dependencies.commandLines.find((line) => line.startsWith(`${name} `));
@@ -122,10 +120,10 @@ function addDependencies(
   }
   const listeners = addListeners(standIns, dependencies, report);
   if (processes.length + listeners.length === 0)
-    return flagFile === undefined ? [] : [{ ...switchFlagFile(flagFile), processes }];
+    return flagFile === undefined ? [] : [{ ...switchFlagFile(flagFile), removes: processes }];
   for (const page of dependencies.pages) {
     standIns.setup.add(`mkdir -p ${dirname(page)} && echo stand-in > ${page}`);
-    report(`${page}, by a short text`);
+    report(`${page}, by a short text${dependencies.hasAlternatives ? ' that the scenario never removes' : ''}`);
   }
   addServiceManagers(standIns, dependencies, report);
   // The ports may belong to any of the processes, so they close with each.
@@ -134,12 +132,12 @@ function addDependencies(
   return [
     ...groups.map((group) => ({
       ...switchScriptPrograms([...new Set([...group, ...listeners])], dependencies),
-      processes: listeners.length === 0 ? group : undefined,
+      removes: listeners.length === 0 ? group : undefined,
     })),
     ...pages.map((page) => ({
       fail: `mv ${page} ${page}.removed`,
       recover: `mv ${page}.removed ${page}${buildKeepalivedRestart(dependencies)}`,
-      processes: [page],
+      removes: [page],
     })),
   ];
 }
@@ -203,8 +201,11 @@ function addProcesses(
   }
   const length = Math.min(Math.max(count, 1), MAX_IDLE_PROCESSES);
   const names = Array.from({ length }, (_, i) => (i === 0 ? name : `${name}-${i + 1}`));
-  for (const program of names) programs.set(program, buildIdleCommand(name, title));
-  report(`${name}, by ${length === 1 ? 'an idle process' : `${length} idle processes`} of that name`);
+  // Another tracker may need the title.
+  for (const program of names)
+    if (title || !programs.has(program)) programs.set(program, buildIdleCommand(name, title));
+  const identity = title ? `whose command line is assumed to start with "${title}"` : 'of that name';
+  report(`${name}, by ${length === 1 ? 'an idle process' : `${length} idle processes`} ${identity}`);
   return names;
 }
 

@@ -36,7 +36,7 @@ const PROCESS_PATTERNS = [
   /\bsystemctl(?: -\S+)* (?:is-active|status)(?: -\S+)* (\w[\w-]*)/g,
   /(?:\bservice |\/init\.d\/)(\w[\w-]*) status/g,
 ];
-const COMMAND_LINE_PATTERN = /\b[ep]?grep (?:-\S+ )*["'](\w[\w.-]* [\w ./:=-]+)["']/g;
+const COMMAND_LINE_PATTERN = /\b[ep]?grep (?:-[^v\s]+ )*["'](\w[\w.-]* [\w ./:=-]+)["']/g;
 const LOCALHOST = String.raw`(?:localhost|127\.0\.0\.1)`;
 /** The groups are the URL scheme, if any, and the port. */
 const PORT_PATTERNS = [
@@ -45,8 +45,8 @@ const PORT_PATTERNS = [
   new RegExp(String.raw`/dev/tcp/()${LOCALHOST}/(\d+)`, 'g'),
   /\b(?:netstat|ss) [^\n]*?()[:\s"'](\d{2,5})\b/g,
 ];
-/** `a || b`, `! a && ! b`, a second count that must be 0 too, or a success before the end of the script. */
-const ALTERNATIVES_PATTERN = /\|\|(?!\s*(?:exit|\{))|&&\s*[![]|\s-[ao]\s|\belif\b|\bexit 0\s*\S/;
+/** `a || b`, `! a && ! b`, or a second count that must be 0 too. */
+const ALTERNATIVES_PATTERN = /\|\|(?!\s*(?:exit|\{))|&&\s*[![]|\s-[ao]\s|\belif\b/;
 /** The output of curl goes to a filter or a variable, and the line mentions no status code. */
 const RESPONSE_PATTERN =
   /^(?!.*(?:200|http_code|HTTP|\s-\w*I|\/dev\/null)).*(?:\bcurl\b[^|\n]*\|[^|]|(?:\$\(|`)\S*curl\b)/m;
@@ -55,31 +55,45 @@ const FLAG_FILE_PATTERN =
   /\[\[? +-[fe] +(\/[\w./-]+) +\]\]? *(?:&&|;?\s*then)\s*exit +[1-9]|\btest +! +-[fe] +(\/[\w./-]+)/;
 const REQUIRED_FILE_PATTERN = /^(?:\/\S+\/)?test -[ef] ((?:\/\w[\w.-]*)+)$/;
 /** A test for a file in the usual document roots of web servers. */
-const PAGE_PATTERN = /\s-[efrs]\s+["']?(\/(?:var\/www|usr\/share\/nginx|srv)(?:\/\w[\w.-]*)+\.(?:html?|php))\b/g;
+const PAGE_PATTERN =
+  /(?:\[|\btest|\s-[ao]|&&|\|\||!)\s+-[efrs]\s+["']?(\/(?:var\/www|usr\/share\/nginx|srv)(?:\/\w[\w.-]*)+\.(?:html?|php))\b/g;
 const NETWORK_CLIENT_PATTERN = /^(?:\S*\/)?(?:(?:ar)?ping\b.* -[a-z]*[cw]|curl |nc\b.* -[a-z]*z)/;
 
 /** Analyzes a `script` statement. `script` is the text of the file that it runs, or empty. */
 export function findScriptDependencies(command: string, script: string): ScriptDependencies {
-  const text = `${command}\n${simplifyScript(script)}`;
+  const text = `${command}\n${simplifyScript(script, command.trim().split(/\s+/).slice(1))}`;
   const findAll = (pattern: RegExp) => [...text.matchAll(pattern)].flatMap(([, value]) => value ?? []);
   const listeners = PORT_PATTERNS.flatMap((pattern) => [...text.matchAll(pattern)]).map(([, scheme, port]) => ({
     port: port ?? (scheme === 'https' ? '443' : '80'),
     usesTls: scheme === 'https',
   }));
+  const flagFile = FLAG_FILE_PATTERN.exec(text)?.slice(1).find(Boolean);
   return {
     processes: [...new Set(PROCESS_PATTERNS.flatMap(findAll))].filter((name) => name !== 'keepalived'),
     commandLines: findAll(COMMAND_LINE_PATTERN),
-    hasAlternatives: ALTERNATIVES_PATTERN.test(text),
+    hasAlternatives: ALTERNATIVES_PATTERN.test(text) || succeedsEarly(text),
     listeners: listeners.filter((a) => a.usesTls || !listeners.some((b) => b.port === a.port && b.usesTls)),
     readsResponse: RESPONSE_PATTERN.test(text) || APPLICATION_CLIENT_PATTERN.test(text),
-    pages: findAll(PAGE_PATTERN),
+    pages: findAll(PAGE_PATTERN).filter((page) => page !== flagFile),
     requiredFile: REQUIRED_FILE_PATTERN.exec(command)?.[1],
-    flagFile: FLAG_FILE_PATTERN.exec(text)?.slice(1).find(Boolean),
+    flagFile,
     isNetworkClient: NETWORK_CLIENT_PATTERN.test(command),
     serviceManagers: findAll(/(?<![\w./-])((?:\/[\w/]+\/)?(?:systemctl|service)|\/etc\/init\.d\/[\w-]+)(?= )/g),
     stopsKeepalived: /^(?=.*\b(?:p?kill|killall|stop)\b).*\bkeepalived\b/m.test(text),
     startsNginx: /(^\s*|bin\/)nginx\b/m.test(text),
   };
+}
+
+/** Returns whether `exit 0` comes before a command that may be another test. */
+function succeedsEarly(code: string): boolean {
+  const later = code.split(/\bexit 0\b/).slice(1);
+  return splitCommands(later.join(';')).some(
+    (command) => !/^(?:else\s*)?(?:fi|exit \d+|echo [^&|$`]*)?$/.test(command),
+  );
+}
+
+function splitCommands(code: string): readonly string[] {
+  return code.split(/[\n;]/).flatMap((command) => command.trim() || []);
 }
 
 /**
@@ -113,23 +127,27 @@ export function explainNeverFailing(script: string): string | undefined {
 
 /** Returns whether the last command of a script cannot fail, in any branch of a final `if`. */
 function endsWithSuccess(code: string): boolean {
-  const commands = code.split(/[\n;]/).flatMap((command) => command.trim() || []);
+  const commands = splitCommands(code);
   const endsBranch = (i: number) => commands.at(-1) === 'fi' && /^(?:else|elif|fi)\b/.test(commands[i + 1] ?? '');
   // A single `>` may write the result to a tracked file.
   const succeeds = /^(?:then |else )?(?:exit 0|fi|(?:echo|printf|logger) (?:[^|&>]|>>)*)$/;
   return commands.every((command, i) => (i + 1 < commands.length && !endsBranch(i)) || succeeds.test(command));
 }
 
-/** Removes the comments of a shell script, and replaces variables whose value or default is a literal word. */
-function simplifyScript(script: string): string {
-  const values = new Map<string, string>();
+/** Removes the comments of a shell script, and replaces arguments and variables whose value is a literal word. */
+function simplifyScript(script: string, args: readonly string[] = []): string {
+  const code = script.replaceAll(/^\s*#.*/gm, '');
+  const values = new Map(args.flatMap((arg, i) => (/^[\w:/.-]+$/.test(arg) ? [[String(i + 1), arg] as const] : [])));
+  // `${NAME:-word}` is that word only if nothing else sets the variable.
+  const isUnset = (name: string) =>
+    /^\d+$/.test(name) ? Number(name) > args.length : !new RegExp(`\\b${name}=(?!"?\\$\\{${name}:-)`).test(code);
   const expand = (text: string) =>
-    text.replaceAll(
-      /\$(?:\{(\w+)(?::-([\w:/.-]+))?\}|(\w+))/g,
-      (use, braced?: string, fallback?: string, name = braced) => values.get(name) ?? fallback ?? use,
-    );
-  const text = script.replaceAll(/^\s*#.*/gm, '');
-  for (const [, name = '', , value = ''] of text.matchAll(/^\s*(\w+)=(["']?)([\w:/.${}-]+)\2(?:[ \t]+#.*)?\s*$/gm))
+    text
+      .replaceAll(/\$\{(\w+):-([\w:/.-]+)\}/g, (_, name: string, word: string) =>
+        isUnset(name) ? word : `\${${name}}`,
+      )
+      .replaceAll(/\$(?:\{\w+\}|\w+)/g, (use) => values.get(use.replaceAll(/[${}]/g, '')) ?? use);
+  for (const [, name = '', , value = ''] of code.matchAll(/^\s*(\w+)=(["']?)([\w:/.${}-]+)\2(?:[ \t]+#.*)?\s*$/gm))
     if (!expand(value).includes('$')) values.set(name, expand(value));
-  return expand(text);
+  return expand(code);
 }

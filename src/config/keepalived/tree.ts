@@ -11,6 +11,10 @@ interface MutableStatement extends ConfigStatement {
 /** Blocks that keepalived opens even without a { (process_stream in lib/parser.c). */
 const IMPLICIT_BLOCKS = ['virtual_server', 'vrrp_instance', 'vrrp_script'];
 
+function lacksOpeningBrace({ tokens, block }: ConfigStatement, next: ConfigToken | undefined): boolean {
+  return !block && IMPLICIT_BLOCKS.includes(tokens[0] ?? '') && next !== undefined && 'word' in next;
+}
+
 /** Detects the start of an unquoted template tag: {{ or {%. */
 function isTemplateTag(token: ConfigToken, next: ConfigToken | undefined): boolean {
   if (!next || !('brace' in token) || token.brace !== '{') return false;
@@ -19,7 +23,7 @@ function isTemplateTag(token: ConfigToken, next: ConfigToken | undefined): boole
 
 /**
  * Parses lines into nested statements. An unclosed block, an unnamed block and excessive nesting are errors. As in
- * keepalived, an unmatched closing brace or a missing opening one is only a warning.
+ * keepalived, an unmatched closing brace is only a warning, and so is the missing opening brace of an implicit block.
  */
 export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes): readonly ConfigStatement[] {
   const top: MutableStatement[] = [];
@@ -37,14 +41,8 @@ export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes
       if (pendingTokens.length > 0) currentBlock().push({ tokens: pendingTokens, location });
       pendingTokens = [];
     };
-    const previous = openBlocks.length === 0 ? top.at(-1) : undefined;
-    if (
-      previous &&
-      !previous.block &&
-      IMPLICIT_BLOCKS.includes(previous.tokens[0] ?? '') &&
-      tokens[0] &&
-      'word' in tokens[0]
-    ) {
+    const previous = top.at(-1);
+    if (previous && openBlocks.length === 0 && lacksOpeningBrace(previous, tokens[0])) {
       notes.rejectKeyword('unknown', previous.location, `a { is missing after "${previous.tokens.join(' ')}"`);
       previous.block = [];
       openBlocks.push(previous);

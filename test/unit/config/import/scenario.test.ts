@@ -46,13 +46,25 @@ describe('an instance without VIPs', () => {
     expect(steps.slice(-7)).toEqual(['kill:lb1', ...TAKEOVER, 'master lb1']);
   });
 
+  it('is rejected beside an instance with a VIP, if only the master has a script', () => {
+    const election = (priority: number) =>
+      renderInstance(priority, `virtual_router_id 41\n${priority > 100 ? 'notify /opt/move.sh' : ''}`, 'CLOUD', '');
+    expect(tryImportFixture(renderPair((p) => renderInstance(p) + election(p)))).toContain('lb2 runs no script');
+  });
+
+  it('must run its notify script among three directors', () => {
+    const third = renderInstance(50, 'notify /opt/move.sh', 'FRONT', '');
+    const imported = importFixture({ ...renderElection('notify /opt/move.sh'), 'c.conf': third });
+    expect(listImportedSteps(imported)).toContain('lb2: grep -F /opt/move.sh /tmp/notifications');
+  });
+
   it('is one instance in two files whose IDs differ, so that the lab shows two masters', () => {
     const files = renderPair((p) => renderInstance(p, `virtual_router_id ${p}\nnotify /opt/move.sh`, 'FRONT', ''));
     expect(importFixture(files).lab.vrrp.map(({ members }) => members.length)).toEqual([2]);
   });
 
   it.each([
-    [renderInstance(100, '', 'FRONT', ''), 'lb2 runs no script when it becomes master'],
+    [renderInstance(100, '', 'FRONT', ''), 'lb2 runs no script when it becomes master; add'],
     [renderInstance(100, 'virtual_router_id 41\nnotify /opt/move.sh', 'OTHER', ''), 'no other director shares'],
   ])('is rejected if the backup cannot move the address: %#', (backup, reason) =>
     expect(tryImportFixture({ ...renderElection('notify /opt/move.sh'), 'b.conf': backup })).toContain(reason),
@@ -164,6 +176,13 @@ it.each([
   expect(importFixture({ 'k.conf': conf }).lab.services[0]?.app).toBe(app);
 });
 
+it("recognises a one-way service by its real servers' port", () => {
+  const conf = renderVirtualServer('protocol UDP\nlb_kind NAT\nops')
+    .replace(' 80 ', ' 5140 ')
+    .replaceAll(' 80 ', ' 514 ');
+  expect(importFixture({ 'k.conf': conf }).lab.services[0]?.app).toBe('syslog');
+});
+
 it.each([
   ['</dev/tcp/127.0.0.1/5432', '', true],
   ['/opt/check.sh', '#!/bin/sh\n[ "$(pidof haproxy | wc -w)" == 1 ]\n', true],
@@ -179,9 +198,9 @@ it.each([
 });
 
 describe('a tracked script', () => {
-  const importScript = (lines: string) =>
+  const importScript = (lines: string, args = '') =>
     importFixture(
-      { ...renderTrackingPair('/opt/check.sh'), 'check.sh': `#!/bin/bash\n${lines}\n` },
+      { ...renderTrackingPair(`/opt/check.sh${args}`), 'check.sh': `#!/bin/bash\n${lines}\n` },
       { confs: ['a.conf', 'b.conf'] },
     );
 
@@ -195,6 +214,32 @@ describe('a tracked script', () => {
     expect(listImportedSteps(importScript('PORT="${PORT:-5432}"\nnc -z localhost $PORT'))).toContain(
       'lb1: svc stop port-5432',
     ));
+
+  it.each([
+    [`NAME=\${1:-nginx}\npidof $NAME`, ' haproxy', ['svc stop haproxy']],
+    [`NAME=\${1:-nginx}\npidof $NAME`, '', ['svc stop nginx']],
+    [`mountpoint -q /data || rc=1\nexit \${rc:-0}`, '', ['touch /run/failing-alive']],
+    ['if ! pidof haproxy; then rm -f /var/www/up.html; exit 1; fi', '', ['svc stop haproxy']],
+    ['if [ -f /var/www/down.html ]; then exit 1; fi\npidof haproxy', '', ['svc stop haproxy']],
+    ['pidof haproxy && exit 0\npidof envoy', '', ['svc stop haproxy && svc stop envoy']],
+    [
+      'if pidof nginx && test -f /var/www/up.html; then exit 0; else exit 1; fi',
+      '',
+      ['svc stop nginx', 'mv /var/www/up.html /var/www/up.html.removed'],
+    ],
+  ])('%j with the arguments %j fails after %j', (lines, args, commands) => {
+    const steps = importScript(lines, args).lab.scenario.flatMap(
+      (step) => JSON.stringify(step).match(/"command":"([^"]+)"[^}]*fails on lb1/)?.[1] ?? [],
+    );
+    expect(steps).toEqual(commands);
+  });
+
+  it.each([
+    ['pgrep -f "haproxy -f /etc/a.cfg"', 'whose command line is assumed to start with "haproxy -f /etc/a.cfg"'],
+    ['ps -ef | grep haproxy | grep -v "haproxy -c"', 'haproxy, by an idle process of that name'],
+  ])('%j gets a process whose command line the verdict states', (lines, caveat) =>
+    expect(importScript(lines).warnings.join()).toContain(caveat),
+  );
 });
 
 it('says that a derived backup cannot show a weight that is too small', () => {
@@ -211,6 +256,21 @@ it.each([
   const { scenario } = importFixture(renderRouterPair(group + services)).lab;
   const cut = scenario.findLast((step) => step.kind === 'fault' && step.fault.kind === 'cut');
   expect(cut).toMatchObject({ service: 'tcp80-2', during: expectations });
+});
+
+describe('a link to the real servers that no instance tracks', () => {
+  const conf = renderInstance(100) + renderVirtualServer('sorry_server 127.0.0.1 80', '10.40.0.100', ['10.41.0.21']);
+
+  it('is cut if the configuration has an address on it, and the sorry server does not count', () => {
+    const { scenario } = importFixture({ 'k.conf': `${conf}static_ipaddress {\n10.41.0.2/24 dev eth1\n}\n` }).lab;
+    expect(scenario.findLast((step) => step.kind === 'fault' && step.fault.kind === 'cut')).toMatchObject({
+      fault: { text: 'cut:lb1@back' },
+      during: [{ kind: 'responds', by: ['rs1'] }],
+    });
+  });
+
+  it('is reported as not tested if the lab guessed it', () =>
+    expect(importFixture({ 'k.conf': conf }).warnings.join()).toContain("the loss of lb1's link to the real servers"));
 });
 
 it('reads a virtual_server whose opening brace is missing, as keepalived does', () => {
