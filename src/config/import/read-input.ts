@@ -1,4 +1,5 @@
 import { basename, dirname, resolve } from 'node:path';
+import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { modes } from '../../core/modes/index.ts';
 import { isLinkLocal } from '../../core/net/cidr.ts';
 import type { DirectorConfig } from '../keepalived/config-model.ts';
@@ -236,12 +237,14 @@ function reportSharedSources(sources: readonly DirectorSource[], notes: ImportNo
   const vips = sources.flatMap(({ config }) => config.instances.flatMap((i) => i.vips.map((vip) => vip.address.text)));
   const owners = new Map<string, DirectorConfig>();
   for (const { config } of sources)
-    for (const { source, keywordLocations, location } of config.instances) {
+    for (const { source, priority, keywordLocations, location } of config.instances) {
       const unicastSource = keywordLocations.get('unicast_src_ip');
       if (source && unicastSource && vips.includes(source.text))
         notes.addError(
           unicastSource,
-          `${source.text} is a VIP, which a backup does not have; use the director's own address`,
+          priority === VRRP_OWNER_PRIORITY
+            ? `${source.text} is both a VIP and the address of its owner. That is valid, but a lab cannot model it; test a copy with a separate VIP`
+            : `${source.text} is a VIP, which a backup does not have; use the director's own address`,
         );
       if (!source || vips.includes(source.text) || isLinkLocal(source)) continue;
       const owner = owners.get(source.text) ?? config;

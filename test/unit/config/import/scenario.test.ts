@@ -278,7 +278,9 @@ it('reads a virtual_server whose opening brace is missing, as keepalived does', 
   expect([lab.services[0]?.realServers.length, warnings[0]]).toEqual([2, expect.stringContaining('a { is missing')]);
 });
 
-it('rejects a VIP as the source of unicast adverts', () =>
-  expect(tryImportFixture({ 'k.conf': renderInstance(100, 'unicast_src_ip 10.40.0.100') })).toMatch(
-    /k\.conf:8.*10\.40\.0\.100 is a VIP/,
-  ));
+it.each([
+  [100, /k\.conf:8.*10\.40\.0\.100 is a VIP, which a backup does not have/],
+  [255, /k\.conf:8.*valid, but a lab cannot model it/],
+])('rejects a VIP as the source of unicast adverts with priority %i', (priority, error) =>
+  expect(tryImportFixture({ 'k.conf': renderInstance(priority, 'unicast_src_ip 10.40.0.100') })).toMatch(error),
+);
