@@ -94,8 +94,8 @@ export function inferServiceApp({ protocol, port, realServers, ops, mode }: Virt
   if (kinds.includes('dns')) return 'dns';
   // One-packet scheduling keeps no entry with which the director could translate a reply.
   const losesReplies = ops && protocol === 'udp' && modes[mode].forwardingPath.replySender === 'director';
-  const ports = [port, ...realServers.map((realServer) => realServer.port)];
-  return losesReplies && ports.some((p) => ONE_WAY_PORTS.includes(p)) ? 'syslog' : undefined;
+  const hasOneWayServers = realServers.length > 0 && realServers.every((r) => ONE_WAY_PORTS.includes(r.port));
+  return losesReplies && (ONE_WAY_PORTS.includes(port) || hasOneWayServers) ? 'syslog' : undefined;
 }
 
 /**

@@ -53,9 +53,11 @@ export function planStandIns(
   for (const program of config.programs) adaptProgramPath(standIns, program, notes);
   for (const program of config.programs.filter(({ statement }) => statement.tokens[0] !== 'script')) {
     const { path, statement } = program;
-    const isTested = statement.tokens[0] === 'misc_path' || localServers.some((local) => local.program === path);
+    const [keyword] = statement.tokens;
+    const isTested =
+      keyword === 'misc_path' || (keyword === 'notify_down' && localServers.some((local) => local.program === path));
     if (!addProgramStandIn(standIns, program, scripts, notes) && !isTested)
-      notes.warn(statement.location, `the effect of ${statement.tokens[0]}: nothing checks what ${path} does`);
+      notes.warn(statement.location, `the effect of ${keyword}: nothing checks what ${path} does`);
   }
   for (const { user, group = user, location } of config.users.filter(
     ({ user, group = user }) => SAFE_NAME.test(user) && SAFE_NAME.test(group),

@@ -181,6 +181,8 @@ it("recognises a one-way service by its real servers' port", () => {
     .replace(' 80 ', ' 5140 ')
     .replaceAll(' 80 ', ' 514 ');
   expect(importFixture({ 'k.conf': conf }).lab.services[0]?.app).toBe('syslog');
+  const mixed = conf.replace(' 514 ', ' 5000 ');
+  expect(importFixture({ 'k.conf': mixed }).lab.services[0]?.app).not.toBe('syslog');
 });
 
 it.each([
