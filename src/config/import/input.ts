@@ -21,7 +21,10 @@ export interface CopiedFiles {
 export interface TrackerSwitch {
   readonly fail: string;
   readonly recover: string;
-  /** The processes that the commands stop, or the page that they remove. Undefined if others may be affected too. */
+  /**
+   * The processes that the commands stop, or the page that they remove. Empty if they only touch a file that is not a
+   * page. Undefined if other trackers may be affected too.
+   */
   readonly removes?: readonly string[] | undefined;
   /** Why the user's script ignores any failure. */
   readonly defect?: string | undefined;

@@ -390,6 +390,19 @@ describe('a single real server with a notify_down script', () => {
     expect(listImportedSteps(result)).toContain('lb1: grep -F /opt/down.sh /tmp/notifications');
   });
 
+  it('does not count as a test of other statements that run the same script', () => {
+    const conf = renderDatabaseDirector(100, '10.40.0.11').replace(
+      'notify_down',
+      'notify_up /opt/down.sh\nnotify_down',
+    );
+    const { yaml } = importFixture(
+      { 'a.conf': conf, 'down.sh': '#!/bin/sh\npkill keepalived\n' },
+      { confs: ['a.conf'] },
+    );
+    expect(yaml).toContain('the effect of notify_up');
+    expect(yaml).not.toContain('the effect of notify_down');
+  });
+
   it('is another machine if both directors forward to it', () =>
     expect(listImportedSteps(importFixture(renderPair((p) => renderDatabaseDirector(p, '10.40.0.21'))))).toContain(
       'health',
