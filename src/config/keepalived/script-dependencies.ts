@@ -1,4 +1,6 @@
 // Finds out what a tracked command tests for, by common shell idioms. Anything else gets a generic stand-in.
+// The patterns match text, not syntax, on purpose: a script with wrong quotes must still be recognized, so that it runs
+// and fails instead of being replaced.
 
 /** What a tracked command and its script depend on. */
 export interface ScriptDependencies {
@@ -45,14 +47,16 @@ const PORT_PATTERNS = [
   new RegExp(String.raw`/dev/tcp/()${LOCALHOST}/(\d+)`, 'g'),
   /\b(?:netstat|ss) [^\n]*?()[:\s"'](\d{2,5})\b/g,
 ];
-/** `a || b`, `! a && ! b`, or a second count that must be 0 too. */
-const ALTERNATIVES_PATTERN = /\|\|(?!\s*(?:exit|\{))|&&\s*[![]|\s-[ao]\s|\belif\b/;
+/** `a || b`, unless b gives up; `! a && ! b`; or a second count that must be 0 too. */
+const ALTERNATIVES_PATTERN =
+  /\|\|(?!\s*(?:exit|\{|[^|;\n]*\bkeepalived\b))|&&\s*[![]|(?:\[|\btest)\s[^\];\n]*\s-[ao]\s|\belif\b/;
 /** The output of curl goes to a filter or a variable, and the line mentions no status code. */
 const RESPONSE_PATTERN =
-  /^(?!.*(?:200|http_code|HTTP|\s-\w*I|\/dev\/null)).*(?:\bcurl\b[^|\n]*\|[^|]|(?:\$\(|`)\S*curl\b)/m;
+  /^(?!.*(?:\b200\b|http_code|HTTP|\s-\w*I|\/dev\/null(?! *\| *e?grep))).*(?:\bcurl\b[^|\n]*\|[^|]|(?:\$\(|`) *\S*curl\b)/m;
 const APPLICATION_CLIENT_PATTERN = /\b(?:mysql(?:admin)? +-|redis-cli |psql |pg_isready|dig |nslookup )/;
+/** `[ -f FILE ] && exit 1`, the same with `if`, or `test ! -f FILE`. */
 const FLAG_FILE_PATTERN =
-  /\[\[? +-[fe] +(\/[\w./-]+) +\]\]? *(?:&&|;?\s*then)\s*exit +[1-9]|\btest +! +-[fe] +(\/[\w./-]+)/;
+  /(?<!! |\[)\[\[? +-[fe] +(\/[\w./-]+) +\]\]? *(?:&&|;?\s*then)\s*exit +[1-9]|(?<!if )\btest +! +-[fe] +(\/[\w./-]+)/;
 const REQUIRED_FILE_PATTERN = /^(?:\/\S+\/)?test -[ef] ((?:\/\w[\w.-]*)+)$/;
 /** A test for a file in the usual document roots of web servers. */
 const PAGE_PATTERN =
@@ -61,7 +65,9 @@ const NETWORK_CLIENT_PATTERN = /^(?:\S*\/)?(?:(?:ar)?ping\b.* -[a-z]*[cw]|curl |
 
 /** Analyzes a `script` statement. `script` is the text of the file that it runs, or empty. */
 export function findScriptDependencies(command: string, script: string): ScriptDependencies {
-  const text = `${command}\n${simplifyScript(script, command.trim().split(/\s+/).slice(1))}`;
+  const code = `${command}\n${simplifyScript(script, command.trim().split(/\s+/).slice(1))}`;
+  // `grep [h]aproxy` keeps grep from finding itself.
+  const text = code.replaceAll(/\[(\w)\]/g, '$1');
   const findAll = (pattern: RegExp) => [...text.matchAll(pattern)].flatMap(([, value]) => value ?? []);
   const listeners = PORT_PATTERNS.flatMap((pattern) => [...text.matchAll(pattern)]).map(([, scheme, port]) => ({
     port: port ?? (scheme === 'https' ? '443' : '80'),
@@ -80,7 +86,7 @@ export function findScriptDependencies(command: string, script: string): ScriptD
     isNetworkClient: NETWORK_CLIENT_PATTERN.test(command),
     serviceManagers: findAll(/(?<![\w./-])((?:\/[\w/]+\/)?(?:systemctl|service)|\/etc\/init\.d\/[\w-]+)(?= )/g),
     stopsKeepalived: /^(?=.*\b(?:p?kill|killall|stop)\b).*\bkeepalived\b/m.test(text),
-    startsNginx: /(^\s*|bin\/)nginx\b/m.test(text),
+    startsNginx: /(^[ \t]*|bin\/)nginx\b/m.test(text),
   };
 }
 
@@ -108,7 +114,7 @@ export function explainUnexecutable(script: string): string | undefined {
 
 /** A command that keepalived passes to /bin/sh instead of executing it (check_script_secure in lib/notify.c). */
 export const SOCKET_REDIRECTION = /^<\s*\/dev\/tcp\//;
-const BASH_SYNTAX = /\[\[ |\[ [^\]\n]* == |^\s*(?:function|source|let|declare) |\/dev\/tcp\//m;
+const BASH_SYNTAX = /\[\[ |\[ [^\]\n]* == |^[ \t]*(?:function|source|let|declare) |\/dev\/tcp\//m;
 
 /** Returns whether a command, or the script that it runs, works only where /bin/sh is bash. */
 export function needsBashAsSh(command: string, script = ''): boolean {
@@ -134,9 +140,12 @@ function endsWithSuccess(code: string): boolean {
   return commands.every((command, i) => (i + 1 < commands.length && !endsBranch(i)) || succeeds.test(command));
 }
 
-/** Removes the comments of a shell script, and replaces arguments and variables whose value is a literal word. */
+/** The groups are the name, the quote and the value. */
+const ASSIGNMENT_PATTERN = /^[ \t]*(?:export +|readonly +)?(\w+)=(["']?)([\w:/.${}-]+)\2(?:[ \t]+#.*)?\s*$/gm;
+
+/** Removes comments and line continuations, and replaces arguments and variables whose value is a literal word. */
 function simplifyScript(script: string, args: readonly string[] = []): string {
-  const code = script.replaceAll(/^\s*#.*/gm, '');
+  const code = script.replaceAll(/^[ \t]*#.*/gm, '').replaceAll(/ ?\\\n[ \t]*/g, ' ');
   const values = new Map(args.flatMap((arg, i) => (/^[\w:/.-]+$/.test(arg) ? [[String(i + 1), arg] as const] : [])));
   // `${NAME:-word}` is that word only if nothing else sets the variable.
   const isUnset = (name: string) =>
@@ -147,7 +156,7 @@ function simplifyScript(script: string, args: readonly string[] = []): string {
         isUnset(name) ? word : `\${${name}}`,
       )
       .replaceAll(/\$(?:\{\w+\}|\w+)/g, (use) => values.get(use.replaceAll(/[${}]/g, '')) ?? use);
-  for (const [, name = '', , value = ''] of code.matchAll(/^\s*(\w+)=(["']?)([\w:/.${}-]+)\2(?:[ \t]+#.*)?\s*$/gm))
+  for (const [, name = '', , value = ''] of code.matchAll(ASSIGNMENT_PATTERN))
     if (!expand(value).includes('$')) values.set(name, expand(value));
   return expand(code);
 }
