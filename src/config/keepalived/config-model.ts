@@ -150,6 +150,8 @@ export interface TrackerConfig {
   /** The command, the name of the process, or the path of the file. */
   readonly target: string;
   readonly intervalMs: number;
+  /** How long a script may run, if that is not its interval. */
+  readonly timeoutMs: number | undefined;
   readonly weight: number;
   readonly rise: number;
   readonly fall: number;

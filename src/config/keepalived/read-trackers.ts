@@ -35,6 +35,7 @@ export function readTrackers(tree: readonly ConfigStatement[], notes: ImportNote
         name,
         target: kind === 'process' ? basename(first) : [first, ...rest].join(' '),
         intervalMs: readDurationArgMs(block, notes, 'interval') ?? 1000,
+        timeoutMs: readDurationArgMs(block, notes, 'timeout'),
         weight: readNumberArg(block, notes, 'weight') ?? DEFINITIONS[kind].weight,
         rise: readNumberArg(block, notes, 'rise') ?? 1,
         fall: readNumberArg(block, notes, 'fall') ?? 1,

@@ -32,7 +32,12 @@ import { quorumUnreachableRule } from './rules/quorum-unreachable.ts';
 import { multipleKeywordsRule, unknownKeywordRule } from './rules/rejected-keywords.ts';
 import { asymmetricRouteRule, natClientSegmentRule, replyDroppedRule } from './rules/return-path.ts';
 import { scriptWithoutShellRule } from './rules/script-without-shell.ts';
-import { ownerStartupDelayRule, processTrackerRule, scriptLibraryPathRule } from './rules/scripts.ts';
+import {
+  ownerStartupDelayRule,
+  processTrackerRule,
+  scriptLibraryPathRule,
+  scriptTimeoutRule,
+} from './rules/scripts.ts';
 import { slowHealthRule } from './rules/slow-health.ts';
 import { sorryUnreachableRule } from './rules/sorry-unreachable.ts';
 import { suspendedChecksRule } from './rules/suspended-checks.ts';
@@ -51,6 +56,7 @@ export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   'script-without-shell': scriptWithoutShellRule,
   'script-defined-late': scriptDefinedLateRule,
   'script-library-path': scriptLibraryPathRule,
+  'script-timeout': scriptTimeoutRule,
   'process-tracker': processTrackerRule,
   'owner-startup-delay': ownerStartupDelayRule,
   'tracked-peer-link': trackedPeerLinkRule,

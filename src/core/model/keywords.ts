@@ -138,6 +138,7 @@ export const LINT_RULE_IDS = [
   'script-without-shell',
   'script-defined-late',
   'script-library-path',
+  'script-timeout',
   'process-tracker',
   'owner-startup-delay',
   'tracked-peer-link',

@@ -193,6 +193,10 @@ const scriptBlock = (command: string, name = 'S') => `vrrp_script ${name} {\nscr
 /** Lints a custom keepalived.conf that has `before` above its instance. */
 const lintTracking = (before: string, instance = 'track_script {\nS\n}', node = '', files = {}) =>
   lintYaml(vrrpPairLab({ lb2: KEEPALIVED + node }), { ...files, 'k.conf': before + customConf(instance)['k.conf'] });
+const lintSleepingScript = (timers: string) =>
+  lintTracking(`vrrp_script S {\nscript /c.sh\n${timers}\n}\n`, undefined, ', files: { /c.sh: ./c.sh }', {
+    'c.sh': '#!/bin/sh\nrestart-app\nsleep 2\ncheck-app\n',
+  });
 const lintOwner = (priority: number, vrrp: string) =>
   lintYaml(vrrpPairLab({ priorities: `{ lb1: ${priority}, lb2: 80 }`, vrrp }));
 const STARTUP_DELAY = 'global_defs {\nvrrp_startup_delay 5\n}\n';
@@ -896,6 +900,10 @@ const CASES: Readonly<
       () => lintYaml(vrrpPairLab({ lb2: LIBRARY_PATH })),
       () => lintYaml(vrrpPairLab({ lb2: ', environment: { PATH: /opt/bin }', vrrp: trackScript(-30) })),
     ],
+  },
+  'script-timeout': {
+    invalid: [[() => lintSleepingScript('interval 2'), 'k.conf:2 script /c.sh']],
+    valid: [() => lintSleepingScript('interval 3'), () => lintSleepingScript('interval 2\ntimeout 5')],
   },
   'process-tracker': {
     invalid: [

@@ -15,10 +15,15 @@ interface TrackedTarget {
   readonly location: LintLocation;
 }
 
+/** Returns the text of the file that a command runs, or an empty string if the lab does not supply it. */
+function readScript({ files }: LabNode, command: string): string {
+  return Buffer.from(files[getCommandProgram(stripShell(command))]?.base64 ?? '', 'base64').toString();
+}
+
 /** Returns the processes whose existence a tracker tests, and whether it also sends a request. */
-function analyzeTracker({ files }: LabNode, { target, isProcess }: TrackedTarget) {
+function analyzeTracker(node: LabNode, { target, isProcess }: TrackedTarget) {
   if (isProcess) return { processes: [target], sendsRequest: false };
-  const script = Buffer.from(files[getCommandProgram(stripShell(target))]?.base64 ?? '', 'base64').toString();
+  const script = readScript(node, target);
   const { processes, readsResponse } = findScriptDependencies(target, script);
   return { processes, sendsRequest: readsResponse || /\b(?:curl|wget|nc|socat)\b|\/dev\/tcp\//.test(target + script) };
 }
@@ -62,6 +67,25 @@ export const processTrackerRule: LintRule = {
       }),
     ),
   ],
+};
+
+export const scriptTimeoutRule: LintRule = {
+  id: 'script-timeout',
+  title: 'a tracked script that sleeps until it is killed',
+  reason:
+    'keepalived kills a script that runs for longer than its `timeout`, which defaults to its `interval`, and counts that as a failure. A script that restarts a program, sleeps and then stops keepalived never reaches its last step. Only its weight can then move the VIP.',
+  fix: 'Set `interval` and `timeout` above the longest run of the script.',
+  find: ({ lab, configs }) =>
+    [...configs].flatMap(([node, { trackers }]) =>
+      [...trackers.values()].flatMap(({ kind, name, target, intervalMs, timeoutMs, location }) => {
+        const limitMs = timeoutMs || intervalMs;
+        const script = kind === 'script' ? readScript(getNode(lab, node), target) : '';
+        const sleep = [...script.matchAll(/^[ \t]*sleep (\d+)s?\b/gm)].find(([, s]) => Number(s) * 1000 >= limitMs);
+        if (!sleep) return [];
+        const message = `script "${name}" on ${node} sleeps for ${sleep[1]} s, but keepalived kills it after ${limitMs / 1000} s: the commands after the sleep never run`;
+        return { location: { configLine: location }, message };
+      }),
+    ),
 };
 
 export const ownerStartupDelayRule: LintRule = {
