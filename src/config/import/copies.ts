@@ -6,6 +6,7 @@ import { KEEPALIVED_CONF_DIR, resolveConfigFolder, toLocalConfigPath } from '../
 import { IMPORT_LIMITS } from '../keepalived/limits.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import type { PreprocessedConfig } from '../keepalived/preprocessor.ts';
+import { getCommandProgram } from '../keepalived/statements.ts';
 import { formatFileSize, readFileSafely } from '../safe-read.ts';
 import type { CopiedFiles, StandIns } from './input.ts';
 import { planStandIns } from './stand-ins.ts';
@@ -83,6 +84,12 @@ export function collectDirectorFiles(
       continue;
     }
     programs.set(path, { localPath, ...script.value });
+    // A shell that is named before the script can run it anyway.
+    if ((script.value.mode & 0o111) === 0 && getCommandProgram(statement.tokens[1] ?? '') === path)
+      notes.remark(
+        statement.location,
+        `${path} is not executable, so keepalived will not run it; if it is executable on your machine, run chmod +x on your copy and import again`,
+      );
   }
   const standIns = planStandIns(
     director,

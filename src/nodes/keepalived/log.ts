@@ -116,6 +116,20 @@ export function findTrackerWarnings(log: string): readonly string[] {
   return warnings.filter((warning) => /\btrack(ed)?[ _](script|file|process|interface)\b/.test(warning));
 }
 
+/** Logged for a script of any kind that lacks execute permission (lib/notify.c). */
+const NOT_EXECUTABLE = /script '([^']+)' is not executable/;
+
+/** Returns the path of the script that a warning reports as not executable, if it does. */
+export function parseUnexecutableScript(warning: string): string | undefined {
+  return NOT_EXECUTABLE.exec(warning)?.[1];
+}
+
+/** Returns the paths of the scripts that the latest startup or reload disabled because they are not executable. */
+export function findUnexecutableScripts(log: string): readonly string[] {
+  const { warnings = [] } = parseConfigLoads(log.split('\n')).at(-1) ?? {};
+  return warnings.flatMap((warning) => parseUnexecutableScript(warning) ?? []);
+}
+
 /** Shows that VRRP is running. keepalived 2.0 logs only the state transition. */
 const VRRP_RUNNING = /^Startup complete$| Entering \w+ STATE/;
 /** Logged by the node when keepalived exits. */

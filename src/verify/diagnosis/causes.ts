@@ -39,6 +39,7 @@ export const USUAL_FIXES = {
   'vrrp-log': 'Correct the setting or tracked item that keepalived reports.',
   'connection-sync': 'Run lvs_sync_daemon on every director.',
   configuration: 'Correct or remove these statements. They have no effect, or not the intended one.',
+  'script-mode': 'Make the script executable with `chmod +x`.',
   hook: 'Add the script to keepalived.conf.',
   routing: 'Use the same area, timers and BFD settings on both neighbours, and announce the VIP.',
   timers: 'Shorten these timers, or raise the limit.',

@@ -1,6 +1,7 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult, Diagnosis } from '../../core/events.ts';
 import { formatList } from '../../core/text/list.ts';
+import { parseUnexecutableScript } from '../../nodes/keepalived/log.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { EntryLog, Recording } from '../recording/recording.ts';
 import type { SavedRun } from '../recording/saved-run.ts';
@@ -58,7 +59,8 @@ function diagnoseWarnings(incident: Incident): Diagnosis {
   // `actual` has the form "NODE: WARNING; NODE: WARNING".
   const [, first] = actual.split(new RegExp(`(?:^|; )(?:${nodes.join('|')}): `));
   const summary = `On ${formatList(nodes)}, loading the configuration gave the warning "${first ?? actual}".`;
-  return { cause: 'configuration', nodes, summary, evidence: [actual], fix: USUAL_FIXES.configuration };
+  const cause = parseUnexecutableScript(first ?? actual) === undefined ? 'configuration' : 'script-mode';
+  return { cause, nodes, summary, evidence: [actual], fix: USUAL_FIXES[cause] };
 }
 
 function listSymptoms(incident: Incident): readonly Symptom[] {

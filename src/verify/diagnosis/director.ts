@@ -11,6 +11,7 @@ import {
   findFaultStateMessages,
   findServerRemovalMessage,
   findTrackerWarnings,
+  findUnexecutableScripts,
 } from '../../nodes/keepalived/log.ts';
 import { findAdvertSenders } from '../checks/vrrp-sender.ts';
 import type { Suspect } from './causes.ts';
@@ -144,6 +145,15 @@ function findPrecedingCommand({ lab, step }: Incident): Pick<Fault, 'node' | 'te
   return { node, text: `the step "${title}"` };
 }
 
+/** keepalived logs the same warning for notify scripts, so this looks for a `script` statement with the file's name. */
+function findDisabledTrackScripts(incident: Incident, node: string): readonly Suspect[] {
+  const config = Buffer.from(getNode(incident.lab, node).keepalived?.base64 ?? '', 'base64').toString();
+  const statements = config.match(/(?<![\w#!])script[ \t].*/g) ?? [];
+  return findUnexecutableScripts(incident.readLog(node))
+    .filter((path) => statements.some((statement) => statement.includes(path.slice(path.lastIndexOf('/')))))
+    .map((path) => ({ cause: 'script-mode', node, text: `the tracked script ${path} is not executable` }));
+}
+
 /** Explains why the director on which a fault or a command broke something is still the only master. */
 export function explainMissingResignation(incident: Incident): readonly Suspect[] {
   const { lab, recording } = incident;
@@ -167,6 +177,7 @@ export function explainMissingResignation(incident: Incident): readonly Suspect[
       : `no track_script or track_interface of ${vrrp.name} has reacted to ${fault.text}`;
     const evidence = `${node} still sends adverts for ${vrrp.name} with priority ${priority}`;
     return [
+      ...findDisabledTrackScripts(incident, node),
       ...quoteLog(incident, node, findTrackerWarnings),
       ...(incident.isFaulty(backup.node) ? [] : quoteLog(incident, backup.node, findFailingTrackScripts)),
       ...incident.findSuspects([node], 'vrrp-tracking'),
