@@ -3,6 +3,7 @@ import type { ImportContext } from './context.ts';
 import { listOwnServers, type SharedVrrpInstance } from './directors.ts';
 import type { ImportListItem } from './document.ts';
 import type { LocalServer } from './local-servers.ts';
+import { getStandInPath } from './stand-in-paths.ts';
 import { NOTIFICATION_LOG } from './stand-ins.ts';
 import {
   buildCommandStep,
@@ -56,7 +57,10 @@ function buildFailureSteps(
   { input }: ImportContext,
 ): readonly object[] {
   const within = `${Math.ceil((maxDetectionMs(service) + 5 * shared.instance.advertIntervalMs) / 1000)}s`;
-  const hasStandIn = input.standIns.get(failing)?.executables.get(program)?.includes(NOTIFICATION_LOG);
+  const hasStandIn = input.standIns
+    .get(failing)
+    ?.executables.get(getStandInPath(program) ?? '')
+    ?.includes(NOTIFICATION_LOG);
   const run = { on: failing, command: `grep -F ${program} ${NOTIFICATION_LOG}`, title: `${program} has run`, within };
   const name = `the server at ${formatEndpoint(server.address.text, server.port)}`;
   const recover = `svc start nginx && ${RESTART_KEEPALIVED}`;

@@ -1,3 +1,4 @@
+import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import type { TrackedItemConfig } from '../keepalived/config-model.ts';
 import { getTrackedWeight, getTrackerKey } from '../keepalived/read-trackers.ts';
 import type { ImportContext } from './context.ts';
@@ -172,7 +173,7 @@ function describePriorities(item: TrackedItemConfig, member: Member, target: Mem
   const getPriority = (m: Member) =>
     m.instance.tracked.reduce((sum, t) => sum + Math.max(0, getWeight(m, t, context)), m.priority);
   const drop = Math.abs(getWeight(member, item, context));
-  if (drop === 0) return '';
+  if (drop === 0 || member.priority === VRRP_OWNER_PRIORITY) return '';
   const relation = getPriority(member) - drop < getPriority(target) ? 'below' : 'not below';
   return ` (${getPriority(member)} − ${drop} is ${relation} ${target.director}'s ${getPriority(target)})`;
 }

@@ -10,7 +10,8 @@ export interface LocalServer {
   readonly server: RealServerConfig;
   /** The device of the VRRP instance that has the service's VIP. */
   readonly device: string | undefined;
-  /** The program that `notify_down` runs. */
+  /** The command of `notify_down`, and the program that it runs. */
+  readonly command: string;
   readonly program: string;
 }
 
@@ -26,6 +27,6 @@ export function findLocalServers({ services, instances }: DirectorConfig): reado
     const isOwn = isLoopback(server.address) || instance.source?.text === server.address.text;
     const isElsewhere = (instance.source ?? instance.peers[0]) && !isOwn;
     if (command === undefined || server.checkers.length === 0 || !canPass || isElsewhere) return [];
-    return { service, server, device: instance.device, program: getCommandProgram(stripShell(command)) };
+    return { service, server, device: instance.device, command, program: getCommandProgram(stripShell(command)) };
   });
 }

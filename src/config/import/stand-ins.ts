@@ -42,13 +42,13 @@ export function planStandIns(
     standIns.switches.set(key, addTrackerStandIn(standIns, { ...tracker, weight }, scripts, notes));
   }
   const localServers = findLocalServers(config);
-  for (const { server, program } of localServers) {
+  for (const { server, command, program } of localServers) {
     const report = (text: string) => notes.replace(server.statement.location, text);
     standIns.ports.add(`${server.port}/tcp`);
     report(
       `the program on port ${server.port}, by ${WEB_SERVER}; this real server is assumed to be the director itself, unless the others forward to it too`,
     );
-    addServiceManagers(standIns, findScriptDependencies('', scripts.get(program) ?? ''), report);
+    addServiceManagers(standIns, findScriptDependencies(command, scripts.get(program) ?? ''), report);
   }
   for (const program of config.programs) adaptProgramPath(standIns, program, notes);
   for (const program of config.programs.filter(({ statement }) => statement.tokens[0] !== 'script')) {
@@ -157,8 +157,10 @@ function addProgramStandIn(
     if (reason !== undefined) unexecutable.set(path, { reason, location });
     return false;
   }
-  if (!executables.has(target))
-    executables.set(target, isHealthCheck ? HEALTH_CHECK_SCRIPT : `#!/bin/sh\necho "$0 $*" >> ${NOTIFICATION_LOG}\n`);
+  const standIn = isHealthCheck ? HEALTH_CHECK_SCRIPT : `#!/bin/sh\necho "$0 $*" >> ${NOTIFICATION_LOG}\n`;
+  // The program may already have a stand-in for another purpose, as `systemctl` does.
+  if ((executables.get(target) ?? standIn) !== standIn) return false;
+  executables.set(target, standIn);
   notes.replace(location, `${path}, by a script that ${isHealthCheck ? 'fails only on demand' : 'logs its calls'}`);
   return true;
 }

@@ -36,6 +36,13 @@ case $action in
 esac
 `;
 
+/** Runs a command as the current user. */
+const SUDO = `#!/bin/sh
+while getopts :g:u: option; do :; done
+shift $((OPTIND - 1))
+exec "$@"
+`;
+
 /** Supplies a tracker's target. Returns the ways in which it can be made to fail, which may be none. */
 export function addTrackerStandIn(
   standIns: StandIns,
@@ -142,12 +149,16 @@ function addDependencies(
   ];
 }
 
-/** Supplies the `systemctl`, `service` and init scripts that a script calls. */
+/** Supplies the `systemctl`, `service`, init scripts and `sudo` that a script calls. */
 export function addServiceManagers(
   { executables }: StandIns,
-  { serviceManagers }: ScriptDependencies,
+  { serviceManagers, usesSudo }: ScriptDependencies,
   report: (text: string) => void,
 ): void {
+  if (usesSudo) {
+    executables.set('/usr/local/bin/sudo', SUDO);
+    report('sudo, by a script that does not change the user');
+  }
   for (const path of serviceManagers.flatMap((manager) => getStandInPath(manager) ?? [])) {
     executables.set(path, SERVICE_MANAGER);
     report(`${path.startsWith('/etc/') ? path : basename(path)}, by a script that cannot repair a failed program`);

@@ -24,6 +24,8 @@ export interface ScriptDependencies {
   readonly isNetworkClient: boolean;
   /** The calls of `systemctl`, `service` and init scripts, as written. */
   readonly serviceManagers: readonly string[];
+  /** Whether the script runs a command with `sudo`. */
+  readonly usesSudo: boolean;
   /** Whether the script gives up by stopping keepalived. */
   readonly stopsKeepalived: boolean;
   /** Whether the script tries to repair a failure by starting nginx. */
@@ -85,6 +87,7 @@ export function findScriptDependencies(command: string, script: string): ScriptD
     flagFile,
     isNetworkClient: NETWORK_CLIENT_PATTERN.test(command),
     serviceManagers: findAll(/(?<![\w./-])((?:\/[\w/]+\/)?(?:systemctl|service)|\/etc\/init\.d\/[\w-]+)(?= )/g),
+    usesSudo: /(?<![\w./-])sudo /.test(text),
     stopsKeepalived: /^(?=.*\b(?:p?kill|killall|stop)\b).*\bkeepalived\b/m.test(text),
     startsNginx: /(^[ \t]*|bin\/)nginx\b/m.test(text),
   };

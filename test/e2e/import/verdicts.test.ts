@@ -21,7 +21,9 @@ async function importAndTest(name: string, files: Readonly<Record<string, string
   const source = join(folder, name);
   mkdirSync(source);
   for (const [file, text] of Object.entries(files))
-    writeFileSync(join(source, file), text, { mode: file.endsWith('.sh') ? 0o755 : 0o644 });
+    writeFileSync(join(source, file), text, {
+      mode: file.endsWith('.sh') && file !== 'unexecutable.sh' ? 0o755 : 0o644,
+    });
   const confs = Object.keys(files).flatMap((file) => (file.endsWith('.conf') ? join(source, file) : []));
   const lab = join(folder, `imported-${name}`);
   await runLabOk(['import', ...confs, '--dir', lab]);
@@ -113,6 +115,19 @@ it.concurrent.for([
     /10\.40\.0\.11:3306 fails on lb1[\s\S]*10\.40\.0\.12:3306 fails on lb2/,
   ],
   [
+    'database-inline',
+    { 'a.conf': renderDatabaseDirector(100, '10.40.0.11').replace('/opt/down.sh', '"systemctl stop keepalived"') },
+    /3306 fails on lb1[\s\S]*pass expect\.master/,
+  ],
+  [
+    'sudo',
+    {
+      ...renderTrackingPair('/etc/keepalived/check.sh'),
+      'check.sh': '#!/bin/sh\nsudo -n -u root pidof haproxy || sudo systemctl stop keepalived\n',
+    },
+    /sudo, by a script/,
+  ],
+  [
     'misc-check',
     {
       'a.conf': renderVirtualServer().replaceAll(
@@ -180,6 +195,11 @@ it.concurrent.for([
       'down.sh': '#!/bin/sh\npkill keepalive_d\n',
     },
     /3306 fails on lb1[\s\S]*FAIL expect\.master/,
+  ],
+  [
+    'script-mode',
+    { ...renderTrackingPair('/opt/unexecutable.sh'), 'unexecutable.sh': '#!/bin/sh\npidof haproxy\n' },
+    /Diagnosis of .*unexecutable\.sh.* is not executable[\s\S]*chmod \+x/,
   ],
   ['pipe', renderTrackingPair('/usr/bin/netstat -ltn | grep :5432'), /FAIL expect\.master/],
   [
