@@ -7,6 +7,7 @@ import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { getListenCondition, type ServerDefinition } from '../../nodes/apps/app.ts';
 import { getServiceApp, serversByProtocol } from '../../nodes/apps/index.ts';
+import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import { getVrrpMemberNames, maxStartupElectionMs } from '../checks/adverts.ts';
 import { getAdjacencyBudget, getPropagationBudget } from '../checks/budget.ts';
 import { getEligibleMasters, isSoleMaster } from '../checks/directors.ts';
@@ -17,6 +18,7 @@ import { buildTableChecks } from '../checks/table.ts';
 import { SCHEDULING_MARGIN_MS } from '../checks/tolerance.ts';
 import { evaluateCheck } from '../checks/verdict.ts';
 import type { Testbed } from '../collect/testbed.ts';
+import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
 import { sendBatch } from './requests.ts';
 import { waitForRoutingSessions } from './routing.ts';
@@ -53,6 +55,28 @@ export function waitForTables(testbed: Testbed, service: Service): Promise<boole
   const checks = buildTableChecks(testbed.lab, service, 0);
   const timeoutMs = (service.health ? maxHealthSettleMs(service.health) : 0) + SCHEDULING_MARGIN_MS;
   return testbed.waitUntil((r) => checks.every((check) => evaluateCheck(check, r).verdict === 'passed'), timeoutMs);
+}
+
+/**
+ * Waits for the real servers that an earlier step restarted to return to a director's table, in every service. Each
+ * service has its own health check timers, so one can lag behind the service that the earlier step waited for.
+ */
+export function createRecoveryWaitAction(director: string): Action {
+  const lacksServer = (recording: Recording, service: Service) => {
+    const entry = findTableEntry(recording.table(director), service)?.entry;
+    return entry && service.realServers.some((r) => r.weight > 0 && !findRealServerRow(entry, r)?.weight);
+  };
+  return {
+    name: `wait for the real servers on ${director}`,
+    run: async (testbed) => {
+      const startUs = await testbed.sync();
+      const settleMs = Math.max(0, ...testbed.lab.services.map((s) => (s.health ? maxHealthSettleMs(s.health) : 0)));
+      // A server that is still out after its health check has had time stays out, which may be intended.
+      const remainingMs = settleMs - (startUs - testbed.recording.stepStartUs) / 1000;
+      const isComplete = (r: Recording) => !r.lab.services.some((s) => s.health && lacksServer(r, s));
+      await testbed.waitUntil(isComplete, Math.max(0, remainingMs));
+    },
+  };
 }
 
 /** Waits until a service responds, which also means that its director has added the real servers. */

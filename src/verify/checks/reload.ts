@@ -16,6 +16,7 @@ import type { Action } from '../actions/action.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import { type DirectorCheckers, readCheckerStates } from '../actions/health-checkers.ts';
 import { createReadConfigurationAction } from '../actions/read-configuration.ts';
+import { createRecoveryWaitAction } from '../actions/readiness.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Evaluation, Stage } from './check.ts';
@@ -80,7 +81,8 @@ export function planReloadChecks(
     waitMs: 2 * SETTLED_MS + Math.max(0, ...lab.services.map((s) => (s.health ? maxHealthSettleMs(s.health) : 0))),
     evaluate,
   };
-  return { before: [{ actions: [readOld] }], after: [{ actions: [readNew, readCheckers], checks: [check] }] };
+  const prepare = phase === 'fault' ? [createRecoveryWaitAction(node), readOld] : [readOld];
+  return { before: [{ actions: prepare }], after: [{ actions: [readNew, readCheckers], checks: [check] }] };
 }
 
 function findByKey<T extends TableEntryKey>(

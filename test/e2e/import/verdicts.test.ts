@@ -154,6 +154,11 @@ it.concurrent.for([
     { 'a.conf': renderVirtualServer('lb_kind NAT', '10.40.0.11', ['10.40.0.11']).replace('80', '8080') },
     /pass health\.removed/,
   ],
+  [
+    'shared-servers',
+    { 'a.conf': renderVirtualServer() + renderVirtualServer('delay_loop 12').replaceAll(' 80 ', ' 81 ') },
+    /pass health\.restored[\s\S]*pass fault\.table/,
+  ],
   ['quorum', { 'a.conf': renderVirtualServer('quorum 2') }, /rs1 stops nginx/],
   ['routers', renderRouterPair(SYNC_GROUP), /the directors are routers/],
   [
