@@ -41,6 +41,7 @@ export const USUAL_FIXES = {
   configuration: 'Correct or remove these statements. They have no effect, or not the intended one.',
   'script-mode': 'Make the script executable with `chmod +x`.',
   hook: 'Add the script to keepalived.conf.',
+  'backup-only': 'Run lvs_sync_daemon, and set net.ipv4.vs.backup_only to 1 on backups from a notify script.',
   routing: 'Use the same area, timers and BFD settings on both neighbours, and announce the VIP.',
   timers: 'Shorten these timers, or raise the limit.',
   expectation: 'Change what the scenario step expects.',

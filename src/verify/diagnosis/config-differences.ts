@@ -170,7 +170,10 @@ function toInstanceBlock(lab: Lab, config: DirectorConfig, instance: VrrpInstanc
         advert_int: instance.advertIntervalMs / 1000,
         auth_pass: instance.password,
         vrrp_mcast_group4: instance.group,
-        unicast_peer: instance.peers.map((peer) => peer.address.text).join(', '),
+        unicast_peer: instance.peers
+          .map((peer) => peer.address.text)
+          .sort()
+          .join(', '),
       },
       'vrrp-priority': {
         priority: instance.priority,

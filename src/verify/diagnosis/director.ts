@@ -137,12 +137,13 @@ export function explainElection(incident: Incident): readonly Suspect[] {
   ];
 }
 
-/** Returns the command of the step before a `check` step. It is how a scenario makes a tracked item fail. */
-function findPrecedingCommand({ lab, step }: Incident): Pick<Fault, 'node' | 'text'> | undefined {
-  const previous = step?.kind === 'check' ? lab.scenario[lab.scenario.indexOf(step) - 1] : undefined;
-  if (previous?.kind !== 'check' || previous.expect.kind !== 'run') return undefined;
-  const { node, title } = previous.expect.run;
-  return { node, text: `the step "${title}"` };
+/** Returns a node's last command among those right before a `check` step. It is how a scenario makes a tracker fail. */
+function findPrecedingCommand({ lab, step }: Incident, node: string): Pick<Fault, 'node' | 'text'> | undefined {
+  for (const earlier of step?.kind === 'check' ? lab.scenario.slice(0, lab.scenario.indexOf(step)).reverse() : []) {
+    if (earlier.kind !== 'check' || earlier.expect.kind !== 'run') break;
+    if (earlier.expect.run.node === node) return { node, text: `the step "${earlier.expect.run.title}"` };
+  }
+  return undefined;
 }
 
 /** keepalived logs the same warning for notify scripts, so this looks for a `script` statement with the file's name. */
@@ -158,11 +159,11 @@ function findDisabledTrackScripts(incident: Incident, node: string): readonly Su
 export function explainMissingResignation(incident: Incident): readonly Suspect[] {
   const { lab, recording } = incident;
   return incident.instances.flatMap((vrrp): readonly Suspect[] => {
-    const command = findPrecedingCommand(incident);
-    const mayBeTracked = command && (vrrp.track.length > 0 || incident.isFaulty(command.node));
-    const fault = incident.fault ?? (mayBeTracked ? command : undefined);
     const packets = recording.packets({ startUs: recording.nowUs - 2000 * vrrp.advertIntervalMs });
     const [master, rival] = findAdvertSenders(lab, vrrp, packets);
+    const command = master && findPrecedingCommand(incident, master.node.name);
+    const mayBeTracked = command && (vrrp.track.length > 0 || incident.isFaulty(command.node));
+    const fault = incident.fault ?? (mayBeTracked ? command : undefined);
     const backup = vrrp.members.find((member) => member.node !== fault?.node);
     if (!fault || !backup || rival || master?.node.name !== fault.node) return [];
     const { node } = fault;

@@ -67,7 +67,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   ],
   [/^expect\.output/, explainWeights],
   [/^(cut|fault)\.unreachable/, explainMissingOutage],
-  [/\.localnode$/, onDirectors('hook')],
+  [/\.localnode$/, explainSecondBalancing],
   [/^tun\.mtu/, onDirectors('path-mtu')],
   [
     /^traffic\.errors/,
@@ -157,6 +157,11 @@ function explainWeights({ lab, recording, failure }: Incident, [node = '']: read
         : [];
     }),
   );
+}
+
+function explainSecondBalancing(incident: Incident): readonly Suspect[] {
+  const text = 'IPVS balances packets again as a backup, because no notify script turns that off';
+  return incident.findSuspects(incident.directors, 'hook').map(({ node }) => ({ cause: 'backup-only', node, text }));
 }
 
 function explainMisroutedReply(incident: Incident): readonly Suspect[] {

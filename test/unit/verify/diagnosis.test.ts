@@ -269,13 +269,15 @@ describe('a failed election', () => {
     [95, 'the track weight lowers the priority to 95, which is not below the 90 of lb2'],
     [100, 'no track_script or track_interface of VI has reacted to the step "lb1: svc stop app"'],
   ])('is explained by the tracker if the master has priority %d after a command', (priority, text) => {
-    const plain = createLab('{ run: { on: lb1, command: svc stop app } }, { check: { master: lb2 } }');
+    const plain = createLab(
+      '{ run: { on: lb1, command: svc stop app } }, { run: { on: rs, command: sync } }, { check: { master: lb2 } }',
+    );
     const track = [{ script: 'pidof app', weight: -5, intervalMs: 1000, rise: 1, fall: 1 }];
     const lab = { ...plain, vrrp: plain.vrrp.map((vrrp) => ({ ...vrrp, track })) };
     const [diagnosis] = diagnose({
       lab,
       packets: [vrrpPacket(1500, { srcMac: getMac('lb1'), priority })],
-      entries: [{ kind: 'step', timeUs: 0, step: 1 }],
+      entries: [{ kind: 'step', timeUs: 0, step: 2 }],
       result: { id: 'expect.master', subject: 'VI' },
       nodes: { lb1: { programs: 'app stopped' } },
     });
