@@ -264,7 +264,7 @@ function describeGuessedAddresses(assignments: readonly AddressAssignment[], own
     .filter((a) => a.isGuessed)
     .map(({ segment, subnet, address, isAbsentOnMachine }) =>
       isAbsentOnMachine
-        ? `${owner}'s address in ${formatInferredSubnet(subnet)}: ip addr shows none, so the lab assigns ${address.text}; otherwise health checks would come from the VIP and get no reply in dr and tun modes`
+        ? `${owner}'s address in ${formatInferredSubnet(subnet)}: ip addr shows none, so the lab assigns ${address.text}`
         : `${owner}'s address on ${segment.name} is unknown; using the free address ${address.text}`,
     );
 }

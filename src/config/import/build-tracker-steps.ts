@@ -24,6 +24,8 @@ interface TrackerTest {
   readonly switches: ReadonlyMap<Member, TrackerSwitch>;
   /** Set if only other directors or instances track the failure. The test is then meant to fail. */
   readonly isIgnored: boolean;
+  /** What the test assumes about the purpose of the configuration. */
+  readonly guesses?: readonly string[];
 }
 
 /** Makes each tracked script, process and file fail and recover. The VIP must move. */
@@ -49,9 +51,10 @@ export function buildTrackerSteps(context: ImportContext): readonly ImportListIt
     const targets = hasFixedMaster(shared) ? [second] : [second, first];
     const failback = hasFixedMaster(shared) ? buildMasterChecks(shared, first, context) : [];
     return newTests.flatMap((test) =>
-      [...targets.flatMap((target) => buildRound(shared, test, target, context)), ...failback].map((step) =>
-        createStep(`the test of a tracker:${getId(test.item)}`, test.item.location, step),
-      ),
+      [...targets.flatMap((target) => buildRound(shared, test, target, context)), ...failback].map((step, i) => ({
+        ...createStep(`the test of a tracker:${getId(test.item)}`, test.item.location, step),
+        guesses: (i === 0 && test.guesses) || [],
+      })),
     );
   });
 }
@@ -114,10 +117,12 @@ function listIgnoredTests(shared: SharedVrrpInstance, master: Member, context: I
   const items = listTrackers(peer).filter(
     (item) => peer === mirror || tracksItem(master, item) || getWeight(peer, item, context) <= 0,
   );
+  const guess = `${shared.name} serves the same program as ${peer.instance.name}; if it does not, delete the steps that test it`;
+  const guesses = peer === mirror ? [guess] : [];
   return items.flatMap((item) =>
     getSwitches(peer, item, context)
       .filter(isIgnored)
-      .map((trackerSwitch) => ({ item, switches: new Map([[master, trackerSwitch]]), isIgnored: true })),
+      .map((trackerSwitch) => ({ item, switches: new Map([[master, trackerSwitch]]), isIgnored: true, guesses })),
   );
 }
 

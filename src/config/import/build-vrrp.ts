@@ -24,7 +24,7 @@ export function addImportedInstance(vrrp: ImportSection, shared: SharedVrrpInsta
   section.add('advert', formatLabDuration(instance.advertIntervalMs));
   section.addOptional('password', instance.password);
   section.add('priorities', toYamlMap(members.map((m) => [m.director, m.priority])), {
-    guesses: describeDerivedPriorities(shared, context),
+    guesses: describeDerivedBackup(shared, context),
   });
   section.add('addresses', listAddresses(instance, context));
   if (instance.peers.length > 0) section.add('unicast', true);
@@ -52,13 +52,16 @@ export function addImportedInstance(vrrp: ImportSection, shared: SharedVrrpInsta
   section.addList('track', tracks);
 }
 
-/** The derived backup is close enough for every weight, so the lab cannot show that a weight is too small. */
-function describeDerivedPriorities({ instance, members }: SharedVrrpInstance, { input }: ImportContext): string[] {
+/** A derived backup takes over for every weight, so the lab cannot show that the real backup would not. */
+function describeDerivedBackup({ instance, members }: SharedVrrpInstance, { input }: ImportContext): string[] {
   const backup = members.find((m) => input.directors.some(({ name, derived }) => derived && name === m.director));
   const trackers = input.directors[0]?.config.trackers ?? new Map();
   if (!backup || !instance.tracked.some((item) => item.kind !== 'file' && getTrackedWeight(item, trackers))) return [];
   return [
     `${backup.director} has priority ${backup.priority}; if your backup's is lower, a tracker's weight may be too small to move the VIP`,
+    ...(instance.startsAsMaster && !instance.preempt
+      ? [`${backup.director} preempts; if your backup has nopreempt too, no tracker's weight can move the VIP`]
+      : []),
   ];
 }
 

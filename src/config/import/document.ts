@@ -4,6 +4,7 @@ import {
   isNode,
   isPair,
   LineCounter,
+  type Node,
   Pair,
   parseDocument,
   Scalar,
@@ -113,21 +114,30 @@ export class ImportSection {
     if (items.length === 0) return;
     const list = new YAMLSeq();
     list.items = items.map((item) => {
-      if (item.key === undefined) return this.#document.createNode(item.value, item);
-      const map = new YAMLMap();
-      map.set(this.#document.createNode(item.key, item), this.#document.createNode(item.value));
-      return map;
+      const node = this.#createItem(item);
+      node.commentBefore = formatComment([], item);
+      return node;
     });
     this.#addPair(key, list, {});
   }
 
+  #createItem(item: ImportListItem): Node {
+    if (item.key === undefined) return this.#document.createNode(item.value, item);
+    const map = new YAMLMap();
+    map.set(this.#document.createNode(item.key, item), this.#document.createNode(item.value));
+    return map;
+  }
+
   #addPair(key: string, value: unknown, source: Partial<EntrySource>, comments: readonly string[] = []): void {
     const keyNode = this.#document.createNode(key, { origin: this.#origin, ...source });
-    const guesses = (source.guesses ?? []).map((guess) => `guess: ${guess}`);
-    keyNode.commentBefore = [...comments, ...guesses].map((comment) => ` ${comment}`).join('\n');
+    keyNode.commentBefore = formatComment(comments, source);
     keyNode.spaceBefore = this === this.#document.root && isCollection(value);
     this.#map.items.push(new Pair(keyNode, value));
   }
+}
+
+function formatComment(lines: readonly string[], { guesses = [] }: Partial<EntrySource>): string {
+  return [...lines, ...guesses.map((guess) => `guess: ${guess}`)].map((line) => ` ${line}`).join('\n');
 }
 
 /** Builds a mapping that, unlike an object, keeps duplicate keys for validation to report. Undefined if empty. */

@@ -6,7 +6,7 @@ import { formatConfigLocation, ImportNotes, type ImportWarning } from '../keepal
 import { findLimitViolation } from '../limits.ts';
 import { buildLabDocument } from './build-lab.ts';
 import type { ImportedFile } from './copies.ts';
-import { findInitialExclusions, reportMissingTakeoverScripts } from './exclusions.ts';
+import { findInitialExclusions, reportMissingTakeoverScripts, reportOffLinkServers } from './exclusions.ts';
 import {
   describeVirtualServer,
   type EntrySource,
@@ -83,7 +83,7 @@ function buildImportedLab(
   notes: ImportNotes,
   parsed: ParsedInput | undefined,
 ): Result<ImportResult, readonly Diagnostic[]> {
-  if (parsed) reportMissingTakeoverScripts(parsed.input, notes);
+  if (parsed) for (const report of [reportMissingTakeoverScripts, reportOffLinkServers]) report(parsed.input, notes);
   if (!parsed || notes.diagnostics.count > 0) return fail(notes.diagnostics.list());
   const exclusions = new Map(findInitialExclusions(parsed.input));
   for (let round = 0; ; round++) {

@@ -10,7 +10,7 @@ import { findRelocatedProgram, isProgramAvailable } from './health.ts';
 import type { StandIns } from './input.ts';
 import { findLocalServers } from './local-servers.ts';
 import { getStandInPath, SAFE_NAME, SAFE_PATH } from './stand-in-paths.ts';
-import { addServiceManagers, addTrackerStandIn, WEB_SERVER } from './tracker-stand-ins.ts';
+import { addSystemCommands, addTrackerStandIn, WEB_SERVER } from './tracker-stand-ins.ts';
 
 /** The file to which the stand-ins of notify scripts append their command line, and the mail sink its mail. */
 export const NOTIFICATION_LOG = '/tmp/notifications';
@@ -48,7 +48,7 @@ export function planStandIns(
     report(
       `the program on port ${server.port}, by ${WEB_SERVER}; this real server is assumed to be the director itself, unless the others forward to it too`,
     );
-    addServiceManagers(standIns, findScriptDependencies(command, scripts.get(program) ?? ''), report);
+    addSystemCommands(standIns, findScriptDependencies(command, scripts.get(program) ?? ''), report);
   }
   for (const program of config.programs) adaptProgramPath(standIns, program, notes);
   for (const program of config.programs.filter(({ statement }) => statement.tokens[0] !== 'script')) {

@@ -1,5 +1,5 @@
 import type { Mode } from '../../core/model/keywords.ts';
-import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
+import { modes, requiresDirectorAsGateway, requiresSharedLink } from '../../core/modes/index.ts';
 import {
   type Address,
   getHostRange,
@@ -212,6 +212,10 @@ class TopologyBuilder {
         const via = isTunnelled || emptySegment ? undefined : this.#findFloatingGateway(service, address, mode);
         const segment = emptySegment ?? this.#addSegment(isTunnelled || via ? [] : this.#input.directors);
         this.#guessSubnet(segment, address, 'the real server');
+        if (!emptySegment && requiresSharedLink(modes[mode].forwardingPath))
+          segment.guesses.push(
+            `the directors have another interface, on the link of ${address.text}; DR does not work if a router is in between`,
+          );
         if (isTunnelled) this.#routed.add(segment);
         if (via) this.#backendGateways.set(segment, via);
       }

@@ -132,7 +132,7 @@ function addDependencies(
     standIns.setup.add(`mkdir -p ${dirname(page)} && echo stand-in > ${page}`);
     report(`${page}, by a short text${dependencies.hasAlternatives ? ' that the scenario never removes' : ''}`);
   }
-  addServiceManagers(standIns, dependencies, report);
+  addSystemCommands(standIns, dependencies, report);
   // The ports may belong to any of the processes, so they close with each.
   const groups = dependencies.hasAlternatives || processes.length === 0 ? [processes] : processes.map((name) => [name]);
   const pages = dependencies.hasAlternatives ? [] : dependencies.pages;
@@ -150,14 +150,14 @@ function addDependencies(
 }
 
 /** Supplies the `systemctl`, `service`, init scripts and `sudo` that a script calls. */
-export function addServiceManagers(
+export function addSystemCommands(
   { executables }: StandIns,
   { serviceManagers, usesSudo }: ScriptDependencies,
   report: (text: string) => void,
 ): void {
   if (usesSudo) {
     executables.set('/usr/local/bin/sudo', SUDO);
-    report('sudo, by a script that does not change the user');
+    report('sudo, by a script that permits every command as the same user; your sudoers rules are not tested');
   }
   for (const path of serviceManagers.flatMap((manager) => getStandInPath(manager) ?? [])) {
     executables.set(path, SERVICE_MANAGER);

@@ -20,6 +20,11 @@ export function requiresDirectorAsGateway({ replyTo, replySender }: ForwardingPa
   return replyTo === 'client' && replySender === 'director';
 }
 
+/** Returns whether the director changes only the MAC addresses, so that no router may be between it and a real server. */
+export function requiresSharedLink({ outer, target }: ForwardingPath): boolean {
+  return outer === 'none' && target === 'vip';
+}
+
 /** Returns the expected forwarding path of a service: that of its mode, adjusted for masquerading and tunnel type. */
 export function getForwardingPath({
   mode,

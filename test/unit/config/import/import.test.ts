@@ -786,8 +786,22 @@ virtual_server 10.5.0.100 80 { protocol TCP
       'one.conf': moveToOtherSubnet(conf(100)).replace('{ 10.9.0.100 }', '{ 10.9.0.100/24 }'),
       'facts/one.txt': moveToOtherSubnet(ipAddrOutput('10.5.0.11')),
     };
-    const texts = importFixture(files, { confs: ['one.conf'], facts: true }).guesses.map((g) => g.text);
-    expect(texts).toContainEqual(expect.stringMatching(/^lb1's address in 10\.9\.0\.0\/24: ip addr shows none/));
+    const options = { confs: ['one.conf'], facts: true };
+    expect(tryImportFixture(files, options)).toMatch(
+      /one\.conf:9.* DR needs lb1 to have an address .* of 10\.9\.0\.21/,
+    );
+    const nat = importFixture({ ...files, 'one.conf': files['one.conf'].replace('DR', 'NAT') }, options);
+    expect(nat.yaml).toContain("guess: lb1's address in 10.9.0.0/24: ip addr shows none");
+  });
+  it('reveal that a router is between a director and its DR real server', () => {
+    const files = {
+      'one.conf': conf(100).replace('10.5.7.11', '10.8.0.21'),
+      'facts/one.txt': ipAddrOutput('10.5.0.11'),
+    };
+    expect(tryImportFixture(files, { confs: ['one.conf'], facts: true })).toContain('the facts of one show none');
+    expect(importFixture(files, { confs: ['one.conf'] }).yaml).toMatch(
+      /assumed:[\s\S]*another interface, on the link of 10\.8\.0\.21/,
+    );
   });
 });
 

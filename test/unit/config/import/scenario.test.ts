@@ -286,3 +286,10 @@ it.each([
 ])('rejects a VIP as the source of unicast adverts with priority %i', (priority, error) =>
   expect(tryImportFixture({ 'k.conf': renderInstance(priority, 'unicast_src_ip 10.40.0.100') })).toMatch(error),
 );
+
+it('says that a derived backup preempts although the file has nopreempt with state MASTER', () => {
+  const conf =
+    renderScript('/usr/bin/pidof nginx', 'weight -20') +
+    renderInstance(100, 'state MASTER\nnopreempt\ntrack_script {\nalive\n}');
+  expect(importFixture({ 'k.conf': conf }).yaml).toContain('guess: lb2 preempts; if your backup has nopreempt too');
+});

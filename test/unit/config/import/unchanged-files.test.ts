@@ -157,7 +157,9 @@ describe('a tracker is made to fail and to recover', () => {
       renderScript('pidof haproxy') +
       renderInstance(priority, TRACK_SCRIPT) +
       renderInstance(250 - priority, 'virtual_router_id 41', 'SECOND', '10.40.0.101/24');
-    expect(importFixture(renderPair(render)).yaml).toContain('haproxy fails on lb2, whose instance does not track it');
+    const { yaml } = importFixture(renderPair(render));
+    expect(yaml).toMatch(/# guess: SECOND serves the same program as FRONT.*\n.*haproxy fails on lb2, whose instance/);
+    expect(yaml).toMatch(/lab\.yaml:\d+ SECOND serves the same program/);
   });
 
   it.each([
