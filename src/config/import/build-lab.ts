@@ -10,9 +10,10 @@ import { addImportedInstance } from './build-vrrp.ts';
 import type { ImportContext } from './context.ts';
 import type { SharedVrrpInstance } from './directors.ts';
 import { ImportDocument, unwrapSingle } from './document.ts';
+import type { InferredServer } from './infer-servers.ts';
 import type { ImportExclusions, ImportInput } from './input.ts';
 import { formatInferredSubnet } from './segments.ts';
-import { type InferredServer, inferTopology } from './topology.ts';
+import { inferTopology } from './topology.ts';
 
 /** Builds the lab file without the excluded entries, and warns about settings that it cannot express. */
 export function buildLabDocument(input: ImportInput, exclusions: ImportExclusions, notes: ImportNotes): ImportDocument {

@@ -12,9 +12,9 @@ import type { ImportContext } from './context.ts';
 import { findHighestPriorityMember, type ImportedDirector } from './directors.ts';
 import { type ImportSection, toYamlMap, unwrapSingle } from './document.ts';
 import { inferServiceApp, listHealthCheckPorts } from './health.ts';
+import type { InferredServer } from './infer-servers.ts';
 import { buildMailProgram } from './mail.ts';
-import { formatInferredSubnet } from './segments.ts';
-import type { AddressAssignment, InferredServer } from './topology.ts';
+import { type AddressAssignment, formatInferredSubnet } from './segments.ts';
 
 type RouteEntry = readonly [destination: string, gateway: string];
 

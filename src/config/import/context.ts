@@ -1,8 +1,9 @@
 import type { Address } from '../../core/net/cidr.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import type { SharedVrrpInstance } from './directors.ts';
+import type { InferredServer } from './infer-servers.ts';
 import type { ImportInput, NamedVirtualServer } from './input.ts';
-import type { InferredServer, InferredTopology } from './topology.ts';
+import type { InferredTopology } from './topology.ts';
 
 /** An address that a client sends requests to. */
 export interface ProbeTarget {

@@ -22,6 +22,16 @@ export interface InferredSegment {
   readonly devices: Map<string, string>;
 }
 
+/** A node's address on a segment. */
+export interface AddressAssignment {
+  readonly segment: InferredSegment;
+  readonly subnet: Subnet;
+  readonly address: Address;
+  readonly isGuessed: boolean;
+  /** Whether the machine is known to have no address in this subnet. */
+  readonly isAbsentOnMachine?: boolean;
+}
+
 /** The prefix length assumed when only an address is known. */
 const DEFAULT_PREFIX = { 4: 24, 6: 64 } as const;
 const MAX_PREFIX = { 4: 30, 6: 126 } as const;
@@ -42,6 +52,13 @@ export function findInferredSegment(
   address: Address,
 ): InferredSegment | undefined {
   return segments.find((seg) => inferredSegmentContains(seg, address));
+}
+
+/** Returns a known address with its segment and subnet, or nothing if no segment has it. */
+export function locateAddress(segments: readonly InferredSegment[], address: Address): AddressAssignment[] {
+  const segment = findInferredSegment(segments, address);
+  const subnet = segment?.subnets.find((s) => subnetContains(s, address));
+  return segment && subnet ? [{ segment, subnet, address, isGuessed: false }] : [];
 }
 
 /** Guesses the subnet of an address, shrinking it to avoid overlap with known subnets. */

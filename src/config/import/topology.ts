@@ -1,46 +1,25 @@
 import type { Mode } from '../../core/model/keywords.ts';
 import { modes, requiresDirectorAsGateway, requiresSharedLink } from '../../core/modes/index.ts';
-import {
-  type Address,
-  getHostRange,
-  isLoopback,
-  parseAddress,
-  type Subnet,
-  subnetContains,
-  toNetwork,
-} from '../../core/net/cidr.ts';
+import { type Address, isLoopback, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import { AddressAllocator } from './address-allocator.ts';
+import { addClientSegment } from './client-segment.ts';
 import type { ImportedDirector } from './directors.ts';
+import { type InferredServer, inferServers } from './infer-servers.ts';
 import type { ImportInput, NamedVirtualServer } from './input.ts';
 import {
+  type AddressAssignment,
   findInferredSegment,
   findUnusedSubnet,
   formatInferredSubnet,
   guessSubnet,
   type InferredSegment,
   inferSegments,
+  locateAddress,
   nameSegments,
 } from './segments.ts';
 import { type InferredSnatRule, inferSnatRules } from './snat.ts';
-
-/** A node's address on a segment. */
-export interface AddressAssignment {
-  readonly segment: InferredSegment;
-  readonly subnet: Subnet;
-  readonly address: Address;
-  readonly isGuessed: boolean;
-  /** Whether the machine is known to have no address in this subnet. */
-  readonly isAbsentOnMachine?: boolean;
-}
-
-/** A machine behind the directors: a real server or a sorry server. */
-export interface InferredServer {
-  readonly name: string;
-  readonly assignments: readonly AddressAssignment[];
-  readonly modes: ReadonlySet<Mode>;
-}
 
 /** A router between the directors and NAT real servers that sends replies to the current master. */
 interface BackendRouter {
@@ -65,15 +44,9 @@ export interface InferredTopology {
   readonly snat: readonly InferredSnatRule[];
 }
 
-const CLIENT_SUBNETS = {
-  4: ['198.51.100.0/24', '203.0.113.0/24', '192.0.2.0/24'],
-  6: ['2001:db8:ffff::/64', 'fd00:ffff::/64'],
-} as const;
 const FALLBACK_SUBNETS = Array.from({ length: 200 }, (_, i) => `10.254.${i}.0/24`);
 
-/**
- * Infers the lab's network from all known addresses.
- */
+/** Infers the lab's network from all known addresses. */
 export function inferTopology(input: ImportInput, services: readonly NamedVirtualServer[]): InferredTopology {
   return new TopologyBuilder(input, services).build();
 }
@@ -132,9 +105,12 @@ class TopologyBuilder {
     const backendRouters = [...this.#backendGateways].flatMap(([segment, via]) =>
       this.#buildBackendRouter(segment, via),
     );
-    const { client, gateway } = this.#placeClient();
+    const { client, gateway } =
+      this.#services.length > 0
+        ? addClientSegment(this.#segments, this.#services)
+        : { client: this.#placeOnLinkClients(), gateway: [] };
     nameSegments(this.#segments, this.#services.length === 0 ? this.#vips : this.#services.map((s) => s.vip));
-    const servers = this.#buildServers(directorAddresses);
+    const servers = inferServers(this.#services, machines, this.#segments, directorAddresses);
     const others = [
       ...router,
       ...gateway,
@@ -158,7 +134,7 @@ class TopologyBuilder {
       lips: this.#assignLips(directorAddresses),
       snat: inferSnatRules(
         directors[0]?.config.snat ?? [],
-        (address) => this.#locate(address)[0]?.subnet,
+        (address) => locateAddress(this.#segments, address)[0]?.subnet,
         this.#allocator,
       ),
     };
@@ -262,15 +238,9 @@ class TopologyBuilder {
   }
 
   #buildBackendRouter(segment: InferredSegment, via: Address): readonly BackendRouter[] {
-    const [front] = this.#locate(via).flatMap((p) => this.#allocate(p.segment, p.subnet));
+    const [front] = locateAddress(this.#segments, via).flatMap((p) => this.#allocate(p.segment, p.subnet));
     const back = segment.subnets.flatMap((subnet) => this.#allocate(segment, subnet));
     return front ? [{ front, back, via }] : [];
-  }
-
-  #locate(address: Address, isGuessed = false): AddressAssignment[] {
-    const segment = findInferredSegment(this.#segments, address);
-    const subnet = segment?.subnets.find((s) => subnetContains(s, address));
-    return segment && subnet ? [{ segment, subnet, address, isGuessed }] : [];
   }
 
   /** Returns a director's known addresses, and allocates any others that it needs. */
@@ -288,7 +258,7 @@ class TopologyBuilder {
     const assignments: AddressAssignment[] = [];
     for (const address of known)
       if (!assignments.some((p) => p.address.text === address.text))
-        assignments.push(...this.#locate(address).filter((p) => p.segment.devices.has(director.name)));
+        assignments.push(...locateAddress(this.#segments, address).filter((p) => p.segment.devices.has(director.name)));
     for (const segment of this.#segments.filter((seg) => seg.devices.has(director.name)))
       for (const subnet of segment.subnets) {
         const { family } = subnet.address;
@@ -325,7 +295,7 @@ class TopologyBuilder {
     const assignments: AddressAssignment[] = [];
     for (const address of gateways)
       if (!assignments.some((p) => p.address.text === address.text))
-        assignments.push(...this.#locate(address).filter((p) => this.#routed.has(p.segment)));
+        assignments.push(...locateAddress(this.#segments, address).filter((p) => this.#routed.has(p.segment)));
     for (const segment of this.#routed) {
       const [first] = [...directorAddresses.values()].flatMap((addresses) =>
         addresses.filter((p) => p.segment === segment),
@@ -346,41 +316,6 @@ class TopologyBuilder {
       }
     }
     return assignments;
-  }
-
-  /** Places the client behind the router and returns the addresses of both on that segment. */
-  #placeClient(): { readonly client: readonly AddressAssignment[]; readonly gateway: readonly AddressAssignment[] } {
-    const families = [...new Set(this.#services.map((s) => s.vip.family))].sort();
-    if (families.length === 0) return { client: this.#placeOnLinkClients(), gateway: [] };
-    const gateway: AddressAssignment[] = [];
-    const segment: InferredSegment = {
-      name: 'outside',
-      subnets: [],
-      guesses: ['the client network is unknown; assuming that clients are behind a router'],
-      devices: new Map(),
-    };
-    const client = families.flatMap((family): AddressAssignment[] => {
-      // The client must be on the allow list, if there is one.
-      const allowed = this.#services
-        .flatMap(
-          ({ dpvs }) =>
-            dpvs.allow?.flatMap(
-              (entry) => parseAddress(entry.includes('/') ? getHostRange(entry).last : entry) ?? [],
-            ) ?? [],
-        )
-        .find((address) => address.family === family && !findInferredSegment(this.#segments, address));
-      const known = this.#segments.flatMap((seg) => seg.subnets);
-      const subnet = allowed ? guessSubnet(allowed, known) : findUnusedSubnet(CLIENT_SUBNETS[family], this.#segments);
-      segment.subnets.push(subnet);
-      const clientAddress = allowed ?? parseAddress(formatHostAddress(subnet, 10n));
-      const gatewayAddress = [1n, 2n]
-        .map((n) => parseAddress(formatHostAddress(subnet, n)))
-        .find((a) => a?.text !== allowed?.text);
-      if (gatewayAddress) gateway.push({ segment, subnet, address: gatewayAddress, isGuessed: false });
-      return clientAddress ? [{ segment, subnet, address: clientAddress, isGuessed: false }] : [];
-    });
-    this.#segments.push(segment);
-    return { client, gateway };
   }
 
   /** Places a client in each subnet with a VIP, where it sees which director announces it. */
@@ -407,40 +342,6 @@ class TopologyBuilder {
     return address ? [{ segment, subnet, address, isGuessed: true }] : [];
   }
 
-  #buildServers(
-    directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>,
-  ): ReadonlyMap<string, InferredServer> {
-    const servers = new Map<string, InferredServer & { modes: Set<Mode>; assignments: AddressAssignment[] }>();
-    const nodes: (InferredServer & { modes: Set<Mode>; assignments: AddressAssignment[] })[] = [];
-    const add = (address: Address, mode: Mode, prefix: string) => {
-      const hostingDirector = [...directorAddresses].find(([, assignments]) =>
-        assignments.some((p) => p.address.text === address.text),
-      );
-      const machine = this.#input.machines.find((m) => m.addresses.some((a) => a.address.text === address.text));
-      const sameMachine =
-        machine &&
-        nodes.find((n) => n.assignments.some((p) => machine.addresses.some((a) => a.address.text === p.address.text)));
-      const existing = servers.get(address.text) ?? sameMachine;
-      if (existing) {
-        if (!existing.assignments.some((p) => p.address.text === address.text))
-          existing.assignments.push(...this.#locate(address));
-        existing.modes.add(mode);
-        servers.set(address.text, existing);
-        return;
-      }
-      const name = hostingDirector
-        ? hostingDirector[0]
-        : `${prefix}${nodes.filter((n) => n.name.startsWith(prefix)).length + 1}`;
-      const node = { name, assignments: this.#locate(address), modes: new Set([mode]) };
-      if (!hostingDirector) nodes.push(node);
-      servers.set(address.text, node);
-    };
-    for (const { realServers } of this.#services) for (const { address, mode } of realServers) add(address, mode, 'rs');
-    for (const { sorry, mode } of this.#services)
-      if (sorry && !isLoopback(sorry.address) && !servers.has(sorry.address.text)) add(sorry.address, mode, 'sorry');
-    return servers;
-  }
-
   /** Returns each director's LIPs if a service needs them, allocating one on any subnet that has none configured. */
   #assignLips(
     directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>,
@@ -456,7 +357,9 @@ class TopologyBuilder {
             directorAddresses.get(director.name)?.some((p) => subnetContains(p.subnet, l)),
         );
         for (const lip of configuredLips) used.add(lip.text);
-        const subnets = new Set(fullNatServers.flatMap((r) => this.#locate(r.address).map((p) => p.subnet)));
+        const subnets = new Set(
+          fullNatServers.flatMap((r) => locateAddress(this.#segments, r.address).map((p) => p.subnet)),
+        );
         const subnetsWithoutLip = [...subnets].filter((s) => !configuredLips.some((l) => subnetContains(s, l)));
         return [
           director.name,
@@ -472,9 +375,4 @@ class TopologyBuilder {
 /** Lists the addresses that a service forwards to: its real servers, and its sorry server unless that is the director. */
 function listServers({ realServers, sorry, mode }: VirtualServerConfig): readonly { address: Address; mode: Mode }[] {
   return [...realServers, ...(sorry && !isLoopback(sorry.address) ? [{ address: sorry.address, mode }] : [])];
-}
-
-function formatHostAddress(subnet: Subnet, host: bigint): string {
-  const { text } = toNetwork(subnet).address;
-  return text.includes(':') ? `${text}${host.toString(16)}` : text.replace(/\d+$/, String(host));
 }

@@ -1,4 +1,3 @@
-import { formatAddress } from './cidr.ts';
 import {
   type ClientAddress,
   GUE_PORT,
@@ -12,6 +11,7 @@ import {
   type UdpPacket,
 } from './packet.ts';
 import type { Frame } from './pcap.ts';
+import { readIpv4, readIpv6, readMac } from './read-address.ts';
 
 const ETHER_IPV4 = 0x0800;
 const ETHER_ARP = 0x0806;
@@ -39,48 +39,6 @@ const OPTION_TOA = 254;
 /** IP option with the client's address (DPVS, `uoa_mode ipo`). */
 const OPTION_UOA = 31;
 const OPTION_SACK = 5;
-
-/** Returns `length` bytes; throws a RangeError, like Buffer's own readers, if there are not enough. */
-function readBytes(bytes: Buffer, offset: number, length: number): Buffer {
-  if (offset + length > bytes.length)
-    throw new RangeError(`expected at least ${offset + length} bytes, got ${bytes.length}`);
-  return bytes.subarray(offset, offset + length);
-}
-
-/** A lab has a few hundred addresses. The limit stops a flood of spoofed addresses from exhausting memory. */
-const MAX_CACHED_ADDRESSES = 4096;
-
-/** Formats an address once, so that all packets with that address share one string. */
-function formatCached<K>(cache: Map<K, string>, key: K, format: () => string): string {
-  let text = cache.get(key);
-  if (text === undefined) {
-    text = format();
-    if (cache.size >= MAX_CACHED_ADDRESSES) cache.clear();
-    cache.set(key, text);
-  }
-  return text;
-}
-
-const macCache = new Map<number, string>();
-const ipv4Cache = new Map<number, string>();
-const ipv6Cache = new Map<string, string>();
-
-function readMac(bytes: Buffer, offset: number): string {
-  return formatCached(macCache, bytes.readUIntBE(offset, 6), () =>
-    bytes.toString('hex', offset, offset + 6).replace(/..(?=.)/g, '$&:'),
-  );
-}
-
-function readIpv4(bytes: Buffer, offset: number): string {
-  return formatCached(ipv4Cache, bytes.readUInt32BE(offset), () => bytes.subarray(offset, offset + 4).join('.'));
-}
-
-function readIpv6(bytes: Buffer, offset: number): string {
-  const addressBytes = readBytes(bytes, offset, 16);
-  return formatCached(ipv6Cache, addressBytes.toString('latin1'), () =>
-    formatAddress(BigInt(`0x${addressBytes.toString('hex')}`), 6),
-  );
-}
 
 /** Parses a frame as far as the checks need it; a truncated or unknown frame becomes `other`. */
 export function parsePacket(frame: Frame, segment: string, frameNumber?: number): Packet {

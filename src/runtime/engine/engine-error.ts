@@ -1,5 +1,6 @@
+import type { ContainerOwner } from '../../core/errors/engine-messages.ts';
 import { Failure } from '../../core/errors/failure.ts';
-import type { ContainerOwner, FailureDetails, FailureReason } from '../../core/errors/failure-messages.ts';
+import type { FailureDetails, FailureReason } from '../../core/errors/failure-messages.ts';
 
 /**
  * An error response from the container engine, described in terms of the lab. Usually a container has exited or been
