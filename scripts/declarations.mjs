@@ -7,7 +7,7 @@ import { $ } from 'zx';
 const OUTPUT_DIR = 'dist/types';
 const ENTRY_POINTS = ['app/library/index.d.ts', 'app/library/testcontainers.d.ts'];
 /** Matches the module path in a relative import or export. */
-const RELATIVE_IMPORT = /(from |import\()'(\.[^']*)\.ts'/g;
+const RELATIVE_IMPORT = /(from |import\()['"](\.[^'"]*)\.ts['"]/g;
 
 const tempDir = mkdtempSync(join(tmpdir(), 'lvslab-types-'));
 try {

@@ -8,7 +8,7 @@ export const EXIT_CODES = { ok: 0, failed: 1, usage: 2, environment: 3, interrup
 >;
 
 /**
- * An expected error with a machine-readable reason. cli.ts catches it and prints its message, which is defined in
+ * An expected error with a machine-readable reason. cli.ts catches it and prints its message, which comes from
  * failure-messages.ts.
  */
 export class Failure<R extends FailureReason = FailureReason> extends Error {
