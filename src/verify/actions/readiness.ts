@@ -69,12 +69,13 @@ export function createRecoveryWaitAction(director: string): Action {
   return {
     name: `wait for the real servers on ${director}`,
     run: async (testbed) => {
-      const startUs = await testbed.sync();
-      const settleMs = Math.max(0, ...testbed.lab.services.map((s) => (s.health ? maxHealthSettleMs(s.health) : 0)));
-      // A server that is still out after its health check has had time stays out, which may be intended.
-      const remainingMs = settleMs - (startUs - testbed.recording.stepStartUs) / 1000;
-      const isComplete = (r: Recording) => !r.lab.services.some((s) => s.health && lacksServer(r, s));
-      await testbed.waitUntil(isComplete, Math.max(0, remainingMs));
+      await testbed.refresh();
+      const { recording } = testbed;
+      const services = recording.lab.services.filter((service) => service.health && lacksServer(recording, service));
+      const settleMs = Math.max(0, ...services.flatMap(({ health }) => (health ? maxHealthSettleMs(health) : [])));
+      // The restart came before this step. A server that is still out after that time is meant to be, or broken.
+      const remainingMs = settleMs - (recording.nowUs - recording.stepStartUs) / 1000;
+      if (remainingMs > 0) await testbed.waitUntil((r) => !services.some((s) => lacksServer(r, s)), remainingMs);
     },
   };
 }
