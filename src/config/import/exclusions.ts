@@ -1,5 +1,4 @@
-import { modes, requiresSharedLink } from '../../core/modes/index.ts';
-import { isLoopback, subnetContains } from '../../core/net/cidr.ts';
+import { modes } from '../../core/modes/index.ts';
 import type { ImportBlocker } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { findTrafficBlocker } from '../keepalived/read-service.ts';
@@ -94,25 +93,6 @@ export function reportMissingTakeoverScripts(input: ImportInput, notes: ImportNo
       notes.addError(
         instance.location,
         `instance "${instance.name}" has no virtual addresses, and ${director} runs no script when it becomes master; add the notify script of its peer`,
-      );
-  }
-}
-
-/** Rejects DR to a real server in whose subnet a director is known to have no address. The lab must not add one. */
-export function reportOffLinkServers({ directors, sharedInstances }: ImportInput, notes: ImportNotes): void {
-  const floating = sharedInstances.flatMap(({ instance }) => instance.vips.map((vip) => vip.address.text));
-  for (const { name, config, machine } of directors) {
-    const known = (machine?.addresses ?? []).filter(({ address }) => !floating.includes(address.text));
-    const own = [...known, ...config.staticAddresses.map(({ address, prefix = 32 }) => ({ address, prefix }))];
-    const offLink = config.services
-      .flatMap(({ realServers }) => realServers)
-      .filter(({ address, mode }) => requiresSharedLink(modes[mode].forwardingPath) && !isLoopback(address))
-      .filter(({ address }) => known.some((fact) => fact.address.family === address.family))
-      .find(({ address }) => !own.some((subnet) => subnetContains(subnet, address)));
-    if (offLink)
-      notes.addError(
-        offLink.statement.location,
-        `DR needs ${name} to have an address of its own in the subnet of ${offLink.address.text}, but the facts of ${machine?.name} show none; add one, or use TUN`,
       );
   }
 }

@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Address, isLinkLocal, isLoopback, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { type Address, isLinkLocal, isLoopback, parseAddress, parseSubnet, type Subnet } from '../../core/net/cidr.ts';
 import { IMPORT_LIMITS } from '../keepalived/limits.ts';
 import { type FirewallMark, parseFirewallMarks } from '../keepalived/marks.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
@@ -11,6 +11,8 @@ export interface MachineFacts {
   readonly name: string;
   readonly addresses: readonly { readonly address: Address; readonly prefix: number; readonly dev: string }[];
   readonly routes: readonly { readonly to: string; readonly via: Address }[];
+  /** The destinations of routes without a gateway. */
+  readonly onLink: readonly Subnet[];
   readonly marks: readonly FirewallMark[];
 }
 
@@ -23,10 +25,7 @@ const CONTENT_SUFFIX =
  * starts with the machine's name: `lb1.txt`, `lb1-addr.json`, `lb1/route`.
  */
 export function readMachineFacts(folder: string, notes: ImportNotes): readonly MachineFacts[] {
-  const machines = new Map<
-    string,
-    { addresses: MachineFacts['addresses'][number][]; routes: MachineFacts['routes'][number][]; marks: FirewallMark[] }
-  >();
+  const machines = new Map<string, NetworkFacts & { marks: FirewallMark[] }>();
   for (const { machine, file } of listFactFiles(folder, notes)) {
     const result = readFileSafely(file, { rootDir: undefined, maxBytes: IMPORT_LIMITS.bytes });
     if (result.ok) notes.addInput(file, result.value.bytes.toString());
@@ -34,7 +33,7 @@ export function readMachineFacts(folder: string, notes: ImportNotes): readonly M
       notes.addFileError(file, result.error);
       continue;
     }
-    const facts = machines.get(machine) ?? { addresses: [], routes: [], marks: [] };
+    const facts = machines.get(machine) ?? { addresses: [], routes: [], onLink: [], marks: [] };
     machines.set(machine, facts);
     const text = result.value.bytes.toString('utf8');
     const marks = parseFirewallMarks(text, (line, reason) => notes.warn({ file, line }, reason));
@@ -49,6 +48,7 @@ export function readMachineFacts(folder: string, notes: ImportNotes): readonly M
       ...(parsed?.addresses ?? []).filter((f) => !facts.addresses.some((o) => o.address.text === f.address.text)),
     );
     facts.routes.push(...(parsed?.routes ?? []));
+    facts.onLink.push(...(parsed?.onLink ?? []));
   }
   return [...machines].map(([name, parsed]) => ({ name, ...parsed }));
 }
@@ -88,7 +88,13 @@ function getMachineName(name: string): string {
   return parts.slice(0, end).join('');
 }
 
-type NetworkFacts = Pick<MachineFacts, 'addresses' | 'routes'>;
+type NetworkFacts = { [K in 'addresses' | 'routes' | 'onLink']: MachineFacts[K][number][] };
+
+/** Parses the destination of a route as `ip route` prints it: `default`, a subnet, or a single address. */
+export function parseRouteDestination(text: string, family: 4 | 6 = 4): Subnet | undefined {
+  if (text === 'default') return parseSubnet(family === 4 ? '0.0.0.0/0' : '::/0');
+  return parseSubnet(text.includes('/') ? text : `${text}/${text.includes(':') ? 128 : 32}`);
+}
 
 function isUsable(address: Address, dev: string): boolean {
   return dev !== 'lo' && !isLoopback(address) && !isLinkLocal(address);
@@ -96,8 +102,7 @@ function isUsable(address: Address, dev: string): boolean {
 
 /** Reads `ip addr`, `ip -o addr`, `ip -br addr` and `ip route` (ip-address(8), ip-route(8)). */
 function parseIpText(text: string): NetworkFacts {
-  const addresses: MachineFacts['addresses'][number][] = [];
-  const routes: MachineFacts['routes'][number][] = [];
+  const { addresses, routes, onLink }: NetworkFacts = { addresses: [], routes: [], onLink: [] };
   let dev = '';
   for (const line of text.split('\n')) {
     const head = /^\d+: ([^\s:@]+)(?:@\S+)?:?\s/.exec(line);
@@ -113,8 +118,10 @@ function parseIpText(text: string): NetworkFacts {
     const [, to, via] = /^(default|[0-9a-f.:]+(?:\/\d+)?) via (\S+)/.exec(line.trim()) ?? [];
     const gateway = parseAddress(via ?? '');
     if (to !== undefined && gateway && !isLinkLocal(gateway)) routes.push({ to, via: gateway });
+    const neighbours = parseRouteDestination(/^(\S+) dev /.exec(line.trim())?.[1] ?? '');
+    if (neighbours) onLink.push(neighbours);
   }
-  return { addresses, routes };
+  return { addresses, routes, onLink };
 }
 
 /** Reads `ip -j addr` and `ip -j route`. */
@@ -125,10 +132,7 @@ function parseIpJson(text: string): NetworkFacts | undefined {
   } catch {
     return undefined;
   }
-  const parsed = {
-    addresses: [] as MachineFacts['addresses'][number][],
-    routes: [] as MachineFacts['routes'][number][],
-  };
+  const parsed: NetworkFacts = { addresses: [], routes: [], onLink: [] };
   for (const row of Array.isArray(rows) ? (rows as unknown[]) : []) {
     const { ifname, addr_info, dst, gateway } = (row ?? {}) as Record<string, unknown>;
     for (const info of Array.isArray(addr_info) ? (addr_info as unknown[]) : []) {
@@ -140,6 +144,8 @@ function parseIpJson(text: string): NetworkFacts | undefined {
     }
     const via = parseAddress(typeof gateway === 'string' ? gateway : '');
     if (typeof dst === 'string' && via && !isLinkLocal(via)) parsed.routes.push({ to: dst, via });
+    const neighbours = typeof dst === 'string' && gateway === undefined && parseRouteDestination(dst);
+    if (neighbours) parsed.onLink.push(neighbours);
   }
   return parsed;
 }

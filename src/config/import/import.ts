@@ -6,7 +6,8 @@ import { formatConfigLocation, ImportNotes, type ImportWarning } from '../keepal
 import { findLimitViolation } from '../limits.ts';
 import { buildLabDocument } from './build-lab.ts';
 import type { ImportedFile } from './copies.ts';
-import { findInitialExclusions, reportMissingTakeoverScripts, reportOffLinkServers } from './exclusions.ts';
+import { reportBrokenDirectRouting } from './direct-routing.ts';
+import { findInitialExclusions, reportMissingTakeoverScripts } from './exclusions.ts';
 import {
   describeVirtualServer,
   type EntrySource,
@@ -83,7 +84,8 @@ function buildImportedLab(
   notes: ImportNotes,
   parsed: ParsedInput | undefined,
 ): Result<ImportResult, readonly Diagnostic[]> {
-  if (parsed) for (const report of [reportMissingTakeoverScripts, reportOffLinkServers]) report(parsed.input, notes);
+  if (parsed)
+    for (const report of [reportMissingTakeoverScripts, reportBrokenDirectRouting]) report(parsed.input, notes);
   if (!parsed || notes.diagnostics.count > 0) return fail(notes.diagnostics.list());
   const exclusions = new Map(findInitialExclusions(parsed.input));
   for (let round = 0; ; round++) {

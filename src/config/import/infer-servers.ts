@@ -46,3 +46,12 @@ export function inferServers(
     if (sorry && !isLoopback(sorry.address) && !servers.has(sorry.address.text)) add(sorry.address, mode, 'sorry');
   return servers;
 }
+
+/** Lists the addresses that a service forwards to: its real servers, and its sorry server unless that is the director. */
+export function listServers({
+  realServers,
+  sorry,
+  mode,
+}: VirtualServerConfig): readonly { address: Address; mode: Mode }[] {
+  return [...realServers, ...(sorry && !isLoopback(sorry.address) ? [{ address: sorry.address, mode }] : [])];
+}

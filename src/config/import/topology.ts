@@ -6,7 +6,7 @@ import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import { AddressAllocator } from './address-allocator.ts';
 import { addClientSegment } from './client-segment.ts';
 import type { ImportedDirector } from './directors.ts';
-import { type InferredServer, inferServers } from './infer-servers.ts';
+import { type InferredServer, inferServers, listServers } from './infer-servers.ts';
 import type { ImportInput, NamedVirtualServer } from './input.ts';
 import {
   type AddressAssignment,
@@ -94,7 +94,9 @@ class TopologyBuilder {
       new Set(this.#vips.map((v) => v.text).filter((t) => !machineAddresses.has(t) || this.#isFloating(t))),
     );
     this.#placeVips();
+    const knownSegments = [...this.#segments];
     this.#placeServers();
+    for (const segment of this.#segments.filter((s) => !knownSegments.includes(s))) this.#reportAssumedLink(segment);
     for (const segment of this.#segments.filter((seg) => seg.subnets.length === 0)) {
       const subnet = findUnusedSubnet(FALLBACK_SUBNETS, this.#segments);
       segment.subnets.push(subnet);
@@ -188,10 +190,6 @@ class TopologyBuilder {
         const via = isTunnelled || emptySegment ? undefined : this.#findFloatingGateway(service, address, mode);
         const segment = emptySegment ?? this.#addSegment(isTunnelled || via ? [] : this.#input.directors);
         this.#guessSubnet(segment, address, 'the real server');
-        if (!emptySegment && requiresSharedLink(modes[mode].forwardingPath))
-          segment.guesses.push(
-            `the directors have another interface, on the link of ${address.text}; DR does not work if a router is in between`,
-          );
         if (isTunnelled) this.#routed.add(segment);
         if (via) this.#backendGateways.set(segment, via);
       }
@@ -218,6 +216,19 @@ class TopologyBuilder {
       for (const director of this.#input.directors)
         if (!front.devices.has(director.name)) this.#attachDirector(front, director);
     }
+  }
+
+  #reportAssumedLink(segment: InferredSegment): void {
+    const server = this.#services
+      .flatMap(listServers)
+      .find(
+        ({ address, mode }) =>
+          requiresSharedLink(modes[mode].forwardingPath) && findInferredSegment([segment], address),
+      );
+    if (server)
+      segment.guesses.push(
+        `the directors have another interface, on the link of ${server.address.text}; DR does not work if a router is in between`,
+      );
   }
 
   /**
@@ -370,9 +381,4 @@ class TopologyBuilder {
       }),
     );
   }
-}
-
-/** Lists the addresses that a service forwards to: its real servers, and its sorry server unless that is the director. */
-function listServers({ realServers, sorry, mode }: VirtualServerConfig): readonly { address: Address; mode: Mode }[] {
-  return [...realServers, ...(sorry && !isLoopback(sorry.address) ? [{ address: sorry.address, mode }] : [])];
 }

@@ -787,22 +787,42 @@ virtual_server 10.5.0.100 80 { protocol TCP
       'facts/one.txt': moveToOtherSubnet(ipAddrOutput('10.5.0.11')),
     };
     const options = { confs: ['one.conf'], facts: true };
-    expect(tryImportFixture(files, options)).toMatch(
-      /one\.conf:9.* DR needs lb1 to have an address .* of 10\.9\.0\.21/,
-    );
-    const nat = importFixture({ ...files, 'one.conf': files['one.conf'].replace('DR', 'NAT') }, options);
-    expect(nat.yaml).toContain("guess: lb1's address in 10.9.0.0/24: ip addr shows none");
+    expect(importFixture(files, options).yaml).toContain("guess: lb1's address in 10.9.0.0/24: ip addr shows none");
+    const checked = { ...files, 'one.conf': files['one.conf'].replace('80 { }', '80 {\nTCP_CHECK {\n}\n}') };
+    expect(tryImportFixture(checked, options)).toContain('lb1 has only the VIP in the subnet of 10.9.0.21');
+    const unnumbered = { ...checked, 'facts/one.txt': 'ens3 UP 10.9.0.11/32\n10.9.0.0/24 dev ens3 scope link\n' };
+    expect(tryImportFixture(unnumbered, options)).toHaveProperty('lab');
   });
-  it('reveal that a router is between a director and its DR real server', () => {
-    const files = {
-      'one.conf': conf(100).replace('10.5.7.11', '10.8.0.21'),
-      'facts/one.txt': ipAddrOutput('10.5.0.11'),
-    };
-    expect(tryImportFixture(files, { confs: ['one.conf'], facts: true })).toContain('the facts of one show none');
-    expect(importFixture(files, { confs: ['one.conf'] }).yaml).toMatch(
-      /assumed:[\s\S]*another interface, on the link of 10\.8\.0\.21/,
-    );
-  });
+
+  const REMOTE = conf(100).replace('10.5.7.11', '10.8.0.21');
+  const DEFAULT_ROUTE = 'default via 10.5.0.1 dev ens3\n';
+  const importWithFacts = (text: string, facts: string) =>
+    tryImportFixture({ 'one.conf': text, 'facts/one.txt': facts }, { confs: ['one.conf'], facts: true });
+
+  it.each([
+    [REMOTE, ipAddrOutput('10.5.0.11') + DEFAULT_ROUTE],
+    [REMOTE, '10.0.0.0/8 dev ens3 scope link\n10.8.0.21 via 10.5.0.1 dev ens3\n'],
+    [REMOTE, JSON.stringify([{ dst: 'default', gateway: '10.5.0.1' }])],
+    [conf(100).replace('DR', 'DR\nsorry_server 10.8.0.21 80'), ipAddrOutput('10.5.0.11') + DEFAULT_ROUTE],
+  ])('reveal that a router is between a director and a DR server: %#', (text, facts) =>
+    expect(importWithFacts(text, facts)).toMatch(
+      /one\.conf:7.* lb1 reaches 10\.8\.0\.21 through the router 10\.5\.0\.1/,
+    ),
+  );
+
+  it.each([
+    [REMOTE, ipAddrOutput('10.5.0.11')],
+    [REMOTE, `${ipAddrOutput('10.5.0.11')}${DEFAULT_ROUTE}10.8.0.0/24 dev ens3 scope link\n`],
+    [REMOTE, JSON.stringify([{ dst: 'default', gateway: '10.5.0.1' }, { dst: '10.8.0.21' }])],
+    [
+      REMOTE.replace('DR', 'TUN').replace('80 {', '81 {') + REMOTE.slice(REMOTE.indexOf('virtual_server')),
+      ipAddrOutput('10.5.0.11'),
+    ],
+  ])('leave the link to a DR server as an assumption if they show no router: %#', (text, facts) =>
+    expect(importWithFacts(text, facts)).toMatchObject({
+      yaml: expect.stringMatching(/assumed:[\s\S]*another interface, on the link of 10\.8\.0\.21/),
+    }),
+  );
 });
 
 describe('input that cannot be imported', () => {
