@@ -28,6 +28,8 @@ export const USUAL_FIXES = {
   scheduling: 'Use the same scheduling settings on every director and in the lab file.',
   'health-check-port': 'Check a port that the real servers listen on.',
   'health-check': 'Make the health check request something that the real servers serve.',
+  'health-script':
+    'Run the script on the director and correct it. keepalived uses no shell, so `>` and `|` are only arguments.',
   'failure-handling': 'Use the same health check timers and options on every director and in the lab file.',
   'inhibit-persistent': 'Remove inhibit_on_failure, or set net.ipv4.vs.expire_quiescent_template to 1.',
   'no-health-check': 'Add a health check to the service, so that a failed real server is removed.',

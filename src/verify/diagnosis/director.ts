@@ -14,7 +14,7 @@ import {
   findUnexecutableScripts,
 } from '../../nodes/keepalived/log.ts';
 import { findAdvertSenders } from '../checks/vrrp-sender.ts';
-import type { Suspect } from './causes.ts';
+import type { Cause, Suspect } from './causes.ts';
 import type { Incident } from './incident.ts';
 import { isListening } from './node-settings.ts';
 
@@ -43,7 +43,8 @@ export function explainTable(incident: Incident, directors = incident.directors)
         const evidence = `${node} logged "${reason?.replace(/^.*? \d{4}: |\.$/g, '').trim() ?? removal}"`;
         const text = `the health check of ${endpoint} fails`;
         const suspects = explainHealthCheck(incident, service, node, server);
-        return [...suspects, { cause: 'health-check' as const, node, text }].map((s) => ({ ...s, evidence }));
+        const cause: Cause = reason?.includes('Misc check') ? 'health-script' : 'health-check';
+        return [...suspects, { cause, node, text }].map((s) => ({ ...s, evidence }));
       });
   });
 }

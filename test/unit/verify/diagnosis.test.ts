@@ -208,6 +208,19 @@ describe('a lost request', () => {
       'On lb1 and lb2, health checks use port 8080 (connect_port), where nothing listens.',
     ]);
   });
+
+  it('is explained by a health check script that fails', () => {
+    const service = { protocol: 'tcp', address: '10.0.0.100', port: 80, scheduler: 'rr', flags: [], realServers: [] };
+    const messages = [
+      'Misc check for [[10.0.0.3]:tcp:80 VS [10.0.0.100]:tcp:80] by [/usr/bin/curl] failed with retry disabled (exited with status 3).',
+      'Removing service [10.0.0.3]:tcp:80 from VS [10.0.0.100]:tcp:80',
+    ];
+    const entries = ['lb1', 'lb2'].flatMap((node) => [
+      tableEntry(node, { services: [service] }),
+      ...messages.map((message) => logEntry(node, `keepalived: Fri Dec 25 10:00:00 2026: ${message}`)),
+    ]);
+    expect(diagnose({ packets: TO_DIRECTOR, entries })).toMatchObject([{ cause: 'health-script' }]);
+  });
 });
 
 describe('an outage', () => {

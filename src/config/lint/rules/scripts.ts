@@ -73,7 +73,7 @@ export const scriptTimeoutRule: LintRule = {
   id: 'script-timeout',
   title: 'a tracked script that sleeps until it is killed',
   reason:
-    'keepalived kills a script that runs for longer than its `timeout`, which defaults to its `interval`, and counts that as a failure. A script that restarts a program, sleeps and then stops keepalived never reaches its last step. Only its weight can then move the VIP.',
+    'keepalived kills a script that runs for longer than its `timeout`, which defaults to its `interval`, and counts that as a failure. A script that restarts a program, sleeps and then stops keepalived never reaches its last step. Only its weight can then move the VIP. *Evidence:* with keepalived 2.3.3 and `interval 2`, the line after `sleep 2` never runs.',
   fix: 'Set `interval` and `timeout` above the longest run of the script.',
   find: ({ lab, configs }) =>
     [...configs].flatMap(([node, { trackers }]) =>
