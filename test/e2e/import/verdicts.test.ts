@@ -35,6 +35,10 @@ const UNICAST = 'unicast_peer {\n    10.40.0.12/24\n  }\n  notify_master /opt/no
 const renderMail = (server: string) =>
   `global_defs {\n  smtp_server ${server}\n  smtp_alert\n  notification_email {\n    ops@example.org\n  }\n  notification_email_from lb@example.org\n  smtp_helo_name lb\n  script_user ops\n}\n`;
 const SMTP_SERVICE = renderVirtualServer().replaceAll(' 80 ', ' 25 ').replaceAll('TCP_CHECK', 'SMTP_CHECK');
+/** HTTP_GET needs two intervals to restore a real server. */
+const SLOWLY_RECOVERING_SERVICE = renderVirtualServer('delay_loop 2')
+  .replaceAll(' 80 ', ' 81 ')
+  .replaceAll('TCP_CHECK {', 'HTTP_GET {\n      retry 0\n      url {\n        path /\n      }');
 
 /** With this prefix length, the master sends its health checks from the VIP. */
 const renderIpv6Pair = (mode: string) =>
@@ -156,7 +160,7 @@ it.concurrent.for([
   ],
   [
     'shared-servers',
-    { 'a.conf': renderVirtualServer() + renderVirtualServer('delay_loop 12').replaceAll(' 80 ', ' 81 ') },
+    { 'a.conf': renderVirtualServer('retry 2\n  delay_before_retry 2') + SLOWLY_RECOVERING_SERVICE },
     /pass health\.restored[\s\S]*pass fault\.table/,
   ],
   ['quorum', { 'a.conf': renderVirtualServer('quorum 2') }, /rs1 stops nginx/],
