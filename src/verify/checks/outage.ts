@@ -83,7 +83,8 @@ export function defineProbeCheck(
   const maxPauseMs = Math.min(PROBE_TIMEOUT_MS, budget?.exact ? budget.ms + probe.intervalMs : Infinity);
   const evaluateProbe = (recording: Recording): Evaluation => {
     const window = getWindow(recording);
-    const { samples, requests } = readProbe(recording, probe);
+    const { samples, requests: all } = readProbe(recording, probe);
+    const requests = budget?.lossless ? all : all.filter((s) => !isResetByRouteChange(recording, service, s));
     const outage = measureOutage(requests, window.startUs);
     const deadlineUs = window.startUs + 1000 * (settleMs + ((window.budget ?? budget)?.ms ?? 0) + OVERTIME_MS);
     const isOverdue = recording.nowUs > Math.max(deadlineUs, recording.stageStartUs + 1000 * OVERTIME_MS);
@@ -112,6 +113,19 @@ export function defineProbeCheck(
       }
     },
   };
+}
+
+/**
+ * Returns whether a connection was reset while a router changed its next hops for the VIP. It was open for a millisecond
+ * and moved to another director, like any open connection. That says nothing about whether new connections work.
+ */
+function isResetByRouteChange(recording: Recording, { vip }: Service, { why, at, end }: ProbeSample): boolean {
+  return (
+    why === 'reset' &&
+    recording
+      .entries('route')
+      .some(({ destination, sinceUs = Infinity, timeUs }) => destination === vip && sinceUs <= end && at <= timeUs)
+  );
 }
 
 /** Checks that a service goes down, and stays down until the timers that could bring it back have expired. */

@@ -63,6 +63,27 @@ describe('an outage', () => {
   it('fails on any loss if the change must be lossless', () =>
     expect(evaluate({ budget: { ...budget, lossless: true } }, 3000, [lose(1000, 1025)]).verdict).toBe('failed'));
 
+  it.each([
+    ['reset', [1200, 1250], false, 'passed'],
+    ['reset', [1200, 1250], true, 'failed'],
+    ['reset', [1150, 1300], false, 'failed'],
+    ['refused', [1200, 1250], false, 'failed'],
+  ])('with two connections %s, route changes at %j ms and lossless %s is %s', (why, changesMs, lossless, verdict) => {
+    const fail: SampleEdit = (ms) => ([1200, 1250].includes(ms) ? { ok: false, why, end: 1000 * ms + 500 } : {});
+    const destination = getService(wrrLab, 'web').vip;
+    const routes = changesMs.map(
+      (ms): RecordingEntry => ({
+        kind: 'route',
+        sinceUs: 1000 * (ms - 10),
+        timeUs: 1000 * (ms + 10),
+        node: 'gw',
+        destination,
+        nextHops: [],
+      }),
+    );
+    expect(evaluate({ budget: { ...budget, ms: 0, lossless } }, 4000, [fail], routes).verdict).toBe(verdict);
+  });
+
   it('reports the time since the change, and leaves the rest to the next check', () =>
     expect(evaluate({ budget }, 4000, [lose(1200, 1700)])).toMatchObject({
       final: true,
