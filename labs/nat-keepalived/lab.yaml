@@ -44,6 +44,9 @@ vrrp:
 
 scenario:
   - contract: web
+  # Two masters serve clients only if each announces the VIP and the gateway at the same moment. keepalived keeps the
+  # refresh timers of every earlier failover, in which the two can have moved a second apart, so this fault comes first.
+  - fault: partition:lb1+lb2
   - fault:
       inject: kill:lb1
       flow: breaks
@@ -54,9 +57,6 @@ scenario:
           driver: dpvs
   - fault: stop:lb1/keepalived
   - fault: pause:lb1
-  # Before the cut, a director refreshes both addresses at the same moment. Afterwards, two masters would keep taking
-  # the VIP and the gateway from each other at different moments.
-  - fault: partition:lb1+lb2
   # the two instances are independent: the VIP moves, the gateway does not
   - fault:
       inject: cut:lb1@wan

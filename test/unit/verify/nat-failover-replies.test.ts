@@ -7,7 +7,7 @@ import { getCatalogueLab } from '../../support/loaded-once.ts';
 import { actionEntry, buildRecording, tcpPacket } from '../../support/recording.ts';
 
 const lab = getCatalogueLab('nat-keepalived');
-const step = lab.scenario.find((s) => s.kind === 'fault');
+const step = lab.scenario.find((s) => s.kind === 'fault' && s.fault.kind === 'kill');
 if (step?.kind !== 'fault') throw new Error('no fault');
 const buildCheck = () => requireDefined(buildFailoverReplyChecks(createFaultCase(lab, step))[0], 'check');
 
