@@ -81,7 +81,9 @@ describe('an outage', () => {
         nextHops: [],
       }),
     );
-    expect(evaluate({ budget: { ...budget, ms: 0, lossless } }, 4000, [fail], routes).verdict).toBe(verdict);
+    expect(
+      evaluate({ budget: { ...budget, ms: 0, ...(lossless && { lossless }) } }, 4000, [fail], routes).verdict,
+    ).toBe(verdict);
   });
 
   it('reports the time since the change, and leaves the rest to the next check', () =>
