@@ -7,8 +7,13 @@ import { computeDistribution } from '../results/distribution.ts';
 /**
  * Measures an outage from the start of the first lost connection to the start of the first success after the last loss.
  * @param requests New connections in order. Those that finished before `sinceUs` are ignored.
+ * @param rerouted Other requests, which a route change reset. They are reported, but are no part of the outage.
  */
-export function measureOutage(requests: readonly ProbeSample[], sinceUs: number) {
+export function measureOutage(
+  requests: readonly ProbeSample[],
+  sinceUs: number,
+  rerouted: readonly ProbeSample[] = [],
+) {
   const attempts = requests.filter((s) => s.end >= sinceUs);
   const lost = attempts.filter((s) => !s.ok);
   const recovery = lost[0] && attempts[attempts.findLastIndex((s) => !s.ok) + 1];
@@ -18,10 +23,12 @@ export function measureOutage(requests: readonly ProbeSample[], sinceUs: number)
   // Only a late request at either end blurs an outage, but any late request could hide one.
   const lagUs = (lost[0] ? [lost[0], recovery] : attempts).reduce((maxUs, s) => Math.max(maxUs, s?.lag ?? 0), 0);
   const firstLossMs = (startUs - sinceUs) / 1000;
+  const routeResets = new Set(rerouted.filter((s) => s.end >= sinceUs)).size;
   const descriptions = [
     `${lost.length} of ${attempts.length} connections lost`,
     ...(lost[0] ? [`first loss after ${formatMs(firstLossMs)}`] : []),
     ...(flaps > 0 ? [pluralize(flaps, 'flap')] : []),
+    ...(routeResets > 0 ? [`${routeResets} more reset by a route change`] : []),
   ];
   const metrics = { lost: lost.length, attempts: attempts.length, flaps, ...(lost[0] && { firstLossMs }) };
   return { attempts, lost, startUs, endUs, lagMs: lagUs / 1000, description: descriptions.join(', '), metrics };

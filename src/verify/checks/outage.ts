@@ -84,8 +84,9 @@ export function defineProbeCheck(
   const evaluateProbe = (recording: Recording): Evaluation => {
     const window = getWindow(recording);
     const { samples, requests: all } = readProbe(recording, probe);
-    const requests = budget?.lossless ? all : all.filter((s) => !isResetByRouteChange(recording, service, s));
-    const outage = measureOutage(requests, window.startUs);
+    const rerouted = budget?.lossless ? [] : findResetsByRouteChange(recording, service, all);
+    const requests = all.filter((s) => !rerouted.includes(s));
+    const outage = measureOutage(requests, window.startUs, rerouted);
     const deadlineUs = window.startUs + 1000 * (settleMs + ((window.budget ?? budget)?.ms ?? 0) + OVERTIME_MS);
     const isOverdue = recording.nowUs > Math.max(deadlineUs, recording.stageStartUs + 1000 * OVERTIME_MS);
     const result = evaluate(recording, { ...window, samples, requests, outage }, isOverdue);
@@ -116,16 +117,15 @@ export function defineProbeCheck(
 }
 
 /**
- * Returns whether a connection was reset while a router changed its next hops for the VIP. It was open for a millisecond
- * and moved to another director, like any open connection. That says nothing about whether new connections work.
+ * Returns the requests that were reset because a router moved them to another director, like any open connection. That says
+ * nothing about whether new connections work. The probe has one request in flight, so a route change explains one reset.
  */
-function isResetByRouteChange(recording: Recording, { vip }: Service, { why, at, end }: ProbeSample): boolean {
-  return (
-    why === 'reset' &&
-    recording
-      .entries('route')
-      .some(({ destination, sinceUs = Infinity, timeUs }) => destination === vip && sinceUs <= end && at <= timeUs)
-  );
+function findResetsByRouteChange(recording: Recording, { vip }: Service, requests: readonly ProbeSample[]) {
+  const resets = requests.filter((s) => s.why === 'reset');
+  return recording
+    .entries('route')
+    .filter(({ destination }) => destination === vip)
+    .flatMap(({ sinceUs = Infinity, timeUs }) => resets.find((s) => sinceUs <= s.end && s.at <= timeUs) ?? []);
 }
 
 /** Checks that a service goes down, and stays down until the timers that could bring it back have expired. */

@@ -63,28 +63,31 @@ describe('an outage', () => {
   it('fails on any loss if the change must be lossless', () =>
     expect(evaluate({ budget: { ...budget, lossless: true } }, 3000, [lose(1000, 1025)]).verdict).toBe('failed'));
 
-  it.each([
-    ['reset', [1200, 1250], false, 'passed'],
-    ['reset', [1200, 1250], true, 'failed'],
-    ['reset', [1150, 1300], false, 'failed'],
-    ['refused', [1200, 1250], false, 'failed'],
-  ])('with two connections %s, route changes at %j ms and lossless %s is %s', (why, changesMs, lossless, verdict) => {
+  /** Evaluates a budget of 0 ms with requests that fail at 1200 and 1250 ms, and route changes within time ranges. */
+  function evaluateRouteChanges(why: string, rangesMs: string[], lossless = false) {
     const fail: SampleEdit = (ms) => ([1200, 1250].includes(ms) ? { ok: false, why, end: 1000 * ms + 500 } : {});
     const destination = getService(wrrLab, 'web').vip;
-    const routes = changesMs.map(
-      (ms): RecordingEntry => ({
-        kind: 'route',
-        sinceUs: 1000 * (ms - 10),
-        timeUs: 1000 * (ms + 10),
-        node: 'gw',
-        destination,
-        nextHops: [],
-      }),
-    );
-    expect(
-      evaluate({ budget: { ...budget, ms: 0, ...(lossless && { lossless }) } }, 4000, [fail], routes).verdict,
-    ).toBe(verdict);
-  });
+    const routes = rangesMs.map((range): RecordingEntry => {
+      const [sinceUs = 0, timeUs = 0] = range.split('-').map((ms) => 1000 * Number(ms));
+      return { kind: 'route', sinceUs, timeUs, node: 'gw', destination, nextHops: [] };
+    });
+    return evaluate({ budget: { ...budget, ms: 0, ...(lossless && { lossless }) } }, 4000, [fail], routes);
+  }
+
+  it('does not include a request that a route change resets, but reports it', () =>
+    expect(evaluateRouteChanges('reset', ['1190-1210', '1240-1260'])).toMatchObject({
+      verdict: 'passed',
+      actual: 'outage 0 ms ± 25 ms, 0 of 118 connections lost, 2 more reset by a route change',
+    }));
+  it.each([
+    ['reset', ['1190-1210', '1240-1260'], true],
+    ['reset', ['1140-1160', '1290-1310'], false],
+    ['refused', ['1190-1210', '1240-1260'], false],
+  ])('includes two requests that are %s with route changes at %j ms and lossless %s', (why, rangesMs, lossless) =>
+    expect(evaluateRouteChanges(why, rangesMs, lossless).verdict).toBe('failed'),
+  );
+  it('includes the second reset during one route change', () =>
+    expect(evaluateRouteChanges('reset', ['1190-1260']).metrics).toMatchObject({ lost: 1 }));
 
   it('reports the time since the change, and leaves the rest to the next check', () =>
     expect(evaluate({ budget }, 4000, [lose(1200, 1700)])).toMatchObject({
