@@ -264,7 +264,7 @@ function describeGuessedAddresses(assignments: readonly AddressAssignment[], own
     .filter((a) => a.isGuessed)
     .map(({ segment, subnet, address, isAbsentOnMachine }) =>
       isAbsentOnMachine
-        ? `${owner}'s address in ${formatInferredSubnet(subnet)}: ip addr shows none, so the lab assigns ${address.text}`
+        ? `${owner}'s address in ${formatInferredSubnet(subnet)}: ip addr shows none, so the lab assigns ${address.text}; the result does not show that the machine works without it`
         : `${owner}'s address on ${segment.name} is unknown; using the free address ${address.text}`,
     );
 }

@@ -44,8 +44,10 @@ function explainUnreachable(
     own.every(({ address, prefix }) => prefix < (address.family === 4 ? 32 : 128)) &&
     sources.length > 0 &&
     sources.every(({ address }) => address.text === vip.text);
-  return isChecked && hasOnlyVip && config.checkSources.length === 0
-    ? `according to the facts of ${machine.name}, ${name} has only the VIP in the subnet of ${server.text}; in DR mode, health checks from the VIP get no reply, so give the director an address of its own there`
+  // A real server that has the VIP ignores packets from it. Neighbor solicitations can use the link-local address instead.
+  const ignored = server.family === 4 ? 'ARP requests' : isChecked && 'health checks';
+  return ignored && hasOnlyVip && config.checkSources.length === 0
+    ? `according to the facts of ${machine.name}, ${name} has only the VIP in the subnet of ${server.text}; in DR mode, ${ignored} from the VIP get no reply, so give the director an address of its own there`
     : undefined;
 }
 

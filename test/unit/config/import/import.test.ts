@@ -787,7 +787,9 @@ virtual_server 10.5.0.100 80 { protocol TCP
       'facts/one.txt': moveToOtherSubnet(ipAddrOutput('10.5.0.11')),
     };
     const options = { confs: ['one.conf'], facts: true };
-    expect(importFixture(files, options).yaml).toContain("guess: lb1's address in 10.9.0.0/24: ip addr shows none");
+    expect(tryImportFixture(files, options)).toMatch(
+      /lb1 has only the VIP in the subnet of 10\.9\.0\.21.* ARP requests/,
+    );
     const checked = { ...files, 'one.conf': files['one.conf'].replace('80 { }', '80 {\nTCP_CHECK {\n}\n}') };
     expect(tryImportFixture(checked, options)).toContain('lb1 has only the VIP in the subnet of 10.9.0.21');
     const unnumbered = { ...checked, 'facts/one.txt': 'ens3 UP 10.9.0.11/32\n10.9.0.0/24 dev ens3 scope link\n' };
