@@ -18,11 +18,18 @@ const renderVirtualServer = (vip: string) => `virtual_server ${vip} 80 {
   }
 }
 `;
-const DROP_LARGE = `nft add table ip t; nft add chain ip t c '{ type filter hook prerouting priority 0; }'
-nft add rule ip t c ip length gt 1000 drop\n`;
+// These faults use tc, because nft would require an emulated kernel, which takes over a minute to boot on a busy machine.
+const renderDrop = (direction: string, filter: string) =>
+  `modprobe -a sch_ingress cls_u32 act_gact; tc qdisc add dev eth0 clsact
+tc filter add dev eth0 ${direction} ${filter} action drop\n`;
+/** Matches IPv4 packets of 1024 to 2047 bytes. */
+const DROP_LARGE = renderDrop('ingress', 'protocol ip u32 match u16 0x0400 0xfc00 at 2');
 // A second master that announces the VIP resets any connection in progress, and that failure would come first.
-const DROP_VIP_ARP = `nft add table netdev t; nft add chain netdev t c '{ type filter hook egress device eth0 priority 0; }'
-nft add rule netdev t c arp saddr ip ${web.vip} drop\n`;
+// The sender address, 10.30.0.100, is at offset 14 of an ARP packet.
+const DROP_VIP_ARP = renderDrop(
+  'egress',
+  'protocol arp u32 match u16 0x0a1e 0xffff at 14 match u16 0x0064 0xffff at 16',
+);
 const renderConfig = (id: number, vips: readonly string[]) => `vrrp_instance VI {
   interface eth0
   virtual_router_id ${id}
