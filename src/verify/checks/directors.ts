@@ -1,18 +1,13 @@
 import type { RoutingDomain } from '../../core/model/bgp.ts';
-import type { Lab } from '../../core/model/lab.ts';
 import {
-  findDirectLink,
   findNodeByAddress,
   findRoutingDomain,
   findVrrpInstanceByAddress,
   getDirectors,
   getEgressLinkOrFirst,
   getLinkSegment,
-  getLinks,
   getNode,
   getPreferredMasters,
-  getVrrpAddressDevice,
-  type Link,
   requireDefined,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -131,14 +126,6 @@ export function getVipRoutes(recording: Recording, domain: RoutingDomain, timeUs
 /** Returns whether every router has exactly these directors as next hops for each VIP. */
 export function hasNextHops(recording: Recording, domain: RoutingDomain, directors: readonly string[]): boolean {
   return getVipRoutes(recording, domain).every((route) => route.directors.join() === directors.toSorted().join());
-}
-
-/** Returns the link on which a director holds a service's VIP. */
-export function getVipLink(lab: Lab, director: LabNode, service: Service): Link {
-  const member = findVrrpInstanceByAddress(lab, service.vip)?.members.find((m) => m.node === director.name);
-  const device = member && getVrrpAddressDevice(director, member, service.vip);
-  const link = getLinks(director).find((l) => l.name === device) ?? findDirectLink(director, service.vip);
-  return link ?? requireDefined(director.interfaces[0], `interface of ${director.name}`);
 }
 
 /** Returns the segment on which a node reaches an address. */

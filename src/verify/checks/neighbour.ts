@@ -2,11 +2,14 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   describeMacOwner,
+  findDirectLink,
   findSubnetLink,
   findVrrpInstanceByAddress,
   getAddressFamily,
   getDirectors,
   getEgressLinkOrFirst,
+  getLinkSegment,
+  getLinks,
   getNodeMacs,
   getServiceLips,
   getVirtualMacs,
@@ -18,7 +21,7 @@ import type { Packet } from '../../core/net/packet.ts';
 import { formatList } from '../../core/text/list.ts';
 import { ARP_REPLY_TIMEOUT_MS, createArpRequestAction, createNeighbourQueryAction } from '../actions/neighbours.ts';
 import { type Check, passIf, type Stage } from './check.ts';
-import { getActiveDirector, getVipLink } from './directors.ts';
+import { getActiveDirector, getEgressSegment } from './directors.ts';
 import { citeFrames } from './frames.ts';
 import { getRealServerNodes } from './traffic.ts';
 
@@ -98,15 +101,22 @@ function findQueryNode(lab: Lab, service: Service): LabNode | undefined {
  * Returns the MAC addresses that the VIP may resolve to: the interface's or the VRRP virtual MAC. The lab file
  * determines which, but a custom configuration may use either.
  */
-function getAllowedVipMacs(lab: Lab, service: Service, director: LabNode): readonly string[] {
-  const interfaceMac = getVipLink(lab, director, service).mac;
+function getAllowedVipMacs(lab: Lab, service: Service, director: LabNode, segment: string): readonly string[] {
   const vrrp = findVrrpInstanceByAddress(lab, service.vip);
   const member = vrrp?.members.find((m) => m.node === director.name);
+  const device = member && getVrrpAddressDevice(director, member, service.vip);
+  const links = getLinks(director);
+  const interfaceMac = (
+    links.find((l) => l.name === device) ??
+    findDirectLink(director, service.vip) ??
+    // A segment can have several subnets, and the director needs no address of its own in that of the VIP.
+    links.find((l) => getLinkSegment(director, l) === segment)
+  )?.mac;
+  if (interfaceMac === undefined) return [];
   if (!vrrp || !member) return [interfaceMac];
   const virtualMac = getVirtualMacs(vrrp)[getAddressFamily(service.vip) === 4 ? 0 : 1] ?? interfaceMac;
   // A VIP outside the instance's segment is on that segment's interface, not on the virtual MAC device.
-  if (vrrp.vmac !== undefined && getVrrpAddressDevice(director, member, service.vip) === member.device)
-    return [virtualMac];
+  if (vrrp.vmac !== undefined && device === member.device) return [virtualMac];
   return director.keepalived || director.setup || director.manual ? [interfaceMac, virtualMac] : [interfaceMac];
 }
 
@@ -124,7 +134,8 @@ export function planVipOwnerCheck(lab: Lab, service: Service): Stage {
     evaluate: (recording) => {
       const director = getActiveDirector(recording, service);
       const packets = recording.packets(recording.result(query));
-      const result = resolveOwner(lab, packets, querier, vip, getAllowedVipMacs(lab, service, director));
+      const allowedMacs = getAllowedVipMacs(lab, service, director, getEgressSegment(querier, vip));
+      const result = resolveOwner(lab, packets, querier, vip, allowedMacs);
       return {
         verdict: passIf(result.isCorrect),
         actual: `${result.owners || 'no node'} replied; the active director is ${director.name}`,

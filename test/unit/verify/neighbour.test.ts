@@ -54,6 +54,27 @@ it.each([
   }),
 );
 
+it.each([
+  ['vips', 'passed'],
+  ['lan', 'failed'],
+])('vip.arp for a VIP in a subnet where the director has no address: a reply from %s is %s', (segment, verdict) => {
+  const lab = labFromYaml(`lab: x
+segments: { lan: 10.0.0.0/24, vips: [10.1.0.0/24, 10.2.0.0/24] }
+nodes:
+  client: { kind: client, vips: 10.2.0.9 }
+  lb: { kind: director, lan: 10.0.0.1, vips: 10.1.0.1, routes: { default: 10.0.0.254 } }
+  rs: { kind: realserver, lan: 10.0.0.2, routes: { default: 10.0.0.1 } }
+services:
+  web: { vip: 10.2.0.100, port: 80, mode: nat, reals: { rs: 1 } }
+`);
+  const { actions = [], checks = [] } = planVipOwnerCheck(lab, getService(lab, 'web'));
+  const senderMac = getNode(lab, 'lb').interfaces.find((i) => i.segment === segment)?.mac ?? '';
+  const dstMac = getNodeMacs(getNode(lab, 'client'))[0] ?? '';
+  const packets = [arpPacket(5, { op: 'reply', sender: '10.2.0.100', senderMac, dstMac })];
+  const entries = actions.map((a) => actionEntry(a, 0, 0, 10));
+  expect(checks[0]?.evaluate(buildRecording(lab, { entries, packets, nowMs: 1001 })).verdict).toBe(verdict);
+});
+
 it('fnat.lip requires every LIP to resolve', () => {
   const replies = getDirectors(lab).flatMap((d) =>
     getServiceLips(d, service).map((lip) => reply(d.name, lip.address, 'rs1')),
