@@ -1,7 +1,7 @@
 import * as z from 'zod';
 import type { Lab } from '../../core/model/lab.ts';
-import { getService } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
+import { createAddressService } from '../../core/modes/address-service.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { TimeRange } from '../recording/recording.ts';
@@ -141,6 +141,11 @@ export function describeResponses(requests: readonly RequestResult[], label: str
   return `${responders.length} of ${requests.length} ${label} succeeded${named.length === 0 ? '' : ` (${formatTally(named)})`}`;
 }
 
+/** Returns the service that a batch was sent to. A batch for a VRRP address without a service is named after the address. */
+export function getBatchService(lab: Lab, batch: RequestBatch): Service {
+  return lab.services.find(({ name }) => name === batch.service) ?? createAddressService(batch.service);
+}
+
 /** Returns the command that reproduces the first failed request and, if its batch had only timeouts, their timing. */
 export function explainFailedRequests(
   lab: Lab,
@@ -151,7 +156,7 @@ export function explainFailedRequests(
   const reproduce = failed[0]?.command;
   if (!batch || !reproduce) return {};
   const { startUs, endUs, timeoutMs } = batch;
-  const service = getService(lab, batch.service);
+  const service = getBatchService(lab, batch);
   // curl's timer has a resolution of 1 ms. A one-way datagram has no duration.
   if (!getServiceApp(service).oneWay && failed.some((r) => r.status !== 0 || r.ms < timeoutMs - 1))
     return { reproduce };

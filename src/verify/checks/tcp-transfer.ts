@@ -1,7 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode, getNodeMacs, getService } from '../../core/model/lookup.ts';
+import { getNode, getNodeMacs } from '../../core/model/lookup.ts';
 import type { Packet, TcpPacket } from '../../core/net/packet.ts';
-import type { RequestBatch, RequestResult } from './requests.ts';
+import { getBatchService, type RequestBatch, type RequestResult } from './requests.ts';
 
 /** A request and its TCP segments on the client's link. */
 export interface TcpTransfer {
@@ -17,7 +17,7 @@ const DUPLICATE_ACK_THRESHOLD = 3;
 
 export function findTcpTransfers(lab: Lab, batch: RequestBatch, packets: readonly Packet[]): readonly TcpTransfer[] {
   const macs = getNodeMacs(getNode(lab, batch.client));
-  const isSctp = getService(lab, batch.service).protocol === 'sctp';
+  const isSctp = getBatchService(lab, batch).protocol === 'sctp';
   const segments = packets.filter((p): p is TcpPacket => p.kind === 'tcp' && p.timeUs >= batch.startUs);
   return batch.requests.map((request) => {
     const sent = segments.filter((p) => p.srcPort === request.port && macs.includes(p.srcMac));

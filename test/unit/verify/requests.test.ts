@@ -7,7 +7,7 @@ import {
   planClientsCheck,
   planRequestsCheck,
 } from '../../../src/verify/checks/reachability.ts';
-import { parseRequests, type RequestBatch } from '../../../src/verify/checks/requests.ts';
+import { explainFailedRequests, parseRequests, type RequestBatch } from '../../../src/verify/checks/requests.ts';
 import { evaluateFirstCheck, expectVerdicts, withNode } from '../../support/check-cases.ts';
 import { tcpPacket } from '../../support/recording.ts';
 import { buildPool, buildServedBatch, getHopMacs } from '../../support/scheduling.ts';
@@ -56,6 +56,11 @@ it.each([
 ])('status %i from a custom server counts as %i', (status, expected) => {
   const line = JSON.stringify({ status, port: 1, source: '', ms: 1, bytes: 1, unsent: 0, answer: '' });
   expect(parseRequests(line, { ...web, usesCustomContainers: true })[0]?.status).toBe(expected);
+});
+
+it('explains failed requests to a VRRP address that has no service', () => {
+  const batch = { ...buildServedBatch('--'), service: '10.0.0.200' };
+  expect(explainFailedRequests(lab, [batch])).toMatchObject({ reproduce: 'curl', timing: { delayMs: 4000 } });
 });
 
 it('service.responds needs every batch to be complete', () => {
