@@ -2,6 +2,7 @@ import { basename, dirname, resolve } from 'node:path';
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { modes } from '../../core/modes/index.ts';
 import { isLinkLocal } from '../../core/net/cidr.ts';
+import { describeKeywordVersions } from '../../nodes/keepalived/versions.ts';
 import type { DirectorConfig } from '../keepalived/config-model.ts';
 import { createNodeFileSource } from '../keepalived/files.ts';
 import { mapHostsToNodeNames } from '../keepalived/hosts.ts';
@@ -169,10 +170,10 @@ function readDirectorsFromFile(
   const ownValues = values.filter((v) => v.file === undefined || resolve(v.file) === resolve(file));
   const environment = ownValues.map(({ name, value }) => `${name}=${value}`);
   const toSource = (conf: PreprocessedConfig, host?: string, node = host): DirectorSource => {
+    const [firstUse] = conf.environmentUses.values();
+    if (firstUse) notes.remark(firstUse, `${describeKeywordVersions('_ENV')}; choose the version with --keepalived`);
     for (const [name, location] of conf.environmentUses)
-      if (ownValues.some((v) => v.name === name))
-        notes.remark(location, '_ENV exists in keepalived 2.4.0 and newer; choose the version with --keepalived');
-      else
+      if (!ownValues.some((v) => v.name === name))
         notes.addError(
           location,
           `the environment variable ${name} has no value; add --env ${name}=VALUE, or --env ${file}:${name}=VALUE`,

@@ -5,6 +5,7 @@ const SINCE_2_4 = '2.4.0 and newer';
  * calls of each release.
  */
 const KEYWORD_VERSIONS: ReadonlyMap<string, string> = new Map([
+  ['_ENV', SINCE_2_4],
   ['auth_hmac', SINCE_2_4],
   ['vrrp_delay_after_boot', SINCE_2_4],
   ['nat_mask', '1.2.19 and older'],
