@@ -13,6 +13,10 @@ export const IPVSADM_RULES: readonly (readonly [rules: string, table: string])[]
     '-A -t [fd09::1]:80 -p60 -M 64; -a -t [fd09::1]:80 -r [fd09::11]:80',
     'tcp [fd09::1]:80 wlc 60/64; [fd09::11]:80 Route 1',
   ],
+  [
+    '-At 10.9.0.1:http; -at 10.9.0.1:80 -mr 10.9.0.11:http-alt; -at 10.9.0.1:www -r 10.9.0.12',
+    'tcp 10.9.0.1:80 wlc -; 10.9.0.11:8080 Masq 1; 10.9.0.12:80 Route 1',
+  ],
   ['-A -t 10.9.0.1:80; -a -t 10.9.0.1:80 -r 10.9.0.11:8080 -g', 'tcp 10.9.0.1:80 wlc -; 10.9.0.11:80 Route 1'],
   [
     '-A -t 10.9.0.1:80 -s rr -p 9; -a -t 10.9.0.1:80 -r 10.9.0.11 -m -w 2; -E -t 10.9.0.1:80 -s lc; -e -t 10.9.0.1:80 -r 10.9.0.11 -w 7',

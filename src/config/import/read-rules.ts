@@ -27,6 +27,7 @@ import type { ConfigLocation } from '../keepalived/source-location.ts';
 import { stripConfigComment, tokenizeConfigLine } from '../keepalived/tokenizer.ts';
 import { parseTunnelOptions } from '../keepalived/tunnels.ts';
 import { readFileSafely } from '../safe-read.ts';
+import { resolvePortName } from './port-names.ts';
 import { type DpipSetup, parseDpipCommand, readDpipCommands } from './read-dpip.ts';
 import { isShellScript, normalizeRuleLines } from './rule-lines.ts';
 import { findUsageError, parseRuleOptions, type RuleOptions, usesDpvsOption } from './rule-options.ts';
@@ -69,7 +70,7 @@ function parseRules(file: string, text: string): readonly Rule[] {
     const options = parseRuleOptions(tokens.flatMap((t) => ('word' in t ? t.word : [])));
     const [service] = SERVICE_OPTIONS.flatMap(([protocol, name]) => {
       const target = options[name];
-      return target === undefined ? [] : { protocol, target };
+      return target === undefined ? [] : { protocol, target: resolvePortName(target) };
     });
     return code === '' ? [] : { text: code, location: { file, line }, options, service };
   });
@@ -250,7 +251,7 @@ function readMode({ options }: Rule) {
 
 /** Returns a real server as the table lists it. In a mode that does not map ports, it has the service's port. */
 function parseServerEndpoint(rule: Rule, servicePort: number) {
-  const endpoint = parseEndpoint(rule.options['real-server'] ?? '');
+  const endpoint = parseEndpoint(resolvePortName(rule.options['real-server'] ?? ''));
   if (!endpoint) return undefined;
   const port = modes[readMode(rule)].mapsPorts || isDeletion(rule) ? endpoint.port || servicePort : servicePort;
   return { address: endpoint.address, port, declaredPort: endpoint.port };
