@@ -56,3 +56,11 @@ export function renderRouterPair(prefix = '') {
   const inside = 'interface eth1\n  virtual_router_id 41';
   return renderPair((p) => prefix + renderInstance(p) + renderInstance(p, inside, 'INSIDE', '10.41.0.1/24'));
 }
+
+/** Renders a pair of routers with a third side, DMZ, and one sync group with the given members. */
+export function renderDmzRouterPair(members: readonly string[]) {
+  const group = `vrrp_sync_group G {\n  group {\n    ${members.join('\n    ')}\n  }\n}\n`;
+  const renderSide = (priority: number, n: number, name: string) =>
+    renderInstance(priority, `interface eth${n}\n  virtual_router_id 4${n}`, name, `10.4${n}.0.1/24`);
+  return renderPair((p) => group + renderInstance(p) + renderSide(p, 1, 'INSIDE') + renderSide(p, 2, 'DMZ'));
+}

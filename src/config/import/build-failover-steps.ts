@@ -116,14 +116,14 @@ function findProbe(shared: SharedVrrpInstance, context: ImportContext): object |
 }
 
 function buildFaultStep(shared: SharedVrrpInstance, settings: FaultSettings, context: ImportContext): ImportListItem {
-  const { services, routedPath } = context;
+  const { services, routedPaths } = context;
   const probe = findProbe(shared, context);
   // The automatic checks would include the services whose gateway goes down with the master, so list the others.
   const survivors = services.filter((s) => !hasPinnedServer(s, context));
   const isPartial = survivors.length < services.length;
   const responses = [
     ...(isPartial ? survivors.map(({ name }) => ({ responds: name })) : []),
-    ...(routedPath ? [buildRequestCheck(routedPath, context)] : []),
+    ...routedPaths.map((path) => buildRequestCheck(path, context)),
   ];
   const [during, healed] = [settings.during, settings.healed].map((own = []) => {
     const all = [...own, ...responses];

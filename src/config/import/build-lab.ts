@@ -68,11 +68,11 @@ function createContext(input: ImportInput, document: ImportDocument, notes: Impo
       return client && dev !== 'lo' && !isLinkLocal(address) ? { shared, address, client: client.name } : [];
     }),
   );
-  const routedPath = findRoutedPath(targets, topology, notes);
+  const routedPaths = findRoutedPaths(targets, topology, notes);
   // Routers need not accept packets for their VIPs. For other directors, only no_accept says that this is intended.
   const accepted = targets.filter(
     ({ shared: { instance } }) =>
-      !instance.noAcceptLocation || !(routedPath || instance.keywordLocations.has('no_accept')),
+      !instance.noAcceptLocation || !(routedPaths.length > 0 || instance.keywordLocations.has('no_accept')),
   );
   // An untested service takes the requests to its port, or to all ports, and has no real servers in the lab.
   const untested = input.services.map(({ config }) => config);
@@ -80,33 +80,32 @@ function createContext(input: ImportInput, document: ImportDocument, notes: Impo
   let probePort = 80;
   while (untested.some(({ port }) => port === probePort)) probePort++;
   const pinnedServers = new Set<InferredServer>();
-  return { input, notes, services, instances, probeTargets, probePort, routedPath, topology, pinnedServers };
+  return { input, notes, services, instances, probeTargets, probePort, routedPaths, topology, pinnedServers };
 }
 
 /** Directors count as routers if they track no program, and have different instances on different segments. */
-function findRoutedPath(
+function findRoutedPaths(
   targets: ImportContext['probeTargets'],
   { clients }: ImportContext['topology'],
   notes: ImportNotes,
-): ImportContext['routedPath'] {
+): ImportContext['routedPaths'] {
   const tracksProgram = ({ instance }: SharedVrrpInstance) =>
     instance.tracked.some(({ kind }) => kind === 'script' || kind === 'process');
   const [near] = targets;
-  if (!near) return undefined;
-  const far = targets.find(
+  if (!near) return [];
+  const far = targets.filter(
     (t) => t.shared !== near.shared && t.client !== near.client && t.address.family === near.address.family,
   );
-  if (far && targets.some(({ shared }) => tracksProgram(shared))) {
+  if (far[0] && targets.some(({ shared }) => tracksProgram(shared))) {
     notes.warn(
-      far.shared.instance.location,
+      far[0].shared.instance.location,
       'forwarding between the segments: directors that track a program count as proxies',
     );
-    return undefined;
+    return [];
   }
-  const host =
-    far &&
-    clients
-      .find(({ name }) => name === far.client)
-      ?.assignments.find(({ subnet }) => subnetContains(subnet, far.address));
-  return host && { client: near.client, address: host.address };
+  return clients.flatMap(({ name, assignments }) => {
+    const gateway = far.find(({ client }) => client === name);
+    const host = gateway && assignments.find(({ subnet }) => subnetContains(subnet, gateway.address));
+    return host ? { client: near.client, address: host.address } : [];
+  });
 }

@@ -45,8 +45,9 @@ export function addImportedNodes(nodes: ImportSection, context: ImportContext): 
 function addClient(
   nodes: ImportSection,
   { name, assignments }: ImportContext['topology']['clients'][number],
-  { topology, instances, routedPath, probePort }: ImportContext,
+  { topology, instances, routedPaths, probePort }: ImportContext,
 ): void {
+  const [routedPath] = routedPaths;
   const vips = instances.flatMap(({ instance }) => instance.vips.map((vip) => vip.address));
   const gateways = routedPath
     ? vips
@@ -55,7 +56,7 @@ function addClient(
         )
         .slice(0, 1)
     : topology.router.filter((a) => a.segment === assignments[0]?.segment).map((a) => a.address);
-  const isTarget = assignments.some(({ address }) => address === routedPath?.address);
+  const isTarget = routedPaths.some((path) => assignments.some(({ address }) => address === path.address));
   const guesses = describeGuessedAddresses(assignments, name === 'client' ? 'the client' : name);
   if (isTarget)
     guesses.push(`the directors are routers, and their VIPs are the gateways of ${routedPath?.client} and ${name}`);
@@ -65,7 +66,7 @@ function addClient(
 }
 
 function addDirector(nodes: ImportSection, director: ImportedDirector, context: ImportContext): void {
-  const { input, topology, services, instances, probeTargets, probePort, routedPath } = context;
+  const { input, topology, services, instances, probeTargets, probePort } = context;
   const { name, config } = director;
   const assignments = topology.directors.get(name) ?? [];
   const guesses = describeGuessedAddresses(assignments, name);
@@ -118,6 +119,7 @@ function addDirector(nodes: ImportSection, director: ImportedDirector, context: 
     ports.push(`${probePort}/tcp`);
   ports.push(...standIns.flatMap((s) => [...s.ports]));
   if (ports.length > 0) node.addOptional('serve', new Set(ports));
+  const [routedPath] = context.routedPaths;
   if (routedPath)
     node.add('sysctls', {
       [routedPath.address.family === 4 ? 'net.ipv4.ip_forward' : 'net.ipv6.conf.all.forwarding']: 1,

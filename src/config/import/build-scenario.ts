@@ -12,7 +12,7 @@ import { buildRequestCheck, createStep, hasPinnedServer, listInstanceServices } 
 
 /** Builds the steps that exercise each mechanism of the configuration. */
 export function buildImportedScenario(context: ImportContext): readonly ImportListItem[] {
-  const { services, instances, probeTargets, routedPath } = context;
+  const { services, instances, probeTargets, routedPaths } = context;
   const electionSteps = services.some((s) => hasPinnedServer(s, context)) ? instances.flatMap(buildElectionSteps) : [];
   const hasOwnAddresses = (shared: SharedVrrpInstance) =>
     shared.instance.vips.some(({ address }) => !services.some(({ config }) => config.vip.text === address.text));
@@ -27,7 +27,7 @@ export function buildImportedScenario(context: ImportContext): readonly ImportLi
       .map(({ name }): ImportListItem => ({ key: 'contract', value: name, origin: { kind: 'instance', name } })),
     ...buildUnmanagedVipSteps(context),
     ...buildScriptFormatSteps(context),
-    ...[...probeTargets, ...(routedPath ? [routedPath] : [])].map((target) =>
+    ...[...probeTargets, ...routedPaths].map((target) =>
       createStep(`a request:${target.address.text}`, undefined, buildRequestCheck(target, context)),
     ),
     ...buildHealthSteps(context),

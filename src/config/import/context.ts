@@ -22,8 +22,8 @@ export interface ImportContext {
   readonly probeTargets: readonly (ProbeTarget & { readonly shared: SharedVrrpInstance })[];
   /** The port on which they respond. */
   readonly probePort: number;
-  /** Set if the directors are routers: a client on one side, and the address of a client on another. */
-  readonly routedPath: ProbeTarget | undefined;
+  /** If the directors are routers, the paths from the client on the first side to a client on each other side. */
+  readonly routedPaths: readonly ProbeTarget[];
   /** Servers whose guessed gateway is one specific director and cannot fail over. Filled in as nodes are added. */
   readonly pinnedServers: Set<InferredServer>;
 }

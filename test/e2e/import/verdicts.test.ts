@@ -6,6 +6,7 @@ import { runLab, runLabOk } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import {
   renderDatabaseDirector,
+  renderDmzRouterPair,
   renderInstance,
   renderPair,
   renderRouterPair,
@@ -30,7 +31,6 @@ async function importAndTest(name: string, files: Readonly<Record<string, string
   return runLab(['test', lab, '--bail', '--verbose', '--report', join(source, 'report')]);
 }
 
-const SYNC_GROUP = 'vrrp_sync_group G {\n  group {\n    FRONT\n    INSIDE\n  }\n}\n';
 const UNICAST = 'unicast_peer {\n    10.40.0.12/24\n  }\n  notify_master /opt/notify.sh\n  notify_stop /usr/bin/true';
 const renderMail = (server: string) =>
   `global_defs {\n  smtp_server ${server}\n  smtp_alert\n  notification_email {\n    ops@example.org\n  }\n  notification_email_from lb@example.org\n  smtp_helo_name lb\n  script_user ops\n}\n`;
@@ -164,7 +164,7 @@ it.concurrent.for([
     /pass health\.restored[\s\S]*pass fault\.table/,
   ],
   ['quorum', { 'a.conf': renderVirtualServer('quorum 2') }, /rs1 stops nginx/],
-  ['routers', renderRouterPair(SYNC_GROUP), /the directors are routers/],
+  ['routers', renderDmzRouterPair(['FRONT', 'INSIDE', 'DMZ']), /the directors are routers/],
   [
     'single',
     {
@@ -240,7 +240,7 @@ it.concurrent.for([
     /FAIL expect\.responds tcp80\s/,
   ],
   ['ipv6-dr', renderIpv6Pair('DR'), /FAIL health\./],
-  ['unsynced', renderRouterPair(), /link of lb1 on front is cut[\s\S]*FAIL run client/],
+  ['unsynced', renderDmzRouterPair(['FRONT', 'INSIDE']), /link of lb1 on front is cut[\s\S]*FAIL run client/],
   [
     'unsynced-nat',
     renderRouterPair(renderVirtualServer('lb_kind NAT', '10.40.0.100', ['10.41.0.21'])),

@@ -12,6 +12,7 @@ import {
 } from '../../../support/import-fixtures.ts';
 import {
   renderDatabaseDirector,
+  renderDmzRouterPair,
   renderInstance,
   renderPair,
   renderRouterPair,
@@ -281,6 +282,12 @@ describe('the scenario', () => {
     expect(imported.lab.scenario.at(-2)).toMatchObject({
       during: [{ run: { node: 'client', command: expect.stringContaining('10.41.0.') } }],
     });
+  });
+
+  it('routes to every side of routers that have three', () => {
+    const { lab } = importFixture(renderDmzRouterPair(['FRONT', 'INSIDE']));
+    const during = ['10.41.0.', '10.42.0.'].map((net) => ({ run: { command: expect.stringContaining(net) } }));
+    expect(lab.scenario.at(-2)).toMatchObject({ during });
   });
 
   it('probes every VIP, and puts interfaces with the same VIP on one segment', () => {
