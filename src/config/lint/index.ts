@@ -26,6 +26,7 @@ import { ignoredSettingRule, impliedSettingRule, scriptDefinedLateRule } from '.
 import { noRouteRule } from './rules/no-route.ts';
 import { nopreemptMasterRule, nopreemptWeightRule, preemptDelayRule } from './rules/nopreempt.ts';
 import { notServedRule } from './rules/not-served.ts';
+import { opsRepliesRule } from './rules/ops-replies.ts';
 import { ovfLowWeightsRule } from './rules/ovf-low-weights.ts';
 import { quorumIneffectiveRule } from './rules/quorum-ineffective.ts';
 import { quorumUnreachableRule } from './rules/quorum-unreachable.ts';
@@ -70,6 +71,7 @@ export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   'dynamic-weight-reload': dynamicWeightReloadRule,
   'config-mismatch': configMismatchRule,
   'mapped-port': mappedPortRule,
+  'ops-replies': opsRepliesRule,
   'health-port-zero': healthPortZeroRule,
   'multiple-keywords': multipleKeywordsRule,
   'unknown-keyword': unknownKeywordRule,

@@ -2,7 +2,6 @@ import { getServicesWithSameMark } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { includesRealServerNode, parseRealServerKey } from '../../core/model/real-server-key.ts';
 import type { MultiPortEntry, RealServer, Service } from '../../core/model/service.ts';
-import { describeMatchingModes, modes } from '../../core/modes/index.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { RawRealServer, RawService } from '../schema/raw-service.ts';
@@ -116,25 +115,13 @@ export function resolveTablePort(
   return { tablePort: raw.persistence === undefined ? port : 0 };
 }
 
-/** Reports one-packet scheduling where it has no effect, or where no reply could come back. */
+/** Reports one-packet scheduling where it has no effect. */
 export function validateOnePacketScheduling(resolver: Resolver, name: string, raw: RawService): void {
-  if (!raw.ops) return;
-  const path = ['services', name, 'ops'];
-  const { protocol = 'tcp' } = raw;
-  if (protocol !== 'udp')
+  const { ops, protocol = 'tcp' } = raw;
+  if (ops && protocol !== 'udp')
     resolver.reportError(
-      path,
+      ['services', name, 'ops'],
       `one-packet scheduling applies only to UDP, but service "${name}" is ${protocol.toUpperCase()}; set protocol: udp`,
-    );
-  const usedModes = Object.values(raw.reals).map((realServer) =>
-    typeof realServer === 'number' ? raw.mode : (realServer.mode ?? raw.mode),
-  );
-  const mode = usedModes.find((m) => modes[m].forwardingPath.replySender === 'director');
-  const sendsReplies = !getServiceApp({ app: raw.app ?? 'http', protocol: 'udp' }).oneWay;
-  if (mode !== undefined && sendsReplies)
-    resolver.reportError(
-      path,
-      `one-packet scheduling keeps no connection entry, which ${mode} needs to translate replies; use ${describeMatchingModes((m) => m.forwardingPath.replySender === 'real-server', 'or')}`,
     );
 }
 

@@ -152,6 +152,7 @@ export const LINT_RULE_IDS = [
   'dynamic-weight-reload',
   'config-mismatch',
   'mapped-port',
+  'ops-replies',
   'health-port-zero',
   'multiple-keywords',
   'unknown-keyword',

@@ -26,6 +26,7 @@ export const USUAL_FIXES = {
   'stale-neighbour': 'Make sure that gratuitous ARP from the new master arrives, or set garp_master_refresh.',
   'forwarding-method': 'Use the forwarding method that the real servers are set up for.',
   scheduling: 'Use the same scheduling settings on every director and in the lab file.',
+  ops: 'Remove ops, or use DR or TUN mode, in which real servers reply directly.',
   'health-check-port': 'Check a port that the real servers listen on.',
   'health-check': 'Make the health check request something that the real servers serve.',
   'health-script':

@@ -117,7 +117,7 @@ export function traceFailedRequest(incident: Incident): Symptom | undefined {
       ...(balancer ? explainForwardingMethod(incident, balancer) : []),
       ...incident.findSuspects([last.from], 'neighbour'),
       ...(strayReply ? explainStrayReply(incident, strayReply) : []),
-      ...(last.isReply ? explainLostReply(incident, last) : explainLostRequest(incident, last, balancer)),
+      ...(last.isReply ? explainLostReply(incident, last, balancer) : explainLostRequest(incident, last, balancer)),
     ],
   };
 }
@@ -305,13 +305,15 @@ function explainRouter(incident: Incident, { frame, to }: RequestHop): readonly 
   ];
 }
 
-function explainLostReply(incident: Incident, hop: RequestHop): readonly Suspect[] {
+function explainLostReply(incident: Incident, hop: RequestHop, balancer: string | undefined): readonly Suspect[] {
   const { lab, service, fault } = incident;
   const { frame, from, to } = hop;
   const kind = lab.nodes.find(({ name }) => name === to)?.kind;
   // The reply did arrive, but late or after a reset.
   if (frame.src === service?.vip && findNodeByAddress(lab, frame.dst)?.name === to) return [];
   const isDirect = service !== undefined && modes[service.mode].forwardingPath.replySender === 'real-server';
+  if (service?.ops && !isDirect && balancer)
+    return [{ cause: 'ops', node: balancer, text: 'one-packet scheduling keeps no entry to translate the reply with' }];
   const isDetour = isDirect && lab.nodes.some((node) => node.name === from && findSubnetLink(node, frame.dst));
   if ((kind === 'director' || kind === 'switch') && to !== fault?.node && !isDetour) {
     const isMartian = kind === 'director' && frame.src === service?.vip;

@@ -64,6 +64,22 @@ it('names the missing health check when a dead server keeps getting requests', a
   await expectSingleCause(path, ['lb'], /no health check/);
 });
 
+it('names one-packet scheduling when NAT replies keep the address of the real server', async () => {
+  const file: LabFile = {
+    lab: `${PREFIX}ops`,
+    segments: { front: '10.40.0.0/24', back: '10.41.0.0/24' },
+    nodes: {
+      client: { kind: 'client', front: '10.40.0.9' },
+      lb: { kind: 'director', front: '10.40.0.11', back: '10.41.0.1' },
+      rs: { kind: 'realserver', back: '10.41.0.21', routes: { default: '10.41.0.1' } },
+    },
+    services: { dns: { vip: '10.40.0.100', port: 53, protocol: 'udp', mode: 'nat', ops: true, reals: { rs: 1 } } },
+    vrrp: {},
+    scenario: [{ contract: 'dns' }],
+  };
+  await expectSingleCause(writeLab(folder, file), ['lb'], /one-packet scheduling/);
+});
+
 it('names a track weight that is too small for a failover', async () => {
   const file = buildPairLab('weight', 'stop:lb1/nginx', {}, { track: [{ script: '/usr/bin/pidof nginx', weight: 2 }] });
   await expectSingleCause(writeLab(folder, file), ['lb1'], /track weight lowers the priority to 100/);

@@ -309,10 +309,5 @@ describe('one-packet scheduling', () => {
   it.each([
     [logService('mode: dr'), '', /service "log" is TCP; set protocol: udp/],
     [logService('mode: dr, protocol: sctp'), '', /service "log" is SCTP; set protocol: udp/],
-    [
-      logService('protocol: udp, mode: nat'),
-      '',
-      /keeps no connection entry, which nat needs to translate replies; use dr or tun/,
-    ],
   ])('rejects %s', (services, lb, message) => expect(errorsWith(services, lb)).toMatch(message));
 });
