@@ -219,7 +219,8 @@ function reportDifferences(a: VrrpInstanceConfig, b: VrrpInstanceConfig, notes: 
   compare('virtual_router_id', a.id, b.id);
   compare('advert_int', a.advertIntervalMs / 1000, b.advertIntervalMs / 1000);
   compare('version', a.version ?? 2, b.version ?? 2);
-  if (a.password !== b.password)
+  compare('authentication', a.authentication, b.authentication);
+  if (a.authentication === b.authentication && a.password !== b.password)
     notes.remark(
       b.location,
       `instance "${b.name}": auth_pass differs between the directors; using the first director's setting`,

@@ -72,7 +72,10 @@ export function getVrrpElections({ lab, configs }: LintSubject): readonly VrrpEl
         const sharesAddress = (i: VrrpInstanceConfig) =>
           i.vips.some((v) => v.address.text === vrrp.addresses[0]?.address);
         const instance =
-          [...sameName, ...onDevice].find(isSameRouter) ?? sameName[0] ?? conf?.instances.find(sharesAddress);
+          sameName.find(sharesAddress) ??
+          [...sameName, ...onDevice].find(isSameRouter) ??
+          sameName[0] ??
+          conf?.instances.find(sharesAddress);
         return conf && instance
           ? {
               ...buildCandidateFromConfig(member.node, instance, conf),

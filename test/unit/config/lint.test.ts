@@ -43,6 +43,7 @@ services:
 vrrp:
   V: { on: lan, id: 1, priorities: ${priorities}, addresses: [web]${vrrp} }
 ${extra}`;
+const opsLab = (mode: string) => vrrpPairLab().replace('mode: dr', `protocol: udp, ops: true, mode: ${mode}`);
 /** The same pair with a direct link between the directors. */
 const directLinkLab = (vrrp: string) =>
   vrrpPairLab({ vrrp: `, ${vrrp}`, lb2: ', cable: 10.9.0.2' })
@@ -409,6 +410,15 @@ const CASES: Readonly<
         'k.conf:5 authentication {',
       ],
       [() => lintCustomConf('priority 80\n  unicast_peer {\n    10.0.0.1\n  }'), 'k.conf:5 unicast_peer {'],
+      // Another instance has the ID of this one.
+      [
+        () =>
+          lintCustomConf(
+            'priority 80\n  virtual_router_id 2',
+            'vrrp_instance W {\n  interface eth0\n  virtual_router_id 1\n  virtual_ipaddress { 10.0.0.101 }\n}\n',
+          ),
+        'k.conf:5 virtual_router_id 2',
+      ],
       // The director lists itself as its peer.
       [
         () =>
@@ -556,6 +566,10 @@ const CASES: Readonly<
       [() => lintRealServerPort('TUN', 8080), 'k.conf:9 real_server 10.0.0.3 8080 {'],
     ],
     valid: [() => lintRealServerPort('DR', 80), () => lintRealServerPort('NAT', 8080)],
+  },
+  'ops-replies': {
+    invalid: [[() => lintYaml(opsLab('nat')), 'lab.yaml:9 ops']],
+    valid: [() => lintYaml(opsLab('dr')), () => lintYaml(opsLab('nat, app: syslog'))],
   },
   'health-port-zero': {
     invalid: [

@@ -14,8 +14,8 @@ export const advertsRejectedRule: LintRule = {
         ? []
         : others.flatMap((other) => {
             const finding =
-              findSettingMismatch(name, best, other) ??
               findAuthenticationMismatch(name, best, other) ??
+              findSettingMismatch(name, best, other) ??
               findMissingUnicastPeer(subject, name, best, other);
             return finding ? [finding] : [];
           }),
