@@ -16,7 +16,14 @@ export function addImportedInstance(vrrp: ImportSection, shared: SharedVrrpInsta
   const { name, instance, members } = shared;
   const origin = { kind: 'instance', name } as const;
   const section = vrrp.addSection(name, { origin, location: instance.location });
-  section.add('on', findSegmentName(instance.device ?? 'eth0', shared, context) ?? 'unknown');
+  const device = instance.device ?? 'eth0';
+  const segment = findSegmentName(device, shared, context);
+  if (segment === undefined)
+    context.notes.addError(
+      instance.location,
+      `${device} of ${members[0]?.director} would share a link with another of its interfaces, which a lab does not support; check that every director has each address on the same interface`,
+    );
+  section.add('on', segment);
   section.add('id', instance.id);
   // With mixed families, the first address determines the advert family only if the version is explicit.
   const families = instance.vips.map((v) => v.address.family);

@@ -91,6 +91,7 @@ function buildImportedLab(
   for (let round = 0; ; round++) {
     const roundNotes = new ImportNotes();
     const document = buildLabDocument(parsed.input, exclusions, roundNotes);
+    if (roundNotes.diagnostics.count > 0) return fail(roundNotes.diagnostics.list());
     const yaml = document.toString();
     const violation = findLimitViolation(yaml);
     if (violation) return failImport(request, exclusions, `${violation.message}; import a subset of the configuration`);
