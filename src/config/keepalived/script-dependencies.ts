@@ -138,9 +138,15 @@ export function explainNeverFailing(script: string): string | undefined {
 function endsWithSuccess(code: string): boolean {
   const commands = splitCommands(code);
   const endsBranch = (i: number) => commands.at(-1) === 'fi' && /^(?:else|elif|fi)\b/.test(commands[i + 1] ?? '');
+  return commands.every((command, i) => (i + 1 < commands.length && !endsBranch(i)) || alwaysSucceeds(command));
+}
+
+/** A pipeline has the status of its last command, and `a || b` succeeds if b does (POSIX Shell Command Language §2.9). */
+function alwaysSucceeds(command: string): boolean {
+  const unquoted = command.replaceAll(/"[^"]*"|'[^']*'/g, 'text');
+  const last = unquoted.replace(/^(?:then|else) /, '').replace(/^[^&]*\|\s*/, '');
   // A single `>` may write the result to a tracked file.
-  const succeeds = /^(?:then |else )?(?:exit 0|fi|(?:echo|printf|logger) (?:[^|&>]|>>)*)$/;
-  return commands.every((command, i) => (i + 1 < commands.length && !endsBranch(i)) || succeeds.test(command));
+  return /^(?:exit 0|fi|true|:|(?:echo|printf|logger|sleep|wc|tee -a)(?: (?:[^&>]|>>)*)?)$/.test(last);
 }
 
 /** The groups are the name, the quote and the value. */
