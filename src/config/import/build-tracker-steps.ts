@@ -36,7 +36,9 @@ export function buildTrackerSteps(context: ImportContext): readonly ImportListIt
     if (!first) return [];
     // The instances of a sync group move together.
     const getId = (item: TrackedItemConfig) => `${getTrackerKey(item)} ${shared.instance.sync ?? shared.name}`;
-    const tests = second ? [...listOwnTests(shared, first, context), ...listIgnoredTests(shared, first, context)] : [];
+    const tests = second
+      ? [...listOwnTests(shared, first, context), ...listIgnoredTests(shared, [first, second], context)]
+      : [];
     const newTests = tests.filter(({ item }) => !tested.has(getId(item)));
     for (const item of rankMembers(shared).flatMap(listTrackers)) {
       if (!tested.has(getId(item)) && !tests.some((test) => getId(test.item) === getId(item)))
@@ -97,32 +99,47 @@ function listOwnTests(shared: SharedVrrpInstance, master: Member, context: Impor
   );
 }
 
-/**
- * Lists the failures that the master certainly ignores, although its backup tracks them. In an active-active pair, so
- * may the instance of the other master.
- */
-function listIgnoredTests(shared: SharedVrrpInstance, master: Member, context: ImportContext): readonly TrackerTest[] {
-  const own = listTrackers(master).map((item) => getSwitches(master, item, context));
-  if (own.some((switches) => switches.length === 0 || switches.some((s) => !s.removes))) return [];
-  const watched = own.flat().flatMap((s) => s.removes ?? []);
-  const isIgnored = ({ removes = [] }: TrackerSwitch) => own.length === 0 || removes.some((p) => !watched.includes(p));
-  const backup = rankMembers(shared)[1];
+/** Lists the failures that a director ignores while it is master, although its peer tracks them. */
+function listIgnoredTests(
+  shared: SharedVrrpInstance,
+  [first, second]: readonly [Member, Member],
+  context: ImportContext,
+): readonly TrackerTest[] {
+  const isUntracked = [first, second].every((member) => listTrackers(member).length === 0);
+  // In an active-active pair, the instance of the other master may have the only trackers.
   const mirror = context.instances
-    .filter(({ instance }) => instance.device === shared.instance.device && !shared.instance.sync)
+    .filter(({ instance }) => isUntracked && instance.device === shared.instance.device && !shared.instance.sync)
     .map((other) => rankMembers(other)[0])
-    .find((other) => other?.director === backup?.director && own.length === 0);
-  const peer = backup && listTrackers(backup).length > 0 ? backup : mirror;
-  if (!peer) return [];
-  // A positive weight that only the backup has may be meant to make it master.
-  const items = listTrackers(peer).filter(
-    (item) => peer === mirror || tracksItem(master, item) || getWeight(peer, item, context) <= 0,
-  );
-  const guess = `${shared.name} serves the same program as ${peer.instance.name}; if it does not, delete the steps that test it`;
-  const guesses = peer === mirror ? [guess] : [];
+    .find((other) => other?.director === second.director);
+  if (mirror) {
+    const guess = `${shared.name} serves the same program as ${mirror.instance.name}; if it does not, delete the steps that test it`;
+    return compareTrackers(first, mirror, listTrackers(mirror), context).map((test) => ({ ...test, guesses: [guess] }));
+  }
+  const compare = (master: Member, peer: Member) => {
+    // A positive weight that only one director has may be meant to make it master.
+    const items = listTrackers(peer).filter((item) => tracksItem(master, item) || getWeight(peer, item, context) <= 0);
+    return compareTrackers(master, peer, items, context);
+  };
+  return [...compare(first, second), ...(hasFixedMaster(shared) ? [] : compare(second, first))];
+}
+
+/** Returns a test for each dependency of a peer's trackers that no tracker of `master` can depend on. */
+function compareTrackers(
+  master: Member,
+  peer: Member,
+  items: readonly TrackedItemConfig[],
+  context: ImportContext,
+): readonly TrackerTest[] {
+  const ownByItem = listTrackers(master).map((item) => getSwitches(master, item, context));
+  if (ownByItem.some((switches) => switches.length === 0)) return [];
+  const own = ownByItem.flat();
+  // A port may belong to any process, so only dependencies of the same kind are compared.
+  const differs = (other: TrackerSwitch, kind: 'removes' | 'closes') =>
+    own.every((s) => s[kind]) && other[kind]?.some((name) => !own.some((s) => s[kind]?.includes(name)));
   return items.flatMap((item) =>
     getSwitches(peer, item, context)
-      .filter(isIgnored)
-      .map((trackerSwitch) => ({ item, switches: new Map([[master, trackerSwitch]]), isIgnored: true, guesses })),
+      .filter((other) => own.length === 0 || differs(other, 'removes') || differs(other, 'closes'))
+      .map((trackerSwitch) => ({ item, switches: new Map([[master, trackerSwitch]]), isIgnored: true })),
   );
 }
 
@@ -142,10 +159,10 @@ function buildRound(
   const key = getTrackerKey(item);
   const failing = [...switches].filter(([member]) => member !== target);
   if (failing.length === 0) return [];
-  const describeFailure = (member: Member, { defect, removes = [] }: TrackerSwitch) => {
+  const describeFailure = (member: Member, { defect, removes = [], closes = [] }: TrackerSwitch) => {
     if (defect !== undefined) return `the tracked ${key} cannot fail on ${member.director}: ${defect}`;
     if (isIgnored)
-      return `${removes[0] ?? `the tracked ${key}`} fails on ${member.director}, whose instance does not track it`;
+      return `${removes[0] ?? closes[0] ?? `the tracked ${key}`} fails on ${member.director}, whose instance does not track it, although ${target.director} does`;
     const cause = getSwitches(member, item, context).length > 1 && removes[0] ? ` without ${removes[0]}` : '';
     return `the tracked ${key} fails on ${member.director}${cause}${describePriorities(item, member, target, context)}`;
   };

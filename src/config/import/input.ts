@@ -26,6 +26,8 @@ export interface TrackerSwitch {
    * page. Undefined if other trackers may be affected too.
    */
   readonly removes?: readonly string[] | undefined;
+  /** The programs that the commands stop, if the tracker tests only their ports. */
+  readonly closes?: readonly string[] | undefined;
   /** Why the user's script ignores any failure. */
   readonly defect?: string | undefined;
 }

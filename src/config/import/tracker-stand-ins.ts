@@ -140,6 +140,7 @@ function addDependencies(
     ...groups.map((group) => ({
       ...switchScriptPrograms([...new Set([...group, ...listeners])], dependencies),
       removes: listeners.length === 0 ? group : undefined,
+      closes: group.length === 0 ? listeners : undefined,
     })),
     ...pages.map((page) => ({
       fail: `mv ${page} ${page}.removed`,

@@ -153,6 +153,25 @@ describe('a tracker is made to fail and to recover', () => {
     expect(yaml).toContain(`${process} fails on lb1, whose instance does not track it`);
   });
 
+  it('on a backup that does not track it, if that backup can stay master', () => {
+    const listSteps = (lines: string) =>
+      listImportedSteps(
+        importFixture({ ...renderTrackingPair('pidof haproxy', '', lines), 'b.conf': renderInstance(100, lines) }),
+      ).join(', ');
+    expect(listSteps('nopreempt')).toContain('master lb2, lb2: svc stop haproxy, master lb1');
+    expect(listSteps('')).not.toContain('lb2: svc stop haproxy');
+  });
+
+  it.each([
+    ['nc -z localhost 8080', 'port-8081'],
+    ['nc -z 127.0.0.1 8081', undefined],
+    ['pidof haproxy', undefined],
+  ])('for port 8081 of the backup, if the master tracks another port: %s', (command, ignored) => {
+    const backup = renderTrackingPair('nc -z localhost 8081')['b.conf'] ?? '';
+    const { yaml } = importFixture({ ...renderTrackingPair(command), 'b.conf': backup });
+    expect(/([\w-]+) fails on lb1, whose instance does not track it, although lb2 does/.exec(yaml)?.[1]).toBe(ignored);
+  });
+
   it('on the second master of an active-active pair, whose instance tracks nothing', () => {
     const render = (priority: number) =>
       renderScript('pidof haproxy') +
@@ -174,6 +193,12 @@ describe('a tracker is made to fail and to recover', () => {
     ['#!/bin/sh\nif check-db; then\n  echo up\nelse\n  false\nfi\n', undefined],
     ['#!/bin/sh\ncurl -s http://localhost:8080/health | grep -q UP\n', undefined],
     ['#!/bin/bash -e\ncheck-db\nexit 0\n', undefined],
+    ['#!/bin/sh\nif check-db; then\n  :\nelse\n  echo down | logger -t db\nfi\n', 'it always exits with 0'],
+    ['#!/bin/sh\ncheck-db | wc -l\n', 'it always exits with 0'],
+    ['#!/bin/sh\ncheck-db || echo down\n', 'it always exits with 0'],
+    ['#!/bin/sh\ncheck-db && echo up | logger\n', undefined],
+    ['#!/bin/sh\necho ping | check-db\n', undefined],
+    ['#!/bin/sh\ncheck-db "up|echo reply"\n', undefined],
   ])('and the script %j is replaced only if it can fail', (script, defect) => {
     const files = { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script };
     const imported = importFixture(files, { confs: ['a.conf', 'b.conf'] });
@@ -492,4 +517,22 @@ it.each([
   const { lab } = importFixture({ 'a.conf': renderInstance(100) + service });
   const keepalived = { path: 'a.conf', base64: btoa(renderInstance(100) + service), mode: 0o644 };
   expect(buildNodeConfig(lab, { ...getNode(lab, 'lb1'), keepalived }).modules.map(({ name }) => name)).toEqual(modules);
+});
+
+it('rejects a pair that has one VIP on different interfaces', () => {
+  const files = renderPair((p) =>
+    renderInstance(p, '', 'FRONT', `10.40.0.100/24\n    10.41.0.100/24 dev ${p === 150 ? 'eth1' : 'eth0'}`),
+  );
+  expect(tryImportFixture(files)).toMatch(/a\.conf:1.* eth0 of lb1 would share a link with another of its interfaces/);
+});
+
+it('reports a different auth_type, not a different password', () => {
+  const render = (type: string) => `authentication {\n    auth_type ${type}\n    auth_pass sesame\n  }`;
+  const { warnings } = importFixture(renderPair((p) => renderInstance(p, render(p === 150 ? 'AH' : 'PASS'))));
+  expect(warnings.filter((text) => text.includes('differs'))).toEqual([expect.stringContaining('(AH and PASS)')]);
+});
+
+it('keeps one-packet scheduling on a NAT service, although no reply can return', () => {
+  const rules = '-A -u 10.0.0.1:53 -s rr -o\n-a -u 10.0.0.1:53 -r 10.1.0.11:53 -m\n';
+  expect(importFixture({ rules }).lab.services).toMatchObject([{ mode: 'nat', ops: true }]);
 });
