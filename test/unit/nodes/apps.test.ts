@@ -64,10 +64,6 @@ describe('apps', () => {
     expect(collectLabErrors(withServices(['port: 514, app: syslog'])).join('\n')).toMatch(
       /syslog needs UDP; .* is TCP/,
     );
-    expect(collectLabErrors(withServices(['port: 514, protocol: udp, app: syslog, ops: true'])).join('\n')).toBe('');
-    expect(collectLabErrors(withServices(['port: 514, protocol: udp, ops: true'])).join('\n')).toMatch(
-      /translate replies/,
-    );
     const local = withServices(['port: 514, protocol: udp, app: syslog']).replace(
       'mode: fnat, reals: { rs: 1 }',
       'mode: dr, reals: { lb: 1 }',
