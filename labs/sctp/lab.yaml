@@ -6,7 +6,6 @@ segments:
   lan: 10.20.0.0/24
   back: 10.21.0.0/24
 
-# only the stock kernel supports SCTP, so each SCTP node runs it under QEMU
 nodes:
   client: { kind: client,     lan: 10.20.0.48 }
   lb:     { kind: director,   lan: 10.20.0.1, back: 10.21.0.1, lips: [10.21.0.11, 10.21.0.12] }

@@ -25,15 +25,15 @@ export function hasKernelRequirements(lab: Lab, node: LabNode): boolean {
  * script.
  */
 export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelRequirement[] {
-  const requirements: readonly KernelRequirement[] = [
+  const requirements: KernelRequirement[] = [
     ...inferFromServices(lab, node),
     ...inferFromSchedulers(lab, node),
     ...node.needs.map((need) => ({ need, reason: 'the lab file requires it' })),
     ...inferFromKeepalived(node),
     ...inferFromDevices(node),
-    // A node without modules runs on the host kernel, and its script has to cope with that kernel's features.
-    ...(needsModules(lab, node) ? inferFromSetupScript(node) : []),
   ];
+  // A node that needs nothing else runs on the host kernel, and its script has to cope with that kernel's features.
+  if (needsModules(lab, node) || requirements.length > 0) requirements.push(...inferFromSetupScript(node));
   return requirements.filter((n, i) => requirements.findIndex((other) => other.need === n.need) === i);
 }
 
@@ -50,11 +50,12 @@ export function getMissingFeatureHint(log: string, { isGuest }: { readonly isGue
 
 /** An SCTP service requires SCTP on its clients, directors and real servers. */
 function inferFromServices(lab: Lab, node: LabNode): readonly KernelRequirement[] {
-  const sctpService = lab.services.find((s) => s.protocol === 'sctp');
-  const participates =
-    node.kind === 'client' || node.kind === 'director' || sctpService?.realServers.some((r) => r.node === node.name);
+  const handlesAll = node.kind === 'client' || node.kind === 'director';
+  const service = lab.services.find(
+    (s) => s.protocol === 'sctp' && (handlesAll || s.realServers.some((r) => r.node === node.name)),
+  );
   const serves = node.serve.some(({ protocol }) => protocol === 'sctp');
-  if (sctpService && participates) return [{ need: 'sctp', reason: `service ${sctpService.name} uses SCTP` }];
+  if (service) return [{ need: 'sctp', reason: `service ${service.name} uses SCTP` }];
   return serves ? [{ need: 'sctp', reason: 'it serves a port over SCTP' }] : [];
 }
 

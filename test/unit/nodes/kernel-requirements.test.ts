@@ -29,6 +29,16 @@ describe('SCTP kernel support', () => {
     expect(new Set([...(client ?? []), ...(director ?? []), ...(realServer ?? [])])).toEqual(new Set(['sctp']));
     expect([client, director, realServer].every((n) => n && n.length > 0)).toBe(true);
   });
+  it('is required by the real servers of every SCTP service', () => {
+    const services = sctpLab.services.flatMap((s) => s.realServers.map((r) => ({ ...s, realServers: [r] })));
+    const servers = lab.nodes.filter((n) => n.kind === 'realserver');
+    expect(servers.map((n) => getKernelRequirements({ ...lab, services }, n)[0]?.need)).toEqual(['sctp', 'sctp']);
+  });
+  it('is combined with what the setup script of a client needs', () =>
+    expect(getKernelRequirements(sctpLab, withScript('iptables -F', 'client')).map(({ need }) => need)).toEqual([
+      'sctp',
+      'netfilter',
+    ]));
   it('is required by a node that serves an SCTP port', () => {
     const node = { ...lab.nodes[0], serve: [{ port: 3868, protocol: 'sctp' }] } as LabNode;
     expect(getKernelRequirements(lab, node)).toEqual([{ need: 'sctp', reason: 'it serves a port over SCTP' }]);
