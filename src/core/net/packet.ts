@@ -99,7 +99,7 @@ export interface SctpPacket extends IpPacket {
   readonly kind: 'sctp';
   readonly srcPort: number;
   readonly dstPort: number;
-  /** The type of the first chunk. */
+  /** The type of the first DATA, INIT or ABORT chunk, or `other` if the packet has none. */
   readonly chunk: 'data' | 'init' | 'abort' | 'other';
   /** Everything after the common header. NAT does not change it. */
   readonly payload: Buffer;

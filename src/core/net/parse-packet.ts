@@ -255,9 +255,19 @@ function parseSctp(data: Buffer, ip: IpHeader): Packet {
     kind: 'sctp',
     srcPort: data.readUInt16BE(0),
     dstPort: data.readUInt16BE(2),
-    chunk: SCTP_CHUNKS[data.readUInt8(12)] ?? 'other',
+    chunk: findSctpChunk(data),
     payload: data.subarray(12),
   };
+}
+
+/** Skips the control chunks that DATA can be bundled behind, such as COOKIE ECHO and SACK (RFC 9260 §6.10). */
+function findSctpChunk(data: Buffer): SctpPacket['chunk'] {
+  for (let offset = 12; offset + 4 <= data.length; ) {
+    const chunk = SCTP_CHUNKS[data.readUInt8(offset)];
+    if (chunk) return chunk;
+    offset += Math.max(4, (data.readUInt16BE(offset + 2) + 3) & ~3);
+  }
+  return 'other';
 }
 
 function parseTcp(data: Buffer, ip: IpHeader, ipId?: number): Packet {

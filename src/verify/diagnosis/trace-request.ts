@@ -60,7 +60,7 @@ export function traceFailedRequest(incident: Incident): Symptom | undefined {
   const packets = recording.packets({ startUs });
   const frames = packets.filter(isHandshakeOrDatagram);
   const requests = frames
-    .filter((p) => p.dst === target && clientMacs.includes(p.srcMac) && !isRefusal(p))
+    .filter((p) => p.dst === target && clientMacs.includes(p.srcMac) && !isRefusal(p) && !isSctpControl(p))
     .filter((p) => !service || (p.kind === service.protocol && getRequestPorts(service).includes(p.dstPort)));
   const unrouted = incident.findBadRoutes(clientNames, target);
   if (requests.length === 0 || unrouted.length > 0) {
@@ -74,7 +74,7 @@ export function traceFailedRequest(incident: Incident): Symptom | undefined {
   }
   if (service && getServiceApp(service).oneWay) return undefined;
 
-  const replies = frames.filter((p) => p.src === target && clientMacs.includes(p.dstMac));
+  const replies = frames.filter((p) => p.src === target && clientMacs.includes(p.dstMac) && !isSctpControl(p));
   const repliesByClient = new Map(replies.reverse().map((p) => [formatEndpoint(p.dst, p.dstPort), p]));
   const rejected = packets.filter(isUnreachableError).flatMap((p) => p.quotedPacket ?? []);
   const lost = requests.findLast(({ src, srcPort, timeUs }) => {
@@ -148,6 +148,11 @@ function findOutsideAddress(lab: Lab, { outside, destination, to }: SnatRule): s
 
 function isHandshakeOrDatagram(p: Packet): p is Frame {
   return p.kind === 'tcp' ? p.syn || p.rst : p.kind === 'udp' || p.kind === 'sctp';
+}
+
+/** An SCTP request is part of the handshake, so only DATA shows that it got a response. INIT ACK does not. */
+function isSctpControl(p: Frame): boolean {
+  return p.kind === 'sctp' && p.chunk === 'other';
 }
 
 function isRefusal(p: Frame): boolean {

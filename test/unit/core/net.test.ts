@@ -161,6 +161,14 @@ describe('packet parsing', () => {
       chunk,
     });
   });
+  it.each([
+    ['DATA behind a padded COOKIE ECHO', '0a000005 ff000000 00030004', 'data'],
+    ['a COOKIE ECHO whose cookie resembles DATA', '0a00000c 00030004 00030004', 'other'],
+    ['chunks with a length of 0', '03000000 03000000 03000000', 'other'],
+  ])('parses an SCTP packet with %s', (_, chunks, chunk) => {
+    const bytes = hex(`${eth} 0800 ${ip4('84', '002c', `27100f1c 00000001 deadbeef ${chunks}`)}`);
+    expect(parsePacket({ timeUs: 1, bytes }, 'lan')).toMatchObject({ kind: 'sctp', chunk });
+  });
   it('parses GRE with and without a key', () => {
     const plain = hex(`${eth} 0800 ${ip4('2f', '0040', `0000 0800 ${inner}`)}`);
     const keyed = hex(`${eth} 0800 ${ip4('2f', '0044', `2000 0800 00000007 ${inner}`)}`);

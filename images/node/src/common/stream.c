@@ -45,6 +45,11 @@ static const mbedtls_ssl_config *get_tls_config(void) {
   return &config;
 }
 
+int sctp_connect_with_data(int fd, const struct sockaddr_storage *to, socklen_t to_len, const void *data, size_t len) {
+  if (sendto(fd, data, len, MSG_NOSIGNAL, (const struct sockaddr *)to, to_len) >= 0) errno = EINPROGRESS;
+  return -1;
+}
+
 int stream_open(struct stream *s, int fd, int tls) {
   int on = 1;
   *s = (struct stream){.fd = fd, .poll_events = POLLIN};

@@ -6,6 +6,7 @@
 #define STREAM_H
 
 #include <stddef.h>
+#include <sys/socket.h>
 #include <sys/types.h>
 
 struct mbedtls_ssl_context;
@@ -16,6 +17,13 @@ struct stream {
   short poll_events;                     /* what poll(2) must wait for after EAGAIN */
   int ended;                       /* the peer has finished sending */
 };
+
+/*
+ * Like a non-blocking connect(2), but bundles the first message with COOKIE ECHO (RFC 9260 section 5.1). If it followed
+ * the handshake, it could arrive during the server's accept(2), where Linux can drop it (docs/known-behaviour.md).
+ * Always returns -1, with errno EINPROGRESS if the handshake has started.
+ */
+int sctp_connect_with_data(int fd, const struct sockaddr_storage *to, socklen_t to_len, const void *data, size_t len);
 
 /* Wraps a socket in a stream. Returns 0, or -1 if memory or entropy is unavailable. */
 int stream_open(struct stream *s, int fd, int tls);

@@ -172,6 +172,10 @@ static int connect_target(int fd, const struct target *target) {
   return connect(fd, (const struct sockaddr *)&target->address, target->address_len);
 }
 
+static const struct request *get_first_request(const struct attempt *a) {
+  return a->kind == HELD ? &held_request : &a->target->request;
+}
+
 /* Sends a one-way syslog message (RFC 5424). */
 static void send_line(int fd, enum kind kind, long long start_us) {
   char text[96];
@@ -196,7 +200,9 @@ static void open_attempt(struct attempt *a, const struct target *target, enum ki
     return;
   }
   a->conn.poll_events = POLLOUT;
-  if (connect_target(fd, target) < 0 && errno != EINPROGRESS) {
+  const struct request *request = get_first_request(a);
+  int result = target->mode->sctp ? sctp_connect_with_data(fd, &target->address, target->address_len, request->data, request->len) : connect_target(fd, target);
+  if (result < 0 && errno != EINPROGRESS) {
     end_attempt(a, describe_errno(errno));
   } else if (target->mode->one_way) {
     send_line(fd, kind, a->start_us);
@@ -247,8 +253,8 @@ static void advance_attempt(struct attempt *a, short events) {
       end_attempt(a, describe_errno(error));
       return;
     }
-    const struct request *request = a->kind == HELD ? &held_request : &a->target->request;
-    if ((mode->protocol != BANNER || mode->dns) && stream_send(&a->conn, request->data, request->len) < 0) {
+    const struct request *request = get_first_request(a);
+    if (!mode->sctp && (mode->protocol != BANNER || mode->dns) && stream_send(&a->conn, request->data, request->len) < 0) {
       if (errno != EAGAIN) end_attempt(a, describe_errno(errno));
       return;
     }

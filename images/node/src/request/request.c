@@ -8,7 +8,7 @@
  *   -u  use UDP, with a new source port for each datagram
  *   -o  send all datagrams from one port
  *   -w  send unique one-way syslog messages (RFC 5424); each counts as 200 and is printed as the response
- *   -p  use SCTP
+ *   -p  use SCTP, for HTTP only
  *   -d  send a DNS query (dns.h), over TCP unless -u is given
  *   -e  use TLS, without verifying the certificate
  *   -r  send nothing; print the source ports to use (ports.h), one per line
@@ -56,6 +56,7 @@ static long long timeout_ms = 3000, post_bytes = -1;
 static const char *path = "/json", *host;
 static struct sockaddr_storage target;
 static socklen_t target_len;
+static struct buf head;
 
 static double now_ms(void) {
   struct timespec t;
@@ -131,13 +132,14 @@ static int count_unacknowledged_chunks(int fd) {
   return getsockopt(fd, IPPROTO_SCTP, SCTP_STATUS, &status, &size) < 0 ? -1 : status.sstat_unackdata;
 }
 
-static void request_http(struct stream *s, struct result *r, double deadline_ms) {
-  struct buf head = {0};
+static void build_http_head(void) {
   buf_print(&head, "%s %s HTTP/1.1\r\nHost: %s\r\nConnection: keep-alive\r\n", post_bytes >= 0 ? "POST" : "GET", path, host);
   if (post_bytes >= 0) buf_print(&head, "Content-Length: %lld\r\n", post_bytes);
   buf_add(&head, "\r\n", 2);
-  int sent = send_all(s, head.data, head.len, deadline_ms);
-  buf_free(&head);
+}
+
+static void request_http(struct stream *s, struct result *r, double deadline_ms) {
+  int sent = sctp || send_all(s, head.data, head.len, deadline_ms); /* SCTP sends the head in its handshake */
   memset(data, 'x', sizeof data);
   for (long long left = post_bytes; sent && left > 0; left -= (long long)sizeof data)
     sent = send_all(s, data, left < (long long)sizeof data ? (size_t)left : sizeof data, deadline_ms);
@@ -218,6 +220,7 @@ int main(int argc, char **argv) {
     return 2;
   }
   host = argv[optind];
+  build_http_head();
   setvbuf(stdout, NULL, _IOLBF, 0);
   for (long long i = 0; i < count && failed < MAX_FAILURES; i++) {
     struct sockaddr_storage local;
@@ -250,7 +253,7 @@ int main(int argc, char **argv) {
     }
     int error = 0;
     socklen_t size = sizeof error;
-    int connected = connect(fd, (struct sockaddr *)&target, target_len) == 0;
+    int connected = (sctp ? sctp_connect_with_data(fd, &target, target_len, head.data, head.len) : connect(fd, (struct sockaddr *)&target, target_len)) == 0;
     if (!connected && errno == EINPROGRESS && wait_for(fd, POLLOUT, deadline_ms) &&
         getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &size) == 0)
       connected = error == 0;

@@ -1,0 +1,36 @@
+/**
+ * Linux can drop a DATA chunk that arrives during accept(2), about once in thousands of associations. Here the real
+ * server drops every DATA chunk that follows the handshake, so clients only succeed if they bundle their request with
+ * COOKIE ECHO.
+ */
+import { readFileSync } from 'node:fs';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { type LabFile, runLabOk, writeLab } from '../../support/cli.ts';
+import { setUpLabSuite } from '../../support/docker.ts';
+
+const NAME = 'sctp-handshake';
+const folder = setUpLabSuite(NAME, (name) => name === NAME);
+const file = parse(readFileSync('labs/sctp/lab.yaml', 'utf8')) as LabFile;
+const rs3 = { ...file.nodes['rs3'], setup: 'drop.sh' };
+const path = writeLab(
+  folder,
+  { ...file, lab: NAME, nodes: { ...file.nodes, rs3 } },
+  { 'drop.sh': 'iptables -A INPUT -p sctp --chunk-types only DATA -j DROP' },
+);
+
+const runOn = async (node: string, script: string) =>
+  (await runLabOk(['exec', NAME, node, '--', 'sh', '-c', script])).stdout;
+
+describe('SCTP clients', () => {
+  beforeAll(() => runLabOk(['up', path]).then(() => undefined));
+  afterAll(() => runLabOk(['down', NAME]).then(() => undefined));
+
+  it('sends a request with the handshake', async () => {
+    expect(await runOn('client', 'request -p 10.20.0.102 3868')).toContain('"status":200');
+  });
+
+  it('sends a probe with the handshake', async () => {
+    expect(await runOn('client', 'sleep 2 | probe sctp 10.20.0.102 3868 500 5000 0 | head -1')).toContain('"ok":true');
+  });
+});
