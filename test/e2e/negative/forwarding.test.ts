@@ -583,6 +583,16 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'sctp',
+    broken: 'a real server drops DATA after the handshake',
+    diagnosis: { setting: /-j DROP/ },
+    caughtBy: 'service.integrity',
+    actual: /0 of 4 POSTs intact/,
+    node: 'rs3',
+    setup: 'iptables -A INPUT -p sctp --chunk-types only DATA -j DROP',
+    scenario: [{ contract: 'direct' }],
+  },
+  {
+    lab: 'sctp',
     broken: 'the client drops DATA chunks',
     diagnosis: { setting: /-j DROP/ },
     caughtBy: 'traffic.retransmissions',
