@@ -101,6 +101,8 @@ export interface SctpPacket extends IpPacket {
   readonly dstPort: number;
   /** The type of the first DATA, INIT or ABORT chunk, or `other` if the packet has none. */
   readonly chunk: 'data' | 'init' | 'abort' | 'other';
+  /** The transmission sequence number of that chunk, if it is DATA. */
+  readonly tsn?: number;
   /** Everything after the common header. NAT does not change it. */
   readonly payload: Buffer;
 }

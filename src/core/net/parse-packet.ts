@@ -255,19 +255,20 @@ function parseSctp(data: Buffer, ip: IpHeader): Packet {
     kind: 'sctp',
     srcPort: data.readUInt16BE(0),
     dstPort: data.readUInt16BE(2),
-    chunk: findSctpChunk(data),
+    ...findSctpChunk(data),
     payload: data.subarray(12),
   };
 }
 
 /** Skips the control chunks that DATA can be bundled behind, such as COOKIE ECHO and SACK (RFC 9260 §6.10). */
-function findSctpChunk(data: Buffer): SctpPacket['chunk'] {
+function findSctpChunk(data: Buffer): Pick<SctpPacket, 'chunk' | 'tsn'> {
   for (let offset = 12; offset + 4 <= data.length; ) {
     const chunk = SCTP_CHUNKS[data.readUInt8(offset)];
-    if (chunk) return chunk;
+    if (chunk === 'data' && offset + 8 <= data.length) return { chunk, tsn: data.readUInt32BE(offset + 4) };
+    if (chunk) return { chunk };
     offset += Math.max(4, (data.readUInt16BE(offset + 2) + 3) & ~3);
   }
-  return 'other';
+  return { chunk: 'other' };
 }
 
 function parseTcp(data: Buffer, ip: IpHeader, ipId?: number): Packet {

@@ -3,7 +3,7 @@ import { findRoutingDomain } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { dependsOnClientAddress } from '../checks/client-addresses.ts';
 import type { RequestBatch, RequestOptions } from '../checks/requests.ts';
-import { findTcpTransfers, isUploadAcknowledged } from '../checks/tcp-transfer.ts';
+import { findTransfers, isUploadAcknowledged } from '../checks/transfers.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
@@ -38,7 +38,7 @@ export function createTransferAction(
     const downloads = await sendBatch(testbed, service, { count, ...options, path: '/big' });
     const uploads = await sendBatch(testbed, service, { count, ...options, postBytes: payloadBytes });
     const isFinished = (recording: Recording) =>
-      findTcpTransfers(testbed.lab, uploads, recording.packets({ startUs: uploads.startUs })).every(
+      findTransfers(testbed.lab, uploads, recording.packets({ startUs: uploads.startUs })).every(
         (upload) => upload.request.status !== 200 || isUploadAcknowledged(upload, payloadBytes),
       );
     await testbed.waitUntil(isFinished, uploads.timeoutMs);

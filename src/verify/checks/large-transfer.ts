@@ -9,7 +9,7 @@ import type { ActionResult, Recording } from '../recording/recording.ts';
 import { type Evaluation, passIf, type Stage, withPrerequisites } from './check.ts';
 import { describeFrames } from './frames.ts';
 import { explainFailedRequests } from './requests.ts';
-import { findLossyTransfers, findTcpTransfers, isUploadAcknowledged } from './tcp-transfer.ts';
+import { findLossyTransfers, findTransfers, isUploadAcknowledged } from './transfers.ts';
 
 /** One round in this many may lose a packet, as can happen on an overloaded machine. */
 const ROUNDS = 4;
@@ -24,14 +24,14 @@ export function evaluateTransfer(recording: Recording, result: ActionResult<Larg
   const { payloadBytes, downloads, uploads } = result.value;
   const packets = recording.packets(result);
   if (packets.length === 0) throw new ObservationError('no packets were captured');
-  const posts = findTcpTransfers(lab, uploads, packets);
+  const posts = findTransfers(lab, uploads, packets);
   const downloaded = downloads.requests.filter((r) => r.status === 200 && r.bytes === payloadBytes).length;
   const uploaded = posts.filter((t) => t.request.status === 200 && isUploadAcknowledged(t, payloadBytes)).length;
   return {
     ok: downloaded === downloads.count && uploaded === uploads.count,
     description: `${downloaded} of ${downloads.count} responses intact; ${uploaded} of ${uploads.count} POSTs intact`,
     failure: explainFailedRequests(lab, [downloads, uploads]),
-    transfers: [...findTcpTransfers(lab, downloads, packets), ...posts],
+    transfers: [...findTransfers(lab, downloads, packets), ...posts],
     packets,
   };
 }
@@ -46,8 +46,7 @@ export function planLargeTransferCheck(lab: Lab, service: Service): readonly Sta
   const payloadBytes = getServiceApp(service).largeResponseBytes;
   if (payloadBytes === undefined) return [];
   // The reordering of a round-robin bond looks like packet loss.
-  const detectsLoss =
-    service.protocol === 'tcp' && !lab.nodes.some((n) => n.devices.some((d) => d.kind === 'bond' && d.mode === 0));
+  const detectsLoss = !lab.nodes.some((n) => n.devices.some((d) => d.kind === 'bond' && d.mode === 0));
   const action = { ...createAllPathsTransferAction(id, service, payloadBytes), repeatMs: 0 };
   const evaluate = (recording: Recording): Evaluation => {
     const { ok, failure } = evaluateTransfer(recording, recording.result(action));

@@ -155,6 +155,10 @@ function isSctpControl(p: Frame): boolean {
   return p.kind === 'sctp' && p.chunk === 'other';
 }
 
+function hasSctpData(p: Frame): boolean {
+  return p.kind === 'sctp' && p.chunk === 'data';
+}
+
 function isRefusal(p: Frame): boolean {
   return (p.kind === 'tcp' && p.rst) || (p.kind === 'sctp' && p.chunk === 'abort');
 }
@@ -165,7 +169,7 @@ function followRequest(incident: Incident, request: Frame, frames: readonly Fram
   const hops: RequestHop[] = [];
   for (const frame of frames.slice(frames.indexOf(request))) {
     if (frame.timeUs > request.timeUs + TRACE_WINDOW_US) break;
-    if (frame.kind !== request.kind) continue;
+    if (frame.kind !== request.kind || (hasSctpData(request) && isSctpControl(frame))) continue;
     const previous = hops.at(-1);
     if (previous && isTranslation(incident.lab, previous, frame)) clientPorts.add(frame.srcPort);
     const isReply = clientPorts.has(frame.dstPort);

@@ -169,6 +169,10 @@ describe('packet parsing', () => {
     const bytes = hex(`${eth} 0800 ${ip4('84', '002c', `27100f1c 00000001 deadbeef ${chunks}`)}`);
     expect(parsePacket({ timeUs: 1, bytes }, 'lan')).toMatchObject({ kind: 'sctp', chunk });
   });
+  it('reads the TSN of an SCTP DATA chunk', () => {
+    const bytes = hex(`${eth} 0800 ${ip4('84', '002c', '27100f1c 00000001 deadbeef 03000004 00030010 fffffffe')}`);
+    expect(parsePacket({ timeUs: 1, bytes }, 'lan')).toMatchObject({ chunk: 'data', tsn: 2 ** 32 - 2 });
+  });
   it('parses GRE with and without a key', () => {
     const plain = hex(`${eth} 0800 ${ip4('2f', '0040', `0000 0800 ${inner}`)}`);
     const keyed = hex(`${eth} 0800 ${ip4('2f', '0044', `2000 0800 00000007 ${inner}`)}`);

@@ -4,7 +4,7 @@ import type { Packet, TcpPacket } from '../../../src/core/net/packet.ts';
 import { planLargeTransferCheck } from '../../../src/verify/checks/large-transfer.ts';
 import { planIsolatedModeChecks } from '../../../src/verify/checks/mode.ts';
 import { planPathMtuCheck } from '../../../src/verify/checks/mtu.ts';
-import { findLossyTransfers, findTcpTransfers } from '../../../src/verify/checks/tcp-transfer.ts';
+import { findLossyTransfers, findTransfers } from '../../../src/verify/checks/transfers.ts';
 import { evaluateFirstCheck, withNode } from '../../support/check-cases.ts';
 import { tcpPacket } from '../../support/recording.ts';
 import { buildPool, buildServedBatch, describeStageResult, getHopMacs } from '../../support/scheduling.ts';
@@ -43,11 +43,24 @@ describe.each([
     ['another connection', 0, [gap, { ...late, srcPort: 2, dstPort: 2 }]],
     ['the port is reused', 0, [gap, sent(10.5, { syn: true }), late]],
   ])('%s', (_name, count, packets) => {
-    const transfers = findTcpTransfers(lab, round.uploads, [
+    const transfers = findTransfers(lab, round.uploads, [
       ...HANDSHAKE,
       data(10, { seq: 200, payload, ipId: 0 }),
       ...packets,
     ]);
+    expect(findLossyTransfers(transfers)).toHaveLength(count);
+  });
+
+  const toSctp = (p: TcpPacket, tsn?: number): Packet => ({ ...p, kind: 'sctp', chunk: 'data', ...(tsn && { tsn }) });
+  it.each([
+    ['is sent twice', 1, toSctp(data(12, {}), 2 ** 32 - 1)],
+    ['follows a later one', 1, toSctp(data(12, {}), 2 ** 32 - 2)],
+    ['is reordered', 0, toSctp(data(10.9, {}), 2 ** 32 - 2)],
+    ['is in order', 0, toSctp(data(12, {}), 1)],
+    ['is captured on another segment', 0, toSctp(data(12, { segment: 'other' }), 2 ** 32 - 1)],
+  ])('an SCTP chunk %s', (_name, count, packet) => {
+    const packets = [...HANDSHAKE.map((p) => toSctp(p)), toSctp(data(10, {}), 2 ** 32 - 1), packet];
+    const transfers = findTransfers({ ...lab, services: [{ ...service, protocol: 'sctp' }] }, round.uploads, packets);
     expect(findLossyTransfers(transfers)).toHaveLength(count);
   });
 });
@@ -91,7 +104,7 @@ describe('service.integrity', () => {
     [{ kind: 'bond', mode: 0 }, 'tcp', false],
     [{ kind: 'bond', mode: 1 }, 'tcp', true],
     [{ kind: 'vlan' }, 'tcp', true],
-    [{ kind: 'vlan' }, 'sctp', false],
+    [{ kind: 'vlan' }, 'sctp', true],
   ] as const)('with the device %j and %s, looks for loss: %s', (device, protocol, expected) => {
     const variant = withNode(lab, 'b', { devices: [device as never] });
     const [stage] = planLargeTransferCheck(variant, { ...service, protocol });

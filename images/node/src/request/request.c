@@ -138,15 +138,27 @@ static void build_http_head(void) {
   buf_add(&head, "\r\n", 2);
 }
 
+static int send_body(struct stream *s, double deadline_ms) {
+  static char part[MAX_RESPONSE];
+  int sent = 1;
+  for (long long left = post_bytes; sent && left > 0; left -= (long long)sizeof part) {
+    size_t size = left < (long long)sizeof part ? (size_t)left : sizeof part;
+    sent = send_all(s, memset(part, 'x', size), size, deadline_ms);
+  }
+  return sent;
+}
+
 static void request_http(struct stream *s, struct result *r, double deadline_ms) {
-  int sent = sctp || send_all(s, head.data, head.len, deadline_ms); /* SCTP sends the head in its handshake */
-  memset(data, 'x', sizeof data);
-  for (long long left = post_bytes; sent && left > 0; left -= (long long)sizeof data)
-    sent = send_all(s, data, left < (long long)sizeof data ? (size_t)left : sizeof data, deadline_ms);
-  if (!sent) return;
+  if (send_all(s, head.data, head.len, deadline_ms) && send_body(s, deadline_ms)) read_response(s, r, deadline_ms);
+}
+
+/* The handshake has carried the head. The body follows the response, which shows that accept(2) has returned. */
+static void request_sctp(struct stream *s, struct result *r, double deadline_ms) {
   read_response(s, r, deadline_ms);
-  /* The server may respond before it has received the whole request. */
-  for (int chunks; sctp && (chunks = count_unacknowledged_chunks(s->fd)) >= 0; poll(NULL, 0, 2))
+  if (r->status == 0 || post_bytes <= 0) return;
+  r->unsent = 1; /* remains if the association is aborted */
+  if (!send_body(s, deadline_ms)) return;
+  for (int chunks; (chunks = count_unacknowledged_chunks(s->fd)) >= 0; poll(NULL, 0, 2))
     if ((r->unsent = chunks) == 0 || now_ms() > deadline_ms) break;
 }
 
@@ -215,6 +227,10 @@ int main(int argc, char **argv) {
     fputs("usage: request [-uowpderkl] [-n COUNT] [-t MS] [-s SOURCE]... [-g PATH] [-b BYTES] ADDRESS PORT\n", stderr);
     return 2;
   }
+  if (sctp && (datagram || one_way || dns || encrypted || read_banner)) {
+    fputs("request: -p sends plain HTTP, so it cannot be combined with -u, -w, -d, -e or -l\n", stderr);
+    return 2;
+  }
   if (parse_address(argv[optind], (unsigned short)require_int_argument("PORT", argv[optind + 1], 1, 65535), &target, &target_len) < 0) {
     fprintf(stderr, "request: ADDRESS: expected an IPv4 or IPv6 address, not \"%s\"\n", argv[optind]);
     return 2;
@@ -268,6 +284,7 @@ int main(int argc, char **argv) {
     else if (connected && datagram) request_udp(fd, &r, deadline_ms);
     else if (connected && dns) request_dns(&s, &r, deadline_ms);
     else if (connected && read_banner) read_response(&s, &r, deadline_ms);
+    else if (connected && sctp) request_sctp(&s, &r, deadline_ms);
     else if (connected) request_http(&s, &r, deadline_ms);
     if (r.status == 0) failed++;
     printf("{\"status\":%d,\"port\":%u,\"source\":\"%s\",\"ms\":%.2f,\"bytes\":%zu,\"unsent\":%d,\"answer\":", r.status, port, text,
