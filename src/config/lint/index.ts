@@ -9,6 +9,7 @@ import { deadHostUndetectedRule } from './rules/dead-host-undetected.ts';
 import {
   dpvsFlowRulesRule,
   dpvsForwardingRule,
+  dpvsMissingPortRule,
   proxyServerFirstRule,
   synproxyDirectReplyRule,
   uoaUnreadRule,
@@ -109,6 +110,7 @@ export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   'uoa-unread': uoaUnreadRule,
   'dpvs-forwarding': dpvsForwardingRule,
   'dpvs-flow-rules': dpvsFlowRulesRule,
+  'dpvs-missing-port': dpvsMissingPortRule,
 };
 
 /** Generates the Markdown reference of all lint rules. */

@@ -190,6 +190,7 @@ export const LINT_RULE_IDS = [
   'uoa-unread',
   'dpvs-forwarding',
   'dpvs-flow-rules',
+  'dpvs-missing-port',
 ] as const;
 export type LintRuleId = (typeof LINT_RULE_IDS)[number];
 

@@ -87,6 +87,9 @@ export function mergeNodeConfigs(configs: readonly NodeConfig[]): NodeConfig {
   };
 }
 
+/** Two names of the sysctl that turns IPv4 forwarding on for all interfaces. */
+export const IPV4_FORWARDING_SYSCTLS = ['net.ipv4.ip_forward', 'net.ipv4.conf.all.forwarding'];
+
 /** Sysctls of a node that forwards packets, between any two of its links and back out of the same one. */
 export const FORWARDING_SYSCTLS: Readonly<Record<string, string>> = {
   'net.ipv4.ip_forward': '1',

@@ -317,6 +317,10 @@ const dpvsLab = (director: string, service = '') =>
     .replace('mode: dr', 'mode: fnat');
 const lintDpvsConf = (key: string, flowRules: string) =>
   lintYaml(dpvsLab(`, ${key}`), { 'd.conf': `sa_pool {\n  <init> flow_enable ${flowRules}\n}\n` });
+const lintTwoArmDpvsConf = (devices: string) =>
+  lintYaml(dpvsLab(', wan: none, dpvs_conf: d.conf').replace('segments: { ', '$&wan: none, '), {
+    'd.conf': `netif_defs {\n${devices}\n}\n`,
+  });
 
 /** For each rule: inputs that trigger it, with the expected location, and similar inputs that do not. */
 const CASES: Readonly<
@@ -765,7 +769,10 @@ const CASES: Readonly<
     ],
   },
   'dpvs-forwarding': {
-    invalid: [[() => lintYaml(dpvsLab(', sysctls: { net.ipv4.ip_forward: 1 }')), 'lab.yaml:5 net.ipv4.ip_forward']],
+    invalid: ['net.ipv4.ip_forward', 'net.ipv4.conf.all.forwarding'].map((key) => [
+      () => lintYaml(dpvsLab(`, sysctls: { ${key}: 1 }`)),
+      `lab.yaml:5 ${key}`,
+    ]),
     valid: [() => lintYaml(dpvsLab(', ports: virtio, sysctls: { net.ipv4.ip_forward: 1 }'))],
   },
   'dpvs-flow-rules': {
@@ -774,6 +781,10 @@ const CASES: Readonly<
       () => lintDpvsConf('files: { /etc/dpvs.conf: d.conf }', 'off'),
       () => lintDpvsConf('dpvs_conf: d.conf', 'on'),
     ],
+  },
+  'dpvs-missing-port': {
+    invalid: [[() => lintTwoArmDpvsConf('<init> device dpdk0 {\n}'), 'lab.yaml:5 dpvs_conf']],
+    valid: [() => lintTwoArmDpvsConf('device dpdk0 {\n}\ndevice dpdk1\n{\n}'), () => lintTwoArmDpvsConf('')],
   },
   'tunnel-mtu': {
     invalid: [[() => lintYaml(tunnelMtuLab(9000)), 'lab.yaml:9 web']],

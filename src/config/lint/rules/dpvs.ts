@@ -2,14 +2,15 @@ import { getDirectors } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
+import { IPV4_FORWARDING_SYSCTLS } from '../../../nodes/base/node-config.ts';
 import { DPVS_CONF } from '../../../nodes/drivers/dpvs/conf.ts';
-import { findSetting } from '../../../nodes/drivers/dpvs/custom-conf.ts';
+import { countDevices, findSetting } from '../../../nodes/drivers/dpvs/custom-conf.ts';
 import { isVirtio } from '../../../nodes/drivers/dpvs/ports.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
 import { getServiceModes } from '../../../nodes/drivers/table-entry.ts';
 import { type LintRule, locateKey } from '../rule.ts';
 
-const FORWARDING_SYSCTLS = ['net.ipv4.ip_forward', 'net.ipv6.conf.all.forwarding'];
+const FORWARDING_SYSCTLS = [...IPV4_FORWARDING_SYSCTLS, 'net.ipv6.conf.all.forwarding'];
 
 function runsDpvs(node: LabNode): boolean {
   return node.driver === 'dpvs';
@@ -97,4 +98,22 @@ export const dpvsFlowRulesRule: LintRule = {
           }
         : [],
     ),
+};
+
+export const dpvsMissingPortRule: LintRule = {
+  id: 'dpvs-missing-port',
+  title: 'a dpvs.conf with fewer ports than the director',
+  reason:
+    'DPVS exits if dpvs.conf does not have a `device` for each of its ports (netif_port_init in netif.c). The lab replaces `netif_defs` with its own ports, so a test does not show this.',
+  fix: 'Add the missing devices to `netif_defs` and `worker_defs`, or remove the links that the real director lacks.',
+  find: ({ lab }) =>
+    lab.nodes.flatMap(({ name, dpvsConf, interfaces }) => {
+      const count = dpvsConf ? countDevices(dpvsConf) : 0;
+      return count > 0 && count < interfaces.length
+        ? {
+            location: locateKey('nodes', name, 'dpvs_conf'),
+            message: `${name} has ${interfaces.length} ports, but ${dpvsConf?.path} defines only ${count}`,
+          }
+        : [];
+    }),
 };

@@ -68,6 +68,11 @@ export function findSetting(conf: UserFile, path: string): string | undefined {
   return parseConf(conf).findLast((line) => line.path === path)?.value;
 }
 
+/** Returns how many ports the file defines, not counting bonds. */
+export function countDevices(conf: UserFile): number {
+  return parseConf(conf).filter(({ path, value }) => path === 'netif_defs device' && value !== '').length;
+}
+
 function findHardwareSetting(path: string): string | undefined {
   return Object.keys(HARDWARE_SETTINGS).find((setting) => `${path} `.startsWith(`${setting} `));
 }

@@ -12,7 +12,12 @@ import { modes } from '../../../core/modes/index.ts';
 import { scriptCommand, shellCommand } from '../../../core/util/shell.ts';
 import { parseIpAddrOutput } from '../../base/addresses.ts';
 import { VHOST_NET } from '../../base/modules.ts';
-import { EMPTY_NODE_CONFIG, type NodeConfig, withEnvironment } from '../../base/node-config.ts';
+import {
+  EMPTY_NODE_CONFIG,
+  IPV4_FORWARDING_SYSCTLS,
+  type NodeConfig,
+  withEnvironment,
+} from '../../base/node-config.ts';
 import type { Image } from '../../images/images.ts';
 import {
   buildKeepalivedSetup,
@@ -169,7 +174,7 @@ const KERNEL_SYSCTLS: Readonly<Record<string, string>> = {
 /** Keeps the kernel from handling the packets that it receives along with DPVS. */
 function buildSharedInterfaceSysctls(lab: Lab, node: LabNode): Readonly<Record<string, string>> {
   const sharesAddresses = kernelHasAddresses(lab, node) && dpvsHasAddresses(lab, node);
-  const forwarding = node.sysctls['net.ipv4.ip_forward'] === '1' ? node.interfaces : [];
+  const forwarding = IPV4_FORWARDING_SYSCTLS.some((key) => node.sysctls[key] === '1') ? node.interfaces : [];
   return {
     // Without a route, the kernel would report DPVS's addresses as unreachable from its link-local address.
     ...(kernelHasAddresses(lab, node) ? {} : { 'net.ipv6.conf.all.disable_ipv6': '1' }),
