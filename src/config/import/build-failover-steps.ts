@@ -30,8 +30,10 @@ export function buildFailoverSteps(context: ImportContext): readonly ImportListI
   const probed = selectOnePerMaster(redundant.filter((shared) => findProbe(shared, context)));
   const [first] = probed;
   if (!first) reportMissingProbe(redundant, context);
-  // A takeover without traffic tests each script that moves an address, and each master that no fault step kills.
-  const spared = selectOnePerMaster(redundant).filter((s) => !probed.some((p) => getMaster(p) === getMaster(s)));
+  // A takeover without traffic tests each script that moves an address, each master that no fault step kills, and SNAT.
+  const spared = selectOnePerMaster(redundant).filter(
+    (s) => !probed.some((p) => getMaster(p) === getMaster(s)) || listFloatingSnatRules(s, context).length > 0,
+  );
   const unprobed = redundant.filter((shared) => shared.instance.vips.length === 0 || spared.includes(shared));
   return [
     ...buildReloadSteps(first, context),
@@ -58,10 +60,12 @@ function buildMasterFaultSteps(
 }
 
 function reportMissingProbe([shared]: readonly SharedVrrpInstance[], context: ImportContext): void {
-  const { notes, services, instances } = context;
+  const { notes, services, instances, topology } = context;
+  const noProbe =
+    topology.snat.length > 0 ? 'SNAT is only tested before and after it' : 'the lab has no address to send requests to';
   const reason = services.some((s) => hasPinnedServer(s, context))
     ? "the real servers' guessed gateway would go down with the master"
-    : 'the lab has no address to send requests to';
+    : noProbe;
   if (shared) notes.warn(shared.instance.location, `traffic during a failover: ${reason}`);
   else if (instances[0]) notes.warn(instances[0].instance.location, 'failover: no other director has this instance');
 }
@@ -75,6 +79,12 @@ function selectOnePerMaster(instances: readonly SharedVrrpInstance[]): readonly 
   return instances.filter((shared) => instances.find((other) => getMaster(other) === getMaster(shared)) === shared);
 }
 
+/** Lists the SNAT rules whose address moves when the master of an instance stops. */
+function listFloatingSnatRules(shared: SharedVrrpInstance, { instances, topology }: ImportContext): readonly string[] {
+  const vips = instances.filter((other) => getMaster(other) === getMaster(shared)).flatMap((s) => s.instance.vips);
+  return topology.snat.filter(({ config }) => vips.some((v) => v.address.text === config.to.text)).map((r) => r.name);
+}
+
 /** Tests a failover without traffic, by stopping keepalived on every director but the backup. */
 function buildTakeoverSteps(shared: SharedVrrpInstance, context: ImportContext): readonly ImportListItem[] {
   const [first, second, ...others] = rankMembers(shared).map(({ director }) => director);
@@ -82,20 +92,24 @@ function buildTakeoverSteps(shared: SharedVrrpInstance, context: ImportContext):
   const expectMaster = (master: string) => ({ check: { master, instance: shared.name } });
   const switchKeepalived = (action: string, directors: readonly string[]) =>
     directors.map((on) => buildCommandStep(on, `svc ${action} keepalived`, `${on} ${action}s keepalived`));
-  const handOver = (stopped: readonly string[], successor: string, checks: readonly object[] = []) => [
+  const handOver = (stopped: readonly string[], successor: string, steps: readonly object[] = []) => [
     ...switchKeepalived('stop', stopped),
     expectMaster(successor),
-    ...checks.map((check) => ({ check })),
+    ...steps,
     ...switchKeepalived('start', stopped),
   ];
   const notifications = buildNotifyChecks(shared, context);
+  const afterTakeover = [
+    ...notifications.map((check) => ({ check })),
+    ...listFloatingSnatRules(shared, context).map((contract) => ({ contract })),
+  ];
   const toStep = (step: object) => createStep(`a takeover:${shared.name}`, shared.instance.location, step);
   // Without a fixed master, either director may have the role at first.
   const isFixed = hasFixedMaster(shared);
   return [
     ...(isFixed ? [] : handOver([second, ...others], first)).map(toStep),
     ...(notifications.length > 0 ? [buildNotifyReset(shared)] : []),
-    ...[...handOver([...others, first], second, notifications), ...(isFixed ? [expectMaster(first)] : [])].map(toStep),
+    ...[...handOver([...others, first], second, afterTakeover), ...(isFixed ? [expectMaster(first)] : [])].map(toStep),
   ];
 }
 

@@ -8,6 +8,7 @@ import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import { toServedProtocol } from '../resolve/app.ts';
 import { listImportedLips } from './build-services.ts';
 import { addSnatHosts } from './build-snat.ts';
+import { listClientRoutes } from './client-segment.ts';
 import type { ImportContext } from './context.ts';
 import { findHighestPriorityMember, type ImportedDirector } from './directors.ts';
 import { type ImportSection, toYamlMap, unwrapSingle } from './document.ts';
@@ -147,10 +148,16 @@ function addDirector(nodes: ImportSection, director: ImportedDirector, context: 
   for (const [path, copy] of Object.entries(copies.files)) files.addOptional(path, copy, undefined, `files:${path}`);
 }
 
-function listDirectorRoutes({ name, machine }: ImportedDirector, { topology }: ImportContext): readonly RouteEntry[] {
+function listDirectorRoutes(
+  { name, machine, config }: ImportedDirector,
+  { topology }: ImportContext,
+): readonly RouteEntry[] {
   const subnets = (topology.directors.get(name) ?? []).map((a) => a.subnet);
+  // A default route would hide a mistake in these.
+  const scriptRoutes = listClientRoutes(config, topology.router);
   const routes = [
     ...[4, 6]
+      .filter((family) => !scriptRoutes.some(({ via }) => via.family === family))
       .flatMap((family) => topology.router.find((a) => a.address.family === family && subnets.includes(a.subnet)) ?? [])
       .map((a) => toDefaultRoute(a.address)),
     ...topology.backendRouters.flatMap(({ front, back }) =>

@@ -1,5 +1,6 @@
 import { type Address, subnetContains } from '../../core/net/cidr.ts';
 import { getPortDevice } from '../keepalived/read-dpvs.ts';
+import { addHealthSettings } from './build-services.ts';
 import type { ImportContext } from './context.ts';
 import { type ImportListItem, type ImportSection, toYamlMap } from './document.ts';
 import { findInferredSegment, formatInferredSubnet } from './segments.ts';
@@ -27,7 +28,8 @@ export function addSnatHosts(nodes: ImportSection, { topology, instances, input 
   }
 }
 
-export function addImportedSnat(root: ImportSection, { topology, input }: ImportContext): void {
+export function addImportedSnat(root: ImportSection, context: ImportContext): void {
+  const { topology, input } = context;
   const [director] = input.directors;
   if (!director || topology.snat.length === 0) return;
   const findSegment = (port: string | undefined) =>
@@ -36,7 +38,7 @@ export function addImportedSnat(root: ImportSection, { topology, input }: Import
       ?.name;
   const section = root.addSection('snat');
   for (const rule of topology.snat) {
-    const { source, destination, iif, oif, to, location } = rule.config;
+    const { source, destination, iif, oif, to, location, service } = rule.config;
     const value = {
       from: formatInferredSubnet(getCoveringSubnet(source)),
       to: to.text,
@@ -47,7 +49,11 @@ export function addImportedSnat(root: ImportSection, { topology, input }: Import
       inside: `${rule.name}-in`,
       outside: `${rule.name}-out`,
     };
-    section.add(rule.name, value, { location });
+    const isFloating = context.instances.some(({ instance }) => instance.vips.some((v) => v.address.text === to.text));
+    const guesses = service && !isFloating ? [`${director.name} always has ${to.text}, with a port pool (sapool)`] : [];
+    const entry = section.addSection(rule.name, { origin: { kind: 'lab', name: rule.name }, location, guesses });
+    for (const [key, setting] of Object.entries(value)) entry.add(key, setting);
+    if (service) addHealthSettings(entry, service, context);
   }
 }
 

@@ -66,6 +66,7 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Par
   for (const { config } of topLevel) reportEmpty(config, notes);
   const given = selectDirectors(topLevel, notes);
   reportSharedSources(given, notes);
+  reportSharedLips(given, notes);
   if (notes.diagnostics.count > 0) return undefined;
   const selected = [...given, ...(given[0] && !given[1] ? derivePeers(given[0], machines, marks) : [])];
   const directors = buildImportedDirectors(selected, machines);
@@ -254,6 +255,19 @@ function reportSharedSources(sources: readonly DirectorSource[], notes: ImportNo
         notes.addError(
           unicastSource ?? keywordLocations.get('mcast_src_ip') ?? location,
           `${source.text} is also the source address of the director in ${toDisplayPath(owner.file)}; give each director its own address`,
+        );
+    }
+}
+
+/** Rejects a LIP that two directors have. The backup would answer ARP requests for it too (DPVS tutorial, keepalived). */
+function reportSharedLips(sources: readonly DirectorSource[], notes: ImportNotes): void {
+  for (const [i, { config }] of sources.entries())
+    for (const { config: other } of config.driver ? sources.slice(0, i) : []) {
+      const lip = config.portAddresses.find(({ address }) => other.lips.some(({ text }) => text === address.text));
+      if (lip)
+        notes.addError(
+          lip.location,
+          `${lip.address.text} is also a LIP of the director in ${toDisplayPath(other.file)}, so replies can reach the backup; give each director its own LIPs`,
         );
     }
 }

@@ -5,7 +5,7 @@ const value = (short: string) => ({ type: 'string', short }) as const;
 
 /** The options of ipvsadm that only DPVS has. */
 const DPVS_OPTIONS = {
-  fullnat: { type: 'boolean' },
+  fullnat: flag('b'),
   snat: flag('J'),
   match: value('H'),
   'add-laddr': flag('P'),
@@ -23,6 +23,8 @@ const DPVS_OPTIONS = {
   'proxy-protocol': { type: 'string' },
   'dest-check': { type: 'string' },
   'expire-quiescent': { type: 'boolean' },
+  'hash-target': { type: 'string' },
+  quic: { type: 'boolean' },
 } as const satisfies ParseArgsConfig['options'];
 
 /** The options of ipvsadm(8) that build a table. */
@@ -41,7 +43,7 @@ const OPTIONS = {
   'fwmark-service': value('f'),
   ipv6: flag('6'),
   scheduler: value('s'),
-  'sched-flags': value('b'),
+  'sched-flags': { type: 'string' },
   persistent: value('p'),
   netmask: value('M'),
   pe: { type: 'string' },
@@ -65,13 +67,19 @@ const DEFAULT_PERSISTENCE_SECONDS = '360';
 
 /** Parses the arguments of ipvsadm in all of their forms: `-At VIP`, `-w3`, `-w=3`, `--weight=3` and `--weight 3`. */
 export function parseRuleOptions(words: readonly string[]): RuleOptions {
-  const args = words.flatMap((word, i) => {
-    const next = words[i + 1] ?? '-';
-    // parseArgs has no optional values. Without one, -b is DPVS's forwarding method.
-    if (/^(-[AE6o]*p|--persistent)$/.test(word) && next.startsWith('-')) return [word, DEFAULT_PERSISTENCE_SECONDS];
-    return word === '-b' && next.startsWith('-') ? '--fullnat' : word;
-  });
-  const { values } = parseArgs({ args, options: OPTIONS, strict: false });
+  // parseArgs has no optional values.
+  const args = words.flatMap((word, i) =>
+    /^(-[AE6o]*p|--persistent)$/.test(word) && (words[i + 1] ?? '-').startsWith('-')
+      ? [word, DEFAULT_PERSISTENCE_SECONDS]
+      : word,
+  );
+  const parse = (options: ParseArgsConfig['options']) => parseArgs({ args, options, strict: false }).values;
+  // For a real server, -b is DPVS's forwarding method. For a service, it has the scheduler flags of kernel LVS.
+  const asServer = parse(OPTIONS);
+  const values =
+    'real-server' in asServer
+      ? asServer
+      : parse({ ...OPTIONS, fullnat: { type: 'boolean' }, 'sched-flags': value('b') });
   return Object.fromEntries(
     Object.entries(values).map(([name, text]) => [name, typeof text === 'string' ? text.replace(/^=/, '') : '']),
   );
@@ -81,8 +89,8 @@ export function usesDpvsOption(options: RuleOptions): boolean {
   return Object.keys(options).some((name) => name in DPVS_OPTIONS);
 }
 
-/** Long options that change nothing in a lab's model. The last two are DPVS's. */
-const IGNORED_OPTIONS = /^(tun-(no|rem)?csum|numeric|hash-target|quic)$/;
+/** Long options that change nothing in a lab's model. */
+const IGNORED_OPTIONS = /^(tun-(no|rem)?csum|numeric)$/;
 
 /** Returns why ipvsadm would refuse the options of a command that adds or edits something, if it would. */
 export function findUsageError(options: RuleOptions): string | undefined {

@@ -64,9 +64,9 @@ const CHECKERS: Readonly<Record<string, BlockKeywords>> = {
 /** Keywords specific to DPVS's keepalived (tools/keepalived/keepalived/check/check_parser.c, DPVS 1.10.2). */
 const DPVS_KEYWORDS = splitKeywords(`
   local_address_group laddr_group_name dpdk_interface syn_proxy deny_address_group daddr_group_name allow_address_group
-  waddr_group_name establish_timeout proxy_protocol expire_quiescent_conn`);
+  waddr_group_name establish_timeout proxy_protocol expire_quiescent_conn quic hash_target`);
 /** Those that a lab file cannot express. */
-const UNSUPPORTED_DPVS_KEYWORDS = splitKeywords('quic hash_target bps limit_proportion vip_bind_dev tunnel_group');
+const UNSUPPORTED_DPVS_KEYWORDS = splitKeywords('bps limit_proportion vip_bind_dev tunnel_group');
 
 const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
   ...CHECKERS,

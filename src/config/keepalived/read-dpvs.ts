@@ -2,16 +2,23 @@
 import { PROXY_VERSIONS } from '../../core/model/keywords.ts';
 import { formatKniName } from '../../core/model/kni.ts';
 import type { DpvsServiceOptions } from '../../core/model/service.ts';
-import { type Address, parseAddress } from '../../core/net/cidr.ts';
+import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import type { ConfiguredAddress, DirectorConfig, SnatConfig, VirtualServerConfig } from './config-model.ts';
+import type {
+  ConfiguredAddress,
+  DirectorConfig,
+  ImportBlocker,
+  SnatConfig,
+  VirtualServerConfig,
+} from './config-model.ts';
 import type { ImportNotes } from './notes.ts';
 import { expandAddressRange, parseAddressRange } from './read-endpoints.ts';
 import type { ConfigLocation } from './source-location.ts';
 import { findLastStatement, findStatements, readStringArg } from './statements.ts';
 import type { ConfigStatement } from './syntax-tree.ts';
 
-/** ESTABLISH_TIMEOUT_MAX. */
+/** ESTABLISH_TIMEOUT_MIN and ESTABLISH_TIMEOUT_MAX. */
+const MIN_ESTABLISHED_SECONDS = 1;
 const MAX_ESTABLISHED_SECONDS = 3600;
 
 /** The keyword that defines a group, and the one with which a service refers to it. */
@@ -20,10 +27,23 @@ const ACCESS_GROUPS = [
   ['allow_address_group', 'waddr_group_name'],
 ] as const;
 
-/** Returns the addresses of a line in an address group, which may be a range. */
+const LIP_GROUP = ['local_address_group', 'laddr_group_name'] as const;
+
+/** Returns the addresses of a line in an address group, which may be a range. keepalived ignores a prefix length. */
 export function readGroupEntry({ tokens: [text = ''] }: ConfigStatement): readonly Address[] {
-  const range = parseAddressRange(text);
+  const range = parseAddressRange(text.replace(/\/\d+$/, ''));
   return range ? expandAddressRange(range) : [];
+}
+
+/** Returns the lines of the group that a service refers to. */
+function findGroupEntries(
+  block: readonly ConfigStatement[],
+  tree: readonly ConfigStatement[],
+  [keyword, reference]: readonly [string, string],
+): readonly ConfigStatement[] {
+  return findStatements(tree, keyword)
+    .filter(({ tokens }) => tokens[1] === readStringArg(block, reference))
+    .flatMap((group) => group.block ?? []);
 }
 
 /** Returns the kernel device of a port: the one that VRRP pairs it with, or else its KNI device. */
@@ -40,11 +60,10 @@ export function toPortAddress(
   return { address, prefix, dev, location, usableAsSource: true, isTracked: false };
 }
 
-/** Reads the ports, LIPs and SNAT services of a configuration. */
+/** Reads the ports and LIPs of a configuration. */
 export function readDpvsNetwork(
   tree: readonly ConfigStatement[],
-  notes: ImportNotes,
-): Pick<DirectorConfig, 'ports' | 'lips' | 'portAddresses' | 'snat'> {
+): Pick<DirectorConfig, 'ports' | 'lips' | 'portAddresses'> {
   const ports = new Map(
     findStatements(tree, 'vrrp_instance').flatMap(({ block = [] }) => {
       const device = readStringArg(block, 'interface');
@@ -59,13 +78,7 @@ export function readDpvsNetwork(
         toPortAddress(lip, getPortDevice(ports, entry.tokens[1] ?? 'dpdk0'), entry.location),
       ),
     );
-  const snat = findStatements(tree, 'virtual_server')
-    .filter(({ tokens }) => tokens[1] === 'match')
-    .flatMap(({ block = [], location }) => {
-      const targets = findStatements(block, 'real_server').map(({ tokens }) => tokens[1] ?? '');
-      return toSnatConfig((key) => readStringArg(block, key === 'proto' ? 'protocol' : key), targets, location, notes);
-    });
-  return { ports, lips: portAddresses.map(({ address }) => address), portAddresses, snat };
+  return { ports, lips: portAddresses.map(({ address }) => address), portAddresses };
 }
 
 /** Builds an SNAT rule from the fields of a match, named as in `ipvsadm -H`. Warns if a lab cannot test it. */
@@ -100,37 +113,58 @@ export function readDpvsOptions(
   tree: readonly ConfigStatement[],
   notes: ImportNotes,
 ): Pick<VirtualServerConfig, 'dpvs' | 'lips'> {
-  const readGroup = (keyword: string, reference: string) =>
-    findStatements(tree, keyword)
-      .filter(({ tokens }) => tokens[1] === readStringArg(block, reference))
-      .flatMap((group) => group.block ?? [])
-      .flatMap((entry) => {
-        const addresses = readGroupEntry(entry);
-        if (addresses.length === 0)
-          notes.warn(entry.location, `${entry.tokens[0]}: the lab cannot tell which addresses these are`);
-        return addresses;
-      });
-  for (const [keyword, reference] of ACCESS_GROUPS) {
-    const { tokens: [, name] = [], location } = findLastStatement(block, reference) ?? {};
-    const names = findStatements(tree, keyword).flatMap(({ tokens }) => tokens[1] ?? []);
-    if (location && name !== undefined && !names.includes(name))
-      notes.addError(
-        location,
-        `there is no ${keyword} "${name}", so DPVS would admit every client; define it or remove this line${didYouMean(name, names)}`,
-      );
-  }
-  const [deny = [], allow = []] = ACCESS_GROUPS.map(([keyword, reference]) =>
-    readGroup(keyword, reference).map(({ text }) => text),
-  );
+  const readGroup = (group: readonly [string, string]) =>
+    findGroupEntries(block, tree, group).flatMap((entry) => {
+      const addresses = readGroupEntry(entry);
+      if (addresses.length === 0 && !entry.tokens[0]?.startsWith('ipset:'))
+        notes.warn(entry.location, `${entry.tokens[0]}: the lab cannot tell which addresses these are`);
+      return addresses;
+    });
+  for (const group of ACCESS_GROUPS) reportIneffectiveGroup(block, tree, group, notes);
+  const [deny = [], allow = []] = ACCESS_GROUPS.map((group) => readGroup(group).map(({ text }) => text));
+  const synproxy = findLastStatement(block, 'syn_proxy');
+  if (synproxy && /^(off|false|no|0|disable)$/i.test(synproxy.tokens[1] ?? ''))
+    notes.remark(synproxy.location, 'syn_proxy takes no value, so this line turns it on; remove it to turn it off');
+  const timeout = findLastStatement(block, 'establish_timeout');
+  const isTooShort = timeout && !(Number.parseInt(timeout.tokens[1] ?? '', 10) >= MIN_ESTABLISHED_SECONDS);
+  if (isTooShort)
+    notes.remark(
+      timeout.location,
+      `keepalived raises this timeout to ${MIN_ESTABLISHED_SECONDS} s, after which idle connections are reset; remove the line for the default`,
+    );
   const dpvs = toDpvsOptions({
-    synproxy: findLastStatement(block, 'syn_proxy') !== undefined,
+    synproxy: synproxy !== undefined,
     expiresQuiescent: findLastStatement(block, 'expire_quiescent_conn') !== undefined,
-    timeoutSeconds: readStringArg(block, 'establish_timeout'),
+    timeoutSeconds: isTooShort ? String(MIN_ESTABLISHED_SECONDS) : timeout?.tokens[1],
     proxyProtocol: readStringArg(block, 'proxy_protocol'),
     deny,
     allow,
   });
-  return { dpvs, lips: readGroup('local_address_group', 'laddr_group_name') };
+  return { dpvs, lips: readGroup(LIP_GROUP) };
+}
+
+/** Rejects an access list that DPVS would not apply as written. */
+function reportIneffectiveGroup(
+  block: readonly ConfigStatement[],
+  tree: readonly ConfigStatement[],
+  [keyword, reference]: readonly [string, string],
+  notes: ImportNotes,
+): void {
+  const { tokens: [, name] = [], location } = findLastStatement(block, reference) ?? {};
+  const names = findStatements(tree, keyword).flatMap(({ tokens }) => tokens[1] ?? []);
+  if (location && name !== undefined && !names.includes(name))
+    notes.addError(
+      location,
+      `there is no ${keyword} "${name}", so DPVS would admit every client; define it or remove this line${didYouMean(name, names)}`,
+    );
+  for (const entry of findGroupEntries(block, tree, [keyword, reference])) {
+    const { address, prefix = 0 } = parseSubnet(entry.tokens[0] ?? '') ?? {};
+    if (address && prefix < (address.family === 4 ? 32 : 128))
+      notes.addError(
+        entry.location,
+        `DPVS's keepalived ignores the prefix length, so this line matches only ${address.text}; use a range or an ipset`,
+      );
+  }
 }
 
 /** The options of a service as keepalived.conf and ipvsadm state them. */
@@ -158,9 +192,32 @@ export function toDpvsOptions({ deny, allow, ...stated }: StatedOptions): DpvsSe
   };
 }
 
-/** Returns why a service with this version of the PROXY protocol cannot be tested, if it cannot. */
-export function explainUntestableProxyProtocol(version = 'disable'): string | undefined {
-  return [...PROXY_VERSIONS, 'disable'].includes(version.toLowerCase())
+/** Returns why a service with these options cannot be tested, if it cannot. */
+export function explainUntestableOptions(options: {
+  readonly proxyProtocol: string | undefined;
+  readonly hashTarget: string | undefined;
+  readonly quic: boolean;
+}): string | undefined {
+  const { proxyProtocol = 'disable', hashTarget, quic } = options;
+  if (quic || hashTarget === 'qid') return "the service is set up for QUIC, which the lab's clients do not send";
+  return [...PROXY_VERSIONS, 'disable'].includes(proxyProtocol.toLowerCase())
     ? undefined
-    : `the lab tests the PROXY protocol ${PROXY_VERSIONS.join(' and ')}, not ${version}`;
+    : `the lab tests the PROXY protocol ${PROXY_VERSIONS.join(' and ')}, not ${proxyProtocol}`;
+}
+
+/** Finds an option or access list of a `virtual_server` that a lab file cannot state. */
+export function findDpvsBlocker(
+  { block = [], location }: ConfigStatement,
+  tree: readonly ConfigStatement[],
+): ImportBlocker | undefined {
+  const ipset = ACCESS_GROUPS.flatMap((group) => findGroupEntries(block, tree, group)).find(({ tokens }) =>
+    tokens[0]?.startsWith('ipset:'),
+  );
+  if (ipset) return { location: ipset.location, text: `this file does not define the addresses of ${ipset.tokens[0]}` };
+  const text = explainUntestableOptions({
+    proxyProtocol: readStringArg(block, 'proxy_protocol'),
+    hashTarget: readStringArg(block, 'hash_target'),
+    quic: findLastStatement(block, 'quic') !== undefined,
+  });
+  return text === undefined ? undefined : { location, text };
 }

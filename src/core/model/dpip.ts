@@ -1,4 +1,4 @@
 /** Returns whether shell code adds an address with dpip, which it may call through a variable, rather than with ip. */
 export function addsAddressWithDpip(code: string): boolean {
-  return /(?<!\bip\s+(-\S+\s+)*)\baddr\s+add\b/.test(code);
+  return /(?<!\bip\s+(-\S+\s+)*)\baddr\s+add\b/.test(code.replaceAll(/(^|\s)#.*/g, ''));
 }

@@ -17,8 +17,20 @@ async function importAndTest(name: string, fixture: string, omitted = /$^/, opti
   return listProblems(report);
 }
 
+/** Imports the keepalived.conf of each director, and lists why the lab does not pass. */
+async function importAndTestPair(name: string, confs: Readonly<Record<string, string>>) {
+  const files = Object.entries(confs).map(([director, text]) => {
+    const file = join(folder, `${name}-${director}.conf`);
+    writeFileSync(file, text);
+    return file;
+  });
+  await runLabOk(['import', ...files, '--dir', join(folder, `dpvs-import-${name}`)]);
+  const [report] = await testLabFiles([join(folder, `dpvs-import-${name}`, 'lab.yaml'), '--bail'], folder);
+  return listProblems(report);
+}
+
 describe.skipIf(drivers.dpvs.checkBuild() !== undefined)('an imported DPVS configuration', () => {
-  it.each(['keepalived.conf', 'snat.conf', 'rules.sh'])('%s passes', async (fixture) =>
+  it.each(['keepalived.conf', 'snat.conf', 'snat-pair.conf', 'rules.sh'])('%s passes', async (fixture) =>
     expect(await importAndTest(fixture.replace('.', '-'), fixture)).toEqual([]),
   );
 
@@ -30,6 +42,12 @@ describe.skipIf(drivers.dpvs.checkBuild() !== undefined)('an imported DPVS confi
     expect(await importAndTest(name, fixture, omitted, ['--bail'])).toContainEqual(expect.stringContaining(check)),
   );
 
+  it('fails after the failover if the backup translates too small a range', async () => {
+    const master = readFileSync('test/fixtures/dpvs/snat-pair.conf', 'utf8');
+    const backup = master.replaceAll('priority 120', 'priority 100').replace('-10.7.0.31', '-10.7.0.23');
+    expect(await importAndTestPair('snat', { master, backup })).toContainEqual(expect.stringMatching(/^snat\.tcp/));
+  });
+
   it('fails if the backup lacks the deny list of the master', async () => {
     const master = readFileSync('test/fixtures/dpvs/keepalived.conf', 'utf8');
     const backup = master
@@ -37,12 +55,7 @@ describe.skipIf(drivers.dpvs.checkBuild() !== undefined)('an imported DPVS confi
       .replace('priority 120', 'priority 100')
       .replace('200-203', '204-207')
       .replaceAll('bindto 10.7.0.1', 'bindto 10.7.0.2');
-    const files = Object.entries({ master, backup }).map(([name, text]) => {
-      writeFileSync(join(folder, `${name}.conf`), text);
-      return join(folder, `${name}.conf`);
-    });
-    await runLabOk(['import', ...files, '--dir', join(folder, 'dpvs-import-pair')]);
-    const [report] = await testLabFiles([join(folder, 'dpvs-import-pair', 'lab.yaml'), '--bail'], folder);
-    expect(listProblems(report)[0]).toMatch(/^table\.access .* allows all and denies none/);
+    const [problem] = await importAndTestPair('deny', { master, backup });
+    expect(problem).toMatch(/^table\.access .* allows all and denies none/);
   });
 });

@@ -1,8 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { getDirectors, getNode } from '../../../../src/core/model/lookup.ts';
+import { getDirectors, getForwardingMode, getNode, getNodeAddresses } from '../../../../src/core/model/lookup.ts';
+import { buildDpvsSetupCommands } from '../../../../src/nodes/drivers/dpvs/commands.ts';
 import { planDpvsNetwork } from '../../../../src/nodes/drivers/dpvs/network.ts';
-import { importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
+import { importFixture, listImportedSteps, tryImportFixture } from '../../../support/import-fixtures.ts';
 
 const readFixture = (name: string) => readFileSync(`test/fixtures/dpvs/${name}`, 'utf8');
 const importDpvsFixture = (name: string) => importFixture({ [name]: readFixture(name) });
@@ -52,6 +53,43 @@ ${lines}
     expect(importScript(loop).lab.services.map(({ realServers }) => realServers.length)).toEqual([3, 1]);
   });
 
+  it.each(['-bw 3', '-bw3', '-b -w 3', '-w 3 -b'])('reads `%s` as Full-NAT with a weight', (options) => {
+    const [service] = importScript(`ipvsadm -at 10.7.0.80:80 -r 10.7.0.22:80 ${options}`).lab.services;
+    expect(service?.realServers.map((r) => [getForwardingMode(service, r), r.weight])).toEqual([
+      ['fnat', 1],
+      ['fnat', 3],
+    ]);
+  });
+
+  it.each([
+    ['no route', '', '198.51.100.10', ['default']],
+    ['a default route', 'dpip route add default via 10.7.0.254 dev dpdk0', '198.51.100.10', []],
+    ['a route to a subnet', 'dpip route add 172.21.0.0/24 via 10.7.0.254 dev dpdk0', '172.21.0.254', []],
+    [
+      'a route that misses the allowed client',
+      'dpip route add 172.21.0.0/24 via 10.7.0.254 dev dpdk0; ipvsadm -Ot 10.7.0.80:80 -2 172.20.0.10',
+      '172.20.0.10',
+      [],
+    ],
+    ['a deny list', 'ipvsadm -Ut 10.7.0.80:80 -k 198.51.100.10', '203.0.113.10', ['default']],
+  ])('with %s gets a matching client and routes', (_, line, client, routes) => {
+    const { lab } = importScript(line);
+    expect(getNodeAddresses(getNode(lab, 'client'))).toEqual([client]);
+    expect(getNode(lab, 'lb1').routes.map(({ to }) => to)).toEqual(routes);
+  });
+
+  it('gets addresses from the lab if only a comment mentions them', () => {
+    const { lab } = importFixture({
+      'rules.sh': `#!/bin/sh
+# net.sh has run dpip addr add
+ipvsadm -At 10.7.0.80:80 -s rr
+ipvsadm -at 10.7.0.80:80 -r 10.7.0.21:80 -b
+ipvsadm -Pt 10.7.0.80:80 -z 10.7.0.200 -F dpdk0`,
+    });
+    const commands = buildDpvsSetupCommands(lab, getNode(lab, 'lb1')).map((command) => command.join(' '));
+    expect(commands).toContain('dpip addr add 10.7.0.80/32 dev dpdk0');
+  });
+
   it('keeps synproxy but not the timeout when it edits a service', () => {
     const [service] = importScript('ipvsadm -E -t 10.7.0.80:80 -s wrr').lab.services;
     expect([service?.scheduler, service?.synproxy, service?.establishedTimeoutMs]).toEqual(['wrr', true, undefined]);
@@ -60,6 +98,7 @@ ${lines}
   it.each([
     ['ipvsadm -E -t 10.7.0.80:81 --dest-check tcp', 'not tcp'],
     ['ipvsadm -E -t 10.7.0.80:81 --proxy-protocol v2-insecure', 'not v2-insecure'],
+    ['ipvsadm -E -t 10.7.0.80:81 -s conhash --hash-target qid', 'QUIC'],
     ['ipvsadm -U -t 10.7.0.80:81 -k ipset:other', 'ipset other'],
     ['dpip ipset add bad 10.7.0.70/32 nomatch; ipvsadm -U -t 10.7.0.80:81 -k ipset:bad', 'ipset bad'],
   ])('with `%s` has that service reported as untested', (line, reason) => {
@@ -69,7 +108,50 @@ ${lines}
   });
 });
 
+describe('SNAT in a keepalived.conf', () => {
+  it('is tested on the backup', () =>
+    expect(listImportedSteps(importDpvsFixture('snat-pair.conf')).join(', ')).toContain(
+      'lb1: svc stop keepalived, master lb2, snat, lb1: svc start keepalived',
+    ));
+
+  it('keeps the timing of its health check, which alpha waits for', () => {
+    const text = readFixture('snat.conf')
+      .replace('oif', 'alpha\n    $&')
+      .replace('weight 4', 'MISC_CHECK {\n misc_path /usr/bin/true\n }');
+    const { lab, warnings } = importFixture({ 'snat.conf': text });
+    expect([lab.snat, warnings]).toMatchObject([[{ alpha: true, health: { intervalMs: 60_000 } }], []]);
+  });
+});
+
 describe('a keepalived.conf of DPVS', () => {
+  const conf = readFixture('keepalived.conf');
+
+  it('is rejected if a deny group has a subnet, which DPVS reads as one address', () =>
+    expect(tryImportFixture({ 'keepalived.conf': conf.replace('198.51.100.66', '198.51.100.64/28') })).toContain(
+      'matches only 198.51.100.64;',
+    ));
+
+  it('is rejected if the backup has the same LIP', () => {
+    const backup = conf.replace('priority 120', 'priority 100').replace('200-203', '203-206');
+    expect(tryImportFixture({ 'a.conf': conf, 'b.conf': backup })).toMatch(/10\.7\.0\.203 is also a LIP of .*a\.conf/);
+  });
+
+  it.each([
+    ['198.51.100.66', 'ipset:attackers', 'ipset:attackers'],
+    ['syn_proxy', 'hash_target qid', 'QUIC'],
+    ['syn_proxy', 'quic', 'QUIC'],
+  ])('has its service reported as untested if %s becomes %s', (before, after, reason) => {
+    const { lab, warnings } = importFixture({ 'keepalived.conf': conf.replace(before, after) });
+    expect([lab.services, warnings]).toEqual([[], expect.arrayContaining([expect.stringContaining(reason)])]);
+  });
+
+  it('is read as keepalived reads it where a value has no effect', () => {
+    const text = conf.replace('syn_proxy', '$& off').replace('establish_timeout 60', 'establish_timeout 0');
+    const { lab, warnings } = importFixture({ 'keepalived.conf': text });
+    expect(lab.services).toMatchObject([{ synproxy: true, establishedTimeoutMs: 1000 }]);
+    expect(warnings.join('\n')).toMatch(/this line turns it on.*raises this timeout to 1 s/s);
+  });
+
   it('is rejected if a service refers to an undefined deny group', () => {
     const text = readFixture('keepalived.conf').replace('daddr_group_name unwanted', 'daddr_group_name unwantd');
     expect(tryImportFixture({ 'keepalived.conf': text })).toMatch(/no deny_address_group "unwantd".*"unwanted"/);
