@@ -8,7 +8,6 @@ import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import { toServedProtocol } from '../resolve/app.ts';
 import { listImportedLips } from './build-services.ts';
 import { addSnatHosts } from './build-snat.ts';
-import { listClientRoutes } from './client-segment.ts';
 import type { ImportContext } from './context.ts';
 import { findHighestPriorityMember, type ImportedDirector } from './directors.ts';
 import { type ImportSection, toYamlMap, unwrapSingle } from './document.ts';
@@ -153,11 +152,12 @@ function listDirectorRoutes(
   { topology }: ImportContext,
 ): readonly RouteEntry[] {
   const subnets = (topology.directors.get(name) ?? []).map((a) => a.subnet);
-  // A default route would hide a mistake in these.
-  const scriptRoutes = listClientRoutes(config, topology.router);
+  // A DPVS script that has routes and names its clients must reach them without the lab's default route.
+  const namesClients = config.tree.length === 0 && config.services.some(({ dpvs }) => dpvs.allow);
+  const scriptGateways = namesClients ? config.gateways : [];
   const routes = [
     ...[4, 6]
-      .filter((family) => !scriptRoutes.some(({ via }) => via.family === family))
+      .filter((family) => !scriptGateways.some((gateway) => gateway.family === family))
       .flatMap((family) => topology.router.find((a) => a.address.family === family && subnets.includes(a.subnet)) ?? [])
       .map((a) => toDefaultRoute(a.address)),
     ...topology.backendRouters.flatMap(({ front, back }) =>

@@ -111,7 +111,7 @@ function buildRealServer(
 }
 
 /** Adds the health check and the settings that depend on it. */
-export function addHealthSettings(section: ImportSection, service: VirtualServerConfig, context: ImportContext): void {
+function addHealthSettings(section: ImportSection, service: VirtualServerConfig, context: ImportContext): void {
   const { quorum, sorry, haSuspendLocation } = service;
   const health = section.isPartExcluded('health') ? undefined : buildImportedHealth(service, context.notes);
   if (!health) {

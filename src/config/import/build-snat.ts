@@ -1,6 +1,6 @@
 import { type Address, subnetContains } from '../../core/net/cidr.ts';
 import { getPortDevice } from '../keepalived/read-dpvs.ts';
-import { addHealthSettings } from './build-services.ts';
+import { formatLabDuration } from '../keepalived/time-format.ts';
 import type { ImportContext } from './context.ts';
 import { type ImportListItem, type ImportSection, toYamlMap } from './document.ts';
 import { findInferredSegment, formatInferredSubnet } from './segments.ts';
@@ -28,8 +28,7 @@ export function addSnatHosts(nodes: ImportSection, { topology, instances, input 
   }
 }
 
-export function addImportedSnat(root: ImportSection, context: ImportContext): void {
-  const { topology, input } = context;
+export function addImportedSnat(root: ImportSection, { topology, input, instances }: ImportContext): void {
   const [director] = input.directors;
   if (!director || topology.snat.length === 0) return;
   const findSegment = (port: string | undefined) =>
@@ -38,7 +37,7 @@ export function addImportedSnat(root: ImportSection, context: ImportContext): vo
       ?.name;
   const section = root.addSection('snat');
   for (const rule of topology.snat) {
-    const { source, destination, iif, oif, to, location, service } = rule.config;
+    const { source, destination, iif, oif, to, location, alphaCheck } = rule.config;
     const value = {
       from: formatInferredSubnet(getCoveringSubnet(source)),
       to: to.text,
@@ -48,12 +47,13 @@ export function addImportedSnat(root: ImportSection, context: ImportContext): vo
       protocols: rule.protocols,
       inside: `${rule.name}-in`,
       outside: `${rule.name}-out`,
+      health: alphaCheck && { misc: alphaCheck.command, interval: formatLabDuration(alphaCheck.intervalMs) },
+      alpha: alphaCheck && true,
     };
-    const isFloating = context.instances.some(({ instance }) => instance.vips.some((v) => v.address.text === to.text));
-    const guesses = service && !isFloating ? [`${director.name} always has ${to.text}, with a port pool (sapool)`] : [];
-    const entry = section.addSection(rule.name, { origin: { kind: 'lab', name: rule.name }, location, guesses });
-    for (const [key, setting] of Object.entries(value)) entry.add(key, setting);
-    if (service) addHealthSettings(entry, service, context);
+    const isFloating = instances.some(({ instance }) => instance.vips.some(({ address }) => address.text === to.text));
+    const isAddedByLab = !isFloating && director.config.tree.length > 0;
+    const guesses = isAddedByLab ? [`${director.name} always has ${to.text}, with a port pool (sapool)`] : [];
+    section.add(rule.name, value, { location, guesses });
   }
 }
 

@@ -1,13 +1,5 @@
-import {
-  getHostRange,
-  isInNetwork,
-  parseAddress,
-  parseSubnet,
-  type Subnet,
-  subnetContains,
-  toNetwork,
-} from '../../core/net/cidr.ts';
-import type { DirectorConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
+import { getHostRange, isInNetwork, parseAddress, type Subnet, toNetwork } from '../../core/net/cidr.ts';
+import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import {
   type AddressAssignment,
   findInferredSegment,
@@ -21,27 +13,14 @@ const CLIENT_SUBNETS = {
   6: ['2001:db8:ffff::/64', 'fd00:ffff::/64'],
 } as const;
 
-/** Lists the routes of a DPVS script that lead through the router, other than those to real servers. */
-export function listClientRoutes({ dpvsRoutes, services }: DirectorConfig, router: readonly AddressAssignment[]) {
-  const servers = services.flatMap((s) => s.realServers.map(({ address }) => address));
-  return dpvsRoutes.filter(({ to, via }) => {
-    const subnet = parseSubnet(to);
-    const isForServers = servers.some((a) => a.text === to || (subnet?.prefix && subnetContains(subnet, a)));
-    return !isForServers && router.some(({ address }) => address.text === via.text);
-  });
-}
-
-/**
- * Adds the segment of a client that is behind the router to `segments`, and returns the addresses of both on it.
- * @param routed The destinations that the directors route through the router.
- */
+/** Adds the segment of a client that is behind the router to `segments`, and returns the addresses of both on it. */
 export function addClientSegment(
   segments: InferredSegment[],
   services: readonly VirtualServerConfig[],
-  routed: readonly string[],
 ): { readonly client: readonly AddressAssignment[]; readonly gateway: readonly AddressAssignment[] } {
   const families = [...new Set(services.map((s) => s.vip.family))].sort();
   const denied = services.flatMap(({ dpvs }) => dpvs.deny ?? []);
+  const countDenied = (cidr: string) => denied.filter((entry) => isInNetwork(entry.replace(/\/.*/, ''), cidr)).length;
   const gateway: AddressAssignment[] = [];
   const segment: InferredSegment = {
     name: 'outside',
@@ -50,13 +29,16 @@ export function addClientSegment(
     devices: new Map(),
   };
   const client = families.flatMap((family): AddressAssignment[] => {
-    // The client must be on the allow list, if there is one, and the directors need a route to it.
-    const allowed = [...services.flatMap(({ dpvs }) => dpvs.allow ?? []), ...routed.filter((to) => !to.endsWith('/0'))]
-      .flatMap((entry) => parseAddress(entry.includes('/') ? getHostRange(entry).last : entry) ?? [])
+    // The client must be on the allow list, if there is one.
+    const allowed = services
+      .flatMap(
+        ({ dpvs }) =>
+          dpvs.allow?.flatMap((entry) => parseAddress(entry.includes('/') ? getHostRange(entry).last : entry) ?? []) ??
+          [],
+      )
       .find((address) => address.family === family && !findInferredSegment(segments, address));
     const known = segments.flatMap((seg) => seg.subnets);
-    const isDenied = (cidr: string) => Number(denied.some((entry) => isInNetwork(entry.replace(/\/.*/, ''), cidr)));
-    const candidates = CLIENT_SUBNETS[family].toSorted((a, b) => isDenied(a) - isDenied(b));
+    const candidates = CLIENT_SUBNETS[family].toSorted((a, b) => countDenied(a) - countDenied(b));
     const subnet = allowed ? guessSubnet(allowed, known) : findUnusedSubnet(candidates, segments);
     segment.subnets.push(subnet);
     const clientAddress = allowed ?? parseAddress(formatHostAddress(subnet, 10n));

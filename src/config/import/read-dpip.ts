@@ -1,6 +1,6 @@
 import { formatKniName } from '../../core/model/kni.ts';
 import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
-import type { ConfiguredAddress, DirectorConfig } from '../keepalived/config-model.ts';
+import type { ConfiguredAddress } from '../keepalived/config-model.ts';
 import { toPortAddress } from '../keepalived/read-dpvs.ts';
 import type { ConfigLocation } from '../keepalived/source-location.ts';
 
@@ -9,7 +9,7 @@ export interface DpipSetup {
   readonly addresses: ConfiguredAddress[];
   /** Directly connected networks. */
   readonly networks: ConfiguredAddress[];
-  readonly routes: DirectorConfig['dpvsRoutes'][number][];
+  readonly gateways: Address[];
   /** The entries of each ipset. */
   readonly ipsets: Map<string, string[]>;
 }
@@ -23,7 +23,7 @@ export function parseDpipCommand(command: string): readonly string[] | undefined
 export function readDpipCommands(
   commands: readonly { readonly text: string; readonly location: ConfigLocation }[],
 ): DpipSetup {
-  const setup: DpipSetup = { addresses: [], networks: [], routes: [], ipsets: new Map() };
+  const setup: DpipSetup = { addresses: [], networks: [], gateways: [], ipsets: new Map() };
   for (const { text, location } of commands) {
     const [object, action, target = '', ...words] = parseDpipCommand(text) ?? [];
     if (action !== 'add') continue;
@@ -40,7 +40,7 @@ export function readDpipCommands(
       ]);
     else if (object === 'addr' && address) setup.addresses.push(onPort(address, subnet?.prefix));
     else if (object === 'route' && gateway) {
-      setup.routes.push({ to: target, via: gateway });
+      setup.gateways.push(gateway);
       setup.networks.push(onPort(gateway));
     } else if (object === 'route' && address) setup.networks.push(onPort(address, subnet?.prefix));
   }

@@ -261,13 +261,16 @@ function reportSharedSources(sources: readonly DirectorSource[], notes: ImportNo
 
 /** Rejects a LIP that two directors have. The backup would answer ARP requests for it too (DPVS tutorial, keepalived). */
 function reportSharedLips(sources: readonly DirectorSource[], notes: ImportNotes): void {
-  for (const [i, { config }] of sources.entries())
-    for (const { config: other } of config.driver ? sources.slice(0, i) : []) {
-      const lip = config.portAddresses.find(({ address }) => other.lips.some(({ text }) => text === address.text));
-      if (lip)
+  const owners = new Map<string, DirectorConfig>();
+  for (const { config } of sources.filter((source) => source.config.driver))
+    for (const { lips, location } of config.services) {
+      for (const { text } of lips) owners.set(text, owners.get(text) ?? config);
+      const lip = lips.find(({ text }) => owners.get(text) !== config);
+      const owner = lip && owners.get(lip.text);
+      if (owner)
         notes.addError(
-          lip.location,
-          `${lip.address.text} is also a LIP of the director in ${toDisplayPath(other.file)}, so replies can reach the backup; give each director its own LIPs`,
+          location,
+          `${lip.text} is also a LIP of the director in ${toDisplayPath(owner.file)}, so replies can reach the backup; give each director its own LIPs`,
         );
     }
 }

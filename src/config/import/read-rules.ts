@@ -128,7 +128,7 @@ export function readIpvsadmRules(
         ? `ignored "${first.text.slice(0, 60)}": it does not add a service or real server`
         : `ignored "${first.text.slice(0, 60)}" and ${pluralize(more.length, 'more line')}: they do not add a service or real server`,
     );
-  const { addresses, networks, routes, ipsets } = readDpipCommands(rules);
+  const { addresses, networks, gateways, ipsets } = readDpipCommands(rules);
   const isSnat = ({ rule }: TableEntry) => rule.service?.protocol === 'match';
   const entries = [...table.values()];
   const services = entries
@@ -145,8 +145,7 @@ export function readIpvsadmRules(
     trackers: new Map(),
     staticAddresses: addresses.filter((address) => !isVip(address)),
     checkSources: [],
-    gateways: routes.map(({ via }) => via),
-    dpvsRoutes: routes,
+    gateways,
     lips: [...new Map(lips.map(({ address }) => [address.text, address])).values()],
     portAddresses: [...addresses.filter(isVip), ...networks, ...(isRun ? lips : [])],
     ports: new Map(),
@@ -194,9 +193,20 @@ function findImportBlocker({ rule, lists }: TableEntry, ipsets: DpipSetup['ipset
     if (name !== undefined && !ipsets.get(name)?.every((entry) => parseSubnet(entry) ?? parseAddress(entry)))
       return { location, text: `this file does not define the ipset ${name} as a list of addresses and subnets` };
   }
-  const { 'dest-check': check = 'default', 'proxy-protocol': proxyProtocol, 'hash-target': hashTarget } = rule.options;
+  const {
+    'dest-check': check = 'default',
+    'proxy-protocol': proxyProtocol,
+    'hash-target': hashTarget,
+    scheduler,
+  } = rule.options;
   const text = ['default', 'disable'].includes(check)
-    ? explainUntestableOptions({ proxyProtocol, hashTarget, quic: 'quic' in rule.options })
+    ? explainUntestableOptions({
+        protocol: rule.service?.protocol,
+        scheduler,
+        proxyProtocol,
+        hashTarget,
+        quic: 'quic' in rule.options,
+      })
     : `the lab tests --dest-check default, not ${check}`;
   return text === undefined ? undefined : { location: rule.location, text };
 }

@@ -63,7 +63,11 @@ export function inferSnatRules(
     const { source, destination, to } = config;
     const inside = allocate(getSampleAddress(source), source);
     const outside = allocate(destination ? getSampleAddress(destination) : to, destination);
-    const protocols = [...new Set(configs.filter((other) => getKey(other) === getKey(config)).map((c) => c.protocol))];
-    return inside && outside ? { name: `snat${i + 1}`, config, protocols, inside, outside } : [];
+    const group = configs.filter((other) => getKey(other) === getKey(config));
+    const protocols = [...new Set(group.map((c) => c.protocol))];
+    const [alphaCheck] = group.flatMap((c) => c.alphaCheck ?? []).toSorted((a, b) => b.intervalMs - a.intervalMs);
+    return inside && outside
+      ? { name: `snat${i + 1}`, config: { ...config, alphaCheck }, protocols, inside, outside }
+      : [];
   });
 }

@@ -4,7 +4,7 @@ import { type Address, isLoopback, type Subnet, subnetContains, toNetwork } from
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import { AddressAllocator } from './address-allocator.ts';
-import { addClientSegment, listClientRoutes } from './client-segment.ts';
+import { addClientSegment } from './client-segment.ts';
 import type { ImportedDirector } from './directors.ts';
 import { type InferredServer, inferServers, listServers } from './infer-servers.ts';
 import type { ImportInput, NamedVirtualServer } from './input.ts';
@@ -107,14 +107,9 @@ class TopologyBuilder {
     const backendRouters = [...this.#backendGateways].flatMap(([segment, via]) =>
       this.#buildBackendRouter(segment, via),
     );
-    const clientRoutes = directors.flatMap(({ config }) => listClientRoutes(config, router));
     const { client, gateway } =
       this.#services.length > 0
-        ? addClientSegment(
-            this.#segments,
-            this.#services,
-            clientRoutes.map(({ to }) => to),
-          )
+        ? addClientSegment(this.#segments, this.#services)
         : { client: this.#placeOnLinkClients(), gateway: [] };
     nameSegments(this.#segments, this.#services.length === 0 ? this.#vips : this.#services.map((s) => s.vip));
     const servers = inferServers(this.#services, machines, this.#segments, directorAddresses);

@@ -23,8 +23,6 @@ export interface DirectorConfig {
   readonly checkSources: readonly Address[];
   /** Gateways of the routes that keepalived sets. */
   readonly gateways: readonly Address[];
-  /** The routes through a gateway that a script adds to DPVS. `to` is a subnet, an address or `default`. */
-  readonly dpvsRoutes: readonly { readonly to: string; readonly via: Address }[];
   /** Local addresses of Full-NAT (DPVS). */
   readonly lips: readonly Address[];
   /** Addresses and networks on the ports of DPVS, other than the director's own. `dev` is the port's kernel device. */
@@ -62,8 +60,8 @@ export interface SnatConfig {
   readonly iif: string | undefined;
   readonly oif: string;
   readonly to: Address;
-  /** The health check and quorum of a keepalived.conf, read as those of a service whose VIP is `to`. */
-  readonly service?: VirtualServerConfig | undefined;
+  /** With `alpha`, the MISC_CHECK that must succeed before the address is used. */
+  readonly alphaCheck?: { readonly command: string; readonly intervalMs: number } | undefined;
 }
 
 export interface MailServerConfig {

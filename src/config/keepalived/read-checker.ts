@@ -44,6 +44,9 @@ export interface CheckerDefaults {
   readonly addresses: readonly string[];
 }
 
+/** keepalived's default health check interval. */
+export const DEFAULT_DELAY_LOOP_MS = 60_000;
+
 /** Reads the checkers of a real server. */
 export function readCheckers(
   serverBlock: readonly ConfigStatement[],

@@ -6,7 +6,7 @@ import type { FirewallMark } from './marks.ts';
 import type { ImportNotes } from './notes.ts';
 import type { PreprocessedConfig } from './preprocessor.ts';
 import { readDpvsNetwork } from './read-dpvs.ts';
-import { findReferencedMarks, readSnatServers, readVirtualServers } from './read-service.ts';
+import { findReferencedMarks, readVirtualServers } from './read-service.ts';
 import { readTrackers } from './read-trackers.ts';
 import { readSyncGroups, readVrrpGlobals, readVrrpInstance } from './read-vrrp.ts';
 import { findLastStatement, findStatements, getCommandProgram, readAddressBlock, stripShell } from './statements.ts';
@@ -66,9 +66,7 @@ export function readDirectorConfig(
       .flatMap(({ tokens }) => parseAddress(tokens[1] ?? '') ?? [])
       .filter(({ text }) => !instances.some(({ vips }) => vips.some(({ address }) => address.text === text))),
     gateways: findGateways([tree, ...findStatements(tree, 'vrrp_instance').map((s) => s.block ?? [])]),
-    dpvsRoutes: [],
-    ...readDpvsNetwork(driver ? tree : []),
-    snat: readSnatServers(driver ? tree : [], notes),
+    ...readDpvsNetwork(driver ? tree : [], notes),
     timeouts:
       timeouts.length > 0
         ? { tcpMs: readTimeoutMs('tcp', 900), finMs: readTimeoutMs('tcpfin', 120), udpMs: readTimeoutMs('udp', 300) }

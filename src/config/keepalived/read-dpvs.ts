@@ -12,9 +12,10 @@ import type {
   VirtualServerConfig,
 } from './config-model.ts';
 import type { ImportNotes } from './notes.ts';
+import { DEFAULT_DELAY_LOOP_MS } from './read-checker.ts';
 import { expandAddressRange, parseAddressRange } from './read-endpoints.ts';
 import type { ConfigLocation } from './source-location.ts';
-import { findLastStatement, findStatements, readStringArg } from './statements.ts';
+import { findLastStatement, findStatements, isKeywordEnabled, readDurationArgMs, readStringArg } from './statements.ts';
 import type { ConfigStatement } from './syntax-tree.ts';
 
 /** ESTABLISH_TIMEOUT_MIN and ESTABLISH_TIMEOUT_MAX. */
@@ -60,10 +61,11 @@ export function toPortAddress(
   return { address, prefix, dev, location, usableAsSource: true, isTracked: false };
 }
 
-/** Reads the ports and LIPs of a configuration. */
+/** Reads the ports, LIPs and SNAT services of a configuration. */
 export function readDpvsNetwork(
   tree: readonly ConfigStatement[],
-): Pick<DirectorConfig, 'ports' | 'lips' | 'portAddresses'> {
+  notes: ImportNotes,
+): Pick<DirectorConfig, 'ports' | 'lips' | 'portAddresses' | 'snat'> {
   const ports = new Map(
     findStatements(tree, 'vrrp_instance').flatMap(({ block = [] }) => {
       const device = readStringArg(block, 'interface');
@@ -78,7 +80,22 @@ export function readDpvsNetwork(
         toPortAddress(lip, getPortDevice(ports, entry.tokens[1] ?? 'dpdk0'), entry.location),
       ),
     );
-  return { ports, lips: portAddresses.map(({ address }) => address), portAddresses };
+  const snat = findStatements(tree, 'virtual_server')
+    .filter(({ tokens }) => tokens[1] === 'match')
+    .flatMap(({ block = [], location }) => {
+      const targets = findStatements(block, 'real_server').map(({ tokens }) => tokens[1] ?? '');
+      const getField = (key: string) => readStringArg(block, key === 'proto' ? 'protocol' : key);
+      const alphaCheck = readAlphaCheck(block, notes);
+      return toSnatConfig(getField, targets, location, notes).map((config) => ({ ...config, alphaCheck }));
+    });
+  return { ports, lips: portAddresses.map(({ address }) => address), portAddresses, snat };
+}
+
+function readAlphaCheck(block: readonly ConfigStatement[], notes: ImportNotes): SnatConfig['alphaCheck'] {
+  const check = findLastStatement(findLastStatement(block, 'real_server')?.block ?? [], 'MISC_CHECK')?.block ?? [];
+  const command = readStringArg(check, 'misc_path');
+  if (command === undefined || !isKeywordEnabled(block, 'alpha')) return undefined;
+  return { command, intervalMs: readDurationArgMs([...block, ...check], notes, 'delay_loop') ?? DEFAULT_DELAY_LOOP_MS };
 }
 
 /** Builds an SNAT rule from the fields of a match, named as in `ipvsadm -H`. Warns if a lab cannot test it. */
@@ -194,12 +211,15 @@ export function toDpvsOptions({ deny, allow, ...stated }: StatedOptions): DpvsSe
 
 /** Returns why a service with these options cannot be tested, if it cannot. */
 export function explainUntestableOptions(options: {
+  readonly protocol: string | undefined;
+  readonly scheduler: string | undefined;
   readonly proxyProtocol: string | undefined;
   readonly hashTarget: string | undefined;
   readonly quic: boolean;
 }): string | undefined {
-  const { proxyProtocol = 'disable', hashTarget, quic } = options;
-  if (quic || hashTarget === 'qid') return "the service is set up for QUIC, which the lab's clients do not send";
+  const { protocol = 'udp', scheduler, proxyProtocol = 'disable', hashTarget, quic } = options;
+  if (protocol === 'udp' && (quic || (scheduler === 'conhash' && hashTarget === 'qid')))
+    return "the service is set up for QUIC, which the lab's clients do not send";
   return [...PROXY_VERSIONS, 'disable'].includes(proxyProtocol.toLowerCase())
     ? undefined
     : `the lab tests the PROXY protocol ${PROXY_VERSIONS.join(' and ')}, not ${proxyProtocol}`;
@@ -215,6 +235,8 @@ export function findDpvsBlocker(
   );
   if (ipset) return { location: ipset.location, text: `this file does not define the addresses of ${ipset.tokens[0]}` };
   const text = explainUntestableOptions({
+    protocol: readStringArg(block, 'protocol')?.toLowerCase(),
+    scheduler: findLastStatement(block, 'lb_algo', 'lvs_sched')?.tokens[1],
     proxyProtocol: readStringArg(block, 'proxy_protocol'),
     hashTarget: readStringArg(block, 'hash_target'),
     quic: findLastStatement(block, 'quic') !== undefined,

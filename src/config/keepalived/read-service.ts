@@ -5,20 +5,14 @@ import { modes } from '../../core/modes/index.ts';
 import { isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { findClosestMatch } from '../../core/text/suggest.ts';
 import { findModeByMethodName } from '../../nodes/drivers/methods.ts';
-import type {
-  ImportBlocker,
-  ImportedTunnel,
-  RealServerConfig,
-  SnatConfig,
-  VirtualServerConfig,
-} from './config-model.ts';
+import type { ImportBlocker, ImportedTunnel, RealServerConfig, VirtualServerConfig } from './config-model.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
 import type { FirewallMark } from './marks.ts';
 import type { ImportNotes } from './notes.ts';
-import { type CheckerDefaults, readCheckers } from './read-checker.ts';
-import { findDpvsBlocker, readDpvsOptions, toSnatConfig } from './read-dpvs.ts';
-import { resolveEndpoints, type ServiceEndpoint } from './read-endpoints.ts';
+import { type CheckerDefaults, DEFAULT_DELAY_LOOP_MS, readCheckers } from './read-checker.ts';
+import { findDpvsBlocker, readDpvsOptions } from './read-dpvs.ts';
+import { type EndpointSources, resolveEndpoints } from './read-endpoints.ts';
 import {
   findLastStatement,
   findStatements,
@@ -31,14 +25,12 @@ import {
 import type { ConfigStatement } from './syntax-tree.ts';
 import { parseTunnelOptions } from './tunnels.ts';
 
-/** keepalived's default health check interval and connection timeout. */
-const DEFAULT_DELAY_LOOP_MS = 60_000;
+/** keepalived's default connection timeout. */
 const DEFAULT_CONNECT_TIMEOUT_MS = 5000;
 /** Like the kernel, keepalived defaults to UDP (validate_check_config in check_data.c). */
 const DEFAULT_PROTOCOL = 'udp';
 /** The keywords that set the forwarding method (keepalived.conf(5)). */
 const METHOD_KEYWORDS = ['lvs_method', 'lb_kind'];
-const MATCH_KEYWORDS = [...METHOD_KEYWORDS, 'src-range', 'dst-range', 'iif', 'oif'];
 const DEFAULT_MODE = requireDefined(findModeByMethodName('NAT'), 'mode of lvs_method NAT');
 /** Used when the scheduler is missing or unknown (lbalgo_handler in check/check_parser.c). */
 const DEFAULT_SCHEDULER: Scheduler = 'wlc';
@@ -56,9 +48,7 @@ export function readVirtualServers(
     groups: new Map(findStatements(tree, 'virtual_server_group').map((g) => [g.tokens[1] ?? '', g])),
   };
   const services = mergeServices(
-    findStatements(tree, 'virtual_server').flatMap((statement) =>
-      readVirtualServer(statement, tree, resolveEndpoints(statement, sources, notes), notes),
-    ),
+    findStatements(tree, 'virtual_server').flatMap((statement) => readVirtualServer(statement, tree, sources, notes)),
   );
   const serverAddresses = new Set<string>();
   const firstOverLimit = services.find(({ realServers: servers }) => {
@@ -74,27 +64,6 @@ export function readVirtualServers(
       `this service and the following ones were not imported: ${describeImportLimit(IMPORT_LIMITS.services, 'services')}`,
     );
   return services.slice(0, IMPORT_LIMITS.services);
-}
-
-/** Reads the `virtual_server match` blocks of DPVS. */
-export function readSnatServers(tree: readonly ConfigStatement[], notes: ImportNotes): readonly SnatConfig[] {
-  return findStatements(tree, 'virtual_server')
-    .filter(({ tokens }) => tokens[1] === 'match')
-    .flatMap((statement) => {
-      const { block = [], location } = statement;
-      const getField = (key: string) => readStringArg(block, key === 'proto' ? 'protocol' : key);
-      const targets = findStatements(block, 'real_server').map(({ tokens }) => tokens[1] ?? '');
-      const monitoring = block.filter(({ tokens: [keyword = ''] }) => !MATCH_KEYWORDS.includes(keyword));
-      return toSnatConfig(getField, targets, location, notes).map((snat) => ({
-        ...snat,
-        service: readVirtualServer(
-          { ...statement, block: monitoring },
-          tree,
-          [{ address: snat.to, port: 0 }],
-          notes,
-        )[0],
-      }));
-    });
 }
 
 /** Merges blocks for the same service. The kernel keeps the first one's settings, and gets the real servers of all. */
@@ -127,11 +96,12 @@ export function findReferencedMarks(tree: readonly ConfigStatement[]): readonly 
 function readVirtualServer(
   statement: ConfigStatement,
   tree: readonly ConfigStatement[],
-  endpoints: readonly ServiceEndpoint[],
+  sources: EndpointSources,
   notes: ImportNotes,
 ): readonly VirtualServerConfig[] {
   const { location } = statement;
   const block = omitRejectedZeros(statement, notes);
+  const endpoints = resolveEndpoints(statement, sources, notes);
   if (endpoints.length === 0) return [];
   reportUnsupportedKeywords('virtual_server', block, notes);
   const { mode, tunnel } = readForwardingMethod(block, { mode: DEFAULT_MODE, tunnel: undefined }, notes);

@@ -63,11 +63,10 @@ ${lines}
 
   it.each([
     ['no route', '', '198.51.100.10', ['default']],
-    ['a default route', 'dpip route add default via 10.7.0.254 dev dpdk0', '198.51.100.10', []],
-    ['a route to a subnet', 'dpip route add 172.21.0.0/24 via 10.7.0.254 dev dpdk0', '172.21.0.254', []],
+    ['a route to a subnet', 'dpip route add 172.21.0.0/24 via 10.7.0.254 dev dpdk0', '198.51.100.10', ['default']],
     [
       'a route that misses the allowed client',
-      'dpip route add 172.21.0.0/24 via 10.7.0.254 dev dpdk0; ipvsadm -Ot 10.7.0.80:80 -2 172.20.0.10',
+      'dpip route add 10.0.0.0/8 via 10.7.0.254 dev dpdk0; ipvsadm -Ot 10.7.0.80:80 -2 172.20.0.10',
       '172.20.0.10',
       [],
     ],
@@ -98,7 +97,6 @@ ipvsadm -Pt 10.7.0.80:80 -z 10.7.0.200 -F dpdk0`,
   it.each([
     ['ipvsadm -E -t 10.7.0.80:81 --dest-check tcp', 'not tcp'],
     ['ipvsadm -E -t 10.7.0.80:81 --proxy-protocol v2-insecure', 'not v2-insecure'],
-    ['ipvsadm -E -t 10.7.0.80:81 -s conhash --hash-target qid', 'QUIC'],
     ['ipvsadm -U -t 10.7.0.80:81 -k ipset:other', 'ipset other'],
     ['dpip ipset add bad 10.7.0.70/32 nomatch; ipvsadm -U -t 10.7.0.80:81 -k ipset:bad', 'ipset bad'],
   ])('with `%s` has that service reported as untested', (line, reason) => {
@@ -118,7 +116,7 @@ describe('SNAT in a keepalived.conf', () => {
     const text = readFixture('snat.conf')
       .replace('oif', 'alpha\n    $&')
       .replace('weight 4', 'MISC_CHECK {\n misc_path /usr/bin/true\n }');
-    const { lab, warnings } = importFixture({ 'snat.conf': text });
+    const { lab, warnings } = importFixture({ 'snat.conf': readFixture('snat.conf').replace('TCP', 'UDP') + text });
     expect([lab.snat, warnings]).toMatchObject([[{ alpha: true, health: { intervalMs: 60_000 } }], []]);
   });
 });
@@ -136,11 +134,25 @@ describe('a keepalived.conf of DPVS', () => {
     expect(tryImportFixture({ 'a.conf': conf, 'b.conf': backup })).toMatch(/10\.7\.0\.203 is also a LIP of .*a\.conf/);
   });
 
+  it('is accepted if the backup only shares a LIP group that no service uses', () => {
+    const master = `${conf}local_address_group spare {\n 10.7.0.250 dpdk0\n}\n`;
+    const backup = master
+      .replace('priority 120', 'priority 100')
+      .replace('200-203', '204-207')
+      .replaceAll('bindto 10.7.0.1', 'bindto 10.7.0.2');
+    expect(importFixture({ 'a.conf': master, 'b.conf': backup }).lab.services).toHaveLength(1);
+  });
+
+  it('keeps a TCP service with hash_target, which DPVS ignores there', () => {
+    const text = conf.replace('syn_proxy', 'hash_target qid');
+    expect(importFixture({ 'keepalived.conf': text }).lab.services).toHaveLength(1);
+  });
+
   it.each([
     ['198.51.100.66', 'ipset:attackers', 'ipset:attackers'],
-    ['syn_proxy', 'hash_target qid', 'QUIC'],
-    ['syn_proxy', 'quic', 'QUIC'],
-  ])('has its service reported as untested if %s becomes %s', (before, after, reason) => {
+    ['protocol TCP', 'protocol UDP\nlb_algo conhash\nhash_target qid', 'QUIC'],
+    ['protocol TCP', 'protocol UDP\nquic', 'QUIC'],
+  ])('has its service reported as untested if %s becomes %j', (before, after, reason) => {
     const { lab, warnings } = importFixture({ 'keepalived.conf': conf.replace(before, after) });
     expect([lab.services, warnings]).toEqual([[], expect.arrayContaining([expect.stringContaining(reason)])]);
   });
