@@ -1,7 +1,7 @@
 #!/bin/sh
 # Usage: qemu.sh MEGABYTES[,HUGE] INIT LINK...
 # Runs a stock kernel under QEMU with the container's files as its root (virtiofs). Each LINK adds a NIC:
-# tap,DEVICE,MTU[,MAC,QUEUES]. Uses KVM if /dev/kvm is available, and TCG emulation otherwise.
+# tap,DEVICE,MTU[,MAC,QUEUES]. The CPU is emulated (TCG): nodes do not get /dev/kvm.
 #
 # - Offloads are disabled so that the links carry complete frames.
 # - no_timer_check: on an overloaded host, the kernel's timer check runs late and panics.
@@ -39,8 +39,6 @@ x86_64)
   ;;
 aarch64) machine=virt cpu=cortex-a72 console=ttyAMA0 options= ;;
 esac
-accel=tcg,tb-size=128
-[ ! -w /dev/kvm ] || accel=kvm cpu=host options=
 n=0
 for link; do
   shift
@@ -59,7 +57,7 @@ if [ -n "$huge" ]; then
 fi
 [ ! -e /boot/early ] || set -- "$@" -initrd /boot/early
 exec qemu-system -nodefaults -no-user-config -display none -no-reboot \
-  -M "$machine" -accel "$accel" -cpu "$cpu" \
+  -M "$machine" -accel tcg,tb-size=128 -cpu "$cpu" \
   -m "$megabytes" -object "memory-backend-memfd,id=memory,size=${megabytes}M,share=on" -numa node,memdev=memory \
   -chardev "socket,id=files,path=$files" -device vhost-user-fs-pci,chardev=files,tag=root,queue-size=256 \
   -chardev stdio,id=console,signal=off -serial chardev:console \

@@ -77,8 +77,8 @@ export interface Kernel {
   readonly supportsPassthrough: boolean;
   /** Host memory used per node, as measured plus a margin. */
   readonly estimatedMemoryMb: number;
-  /** Whether the CPU is emulated on machines without KVM. */
-  readonly mayBeEmulated?: boolean;
+  /** Whether the CPU is emulated. */
+  readonly isEmulated?: boolean;
   /** Lower bound for the boot timeout, for kernels that may run under CPU emulation. */
   readonly minBootTimeoutMs?: number;
   /** The name of a guest kernel's process in the container. */

@@ -58,7 +58,7 @@ function validateCustomKernel(builds?: CustomBuilds): string | undefined {
 export const qemuKernel: Kernel = {
   name: 'qemu',
   isGuest: true,
-  mayBeEmulated: true,
+  isEmulated: true,
   supportsPassthrough: true,
   image: (parent, builds) => ({ name: 'qemu', parent, ...getCustomKernelOptions(builds) }),
   validateCustomBuild: validateCustomKernel,

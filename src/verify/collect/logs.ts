@@ -48,7 +48,7 @@ async function recordStarvation(recorder: Recorder, node: string, line: string, 
   const delayMs = maxKeepalivedTimerDelayMs([line]);
   if (delayMs === 0) return;
   const kernel = getRunningKernels(recorder.running).get(node);
-  if (!kernel || !kernels[kernel].mayBeEmulated) return;
+  if (!kernel || !kernels[kernel].isEmulated) return;
   if (!recorder.recording.isCollecting('heartbeat', node, timeUs - 1000 * delayMs)) return;
   const pressure = await recorder.run(node, ['cat', '/proc/pressure/cpu']);
   if (Number(/^some .*\bavg60=([\d.]+)/m.exec(pressure)?.[1]) >= STARVED_CPU_PRESSURE_PERCENT)

@@ -43,7 +43,7 @@ function createTableMonitor(recorder: Recorder, director: LabNode) {
     { kind: 'table', ...time, node, table: { ...tableMonitor.parse(text), director: node } },
   ];
   const kernel = buildSlowMonitorCommand && getRunningKernels(recorder.running).get(node);
-  if (!buildSlowMonitorCommand || !kernel || !kernels[kernel].mayBeEmulated)
+  if (!buildSlowMonitorCommand || !kernel || !kernels[kernel].isEmulated)
     return createMonitor(recorder, 'table', node, tableMonitor.command, parse);
   // Readings compete with forwarding for the CPU. Without keepalived, only commands and faults change the table.
   const isStatic = !director.keepalived && lab.vrrp.length === 0 && lab.services.every((s) => !s.health);
