@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { getDirectorSnatRules } from '../../../src/core/model/snat.ts';
+import { findNetworkDifferences } from '../../../src/nodes/drivers/dpvs/differences.ts';
 import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
 
@@ -39,3 +40,13 @@ it('rejects a SNAT address that no director has, and suggests how to assign it',
   ));
 
 it('accepts SNAT to a VRRP address with DPVS', () => expect(collectLabErrors(labYaml(VRRP, 'dpvs'))).toEqual([]));
+
+it.each([
+  ['backup', '', []],
+  ['master', 'inet 203.0.113.10/24 scope global dpdk0\n', ['dpdk0 has no route to 203.0.113.0/24']],
+])('requires the route to the subnet of a VRRP address only while DPVS has it: %s', (_, vip, expected) => {
+  const lab = labFromYaml(labYaml(VRRP.replace('113.10]', '113.10/24]'), 'dpvs'));
+  const addresses = `inet 203.0.113.3/24 scope global dpdk0\ninet 10.0.0.3/24 scope global dpdk1\n${vip}`;
+  const differences = findNetworkDifferences(lab, getNode(lab, 'fw2'), [addresses, '', 'inet 10.0.0.0/24 dev dpdk1\n']);
+  expect(differences).toEqual(expected);
+});

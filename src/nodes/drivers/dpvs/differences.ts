@@ -1,5 +1,5 @@
 import type { Lab } from '../../../core/model/lab.ts';
-import { getNodeAddresses, getServiceLips } from '../../../core/model/lookup.ts';
+import { getNodeAddresses, getNodeVrrpInstances, getServiceLips } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import type { Service } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
@@ -19,6 +19,11 @@ export function findNetworkDifferences(lab: Lab, node: LabNode, listings: readon
   const serviceLips = parseLips(lips);
   const expected = planDpvsNetwork(lab, node);
   const otherNodeAddresses = new Set(lab.nodes.filter((n) => n.name !== node.name).flatMap(getNodeAddresses));
+  // DPVS deletes the route to a subnet with any address in it, so a backup lacks that of its VRRP addresses.
+  const standbySubnets = getNodeVrrpInstances(lab, node)
+    .flatMap(({ addresses }) => addresses)
+    .filter(({ address, prefix }) => !actualAddresses.some((h) => h.address === `${address}/${prefix}`))
+    .map(({ address, prefix }) => toNetworkCidr(address, prefix));
   return [
     ...expected.addresses.flatMap((a) => {
       const actual = actualAddresses.find((h) => h.port === a.port && h.address === a.address);
@@ -26,7 +31,11 @@ export function findNetworkDifferences(lab: Lab, node: LabNode, listings: readon
       // DPVS adds the route to an IPv4 subnet along with the address, but lets it be deleted separately.
       const [address = '', prefix] = a.address.split('/');
       const subnet = toNetworkCidr(address, Number(prefix));
-      if (!address.includes(':') && prefix !== '32' && !routes.some((r) => r.to === subnet))
+      if (
+        !address.includes(':') &&
+        prefix !== '32' &&
+        ![...routes.map((r) => r.to), ...standbySubnets].includes(subnet)
+      )
         return [`${a.port} has no route to ${subnet}`];
       return a.pool && actual.allocationFailures === undefined
         ? [`${a.address} on ${a.port} has no port pool (sapool)`]

@@ -179,6 +179,7 @@ function buildSharedInterfaceSysctls(lab: Lab, node: LabNode): Readonly<Record<s
     // Without a route, the kernel would report DPVS's addresses as unreachable from its link-local address.
     ...(kernelHasAddresses(lab, node) ? {} : { 'net.ipv6.conf.all.disable_ipv6': '1' }),
     ...(sharesAddresses ? { 'net.ipv4.icmp_echo_ignore_all': '1', 'net.ipv6.icmp.echo_ignore_all': '1' } : {}),
+    ...(forwarding.length > 0 ? { 'net.ipv4.ip_forward': '1' } : {}),
     ...Object.fromEntries(forwarding.map(({ name }) => [`net/ipv4/conf/${name}/forwarding`, '0'])),
   };
 }
