@@ -32,10 +32,11 @@ export function findActiveFault(recording: Recording): Fault | undefined {
   return step?.kind === 'fault' ? step.fault : undefined;
 }
 
-/** Returns the programs that a `check` step expects to be down: an earlier command stopped them, and none started them. */
+/** Returns the programs that a `check` or SNAT step expects to be down: an earlier command left them stopped. */
 function findStoppedPrograms({ scenario }: Lab, step: Step | undefined): readonly Fault[] {
   const stopped = new Map<string, Fault>();
-  for (const earlier of step?.kind === 'check' ? scenario.slice(0, scenario.indexOf(step)) : []) {
+  const expectsEffect = step?.kind === 'check' || step?.kind === 'snat';
+  for (const earlier of expectsEffect ? scenario.slice(0, scenario.indexOf(step)) : []) {
     if (earlier.kind !== 'check' || earlier.expect.kind !== 'run') continue;
     const { node, command } = earlier.expect.run;
     for (const [, action, program = ''] of command.matchAll(/\bsvc (start|stop) ([\w.-]+)/g)) {
