@@ -4,6 +4,7 @@
 # uio_pci_generic for DPDK.
 set -eu
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+mount -t virtiofs usr /usr
 # The container reads the console line by line, so disable newline translation.
 stty -opost
 mount -t proc proc /proc

@@ -18,7 +18,6 @@ megabytes=${1%,*} huge=${1#"${1%,*}"} init=$2
 huge=${huge#,}
 shift 2
 lib=${0%/*}
-files=/dev/shm/files.sock
 
 # virtiofsd can only use capabilities that the container has, so exclude the missing ones. Bit numbers are from
 # capabilities(7).
@@ -27,9 +26,17 @@ missing_caps=
 for capability in chown,0 dac_override,1 fowner,3 fsetid,4 mknod,27 setfcap,31; do
   [ $((bounding_set >> ${capability#*,} & 1)) = 1 ] || missing_caps=$missing_caps:-${capability%,*}
 done
-/usr/libexec/virtiofsd --shared-dir / --socket-path "$files" --sandbox none --inode-file-handles=never --thread-pool-size 0 \
-  --log-level error ${missing_caps:+--modcaps="${missing_caps#:}"} < /dev/null &
-nodectl await "$files"
+
+# Usage: share_folder TAG FOLDER CACHE_POLICY
+share_folder() {
+  /usr/libexec/virtiofsd --shared-dir "$2" --socket-path "/dev/shm/$1.sock" --cache "$3" --sandbox none \
+    --inode-file-handles=never --thread-pool-size 0 --log-level error ${missing_caps:+--modcaps="${missing_caps#:}"} < /dev/null &
+  nodectl await "/dev/shm/$1.sock"
+}
+# With `auto`, opening a file drops its cached pages. Each new process would then make all others read libc again, and
+# QEMU translate it again. Only the guest writes to /usr, so that can stay cached.
+share_folder root / auto
+share_folder usr /usr always
 
 case $(uname -m) in
 x86_64)
@@ -55,11 +62,13 @@ if [ -n "$huge" ]; then
   "$lib/carriers.sh" "$monitor" < /dev/null > /dev/null 2>&1 &
   set -- "$@" -chardev "pipe,id=monitor,path=$monitor" -mon monitor
 fi
+for tag in root usr; do
+  set -- "$@" -chardev "socket,id=$tag,path=/dev/shm/$tag.sock" -device "vhost-user-fs-pci,chardev=$tag,tag=$tag,queue-size=256"
+done
 [ ! -e /boot/early ] || set -- "$@" -initrd /boot/early
 exec qemu-system -nodefaults -no-user-config -display none -no-reboot \
   -M "$machine" -accel tcg,tb-size=128 -cpu "$cpu" \
   -m "$megabytes" -object "memory-backend-memfd,id=memory,size=${megabytes}M,share=on" -numa node,memdev=memory \
-  -chardev "socket,id=files,path=$files" -device vhost-user-fs-pci,chardev=files,tag=root,queue-size=256 \
   -chardev stdio,id=console,signal=off -serial chardev:console \
   -kernel /boot/vmlinux -append "console=$console quiet rootfstype=virtiofs root=root rw init=$lib/qemu-init.sh LAB_INIT=$init mitigations=off pti=off panic=-1 $options${huge:+ hugepages=$((huge / 2)) LAB_NIC_OWNER=program}" \
   "$@" < /dev/null
