@@ -30,9 +30,18 @@ announce() {
   done < /lab/dpvs.announced
 }
 
+# Usage: is_healthy TIMEOUT_SECONDS PORT...
+# Once DPVS is configured, only the announcements depend on whether it responds.
+is_healthy() {
+  [ -n "$pid" ] && [ -d "/proc/$pid" ] || return 1
+  [ "$pid" != "$configured" ] || [ -s /lab/dpvs.announced ] || return 0
+  "$lib/dpvs-alive.sh" "$@"
+}
+
 while :; do
-  pid=$(cat /run/dpvs.pid 2> /dev/null) || pid=
-  if [ -n "$pid" ] && [ -d "/proc/$pid" ] && "$lib/dpvs-alive.sh" "$@"; then
+  pid=
+  read -r pid 2> /dev/null < /run/dpvs.pid || true
+  if is_healthy "$@"; then
     if [ "$pid" != "$configured" ]; then
       configure
       configured=$pid

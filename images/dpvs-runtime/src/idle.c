@@ -5,7 +5,7 @@
  * labs. With this library, an idle director with two polling threads uses 6% of one CPU on a two-CPU host.
  *
  * DPDK invokes a callback after each poll of a receive queue. Once all of a thread's queues have been empty for a
- * while, the callback blocks until one of their packet sockets is readable or MAX_SLEEP elapses. The main thread sleeps
+ * while, the callback blocks until one of their packet sockets is readable or max_sleep elapses. The main thread sleeps
  * the same way in accept(), which it uses to poll its control socket. Both sleep synchronously within the polling loop,
  * so no signals, timers or locks are needed.
  *
@@ -14,10 +14,10 @@
  * disables sleeping.
  *
  * Limitations:
- * - Timers, inter-thread messages and redirected packets are delayed by up to MAX_SLEEP plus the wake-up latency.
+ * - Timers, inter-thread messages and redirected packets are delayed by up to max_sleep plus the wake-up latency.
  *   iftraf counts main loop iterations, so its periods get longer.
  * - Only threads that poll net_af_packet or net_virtio ports (directly or as bond slaves) sleep. A virtio NIC has no
- *   socket to wake the thread, so its packets are also delayed by up to MAX_SLEEP.
+ *   socket to wake the thread, so its packets are also delayed by up to max_sleep.
  * - DPVS must export DPDK's symbols, as it does when linked with `pkg-config --static --libs libdpdk` from DPDK 24.11.
  *   Otherwise the workers keep polling and a warning is printed. Empty bursts require DPDK 24.11.
  * - Only a program named dpvs is affected, because others may inherit LD_PRELOAD.
@@ -37,19 +37,25 @@
 
 /*
  * The DPVS clock advances by at most one 1 ms tick each time it services its timers: once per loop iteration, and at
- * most once per `schedule_interval` (timer_defs, in us). So sleep for less than a tick, and run several iterations
- * between sleeps. With an interval of 1, the clock then catches up after delays.
+ * most once per `schedule_interval` (timer_defs, in us). So run more iterations between two sleeps than a sleep has
+ * ticks. With an interval of 1, the clock then catches up after delays.
  */
-static const struct timespec MAX_SLEEP = {.tv_nsec = 700000};
+struct pace {
+  struct timespec max_sleep;
+  unsigned main_loops_per_sleep;
+};
+
+/* With 2 iterations, the clock of the main thread falls behind on a busy host. */
+static const struct pace NATIVE_PACE = {{.tv_nsec = 700000}, 4};
+/* With virtio the CPU is emulated, and waking up at the native pace would take half of it. */
+static const struct pace EMULATED_PACE = {{.tv_nsec = 4000000}, 10};
+static const struct pace *pace = &NATIVE_PACE;
 
 /*
  * Consecutive empty polls before a worker sleeps. Must exceed the thread's queue count, so that all queues are drained
  * and all packets sent, and must cover the jobs that DPVS runs only every 100th iteration.
  */
 enum { EMPTY_POLLS_BEFORE_SLEEP = 200, SOCKETS_MAX = 64 };
-
-/* The main thread sleeps once in this many iterations. With 2, its clock falls behind on a busy host. */
-enum { MAIN_LOOPS_PER_SLEEP = 4 };
 
 /* Polls of a bond's queue between empty bursts (roughly one millisecond). */
 enum { BOND_POLLS = 200 };
@@ -108,9 +114,9 @@ __attribute__((constructor)) static void initialize(void) {
   sleep_enabled = !idle || strcmp(idle, "poll") != 0;
 }
 
-/* Blocks until a socket is readable or MAX_SLEEP elapses. */
+/* Blocks until a socket is readable or max_sleep elapses. */
 static void sleep_until_readable(struct pollfd *sockets, unsigned count) {
-  if (ppoll(sockets, count, &MAX_SLEEP, NULL) <= 0) return;
+  if (ppoll(sockets, count, &pace->max_sleep, NULL) <= 0) return;
   for (struct pollfd *s = sockets; s < sockets + count; s++) {
     /* Clear the pending error from an interface that went down; otherwise ppoll would always return immediately. */
     int error;
@@ -169,6 +175,7 @@ static unsigned watch_port(uint16_t port) {
   if (!is_valid_port(port) || get_info(port, &info) != 0) return 0;
   const int is_virtio = strcmp(info.driver, "net_virtio") == 0;
   if (!is_virtio && info.interface == 0) return 0;
+  if (is_virtio) pace = &EMULATED_PACE;
   for (int fd = -1; is_virtio || (fd = find_queue_socket(info.interface, queue)) >= 0; queue++)
     if (!add_rx_callback(port, queue, after_poll, (void *)(intptr_t)fd)) break;
   return queue;
@@ -203,15 +210,28 @@ static void watch_ports(void) {
 }
 
 /*
+ * Full-NAT derives sequence numbers from SHA1(), whose first call initializes OpenSSL 3. On an emulated CPU, that would
+ * block the worker, and the VRRP adverts that it sends, for 300 ms at the first connection after a failover.
+ */
+static void initialize_openssl(void) {
+  unsigned char *(*sha1)(const void *data, size_t length, unsigned char *digest) = dlsym(RTLD_DEFAULT, "SHA1");
+  if (sha1) sha1("", 0, (unsigned char[20]){0});
+}
+
+/*
  * The main thread calls this on its non-blocking control socket in every loop iteration. All ports are set up by the
  * first call.
  */
 int accept(int fd, __SOCKADDR_ARG address, socklen_t *restrict length) {
   static unsigned iterations, watched;
   if (is_dpvs && pthread_equal(pthread_self(), main_thread)) {
-    if (!watched) watch_ports();
-    watched = 1;
-    if (sleep_enabled && ++iterations % MAIN_LOOPS_PER_SLEEP == 0) sleep_until_readable(&(struct pollfd){.fd = fd, .events = POLLIN}, 1);
+    if (!watched) {
+      watch_ports();
+      initialize_openssl();
+      watched = 1;
+    }
+    if (sleep_enabled && ++iterations % pace->main_loops_per_sleep == 0)
+      sleep_until_readable(&(struct pollfd){.fd = fd, .events = POLLIN}, 1);
   }
   return accept4(fd, address, length, 0);
 }

@@ -23,7 +23,7 @@ function formatMemoryArg(hugePagesMb: number | undefined): string {
 }
 /** Booting takes 3 to 5 s under TCG on an idle machine, and many times longer on a busy one. */
 const PROBE_TIMEOUT_SECONDS = 120;
-/** A node running DPVS with NIC passthrough takes a minute to boot under TCG. */
+/** A node running DPVS with NIC passthrough takes half a minute to boot under TCG. */
 const BOOT_TIMEOUT_MS = 300_000;
 
 function getKernelOverride(builds: CustomBuilds | undefined): ProgramOverride | undefined {

@@ -69,10 +69,7 @@ const COMMANDS_FILE = '/lab/dpvs.commands';
 /** The VIPs that OSPF announces while DPVS is healthy, one per line. */
 const ANNOUNCED_VIPS_FILE = '/lab/dpvs.announced';
 
-/**
- * Poll interval and timeout for dpvs-setup.sh in a guest. The CPU may be emulated, in which case dpip takes 0.3 to 2.3
- * s.
- */
+/** Poll interval and timeout for dpvs-setup.sh in a guest, whose CPU is emulated. */
 const GUEST_POLLING_SECONDS = ['2', '10'];
 
 /** Separates the sections of a script's output. */
@@ -95,7 +92,7 @@ async function readTable(run: RunInNode): Promise<ServiceTable> {
 const LIST_TABLE = `list() { out=$(ipvsadm "$@") || out=$(ipvsadm "$@") || exit; echo "$out"; }; list -ln; echo ${MARKER}; list -ln --thresholds`;
 const LIST_RULES = shellCommand('out=$(ipvsadm -Sn) || out=$(ipvsadm -Sn); echo "$out"');
 
-/** Reads the whole table at each interval. On an emulated CPU, ipvsadm takes seconds to start. */
+/** Reads the whole table at each interval. On an emulated CPU, each start of ipvsadm takes 70 ms or more. */
 function buildSlowMonitorCommand(intervalMs: number): readonly string[] {
   return ['monitor', String(intervalMs), '1', '30000', LIST_TABLE, 'true'];
 }
@@ -212,7 +209,7 @@ function getAnnouncedVips(lab: Lab, node: LabNode): readonly string[] {
 }
 
 /**
- * DPVS on packet sockets. It is monitored by dpvs-alive.sh, which both keepalived (every second) and dpvs-setup.sh run.
+ * DPVS on packet sockets. It is monitored by dpvs-alive.sh, which keepalived runs every second, and dpvs-setup.sh for OSPF.
  */
 const AF_PACKET_DATA_PLANE: DataPlane = {
   program: DPVS,
