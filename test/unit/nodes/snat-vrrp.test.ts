@@ -44,7 +44,8 @@ it('accepts SNAT to a VRRP address with DPVS', () => expect(collectLabErrors(lab
 it.each([
   ['backup', '', []],
   ['master', 'inet 203.0.113.10/24 scope global dpdk0\n', ['dpdk0 has no route to 203.0.113.0/24']],
-])('requires the route to the subnet of a VRRP address only while DPVS has it: %s', (_, vip, expected) => {
+  ['master of another instance', 'inet 10.0.0.1/32 scope global dpdk1\n', ['dpdk0 has no route to 203.0.113.0/24']],
+])('requires the route to the subnet of a VRRP address only on an active director: %s', (_, vip, expected) => {
   const lab = labFromYaml(labYaml(VRRP.replace('113.10]', '113.10/24]'), 'dpvs'));
   const addresses = `inet 203.0.113.3/24 scope global dpdk0\ninet 10.0.0.3/24 scope global dpdk1\n${vip}`;
   const differences = findNetworkDifferences(lab, getNode(lab, 'fw2'), [addresses, '', 'inet 10.0.0.0/24 dev dpdk1\n']);
