@@ -32,17 +32,21 @@ export function findActiveFault(recording: Recording): Fault | undefined {
   return step?.kind === 'fault' ? step.fault : undefined;
 }
 
-/** Returns the programs that a `check` or SNAT step expects to be down: an earlier command left them stopped. */
-function findStoppedPrograms({ scenario }: Lab, step: Step | undefined): readonly Fault[] {
+/**
+ * Returns the programs that a step expects to be down, because an earlier command left them stopped. An SNAT step
+ * expects that only of a keepalived whose peer takes over.
+ */
+function findStoppedPrograms({ scenario, vrrp }: Lab, step: Step | undefined): readonly Fault[] {
+  if (step?.kind !== 'check' && step?.kind !== 'snat') return [];
   const stopped = new Map<string, Fault>();
-  const expectsEffect = step?.kind === 'check' || step?.kind === 'snat';
-  for (const earlier of expectsEffect ? scenario.slice(0, scenario.indexOf(step)) : []) {
+  for (const earlier of scenario.slice(0, scenario.indexOf(step))) {
     if (earlier.kind !== 'check' || earlier.expect.kind !== 'run') continue;
     const { node, command } = earlier.expect.run;
+    const hasPeer = vrrp.some(({ members }) => members.length > 1 && members.some((m) => m.node === node));
     for (const [, action, program = ''] of command.matchAll(/\bsvc (start|stop) ([\w.-]+)/g)) {
       const fault = createStopFault(node, program);
-      if (action === 'stop') stopped.set(fault.text, fault);
-      else stopped.delete(fault.text);
+      if (action === 'start') stopped.delete(fault.text);
+      else if (step.kind === 'check' || (hasPeer && program === 'keepalived')) stopped.set(fault.text, fault);
     }
   }
   return [...stopped.values()];

@@ -342,6 +342,20 @@ it.each([
   expect(diagnosis?.cause).toBe(cause);
 });
 
+it.each([
+  ['keepalived', false],
+  ['dpvs', true],
+])('blames a failed SNAT step on the planned stop of %s in a pair: %s', (program, isBlamed) => {
+  const plain = createLab(`{ run: { on: lb1, command: svc stop ${program} } }`);
+  const diagnoses = diagnose({
+    lab: { ...plain, scenario: [...plain.scenario, { kind: 'snat', rule: 'out' }] },
+    entries: [{ kind: 'step', timeUs: 0, step: 1 }],
+    result: { id: 'table.snat', subject: 'out' },
+    nodes: { lb1: { programs: `${program} stopped` } },
+  });
+  expect(diagnoses.some(({ cause }) => cause === 'program')).toBe(isBlamed);
+});
+
 it('reports the warnings about a configuration once', () =>
   expect(diagnose({ result: { id: 'configuration.clean', actual: "lb2: Unknown keyword 'priorty'" } })).toMatchObject([
     {
