@@ -1,4 +1,5 @@
 import { modes } from '../../core/modes/index.ts';
+import { stripShellComments } from '../../core/util/shell.ts';
 import { findModeByMethodName, getForwardingMethod } from '../../nodes/drivers/methods.ts';
 import { expandScript, type ScriptLine } from './expand-script.ts';
 
@@ -49,8 +50,8 @@ function splitCommands(text: string): readonly ScriptLine[] {
     .entries()) {
     if (isScript && raw.startsWith('#')) continue;
     const { line, text: start } = continued ?? { line: index + 1, text: '' };
-    const joined =
-      start + (continued || (isScript && /^\$[\w{]/.test(raw)) ? raw : raw.replace(PROMPT, '')).replace(/\s#.*/, '');
+    const hasPrompt = !continued && !(isScript && /^\$[\w{]/.test(raw));
+    const joined = stripShellComments(start + (hasPrompt ? raw.replace(PROMPT, '') : raw));
     continued = joined.endsWith('\\') ? { line, text: `${joined.slice(0, -1)} ` } : undefined;
     if (!continued)
       commands.push(...joined.split(/&&|;/).map((part) => ({ line, text: part.trim().replace(SUDO, '') })));

@@ -31,4 +31,9 @@ export function scriptCommand(name: string, ...args: readonly string[]): readonl
   return [`${NODE_SCRIPTS_FOLDER}/${name}.sh`, ...args];
 }
 
+/** Removes the comments from shell code. `#` starts one only outside quotes and at the start of a word (POSIX sh, 2.3). */
+export function stripShellComments(code: string): string {
+  return code.replaceAll(/('[^']*'|"(?:\\.|[^"\\])*"|\\.)|(?<=^|[\s;&|])#[^\n]*/gs, '$1');
+}
+
 export const NODE_SCRIPTS_FOLDER = '/usr/local/lib/lab';
