@@ -1,4 +1,5 @@
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
+import { listSnatRulesAfterTakeover } from './build-snat.ts';
 import type { ImportContext } from './context.ts';
 import { getInstanceDevice, listTakeoverPrograms, type SharedVrrpInstance } from './directors.ts';
 import type { ImportListItem } from './document.ts';
@@ -32,7 +33,7 @@ export function buildFailoverSteps(context: ImportContext): readonly ImportListI
   if (!first) reportMissingProbe(redundant, context);
   // A takeover without traffic tests each script that moves an address, each master that no fault step kills, and SNAT.
   const spared = selectOnePerMaster(redundant).filter(
-    (s) => !probed.some((p) => getMaster(p) === getMaster(s)) || listFloatingSnatRules(s, context).length > 0,
+    (s) => !probed.some((p) => getMaster(p) === getMaster(s)) || listMovingSnatRules(s, context).length > 0,
   );
   const unprobed = redundant.filter((shared) => shared.instance.vips.length === 0 || spared.includes(shared));
   return [
@@ -79,10 +80,8 @@ function selectOnePerMaster(instances: readonly SharedVrrpInstance[]): readonly 
   return instances.filter((shared) => instances.find((other) => getMaster(other) === getMaster(shared)) === shared);
 }
 
-/** Lists the SNAT rules whose address moves when the master of an instance stops. */
-function listFloatingSnatRules(shared: SharedVrrpInstance, { instances, topology }: ImportContext): readonly string[] {
-  const vips = instances.filter((other) => getMaster(other) === getMaster(shared)).flatMap((s) => s.instance.vips);
-  return topology.snat.filter(({ config }) => vips.some((v) => v.address.text === config.to.text)).map((r) => r.name);
+function listMovingSnatRules(shared: SharedVrrpInstance, context: ImportContext): readonly string[] {
+  return listSnatRulesAfterTakeover(getMaster(shared), rankMembers(shared)[1]?.director ?? '', context);
 }
 
 /** Tests a failover without traffic, by stopping keepalived on every director but the backup. */
@@ -101,7 +100,7 @@ function buildTakeoverSteps(shared: SharedVrrpInstance, context: ImportContext):
   const notifications = buildNotifyChecks(shared, context);
   const afterTakeover = [
     ...notifications.map((check) => ({ check })),
-    ...listFloatingSnatRules(shared, context).map((contract) => ({ contract })),
+    ...listMovingSnatRules(shared, context).map((contract) => ({ contract })),
   ];
   const toStep = (step: object) => createStep(`a takeover:${shared.name}`, shared.instance.location, step);
   // Without a fixed master, either director may have the role at first.

@@ -7,7 +7,7 @@ import { MSMTPD_PACKAGE } from '../../nodes/apps/smtp.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import { toServedProtocol } from '../resolve/app.ts';
 import { listImportedLips } from './build-services.ts';
-import { addSnatHosts } from './build-snat.ts';
+import { addSnatHosts, hasFixedSnatAddress } from './build-snat.ts';
 import type { ImportContext } from './context.ts';
 import { findHighestPriorityMember, type ImportedDirector } from './directors.ts';
 import { type ImportSection, toYamlMap, unwrapSingle } from './document.ts';
@@ -92,6 +92,8 @@ function addDirector(nodes: ImportSection, director: ImportedDirector, context: 
     guesses.push(`DPVS on ${name} has routes to its neighbours and the clients`);
   const node = nodes.addSection(name, { origin: { kind: 'director', name }, guesses });
   node.add('kind', 'director');
+  // With packet sockets, the kernel would have the fixed address too, and reset the translated connections.
+  if (instances.length > 0 && hasFixedSnatAddress(name, context)) node.add('ports', 'virtio');
   const interfaces = buildInterfaces(assignments);
   const segments = topology.segments.filter((s) => s.name in interfaces);
   for (const segment of segments) node.add(segment.name, interfaces[segment.name]);

@@ -174,10 +174,13 @@ function groupBySegment(attachments: readonly Attachment[]): readonly (readonly 
   const isBlank = (e: Attachment) => e.instances.size + e.subnets.length + e.hostAddresses.length === 0;
   const reaches = (a: Attachment, b: Attachment) =>
     a.subnets.some((s) => b.hostAddresses.some((l) => subnetContains(s, l.address)));
+  const areNeighbours = (a: Attachment, b: Attachment) =>
+    a.subnets.length + b.subnets.length === 0 &&
+    reaches({ ...a, subnets: a.hostAddresses.map(({ address }) => guessSubnet(address, [])) }, b);
   const shareSegment = (a: Attachment, b: Attachment) =>
     a.director !== b.director &&
     ([...a.instances].some((i) => b.instances.has(i)) ||
-      (a.dev === b.dev && (isBlank(a) || isBlank(b))) ||
+      (a.dev === b.dev && (isBlank(a) || isBlank(b) || areNeighbours(a, b))) ||
       a.subnets.some((s) => b.subnets.some((t) => subnetsOverlap(s, t))) ||
       a.hostAddresses.some((x) => b.hostAddresses.some((y) => x.address.text === y.address.text)) ||
       reaches(a, b) ||

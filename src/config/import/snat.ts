@@ -6,6 +6,8 @@ import type { AddressAllocator } from './address-allocator.ts';
 /** An SNAT rule of the lab, with the two hosts that test it. */
 export interface InferredSnatRule {
   readonly name: string;
+  /** The first director that has the rule. */
+  readonly director: string;
   readonly config: SnatConfig;
   readonly protocols: readonly string[];
   readonly inside: Address;
@@ -46,28 +48,32 @@ export function listSnatAddresses({
   });
 }
 
+/** Formats the addresses that a rule matches, for comparison. */
+export function formatSnatRanges({ source, destination }: SnatConfig): string {
+  return [source.first, source.last, destination?.first, destination?.last].map((a) => a?.text).join();
+}
+
 /** Groups the services that differ only in their protocol, and chooses their hosts. Omits those that have no room for one. */
 export function inferSnatRules(
-  configs: readonly SnatConfig[],
+  configs: readonly (SnatConfig & { readonly director: string })[],
   findSubnet: (address: Address) => Subnet | undefined,
   allocator: AddressAllocator,
 ): readonly InferredSnatRule[] {
-  const getKey = ({ source, destination, iif, oif, to }: SnatConfig) =>
-    [source.first, source.last, destination?.first, destination?.last, to].map((a) => a?.text).join() + [iif, oif];
+  const getKey = (config: SnatConfig) => [formatSnatRanges(config), config.to.text, config.iif, config.oif].join();
   const allocate = (sample: Address, range?: AddressRange) => {
     const subnet = findSubnet(sample);
     return subnet && allocator.allocate(subnet, range);
   };
   const distinct = configs.filter((config, i) => configs.findIndex((other) => getKey(other) === getKey(config)) === i);
   return distinct.flatMap((config, i) => {
-    const { source, destination, to } = config;
+    const { source, destination, to, director } = config;
     const inside = allocate(getSampleAddress(source), source);
     const outside = allocate(destination ? getSampleAddress(destination) : to, destination);
     const group = configs.filter((other) => getKey(other) === getKey(config));
     const protocols = [...new Set(group.map((c) => c.protocol))];
     const [alphaCheck] = group.flatMap((c) => c.alphaCheck ?? []).toSorted((a, b) => b.intervalMs - a.intervalMs);
     return inside && outside
-      ? { name: `snat${i + 1}`, config: { ...config, alphaCheck }, protocols, inside, outside }
+      ? { name: `snat${i + 1}`, director, config: { ...config, alphaCheck }, protocols, inside, outside }
       : [];
   });
 }

@@ -135,7 +135,10 @@ class TopologyBuilder {
       servers,
       lips: this.#assignLips(directorAddresses),
       snat: inferSnatRules(
-        directors[0]?.config.snat ?? [],
+        // A rule with a VRRP address is the same on every director, which the failover tests.
+        directors.flatMap(({ name, config }, i) =>
+          config.snat.flatMap((rule) => (i > 0 && this.#isFloating(rule.to.text) ? [] : { ...rule, director: name })),
+        ),
         (address) => locateAddress(this.#segments, address)[0]?.subnet,
         this.#allocator,
       ),

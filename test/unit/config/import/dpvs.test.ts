@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { addsAddressWithDpip } from '../../../../src/core/model/dpip.ts';
 import { getDirectors, getForwardingMode, getNode, getNodeAddresses } from '../../../../src/core/model/lookup.ts';
-import { buildDpvsSetupCommands } from '../../../../src/nodes/drivers/dpvs/commands.ts';
 import { planDpvsNetwork } from '../../../../src/nodes/drivers/dpvs/network.ts';
 import { importFixture, listImportedSteps, tryImportFixture } from '../../../support/import-fixtures.ts';
 
@@ -77,17 +77,12 @@ ${lines}
     expect(getNode(lab, 'lb1').routes.map(({ to }) => to)).toEqual(routes);
   });
 
-  it('gets addresses from the lab if only a comment mentions them', () => {
-    const { lab } = importFixture({
-      'rules.sh': `#!/bin/sh
-# net.sh has run dpip addr add
-ipvsadm -At 10.7.0.80:80 -s rr
-ipvsadm -at 10.7.0.80:80 -r 10.7.0.21:80 -b
-ipvsadm -Pt 10.7.0.80:80 -z 10.7.0.200 -F dpdk0`,
-    });
-    const commands = buildDpvsSetupCommands(lab, getNode(lab, 'lb1')).map((command) => command.join(' '));
-    expect(commands).toContain('dpip addr add 10.7.0.80/32 dev dpdk0');
-  });
+  it.each([
+    ['# net.sh has run dpip addr add', true],
+    ['true;# dpip addr add', true],
+    ['echo "step #1"; dpip addr add 10.7.0.81/24 dev dpdk0', false],
+    ["# don't add the VIP\necho 'step #1'; dpip addr add 10.7.0.81/24 dev dpdk0", false],
+  ])('with %j gets addresses from the lab: %s', (code, expected) => expect(addsAddressWithDpip(code)).toBe(!expected));
 
   it('keeps synproxy but not the timeout when it edits a service', () => {
     const [service] = importScript('ipvsadm -E -t 10.7.0.80:80 -s wrr').lab.services;
@@ -111,6 +106,21 @@ describe('SNAT in a keepalived.conf', () => {
     expect(listImportedSteps(importDpvsFixture('snat-pair.conf')).join(', ')).toContain(
       'lb1: svc stop keepalived, master lb2, snat, lb1: svc start keepalived',
     ));
+
+  it.each([
+    ['the same hosts', '', '', ['lb1', 'lb2']],
+    ['fewer hosts', '-10.7.0.31', '-10.7.0.23', ['lb1', 'lb1', 'lb2']],
+    ['another protocol', 'TCP', 'UDP', ['lb1', 'lb1', 'lb2']],
+  ])('with a fixed address on each director is tested on a backup that translates %s', (_, before, after, expected) => {
+    const master = readFixture('snat-fixed.conf');
+    const backup = master.replace('priority 120', 'priority 100').replace('113.7', '113.8').replace(before, after);
+    const listTestedDirectors = (files: Record<string, string>) => {
+      const { lab } = importFixture(files);
+      return lab.scenario.flatMap((s) => (s.kind === 'snat' ? lab.snat.find((r) => r.name === s.rule)?.director : []));
+    };
+    expect(listTestedDirectors({ 'a.conf': master, 'b.conf': backup })).toEqual(expected);
+    expect(listTestedDirectors({ 'a.conf': backup, 'b.conf': master })[0]).toBe('lb2');
+  });
 
   it('keeps the timing of its health check, which alpha waits for', () => {
     const text = readFixture('snat.conf')
