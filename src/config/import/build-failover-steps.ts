@@ -33,7 +33,8 @@ export function buildFailoverSteps(context: ImportContext): readonly ImportListI
   if (!first) reportMissingProbe(redundant, context);
   // A takeover without traffic tests each script that moves an address, each master that no fault step kills, and SNAT.
   const spared = selectOnePerMaster(redundant).filter(
-    (s) => !probed.some((p) => getMaster(p) === getMaster(s)) || listMovingSnatRules(s, context).length > 0,
+    (s) =>
+      !probed.some((p) => getMaster(p) === getMaster(s)) || buildSnatContracts(s, getMaster(s), context).length > 0,
   );
   const unprobed = redundant.filter((shared) => shared.instance.vips.length === 0 || spared.includes(shared));
   return [
@@ -80,8 +81,9 @@ function selectOnePerMaster(instances: readonly SharedVrrpInstance[]): readonly 
   return instances.filter((shared) => instances.find((other) => getMaster(other) === getMaster(shared)) === shared);
 }
 
-function listMovingSnatRules(shared: SharedVrrpInstance, context: ImportContext): readonly string[] {
-  return listSnatRulesAfterTakeover(getMaster(shared), rankMembers(shared)[1]?.director ?? '', context);
+/** Builds the SNAT steps for the time when a director has replaced the master of an instance. */
+function buildSnatContracts(shared: SharedVrrpInstance, director: string, context: ImportContext): readonly object[] {
+  return listSnatRulesAfterTakeover(getMaster(shared), director, context).map((contract) => ({ contract }));
 }
 
 /** Tests a failover without traffic, by stopping keepalived on every director but the backup. */
@@ -98,17 +100,23 @@ function buildTakeoverSteps(shared: SharedVrrpInstance, context: ImportContext):
     ...switchKeepalived('start', stopped),
   ];
   const notifications = buildNotifyChecks(shared, context);
-  const afterTakeover = [
-    ...notifications.map((check) => ({ check })),
-    ...listMovingSnatRules(shared, context).map((contract) => ({ contract })),
-  ];
+  const afterTakeover = [...notifications.map((check) => ({ check })), ...buildSnatContracts(shared, second, context)];
+  const otherTakeovers = others.flatMap((director) => {
+    const contracts = buildSnatContracts(shared, director, context);
+    const stopped = [...others.filter((other) => other !== director), second, first];
+    return contracts.length > 0 ? handOver(stopped, director, contracts) : [];
+  });
   const toStep = (step: object) => createStep(`a takeover:${shared.name}`, shared.instance.location, step);
   // Without a fixed master, either director may have the role at first.
   const isFixed = hasFixedMaster(shared);
   return [
-    ...(isFixed ? [] : handOver([second, ...others], first)).map(toStep),
+    ...(isFixed ? [] : handOver([second, ...others], first, buildSnatContracts(shared, first, context))).map(toStep),
     ...(notifications.length > 0 ? [buildNotifyReset(shared)] : []),
-    ...[...handOver([...others, first], second, afterTakeover), ...(isFixed ? [expectMaster(first)] : [])].map(toStep),
+    ...[
+      ...handOver([...others, first], second, afterTakeover),
+      ...otherTakeovers,
+      ...(isFixed ? [expectMaster(first)] : []),
+    ].map(toStep),
   ];
 }
 

@@ -61,7 +61,7 @@ function createContext(input: ImportInput, document: ImportDocument, notes: Impo
       !config.realServers.some((r) => document.isExcluded({ kind: 'real', name: r.address.text })),
   );
   const instances = input.sharedInstances.filter(({ name }) => !document.isExcluded({ kind: 'instance', name }));
-  const topology = inferTopology(input, services);
+  const topology = inferTopology(input, services, notes);
   const targets = (services.length + topology.snat.length > 0 ? [] : instances).flatMap((shared) =>
     shared.instance.vips.flatMap(({ address, dev }) => {
       const client = topology.clients.find((c) => c.assignments.some(({ subnet }) => subnetContains(subnet, address)));

@@ -6,8 +6,8 @@ import type { ImportContext } from './context.ts';
 import type { SharedVrrpInstance } from './directors.ts';
 import { type ImportListItem, type ImportSection, toYamlMap } from './document.ts';
 import { findInferredSegment, formatInferredSubnet } from './segments.ts';
-import { formatSnatRanges, getCoveringSubnet, type InferredSnatRule } from './snat.ts';
-import { rankMembers } from './steps.ts';
+import { coversSnatRule, getCoveringSubnet, type InferredSnatRule, type SnatSide } from './snat.ts';
+import { hasFixedMaster, rankMembers } from './steps.ts';
 
 function getOrigin({ name }: InferredSnatRule) {
   return { kind: 'lab', name: 'the lab', part: `an SNAT rule:${name}` } as const;
@@ -25,48 +25,79 @@ function findInstance(address: Address | undefined, { instances }: ImportContext
   return instances.find(({ instance }) => instance.vips.some((vip) => vip.address.text === address?.text));
 }
 
-/** Returns the director that receives a rule's traffic while all are healthy, if VRRP decides that. */
-function findMaster({ config, inside, director }: InferredSnatRule, context: ImportContext): string | undefined {
-  const shared = findInstance(config.to, context) ?? findInstance(findGateway(inside, director, context), context);
-  return shared && rankMembers(shared)[0]?.director;
+/** Returns the instance whose master receives a rule's traffic. */
+function findRuleInstance({ config, inside, director }: InferredSnatRule, context: ImportContext) {
+  return findInstance(config.to, context) ?? findInstance(findGateway(inside, director, context), context);
+}
+
+function hasFixedAddress(rule: InferredSnatRule, context: ImportContext): boolean {
+  return findInstance(rule.config.to, context) === undefined;
 }
 
 /** Returns whether a director translates to an address that VRRP does not manage. */
 export function hasFixedSnatAddress(director: string, context: ImportContext): boolean {
-  return context.topology.snat.some((rule) => rule.director === director && !findInstance(rule.config.to, context));
-}
-
-/** Returns whether a rule has the fixed address of a director that receives its traffic only after a failover. */
-function isStandby(rule: InferredSnatRule, context: ImportContext): boolean {
-  return !findInstance(rule.config.to, context) && (findMaster(rule, context) ?? rule.director) !== rule.director;
+  return context.topology.snat.some((rule) => rule.director === director && hasFixedAddress(rule, context));
 }
 
 /**
- * Lists the rules that must work when `backup` has replaced `master`. A rule with a fixed address is replaced by the
- * backup's rule for the same packets. If there is none, it stays in the list and fails, as the traffic would.
+ * Returns whether a rule must work while a director is master. That includes the rule of a peer, unless the director
+ * translates the same packets to its own address.
  */
-export function listSnatRulesAfterTakeover(master: string, backup: string, context: ImportContext): readonly string[] {
-  const { snat } = context.topology;
-  const standby = snat.filter((rule) => rule.director === backup && isStandby(rule, context));
-  const covers = (other: InferredSnatRule, rule: InferredSnatRule) =>
-    formatSnatRanges(other.config) === formatSnatRanges(rule.config) &&
-    rule.protocols.every((protocol) => other.protocols.includes(protocol));
-  const orphaned = snat.filter((rule) => !isStandby(rule, context) && !standby.some((other) => covers(other, rule)));
-  return [...orphaned, ...standby].filter((rule) => findMaster(rule, context) === master).map(({ name }) => name);
+function isRequiredOn(director: string | undefined, rule: InferredSnatRule, context: ImportContext): boolean {
+  const replaces = (own: InferredSnatRule) => own.director === director && coversSnatRule(own, rule);
+  return rule.director === director || !hasFixedAddress(rule, context) || !context.topology.snat.some(replaces);
+}
+
+/** Lists the rules to test once `director` has the instances whose preferred master is `master`. */
+export function listSnatRulesAfterTakeover(
+  master: string,
+  director: string,
+  context: ImportContext,
+): readonly string[] {
+  return context.topology.snat
+    .filter((rule) => {
+      const shared = findRuleInstance(rule, context);
+      return shared && rankMembers(shared)[0]?.director === master && isRequiredOn(director, rule, context);
+    })
+    .map(({ name }) => name);
+}
+
+/** Tests the rules before any failover. A rule with a fixed address needs a known master. */
+export function buildSnatSteps(context: ImportContext): readonly ImportListItem[] {
+  return context.topology.snat
+    .filter((rule) => {
+      const shared = findRuleInstance(rule, context);
+      if (!shared || !hasFixedAddress(rule, context)) return true;
+      const isMasterKnown = shared.members.length === 1 || hasFixedMaster(shared);
+      return isMasterKnown && isRequiredOn(rankMembers(shared)[0]?.director, rule, context);
+    })
+    .map((rule) => ({ key: 'contract', value: rule.name, origin: getOrigin(rule) }));
+}
+
+/** A host that several rules share is named after the first. */
+function getHostName(rule: InferredSnatRule, side: SnatSide, { topology }: ImportContext): string {
+  const { name } = topology.snat.find((other) => other[side] === rule[side]) ?? rule;
+  return `${name}-${side === 'inside' ? 'in' : 'out'}`;
 }
 
 /** Adds an inside and an outside host for each SNAT rule. */
 export function addSnatHosts(nodes: ImportSection, context: ImportContext): void {
   const { segments, snat } = context.topology;
-  for (const { name, director, inside, outside, config } of snat) {
+  for (const rule of snat) {
+    const { name, director, inside, outside, config } = rule;
     const buildHost = (address: Address, isRouted: boolean) => {
       const gateway = isRouted && findGateway(address, director, context);
       const routes = toYamlMap(gateway ? [[address.family === 4 ? 'default' : '::/0', gateway.text]] : []);
       return { kind: 'host', [findInferredSegment(segments, address)?.name ?? 'unknown']: address.text, routes };
     };
     const guesses = [`the hosts of ${name} are next to the director, which is the gateway of the inside`];
-    nodes.add(`${name}-in`, buildHost(inside, true), { guesses });
-    nodes.add(`${name}-out`, { ...buildHost(outside, config.destination !== undefined), serve: ['80/tcp', '80/udp'] });
+    if (getHostName(rule, 'inside', context) === `${name}-in`)
+      nodes.add(`${name}-in`, buildHost(inside, true), { guesses });
+    if (getHostName(rule, 'outside', context) === `${name}-out`)
+      nodes.add(`${name}-out`, {
+        ...buildHost(outside, config.destination !== undefined),
+        serve: ['80/tcp', '80/udp'],
+      });
   }
 }
 
@@ -89,19 +120,13 @@ export function addImportedSnat(root: ImportSection, context: ImportContext): vo
       in: findSegment(iif),
       destination: destination && formatInferredSubnet(getCoveringSubnet(destination)),
       protocols: rule.protocols,
-      inside: `${rule.name}-in`,
-      outside: `${rule.name}-out`,
+      inside: getHostName(rule, 'inside', context),
+      outside: getHostName(rule, 'outside', context),
       health: alphaCheck && { misc: alphaCheck.command, interval: formatLabDuration(alphaCheck.intervalMs) },
       alpha: alphaCheck && true,
     };
-    const isAddedByLab = !findInstance(to, context) && config.tree.length > 0;
+    const isAddedByLab = hasFixedAddress(rule, context) && config.tree.length > 0;
     const guesses = isAddedByLab ? [`${name} always has ${to.text}, with a port pool (sapool)`] : [];
     section.add(rule.name, value, { location, guesses });
   }
-}
-
-export function buildSnatSteps(context: ImportContext): readonly ImportListItem[] {
-  return context.topology.snat
-    .filter((rule) => !isStandby(rule, context))
-    .map((rule) => ({ key: 'contract', value: rule.name, origin: getOrigin(rule) }));
 }

@@ -60,7 +60,7 @@ function replaceLips(group: ConfigStatement, index: number, addresses: AddressPl
   return { ...group, block };
 }
 
-/** Replaces the director's own address in a virtual server: as the source of health checks, or as a real server. */
+/** Replaces the director's own address in a virtual server: as the source of health checks, a real server or an SNAT address. */
 function replaceOwnAddresses(
   statement: ConfigStatement,
   config: DirectorConfig,
@@ -69,13 +69,21 @@ function replaceOwnAddresses(
 ): ConfigStatement {
   const [keyword = '', value = ''] = statement.tokens;
   const block = statement.block?.map((line) => replaceOwnAddresses(line, config, index, addresses));
-  const servers = keyword === 'real_server' ? findLocalServers(config).map(({ server }) => server.address) : [];
+  const servers = keyword === 'real_server' ? listOwnServerAddresses(config) : [];
   const own = (keyword === 'bindto' ? config.checkSources : servers).find(
     ({ text }) => text === parseAddress(value)?.text,
   );
   if (!own || isLoopback(own)) return { ...statement, block };
   const [peer] = config.instances.flatMap((i) => (i.source?.text === own.text ? (listOtherPeers(i)[index] ?? []) : []));
   return { ...statement, tokens: statement.tokens.with(1, peer?.text ?? addresses.findNeighbour(own, index)), block };
+}
+
+function listOwnServerAddresses(config: DirectorConfig): readonly Address[] {
+  const floating = config.instances.flatMap((i) => i.vips.map((v) => v.address.text));
+  return [
+    ...findLocalServers(config).map(({ server }) => server.address),
+    ...config.snat.flatMap(({ to }) => (floating.includes(to.text) ? [] : to)),
+  ];
 }
 
 function listOtherPeers({ peers, source }: VrrpInstanceConfig): readonly Address[] {

@@ -1,5 +1,6 @@
 import { type Address, formatAddress, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
 import type { AddressRange, ConfiguredAddress, DirectorConfig, SnatConfig } from '../keepalived/config-model.ts';
+import type { ImportNotes } from '../keepalived/notes.ts';
 import { getPortDevice, toPortAddress } from '../keepalived/read-dpvs.ts';
 import type { AddressAllocator } from './address-allocator.ts';
 
@@ -13,6 +14,8 @@ export interface InferredSnatRule {
   readonly inside: Address;
   readonly outside: Address;
 }
+
+export type SnatSide = 'inside' | 'outside';
 
 /** Returns the smallest network that contains a range. */
 export function getCoveringSubnet({ first, last }: AddressRange): Subnet {
@@ -48,32 +51,45 @@ export function listSnatAddresses({
   });
 }
 
-/** Formats the addresses that a rule matches, for comparison. */
-export function formatSnatRanges({ source, destination }: SnatConfig): string {
-  return [source.first, source.last, destination?.first, destination?.last].map((a) => a?.text).join();
+/** Returns whether a rule matches all the packets of another. */
+export function coversSnatRule(outer: InferredSnatRule, inner: InferredSnatRule): boolean {
+  const contains = (a: AddressRange | undefined, b: AddressRange | undefined) =>
+    !a || (b !== undefined && a.first.value <= b.first.value && b.last.value <= a.last.value);
+  return (
+    contains(outer.config.source, inner.config.source) &&
+    contains(outer.config.destination, inner.config.destination) &&
+    inner.protocols.every((protocol) => outer.protocols.includes(protocol))
+  );
 }
 
-/** Groups the services that differ only in their protocol, and chooses their hosts. Omits those that have no room for one. */
+/** Groups the services that differ only in their protocol, and chooses their hosts. Warns about those without room for one. */
 export function inferSnatRules(
   configs: readonly (SnatConfig & { readonly director: string })[],
   findSubnet: (address: Address) => Subnet | undefined,
   allocator: AddressAllocator,
+  notes: ImportNotes,
 ): readonly InferredSnatRule[] {
-  const getKey = (config: SnatConfig) => [formatSnatRanges(config), config.to.text, config.iif, config.oif].join();
-  const allocate = (sample: Address, range?: AddressRange) => {
+  const getKey = ({ source, destination, iif, oif, to }: SnatConfig) =>
+    [source.first, source.last, destination?.first, destination?.last, to].map((a) => a?.text).join() + [iif, oif];
+  const rules: InferredSnatRule[] = [];
+  const findHost = (side: SnatSide, sample: Address, range?: AddressRange) => {
     const subnet = findSubnet(sample);
-    return subnet && allocator.allocate(subnet, range);
+    const isInRange = ({ value }: Address) => range && range.first.value <= value && value <= range.last.value;
+    // The hosts of earlier rules may have filled a small range.
+    return (subnet && allocator.allocate(subnet, range)) ?? rules.map((rule) => rule[side]).find(isInRange);
   };
-  const distinct = configs.filter((config, i) => configs.findIndex((other) => getKey(other) === getKey(config)) === i);
-  return distinct.flatMap((config, i) => {
-    const { source, destination, to, director } = config;
-    const inside = allocate(getSampleAddress(source), source);
-    const outside = allocate(destination ? getSampleAddress(destination) : to, destination);
+  for (const config of configs) {
     const group = configs.filter((other) => getKey(other) === getKey(config));
+    if (group[0] !== config) continue;
+    const { source, destination, to, director } = config;
+    const inside = findHost('inside', getSampleAddress(source), source);
+    const outside = findHost('outside', destination ? getSampleAddress(destination) : to, destination);
     const protocols = [...new Set(group.map((c) => c.protocol))];
     const [alphaCheck] = group.flatMap((c) => c.alphaCheck ?? []).toSorted((a, b) => b.intervalMs - a.intervalMs);
-    return inside && outside
-      ? { name: `snat${i + 1}`, director, config: { ...config, alphaCheck }, protocols, inside, outside }
-      : [];
-  });
+    const name = `snat${rules.length + 1}`;
+    if (inside && outside)
+      rules.push({ name, director, config: { ...config, alphaCheck }, protocols, inside, outside });
+    else notes.warn(config.location, 'this SNAT service was not imported: its ranges have no free address for a host');
+  }
+  return rules;
 }

@@ -3,6 +3,7 @@ import { modes, requiresDirectorAsGateway, requiresSharedLink } from '../../core
 import { type Address, isLoopback, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
+import type { ImportNotes } from '../keepalived/notes.ts';
 import { AddressAllocator } from './address-allocator.ts';
 import { addClientSegment } from './client-segment.ts';
 import type { ImportedDirector } from './directors.ts';
@@ -47,8 +48,12 @@ export interface InferredTopology {
 const FALLBACK_SUBNETS = Array.from({ length: 200 }, (_, i) => `10.254.${i}.0/24`);
 
 /** Infers the lab's network from all known addresses. */
-export function inferTopology(input: ImportInput, services: readonly NamedVirtualServer[]): InferredTopology {
-  return new TopologyBuilder(input, services).build();
+export function inferTopology(
+  input: ImportInput,
+  services: readonly NamedVirtualServer[],
+  notes: ImportNotes,
+): InferredTopology {
+  return new TopologyBuilder(input, services).build(notes);
 }
 
 class TopologyBuilder {
@@ -70,7 +75,7 @@ class TopologyBuilder {
     ];
   }
 
-  build(): InferredTopology {
+  build(notes: ImportNotes): InferredTopology {
     const { directors, sharedInstances, machines, services } = this.#input;
     const serverAddresses = services.flatMap(({ config }) => listServers(config).map(({ address }) => address));
     this.#allocator.reserve([
@@ -135,12 +140,10 @@ class TopologyBuilder {
       servers,
       lips: this.#assignLips(directorAddresses),
       snat: inferSnatRules(
-        // A rule with a VRRP address is the same on every director, which the failover tests.
-        directors.flatMap(({ name, config }, i) =>
-          config.snat.flatMap((rule) => (i > 0 && this.#isFloating(rule.to.text) ? [] : { ...rule, director: name })),
-        ),
+        directors.flatMap(({ name, config }) => config.snat.map((rule) => ({ ...rule, director: name }))),
         (address) => locateAddress(this.#segments, address)[0]?.subnet,
         this.#allocator,
+        notes,
       ),
     };
   }

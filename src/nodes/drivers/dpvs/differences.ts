@@ -20,9 +20,9 @@ export function findNetworkDifferences(lab: Lab, node: LabNode, listings: readon
   const expected = planDpvsNetwork(lab, node);
   const otherNodeAddresses = new Set(lab.nodes.filter((n) => n.name !== node.name).flatMap(getNodeAddresses));
   const vips = getNodeVrrpInstances(lab, node).flatMap(({ addresses }) => addresses);
-  const isStandby = !vips.some((vip) => actualAddresses.some((h) => h.address.startsWith(`${vip.address}/`)));
+  const isIdleBackup = !vips.some((vip) => actualAddresses.some((h) => h.address.startsWith(`${vip.address}/`)));
   // DPVS deletes the route to a subnet with any address in it, so a backup lacks that of its VRRP addresses.
-  const standbySubnets = isStandby ? vips.map(({ address, prefix }) => toNetworkCidr(address, prefix)) : [];
+  const standbySubnets = isIdleBackup ? vips.map(({ address, prefix }) => toNetworkCidr(address, prefix)) : [];
   return [
     ...expected.addresses.flatMap((a) => {
       const actual = actualAddresses.find((h) => h.port === a.port && h.address === a.address);

@@ -107,19 +107,36 @@ describe('SNAT in a keepalived.conf', () => {
       'lb1: svc stop keepalived, master lb2, snat, lb1: svc start keepalived',
     ));
 
+  const fixed = readFixture('snat-fixed.conf');
+  const toPeer = (conf: string, n: number) => conf.replace('120', `${120 - n}`).replace('113.7', `113.${7 + n}`);
+  const [second, third] = [toPeer(fixed, 1), toPeer(fixed, 2)];
+  const narrow = (conf: string) => conf.replace('-10.7.0.31', '-10.7.0.16');
+  const noPreempt = (conf: string) => conf.replace('state MASTER', 'nopreempt');
+
+  // Each step is shown as the director that has become master, or as the last byte of the tested SNAT address.
   it.each([
-    ['the same hosts', '', '', ['lb1', 'lb2']],
-    ['fewer hosts', '-10.7.0.31', '-10.7.0.23', ['lb1', 'lb1', 'lb2']],
-    ['another protocol', 'TCP', 'UDP', ['lb1', 'lb1', 'lb2']],
-  ])('with a fixed address on each director is tested on a backup that translates %s', (_, before, after, expected) => {
-    const master = readFixture('snat-fixed.conf');
-    const backup = master.replace('priority 120', 'priority 100').replace('113.7', '113.8').replace(before, after);
-    const listTestedDirectors = (files: Record<string, string>) => {
-      const { lab } = importFixture(files);
-      return lab.scenario.flatMap((s) => (s.kind === 'snat' ? lab.snat.find((r) => r.name === s.rule)?.director : []));
-    };
-    expect(listTestedDirectors({ 'a.conf': master, 'b.conf': backup })).toEqual(expected);
-    expect(listTestedDirectors({ 'a.conf': backup, 'b.conf': master })[0]).toBe('lb2');
+    ['equal peers', [fixed, second], '7 lb2 8 lb1'],
+    ['the backup listed first', [second, fixed], '7 lb1 8 lb2'],
+    ['a derived backup', [fixed], '7 lb2 8 lb1'],
+    ['a backup with fewer hosts', [fixed, narrow(second)], '7 lb2 7 8 lb1'],
+    ['a backup with another protocol', [fixed, second.replace('TCP', 'UDP')], '7 8 lb2 7 8 lb1'],
+    ['a master without the rule', [fixed.replace(/virtual_server.*/s, ''), second], '8 lb2 8 lb1'],
+    ['a range of one host', [narrow(fixed), narrow(second)], '7 lb2 8 lb1'],
+    ['no preemption', [noPreempt(fixed), noPreempt(second)], 'lb1 7 lb2 8'],
+    ['three directors', [fixed, second, third], '7 lb2 8 lb3 9 lb1'],
+  ])('with a fixed address on each director is tested on all of them: %s', (_, confs, expected) => {
+    const { lab } = importFixture(Object.fromEntries(confs.map((conf, i) => [`${i}.conf`, conf])));
+    const steps = lab.scenario.flatMap((step) => {
+      if (step.kind === 'snat') return lab.snat.find(({ name }) => name === step.rule)?.to.at(-1);
+      return step.kind === 'check' && step.expect.kind === 'master' ? step.expect.nodes : [];
+    });
+    expect(steps.join(' ')).toBe(expected);
+  });
+
+  it('is tested even if the first file lacks it', () => {
+    const master = readFixture('snat-pair.conf');
+    const backup = master.replaceAll('120', '100').replace(/virtual_server.*/s, '');
+    expect(importFixture({ 'a.conf': backup, 'b.conf': master }).lab.snat).toHaveLength(1);
   });
 
   it('keeps the timing of its health check, which alpha waits for', () => {
