@@ -8,7 +8,7 @@ interval_seconds=$1
 shift
 lib=${0%/*}
 configured=
-last_action=
+protocol=boot
 
 configure() {
   while read -r command; do
@@ -20,14 +20,15 @@ configure() {
   done < /lab/dpvs.commands
 }
 
-# Usage: announce replace|del
-# Acts only on a change, so that a quorum script can withdraw a VIP.
-announce() {
-  [ "$1" != "$last_action" ] || return 0
-  last_action=$1
+# Usage: set_route_protocol boot|redirect
+# FRR ignores routes with protocol redirect. Keeping a withdrawn route in that form lets a quorum script delete it, so
+# that the VIP is not announced again while it has no real servers.
+set_route_protocol() {
+  [ "$1" != "$protocol" ] || return 0
   while read -r vip; do
-    ip route "$1" blackhole "$vip" 2> /dev/null || true
+    if ip route del blackhole "$vip" proto "$protocol" 2> /dev/null; then ip route replace blackhole "$vip" proto "$1"; fi
   done < /lab/dpvs.announced
+  protocol=$1
 }
 
 # Usage: is_healthy TIMEOUT_SECONDS PORT...
@@ -45,14 +46,17 @@ while :; do
     if [ "$pid" != "$configured" ]; then
       configure
       configured=$pid
+      # A new DPVS starts with all VIPs.
+      set_route_protocol redirect
+      while read -r vip; do ip route replace blackhole "$vip" proto redirect; done < /lab/dpvs.announced
       # A running keepalived configured the previous DPVS process, so restart it. A new one waits for the ready file.
       keepalived_status=$(svc status keepalived 2> /dev/null) || keepalived_status=
       echo ready > /run/dpvs.ready
       case $keepalived_status in *running*) svc stop keepalived && svc start keepalived ;; esac
     fi
-    announce replace
+    set_route_protocol boot
   else
-    announce del
+    set_route_protocol redirect
   fi
   if [ -e /run/dpvs.ready ]; then sleep "$interval_seconds"; else sleep 0.02; fi
 done
