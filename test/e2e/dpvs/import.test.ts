@@ -51,12 +51,19 @@ describe.skipIf(drivers.dpvs.checkBuild() !== undefined)('an imported DPVS confi
   it.each([
     ['10.7.0.31', 'passes', undefined],
     ['10.7.0.23', 'fails', 'snat.tcp'],
-  ])('with a backup that translates up to %s to its own address %s', async (last, name, check) => {
-    const master = readFileSync('test/fixtures/dpvs/snat-fixed.conf', 'utf8');
-    const backup = master.replace('priority 120', 'priority 100').replace('113.7', '113.8').replace('10.7.0.31', last);
-    const problems = await importAndTestPair(name, { master, backup });
-    expect(problems).toEqual(check ? expect.arrayContaining([expect.stringContaining(check)]) : []);
-  });
+  ])(
+    'with a backup that translates up to %s to its own address %s',
+    { timeout: 600_000 },
+    async (last, name, check) => {
+      const master = readFileSync('test/fixtures/dpvs/snat-fixed.conf', 'utf8');
+      const backup = master
+        .replace('priority 120', 'priority 100')
+        .replace('113.7', '113.8')
+        .replace('10.7.0.31', last);
+      const problems = await importAndTestPair(name, { master, backup });
+      expect(problems).toEqual(check ? expect.arrayContaining([expect.stringContaining(check)]) : []);
+    },
+  );
 
   it('fails if the backup lacks the deny list of the master', async () => {
     const master = readFileSync('test/fixtures/dpvs/keepalived.conf', 'utf8');

@@ -1,9 +1,9 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { drivers } from '../../../src/nodes/drivers/index.ts';
-import { runLab } from '../../support/cli.ts';
+import { listProblems, runLab, testLabFiles } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { DPVS_LABS } from '../../support/dpvs-labs.ts';
 import type { ReportedCheck } from '../../support/negative.ts';
@@ -44,6 +44,17 @@ describe.skipIf(skipReason !== undefined)(`kernel LVS labs run with DPVS (${skip
     expect([report?.error, failures], stderr).toEqual([undefined, []]);
     expect(report?.results.map((r) => r.verdict)).toContain('passed');
   });
+});
+
+it.skipIf(skipReason !== undefined)('does not announce a VIP that lost its quorum while a port was down', async () => {
+  const lab = readFileSync('labs/dr-ospf6/lab.yaml', 'utf8').replace(/^scenario:.*/ms, '');
+  const file = join(folder, 'quorum.yaml');
+  const hasNoServers = '{ run: { on: lb1, command: "! ipvsadm -ln | grep Route", within: 10s } }';
+  // With a slow health check, the port is up for seconds before the real servers return.
+  const steps = `scenario:\n  - fault: { inject: cut:lb1@lan, service: six, during: [${hasNoServers}] }\n`;
+  writeFileSync(file, lab.replaceAll('tcp: 1s, interval: 1s', 'tcp: 1s, interval: 3s') + steps);
+  const [report] = await testLabFiles([file, '--driver', 'dpvs'], folder);
+  expect(listProblems(report)).toEqual([]);
 });
 
 describe('a DPVS lab without a DPVS build', () => {
