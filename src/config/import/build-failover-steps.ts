@@ -109,8 +109,11 @@ function buildTakeoverSteps(shared: SharedVrrpInstance, context: ImportContext):
   const toStep = (step: object) => createStep(`a takeover:${shared.name}`, shared.instance.location, step);
   // Without a fixed master, either director may have the role at first.
   const isFixed = hasFixedMaster(shared);
+  const masterContracts = buildSnatContracts(shared, first, context);
+  // The SNAT rules may depend on another instance.
+  const needsElection = !isFixed || (masterContracts.length > 0 && !context.instances.every(hasFixedMaster));
   return [
-    ...(isFixed ? [] : handOver([second, ...others], first, buildSnatContracts(shared, first, context))).map(toStep),
+    ...(needsElection ? handOver([second, ...others], first, masterContracts) : []).map(toStep),
     ...(notifications.length > 0 ? [buildNotifyReset(shared)] : []),
     ...[
       ...handOver([...others, first], second, afterTakeover),

@@ -112,6 +112,13 @@ describe('SNAT in a keepalived.conf', () => {
   const [second, third] = [toPeer(fixed, 1), toPeer(fixed, 2)];
   const narrow = (conf: string) => conf.replace('-10.7.0.31', '-10.7.0.16');
   const noPreempt = (conf: string) => conf.replace('state MASTER', 'nopreempt');
+  const addOuterInstance = (conf: string) =>
+    conf
+      .replace(/virtual_server.*/s, '')
+      .replace('inside', 'outside')
+      .replace('51', '52')
+      .replaceAll('dpdk0', 'dpdk1')
+      .replace('10.7.0.1', '203.0.113.1') + noPreempt(conf);
 
   // Each step is shown as the director that has become master, or as the last byte of the tested SNAT address.
   it.each([
@@ -123,6 +130,7 @@ describe('SNAT in a keepalived.conf', () => {
     ['a master without the rule', [fixed.replace(/virtual_server.*/s, ''), second], '8 lb2 8 lb1'],
     ['a range of one host', [narrow(fixed), narrow(second)], '7 lb2 8 lb1'],
     ['no preemption', [noPreempt(fixed), noPreempt(second)], 'lb1 7 lb2 8'],
+    ['no preemption of the gateway alone', [fixed, second].map(addOuterInstance), 'lb1 7 lb2 8 lb1'],
     ['three directors', [fixed, second, third], '7 lb2 8 lb3 9 lb1'],
   ])('with a fixed address on each director is tested on all of them: %s', (_, confs, expected) => {
     const { lab } = importFixture(Object.fromEntries(confs.map((conf, i) => [`${i}.conf`, conf])));
