@@ -138,8 +138,7 @@ function addDirector(nodes: ImportSection, director: ImportedDirector, context: 
     toYamlMap(director.environment.map((pair) => [pair.replace(/=.*/s, ''), pair.slice(pair.indexOf('=') + 1)])),
   );
   node.add('setup', copies.setup);
-  const commands = new Map(standIns.flatMap((s) => [...s.programs]));
-  const programs = [...commands].map(([program, command]): [string, object] => [program, { command }]);
+  const programs: [string, object][] = [...new Map(standIns.flatMap((s) => [...s.programs]))];
   const mailProgram = buildMailProgram(director, context);
   if (mailProgram) programs.push(['msmtpd', mailProgram]);
   node.add('packages', mailProgram && [MSMTPD_PACKAGE]);

@@ -32,12 +32,18 @@ export interface TrackerSwitch {
   readonly defect?: string | undefined;
 }
 
+/** An entry of a node's `programs`. */
+export interface StandInProgram {
+  readonly command: string;
+  readonly ready: string;
+}
+
 /** What a director needs besides the user's files. */
 export interface StandIns {
   /** The text of executable files, by their path in the node. They replace any file of the user's. */
   readonly executables: Map<string, string>;
   /** The commands of idle processes and listeners, by the name of their program in the lab. */
-  readonly programs: Map<string, string>;
+  readonly programs: Map<string, StandInProgram>;
   /** Ports that nginx serves, as `PORT/PROTOCOL`. */
   readonly ports: Set<string>;
   /** Commands of the node's setup script, which runs at every start. */

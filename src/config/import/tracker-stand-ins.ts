@@ -10,7 +10,7 @@ import {
 } from '../keepalived/script-dependencies.ts';
 import { getCommandProgram, stripShell } from '../keepalived/statements.ts';
 import { isProgramAvailable } from './health.ts';
-import type { StandIns, TrackerSwitch } from './input.ts';
+import type { StandInProgram, StandIns, TrackerSwitch } from './input.ts';
 import { getStandInPath, PLAIN_COMMAND, SAFE_NAME, SAFE_PATH } from './stand-in-paths.ts';
 import { RESTART_KEEPALIVED } from './steps.ts';
 
@@ -177,7 +177,7 @@ function addListeners(
     const usesNginx =
       usesTls || port === '80' || realServerPorts.has(port) || startsNginx || processes.includes(WEB_SERVER);
     if (usesNginx) ports.add(`${port}/${usesTls ? 'tls' : 'tcp'}`);
-    else programs.set(`port-${port}`, `toa stand-in ${port}`);
+    else programs.set(`port-${port}`, { command: `toa stand-in ${port}`, ready: `tcp:${port}` });
     report(`the program on port ${port}, by ${usesNginx ? WEB_SERVER : 'a web server'}`);
     return usesNginx ? WEB_SERVER : `port-${port}`;
   });
@@ -215,17 +215,21 @@ function addProcesses(
   const names = Array.from({ length }, (_, i) => (i === 0 ? name : `${name}-${i + 1}`));
   // Another tracker may need the title.
   for (const program of names)
-    if (title || !programs.has(program)) programs.set(program, buildIdleCommand(name, title));
+    if (title || !programs.has(program)) programs.set(program, buildIdleProgram(program, name, title));
   const identity = title ? `whose command line is assumed to start with "${title}"` : 'of that name';
   report(`${name}, by ${length === 1 ? 'an idle process' : `${length} idle processes`} ${identity}`);
   return names;
 }
 
 /** A daemon runs as the user of its name, if there is one. A `script_user` of that name may then signal it. */
-function buildIdleCommand(name: string, title: string | undefined): string {
+function buildIdleProgram(program: string, name: string, title: string | undefined): StandInProgram {
   const path = `/usr/local/sbin/${name}`;
   const command = title === undefined ? `${path} infinity` : `bash -c 'exec -a "${title}" ${path} infinity'`;
-  return `ln -sf /usr/bin/sleep ${path} && exec setpriv --reuid=$(id -u ${name} 2> /dev/null || echo 0) ${command}`;
+  const ready = `/run/${program}.ready`;
+  // A script can find the process only once it has its name, of which the kernel keeps 15 characters (proc_pid_comm(5)).
+  const awaitName = `until grep -qxF -e ${name.slice(0, 15)} /proc/$$/comm; do sleep 0.01; done`;
+  const start = `ln -sf /usr/bin/sleep ${path} && exec setpriv --reuid=$(id -u ${name} 2> /dev/null || echo 0) ${command}`;
+  return { command: `({ ${awaitName}; echo ready > ${ready}; } &); ${start}`, ready };
 }
 
 function switchFlagFile(path: string): TrackerSwitch {

@@ -18,22 +18,25 @@ const NO_FORWARDING_SYSCTLS: Readonly<Record<string, string>> = { 'net.ipv4.ip_f
 export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
   const source = node.driver ? getDriver(node).announces : 'addresses';
   const servers = buildServersConfig(lab, node);
+  const userPrograms = buildUserProgramsConfig(node);
   const config = mergeNodeConfigs([
     buildRoleConfig(lab, node),
     buildRoutingConfig(lab, node, source),
     servers,
-    buildUserProgramsConfig(node),
+    userPrograms,
     buildRootCapabilities(lab, node),
   ]);
-  return node.keepalived ? startKeepalivedAfter(config, Object.keys(servers.programs)) : config;
+  return node.keepalived
+    ? startKeepalivedAfter(config, Object.keys({ ...servers.programs, ...userPrograms.programs }))
+    : config;
 }
 
-/** A user's configuration may track a server on the director. Its first check must not race with that server's start. */
-function startKeepalivedAfter(config: NodeConfig, servers: readonly string[]): NodeConfig {
+/** A user's configuration may track a program on the director. Its first check must not race with that program's start. */
+function startKeepalivedAfter(config: NodeConfig, programs: readonly string[]): NodeConfig {
   const { keepalived, ...others } = config.programs;
-  if (!keepalived || servers.length === 0) return config;
+  if (!keepalived || programs.length === 0) return config;
   // A program can only wait for those listed before it.
-  const after = [...keepalived.after, ...servers];
+  const after = [...keepalived.after, ...programs];
   return { ...config, programs: { ...others, keepalived: { ...keepalived, after } } };
 }
 

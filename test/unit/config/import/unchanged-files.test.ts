@@ -96,6 +96,17 @@ describe('a tracker is made to fail and to recover', () => {
     expect(listImportedSteps(importFixture(files))).toContain(`lb1: ${fail}`);
   });
 
+  it.each([
+    ['pidof haproxy', 'haproxy', '/run/haproxy.ready'],
+    ['curl -f http://localhost:8081/', 'port-8081', 'tcp:8081'],
+  ])('starts keepalived only once `%s` can find its stand-in', (script, program, condition) => {
+    const { lab } = importFixture(renderTrackingPair(script, ''));
+    expect(buildNodeConfig(lab, getNode(lab, 'lb1')).programs).toMatchObject({
+      [program]: { ready: [condition] },
+      keepalived: { after: expect.arrayContaining([program]) },
+    });
+  });
+
   it('on each director in turn if either may be master', () =>
     expect(listImportedSteps(importFixture(renderTrackingPair('pidof haproxy', '', 'nopreempt'))).slice(1, -3)).toEqual(
       [
