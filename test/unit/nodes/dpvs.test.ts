@@ -677,3 +677,7 @@ describe('--driver', () => {
     expect(lab.nodes.filter((n) => n.kind === 'director').map(getDriver)).toEqual([dpvs, dpvs]);
   });
 });
+
+it.each(['nginx', 'haproxy'])('refuses a lab in which %s on the director serves the VIP', (proxy) =>
+  expect(() => loadDpvsLab(`${proxy}-keepalived`)).toThrow(`${proxy} on "lb1" would receive no requests`),
+);

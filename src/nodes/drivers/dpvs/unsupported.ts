@@ -2,6 +2,7 @@ import {
   getAddressFamily,
   getLinks,
   getLocalServices,
+  getNodeVrrpInstances,
   getRealServerName,
   hasAddress,
 } from '../../../core/model/lookup.ts';
@@ -129,6 +130,16 @@ function checkVirtioDirector(lab: DriverLabView, node: LabNode): readonly Unsupp
   ];
 }
 
+/** Reports VRRP addresses that only a program on the director can be meant to serve, since DPVS forwards nothing. */
+function findProxyVips(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
+  const proxy = node.programs?.find(({ ready }) => ready.some((condition) => /^(tcp|udp):/.test(condition)));
+  if (!proxy || node.keepalived || lab.services.length + lab.snat.length > 0) return [];
+  return getNodeVrrpInstances(lab, node).map(({ name }) => ({
+    path: ['vrrp', name, 'addresses'],
+    reason: `DPVS holds these addresses, so ${proxy.name} on "${node.name}" would receive no requests; use driver ipvs`,
+  }));
+}
+
 /** The reason VRRP cannot track an interface that DPVS owns. */
 const NO_LINK_DETECTION =
   "with ports: virtio, the director's kernel cannot detect a link failure; use ports: af_packet";
@@ -212,6 +223,7 @@ export function validateDpvsDirector(lab: DriverLabView, node: LabNode): readonl
       path: ['services', name, 'reals', node.name],
       reason: 'DPVS does not deliver packets to programs on its own director; use another node as the real server',
     })),
+    ...findProxyVips(lab, node),
     ...lab.vrrp
       .filter((v) => v.vmac !== undefined && isMember(v))
       .map((v) => ({
