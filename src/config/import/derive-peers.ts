@@ -28,7 +28,8 @@ export function derivePeerConfigs(
   const addresses = new AddressPlan(tree, machines, config.lips);
   return Array.from({ length: unicastCount || Number(instances.length > 0 && !isRouted) }, (_, index) =>
     renderStatements(
-      tree.flatMap((statement) => {
+      tree.flatMap((original) => {
+        const statement = replaceSnatAddressesInCommands(original, config, index, addresses);
         const [keyword, name] = statement.tokens;
         const instance = keyword === 'vrrp_instance' ? instances.find((i) => i.name === name) : undefined;
         if (keyword === 'local_address_group') return replaceLips(statement, index, addresses);
@@ -74,16 +75,38 @@ function replaceOwnAddresses(
     ({ text }) => text === parseAddress(value)?.text,
   );
   if (!own || isLoopback(own)) return { ...statement, block };
+  return { ...statement, tokens: statement.tokens.with(1, findPeerAddress(own, config, index, addresses)), block };
+}
+
+/** Replaces the director's own SNAT addresses in the hooks that may add and delete them. */
+function replaceSnatAddressesInCommands(
+  statement: ConfigStatement,
+  config: DirectorConfig,
+  index: number,
+  addresses: AddressPlan,
+): ConfigStatement {
+  const block = statement.block?.map((line) => replaceSnatAddressesInCommands(line, config, index, addresses));
+  if (!/^(notify|quorum_)/.test(statement.tokens[0] ?? '')) return { ...statement, block };
+  const replace = (word: string) => {
+    const own = listFixedSnatAddresses(config).find(({ text }) => text === parseAddress(word)?.text);
+    return own ? findPeerAddress(own, config, index, addresses) : word;
+  };
+  return { ...statement, tokens: statement.tokens.map((token) => token.replace(/[\w.:]+/g, replace)), block };
+}
+
+/** Returns the address that a peer has in place of one of the given director's. */
+function findPeerAddress(own: Address, config: DirectorConfig, index: number, addresses: AddressPlan): string {
   const [peer] = config.instances.flatMap((i) => (i.source?.text === own.text ? (listOtherPeers(i)[index] ?? []) : []));
-  return { ...statement, tokens: statement.tokens.with(1, peer?.text ?? addresses.findNeighbour(own, index)), block };
+  return peer?.text ?? addresses.findNeighbour(own, index);
 }
 
 function listOwnServerAddresses(config: DirectorConfig): readonly Address[] {
-  const floating = config.instances.flatMap((i) => i.vips.map((v) => v.address.text));
-  return [
-    ...findLocalServers(config).map(({ server }) => server.address),
-    ...config.snat.flatMap(({ to }) => (floating.includes(to.text) ? [] : to)),
-  ];
+  return [...findLocalServers(config).map(({ server }) => server.address), ...listFixedSnatAddresses(config)];
+}
+
+function listFixedSnatAddresses({ instances, snat }: DirectorConfig): readonly Address[] {
+  const floating = instances.flatMap((i) => i.vips.map((v) => v.address.text));
+  return snat.map(({ to }) => to).filter(({ text }) => !floating.includes(text));
 }
 
 function listOtherPeers({ peers, source }: VrrpInstanceConfig): readonly Address[] {

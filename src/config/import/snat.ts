@@ -29,16 +29,19 @@ function getSampleAddress({ first, last }: AddressRange): Address {
   return { ...first, value, text: formatAddress(value, first.family) };
 }
 
-/** Returns an address on each side of every SNAT rule. Without `iif`, the inside is on a port other than `oif`. */
+/** Returns an address on each side of every SNAT rule. Without `iif` or an address on the inside, that is on a port other than `oif`. */
 export function listSnatAddresses({
   snat,
   ports,
   staticAddresses,
   portAddresses,
+  instances,
 }: DirectorConfig): readonly ConfiguredAddress[] {
+  const floating = instances.flatMap(({ vips, device }) => vips.map((vip) => ({ ...vip, dev: vip.dev ?? device })));
+  const configured = [...staticAddresses, ...portAddresses, ...floating];
   return snat.flatMap(({ source, destination, iif, oif, to, location }) => {
     const inside = getSampleAddress(source);
-    const known = [...staticAddresses, ...portAddresses].find(({ address, prefix = address.family === 4 ? 24 : 64 }) =>
+    const known = configured.find(({ address, prefix = address.family === 4 ? 24 : 64 }) =>
       subnetContains(toNetwork({ address, prefix }), inside),
     );
     const otherPort = [...ports.values(), 'dpdk0', 'dpdk1'].find((port) => port !== oif) ?? oif;
@@ -51,11 +54,13 @@ export function listSnatAddresses({
   });
 }
 
-/** Returns whether a rule matches all the packets of another. */
+/** Returns whether a rule matches all the packets of another, and sends them out of the same port. */
 export function coversSnatRule(outer: InferredSnatRule, inner: InferredSnatRule): boolean {
   const contains = (a: AddressRange | undefined, b: AddressRange | undefined) =>
     !a || (b !== undefined && a.first.value <= b.first.value && b.last.value <= a.last.value);
   return (
+    outer.config.oif === inner.config.oif &&
+    [undefined, inner.config.iif].includes(outer.config.iif) &&
     contains(outer.config.source, inner.config.source) &&
     contains(outer.config.destination, inner.config.destination) &&
     inner.protocols.every((protocol) => outer.protocols.includes(protocol))
@@ -91,5 +96,24 @@ export function inferSnatRules(
       rules.push({ name, director, config: { ...config, alphaCheck }, protocols, inside, outside });
     else notes.warn(config.location, 'this SNAT service was not imported: its ranges have no free address for a host');
   }
+  warnAboutSeparateSubnets(rules, findSubnet, notes);
   return rules;
+}
+
+/** The lab puts an outside host next to every SNAT address, so it cannot tell a second uplink from a mistyped address. */
+function warnAboutSeparateSubnets(
+  rules: readonly InferredSnatRule[],
+  findSubnet: (address: Address) => Subnet | undefined,
+  notes: ImportNotes,
+): void {
+  for (const [i, rule] of rules.entries()) {
+    const { to, location } = rule.config;
+    const subnet = findSubnet(to);
+    const peer = rules.slice(0, i).find((other) => other.director !== rule.director && coversSnatRule(rule, other));
+    if (peer && subnet && !subnetContains(subnet, peer.config.to))
+      notes.warn(
+        location,
+        `SNAT address ${to.text} is not on the subnet of ${peer.director}'s ${peer.config.to.text}; check that your network routes both, which the lab assumes`,
+      );
+  }
 }

@@ -127,6 +127,12 @@ describe('SNAT in a keepalived.conf', () => {
     ['a derived backup', [fixed], '7 lb2 8 lb1'],
     ['a backup with fewer hosts', [fixed, narrow(second)], '7 lb2 7 8 lb1'],
     ['a backup with another protocol', [fixed, second.replace('TCP', 'UDP')], '7 8 lb2 7 8 lb1'],
+    [
+      'a backup with another outgoing port',
+      [fixed, second.replace('dpdk1', 'dpdk2').replace('113', '114')],
+      '7 8 lb2 7 8 lb1',
+    ],
+    ['a backup with an incoming port', [fixed, second.replace('oif', 'iif dpdk0\n oif')], '7 lb2 7 8 lb1'],
     ['a master without the rule', [fixed.replace(/virtual_server.*/s, ''), second], '8 lb2 8 lb1'],
     ['a range of one host', [narrow(fixed), narrow(second)], '7 lb2 8 lb1'],
     ['no preemption', [noPreempt(fixed), noPreempt(second)], 'lb1 7 lb2 8'],
@@ -139,6 +145,30 @@ describe('SNAT in a keepalived.conf', () => {
       return step.kind === 'check' && step.expect.kind === 'master' ? step.expect.nodes : [];
     });
     expect(steps.join(' ')).toBe(expected);
+  });
+
+  it.each([
+    ['203.0.113.8', []],
+    ['203.0.131.8', [expect.stringContaining("203.0.131.8 is not on the subnet of lb1's 203.0.113.7")]],
+  ])('warns if the address %s of the backup is on another subnet', (address, expected) =>
+    expect(importFixture({ 'a.conf': fixed, 'b.conf': second.replace('203.0.113.8', address) }).warnings).toEqual([
+      ...expected,
+      expect.stringContaining('traffic during a failover'),
+    ]),
+  );
+
+  it('gives the hooks of a derived backup its own address', () => {
+    const hook = 'quorum_up "dpip addr add 203.0.113.7/24 dev dpdk1 sapool; logger 203.0.113.70"';
+    const { yaml, written } = importFixture({ 'a.conf': fixed.replace('oif', `${hook}\n oif`) });
+    expect(yaml).toContain('to: 203.0.113.8');
+    expect(written.find(({ path }) => path === 'lb2/keepalived.conf')?.bytes.toString()).toContain(
+      hook.replace('.7/', '.8/'),
+    );
+  });
+
+  it('puts the inside on the outgoing port if its gateway is there', () => {
+    const { lab } = importFixture({ 'a.conf': fixed.replace('dpdk1', 'dpdk0') });
+    expect(lab.segments).toHaveLength(1);
   });
 
   it('is tested even if the first file lacks it', () => {
