@@ -2,6 +2,7 @@ import type { Load, LoadSecond } from '../../core/model/load.ts';
 import type { Service } from '../../core/model/service.ts';
 import { formatLatencyMs } from '../../core/net/duration.ts';
 import { pluralize } from '../../core/text/pluralize.ts';
+import type { Action } from '../actions/action.ts';
 import { createLoadStartAction, createLoadStopAction } from '../actions/load.ts';
 import { RECORDING_FILE, type RecordingEntry } from '../recording/entries.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
@@ -57,15 +58,23 @@ function buildSeries(requests: readonly LoadRequest[], { startUs, endUs }: TimeR
 }
 
 /**
- * Returns the stages that start a load, and that stop it and report its figures.
- * @param allowsErrors Set during a fault, whose own checks decide which losses are acceptable.
+ * Returns how many connections ended on an error status although the probe, which requests another path, had recovered.
+ * A connection without a response does not count: a failover can leave it hanging, and wrk never gives up on it.
  */
-export function planLoad(
-  service: Service,
-  client: string,
-  load: Load,
-  allowsErrors: boolean,
-): Record<'start' | 'stop', Stage> {
+function countLastingErrors(recording: Recording, batches: readonly RecordingEntry<'load'>[], heal: Action): number {
+  const lastRequests = new Map(batches.map(({ connection, requests }) => [connection, requests.at(-1)]));
+  const errorsUs = [...lastRequests.values()].flatMap((r) => (r && r[2] >= MIN_ERROR_STATUS ? r[0] : []));
+  if (errorsUs.length === 0) return 0;
+  const healedUs = recording.result(heal).endUs;
+  const lastLoss = recording.samples(healedUs).findLast(({ sample }) => sample.kind === 'new' && !sample.ok);
+  return errorsUs.filter((timeUs) => timeUs > (lastLoss?.sample.end ?? healedUs)).length;
+}
+
+/**
+ * Returns the stages that start a load, and that stop it and report its figures.
+ * @param heal The action that ends a fault under load. Until the recovery, the fault's own checks decide which losses are acceptable.
+ */
+export function planLoad(service: Service, client: string, load: Load, heal?: Action): Record<'start' | 'stop', Stage> {
   const [start, stop] = [createLoadStartAction(service, client, load), createLoadStopAction(client)];
   const evaluate = (recording: Recording): Evaluation => {
     const [started, stopped] = [recording.result(start), recording.result(stop)];
@@ -107,10 +116,16 @@ export function planLoad(
       series: buildSeries(requests, period),
       evidence: [RECORDING_FILE],
     };
-    if (allowsErrors || counts.errors === 0) return { ...result, verdict: allowsErrors ? 'measured' : 'passed' };
-    return { ...result, ...failure };
+    if (!heal) return counts.errors === 0 ? { ...result, verdict: 'passed' } : { ...result, ...failure };
+    const lasting = countLastingErrors(recording, batches, heal);
+    if (lasting === 0) return { ...result, verdict: 'measured' };
+    return {
+      ...result,
+      verdict: 'failed',
+      actual: `the errors continue on ${pluralize(lasting, 'connection')}: ${actual}`,
+    };
   };
-  const expected = `${allowsErrors ? 'some' : 'all'} of up to ${load.requestsPerSecond} requests per second on ${pluralize(load.connections, 'connection')} succeed`;
+  const expected = `${heal ? 'some' : 'all'} of up to ${load.requestsPerSecond} requests per second on ${pluralize(load.connections, 'connection')} succeed${heal ? ', and error statuses end with the recovery' : ''}`;
   return {
     start: { actions: [start] },
     stop: { actions: [stop], checks: [{ id: 'load.requests', subject: service.name, expected, evaluate }] },

@@ -41,7 +41,10 @@ function planFaultStep(lab: Lab, step: FaultStep): readonly Stage[] {
   const start = planProbeStart({ ...step, service: faultCase.service });
   const outages = step.clients.map((client) => buildFaultOutageCheck(faultCase, client));
   const [client] = step.clients;
-  const load = step.load && client !== undefined ? planLoad(faultCase.service, client, step.load, true) : undefined;
+  const load =
+    step.load && client !== undefined
+      ? planLoad(faultCase.service, client, step.load, createHealAction(step.fault))
+      : undefined;
   const upgrade = step.upgrade === undefined ? undefined : planUpgrade(lab, step.fault, step.upgrade);
   const stages = [
     load?.start,

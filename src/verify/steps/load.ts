@@ -18,7 +18,7 @@ export const loadStepHandler: StepHandler<StepOf<'load'>> = {
     const service = step.addressService ?? getService(lab, step.service);
     const client = getPrimaryClient(lab, service).name;
     const probeStart = planProbeStart({ service, clients: [client], flows: 0 });
-    const { start, stop } = planLoad(service, client, step.load, false);
+    const { start, stop } = planLoad(service, client, step.load);
     const wait: Action = {
       name: 'wait for the end of the load',
       run: ({ signal }) => delay(step.durationMs, undefined, { signal }),

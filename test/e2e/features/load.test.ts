@@ -88,6 +88,17 @@ it('fails if the VIP is dead after a failover under load', async () => {
   expect(outcome, output).toEqual([1, expect.stringMatching(/^failed: the service did not recover/)]);
 });
 
+it('fails if the load still gets errors after a failover, although the probe has recovered', async () => {
+  const command = "sed -i 's#location / {#& return 503;#' /etc/nginx/nginx.conf; nginx -s reload";
+  const file = writeLoadLab([{ fault: { inject: 'kill:lb1', load: true, during: [{ run: { on: 'rs1', command } }] } }]);
+  const { outcome, output } = await testLab('load-lasting-errors', file, 'load.requests', 'return.outage');
+  expect(outcome, output).toEqual([
+    1,
+    expect.stringMatching(/^failed: the errors continue .*status 503/),
+    expect.stringMatching(/^passed/),
+  ]);
+});
+
 it('lab measure shows the latency that a delay adds', async () => {
   const { stdout } = await runLabOk([
     'measure',
