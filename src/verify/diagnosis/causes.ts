@@ -19,6 +19,7 @@ export const USUAL_FIXES = {
   translation: 'Restore the source translation that the mode requires, and remove any other.',
   program: "Start the program. If it exits, the node's log has the reason.",
   listener: 'Start a server on that address and port, or correct the port of the real server.',
+  backend: "Correct the addresses, ports or health checks of the proxy's servers, or start them.",
   'vip-dropped': 'Remove vrrp_strict or no_accept, or add accept to the instance.',
   service: 'Give every director the virtual and real servers that the lab file lists.',
   mark: 'Mark the packets to the VIP in the mangle table, before they reach IPVS.',
@@ -34,7 +35,8 @@ export const USUAL_FIXES = {
   'failure-handling': 'Use the same health check timers and options on every director and in the lab file.',
   'inhibit-persistent': 'Remove inhibit_on_failure, or set net.ipv4.vs.expire_quiescent_template to 1.',
   'no-health-check': 'Add a health check to the service, so that a failed real server is removed.',
-  'vrrp-advert': 'Use the same advert settings on every director and in the lab file.',
+  'vrrp-advert':
+    'Use the same advert settings on every director and in the lab file. With unicast, each lists the others as peers.',
   'vrrp-priority': 'Use the priorities and preemption settings that the lab file declares.',
   'vrrp-address': 'List the same virtual addresses on every director.',
   'vrrp-tracking': 'Track what the service depends on, with no weight or one that exceeds the difference in priority.',

@@ -1,4 +1,5 @@
 import { describeMacOwner, findRoutingDomain, getRoutingDomains } from '../../core/model/lookup.ts';
+import type { HostAddress } from '../../core/model/node.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import { predictFailovers } from '../../nodes/faults/failovers.ts';
@@ -87,7 +88,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
     (incident, mentionedNodes) =>
       incident.findSuspects(mentionedNodes, 'link', 'address', 'duplicate-address', 'dpvs-network', 'program', 'mtu'),
   ],
-  [/^run$/, (incident) => incident.findSuspects([incident.failure.subject], 'hook'), onAnyNode('mtu')],
+  [/^run$/, (incident) => incident.findSuspects([incident.failure.subject], 'hook'), explainProxy, onAnyNode('mtu')],
 ];
 
 /** Returns a failed check as a symptom of the nodes that it mentions. */
@@ -103,6 +104,23 @@ export function explainFailedCheck(incident: Incident): Symptom {
   const symptom = describeFailedCheck(incident);
   const explainers = EXPLAINERS.flatMap(([pattern, ...row]) => (pattern.test(incident.failure.id) ? row : []));
   return { ...symptom, suspects: explainers.flatMap((explain) => explain(incident, symptom.nodes)) };
+}
+
+/** Explains a failed request to a VIP by a backend of HAProxy that has lost all its servers (messages of HAProxy 3.0). */
+function explainProxy(incident: Incident): readonly Suspect[] {
+  const { lab, step } = incident;
+  const words = step?.kind === 'check' && step.expect.kind === 'run' ? step.expect.run.command.split(/[^\w.:]+/) : [];
+  const isRequested = ({ address }: HostAddress) => words.some((w) => w === address || w.startsWith(`${address}:`));
+  const members = lab.vrrp.flatMap((vrrp) => (vrrp.addresses.some(isRequested) ? vrrp.members : []));
+  return members.flatMap(({ node }): Suspect[] => {
+    const log = incident.readLog(node).split('New worker').at(-1) ?? '';
+    // The backend has recovered if one of its servers came up later.
+    const [, backend] = /'(\S+)' has no server available!(?!.*Server \1\/\S+ is UP)/s.exec(log) ?? [];
+    if (backend === undefined) return [];
+    const failures = log.match(/Server \S+ is DOWN.*?(?=, check duration)/g);
+    const evidence = failures?.findLast((line) => line.startsWith(`Server ${backend}/`));
+    return [{ cause: 'backend', node, text: `HAProxy's backend ${backend} has no available server`, evidence }];
+  });
 }
 
 /** The keywords of keepalived.conf that each table check verifies. */

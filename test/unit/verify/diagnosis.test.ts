@@ -121,6 +121,35 @@ it('blames a reply through the backup on a split election, not on the route to t
     }),
   ).toEqual([expect.stringMatching(/^On lb2, keepalived.conf has virtual_router_id 52/)]));
 
+describe('a failed request to a proxy', () => {
+  const down = [
+    'haproxy: [WARNING]  (27) : Server app/web1 is DOWN, reason: Layer4 connection problem, check duration: 0ms.',
+    "haproxy: [ALERT]    (27) : backend 'app' has no server available!",
+  ];
+  const diagnoseRequest = (address: string, lines: readonly string[]) =>
+    diagnose({
+      lab: createLab(`{ run: { on: c, command: "curl -f http://${address}:80/" } }`),
+      entries: lines.map((line) => logEntry('lb1', line)),
+      result: { id: 'run', subject: 'c' },
+    });
+
+  it('is explained by a backend without servers', () =>
+    expect(diagnoseRequest('10.0.0.100', down)).toMatchObject([
+      {
+        summary: "On lb1, HAProxy's backend app has no available server.",
+        evidence: [expect.any(String), 'Server app/web1 is DOWN, reason: Layer4 connection problem.'],
+      },
+    ]));
+
+  it.each([
+    ['a server is up again', '10.0.0.100', [...down, 'haproxy: [WARNING]  (27) : Server app/web1 is UP, reason: ok']],
+    ['HAProxy has reloaded', '10.0.0.100', [...down, 'haproxy: [NOTICE]   (25) : New worker (28) forked']],
+    ['the request went elsewhere', '10.0.0.3', down],
+  ])('is not if %s', (_, address, lines) =>
+    expect(diagnoseRequest(address, lines)).toMatchObject([{ cause: 'unknown' }]),
+  );
+});
+
 describe('a lost request', () => {
   it.each<[NodeChanges, string]>([
     [{ addresses: '2: eth0    inet 10.0.0.3/24' }, 'the kernel is missing VIP 10.0.0.100'],
