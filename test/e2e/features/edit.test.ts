@@ -307,6 +307,7 @@ describe('lab up on a running lab', () => {
     await runLabOk(['fault', LAB, 'drain:rs1']);
     const { code, stderr } = await runLab(['up', edit({ web: { scheduler: 'rr' } })]);
     expect([code, stderr]).toEqual([2, expect.stringMatching(/drain:rs1\n.*lab heal edit/)]);
+    expect(await up(edit())).toMatch(/still in effect: .*drain:rs1.*lab heal edit/);
   });
 });
 

@@ -1,4 +1,6 @@
 import { describeNodeEdit } from '../../../deploy/edit/plan-edit.ts';
+import { LabExecutor } from '../../../deploy/executor.ts';
+import { describeJournalEntry, readJournal } from '../../../deploy/journal.ts';
 import { createTakenDownFailure, isBeingTakenDown, planUp, takeDown } from '../../../deploy/lifecycle.ts';
 import { formatPlan } from '../../../deploy/reconcile.ts';
 import { print } from '../../../report/terminal/print.ts';
@@ -30,7 +32,13 @@ export async function runUp(argument: string, options: UpCommandOptions): Promis
       return;
     }
     const { outcome, running, hasElection } = await startOrUpdateLab(engine, lab, upOptions);
-    if (outcome === 'unchanged' || !options.wait) return;
+    if (outcome === 'unchanged') {
+      const changes = (await readJournal(new LabExecutor(engine, running, signal))).map(describeJournalEntry);
+      if (changes.length > 0)
+        emit({ type: 'note', text: `still in effect: ${changes.join(', ')}; to undo that, run: lab heal ${lab.name}` });
+      return;
+    }
+    if (!options.wait) return;
     try {
       await waitForFirstResponses(engine, running, emit, signal, hasElection);
     } catch (error) {
