@@ -30,6 +30,15 @@ describe('SCTP clients', () => {
     expect(await runOn('client', 'request -p 10.20.0.102 3868')).toContain('"status":200');
   });
 
+  it('does not count an upload as acknowledged if the server closes during it', async () => {
+    // Protocol 132 is SCTP. The body exceeds the socket buffers, so it cannot arrive before the server closes.
+    const server = `socket S, AF_INET, SOCK_STREAM, 132; bind S, pack_sockaddr_in(9000, INADDR_LOOPBACK); listen S, 1;
+      exit if fork; alarm 10; accept C, S; sysread C, $_, 4096;
+      syswrite C, "HTTP/1.0 200 OK\\r\\nContent-Length: 0\\r\\n\\r\\n"; sysread C, $_, 1; close C`;
+    const output = await runOn('client', `perl -MSocket -e '${server}' && request -p -b 4000000 127.0.0.1 9000`);
+    expect(output).toMatch(/"status":200,.*"unsent":[1-9]/);
+  });
+
   it('sends a probe with the handshake', async () => {
     expect(await runOn('client', 'probe sctp 10.20.0.102 3868 500 5000 0 | head -1')).toContain('"ok":true');
   });
