@@ -1,5 +1,6 @@
 /*
- * idle.so is preloaded into DPVS. It lets idle polling threads sleep and keeps LACP alive on idle bonds.
+ * idle.so is preloaded into DPVS. It lets idle polling threads sleep and keeps LACP alive on idle bonds. It also
+ * initializes OpenSSL at startup.
  *
  * Each polling thread normally occupies a full CPU, which starves other directors, clients, servers, VRRP and other
  * labs. With this library, an idle director with two polling threads uses 6% of one CPU on a two-CPU host.
