@@ -13,7 +13,7 @@ nodes:
     packages: [haproxy]
     files: { /etc/haproxy/haproxy.cfg: ./haproxy.cfg }
     programs:
-      haproxy: { command: haproxy -W -p /run/haproxy.pid -f /etc/haproxy/haproxy.cfg, ready: tcp:80 }
+      haproxy: { command: haproxy -W -db -p /run/haproxy.pid -f /etc/haproxy/haproxy.cfg, ready: tcp:80 }
   lb2: { <<: *proxy, lan: 10.60.0.12 }
   rs1: { kind: host, lan: 10.60.0.21, serve: [80/tcp] }
   rs2: { kind: host, lan: 10.60.0.22, serve: [80/tcp] }

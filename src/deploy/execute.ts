@@ -316,10 +316,12 @@ export class PlanRunner {
     const kernel = kernels[this.#kernels.get(failedNode.name) ?? HOST_KERNEL];
     const driver = failedNode.driver && getDriver(failedNode);
     const canChangeKernel = driver?.supportsGuestKernels ?? true;
-    const reason =
-      driver?.explainStartFailure(log) ?? (canChangeKernel ? getMissingFeatureHint(log, kernel) : undefined);
+    const [, program, code] = /: (\S+) exited with code (\d+)/.exec(failed[0] ?? '') ?? [];
+    const mayHaveForked = code === '0' && failedNode.programs?.some(({ name }) => name === program);
+    const reason = mayHaveForked
+      ? `${program} must stay in the foreground; if it runs as a daemon, turn that off in its command`
+      : (driver?.explainStartFailure(log) ?? (canChangeKernel ? getMissingFeatureHint(log, kernel) : undefined));
     // Other programs can push the error of the one that exited out of the last lines.
-    const [, program] = /: (\S+) exited with code/.exec(failed[0] ?? '') ?? [];
     const programLog = log.split('\n').filter((line) => program !== undefined && line.startsWith(`${program}: `));
     const output = formatLogTail(failedNode.name, programLog.join('\n') || log);
     const { redact } = collectLabSecrets(this.#lab);

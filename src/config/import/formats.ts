@@ -11,5 +11,8 @@ export function describeForeignFormat(text: string): string | undefined {
   if (/^[^#!\n]*<%/m.test(text))
     return 'this is an ERB template, not a configuration; import the rendered file instead';
   const [description] = FOREIGN_FORMATS.find(([, pattern]) => pattern.test(text)) ?? [];
-  return description && `this is ${description}; lab import reads keepalived.conf files and ipvsadm rules`;
+  return (
+    description &&
+    `this is ${description}; lab import reads keepalived.conf files and ipvsadm rules. To add other software to the lab afterwards, see \`lab docs import\``
+  );
 }

@@ -134,7 +134,7 @@ const programSchema = z
   )
   .meta({
     description: 'A supervised program',
-    examples: [{ command: 'haproxy -W -f /etc/haproxy.cfg', ready: 'tcp:80' }],
+    examples: [{ command: 'haproxy -W -db -f /etc/haproxy.cfg', ready: 'tcp:80' }],
   });
 
 /** A list of required kernel features. */

@@ -11,7 +11,7 @@ export function formatLintWarnings(warnings: readonly LintWarning[]): string {
     ...formatted,
     ...disableSettings.map((setting) => `  to disable this warning, add \`${setting}\` to the lab file`),
     `  to disable it for one line, add \`# lint_ignore ${warnings[0]?.id}: the reason\` on or above that line`,
-    '  see docs/lint.md for explanations and fixes',
+    `  run \`lab docs ${warnings[0]?.id}\` for an explanation and a fix`,
   ].join('\n');
 }
 

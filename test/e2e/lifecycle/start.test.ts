@@ -103,6 +103,12 @@ describe('lab up', () => {
     },
   );
 
+  it('says that a program which forks must stay in the foreground', async () => {
+    const programs = { proxy: { command: 'sleep 60 &', ready: 'tcp:81' } };
+    const { code, stderr } = await runLab(['up', writeLabVariant('fnat-keepalived', 'rs1', { programs }, {})]);
+    expect([code, stderr]).toEqual([1, expect.stringContaining('proxy must stay in the foreground')]);
+  });
+
   it('accepts a configuration that keepalived corrects with a warning', async () => {
     const file = withKeepalivedEdit(
       /(priority \d+)([\s\S]*)delay_loop/,

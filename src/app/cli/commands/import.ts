@@ -73,6 +73,8 @@ export async function runImport(
     if (notes.length > 0) print(`\n${heading}:`);
     for (const { location, text } of notes) print(`  ${location ? `${formatConfigLocation(location)} ` : ''}${text}`);
   }
+  if (warnings.some(({ kind }) => kind === 'replaced'))
+    print('\nto run your own program instead of a stand-in, see "Stand-ins" in `lab docs import`');
   const loaded = readLabFile(file);
   const lintWarnings = loaded.ok ? lintLab(loaded.value) : [];
   if (lintWarnings.length > 0) print(`\n${formatLintWarnings(lintWarnings)}`);
