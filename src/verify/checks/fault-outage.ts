@@ -51,6 +51,14 @@ export function allowsLastingLoss(faultCase: FaultCase): boolean {
   return !getFaultBudget(faultCase) && (outage !== 'budget' || fault.kind === 'loss');
 }
 
+/**
+ * Returns whether losses may recur until the fault is healed. Two masters take the VIP from each other with every
+ * gratuitous ARP, which resets the connections that are open at that moment.
+ */
+export function allowsRecurringLoss(faultCase: FaultCase): boolean {
+  return !getFaultBudget(faultCase) && findSplitBrainInstances(faultCase.lab, faultCase.step.fault).length > 0;
+}
+
 /** Returns whether a fault can degrade a link enough for a health check to time out. */
 function canFailHealthCheck({ kind, amount = '' }: Fault, timeoutMs: number): boolean {
   if (kind === 'delay') return MAX_CHECK_ROUND_TRIPS * (parseDuration(amount) ?? Infinity) >= timeoutMs;
@@ -258,8 +266,6 @@ export function buildHealOutageCheck(faultCase: FaultCase, client: string): Chec
   const { lab, step, service, failovers } = faultCase;
   const budget = getRecoveryBudget(faultCase);
   const mayBeDown = allowsLastingLoss(faultCase);
-  // Two masters take the VIP from each other with every gratuitous ARP, so losses recur until the fault is healed.
-  const mayRelapse = !getFaultBudget(faultCase) && findSplitBrainInstances(lab, step.fault).length > 0;
   const returning = service.realServers.filter(
     (r) => !step.healed.some((e) => e.kind === 'weight' && e.node === r.node),
   );
@@ -272,7 +278,7 @@ export function buildHealOutageCheck(faultCase: FaultCase, client: string): Chec
     if (firstLoss && hasFaultProbeFailed(recording, faultCase, client))
       return { startUs: heal.endUs, settledUs, budget: { ...budget, ms: maxHealOutageMs(faultCase) } };
     const failbackUs = failovers.some((m) => m.failsBack) && Number.isFinite(electedUs) ? electedUs : 0;
-    const lossUs = firstLoss && !mayRelapse ? firstLoss.at : Infinity;
+    const lossUs = firstLoss && !allowsRecurringLoss(faultCase) ? firstLoss.at : Infinity;
     return {
       // The losses of a service that was allowed to be down belong to the fault until its node is back.
       startUs: mayBeDown

@@ -22,7 +22,12 @@ import {
   describeSuccessors,
 } from '../checks/failover.ts';
 import { createFaultCase, type FaultCase, listAffectedServices } from '../checks/fault-case.ts';
-import { allowsLastingLoss, buildFaultOutageCheck, buildHealOutageCheck } from '../checks/fault-outage.ts';
+import {
+  allowsLastingLoss,
+  allowsRecurringLoss,
+  buildFaultOutageCheck,
+  buildHealOutageCheck,
+} from '../checks/fault-outage.ts';
 import { maxHealthSettleMs } from '../checks/health.ts';
 import { planFailoverTransferCheck } from '../checks/large-transfer.ts';
 import { planLoad } from '../checks/load.ts';
@@ -101,7 +106,7 @@ function planInjection(faultCase: FaultCase, outages: readonly Check[]): readonl
     // From here on, losses belong to the outage check of the recovery.
     { actions: [createProbeAction({ ...step, service }, 'heal', recovers ? WATCH_MS : 0)] },
     { checks: recovers ? buildFailoverReplyChecks(faultCase) : [] },
-    ...(recovers ? withPrerequisites(outages, requests) : []),
+    ...(recovers && !allowsRecurringLoss(faultCase) ? withPrerequisites(outages, requests) : []),
     ...affinity.map(({ after }) => after),
     ...reload.after,
     { checks: buildSoleMasterChecks(faultCase, 'fault') },

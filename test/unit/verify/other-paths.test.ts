@@ -34,6 +34,15 @@ it.each([
   ['fault: { inject: "stop:lb2/keepalived", service: web }', 'table.servers web'],
 ])('%s includes %s', (scenario, check) => expect(listChecks(renderPair(scenario))).toContain(check));
 
+it.each([
+  ['', false],
+  ['outage: 1s', true],
+])('a split brain with "%s" must not reset any request: %s', (limit, expected) => {
+  const step = `fault: { inject: "partition:lb1+lb2", service: web, ${limit} }`;
+  const checks = listChecks(renderPair(step).replace('mode: dr,', '$& scheduler: sh,'));
+  expect([checks.includes('failover.requests web'), checks.includes('return.requests web')]).toEqual([expected, true]);
+});
+
 it('does not require a response from a service that is expected to go down', () => {
   const step = 'fault: { inject: "reload:lb1/keepalived", service: web, during: [unreachable: api] }';
   expect(listChecks(renderPair(step))).not.toContain('failover.requests api');
