@@ -29,7 +29,10 @@ function getSampleAddress({ first, last }: AddressRange): Address {
   return { ...first, value, text: formatAddress(value, first.family) };
 }
 
-/** Returns an address on each side of every SNAT rule. Without `iif` or an address on the inside, that is on a port other than `oif`. */
+/**
+ * Returns an address on each side of every SNAT rule. The inside port is `iif`, or else the port that has an address
+ * on the inside subnet, or else a port other than `oif`.
+ */
 export function listSnatAddresses({
   snat,
   ports,

@@ -88,7 +88,12 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
     (incident, mentionedNodes) =>
       incident.findSuspects(mentionedNodes, 'link', 'address', 'duplicate-address', 'dpvs-network', 'program', 'mtu'),
   ],
-  [/^run$/, (incident) => incident.findSuspects([incident.failure.subject], 'hook'), explainProxy, onAnyNode('mtu')],
+  [
+    /^run$/,
+    (incident) => incident.findSuspects([incident.failure.subject], 'hook'),
+    explainHaproxyBackend,
+    onAnyNode('mtu'),
+  ],
 ];
 
 /** Returns a failed check as a symptom of the nodes that it mentions. */
@@ -107,7 +112,7 @@ export function explainFailedCheck(incident: Incident): Symptom {
 }
 
 /** Explains a failed request to a VIP by a backend of HAProxy that has lost all its servers (messages of HAProxy 3.0). */
-function explainProxy(incident: Incident): readonly Suspect[] {
+function explainHaproxyBackend(incident: Incident): readonly Suspect[] {
   const { lab, step } = incident;
   const words = step?.kind === 'check' && step.expect.kind === 'run' ? step.expect.run.command.split(/[^\w.:]+/) : [];
   const isRequested = ({ address }: HostAddress) => words.some((w) => w === address || w.startsWith(`${address}:`));
