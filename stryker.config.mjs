@@ -1,6 +1,6 @@
 // Mutation testing of the evaluators: npm run test:mutation [-- --mutate FILE]
 export default {
-  mutate: ['src/verify/checks/*.ts'],
+  mutate: ['src/verify/{analysis,prediction,checks}/**/*.ts'],
   testRunner: 'vitest',
   vitest: { configFile: 'test/support/mutation.config.ts', related: false },
   // Stryker would rewrite tsconfig.json with TypeScript's JavaScript API, which version 7 does not have.

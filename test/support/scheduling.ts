@@ -2,8 +2,8 @@
 import type { Lab } from '../../src/core/model/lab.ts';
 import { getNode, getNodeMacs, getService, requireDefined } from '../../src/core/model/lookup.ts';
 import type { Packet } from '../../src/core/net/packet.ts';
+import type { RequestBatch, RequestResult } from '../../src/verify/analysis/requests.ts';
 import type { Stage } from '../../src/verify/checks/check.ts';
-import type { RequestBatch, RequestResult } from '../../src/verify/checks/requests.ts';
 import { evaluateCheck } from '../../src/verify/checks/verdict.ts';
 import { labFromYaml } from './lab-fixtures.ts';
 import { actionEntry, buildRecording } from './recording.ts';

@@ -6,8 +6,8 @@ import type { LaneData, Timeline, TimelineMarker } from '../../report/page/data.
 import { packSamples } from '../../report/page/samples.ts';
 import { buildVrrpLanes } from '../../report/page/timeline.ts';
 import { type PacketCapture, startPacketCapture } from '../../runtime/fabric/capture.ts';
-import { SCHEDULING_MARGIN_MS } from '../../verify/checks/tolerance.ts';
-import { findAdvertSenders } from '../../verify/checks/vrrp-sender.ts';
+import { findAdvertSenders } from '../../verify/analysis/vrrp-sender.ts';
+import { SCHEDULING_MARGIN_MS } from '../../verify/prediction/budget.ts';
 import type { ProbeSample } from '../../verify/recording/probe-sample.ts';
 import type { LiveMasters } from './messages.ts';
 import { LiveProbe, type ProbeCallbacks } from './probe.ts';

@@ -347,3 +347,7 @@ export function requireDefined<T>(value: T | undefined, description: string): T 
 export function getHealthCheckPort(health: HealthCheck, realServer: RealServer): number {
   return health.port ?? realServer.port;
 }
+
+export function getVrrpMemberNames({ members }: VrrpInstance): readonly string[] {
+  return members.map((m) => m.node);
+}

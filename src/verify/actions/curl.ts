@@ -2,7 +2,8 @@ import type { Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import { type RequestOptions, type RequestResult, toRequestResult } from '../checks/requests.ts';
+import type { RequestOptions, RequestResult } from '../analysis/requests.ts';
+import { toRequestResult } from '../analysis/requests.ts';
 
 type CurlOptions = RequestOptions & { readonly count: number; readonly timeoutMs: number };
 

@@ -3,7 +3,7 @@ import { getRealServerName } from '../../core/model/lookup.ts';
 import type { RealServer, Service } from '../../core/model/service.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
-import { getActiveDirectors } from '../checks/directors.ts';
+import { getActiveDirectors } from '../analysis/directors.ts';
 import type { Testbed } from '../collect/testbed.ts';
 
 /**

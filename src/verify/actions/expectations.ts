@@ -6,9 +6,10 @@ import type { DocumentedOutput, Expectation, RequestSources, RunCommand } from '
 import { diffOutputLines, normalizeOutputLines } from '../../core/text/output-diff.ts';
 import { matchWithTimeout } from '../../core/text/safe-regex.ts';
 import { userShellCommand } from '../../core/util/shell.ts';
-import { schedulesBySource } from '../checks/client-addresses.ts';
-import { isBatchSuccessful, type RequestBatch } from '../checks/requests.ts';
-import { getServerWeights } from '../checks/table.ts';
+import { schedulesBySource } from '../analysis/client-addresses.ts';
+import type { RequestBatch } from '../analysis/requests.ts';
+import { isBatchSuccessful } from '../analysis/requests.ts';
+import { getServerWeights } from '../analysis/tables.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Action } from './action.ts';
 import { sendBatch, withExtraClientAddresses } from './requests.ts';

@@ -1,8 +1,8 @@
 import { findVrrpInstanceByAddress, getNode } from '../../core/model/lookup.ts';
 import { restartsKeepalived } from '../../nodes/faults/failovers.ts';
-import { getActiveDirectors } from '../checks/directors.ts';
+import { getActiveDirectors } from '../analysis/directors.ts';
+import { readAdverts } from '../analysis/vrrp-sender.ts';
 import type { FaultCase } from '../checks/fault-case.ts';
-import { readAdverts } from '../checks/vrrp-sender.ts';
 import type { Action } from './action.ts';
 import { waitForHealthResults } from './health-checkers.ts';
 import { waitForKeepalivedStartup, waitForServersListening, waitForTables } from './readiness.ts';

@@ -20,9 +20,7 @@ import { getServiceApp } from '../../nodes/apps/index.ts';
 import { findStartupEndIndex } from '../../nodes/keepalived/log.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
-import { maxElectionMs } from '../checks/adverts.ts';
-import { getAdjacencyBudget } from '../checks/budget.ts';
-import { SCHEDULING_MARGIN_MS } from '../checks/tolerance.ts';
+import { getAdjacencyBudget, maxElectionMs, SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
 import { KEEPALIVED_START_TIMEOUT_MS } from './readiness.ts';
 import { buildRequestCommand } from './requests.ts';
 

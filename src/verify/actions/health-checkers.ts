@@ -4,8 +4,9 @@ import type { LabExecutor } from '../../deploy/executor.ts';
 import { findTableEntry, getTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { getSilentServerBudget } from '../../nodes/faults/health-budget.ts';
 import { type CheckerStatus, parseCheckerDump, selectEntryCheckers } from '../../nodes/keepalived/checker-dump.ts';
-import { extraWarmupMs, getHealthCheckingDirectors } from '../checks/health.ts';
+import { getHealthCheckingDirectors } from '../analysis/directors.ts';
 import type { Testbed } from '../collect/testbed.ts';
+import { extraWarmupMs } from '../prediction/health-budget.ts';
 
 /** The state of keepalived's checker process on a director. */
 export interface DirectorCheckers {

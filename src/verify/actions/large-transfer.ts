@@ -1,9 +1,9 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
-import { dependsOnClientAddress } from '../checks/client-addresses.ts';
-import type { RequestBatch, RequestOptions } from '../checks/requests.ts';
-import { findTransfers, isUploadAcknowledged } from '../checks/transfers.ts';
+import { dependsOnClientAddress } from '../analysis/client-addresses.ts';
+import type { RequestBatch, RequestOptions } from '../analysis/requests.ts';
+import { findTransfers, isUploadAcknowledged } from '../analysis/transfers.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';

@@ -4,7 +4,7 @@ import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { pollUntil } from '../../core/util/poll.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { includesAddress } from '../../nodes/base/addresses.ts';
-import { getMaster } from '../checks/directors.ts';
+import { getMaster } from '../analysis/directors.ts';
 import type { Action } from './action.ts';
 import { waitForSoleMaster } from './readiness.ts';
 

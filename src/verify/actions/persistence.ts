@@ -3,7 +3,7 @@ import type { Service } from '../../core/model/service.ts';
 import { getLabDrivers } from '../../nodes/drivers/index.ts';
 import { belongsToService, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import type { VrrpFailover } from '../../nodes/faults/failovers.ts';
-import { getActiveDirector } from '../checks/directors.ts';
+import { getActiveDirector } from '../analysis/directors.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { waitForBackupConnections } from './connection-sync.ts';
 import { waitForServiceResponse } from './readiness.ts';

@@ -9,10 +9,11 @@ import {
   countAvailableClients,
   hasCustomEcmpHash,
   schedulesBySource,
-} from '../checks/client-addresses.ts';
-import { findUnreachedServers, findUnusedServers } from '../checks/connection-attribution.ts';
-import { isBatchSuccessful, type RequestBatch } from '../checks/requests.ts';
-import { REQUESTS_PER_BATCH, readTraffic } from '../checks/traffic.ts';
+} from '../analysis/client-addresses.ts';
+import { findUnreachedServers, findUnusedServers } from '../analysis/connection-attribution.ts';
+import type { RequestBatch } from '../analysis/requests.ts';
+import { isBatchSuccessful } from '../analysis/requests.ts';
+import { REQUESTS_PER_BATCH, readTraffic } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';

@@ -1,6 +1,12 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { RoutingDomain } from '../../core/model/bgp.ts';
-import { findRoutingDomain, getNode, getRealServerPorts, getServiceVrrpInstances } from '../../core/model/lookup.ts';
+import {
+  findRoutingDomain,
+  getNode,
+  getRealServerPorts,
+  getServiceVrrpInstances,
+  getVrrpMemberNames,
+} from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
@@ -8,16 +14,19 @@ import { shellCommand } from '../../core/util/shell.ts';
 import { getListenCondition, type ServerDefinition } from '../../nodes/apps/app.ts';
 import { getServiceApp, serversByProtocol } from '../../nodes/apps/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
-import { getVrrpMemberNames, maxStartupElectionMs } from '../checks/adverts.ts';
-import { getAdjacencyBudget, getPropagationBudget } from '../checks/budget.ts';
-import { getEligibleMasters, isSoleMaster } from '../checks/directors.ts';
-import { maxHealthSettleMs } from '../checks/health.ts';
-import { findKeepalivedReadyUs, isStartupElectionOver } from '../checks/keepalived-startup.ts';
-import { isBatchSuccessful } from '../checks/requests.ts';
-import { buildTableChecks } from '../checks/table.ts';
-import { SCHEDULING_MARGIN_MS } from '../checks/tolerance.ts';
+import { getEligibleMasters, isSoleMaster } from '../analysis/directors.ts';
+import { findKeepalivedReadyUs, isStartupElectionOver } from '../analysis/keepalived-startup.ts';
+import { isBatchSuccessful } from '../analysis/requests.ts';
+import { buildTableChecks } from '../checks/configuration/table.ts';
 import { evaluateCheck } from '../checks/verdict.ts';
 import type { Testbed } from '../collect/testbed.ts';
+import {
+  getAdjacencyBudget,
+  getPropagationBudget,
+  maxStartupElectionMs,
+  SCHEDULING_MARGIN_MS,
+} from '../prediction/budget.ts';
+import { maxHealthSettleMs } from '../prediction/health-budget.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
 import { sendBatch } from './requests.ts';

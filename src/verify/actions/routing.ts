@@ -4,9 +4,9 @@ import { isBgp, type RoutingDomain } from '../../core/model/bgp.ts';
 import { findNodeByAddress, getAddressFamily } from '../../core/model/lookup.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { keepsDefaultOspfTimers } from '../../nodes/frr/ospf-conf.ts';
-import { hasNextHops } from '../checks/directors.ts';
-import { SCHEDULING_MARGIN_MS } from '../checks/tolerance.ts';
+import { hasNextHops } from '../analysis/directors.ts';
 import type { Testbed } from '../collect/testbed.ts';
+import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
 import type { Action } from './action.ts';
 
 const BFD_PEERS = z.array(

@@ -3,8 +3,9 @@ import { getAddressFamily, getNode, getNodeAddresses, requireDefined } from '../
 import { getDirectorSnatRules, type SnatRule } from '../../core/model/snat.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { shellCommand } from '../../core/util/shell.ts';
-import { getMaster } from '../checks/directors.ts';
-import { parseRequests, type RequestResult } from '../checks/requests.ts';
+import { getMaster } from '../analysis/directors.ts';
+import type { RequestResult } from '../analysis/requests.ts';
+import { parseRequests } from '../analysis/requests.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Action } from './action.ts';
 import { waitForOutsideListening, waitForSoleMaster } from './readiness.ts';

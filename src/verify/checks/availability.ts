@@ -1,5 +1,6 @@
 import type { Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import { formatTally } from '../analysis/tally.ts';
 import { RECORDING_FILE, type RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Check, Evaluation } from './check.ts';
@@ -12,7 +13,6 @@ import {
   type Probe,
   readProbe,
 } from './recovery.ts';
-import { formatTally } from './tally.ts';
 
 /** What a step expects of one service. */
 export interface WatchedService {

@@ -1,8 +1,8 @@
 import type { CheckResult } from '../../core/events.ts';
 import type { CheckExpectation } from '../../core/model/check-summary.ts';
 import type { Action } from '../actions/action.ts';
+import type { TimingFailure } from '../analysis/stalls.ts';
 import type { Recording } from '../recording/recording.ts';
-import type { TimingFailure } from './stalls.ts';
 
 /** What the recording shows about one check. */
 export interface Evaluation

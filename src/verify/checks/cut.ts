@@ -8,16 +8,21 @@ import { createCutFault } from '../../nodes/faults/link-effects.ts';
 import type { Action } from '../actions/action.ts';
 import { createBondWaitAction, findLacpBonds } from '../actions/bonds.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
+import { dependsOnClientAddress } from '../analysis/client-addresses.ts';
+import {
+  addBudgets,
+  getLongerBudget,
+  getPreemptionBudget,
+  getRouteRecoveryBudget,
+  SCHEDULING_MARGIN_MS,
+} from '../prediction/budget.ts';
+import { getOutageBudget, getServiceRecoveryBudget } from '../prediction/service-budget.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
-import { addBudgets, getLongerBudget, getPreemptionBudget, getRouteRecoveryBudget } from './budget.ts';
+import { buildOutageCheck, buildUnreachableCheck } from './availability/outage.ts';
+import { planRequestsCheck } from './availability/reachability.ts';
 import { type Evaluation, type Stage, withPrerequisites } from './check.ts';
-import { dependsOnClientAddress } from './client-addresses.ts';
 import { describeLostServer } from './fault-outage.ts';
-import { planFailoverTransferCheck } from './large-transfer.ts';
-import { buildOutageCheck, buildUnreachableCheck } from './outage.ts';
-import { planRequestsCheck } from './reachability.ts';
-import { getOutageBudget, getServiceRecoveryBudget } from './service-budget.ts';
-import { SCHEDULING_MARGIN_MS } from './tolerance.ts';
+import { planFailoverTransferCheck } from './forwarding/large-transfer.ts';
 
 /** A bond stops using a dead link after three missed LACP messages, sent once a second. */
 const BOND_FAILOVER: Budget = { ms: 3000, description: 'LACP timeout 3 × 1.00 s' };

@@ -1,5 +1,11 @@
 import type { Budget } from '../../core/model/check-summary.ts';
-import { findVrrpInstanceByAddress, getNode, getNodeMacs, getServiceVrrpInstances } from '../../core/model/lookup.ts';
+import {
+  findVrrpInstanceByAddress,
+  getNode,
+  getNodeMacs,
+  getServiceVrrpInstances,
+  getVrrpMemberNames,
+} from '../../core/model/lookup.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { getForwardingPath, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { formatList } from '../../core/text/list.ts';
@@ -15,20 +21,27 @@ import type { Action } from '../actions/action.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import { waitForKeepalivedStartup } from '../actions/readiness.ts';
 import { createBfdAction } from '../actions/routing.ts';
-import type { Recording, TimeRange } from '../recording/recording.ts';
-import { buildSoleMasterCheck, evaluateMasters, getVrrpMemberNames, maxElectionMs } from './adverts.ts';
-import { buildAnnouncementChecks, hasAnnouncementRace } from './announcements.ts';
+import { citeFrames } from '../analysis/frames.ts';
+import {
+  findClientReplies,
+  findServerArrivals,
+  getDestinationEndpoint,
+  getSourceEndpoint,
+} from '../analysis/traffic.ts';
 import {
   extendForAnnouncementRace,
   getPreemptionBudget,
   getRejoinBudget,
   getRouteRecoveryBudget,
   getTakeoverBudget,
-} from './budget.ts';
+  maxElectionMs,
+} from '../prediction/budget.ts';
+import type { Recording, TimeRange } from '../recording/recording.ts';
 import { type Check, passIf } from './check.ts';
 import type { FaultCase } from './fault-case.ts';
-import { citeFrames } from './frames.ts';
-import { buildRouteRecoveryCheck, buildWithdrawalCheck } from './routes.ts';
+import { buildSoleMasterCheck, evaluateMasters } from './redundancy/adverts.ts';
+import { buildAnnouncementChecks, hasAnnouncementRace } from './redundancy/announcements.ts';
+import { buildRouteRecoveryCheck, buildWithdrawalCheck } from './redundancy/routes.ts';
 import {
   buildFailbackCheck,
   buildNoPreemptionCheck,
@@ -36,8 +49,7 @@ import {
   findElectionStart,
   findFailbackAdvert,
   formatAlternatives,
-} from './takeover.ts';
-import { findClientReplies, findServerArrivals, getDestinationEndpoint, getSourceEndpoint } from './traffic.ts';
+} from './redundancy/takeover.ts';
 
 /** A reply that first went to the old master is retransmitted after 1 s and again 2 s later. */
 const REPLY_TIMEOUT_MS = 4000;

@@ -4,7 +4,7 @@ import { getService, getServiceVrrpInstances } from '../../core/model/lookup.ts'
 import type { Service } from '../../core/model/service.ts';
 import type { FaultStep } from '../../core/model/step.ts';
 import { predictFailovers, predictWithdrawals, type VrrpFailover } from '../../nodes/faults/failovers.ts';
-import { getLosslessBudget } from './service-budget.ts';
+import { getLosslessBudget } from '../prediction/service-budget.ts';
 
 /** A fault step and its predicted effects, assuming the highest-priority director of each instance starts as master. */
 export interface FaultCase {

@@ -17,21 +17,31 @@ import {
 } from '../../nodes/faults/server-effects.ts';
 import { createHealthWaitAction, createRestartWaitAction } from '../actions/fault-waits.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
+import { schedulesBySource } from '../analysis/client-addresses.ts';
+import { getActiveDirectors, getEgressSegment } from '../analysis/directors.ts';
+import { measureLatency } from '../analysis/outage-measurement.ts';
+import { findServerWeight, getServerWeights } from '../analysis/tables.ts';
+import { isAdvertForInstance, isAdvertSentBy } from '../analysis/vrrp-sender.ts';
+import {
+  addBudgets,
+  getFirstHealthCheckBudget,
+  getHandoverBudget,
+  minFailureDetectionMs,
+} from '../prediction/budget.ts';
+import { maxHealthSettleMs } from '../prediction/health-budget.ts';
+import {
+  getLosslessBudget,
+  getOutageBudget,
+  getServiceRecoveryBudget,
+  getUdpFlowBudget,
+} from '../prediction/service-budget.ts';
 import type { Recording } from '../recording/recording.ts';
-import { findMasterIntervals, splitBrainDurationMs } from './adverts.ts';
-import { addBudgets, getFirstHealthCheckBudget, getHandoverBudget, minFailureDetectionMs } from './budget.ts';
+import { buildOutageCheck, buildUnreachableCheck } from './availability/outage.ts';
 import type { Check } from './check.ts';
-import { schedulesBySource } from './client-addresses.ts';
-import { getActiveDirectors, getEgressSegment } from './directors.ts';
 import { adjustRecoveryBudget, findVrrpSettleTimeUs } from './failover.ts';
 import type { FaultCase } from './fault-case.ts';
-import { maxHealthSettleMs } from './health.ts';
-import { buildOutageCheck, buildUnreachableCheck } from './outage.ts';
-import { measureLatency } from './outage-measurement.ts';
 import { getFaultProbe, getProbeSubject, readProbe, WATCH_MS } from './recovery.ts';
-import { getLosslessBudget, getOutageBudget, getServiceRecoveryBudget, getUdpFlowBudget } from './service-budget.ts';
-import { findServerWeight, getServerWeights } from './table.ts';
-import { isAdvertForInstance, isAdvertSentBy } from './vrrp-sender.ts';
+import { findMasterIntervals, splitBrainDurationMs } from './redundancy/adverts.ts';
 
 /** A neighbour that stopped responding is asked for again once a second (arp(7), retrans_time_ms). */
 const NEIGHBOUR_RETRY: Budget = { ms: 1000, description: `neighbour discovery ${formatMs(1000)}` };

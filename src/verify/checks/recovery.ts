@@ -5,12 +5,12 @@ import type { Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
+import { schedulesBySource } from '../analysis/client-addresses.ts';
+import type { TimingFailure } from '../analysis/stalls.ts';
+import { minFailureDetectionMs } from '../prediction/budget.ts';
 import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, type ProbeSample } from '../recording/probe-sample.ts';
 import type { Recording } from '../recording/recording.ts';
-import { minFailureDetectionMs } from './budget.ts';
 import type { Evaluation } from './check.ts';
-import { schedulesBySource } from './client-addresses.ts';
-import type { TimingFailure } from './stalls.ts';
 
 /** A process on a client that opens a connection every `intervalMs`, to each of its services in turn. */
 export interface Probe {

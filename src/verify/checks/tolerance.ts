@@ -1,10 +1,8 @@
 import { formatMs } from '../../core/net/duration.ts';
+import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
 import { HEARTBEAT_TICK_MS } from '../recording/entries.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import { type Evaluation, passIf } from './check.ts';
-
-/** How much longer than its budget the runner waits for an event. Never part of a limit. */
-export const SCHEDULING_MARGIN_MS = 1000;
 
 /**
  * Returns the error that scheduling adds to a duration: the heartbeat's resolution, plus the worst jitter of these nodes

@@ -1,9 +1,9 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult } from '../../core/events.ts';
+import { explainByStall } from '../analysis/stalls.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { CaptureGapError, type Recording } from '../recording/recording.ts';
 import type { Check, Evaluation, Prerequisite } from './check.ts';
-import { explainByStall } from './stalls.ts';
 
 type PriorResult = Pick<CheckResult, 'id' | 'subject' | 'verdict' | 'actual' | 'stalled'>;
 

@@ -13,7 +13,7 @@ import {
   findTrackerWarnings,
   findUnexecutableScripts,
 } from '../../nodes/keepalived/log.ts';
-import { findAdvertSenders } from '../checks/vrrp-sender.ts';
+import { findAdvertSenders } from '../analysis/vrrp-sender.ts';
 import type { Cause, Suspect } from './causes.ts';
 import type { Incident } from './incident.ts';
 import { isListening } from './node-settings.ts';

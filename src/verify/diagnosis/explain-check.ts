@@ -3,7 +3,7 @@ import type { HostAddress } from '../../core/model/node.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import { predictFailovers } from '../../nodes/faults/failovers.ts';
-import { getOutageBudget } from '../checks/service-budget.ts';
+import { getOutageBudget } from '../prediction/service-budget.ts';
 import type { Cause, Suspect, Symptom } from './causes.ts';
 import {
   explainElection,

@@ -19,8 +19,8 @@ import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/pa
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { getDeletedVip } from '../../nodes/faults/kinds/delvip.ts';
-import { isUnreachableError } from '../checks/network-errors.ts';
-import { findAdvertSenders } from '../checks/vrrp-sender.ts';
+import { findAdvertSenders } from '../analysis/vrrp-sender.ts';
+import { isUnreachableError } from '../checks/forwarding/network-errors.ts';
 import type { Suspect, Symptom } from './causes.ts';
 import {
   explainElection,

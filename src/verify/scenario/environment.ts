@@ -13,7 +13,7 @@ import { applyCustomVersions } from '../../nodes/images/custom-build.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { kernels as kinds } from '../../nodes/kernels/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import { UPGRADE_CHECK_ID } from '../checks/upgrade.ts';
+import { UPGRADE_CHECK_ID } from '../checks/configuration/upgrade.ts';
 import type { Report } from '../results/report-types.ts';
 
 const DRIVER_INFO_TIMEOUT_MS = 3000;

@@ -1,6 +1,6 @@
 import { getNode } from '../../core/model/lookup.ts';
 import { createAddressWaitAction } from '../actions/neighbours.ts';
-import { planArpRepliesCheck } from '../checks/neighbour.ts';
+import { planArpRepliesCheck } from '../checks/redundancy/neighbour.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
 
 /** Checks the number of replies to an ARP request. */

@@ -19,16 +19,14 @@ import {
   waitForServiceResponse,
   waitForSoleMaster,
 } from '../actions/readiness.ts';
+import { defineProbeCheck } from '../checks/availability/outage.ts';
+import { planRequestsCheck } from '../checks/availability/reachability.ts';
 import { buildAvailabilityCheck, type WatchedService } from '../checks/availability.ts';
-import { maxFailureDetectionMs } from '../checks/budget.ts';
 import { passIf, type Stage, withPrerequisites } from '../checks/check.ts';
 import { createFaultCase } from '../checks/fault-case.ts';
 import { maxHealOutageMs } from '../checks/fault-outage.ts';
-import { maxHealthSettleMs } from '../checks/health.ts';
-import { getHealthPrerequisites, planHealthResults } from '../checks/health-results.ts';
-import { planFailoverTransferCheck } from '../checks/large-transfer.ts';
-import { defineProbeCheck } from '../checks/outage.ts';
-import { planRequestsCheck } from '../checks/reachability.ts';
+import { planFailoverTransferCheck } from '../checks/forwarding/large-transfer.ts';
+import { getHealthPrerequisites, planHealthResults } from '../checks/health/health-results.ts';
 import {
   getFaultProbe,
   getProbeSubject,
@@ -37,7 +35,9 @@ import {
   type Probe,
   readProbe,
 } from '../checks/recovery.ts';
-import { MAX_HELD_CONNECTIONS } from '../checks/scheduler-test.ts';
+import { MAX_HELD_CONNECTIONS } from '../checks/scheduling/scheduler-test.ts';
+import { maxFailureDetectionMs } from '../prediction/budget.ts';
+import { maxHealthSettleMs } from '../prediction/health-budget.ts';
 import { PROBE_INTERVAL_MS } from '../recording/probe-sample.ts';
 import type { Recording } from '../recording/recording.ts';
 

@@ -1,4 +1,4 @@
-import { describeExpectation, planExpectation } from '../checks/expectations.ts';
+import { describeExpectation, planExpectation } from '../checks/availability/expectations.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
 
 /** A step that checks an expectation, without a fault. */

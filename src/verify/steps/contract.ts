@@ -5,26 +5,31 @@ import { modes } from '../../core/modes/index.ts';
 import type { Action } from '../actions/action.ts';
 import { sendToEveryPort, sendToMissedServers } from '../actions/reach-servers.ts';
 import { createConvergenceAction, createServerWaitAction, waitForServiceResponse } from '../actions/readiness.ts';
-import { buildVrrpChecks } from '../checks/adverts.ts';
+import type { RequestBatch } from '../analysis/requests.ts';
+import { readTraffic } from '../analysis/traffic.ts';
+import { buildReachabilityCheck, buildResponseCheck, planClientsCheck } from '../checks/availability/reachability.ts';
 import { type Stage, withPrerequisites } from '../checks/check.ts';
-import { buildConfigurationChecks } from '../checks/configuration.ts';
+import { buildConfigurationChecks } from '../checks/configuration/configuration.ts';
+import { planNodeStateCheck } from '../checks/configuration/node-state.ts';
+import { buildTableChecks } from '../checks/configuration/table.ts';
 import { planAccessChecks } from '../checks/dpvs/access.ts';
 import { planExpiryChecks } from '../checks/dpvs/expiry.ts';
 import { planPassiveHealthChecks } from '../checks/dpvs/passive-health.ts';
 import { buildSynproxyChecks } from '../checks/dpvs/synproxy.ts';
-import { buildHealthTrafficChecks, tableTimeoutMs } from '../checks/health.ts';
-import { getHealthPrerequisites, planHealthResults } from '../checks/health-results.ts';
-import { buildModeChecks, planIsolatedModeChecks } from '../checks/mode.ts';
-import { planLipOwnerCheck, planVipOwnerCheck } from '../checks/neighbour.ts';
-import { buildErrorPacketsCheck, isRoutingError, planRetransmissionCheck } from '../checks/network-errors.ts';
-import { planNodeStateCheck } from '../checks/node-state.ts';
-import { buildReachabilityCheck, buildResponseCheck, planClientsCheck } from '../checks/reachability.ts';
-import type { RequestBatch } from '../checks/requests.ts';
-import { planEcmpCheck, planRoutingChecks } from '../checks/routes.ts';
-import { buildRoundRobinChecks, planSchedulerChecks } from '../checks/scheduler.ts';
-import { buildTableChecks } from '../checks/table.ts';
-import { planTableEntryChecks } from '../checks/table-entry.ts';
-import { readTraffic } from '../checks/traffic.ts';
+import { buildModeChecks, planIsolatedModeChecks } from '../checks/forwarding/mode.ts';
+import {
+  buildErrorPacketsCheck,
+  isRoutingError,
+  planRetransmissionCheck,
+} from '../checks/forwarding/network-errors.ts';
+import { buildHealthTrafficChecks } from '../checks/health/health.ts';
+import { getHealthPrerequisites, planHealthResults } from '../checks/health/health-results.ts';
+import { buildVrrpChecks } from '../checks/redundancy/adverts.ts';
+import { planLipOwnerCheck, planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
+import { planEcmpCheck, planRoutingChecks } from '../checks/redundancy/routes.ts';
+import { buildRoundRobinChecks, planSchedulerChecks } from '../checks/scheduling/scheduler.ts';
+import { planTableEntryChecks } from '../checks/scheduling/table-entry.ts';
+import { tableTimeoutMs } from '../prediction/health-budget.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
 

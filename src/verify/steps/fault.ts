@@ -9,10 +9,14 @@ import type { Action } from '../actions/action.ts';
 import { createAdvertWaitAction, createHealthWaitAction, createRestartWaitAction } from '../actions/fault-waits.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import { createPrepareAction, createSyncAction } from '../actions/prepare-fault.ts';
+import { dependsOnClientAddress } from '../analysis/client-addresses.ts';
+import { planExpectation } from '../checks/availability/expectations.ts';
+import { planLoad } from '../checks/availability/load.ts';
+import { planRequestsCheck } from '../checks/availability/reachability.ts';
 import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
-import { dependsOnClientAddress } from '../checks/client-addresses.ts';
-import { planAffinityCheck } from '../checks/client-affinity.ts';
-import { planExpectation } from '../checks/expectations.ts';
+import { planReloadChecks } from '../checks/configuration/reload.ts';
+import { buildTableChecks } from '../checks/configuration/table.ts';
+import { planUpgrade } from '../checks/configuration/upgrade.ts';
 import {
   buildFailoverChecks,
   buildFailoverReplyChecks,
@@ -28,15 +32,11 @@ import {
   buildFaultOutageCheck,
   buildHealOutageCheck,
 } from '../checks/fault-outage.ts';
-import { maxHealthSettleMs } from '../checks/health.ts';
-import { planFailoverTransferCheck } from '../checks/large-transfer.ts';
-import { planLoad } from '../checks/load.ts';
-import { planRequestsCheck } from '../checks/reachability.ts';
+import { planFailoverTransferCheck } from '../checks/forwarding/large-transfer.ts';
 import { WATCH_MS } from '../checks/recovery.ts';
-import { planReloadChecks } from '../checks/reload.ts';
-import { buildTableChecks } from '../checks/table.ts';
-import { SCHEDULING_MARGIN_MS } from '../checks/tolerance.ts';
-import { planUpgrade } from '../checks/upgrade.ts';
+import { planAffinityCheck } from '../checks/scheduling/client-affinity.ts';
+import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
+import { maxHealthSettleMs } from '../prediction/health-budget.ts';
 import { createProbeAction, planProbeStart, planSurvey, withHealthBaseline } from './availability.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
 

@@ -8,8 +8,8 @@ import type { Action } from '../actions/action.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import { createConvergenceAction, createServerWaitAction } from '../actions/readiness.ts';
 import { type Stage, withPrerequisites } from '../checks/check.ts';
-import { getHealthPrerequisites, planHealthResults } from '../checks/health-results.ts';
-import { buildHealthTimingChecks } from '../checks/health-timing.ts';
+import { getHealthPrerequisites, planHealthResults } from '../checks/health/health-results.ts';
+import { buildHealthTimingChecks } from '../checks/health/health-timing.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
 
 function planHealthStep(lab: Lab, step: StepOf<'health'>): readonly Stage[] {

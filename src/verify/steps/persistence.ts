@@ -1,5 +1,5 @@
 import { getService } from '../../core/model/lookup.ts';
-import { planPersistenceChecks } from '../checks/persistence.ts';
+import { planPersistenceChecks } from '../checks/scheduling/persistence.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
 
 export const persistenceStepHandler: StepHandler<StepOf<'persistence'>> = {

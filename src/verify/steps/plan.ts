@@ -2,7 +2,7 @@ import type { CheckExpectation } from '../../core/model/check-summary.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Step } from '../../core/model/step.ts';
 import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
-import { buildConfigurationChecks } from '../checks/configuration.ts';
+import { buildConfigurationChecks } from '../checks/configuration/configuration.ts';
 import { arpStepHandler } from './arp.ts';
 import { withAvailabilityStages } from './availability.ts';
 import { checkStepHandler } from './check.ts';

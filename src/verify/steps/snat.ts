@@ -1,10 +1,10 @@
 import { requireDefined } from '../../core/model/lookup.ts';
 import { createSnatReadyAction, createSnatTrafficAction } from '../actions/snat.ts';
-import { tableTimeoutMs } from '../checks/health.ts';
-import { buildErrorPacketsCheck, planRetransmissionCheck } from '../checks/network-errors.ts';
-import { planNodeStateCheck } from '../checks/node-state.ts';
-import { buildSnatChecks } from '../checks/snat.ts';
-import { buildSnatTableChecks } from '../checks/snat-table.ts';
+import { planNodeStateCheck } from '../checks/configuration/node-state.ts';
+import { buildSnatTableChecks } from '../checks/configuration/snat-table.ts';
+import { buildErrorPacketsCheck, planRetransmissionCheck } from '../checks/forwarding/network-errors.ts';
+import { buildSnatChecks } from '../checks/forwarding/snat.ts';
+import { tableTimeoutMs } from '../prediction/health-budget.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
 
 export const snatStepHandler: StepHandler<StepOf<'snat'>> = {

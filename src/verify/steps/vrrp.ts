@@ -2,10 +2,10 @@ import type { Lab } from '../../core/model/lab.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
 import { createAddressService } from '../../core/modes/address-service.ts';
 import { waitForSoleMaster } from '../actions/readiness.ts';
-import { buildVrrpChecks } from '../checks/adverts.ts';
 import { type Stage, withPrerequisites } from '../checks/check.ts';
-import { buildConfigurationChecks } from '../checks/configuration.ts';
-import { planVipOwnerCheck } from '../checks/neighbour.ts';
+import { buildConfigurationChecks } from '../checks/configuration/configuration.ts';
+import { buildVrrpChecks } from '../checks/redundancy/adverts.ts';
+import { planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import type { StepHandler, StepOf } from './step-handler.ts';
 
 function planVrrpStep(lab: Lab, { instance }: StepOf<'vrrp'>): readonly Stage[] {

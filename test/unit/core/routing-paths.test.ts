@@ -6,7 +6,7 @@ import type { Lab } from '../../../src/core/model/lab.ts';
 import { getEgressLinkOrFirst, getNode, getService, getServiceClients } from '../../../src/core/model/lookup.ts';
 import { findReturnPathDirectors, getClientSourceAddress } from '../../../src/core/model/routing.ts';
 import { buildGraph } from '../../../src/report/graph/graph.ts';
-import { planClientsCheck } from '../../../src/verify/checks/reachability.ts';
+import { planClientsCheck } from '../../../src/verify/checks/availability/reachability.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
 

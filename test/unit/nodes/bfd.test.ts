@@ -3,7 +3,7 @@ import { readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { buildRoutingConfig } from '../../../src/nodes/frr/frr-conf.ts';
 import { createBfdAction } from '../../../src/verify/actions/routing.ts';
-import { planRoutingChecks } from '../../../src/verify/checks/routes.ts';
+import { planRoutingChecks } from '../../../src/verify/checks/redundancy/routes.ts';
 import type { Testbed } from '../../../src/verify/collect/testbed.ts';
 import { actionEntry, buildRecording } from '../../support/recording.ts';
 

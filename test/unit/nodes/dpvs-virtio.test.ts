@@ -11,7 +11,7 @@ import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { kernels } from '../../../src/nodes/kernels/index.ts';
 import { buildNodeFiles } from '../../../src/nodes/provision/files.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
-import { getPreemptionBudget, getTakeoverBudget } from '../../../src/verify/checks/budget.ts';
+import { getPreemptionBudget, getTakeoverBudget } from '../../../src/verify/prediction/budget.ts';
 import { useFakeDpvsBuild } from '../../support/fake-dpvs-build.ts';
 import { collectLabErrors } from '../../support/lab-fixtures.ts';
 

@@ -13,12 +13,12 @@ import { buildNetemArgs } from '../../../src/deploy/faults/shape.ts';
 import { findSplitBrainInstances, predictFailovers, predictWithdrawals } from '../../../src/nodes/faults/failovers.ts';
 import { faultDefinitions } from '../../../src/nodes/faults/index.ts';
 import { formatFaultSyntax, parseFault } from '../../../src/nodes/faults/parse.ts';
-import { findMasterIntervals, splitBrainDurationMs } from '../../../src/verify/checks/adverts.ts';
-import { hasAnnouncementRace } from '../../../src/verify/checks/announcements.ts';
-import { extendForAnnouncementRace } from '../../../src/verify/checks/budget.ts';
 import { createFaultCase } from '../../../src/verify/checks/fault-case.ts';
 import { maxHealOutageMs } from '../../../src/verify/checks/fault-outage.ts';
-import { getOutageBudget, getUdpFlowBudget } from '../../../src/verify/checks/service-budget.ts';
+import { findMasterIntervals, splitBrainDurationMs } from '../../../src/verify/checks/redundancy/adverts.ts';
+import { hasAnnouncementRace } from '../../../src/verify/checks/redundancy/announcements.ts';
+import { extendForAnnouncementRace } from '../../../src/verify/prediction/budget.ts';
+import { getOutageBudget, getUdpFlowBudget } from '../../../src/verify/prediction/service-budget.ts';
 import { buildHistogram, computeDistribution } from '../../../src/verify/results/distribution.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 

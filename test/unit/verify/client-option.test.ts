@@ -7,10 +7,10 @@ import { formatEndpoint } from '../../../src/core/net/cidr.ts';
 import type { ClientAddress, Packet } from '../../../src/core/net/packet.ts';
 import type { ClientOption } from '../../../src/nodes/drivers/driver.ts';
 import { drivers } from '../../../src/nodes/drivers/index.ts';
+import type { RequestResult } from '../../../src/verify/analysis/requests.ts';
+import type { Traffic } from '../../../src/verify/analysis/traffic.ts';
 import type { Check } from '../../../src/verify/checks/check.ts';
-import { buildModeChecks } from '../../../src/verify/checks/mode.ts';
-import type { RequestResult } from '../../../src/verify/checks/requests.ts';
-import type { Traffic } from '../../../src/verify/checks/traffic.ts';
+import { buildModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
 import { buildRecording } from '../../support/recording.ts';
 
 function loadCatalogueLab(name: string): Lab {

@@ -12,14 +12,11 @@ import {
   isTableChangeLine,
   parseConfigLoads,
 } from '../../../src/nodes/keepalived/log.ts';
-import { getFirstHealthCheckBudget } from '../../../src/verify/checks/budget.ts';
-import {
-  buildHealthTrafficChecks,
-  getServerRecoveryBudget,
-  maxHealthSettleMs,
-} from '../../../src/verify/checks/health.ts';
-import { getHealthCheckSignature, parseDnsQuestion } from '../../../src/verify/checks/health-packets.ts';
-import { buildTableChecks } from '../../../src/verify/checks/table.ts';
+import { buildTableChecks } from '../../../src/verify/checks/configuration/table.ts';
+import { buildHealthTrafficChecks } from '../../../src/verify/checks/health/health.ts';
+import { getHealthCheckSignature, parseDnsQuestion } from '../../../src/verify/checks/health/health-packets.ts';
+import { getFirstHealthCheckBudget } from '../../../src/verify/prediction/budget.ts';
+import { getServerRecoveryBudget, maxHealthSettleMs } from '../../../src/verify/prediction/health-budget.ts';
 import { oneServerLab } from '../../support/lab-fixtures.ts';
 import { buildRecording, tableEntry } from '../../support/recording.ts';
 

@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import type { Service } from '../../../src/core/model/service.ts';
 import type { IcmpPacket, OuterHeader, Packet, TcpPacket } from '../../../src/core/net/packet.ts';
-import { buildClientOptionCheck } from '../../../src/verify/checks/client-option.ts';
-import { buildModeChecks } from '../../../src/verify/checks/mode.ts';
-import { planPathMtuCheck } from '../../../src/verify/checks/mtu.ts';
-import { isFrameFromAny, isFrameToAny } from '../../../src/verify/checks/request-path.ts';
-import type { RequestResult } from '../../../src/verify/checks/requests.ts';
-import { buildReturnPathChecks } from '../../../src/verify/checks/return-path.ts';
-import { readTraffic } from '../../../src/verify/checks/traffic.ts';
-import { planTunnelMtuCheck } from '../../../src/verify/checks/tunnel.ts';
+import type { RequestResult } from '../../../src/verify/analysis/requests.ts';
+import { readTraffic } from '../../../src/verify/analysis/traffic.ts';
+import { buildClientOptionCheck } from '../../../src/verify/checks/forwarding/client-option.ts';
+import { buildModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
+import { planPathMtuCheck } from '../../../src/verify/checks/forwarding/mtu.ts';
+import { isFrameFromAny, isFrameToAny } from '../../../src/verify/checks/forwarding/request-path.ts';
+import { buildReturnPathChecks } from '../../../src/verify/checks/forwarding/return-path.ts';
+import { planTunnelMtuCheck } from '../../../src/verify/checks/forwarding/tunnel.ts';
 import {
   describePlannedCheck,
   evaluateFirstCheck,

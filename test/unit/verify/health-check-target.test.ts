@@ -3,9 +3,9 @@ import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getNodeMacs, getService } from '../../../src/core/model/lookup.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
-import type { RequestResult } from '../../../src/verify/checks/requests.ts';
-import { getOutageBudget } from '../../../src/verify/checks/service-budget.ts';
-import { readRequests } from '../../../src/verify/checks/traffic.ts';
+import type { RequestResult } from '../../../src/verify/analysis/requests.ts';
+import { readRequests } from '../../../src/verify/analysis/traffic.ts';
+import { getOutageBudget } from '../../../src/verify/prediction/service-budget.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
 import { buildRecording } from '../../support/recording.ts';
 

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import type { Packet, TcpPacket } from '../../../src/core/net/packet.ts';
-import { planLargeTransferCheck } from '../../../src/verify/checks/large-transfer.ts';
-import { planIsolatedModeChecks } from '../../../src/verify/checks/mode.ts';
-import { planPathMtuCheck } from '../../../src/verify/checks/mtu.ts';
-import { findLossyTransfers, findTransfers } from '../../../src/verify/checks/transfers.ts';
+import { findLossyTransfers, findTransfers } from '../../../src/verify/analysis/transfers.ts';
+import { planLargeTransferCheck } from '../../../src/verify/checks/forwarding/large-transfer.ts';
+import { planIsolatedModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
+import { planPathMtuCheck } from '../../../src/verify/checks/forwarding/mtu.ts';
 import { evaluateFirstCheck, withNode } from '../../support/check-cases.ts';
 import { tcpPacket } from '../../support/recording.ts';
 import { buildPool, buildServedBatch, describeStageResult, getHopMacs } from '../../support/scheduling.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { getService } from '../../../src/core/model/lookup.ts';
-import { planLoad } from '../../../src/verify/checks/load.ts';
+import { planLoad } from '../../../src/verify/checks/availability/load.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 import { actionEntry, buildRecording } from '../../support/recording.ts';

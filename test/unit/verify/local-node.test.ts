@@ -11,14 +11,14 @@ import {
   findServerReplies,
   mapConnectionsToServers,
   wasServerReached,
-} from '../../../src/verify/checks/connection-attribution.ts';
-import { buildHealthTrafficChecks } from '../../../src/verify/checks/health.ts';
-import { buildLocalNodeChecks } from '../../../src/verify/checks/local-node.ts';
-import { buildModeChecks } from '../../../src/verify/checks/mode.ts';
-import { isFrameFromAny } from '../../../src/verify/checks/request-path.ts';
-import { buildReturnPathChecks } from '../../../src/verify/checks/return-path.ts';
-import { getOutageBudget } from '../../../src/verify/checks/service-budget.ts';
-import type { Traffic, TransportPacket } from '../../../src/verify/checks/traffic.ts';
+} from '../../../src/verify/analysis/connection-attribution.ts';
+import type { Traffic, TransportPacket } from '../../../src/verify/analysis/traffic.ts';
+import { buildLocalNodeChecks } from '../../../src/verify/checks/forwarding/local-node.ts';
+import { buildModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
+import { isFrameFromAny } from '../../../src/verify/checks/forwarding/request-path.ts';
+import { buildReturnPathChecks } from '../../../src/verify/checks/forwarding/return-path.ts';
+import { buildHealthTrafficChecks } from '../../../src/verify/checks/health/health.ts';
+import { getOutageBudget } from '../../../src/verify/prediction/service-budget.ts';
 import { collectLabErrors } from '../../support/lab-fixtures.ts';
 import { buildRecording } from '../../support/recording.ts';
 

@@ -3,8 +3,8 @@ import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getPrimaryClient } from '../../../src/core/model/lookup.ts';
 import type { Service } from '../../../src/core/model/service.ts';
-import { buildModeChecks } from '../../../src/verify/checks/mode.ts';
-import type { Traffic, TransportPacket } from '../../../src/verify/checks/traffic.ts';
+import type { Traffic, TransportPacket } from '../../../src/verify/analysis/traffic.ts';
+import { buildModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
 import { collectLabErrors } from '../../support/lab-fixtures.ts';
 import { buildRecording } from '../../support/recording.ts';
 

@@ -14,7 +14,7 @@ import {
   planArpRepliesCheck,
   planLipOwnerCheck,
   planVipOwnerCheck,
-} from '../../../src/verify/checks/neighbour.ts';
+} from '../../../src/verify/checks/redundancy/neighbour.ts';
 import { fnatLab, labFromYaml } from '../../support/lab-fixtures.ts';
 import { actionEntry, arpPacket, buildRecording } from '../../support/recording.ts';
 

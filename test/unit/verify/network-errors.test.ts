@@ -8,7 +8,7 @@ import {
   isRoutingError,
   isUnreachableError,
   planRetransmissionCheck,
-} from '../../../src/verify/checks/network-errors.ts';
+} from '../../../src/verify/checks/forwarding/network-errors.ts';
 import type { Testbed } from '../../../src/verify/collect/testbed.ts';
 import { evaluateFirstCheck, expectVerdicts, withNode } from '../../support/check-cases.ts';
 import { arpPacket, buildRecording, tcpPacket, udpPacket } from '../../support/recording.ts';

@@ -4,8 +4,8 @@ import type { LabNode } from '../../../src/core/model/node.ts';
 import { KEEPALIVED_CONF } from '../../../src/nodes/keepalived/conf.ts';
 import { getNodeSysctls } from '../../../src/nodes/provision/files.ts';
 import type { InspectedNode, LinkState } from '../../../src/verify/actions/node-state.ts';
-import { buildConfigurationChecks } from '../../../src/verify/checks/configuration.ts';
-import { getStepsBeforeContract, planNodeStateCheck } from '../../../src/verify/checks/node-state.ts';
+import { buildConfigurationChecks } from '../../../src/verify/checks/configuration/configuration.ts';
+import { getStepsBeforeContract, planNodeStateCheck } from '../../../src/verify/checks/configuration/node-state.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import {

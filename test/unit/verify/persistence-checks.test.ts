@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
-import { planAffinityCheck } from '../../../src/verify/checks/client-affinity.ts';
 import type { FaultCase } from '../../../src/verify/checks/fault-case.ts';
-import { planPersistenceChecks } from '../../../src/verify/checks/persistence.ts';
+import { planAffinityCheck } from '../../../src/verify/checks/scheduling/client-affinity.ts';
+import { planPersistenceChecks } from '../../../src/verify/checks/scheduling/persistence.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import { actionEntry, buildRecording, tcpPacket } from '../../support/recording.ts';
 import { buildPool, buildServedBatch, describeStageResult } from '../../support/scheduling.ts';

@@ -11,12 +11,6 @@ import type { Packet } from '../../../src/core/net/packet.ts';
 import { predictFailovers, predictWithdrawals, type Withdrawal } from '../../../src/nodes/faults/failovers.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { createHealAction, createInjectAction } from '../../../src/verify/actions/faults.ts';
-import {
-  getHandoverBudget,
-  getRouteRecoveryBudget,
-  getWithdrawalBudget,
-  maxFailureDetectionMs,
-} from '../../../src/verify/checks/budget.ts';
 import { planCutChecks } from '../../../src/verify/checks/cut.ts';
 import {
   adjustRecoveryBudget,
@@ -25,14 +19,28 @@ import {
   buildSoleMasterChecks,
 } from '../../../src/verify/checks/failover.ts';
 import { createFaultCase, listAffectedServices } from '../../../src/verify/checks/fault-case.ts';
-import { planArpRepliesCheck, planLipOwnerCheck, planVipOwnerCheck } from '../../../src/verify/checks/neighbour.ts';
-import { buildWithdrawalCheck, planEcmpCheck, planRoutingChecks } from '../../../src/verify/checks/routes.ts';
+import {
+  planArpRepliesCheck,
+  planLipOwnerCheck,
+  planVipOwnerCheck,
+} from '../../../src/verify/checks/redundancy/neighbour.ts';
+import {
+  buildWithdrawalCheck,
+  planEcmpCheck,
+  planRoutingChecks,
+} from '../../../src/verify/checks/redundancy/routes.ts';
+import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
+import {
+  getHandoverBudget,
+  getRouteRecoveryBudget,
+  getWithdrawalBudget,
+  maxFailureDetectionMs,
+} from '../../../src/verify/prediction/budget.ts';
 import {
   getOutageBudget,
   getServiceRecoveryBudget,
   getUdpFlowBudget,
-} from '../../../src/verify/checks/service-budget.ts';
-import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
+} from '../../../src/verify/prediction/service-budget.ts';
 import {
   describePlannedCheck,
   evaluateFirstCheck,

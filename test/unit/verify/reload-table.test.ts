@@ -3,7 +3,7 @@ import { parseConfiguredTable } from '../../../src/config/keepalived/configured-
 import type { FaultStep } from '../../../src/core/model/step.ts';
 import type { ServiceTable } from '../../../src/nodes/drivers/service-table.ts';
 import type { CheckerStatus } from '../../../src/nodes/keepalived/checker-dump.ts';
-import { planReloadChecks } from '../../../src/verify/checks/reload.ts';
+import { planReloadChecks } from '../../../src/verify/checks/configuration/reload.ts';
 import { actionEntry, buildRecording, tableEntry } from '../../support/recording.ts';
 import { checkerStatus, serverRow, twoServerLab, webTable } from '../../support/state-fixtures.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Expectation } from '../../../src/core/model/step.ts';
-import { planExpectation } from '../../../src/verify/checks/expectations.ts';
+import { planExpectation } from '../../../src/verify/checks/availability/expectations.ts';
 import type { Testbed } from '../../../src/verify/collect/testbed.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
 import { actionEntry, buildRecording, tableEntry } from '../../support/recording.ts';

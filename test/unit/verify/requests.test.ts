@@ -1,13 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import type { Service } from '../../../src/core/model/service.ts';
-import { wasServerReached } from '../../../src/verify/checks/connection-attribution.ts';
+import { wasServerReached } from '../../../src/verify/analysis/connection-attribution.ts';
+import type { RequestBatch } from '../../../src/verify/analysis/requests.ts';
+import { explainFailedRequests, parseRequests } from '../../../src/verify/analysis/requests.ts';
 import {
   buildReachabilityCheck,
   buildResponseCheck,
   planClientsCheck,
   planRequestsCheck,
-} from '../../../src/verify/checks/reachability.ts';
-import { explainFailedRequests, parseRequests, type RequestBatch } from '../../../src/verify/checks/requests.ts';
+} from '../../../src/verify/checks/availability/reachability.ts';
 import { evaluateFirstCheck, expectVerdicts, withNode } from '../../support/check-cases.ts';
 import { tcpPacket } from '../../support/recording.ts';
 import { buildPool, buildServedBatch, getHopMacs } from '../../support/scheduling.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { buildRoundRobinChecks, countRotationBreaks } from '../../../src/verify/checks/scheduler.ts';
-import { readTraffic } from '../../../src/verify/checks/traffic.ts';
+import { readTraffic } from '../../../src/verify/analysis/traffic.ts';
+import { buildRoundRobinChecks, countRotationBreaks } from '../../../src/verify/checks/scheduling/scheduler.ts';
 import { evaluateFirstCheck, expectVerdicts, withNode } from '../../support/check-cases.ts';
 import { buildRecording, tcpPacket } from '../../support/recording.ts';
 import { buildPool, buildServedBatch, getHopMacs } from '../../support/scheduling.ts';

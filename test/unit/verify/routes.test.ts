@@ -7,7 +7,11 @@ import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { buildRoutingConfig } from '../../../src/nodes/frr/frr-conf.ts';
 import { createHealAction, createInjectAction } from '../../../src/verify/actions/faults.ts';
 import { createBfdAction } from '../../../src/verify/actions/routing.ts';
-import { buildRouteRecoveryCheck, buildWithdrawalCheck, planRoutingChecks } from '../../../src/verify/checks/routes.ts';
+import {
+  buildRouteRecoveryCheck,
+  buildWithdrawalCheck,
+  planRoutingChecks,
+} from '../../../src/verify/checks/redundancy/routes.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import type { Testbed } from '../../../src/verify/collect/testbed.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';

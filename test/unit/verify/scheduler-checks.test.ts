@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { SOURCE_ADDRESS_COUNT } from '../../../src/core/model/client-addresses.ts';
-import { clientsToReachAllServers } from '../../../src/verify/checks/client-addresses.ts';
-import { planSchedulerChecks } from '../../../src/verify/checks/scheduler.ts';
+import { clientsToReachAllServers } from '../../../src/verify/analysis/client-addresses.ts';
+import { planSchedulerChecks } from '../../../src/verify/checks/scheduling/scheduler.ts';
 import { buildPool, buildServedBatch, describeStageResult } from '../../support/scheduling.ts';
 
 const EQUAL = 'a: 1, b: 1, c: 1';

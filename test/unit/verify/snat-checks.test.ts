@@ -2,7 +2,7 @@ import { it } from 'vitest';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { createSnatReadyAction, createSnatTrafficAction } from '../../../src/verify/actions/snat.ts';
-import { buildSnatChecks } from '../../../src/verify/checks/snat.ts';
+import { buildSnatChecks } from '../../../src/verify/checks/forwarding/snat.ts';
 import { evaluateFirstCheck, expectVerdicts } from '../../support/check-cases.ts';
 import { getCatalogueLab } from '../../support/loaded-once.ts';
 import { arpPacket, tcpPacket, vrrpPacket } from '../../support/recording.ts';

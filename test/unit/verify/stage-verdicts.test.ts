@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { describeFrames, selectEvidenceFrames } from '../../../src/verify/analysis/frames.ts';
 import { type Check, type Evaluation, withPrerequisites } from '../../../src/verify/checks/check.ts';
-import { describeFrames, selectEvidenceFrames } from '../../../src/verify/checks/frames.ts';
 import { describeBlocker, evaluateCheck, evaluateStage, toCheckResult } from '../../../src/verify/checks/verdict.ts';
 import { oneServerLab } from '../../support/lab-fixtures.ts';
 import { buildRecording, stallEntry, tcpPacket } from '../../support/recording.ts';

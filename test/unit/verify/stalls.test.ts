@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { explainByStall } from '../../../src/verify/checks/stalls.ts';
+import { explainByStall } from '../../../src/verify/analysis/stalls.ts';
 import { evaluateDuration, toleranceMs } from '../../../src/verify/checks/tolerance.ts';
 import { oneServerLab } from '../../support/lab-fixtures.ts';
 import { buildRecording, jitterEntry, stallEntry } from '../../support/recording.ts';

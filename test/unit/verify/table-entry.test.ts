@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { Service } from '../../../src/core/model/service.ts';
 import type { TableService } from '../../../src/nodes/drivers/service-table.ts';
-import { planTableEntryChecks } from '../../../src/verify/checks/table-entry.ts';
+import { planTableEntryChecks } from '../../../src/verify/checks/scheduling/table-entry.ts';
 import { evaluateFirstCheck, expectVerdicts, USER_FILE, withNode } from '../../support/check-cases.ts';
 import { buildPool, buildServedBatch } from '../../support/scheduling.ts';
 import { serverRow, webTable } from '../../support/state-fixtures.ts';

@@ -3,13 +3,13 @@ import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lo
 import type { FaultStep } from '../../../src/core/model/step.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { createHealAction, createInjectAction } from '../../../src/verify/actions/faults.ts';
-import { buildVrrpIdCheck, buildVrrpMasterCheck } from '../../../src/verify/checks/adverts.ts';
-import { hasAnnouncementRace } from '../../../src/verify/checks/announcements.ts';
-import { getPreemptionBudget, getTakeoverBudget } from '../../../src/verify/checks/budget.ts';
 import type { Check } from '../../../src/verify/checks/check.ts';
 import { buildFailoverChecks, buildReturnChecks, findVrrpSettleTimeUs } from '../../../src/verify/checks/failover.ts';
 import { createFaultCase, type FaultCase } from '../../../src/verify/checks/fault-case.ts';
+import { buildVrrpIdCheck, buildVrrpMasterCheck } from '../../../src/verify/checks/redundancy/adverts.ts';
+import { hasAnnouncementRace } from '../../../src/verify/checks/redundancy/announcements.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
+import { getPreemptionBudget, getTakeoverBudget } from '../../../src/verify/prediction/budget.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import type { Recording } from '../../../src/verify/recording/recording.ts';
 import { describePlannedCheck } from '../../support/check-cases.ts';

@@ -9,7 +9,7 @@ import {
   findServerDepartures,
   getServiceUrl,
   readRequests,
-} from '../../../src/verify/checks/traffic.ts';
+} from '../../../src/verify/analysis/traffic.ts';
 import { withNode } from '../../support/check-cases.ts';
 import { buildRecording, tcpPacket } from '../../support/recording.ts';
 import { buildPool, buildServedBatch, getHopMacs } from '../../support/scheduling.ts';

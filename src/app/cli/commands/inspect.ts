@@ -23,7 +23,7 @@ import { CommandLimitError, type Container, type Engine } from '../../../runtime
 import { EngineError, hasHttpStatus } from '../../../runtime/engine/engine-error.ts';
 import { startPacketCapture } from '../../../runtime/fabric/capture.ts';
 import { verifyWiring } from '../../../runtime/fabric/wiring.ts';
-import { findAdvertSenders, isAdvertForInstance } from '../../../verify/checks/vrrp-sender.ts';
+import { findAdvertSenders, isAdvertForInstance } from '../../../verify/analysis/vrrp-sender.ts';
 import { withSession } from '../session.ts';
 
 /** Timeout for each command run in a node. */

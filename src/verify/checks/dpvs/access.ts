@@ -20,12 +20,13 @@ import type { AccessLists } from '../../../nodes/drivers/driver.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
 import type { Action } from '../../actions/action.ts';
 import { sendBatch, withClientAddresses } from '../../actions/requests.ts';
+import { getHealthCheckingDirectors } from '../../analysis/directors.ts';
+import { citeFrames } from '../../analysis/frames.ts';
+import type { RequestBatch } from '../../analysis/requests.ts';
+import { explainFailedRequests, isBatchSuccessful } from '../../analysis/requests.ts';
+import { findServerArrivals, getSourceEndpoint, isServiceRequest } from '../../analysis/traffic.ts';
 import type { Recording } from '../../recording/recording.ts';
 import { type Evaluation, passIf, type Stage } from '../check.ts';
-import { citeFrames } from '../frames.ts';
-import { getHealthCheckingDirectors } from '../health.ts';
-import { explainFailedRequests, isBatchSuccessful, type RequestBatch } from '../requests.ts';
-import { findServerArrivals, getSourceEndpoint, isServiceRequest } from '../traffic.ts';
 
 /** Below TCP's initial retransmission timeout. */
 const IGNORED_TIMEOUT_MS = 300;

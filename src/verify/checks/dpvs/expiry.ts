@@ -10,11 +10,12 @@ import { getLabDrivers } from '../../../nodes/drivers/index.ts';
 import type { Action } from '../../actions/action.ts';
 import { withServersExcluded } from '../../actions/exclude-servers.ts';
 import { holdConnections } from '../../actions/requests.ts';
+import { citeFrames } from '../../analysis/frames.ts';
+import type { RequestBatch } from '../../analysis/requests.ts';
+import { isBatchSuccessful } from '../../analysis/requests.ts';
+import { findServerArrivals, getSourceEndpoint, isServiceRequest } from '../../analysis/traffic.ts';
 import type { Recording, TimeRange } from '../../recording/recording.ts';
 import { type Evaluation, passIf, type Stage } from '../check.ts';
-import { citeFrames } from '../frames.ts';
-import { isBatchSuccessful, type RequestBatch } from '../requests.ts';
-import { findServerArrivals, getSourceEndpoint, isServiceRequest } from '../traffic.ts';
 
 /** A longer timeout is checked only in the table. */
 const MAX_TESTED_TIMEOUT_MS = 15_000;

@@ -6,11 +6,11 @@ import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { parseFault } from '../../../nodes/faults/parse.ts';
 import { createHealAction, createInjectAction } from '../../actions/faults.ts';
 import { createBatchAction } from '../../actions/requests.ts';
+import { describeResponses, getRespondingServers } from '../../analysis/requests.ts';
+import { getWeightHistory } from '../../analysis/tables.ts';
 import type { Recording } from '../../recording/recording.ts';
 import { type Evaluation, passIf, type Stage } from '../check.ts';
-import { describeResponses, getRespondingServers } from '../requests.ts';
-import { MAX_HELD_CONNECTIONS } from '../scheduler-test.ts';
-import { getWeightHistory } from '../table.ts';
+import { MAX_HELD_CONNECTIONS } from '../scheduling/scheduler-test.ts';
 
 /** How long `--dest-check default` keeps a server out after its first failure (DEST_INHIBIT_DURATION_MIN in DPVS). */
 const INHIBIT_MS = 5000;

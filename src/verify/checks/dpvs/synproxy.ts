@@ -3,11 +3,13 @@ import { getDirectors, getNodeMacs } from '../../../core/model/lookup.ts';
 import type { Service } from '../../../core/model/service.ts';
 import type { TcpPacket } from '../../../core/net/packet.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
+import { citeFrames } from '../../analysis/frames.ts';
+import { formatTally } from '../../analysis/tally.ts';
+import type { Traffic } from '../../analysis/traffic.ts';
+import { findServerArrivals, getSourceEndpoint, isOnSegment } from '../../analysis/traffic.ts';
 import { type Check, passIf } from '../check.ts';
-import { citeFrames } from '../frames.ts';
-import { defineTrafficCheck, type GetTraffic } from '../request-path.ts';
-import { formatTally } from '../tally.ts';
-import { findServerArrivals, getSourceEndpoint, isOnSegment, type Traffic } from '../traffic.ts';
+import type { GetTraffic } from '../forwarding/request-path.ts';
+import { defineTrafficCheck } from '../forwarding/request-path.ts';
 
 interface Handshake {
   readonly syn: TcpPacket;

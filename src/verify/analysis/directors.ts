@@ -1,0 +1,145 @@
+import type { RoutingDomain } from '../../core/model/bgp.ts';
+import {
+  findNodeByAddress,
+  findRoutingDomain,
+  findVrrpInstanceByAddress,
+  getDirectors,
+  getEgressLinkOrFirst,
+  getLinkSegment,
+  getNode,
+  getPreferredMasters,
+  requireDefined,
+} from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import type { Service } from '../../core/model/service.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { JITTER_MS } from '../../core/model/vrrp-timers.ts';
+import type { Packet } from '../../core/net/packet.ts';
+import { getDomainVips } from '../../nodes/frr/domain.ts';
+import type { Recording, TimeRange } from '../recording/recording.ts';
+import { ADDRESS_RESOLUTION_RETRY_MS, findBlockedAdverts } from './silent-masters.ts';
+import { type AdvertSender, findAdvertSenders, isAdvertSentBy, readAdverts } from './vrrp-sender.ts';
+
+/** Returns the members that sent adverts in the last `windowMs`, most recent first. */
+export function findRecentSenders(recording: Recording, vrrp: VrrpInstance, windowMs: number): readonly AdvertSender[] {
+  return findAdvertSenders(
+    recording.lab,
+    vrrp,
+    recording.packets({ startUs: recording.nowUs - 1000 * windowMs }, 'control'),
+  );
+}
+
+/** Returns how long a director counts as master after its last advert: no backup replaces it sooner. */
+export function advertLifetimeMs(vrrp: VrrpInstance): number {
+  return 3 * vrrp.advertIntervalMs;
+}
+
+/** A period in which a director counts as master, from a packet until that expires or the director sends the next. */
+export interface MasterPeriod extends TimeRange {
+  readonly node: string;
+  /** An advert, or the request for a unicast peer's address that stands for one. */
+  readonly packet: Packet;
+}
+
+/** Returns the periods in which members count as master, in order of their start, as far as they can reach `sinceUs`. */
+export function findMasterPeriods(recording: Recording, vrrp: VrrpInstance, sinceUs: number): readonly MasterPeriod[] {
+  const lifetimeUs = 1000 * advertLifetimeMs(vrrp);
+  const blockedLifetimeUs = lifetimeUs + 1000 * ADDRESS_RESOLUTION_RETRY_MS;
+  const adverts = readAdverts(recording, vrrp, sinceUs - lifetimeUs);
+  const blocked = findBlockedAdverts(recording, vrrp, sinceUs - blockedLifetimeUs);
+  const findPeriods = (node: string) =>
+    [
+      ...adverts
+        .filter((packet) => isAdvertSentBy(getNode(recording.lab, node), packet))
+        .map((packet) => ({ packet, durationUs: packet.priority > 0 ? lifetimeUs : 0 })),
+      ...blocked.filter((b) => b.node === node).map(({ packet }) => ({ packet, durationUs: blockedLifetimeUs })),
+    ]
+      .sort((a, b) => a.packet.timeUs - b.packet.timeUs)
+      .flatMap(({ packet, durationUs }, i, sent) => {
+        const endUs = Math.min(packet.timeUs + durationUs, sent[i + 1]?.packet.timeUs ?? Number.POSITIVE_INFINITY);
+        return durationUs > 0 ? { node, packet, startUs: packet.timeUs, endUs } : [];
+      });
+  return vrrp.members.flatMap(({ node }) => findPeriods(node)).sort((a, b) => a.startUs - b.startUs);
+}
+
+/** Returns the current masters, most recent sender first. Two masters that alternate both send within 1.5 intervals. */
+export function getCurrentMasters(recording: Recording, vrrp: VrrpInstance): readonly string[] {
+  const periods = findMasterPeriods(recording, vrrp, recording.nowUs)
+    .filter(({ endUs }) => endUs >= recording.nowUs)
+    .reverse();
+  const sinceUs = (periods[0]?.startUs ?? 0) - 1000 * (1.5 * vrrp.advertIntervalMs + JITTER_MS);
+  const isRecent = ({ startUs, packet }: MasterPeriod) =>
+    startUs >= sinceUs - (packet.kind === 'vrrp' ? 0 : 1000 * ADDRESS_RESOLUTION_RETRY_MS);
+  return [...new Set(periods.filter(isRecent).map(({ node }) => node))];
+}
+
+export function isSoleMaster(recording: Recording, vrrp: VrrpInstance, node: string): boolean {
+  return getCurrentMasters(recording, vrrp).join() === node;
+}
+
+/** Returns the directors that may be master in a healthy lab. */
+export function getEligibleMasters(vrrp: VrrpInstance): readonly string[] {
+  return (vrrp.preempt ? getPreferredMasters(vrrp) : vrrp.members).map((m) => m.node);
+}
+
+/** Returns the director that is sending adverts, or the expected master if none is. */
+export function getMaster(recording: Recording, vrrp: VrrpInstance): LabNode {
+  const name = getCurrentMasters(recording, vrrp)[0] ?? requireDefined(vrrp.members[0], 'member').node;
+  return getNode(recording.lab, name);
+}
+
+/** Returns the master of a service's VRRP instance, or the only director if there is no VRRP. */
+export function getActiveDirector(recording: Recording, service: Service): LabNode {
+  const vrrp = findVrrpInstanceByAddress(recording.lab, service.vip);
+  return vrrp ? getMaster(recording, vrrp) : requireDefined(getDirectors(recording.lab)[0], 'director');
+}
+
+/** Returns the active director of a service, or the next hops for its VIP (all members if there is no route). */
+export function getActiveDirectors(recording: Recording, service: Service): readonly LabNode[] {
+  const domain = findRoutingDomain(recording.lab, service.name);
+  if (!domain) return [getActiveDirector(recording, service)];
+  const routes = getVipRoutes(recording, domain).filter(({ vip }) => vip === service.vip);
+  const nextHops = domain.members.filter((name) => routes.some((route) => route.directors.includes(name)));
+  return (nextHops.length > 0 ? nextHops : domain.members).map((name) => getNode(recording.lab, name));
+}
+
+/** Returns each router's route to each VIP at a time: the directors that are its next hops, and since when. */
+export function getVipRoutes(recording: Recording, domain: RoutingDomain, timeUs = Number.POSITIVE_INFINITY) {
+  return domain.routers.flatMap((router) =>
+    getDomainVips(recording.lab, domain).map((vip) => {
+      const route = recording
+        .entries('route')
+        .findLast((r) => r.node === router && r.destination === vip && r.timeUs <= timeUs);
+      const hops = route?.nextHops.map((hop) => findNodeByAddress(recording.lab, hop)?.name ?? hop);
+      const changedUs = route?.timeUs ?? 0;
+      return {
+        router,
+        vip,
+        directors: [...new Set(hops)].sort(),
+        changedUs,
+        errorUs: changedUs - (route?.sinceUs ?? changedUs),
+      };
+    }),
+  );
+}
+
+/** Returns whether every router has exactly these directors as next hops for each VIP. */
+export function hasNextHops(recording: Recording, domain: RoutingDomain, directors: readonly string[]): boolean {
+  return getVipRoutes(recording, domain).every((route) => route.directors.join() === directors.toSorted().join());
+}
+
+/** Returns the segment on which a node reaches an address. */
+export function getEgressSegment(node: LabNode, address: string): string {
+  return getLinkSegment(node, getEgressLinkOrFirst(node, address));
+}
+
+/**
+ * Returns the directors whose tables track the health of a service's real servers: all of them, or only the master if
+ * backups suspend the service or its health checks.
+ */
+export function getHealthCheckingDirectors(recording: Recording, service: Service): readonly LabNode[] {
+  const vrrp = service.suspends && findVrrpInstanceByAddress(recording.lab, service.vip);
+  if (!vrrp) return getDirectors(recording.lab);
+  const masters = getCurrentMasters(recording, vrrp);
+  return getDirectors(recording.lab).filter((d) => masters.includes(d.name));
+}

@@ -1,0 +1,286 @@
+import { ObservationError } from '../../../core/errors/observation-error.ts';
+import { unreachable } from '../../../core/errors/result.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import {
+  findDirectLink,
+  findRoute,
+  getDirectors,
+  getNodeMacs,
+  getPrimaryClient,
+  getRealServerName,
+  getService,
+} from '../../../core/model/lookup.ts';
+import { parseRealServerKey } from '../../../core/model/real-server-key.ts';
+import type { Expectation } from '../../../core/model/step.ts';
+import { formatMs } from '../../../core/net/duration.ts';
+import { formatList } from '../../../core/text/list.ts';
+import type { Action } from '../../actions/action.ts';
+import type { CommandSample, ServiceSample } from '../../actions/expectations.ts';
+import {
+  createPollAction,
+  sampleCommand,
+  sampleService,
+  sampleUnreachableService,
+} from '../../actions/expectations.ts';
+import { advertLifetimeMs, findMasterPeriods } from '../../analysis/directors.ts';
+import { describeFrames } from '../../analysis/frames.ts';
+import type { RequestBatch } from '../../analysis/requests.ts';
+import { explainFailedRequests, isBatchSuccessful } from '../../analysis/requests.ts';
+import { findRealServer, getServerWeights, getWeightHistory } from '../../analysis/tables.ts';
+import { formatTally } from '../../analysis/tally.ts';
+import { readAdverts } from '../../analysis/vrrp-sender.ts';
+import { SCHEDULING_MARGIN_MS } from '../../prediction/budget.ts';
+import type { Recording } from '../../recording/recording.ts';
+import type { Stage } from '../check.ts';
+import { type ConditionHistory, evaluateTimeWindow } from './time-window.ts';
+
+type ExpectationOf<K extends Expectation['kind']> = Extract<Expectation, { kind: K }>;
+
+interface Observer {
+  readonly subject: string;
+  readonly actions?: readonly Action[];
+  readonly observe: (recording: Recording) => ConditionHistory;
+}
+
+/** Describes an expectation, without its timeout and duration. */
+export function describeExpectation(lab: Lab, expectation: Expectation): string {
+  switch (expectation.kind) {
+    case 'master':
+      return `${formatList(expectation.nodes)} ${expectation.nodes.length > 1 ? 'are masters' : 'is master'} of ${getInstances(
+        lab,
+        expectation,
+      )
+        .map((v) => v.name)
+        .join(' and ')}`;
+    case 'responds':
+      return `${expectation.service} responds${describeRequestSources(lab, expectation)}${expectation.by.length > 0 ? `, served only by ${formatList(expectation.by)}` : ''}`;
+    case 'unreachable':
+      return `${expectation.service} does not respond`;
+    case 'weight':
+      return expectation.weight === 'none'
+        ? `${expectation.node} is not in the table of ${expectation.service}`
+        : `${expectation.node} has weight ${expectation.weight} in ${expectation.service}`;
+    case 'run':
+      return expectation.run.title;
+    case 'output':
+      return `the output of \`${expectation.documentedOutput.command}\` on ${expectation.documentedOutput.node} matches ${expectation.documentedOutput.file}`;
+    default:
+      return unreachable(expectation);
+  }
+}
+
+/** Describes the request sources, or returns an empty string for the default client. */
+function describeRequestSources(lab: Lab, expectation: ExpectationOf<'responds'>): string {
+  if (expectation.from === undefined) return '';
+  if (expectation.from !== 'one-port') return ` to ${expectation.from} client addresses`;
+  return ` to datagrams from one port${getService(lab, expectation.service).ops ? '' : ' using a single real server'}`;
+}
+
+function getInstances(lab: Lab, { instance }: ExpectationOf<'master'>) {
+  return lab.vrrp.filter((v) => instance === undefined || v.name === instance);
+}
+
+/** Checks an expectation, timed from the start of the stage. `key` must be unique within the step. */
+export function planExpectation(lab: Lab, expectation: Expectation, key: string): Stage {
+  const { kind, timeoutMs, durationMs } = expectation;
+  const { subject, actions = [], observe } = createObserver(lab, expectation, key);
+  const title = describeExpectation(lab, expectation);
+  const check = {
+    id: kind === 'run' ? kind : `expect.${kind}`,
+    subject,
+    expected: `${kind === 'run' ? describeRun(expectation) : title}${timeoutMs > 0 ? ` within ${formatMs(timeoutMs)}` : ''}${durationMs > 0 ? `, for ${formatMs(durationMs)}` : ''}`,
+    waitMs: timeoutMs + durationMs > 0 ? timeoutMs + durationMs + SCHEDULING_MARGIN_MS : 0,
+    evaluate: (recording: Recording) => {
+      // A poll that could not run leaves a gap in the period.
+      const failedPoll = recording
+        .entries('action')
+        .find((a) => a.startUs >= recording.stageStartUs && a.name === actions[0]?.name && a.error);
+      if (durationMs > 0 && failedPoll?.error) throw new ObservationError(failedPoll.error);
+      return evaluateTimeWindow(observe(recording), recording.stageStartUs, expectation);
+    },
+  };
+  return { waitingFor: title, actions, checks: [check] };
+}
+
+function describeRun({ run: { command, node, exitCode, outputPattern } }: ExpectationOf<'run'>): string {
+  return `\`${command}\` on ${node} returns exit code ${exitCode}${outputPattern === undefined ? '' : ` and output that matches /${outputPattern}/`}`;
+}
+
+function createObserver(lab: Lab, expectation: Expectation, key: string): Observer {
+  switch (expectation.kind) {
+    case 'master':
+      return {
+        subject: getInstances(lab, expectation)
+          .map((v) => v.name)
+          .join(', '),
+        observe: (r) => observeMasters(r, expectation),
+      };
+    case 'weight':
+      return { subject: expectation.service, observe: (r) => observeWeight(r, expectation) };
+    case 'responds':
+    case 'unreachable': {
+      const service = getService(lab, expectation.service);
+      const action = createPollAction(key, expectation, (testbed) =>
+        expectation.kind === 'responds'
+          ? sampleService(testbed, service, expectation.from)
+          : sampleUnreachableService(testbed, service),
+      );
+      return {
+        subject: expectation.service,
+        actions: [action],
+        observe: (r) => observeService(r, expectation, action),
+      };
+    }
+    default: {
+      const command = expectation.kind === 'run' ? expectation.run : expectation.documentedOutput;
+      const action = createPollAction(key, expectation, (testbed) => sampleCommand(testbed, command, key));
+      return { subject: command.node, actions: [action], observe: (r) => observeCommand(r, command, action) };
+    }
+  }
+}
+
+/** Returns the start of the stage and the given times since then, in order. */
+function sortStageTimes({ stageStartUs, nowUs }: Recording, timesUs: readonly number[]): readonly number[] {
+  return [stageStartUs, ...timesUs.filter((t) => t > stageStartUs && t <= nowUs)].sort((a, b) => a - b);
+}
+
+function observeMasters(recording: Recording, expectation: ExpectationOf<'master'>): ConditionHistory {
+  const instances = getInstances(recording.lab, expectation).map((vrrp) => ({
+    vrrp,
+    adverts: readAdverts(recording, vrrp, recording.stageStartUs - 1000 * advertLifetimeMs(vrrp)),
+    periods: findMasterPeriods(recording, vrrp, recording.stageStartUs),
+  }));
+  const evidence = describeFrames(instances.flatMap((i) => i.adverts));
+  const nodes = instances.flatMap(({ vrrp }) => vrrp.members.map((m) => m.node));
+  const changesUs = instances.flatMap((i) => i.periods.flatMap((p) => [p.startUs, p.endUs]));
+  const observations = sortStageTimes(recording, changesUs).map((timeUs) => {
+    const states = instances.map(({ vrrp, periods }) => ({
+      vrrp,
+      masters: periods.filter((p) => p.startUs <= timeUs && timeUs < p.endUs).map((p) => p.node),
+    }));
+    const wrong = states.find(({ masters }) => masters.toSorted().join() !== expectation.nodes.toSorted().join())?.vrrp;
+    return {
+      timeUs,
+      isMet: !wrong,
+      actual: states
+        .map(
+          ({ vrrp, masters }) =>
+            `${vrrp.name}: ${formatList(masters) || 'no adverts'} in the last ${formatMs(advertLifetimeMs(vrrp))}`,
+        )
+        .join('; '),
+      timing: wrong && {
+        startUs: timeUs - 1000 * advertLifetimeMs(wrong),
+        endUs: timeUs,
+        nodes,
+        delayMs: advertLifetimeMs(wrong) - wrong.advertIntervalMs,
+      },
+      evidence,
+    };
+  });
+  return { observations, endUs: recording.nowUs, nodes };
+}
+
+function observeWeight(
+  recording: Recording,
+  { service: name, node, weight }: ExpectationOf<'weight'>,
+): ConditionHistory {
+  const service = getService(recording.lab, name);
+  const nodes = getServerWeights(recording, service, node).map((w) => w.director);
+  const histories = nodes.map((d) =>
+    getWeightHistory(recording, service, findRealServer(service, node), d, recording.stageStartUs),
+  );
+  const observations = sortStageTimes(
+    recording,
+    histories.flat().map((w) => w.timeUs),
+  ).map((timeUs) => {
+    // A change that the previous stage made may be sampled just after this one began.
+    const weights = histories.map(
+      (history) =>
+        (history.findLast((w) => w.timeUs <= timeUs || w.earliestUs < recording.stageStartUs) ?? history[0])?.weight,
+    );
+    const actual =
+      weights.map((w, i) => `${nodes[i]}: weight ${w}`).join(', ') || 'no director is checking the service';
+    return { timeUs, isMet: weights.length > 0 && weights.every((w) => w === weight), actual };
+  });
+  return { observations, endUs: recording.nowUs, nodes };
+}
+
+function observeService(
+  recording: Recording,
+  expectation: ExpectationOf<'responds' | 'unreachable'>,
+  action: Action<ServiceSample>,
+): ConditionHistory {
+  const { lab } = recording;
+  const service = getService(lab, expectation.service);
+  const { endUs } = recording.result(action);
+  const client = getPrimaryClient(lab, service);
+  const macs = getNodeMacs(client);
+  const fromClient = recording.packets({ startUs: recording.stageStartUs }).filter((p) => macs.includes(p.srcMac));
+  const sent = fromClient.filter((p) => 'dst' in p && p.dst === service.vip);
+  // A client that cannot resolve the next hop sends only ARP requests or neighbour solicitations.
+  const nextHop = findDirectLink(client, service.vip) ? service.vip : findRoute(client, service.vip)?.via;
+  const isResolving = fromClient.some(
+    (p) => 'op' in p && ['request', 'solicitation'].includes(p.op) && p.target === nextHop,
+  );
+  if (expectation.kind === 'unreachable' && sent.length === 0 && !isResolving)
+    throw new ObservationError(`no request to ${service.vip} left ${client.name}`);
+  const observations = recording.results(action).map(({ value: { batches, untested } }) => {
+    const requests = batches.flatMap((batch) => batch.requests);
+    if (!batches[0]?.requests.length) throw new ObservationError(`${client.name} made no requests`);
+    const { startUs } = batches[0];
+    const responders = requests.filter((r) => r.status === 200).map((r) => r.server);
+    const failures = batches.flatMap(describeFailures);
+    const actual = `${responders.length} of ${requests.length} requests succeeded${responders.length > 0 ? ` (${formatTally(responders)})` : ''}${failures.length > 0 ? `, ${formatTally(failures)}` : ''}`;
+    const timeUs =
+      sent.find((p) => p.timeUs >= startUs && 'srcPort' in p && p.srcPort === requests[0]?.port)?.timeUs ?? startUs;
+    if (expectation.kind === 'unreachable') return { timeUs, actual, isMet: requests.every((r) => r.status === 0) };
+    const { by, from } = expectation;
+    const isListed = (server: string) => by.includes(server) || by.includes(parseRealServerKey(server).node);
+    // IPVS treats all datagrams from one port as one connection unless one-packet scheduling is on.
+    const isSplit = from === 'one-port' && !service.ops && new Set(responders).size > 1;
+    const isMet = batches.every(isBatchSuccessful) && (by.length === 0 || responders.every(isListed)) && !isSplit;
+    if (isMet && untested.length > 0)
+      throw new ObservationError(`${actual}, but none was sent to ${untested.join(', ')}`);
+    const hints = service.realServers
+      .filter((r) => !isMet && r.weight === 0 && isListed(getRealServerName(r)))
+      .map(
+        (r) =>
+          `${getRealServerName(r)} has weight 0 in the lab file, so it gets no new connections even if it is the only server left`,
+      );
+    return { timeUs, isMet, actual: [actual, ...hints].join('; '), ...explainFailedRequests(lab, batches) };
+  });
+  return {
+    observations,
+    endUs,
+    isPolled: true,
+    nodes: [client.name, ...getDirectors(lab).map((d) => d.name), ...service.realServers.map((r) => r.node)],
+  };
+}
+
+function describeFailures({ requests, timeoutMs }: RequestBatch): readonly string[] {
+  return requests
+    .filter((r) => r.status !== 200)
+    .map(({ status, ms }) => {
+      if (status > 0) return `status ${status}`;
+      return ms < timeoutMs ? 'refused or reset' : `no response within ${formatMs(timeoutMs)}`;
+    });
+}
+
+/** A command counts from when it exits, since it may itself wait for the condition. */
+function observeCommand(
+  recording: Recording,
+  { node, exitCode = 0 }: { node: string; exitCode?: number },
+  action: Action<CommandSample>,
+): ConditionHistory {
+  const observations = recording
+    .results(action)
+    .map(({ value: { code, matches, summary, evidence, error }, endUs }) => ({
+      timeUs: endUs,
+      isMet: code === exitCode && matches,
+      evidence,
+      ...(error === undefined
+        ? { actual: `exit code ${code}${summary && `: ${summary}`}` }
+        : { actual: error, final: true }),
+    }));
+  return { observations, endUs: recording.result(action).endUs, nodes: [node], isPolled: true };
+}

@@ -1,0 +1,148 @@
+import { isUnmodifiedNode } from '../../../core/model/customization.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import { getNodeAddresses, getNodeVrrpInstances, getVrrpMember, requireDefined } from '../../../core/model/lookup.ts';
+import { getInterfaceMtu } from '../../../core/model/mtu.ts';
+import type { Device, Interface, LabNode, Route } from '../../../core/model/node.ts';
+import type { Step } from '../../../core/model/step.ts';
+import { getNetworkStack } from '../../../nodes/provision/files.ts';
+import type { InspectedNode, LinkState } from '../../actions/node-state.ts';
+import { createInspectAction, getExpectedConfig } from '../../actions/node-state.ts';
+import type { Check, Stage } from '../check.ts';
+import { passIf } from '../check.ts';
+
+/** Time allowed for an address or process to move between directors. */
+const SETTLE_TIMEOUT_MS = 2000;
+
+/**
+ * Returns the steps before the contract of a service or an SNAT rule (the last contract if there are several); none if
+ * the lab has no scenario.
+ */
+export function getStepsBeforeContract(lab: Lab, subject: string): readonly Step[] {
+  const contractIndex = lab.scenario.findLastIndex(
+    (s) => (s.kind === 'contract' && s.service === subject) || (s.kind === 'snat' && s.rule === subject),
+  );
+  return lab.scenario.slice(0, Math.max(contractIndex, 0));
+}
+
+/**
+ * Checks that every node still matches the lab file: links, addresses, routes, sysctls, programs and configuration
+ * files. Traffic alone would reveal much of this only later. For example, a wrong priority or a backup without
+ * keepalived goes unnoticed until the next failover.
+ */
+export function planNodeStateCheck(lab: Lab, subject: string): Stage {
+  const earlierSteps = getStepsBeforeContract(lab, subject);
+  const nodes = lab.nodes.filter((n) => isUnmodifiedNode(n, earlierSteps));
+  const customized = lab.nodes.filter((n) => !nodes.includes(n)).map((n) => n.name);
+  const inspect = createInspectAction(nodes);
+  const check: Check = {
+    id: 'nodes.config',
+    subject,
+    expected: `links, addresses, routes, sysctls, programs and configuration files match the lab file on ${nodes.map((n) => n.name).join(', ') || '0 nodes'}${customized.length > 0 ? `; skipped ${customized.join(', ')} (configured by a custom script)` : ''}`,
+    waitMs: SETTLE_TIMEOUT_MS,
+    evaluate: (recording) => {
+      if (nodes.length === 0) return { verdict: 'measured', value: '0 nodes', actual: 'no nodes were compared' };
+      const { states } = recording.result(inspect).value;
+      const known = new Set(lab.nodes.flatMap((n) => [...getAllowedAddresses(lab, n)]));
+      const problems = nodes.flatMap((n, i) => findDifferences(lab, n, requireDefined(states[i], n.name), known));
+      return {
+        verdict: passIf(problems.length === 0),
+        actual: problems.join('; ') || `all ${nodes.length} nodes match`,
+      };
+    },
+  };
+  return { actions: [inspect], checks: [check] };
+}
+
+/** Describes how a node's state differs from the lab file. */
+function findDifferences(lab: Lab, node: LabNode, state: InspectedNode, labAddresses: ReadonlySet<string>): string[] {
+  const kernelStack = getNetworkStack(lab, node);
+  const states = state.links;
+  const allowed = getAllowedAddresses(lab, node);
+  const normalize = (value: string | number = '') => String(value).trim().replaceAll(/\s+/g, ' ');
+  const problems = [
+    ...node.interfaces.flatMap((i) =>
+      kernelStack.links.includes(i) ? describeInterfaceProblems(node, i, states) : [],
+    ),
+    ...(kernelStack.devices ? node.devices.flatMap((d) => describeDeviceProblems(d, states)) : []),
+    ...(kernelStack.addresses ? kernelStack.links : []).flatMap((l) =>
+      l.addresses
+        .filter(
+          (a) =>
+            !findLinkState(states, l.name)?.addr_info.some((s) => s.local === a.address && s.prefixlen === a.prefix),
+        )
+        .map((a) => `${l.name} is missing ${a.address}/${a.prefix}`),
+    ),
+    // For example, a real server that wrongly has a VIP does not respond to the director.
+    ...states.flatMap((s) =>
+      s.addr_info
+        .filter(({ local = '' }) => labAddresses.has(local) && !allowed.has(local))
+        .map(({ local }) => `${s.ifname} has ${local}, which belongs to another node`),
+    ),
+    ...(kernelStack.addresses ? node.routes.flatMap((r, i) => describeRouteProblems(r, state.routes[i] ?? '')) : []),
+    ...state.balancerDifferences,
+    ...state.programs.split('\n').flatMap(describeProgramProblems),
+    ...Object.entries(getExpectedConfig(lab, node).sysctls)
+      .filter(([name, value]) => normalize(state.sysctls[name]) !== normalize(value))
+      .map(([name, value]) => `${name} is ${normalize(state.sysctls[name]) || 'missing'}, expected ${value}`),
+    ...state.changedFiles.map((path) => `${path} has changed`),
+  ];
+  return problems.map((w) => `${node.name}: ${w}`);
+}
+
+/**
+ * Returns every address that a node may hold: its own, those of its role in services, and those that move between
+ * directors.
+ */
+function getAllowedAddresses(lab: Lab, node: LabNode): ReadonlySet<string> {
+  const roleAddresses = getExpectedConfig(lab, node).ip.flatMap(
+    (line) => /^addr\S* \S+ ([^ /]+)\//.exec(line)?.[1] ?? [],
+  );
+  const shared =
+    node.kind === 'director'
+      ? [...lab.services.map((s) => s.vip), ...lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address))]
+      : [];
+  return new Set([
+    ...getNodeAddresses(node),
+    ...node.lips.map((l) => l.address),
+    ...getNodeVrrpInstances(lab, node).flatMap((v) => getVrrpMember(v, node.name).ipvlan ?? []),
+    ...(node.kni ?? []).map((k) => k.address),
+    ...roleAddresses,
+    ...shared,
+  ]);
+}
+
+function findLinkState(states: readonly LinkState[], name: string): LinkState | undefined {
+  return states.find((s) => s.ifname === name);
+}
+
+/** Returns what is wrong with a program, from its line `NAME STATE [PROCESS or EXIT CODE]`. */
+function describeProgramProblems(line: string): readonly string[] {
+  const [name, state, code] = line.split(' ');
+  if (state === 'ended') return [`${name} exited with code ${code}`];
+  return state === 'stopped' || state === 'paused' ? [`${name} is ${state}`] : [];
+}
+
+function describeInterfaceProblems(node: LabNode, iface: Interface, states: readonly LinkState[]): readonly string[] {
+  const state = findLinkState(states, iface.name);
+  if (!state) return [`${iface.name} is missing`];
+  // A bond overwrites the MAC addresses of its member interfaces.
+  const isLowerDevice = node.devices.some((d) => 'over' in d && d.over.includes(iface.name));
+  return [
+    ...(state.flags.includes('UP') ? [] : [`${iface.name} is down`]),
+    ...(state.mtu === getInterfaceMtu(node, iface) ? [] : [`${iface.name} has MTU ${state.mtu}`]),
+    ...(isLowerDevice || state.address === iface.mac ? [] : [`${iface.name} has MAC address ${state.address}`]),
+  ];
+}
+
+function describeDeviceProblems({ name, mtu }: Device, states: readonly LinkState[]): readonly string[] {
+  const state = findLinkState(states, name);
+  if (!state) return [`${name} is missing`];
+  return mtu === undefined || state.mtu === mtu ? [] : [`${name} has MTU ${state.mtu}`];
+}
+
+function describeRouteProblems({ to, via, dev }: Route, output: string): readonly string[] {
+  if (!via && !dev) return output.startsWith('blackhole') ? [] : [`no route to ${to}`];
+  const nextHop = via ? `via ${via}` : `dev ${dev}`;
+  const exists = ` ${output.replaceAll('\n', ' ')} `.includes(` ${nextHop} `);
+  return exists ? [] : [`no route to ${to} ${nextHop}`];
+}

@@ -1,0 +1,292 @@
+import type { Lab } from '../../../core/model/lab.ts';
+import { getAddressFamily, getDirectors, getForwardingMode } from '../../../core/model/lookup.ts';
+import type { LabNode } from '../../../core/model/node.ts';
+import type { RealServer, Service } from '../../../core/model/service.ts';
+import type { SnatRule } from '../../../core/model/snat.ts';
+import { getDirectorSnatRules } from '../../../core/model/snat.ts';
+import { runsCustomCommand } from '../../../core/model/step.ts';
+import { formatEndpoint } from '../../../core/net/cidr.ts';
+import { formatList } from '../../../core/text/list.ts';
+import { getDriver } from '../../../nodes/drivers/index.ts';
+import type {
+  ServiceTable,
+  TableRealServer,
+  TableService,
+  TableTimeouts,
+} from '../../../nodes/drivers/service-table.ts';
+import {
+  deduplicateByTableEntry,
+  findTableEntry,
+  formatTableEntryKey,
+  getTableEntryKey,
+} from '../../../nodes/drivers/table-entry.ts';
+import { getEffectiveTimeouts } from '../../../nodes/drivers/timeouts.ts';
+import { getHealthCheckingDirectors } from '../../analysis/directors.ts';
+import { findResolvedEntry } from '../../analysis/tables.ts';
+import { formatFirstItems } from '../../analysis/tally.ts';
+import type { Recording } from '../../recording/recording.ts';
+import type { Check } from '../check.ts';
+import { passIf } from '../check.ts';
+
+/** How many existing entries to list when the expected one is missing. */
+const MAX_ENTRIES_SHOWN = 5;
+
+/** A property of a service in a director's table. Expected and actual values are compared as strings. */
+interface TableProperty {
+  readonly id: string;
+  readonly label: string;
+  /** The value is a list, so extra and missing items are reported individually. */
+  readonly isList?: boolean;
+  readonly getExpected: (director: LabNode) => string;
+  readonly getActual: (entry: TableService, table: ServiceTable) => string;
+  /** Selects the directors to check. Defaults to all. */
+  readonly selectDirectors?: (recording: Recording) => readonly LabNode[];
+  /** Returns extra details to include in the result. */
+  readonly notes?: (table: ServiceTable, director: string) => readonly string[];
+}
+
+/** Returns all properties that a director's table shows of a service. */
+function getTableProperties(lab: Lab, service: Service): readonly TableProperty[] {
+  const forEachServer = (
+    id: string,
+    label: string,
+    expected: (r: RealServer, director: LabNode) => string | number,
+    actual: (r: TableRealServer) => string | number,
+  ): TableProperty => ({
+    id,
+    label,
+    getExpected: (d) =>
+      formatSorted(service.realServers.map((r) => `${formatEndpoint(r.address, r.port)} ${expected(r, d)}`.trim())),
+    getActual: (entry) =>
+      formatSorted(entry.realServers.map((r) => `${formatEndpoint(r.address, r.port)} ${actual(r)}`.trim())),
+  });
+  const getForward = (r: RealServer, d: LabNode) =>
+    getDriver(d).getExpectedEntry({ ...service, mode: getForwardingMode(service, r) }).forward;
+  const noDetail = () => '';
+  const getWeight = ({ weight }: { weight: number }) => weight;
+  const serverProperties = [
+    { ...forEachServer('table.servers', 'real servers', noDetail, noDetail), isList: true },
+    forEachServer('table.weight', 'weights', getWeight, getWeight),
+    forEachServer('table.forward', 'forwarding method', getForward, (r) => r.forward),
+    forEachServer(
+      'table.limits',
+      'connection limits',
+      (r) => describeLimits({ upper: 0, lower: 0, ...r.limit }),
+      describeLimits,
+    ),
+  ];
+  const serviceProperties: TableProperty[] = [
+    { id: 'table.scheduler', label: 'scheduler', getExpected: () => service.scheduler, getActual: (e) => e.scheduler },
+    {
+      id: 'table.flags',
+      label: 'flags',
+      getExpected: (d) => getDriver(d).getExpectedEntry(service).flags.join(' '),
+      getActual: (entry) => entry.flags.join(' '),
+    },
+    {
+      id: 'table.persistence',
+      label: 'persistence',
+      getExpected: () =>
+        describePersistence(service, (service.persistence?.timeoutMs ?? 0) / 1000, service.persistence?.mask),
+      getActual: ({ persistence = 0, mask }) => describePersistence(service, persistence, mask),
+    },
+  ];
+  if (getDirectors(lab).every((d) => getDriver(d).reportsTimeouts))
+    serviceProperties.push({
+      id: 'table.timeouts',
+      label: 'connection timeouts',
+      getExpected: (d) => describeTimeouts(getEffectiveTimeouts(lab, getDriver(d))),
+      getActual: (_, { timeouts }) => (timeouts ? describeTimeouts(timeouts) : 'unknown'),
+    });
+  // A director without the VIP has a stale list of real servers, or an empty one with `alpha`.
+  const onMaster = (p: TableProperty) => ({
+    ...p,
+    selectDirectors: (r: Recording) => getHealthCheckingDirectors(r, service),
+  });
+  return [
+    ...(service.suspends ? serverProperties.map(onMaster) : serverProperties),
+    ...(service.suspends === 'table' ? serviceProperties.map(onMaster) : serviceProperties),
+  ];
+}
+
+export const ABSENT = 'no such service';
+
+/** Describes the extra and missing items in a director's list. */
+function describeListDifference(director: LabNode, expected: string, actual: string): readonly string[] {
+  if (actual.startsWith(ABSENT)) return [];
+  const [expectedItems, actualItems] = [expected, actual].map(
+    (list) => new Set(list.split(', ').filter((entry) => entry !== '')),
+  );
+  const subtract = (items = new Set<string>(), others = new Set<string>()) =>
+    [...items].filter((entry) => !others.has(entry)).join(', ');
+  const extra = subtract(actualItems, expectedItems);
+  const missing = subtract(expectedItems, actualItems);
+  return [
+    ...(extra === '' ? [] : [`${director.name} has ${extra}, which is not in the lab file`]),
+    ...(missing === '' ? [] : [`${director.name} is missing ${missing}`]),
+  ];
+}
+
+export function formatSorted(values: readonly string[]): string {
+  return [...values].sort().join(', ');
+}
+
+function describeLimits({ upper, lower }: Pick<TableRealServer, 'upper' | 'lower'>): string {
+  if (upper === undefined || lower === undefined) return 'unknown';
+  if (upper === 0 && lower === 0) return 'unlimited';
+  return `upper ${upper}, lower ${lower === 0 ? '3/4 of upper' : lower}`;
+}
+
+function describePersistence({ vip }: Service, seconds: number, mask: number | undefined): string {
+  const isPerAddress = mask === undefined || mask === (getAddressFamily(vip) === 4 ? 32 : 128);
+  return seconds === 0 ? 'none' : `${Math.ceil(seconds)} s${isPerAddress ? '' : ` per /${mask} client network`}`;
+}
+
+function describeTimeouts({ tcp, fin, udp }: TableTimeouts): string {
+  return `tcp ${tcp} s, tcpfin ${fin} s, udp ${udp} s`;
+}
+
+/** Reports a missing entry and lists what the table has instead. */
+function describeMissingEntry({ services }: ServiceTable): string {
+  const listed = formatFirstItems(services.map(formatTableEntryKey), MAX_ENTRIES_SHOWN);
+  return `${ABSENT}${listed === '' ? ' (the table is empty)' : ` (the table has ${listed})`}`;
+}
+
+function allEqual(values: readonly string[]): boolean {
+  return values.every((s) => s === values[0]);
+}
+
+function formatPerDirector(names: readonly string[], values: readonly string[]): string {
+  return names.map((n, i) => `${n}: ${values[i]}`).join('; ');
+}
+
+/** Returns a check that each of these directors' tables has the expected value. */
+export function buildPropertyCheck(
+  subject: string,
+  nodes: readonly LabNode[],
+  waitMs: number,
+  { id, label, getExpected, isList, selectDirectors, notes = () => [] }: Omit<TableProperty, 'getActual'>,
+  getActual: (table: ServiceTable) => string,
+): Check {
+  const names = nodes.map((n) => n.name);
+  const expected = nodes.map((n) => getExpected(n) || 'none');
+  const allNames = formatList(names);
+  const evaluate = (recording: Recording) => {
+    const tables = names.map((name) => recording.table(name));
+    const actual = tables.map(getActual);
+    const details = [
+      ...(isList ? nodes.flatMap((n, i) => describeListDifference(n, getExpected(n), actual[i] ?? '')) : []),
+      ...tables.flatMap((table, i) => notes(table, names[i] ?? '')),
+    ];
+    const checked = selectDirectors?.(recording) ?? nodes;
+    const shown = actual.map((value) => value || 'none');
+    return {
+      verdict: passIf(
+        checked.length > 0 &&
+          nodes.every((n, i) => actual[i] === getExpected(n) || !checked.some((d) => d.name === n.name)),
+      ),
+      actual: [allEqual(shown) ? `${shown[0]} on ${allNames}` : formatPerDirector(names, shown), ...details].join('; '),
+    };
+  };
+  return {
+    id,
+    subject,
+    expected: `${label} on ${allEqual(expected) ? `${allNames}: ${expected[0]}` : formatPerDirector(names, expected)}${selectDirectors ? '; directors without the VIP may differ' : ''}`,
+    waitMs,
+    evaluate,
+  };
+}
+
+/**
+ * Builds one check per table property of a service, plus one for unexpected services. Skips unbalanced services, which
+ * directors serve directly.
+ */
+export function buildTableChecks(lab: Lab, service: Service, waitMs: number): readonly Check[] {
+  if (service.unbalanced) return [];
+  return [
+    ...getTableProperties(lab, service).map((property) =>
+      buildPropertyCheck(service.name, getDirectors(lab), waitMs, property, (table) => {
+        const entry = findResolvedEntry(table, service);
+        return entry ? property.getActual(entry, table) : describeMissingEntry(table);
+      }),
+    ),
+    buildServiceListCheck(lab, service.name, getDirectors(lab), waitMs),
+  ];
+}
+
+/**
+ * Returns the services that may not be in the table yet during the contract of `subject`, because a command runs on a
+ * director with a custom configuration before their own first contract.
+ */
+function findServicesAddedLater(lab: Lab, subject: string): readonly Service[] {
+  const findContractIndex = (name: string) =>
+    lab.scenario.findIndex((s) => s.kind === 'contract' && s.service === name);
+  const customDirectors = getDirectors(lab).filter((d) => d.keepalived !== undefined);
+  if (customDirectors.length === 0) return [];
+  const contractIndex = findContractIndex(subject);
+  return lab.services.filter((service) => {
+    const between = lab.scenario.slice(contractIndex, Math.max(contractIndex, findContractIndex(service.name)));
+    return customDirectors.some((d) => runsCustomCommand(d, between));
+  });
+}
+
+/** Returns the check that the tables of these directors hold the lab's services and SNAT rules, and nothing else. */
+export function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNode[], waitMs: number): Check {
+  const masterOnly = lab.services.filter((s) => s.suspends === 'table');
+  // Services that exist only on the master are covered by their own table checks.
+  const optional = [...findServicesAddedLater(lab, subject), ...masterOnly];
+  const { untestedServices = [] } = lab;
+  const ignored = [
+    ...(untestedServices.length === 0 ? [] : [`untested: ${untestedServices.join(', ')}`]),
+    ...(masterOnly.length === 0 ? [] : [`master-only: ${masterOnly.map((s) => s.name).join(', ')}`]),
+  ];
+  const label = ignored.length === 0 ? 'services' : `services (ignoring ${ignored.join('; ')})`;
+  const describeEntries = (services: readonly Service[]) =>
+    deduplicateByTableEntry(services).map((s) => formatTableEntryKey(getTableEntryKey(s)));
+  const getExpected = (d: LabNode) =>
+    formatSorted([
+      ...describeEntries(lab.services.filter((s) => !optional.includes(s))),
+      ...new Set(getDirectorSnatRules(lab.snat, d.name).flatMap((rule) => getSnatMatchExpressions(d, rule))),
+    ]);
+  // A custom configuration may match a service with a wildcard-port or firewall mark entry.
+  const createEntryMatcher = (table: ServiceTable) => {
+    const matches = new Map<TableService | undefined, readonly Service[]>();
+    for (const service of lab.services) {
+      const entry = findTableEntry(table, service)?.entry;
+      matches.set(entry, [...(matches.get(entry) ?? []), service]);
+    }
+    return (entry: TableService) => describeEntries(matches.get(entry) ?? []);
+  };
+  const getActual = (table: ServiceTable) => {
+    const getMatchedServices = createEntryMatcher(table);
+    const describe = (s: TableService) => (s.protocol === 'match' ? [s.address] : getMatchedServices(s));
+    // The lab file does not say how a custom configuration spells its SNAT rules.
+    const ignoresSnat = lab.snat.length > 0 && nodes.some(hasCustomTable);
+    const present = table.services
+      .filter((s) => !ignoresSnat || s.protocol !== 'match')
+      .flatMap((s) => (describe(s).length > 0 ? describe(s) : [formatTableEntryKey(s)]));
+    const skipped = new Set([...describeEntries(optional), ...untestedServices]);
+    return formatSorted(present.filter((s) => !skipped.has(s)));
+  };
+  const notes = (table: ServiceTable, director: string) => {
+    const getMatchedServices = createEntryMatcher(table);
+    return table.services.flatMap((s) => {
+      const others = getMatchedServices(s).filter((name) => name !== formatTableEntryKey(s));
+      return others.length > 0 ? [`${formatTableEntryKey(s)} on ${director} covers ${others.join(', ')}`] : [];
+    });
+  };
+  const property = { id: 'table.services', label, isList: true, getExpected, notes };
+  return buildPropertyCheck(subject, nodes, waitMs, property, getActual);
+}
+
+export function hasCustomTable({ manual, keepalived }: LabNode): boolean {
+  return manual || keepalived !== undefined;
+}
+
+/** Returns the match expressions that represent an SNAT rule in a director's table, if the lab generates them. */
+function getSnatMatchExpressions(director: LabNode, rule: SnatRule): readonly string[] {
+  if (hasCustomTable(director)) return [];
+  return getDriver(director)
+    .getExpectedSnatEntries(director, rule)
+    .map((s) => s.address);
+}

@@ -1,0 +1,148 @@
+import type { Lab } from '../../../core/model/lab.ts';
+import {
+  describeMacOwner,
+  getNodeAddresses,
+  getNodeMacs,
+  getRealServerName,
+  getRealServerPorts,
+  getRequestPorts,
+  getServiceLips,
+} from '../../../core/model/lookup.ts';
+import type { LabNode } from '../../../core/model/node.ts';
+import type { Service } from '../../../core/model/service.ts';
+import { getForwardingPath } from '../../../core/modes/index.ts';
+import type { ForwardingPath } from '../../../core/modes/mode.ts';
+import type { Packet } from '../../../core/net/packet.ts';
+import { formatList } from '../../../core/text/list.ts';
+import { findLocalConnections, findUnreachedServers } from '../../analysis/connection-attribution.ts';
+import { citeFrames } from '../../analysis/frames.ts';
+import { explainFailedRequests } from '../../analysis/requests.ts';
+import { formatTally } from '../../analysis/tally.ts';
+import type { Traffic, TransportPacket } from '../../analysis/traffic.ts';
+import { findServerArrivals, getSourceEndpoint, isOnSegment } from '../../analysis/traffic.ts';
+import type { Recording } from '../../recording/recording.ts';
+import type { Check, Evaluation } from '../check.ts';
+import { passIf } from '../check.ts';
+
+export type GetTraffic = (recording: Recording) => Traffic;
+
+/** Defines a check of completed batches of requests. */
+export function defineTrafficCheck(
+  id: string,
+  service: Service,
+  expected: string,
+  traffic: GetTraffic,
+  evaluate: (traffic: Traffic) => Evaluation,
+): Check {
+  return { id, subject: service.name, expected, evaluate: (recording) => evaluate(traffic(recording)) };
+}
+
+/** Passes if no packet is wrong and none is missing. Only missing packets can be the result of a timeout. */
+export function evaluatePackets(
+  lab: Lab,
+  { batches }: Traffic,
+  { observed, wrong, isComplete }: { observed: readonly Packet[]; wrong: readonly Packet[]; isComplete: boolean },
+): Omit<Evaluation, 'actual'> {
+  return {
+    verdict: passIf(isComplete && wrong.length === 0),
+    timing: wrong.length === 0 ? explainFailedRequests(lab, batches).timing : undefined,
+    ...citeFrames(observed, wrong),
+  };
+}
+
+/** Returns the addresses that real servers should see as their peer. */
+export function getPeerAddresses(
+  service: Service,
+  traffic: Traffic,
+  peer: ForwardingPath['source'],
+): readonly string[] {
+  if (peer === 'client') return traffic.sources;
+  return traffic.directors.flatMap((d) =>
+    peer === 'lip' ? getServiceLips(d, service).map((l) => l.address) : getNodeAddresses(d),
+  );
+}
+
+/** Checks the addresses that real servers see, both in the capture and as reported in their responses. */
+export function buildSourceAddressCheck(lab: Lab, service: Service, traffic: GetTraffic): Check {
+  const path = getForwardingPath(service);
+  const expected = `real servers see ${describeArrival(service, path)}`;
+  const hasExpectedDestination = (p: TransportPacket) =>
+    path.target === 'vip'
+      ? p.dst === service.vip && getRequestPorts(service).includes(p.dstPort)
+      : service.realServers.some((r) => r.address === p.dst && getRealServerPorts(service, r).includes(p.dstPort));
+  const hasExpectedEncapsulation = (p: TransportPacket) =>
+    path.outer === 'none'
+      ? p.outer === undefined
+      : p.outer?.kind === path.outer &&
+        (p.outer.checksum === true) === (service.tunnel?.checksum === true) &&
+        service.realServers.some((r) => r.address === p.outer?.dst);
+  const isForwardedCorrectly = (p: TransportPacket) => hasExpectedDestination(p) && hasExpectedEncapsulation(p);
+  return defineTrafficCheck(`${service.mode}.source`, service, expected, traffic, (batch) => {
+    const sources = getPeerAddresses(service, batch, path.source);
+    const arrived = findServerArrivals(lab, service, batch.packets);
+    // Connections that a director serves locally are not translated.
+    const local = findLocalConnections(lab, service, batch);
+    const untranslated = local.map(({ firstPacket }) => firstPacket);
+    const observed = [...arrived, ...untranslated];
+    const wrong = [
+      ...arrived.filter(
+        (p) => !sources.includes(p.src) || !isForwardedCorrectly(p) || !isFrameFromAny(batch.directors, p),
+      ),
+      ...untranslated.filter((p) => !batch.sources.includes(p.src)),
+    ];
+    const wrongPeers = batch.requests
+      .filter((r) => r.peerEndpoint !== '' && !untranslated.some((p) => getSourceEndpoint(p) === r.peerEndpoint))
+      .map((r) => r.peerEndpoint.replace(/^\[|\]?:\d+$/g, ''))
+      .filter((address) => !sources.includes(address));
+    const problems = [
+      ...findUnreachedServers(lab, service, batch).map((r) => `no request reached ${getRealServerName(r)}`),
+      ...(wrongPeers.length > 0 ? [`real servers reported the source ${formatTally(wrongPeers)}`] : []),
+    ];
+    const descriptions = [
+      ...arrived.map(
+        (p) =>
+          `${p.src} to ${p.dst}${p.outer ? ` inside ${p.outer.kind}${p.outer.checksum ? ' with a checksum' : ''} ${p.outer.src} to ${p.outer.dst}` : ''} from ${describeMacOwner(lab, p.srcMac)}`,
+      ),
+      ...local.map(({ firstPacket, node }) => `${firstPacket.src} to ${firstPacket.dst} served locally by ${node}`),
+    ];
+    const directors = formatList(batch.directors.map((d) => d.name));
+    const label = { client: 'client', lip: `LIP of ${directors}`, director: `addresses of ${directors}` }[path.source];
+    return {
+      ...evaluatePackets(lab, batch, { observed, wrong, isComplete: observed.length > 0 && problems.length === 0 }),
+      actual: `${[formatTally(descriptions, 'no forwarded packets'), ...problems].join(', ')}; ${label}: ${sources.join(', ') || 'none'}`,
+    };
+  });
+}
+
+/** Describes what arrives at real servers. */
+function describeArrival({ vip, lips, tunnel }: Service, { source, target, outer }: ForwardingPath): string {
+  if (source === 'director') return `connections to ${vip} masqueraded behind an address of the active director`;
+  const lip = lips === undefined ? 'a LIP' : `one of the service's LIPs (${lips.join(' or ')})`;
+  const origin =
+    source === 'lip'
+      ? `connections to ${vip} coming from ${lip} on the active director`
+      : "the client's source address";
+  if (target === 'vip')
+    return `${origin} and destination ${vip}${outer === 'none' ? ': only the MAC addresses change' : `, encapsulated by the director in ${outer.toUpperCase()}${tunnel?.checksum ? ' with a checksum' : ''}`}`;
+  return source === 'lip'
+    ? origin
+    : `${origin} and their own address as the destination, in unencapsulated packets from the director`;
+}
+
+/**
+ * Returns whether one of these nodes sent a frame. Also true if none of them (other than the receiver) is on the
+ * segment, since the frame then came through a router.
+ */
+export function isFrameFromAny(nodes: readonly LabNode[], p: TransportPacket): boolean {
+  const attached = nodes.filter((n) => isOnSegment(n, p.segment) && !getNodeMacs(n).includes(p.dstMac));
+  return attached.length === 0 || attached.some((n) => getNodeMacs(n).includes(p.srcMac));
+}
+
+/**
+ * Returns whether a frame is addressed to the physical or VRRP virtual MAC of one of these nodes. Also true if none of
+ * them is on the segment.
+ */
+export function isFrameToAny(lab: Lab, nodes: readonly LabNode[], p: TransportPacket): boolean {
+  const attached = nodes.filter((n) => isOnSegment(n, p.segment));
+  return attached.length === 0 || attached.some((n) => getNodeMacs(n, lab).includes(p.dstMac));
+}

@@ -1,0 +1,82 @@
+import type { Lab } from '../../../core/model/lab.ts';
+import { getDirectors, getNodeMacs, getPrimaryClient } from '../../../core/model/lookup.ts';
+import { getInterfaceMtu, getSegmentMtu } from '../../../core/model/mtu.ts';
+import type { Service } from '../../../core/model/service.ts';
+import { getDriver } from '../../../nodes/drivers/index.ts';
+import { createTransferAction } from '../../actions/large-transfer.ts';
+import { findLocalConnections } from '../../analysis/connection-attribution.ts';
+import { citeFrames } from '../../analysis/frames.ts';
+import { formatTally } from '../../analysis/tally.ts';
+import { findServerArrivals, getDirectorAddresses, isServiceRequest } from '../../analysis/traffic.ts';
+import type { Check, Stage } from '../check.ts';
+import { passIf } from '../check.ts';
+import { isTooBig, MTU_TOLERANCE_BYTES, planMtuCheck } from './mtu.ts';
+import { defineTrafficCheck, type GetTraffic } from './request-path.ts';
+
+/** Checks the TTLs of tunnelled packets. Whether the director decrements the inner TTL depends on its driver. */
+export function buildTunnelTtlCheck(lab: Lab, service: Service, traffic: GetTraffic): Check {
+  const decrementsTtl = getDirectors(lab).every((d) => getDriver(d).tunnelDecrementsTtl);
+  const expected = `the director ${decrementsTtl ? 'decrements' : 'preserves'} the inner packet's TTL; the outer packet has its own TTL`;
+  return defineTrafficCheck(`${service.mode}.ttl`, service, expected, traffic, (batch) => {
+    const directorMacs = batch.directors.flatMap((d) => getNodeMacs(d, lab));
+    const original = batch.packets
+      .filter((p) => isServiceRequest(service, p))
+      .find((p) => p.dst === service.vip && !p.outer && directorMacs.includes(p.dstMac));
+    if (!original) return { verdict: 'failed', actual: 'no request reached the director' };
+    const arrived = findServerArrivals(lab, service, batch.packets);
+    if (arrived.length === 0 && findLocalConnections(lab, service, batch).length > 0)
+      return { verdict: 'measured', actual: 'the director served every connection itself' };
+    const wrong = arrived.filter((p) => !p.outer || p.ttl !== original.ttl - (decrementsTtl ? 1 : 0));
+    const ttls = arrived.map(
+      (p) => `inner TTL ${original.ttl} to ${p.ttl}, ${p.outer ? `outer TTL ${p.outer.ttl}` : 'no outer header'}`,
+    );
+    return {
+      verdict: passIf(arrived.length > 0 && wrong.length === 0),
+      actual: formatTally(ttls, 'no request reached a real server'),
+      ...citeFrames([original, ...arrived], wrong),
+    };
+  });
+}
+
+/**
+ * Allows for two retransmissions of an oversized packet, with backoff. The initial timeout is 3 s for SCTP (RFC 9260
+ * §16) and 1 s for TCP.
+ */
+const LARGE_REQUEST_TIMEOUT_MS = 9000;
+
+/**
+ * Checks path MTU discovery through a tunnel. The extra header can push full-size packets over the MTU, which the
+ * director must report to the client.
+ */
+export function planTunnelMtuCheck(lab: Lab, service: Service, payloadBytes: number): Stage {
+  const id = `${service.mode}.mtu`;
+  const expected = `a ${payloadBytes}-byte POST and response arrive intact; the director reports the path MTU to the client, and no packet exceeds its link's MTU`;
+  const action = createTransferAction(id, service, payloadBytes, { count: 1, timeoutMs: LARGE_REQUEST_TIMEOUT_MS });
+  const directorAddresses = getDirectorAddresses(lab);
+  const client = getPrimaryClient(lab, service);
+  return planMtuCheck({ id, subject: service.name, expected }, action, (packets) => {
+    const requests = packets.filter((p) => 'srcPort' in p).filter((p) => p.dst === service.vip);
+    const tunnelled = requests.flatMap((p) => (p.outer ? [{ ...p, outerBytes: p.outer.length }] : []));
+    if (tunnelled.length === 0) return [{ ok: false, description: 'no packet was encapsulated' }];
+    // The smallest MTU on the path to the real servers, including any that a router reported.
+    const toDirectors = packets.filter(isTooBig).filter((p) => directorAddresses.has(p.dst));
+    const pathMtu = Math.min(...tunnelled.map((p) => getSegmentMtu(lab, p.segment)), ...toDirectors.map((p) => p.mtu));
+    const innerMtu = pathMtu - Math.max(...tunnelled.map((p) => p.outerBytes - p.length));
+    const toClient = packets.filter(isTooBig).filter((p) => requests.some((request) => request.src === p.dst));
+    const reports = [...new Set(toClient.map((p) => `${p.mtu} bytes by ${p.src}`))].join(', ');
+    // The client may have a small MTU, or have cached the path MTU from another service on the same VIP.
+    const fits = requests.every((p) => p.length <= innerMtu);
+    const hasSmallMtu = client.interfaces.every((i) => getInterfaceMtu(client, i) <= innerMtu);
+    // A router only reports a smaller MTU after an oversized packet, so ignore those packets here.
+    const largest = Math.max(0, ...tunnelled.map((p) => p.outerBytes).filter((bytes) => bytes <= pathMtu));
+    return [
+      reports
+        ? { ok: true, description: `path MTU reported: ${reports}` }
+        : { ok: fits, description: `no path MTU reported to the client${fits ? ' (its packets already fit)' : ''}` },
+      {
+        ok: hasSmallMtu || largest > pathMtu - MTU_TOLERANCE_BYTES,
+        description: `the largest outer packet within the MTU was ${largest} bytes`,
+      },
+    ];
+  });
+}

@@ -1,0 +1,176 @@
+import { ObservationError } from '../../../core/errors/observation-error.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import {
+  describeMacOwner,
+  findDirectLink,
+  findSubnetLink,
+  findVrrpInstanceByAddress,
+  getAddressFamily,
+  getDirectors,
+  getEgressLinkOrFirst,
+  getLinkSegment,
+  getLinks,
+  getNodeMacs,
+  getServiceLips,
+  getVirtualMacs,
+  getVrrpAddressDevice,
+} from '../../../core/model/lookup.ts';
+import type { LabNode } from '../../../core/model/node.ts';
+import type { Service } from '../../../core/model/service.ts';
+import type { Packet } from '../../../core/net/packet.ts';
+import { formatList } from '../../../core/text/list.ts';
+import { ARP_REPLY_TIMEOUT_MS, createArpRequestAction, createNeighbourQueryAction } from '../../actions/neighbours.ts';
+import { getActiveDirector, getEgressSegment } from '../../analysis/directors.ts';
+import { citeFrames } from '../../analysis/frames.ts';
+import { getRealServerNodes } from '../../analysis/traffic.ts';
+import type { Check, Stage } from '../check.ts';
+import { passIf } from '../check.ts';
+
+/** How long an address may take to resolve in a lab that has just started. */
+const RESOLVE_TIMEOUT_MS = 2000;
+
+/** Returns the ARP or NDP replies that a node received for an address, each with the MAC address that it names. */
+export function findNeighbourReplies(packets: readonly Packet[], querier: LabNode, address: string) {
+  return packets
+    .filter((p) => p.kind === 'arp' || p.kind === 'neighbour')
+    .filter((p) =>
+      p.kind === 'arp' ? p.op === 'reply' && p.sender === address : p.op === 'advertisement' && p.target === address,
+    )
+    .filter((p) => getNodeMacs(querier).includes(p.dstMac))
+    .map((p) => ({ ...p, mac: p.kind === 'arp' ? p.senderMac : p.srcMac }));
+}
+
+/** Returns who replied for an address, and whether that was a single one of the allowed MAC addresses. */
+function resolveOwner(
+  lab: Lab,
+  packets: readonly Packet[],
+  querier: LabNode,
+  address: string,
+  allowedMacs: readonly string[],
+) {
+  const replies = findNeighbourReplies(packets, querier, address);
+  const wrong = replies.filter((p) => !allowedMacs.includes(p.mac));
+  const owners = [...new Set(replies.map((p) => p.mac))].map((mac) => describeMacOwner(lab, mac));
+  return { address, replies, wrong, owners: formatList(owners), isCorrect: owners.length === 1 && wrong.length === 0 };
+}
+
+/** Checks that real servers can resolve each LIP to its director. Otherwise their replies cannot be delivered. */
+export function planLipOwnerCheck(lab: Lab, service: Service): Stage {
+  const realServers = getRealServerNodes(lab, service);
+  const expected = getDirectors(lab).flatMap((d) =>
+    getServiceLips(d, service).flatMap(({ address: lip }) => {
+      const from = realServers.find((r) => findSubnetLink(r, lip));
+      return from ? [{ director: d, lip, from }] : [];
+    }),
+  );
+  if (expected.length === 0) return {};
+  const query = createNeighbourQueryAction(expected.map((e) => ({ querier: e.from, address: e.lip })));
+  const check: Check = {
+    id: `${service.mode}.lip`,
+    subject: service.name,
+    expected: `each LIP resolves to its own director: ${expected.map((e) => `${e.lip} on ${e.director.name}`).join(', ')}`,
+    waitMs: RESOLVE_TIMEOUT_MS,
+    evaluate: (recording) => {
+      const packets = recording.packets(recording.result(query));
+      const results = expected.map((e) =>
+        resolveOwner(lab, packets, e.from, e.lip, [getEgressLinkOrFirst(e.director, e.lip).mac]),
+      );
+      return {
+        verdict: passIf(results.every((r) => r.isCorrect)),
+        actual: results.map((r) => `${r.address}: ${r.owners || 'no reply'}`).join(', '),
+        ...citeFrames(
+          results.flatMap((r) => r.replies),
+          results.flatMap((r) => r.wrong),
+        ),
+      };
+    },
+  };
+  return { actions: [query], checks: [check] };
+}
+
+/**
+ * Returns a node that shares the VIP's segment with the directors and does not hold the VIP itself: the client if
+ * possible.
+ */
+function findQueryNode(lab: Lab, service: Service): LabNode | undefined {
+  const holders = new Set([...getDirectors(lab).map((d) => d.name), ...service.realServers.map((r) => r.node)]);
+  const neighbours = lab.nodes.filter((n) => !holders.has(n.name) && findSubnetLink(n, service.vip) !== undefined);
+  return neighbours.find((n) => n.kind === 'client') ?? neighbours[0];
+}
+
+/**
+ * Returns the MAC addresses that the VIP may resolve to: the interface's or the VRRP virtual MAC. The lab file
+ * determines which, but a custom configuration may use either.
+ */
+function getAllowedVipMacs(lab: Lab, service: Service, director: LabNode, segment: string): readonly string[] {
+  const vrrp = findVrrpInstanceByAddress(lab, service.vip);
+  const member = vrrp?.members.find((m) => m.node === director.name);
+  const device = member && getVrrpAddressDevice(director, member, service.vip);
+  const links = getLinks(director);
+  const interfaceMac = (
+    links.find((l) => l.name === device) ??
+    findDirectLink(director, service.vip) ??
+    // A segment can have several subnets, and the director needs no address of its own in that of the VIP.
+    links.find((l) => getLinkSegment(director, l) === segment)
+  )?.mac;
+  if (interfaceMac === undefined) return [];
+  if (!vrrp || !member) return [interfaceMac];
+  const virtualMac = getVirtualMacs(vrrp)[getAddressFamily(service.vip) === 4 ? 0 : 1] ?? interfaceMac;
+  // A VIP outside the instance's segment is on that segment's interface, not on the virtual MAC device.
+  if (vrrp.vmac !== undefined && device === member.device) return [virtualMac];
+  return director.keepalived || director.setup || director.manual ? [interfaceMac, virtualMac] : [interfaceMac];
+}
+
+/** Checks that only the active director replies to ARP or NDP for the VIP, if any node is on the VIP's segment. */
+export function planVipOwnerCheck(lab: Lab, service: Service): Stage {
+  const { vip } = service;
+  const querier = findQueryNode(lab, service);
+  if (!querier) return {};
+  const query = createNeighbourQueryAction([{ querier, address: vip }]);
+  const check: Check = {
+    id: 'vip.arp',
+    subject: service.name,
+    expected: `only the active director replies to ${getAddressFamily(vip) === 4 ? 'ARP' : 'neighbour discovery'} for ${vip}`,
+    waitMs: RESOLVE_TIMEOUT_MS,
+    evaluate: (recording) => {
+      const director = getActiveDirector(recording, service);
+      const packets = recording.packets(recording.result(query));
+      const allowedMacs = getAllowedVipMacs(lab, service, director, getEgressSegment(querier, vip));
+      const result = resolveOwner(lab, packets, querier, vip, allowedMacs);
+      return {
+        verdict: passIf(result.isCorrect),
+        actual: `${result.owners || 'no node'} replied; the active director is ${director.name}`,
+        ...citeFrames(result.replies, result.wrong),
+      };
+    },
+  };
+  return { actions: [query], checks: [check] };
+}
+
+/** Sends one ARP request and counts the replies. */
+export function planArpRepliesCheck(lab: Lab, querier: LabNode, address: string, count: number): Stage {
+  const request = createArpRequestAction(querier, address);
+  const check: Check = {
+    id: 'arp.replies',
+    subject: address,
+    expected: `one ARP request from ${querier.name} for ${address} gets ${count === 1 ? 'one reply' : `${count} replies`}`,
+    waitMs: ARP_REPLY_TIMEOUT_MS,
+    evaluate: (recording) => {
+      const packets = recording.packets({ startUs: recording.result(request).startUs });
+      const sent = packets.find(
+        (p) => p.kind === 'arp' && p.target === address && getNodeMacs(querier).includes(p.srcMac),
+      );
+      if (!sent) throw new ObservationError(`${querier.name} sent no ARP request`);
+      const window = { startUs: sent.timeUs, endUs: sent.timeUs + 1000 * ARP_REPLY_TIMEOUT_MS };
+      const replies = findNeighbourReplies(recording.packets(window), querier, address);
+      const nodes = lab.nodes.filter((node) => findSubnetLink(node, address)).map((node) => node.name);
+      return {
+        verdict: recording.nowUs < window.endUs ? 'inconclusive' : passIf(replies.length === count),
+        actual: `${replies.length}: ${replies.map((p) => `${describeMacOwner(lab, p.mac)} with ${p.mac}`).join(', ') || 'no reply'}`,
+        timing: replies.length < count ? { ...window, nodes, delayMs: ARP_REPLY_TIMEOUT_MS } : undefined,
+        ...citeFrames([sent, ...replies]),
+      };
+    },
+  };
+  return { waitingFor: `ARP replies for ${address}`, actions: [request], checks: [check] };
+}

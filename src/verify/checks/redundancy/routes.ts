@@ -1,0 +1,241 @@
+import type { RoutingDomain } from '../../../core/model/bgp.ts';
+import { isBgp } from '../../../core/model/bgp.ts';
+import type { Budget } from '../../../core/model/check-summary.ts';
+import { isUnmodifiedNode } from '../../../core/model/customization.ts';
+import type { Fault } from '../../../core/model/fault.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import { describeMacOwner, getNode } from '../../../core/model/lookup.ts';
+import type { Bfd } from '../../../core/model/ospf.ts';
+import type { Service } from '../../../core/model/service.ts';
+import { formatMs } from '../../../core/net/duration.ts';
+import { formatList } from '../../../core/text/list.ts';
+import type { Withdrawal } from '../../../nodes/faults/failovers.ts';
+import { getDomainVips } from '../../../nodes/frr/domain.ts';
+import type { Action } from '../../actions/action.ts';
+import { createHealAction, createInjectAction } from '../../actions/faults.ts';
+import { sendFromClients } from '../../actions/requests.ts';
+import { createBfdAction, createUpdateDelayAction } from '../../actions/routing.ts';
+import { countAvailableClients, hasCustomEcmpHash } from '../../analysis/client-addresses.ts';
+import { findLocalConnections } from '../../analysis/connection-attribution.ts';
+import { getVipRoutes, hasNextHops } from '../../analysis/directors.ts';
+import { citeFrames } from '../../analysis/frames.ts';
+import type { RequestBatch } from '../../analysis/requests.ts';
+import { describeResponses, explainFailedRequests, isBatchSuccessful } from '../../analysis/requests.ts';
+import { formatTally } from '../../analysis/tally.ts';
+import { findServerArrivals, readTraffic } from '../../analysis/traffic.ts';
+import { getRouteRecoveryBudget, getWithdrawalBudget, SCHEDULING_MARGIN_MS } from '../../prediction/budget.ts';
+import type { Recording, TimeRange } from '../../recording/recording.ts';
+import type { Check, Evaluation, Stage } from '../check.ts';
+import { passIf } from '../check.ts';
+import { minSamplesToReachAll } from '../scheduling/probability.ts';
+import { evaluateTimer } from '../tolerance.ts';
+
+/** Returns the protocol name that prefixes check IDs. */
+function getRoutingProtocol(domain: RoutingDomain): 'ospf' | 'bgp' {
+  return isBgp(domain) ? 'bgp' : 'ospf';
+}
+
+function describeExpectedRoutes(lab: Lab, domain: RoutingDomain, directors: readonly string[]): string {
+  return `${formatList(domain.routers)} ${domain.routers.length > 1 ? 'route' : 'routes'} ${formatList(getDomainVips(lab, domain))} to ${formatList(directors) || 'no director'}`;
+}
+
+/** @throws ObservationError if the routes are not being recorded. */
+function describeRoutes(recording: Recording, domain: RoutingDomain): string {
+  for (const router of domain.routers) recording.requireCollector('route', router);
+  return getVipRoutes(recording, domain)
+    .map((r) => `${r.router}: ${r.vip} to ${r.directors.join(', ') || 'no director'}`)
+    .join('; ');
+}
+
+/** Adds the condition that every router has a BFD session with every director, if the domain uses BFD. */
+function requireBfd(recording: Recording, domain: RoutingDomain, routes: Evaluation): Evaluation {
+  if (!domain.bfd) return routes;
+  const peers = recording
+    .result(createBfdAction(domain))
+    .value.map((sessions) => sessions.map((s) => s.director).sort());
+  return {
+    ...routes,
+    verdict: peers.every((up) => domain.members.every((name) => up.includes(name))) ? routes.verdict : 'failed',
+    actual: [routes.actual, ...peers.map((up) => `BFD with ${up.join(', ') || 'no director'}`)].join(', '),
+  };
+}
+
+/** Checks how long after a change the routers have exactly these directors as next hops. */
+function buildConvergenceCheck(
+  lab: Lab,
+  { domain, from }: Withdrawal,
+  directors: readonly string[],
+  change: Action<TimeRange>,
+  budget: Budget & { readonly minMs?: number },
+): Omit<Check, 'id'> {
+  return {
+    subject: domain.name,
+    expected: `${describeExpectedRoutes(lab, domain, directors)} within ${formatMs(budget.ms)} (${budget.description})`,
+    waitMs: budget.ms + 2 * SCHEDULING_MARGIN_MS,
+    evaluate: (recording) => {
+      const { startUs, endUs } = recording.result(change).value;
+      const routes = getVipRoutes(recording, domain);
+      const timer = {
+        startUs,
+        errorMs: (endUs - startUs + Math.max(...routes.map((route) => route.errorUs))) / 1000,
+        budgetMs: budget.ms,
+        minDelay: { ms: budget.minMs ?? 0, sinceUs: startUs },
+        metric: 'convergenceMs',
+        nodes: [...domain.routers, from],
+      };
+      const changedUs = Math.max(...routes.map((route) => route.changedUs));
+      const convergedUs = hasNextHops(recording, domain, directors) ? changedUs : undefined;
+      return evaluateTimer(recording, timer, convergedUs, describeRoutes(recording, domain));
+    },
+  };
+}
+
+/** Checks that the routers stop using a failed director on time. */
+export function buildWithdrawalCheck(lab: Lab, fault: Fault, withdrawal: Withdrawal): Check {
+  const { domain, from } = withdrawal;
+  const inject = createInjectAction(fault);
+  const budget = { ...getWithdrawalBudget(withdrawal), minMs: minWithdrawalMs(fault, withdrawal) };
+  const remaining = domain.members.filter((name) => name !== from);
+  const check = buildConvergenceCheck(lab, withdrawal, remaining, inject, budget);
+  return {
+    ...check,
+    id: 'failover.nexthops',
+    evaluate: (recording) =>
+      getVipRoutes(recording, domain, recording.result(inject).startUs).some((route) => route.directors.includes(from))
+        ? check.evaluate(recording)
+        : { verdict: 'inconclusive', final: true, actual: `${from} was not a next hop before the fault` },
+  };
+}
+
+/** Returns how long the routers must keep a director that falls silent just before its next hello is due. */
+function minWithdrawalMs({ kind }: Fault, { domain, notified, dataPlane }: Withdrawal): number {
+  const { bfd } = domain;
+  // Other faults can reach the routers sooner, as a lost carrier or a closed BGP or BFD session.
+  const isSilent = ['pause', 'hang', 'mute'].includes(kind) || (kind === 'kill' && !bfd && !isBgp(domain));
+  if (!isSilent || notified || dataPlane) return 0;
+  const timeoutMs = isBgp(domain)
+    ? domain.holdTimeMs - domain.keepaliveMs
+    : domain.deadIntervalMs - domain.helloIntervalMs;
+  return bfd ? Math.min(timeoutMs, (bfd.multiplier - 1) * bfd.intervalMs) : timeoutMs;
+}
+
+/** Checks that the routers use a recovered director again on time. */
+export function buildRouteRecoveryCheck(lab: Lab, fault: Fault, withdrawal: Withdrawal): Check {
+  const { domain } = withdrawal;
+  const budget = getRouteRecoveryBudget(withdrawal);
+  const check = buildConvergenceCheck(lab, withdrawal, domain.members, createHealAction(fault), budget);
+  return { ...check, id: 'return.nexthops', evaluate: (r) => requireBfd(r, domain, check.evaluate(r)) };
+}
+
+/** Checks a converged domain: its next hops, and the timers that failover budgets depend on. */
+export function planRoutingChecks(lab: Lab, domain: RoutingDomain): Stage {
+  const { bfd, members, routers } = domain;
+  const nodes = filterNodesWithLabTimers(lab, [...members, ...routers]);
+  const directors = filterNodesWithLabTimers(lab, members);
+  const nextHops: Check = {
+    id: `${getRoutingProtocol(domain)}.nexthops`,
+    subject: domain.name,
+    expected: describeExpectedRoutes(lab, domain, members),
+    evaluate: (recording) =>
+      requireBfd(recording, domain, {
+        verdict: passIf(hasNextHops(recording, domain, members)),
+        actual: describeRoutes(recording, domain),
+      }),
+  };
+  return {
+    actions: [...nodes.map((node) => createUpdateDelayAction(node, domain)), ...(bfd ? [createBfdAction(domain)] : [])],
+    checks: [
+      nextHops,
+      ...(bfd && directors.length > 0 ? [buildBfdCheck(domain, bfd, directors)] : []),
+      ...(nodes.length > 0 ? [buildUpdateDelayCheck(domain, nodes)] : []),
+    ],
+  };
+}
+
+/** Returns the nodes whose FRR timers cannot have been changed by custom files or scripts. */
+function filterNodesWithLabTimers(lab: Lab, names: readonly string[]): readonly string[] {
+  return names.filter((name) => {
+    const node = getNode(lab, name);
+    return (
+      isUnmodifiedNode(node, lab.scenario) && !Object.keys(node.files).some((path) => path.startsWith('/etc/frr/'))
+    );
+  });
+}
+
+function buildUpdateDelayCheck(domain: RoutingDomain, nodes: readonly string[]): Check {
+  const maxDelayMs = isBgp(domain) ? 0 : domain.throttleMs;
+  return {
+    id: `${getRoutingProtocol(domain)}.pace`,
+    subject: domain.name,
+    expected: `${formatList(nodes)} ${isBgp(domain) ? 'send BGP updates immediately' : `announce changes and recalculate routes within ${formatMs(maxDelayMs)}`}`,
+    evaluate: (recording) => {
+      const delayMs = (node: string) => recording.result(createUpdateDelayAction(node, domain)).value;
+      return {
+        verdict: passIf(nodes.every((node) => delayMs(node) <= maxDelayMs)),
+        actual: nodes.map((node) => `${node}: ${formatMs(delayMs(node))}`).join('; '),
+      };
+    },
+  };
+}
+
+function buildBfdCheck(domain: RoutingDomain, bfd: Bfd, directors: readonly string[]): Check {
+  const describe = ({ intervalMs, multiplier }: Bfd) => `interval ${formatMs(intervalMs)}, multiplier ${multiplier}`;
+  return {
+    id: `${getRoutingProtocol(domain)}.bfd`,
+    subject: domain.name,
+    expected: `BFD on ${formatList(domain.routers)} monitors ${formatList(directors)} with the configured timers: ${describe(bfd)}`,
+    evaluate: (recording) => {
+      const routers = recording.result(createBfdAction(domain)).value;
+      const isMonitored = (name: string) =>
+        routers.every((sessions) => sessions.some((s) => s.director === name && describe(s) === describe(bfd)));
+      return {
+        verdict: passIf(directors.every(isMonitored)),
+        actual:
+          routers.flatMap((sessions) => sessions.map((s) => `${s.director}: ${describe(s)}`)).join('; ') ||
+          'no session',
+      };
+    },
+  };
+}
+
+/**
+ * Checks that every director announcing a VIP forwards connections. Routers may hash addresses only, so the connections
+ * come from many addresses, and there are enough of them to rule out chance.
+ */
+export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: Service): Stage {
+  const count = minSamplesToReachAll(domain.members.map(() => 1));
+  const clients = countAvailableClients(lab, service, count);
+  const send: Action<RequestBatch> = {
+    name: 'send requests over every route',
+    run: (testbed) => sendFromClients(testbed, service, clients, Math.ceil(count / clients)),
+  };
+  const check: Check = {
+    id: `${getRoutingProtocol(domain)}.spread`,
+    subject: service.name,
+    expected: `connections are spread over ${formatList(domain.members)}, and all succeed`,
+    evaluate: (recording) => {
+      const batch = recording.result(send).value;
+      const traffic = readTraffic(recording, service, [batch]);
+      const arrivals = findServerArrivals(lab, service, traffic.packets);
+      const forwarders = [
+        ...arrivals.map((p) => describeMacOwner(lab, p.srcMac)),
+        ...findLocalConnections(lab, service, traffic).map(({ node }) => node),
+      ];
+      const actual = formatTally(forwarders, 'no connections were forwarded');
+      const reachedAll = domain.members.every((name) => forwarders.includes(name));
+      if (!reachedAll && hasCustomEcmpHash(lab, service) && clients < count && isBatchSuccessful(batch))
+        return {
+          verdict: 'inconclusive',
+          actual: `${actual}; the client's subnet has too few free addresses to reach every route`,
+        };
+      return {
+        verdict: passIf(reachedAll && isBatchSuccessful(batch)),
+        actual: isBatchSuccessful(batch) ? actual : `${actual}; ${describeResponses(batch.requests, 'requests')}`,
+        value: actual,
+        ...citeFrames(arrivals),
+        ...explainFailedRequests(lab, [batch]),
+      };
+    },
+  };
+  return { actions: [send], checks: [check] };
+}

@@ -1,0 +1,270 @@
+// Budgets for the timers of one protocol: VRRP, OSPF, BGP and BFD. service-budget.ts combines them for a service.
+import { isBgp, type RoutingDomain } from '../../core/model/bgp.ts';
+import type { Budget } from '../../core/model/check-summary.ts';
+import type { Fault } from '../../core/model/fault.ts';
+import type { HealthCheck } from '../../core/model/health.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { findRoutingDomain, getServiceVrrpInstances, getVrrpMember } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import {
+  describeMasterDownInterval,
+  describeSkewTime,
+  masterDownIntervalMs,
+  skewTimeMs,
+} from '../../core/model/vrrp-timers.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { getPossibleSuccessors, type VrrpFailover, type Withdrawal } from '../../nodes/faults/failovers.ts';
+import { getSilentServerBudget } from '../../nodes/faults/health-budget.ts';
+import { faultDefinitions } from '../../nodes/faults/index.ts';
+import { BGP_CONNECT_RETRY_SECONDS } from '../../nodes/frr/bgp-conf.ts';
+import { getRoutingDaemon, ospfRetransmitIntervalMs } from '../../nodes/frr/domain.ts';
+import { extraWarmupMs, getServerRecoveryBudget, maxRecoveryAfterPartitionMs } from './health-budget.ts';
+
+/**
+ * Returns how long real servers stay down in `alpha` mode until their first health check. Undefined without `alpha`.
+ */
+export function getFirstHealthCheckBudget({ alpha, health }: Service): Budget | undefined {
+  if (!alpha || !health) return undefined;
+  return createBudget('first health check (alpha)', extraWarmupMs(health) + getServerRecoveryBudget(health).ms);
+}
+
+/**
+ * Returns how long a backup may take to become master: the master down interval, or just the skew time after a
+ * resignation (RFC 3768 §6.4.2, RFC 5798 §6.4.2).
+ */
+export function getBackupWaitBudget(failover: VrrpFailover): Budget {
+  const budgets = failover.syncGroup.flatMap((vrrp) =>
+    vrrp.members
+      .filter((member) => getPossibleSuccessors(failover).some((n) => n.name === member.node))
+      .map(({ priority }) =>
+        failover.resigned
+          ? { ms: skewTimeMs(vrrp, priority), description: `resigned: ${describeSkewTime(vrrp, priority)}` }
+          : getElectionBudget(vrrp, priority, false),
+      ),
+  );
+  return budgets.reduce(getLongerBudget);
+}
+
+/** Returns how long after a fault a backup may become master. */
+export function getTakeoverBudget(failover: VrrpFailover): Budget {
+  return addBudgets(failover.dataPlane?.detection, getBackupWaitBudget(failover));
+}
+
+export function createBudget(label: string, ms: number): Budget {
+  return { ms, description: `${label} ${formatMs(ms)}` };
+}
+
+export function getLongerBudget(a: Budget, b: Budget): Budget {
+  return b.ms > a.ms ? b : a;
+}
+
+/** Adds two consecutive budgets, the first of which is optional. */
+export function addBudgets(first: Budget | undefined, second: Budget): Budget {
+  return first ? { ms: first.ms + second.ms, description: `${first.description} + ${second.description}` } : second;
+}
+
+/** Milliseconds until BGP tries to connect for the first time (FRR's bgpd, BGP_INIT_START_TIMER). */
+const BGP_START_MS = 1000;
+
+/**
+ * Returns how long two connected neighbours can take to exchange routes.
+ * OSPF: two hellos and two retransmissions (RFC 2328 §10, RxmtInterval), plus the dead interval on a shared segment for
+ * the designated router election (§9.1, WaitTimer).
+ * BGP: two start and connect attempts, because bgpd closes both connections after a collision (RFC 4271 §6.8).
+ */
+export function getAdjacencyBudget(domain: RoutingDomain): Budget {
+  if (isBgp(domain)) {
+    const connectMs = BGP_CONNECT_RETRY_SECONDS * 1000;
+    return {
+      ms: 2 * (BGP_START_MS + connectMs),
+      description: `2 × (BGP start ${formatMs(BGP_START_MS)} + connect ${formatMs(connectMs)})`,
+    };
+  }
+  const helloMs = domain.helloIntervalMs;
+  const retransmitMs = ospfRetransmitIntervalMs(domain);
+  const electsDesignatedRouter = domain.multiAccessSegments.length > 0;
+  return {
+    ms: 2 * helloMs + 2 * retransmitMs + (electsDesignatedRouter ? domain.deadIntervalMs : 0),
+    description: `2 × hello ${formatMs(helloMs)} + 2 × retransmission ${formatMs(retransmitMs)}${electsDesignatedRouter ? ` + dead interval ${formatMs(domain.deadIntervalMs)} for the designated router election` : ''}`,
+  };
+}
+
+/**
+ * Returns how long a change can take to reach a neighbour's routing table. OSPF throttles both LSAs and SPF runs (5 s
+ * each by default in FRR). BGP runs with `advertisement-interval 0`, but bgpd queues a change for 50 ms at each end
+ * (bgp_process_queue_init), and zebra for 10 ms (ZEBRA_RIB_PROCESS_HOLD_TIME).
+ */
+export function getPropagationBudget(domain: RoutingDomain): Budget {
+  return isBgp(domain)
+    ? { ms: 110, description: 'BGP update 110 ms' }
+    : { ms: 2 * domain.throttleMs, description: `LSA and SPF throttle 2 × ${formatMs(domain.throttleMs)}` };
+}
+
+/** Returns how long a neighbour that falls silent counts as alive. */
+function getNeighbourTimeoutBudget(domain: RoutingDomain): Budget {
+  return isBgp(domain)
+    ? createBudget('hold time', domain.holdTimeMs)
+    : createBudget('dead interval', domain.deadIntervalMs);
+}
+
+/** Returns how long routers may keep sending to a failed director. */
+export function getWithdrawalBudget(routeWithdrawal: Withdrawal): Budget {
+  return addBudgets(
+    routeWithdrawal.dataPlane?.detection ?? getSlowestBudget(routeWithdrawal.quorum, getQuorumLossBudget),
+    getRouteRemovalBudget(routeWithdrawal),
+  );
+}
+
+/** Returns the longest of the budgets of several services; undefined if there is none. */
+function getSlowestBudget(
+  services: readonly Service[] = [],
+  getBudget: (health: HealthCheck) => Budget,
+): Budget | undefined {
+  return services.flatMap(({ health }) => (health ? [getBudget(health)] : [])).sort((a, b) => b.ms - a.ms)[0];
+}
+
+/** keepalived does not log when the command ends. Running `ip addr del` took about 300 ms in a busy UML guest. */
+const QUORUM_COMMAND: Budget = { ms: 500, description: 'quorum_down command 500 ms' };
+
+/** Returns how long a director may take to detect that all its real servers are unreachable. */
+function getQuorumLossBudget(health: HealthCheck): Budget {
+  const removal = getSilentServerBudget(health);
+  return addBudgets({ ms: removal.ms, description: `quorum lost: ${removal.description}` }, QUORUM_COMMAND);
+}
+
+/** Returns how long a director may take to detect that its real servers are reachable again. */
+function getQuorumRecoveryBudget(health: HealthCheck): Budget {
+  return createBudget('quorum gained: health check', maxRecoveryAfterPartitionMs(health));
+}
+
+/**
+ * Returns the shortest silence after which a peer or router declares a director dead. Infinity if nothing monitors it.
+ */
+export function minFailureDetectionMs(lab: Lab, service: Service): number {
+  const domain = findRoutingDomain(lab, service.name);
+  return Math.min(
+    ...getServiceVrrpInstances(lab, service).flatMap((v) => v.members.map((m) => masterDownIntervalMs(v, m.priority))),
+    ...(domain
+      ? [getNeighbourTimeoutBudget(domain).ms, ...(domain.bfd ? [domain.bfd.multiplier * domain.bfd.intervalMs] : [])]
+      : []),
+  );
+}
+
+/** Returns how long a lab's slowest health check, VRRP tracker or routing timer can take to react to a failure. */
+export function maxFailureDetectionMs({ services, vrrp, ospf, bgp = [] }: Lab): number {
+  const electionsMs = vrrp.map((v) => {
+    const scriptsMs = v.track.map((track) => ('script' in track ? track.fall * track.intervalMs : 0));
+    return Math.max(0, ...scriptsMs) + masterDownIntervalMs(v, 1);
+  });
+  return Math.max(
+    getSlowestBudget(services, getSilentServerBudget)?.ms ?? 0,
+    ...electionsMs,
+    ...[...ospf, ...bgp].map((domain) => getNeighbourTimeoutBudget(domain).ms),
+  );
+}
+
+/** ospfd updates external routes this long after an SPF run, whatever its throttle (FRR, OSPF_ASE_CALC_INTERVAL). */
+const EXTERNAL_ROUTE_CALCULATION = createBudget('external route calculation', 1000);
+
+function getRouteRemovalBudget({ domain, notified, detectedByBfd, redistributes }: Withdrawal): Budget {
+  const { bfd } = domain;
+  const propagation = getPropagationBudget(domain);
+  if (notified) return propagation;
+  const detection =
+    bfd && detectedByBfd
+      ? { ms: bfd.multiplier * bfd.intervalMs, description: `BFD ${bfd.multiplier} × ${formatMs(bfd.intervalMs)}` }
+      : getNeighbourTimeoutBudget(domain);
+  const removal = addBudgets(detection, propagation);
+  const isExternal = redistributes && getRoutingDaemon(domain) === 'ospfd';
+  return isExternal ? addBudgets(removal, EXTERNAL_ROUTE_CALCULATION) : removal;
+}
+
+/** Returns how long routers may take to use a recovered director again. */
+export function getRouteRecoveryBudget({ domain, dataPlane, quorum }: Withdrawal): Budget {
+  return addBudgets(
+    dataPlane?.recovery ?? getSlowestBudget(quorum, getQuorumRecoveryBudget),
+    addBudgets(getAdjacencyBudget(domain), getPropagationBudget(domain)),
+  );
+}
+
+/** Returns how long a director waits before becoming master, including the startup delay if keepalived restarts. */
+export function getElectionBudget(vrrp: VrrpInstance, priority: number, restarts: boolean): Budget {
+  const masterDown = {
+    ms: masterDownIntervalMs(vrrp, priority),
+    description: describeMasterDownInterval(vrrp, priority),
+  };
+  const startup = createBudget('vrrp_startup_delay', vrrp.startupDelayMs);
+  return restarts && startup.ms > 0 ? addBudgets(masterDown, startup) : masterDown;
+}
+
+/**
+ * Returns how long after entering the BACKUP state a director may preempt in all these instances. preempt_delay starts
+ * with the first advert that it receives (vrrp_state_backup in keepalived's vrrp/vrrp.c).
+ */
+export function getRejoinBudget(instances: readonly VrrpInstance[], node: string, restarts: boolean): Budget {
+  const budgets = instances.map((vrrp) => {
+    const election = getElectionBudget(vrrp, getVrrpMember(vrrp, node).priority, restarts);
+    const { preemptDelayMs, advertIntervalMs } = vrrp;
+    const description = `first advert ${formatMs(advertIntervalMs)} + preempt_delay ${formatMs(preemptDelayMs)}`;
+    return preemptDelayMs > 0 ? addBudgets(election, { ms: advertIntervalMs + preemptDelayMs, description }) : election;
+  });
+  return budgets.reduce(getLongerBudget);
+}
+
+/** Returns how long the higher-priority director may take to become master again after a fault is healed. */
+export function getPreemptionBudget({ syncGroup, from, restarts, dataPlane, linkUpDetection }: VrrpFailover): Budget {
+  return addBudgets(dataPlane?.recovery ?? linkUpDetection, getRejoinBudget(syncGroup, from.name, restarts));
+}
+
+/**
+ * How long a client that gets no announcement can keep sending to the old master. Its neighbour entry is reachable for
+ * up to 45 s, delayed for 5 s, then probed three times (arp(7): base_reachable_time, delay_first_probe_time,
+ * ucast_solicit).
+ */
+const NEIGHBOUR_LIFETIME_MS = 53_000;
+
+/**
+ * Returns the allowed outage during failback: the current master yields on the next advert, then clients must learn the
+ * new MAC address.
+ */
+export function getHandoverBudget(lab: Lab, fault: Fault, instances: readonly VrrpInstance[]): Budget {
+  const [slowest] = [...instances].sort(
+    (a, b) => b.advertIntervalMs + b.garpRefreshMs - a.advertIntervalMs - a.garpRefreshMs,
+  );
+  if (!slowest) return { ms: 0, description: 'recovery should not interrupt traffic' };
+  const advert = createBudget('advert interval', slowest.advertIntervalMs);
+  if (!faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab)) return advert;
+  const refreshed = instances.every((v) => v.garpRefreshMs > 0)
+    ? createBudget('garp_master_refresh', slowest.garpRefreshMs)
+    : createBudget('neighbour entry lifetime', NEIGHBOUR_LIFETIME_MS);
+  return addBudgets(advert, refreshed);
+}
+
+/** Time after which a master repeats its gratuitous ARP (keepalived.conf(5), garp_master_delay). */
+const GARP_DELAY_MS = 5000;
+
+/**
+ * Extends a budget for the case where the yielding director announced the addresses last. Clients then send to it until
+ * the new master repeats its announcement.
+ */
+export function extendForAnnouncementRace(budget: Budget, yielding: string): Budget {
+  const description = `garp_master_delay ${formatMs(GARP_DELAY_MS)}, because ${yielding} announced the addresses after the new master did`;
+  return addBudgets(budget, { ms: GARP_DELAY_MS, description });
+}
+
+/** How much longer than its budget the runner waits for an event. Never part of a limit. */
+export const SCHEDULING_MARGIN_MS = 1000;
+
+/** Returns the longest time from the last advert to the takeover by the slowest member, in milliseconds. */
+export function maxElectionMs(vrrp: VrrpInstance): number {
+  return Math.max(...vrrp.members.map((m) => masterDownIntervalMs(vrrp, m.priority))) + SCHEDULING_MARGIN_MS;
+}
+
+/**
+ * Returns how long the expected master can take to emerge after the lab starts. Directors wait before joining the
+ * election (vrrp_startup_delay), and a late starter waits before preempting (preempt_delay).
+ */
+export function maxStartupElectionMs(vrrp: VrrpInstance): number {
+  return 2 * maxElectionMs(vrrp) + vrrp.startupDelayMs + vrrp.preemptDelayMs;
+}
