@@ -1,7 +1,7 @@
 import { Failure } from '../core/errors/failure.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
-import type { Service } from '../core/model/service.ts';
+import type { VirtualService } from '../core/model/service.ts';
 import { HOST_KERNEL } from '../nodes/kernels/index.ts';
 
 /** IDs of user-provided containers, keyed by the node that each one replaces. */
@@ -29,7 +29,7 @@ export function withContainers(lab: Lab, containers: ContainersByNode): Lab {
 }
 
 /** Sets `usesCustomContainers` if a real server of the service is a container of the user's. */
-export function markCustomContainers(service: Service, nodes: readonly LabNode[]): Service {
+export function markCustomContainers(service: VirtualService, nodes: readonly LabNode[]): VirtualService {
   const isCustom = nodes.some((n) => n.container && service.realServers.some((r) => r.node === n.name));
   return isCustom ? { ...service, usesCustomContainers: true } : service;
 }

@@ -1,7 +1,7 @@
 import { Failure } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getServiceClients } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { listAddressServices } from '../../core/model/step.ts';
 import { createAddressService } from '../../core/modes/address-service.ts';
 import { formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
@@ -54,7 +54,7 @@ export function parseForwardTarget(lab: Lab, spec: string): ForwardTarget {
   };
 }
 
-function parseEndpoint(text: string): Service | undefined {
+function parseEndpoint(text: string): VirtualService | undefined {
   const [, host = '', port] = /^\[?(.+?)\]?:([1-9]\d*)$/.exec(text) ?? [];
   const address = parseAddress(host);
   return address && createAddressService(address.text, Number(port));

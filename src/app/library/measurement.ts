@@ -1,7 +1,7 @@
 import { Failure } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getPrimaryClient } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { type FaultStep, listAddressServices, MAX_FLOWS } from '../../core/model/step.ts';
 import { parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
 
@@ -43,7 +43,7 @@ export function buildMeasurementStep(lab: Lab, options: MeasurementSpec): FaultS
  * Returns the requested service or VRRP address, or else the first. The scenario says on which addresses directors respond.
  * @throws Failure if there is none.
  */
-export function selectService(lab: Lab, requested: string | undefined): Service {
+export function selectService(lab: Lab, requested: string | undefined): VirtualService {
   const services = [...lab.services, ...listAddressServices(lab.scenario)];
   const service = services.find(({ name }) => name === (requested ?? name));
   if (!service)
@@ -52,12 +52,12 @@ export function selectService(lab: Lab, requested: string | undefined): Service 
 }
 
 /** Returns the properties with which a step refers to a result of `selectService`. */
-export function toStepTarget(lab: Lab, service: Service): Pick<FaultStep, 'service' | 'addressService'> {
+export function toStepTarget(lab: Lab, service: VirtualService): Pick<FaultStep, 'service' | 'addressService'> {
   return { service: service.name, ...(lab.services.includes(service) ? {} : { addressService: service }) };
 }
 
 /** @throws Failure if a requested client does not exist. */
-function selectClients(lab: Lab, service: Service, requested: readonly string[] | undefined): readonly string[] {
+function selectClients(lab: Lab, service: VirtualService, requested: readonly string[] | undefined): readonly string[] {
   const clients = lab.nodes.filter((n) => n.kind === 'client').map((n) => n.name);
   const unknownClient = requested?.find((name) => !clients.includes(name));
   if (unknownClient !== undefined) throw new Failure('no-client', { lab: lab.name, client: unknownClient, clients });

@@ -1,7 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getDirectors, getRealServerName } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { findDeploymentProblems } from '../../deploy/diagnose.ts';
 import { type LabExecutor, ObservationError } from '../../deploy/executor.ts';
@@ -77,7 +77,10 @@ async function readDirectorTable(
 }
 
 /** Matches a table entry to a real server by address, using the port to break ties. */
-function findRealServerName(service: Service | undefined, { address, port }: TableRealServer): string | undefined {
+function findRealServerName(
+  service: VirtualService | undefined,
+  { address, port }: TableRealServer,
+): string | undefined {
   const candidates = service?.realServers.filter((r) => r.address === address) ?? [];
   const realServer = candidates.find((r) => r.port === port) ?? candidates[0];
   return realServer && getRealServerName(realServer);

@@ -1,6 +1,6 @@
 import { getServiceClients } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { forEachLine } from '../../runtime/engine/line-reader.ts';
@@ -20,7 +20,7 @@ const LATE_THRESHOLD_MS = 300;
 interface RunningProbe {
   readonly executor: LabExecutor;
   readonly client: string;
-  readonly service: Service;
+  readonly service: VirtualService;
   readonly controller: AbortController;
   /** Stops the fast probe process. Absent while it is not running. */
   fastController?: AbortController;
@@ -127,7 +127,7 @@ export class LiveProbe {
   }
 }
 
-function findRunningClient({ lab, running }: LabExecutor, service: Service): LabNode | undefined {
+function findRunningClient({ lab, running }: LabExecutor, service: VirtualService): LabNode | undefined {
   return getServiceClients(lab, service).find((n) => running.nodes.get(n.name)?.running);
 }
 

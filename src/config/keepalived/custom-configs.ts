@@ -1,7 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { DirectorConfig, VirtualServerConfig } from './config-model.ts';
 import { createNodeFileSource } from './files.ts';
 import { ImportNotes } from './notes.ts';
@@ -46,7 +46,10 @@ export function readCustomConfigs(lab: Lab, folder: string): CustomConfigs {
 }
 
 /** Returns whether a virtual_server corresponds to a lab service. Firewall-mark services never match. */
-export function matchesLabService({ vip, port, protocol, mark }: VirtualServerConfig, service: Service): boolean {
+export function matchesLabService(
+  { vip, port, protocol, mark }: VirtualServerConfig,
+  service: VirtualService,
+): boolean {
   if (service.entry?.kind === 'mark' || mark !== undefined) return false;
   // IPVS lists a service for all ports under port 0.
   const tablePort = service.entry ? 0 : service.port;

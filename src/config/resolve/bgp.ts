@@ -1,7 +1,7 @@
 import type { BgpDomain } from '../../core/model/bgp.ts';
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import type { RawLab } from '../schema/lab.ts';
 import type { YamlPath } from '../source.ts';
@@ -23,7 +23,7 @@ export function resolveBgp(
   resolver: Resolver,
   name: string,
   nodes: readonly LabNode[],
-  services: readonly Service[],
+  services: readonly VirtualService[],
 ): BgpDomain {
   const raw = resolver.raw.bgp?.[name] as RawBgp;
   const path = ['bgp', name];

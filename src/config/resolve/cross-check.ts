@@ -11,7 +11,7 @@ import {
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
 import type { LabNode, Lip } from '../../core/model/node.ts';
-import type { RealServer, Service } from '../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { describeMatchingModes, modes } from '../../core/modes/index.ts';
 import type { Driver, DriverLabView, UnsupportedServiceFeature } from '../../nodes/drivers/driver.ts';
 import { getDriver, getDriversOrDefault } from '../../nodes/drivers/index.ts';
@@ -25,7 +25,7 @@ import { validateFirewallMarks } from './table-entry.ts';
 export function crossCheck(
   resolver: Resolver,
   nodes: readonly LabNode[],
-  services: readonly Service[],
+  services: readonly VirtualService[],
   { snat, vrrp, ospf, bgp = [] }: Pick<DriverLabView, 'snat' | 'vrrp' | 'ospf' | 'bgp'>,
 ): void {
   const allFailoverGroups = [...vrrp, ...ospf, ...bgp];
@@ -108,10 +108,10 @@ function declaresAddress(resolver: Resolver, node: string): boolean {
  * Reports real servers that would receive GRE both with and without a checksum. A Linux tunnel accepts only one of the
  * two.
  */
-function validateGreChecksums(resolver: Resolver, services: readonly Service[]): void {
+function validateGreChecksums(resolver: Resolver, services: readonly VirtualService[]): void {
   const greServices = services.filter((s) => s.tunnel?.kind === 'gre');
   for (const [i, service] of greServices.entries()) {
-    const findSharedServer = (other: Service) =>
+    const findSharedServer = (other: VirtualService) =>
       service.realServers.find((realServer) => other.realServers.some((o) => o.address === realServer.address));
     const other = greServices
       .slice(0, i)
@@ -136,7 +136,7 @@ function validateDriverSupport(resolver: Resolver, directorNodes: readonly LabNo
 
 /** Returns the directors that lack a LIP for a service whose mode needs one. */
 function findDirectorsWithoutLip(
-  service: Service,
+  service: VirtualService,
   directorNodes: readonly LabNode[],
 ): readonly { name: string; message: string }[] {
   const { mode, name } = service;
@@ -151,7 +151,7 @@ function findDirectorsWithoutLip(
 }
 
 /** Reports service LIPs that no director has, and directors that have none of the service's LIPs. */
-function validateServiceLips(resolver: Resolver, service: Service, directorNodes: readonly LabNode[]): void {
+function validateServiceLips(resolver: Resolver, service: VirtualService, directorNodes: readonly LabNode[]): void {
   const { name, mode, lips } = service;
   if (lips === undefined || resolver.isIncomplete('nodes')) return;
   const path = ['services', name, 'lips'];
@@ -189,7 +189,7 @@ function validateServiceLips(resolver: Resolver, service: Service, directorNodes
 
 /** Finds real servers that a director cannot reach at layer 2, if the mode requires a shared segment. */
 function findNonAdjacentServers(
-  { mode, realServers }: Service,
+  { mode, realServers }: VirtualService,
   directorNodes: readonly LabNode[],
   nodes: readonly LabNode[],
 ): readonly { readonly realServer: RealServer; readonly message: string }[] {
@@ -221,7 +221,7 @@ function findNonAdjacentServers(
 }
 
 /** Finds the options of a service that a driver does not support. */
-function findUnsupportedOptions(driver: Driver, service: Service): readonly UnsupportedServiceFeature[] {
+function findUnsupportedOptions(driver: Driver, service: VirtualService): readonly UnsupportedServiceFeature[] {
   const { name, modes: supportedModes, families, schedulers, protocols } = driver;
   const requested = [
     {
@@ -261,7 +261,7 @@ function findUnsupportedOptions(driver: Driver, service: Service): readonly Unsu
 export function reportUnusedSettings(
   resolver: Resolver,
   nodes: readonly LabNode[],
-  services: readonly Service[],
+  services: readonly VirtualService[],
 ): void {
   if (resolver.raw.driver !== undefined && !resolver.isIncomplete('nodes') && getDirectors({ nodes }).length === 0)
     resolver.reportError(['driver'], 'driver has no effect: the lab has no director', 'key');
@@ -273,7 +273,12 @@ export function reportUnusedSettings(
       reportUnusedLip(resolver, ['nodes', node.name, 'lips', i], lip, services);
 }
 
-function reportUnusedLip(resolver: Resolver, path: YamlPath, { address }: Lip, services: readonly Service[]): void {
+function reportUnusedLip(
+  resolver: Resolver,
+  path: YamlPath,
+  { address }: Lip,
+  services: readonly VirtualService[],
+): void {
   const lipServices = services.filter(
     (s) => modes[s.mode].needsLips && getRealServerFamily(s) === getAddressFamily(address),
   );

@@ -1,7 +1,7 @@
 import { findClientAddress, isClientAdmitted } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getServiceClients } from '../../core/model/lookup.ts';
-import type { DpvsServiceOptions, Service } from '../../core/model/service.ts';
+import type { DpvsServiceOptions, VirtualService } from '../../core/model/service.ts';
 import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
@@ -47,7 +47,7 @@ export function validateClientAccess(resolver: Resolver, lab: Lab): void {
  * Completes the services with the options of a custom keepalived.conf that need nothing from clients or real servers.
  * They are then checked as if the lab file had them. A key in the lab file takes precedence.
  */
-export function inheritDpvsOptions({ raw }: Resolver, lab: Lab): readonly Service[] {
+export function inheritDpvsOptions({ raw }: Resolver, lab: Lab): readonly VirtualService[] {
   const directors = lab.nodes.filter((n) => n.keepalived && n.driver && getDriver(n).keepalivedFork);
   const [config] = directors[0] ? readCustomConfigs({ ...lab, scenario: [] }, '').directors.values() : [];
   return lab.services.map((service) => {

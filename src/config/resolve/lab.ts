@@ -1,7 +1,7 @@
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { DriverName, PortBackend } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { formatTableEntryKey, getTableEntryKey, parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
@@ -158,7 +158,7 @@ function validateFaultPrograms(resolver: Resolver, lab: Lab): void {
 }
 
 /** Resolves the `untested` list to IPVS table notation. */
-function resolveUntested(resolver: Resolver, services: readonly Service[]): readonly string[] {
+function resolveUntested(resolver: Resolver, services: readonly VirtualService[]): readonly string[] {
   return (resolver.raw.untested ?? []).flatMap((text, i) => {
     const entry = parseTableEntryKey(text);
     if (!entry) return [];

@@ -1,6 +1,6 @@
 import type { LabNode } from '../../core/model/node.ts';
 import type { OspfDomain } from '../../core/model/ospf.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import type { RawLab } from '../schema/lab.ts';
 import type { YamlPath } from '../source.ts';
@@ -26,7 +26,7 @@ export function resolveOspf(
   resolver: Resolver,
   name: string,
   nodes: readonly LabNode[],
-  services: readonly Service[],
+  services: readonly VirtualService[],
 ): OspfDomain {
   const raw = resolver.raw.ospf?.[name] as RawOspf;
   const path = ['ospf', name];

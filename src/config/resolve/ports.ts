@@ -1,7 +1,7 @@
 import type { Protocol } from '../../core/model/keywords.ts';
 import { getRealServerName, getRealServerPorts } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { PortKind, PortLimit } from '../../nodes/apps/app.ts';
 import { getServiceApp, serverDefinitions, serversByProtocol } from '../../nodes/apps/index.ts';
 import type { YamlPath } from '../source.ts';
@@ -16,7 +16,7 @@ interface PortClaim {
 }
 
 /** Reports ports of a node on which two servers would listen, duplicates, and more ports than a server supports. */
-export function validateNodePorts(resolver: Resolver, node: LabNode, services: readonly Service[]): void {
+export function validateNodePorts(resolver: Resolver, node: LabNode, services: readonly VirtualService[]): void {
   const path = ['nodes', node.name, 'serve'];
   const serveClaims = node.serve.map(
     ({ port, protocol }, i): PortClaim => ({

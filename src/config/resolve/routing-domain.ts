@@ -1,7 +1,7 @@
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Bfd } from '../../core/model/ospf.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import type { RawLab } from '../schema/lab.ts';
@@ -12,7 +12,7 @@ import type { Resolver } from './resolver.ts';
 type RawDomain = NonNullable<RawLab['ospf']>[string] | NonNullable<RawLab['bgp']>[string];
 
 /** Returns the address family of a domain's first VIP. Defaults to IPv4. */
-export function getDomainFamily(raw: RawDomain, services: readonly Service[]): 4 | 6 {
+export function getDomainFamily(raw: RawDomain, services: readonly VirtualService[]): 4 | 6 {
   const first = services.find((s) => s.name === raw.addresses[0]);
   return first ? getAddressFamily(first.vip) : 4;
 }
@@ -21,7 +21,7 @@ export function getDomainFamily(raw: RawDomain, services: readonly Service[]): 4
 export function validateDomainReferences(
   resolver: Resolver,
   raw: RawDomain,
-  services: readonly Service[],
+  services: readonly VirtualService[],
   path: YamlPath,
 ): void {
   for (const [i, segment] of raw.on.entries()) {
@@ -47,7 +47,10 @@ export function validateDomainReferences(
 }
 
 /** Returns the services that a domain lists, plus all others that share their VIPs. */
-export function resolveAnnouncedServices({ addresses }: RawDomain, services: readonly Service[]): readonly string[] {
+export function resolveAnnouncedServices(
+  { addresses }: RawDomain,
+  services: readonly VirtualService[],
+): readonly string[] {
   const vips = services.filter((s) => addresses.includes(s.name)).map((s) => s.vip);
   const others = services.filter((s) => vips.includes(s.vip) && !addresses.includes(s.name));
   return [...addresses, ...others.map((s) => s.name)];

@@ -11,7 +11,7 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { parseRealServerKey } from '../../core/model/real-server-key.ts';
-import type { MultiPortEntry, Persistence, RealServer, Service } from '../../core/model/service.ts';
+import type { MultiPortEntry, Persistence, RealServer, VirtualService } from '../../core/model/service.ts';
 import { describeMatchingModes, modes } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, isLinkLocal, parseAddress } from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
@@ -28,7 +28,11 @@ import { resolveSorryServer } from './sorry-server.ts';
 import { resolveMultiPortEntry, resolveTablePort, validateOnePacketScheduling } from './table-entry.ts';
 
 /** Resolves one entry of the `services` section. Returns undefined if its VIP is invalid. */
-export function resolveService(resolver: Resolver, name: string, nodes: readonly LabNode[]): Service | undefined {
+export function resolveService(
+  resolver: Resolver,
+  name: string,
+  nodes: readonly LabNode[],
+): VirtualService | undefined {
   const raw = resolver.raw.services?.[name] as RawService;
   const path = ['services', name];
   const vip = parseAddress(raw.vip);
@@ -324,7 +328,7 @@ function resolveTunnel(
   resolver: Resolver,
   name: string,
   { tunnel, mode, reals: realServers }: RawService,
-): Pick<Service, 'tunnel'> {
+): Pick<VirtualService, 'tunnel'> {
   if (tunnel === undefined) return {};
   const path = ['services', name, 'tunnel'];
   const { kind, checksum = false } = typeof tunnel === 'string' ? { kind: tunnel } : tunnel;

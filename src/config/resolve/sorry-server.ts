@@ -1,7 +1,7 @@
 import type { ServedProtocol } from '../../core/model/keywords.ts';
 import { getAddressFamily, getDirectors, getNodeAddresses } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { describeMatchingModes, modes } from '../../core/modes/index.ts';
 import { LOOPBACK_ADDRESSES } from '../schema/primitives.ts';
 import type { RawService } from '../schema/raw-service.ts';
@@ -21,7 +21,7 @@ function resolveLocalSorryServer(
   address: string,
   path: YamlPath,
   { nodes, servedProtocol }: SorryContext,
-): Service['sorry'] {
+): VirtualService['sorry'] {
   const notListening = getDirectors({ nodes }).find(
     (d) => !d.serve.some((p) => p.protocol === servedProtocol && p.port === raw.port),
   );
@@ -54,7 +54,7 @@ export function resolveSorryServer(
   name: string,
   raw: RawService,
   { nodes, servedProtocol }: SorryContext,
-): Service['sorry'] {
+): VirtualService['sorry'] {
   if (raw.sorry === undefined) return undefined;
   const path = ['services', name, 'sorry'];
   if (LOOPBACK_ADDRESSES.includes(raw.sorry))

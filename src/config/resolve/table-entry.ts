@@ -1,7 +1,7 @@
 import { getServicesWithSameMark } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { includesRealServerNode, parseRealServerKey } from '../../core/model/real-server-key.ts';
-import type { MultiPortEntry, RealServer, Service } from '../../core/model/service.ts';
+import type { MultiPortEntry, RealServer, VirtualService } from '../../core/model/service.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { RawRealServer, RawService } from '../schema/raw-service.ts';
@@ -139,7 +139,7 @@ const SHARED_MARK_KEYS = [
 ] as const;
 
 /** Serializes the settings that end up in the table entry, for comparison. */
-function serializeSharedSettings(service: Service): Readonly<Record<(typeof SHARED_MARK_KEYS)[number], string>> {
+function serializeSharedSettings(service: VirtualService): Readonly<Record<(typeof SHARED_MARK_KEYS)[number], string>> {
   const { mode, scheduler, hashesPort, persistence, ops, realServers, health, quorum, sorry } = service;
   const serialize = (value: unknown) => JSON.stringify(value) ?? '';
   return {
@@ -160,7 +160,7 @@ function serializeSharedSettings(service: Service): Readonly<Record<(typeof SHAR
  * Makes all services with the same mark check the same port. If the table lists real servers without a port, the shared
  * health check uses the port of the first service.
  */
-export function applySharedHealthPort(services: readonly Service[], service: Service): Service {
+export function applySharedHealthPort(services: readonly VirtualService[], service: VirtualService): VirtualService {
   const [first] = getServicesWithSameMark(services, service);
   const realServer = first?.realServers[0];
   const { health } = service;
@@ -169,7 +169,7 @@ export function applySharedHealthPort(services: readonly Service[], service: Ser
 }
 
 /** Reports services that share a mark but have conflicting settings. */
-export function validateFirewallMarks(resolver: Resolver, services: readonly Service[]): void {
+export function validateFirewallMarks(resolver: Resolver, services: readonly VirtualService[]): void {
   for (const service of services) {
     const [first] = getServicesWithSameMark(services, service);
     if (!first || first === service || service.entry?.kind !== 'mark') continue;

@@ -6,7 +6,7 @@ import {
   type Link,
 } from '../../core/model/lookup.ts';
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../../core/model/vrrp.ts';
 import { isLinkLocal, macToLinkLocal, parseAddress, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
@@ -27,7 +27,7 @@ export function resolveVrrp(
   resolver: Resolver,
   name: string,
   nodes: readonly LabNode[],
-  services: readonly Service[],
+  services: readonly VirtualService[],
 ): VrrpInstance {
   const raw = resolver.raw.vrrp?.[name] as RawVrrp;
   const path = ['vrrp', name];
@@ -112,7 +112,7 @@ export function resolveVrrp(
 }
 
 /** Returns the address family of adverts: IPv6 if all addresses are IPv6, or in version 3 if the first one is. */
-function inferAdvertFamily({ addresses, version }: RawVrrp, services: readonly Service[]): 4 | 6 {
+function inferAdvertFamily({ addresses, version }: RawVrrp, services: readonly VirtualService[]): 4 | 6 {
   const families = addresses.map(
     (text) =>
       parseAddress(text.split('/')[0] ?? '')?.family ??
@@ -228,7 +228,7 @@ function resolveAddresses(
   resolver: Resolver,
   name: string,
   raw: RawVrrp,
-  services: readonly Service[],
+  services: readonly VirtualService[],
   path: YamlPath,
 ): { addresses: readonly HostAddress[]; serviceNames: readonly string[] } {
   const vips = new Map<string, HostAddress>();
@@ -272,7 +272,7 @@ function reportDuplicateVip(
   resolver: Resolver,
   name: string,
   vip: string,
-  services: readonly Service[],
+  services: readonly VirtualService[],
   addressPath: YamlPath,
 ): void {
   const entries = Object.entries(resolver.raw.vrrp ?? {});

@@ -1,6 +1,6 @@
 import { findVrrpInstanceByAddress } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { createAddressService } from '../../core/modes/address-service.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import type { YamlPath } from '../source.ts';
@@ -16,7 +16,7 @@ export function resolveAddressService(
   context: StepResolveContext,
   text: string,
   path: YamlPath,
-): Service | undefined {
+): VirtualService | undefined {
   const vip = parseAddress(text)?.text ?? text;
   const vrrp = findVrrpInstanceByAddress(context, vip);
   if (!vrrp) {

@@ -6,7 +6,7 @@ import {
   MAX_LOAD,
   MIN_LOAD_DURATION_MS,
 } from '../../core/model/load.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { findLoadProblem } from '../../nodes/apps/load.ts';
@@ -36,7 +36,7 @@ export const backgroundLoadSchema = z
 
 export function resolveLoad(
   resolver: StepResolver,
-  service: Service,
+  service: VirtualService,
   raw: z.infer<typeof backgroundLoadSchema>,
   path: YamlPath,
   durationMs?: number,

@@ -4,7 +4,7 @@ import { countExtraClientAddresses } from '../../core/model/client-addresses.ts'
 import type { DriverName } from '../../core/model/keywords.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { OspfDomain } from '../../core/model/ospf.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import type { Step } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
@@ -16,7 +16,7 @@ import type { StepResolver } from './step-resolver.ts';
 /** The parts of the lab that steps can refer to. */
 export interface StepResolveContext {
   readonly nodes: readonly LabNode[];
-  readonly services: readonly Service[];
+  readonly services: readonly VirtualService[];
   readonly snat: readonly SnatRule[];
   readonly vrrp: readonly VrrpInstance[];
   readonly ospf: readonly OspfDomain[];
@@ -43,7 +43,7 @@ export function resolveServiceName(
   context: StepResolveContext,
   name: string,
   path: YamlPath,
-): Service | undefined {
+): VirtualService | undefined {
   const service = context.services.find((s) => s.name === name);
   const names = context.services.map((s) => s.name);
   if (!service && !resolver.isInvalidEntry(`services.${name}`))
@@ -55,7 +55,7 @@ export function resolveServiceName(
 export function validateClientAddressCount(
   resolver: StepResolver,
   context: StepResolveContext,
-  service: Service,
+  service: VirtualService,
   required: number,
   path: YamlPath,
 ): void {

@@ -2,7 +2,7 @@ import { describeReservedAddress, formatAddress, isInNetwork, parseSubnet, toNet
 import type { Lab } from './lab.ts';
 import { getAddressFamily, getEgressLinkOrFirst, getNodeAddresses, getPrimaryClient } from './lookup.ts';
 import type { HostAddress } from './node.ts';
-import type { Service } from './service.ts';
+import type { VirtualService } from './service.ts';
 
 /** Number of client addresses used when scheduling depends on the source address. */
 export const SOURCE_ADDRESS_COUNT = 32;
@@ -14,7 +14,7 @@ export const ACCESS_SEARCH_SIZE = 256;
 type LabAddresses = Pick<Lab, 'nodes' | 'services' | 'vrrp'>;
 
 /** Returns the address from which the client reaches a service, if there is one of the service's family. */
-export function findClientAddress({ nodes }: LabAddresses, service: Service): HostAddress | undefined {
+export function findClientAddress({ nodes }: LabAddresses, service: VirtualService): HostAddress | undefined {
   const client = getPrimaryClient({ nodes }, service);
   return getEgressLinkOrFirst(client, service.vip).addresses.find(
     (a) => getAddressFamily(a.address) === getAddressFamily(service.vip),
@@ -25,12 +25,16 @@ export function findClientAddress({ nodes }: LabAddresses, service: Service): Ho
  * Returns how many extra addresses the client can get, up to `wanted`. Undefined if it has no address in the service's
  * family.
  */
-export function countExtraClientAddresses(lab: LabAddresses, service: Service, wanted: number): number | undefined {
+export function countExtraClientAddresses(
+  lab: LabAddresses,
+  service: VirtualService,
+  wanted: number,
+): number | undefined {
   return findClientAddress(lab, service) && findExtraClientAddresses(lab, service, wanted).length;
 }
 
 /** Returns up to `count` unused addresses in the client's subnet that the service admits. */
-export function findExtraClientAddresses(lab: LabAddresses, service: Service, count: number): readonly string[] {
+export function findExtraClientAddresses(lab: LabAddresses, service: VirtualService, count: number): readonly string[] {
   const clientAddress = findClientAddress(lab, service);
   const candidateCount = service.allow || service.deny ? count + ACCESS_SEARCH_SIZE : count;
   const candidates = clientAddress ? findFreeAddresses(lab, clientAddress, candidateCount) : [];
@@ -38,7 +42,10 @@ export function findExtraClientAddresses(lab: LabAddresses, service: Service, co
 }
 
 /** Returns whether a client address passes the allow and deny lists of a service. */
-export function isClientAdmitted({ allow, deny = [] }: Pick<Service, 'allow' | 'deny'>, address: string): boolean {
+export function isClientAdmitted(
+  { allow, deny = [] }: Pick<VirtualService, 'allow' | 'deny'>,
+  address: string,
+): boolean {
   const matches = (entry: string) => entry === address || isInNetwork(address, entry);
   return (allow?.some(matches) ?? true) && !deny.some(matches);
 }

@@ -1,5 +1,5 @@
 import { gcd } from './scheduling.ts';
-import type { Service } from './service.ts';
+import type { VirtualService } from './service.ts';
 
 /** Size of the sh and dh lookup tables (CONFIG_IP_VS_SH_TAB_BITS and CONFIG_IP_VS_DH_TAB_BITS). */
 export const HASH_ENTRIES = 256;
@@ -9,7 +9,7 @@ export const HASH_ENTRIES = 256;
  * giving each `weight` buckets, until the table is full (ip_vs_sh_reassign in ip_vs_sh.c). The server order is unknown,
  * so assume the worst case.
  */
-export function minSourceHashShares({ realServers }: Pick<Service, 'realServers'>): readonly number[] {
+export function minSourceHashShares({ realServers }: Pick<VirtualService, 'realServers'>): readonly number[] {
   const entries = realServers.map((r) => Math.max(1, r.weight));
   const total = entries.reduce((sum, n) => sum + n, 0);
   const rounds = Math.floor(HASH_ENTRIES / total);

@@ -3,7 +3,7 @@ import type { Caveats } from './caveats.ts';
 import type { DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
 import type { LabNode } from './node.ts';
 import type { OspfDomain } from './ospf.ts';
-import type { IpvsTimeouts, Service } from './service.ts';
+import type { IpvsTimeouts, VirtualService } from './service.ts';
 import type { SnatRule } from './snat.ts';
 import type { Step } from './step.ts';
 import type { VrrpInstance } from './vrrp.ts';
@@ -24,7 +24,7 @@ export interface Lab {
   readonly source: string;
   readonly segments: readonly Segment[];
   readonly nodes: readonly LabNode[];
-  readonly services: readonly Service[];
+  readonly services: readonly VirtualService[];
   readonly snat: readonly SnatRule[];
   readonly vrrp: readonly VrrpInstance[];
   readonly ospf: readonly OspfDomain[];

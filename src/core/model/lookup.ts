@@ -4,7 +4,7 @@ import type { HealthCheck } from './health.ts';
 import type { Mode } from './keywords.ts';
 import type { Lab } from './lab.ts';
 import type { Device, Interface, LabNode, Lip, Route } from './node.ts';
-import type { RealServer, Service } from './service.ts';
+import type { RealServer, VirtualService } from './service.ts';
 import type { VrrpInstance, VrrpMember } from './vrrp.ts';
 
 /** A network interface or virtual device of a node. */
@@ -135,12 +135,12 @@ export function getAdvertFamily({ addresses }: VrrpInstance): 4 | 6 {
 }
 
 /** Returns the family of a service's real servers, which is the VIP's unless the director translates (NAT64). */
-export function getRealServerFamily({ vip, realServers }: Service): 4 | 6 {
+export function getRealServerFamily({ vip, realServers }: VirtualService): 4 | 6 {
   return getAddressFamily(realServers[0]?.address ?? vip);
 }
 
 /** Returns whether a service carries FTP control connections. */
-export function isFtp({ port, protocol }: Pick<Service, 'port' | 'protocol'>): boolean {
+export function isFtp({ port, protocol }: Pick<VirtualService, 'port' | 'protocol'>): boolean {
   return port === 21 && protocol === 'tcp';
 }
 
@@ -152,7 +152,7 @@ export function isIpvsSysctlEnabled({ sysctls }: Pick<LabNode, 'sysctls'>, name:
 }
 
 /** Returns the service ports that clients send requests to. */
-export function getRequestPorts({ port, entry }: Service): readonly number[] {
+export function getRequestPorts({ port, entry }: VirtualService): readonly number[] {
   return entry?.kind === 'ports' ? entry.requestPorts : [port];
 }
 
@@ -165,17 +165,17 @@ export function getRealServerName({ node, name }: RealServer): string {
 }
 
 /** Returns the ports that a real server listens on for a service. */
-export function getRealServerPorts({ entry }: Service, { port }: RealServer): readonly number[] {
+export function getRealServerPorts({ entry }: VirtualService, { port }: RealServer): readonly number[] {
   return entry?.kind === 'ports' ? entry.requestPorts : [port];
 }
 
 /** Returns the mode in which a director forwards to a real server. */
-export function getForwardingMode(service: Pick<Service, 'mode'>, realServer: RealServer): Mode {
+export function getForwardingMode(service: Pick<VirtualService, 'mode'>, realServer: RealServer): Mode {
   return realServer.mode ?? service.mode;
 }
 
 /** Splits a service into one copy per forwarding mode, each with only the real servers that use that mode. */
-export function splitServiceByMode(service: Service): readonly Service[] {
+export function splitServiceByMode(service: VirtualService): readonly VirtualService[] {
   const usedModes = [...new Set(service.realServers.map((r) => getForwardingMode(service, r)))];
   if (usedModes.length === 0) return [service];
   return usedModes.map((mode) => ({
@@ -186,7 +186,10 @@ export function splitServiceByMode(service: Service): readonly Service[] {
 }
 
 /** Returns all services that share this service's firewall mark, including itself. Empty if it has no mark. */
-export function getServicesWithSameMark(services: readonly Service[], { vip, entry }: Service): readonly Service[] {
+export function getServicesWithSameMark(
+  services: readonly VirtualService[],
+  { vip, entry }: VirtualService,
+): readonly VirtualService[] {
   if (entry?.kind !== 'mark') return [];
   return services.filter(
     (s) => s.entry?.kind === 'mark' && s.entry.mark === entry.mark && getAddressFamily(s.vip) === getAddressFamily(vip),
@@ -198,7 +201,7 @@ export function getServicesWithSameMark(services: readonly Service[], { vip, ent
  * links that face its real servers (any other LIP needs an extra return route), then all LIPs of the real servers'
  * address family.
  */
-export function getServiceLips(node: LabNode, service: Service): readonly Lip[] {
+export function getServiceLips(node: LabNode, service: VirtualService): readonly Lip[] {
   const { lips: configuredLips, realServers } = service;
   const sameFamily = node.lips.filter((lip) => getAddressFamily(lip.address) === getRealServerFamily(service));
   if (configuredLips !== undefined) return sameFamily.filter((lip) => configuredLips.includes(lip.address));
@@ -221,7 +224,7 @@ export function getNode(lab: Lab, name: string): LabNode {
  * or routing that the lab file does not show (setup script, manual setup, custom container). If none qualifies, falls
  * back to the other clients, so that checks can report what is missing.
  */
-export function getServiceClients(lab: Pick<Lab, 'nodes'>, { vip }: Pick<Service, 'vip'>): readonly LabNode[] {
+export function getServiceClients(lab: Pick<Lab, 'nodes'>, { vip }: Pick<VirtualService, 'vip'>): readonly LabNode[] {
   const all = lab.nodes.filter((n) => n.kind === 'client');
   const sameFamily = all.filter(
     (n) => n.container !== undefined || getNodeAddresses(n).some((a) => getAddressFamily(a) === getAddressFamily(vip)),
@@ -240,12 +243,12 @@ export function findUnusedClients(lab: Pick<Lab, 'nodes' | 'services'>): readonl
 }
 
 /** Returns the first client of a service, which sends the test requests. */
-export function getPrimaryClient(lab: Pick<Lab, 'nodes'>, service: Pick<Service, 'vip'>): LabNode {
+export function getPrimaryClient(lab: Pick<Lab, 'nodes'>, service: Pick<VirtualService, 'vip'>): LabNode {
   return requireDefined(getServiceClients(lab, service)[0], 'client');
 }
 
 /** Returns a service by name. The resolver has already verified that it exists. */
-export function getService(lab: Lab, name: string): Service {
+export function getService(lab: Lab, name: string): VirtualService {
   return requireDefined(
     lab.services.find((s) => s.name === name),
     `service ${name}`,
@@ -271,7 +274,7 @@ export function findRoutingDomain(lab: Pick<Lab, 'ospf' | 'bgp'>, service: strin
  * Returns the VRRP instances that a service depends on: the one that manages its VIP, the rest of that sync group, and
  * those that manage only a gateway address.
  */
-export function getServiceVrrpInstances(lab: Lab, { vip }: Pick<Service, 'vip'>): readonly VrrpInstance[] {
+export function getServiceVrrpInstances(lab: Lab, { vip }: Pick<VirtualService, 'vip'>): readonly VrrpInstance[] {
   const vipInstance = findVrrpInstanceByAddress(lab, vip);
   const isInSyncGroup = (v: VrrpInstance) => v.sync !== undefined && v.sync === vipInstance?.sync;
   return vipInstance ? lab.vrrp.filter((v) => v === vipInstance || v.services.length === 0 || isInSyncGroup(v)) : [];
@@ -325,7 +328,7 @@ export function describeElectionTie({ preempt, syncGroupContenders }: VrrpInstan
 }
 
 /** Returns the services for which a director is also a real server. */
-export function getLocalServices(lab: Pick<Lab, 'services'>, node: LabNode): readonly Service[] {
+export function getLocalServices(lab: Pick<Lab, 'services'>, node: LabNode): readonly VirtualService[] {
   return node.kind === 'director' ? lab.services.filter((s) => s.realServers.some((r) => r.node === node.name)) : [];
 }
 

@@ -1,8 +1,8 @@
 import { getRealServerName } from './lookup.ts';
-import type { RealServer, Service } from './service.ts';
+import type { RealServer, VirtualService } from './service.ts';
 
 /** Returns the real servers that a scheduler may choose. */
-export function getSchedulableServers(service: Service): readonly RealServer[] {
+export function getSchedulableServers(service: VirtualService): readonly RealServer[] {
   return service.realServers.filter((r) => r.weight > 0);
 }
 
@@ -10,7 +10,7 @@ export function getSchedulableServers(service: Service): readonly RealServer[] {
  * Returns whether the clients of a drained real server get no response. Hashing schedulers keep the buckets of a server
  * whose weight drops to 0, and pick another server only if fallback is enabled (`last_weight` in ip_vs_ctl.c).
  */
-export function dropsClientsWhenDrained({ scheduler, fallsBack }: Service): boolean {
+export function dropsClientsWhenDrained({ scheduler, fallsBack }: VirtualService): boolean {
   return ['sh', 'dh', 'mh'].includes(scheduler) && !fallsBack;
 }
 
@@ -19,18 +19,18 @@ export function dropsClientsWhenDrained({ scheduler, fallsBack }: Service): bool
  * buckets as its weight, but at least one, so all later buckets shift (ip_vs_sh_reassign in ip_vs_sh.c). mh keeps using
  * the last non-zero weight.
  */
-export function remapsOthersWhenDrained({ scheduler }: Service, { weight }: RealServer): boolean {
+export function remapsOthersWhenDrained({ scheduler }: VirtualService, { weight }: RealServer): boolean {
   return scheduler === 'sh' && weight > 1;
 }
 
 /** Returns the connections that each real server gets per scheduling round. The kernel divides weights by their GCD. */
-export function getConnectionsPerRound({ realServers }: Service): ReadonlyMap<string, number> {
+export function getConnectionsPerRound({ realServers }: VirtualService): ReadonlyMap<string, number> {
   const divisor = realServers.map((r) => r.weight).reduce(gcd, 0) || 1;
   return new Map(realServers.map((r) => [getRealServerName(r), r.weight / divisor]));
 }
 
 /** Returns the total number of connections in one scheduling round. */
-export function getRoundLength(service: Service): number {
+export function getRoundLength(service: VirtualService): number {
   return [...getConnectionsPerRound(service).values()].reduce((sum, n) => sum + n, 0);
 }
 

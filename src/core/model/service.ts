@@ -19,7 +19,7 @@ export interface DpvsServiceOptions {
   readonly passiveHealth?: true;
 }
 
-export interface Service extends HealthMonitoring, DpvsServiceOptions {
+export interface VirtualService extends HealthMonitoring, DpvsServiceOptions {
   readonly name: string;
   readonly vip: string;
   /** The port that clients connect to. For a wildcard-port `entry`, the first of the tested ports. */

@@ -1,7 +1,7 @@
 import type { Fault } from './fault.ts';
 import type { ExpectationKind, FlowOutcome } from './keywords.ts';
 import type { Load } from './load.ts';
-import type { Service } from './service.ts';
+import type { VirtualService } from './service.ts';
 
 /** A scenario step. `covers` holds the author's labels for what the step demonstrates. */
 export type Step = { readonly covers?: readonly string[]; readonly pausesProbe?: true } & (
@@ -40,7 +40,7 @@ export interface FaultStep {
   /** The service to probe throughout the step, or the address described by `addressService`. */
   readonly service: string;
   /** A pseudo-service for probing a VRRP address directly. The directors respond to it themselves. */
-  readonly addressService?: Service;
+  readonly addressService?: VirtualService;
   /** The clients that probe it. */
   readonly clients: readonly string[];
   readonly outage: AllowedOutage;
@@ -115,7 +115,7 @@ export interface DocumentedOutput {
 }
 
 /** Returns the VRRP addresses that steps probe, on which directors respond themselves. Each is listed once. */
-export function listAddressServices(steps: readonly Step[]): readonly Service[] {
+export function listAddressServices(steps: readonly Step[]): readonly VirtualService[] {
   const services = steps.flatMap((step) => ('addressService' in step && step.addressService) || []);
   return [...new Map(services.map((service) => [service.vip, service])).values()];
 }

@@ -1,6 +1,6 @@
 import { MODES } from '../model/keywords.ts';
 import { requireDefined } from '../model/lookup.ts';
-import type { Service } from '../model/service.ts';
+import type { VirtualService } from '../model/service.ts';
 import { modes } from './index.ts';
 
 /** The mode that delivers packets unmodified, which also describes a director that responds itself. */
@@ -10,7 +10,7 @@ const PASS_THROUGH_MODE = requireDefined(
 );
 
 /** Creates a pseudo-service for a VRRP address on which the master responds itself. */
-export function createAddressService(vip: string, port = 0): Service {
+export function createAddressService(vip: string, port = 0): VirtualService {
   return {
     name: vip,
     vip,

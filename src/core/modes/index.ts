@@ -1,5 +1,5 @@
 import { MODES, type Mode as ModeName } from '../model/keywords.ts';
-import type { Service } from '../model/service.ts';
+import type { VirtualService } from '../model/service.ts';
 import { dr } from './dr.ts';
 import { fnat } from './fnat.ts';
 import type { ForwardingPath, ModeDefinition } from './mode.ts';
@@ -30,7 +30,7 @@ export function getForwardingPath({
   mode,
   masquerades,
   tunnel,
-}: Pick<Service, 'mode' | 'masquerades' | 'tunnel'>): ForwardingPath {
+}: Pick<VirtualService, 'mode' | 'masquerades' | 'tunnel'>): ForwardingPath {
   const { forwardingPath } = modes[mode];
   if (forwardingPath.outer !== 'none' && tunnel) return { ...forwardingPath, outer: tunnel.kind };
   return masquerades && forwardingPath.source === 'client' && forwardingPath.replySender === 'director'

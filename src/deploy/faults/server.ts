@@ -1,6 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getRealServerName } from '../../core/model/lookup.ts';
-import type { RealServer, Service } from '../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { BalancerAdmin } from '../../nodes/drivers/driver.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
@@ -9,7 +9,10 @@ import type { TimestampUs } from '../../nodes/faults/fault.ts';
 import type { LabExecutor } from '../executor.ts';
 
 /** Returns each service in which a node is a real server, with its entry there. */
-export function findServerMemberships(lab: Lab, node: string): readonly { service: Service; realServer: RealServer }[] {
+export function findServerMemberships(
+  lab: Lab,
+  node: string,
+): readonly { service: VirtualService; realServer: RealServer }[] {
   return lab.services.flatMap((service) =>
     service.realServers.filter((r) => r.node === node).map((realServer) => ({ service, realServer })),
   );
@@ -19,7 +22,7 @@ export function findServerMemberships(lab: Lab, node: string): readonly { servic
 export async function updateServerWeight(
   executor: LabExecutor,
   node: string,
-  command: (admin: BalancerAdmin, service: Service, realServer: RealServer) => readonly string[],
+  command: (admin: BalancerAdmin, service: VirtualService, realServer: RealServer) => readonly string[],
 ): Promise<TimestampUs> {
   const balancers = getDirectors(executor.lab).filter((d) => executor.running.nodes.get(d.name)?.running);
   const timestampsUs = await Promise.all(

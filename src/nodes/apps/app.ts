@@ -1,6 +1,6 @@
 import type { App as AppName, Protocol, ServedProtocol } from '../../core/model/keywords.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { EMPTY_NODE_CONFIG, type NodeConfig } from '../base/node-config.ts';
 import type { Image } from '../images/images.ts';
 
@@ -81,7 +81,7 @@ export interface AppDefinition extends ServerDefinition {
    * Returns a client command that prints one response as a user would see it, retrying until it succeeds. Defaults to
    * the `request` tool.
    */
-  buildDemoCommand?(service: Service): readonly string[];
+  buildDemoCommand?(service: VirtualService): readonly string[];
   /** Size of the `/big` response, if there is one. It spans many packets to exercise the path MTU. */
   readonly largeResponseBytes?: number;
   /** Returns how many of `flows` connections can be held open and queried repeatedly. */
@@ -90,7 +90,7 @@ export interface AppDefinition extends ServerDefinition {
    * Returns a command that keeps connections open and reports responses in `probe` format, for protocols that `probe`
    * does not support.
    */
-  buildPersistentCommand?(service: Service): readonly string[];
+  buildPersistentCommand?(service: VirtualService): readonly string[];
 }
 
 /** Builds the node configuration that runs one of lvslab's built-in servers. */

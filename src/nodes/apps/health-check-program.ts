@@ -1,6 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getHealthCheckPort } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { getServiceApp, serversByProtocol } from './index.ts';
 
 /**
@@ -9,7 +9,7 @@ import { getServiceApp, serversByProtocol } from './index.ts';
  */
 export function findSeparateHealthProgram(
   lab: Pick<Lab, 'nodes' | 'services'>,
-  service: Service,
+  service: VirtualService,
   nodeName: string,
 ): string | undefined {
   const realServer = service.realServers.find((r) => r.node === nodeName);

@@ -1,5 +1,5 @@
 import type { App as AppName, Protocol, ServedProtocol } from '../../core/model/keywords.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { AppDefinition, ServerDefinition } from './app.ts';
 import { bannerApp } from './banner.ts';
 import { adaptForCustomServer } from './custom-server.ts';
@@ -64,14 +64,14 @@ export function getServiceApp({
   protocol,
   proxyProtocol,
   usesCustomContainers: isCustom,
-}: Pick<Service, 'app' | 'protocol' | 'proxyProtocol' | 'usesCustomContainers'>): AppDefinition {
+}: Pick<VirtualService, 'app' | 'protocol' | 'proxyProtocol' | 'usesCustomContainers'>): AppDefinition {
   const builtIn = (protocol === 'tcp' ? undefined : APPS_BY_TRANSPORT[protocol][app]) ?? APPS_BY_NAME[app];
   if (isCustom) return adaptForCustomServer(builtIn);
   return proxyProtocol ? withProxyProtocol(builtIn) : builtIn;
 }
 
 /** Returns whether a service serves HTTP or HTTPS over TCP, so that curl can be its client. */
-export function speaksHttp(service: Service): boolean {
+export function speaksHttp(service: VirtualService): boolean {
   const { probeMode } = getServiceApp(service).client;
   return ['http', 'https', 'any-http', 'any-https', 'websocket', 'download'].includes(probeMode);
 }

@@ -7,7 +7,7 @@ import {
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { modes } from '../../core/modes/index.ts';
 import { GUE_PORT, type TunnelKind } from '../../core/net/packet.ts';
@@ -56,7 +56,7 @@ export const DECAPSULATION_DEVICES: readonly string[] = [
   ...new Set(Object.values(DECAPSULATORS).flatMap((o) => [o[4].device, o[6].device])),
 ];
 
-function getDecapsulator({ vip, tunnel }: Pick<Service, 'vip' | 'tunnel'>): Decapsulator {
+function getDecapsulator({ vip, tunnel }: Pick<VirtualService, 'vip' | 'tunnel'>): Decapsulator {
   return DECAPSULATORS[tunnel?.kind ?? 'ipip'][getAddressFamily(vip)];
 }
 
@@ -64,7 +64,7 @@ function getDecapsulator({ vip, tunnel }: Pick<Service, 'vip' | 'tunnel'>): Deca
  * Returns the device on which real servers hold a service's VIP; undefined in a mode whose packets are addressed to the
  * real server.
  */
-export function getVipDevice(service: Service): string | undefined {
+export function getVipDevice(service: VirtualService): string | undefined {
   const { target, outer } = modes[service.mode].forwardingPath;
   if (target === 'real') return undefined;
   return outer === 'none' ? 'lo' : getDecapsulator(service).device;
@@ -112,7 +112,7 @@ export function findDoubleBalancedInstances(lab: Lab, node: LabNode): readonly V
  * Creates devices for GRE with checksums. The kernel's fallback devices drop such packets, and an additional device
  * needs a local address.
  */
-function buildGreChecksumCommands({ tunnel, realServers, vip }: Service, node: LabNode): readonly string[] {
+function buildGreChecksumCommands({ tunnel, realServers, vip }: VirtualService, node: LabNode): readonly string[] {
   if (tunnel?.kind !== 'gre' || !tunnel.checksum) return [];
   const type = getAddressFamily(vip) === 4 ? 'gre' : 'ip6gre';
   return realServers
@@ -121,7 +121,7 @@ function buildGreChecksumCommands({ tunnel, realServers, vip }: Service, node: L
 }
 
 /** Configures a real server to hold a VIP with ARP suppressed and, for tunnels, to decapsulate its packets. */
-function buildVipConfig(service: Service, node: LabNode): NodeConfig {
+function buildVipConfig(service: VirtualService, node: LabNode): NodeConfig {
   const device = getVipDevice(service);
   if (device === undefined) return EMPTY_NODE_CONFIG;
   const address = buildHostAddressCommand(service.vip, device);

@@ -3,7 +3,7 @@ import type { DriverName, Mode, PortBackend, Protocol, Scheduler } from '../../c
 import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
 import { getLinks, type Link } from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
-import type { DpvsServiceOptions, RealServer, Service } from '../../core/model/service.ts';
+import type { DpvsServiceOptions, RealServer, VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import type { NodeConfig } from '../base/node-config.ts';
 import type { AnnouncementSource } from '../frr/domain.ts';
@@ -97,7 +97,7 @@ export interface ConfigWarnings {
 }
 
 /** The addresses and subnets on a service's lists. */
-export type AccessLists = Required<Pick<Service, 'allow' | 'deny'>>;
+export type AccessLists = Required<Pick<VirtualService, 'allow' | 'deny'>>;
 
 /**
  * Inspects and modifies the load balancer on a running director.
@@ -110,16 +110,16 @@ export interface BalancerAdmin {
   /** Returns only services, real servers and weights. Runs a single command, so it is suitable for polling. */
   readServers(): Promise<ServiceTable>;
   /** Returns the command that sets the weight of a real server in the table. */
-  setWeight(service: Service, realServer: RealServer, weight: number): readonly string[];
+  setWeight(service: VirtualService, realServer: RealServer, weight: number): readonly string[];
   /** Returns the command that removes a real server from the table. */
-  removeServer(service: Service, realServer: RealServer): readonly string[];
+  removeServer(service: VirtualService, realServer: RealServer): readonly string[];
   /** Returns the command that adds a real server with the given weight, or updates it if it is still present. */
-  restoreServer(service: Service, realServer: RealServer, weight: number): readonly string[];
+  restoreServer(service: VirtualService, realServer: RealServer, weight: number): readonly string[];
   /**
    * Returns the command that restores a real server's weight; if the server has been removed meanwhile, the health
    * checker adds it again.
    */
-  restoreWeight(service: Service, realServer: RealServer, weight: number): readonly string[];
+  restoreWeight(service: VirtualService, realServer: RealServer, weight: number): readonly string[];
   /** Returns the command that deletes all services, or the one that brings them back if they were deleted. */
   changeTable(action: 'flush' | 'restore'): readonly string[];
   /** Returns the command that deletes a VIP, or the one that adds it again if it was deleted. */
@@ -138,7 +138,7 @@ export interface BalancerAdmin {
    */
   findDifferences(lab: Lab): Promise<readonly string[]>;
   /** Present if the driver `supportsAccessLists`. */
-  readAccessLists?(service: Service): Promise<AccessLists>;
+  readAccessLists?(service: VirtualService): Promise<AccessLists>;
   /** Describes the load balancer's version and how it runs, for reports. */
   describe(): Promise<string>;
   /** Returns how many connections have failed to allocate a LIP port so far. */
@@ -204,7 +204,7 @@ export interface Driver {
   /** The error to report if a VIP and its real servers differ in address family. Undefined if that is supported. */
   readonly mixedFamilyError: string | undefined;
   /** Returns unsupported features and conflicts with other services that the lists above do not cover. */
-  validateService(service: Service, services: readonly Service[]): readonly UnsupportedServiceFeature[];
+  validateService(service: VirtualService, services: readonly VirtualService[]): readonly UnsupportedServiceFeature[];
   /** Returns the lab settings that are not supported on this director. */
   validateDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[];
 
@@ -279,7 +279,7 @@ export interface Driver {
    * Returns how long a closed connection stays in the table and keeps its persistence template alive. `timeouts` is in
    * seconds.
    */
-  connectionLingerMs(service: Service, timeouts: TableTimeouts): number;
+  connectionLingerMs(service: VirtualService, timeouts: TableTimeouts): number;
   /** How much longer a template lives if a connection still references it when it expires. */
   readonly templateExtensionMs: number;
   /** Whether the director decrements the inner TTL when it encapsulates a packet. */
@@ -290,7 +290,7 @@ export interface Driver {
    * Returns the option that Full-NAT uses to pass the client address to real servers. Undefined if there is none or the
    * mode preserves the address.
    */
-  clientOption(service: Service, node: LabNode): ClientOption | undefined;
+  clientOption(service: VirtualService, node: LabNode): ClientOption | undefined;
   /** Returns whether synproxy advertises a zero window until the real server is connected. */
   closesSynproxyWindow?(node: LabNode): boolean;
   /** Describes each setting in the user's files that the driver overrides, starting with its file and line. */
@@ -298,7 +298,7 @@ export interface Driver {
   /** Finds the warnings about the user's configuration file in the lines of a director's log. */
   findConfigWarnings?(conf: UserFile, log: readonly string[]): ConfigWarnings;
   /** Returns how a correctly configured service appears in the table. */
-  getExpectedEntry(service: Service): ExpectedTableEntry;
+  getExpectedEntry(service: VirtualService): ExpectedTableEntry;
   /** Returns the table entries for an SNAT rule. Empty if SNAT is implemented outside the table. */
   getExpectedSnatEntries(node: LabNode, rule: SnatRule): readonly ExpectedSnatEntry[];
   /** Streams the complete table, without statistics, at the resolution that tests need. */

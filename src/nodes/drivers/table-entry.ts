@@ -1,6 +1,6 @@
 import type { Mode } from '../../core/model/keywords.ts';
 import { getAddressFamily, getServicesWithSameMark, splitServiceByMode } from '../../core/model/lookup.ts';
-import type { RealServer, Service } from '../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { findModeByMethodName } from './methods.ts';
 import type { ServiceTable, TableConnection, TableRealServer, TableService } from './service-table.ts';
@@ -9,7 +9,7 @@ import type { ServiceTable, TableConnection, TableRealServer, TableService } fro
 export type TableEntryKey = Pick<TableService, 'protocol' | 'address' | 'port' | 'family'>;
 
 /** Returns the table key of a lab service. */
-export function getTableEntryKey({ vip, port, protocol, entry }: Service): TableEntryKey {
+export function getTableEntryKey({ vip, port, protocol, entry }: VirtualService): TableEntryKey {
   if (entry?.kind === 'mark')
     return { protocol: 'fwm', address: String(entry.mark), port: 0, family: getAddressFamily(vip) };
   return { protocol, address: vip, port: entry ? 0 : port };
@@ -45,7 +45,7 @@ function getActualMode({ forward }: TableRealServer): Mode | undefined {
 export interface TableEntryMatch {
   readonly entry: TableService;
   /** The service, adjusted to the entry's key and to the real server ports and modes that it lists. */
-  readonly service: Service;
+  readonly service: VirtualService;
 }
 
 /**
@@ -53,12 +53,12 @@ export interface TableEntryMatch {
  * the VIP's port 0 entry, or to a firewall mark with the same real servers. The latter is a guess, because the table
  * does not show which packets are marked.
  */
-export function findTableEntry(table: ServiceTable, service: Service): TableEntryMatch | undefined {
+export function findTableEntry(table: ServiceTable, service: VirtualService): TableEntryMatch | undefined {
   return findCandidateEntries(table, service)[0];
 }
 
 /** Returns all entries that might handle a service, most likely first. */
-export function findCandidateEntries(table: ServiceTable, service: Service): readonly TableEntryMatch[] {
+export function findCandidateEntries(table: ServiceTable, service: VirtualService): readonly TableEntryMatch[] {
   const key = getTableEntryKey(service);
   const exact = table.services.filter(
     (s) => s.address === key.address && formatTableEntryKey(s) === formatTableEntryKey(key),
@@ -74,7 +74,11 @@ export function findCandidateEntries(table: ServiceTable, service: Service): rea
 }
 
 /** Replaces 127.0.0.1 or ::1 with the director's address if the director is itself a real server. */
-function resolveLoopbackServer(entry: TableService, service: Service, director: string | undefined): TableService {
+function resolveLoopbackServer(
+  entry: TableService,
+  service: VirtualService,
+  director: string | undefined,
+): TableService {
   const localServer = service.realServers.find((r) => r.node === director);
   const isLoopbackRow = ({ address }: TableRealServer) => {
     const parsed = parseAddress(address);
@@ -89,7 +93,7 @@ function resolveLoopbackServer(entry: TableService, service: Service, director: 
   };
 }
 
-function findWildcardPortEntries(table: ServiceTable, { vip, protocol }: Service): readonly TableService[] {
+function findWildcardPortEntries(table: ServiceTable, { vip, protocol }: VirtualService): readonly TableService[] {
   return table.services.filter((s) => s.address === vip && s.port === 0 && s.protocol === protocol);
 }
 
@@ -97,7 +101,10 @@ function findWildcardPortEntries(table: ServiceTable, { vip, protocol }: Service
  * Finds fwmark entries that share real servers with a service, ranked by the number shared and then by matching
  * scheduler.
  */
-function findFwmarkEntries(table: ServiceTable, { vip, realServers, scheduler }: Service): readonly TableService[] {
+function findFwmarkEntries(
+  table: ServiceTable,
+  { vip, realServers, scheduler }: VirtualService,
+): readonly TableService[] {
   const countSharedServers = (s: TableService) =>
     s.realServers.filter((t) => realServers.some((r) => r.address === t.address)).length;
   const similarity = (s: TableService) => 2 * countSharedServers(s) + (s.scheduler === scheduler ? 1 : 0);
@@ -107,13 +114,13 @@ function findFwmarkEntries(table: ServiceTable, { vip, realServers, scheduler }:
 }
 
 /** Returns the `entry` field that a service needs to match a firewall mark or port 0 entry. */
-function getEntryOverride(service: Service, entry: TableService): Pick<Service, 'entry'> {
+function getEntryOverride(service: VirtualService, entry: TableService): Pick<VirtualService, 'entry'> {
   if (entry.protocol === 'fwm') return { entry: { kind: 'mark', mark: Number(entry.address) } };
   if (entry.port === 0) return { entry: service.entry ?? { kind: 'ports', requestPorts: [service.port] } };
   return {};
 }
 
-function alignWithEntry(service: Service, entry: TableService): Service {
+function alignWithEntry(service: VirtualService, entry: TableService): VirtualService {
   const { entry: _configuredEntry, ...rest } = service;
   const realServers = service.realServers.map((realServer) => {
     const row = findRealServerRow(entry, realServer);
@@ -158,7 +165,7 @@ export function getRowsWithEffectivePorts({ entry, service }: TableEntryMatch): 
  * Returns whether a connection or persistence template belongs to a service. An fwmark template has the mark in place
  * of the address (ip_vs_sched_persist in ip_vs_core.c).
  */
-export function belongsToService({ address, port }: TableConnection, service: Service): boolean {
+export function belongsToService({ address, port }: TableConnection, service: VirtualService): boolean {
   const { entry, vip } = service;
   if (entry?.kind === 'mark') return port === 0 && address === formatMarkAsAddress(entry.mark, getAddressFamily(vip));
   return address === vip && port === getTableEntryKey(service).port;
@@ -174,11 +181,11 @@ function formatMarkAsAddress(mark: number, family: 4 | 6): string {
 }
 
 /** Keeps the first service for each table entry. Services with the same mark share an entry. */
-export function deduplicateByTableEntry(services: readonly Service[]): readonly Service[] {
+export function deduplicateByTableEntry(services: readonly VirtualService[]): readonly VirtualService[] {
   return services.filter((s) => s.entry?.kind !== 'mark' || getServicesWithSameMark(services, s)[0] === s);
 }
 
 /** Returns every forwarding mode of a service's real servers. */
-export function getServiceModes(service: Service): readonly Service['mode'][] {
+export function getServiceModes(service: VirtualService): readonly VirtualService['mode'][] {
   return splitServiceByMode(service).map((s) => s.mode);
 }

@@ -1,5 +1,5 @@
 import type { Lab } from '../../core/model/lab.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { Driver } from './driver.ts';
 import { getLabDrivers } from './index.ts';
 import type { TableTimeouts } from './service-table.ts';
@@ -12,7 +12,7 @@ export function getEffectiveTimeouts({ timeouts }: Pick<Lab, 'timeouts'>, driver
 }
 
 /** Returns the longest time that any director keeps a service's closed connections. */
-export function maxConnectionLingerMs(lab: Lab, service: Service): number {
+export function maxConnectionLingerMs(lab: Lab, service: VirtualService): number {
   return Math.max(
     0,
     ...getLabDrivers(lab).map((driver) => driver.connectionLingerMs(service, getEffectiveTimeouts(lab, driver))),

@@ -10,7 +10,7 @@ import {
   isPointToPoint,
 } from '../../core/model/lookup.ts';
 import type { Interface, LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance, VrrpMember } from '../../core/model/vrrp.ts';
 import type { DataPlane } from '../drivers/driver.ts';
 import { getDriver } from '../drivers/index.ts';
@@ -160,7 +160,7 @@ export interface Withdrawal {
   /** Set if the fault targets the director's data plane, whose failure the director must detect itself. */
   readonly dataPlane?: DataPlane;
   /** The services whose VIPs the director removes because they lose quorum, if any. */
-  readonly quorum?: readonly Service[];
+  readonly quorum?: readonly VirtualService[];
   /** Set if the director redistributes its VIPs, which makes them external routes in OSPF. */
   readonly redistributes?: boolean;
 }
@@ -170,12 +170,12 @@ export interface Withdrawal {
  * on routing is only predictable if the quorum-down commands remove every VIP of the domain, so the list is empty
  * otherwise.
  */
-function findServicesLosingQuorum(lab: Lab, fault: Fault, domain: RoutingDomain): readonly Service[] {
+function findServicesLosingQuorum(lab: Lab, fault: Fault, domain: RoutingDomain): readonly VirtualService[] {
   const definition = faultDefinitions[fault.kind];
   if (definition.targetKind !== 'links' || definition.getServerEffect(fault) !== 'silent') return [];
   const node = getNode(lab, fault.node);
   const services = domain.services.map((s) => getService(lab, s));
-  const isLost = ({ vip, realServers, health, quorum }: Service) =>
+  const isLost = ({ vip, realServers, health, quorum }: VirtualService) =>
     health !== undefined &&
     quorum?.down?.includes(vip) === true &&
     realServers.every((r) => fault.segments.includes(findInterfaceTo(node, r.address)?.segment ?? ''));

@@ -2,7 +2,7 @@ import type { Budget } from '../../core/model/check-summary.ts';
 import type { HealthTimers } from '../../core/model/health.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { pluralize } from '../../core/text/pluralize.ts';
 import { getDriver } from '../drivers/index.ts';
@@ -11,7 +11,7 @@ import { getDriver } from '../drivers/index.ts';
  * Returns whether persistence keeps sending clients to a failed real server that stays in the table with weight 0
  * (inhibit).
  */
-export function pinsClientsToDeadServers(lab: Lab, { health, persistence }: Service): boolean {
+export function pinsClientsToDeadServers(lab: Lab, { health, persistence }: VirtualService): boolean {
   return (
     health?.inhibit === true &&
     persistence !== undefined &&

@@ -1,6 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import type { ConfigBlock } from './config-blocks.ts';
 import type { KeepalivedScript } from './scripts.ts';
@@ -18,11 +18,11 @@ export interface KeepalivedDialect {
   /** Formats a floating address. Without a device, it goes on the instance's virtual device. */
   address(address: HostAddress, device: string | undefined): string;
   /** Returns the arguments of a service's `virtual_server` statement and the blocks that must precede it. */
-  server(node: LabNode, service: Service): { readonly before: readonly ConfigBlock[]; readonly head: string };
+  server(node: LabNode, service: VirtualService): { readonly before: readonly ConfigBlock[]; readonly head: string };
   /** Returns the script to run on every state transition of an instance, if any. */
   notify(lab: Lab, node: LabNode, instance: VrrpInstance): KeepalivedScript | undefined;
   /** Returns the lines of a `virtual_server` that define how it is balanced. */
-  balancing(lab: Lab, node: LabNode, service: Service): readonly string[];
+  balancing(lab: Lab, node: LabNode, service: VirtualService): readonly string[];
   /** Returns the lines of a `real_server` that overrides the forwarding mode. Pass the override as `service.mode`. */
-  forwarding(service: Service): readonly string[];
+  forwarding(service: VirtualService): readonly string[];
 }

@@ -1,5 +1,5 @@
 import type { SnatProtocol } from '../../core/model/keywords.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 
 /** The `virtual_server` for one protocol of an SNAT rule. */
@@ -12,6 +12,6 @@ export interface SnatServer {
 
 /** The services and SNAT rules that keepalived manages on a director. */
 export interface KeepalivedScope {
-  readonly services: readonly Service[];
+  readonly services: readonly VirtualService[];
   readonly snat: readonly SnatServer[];
 }

@@ -1,7 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getNodeVrrpInstances } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { RealServer, Service } from '../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import type { KeepalivedScope, SnatServer } from './scope.ts';
 
@@ -24,12 +24,20 @@ export function buildTrackScript(instance: VrrpInstance, index: number, command:
 }
 
 /** Returns the script that runs when a service's quorum is reached or lost. */
-export function buildQuorumScript(service: Service, transition: 'up' | 'down', command: string): KeepalivedScript {
+export function buildQuorumScript(
+  service: VirtualService,
+  transition: 'up' | 'down',
+  command: string,
+): KeepalivedScript {
   return createScript(`quorum.${service.name}.${transition}`, command);
 }
 
 /** Builds a real server's health check script, substituting `{address}` and `{port}`. */
-export function buildHealthCheckScript(service: Service, realServer: RealServer, command: string): KeepalivedScript {
+export function buildHealthCheckScript(
+  service: VirtualService,
+  realServer: RealServer,
+  command: string,
+): KeepalivedScript {
   const expanded = command.replaceAll('{address}', realServer.address).replaceAll('{port}', String(realServer.port));
   return createScript(`check.${service.name}.${realServer.node}`, expanded);
 }

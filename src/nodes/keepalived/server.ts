@@ -3,7 +3,7 @@ import type { HealthCheck, HealthMonitoring } from '../../core/model/health.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getHealthCheckPort } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Persistence, RealServer, Service } from '../../core/model/service.ts';
+import type { Persistence, RealServer, VirtualService } from '../../core/model/service.ts';
 import { SNAT_WEIGHT } from '../../core/model/snat.ts';
 import { formatNetmask } from '../../core/net/cidr.ts';
 import { getListedPort } from '../drivers/table-entry.ts';
@@ -40,7 +40,7 @@ function buildQuorumLines(
 export function buildVirtualServerBlocks(
   lab: Lab,
   node: LabNode,
-  service: Service,
+  service: VirtualService,
   dialect: KeepalivedDialect,
 ): readonly ConfigBlock[] {
   const { health, sorry } = service;
@@ -98,7 +98,11 @@ export function buildSnatBlock(server: SnatServer): ConfigBlock {
 }
 
 /** Returns the lines of a real server's checker (keepalived.conf(5), CHECKERS). */
-function buildCheckerLines(service: Service, health: HealthCheck, realServer: RealServer): (string | ConfigBlock)[] {
+function buildCheckerLines(
+  service: VirtualService,
+  health: HealthCheck,
+  realServer: RealServer,
+): (string | ConfigBlock)[] {
   const { probe } = health;
   const common = buildRetryLines(health);
   const connectOptions = [

@@ -14,7 +14,7 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { getClientSourceAddress } from '../../core/model/routing.ts';
-import type { RealServer, Service } from '../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { getForwardingPath } from '../../core/modes/index.ts';
 import type { ForwardingPath } from '../../core/modes/mode.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
@@ -47,7 +47,7 @@ export interface PacketWalkthrough {
  */
 export function buildWalkthroughsByMode(
   lab: Lab,
-  service: Service,
+  service: VirtualService,
   expectations: readonly CheckExpectation[],
 ): readonly (readonly (Omit<PacketWalkthrough, 'similarNodes'> & { readonly realServer: RealServer })[])[] {
   const routing = { active: findActiveDirector(lab, service), vip: service.vip };
@@ -60,7 +60,7 @@ export function buildWalkthroughsByMode(
  * Returns the preferred member of the service's VRRP instance, the first member of its routing domain, or the only
  * director.
  */
-function findActiveDirector(lab: Lab, service: Service): LabNode | undefined {
+function findActiveDirector(lab: Lab, service: VirtualService): LabNode | undefined {
   const name =
     findVrrpInstanceByAddress(lab, service.vip)?.members[0]?.node ?? findRoutingDomain(lab, service.name)?.members[0];
   return name === undefined ? lab.nodes.find((n) => n.kind === 'director') : getNode(lab, name);
@@ -73,7 +73,7 @@ interface WalkthroughContext {
 
 function buildWalkthrough(
   lab: Lab,
-  service: Service,
+  service: VirtualService,
   realServer: RealServer,
   { routing, expectations }: WalkthroughContext,
 ) {
@@ -167,7 +167,7 @@ function buildWalkthrough(
   return { title: formatTitle(service, realServer), legs, realServer };
 }
 
-function formatTitle(service: Service, realServer: RealServer): string {
+function formatTitle(service: VirtualService, realServer: RealServer): string {
   return `${service.name}: ${service.protocol} ${formatEndpoint(service.vip, service.port)}, ${service.mode}, to ${getRealServerName(realServer)}`;
 }
 
@@ -187,7 +187,7 @@ function findSourceAddress(node: LabNode, to: string): string {
   return [...linkAddresses, ...getNodeAddresses(node)].find((a) => getAddressFamily(a) === getAddressFamily(to)) ?? '';
 }
 
-function describeVipOwner(lab: Lab, service: Service, director: LabNode): string {
+function describeVipOwner(lab: Lab, service: VirtualService, director: LabNode): string {
   const vrrp = findVrrpInstanceByAddress(lab, service.vip);
   const domain = findRoutingDomain(lab, service.name);
   if (vrrp) return `, which ${director.name} holds as the master of ${vrrp.name}`;
@@ -197,7 +197,7 @@ function describeVipOwner(lab: Lab, service: Service, director: LabNode): string
 
 /** Describes how the director rewrites a packet in this forwarding mode. */
 function describeForwarding(
-  service: Service,
+  service: VirtualService,
   director: LabNode,
   sources: Readonly<Record<ForwardingPath['source'], string>>,
   { source, target, outer }: ForwardingPath,
@@ -213,7 +213,7 @@ function describeForwarding(
 
 /** Describes why a real server accepts the packet and where it replies. */
 function describeReply(
-  service: Service,
+  service: VirtualService,
   server: LabNode,
   realServer: RealServer,
   { target, replyTo, replySender }: ForwardingPath,

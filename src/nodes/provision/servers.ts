@@ -1,7 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getForwardingMode, getRealServerPorts } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { RealServer, Service } from '../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { ServerDefinition, ServerPort } from '../apps/app.ts';
 import { getAppServer, getServiceApp, serverDefinitions, serversByProtocol } from '../apps/index.ts';
@@ -9,7 +9,7 @@ import { mergeNodeConfigs, type NodeConfig } from '../base/node-config.ts';
 import { type Image, insertBelowCustomFiles } from '../images/images.ts';
 
 /** Returns the address at which packets for a service reach a real server. */
-function getDestinationAddress(service: Service, realServer: RealServer): string {
+function getDestinationAddress(service: VirtualService, realServer: RealServer): string {
   return modes[getForwardingMode(service, realServer)].forwardingPath.target === 'vip'
     ? service.vip
     : realServer.address;

@@ -8,7 +8,7 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { findReturnPathDirectors } from '../../core/model/routing.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { getForwardingPath } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { getVipDevice } from '../../nodes/base/realserver.ts';
@@ -99,7 +99,7 @@ function getNodeNotes(lab: Lab, node: LabNode): readonly string[] {
   return [...devices, ...getLinkVips(lab, node, 'lo').map((vip) => `VIP ${vip} on lo`), ...new Set(hiddenVips)];
 }
 
-function describeServicePath(lab: Lab, service: Service): GraphPath {
+function describeServicePath(lab: Lab, service: VirtualService): GraphPath {
   const balancers = getDirectors(lab)
     .map((d) => d.name)
     .join(' or ');
@@ -126,7 +126,7 @@ function describeServicePath(lab: Lab, service: Service): GraphPath {
 /**
  * Describes replies that real servers send from the VIP, either directly or through a director acting as their gateway.
  */
-function describeDirectReplies(lab: Lab, service: Service, client: string): string {
+function describeDirectReplies(lab: Lab, service: VirtualService, client: string): string {
   const nodesByGateway = new Map<string, string[]>();
   for (const { node } of service.realServers) {
     const gateway = findReturnPathDirectors(lab, service, node).join(' or ');

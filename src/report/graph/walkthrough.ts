@@ -1,7 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getNode, getNodeAddresses, getRealServerName } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import { parseAddress, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
 import {
@@ -15,12 +15,12 @@ import { type TracedPath, tracePacket } from '../../nodes/paths/route.ts';
 import { declareStepChecks } from '../../verify/steps/plan.ts';
 
 /** Returns the packet path to each real server, grouped by forwarding mode, with the contract checks that verify it. */
-export function traceServicePaths(lab: Lab, service: Service): ReturnType<typeof buildWalkthroughsByMode> {
+export function traceServicePaths(lab: Lab, service: VirtualService): ReturnType<typeof buildWalkthroughsByMode> {
   return buildWalkthroughsByMode(lab, service, declareStepChecks(lab, { kind: 'contract', service: service.name }));
 }
 
 /** Returns one walkthrough per distinct path and forwarding mode. */
-export function buildServiceWalkthroughs(lab: Lab, service: Service): readonly PacketWalkthrough[] {
+export function buildServiceWalkthroughs(lab: Lab, service: VirtualService): readonly PacketWalkthrough[] {
   return traceServicePaths(lab, service).flatMap((walkthroughs) => {
     // Merge real servers whose paths use the same nodes and segments.
     const shapes = new Map<string, typeof walkthroughs>();

@@ -1,4 +1,4 @@
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
@@ -13,7 +13,10 @@ const WRITE_OUT = `${END_OF_BODY}%{stderr}%{exitcode} %{http_code} %{num_connect
 const TRANSFER_LINE = /^(\d+) (\d+) (\d+) ([\d.]+) (\d+) (\S*) (.*)$/gm;
 
 /** Returns curl's options for one transfer, each with its value. */
-function getTransferOptions(service: Service, { port, path = '/json', postBytes, timeoutMs }: CurlOptions): string[] {
+function getTransferOptions(
+  service: VirtualService,
+  { port, path = '/json', postBytes, timeoutMs }: CurlOptions,
+): string[] {
   const { scheme = 'http' } = getServiceApp(service);
   return [
     `--max-time ${timeoutMs / 1000}`,
@@ -25,7 +28,7 @@ function getTransferOptions(service: Service, { port, path = '/json', postBytes,
 }
 
 /** Builds the command that sends requests from one curl process, up to the first failure. */
-export function buildCurlBatchCommand(service: Service, options: CurlOptions): readonly string[] {
+export function buildCurlBatchCommand(service: VirtualService, options: CurlOptions): readonly string[] {
   const { count, postBytes = 0, path, sources = [] } = options;
   const needsBody = getServiceApp(service).identifiesServer && path === undefined;
   const output = [`--write-out "${WRITE_OUT}"`, ...(needsBody ? [] : ['--output /dev/null'])];
@@ -34,7 +37,7 @@ export function buildCurlBatchCommand(service: Service, options: CurlOptions): r
 }
 
 /** Returns the shell command for a single request. A POST body is read from stdin. */
-export function formatCurlCommand(service: Service, options: CurlOptions): string {
+export function formatCurlCommand(service: VirtualService, options: CurlOptions): string {
   return [
     'curl -sS --fail-with-body',
     ...(options.sources ?? []).map((source) => `--interface ${source}`),
@@ -44,7 +47,7 @@ export function formatCurlCommand(service: Service, options: CurlOptions): strin
 }
 
 /** Parses the output of a batch. A transfer has a status only if it was complete and used exactly one new connection. */
-export function parseCurlBatch(service: Service, output: { stdout: string; stderr: string }): RequestResult[] {
+export function parseCurlBatch(service: VirtualService, output: { stdout: string; stderr: string }): RequestResult[] {
   const [portsLine = ''] = output.stdout.split('\n', 1);
   const ports = portsLine.split(' ');
   const bodies = output.stdout.slice(portsLine.length + 1).split(END_OF_BODY);

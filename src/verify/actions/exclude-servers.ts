@@ -1,6 +1,6 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { getRealServerName } from '../../core/model/lookup.ts';
-import type { RealServer, Service } from '../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import { getActiveDirectors } from '../analysis/directors.ts';
@@ -18,7 +18,7 @@ export type ServerExclusion = 'removed' | 'drained';
  */
 export async function withServersExcluded<T>(
   testbed: Testbed,
-  service: Service,
+  service: VirtualService,
   realServers: readonly RealServer[],
   exclusion: ServerExclusion,
   work: () => Promise<T>,

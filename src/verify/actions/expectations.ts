@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { ok } from '../../core/errors/result.ts';
 import { findRoutingDomain, getNode, getRealServerName } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { DocumentedOutput, Expectation, RequestSources, RunCommand } from '../../core/model/step.ts';
 import { diffOutputLines, normalizeOutputLines } from '../../core/text/output-diff.ts';
 import { matchWithTimeout } from '../../core/text/safe-regex.ts';
@@ -59,7 +59,7 @@ export interface ServiceSample {
 /** Sends requests until one fails, or every real server has responded or has been passed over by the scheduler. */
 export async function sampleService(
   testbed: Testbed,
-  service: Service,
+  service: VirtualService,
   from: RequestSources | undefined,
 ): Promise<ServiceSample> {
   const paths = findRoutingDomain(testbed.lab, service.name)?.members.length ?? 1;
@@ -96,7 +96,7 @@ export async function sampleService(
 }
 
 /** Sends requests until one gets a response, or the scheduler has had time to try every real server. */
-export async function sampleUnreachableService(testbed: Testbed, service: Service): Promise<ServiceSample> {
+export async function sampleUnreachableService(testbed: Testbed, service: VirtualService): Promise<ServiceSample> {
   const weights = service.realServers.map((r) => r.weight).filter((weight) => weight > 0);
   const rotation = weights.reduce((sum, weight) => sum + weight, 0) / Math.min(...weights);
   const deadlineUs = testbed.recording.nowUs + 1000 * MAX_ROTATION_MS;

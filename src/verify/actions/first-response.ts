@@ -8,7 +8,7 @@ import {
   getPrimaryClient,
   requireDefined,
 } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { listAddressServices } from '../../core/model/step.ts';
 import { JITTER_MS, masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
@@ -57,12 +57,12 @@ export async function waitForFirstResponses(
     await pollUntil(findStartupEnd, { timeoutMs: KEEPALIVED_START_TIMEOUT_MS, intervalMs: 100, signal });
   }
   const electedMs = performance.now() + (hasElection ? maxStartupPreemptionMs(lab) : 0);
-  const report = (service: Service, code: number, output: string) => {
+  const report = (service: VirtualService, code: number, output: string) => {
     const successText = `responded at ${formatEndpoint(service.vip, service.port)} after ${formatMs(performance.now() - startMs)}: ${output.trim().replaceAll('\r', ' / ')}`;
     const timeoutText = `did not respond at ${formatEndpoint(service.vip, service.port)} within ${startupTimeoutSeconds(lab, service)} s; run \`lab inspect ${lab.name}\` or \`lab logs ${lab.name}\` for details`;
     emit({ type: 'note', text: `${service.name} ${code === 0 ? successText : timeoutText}` });
   };
-  const pollFromClient = async (client: string, targets: readonly Service[]) => {
+  const pollFromClient = async (client: string, targets: readonly VirtualService[]) => {
     const polls = targets.map((service) => buildPollCommand(lab, service).join('\n'));
     const pending = new Set(targets);
     const onLine = (line: string) => {
@@ -74,7 +74,7 @@ export async function waitForFirstResponses(
     await engine.exec(requireDefined(running.nodes.get(client), client).id, command, { signal, onLine });
     for (const service of pending) report(service, 1, ''); // the client exited
   };
-  const pollServices = async (targets: readonly Service[]) => {
+  const pollServices = async (targets: readonly VirtualService[]) => {
     for (const service of targets)
       emit({
         type: 'wait',
@@ -105,7 +105,7 @@ function maxStartupPreemptionMs({ vrrp: instances }: Lab): number {
 }
 
 /** Returns how long a service may take to respond after its directors have started. */
-function startupTimeoutSeconds(lab: Lab, service: Service): number {
+function startupTimeoutSeconds(lab: Lab, service: VirtualService): number {
   const vrrp = findVrrpInstanceByAddress(lab, service.vip);
   const electionMs = vrrp ? maxElectionMs(vrrp) : SCHEDULING_MARGIN_MS;
   const domain = findRoutingDomain(lab, service.name);
@@ -115,7 +115,7 @@ function startupTimeoutSeconds(lab: Lab, service: Service): number {
 }
 
 /** Builds a command that polls a service until it responds. `timeout` stops it even if this process exits. */
-function buildPollCommand(lab: Lab, service: Service): readonly string[] {
+function buildPollCommand(lab: Lab, service: VirtualService): readonly string[] {
   const loop =
     getServiceApp(service).buildDemoCommand?.(service) ??
     shellCommand(

@@ -1,5 +1,5 @@
 import type { HealthTimers } from '../../core/model/health.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
 import { findTableEntry, getTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { getSilentServerBudget } from '../../nodes/faults/health-budget.ts';
@@ -46,7 +46,7 @@ export function maxFirstResultMs(timers: HealthTimers): number {
  */
 export async function waitForHealthResults(
   testbed: Testbed,
-  service: Service,
+  service: VirtualService,
   { bail = false } = {},
 ): Promise<readonly DirectorCheckers[]> {
   // Without a virtual server, keepalived starts no checker process to wait for.
@@ -93,7 +93,11 @@ function getDeadlineMs(checker: CheckerStatus, downSinceMs: number | undefined):
   return downSinceMs === 0 ? roundMs : downSinceMs + Math.min(roundMs, STARTUP_RECOVERY_MS);
 }
 
-async function readServiceCheckers(testbed: Testbed, service: Service, director: string): Promise<DirectorCheckers> {
+async function readServiceCheckers(
+  testbed: Testbed,
+  service: VirtualService,
+  director: string,
+): Promise<DirectorCheckers> {
   const state = await readCheckerStates(testbed, director);
   if (!state.checkers) return state;
   await testbed.refresh();

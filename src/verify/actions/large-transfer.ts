@@ -1,6 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { dependsOnClientAddress } from '../analysis/client-addresses.ts';
 import type { RequestBatch, RequestOptions } from '../analysis/requests.ts';
 import { findTransfers, isUploadAcknowledged } from '../analysis/transfers.ts';
@@ -21,7 +21,7 @@ export interface LargeTransfer {
 }
 
 /** Returns how many requests to send in each direction, so that every real server and ECMP director gets some. */
-function countLargeRequests(lab: Lab, service: Service): number {
+function countLargeRequests(lab: Lab, service: VirtualService): number {
   const directorCount = findRoutingDomain(lab, service.name)?.members.length ?? 0;
   return Math.max(Math.min(4 * service.realServers.length, MAX_LARGE_REQUESTS), REQUESTS_PER_DIRECTOR * directorCount);
 }
@@ -29,7 +29,7 @@ function countLargeRequests(lab: Lab, service: Service): number {
 /** Downloads and uploads large payloads. curl can exit while an upload is still in its socket, so this waits for it. */
 export function createTransferAction(
   id: string,
-  service: Service,
+  service: VirtualService,
   payloadBytes: number,
   options: RequestOptions = {},
 ): Action<LargeTransfer> {
@@ -50,7 +50,7 @@ export function createTransferAction(
 /** Like `createTransferAction`, but from many addresses if one would always get the same director or real server. */
 export function createAllPathsTransferAction(
   id: string,
-  service: Service,
+  service: VirtualService,
   payloadBytes: number,
 ): Action<LargeTransfer> {
   const createAction = (sources: readonly string[]) => createTransferAction(id, service, payloadBytes, { sources });

@@ -1,5 +1,5 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { getLabDrivers } from '../../nodes/drivers/index.ts';
 import { belongsToService, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import type { VrrpFailover } from '../../nodes/faults/failovers.ts';
@@ -12,7 +12,7 @@ import { sendBatch, sendFromClients } from './requests.ts';
 const POLL_INTERVAL_MS = 100;
 
 /** Counts the persistence templates of a service on its active director. */
-export function createTemplateCountAction(service: Service) {
+export function createTemplateCountAction(service: VirtualService) {
   const run = async (testbed: Testbed) => {
     const director = getActiveDirector(testbed.recording, service).name;
     const tableService = findTableEntry(testbed.recording.table(director), service)?.service ?? service;
@@ -25,7 +25,7 @@ export function createTemplateCountAction(service: Service) {
  * Sends requests once the old templates have expired. If an aborted connection keeps a template alive, the kernel gives
  * it a new timeout that also applies to later connections (ip_vs_conn_expire in ip_vs_conn.c).
  */
-export function createNewTemplateAction(service: Service, persistenceMs: number, count: number) {
+export function createNewTemplateAction(service: VirtualService, persistenceMs: number, count: number) {
   const run = async (testbed: Testbed) => {
     await waitForServiceResponse(testbed, service);
     const drivers = getLabDrivers(testbed.lab);
@@ -40,7 +40,7 @@ export function createNewTemplateAction(service: Service, persistenceMs: number,
 }
 
 /** Sends a request from each of many clients, before a fault and after it. */
-export function createAffinityActions(service: Service, clients: number, failovers: readonly VrrpFailover[]) {
+export function createAffinityActions(service: VirtualService, clients: number, failovers: readonly VrrpFailover[]) {
   const assign = async (testbed: Testbed) => {
     const batch = await sendFromClients(testbed, service, clients, 1);
     await waitForBackupConnections(testbed, failovers, (synced) =>

@@ -1,7 +1,7 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import { getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatList } from '../../core/text/list.ts';
 import { healFault, injectFault } from '../../deploy/faults/active.ts';
@@ -86,7 +86,7 @@ export function getRequiredMaster(
  * Makes the required directors master by stopping keepalived on their rivals until they take over.
  * @throws ObservationError if that fails, because the fault would then not cause a failover.
  */
-async function handOver(testbed: Testbed, service: Service, instances: readonly VrrpInstance[], fault: Fault) {
+async function handOver(testbed: Testbed, service: VirtualService, instances: readonly VrrpInstance[], fault: Fault) {
   const findPending = () =>
     instances.flatMap((vrrp) => {
       const to = getRequiredMaster(vrrp, fault);

@@ -1,5 +1,5 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { type Probe, probeIntervalMs } from '../checks/recovery.ts';
 import type { Testbed } from '../collect/testbed.ts';
@@ -7,17 +7,17 @@ import { PROBE_TIMEOUT_MS, type ProbeSample, parseProbeSample } from '../recordi
 import type { Recording } from '../recording/recording.ts';
 
 /** Builds the probe command, plus a separate command for held connections if the app has one. */
-export function buildProbeCommands(service: Service, flows: number, intervalMs = probeIntervalMs(service)) {
+export function buildProbeCommands(service: VirtualService, flows: number, intervalMs = probeIntervalMs(service)) {
   const command = ['probe', ...toTargetArgs(service), ...[intervalMs, PROBE_TIMEOUT_MS, flows].map(String)];
   const holdCommand = flows > 0 && getServiceApp(service).buildPersistentCommand?.(service);
   return holdCommand ? ([command, holdCommand] as const) : ([command] as const);
 }
 
-function toTargetArgs(service: Service): readonly string[] {
+function toTargetArgs(service: VirtualService): readonly string[] {
   return [getServiceApp(service).client.probeMode, service.vip, String(service.port)];
 }
 
-export function canProbe(service: Service): boolean {
+export function canProbe(service: VirtualService): boolean {
   return !(getServiceApp(service).oneWay && service.usesCustomContainers);
 }
 

@@ -1,7 +1,7 @@
 import { SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
 import { getRealServerName, getRequestPorts } from '../../core/model/lookup.ts';
 import { getRoundLength, getSchedulableServers } from '../../core/model/scheduling.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { formatList } from '../../core/text/list.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import {
@@ -32,7 +32,7 @@ export const MAX_CYCLE_REQUESTS = 250;
 const CYCLES_PER_BATCH = [2, 4, 8];
 
 /** Sends a batch to each port of a service. */
-export async function sendToEveryPort(testbed: Testbed, service: Service): Promise<Batches> {
+export async function sendToEveryPort(testbed: Testbed, service: VirtualService): Promise<Batches> {
   const batches = [await sendBatch(testbed, service)];
   for (const port of getRequestPorts(service).filter((other) => other !== service.port))
     batches.push(
@@ -46,7 +46,11 @@ export async function sendToEveryPort(testbed: Testbed, service: Service): Promi
  * client to one server, so temporary client addresses are added. A server that is still not reached is briefly made the
  * only one in the table.
  */
-export async function sendToMissedServers(testbed: Testbed, service: Service, earlier: Batches): Promise<Batches> {
+export async function sendToMissedServers(
+  testbed: Testbed,
+  service: VirtualService,
+  earlier: Batches,
+): Promise<Batches> {
   const { lab } = testbed;
   const batches = [...earlier];
   const findMissed = () =>
@@ -71,7 +75,7 @@ export async function sendToMissedServers(testbed: Testbed, service: Service, ea
 }
 
 /** Sends requests until each real server in the table has served one. Leaves the table alone, as probes are running. */
-export async function sendToListedServers(testbed: Testbed, service: Service): Promise<Batches> {
+export async function sendToListedServers(testbed: Testbed, service: VirtualService): Promise<Batches> {
   const batches = [...(await sendToEveryPort(testbed, service))];
   if (hasCustomEcmpHash(testbed.lab, service) && batches.every(isBatchSuccessful))
     batches.push(await sendFromNewClients(testbed, service, SOURCE_ADDRESS_COUNT));
@@ -88,7 +92,7 @@ export async function sendToListedServers(testbed: Testbed, service: Service): P
   return batches;
 }
 
-function sendFromNewClients(testbed: Testbed, service: Service, wanted: number): Promise<RequestBatch> {
+function sendFromNewClients(testbed: Testbed, service: VirtualService, wanted: number): Promise<RequestBatch> {
   return sendFromClients(testbed, service, countAvailableClients(testbed.lab, service, wanted), 1);
 }
 

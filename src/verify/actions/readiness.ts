@@ -7,7 +7,7 @@ import {
   getServiceVrrpInstances,
   getVrrpMemberNames,
 } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { shellCommand } from '../../core/util/shell.ts';
@@ -40,7 +40,7 @@ const RESPONSE_TIMEOUT_MS = 500;
  * Waits until a service's real servers are listening. A node is ready as soon as its programs start, which can be
  * earlier. Returns silently on timeout; the checks report the problem.
  */
-export async function waitForServersListening(testbed: Testbed, service: Service): Promise<void> {
+export async function waitForServersListening(testbed: Testbed, service: VirtualService): Promise<void> {
   const app = getServiceApp(service);
   if (app.program === undefined) return;
   await Promise.all(
@@ -60,7 +60,7 @@ export async function waitForOutsideListening(testbed: Testbed, rule: SnatRule):
 }
 
 /** Waits until every director's table matches the lab's definition of a service. Returns false on timeout. */
-export function waitForTables(testbed: Testbed, service: Service): Promise<boolean> {
+export function waitForTables(testbed: Testbed, service: VirtualService): Promise<boolean> {
   const checks = buildTableChecks(testbed.lab, service, 0);
   const timeoutMs = (service.health ? maxHealthSettleMs(service.health) : 0) + SCHEDULING_MARGIN_MS;
   return testbed.waitUntil((r) => checks.every((check) => evaluateCheck(check, r).verdict === 'passed'), timeoutMs);
@@ -71,7 +71,7 @@ export function waitForTables(testbed: Testbed, service: Service): Promise<boole
  * service has its own health check timers, so one can lag behind the service that the earlier step waited for.
  */
 export function createRecoveryWaitAction(director: string): Action {
-  const lacksServer = (recording: Recording, service: Service) => {
+  const lacksServer = (recording: Recording, service: VirtualService) => {
     const entry = findTableEntry(recording.table(director), service)?.entry;
     return entry && service.realServers.some((r) => r.weight > 0 && !findRealServerRow(entry, r)?.weight);
   };
@@ -90,7 +90,7 @@ export function createRecoveryWaitAction(director: string): Action {
 }
 
 /** Waits until a service responds, which also means that its director has added the real servers. */
-export async function waitForServiceResponse(testbed: Testbed, service: Service): Promise<void> {
+export async function waitForServiceResponse(testbed: Testbed, service: VirtualService): Promise<void> {
   const send = () => sendBatch(testbed, service, { count: 1, timeoutMs: RESPONSE_TIMEOUT_MS });
   await testbed.poll(async () => isBatchSuccessful(await send()), LISTEN_TIMEOUT_SECONDS * 1000, 100);
 }
@@ -102,7 +102,7 @@ async function waitForPort(testbed: Testbed, node: string, server: ServerDefinit
   await testbed.tryRun(node, ['timeout', String(timeoutSeconds), ...loop]).catch(() => undefined);
 }
 
-export function createServerWaitAction(service: Service): Action {
+export function createServerWaitAction(service: VirtualService): Action {
   return { name: 'wait for the servers', run: (testbed) => waitForServersListening(testbed, service) };
 }
 
@@ -137,12 +137,12 @@ export async function waitForRoutes(testbed: Testbed, domain: RoutingDomain): Pr
 }
 
 /** Waits until a service has its masters and routes. */
-export async function waitForConvergence(testbed: Testbed, service: Service): Promise<void> {
+export async function waitForConvergence(testbed: Testbed, service: VirtualService): Promise<void> {
   const domain = findRoutingDomain(testbed.lab, service.name);
   await Promise.all(getServiceVrrpInstances(testbed.lab, service).map((vrrp) => waitForSoleMaster(testbed, vrrp)));
   if (domain) await waitForRoutes(testbed, domain);
 }
 
-export function createConvergenceAction(service: Service): Action {
+export function createConvergenceAction(service: VirtualService): Action {
   return { name: 'wait for convergence', run: (testbed) => waitForConvergence(testbed, service) };
 }

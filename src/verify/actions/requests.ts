@@ -8,7 +8,7 @@ import {
   getPrimaryClient,
   hasAddress,
 } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
 import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
@@ -27,7 +27,7 @@ type BatchOptions = RequestOptions & Pick<RequestBatch, 'client' | 'count' | 'ti
 const MAX_FAILURES = 3;
 
 /** Builds the command line for requests that curl cannot send (images/node/src/request/request.c). */
-export function buildRequestCommand(service: Service, options: RequestOptions): readonly string[] {
+export function buildRequestCommand(service: VirtualService, options: RequestOptions): readonly string[] {
   return [
     'request',
     ...getServiceApp(service).client.requestArgs,
@@ -48,7 +48,7 @@ export function buildRequestCommand(service: Service, options: RequestOptions): 
 /** Sends sequential requests, each on a new connection. HTTP and HTTPS requests are sent by curl. */
 export async function sendBatch(
   testbed: Testbed,
-  service: Service,
+  service: VirtualService,
   overrides: RequestOptions = {},
   runClient = (node: string, command: readonly string[]) => testbed.run(node, command),
 ): Promise<RequestBatch> {
@@ -73,12 +73,20 @@ export async function sendBatch(
   return { service: service.name, description, client, count, timeoutMs, startUs, endUs, directors, requests };
 }
 
-export function createBatchAction(name: string, service: Service, options?: RequestOptions): Action<RequestBatch> {
+export function createBatchAction(
+  name: string,
+  service: VirtualService,
+  options?: RequestOptions,
+): Action<RequestBatch> {
   return { name, run: (testbed) => sendBatch(testbed, service, options) };
 }
 
 /** Runs curl. After a failure, a new process sends the remaining requests; none is sent twice. */
-async function runCurl(testbed: Testbed, service: Service, options: BatchOptions): Promise<readonly RequestResult[]> {
+async function runCurl(
+  testbed: Testbed,
+  service: VirtualService,
+  options: BatchOptions,
+): Promise<readonly RequestResult[]> {
   const { client, sources = [] } = options;
   // curl leaves its last few POST connections open, which would count towards a connection limit.
   const isOneAtATime = options.postBytes && service.realServers.some((r) => r.limit);
@@ -99,7 +107,12 @@ async function runCurl(testbed: Testbed, service: Service, options: BatchOptions
 }
 
 /** Returns the shell command that sends one request again, after adding its source address if that was temporary. */
-function formatReproduction(lab: Lab, service: Service, options: BatchOptions, source: string | undefined): string {
+function formatReproduction(
+  lab: Lab,
+  service: VirtualService,
+  options: BatchOptions,
+  source: string | undefined,
+): string {
   const client = getNode(lab, options.client);
   const exec = `lab exec ${lab.name} ${client.name} --`;
   const single = { ...options, count: 1, sources: source ? [source] : [] };
@@ -111,7 +124,7 @@ function formatReproduction(lab: Lab, service: Service, options: BatchOptions, s
 }
 
 /** Returns no names if there is no master, because the requests must be recorded all the same. */
-function findActiveDirectorNames(recording: Recording, service: Service): readonly string[] {
+function findActiveDirectorNames(recording: Recording, service: VirtualService): readonly string[] {
   try {
     return getActiveDirectors(recording, service).map((d) => d.name);
   } catch (error) {
@@ -128,7 +141,7 @@ const REMOVE_ADDRESSES_SCRIPT =
 /** Runs `work` with `count` extra addresses on the client's interface towards the service, then removes them. */
 export function withExtraClientAddresses<T>(
   testbed: Testbed,
-  service: Service,
+  service: VirtualService,
   count: number,
   work: (sources: readonly string[]) => Promise<T>,
 ): Promise<T> {
@@ -138,7 +151,7 @@ export function withExtraClientAddresses<T>(
 /** Like `withExtraClientAddresses`, with these addresses. */
 export async function withClientAddresses<T>(
   testbed: Testbed,
-  service: Service,
+  service: VirtualService,
   sources: readonly string[],
   work: (sources: readonly string[]) => Promise<T>,
 ): Promise<T> {
@@ -159,7 +172,7 @@ export async function withClientAddresses<T>(
 /** Sends requests from several client addresses. `order` sets the order in which they are used. */
 export async function sendFromClients(
   testbed: Testbed,
-  service: Service,
+  service: VirtualService,
   clients: number,
   requestsPerClient: number,
   order: (sources: readonly string[]) => readonly string[] = (sources) => sources,
@@ -182,7 +195,7 @@ const OPEN_TIMEOUT_MS = 15_000;
  */
 export function holdConnections(
   testbed: Testbed,
-  service: Service,
+  service: VirtualService,
   options: RequestOptions,
   whileOpen?: (close: () => void) => Promise<void>,
 ): Promise<RequestBatch> {

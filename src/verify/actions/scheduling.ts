@@ -1,6 +1,6 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { getRealServerName } from '../../core/model/lookup.ts';
-import type { RealServer, Service } from '../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { getLabDrivers } from '../../nodes/drivers/index.ts';
 import { findTableEntry } from '../../nodes/drivers/table-entry.ts';
@@ -32,7 +32,7 @@ export interface SchedulerLoad {
 
 export function createSchedulerAction(
   name: string,
-  service: Service,
+  service: VirtualService,
   { count, clients, hold, onePort = false, needsIdleServers, exclusion }: SchedulerLoad,
 ): Action<{ readonly batches: readonly RequestBatch[]; readonly excluded?: string }> {
   const send = (testbed: Testbed) => {
@@ -54,12 +54,12 @@ export function createSchedulerAction(
   return { name, run };
 }
 
-function getActiveAdmins(testbed: Testbed, service: Service) {
+function getActiveAdmins(testbed: Testbed, service: VirtualService) {
   return getActiveDirectors(testbed.recording, service).map((d) => testbed.getAdmin(d.name));
 }
 
 /** Reads the tables with their current connection counters, which the table collector does not stream. */
-function readCounters(testbed: Testbed, service: Service) {
+function readCounters(testbed: Testbed, service: VirtualService) {
   return Promise.all(getActiveAdmins(testbed, service).map((admin) => admin.readServers()));
 }
 
@@ -69,7 +69,7 @@ function readCounters(testbed: Testbed, service: Service) {
  */
 const RESET_LINGER_MS = 10_000;
 
-async function waitForConnectionExpiry(testbed: Testbed, service: Service): Promise<void> {
+async function waitForConnectionExpiry(testbed: Testbed, service: VirtualService): Promise<void> {
   const lingerMs = Math.max(maxConnectionLingerMs(testbed.lab, service), RESET_LINGER_MS);
   const expiryDelayMs = Math.max(...getLabDrivers(testbed.lab).map((d) => d.maxExpiryDelayMs(lingerMs)));
   const timeoutMs = lingerMs + expiryDelayMs + CLOSE_TIMEOUT_MS;
@@ -82,7 +82,7 @@ async function waitForConnectionExpiry(testbed: Testbed, service: Service): Prom
 }
 
 /** Reads the active directors' tables before opening connections, and again while they track them. */
-export function createEntryCountersAction(service: Service, count: number) {
+export function createEntryCountersAction(service: VirtualService, count: number) {
   const run = async (testbed: Testbed) => {
     const before = await readCounters(testbed, service);
     let after = before;
@@ -102,7 +102,7 @@ export function createEntryCountersAction(service: Service, count: number) {
 }
 
 /** Opens concurrent connections and counts those for which the directors found no free LIP port. */
-export function createLipPortsAction(service: Service, count: number) {
+export function createLipPortsAction(service: VirtualService, count: number) {
   const countFailures = async (testbed: Testbed) => {
     const counts = await Promise.all(getActiveAdmins(testbed, service).map((a) => a.countPortAllocationFailures()));
     return counts.reduce((sum, n) => sum + n, 0);
@@ -116,7 +116,7 @@ export function createLipPortsAction(service: Service, count: number) {
 }
 
 /** Makes an action run while some real servers are removed from the tables. */
-export function withoutServers(action: Action, service: Service, servers: readonly RealServer[]): Action {
+export function withoutServers(action: Action, service: VirtualService, servers: readonly RealServer[]): Action {
   if (servers.length === 0) return action;
   return {
     ...action,

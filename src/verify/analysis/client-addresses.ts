@@ -2,12 +2,12 @@ import { countExtraClientAddresses, SOURCE_ADDRESS_COUNT } from '../../core/mode
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, getNode } from '../../core/model/lookup.ts';
 import { getRoundLength, getSchedulableServers } from '../../core/model/scheduling.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { RequestResult } from './requests.ts';
 import { getRespondingServers } from './requests.ts';
 
 /** Returns how many clients can be simulated, up to `wanted`: one per free address in the subnet, and at least one. */
-export function countAvailableClients(lab: Lab, service: Service, wanted: number): number {
+export function countAvailableClients(lab: Lab, service: VirtualService, wanted: number): number {
   return Math.max(1, countExtraClientAddresses(lab, service, wanted) ?? 0);
 }
 
@@ -24,12 +24,12 @@ export function describeEachClient(clients: number): string {
 /**
  * Returns whether the client's address decides where a connection goes, so that other clients may reach other servers.
  */
-export function schedulesBySource(service: Service): boolean {
+export function schedulesBySource(service: VirtualService): boolean {
   return service.persistence !== undefined || (['sh', 'mh'].includes(service.scheduler) && !service.hashesPort);
 }
 
 /** Returns whether a router has its own ECMP hash settings, which may ignore ports as Linux does by default. */
-export function hasCustomEcmpHash(lab: Lab, service: Service): boolean {
+export function hasCustomEcmpHash(lab: Lab, service: VirtualService): boolean {
   const routers = findRoutingDomain(lab, service.name)?.routers ?? [];
   return routers.some((name) =>
     Object.keys(getNode(lab, name).sysctls).some((key) => key.includes('fib_multipath_hash')),
@@ -37,7 +37,7 @@ export function hasCustomEcmpHash(lab: Lab, service: Service): boolean {
 }
 
 /** Returns whether one client address may always take the same path, so that a probe cannot see the others. */
-export function dependsOnClientAddress(lab: Lab, service: Service): boolean {
+export function dependsOnClientAddress(lab: Lab, service: VirtualService): boolean {
   return schedulesBySource(service) || hasCustomEcmpHash(lab, service);
 }
 
@@ -45,7 +45,7 @@ export function dependsOnClientAddress(lab: Lab, service: Service): boolean {
  * Returns how many clients are needed to reach every server. For round-robin schedulers this is a full cycle, which
  * leaves the scheduler's position unchanged.
  */
-export function clientsToReachAllServers(service: Service): number {
+export function clientsToReachAllServers(service: VirtualService): number {
   const cycleLengths = { rr: getSchedulableServers(service).length, wrr: getRoundLength(service) };
   return Math.min(
     SOURCE_ADDRESS_COUNT,

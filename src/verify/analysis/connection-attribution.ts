@@ -1,6 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getNodeMacs, getRealServerName, getRequestPorts } from '../../core/model/lookup.ts';
-import type { RealServer, Service } from '../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import type { Recording } from '../recording/recording.ts';
@@ -35,7 +35,7 @@ export interface LocalConnection {
  */
 export function findLocalConnections(
   lab: Lab,
-  service: Service,
+  service: VirtualService,
   { packets, directors }: ObservedTraffic,
 ): readonly LocalConnection[] {
   const servingDirectors = directors.filter((d) => service.realServers.some((r) => r.node === d.name));
@@ -65,7 +65,7 @@ export function findLocalConnections(
 /** Maps each connection's client endpoint to the real server it reached. */
 export function mapConnectionsToServers(
   lab: Lab,
-  service: Service,
+  service: VirtualService,
   traffic: ObservedTraffic,
 ): ReadonlyMap<string, string> {
   const nodes = getRealServerNodes(lab, service);
@@ -83,7 +83,7 @@ export function mapConnectionsToServers(
 /** Returns whether a real server got any connection, either forwarded or served locally on a director. */
 export function wasServerReached(
   lab: Lab,
-  service: Service,
+  service: VirtualService,
   traffic: ObservedTraffic,
   realServer: RealServer,
 ): boolean {
@@ -96,14 +96,18 @@ export function wasServerReached(
 }
 
 /** Returns the real servers that must get connections and got none. */
-export function findUnreachedServers(lab: Lab, service: Service, traffic: ObservedTraffic): readonly RealServer[] {
+export function findUnreachedServers(
+  lab: Lab,
+  service: VirtualService,
+  traffic: ObservedTraffic,
+): readonly RealServer[] {
   return service.realServers.filter((r) => r.weight > 0 && !wasServerReached(lab, service, traffic, r));
 }
 
 /** Returns the real servers that served no request, although every active director could schedule them throughout. */
 export function findUnusedServers(
   recording: Recording,
-  service: Service,
+  service: VirtualService,
   batches: readonly RequestBatch[],
 ): RealServer[] {
   const traffic = readTraffic(recording, service, batches);
@@ -125,7 +129,11 @@ export function findUnusedServers(
  * Returns the replies that real servers sent. For a director that is also a real server, excludes replies it only
  * forwarded.
  */
-export function findServerReplies(lab: Lab, service: Service, traffic: ObservedTraffic): readonly TransportPacket[] {
+export function findServerReplies(
+  lab: Lab,
+  service: VirtualService,
+  traffic: ObservedTraffic,
+): readonly TransportPacket[] {
   const servingDirectors = getRealServerNodes(lab, service).filter((n) => n.kind === 'director');
   const reached = mapConnectionsToServers(lab, service, traffic);
   return findServerDepartures(lab, service, traffic.packets).filter((p) => {
@@ -140,7 +148,7 @@ export function findServerReplies(lab: Lab, service: Service, traffic: ObservedT
  */
 export function filterTrafficByServers(
   lab: Lab,
-  service: Service,
+  service: VirtualService,
   traffic: Traffic,
   nodes: readonly string[],
 ): Traffic {

@@ -11,7 +11,7 @@ import {
   requireDefined,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { JITTER_MS } from '../../core/model/vrrp-timers.ts';
 import type { Packet } from '../../core/net/packet.ts';
@@ -89,13 +89,13 @@ export function getMaster(recording: Recording, vrrp: VrrpInstance): LabNode {
 }
 
 /** Returns the master of a service's VRRP instance, or the only director if there is no VRRP. */
-export function getActiveDirector(recording: Recording, service: Service): LabNode {
+export function getActiveDirector(recording: Recording, service: VirtualService): LabNode {
   const vrrp = findVrrpInstanceByAddress(recording.lab, service.vip);
   return vrrp ? getMaster(recording, vrrp) : requireDefined(getDirectors(recording.lab)[0], 'director');
 }
 
 /** Returns the active director of a service, or the next hops for its VIP (all members if there is no route). */
-export function getActiveDirectors(recording: Recording, service: Service): readonly LabNode[] {
+export function getActiveDirectors(recording: Recording, service: VirtualService): readonly LabNode[] {
   const domain = findRoutingDomain(recording.lab, service.name);
   if (!domain) return [getActiveDirector(recording, service)];
   const routes = getVipRoutes(recording, domain).filter(({ vip }) => vip === service.vip);
@@ -137,7 +137,7 @@ export function getEgressSegment(node: LabNode, address: string): string {
  * Returns the directors whose tables track the health of a service's real servers: all of them, or only the master if
  * backups suspend the service or its health checks.
  */
-export function getHealthCheckingDirectors(recording: Recording, service: Service): readonly LabNode[] {
+export function getHealthCheckingDirectors(recording: Recording, service: VirtualService): readonly LabNode[] {
   const vrrp = service.suspends && findVrrpInstanceByAddress(recording.lab, service.vip);
   if (!vrrp) return getDirectors(recording.lab);
   const masters = getCurrentMasters(recording, vrrp);

@@ -1,6 +1,6 @@
 import * as z from 'zod';
 import type { Lab } from '../../core/model/lab.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { createAddressService } from '../../core/modes/address-service.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
@@ -95,7 +95,7 @@ const RESPONSE_BODY_SCHEMA = z
 /** Adds what the response says about the connection. Any status from a custom server counts as 200. */
 export function toRequestResult(
   { answer, ...request }: z.infer<typeof REQUEST_SCHEMA>,
-  service?: Service,
+  service?: VirtualService,
 ): RequestResult {
   // The body is untrusted and may not be the built-in server's JSON.
   const body = parseJsonWithSchema(RESPONSE_BODY_SCHEMA, answer) ?? {};
@@ -111,12 +111,12 @@ export function toRequestResult(
 }
 
 /** Returns the name of the real server at a node and port. */
-export function getServerNameByPort({ realServers }: Service, node: string, port: number): string {
+export function getServerNameByPort({ realServers }: VirtualService, node: string, port: number): string {
   return realServers.find((r) => r.node === node && r.port === port)?.name ?? node;
 }
 
 /** Parses the output of the `request` program, ignoring any other lines. */
-export function parseRequests(output: string, service?: Service): RequestResult[] {
+export function parseRequests(output: string, service?: VirtualService): RequestResult[] {
   const lines = output.split('\n').flatMap((line) => parseJsonWithSchema(REQUEST_SCHEMA, line) ?? []);
   return lines.map((line) => toRequestResult(line, service));
 }
@@ -142,7 +142,7 @@ export function describeResponses(requests: readonly RequestResult[], label: str
 }
 
 /** Returns the service that a batch was sent to. A batch for a VRRP address without a service is named after the address. */
-export function getBatchService(lab: Lab, batch: RequestBatch): Service {
+export function getBatchService(lab: Lab, batch: RequestBatch): VirtualService {
   return lab.services.find(({ name }) => name === batch.service) ?? createAddressService(batch.service);
 }
 

@@ -1,5 +1,5 @@
 import { getRealServerName, requireDefined } from '../../core/model/lookup.ts';
-import type { RealServer, Service } from '../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import type { ServiceTable, TableService } from '../../nodes/drivers/service-table.ts';
 import { findTableEntry, getRowsWithEffectivePorts } from '../../nodes/drivers/table-entry.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
@@ -9,7 +9,7 @@ import { getHealthCheckingDirectors } from './directors.ts';
 /**
  * Returns a service's table entry, filling in the real servers' ports where the entry preserves the destination port.
  */
-export function findResolvedEntry(table: ServiceTable, service: Service): TableService | undefined {
+export function findResolvedEntry(table: ServiceTable, service: VirtualService): TableService | undefined {
   const found = findTableEntry(table, service);
   return found && { ...found.entry, realServers: getRowsWithEffectivePorts(found) };
 }
@@ -17,7 +17,11 @@ export function findResolvedEntry(table: ServiceTable, service: Service): TableS
 /** `none` if the server is not in the table. */
 export type ServerWeight = number | 'none';
 
-export function findServerWeight(table: ServiceTable, service: Service, { address, port }: RealServer): ServerWeight {
+export function findServerWeight(
+  table: ServiceTable,
+  service: VirtualService,
+  { address, port }: RealServer,
+): ServerWeight {
   return (
     findResolvedEntry(table, service)?.realServers.find((r) => r.address === address && r.port === port)?.weight ??
     'none'
@@ -25,7 +29,7 @@ export function findServerWeight(table: ServiceTable, service: Service, { addres
 }
 
 /** Returns the real server with this name, or else the first one on this node. */
-export function findRealServer({ realServers }: Service, name: string): RealServer {
+export function findRealServer({ realServers }: VirtualService, name: string): RealServer {
   return requireDefined(
     realServers.find((r) => getRealServerName(r) === name) ?? realServers.find((r) => r.node === name),
     `real server ${name}`,
@@ -51,7 +55,7 @@ export function getTableHistory(
 /** Like `getTableHistory`, for a real server's weight. Each change happened between `earliestUs` and `timeUs`. */
 export function getWeightHistory(
   recording: Recording,
-  service: Service,
+  service: VirtualService,
   server: RealServer,
   director: string,
   sinceUs?: number,
@@ -68,7 +72,7 @@ export function getWeightHistory(
 /** Returns a real server's weight, and since when it has had it, on each director that was not stopped on purpose. */
 export function getServerWeights(
   recording: Recording,
-  service: Service,
+  service: VirtualService,
   node: string,
   directors = getHealthCheckingDirectors(recording, service),
 ) {

@@ -11,7 +11,7 @@ import {
   getRequestPorts,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
@@ -45,7 +45,7 @@ const MAX_TRANSFER_BYTES = 65_536;
  * Returns batches with the packets captured during them.
  * @throws ObservationError if no director was active.
  */
-export function readTraffic(recording: Recording, service: Service, batches: readonly RequestBatch[]): Traffic {
+export function readTraffic(recording: Recording, service: VirtualService, batches: readonly RequestBatch[]): Traffic {
   const [first, ...others] = batches;
   if (!first?.directors.length) throw new ObservationError(`no director was active for ${service.name}`);
   const requests = batches.flatMap((batch) => batch.requests);
@@ -115,11 +115,11 @@ export function getConnectionKey(p: TransportPacket): string {
   return source < destination ? `${source} ${destination}` : `${destination} ${source}`;
 }
 
-function getServicePorts(service: Service): readonly number[] {
+function getServicePorts(service: VirtualService): readonly number[] {
   return [...getRequestPorts(service), ...service.realServers.flatMap((r) => getRealServerPorts(service, r))];
 }
 
-export function getRealServerNodes(lab: Lab, service: Service): readonly LabNode[] {
+export function getRealServerNodes(lab: Lab, service: VirtualService): readonly LabNode[] {
   return service.realServers.map((r) => getNode(lab, r.node));
 }
 
@@ -157,7 +157,11 @@ export function getCorrelationKey(p: TransportPacket): string {
  * Returns the director endpoints that masquerade a service's clients. Unlike health checks, their packets correlate
  * with one that a client sent to the VIP.
  */
-export function findMasqueradedEndpoints(lab: Lab, service: Service, packets: readonly Packet[]): ReadonlySet<string> {
+export function findMasqueradedEndpoints(
+  lab: Lab,
+  service: VirtualService,
+  packets: readonly Packet[],
+): ReadonlySet<string> {
   if (!service.masquerades) return new Set();
   const directorAddresses = getDirectorAddresses(lab);
   const opening = packets.filter((p) => startsFlow(service, p));
@@ -174,17 +178,17 @@ export function findMasqueradedEndpoints(lab: Lab, service: Service, packets: re
 }
 
 /** Returns the real server with this MAC address on the packet's segment. */
-function findServerByMac(lab: Lab, service: Service, p: Packet, mac: string): LabNode | undefined {
+function findServerByMac(lab: Lab, service: VirtualService, p: Packet, mac: string): LabNode | undefined {
   return getRealServerNodes(lab, service).find((n) => getNodeMacs(n).includes(mac) && isOnSegment(n, p.segment));
 }
 
 /** Returns whether a packet uses the service's protocol and either opens a connection or is a datagram. */
-export function startsFlow(service: Service, p: Packet): p is TransportPacket {
+export function startsFlow(service: VirtualService, p: Packet): p is TransportPacket {
   return p.kind === service.protocol && (p.kind === 'udp' || opensConnection(p));
 }
 
 /** Returns whether a packet opens a connection to a service, or is a datagram to it. */
-export function isServiceRequest(service: Service, p: Packet): p is TransportPacket {
+export function isServiceRequest(service: VirtualService, p: Packet): p is TransportPacket {
   return (
     startsFlow(service, p) &&
     getServicePorts(service).includes(p.dstPort) &&
@@ -205,14 +209,18 @@ export function isSentByDirector(lab: Lab, p: TransportPacket, except?: LabNode)
  * Returns whether a packet at a real server has already been balanced. A real server that is also a director receives
  * packets for the VIP straight from clients too.
  */
-function wasForwarded(lab: Lab, service: Service, p: TransportPacket, receiver: LabNode): boolean {
+function wasForwarded(lab: Lab, service: VirtualService, p: TransportPacket, receiver: LabNode): boolean {
   return (
     receiver.kind !== 'director' || p.outer !== undefined || p.dst !== service.vip || isSentByDirector(lab, p, receiver)
   );
 }
 
 /** Returns the opening packets that reached a service's real servers, excluding health checks. */
-export function findServerArrivals(lab: Lab, service: Service, packets: readonly Packet[]): readonly TransportPacket[] {
+export function findServerArrivals(
+  lab: Lab,
+  service: VirtualService,
+  packets: readonly Packet[],
+): readonly TransportPacket[] {
   const directorAddresses = getDirectorAddresses(lab);
   const masqueraded = findMasqueradedEndpoints(lab, service, packets);
   return packets.filter((p): p is TransportPacket => {
@@ -224,7 +232,7 @@ export function findServerArrivals(lab: Lab, service: Service, packets: readonly
 }
 
 /** Returns the packets that come from a service's VIP or real servers, on one of its ports. */
-function filterServiceReplies(service: Service, packets: readonly Packet[]): readonly TransportPacket[] {
+function filterServiceReplies(service: VirtualService, packets: readonly Packet[]): readonly TransportPacket[] {
   const sources = [service.vip, ...service.realServers.map((r) => r.address)];
   const ports = getServicePorts(service);
   return packets.filter(
@@ -235,7 +243,7 @@ function filterServiceReplies(service: Service, packets: readonly Packet[]): rea
 /** Returns the packets that a service's real servers sent, excluding health check responses. */
 export function findServerDepartures(
   lab: Lab,
-  service: Service,
+  service: VirtualService,
   packets: readonly Packet[],
 ): readonly TransportPacket[] {
   const directorAddresses = getDirectorAddresses(lab);
@@ -249,7 +257,7 @@ export function findServerDepartures(
 
 /** Returns the packets of a service that arrive at its client. */
 export function findClientReplies(
-  service: Service,
+  service: VirtualService,
   client: LabNode,
   packets: readonly Packet[],
 ): readonly TransportPacket[] {
@@ -260,13 +268,13 @@ export function findClientReplies(
 }
 
 /** For example, `10.0.0.100:80 and 10.0.0.100:8080`. */
-export function describeServiceEndpoints(service: Service): string {
+export function describeServiceEndpoints(service: VirtualService): string {
   return getRequestPorts(service)
     .map((port) => formatEndpoint(service.vip, port))
     .join(' and ');
 }
 
-export function getServiceUrl(service: Service): string {
+export function getServiceUrl(service: VirtualService): string {
   return `${getServiceApp(service).scheme ?? 'http'}://${formatEndpoint(service.vip, service.port)}`;
 }
 
@@ -274,7 +282,11 @@ export function getServiceUrl(service: Service): string {
  * Returns the one-way datagrams that real servers received, keyed by payload. Built-in servers confirm each with a
  * receipt frame. For custom containers, arrival at the interface counts.
  */
-function findReceivedDatagrams(lab: Lab, service: Service, packets: readonly Packet[]): ReadonlyMap<string, Packet> {
+function findReceivedDatagrams(
+  lab: Lab,
+  service: VirtualService,
+  packets: readonly Packet[],
+): ReadonlyMap<string, Packet> {
   if (service.usesCustomContainers)
     return new Map(findServerArrivals(lab, service, packets).map((p) => [getCorrelationKey(p), p]));
   return new Map(packets.flatMap((p) => (p.kind === 'receipt' ? [[p.payload.toString('base64'), p] as const] : [])));
@@ -286,7 +298,7 @@ function findReceivedDatagrams(lab: Lab, service: Service, packets: readonly Pac
  */
 export function readRequests(
   recording: Recording,
-  service: Service,
+  service: VirtualService,
   batch: Pick<RequestBatch, 'client' | 'startUs' | 'requests'>,
 ): readonly RequestResult[] {
   const { lab } = recording;

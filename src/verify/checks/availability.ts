@@ -1,4 +1,4 @@
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { formatTally } from '../analysis/tally.ts';
 import { RECORDING_FILE, type RecordingEntry } from '../recording/entries.ts';
@@ -16,7 +16,7 @@ import {
 
 /** What a step expects of one service. */
 export interface WatchedService {
-  readonly service: Service;
+  readonly service: VirtualService;
   readonly probe: Probe;
   /** The index of the first step after the last one in which the service was allowed to go down. */
   readonly sinceStep: number;

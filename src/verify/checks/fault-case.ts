@@ -1,7 +1,7 @@
 import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getService, getServiceVrrpInstances } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { FaultStep } from '../../core/model/step.ts';
 import { predictFailovers, predictWithdrawals, type VrrpFailover } from '../../nodes/faults/failovers.ts';
 import { getLosslessBudget } from '../prediction/service-budget.ts';
@@ -10,7 +10,7 @@ import { getLosslessBudget } from '../prediction/service-budget.ts';
 export interface FaultCase {
   readonly lab: Lab;
   readonly step: FaultStep;
-  readonly service: Service;
+  readonly service: VirtualService;
   readonly failovers: readonly VrrpFailover[];
 }
 
@@ -23,7 +23,7 @@ export function createFaultCase(lab: Lab, step: FaultStep): FaultCase {
  * Returns the services that a fault affects but must not take down: those that are reloaded, and those that fail over
  * and keep all their real servers.
  */
-export function listAffectedServices(lab: Lab, fault: Fault): readonly Service[] {
+export function listAffectedServices(lab: Lab, fault: Fault): readonly VirtualService[] {
   if (getLosslessBudget(fault)) return lab.services;
   const moved = predictFailovers(lab, fault).map(({ vrrp }) => vrrp);
   const rerouted = predictWithdrawals(lab, fault).flatMap(({ domain }) => domain.services);

@@ -1,7 +1,7 @@
 import type { Budget } from '../../core/model/check-summary.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import { getNode, getPreferredMasters, getRealServerName, getServiceVrrpInstances } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { FaultStep } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
@@ -256,7 +256,7 @@ function hasFaultProbeFailed(recording: Recording, { service }: FaultCase, clien
 /** Describes a real server that was in service at `startUs`, and is not now. The others hide that from clients. */
 export function describeLostServer(
   recording: Recording,
-  service: Service,
+  service: VirtualService,
   startUs: number,
   servers = service.realServers,
 ): string | undefined {

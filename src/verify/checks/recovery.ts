@@ -1,7 +1,7 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { findRoutingDomain, getDirectors, getRealServerName } from '../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../core/model/scheduling.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
@@ -17,7 +17,7 @@ export interface Probe {
   /** The name of its collector. */
   readonly name: string;
   readonly client: string;
-  readonly services: readonly [Service, ...Service[]];
+  readonly services: readonly [VirtualService, ...VirtualService[]];
   readonly intervalMs: number;
 }
 
@@ -32,12 +32,12 @@ const MISS_PROBABILITY = 1e-4;
 /** Bounds the wait for a server with a tiny share: 30 s at the default interval. */
 const MAX_PATH_SAMPLES = 1200;
 
-export function probeIntervalMs(service: Service): number {
+export function probeIntervalMs(service: VirtualService): number {
   return getServiceApp(service).probeIntervalMs ?? PROBE_INTERVAL_MS;
 }
 
 /** Each phase has its own probe, because connections held through a recovery must be opened before it. */
-export function getFaultProbe(service: Service, client: string, phase: 'fault' | 'heal' = 'fault'): Probe {
+export function getFaultProbe(service: VirtualService, client: string, phase: 'fault' | 'heal' = 'fault'): Probe {
   return { name: `probe ${phase} ${service.name}`, client, services: [service], intervalMs: probeIntervalMs(service) };
 }
 
@@ -80,7 +80,7 @@ export function findProbePause(
 }
 
 /** Returns how many requests it takes until the path with the smallest share has almost certainly had one. */
-function countRequestsForAllPaths(service: Service, weights: readonly number[], directorCount: number): number {
+function countRequestsForAllPaths(service: VirtualService, weights: readonly number[], directorCount: number): number {
   const shares = service.scheduler === 'rr' ? weights.map(() => 1) : weights;
   const hasOneServer = schedulesBySource(service) || shares.length === 0;
   const share = hasOneServer ? 1 : Math.min(...shares) / shares.reduce((sum, weight) => sum + weight);
@@ -93,7 +93,7 @@ export function maxRecoveryConfirmationMs(intervalMs: number): number {
 }
 
 /** Returns the real servers that get traffic according to each recorded table, or else according to the lab. */
-function listScheduledServers(recording: Recording, service: Service) {
+function listScheduledServers(recording: Recording, service: VirtualService) {
   const lists = getDirectors(recording.lab).flatMap(({ name }) => {
     const match = recording.isCollecting('table', name) && findTableEntry(recording.table(name), service);
     if (!match) return [];
@@ -104,7 +104,7 @@ function listScheduledServers(recording: Recording, service: Service) {
   return lists.length > 0 ? lists : [getSchedulableServers(service).map((r) => ({ ...r, name: getRealServerName(r) }))];
 }
 
-export function hasServerInService(recording: Recording, service: Service): boolean {
+export function hasServerInService(recording: Recording, service: VirtualService): boolean {
   return listScheduledServers(recording, service).some((servers) => servers.length > 0);
 }
 
@@ -115,7 +115,7 @@ export function hasServerInService(recording: Recording, service: Service): bool
  */
 export function hasRecovered(
   recording: Recording,
-  service: Service,
+  service: VirtualService,
   requests: readonly ProbeSample[],
   settledUs: number,
   minCount = STEADY_SAMPLE_COUNT,
@@ -138,7 +138,7 @@ export function hasRecovered(
 /** Returns the delay that it takes to lose these requests: their timeout, or a failover that nobody asked for. */
 export function getLossTiming(
   recording: Recording,
-  service: Service,
+  service: VirtualService,
   client: string,
   lost: readonly ProbeSample[],
 ): TimingFailure | undefined {
@@ -155,12 +155,12 @@ export function getLossTiming(
 }
 
 /** Returns the nodes that a client's requests to a service depend on. */
-export function getProbedNodes({ lab }: Recording, service: Service, client: string): readonly string[] {
+export function getProbedNodes({ lab }: Recording, service: VirtualService, client: string): readonly string[] {
   const forwarders = lab.nodes.filter(({ kind }) => kind !== 'client' && kind !== 'realserver');
   return [client, ...forwarders.map((n) => n.name), ...service.realServers.map((r) => r.node)];
 }
 
 /** Returns the subject of a result: the service, and the client if there are several. */
-export function getProbeSubject({ name }: Service, clients: readonly string[], client: string): string {
+export function getProbeSubject({ name }: VirtualService, clients: readonly string[], client: string): string {
   return clients.length > 1 ? `${name}, ${client}` : name;
 }

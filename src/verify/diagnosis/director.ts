@@ -1,6 +1,6 @@
 import type { Fault } from '../../core/model/fault.ts';
 import { findEgressLink, getForwardingMode, getNode } from '../../core/model/lookup.ts';
-import type { RealServer, Service } from '../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
@@ -66,7 +66,7 @@ export function explainForwardingMethod({ lab, recording, service }: Incident, n
 /** Explains why a director's health check of a real server fails. */
 export function explainHealthCheck(
   incident: Incident,
-  service: Service,
+  service: VirtualService,
   node: string,
   server: RealServer,
 ): readonly Suspect[] {

@@ -8,7 +8,7 @@ import {
   getRoutingDomains,
   getServiceVrrpInstances,
 } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { createStopFault } from '../../nodes/faults/program-effects.ts';
@@ -62,7 +62,7 @@ export class Incident {
   readonly failure: CheckResult;
   readonly step: Step | undefined;
   readonly fault: Fault | undefined;
-  readonly service: Service | undefined;
+  readonly service: VirtualService | undefined;
   readonly instances: readonly VrrpInstance[];
   readonly directors: readonly string[];
   readonly snapshots: ReadonlyMap<string, NodeSnapshot>;

@@ -5,7 +5,7 @@ import type { Fault } from '../../core/model/fault.ts';
 import type { HealthCheck } from '../../core/model/health.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, getServiceVrrpInstances, getVrrpMember } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import {
   describeMasterDownInterval,
@@ -24,7 +24,7 @@ import { extraWarmupMs, getServerRecoveryBudget, maxRecoveryAfterPartitionMs } f
 /**
  * Returns how long real servers stay down in `alpha` mode until their first health check. Undefined without `alpha`.
  */
-export function getFirstHealthCheckBudget({ alpha, health }: Service): Budget | undefined {
+export function getFirstHealthCheckBudget({ alpha, health }: VirtualService): Budget | undefined {
   if (!alpha || !health) return undefined;
   return createBudget('first health check (alpha)', extraWarmupMs(health) + getServerRecoveryBudget(health).ms);
 }
@@ -118,7 +118,7 @@ export function getWithdrawalBudget(routeWithdrawal: Withdrawal): Budget {
 
 /** Returns the longest of the budgets of several services; undefined if there is none. */
 function getSlowestBudget(
-  services: readonly Service[] = [],
+  services: readonly VirtualService[] = [],
   getBudget: (health: HealthCheck) => Budget,
 ): Budget | undefined {
   return services.flatMap(({ health }) => (health ? [getBudget(health)] : [])).sort((a, b) => b.ms - a.ms)[0];
@@ -141,7 +141,7 @@ function getQuorumRecoveryBudget(health: HealthCheck): Budget {
 /**
  * Returns the shortest silence after which a peer or router declares a director dead. Infinity if nothing monitors it.
  */
-export function minFailureDetectionMs(lab: Lab, service: Service): number {
+export function minFailureDetectionMs(lab: Lab, service: VirtualService): number {
   const domain = findRoutingDomain(lab, service.name);
   return Math.min(
     ...getServiceVrrpInstances(lab, service).flatMap((v) => v.members.map((m) => masterDownIntervalMs(v, m.priority))),

@@ -9,7 +9,7 @@ import {
   getServiceVrrpInstances,
 } from '../../core/model/lookup.ts';
 import { dropsClientsWhenDrained } from '../../core/model/scheduling.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { findSeparateHealthProgram } from '../../nodes/apps/health-check-program.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
@@ -41,7 +41,7 @@ import {
 import { maxRecoveryAfterPartitionMs } from './health-budget.ts';
 
 /** Returns how long an instance that the fault left without a master may take to elect one. */
-function getReelectionBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+function getReelectionBudget(lab: Lab, service: VirtualService, fault: Fault): Budget | undefined {
   const serviceInstances = getServiceVrrpInstances(lab, service);
   const [budget] = findMasterlessInstances(lab, fault)
     .filter((v) => serviceInstances.includes(v))
@@ -56,7 +56,7 @@ function getReelectionBudget(lab: Lab, service: Service, fault: Fault): Budget |
  * Returns how long a service may take to recover from a fault that may have taken it down: master election, health
  * checks and routing adjacencies.
  */
-export function getServiceRecoveryBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+export function getServiceRecoveryBudget(lab: Lab, service: VirtualService, fault: Fault): Budget | undefined {
   const { name, health } = service;
   const domain = findRoutingDomain(lab, name);
   const needsAdjacency =
@@ -79,7 +79,7 @@ export function getLosslessBudget({ kind }: Fault): Budget | undefined {
  */
 export function getOutageBudget(
   lab: Lab,
-  service: Service,
+  service: VirtualService,
   fault: Fault,
   failovers: readonly VrrpFailover[],
 ): Budget | undefined {
@@ -117,12 +117,12 @@ export function getOutageBudget(
 }
 
 /** Returns the allowed outage for clients of the affected real server, or undefined if there is no limit. */
-function getServerOutageBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+function getServerOutageBudget(lab: Lab, service: VirtualService, fault: Fault): Budget | undefined {
   const removal = getFailureDetectionBudget(lab, service, fault);
   return removal && removal.ms > 0 && pinsClientsToDeadServers(lab, service) ? undefined : removal;
 }
 
-function getFailureDetectionBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+function getFailureDetectionBudget(lab: Lab, service: VirtualService, fault: Fault): Budget | undefined {
   const serving = faultDefinitions[fault.kind].getServerEffect(fault);
   // Whether the test client is among those affected is random.
   if (serving === 'draining' && dropsClientsWhenDrained(service)) return undefined;
@@ -147,7 +147,7 @@ function getFailureDetectionBudget(lab: Lab, service: Service, fault: Fault): Bu
  * Returns the allowed outage for a single UDP flow. It exceeds `budget` if the director drops the flow's packets until
  * its connection entry expires. With inhibit, flows stay on the failed server indefinitely.
  */
-export function getUdpFlowBudget(lab: Lab, service: Service, fault: Fault, budget: Budget): Budget {
+export function getUdpFlowBudget(lab: Lab, service: VirtualService, fault: Fault, budget: Budget): Budget {
   const { health, protocol } = service;
   const serverIsRemoved =
     health !== undefined && service.realServers.some((r) => r.node === fault.node) && budget.ms > 0;

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Lab } from '../../core/model/lab.ts';
 import { getServiceClients } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { runsCustomCommand, type Step } from '../../core/model/step.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { maxConnectionLingerMs } from '../../nodes/drivers/timeouts.ts';
@@ -53,7 +53,7 @@ const LACP_STARTUP_MS = 10_000;
 
 /** A service, the clients that probe it during a fault, and the number of connections that each holds open. */
 interface ProbeTarget {
-  readonly service: Service;
+  readonly service: VirtualService;
   readonly clients: readonly string[];
   readonly flows: number;
 }
@@ -120,7 +120,7 @@ export function planProbeStart(target: ProbeTarget): Stage {
 }
 
 /** Returns whether a probe alone could fill half of a connection limit: closed connections count until they expire. */
-function hasLowLimit(lab: Lab, service: Service): boolean {
+function hasLowLimit(lab: Lab, service: VirtualService): boolean {
   const lingering = maxConnectionLingerMs(lab, service) / BACKGROUND_INTERVAL_MS;
   return service.realServers.some(({ limit }) => limit && limit.upper <= Math.max(2 * lingering, MAX_HELD_CONNECTIONS));
 }
@@ -150,20 +150,20 @@ function pausesProbe(lab: Lab, step: Step): boolean {
 }
 
 /** Returns whether a step expects a service, or one of its real servers, to be down. */
-function expectsDown(step: Step | undefined, service: Service): boolean {
+function expectsDown(step: Step | undefined, service: VirtualService): boolean {
   const expectation = step?.kind === 'check' ? step.expect : undefined;
   if (expectation?.kind === 'unreachable') return expectation.service === service.name;
   if (expectation?.kind !== 'weight' || (expectation.weight !== 'none' && expectation.weight !== 0)) return false;
   return service.realServers.some((r) => [r.node, r.name].includes(expectation.node));
 }
 
-function requiresResponse(step: Step, { name }: Service): boolean {
+function requiresResponse(step: Step, { name }: VirtualService): boolean {
   if (step.kind === 'check') return step.expect.kind === 'responds' && step.expect.service === name;
   return ['contract', ...OWN_PROBE_KINDS].includes(step.kind) && 'service' in step && step.service === name;
 }
 
 /** Returns what a step expects of a service, unless it leads up to a check that expects the service to be down. */
-function watchService(lab: Lab, step: Step, service: Service, probe: Probe): WatchedService[] {
+function watchService(lab: Lab, step: Step, service: VirtualService, probe: Probe): WatchedService[] {
   const index = Math.max(0, lab.scenario.indexOf(step));
   const ahead = [step, ...lab.scenario.slice(index + 1)];
   const next = ahead.find((s) => s.kind !== 'check' || expectsDown(s, service) || requiresResponse(s, service));
@@ -186,7 +186,7 @@ function watchService(lab: Lab, step: Step, service: Service, probe: Probe): Wat
 export function planSurvey(
   lab: Lab,
   step: Step,
-  services: readonly Service[],
+  services: readonly VirtualService[],
   id: string,
   failovers: readonly VrrpFailover[] = [],
 ): readonly Stage[] {
@@ -223,7 +223,12 @@ export function planSurvey(
  * Checks the health of a service's real servers before its first fault, which proves nothing if they are out of service
  * already. Does not apply after a step that takes one out on purpose.
  */
-export function withHealthBaseline(lab: Lab, step: Step, service: Service, stages: readonly Stage[]): readonly Stage[] {
+export function withHealthBaseline(
+  lab: Lab,
+  step: Step,
+  service: VirtualService,
+  stages: readonly Stage[],
+): readonly Stage[] {
   const isAccountedFor = (s: Step) =>
     ('service' in s && s.service === service.name) || optsOut(lab, s) || expectsDown(s, service);
   const baseline = planHealthResults(lab, service);

@@ -1,6 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, getService, getServiceVrrpInstances, splitServiceByMode } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { Action } from '../actions/action.ts';
 import { sendToEveryPort, sendToMissedServers } from '../actions/reach-servers.ts';
@@ -42,7 +42,7 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
   plan: (lab, { service }) => planContract(lab, getService(lab, service)),
 };
 
-function planContract(lab: Lab, service: Service): readonly Stage[] {
+function planContract(lab: Lab, service: VirtualService): readonly Stage[] {
   const domain = findRoutingDomain(lab, service.name);
   const listen = createServerWaitAction(service);
   const converge: Stage = { waitingFor: 'an active director', actions: [createConvergenceAction(service)] };
@@ -76,7 +76,7 @@ function planContract(lab: Lab, service: Service): readonly Stage[] {
   ];
 }
 
-function planTraffic(lab: Lab, service: Service): readonly Stage[] {
+function planTraffic(lab: Lab, service: VirtualService): readonly Stage[] {
   const domain = findRoutingDomain(lab, service.name);
   const send: Action<readonly RequestBatch[]> = {
     name: 'send requests',

@@ -1,6 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { FaultStep } from '../../core/model/step.ts';
 import { predictFailovers, predictWithdrawals } from '../../nodes/faults/failovers.ts';
 import { faultDefinitions } from '../../nodes/faults/index.ts';
@@ -79,7 +79,7 @@ function planInjection(faultCase: FaultCase, outages: readonly Check[]): readonl
       return inject.run(testbed);
     },
   };
-  const isUnlisted = (other: Service) =>
+  const isUnlisted = (other: VirtualService) =>
     other !== service && !step.during.some((e) => e.kind === 'unreachable' && e.service === other.name);
   const recovers = !allowsLastingLoss(faultCase);
   const failsOver = failovers.length + predictWithdrawals(lab, step.fault).length > 0;

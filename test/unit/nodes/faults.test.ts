@@ -7,7 +7,7 @@ import type { FaultKind } from '../../../src/core/model/keywords.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getService } from '../../../src/core/model/lookup.ts';
 import type { LabNode } from '../../../src/core/model/node.ts';
-import type { Service } from '../../../src/core/model/service.ts';
+import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { buildNetemArgs } from '../../../src/deploy/faults/shape.ts';
 import { findSplitBrainInstances, predictFailovers, predictWithdrawals } from '../../../src/nodes/faults/failovers.ts';
@@ -133,9 +133,9 @@ describe('failovers and route withdrawals caused by a fault', () => {
   it('expects a withdrawal on quorum loss only if the director removes every VIP of the domain', () => {
     const testLab = loadBundledLab('dr-ospf6');
     const [ipv6Service, ipv4Service] = testLab.services;
-    const countWithdrawals = (quorum?: Service['quorum']) =>
+    const countWithdrawals = (quorum?: VirtualService['quorum']) =>
       predictWithdrawals(
-        { ...testLab, services: [{ ...ipv6Service, quorum } as Service, ipv4Service as Service] },
+        { ...testLab, services: [{ ...ipv6Service, quorum } as VirtualService, ipv4Service as VirtualService] },
         fault('cut:lb1@lan', testLab),
       ).length;
     expect([
@@ -144,7 +144,7 @@ describe('failovers and route withdrawals caused by a fault', () => {
       countWithdrawals(undefined),
     ]).toEqual([2, 1, 1]);
     // Removing the VIP of one service also removes it for another service that shares it.
-    const sameVipService = { ...ipv6Service, name: 'twin', quorum: undefined } as unknown as Service;
+    const sameVipService = { ...ipv6Service, name: 'twin', quorum: undefined } as unknown as VirtualService;
     const ospf = testLab.ospf.map((d) => (d.family === 6 ? { ...d, services: [...d.services, 'twin'] } : d));
     expect(
       predictWithdrawals(

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getNodeAddresses, getPrimaryClient, requireDefined } from '../../../src/core/model/lookup.ts';
-import type { Service } from '../../../src/core/model/service.ts';
+import type { VirtualService } from '../../../src/core/model/service.ts';
 import { formatEndpoint } from '../../../src/core/net/cidr.ts';
 import type { ClientAddress, Packet } from '../../../src/core/net/packet.ts';
 import type { ClientOption } from '../../../src/nodes/drivers/driver.ts';
@@ -22,7 +22,7 @@ const V4 = loadCatalogueLab('fnat-two-arm');
 const V6 = loadCatalogueLab('fnat-ipv6');
 
 /** Returns the checks of a lab whose directors pass the client address in the given option. */
-function checksWith(lab: Lab, service: Service, option: ClientOption | undefined, traffic?: Traffic) {
+function checksWith(lab: Lab, service: VirtualService, option: ClientOption | undefined, traffic?: Traffic) {
   const original = drivers.ipvs.clientOption;
   Object.assign(drivers.ipvs, { clientOption: () => option });
   try {
@@ -49,12 +49,12 @@ function buildTraffic(
   connections: readonly ConnectionSpec[],
   client: string,
 ): Traffic {
-  const [service] = lab.services as [Service];
+  const [service] = lab.services as [VirtualService];
   const lb = getNode(lab, 'lb');
   const lip = lb.lips[0]?.address ?? '';
   const packets: Packet[] = [];
   const requests = connections.map((connection, i): RequestResult => {
-    const realServer = service.realServers[i % service.realServers.length] as Service['realServers'][number];
+    const realServer = service.realServers[i % service.realServers.length] as VirtualService['realServers'][number];
     const iface = getNode(lab, realServer.node).interfaces[0];
     const common = {
       segment: iface?.segment ?? '',
@@ -152,7 +152,7 @@ function evaluateOption(
   connections: readonly ConnectionSpec[],
   { lab = V4, client = CLIENT, protocol = 'tcp' as 'tcp' | 'udp' } = {},
 ) {
-  const service: Service = { ...(lab.services[0] as Service), protocol };
+  const service: VirtualService = { ...(lab.services[0] as VirtualService), protocol };
   const option = protocol === 'tcp' ? 'toa' : 'uoa';
   const checks = checksWith(lab, service, option, buildTraffic(lab, protocol, connections, client));
   const check = checks.find((c) => c.id.endsWith(`.${option}`)) as Check;
@@ -162,7 +162,7 @@ function evaluateOption(
 
 describe('client address option', () => {
   const ids = (option: ClientOption | undefined, lab = V4) =>
-    checksWith(lab, lab.services[0] as Service, option).map((c) => c.id);
+    checksWith(lab, lab.services[0] as VirtualService, option).map((c) => c.id);
 
   it("is checked only if every director's driver inserts it", () => {
     expect(ids(undefined)).not.toContain('fnat.toa');

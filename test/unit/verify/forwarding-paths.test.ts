@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import type { Service } from '../../../src/core/model/service.ts';
+import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { IcmpPacket, OuterHeader, Packet, TcpPacket } from '../../../src/core/net/packet.ts';
 import type { RequestResult } from '../../../src/verify/analysis/requests.ts';
 import { readTraffic } from '../../../src/verify/analysis/traffic.ts';
@@ -24,7 +24,10 @@ const [CLIENT, VIP, OTHER] = ['10.0.0.9', '10.0.0.100', '10.0.0.77'];
 const { lab, service: dr } = buildPool('scheduler: rr', 'a: 1');
 const { service: tun } = buildPool('scheduler: rr', 'a: 1', 'tun');
 const { service: nat } = buildPool('scheduler: rr', 'a: 1', 'nat');
-const local: Service = { ...dr, realServers: dr.realServers.map((r) => ({ ...r, node: 'lb', address: '10.0.0.1' })) };
+const local: VirtualService = {
+  ...dr,
+  realServers: dr.realServers.map((r) => ({ ...r, node: 'lb', address: '10.0.0.1' })),
+};
 const outer: OuterHeader = { kind: 'ipip', src: '10.0.0.1', dst: '10.0.0.2', ttl: 60, length: 80 };
 type Fields = Partial<TcpPacket>;
 
@@ -35,7 +38,7 @@ const reply = (from: string, to: string, fields: Fields = {}) =>
 const [request, forwarded] = [syn('client', 'lb'), syn('lb', 'a')];
 
 /** Returns a function that evaluates a check against the packets of a batch. */
-function createEvaluator(id: string, service: Service, variant = lab, batch = buildServedBatch('a')) {
+function createEvaluator(id: string, service: VirtualService, variant = lab, batch = buildServedBatch('a')) {
   const checks = buildModeChecks(variant, service, (r) => readTraffic(r, service, [batch])).filter((c) => c.id === id);
   return (...packets: Packet[]) => evaluateFirstCheck(variant, { checks }, [], packets);
 }
@@ -166,7 +169,7 @@ it('replies of DR when the director is the gateway of one server', () => {
 
 it('judges each mode of a service by the connections to its own servers', () => {
   const { service } = buildPool('scheduler: rr', 'a: 1, b: 1, c: 1');
-  const mixed: Service = {
+  const mixed: VirtualService = {
     ...service,
     realServers: service.realServers.map((r) => (r.node === 'a' ? r : { ...r, mode: 'tun' })),
   };

@@ -3,7 +3,7 @@ import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { getNode, getNodeMacs, getService } from '../../../src/core/model/lookup.ts';
-import type { Service } from '../../../src/core/model/service.ts';
+import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
 import type { TableService } from '../../../src/nodes/drivers/service-table.ts';
@@ -138,7 +138,7 @@ describe('ha_suspend', () => {
   });
 
   it('leaves a backup with its previous real servers, or none with alpha', () => {
-    const evaluate = (service: Service) =>
+    const evaluate = (service: VirtualService) =>
       buildTableChecks(lab, service, 0)
         .find((c) => c.id === 'table.servers')
         ?.evaluate(record());
@@ -147,7 +147,7 @@ describe('ha_suspend', () => {
     expect(evaluate(unsuspended)).toMatchObject({ verdict: 'failed' });
     const kill = parseFault('kill:lb1', lab);
     if (!kill.ok) throw new Error('no fault');
-    const budget = (service: Service) =>
+    const budget = (service: VirtualService) =>
       getOutageBudget(lab, service, kill.value, predictFailovers(lab, kill.value))?.description;
     expect(budget(web)).not.toMatch(/alpha/);
     expect(budget({ ...unsuspended, alpha: true })).not.toMatch(/alpha/);

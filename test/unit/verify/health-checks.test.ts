@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { HealthCheck, HealthProbe } from '../../../src/core/model/health.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getService, requireDefined } from '../../../src/core/model/lookup.ts';
-import type { Service } from '../../../src/core/model/service.ts';
+import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { Packet, TcpPacket } from '../../../src/core/net/packet.ts';
 import { buildHealthTrafficChecks } from '../../../src/verify/checks/health/health.ts';
 import { parseDnsQuestion } from '../../../src/verify/checks/health/health-packets.ts';
@@ -38,11 +38,11 @@ const single = withNode(pair, 'lb2', { kind: 'host' });
 const web = getService(pair, 'web');
 const [DIRECTOR, SERVER, OTHER] = ['10.0.0.1', '10.0.0.3', '10.0.0.77'];
 
-const withHealth = (fields: Partial<HealthCheck>): Service => ({
+const withHealth = (fields: Partial<HealthCheck>): VirtualService => ({
   ...web,
   health: { ...requireDefined(web.health, 'health'), ...fields },
 });
-const withService = (lab: Lab, ...services: Service[]): Lab => ({ ...lab, services });
+const withService = (lab: Lab, ...services: VirtualService[]): Lab => ({ ...lab, services });
 const withServer = (fields: object, service = web) => ({
   ...service,
   realServers: service.realServers.map((r) => ({ ...r, ...fields })),
@@ -63,7 +63,7 @@ describe('health.check', () => {
       ack: true,
       ...fields,
     });
-  const run = (service: Service, packets: Packet[], lab = withService(single, service), nowMs = 1000) =>
+  const run = (service: VirtualService, packets: Packet[], lab = withService(single, service), nowMs = 1000) =>
     evaluateCheck(
       requireDefined(buildHealthTrafficChecks(lab, service)[0], 'check'),
       buildRecording(lab, { packets, nowMs }),
@@ -157,7 +157,7 @@ vrrp:
   });
 
   it('needs a suspended backup to be silent for an interval', () => {
-    const service: Service = { ...web, suspends: 'checks' };
+    const service: VirtualService = { ...web, suspends: 'checks' };
     const advert = vrrpPacket(1, { ...getHopMacs(pair, 'lb1', 'c'), src: DIRECTOR });
     const backup = sent({ ...getHopMacs(pair, 'lb2', 'rs'), src: '10.0.0.2' });
     const at = (nowMs: number, ...packets: Packet[]) => run(service, [sent(), reply(), ...packets], pair, nowMs);
@@ -173,7 +173,7 @@ vrrp:
       { kind: 'ping' },
       { kind: 'http', pages: [{ path: '/', host: 'a' }] },
     ];
-    const visible: Service[] = [...probes.map((probe) => withHealth({ probe })), { ...web, suspends: 'checks' }];
+    const visible: VirtualService[] = [...probes.map((probe) => withHealth({ probe })), { ...web, suspends: 'checks' }];
     expect(visible.flatMap((s) => buildHealthTrafficChecks(pair, s)).map(describePlannedCheck)).toMatchSnapshot();
     const hidden = [withHealth({ probe: { kind: 'custom', pages: 0 } }), withServer({ node: 'lb1' })];
     expect(hidden.flatMap((service) => buildHealthTrafficChecks(single, service))).toEqual([]);
@@ -230,7 +230,7 @@ it('health.result considers every director', () => {
 
 it('health.removed reports the worst director', () => {
   const stop = actionEntry('inject stop:rs/nginx', { startUs: 1e6, endUs: 1e6 }, 1000);
-  const run = (service: Service, ...tables: RecordingEntry[]) => {
+  const run = (service: VirtualService, ...tables: RecordingEntry[]) => {
     const lab = withService(pair, service);
     return evaluateCheck(getPlannedCheck(lab, 'health.removed'), buildRecording(lab, { entries: [stop, ...tables] }));
   };

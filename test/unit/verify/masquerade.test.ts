@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getPrimaryClient } from '../../../src/core/model/lookup.ts';
-import type { Service } from '../../../src/core/model/service.ts';
+import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { Traffic, TransportPacket } from '../../../src/verify/analysis/traffic.ts';
 import { buildModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
 import { collectLabErrors } from '../../support/lab-fixtures.ts';
@@ -14,11 +14,11 @@ function loadBundledLab(name: string): Lab {
   return result.value;
 }
 const LAB = loadBundledLab('nat-masquerade');
-const [SERVICE] = LAB.services as [Service];
+const [SERVICE] = LAB.services as [VirtualService];
 
 /** Builds the packets of a connection that reaches a real server from `sourceAddress`, including the reply. */
 function connection(n: number, sourceAddress: string, options: { isHealthCheck?: true } = {}): TransportPacket[] {
-  const realServer = SERVICE.realServers[n % 2] as Service['realServers'][number];
+  const realServer = SERVICE.realServers[n % 2] as VirtualService['realServers'][number];
   const mac = (node: string, segment: string) =>
     getNode(LAB, node).interfaces.find((i) => i.segment === segment)?.mac ?? '';
   const segment = (s: string, from: string, to: string) => ({ segment: s, srcMac: mac(from, s), dstMac: mac(to, s) });

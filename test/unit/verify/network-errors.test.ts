@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import type { Service } from '../../../src/core/model/service.ts';
+import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { IcmpPacket, Packet, SctpPacket, TcpPacket } from '../../../src/core/net/packet.ts';
 import {
   buildErrorPacketsCheck,
@@ -38,7 +38,7 @@ const icmp = (family: 4 | 6, type: number, fields: Partial<IcmpPacket> = {}): Pa
   ...fields,
 });
 /** Changes the tested service, and adds another one. */
-const withServices = (tested: Partial<Service>, other: Partial<Service> = {}): Lab => ({
+const withServices = (tested: Partial<VirtualService>, other: Partial<VirtualService> = {}): Lab => ({
   ...lab,
   services: [
     { ...web, ...tested },

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getService } from '../../../src/core/model/lookup.ts';
-import type { Service } from '../../../src/core/model/service.ts';
+import type { VirtualService } from '../../../src/core/model/service.ts';
 import { buildAvailabilityCheck, type WatchedService } from '../../../src/verify/checks/availability.ts';
 import {
   findProbePause,
@@ -65,7 +65,7 @@ describe('a recovery', () => {
     ).toBe(expected),
   );
 
-  it.each<[string, Partial<Service>, number[], number]>([
+  it.each<[string, Partial<VirtualService>, number[], number]>([
     ['round-robin ignores weights', {}, [1, 3], 14],
     ['the smallest weight counts', { scheduler: 'wrr' }, [1, 3], 33],
     ['a drained server does not', { scheduler: 'wrr' }, [1, 0], 1],

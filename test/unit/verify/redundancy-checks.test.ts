@@ -5,7 +5,7 @@ import type { HealthCheck, HealthProbe } from '../../../src/core/model/health.ts
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getRoutingDomains, getService, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { LabNode } from '../../../src/core/model/node.ts';
-import type { Service } from '../../../src/core/model/service.ts';
+import type { VirtualService } from '../../../src/core/model/service.ts';
 import { formatMs } from '../../../src/core/net/duration.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { predictFailovers, predictWithdrawals, type Withdrawal } from '../../../src/nodes/faults/failovers.ts';
@@ -483,7 +483,7 @@ describe('budgets', () => {
   });
 
   it('of a UDP flow grow only if it stays on a removed server', () => {
-    const udp: Service = { ...web, protocol: 'udp', health };
+    const udp: VirtualService = { ...web, protocol: 'udp', health };
     const expire = (variant: Lab, name: string) =>
       withNode(variant, name, { sysctls: { 'net.ipv4.vs.expire_nodest_conn': '1' } });
     const expiring = expire(expire(lab, 'lb1'), 'lb2');

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Service } from '../../../src/core/model/service.ts';
+import type { VirtualService } from '../../../src/core/model/service.ts';
 import { wasServerReached } from '../../../src/verify/analysis/connection-attribution.ts';
 import type { RequestBatch } from '../../../src/verify/analysis/requests.ts';
 import { explainFailedRequests, parseRequests } from '../../../src/verify/analysis/requests.ts';
@@ -14,7 +14,7 @@ import { tcpPacket } from '../../support/recording.ts';
 import { buildPool, buildServedBatch, getHopMacs } from '../../support/scheduling.ts';
 
 const { lab, service: web } = buildPool('scheduler: rr', 'a: 1, b: 1', 'nat');
-const withServers = (...servers: object[]): Service => ({
+const withServers = (...servers: object[]): VirtualService => ({
   ...web,
   realServers: web.realServers.map((r, i) => ({ ...r, ...servers[i] })),
 });
@@ -92,7 +92,7 @@ it.each([
   expect(buildReachabilityCheck(lab, service, () => expect.unreachable()).expected).toBe(expected);
 });
 
-it.each<[string, Service, boolean]>([
+it.each<[string, VirtualService, boolean]>([
   ['a short wrr cycle', { ...web, scheduler: 'wrr' }, true],
   ['a long wrr cycle', { ...withServers({ weight: 999 }), scheduler: 'wrr' }, false],
   ['a connection limit', withServers({ limit: { upper: 1 } }), false],

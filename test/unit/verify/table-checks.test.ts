@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getService, requireDefined } from '../../../src/core/model/lookup.ts';
-import type { Service } from '../../../src/core/model/service.ts';
+import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { ServiceTable, TableRealServer, TableService } from '../../../src/nodes/drivers/service-table.ts';
 import { findRealServer, getServerWeights } from '../../../src/verify/analysis/tables.ts';
 import { buildTableChecks } from '../../../src/verify/checks/configuration/table.ts';
@@ -14,7 +14,7 @@ const web = getService(lab, 'web');
 const EMPTY = { services: [] };
 const row = (fields: Partial<TableRealServer> = {}) => webTable([serverRow(3, fields)]);
 const entry = (fields: Partial<TableService>) => webTable([serverRow(3)], fields);
-const withServer = (fields: object): Service => ({
+const withServer = (fields: object): VirtualService => ({
   ...web,
   realServers: web.realServers.map((r) => ({ ...r, ...fields })),
 });
@@ -61,7 +61,7 @@ it('compares the properties of an entry', () => {
 });
 
 it('table.services ignores only services that may come and go', () => {
-  const other: Service = { ...web, name: 'other', port: 81 };
+  const other: VirtualService = { ...web, name: 'other', port: 81 };
   const both = { services: [...row().services, ...entry({ port: 81 }).services] };
   const [contract, command] = lab.scenario;
   const steps = { web: contract, run: command, other: { ...contract, service: 'other' } };

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Service } from '../../../src/core/model/service.ts';
+import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { TableService } from '../../../src/nodes/drivers/service-table.ts';
 import { planTableEntryChecks } from '../../../src/verify/checks/scheduling/table-entry.ts';
 import { evaluateFirstCheck, expectVerdicts, USER_FILE, withNode } from '../../support/check-cases.ts';
@@ -8,8 +8,8 @@ import { serverRow, webTable } from '../../support/state-fixtures.ts';
 
 const { lab, service } = buildPool('persistence: 60s');
 const manual = withNode(lab, 'lb', { manual: true });
-const marked: Service = { ...service, entry: { kind: 'mark', mark: 7 } };
-const allPorts: Service = { ...service, entry: { kind: 'ports', requestPorts: [80, 81] } };
+const marked: VirtualService = { ...service, entry: { kind: 'mark', mark: 7 } };
+const allPorts: VirtualService = { ...service, entry: { kind: 'ports', requestPorts: [80, 81] } };
 const { persistence: _, ...notPersistent } = allPorts;
 
 it.each([

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import type { Service } from '../../../src/core/model/service.ts';
+import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { Packet, TcpPacket } from '../../../src/core/net/packet.ts';
 import {
   findClientReplies,
@@ -24,14 +24,14 @@ const reply = (from: string, to: string, fields: Partial<TcpPacket> = {}) =>
   syn(from, to, { src: web.vip, srcPort: 80, dst: CLIENT, dstPort: 40_000, ack: true, ...fields });
 
 describe('completing requests from the capture', () => {
-  const syslog: Service = { ...web, protocol: 'udp', app: 'syslog' };
+  const syslog: VirtualService = { ...web, protocol: 'udp', app: 'syslog' };
   const datagram = (from: string, to: string, text: string): Packet => ({
     ...syn(from, to, { payload: Buffer.from(text) }),
     kind: 'udp',
   });
   const receipt = (text: string): Packet => ({ ...syn('a', 'lb', { payload: Buffer.from(text) }), kind: 'receipt' });
   const sent = [datagram('client', 'lb', '1'), datagram('lb', 'a', '1'), datagram('client', 'lb', '2')];
-  const read = (service: Service, packets: Packet[], batch = buildServedBatch('cc')) =>
+  const read = (service: VirtualService, packets: Packet[], batch = buildServedBatch('cc')) =>
     readRequests(buildRecording(lab, { packets }), service, batch);
 
   it.each([

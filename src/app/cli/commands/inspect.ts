@@ -1,7 +1,7 @@
 import { LABEL } from '../../../core/model/docker-labels.ts';
 import { getDirectors } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import type { VrrpInstance } from '../../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import type { VrrpPacket } from '../../../core/net/packet.ts';
@@ -253,7 +253,7 @@ async function inspectRunningNode(
     admin && tryRead(admin.readTable(), unreadable),
   ]);
   const addresses = assigned ?? [];
-  const isMasterFor = (s: Service) => {
+  const isMasterFor = (s: VirtualService) => {
     const instance = instances.find((h) => h.vrrp.services.includes(s.name));
     return instance ? instance.masters.some((m) => m.node === node.name) : includesAddress(addresses, s.vip);
   };

@@ -1,5 +1,5 @@
 import { getForwardingMode, getPreferredMasters } from '../../../core/model/lookup.ts';
-import type { RealServer, Service } from '../../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
@@ -140,7 +140,7 @@ function compareServices({ lab, configs }: LintSubject): readonly LintFinding[] 
 }
 
 /** Describes how a virtual_server differs from the service in the lab file. */
-function describeServiceDifferences(configured: VirtualServerConfig, service: Service): readonly string[] {
+function describeServiceDifferences(configured: VirtualServerConfig, service: VirtualService): readonly string[] {
   const { scheduler, persistence } = service;
   // Real server ports matter only if the director rewrites ports.
   const byPort = service.entry === undefined && modes[service.mode].mapsPorts;
@@ -169,7 +169,7 @@ function describeServiceDifferences(configured: VirtualServerConfig, service: Se
 /** Finds health and quorum options in the lab file that the configuration does not match. */
 function compareHealthOptions(
   configured: VirtualServerConfig,
-  { health, quorum, alpha, omega, sorry }: Service,
+  { health, quorum, alpha, omega, sorry }: VirtualService,
 ): readonly string[] {
   if (!health) return [];
   const weight = configured.quorum?.weight ?? 1;
@@ -189,7 +189,7 @@ function compareHealthOptions(
 }
 
 /** Returns how the flags of a service differ. */
-function compareFlags(configured: VirtualServerConfig, service: Service): readonly string[] {
+function compareFlags(configured: VirtualServerConfig, service: VirtualService): readonly string[] {
   const settings = [
     [`${service.scheduler}-port`, service.hashesPort, configured.hashesPort],
     [`${service.scheduler}-fallback`, service.fallsBack === true, configured.fallsBack],
@@ -201,7 +201,10 @@ function compareFlags(configured: VirtualServerConfig, service: Service): readon
 }
 
 /** Reports a configuration whose first checks start later than the lab file declares. */
-function compareWarmup({ realServers, intervalMs }: VirtualServerConfig, { health }: Service): readonly string[] {
+function compareWarmup(
+  { realServers, intervalMs }: VirtualServerConfig,
+  { health }: VirtualService,
+): readonly string[] {
   if (!health) return [];
   const warmupMs = Math.max(
     0,
@@ -216,7 +219,7 @@ function compareWarmup({ realServers, intervalMs }: VirtualServerConfig, { healt
 /** Reports a configuration that detects a failed real server later than the lab file declares, or never. */
 function compareDetectionTime(
   { realServers, intervalMs }: VirtualServerConfig,
-  { health }: Service,
+  { health }: VirtualService,
 ): readonly string[] {
   if (!health) return [];
   const expectedMs = getSilentServerBudget(health).ms;
@@ -234,7 +237,7 @@ function compareRealServer(
   name: string,
   configured: RealServerConfig | undefined,
   realServer: RealServer,
-  service: Service,
+  service: VirtualService,
 ): readonly string[] {
   if (!configured) return [];
   const mode = getForwardingMode(service, realServer);

@@ -10,7 +10,7 @@ import {
   getSchedulableServers,
   remapsOthersWhenDrained,
 } from '../../../core/model/scheduling.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { matchesLabService } from '../../keepalived/custom-configs.ts';
 import { type LintRule, type LintSubject, locateKey } from '../rule.ts';
 import { getUpstreamDirectors } from '../upstream-keepalived.ts';
@@ -130,7 +130,7 @@ export const mhWeightsRule: LintRule = {
 };
 
 /** Explains why the directors of an sh service may have added its real servers in different orders. */
-function explainOrderMismatch({ lab, configs }: LintSubject, service: Service): string | undefined {
+function explainOrderMismatch({ lab, configs }: LintSubject, service: VirtualService): string | undefined {
   const directors = getUpstreamDirectors(lab);
   const orders = directors.flatMap(({ name }) => {
     const servers = configs.has(name)

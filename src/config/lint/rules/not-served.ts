@@ -1,7 +1,7 @@
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getHealthCheckPort, getNode, getRealServerName, getRealServerPorts } from '../../../core/model/lookup.ts';
-import type { RealServer, Service } from '../../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { matchesLabService } from '../../keepalived/custom-configs.ts';
 import { findLastStatement } from '../../keepalived/statements.ts';
@@ -33,7 +33,7 @@ function runsOnlyBuiltInServers(lab: Lab, { node }: RealServer): boolean {
 /** Finds a health check on a port that no built-in server listens on. */
 function findUnservedCheckPort(
   lab: Lab,
-  { name, health }: Service,
+  { name, health }: VirtualService,
   builtInServers: readonly RealServer[],
 ): readonly LintFinding[] {
   const { port } = health ?? {};
@@ -53,7 +53,7 @@ function findUnservedCheckPort(
 /** Finds each connect_port in a custom keepalived.conf that no built-in server listens on. */
 function findUnservedConnectPorts(
   { lab, configs }: Pick<LintSubject, 'lab' | 'configs'>,
-  service: Service,
+  service: VirtualService,
   builtInServers: readonly RealServer[],
 ): readonly LintFinding[] {
   const configured = [...configs.values()].flatMap(({ services }) =>
@@ -76,7 +76,7 @@ function findUnservedConnectPorts(
 /** Finds a health check that expects a status the built-in web servers never return. */
 function findStatusMismatch(
   lab: Lab,
-  { name, health }: Service,
+  { name, health }: VirtualService,
   builtInServers: readonly RealServer[],
 ): readonly LintFinding[] {
   const probe = health?.probe;
@@ -105,7 +105,7 @@ function listensOn(lab: Lab, { node }: RealServer, port: number): boolean {
 }
 
 /** Finds an app that needs a custom server which no script starts. */
-function findUnstartedServer(service: Service, builtInServers: readonly RealServer[]): readonly LintFinding[] {
+function findUnstartedServer(service: VirtualService, builtInServers: readonly RealServer[]): readonly LintFinding[] {
   if (getServiceApp(service).program !== undefined || builtInServers.length === 0) return [];
   return [
     {

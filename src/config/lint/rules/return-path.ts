@@ -12,14 +12,14 @@ import {
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { findDirectorsOnPath, findReturnPathDirectors, getClientSourceAddress } from '../../../core/model/routing.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { getForwardingPath, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
 import { buildNodeConfig } from '../../../nodes/provision/build-node-config.ts';
 import { type LintFinding, type LintRule, locateKey, locateValue } from '../rule.ts';
 
 /** The path from a real server to a client's source address, on which a director must translate replies. */
 interface ReturnPath {
-  readonly service: Service;
+  readonly service: VirtualService;
   readonly realServer: LabNode;
   readonly client: string;
   readonly to: string;

@@ -1,6 +1,6 @@
 import type { HealthTimers } from '../../../core/model/health.ts';
 import { findVrrpInstanceByAddress } from '../../../core/model/lookup.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { describeMasterDownInterval, masterDownIntervalMs } from '../../../core/model/vrrp-timers.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getSilentServerBudget } from '../../../nodes/faults/health-budget.ts';
@@ -35,7 +35,7 @@ export const slowHealthRule: LintRule = {
  * Returns a service's health check timers from the lab file, or else from the first check in each custom configuration.
  */
 function getCheckTimers(
-  { name, health, vip, port, protocol }: Service,
+  { name, health, vip, port, protocol }: VirtualService,
   configs: LintSubject['configs'],
 ): readonly { readonly location: LintLocation; readonly timers: HealthTimers }[] {
   // A UDP check never detects an unresponsive server; see `deadHostUndetectedRule`.

@@ -1,7 +1,7 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import { getAddressFamily, splitServiceByMode } from '../../../core/model/lookup.ts';
 import { getSegmentMtu } from '../../../core/model/mtu.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { buildWalkthroughsByMode, type PathLeg } from '../../../nodes/paths/packet-path.ts';
 import { type LintRule, locateKey } from '../rule.ts';
@@ -48,6 +48,6 @@ export const tunnelMtuRule: LintRule = {
       }),
 };
 
-function isTunnelled({ mode }: Pick<Service, 'mode'>): boolean {
+function isTunnelled({ mode }: Pick<VirtualService, 'mode'>): boolean {
   return modes[mode].forwardingPath.outer !== 'none';
 }

@@ -1,6 +1,6 @@
 import { isIpvsSysctlEnabled } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { getPossibleSuccessors, predictFailovers } from '../../../nodes/faults/failovers.ts';
 import { type LintFinding, type LintRule, locateKey } from '../rule.ts';
 
@@ -8,7 +8,7 @@ import { type LintFinding, type LintRule, locateKey } from '../rule.ts';
 const DETERMINISTIC_SCHEDULERS = ['sh', 'mh'];
 
 /** Returns whether a director can forward connections it has no entry for. Assumed true with a custom configuration. */
-function canAdoptConnections(director: LabNode, service: Service): boolean {
+function canAdoptConnections(director: LabNode, service: VirtualService): boolean {
   if (director.setup !== undefined || director.keepalived !== undefined || director.manual) return true;
   // IPVS schedules any unknown datagram, but by default only SYN packets for TCP.
   const schedulesMidFlow = service.protocol === 'udp' || isIpvsSysctlEnabled(director, 'sloppy_tcp');

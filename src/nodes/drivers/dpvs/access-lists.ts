@@ -1,4 +1,4 @@
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import type { AccessLists } from '../driver.ts';
 import { splitEndpoint } from '../ipvsadm.ts';
 
@@ -12,7 +12,10 @@ function parseIpsets(output: string): ReadonlyMap<string, readonly string[]> {
 }
 
 /** Reads a service's lists from the output of `ipvsadm -B`, `ipvsadm -W` and `dpip ipset list`. */
-export function parseAccessLists(service: Service, [deny = '', allow = '', sets = '']: readonly string[]): AccessLists {
+export function parseAccessLists(
+  service: VirtualService,
+  [deny = '', allow = '', sets = '']: readonly string[],
+): AccessLists {
   const ipsets = parseIpsets(sets);
   const parseList = (output: string) =>
     [...output.matchAll(/^(TCP|UDP|SCTP) +(\S+) +(\S+)/gm)].flatMap(([, protocol = '', endpoint = '', entry = '']) => {

@@ -2,7 +2,7 @@ import { addsAddressWithDpip } from '../../../core/model/dpip.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getAddressFamily, getForwardingMode, getServiceLips } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { RealServer, Service } from '../../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { formatEndpoint, formatNetmask } from '../../../core/net/cidr.ts';
 import { scriptCommand } from '../../../core/util/shell.ts';
@@ -23,7 +23,7 @@ const IGNORE_ERRORS = '-';
 const ACCESS_LIST_ARGS = { deny: { command: '-U', option: '-k' }, allow: { command: '-O', option: '-2' } };
 
 /** Returns the ipvsadm arguments that identify a service. */
-function toServiceArgs({ protocol, vip, port }: Service): Command {
+function toServiceArgs({ protocol, vip, port }: VirtualService): Command {
   return [{ tcp: '-t', udp: '-u', sctp: '--sctp-service' }[protocol], formatEndpoint(vip, port)];
 }
 
@@ -33,7 +33,7 @@ function toServiceArgs({ protocol, vip, port }: Service): Command {
  */
 export function buildDpvsServerCommand(
   action: '-a' | '-e' | '-d',
-  service: Service,
+  service: VirtualService,
   realServer: RealServer,
   weight?: number,
 ): Command {
@@ -56,7 +56,7 @@ export function buildDpvsServerCommand(
 }
 
 /** Builds the commands that add a service, its real servers and its LIPs, following the DPVS tutorial. */
-function buildServiceCommands(lab: Lab, node: LabNode, service: Service): readonly Command[] {
+function buildServiceCommands(lab: Lab, node: LabNode, service: VirtualService): readonly Command[] {
   const { scheduler, persistence, vip, realServers } = service;
   const lips = modes[service.mode].needsLips ? getServiceLips(node, service) : [];
   return [

@@ -1,7 +1,7 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import { getNodeVrrpInstances, getServiceLips, getVrrpMember } from '../../../core/model/lookup.ts';
 import type { LabNode, Lip } from '../../../core/model/node.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import type { VrrpInstance } from '../../../core/model/vrrp.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { scriptCommand } from '../../../core/util/shell.ts';
@@ -48,7 +48,7 @@ function buildSnatPoolScript(lab: Lab, node: LabNode, instance: VrrpInstance): K
 /** The keyword with which a `virtual_server` refers to each kind of address group. */
 const ACCESS_GROUP_KEYWORDS = { deny: 'daddr_group_name', allow: 'waddr_group_name' };
 
-function listAccessGroups(lab: Lab, service: Service) {
+function listAccessGroups(lab: Lab, service: VirtualService) {
   return ACCESS_LISTS.filter((list) => service[list]).map((list) => {
     const name = getAccessListName(lab, service, list);
     const block: ConfigBlock = [`${list}_address_group ${name}`, listAccessEntries(lab, service, list)];
@@ -57,7 +57,7 @@ function listAccessGroups(lab: Lab, service: Service) {
 }
 
 /** Returns a service's `virtual_server_group` name, such as `192.168.100.254-80`. */
-function getServerGroupName({ vip, port, protocol }: Service): string {
+function getServerGroupName({ vip, port, protocol }: VirtualService): string {
   return `${vip}-${port}${protocol === 'tcp' ? '' : `-${protocol}`}`;
 }
 

@@ -1,7 +1,7 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import { getNodeAddresses, getNodeVrrpInstances, getServiceLips } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { formatEndpoint, toNetworkCidr } from '../../../core/net/cidr.ts';
 import { planDpvsNetwork } from './network.ts';
@@ -65,13 +65,13 @@ export function findNetworkDifferences(lab: Lab, node: LabNode, listings: readon
 function describeLipDifferences(lab: Lab, node: LabNode, actualLips: readonly ServiceLips[]): readonly string[] {
   const formatLips = (addresses: readonly string[]) => [...new Set(addresses)].sort().join(', ') || 'none';
   const unmatched = new Set(actualLips);
-  const claimEntry = ({ vip, port }: Service, lips?: string) => {
+  const claimEntry = ({ vip, port }: VirtualService, lips?: string) => {
     const candidates = [...unmatched].filter((s) => s.address === vip && s.port === port);
     const entry = candidates.find((s) => lips === undefined || formatLips(s.lips) === lips);
     if (entry) unmatched.delete(entry);
     return entry;
   };
-  const formatExpected = (service: Service) =>
+  const formatExpected = (service: VirtualService) =>
     formatLips(modes[service.mode].needsLips ? getServiceLips(node, service).map((lip) => lip.address) : []);
   return lab.services
     .filter((service) => !claimEntry(service, formatExpected(service)) && modes[service.mode].needsLips)

@@ -9,7 +9,7 @@ import {
   requireDefined,
 } from '../../../core/model/lookup.ts';
 import type { Device, LabNode, Route } from '../../../core/model/node.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { isInNetwork, toNetworkCidr } from '../../../core/net/cidr.ts';
 import { LATE_SETUP_FILES } from '../../base/node-config.ts';
@@ -84,7 +84,7 @@ function buildKniRoute({ address, port }: { readonly address: string; readonly p
 }
 
 /** Returns the port for a VIP: the one on its subnet, or else the one facing the OSPF router. */
-function findVipPort(lab: Lab, node: LabNode, service: Service): string {
+function findVipPort(lab: Lab, node: LabNode, service: VirtualService): string {
   const announced = findRoutingDomain(lab, service.name)?.segments ?? [];
   const link = findSubnetLink(node, service.vip) ?? node.interfaces.find((iface) => announced.includes(iface.segment));
   return getDpvsPort(node, link ?? requireDefined(node.interfaces[0], `interface of ${node.name}`));

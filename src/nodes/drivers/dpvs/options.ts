@@ -1,6 +1,6 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import { getAddressFamily } from '../../../core/model/lookup.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 
 /** How each of DPVS's tools spells an option of a service. */
 interface ServiceOption {
@@ -13,7 +13,7 @@ interface ServiceOption {
 }
 
 /** Returns the options of a service, in the order in which ipvsadm lists them (print_service_entry in ipvsadm.c). */
-export function listServiceOptions(service: Service): readonly ServiceOption[] {
+export function listServiceOptions(service: VirtualService): readonly ServiceOption[] {
   const { ops, synproxy, establishedTimeoutMs, proxyProtocol, expiresQuiescent, passiveHealth } = service;
   const seconds = String((establishedTimeoutMs ?? 0) / 1000);
   const options: readonly (ServiceOption | false | undefined)[] = [
@@ -43,16 +43,16 @@ export const ACCESS_LISTS = ['deny', 'allow'] as const;
 type AccessList = (typeof ACCESS_LISTS)[number];
 
 /** Returns the name of the ipset and of keepalived's address group for a list. A service's name could be too long. */
-export function getAccessListName({ services }: Lab, { name }: Service, list: AccessList): string {
+export function getAccessListName({ services }: Lab, { name }: VirtualService, list: AccessList): string {
   return `${list}${services.findIndex((s) => s.name === name) + 1}`;
 }
 
-function listNetworks(service: Service, list: AccessList): readonly string[] {
+function listNetworks(service: VirtualService, list: AccessList): readonly string[] {
   return (service[list] ?? []).filter((entry) => entry.includes('/'));
 }
 
 /** Returns the entries of a list as DPVS takes them: single addresses, and one ipset with all the networks. */
-export function listAccessEntries(lab: Lab, service: Service, list: AccessList): readonly string[] {
+export function listAccessEntries(lab: Lab, service: VirtualService, list: AccessList): readonly string[] {
   const networks = listNetworks(service, list);
   return [
     ...(service[list] ?? []).filter((entry) => !networks.includes(entry)),
@@ -60,7 +60,7 @@ export function listAccessEntries(lab: Lab, service: Service, list: AccessList):
   ];
 }
 
-export function buildIpsetCommands(lab: Lab, service: Service): readonly (readonly string[])[] {
+export function buildIpsetCommands(lab: Lab, service: VirtualService): readonly (readonly string[])[] {
   return ACCESS_LISTS.flatMap((list) => {
     const name = getAccessListName(lab, service, list);
     const additions = listNetworks(service, list).map((network) => ['dpip', 'ipset', 'add', name, network]);

@@ -9,14 +9,14 @@ import {
   type Link,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import type { DriverLabView } from '../driver.ts';
 import { getBonds, isVirtio } from './ports.ts';
 
 /** Returns whether the kernel has the node's addresses. VRRP, health checks and routing daemons need them there. */
 export function kernelHasAddresses(lab: DriverLabView, node: LabNode): boolean {
-  const needsKernel = (service: Service) =>
+  const needsKernel = (service: VirtualService) =>
     node.keepalived !== undefined ||
     isManagedByKeepalived(lab, service) ||
     findRoutingDomain(lab, service.name) !== undefined;
@@ -45,11 +45,11 @@ export function getKernelLinks(lab: DriverLabView, node: LabNode): readonly Link
 }
 
 /** keepalived configures a service if it has a floating VIP, a health check, a quorum or a sorry server. */
-export function isManagedByKeepalived(lab: DriverLabView, { vip, health, quorum, sorry }: Service): boolean {
+export function isManagedByKeepalived(lab: DriverLabView, { vip, health, quorum, sorry }: VirtualService): boolean {
   return (findVrrpInstanceByAddress(lab, vip) ?? health ?? quorum ?? sorry) !== undefined;
 }
 
 /** Returns the services that keepalived sets up. */
-export function getKeepalivedServices(lab: DriverLabView): readonly Service[] {
+export function getKeepalivedServices(lab: DriverLabView): readonly VirtualService[] {
   return lab.services.filter((s) => isManagedByKeepalived(lab, s));
 }

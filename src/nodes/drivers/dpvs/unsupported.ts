@@ -7,7 +7,7 @@ import {
   hasAddress,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { getDirectorSnatRules } from '../../../core/model/snat.ts';
 import type { VrrpInstance } from '../../../core/model/vrrp.ts';
 import { modes } from '../../../core/modes/index.ts';
@@ -19,7 +19,7 @@ import { isManagedByKeepalived, kernelHasAddresses } from './scope.ts';
 import { findConflictingSnatRules } from './snat.ts';
 
 /** Reports combinations of address families that DPVS cannot translate. */
-function checkAddressFamilies({ mode, vip, realServers }: Service): readonly UnsupportedServiceFeature[] {
+function checkAddressFamilies({ mode, vip, realServers }: VirtualService): readonly UnsupportedServiceFeature[] {
   const [vipFamily, serverFamily] = [getAddressFamily(vip), ...realServers.map((r) => getAddressFamily(r.address))];
   if (serverFamily === undefined || vipFamily === serverFamily) return [];
   if (vipFamily === 4)
@@ -30,7 +30,7 @@ function checkAddressFamilies({ mode, vip, realServers }: Service): readonly Uns
 }
 
 /** Returns the features of a service that DPVS does not support. */
-export function validateDpvsService(service: Service): readonly UnsupportedServiceFeature[] {
+export function validateDpvsService(service: VirtualService): readonly UnsupportedServiceFeature[] {
   const { entry, tunnel, health, suspends, fallsBack, hashesPort, mode, protocol, proxyProtocol } = service;
   const needsTcp = `DPVS supports this only for TCP, and the service uses ${protocol}`;
   const conflicts: readonly (readonly [unknown, UnsupportedServiceFeature['key'], string])[] = [

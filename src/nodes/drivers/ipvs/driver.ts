@@ -13,7 +13,7 @@ import {
   splitServiceByMode,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { RealServer, Service } from '../../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { getDirectorSnatRules } from '../../../core/model/snat.ts';
 import { describeMatchingModes, modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
@@ -77,7 +77,12 @@ import { configureIpvlan, configureVmac } from './vmac.ts';
 /** Separates the sections of a script's output. */
 const MARKER = '--lvslab--';
 /** Builds the ipvsadm command that adds, edits or deletes a real server. Adding and editing need a weight. */
-function buildServerCommand(action: string, service: Service, realServer: RealServer, weight?: number): string[] {
+function buildServerCommand(
+  action: string,
+  service: VirtualService,
+  realServer: RealServer,
+  weight?: number,
+): string[] {
   const baseCommand = [
     'ipvsadm',
     action,
@@ -102,14 +107,14 @@ const PROTOCOL_OPTIONS: Readonly<Record<Protocol, string>> = { tcp: '-t', udp: '
 const SCTP_CLOSED_SECONDS = 61;
 
 /** Returns the ipvsadm arguments that identify a service. */
-function toServiceArgs(service: Service): readonly string[] {
+function toServiceArgs(service: VirtualService): readonly string[] {
   const { protocol, address, port, family } = getTableEntryKey(service);
   if (protocol === 'fwm') return ['-f', address, ...(family === 6 ? ['-6'] : [])];
   return [PROTOCOL_OPTIONS[service.protocol], formatEndpoint(address, port)];
 }
 
 /** Returns the setup that a service's forwarding modes need beyond the VIP and the table entry. */
-function configureForwarding(lab: Lab, service: Service, node: LabNode): NodeConfig {
+function configureForwarding(lab: Lab, service: VirtualService, node: LabNode): NodeConfig {
   return mergeNodeConfigs([
     ...splitServiceByMode(service).map((part) => {
       const { source, replySender } = modes[part.mode].forwardingPath;
@@ -128,7 +133,7 @@ function configureForwarding(lab: Lab, service: Service, node: LabNode): NodeCon
  * the control connection (ip_vs_service_find and ip_vs_sched_persist), and this driver's Full-NAT does not translate
  * the data ports.
  */
-function checkFtp(service: Service): readonly UnsupportedServiceFeature[] {
+function checkFtp(service: VirtualService): readonly UnsupportedServiceFeature[] {
   if (!isFtp(service)) return [];
   const supportedModes = describeMatchingModes((m) => !m.needsLips, 'or');
   const mode = getServiceModes(service).find((m) => modes[m].needsLips);
@@ -142,7 +147,7 @@ function checkFtp(service: Service): readonly UnsupportedServiceFeature[] {
 }
 
 /** Rejects port 0 with Full-NAT, whose filters match on the real server's port. */
-function checkWildcardPort({ mode, entry }: Service): readonly UnsupportedServiceFeature[] {
+function checkWildcardPort({ mode, entry }: VirtualService): readonly UnsupportedServiceFeature[] {
   if (entry?.kind !== 'ports' || !modes[mode].needsLips) return [];
   const reason = `the ipvs driver only translates the configured port in ${mode} mode, so it cannot balance all ports; specify a port or use ${describeMatchingModes((m) => !m.needsLips, 'or')}`;
   return [{ key: 'port', reason }];

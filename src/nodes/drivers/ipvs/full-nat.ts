@@ -1,6 +1,6 @@
 import { getAddressFamily, getLinks, getServiceLips, splitServiceByMode } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { toAddressRanges } from '../../../core/net/cidr.ts';
 import {
@@ -16,7 +16,7 @@ import { TC_NAT_MODULE } from './module.ts';
  * the source on egress to a real server and restores it on ingress. Traffic from the director itself, such as health
  * checks, is not translated.
  */
-export function configureFullNat(service: Service, node: LabNode): NodeConfig {
+export function configureFullNat(service: VirtualService, node: LabNode): NodeConfig {
   const lips = getServiceLips(node, service);
   return {
     ...EMPTY_NODE_CONFIG,
@@ -31,7 +31,7 @@ export function configureFullNat(service: Service, node: LabNode): NodeConfig {
  * Returns a message for each NAT service that shares a real server port with this one. The Full-NAT filters cannot
  * distinguish their packets.
  */
-export function findFullNatConflicts(service: Service, services: readonly Service[]): readonly string[] {
+export function findFullNatConflicts(service: VirtualService, services: readonly VirtualService[]): readonly string[] {
   const natServices = services.flatMap(splitServiceByMode).filter(({ mode, protocol }) => {
     const { target, source } = modes[mode].forwardingPath;
     return target === 'real' && source === 'client' && protocol === service.protocol;
@@ -50,8 +50,8 @@ export function findFullNatConflicts(service: Service, services: readonly Servic
  * Returns a message for each service that reaches the same real server port from different LIPs. The filters select a
  * LIP by real server address and port, not by VIP.
  */
-export function findLipConflicts(service: Service, services: readonly Service[]): readonly string[] {
-  const formatLips = ({ lips }: Service) => lips && [...lips].sort().join(', ');
+export function findLipConflicts(service: VirtualService, services: readonly VirtualService[]): readonly string[] {
+  const formatLips = ({ lips }: VirtualService) => lips && [...lips].sort().join(', ');
   if (service.lips === undefined) return [];
   const others = services.filter(
     (s) =>
@@ -70,7 +70,7 @@ export function findLipConflicts(service: Service, services: readonly Service[])
 }
 
 /** Returns the filters of one interface for the real servers behind it. */
-function buildNatFilters(service: Service, node: LabNode, device: string): string[] {
+function buildNatFilters(service: VirtualService, node: LabNode, device: string): string[] {
   const family = getAddressFamily(service.vip);
   // All filters at one priority must have the same protocol.
   const [protocol, highPriority, lowPriority] = family === 4 ? ['ip', 1, 2] : ['ipv6', 11, 12];

@@ -1,7 +1,7 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import { getAddressFamily, getDirectors, getLinks, getNodeMacs } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import type { KernelModule } from '../../base/modules.ts';
 import { EMPTY_NODE_CONFIG, type NodeConfig } from '../../base/node-config.ts';
 
@@ -15,7 +15,7 @@ const MARK_MODULE: KernelModule = { name: 'act_skbedit', companions: ['cls_flowe
  */
 export function configureFwmark(
   lab: Lab,
-  { vip, port, protocol, realServers }: Service,
+  { vip, port, protocol, realServers }: VirtualService,
   mark: number,
   node: LabNode,
 ): NodeConfig {

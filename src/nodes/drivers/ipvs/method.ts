@@ -1,4 +1,4 @@
-import type { Service, TunnelOptions } from '../../../core/model/service.ts';
+import type { TunnelOptions, VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { GUE_PORT } from '../../../core/net/packet.ts';
 import { type ForwardingMethod, formatTunnelColumn, getForwardingMethod } from '../methods.ts';
@@ -29,12 +29,12 @@ function withEncapsulation(
 }
 
 /** Returns the flags of a hash scheduler, in the order in which ipvsadm prints them. */
-export function getHashFlags({ scheduler, hashesPort, fallsBack }: Service): readonly string[] {
+export function getHashFlags({ scheduler, hashesPort, fallsBack }: VirtualService): readonly string[] {
   return [...(fallsBack ? [`${scheduler}-fallback`] : []), ...(hashesPort ? [`${scheduler}-port`] : [])];
 }
 
 /** Returns the IPVS method for a service's mode. Full-NAT uses NAT, with source translation added separately. */
-export function getIpvsMethod({ mode, tunnel }: Pick<Service, 'mode' | 'tunnel'>): IpvsMethod {
+export function getIpvsMethod({ mode, tunnel }: Pick<VirtualService, 'mode' | 'tunnel'>): IpvsMethod {
   const { forwardingPath } = modes[mode];
   const method = getForwardingMethod({ ...forwardingPath, source: 'client' });
   if (forwardingPath.outer !== 'none' && tunnel) return withEncapsulation(method, tunnel);

@@ -1,5 +1,5 @@
 import type { Load, LoadSecond } from '../../../core/model/load.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { formatLatencyMs } from '../../../core/net/duration.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
 import type { Action } from '../../actions/action.ts';
@@ -75,7 +75,12 @@ function countLastingErrors(recording: Recording, batches: readonly RecordingEnt
  * Returns the stages that start a load, and that stop it and report its figures.
  * @param heal The action that ends a fault under load. Until the recovery, the fault's own checks decide which losses are acceptable.
  */
-export function planLoad(service: Service, client: string, load: Load, heal?: Action): Record<'start' | 'stop', Stage> {
+export function planLoad(
+  service: VirtualService,
+  client: string,
+  load: Load,
+  heal?: Action,
+): Record<'start' | 'stop', Stage> {
   const [start, stop] = [createLoadStartAction(service, client, load), createLoadStopAction(client)];
   const evaluate = (recording: Recording): Evaluation => {
     const [started, stopped] = [recording.result(start), recording.result(stop)];

@@ -1,6 +1,6 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Budget } from '../../../core/model/check-summary.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import type { FaultStep } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { describeFrames } from '../../analysis/frames.ts';
@@ -50,7 +50,7 @@ interface OutageWindow {
 }
 
 interface ProbeCheckOptions extends Pick<Check, 'id' | 'subject'> {
-  readonly service: Service;
+  readonly service: VirtualService;
   readonly client: string;
   readonly phase?: 'fault' | 'heal';
   readonly getWindow: (recording: Recording) => OutageWindow;
@@ -121,7 +121,7 @@ export function defineProbeCheck(
  * Returns the requests that were reset because a router moved them to another director, like any open connection. That says
  * nothing about whether new connections work. The probe has one request in flight, so a route change explains one reset.
  */
-function findResetsByRouteChange(recording: Recording, { vip }: Service, requests: readonly ProbeSample[]) {
+function findResetsByRouteChange(recording: Recording, { vip }: VirtualService, requests: readonly ProbeSample[]) {
   const resets = requests.filter((s) => s.why === 'reset');
   return recording
     .entries('route')

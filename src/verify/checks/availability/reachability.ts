@@ -9,7 +9,7 @@ import {
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { getRoundLength } from '../../../core/model/scheduling.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { formatList } from '../../../core/text/list.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import type { Action } from '../../actions/action.ts';
@@ -38,7 +38,7 @@ const MAX_REQUESTS_PER_CLIENT = 8;
 /** Passes if every request was served, and by one of `servers` if responses name their server. */
 function evaluateResponses(
   lab: Lab,
-  service: Service,
+  service: VirtualService,
   batches: readonly RequestBatch[],
   servers = service.realServers.map(getRealServerName),
 ): Evaluation {
@@ -61,7 +61,7 @@ function evaluateResponses(
 }
 
 /** Checks that every request gets a response from one of the service's real servers. */
-export function buildResponseCheck(service: Service, send: ActionRef<readonly RequestBatch[]>): Check {
+export function buildResponseCheck(service: VirtualService, send: ActionRef<readonly RequestBatch[]>): Check {
   return {
     id: 'service.responds',
     subject: service.name,
@@ -71,7 +71,7 @@ export function buildResponseCheck(service: Service, send: ActionRef<readonly Re
 }
 
 /** Checks that every real server with a non-zero weight serves connections, and that those with weight 0 get none. */
-export function buildReachabilityCheck(lab: Lab, service: Service, traffic: GetTraffic): Check {
+export function buildReachabilityCheck(lab: Lab, service: VirtualService, traffic: GetTraffic): Check {
   const idle = service.realServers.filter((r) => r.weight === 0);
   const sorry = service.realServers.some((r) => r.node === service.sorry?.node) ? undefined : service.sorry;
   const expected = [
@@ -94,7 +94,7 @@ export function buildReachabilityCheck(lab: Lab, service: Service, traffic: GetT
 }
 
 /** Plans requests through the VIP after a failover or recovery. They must reach the real servers still in the table. */
-export function planRequestsCheck(lab: Lab, service: Service, id: string, checksScheduling = true): Stage {
+export function planRequestsCheck(lab: Lab, service: VirtualService, id: string, checksScheduling = true): Stage {
   const send: Action<readonly RequestBatch[]> = { name: id, run: (testbed) => sendToListedServers(testbed, service) };
   // Other schedulers can leave a working server without connections.
   const usesEveryServer =
@@ -120,7 +120,7 @@ export function planRequestsCheck(lab: Lab, service: Service, id: string, checks
  * Plans requests from a service's other clients, including any that cannot reach a VIP. The rest of the contract only
  * uses the first client.
  */
-export function planClientsCheck(lab: Lab, service: Service): readonly Stage[] {
+export function planClientsCheck(lab: Lab, service: VirtualService): readonly Stage[] {
   const [first, ...more] = getServiceClients(lab, service);
   const unconnected = findUnusedClients(lab).filter((n) =>
     getNodeAddresses(n).some((a) => getAddressFamily(a) === getAddressFamily(service.vip)),

@@ -1,7 +1,7 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import { getAddressFamily, getDirectors, getForwardingMode } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { RealServer, Service } from '../../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import type { SnatRule } from '../../../core/model/snat.ts';
 import { getDirectorSnatRules } from '../../../core/model/snat.ts';
 import { runsCustomCommand } from '../../../core/model/step.ts';
@@ -46,7 +46,7 @@ interface TableProperty {
 }
 
 /** Returns all properties that a director's table shows of a service. */
-function getTableProperties(lab: Lab, service: Service): readonly TableProperty[] {
+function getTableProperties(lab: Lab, service: VirtualService): readonly TableProperty[] {
   const forEachServer = (
     id: string,
     label: string,
@@ -137,7 +137,7 @@ function describeLimits({ upper, lower }: Pick<TableRealServer, 'upper' | 'lower
   return `upper ${upper}, lower ${lower === 0 ? '3/4 of upper' : lower}`;
 }
 
-function describePersistence({ vip }: Service, seconds: number, mask: number | undefined): string {
+function describePersistence({ vip }: VirtualService, seconds: number, mask: number | undefined): string {
   const isPerAddress = mask === undefined || mask === (getAddressFamily(vip) === 4 ? 32 : 128);
   return seconds === 0 ? 'none' : `${Math.ceil(seconds)} s${isPerAddress ? '' : ` per /${mask} client network`}`;
 }
@@ -201,7 +201,7 @@ export function buildPropertyCheck(
  * Builds one check per table property of a service, plus one for unexpected services. Skips unbalanced services, which
  * directors serve directly.
  */
-export function buildTableChecks(lab: Lab, service: Service, waitMs: number): readonly Check[] {
+export function buildTableChecks(lab: Lab, service: VirtualService, waitMs: number): readonly Check[] {
   if (service.unbalanced) return [];
   return [
     ...getTableProperties(lab, service).map((property) =>
@@ -218,7 +218,7 @@ export function buildTableChecks(lab: Lab, service: Service, waitMs: number): re
  * Returns the services that may not be in the table yet during the contract of `subject`, because a command runs on a
  * director with a custom configuration before their own first contract.
  */
-function findServicesAddedLater(lab: Lab, subject: string): readonly Service[] {
+function findServicesAddedLater(lab: Lab, subject: string): readonly VirtualService[] {
   const findContractIndex = (name: string) =>
     lab.scenario.findIndex((s) => s.kind === 'contract' && s.service === name);
   const customDirectors = getDirectors(lab).filter((d) => d.keepalived !== undefined);
@@ -241,7 +241,7 @@ export function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly
     ...(masterOnly.length === 0 ? [] : [`master-only: ${masterOnly.map((s) => s.name).join(', ')}`]),
   ];
   const label = ignored.length === 0 ? 'services' : `services (ignoring ${ignored.join('; ')})`;
-  const describeEntries = (services: readonly Service[]) =>
+  const describeEntries = (services: readonly VirtualService[]) =>
     deduplicateByTableEntry(services).map((s) => formatTableEntryKey(getTableEntryKey(s)));
   const getExpected = (d: LabNode) =>
     formatSorted([
@@ -250,7 +250,7 @@ export function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly
     ]);
   // A custom configuration may match a service with a wildcard-port or firewall mark entry.
   const createEntryMatcher = (table: ServiceTable) => {
-    const matches = new Map<TableService | undefined, readonly Service[]>();
+    const matches = new Map<TableService | undefined, readonly VirtualService[]>();
     for (const service of lab.services) {
       const entry = findTableEntry(table, service)?.entry;
       matches.set(entry, [...(matches.get(entry) ?? []), service]);

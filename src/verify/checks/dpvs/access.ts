@@ -13,7 +13,7 @@ import {
   hasAddress,
   requireDefined,
 } from '../../../core/model/lookup.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { formatAddressSet } from '../../../core/net/address-set.ts';
 import { getHostRange, isInNetwork } from '../../../core/net/cidr.ts';
 import type { AccessLists } from '../../../nodes/drivers/driver.ts';
@@ -34,7 +34,7 @@ const IGNORED_TIMEOUT_MS = 300;
 const MAX_ENTRIES = 8;
 
 /** Returns a client address for each entry of the lists, and one that is on neither. */
-function chooseSources(lab: Lab, service: Service): readonly string[] {
+function chooseSources(lab: Lab, service: VirtualService): readonly string[] {
   const { allow = [], deny = [] } = service;
   const own = findClientAddress(lab, service);
   const free = own ? findFreeAddresses(lab, own, ACCESS_SEARCH_SIZE) : [];
@@ -61,7 +61,7 @@ interface Attempt {
 }
 
 /** The response to an address outside the lab has no route, so what counts is whether the director did anything. */
-function observeAttempt(recording: Recording, service: Service, { source, request, control }: Attempt) {
+function observeAttempt(recording: Recording, service: VirtualService, { source, request, control }: Attempt) {
   const packets = recording.packets({ startUs: request.startUs, endUs: control.endUs });
   const sent = packets.filter((p) => isServiceRequest(service, p) && p.src === source);
   const forwarded = findServerArrivals(recording.lab, service, packets);
@@ -71,7 +71,7 @@ function observeAttempt(recording: Recording, service: Service, { source, reques
 }
 
 /** Plans the checks of a service's allow and deny lists: in full on every director, and with a sample of requests. */
-export function planAccessChecks(lab: Lab, service: Service): readonly Stage[] {
+export function planAccessChecks(lab: Lab, service: VirtualService): readonly Stage[] {
   return [...planListCheck(lab, service), ...planRequestCheck(lab, service)];
 }
 
@@ -79,7 +79,7 @@ function describeLists({ allow = [], deny = [] }: Partial<AccessLists>): string 
   return `allows ${formatAddressSet(allow) || 'all'} and denies ${formatAddressSet(deny) || 'none'}`;
 }
 
-function planListCheck(lab: Lab, service: Service): readonly Stage[] {
+function planListCheck(lab: Lab, service: VirtualService): readonly Stage[] {
   const directors = getDirectors(lab).filter((node) => getDriver(node).supportsAccessLists);
   if (directors.length === 0) return [];
   const action: Action<readonly string[]> = {
@@ -106,7 +106,7 @@ function planListCheck(lab: Lab, service: Service): readonly Stage[] {
   return [{ actions: [action], checks: [{ id: 'table.access', subject: service.name, expected, evaluate }] }];
 }
 
-function planRequestCheck(lab: Lab, service: Service): readonly Stage[] {
+function planRequestCheck(lab: Lab, service: VirtualService): readonly Stage[] {
   if (!service.allow && !service.deny) return [];
   const sources = chooseSources(lab, service);
   const findOwner = (source: string) => lab.nodes.find((n) => hasAddress(n, source));

@@ -3,7 +3,7 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors, getNodeMacs } from '../../../core/model/lookup.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { getForwardingPath } from '../../../core/modes/index.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { getLabDrivers } from '../../../nodes/drivers/index.ts';
@@ -24,7 +24,7 @@ const TIMER_RESOLUTION_MS = 10;
 const CLOSE_TIMEOUT_MS = 3000;
 
 /** Follows the one connection that the client opened in a time range, on both sides of the director. */
-function traceConnection(recording: Recording, service: Service, range: Partial<TimeRange>) {
+function traceConnection(recording: Recording, service: VirtualService, range: Partial<TimeRange>) {
   const packets = recording.packets(range).filter((p) => p.kind === 'tcp');
   const syn = packets.find((p) => p.dst === service.vip && isServiceRequest(service, p));
   const [arrival] = findServerArrivals(recording.lab, service, packets);
@@ -42,7 +42,12 @@ function traceConnection(recording: Recording, service: Service, range: Partial<
 }
 
 /** Holds a connection until both its ends are closed. With `isDrained`, the client closes it once all weights are 0. */
-function createHoldAction(name: string, service: Service, timeoutMs: number, isDrained = false): Action<RequestBatch> {
+function createHoldAction(
+  name: string,
+  service: VirtualService,
+  timeoutMs: number,
+  isDrained = false,
+): Action<RequestBatch> {
   return {
     name,
     async run(testbed) {
@@ -65,7 +70,7 @@ function createHoldAction(name: string, service: Service, timeoutMs: number, isD
 }
 
 /** @throws ObservationError if the connection was not served. */
-function readResets(recording: Recording, service: Service, action: Action<RequestBatch>) {
+function readResets(recording: Recording, service: VirtualService, action: Action<RequestBatch>) {
   const batch = recording.result(action).value;
   const { response, clientEnd, serverEnd } = traceConnection(recording, service, batch);
   if (!response || !isBatchSuccessful(batch)) throw new ObservationError('the connection got no response');
@@ -74,7 +79,7 @@ function readResets(recording: Recording, service: Service, action: Action<Reque
   return { response, resets, actual, ...citeFrames([response, ...resets]), directors: batch.directors };
 }
 
-function planEstablishedTimeoutCheck(lab: Lab, service: Service, timeoutMs: number): Stage {
+function planEstablishedTimeoutCheck(lab: Lab, service: VirtualService, timeoutMs: number): Stage {
   const limitMs = timeoutMs + Math.max(...getLabDrivers(lab).map((d) => d.maxExpiryDelayMs(timeoutMs)));
   const action = createHoldAction('leave a connection idle', service, limitMs);
   const evaluate = (recording: Recording): Evaluation => {
@@ -94,7 +99,7 @@ function planEstablishedTimeoutCheck(lab: Lab, service: Service, timeoutMs: numb
 }
 
 /** The client's FIN is the packet at which DPVS notices the weight. Without the option, the real server would reply. */
-function planQuiescentCheck(service: Service): Stage {
+function planQuiescentCheck(service: VirtualService): Stage {
   const action = createHoldAction('close a connection to a drained server', service, CLOSE_TIMEOUT_MS, true);
   const evaluate = (recording: Recording): Evaluation => {
     const { resets, actual, evidence, frames } = readResets(recording, service, action);
@@ -106,7 +111,7 @@ function planQuiescentCheck(service: Service): Stage {
 }
 
 /** Plans the checks of the options that make DPVS end established connections. */
-export function planExpiryChecks(lab: Lab, service: Service): readonly Stage[] {
+export function planExpiryChecks(lab: Lab, service: VirtualService): readonly Stage[] {
   const { protocol, establishedTimeoutMs: timeoutMs = Number.POSITIVE_INFINITY, expiresQuiescent } = service;
   const canHold = protocol === 'tcp' && getServiceApp(service).countPersistentFlows(1) > 0;
   if (!canHold || getForwardingPath(service).replySender !== 'director') return [];

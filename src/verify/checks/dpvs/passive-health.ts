@@ -1,7 +1,7 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import { getRealServerName } from '../../../core/model/lookup.ts';
 import { getRoundLength, getSchedulableServers } from '../../../core/model/scheduling.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { parseFault } from '../../../nodes/faults/parse.ts';
 import { createHealAction, createInjectAction } from '../../actions/faults.ts';
@@ -20,7 +20,7 @@ const CYCLES = 3;
  * Plans the checks of passive health checking: one real server stops listening and starts again. The scheduler must be
  * one that keeps trying every server.
  */
-export function planPassiveHealthChecks(lab: Lab, service: Service): readonly Stage[] {
+export function planPassiveHealthChecks(lab: Lab, service: VirtualService): readonly Stage[] {
   const [server, ...others] = getSchedulableServers(service);
   const count = CYCLES * (service.scheduler === 'rr' ? others.length + 1 : getRoundLength(service));
   const triesEveryServer = ['rr', 'wrr', 'wlc'].includes(service.scheduler) && !service.persistence;

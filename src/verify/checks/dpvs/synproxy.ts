@@ -1,6 +1,6 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors, getNodeMacs } from '../../../core/model/lookup.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import type { TcpPacket } from '../../../core/net/packet.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
 import { citeFrames } from '../../analysis/frames.ts';
@@ -18,7 +18,7 @@ interface Handshake {
 }
 
 /** Returns the completed handshakes with the VIP on the client's segment, in order. */
-function findHandshakes({ vip }: Service, { packets, client }: Traffic): readonly Handshake[] {
+function findHandshakes({ vip }: VirtualService, { packets, client }: Traffic): readonly Handshake[] {
   const macs = getNodeMacs(client);
   const segments = packets.filter((p) => p.kind === 'tcp').filter((p) => isOnSegment(client, p.segment));
   const sent = segments.filter((p) => macs.includes(p.srcMac) && p.dst === vip);
@@ -34,7 +34,7 @@ function findHandshakes({ vip }: Service, { packets, client }: Traffic): readonl
  * Checks that the director completes each handshake itself. Requests are sequential, so the n-th connection to a real
  * server belongs to the n-th handshake.
  */
-export function buildSynproxyChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly Check[] {
+export function buildSynproxyChecks(lab: Lab, service: VirtualService, traffic: GetTraffic): readonly Check[] {
   if (!service.synproxy || service.protocol !== 'tcp') return [];
   // syn_proxy_reuse_mbuf in DPVS's ip_vs_synproxy.c turns the SYN into the SYN-ACK, and only this option changes its window.
   const closesWindow = getDirectors(lab).every((d) => getDriver(d).closesSynproxyWindow?.(d));

@@ -1,6 +1,6 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors, getNodeMacs } from '../../../core/model/lookup.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import type { ClientAddress, Packet, TcpPacket } from '../../../core/net/packet.ts';
 import { parseProxyHeader } from '../../../core/net/proxy-protocol.ts';
@@ -24,7 +24,7 @@ import { defineTrafficCheck, type GetTraffic } from './request-path.ts';
 interface OptionDefinition {
   /** Completes "carries the client's address and port". */
   readonly description: string;
-  read(packet: TransportPacket, service: Service): ClientAddress | undefined;
+  read(packet: TransportPacket, service: VirtualService): ClientAddress | undefined;
 }
 
 const OPTIONS: Readonly<Record<ClientOption, OptionDefinition>> = {
@@ -51,7 +51,7 @@ const OPTIONS: Readonly<Record<ClientOption, OptionDefinition>> = {
 };
 
 /** Returns the option that all directors of a lab write for a service, if they agree on one. */
-export function getClientOption(lab: Lab, service: Service): ClientOption | undefined {
+export function getClientOption(lab: Lab, service: VirtualService): ClientOption | undefined {
   const [first, ...others] = new Set(getDirectors(lab).map((d) => getDriver(d).clientOption(service, d)));
   return others.length === 0 ? first : undefined;
 }
@@ -75,7 +75,7 @@ function getHandshakeKey(p: TransportPacket): string {
 /** Returns the connections that reached the real servers, with the client option each one carried. */
 function findArrivedConnections(
   lab: Lab,
-  service: Service,
+  service: VirtualService,
   batch: Traffic,
   option: ClientOption,
 ): readonly ArrivedConnection[] {
@@ -124,7 +124,7 @@ function followsSyn(syn: TcpPacket, p: Packet): boolean {
  */
 export function buildClientOptionCheck(
   lab: Lab,
-  service: Service,
+  service: VirtualService,
   getTraffic: GetTraffic,
   option: ClientOption,
 ): Check {

@@ -1,7 +1,7 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getServiceVrrpInstances } from '../../../core/model/lookup.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import type { VrrpFailover } from '../../../nodes/faults/failovers.ts';
 import type { LargeTransfer } from '../../actions/large-transfer.ts';
@@ -43,7 +43,7 @@ export function evaluateTransfer(recording: Recording, result: ActionResult<Larg
  * size-dependent or rare drops. A round sends about 170 packets over each path, which detects 1% loss in four runs out
  * of five.
  */
-export function planLargeTransferCheck(lab: Lab, service: Service): readonly Stage[] {
+export function planLargeTransferCheck(lab: Lab, service: VirtualService): readonly Stage[] {
   const id = 'service.integrity';
   const payloadBytes = getServiceApp(service).largeResponseBytes;
   if (payloadBytes === undefined) return [];
@@ -74,7 +74,7 @@ export function planLargeTransferCheck(lab: Lab, service: Service): readonly Sta
 /** Checks large transfers if a backup has taken the service over, because contracts only test the master. */
 export function planFailoverTransferCheck(
   lab: Lab,
-  service: Service,
+  service: VirtualService,
   failovers: readonly VrrpFailover[],
 ): readonly Stage[] {
   const hasMoved = failovers.some(({ vrrp }) => getServiceVrrpInstances(lab, service).includes(vrrp));

@@ -1,6 +1,6 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import { describeMacOwner, getDirectors } from '../../../core/model/lookup.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { formatList } from '../../../core/text/list.ts';
 import { findLocalConnections } from '../../analysis/connection-attribution.ts';
 import { describeFrames } from '../../analysis/frames.ts';
@@ -21,7 +21,7 @@ import { defineTrafficCheck, type GetTraffic } from './request-path.ts';
  * Checks that each connection is balanced only once when directors are also real servers. A director that receives a
  * forwarded connection must serve it. Balancing it again could send it back and create a loop.
  */
-export function buildLocalNodeChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly Check[] {
+export function buildLocalNodeChecks(lab: Lab, service: VirtualService, traffic: GetTraffic): readonly Check[] {
   const servingDirectors = getDirectors(lab).filter((d) => service.realServers.some((r) => r.node === d.name));
   if (servingDirectors.length === 0) return [];
   const names = formatList(servingDirectors.map((d) => d.name));

@@ -1,7 +1,7 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import { getNode, splitServiceByMode } from '../../../core/model/lookup.ts';
 import { hasCustomMtu } from '../../../core/model/mtu.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { getForwardingPath, modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
@@ -24,7 +24,7 @@ import { buildTunnelTtlCheck, planTunnelMtuCheck } from './tunnel.ts';
  * Builds the checks that traffic follows a mode's forwarding path. If a service mixes modes, each mode is checked against
  * the connections to its own real servers.
  */
-export function buildModeChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly Check[] {
+export function buildModeChecks(lab: Lab, service: VirtualService, traffic: GetTraffic): readonly Check[] {
   const checks = splitServiceByMode(service).flatMap((part, _, parts) => {
     if (parts.length === 1) return buildForwardingChecks(lab, part, traffic);
     const names = part.realServers.map((r) => r.node);
@@ -35,7 +35,7 @@ export function buildModeChecks(lab: Lab, service: Service, traffic: GetTraffic)
   return [...checks, ...buildLocalNodeChecks(lab, service, traffic)];
 }
 
-function buildForwardingChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly Check[] {
+function buildForwardingChecks(lab: Lab, service: VirtualService, traffic: GetTraffic): readonly Check[] {
   const option = getClientOption(lab, service);
   return [
     buildSourceAddressCheck(lab, service, traffic),
@@ -46,7 +46,7 @@ function buildForwardingChecks(lab: Lab, service: Service, traffic: GetTraffic):
 }
 
 /** Plans the checks of a mode that need their own traffic. Real servers of other modes are removed meanwhile. */
-export function planIsolatedModeChecks(lab: Lab, service: Service): readonly Stage[] {
+export function planIsolatedModeChecks(lab: Lab, service: VirtualService): readonly Stage[] {
   return splitServiceByMode(service).flatMap((part) => {
     const others = service.realServers.filter((r) => !part.realServers.includes(r) && r.weight > 0);
     const stages = [...(modes[part.mode].needsLips ? [planLipPortsCheck(part)] : []), ...planPayloadChecks(lab, part)];
@@ -57,7 +57,7 @@ export function planIsolatedModeChecks(lab: Lab, service: Service): readonly Sta
   });
 }
 
-function planPayloadChecks(lab: Lab, service: Service): readonly Stage[] {
+function planPayloadChecks(lab: Lab, service: VirtualService): readonly Stage[] {
   const payloadBytes = getServiceApp(service).largeResponseBytes;
   if (payloadBytes === undefined) return [];
   // Locally served connections bypass the tunnel, so its MTU does not apply.
@@ -72,7 +72,7 @@ function planPayloadChecks(lab: Lab, service: Service): readonly Stage[] {
 }
 
 /** Checks that a LIP has enough ports. The connections are concurrent, since Linux reuses the port of a closing one. */
-function planLipPortsCheck(service: Service): Stage {
+function planLipPortsCheck(service: VirtualService): Stage {
   const action = createLipPortsAction(service, REQUESTS_PER_BATCH);
   const responds = { id: 'service.responds', subject: service.name };
   const evaluate = (recording: Recording): Evaluation => {

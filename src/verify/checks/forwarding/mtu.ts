@@ -2,7 +2,7 @@ import type { CheckExpectation } from '../../../core/model/check-summary.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors, getNodeMacs, getPrimaryClient } from '../../../core/model/lookup.ts';
 import { getInterfaceMtu, getSegmentMtu } from '../../../core/model/mtu.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import type { IcmpPacket, Packet } from '../../../core/net/packet.ts';
 import type { Action } from '../../actions/action.ts';
@@ -36,7 +36,7 @@ export function isTooBig(p: Packet): p is TooBigPacket {
  * Checks path MTU discovery in a lab with custom MTUs. When a router sends "too big" to the VIP, the director must
  * forward it to the real server that sent the packet, or that server never reduces its packet size.
  */
-export function planPathMtuCheck(lab: Lab, service: Service, payloadBytes: number): Stage {
+export function planPathMtuCheck(lab: Lab, service: VirtualService, payloadBytes: number): Stage {
   const expected = `${payloadBytes}-byte POSTs and responses arrive intact; packets use the full path MTU and never exceed a link's MTU; ICMP "too big" messages for ${service.vip} reach the real server that sent the packet`;
   const action = createTransferAction('path.mtu', service, payloadBytes);
   return planMtuCheck({ id: 'path.mtu', subject: service.name, expected }, action, (packets) => [
@@ -74,7 +74,7 @@ export function planMtuCheck(
  * Checks that the largest packet to the client is close to the path MTU. A custom script may lower an MTU without
  * declaring it, so in such labs the size is only reported.
  */
-function evaluateLargestPacket(lab: Lab, service: Service, packets: readonly Packet[]): Finding {
+function evaluateLargestPacket(lab: Lab, service: VirtualService, packets: readonly Packet[]): Finding {
   const servers = [service.vip, ...service.realServers.map((r) => r.address)];
   const hasData = (p: Packet) => (p.kind === 'tcp' ? p.payload.length > 0 : p.kind === 'sctp' && p.chunk === 'data');
   const responses = packets.filter((p): p is TransportPacket => hasData(p) && 'src' in p && servers.includes(p.src));
@@ -105,7 +105,7 @@ function evaluateLargestPacket(lab: Lab, service: Service, packets: readonly Pac
 }
 
 /** Checks that each ICMP "too big" for the VIP was forwarded to the real server that sent the packet. */
-function evaluateTooBigForwarding(lab: Lab, service: Service, packets: readonly Packet[]): Finding {
+function evaluateTooBigForwarding(lab: Lab, service: VirtualService, packets: readonly Packet[]): Finding {
   const directorMacs = new Set(getDirectors(lab).flatMap((d) => getNodeMacs(d, lab)));
   const sent = findServerDepartures(lab, service, packets);
   const tooBig = packets.filter(isTooBig).filter((p) => p.dst === service.vip && directorMacs.has(p.dstMac));

@@ -9,7 +9,7 @@ import {
   getServiceLips,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { getForwardingPath } from '../../../core/modes/index.ts';
 import type { ForwardingPath } from '../../../core/modes/mode.ts';
 import type { Packet } from '../../../core/net/packet.ts';
@@ -29,7 +29,7 @@ export type GetTraffic = (recording: Recording) => Traffic;
 /** Defines a check of completed batches of requests. */
 export function defineTrafficCheck(
   id: string,
-  service: Service,
+  service: VirtualService,
   expected: string,
   traffic: GetTraffic,
   evaluate: (traffic: Traffic) => Evaluation,
@@ -52,7 +52,7 @@ export function evaluatePackets(
 
 /** Returns the addresses that real servers should see as their peer. */
 export function getPeerAddresses(
-  service: Service,
+  service: VirtualService,
   traffic: Traffic,
   peer: ForwardingPath['source'],
 ): readonly string[] {
@@ -63,7 +63,7 @@ export function getPeerAddresses(
 }
 
 /** Checks the addresses that real servers see, both in the capture and as reported in their responses. */
-export function buildSourceAddressCheck(lab: Lab, service: Service, traffic: GetTraffic): Check {
+export function buildSourceAddressCheck(lab: Lab, service: VirtualService, traffic: GetTraffic): Check {
   const path = getForwardingPath(service);
   const expected = `real servers see ${describeArrival(service, path)}`;
   const hasExpectedDestination = (p: TransportPacket) =>
@@ -115,7 +115,7 @@ export function buildSourceAddressCheck(lab: Lab, service: Service, traffic: Get
 }
 
 /** Describes what arrives at real servers. */
-function describeArrival({ vip, lips, tunnel }: Service, { source, target, outer }: ForwardingPath): string {
+function describeArrival({ vip, lips, tunnel }: VirtualService, { source, target, outer }: ForwardingPath): string {
   if (source === 'director') return `connections to ${vip} masqueraded behind an address of the active director`;
   const lip = lips === undefined ? 'a LIP' : `one of the service's LIPs (${lips.join(' or ')})`;
   const origin =

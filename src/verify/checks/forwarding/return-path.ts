@@ -2,7 +2,7 @@ import type { Lab } from '../../../core/model/lab.ts';
 import { describeMacOwner, getDirectors, getNode, getNodeMacs, getRequestPorts } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { findReturnPathDirectors } from '../../../core/model/routing.ts';
-import type { RealServer, Service } from '../../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { getForwardingPath } from '../../../core/modes/index.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import { formatList } from '../../../core/text/list.ts';
@@ -32,7 +32,7 @@ const REPLY_DESTINATIONS = { client: 'the client', lip: 'the LIP', director: 'th
  * Builds the checks of replies as they leave the real servers and as they reach the client. Replies that real servers
  * send from the VIP must bypass the directors, unless a director is the real server's gateway.
  */
-export function buildReturnPathChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly Check[] {
+export function buildReturnPathChecks(lab: Lab, service: VirtualService, traffic: GetTraffic): readonly Check[] {
   const { replySender, replyTo } = getForwardingPath(service);
   const define = (name: string, expected: string, evaluate: typeof evaluateReturn) =>
     defineTrafficCheck(`${service.mode}.${name}`, service, expected, traffic, (t) => evaluate(lab, service, t));
@@ -61,7 +61,7 @@ export function buildReturnPathChecks(lab: Lab, service: Service, traffic: GetTr
   ];
 }
 
-function describeExpectedSender(lab: Lab, service: Service): string {
+function describeExpectedSender(lab: Lab, service: VirtualService): string {
   const { viaDirector, direct } = partitionByGateway(lab, service);
   const hasLocalServer = getRealServerNodes(lab, service).some((n) => n.kind === 'director');
   if (direct.length === 0) return "sent by the real server's gateway director";
@@ -73,14 +73,17 @@ function describeExpectedSender(lab: Lab, service: Service): string {
 }
 
 /** Returns a real server's active gateway directors, or all of its gateway directors if none is active. */
-function getReturnDirectors(lab: Lab, service: Service, batch: Traffic, realServer: string): readonly LabNode[] {
+function getReturnDirectors(lab: Lab, service: VirtualService, batch: Traffic, realServer: string): readonly LabNode[] {
   const names = findReturnPathDirectors(lab, service, realServer);
   const active = batch.directors.filter((d) => names.includes(d.name));
   return active.length > 0 ? active : names.map((n) => getNode(lab, n));
 }
 
 /** Splits the real servers by whether their gateway towards the client is a director. */
-function partitionByGateway(lab: Lab, service: Service): Record<'viaDirector' | 'direct', readonly RealServer[]> {
+function partitionByGateway(
+  lab: Lab,
+  service: VirtualService,
+): Record<'viaDirector' | 'direct', readonly RealServer[]> {
   const viaDirector = service.realServers.filter((r) => findReturnPathDirectors(lab, service, r.node).length > 0);
   return { viaDirector, direct: service.realServers.filter((r) => !viaDirector.includes(r)) };
 }
@@ -90,7 +93,7 @@ function filterBySender(lab: Lab, { node }: RealServer, sent: readonly Transport
   return sent.filter((p) => macs.includes(p.srcMac));
 }
 
-function isFromVip(service: Service, p: Packet): p is TransportPacket {
+function isFromVip(service: VirtualService, p: Packet): p is TransportPacket {
   return p.kind === service.protocol && p.src === service.vip && getRequestPorts(service).includes(p.srcPort);
 }
 
@@ -102,7 +105,7 @@ interface ReplyRule {
 }
 
 /** Requires each sender that got requests to reply, and every reply to be correct. */
-function evaluateServerReplies(lab: Lab, service: Service, traffic: Traffic, rule: ReplyRule): Evaluation {
+function evaluateServerReplies(lab: Lab, service: VirtualService, traffic: Traffic, rule: ReplyRule): Evaluation {
   const { senders, isCorrect, misrouted = [] } = rule;
   const replies = findServerReplies(lab, service, traffic);
   const sentBy = (sender: RealServer) => filterBySender(lab, sender, replies);
@@ -123,7 +126,7 @@ function evaluateServerReplies(lab: Lab, service: Service, traffic: Traffic, rul
   };
 }
 
-function evaluateReturn(lab: Lab, service: Service, traffic: Traffic): Evaluation {
+function evaluateReturn(lab: Lab, service: VirtualService, traffic: Traffic): Evaluation {
   const destinations = getPeerAddresses(service, traffic, getForwardingPath(service).replyTo);
   return evaluateServerReplies(lab, service, traffic, {
     // An active director that is also a real server replies directly to the client.
@@ -132,7 +135,7 @@ function evaluateReturn(lab: Lab, service: Service, traffic: Traffic): Evaluatio
   });
 }
 
-function evaluateBypass(lab: Lab, service: Service, traffic: Traffic): Evaluation {
+function evaluateBypass(lab: Lab, service: VirtualService, traffic: Traffic): Evaluation {
   const { viaDirector, direct } = partitionByGateway(lab, service);
   const directorMacs = getDirectors(lab).flatMap((d) => getNodeMacs(d, lab));
   const servers = mapConnectionsToServers(lab, service, traffic);
@@ -146,7 +149,7 @@ function evaluateBypass(lab: Lab, service: Service, traffic: Traffic): Evaluatio
   });
 }
 
-function evaluateGatewayReturn(lab: Lab, service: Service, traffic: Traffic): Evaluation {
+function evaluateGatewayReturn(lab: Lab, service: VirtualService, traffic: Traffic): Evaluation {
   return evaluateServerReplies(lab, service, traffic, {
     senders: partitionByGateway(lab, service).viaDirector,
     isCorrect: (p, sender) =>
@@ -160,7 +163,7 @@ function evaluateGatewayReturn(lab: Lab, service: Service, traffic: Traffic): Ev
  * Requires all replies to reach the client from the VIP. Depending on the mode, they come from the active director, or
  * bypass every director that is not the real server or its gateway.
  */
-function evaluateClientReplies(lab: Lab, service: Service, traffic: Traffic): Evaluation {
+function evaluateClientReplies(lab: Lab, service: VirtualService, traffic: Traffic): Evaluation {
   const isTranslated = getForwardingPath(service).replySender === 'director';
   const servers = mapConnectionsToServers(lab, service, traffic);
   const gatewaysByServer = new Map(
@@ -189,7 +192,7 @@ function evaluateClientReplies(lab: Lab, service: Service, traffic: Traffic): Ev
 }
 
 /** Describes gateway directors that received a real server's replies but forwarded none to the client. */
-function describeDroppedReplies(lab: Lab, service: Service, traffic: Traffic): readonly string[] {
+function describeDroppedReplies(lab: Lab, service: VirtualService, traffic: Traffic): readonly string[] {
   const delivered = new Set(findClientReplies(service, traffic.client, traffic.packets).map(getDestinationEndpoint));
   const replies = findServerReplies(lab, service, traffic);
   return service.realServers.flatMap((server) =>

@@ -1,7 +1,7 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors, getNodeMacs, getPrimaryClient } from '../../../core/model/lookup.ts';
 import { getInterfaceMtu, getSegmentMtu } from '../../../core/model/mtu.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
 import { createTransferAction } from '../../actions/large-transfer.ts';
 import { findLocalConnections } from '../../analysis/connection-attribution.ts';
@@ -14,7 +14,7 @@ import { isTooBig, MTU_TOLERANCE_BYTES, planMtuCheck } from './mtu.ts';
 import { defineTrafficCheck, type GetTraffic } from './request-path.ts';
 
 /** Checks the TTLs of tunnelled packets. Whether the director decrements the inner TTL depends on its driver. */
-export function buildTunnelTtlCheck(lab: Lab, service: Service, traffic: GetTraffic): Check {
+export function buildTunnelTtlCheck(lab: Lab, service: VirtualService, traffic: GetTraffic): Check {
   const decrementsTtl = getDirectors(lab).every((d) => getDriver(d).tunnelDecrementsTtl);
   const expected = `the director ${decrementsTtl ? 'decrements' : 'preserves'} the inner packet's TTL; the outer packet has its own TTL`;
   return defineTrafficCheck(`${service.mode}.ttl`, service, expected, traffic, (batch) => {
@@ -48,7 +48,7 @@ const LARGE_REQUEST_TIMEOUT_MS = 9000;
  * Checks path MTU discovery through a tunnel. The extra header can push full-size packets over the MTU, which the
  * director must report to the client.
  */
-export function planTunnelMtuCheck(lab: Lab, service: Service, payloadBytes: number): Stage {
+export function planTunnelMtuCheck(lab: Lab, service: VirtualService, payloadBytes: number): Stage {
   const id = `${service.mode}.mtu`;
   const expected = `a ${payloadBytes}-byte POST and response arrive intact; the director reports the path MTU to the client, and no packet exceeds its link's MTU`;
   const action = createTransferAction(id, service, payloadBytes, { count: 1, timeoutMs: LARGE_REQUEST_TIMEOUT_MS });

@@ -1,7 +1,7 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors, getNode } from '../../../core/model/lookup.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
 import type { Action } from '../../actions/action.ts';
 import type { DirectorCheckers } from '../../actions/health-checkers.ts';
@@ -18,16 +18,16 @@ const STATE_DESCRIPTIONS = {
   passing: 'passes',
 };
 
-export function getHealthPrerequisites(lab: Lab, service: Service): readonly Prerequisite[] {
+export function getHealthPrerequisites(lab: Lab, service: VirtualService): readonly Prerequisite[] {
   return canHaveHealthChecks(lab, service) ? [{ id: 'health.result', subject: service.name }] : [];
 }
 
-function canHaveHealthChecks(lab: Lab, service: Service): boolean {
+function canHaveHealthChecks(lab: Lab, service: VirtualService): boolean {
   return !service.unbalanced && getDirectors(lab).some((d) => service.health || d.keepalived);
 }
 
 /** Checks that the health checks pass. Until each has run, a working service may be about to lose its real servers. */
-export function planHealthResults(lab: Lab, service: Service): readonly Stage[] {
+export function planHealthResults(lab: Lab, service: VirtualService): readonly Stage[] {
   if (!canHaveHealthChecks(lab, service)) return [];
   const action: Action<readonly DirectorCheckers[]> = {
     name: `health checkers ${service.name}`,
@@ -44,7 +44,7 @@ export function planHealthResults(lab: Lab, service: Service): readonly Stage[] 
 
 function evaluateResults(
   recording: Recording,
-  service: Service,
+  service: VirtualService,
   { value: states, startUs, endUs }: ActionResult<readonly DirectorCheckers[]>,
 ): Evaluation {
   if (states.length === 0) return { verdict: 'failed', actual: 'no director is master, so none runs health checks' };
@@ -86,7 +86,7 @@ function evaluateResults(
 /** Describes the real servers for which a director reports no checker, unless that is expected. */
 function findUncheckedServers(
   recording: Recording,
-  service: Service,
+  service: VirtualService,
   { director, uptimeMs, checkers }: DirectorCheckers,
 ): readonly string[] {
   const { health } = service;

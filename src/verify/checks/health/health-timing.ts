@@ -1,7 +1,7 @@
 import type { Budget } from '../../../core/model/check-summary.ts';
 import type { HealthCheck } from '../../../core/model/health.ts';
 import { requireDefined } from '../../../core/model/lookup.ts';
-import type { RealServer, Service } from '../../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getRefusingServerBudget, getSilentServerBudget } from '../../../nodes/faults/health-budget.ts';
 import { getHealthCheckingDirectors } from '../../analysis/directors.ts';
@@ -26,7 +26,7 @@ interface ExpectedChange {
 
 /** Checks that a stopped real server leaves the table neither late nor before its retries, and comes back in time. */
 export function buildHealthTimingChecks(
-  service: Service,
+  service: VirtualService,
   server: RealServer,
   { stop, restart, listen }: Record<'stop' | 'restart', ActionRef<TimeRange>> & { listen: ActionRef<unknown> },
 ) {
@@ -92,7 +92,12 @@ function minRemovalMs({ probe, retry, retryDelayMs, timeoutMs }: HealthCheck): n
 }
 
 /** Describes a real server that left the table although another one was stopped. Only a lost quorum does that. */
-function describeCollateralRemoval(recording: Recording, service: Service, stopped: RealServer, sinceUs: number) {
+function describeCollateralRemoval(
+  recording: Recording,
+  service: VirtualService,
+  stopped: RealServer,
+  sinceUs: number,
+) {
   const others = service.quorum ? [] : service.realServers.filter((r) => r.node !== stopped.node);
   for (const { name } of getHealthCheckingDirectors(recording, service)) {
     const removed = others.find((r) =>
@@ -107,7 +112,7 @@ function describeCollateralRemoval(recording: Recording, service: Service, stopp
 
 function evaluateChange(
   recording: Recording,
-  service: Service,
+  service: VirtualService,
   server: RealServer,
   director: string,
   { from, to, minMs, budget, action, completion }: ExpectedChange,

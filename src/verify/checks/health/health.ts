@@ -8,7 +8,7 @@ import {
   getHealthCheckPort,
   getNodeMacs,
 } from '../../../core/model/lookup.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import { formatList } from '../../../core/text/list.ts';
@@ -33,7 +33,7 @@ import { getHealthCheckSignature, type HealthCheckSignature, matchesHealthCheck 
  * response. The table alone would not show this, since a silent server is removed only after all retries. If backups
  * suspend their checks, only the master may send them. Check scripts are not evaluated.
  */
-export function buildHealthTrafficChecks(lab: Lab, service: Service): readonly Check[] {
+export function buildHealthTrafficChecks(lab: Lab, service: VirtualService): readonly Check[] {
   const { health } = service;
   const signature = health && getHealthCheckSignature(health);
   if (!health || !signature) return [];
@@ -111,7 +111,7 @@ function isResponseTo(reply: Packet, request: Packet): boolean {
 }
 
 /** Returns the endpoints that the health checks of other services target. */
-function getOtherCheckTargets({ services }: Lab, service: Service): ReadonlySet<string> {
+function getOtherCheckTargets({ services }: Lab, service: VirtualService): ReadonlySet<string> {
   return new Set(
     services
       .filter((s) => s !== service)
@@ -127,7 +127,7 @@ function getOtherCheckTargets({ services }: Lab, service: Service): ReadonlySet<
  */
 function describeDirectorRequests(
   lab: Lab,
-  service: Service,
+  service: VirtualService,
   packets: readonly Packet[],
   signature: HealthCheckSignature,
   ignoredTargets: ReadonlySet<string>,

@@ -16,7 +16,7 @@ import {
   getVrrpAddressDevice,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import { formatList } from '../../../core/text/list.ts';
 import { ARP_REPLY_TIMEOUT_MS, createArpRequestAction, createNeighbourQueryAction } from '../../actions/neighbours.ts';
@@ -55,7 +55,7 @@ function resolveOwner(
 }
 
 /** Checks that real servers can resolve each LIP to its director. Otherwise their replies cannot be delivered. */
-export function planLipOwnerCheck(lab: Lab, service: Service): Stage {
+export function planLipOwnerCheck(lab: Lab, service: VirtualService): Stage {
   const realServers = getRealServerNodes(lab, service);
   const expected = getDirectors(lab).flatMap((d) =>
     getServiceLips(d, service).flatMap(({ address: lip }) => {
@@ -92,7 +92,7 @@ export function planLipOwnerCheck(lab: Lab, service: Service): Stage {
  * Returns a node that shares the VIP's segment with the directors and does not hold the VIP itself: the client if
  * possible.
  */
-function findQueryNode(lab: Lab, service: Service): LabNode | undefined {
+function findQueryNode(lab: Lab, service: VirtualService): LabNode | undefined {
   const holders = new Set([...getDirectors(lab).map((d) => d.name), ...service.realServers.map((r) => r.node)]);
   const neighbours = lab.nodes.filter((n) => !holders.has(n.name) && findSubnetLink(n, service.vip) !== undefined);
   return neighbours.find((n) => n.kind === 'client') ?? neighbours[0];
@@ -102,7 +102,7 @@ function findQueryNode(lab: Lab, service: Service): LabNode | undefined {
  * Returns the MAC addresses that the VIP may resolve to: the interface's or the VRRP virtual MAC. The lab file
  * determines which, but a custom configuration may use either.
  */
-function getAllowedVipMacs(lab: Lab, service: Service, director: LabNode, segment: string): readonly string[] {
+function getAllowedVipMacs(lab: Lab, service: VirtualService, director: LabNode, segment: string): readonly string[] {
   const vrrp = findVrrpInstanceByAddress(lab, service.vip);
   const member = vrrp?.members.find((m) => m.node === director.name);
   const device = member && getVrrpAddressDevice(director, member, service.vip);
@@ -122,7 +122,7 @@ function getAllowedVipMacs(lab: Lab, service: Service, director: LabNode, segmen
 }
 
 /** Checks that only the active director replies to ARP or NDP for the VIP, if any node is on the VIP's segment. */
-export function planVipOwnerCheck(lab: Lab, service: Service): Stage {
+export function planVipOwnerCheck(lab: Lab, service: VirtualService): Stage {
   const { vip } = service;
   const querier = findQueryNode(lab, service);
   if (!querier) return {};

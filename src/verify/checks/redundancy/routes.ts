@@ -6,7 +6,7 @@ import type { Fault } from '../../../core/model/fault.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { describeMacOwner, getNode } from '../../../core/model/lookup.ts';
 import type { Bfd } from '../../../core/model/ospf.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/list.ts';
 import type { Withdrawal } from '../../../nodes/faults/failovers.ts';
@@ -202,7 +202,7 @@ function buildBfdCheck(domain: RoutingDomain, bfd: Bfd, directors: readonly stri
  * Checks that every director announcing a VIP forwards connections. Routers may hash addresses only, so the connections
  * come from many addresses, and there are enough of them to rule out chance.
  */
-export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: Service): Stage {
+export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: VirtualService): Stage {
   const count = minSamplesToReachAll(domain.members.map(() => 1));
   const clients = countAvailableClients(lab, service, count);
   const send: Action<RequestBatch> = {

@@ -1,6 +1,6 @@
 import { SOURCE_ADDRESS_COUNT } from '../../../core/model/client-addresses.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { faultDefinitions } from '../../../nodes/faults/index.ts';
 import type { Action } from '../../actions/action.ts';
@@ -15,7 +15,7 @@ import type { FaultCase } from '../fault-case.ts';
 /** Decides a check that clients keep their server. By default, all requests must have gone to the same one. */
 export function evaluateAffinity(
   lab: Lab,
-  { persistence, realServers }: Service,
+  { persistence, realServers }: VirtualService,
   batches: readonly RequestBatch[],
   actual: string,
   hasMoved = new Set(batches.flatMap((batch) => getRespondingServers(batch.requests))).size > 1,

@@ -2,7 +2,7 @@ import { minSourceHashShares } from '../../../core/model/hash-shares.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getRealServerName } from '../../../core/model/lookup.ts';
 import { getSchedulableServers, remapsOthersWhenDrained } from '../../../core/model/scheduling.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { countAvailableClients, describeEachClient, groupServersBySource } from '../../analysis/client-addresses.ts';
 import type { RequestResult } from '../../analysis/requests.ts';
@@ -23,19 +23,19 @@ export const MH_CLIENTS = 128;
 const MAX_HASH_SAMPLES = 200;
 
 /** Returns the share of clients that each real server gets under a hash that follows the weights. */
-function getShares(service: Service): readonly number[] {
+function getShares(service: VirtualService): readonly number[] {
   const total = service.realServers.reduce((sum, r) => sum + r.weight, 0);
   return service.scheduler === 'sh' ? minSourceHashShares(service) : service.realServers.map((r) => r.weight / total);
 }
 
 /** Returns how many connections or clients a hash scheduler needs to reach every real server. */
-export function hashSampleSize(service: Service): number {
+export function hashSampleSize(service: VirtualService): number {
   const enough = minSamplesToReachAll(getShares(service).filter((s) => s >= 1 / MAX_HASH_SAMPLES));
   return Math.min(MAX_HASH_SAMPLES, Math.max(REQUESTS_PER_BATCH, enough));
 }
 
 /** Returns the real servers that are practically certain to get at least one of `n` clients. */
-function getExpectedServers(service: Service, n: number): readonly string[] {
+function getExpectedServers(service: VirtualService, n: number): readonly string[] {
   const shares = getShares(service);
   return service.realServers
     .filter((r, i) => r.weight > 0 && (1 - (shares[i] ?? 0)) ** n <= FALSE_FAILURE_PROBABILITY)
@@ -63,7 +63,7 @@ function compareClients({ before, excluded, after }: ExclusionTraffic) {
   };
 }
 
-export function definePortHashTest(service: Service): SchedulerTest | undefined {
+export function definePortHashTest(service: VirtualService): SchedulerTest | undefined {
   const count = hashSampleSize(service);
   const names = getExpectedServers(service, count);
   // With very large weights, a single server may fill the table.
@@ -77,7 +77,7 @@ export function definePortHashTest(service: Service): SchedulerTest | undefined 
   };
 }
 
-export function defineSourceHashTest(service: Service, lab: Lab): SchedulerTest {
+export function defineSourceHashTest(service: VirtualService, lab: Lab): SchedulerTest {
   const clients = countAvailableClients(lab, service, hashSampleSize(service));
   const names = getExpectedServers(service, clients);
   return {
@@ -93,7 +93,7 @@ export function defineSourceHashTest(service: Service, lab: Lab): SchedulerTest 
 }
 
 /** Uses several clients, because a hash of the source would also send a single client to one server. */
-export function defineDestinationHashTest(service: Service, lab: Lab): SchedulerTest {
+export function defineDestinationHashTest(service: VirtualService, lab: Lab): SchedulerTest {
   const clients = countAvailableClients(lab, service, REQUESTS_PER_BATCH);
   return {
     expected: `the destination address selects the server: connections from ${describeEachClient(clients)} to ${formatEndpoint(service.vip, service.port)} all go to the same one`,
@@ -104,7 +104,7 @@ export function defineDestinationHashTest(service: Service, lab: Lab): Scheduler
 }
 
 /** Consistent hashing: a client keeps its server even when another server is removed. */
-export function defineMaglevTest(service: Service, lab: Lab): SchedulerTest {
+export function defineMaglevTest(service: VirtualService, lab: Lab): SchedulerTest {
   if (getSchedulableServers(service).length < 2) return defineSourceHashTest(service, lab);
   const clients = countAvailableClients(lab, service, MH_CLIENTS);
   const mustSpread = Math.max(...getShares(service)) ** (clients - 1) <= FALSE_FAILURE_PROBABILITY;
@@ -126,7 +126,7 @@ export function defineMaglevTest(service: Service, lab: Lab): SchedulerTest {
 }
 
 /** With fallback, sh and mh send the clients of a drained server to another one. */
-export function defineFallbackTest(service: Service, lab: Lab): SchedulerTest | undefined {
+export function defineFallbackTest(service: VirtualService, lab: Lab): SchedulerTest | undefined {
   if (!service.fallsBack || service.hashesPort || getSchedulableServers(service).length < 2) return undefined;
   const clients = countAvailableClients(lab, service, hashSampleSize(service));
   const remapping = service.realServers.filter((r) => remapsOthersWhenDrained(service, r)).map(getRealServerName);

@@ -2,7 +2,7 @@ import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getNodeAddresses, getPrimaryClient, requireDefined } from '../../../core/model/lookup.ts';
 import { getClientSourceAddress } from '../../../core/model/routing.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { isInNetwork } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getLabDrivers } from '../../../nodes/drivers/index.ts';
@@ -24,7 +24,7 @@ const REQUEST_COUNT = 10;
 const MAX_SAMPLING_ERROR_MS = 1000;
 
 /** Checks that a client keeps its server, shares it with clients under the same mask, and moves after the timeout. */
-export function planPersistenceChecks(lab: Lab, service: Service): readonly Stage[] {
+export function planPersistenceChecks(lab: Lab, service: VirtualService): readonly Stage[] {
   const { timeoutMs, mask } = requireDefined(service.persistence, `persistence of ${service.name}`);
   const client = getPrimaryClient(lab, service);
   const address = getClientSourceAddress(client, service);
@@ -84,7 +84,7 @@ export function planPersistenceChecks(lab: Lab, service: Service): readonly Stag
 /** The timer starts with the last connection in the capture, and expires between two readings of the templates. */
 function evaluateExpiry(
   recording: Recording,
-  service: Service,
+  service: VirtualService,
   batch: RequestBatch,
   minMs: number,
   maxMs: number,

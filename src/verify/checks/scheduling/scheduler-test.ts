@@ -1,6 +1,6 @@
 import { getRealServerName } from '../../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import type { SchedulerLoad } from '../../actions/scheduling.ts';
 import { createSchedulerAction } from '../../actions/scheduling.ts';
 import type { RequestResult } from '../../analysis/requests.ts';
@@ -33,12 +33,12 @@ export function countOccurrences(values: readonly string[], value: string): numb
   return values.filter((v) => v === value).length;
 }
 
-export function getSchedulableNames(service: Service): readonly string[] {
+export function getSchedulableNames(service: VirtualService): readonly string[] {
   return getSchedulableServers(service).map(getRealServerName);
 }
 
 /** Besides the test's own rule, requests must get responses, and only from servers with a weight above 0. */
-export function planSchedulerTest(id: string, service: Service, test: SchedulerTest): Stage {
+export function planSchedulerTest(id: string, service: VirtualService, test: SchedulerTest): Stage {
   const action = createSchedulerAction(`test ${id}`, service, test);
   const evaluate = (recording: Recording): Evaluation => {
     const { batches, excluded = '' } = recording.result(action).value;

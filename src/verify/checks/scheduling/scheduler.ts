@@ -3,7 +3,7 @@ import type { Scheduler } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { describeMacOwner, findRoutingDomain, getRealServerName } from '../../../core/model/lookup.ts';
 import { getConnectionsPerRound, getRoundLength, getSchedulableServers } from '../../../core/model/scheduling.ts';
-import type { RealServer, Service } from '../../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { maxConnectionLingerMs } from '../../../nodes/drivers/timeouts.ts';
 import type { RequestResult } from '../../analysis/requests.ts';
@@ -52,7 +52,7 @@ function getTolerance(lab: Lab): number {
 const ROUNDS = 4;
 
 /** Checks the rr scheduler (ipvsadm(8), -s) against the shared traffic batch. */
-export function buildRoundRobinChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly Check[] {
+export function buildRoundRobinChecks(lab: Lab, service: VirtualService, traffic: GetTraffic): readonly Check[] {
   const { identifiesServer, oneWay } = getServiceApp(service);
   if (service.scheduler !== 'rr' || service.persistence || !identifiesServer) return [];
   const names = getSchedulableNames(service);
@@ -84,7 +84,7 @@ export function buildRoundRobinChecks(lab: Lab, service: Service, traffic: GetTr
 }
 
 /** Groups the responding servers by the director that forwarded each connection. */
-function groupServersByDirector(lab: Lab, service: Service, batch: Traffic): readonly (readonly string[])[] {
+function groupServersByDirector(lab: Lab, service: VirtualService, batch: Traffic): readonly (readonly string[])[] {
   const { requests } = batch.batches[0];
   if (batch.directors.length === 1) return [getRespondingServers(requests)];
   const directorByClient = new Map(
@@ -118,7 +118,7 @@ export function countRotationBreaks(order: readonly string[], n: number): number
 }
 
 /** Returns undefined if the scheduler cannot be tested with this service. */
-type TestFactory = (service: Service, lab: Lab) => SchedulerTest | undefined;
+type TestFactory = (service: VirtualService, lab: Lab) => SchedulerTest | undefined;
 
 const TEST_FACTORIES: Readonly<Record<string, TestFactory>> = {
   wrr: defineWeightedRoundRobinTest,
@@ -138,7 +138,7 @@ const TEST_FACTORIES: Readonly<Record<string, TestFactory>> = {
 };
 
 /** Plans the scheduler checks that need their own traffic. */
-export function planSchedulerChecks(lab: Lab, service: Service): readonly Stage[] {
+export function planSchedulerChecks(lab: Lab, service: VirtualService): readonly Stage[] {
   const { scheduler, protocol, persistence, hashesPort, realServers } = service;
   if (persistence || !getServiceApp(service).identifiesServer || getSchedulableServers(service).length === 0) return [];
   const defineTest = hashesPort ? definePortHashTest : TEST_FACTORIES[scheduler];
@@ -162,7 +162,7 @@ function defineSharesTest(lab: Lab, rule: string, shares: readonly { name: strin
   };
 }
 
-function defineWeightedRoundRobinTest(service: Service, lab: Lab): SchedulerTest | undefined {
+function defineWeightedRoundRobinTest(service: VirtualService, lab: Lab): SchedulerTest | undefined {
   // With weights such as 10000 and 9999, a cycle would take too long.
   if (getRoundLength(service) > MAX_HELD_CONNECTIONS) return undefined;
   const shares = [...getConnectionsPerRound(service)].map(([name, n]) => ({ name, count: ROUNDS * n }));
@@ -188,7 +188,7 @@ const TWO_CHOICES_CONNECTIONS = 200;
  * ip_vs_twos.c draws two servers by weight and takes the less loaded, which follows the weights at least as closely as a
  * single draw. It draws from 0 to the total weight inclusive, so whichever server is listed first has one more chance.
  */
-function defineTwoChoicesTest(service: Service): SchedulerTest | undefined {
+function defineTwoChoicesTest(service: VirtualService): SchedulerTest | undefined {
   const servers = getSchedulableServers(service);
   if (servers.length < 2) return undefined;
   const outcomes = servers.reduce((sum, r) => sum + r.weight, 1);
@@ -209,7 +209,7 @@ function defineTwoChoicesTest(service: Service): SchedulerTest | undefined {
   };
 }
 
-function defineNeverQueueTest(service: Service): SchedulerTest {
+function defineNeverQueueTest(service: VirtualService): SchedulerTest {
   const count = getSchedulableServers(service).length;
   return {
     expected: `idle servers are used first: ${count} concurrent connections go to ${count} different servers`,
@@ -224,11 +224,11 @@ function maxWeight(realServers: readonly RealServer[]): number {
 }
 
 /** Returns twice the capacity of the server with the highest weight. */
-function connectionsToOverload({ realServers }: Service): number {
+function connectionsToOverload({ realServers }: VirtualService): number {
   return 2 * (Math.min(maxWeight(realServers), MAX_HELD_CONNECTIONS) + 1);
 }
 
-function defineLocalityTest(service: Service): SchedulerTest {
+function defineLocalityTest(service: VirtualService): SchedulerTest {
   const count = connectionsToOverload(service);
   return {
     expected: `connections to ${service.vip} go to one server until they exceed its weight, then spill over to another`,
@@ -248,7 +248,7 @@ function defineLocalityTest(service: Service): SchedulerTest {
 }
 
 /** The kernel may already have several servers for a destination, so only the overload rule of ip_vs_lblcr.c is tested. */
-function defineReplicatedLocalityTest(service: Service): SchedulerTest | undefined {
+function defineReplicatedLocalityTest(service: VirtualService): SchedulerTest | undefined {
   const count = connectionsToOverload(service);
   const candidates = getSchedulableServers(service);
   if (candidates.every((r) => r.weight + 1 >= count)) return undefined;
@@ -269,7 +269,7 @@ function defineReplicatedLocalityTest(service: Service): SchedulerTest | undefin
 }
 
 /** Returns the candidates for the first and second choice by weight. Ties depend on when each server was added. */
-function getPreferredServers({ realServers }: Service): readonly [readonly string[], readonly string[]] {
+function getPreferredServers({ realServers }: VirtualService): readonly [readonly string[], readonly string[]] {
   const findHeaviest = (servers: readonly RealServer[]) => servers.filter((r) => r.weight === maxWeight(servers));
   const first = findHeaviest(realServers);
   const second = first.length > 1 ? first : findHeaviest(realServers.filter((r) => !first.includes(r)));
@@ -277,7 +277,7 @@ function getPreferredServers({ realServers }: Service): readonly [readonly strin
 }
 
 /** Returns whether one first choice served all of `initial`, and a different second choice all of `later`. */
-function followsPreference(service: Service, initial: readonly string[], later: readonly string[]): boolean {
+function followsPreference(service: VirtualService, initial: readonly string[], later: readonly string[]): boolean {
   const [first, second] = getPreferredServers(service);
   return (
     initial.every((s) => s === initial[0] && first.includes(s)) &&
@@ -285,7 +285,7 @@ function followsPreference(service: Service, initial: readonly string[], later: 
   );
 }
 
-function defineFailoverTest(service: Service): SchedulerTest {
+function defineFailoverTest(service: VirtualService): SchedulerTest {
   const [first, second] = getPreferredServers(service).map((names) => names.join(' or '));
   return {
     expected: `all connections go to ${first} (highest weight), and to ${second || 'no server'} when it is drained`,
@@ -299,7 +299,7 @@ function defineFailoverTest(service: Service): SchedulerTest {
   };
 }
 
-function defineOverflowTest(service: Service): SchedulerTest {
+function defineOverflowTest(service: VirtualService): SchedulerTest {
   const [first, second] = getPreferredServers(service).map((names) => names.join(' or '));
   const weight = maxWeight(service.realServers);
   const canOverflow = weight <= MAX_HELD_CONNECTIONS;
@@ -319,7 +319,7 @@ function defineOverflowTest(service: Service): SchedulerTest {
 }
 
 /** Without one-packet scheduling, datagrams from one port go to one server. Only round-robin shows the difference. */
-function defineOnePacketTest(service: Service): SchedulerTest | undefined {
+function defineOnePacketTest(service: VirtualService): SchedulerTest | undefined {
   const names = getSchedulableNames(service);
   if (names.length < 2 || !['rr', 'wrr'].includes(service.scheduler)) return undefined;
   const count = Math.max(REQUESTS_PER_BATCH, 2 * (service.scheduler === 'rr' ? names.length : getRoundLength(service)));
@@ -353,7 +353,7 @@ const DISTRIBUTIONS: Partial<Record<Scheduler, 'equally' | 'by weight'>> = {
  * Tests that connection limits are reached but not exceeded. Not possible if that needs too many connections, if closed
  * connections linger too long, or if several directors count independently.
  */
-function defineLimitTest(service: Service, lab: Lab): SchedulerTest | undefined {
+function defineLimitTest(service: VirtualService, lab: Lab): SchedulerTest | undefined {
   const candidates = getSchedulableServers(service);
   const limits = candidates.flatMap((r) => (r.limit ? [{ name: getRealServerName(r), max: r.limit.upper }] : []));
   const unlimited = candidates.filter((r) => !r.limit).map(getRealServerName);

@@ -1,6 +1,6 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import { getDirectors, getServicesWithSameMark } from '../../../core/model/lookup.ts';
-import type { Service } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
 import type { ServiceTable } from '../../../nodes/drivers/service-table.ts';
@@ -16,7 +16,7 @@ import { evaluateAffinity } from './client-affinity.ts';
 const CONNECTION_COUNT = 4;
 
 /** Plans the checks for a table entry that is not obvious, because it is custom or covers several ports. */
-export function planTableEntryChecks(lab: Lab, service: Service): readonly Stage[] {
+export function planTableEntryChecks(lab: Lab, service: VirtualService): readonly Stage[] {
   const directors = getDirectors(lab);
   const isCustom = directors.some((d) => d.manual || d.setup !== undefined || d.keepalived !== undefined);
   const isCountable = !service.ops && directors.every((d) => getDriver(d).supportsMultiPortEntries);
@@ -35,7 +35,7 @@ function countEntryConnections(tables: readonly ServiceTable[], key: string): nu
  * Uses connection counters to check which table entry matches a service's traffic. Without this, an unset firewall mark
  * or a shadowed entry would only show up as an unresponsive service.
  */
-function planEntryCheck(lab: Lab, service: Service): Stage {
+function planEntryCheck(lab: Lab, service: VirtualService): Stage {
   const action = createEntryCountersAction(service, CONNECTION_COUNT);
   const evaluate = (recording: Recording): Evaluation => {
     const { batch, before, after } = recording.result(action).value;
@@ -68,7 +68,7 @@ export function findMatchedEntry(
 }
 
 /** Notes when an entry matches more traffic than the lab file declares. */
-function describeEntryScope({ vip, port, entry }: Service, matchedEntry: string): string {
+function describeEntryScope({ vip, port, entry }: VirtualService, matchedEntry: string): string {
   if (entry !== undefined) return '';
   if (matchedEntry.startsWith('fwm')) return `; the entry matches all packets with this mark`;
   return matchedEntry.endsWith(':0')
@@ -77,7 +77,7 @@ function describeEntryScope({ vip, port, entry }: Service, matchedEntry: string)
 }
 
 /** Explains why none of a service's entries matched its connections. */
-function diagnoseUnmatched(lab: Lab, { entry }: Service, candidates: ReadonlySet<string>): string {
+function diagnoseUnmatched(lab: Lab, { entry }: VirtualService, candidates: ReadonlySet<string>): string {
   if (candidates.size === 0) return '; the tables have no entry for the service';
   const usesMark = [...candidates].some((c) => c.startsWith('fwm'));
   if (!usesMark) return '';
@@ -87,7 +87,7 @@ function diagnoseUnmatched(lab: Lab, { entry }: Service, candidates: ReadonlySet
 }
 
 /** Returns the check that a client's connections to all ports of an entry go to one real server. */
-function planPortAffinityChecks(lab: Lab, service: Service): readonly Stage[] {
+function planPortAffinityChecks(lab: Lab, service: VirtualService): readonly Stage[] {
   const targets = getEntryTargets(lab, service);
   if (!service.persistence || targets.length < 2 || !targets.every((t) => getServiceApp(t.service).identifiesServer))
     return [];
@@ -105,7 +105,10 @@ function planPortAffinityChecks(lab: Lab, service: Service): readonly Stage[] {
 }
 
 /** Returns the ports that share a table entry, each with the service used to send requests to it. */
-function getEntryTargets(lab: Lab, service: Service): readonly { readonly service: Service; readonly port: number }[] {
+function getEntryTargets(
+  lab: Lab,
+  service: VirtualService,
+): readonly { readonly service: VirtualService; readonly port: number }[] {
   const { entry, ...plain } = service;
   if (entry?.kind === 'ports') return entry.requestPorts.map((port) => ({ service: plain, port }));
   return getServicesWithSameMark(lab.services, service).map((s) => ({ service: s, port: s.port }));

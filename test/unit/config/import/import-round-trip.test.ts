@@ -3,20 +3,20 @@ import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../../src/config/read.ts';
 import type { Lab } from '../../../../src/core/model/lab.ts';
 import { getDirectors } from '../../../../src/core/model/lookup.ts';
-import type { Service } from '../../../../src/core/model/service.ts';
+import type { VirtualService } from '../../../../src/core/model/service.ts';
 import { formatEndpoint } from '../../../../src/core/net/cidr.ts';
 import { IPVS_DIALECT } from '../../../../src/nodes/drivers/ipvs/dialect.ts';
 import { renderKeepalivedConf } from '../../../../src/nodes/keepalived/conf.ts';
 import { type ImportedFixture, importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
 
 /** Returns the part of a health check that survives an import. Each real server has a script of its own. */
-function comparableHealthCheck({ health }: Service): unknown {
+function comparableHealthCheck({ health }: VirtualService): unknown {
   const isScript = health?.probe.kind === 'misc' || health?.probe.kind === 'custom';
   return health && { ...health, port: undefined, probe: isScript ? 'script' : health.probe };
 }
 
 /** Returns the service settings that keepalived.conf expresses. Full-NAT appears there as NAT. */
-function comparableService(service: Service): unknown {
+function comparableService(service: VirtualService): unknown {
   const { mode, scheduler, persistence, hashesPort, tunnel, quorum, sorry } = service;
   const realServers = service.realServers.map((r) => [r.address, r.port, r.weight, r.mode]);
   return {
@@ -64,7 +64,7 @@ function comparableInstances({ vrrp }: Lab) {
   );
 }
 
-const serviceIdentity = (s: Service) => `${s.protocol} ${formatEndpoint(s.vip, s.port)}`;
+const serviceIdentity = (s: VirtualService) => `${s.protocol} ${formatEndpoint(s.vip, s.port)}`;
 
 /** The bundled labs whose keepalived.conf is generated entirely from the lab file. */
 const labs = readdirSync('labs').flatMap((name) => {
