@@ -1,8 +1,8 @@
 import { buildMeasurementStep } from '../src/app/library/measurement.ts';
-import type { FaultKind } from '../src/core/model/keywords.ts';
+import type { FaultKind } from '../src/core/model/fault.ts';
 import type { Lab } from '../src/core/model/lab.ts';
+import { FAULT_KINDS, faultDefinitions } from '../src/nodes/faults/definitions.ts';
 import type { FaultDefinition } from '../src/nodes/faults/fault.ts';
-import { faultDefinitions } from '../src/nodes/faults/index.ts';
 import { formatFaultSyntax, parseFault } from '../src/nodes/faults/parse.ts';
 import { declareStepChecks } from '../src/verify/steps/plan.ts';
 import { catalogue, filterCatalogue, renderLabLinks } from './labs.ts';
@@ -27,7 +27,7 @@ const EXAMPLE_LABS = ['fnat-keepalived', 'dr-ospf', 'faults', 'reload'];
 
 /** Lists each fault: what it does, and what a test expects while it is active. */
 export function renderFaultReference(): string {
-  const sections = (Object.keys(faultDefinitions) as FaultKind[]).map((kind) => {
+  const sections = FAULT_KINDS.map((kind) => {
     const definition = faultDefinitions[kind];
     const labs = filterCatalogue((lab) => lab.scenario.some((s) => s.kind === 'fault' && s.fault.kind === kind));
     return joinBlocks(

@@ -6,7 +6,7 @@ import { durationToMs } from '../../core/net/duration.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { formatTableEntryKey, getTableEntryKey, parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
-import { KERNEL_PROGRAM } from '../../nodes/faults/program-effects.ts';
+import { KERNEL_PROGRAM } from '../../nodes/faults/targets.ts';
 import { explainIrreplaceableNode, markCustomContainers } from '../containers.ts';
 import { type Diagnostic, DiagnosticCollector } from '../diagnostic.ts';
 import { validateSchema } from '../load.ts';

@@ -1,7 +1,7 @@
 /**
  * The enumerations of the lab file format, shared by the schema, error messages, types, CLI choices and shell
  * completion. Each keyword is implemented in a registry whose type requires an entry for it (`core/modes/index.ts`,
- * `nodes/faults/index.ts` and so on).
+ * `nodes/apps/index.ts` and so on).
  */
 
 export const NODE_KINDS = ['client', 'director', 'realserver', 'switch', 'host'] as const;
@@ -193,34 +193,6 @@ export const LINT_RULE_IDS = [
   'dpvs-missing-port',
 ] as const;
 export type LintRuleId = (typeof LINT_RULE_IDS)[number];
-
-/** Reversible faults. */
-export const FAULT_KINDS = [
-  'kill',
-  'stop',
-  'hang',
-  'pause',
-  'starve',
-  'cut',
-  'mute',
-  'deaf',
-  'flap',
-  'partition',
-  'loss',
-  'duplicate',
-  'delay',
-  'rate',
-  'poison',
-  'drain',
-  'withdraw',
-  'reload',
-  'delvip',
-  'flush',
-  'slow',
-  'reset',
-  'halfopen',
-] as const;
-export type FaultKind = (typeof FAULT_KINDS)[number];
 
 /**
  * How a VRRP master uses the virtual MAC device: for both addresses and adverts, or for addresses only, with adverts

@@ -1,11 +1,11 @@
 import type { Fault } from '../../core/model/fault.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
-import { faultDefinitions } from '../../nodes/faults/index.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
 import { UNDO_TIMEOUT_MS } from '../changes.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { type JournalEntry, readJournal } from '../journal.ts';
-import { faultInjectors } from './injectors/index.ts';
+import { faultInjectors } from './injectors.ts';
 
 /**
  * Injects a fault and records it in the journal until it is healed.

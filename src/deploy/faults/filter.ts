@@ -1,5 +1,4 @@
-import type { Fault } from '../../core/model/fault.ts';
-import type { FaultKind } from '../../core/model/keywords.ts';
+import type { Fault, FaultKind } from '../../core/model/fault.ts';
 import { getRealServerPorts } from '../../core/model/lookup.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import type { TimestampUs } from '../../nodes/faults/fault.ts';

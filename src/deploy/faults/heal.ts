@@ -1,5 +1,5 @@
 import type { Fault } from '../../core/model/fault.ts';
-import { faultDefinitions } from '../../nodes/faults/index.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
 import { createUndoFailure } from '../changes.ts';
 import type { LabExecutor } from '../executor.ts';

@@ -2,7 +2,7 @@ import type { Fault } from '../../core/model/fault.ts';
 import { pollUntil } from '../../core/util/poll.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
-import { describeFaultTarget, KERNEL_PROGRAM, targetsEntireNode } from '../../nodes/faults/program-effects.ts';
+import { describeFaultTarget, KERNEL_PROGRAM, targetsEntireNode } from '../../nodes/faults/targets.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import { type LabExecutor, ObservationError, type TimedExecResult } from '../executor.ts';
 import { getRunningKernels } from '../reconcile.ts';

@@ -1,12 +1,10 @@
 import type { Fault } from '../../core/model/fault.ts';
-import { FAULT_KINDS } from '../../core/model/keywords.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { Interface } from '../../core/model/node.ts';
 import { shellCommand } from '../../core/util/shell.ts';
+import { FAULT_KINDS } from '../../nodes/faults/definitions.ts';
 import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
-import { faultDefinitions } from '../../nodes/faults/index.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
-import type { FaultInjector } from './injector.ts';
 import { insertNetemHop, MAX_DRAIN_POLLS, removeNetemHop } from './netem-hop.ts';
 
 /**
@@ -23,7 +21,7 @@ export function buildNetemArgs(activeFaults: readonly FaultWithDefinition[], nod
 }
 
 /** Applies all active shaping faults to the links that the given fault targets. */
-async function applyShaping(
+export async function applyShaping(
   executor: LabExecutor,
   { node: name, segments }: Fault,
   activeFaults: readonly FaultWithDefinition[],
@@ -63,10 +61,3 @@ async function shapeInNode(executor: LabExecutor, node: string, { name }: Interf
   if (!qdiscs.includes('netem')) throw new ObservationError(`${name} on ${node} has no netem qdisc`);
   return true;
 }
-
-/** Injects and heals the faults that are implemented with netem. */
-export const netemInjector: FaultInjector = {
-  inject: (executor, fault, active) =>
-    applyShaping(executor, fault, [...active, { fault, definition: faultDefinitions[fault.kind] }]),
-  heal: applyShaping,
-};

@@ -1,6 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { createTimeoutSignal } from '../../core/util/timeout-signal.ts';
-import { faultDefinitions } from '../../nodes/faults/index.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { LabExecutor } from '../executor.ts';
 import { bringUp, type DeployOptions, type LabUpResult } from '../lifecycle.ts';

@@ -1,15 +1,14 @@
 import { Failure } from '../../core/errors/failure.ts';
-import type { Fault } from '../../core/model/fault.ts';
-import type { FaultKind } from '../../core/model/keywords.ts';
+import type { Fault, FaultKind } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { runsCustomCommand } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { buildNodeConfig } from '../provision/build-node-config.ts';
-import { faultDefinitions } from './index.ts';
+import { FAULT_KINDS, faultDefinitions } from './definitions.ts';
 import { parseFault } from './parse.ts';
-import { KERNEL_PROGRAM } from './program-effects.ts';
+import { KERNEL_PROGRAM } from './targets.ts';
 
 /** Returns the programs that the lab starts on a node. */
 export function listNodePrograms(lab: Lab, node: LabNode): readonly string[] {
@@ -55,7 +54,7 @@ export function listFaultsOfKind(lab: Lab, kind: FaultKind): readonly string[] {
 
 /** Returns every fault that a lab can have. */
 export function listAllFaults(lab: Lab): readonly string[] {
-  return (Object.keys(faultDefinitions) as FaultKind[]).flatMap((kind) => listFaultsOfKind(lab, kind));
+  return FAULT_KINDS.flatMap((kind) => listFaultsOfKind(lab, kind));
 }
 
 /** Lists the possible fault targets on a node. */

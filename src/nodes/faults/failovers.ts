@@ -15,7 +15,7 @@ import type { VrrpInstance, VrrpMember } from '../../core/model/vrrp.ts';
 import type { DataPlane } from '../drivers/driver.ts';
 import { getDriver } from '../drivers/index.ts';
 import { getLinkUpDetection, getTargetedDataPlane } from './data-plane.ts';
-import { faultDefinitions } from './index.ts';
+import { faultDefinitions } from './definitions.ts';
 
 /** The expected failover of a VRRP instance during a fault. */
 export interface VrrpFailover {

@@ -1,11 +1,10 @@
 import { fail, ok, type Result } from '../../core/errors/result.ts';
-import type { Fault } from '../../core/model/fault.ts';
-import type { FaultKind } from '../../core/model/keywords.ts';
+import type { Fault, FaultKind } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import { getAnnouncingDomains } from './announcements.ts';
+import { FAULT_KINDS, faultDefinitions } from './definitions.ts';
 import type { FaultDefinition, FaultTargetKind } from './fault.ts';
-import { faultDefinitions } from './index.ts';
+import { getAnnouncingDomains } from './targets.ts';
 
 const TARGET_SYNTAX: Readonly<Record<FaultTargetKind, string>> = {
   node: 'NODE',
@@ -40,11 +39,12 @@ const FAULT_PATTERN = /^([a-z]+):([a-z0-9-]+)(?:\+([a-z0-9-]+))?(?:\/([\w.-]+))?
 export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | 'ospf' | 'bgp'>): Result<Fault, string> {
   const { nodes, services } = lab;
   const [, kind = '', name = '', other, program, segment, amount] = FAULT_PATTERN.exec(text) ?? [];
-  const kinds = Object.keys(faultDefinitions) as FaultKind[];
   if (kind === '') return fail(`invalid fault "${text}"; expected a form such as ${formatFaultSyntax('kill')}`);
-  const faultKind = kinds.find((k) => k === kind);
+  const faultKind = FAULT_KINDS.find((k) => k === kind);
   if (!faultKind)
-    return fail(`unknown fault "${kind}"${didYouMean(kind, kinds) || `; available faults: ${kinds.join(', ')}`}`);
+    return fail(
+      `unknown fault "${kind}"${didYouMean(kind, FAULT_KINDS) || `; available faults: ${FAULT_KINDS.join(', ')}`}`,
+    );
   const definition = faultDefinitions[faultKind];
   const usageHint = `use ${formatFaultSyntax(faultKind)}`;
   const node = nodes.find((n) => n.name === name);

@@ -4,8 +4,8 @@ import { getNode } from '../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../core/model/scheduling.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { getServiceApp } from '../apps/index.ts';
-import { faultDefinitions } from './index.ts';
-import { KERNEL_PROGRAM } from './program-effects.ts';
+import { faultDefinitions } from './definitions.ts';
+import { KERNEL_PROGRAM } from './targets.ts';
 
 /** Returns whether a fault targets a program that is not involved in serving the service. */
 export function leavesServerUnaffected(service: VirtualService, { program }: Fault): boolean {

@@ -1,6 +1,6 @@
 import type { Fault } from '../../core/model/fault.ts';
 import { healFault, injectFault } from '../../deploy/faults/active.ts';
-import { faultDefinitions } from '../../nodes/faults/index.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { TimeRange } from '../recording/recording.ts';
 import type { Action } from './action.ts';

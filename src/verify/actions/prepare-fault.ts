@@ -6,7 +6,7 @@ import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatList } from '../../core/text/list.ts';
 import { healFault, injectFault } from '../../deploy/faults/active.ts';
 import { predictWithdrawals } from '../../nodes/faults/failovers.ts';
-import { createStopFault } from '../../nodes/faults/program-effects.ts';
+import { createStopFault } from '../../nodes/faults/targets.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { getCurrentMasters } from '../analysis/directors.ts';
 import { findKeepalivedReadyUs } from '../analysis/keepalived-startup.ts';

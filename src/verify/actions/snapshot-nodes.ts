@@ -1,7 +1,7 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { shellCommand } from '../../core/util/shell.ts';
-import { faultDefinitions } from '../../nodes/faults/index.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { compareConfigFiles } from '../diagnosis/config-differences.ts';
 import { findActiveFault, SNAPSHOT_ACTION_NAME } from '../diagnosis/incident.ts';

@@ -10,6 +10,7 @@ import type { TableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { formatTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import type { CheckerStatus } from '../../nodes/keepalived/checker-dump.ts';
 import { selectEntryCheckers } from '../../nodes/keepalived/checker-dump.ts';
+
 import type { RecordingEntry } from '../recording/entries.ts';
 
 export function findByKey<T extends TableEntryKey>(

@@ -4,7 +4,7 @@ import { getNode, getPrimaryClient, getService } from '../../core/model/lookup.t
 import type { Step } from '../../core/model/step.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { predictFailovers, predictWithdrawals } from '../../nodes/faults/failovers.ts';
-import { createCutFault } from '../../nodes/faults/link-effects.ts';
+import { createCutFault } from '../../nodes/faults/targets.ts';
 import type { Action } from '../actions/action.ts';
 import { createBondWaitAction, findLacpBonds } from '../actions/bonds.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';

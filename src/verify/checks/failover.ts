@@ -9,6 +9,7 @@ import {
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { getForwardingPath, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { formatList } from '../../core/text/list.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import {
   findSplitBrainInstances,
   getPossibleSuccessors,
@@ -16,7 +17,6 @@ import {
   restartsKeepalived,
   type VrrpFailover,
 } from '../../nodes/faults/failovers.ts';
-import { faultDefinitions } from '../../nodes/faults/index.ts';
 import type { Action } from '../actions/action.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import { waitForKeepalivedStartup } from '../actions/readiness.ts';

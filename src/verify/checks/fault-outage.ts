@@ -7,9 +7,9 @@ import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import { formatLatencyMs, formatMs, parseDuration } from '../../core/net/duration.ts';
 import type { Packet } from '../../core/net/packet.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { findSplitBrainInstances } from '../../nodes/faults/failovers.ts';
 import { getSilentServerBudget, pinsClientsToDeadServers } from '../../nodes/faults/health-budget.ts';
-import { faultDefinitions } from '../../nodes/faults/index.ts';
 import {
   affectsOnlyRealServer,
   disablesLastServer,

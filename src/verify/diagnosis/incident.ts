@@ -11,7 +11,7 @@ import {
 import type { VirtualService } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { createStopFault } from '../../nodes/faults/program-effects.ts';
+import { createStopFault } from '../../nodes/faults/targets.ts';
 import { getNetworkStack } from '../../nodes/provision/files.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Cause, Suspect } from './causes.ts';

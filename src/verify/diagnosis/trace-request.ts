@@ -18,9 +18,10 @@ import { formatEndpoint, isInNetwork } from '../../core/net/cidr.ts';
 import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
-import { getDeletedVip } from '../../nodes/faults/kinds/delvip.ts';
+import { getDeletedVip } from '../../nodes/faults/targets.ts';
 import { findAdvertSenders } from '../analysis/vrrp-sender.ts';
 import { isUnreachableError } from '../checks/forwarding/network-errors.ts';
+
 import type { Suspect, Symptom } from './causes.ts';
 import {
   explainElection,

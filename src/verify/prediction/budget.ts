@@ -14,9 +14,9 @@ import {
   skewTimeMs,
 } from '../../core/model/vrrp-timers.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { getPossibleSuccessors, type VrrpFailover, type Withdrawal } from '../../nodes/faults/failovers.ts';
 import { getSilentServerBudget } from '../../nodes/faults/health-budget.ts';
-import { faultDefinitions } from '../../nodes/faults/index.ts';
 import { BGP_CONNECT_RETRY_SECONDS } from '../../nodes/frr/bgp-conf.ts';
 import { getRoutingDaemon, ospfRetransmitIntervalMs } from '../../nodes/frr/domain.ts';
 import { extraWarmupMs, getServerRecoveryBudget, maxRecoveryAfterPartitionMs } from './health-budget.ts';

@@ -14,6 +14,7 @@ import { formatMs } from '../../core/net/duration.ts';
 import { findSeparateHealthProgram } from '../../nodes/apps/health-check-program.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import {
   findMasterlessInstances,
   predictWithdrawals,
@@ -25,7 +26,6 @@ import {
   getSilentServerBudget,
   pinsClientsToDeadServers,
 } from '../../nodes/faults/health-budget.ts';
-import { faultDefinitions } from '../../nodes/faults/index.ts';
 import { leavesServerUnaffected } from '../../nodes/faults/server-effects.ts';
 import {
   addBudgets,

@@ -1,7 +1,7 @@
 import { getPrimaryClient, getService } from '../../core/model/lookup.ts';
 import { formatList } from '../../core/text/list.ts';
 import { predictFailovers } from '../../nodes/faults/failovers.ts';
-import { createCutFault } from '../../nodes/faults/link-effects.ts';
+import { createCutFault } from '../../nodes/faults/targets.ts';
 import { createConvergenceAction } from '../actions/readiness.ts';
 import { withPrerequisites } from '../checks/check.ts';
 import { planCutChecks } from '../checks/cut.ts';

@@ -3,7 +3,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getService, requireDefined } from '../../core/model/lookup.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { maxServerRemovalMs } from '../../nodes/faults/health-budget.ts';
-import { createStopFault } from '../../nodes/faults/program-effects.ts';
+import { createStopFault } from '../../nodes/faults/targets.ts';
 import type { Action } from '../actions/action.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import { createConvergenceAction, createServerWaitAction } from '../actions/readiness.ts';

@@ -7,7 +7,7 @@ import {
   completeNodeCommand,
 } from '../../../src/app/cli/completion/complete-values.ts';
 import type { CliCommand } from '../../../src/app/cli/define-command.ts';
-import { faultDefinitions } from '../../../src/nodes/faults/index.ts';
+import { faultDefinitions } from '../../../src/nodes/faults/definitions.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 

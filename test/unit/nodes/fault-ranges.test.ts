@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest';
-import { FAULT_KINDS } from '../../../src/core/model/keywords.ts';
-import { buildRandomDrop } from '../../../src/deploy/faults/injectors/link.ts';
-import { faultDefinitions } from '../../../src/nodes/faults/index.ts';
+import { buildRandomDrop } from '../../../src/deploy/faults/injectors.ts';
+import { FAULT_KINDS, faultDefinitions } from '../../../src/nodes/faults/definitions.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { buildPool, FAULT_RANGES } from '../../support/scheduling.ts';
 

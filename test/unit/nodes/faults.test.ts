@@ -3,15 +3,14 @@ import { buildMeasurementStep } from '../../../src/app/library/measurement.ts';
 import { readLab } from '../../../src/config/read.ts';
 import type { Fault } from '../../../src/core/model/fault.ts';
 import type { HealthProbe } from '../../../src/core/model/health.ts';
-import type { FaultKind } from '../../../src/core/model/keywords.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getService } from '../../../src/core/model/lookup.ts';
 import type { LabNode } from '../../../src/core/model/node.ts';
 import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { buildNetemArgs } from '../../../src/deploy/faults/shape.ts';
+import { FAULT_KINDS, faultDefinitions } from '../../../src/nodes/faults/definitions.ts';
 import { findSplitBrainInstances, predictFailovers, predictWithdrawals } from '../../../src/nodes/faults/failovers.ts';
-import { faultDefinitions } from '../../../src/nodes/faults/index.ts';
 import { formatFaultSyntax, parseFault } from '../../../src/nodes/faults/parse.ts';
 import { createFaultCase } from '../../../src/verify/checks/fault-case.ts';
 import { maxHealOutageMs } from '../../../src/verify/checks/fault-outage.ts';
@@ -82,8 +81,7 @@ describe('fault syntax', () => {
   });
 
   it('has a usage string for every fault kind', () => {
-    for (const kind of Object.keys(faultDefinitions) as FaultKind[])
-      expect(formatFaultSyntax(kind)).toMatch(new RegExp(`^${kind}:[A-Z]`));
+    for (const kind of FAULT_KINDS) expect(formatFaultSyntax(kind)).toMatch(new RegExp(`^${kind}:[A-Z]`));
   });
 });
 

@@ -1,20 +1,18 @@
-import type { FaultKind } from '../../../core/model/keywords.ts';
 import { formatColumns } from '../../../core/text/columns.ts';
 import { LabExecutor } from '../../../deploy/executor.ts';
 import { healAll } from '../../../deploy/faults/heal.ts';
 import { injectPersistentFault } from '../../../deploy/faults/persistent.ts';
 import { describeJournalEntry, readJournal } from '../../../deploy/journal.ts';
 import { requireRunningLab } from '../../../deploy/observe.ts';
+import { FAULT_KINDS, faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import { parseFaultOrThrow } from '../../../nodes/faults/enumerate.ts';
-import { faultDefinitions } from '../../../nodes/faults/index.ts';
 import { formatFaultSyntax } from '../../../nodes/faults/parse.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { withSession } from '../session.ts';
 
 /** Returns the list of all faults with their syntax. */
 function formatFaultKinds(): string {
-  const kinds = Object.keys(faultDefinitions) as FaultKind[];
-  return formatColumns(kinds.map((kind) => [formatFaultSyntax(kind), faultDefinitions[kind].summary]));
+  return formatColumns(FAULT_KINDS.map((kind) => [formatFaultSyntax(kind), faultDefinitions[kind].summary]));
 }
 
 /**

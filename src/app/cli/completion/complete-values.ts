@@ -1,8 +1,7 @@
-import type { FaultKind } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getLinks } from '../../../core/model/lookup.ts';
+import { FAULT_KINDS, faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import { listFaultsOfKind, listNodePrograms } from '../../../nodes/faults/enumerate.ts';
-import { faultDefinitions } from '../../../nodes/faults/index.ts';
 import type { CompletionCandidate } from './complete-line.ts';
 
 export function completeNodes(lab: Lab): readonly CompletionCandidate[] {
@@ -16,12 +15,12 @@ export function completeCaptureLocations(lab: Lab): readonly CompletionCandidate
 
 /** Completes the fault kind first, then the faults of that kind that are valid in this lab. */
 export function completeFaults(lab: Lab, typed: string): readonly CompletionCandidate[] {
-  const kinds = Object.keys(faultDefinitions) as FaultKind[];
-  const kind = kinds.find((k) => typed.startsWith(`${k}:`));
+  const kind = FAULT_KINDS.find((k) => typed.startsWith(`${k}:`));
   if (kind !== undefined) return listFaultsOfKind(lab, kind).map((word) => ({ word, help: '' }));
-  return kinds
-    .filter((k) => k.startsWith(typed) && listFaultsOfKind(lab, k).length > 0)
-    .map((k) => ({ word: `${k}:`, help: faultDefinitions[k].summary }));
+  return FAULT_KINDS.filter((k) => k.startsWith(typed) && listFaultsOfKind(lab, k).length > 0).map((k) => ({
+    word: `${k}:`,
+    help: faultDefinitions[k].summary,
+  }));
 }
 
 /** Completes `svc ACTION PROGRAM` for `lab exec`. */

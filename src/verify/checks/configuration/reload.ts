@@ -2,7 +2,7 @@ import type { Lab } from '../../../core/model/lab.ts';
 import type { FaultStep } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatTableEntryKey } from '../../../nodes/drivers/table-entry.ts';
-import { faultDefinitions } from '../../../nodes/faults/index.ts';
+import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import type { Action } from '../../actions/action.ts';
 import { createHealAction, createInjectAction } from '../../actions/faults.ts';
 import type { DirectorCheckers } from '../../actions/health-checkers.ts';

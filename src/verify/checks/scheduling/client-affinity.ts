@@ -2,7 +2,7 @@ import { SOURCE_ADDRESS_COUNT } from '../../../core/model/client-addresses.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { formatMs } from '../../../core/net/duration.ts';
-import { faultDefinitions } from '../../../nodes/faults/index.ts';
+import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import type { Action } from '../../actions/action.ts';
 import { createAffinityActions } from '../../actions/persistence.ts';
 import { countAvailableClients, describeEachClient } from '../../analysis/client-addresses.ts';

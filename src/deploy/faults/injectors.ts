@@ -1,0 +1,372 @@
+import type { Fault, FaultKind } from '../../core/model/fault.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findVrrpInstanceByAddress,
+  getAddressFamily,
+  getLinks,
+  getNode,
+  getNodeAddresses,
+  getNodeMacs,
+  getNodeVrrpInstances,
+  getVirtualMacs,
+} from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
+import { macToLinkLocal } from '../../core/net/cidr.ts';
+import { parseDuration } from '../../core/net/duration.ts';
+import { pollUntil } from '../../core/util/poll.ts';
+import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
+import { includesAddress } from '../../nodes/base/addresses.ts';
+import type { BalancerAdmin } from '../../nodes/drivers/driver.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
+import { findReelectingInstances } from '../../nodes/faults/effects.ts';
+import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
+import { getAnnouncingDomains, getDeletedVip, KERNEL_PROGRAM } from '../../nodes/faults/targets.ts';
+import { KEEPALIVED, KEEPALIVED_CONF, KEEPALIVED_PID_FILE } from '../../nodes/keepalived/conf.ts';
+import { getFaultFilePath } from '../../nodes/provision/files.ts';
+import { readContainerLog } from '../../runtime/engine/streams.ts';
+import { type LabExecutor, ObservationError } from '../executor.ts';
+import { addServerFilter, removeServerFilter } from './filter.ts';
+import { addBridgeRules, getFabricPorts, getFaultTableName, removeBridgeRules, setLinkState } from './links.ts';
+import { killNode, runEngineFault, stopNode } from './node.ts';
+import { restartFaultTarget, resumeProgram, signalProgram } from './program.ts';
+import { buildPreferenceCommands, buildVipCommands, configureFrr } from './routing.ts';
+import { listServerPrograms, updateServerWeight } from './server.ts';
+import { applyShaping } from './shape.ts';
+
+/** Injects and heals one kind of fault in a running lab. */
+interface FaultInjector {
+  /**
+   * Injects the fault alongside the other active faults.
+   * @throws ObservationError if it has no effect.
+   */
+  inject(executor: LabExecutor, fault: Fault, otherFaults: readonly FaultWithDefinition[]): Promise<TimestampUs>;
+  /** Heals the fault, leaving the other active faults in place. Safe to call if it is not active. */
+  heal(
+    executor: LabExecutor,
+    fault: Fault,
+    otherFaults: readonly FaultWithDefinition[],
+    bootTimeoutMs: number,
+  ): Promise<TimestampUs>;
+}
+
+/** Injects and heals the faults that are implemented with netem. */
+const netemInjector: FaultInjector = {
+  inject: (executor, fault, active) =>
+    applyShaping(executor, fault, [...active, { fault, definition: faultDefinitions[fault.kind] }]),
+  heal: applyShaping,
+};
+
+/** The injector for each kind of fault. */
+export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
+  kill: {
+    inject: (executor, f) =>
+      f.program === undefined || f.program === KERNEL_PROGRAM
+        ? killNode(executor, f.node)
+        : signalProgram(executor, f, 'KILL', ''),
+    heal: restartFaultTarget,
+  },
+  stop: {
+    inject: async (executor, f) =>
+      f.program === undefined
+        ? stopNode(executor, f.node)
+        : (await executor.runTimed(f.node, ['svc', 'stop', f.program])).startedAtUs,
+    heal: restartFaultTarget,
+  },
+  hang: {
+    inject: (executor, f) => signalProgram(executor, f, 'STOP', 'T'),
+    heal: resumeProgram,
+  },
+  pause: {
+    async inject(executor, { node }) {
+      let reason = '';
+      // The freezer of cgroup version 1 may fail on busy processes and must be retried (the kernel's
+      // freezer-subsystem.rst).
+      const pausedAtUs = await pollUntil(
+        async () => {
+          const timeUs = await executor.nowUs();
+          try {
+            await runEngineFault(node, () => executor.engine.pause(executor.getContainerId(node)));
+            return timeUs;
+          } catch (error) {
+            reason = (error as Error).message;
+            if (!/unable to freeze/.test(reason)) throw error;
+            return undefined;
+          }
+        },
+        { timeoutMs: FREEZE_TIMEOUT_MS, intervalMs: 20, signal: executor.signal },
+      );
+      if (pausedAtUs === undefined) throw new ObservationError(`cannot pause ${node}: ${reason}`);
+      return pausedAtUs;
+    },
+    async heal(executor, { node }) {
+      const timeUs = await executor.nowUs();
+      await executor.engine.unpause(executor.getContainerId(node)).catch((error: Error) => {
+        if (!/not (paused|running)/.test(error.message)) throw error;
+      });
+      return timeUs;
+    },
+  },
+  starve: {
+    async inject(executor, { node, amount = '' }) {
+      const timeUs = await executor.nowUs();
+      await runEngineFault(node, () =>
+        executor.engine.limitCpu(executor.getContainerId(node), Number.parseFloat(amount) / 100),
+      );
+      return timeUs;
+    },
+    async heal(executor, { node }) {
+      const timeUs = await executor.nowUs();
+      // If the engine does not support CPU limits, there is nothing to undo.
+      await runEngineFault(node, () => executor.engine.limitCpu(executor.getContainerId(node), 0)).catch(
+        (error: unknown) => {
+          if (!(error instanceof ObservationError)) throw error;
+        },
+      );
+      return timeUs;
+    },
+  },
+  cut: {
+    inject: (executor, f) => setLinkState(executor, f.node, f.segments, 'cut'),
+    heal: (executor, f) => setLinkState(executor, f.node, f.segments, 'restored'),
+  },
+  mute: {
+    inject: (executor, f) =>
+      addBridgeRules(
+        executor,
+        f,
+        getFabricPorts(executor, f.node, f.segments).map((p) => `iifname "${p}" counter drop`),
+      ),
+    heal: removeBridgeRules,
+  },
+  deaf: {
+    inject: (executor, f) =>
+      addBridgeRules(
+        executor,
+        f,
+        getFabricPorts(executor, f.node, f.segments).map((p) => `oifname "${p}" counter drop`),
+      ),
+    heal: removeBridgeRules,
+  },
+  flap: {
+    async inject(executor, fault) {
+      const intervalSeconds = String((parseDuration(fault.amount ?? '') ?? 0) / 1000);
+      const ports = getFabricPorts(executor, fault.node, fault.segments);
+      return (
+        await executor.runTimedInFabric(scriptCommand('flap', 'on', getMarkerPath(fault), intervalSeconds, ...ports))
+      ).startedAtUs;
+    },
+    async heal(executor, fault) {
+      await executor.runInFabric(
+        scriptCommand('flap', 'off', getMarkerPath(fault), ...getFabricPorts(executor, fault.node, fault.segments)),
+      );
+      return executor.nowUs();
+    },
+  },
+  partition: {
+    inject(executor, fault) {
+      const segments = executor.lab.segments.map((s) => s.name);
+      // Match on the source address, because frames that pass through a netem hop do not arrive on the sender's port.
+      const buildDropRules = (from: string, to: string) =>
+        getFabricPorts(executor, to, segments).flatMap((port) =>
+          buildSenderMatches(executor.lab, getNode(executor.lab, from)).map(
+            (match) => `${match} oifname "${port}" counter drop`,
+          ),
+        );
+      const one = fault.node;
+      const other = fault.other ?? '';
+      return addBridgeRules(executor, fault, [...buildDropRules(one, other), ...buildDropRules(other, one)]);
+    },
+    heal: removeBridgeRules,
+  },
+  loss: {
+    inject(executor, fault) {
+      const randomDrop = buildRandomDrop(fault.amount ?? '');
+      const ports = getFabricPorts(executor, fault.node, fault.segments);
+      return addBridgeRules(
+        executor,
+        fault,
+        ports.flatMap((p) => [`iifname "${p}" ${randomDrop}`, `oifname "${p}" ${randomDrop}`]),
+      );
+    },
+    heal: removeBridgeRules,
+  },
+  duplicate: netemInjector,
+  delay: netemInjector,
+  rate: netemInjector,
+  poison: {
+    async inject(executor, { node, amount = '' }) {
+      const device = getNode(executor.lab, node).interfaces[0]?.name ?? '';
+      const { startedAtUs } = await executor.runTimed(
+        node,
+        shellCommand(
+          `ip addr add $1/32 dev $2; arping -q -U -c 2 -w 1 -I $2 -s $1 $1 || true; ip addr show dev $2 | grep -qF "inet $1/"`,
+          amount,
+          device,
+        ),
+      );
+      return startedAtUs;
+    },
+    async heal(executor, { node, amount = '' }) {
+      const device = getNode(executor.lab, node).interfaces[0]?.name ?? '';
+      const { startedAtUs } = await executor.tryRunTimed(node, ['ip', 'addr', 'del', `${amount}/32`, 'dev', device]);
+      // The wrong entries would otherwise outlast the fault until they fail their next reachability probe.
+      await Promise.all(executor.lab.nodes.map((n) => executor.tryRun(n.name, ['ip', 'neigh', 'flush', 'to', amount])));
+      return startedAtUs;
+    },
+  },
+  drain: {
+    inject: (executor, { node }) =>
+      getAnnouncingDomains(executor.lab, node).length > 0
+        ? configureFrr(executor, node, buildPreferenceCommands(executor.lab, node, 'last'))
+        : updateServerWeight(executor, node, (admin, service, realServer) => admin.setWeight(service, realServer, 0)),
+    heal: (executor, { node }) =>
+      getAnnouncingDomains(executor.lab, node).length > 0
+        ? configureFrr(executor, node, buildPreferenceCommands(executor.lab, node, 'normal'))
+        : updateServerWeight(executor, node, (admin, service, realServer) =>
+            admin.restoreWeight(service, realServer, realServer.weight),
+          ),
+  },
+  withdraw: {
+    inject: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, 'no ')),
+    heal: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, '')),
+  },
+  reload: {
+    async inject(executor, { node, configFile }) {
+      const initialCount = (await listReloadMessages(executor, node)).length;
+      const { startedAtUs } = await executor.runTimed(
+        node,
+        scriptCommand(
+          'reload',
+          'apply',
+          KEEPALIVED_CONF,
+          KEEPALIVED_PID_FILE,
+          ...(configFile ? [getFaultFilePath(configFile)] : []),
+        ),
+      );
+      const hasReloaded = async () =>
+        (await listReloadMessages(executor, node)).length > initialCount ? true : undefined;
+      if (!(await pollUntil(hasReloaded, { timeoutMs: RELOAD_TIMEOUT_MS, intervalMs: 50, signal: executor.signal })))
+        throw new ObservationError(`keepalived on ${node} did not react to SIGHUP`);
+      return startedAtUs;
+    },
+    heal: async (executor, { node }) =>
+      (await executor.runTimed(node, scriptCommand('reload', 'restore', KEEPALIVED_CONF, KEEPALIVED_PID_FILE)))
+        .startedAtUs,
+  },
+  delvip: {
+    async inject(executor, fault) {
+      const vip = getDeletedVip(fault);
+      if (findVrrpInstanceByAddress(executor.lab, vip) && !(await hasVrrpAddress(executor, fault.node, vip)))
+        throw new ObservationError(`${fault.node} does not have ${vip}; delete it from the master`);
+      return runAdminCommand(executor, fault.node, (admin) => admin.changeVip('delete', vip));
+    },
+    // After a failover, adding the VIP again would put it on two directors.
+    heal: async (executor, fault) =>
+      (await isRestoredByVrrp(executor, fault))
+        ? executor.nowUs()
+        : runAdminCommand(executor, fault.node, (admin) => admin.changeVip('restore', getDeletedVip(fault))),
+  },
+  flush: {
+    inject: (executor, { node }) => runAdminCommand(executor, node, (admin) => admin.changeTable('flush')),
+    heal: (executor, { node }) => runAdminCommand(executor, node, (admin) => admin.changeTable('restore')),
+  },
+  slow: {
+    async inject(executor, { node, amount = '' }) {
+      const pauseSeconds = String((parseDuration(amount) ?? 0) / 1000);
+      return (
+        await executor.runTimed(
+          node,
+          scriptCommand('slow', 'on', pauseSeconds, ...listServerPrograms(executor.lab, node)),
+        )
+      ).startedAtUs;
+    },
+    async heal(executor, { node }) {
+      await executor.run(node, scriptCommand('slow', 'off', ...listServerPrograms(executor.lab, node)));
+      return executor.nowUs();
+    },
+  },
+  reset: {
+    inject: (executor, f) => addServerFilter(executor, f, 'reset'),
+    heal: removeServerFilter,
+  },
+  halfopen: {
+    inject: (executor, f) => addServerFilter(executor, f, 'silence'),
+    heal: removeServerFilter,
+  },
+};
+
+const FREEZE_TIMEOUT_MS = 10_000;
+
+/** Returns the path of the file that exists while the link is flapping. */
+function getMarkerPath(fault: Fault): string {
+  return `/lab/${getFaultTableName(fault)}`;
+}
+
+/**
+ * Builds nftables matches for the frames that a node sends. Virtual MACs are shared between directors, so those frames
+ * are also matched by source IP address.
+ */
+function buildSenderMatches(lab: Lab, node: LabNode): readonly string[] {
+  const addresses = [...getNodeAddresses(node), ...getLinks(node).map((l) => macToLinkLocal(l.mac))];
+  const virtualMacList = [...new Set(getNodeVrrpInstances(lab, node).flatMap(getVirtualMacs))].join(', ');
+  const matchVirtualMac = (protocol: string, family: 4 | 6) =>
+    `ether saddr { ${virtualMacList} } ${protocol} saddr { ${addresses.filter((a) => getAddressFamily(a) === family).join(', ')} }`;
+  const families = ([4, 6] as const).filter((f) => addresses.some((a) => getAddressFamily(a) === f));
+  return [
+    `ether saddr { ${getNodeMacs(node).join(', ')} }`,
+    ...(virtualMacList === '' ? [] : families.map((f) => matchVirtualMac(f === 4 ? 'ip' : 'ip6', f))),
+  ];
+}
+
+/** Builds the nftables statement that drops a percentage of frames, such as `2.5%`. */
+export function buildRandomDrop(percentage: string): string {
+  const outcomes = 1_000_000_000;
+  const threshold = Math.round((Number.parseFloat(percentage) / 100) * outcomes);
+  // nft rejects a comparison with a number that numgen cannot generate.
+  return threshold < outcomes ? `numgen random mod ${outcomes} < ${threshold} counter drop` : 'counter drop';
+}
+
+/** How long to wait for keepalived to log the reload. */
+const RELOAD_TIMEOUT_MS = 10_000;
+
+/** Returns the lines about reloads in keepalived's log. */
+async function listReloadMessages(executor: LabExecutor, node: string): Promise<readonly string[]> {
+  const log = await readContainerLog(executor.engine, executor.getContainerId(node), { timestamps: false });
+  return log.split('\n').filter((line) => line.startsWith(`${KEEPALIVED}: `) && /\breload/i.test(line));
+}
+
+function createAdmin(executor: LabExecutor, name: string): BalancerAdmin {
+  const node = getNode(executor.lab, name);
+  return getDriver(node).createAdmin((command) => executor.run(name, command), node);
+}
+
+async function runAdminCommand(
+  executor: LabExecutor,
+  node: string,
+  build: (admin: BalancerAdmin) => readonly string[],
+) {
+  return (await executor.runTimed(node, build(createAdmin(executor, node)))).startedAtUs;
+}
+
+/** Returns whether a director has a VRRP address. A director that is also a real server always has it on lo. */
+async function hasVrrpAddress(executor: LabExecutor, node: string, vip: string): Promise<boolean> {
+  if (!executor.running.nodes.get(node)?.running) return false;
+  const addresses = await createAdmin(executor, node).listAddresses();
+  return includesAddress(
+    addresses.filter((a) => a.interface !== 'lo'),
+    vip,
+  );
+}
+
+/** Returns whether VRRP has put the VIP on some director, waiting for an election if the fault causes one. */
+async function isRestoredByVrrp(executor: LabExecutor, fault: Fault): Promise<boolean> {
+  const { lab, signal } = executor;
+  const vip = getDeletedVip(fault);
+  const members = findVrrpInstanceByAddress(lab, vip)?.members ?? [];
+  const timeoutMs = Math.max(0, ...findReelectingInstances(lab, fault).map((vrrp) => masterDownIntervalMs(vrrp, 1)));
+  const findHolder = async () =>
+    (await Promise.all(members.map(({ node }) => hasVrrpAddress(executor, node, vip)))).find(Boolean);
+  return (await pollUntil(findHolder, { timeoutMs, intervalMs: 100, signal })) ?? false;
+}

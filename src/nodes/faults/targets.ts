@@ -1,0 +1,43 @@
+import type { RoutingDomain } from '../../core/model/bgp.ts';
+import type { Fault } from '../../core/model/fault.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getRoutingDomains } from '../../core/model/lookup.ts';
+import { parseAddress } from '../../core/net/cidr.ts';
+
+/** The program name that refers to a node's guest kernel, which runs as a process in its container. */
+export const KERNEL_PROGRAM = 'kernel';
+
+/** Creates a fault that stops a program gracefully. */
+export function createStopFault(node: string, program: string): Fault {
+  return { text: `stop:${node}/${program}`, kind: 'stop', node, program, segments: [] };
+}
+
+/** Creates a fault that cuts one link of a node. */
+export function createCutFault(node: string, segment: string): Fault {
+  return { text: `cut:${node}@${segment}`, kind: 'cut', node, segments: [segment] };
+}
+
+export function describeFaultTarget({ node, program }: Fault): string {
+  if (program === undefined) return node;
+  return program === KERNEL_PROGRAM ? `the kernel of ${node}` : `${program} on ${node}`;
+}
+
+/** Returns whether a fault targets a whole node, not only a program on it. */
+export function targetsEntireNode({ program }: Fault): boolean {
+  return program === undefined || program === KERNEL_PROGRAM;
+}
+
+/** Describes the links that a fault targets: "lb1 on lan". */
+export function describeFaultLinks({ node, segments }: Fault): string {
+  return `${node} on ${segments.join(' and ')}`;
+}
+
+/** Returns the address that a `delvip` fault deletes, in canonical form. */
+export function getDeletedVip({ amount = '' }: Fault): string {
+  return parseAddress(amount)?.text ?? amount;
+}
+
+/** Returns the domains in which a director announces VIPs. */
+export function getAnnouncingDomains(lab: Pick<Lab, 'ospf' | 'bgp'>, node: string): readonly RoutingDomain[] {
+  return getRoutingDomains(lab).filter((o) => o.members.includes(node));
+}
