@@ -1,6 +1,7 @@
 import { buildMeasurementStep } from '../src/app/library/measurement.ts';
 import type { FaultKind } from '../src/core/model/fault.ts';
 import type { Lab } from '../src/core/model/lab.ts';
+import { listStepFaults } from '../src/core/model/step.ts';
 import { FAULT_KINDS, faultDefinitions } from '../src/nodes/faults/definitions.ts';
 import type { FaultDefinition } from '../src/nodes/faults/fault.ts';
 import { formatFaultSyntax, parseFault } from '../src/nodes/faults/parse.ts';
@@ -29,7 +30,7 @@ const EXAMPLE_LABS = ['fnat-keepalived', 'dr-ospf', 'faults', 'reload'];
 export function renderFaultReference(): string {
   const sections = FAULT_KINDS.map((kind) => {
     const definition = faultDefinitions[kind];
-    const labs = filterCatalogue((lab) => lab.scenario.some((s) => s.kind === 'fault' && s.fault.kind === kind));
+    const labs = filterCatalogue((lab) => lab.scenario.flatMap(listStepFaults).some((fault) => fault.kind === kind));
     return joinBlocks(
       `## ${kind}`,
       toSentence(definition.summary),

@@ -1,7 +1,10 @@
 import { Failure } from '../core/errors/failure.ts';
+import { hasOwnServer } from '../core/model/derived-services.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
 import type { VirtualService } from '../core/model/service.ts';
+import { httpApp, NGINX_CONF } from '../nodes/apps/http.ts';
+import { getAppServer, getServiceApp } from '../nodes/apps/index.ts';
 import { HOST_KERNEL } from '../nodes/kernels/index.ts';
 
 /** IDs of user-provided containers, keyed by the node that each one replaces. */
@@ -25,13 +28,16 @@ export function withContainers(lab: Lab, containers: ContainersByNode): Lab {
     const id = Object.hasOwn(containers, n.name) ? containers[n.name] : undefined;
     return id === undefined ? n : { ...renameInterfaces(n), container: { id }, kernel: HOST_KERNEL };
   });
-  return { ...lab, nodes, services: lab.services.map((service) => markCustomContainers(service, nodes)) };
+  return { ...lab, nodes, services: lab.services.map((service) => markCustomServers(service, nodes)) };
 }
 
-/** Sets `usesCustomContainers` if a real server of the service is a container of the user's. */
-export function markCustomContainers(service: VirtualService, nodes: readonly LabNode[]): VirtualService {
-  const isCustom = nodes.some((n) => n.container && service.realServers.some((r) => r.node === n.name));
-  return isCustom ? { ...service, usesCustomContainers: true } : service;
+/** Sets `hasCustomServers` if a real server runs the user's container, program or site. */
+export function markCustomServers(service: VirtualService, nodes: readonly LabNode[]): VirtualService {
+  const hasOwnSite = (node: LabNode) => getAppServer(getServiceApp(service)) === httpApp && NGINX_CONF in node.files;
+  const isCustom = service.realServers.some(({ node: name, port }) =>
+    nodes.some((n) => n.name === name && (n.container || hasOwnSite(n) || hasOwnServer(n, service.protocol, port))),
+  );
+  return isCustom ? { ...service, hasCustomServers: true } : service;
 }
 
 /** Returns a clause that explains why a container cannot replace the node, or undefined if it can. */

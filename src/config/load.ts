@@ -1,7 +1,9 @@
 import type { z } from 'zod';
 import { didYouMean } from '../core/text/suggest.ts';
 import type { DiagnosticCollector } from './diagnostic.ts';
-import { labFileSchema, NODE_KEYS, type RawLab } from './schema/lab.ts';
+import { labFileSchema, NODE_KEYS } from './schema/lab.ts';
+import type { RawLab } from './schema/raw-service.ts';
+import { splitServices } from './schema/raw-service.ts';
 import type { LabSource, YamlPath } from './source.ts';
 
 type Issue = z.core.$ZodIssue;
@@ -127,7 +129,7 @@ export function validateSchema(source: LabSource, diagnostics: DiagnosticCollect
   const parsed = labFileSchema.safeParse(source.value);
   if (parsed.success && source.unparsedPaths.size === 0) {
     reportUnknownNodeKeys(source, parsed.data.segments, diagnostics);
-    return { raw: stripPrototypes(parsed.data), dropped: new Set() };
+    return { raw: splitServices(stripPrototypes(parsed.data)), dropped: new Set() };
   }
   const issues = (parsed.error?.issues ?? [])
     .flatMap(unwrapUnionIssue)
@@ -139,7 +141,7 @@ export function validateSchema(source: LabSource, diagnostics: DiagnosticCollect
   const { value, dropped } = removeInvalidEntries(source.value, issues, getUnparsedPaths(source));
   if ([...dropped].some((entry) => entry.startsWith('segments.'))) return { raw: undefined, dropped };
   const reparsed = labFileSchema.safeParse(value);
-  return { raw: reparsed.success ? stripPrototypes(reparsed.data) : undefined, dropped };
+  return { raw: reparsed.success ? splitServices(stripPrototypes(reparsed.data)) : undefined, dropped };
 }
 
 /** Drops an issue, or those of its keys, that a syntax error may have caused. */

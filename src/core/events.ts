@@ -87,6 +87,8 @@ export interface CheckResult {
   readonly actual: string;
   /** The measured value in a few words, such as `outage 3.21 s`. */
   readonly value?: string;
+  /** What the check could not cover. The report lists it among its caveats. */
+  readonly untested?: readonly string[];
   /** A shell command that reproduces a failure. */
   readonly reproduce?: string;
   /** Names of files in the report's folder. A capture may be followed by a tshark display filter in parentheses. */

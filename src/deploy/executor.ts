@@ -28,6 +28,11 @@ export interface TimedExecResult extends ContainerExecResult {
   readonly startedAtUs: number;
 }
 
+export interface SpawnOptions {
+  /** Passes stdin to the program, which must exit when it ends. */
+  readonly readsInput?: true;
+}
+
 export interface LabExecutorOptions {
   /** Aborted when the lab is removed. */
   readonly labRemoved?: AbortSignal | undefined;
@@ -190,8 +195,9 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
   }
 
   /** Starts a background program in a node. It is terminated by `release` or when this process exits. */
-  async spawn(node: string, command: readonly string[]): Promise<ExecStream> {
-    const starting = this.engine.execStream(this.getContainerId(node), this.#wrapCommand(command), {
+  async spawn(node: string, command: readonly string[], { readsInput }: SpawnOptions = {}): Promise<ExecStream> {
+    const wrapped = readsInput ? ['nodectl', 'exec', '--', ...command] : this.#wrapCommand(command);
+    const starting = this.engine.execStream(this.getContainerId(node), wrapped, {
       lane: this.#lane,
     });
     const stream = await raceWithAbort(starting, this.signal).catch((error: unknown) => {

@@ -47,7 +47,9 @@ export function estimateResourceDemand(lab: Lab): ResourceDemand {
   const pollingNodes = lab.nodes.filter((n) => requiredHugePagesMb(n) !== undefined).length;
   const flows = Math.max(
     0,
-    ...lab.scenario.map((s) => (s.kind === 'fault' && s.flows > 1 ? s.flows * s.clients.length : 0)),
+    ...lab.scenario.map((s) =>
+      s.kind === 'fault' && s.flows > 1 ? s.flows * lab.nodes.filter((n) => n.kind === 'client').length : 0,
+    ),
   );
   return {
     labs: 1 + 2 * pollingNodes + Math.ceil(flows / FLOWS_PER_SLOT),

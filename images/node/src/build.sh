@@ -23,6 +23,7 @@ program nodectl "$@" nodectl/*.c common/buf.c common/numbers.c common/die.c -lut
 program request "$@" request/request.c common/address.c common/response.c common/buf.c common/dns.c common/numbers.c common/stream.c common/die.c $tls
 # shellcheck disable=SC2086 # word splitting is intended
 program probe "$@" probe/probe.c common/address.c common/response.c common/buf.c common/die.c common/dns.c common/numbers.c common/stream.c common/websocket.c $tls
+program summarize "$@" summarize/summarize.c common/response.c common/buf.c common/numbers.c common/die.c
 program udp-server "$@" udp-server/udp-server.c common/address.c common/clients.c common/option.c common/numbers.c
 program heartbeat "$@" heartbeat/heartbeat.c common/numbers.c
 program toa "$@" toa/toa.c common/address.c common/response.c common/buf.c common/clients.c common/numbers.c common/option.c toa/http-request.c common/segment.c toa/handshake.c common/websocket.c common/die.c -lmbedcrypto

@@ -1,10 +1,8 @@
 import { Failure } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getServiceClients } from '../../core/model/lookup.ts';
-import type { VirtualService } from '../../core/model/service.ts';
-import { listAddressServices } from '../../core/model/step.ts';
-import { createAddressService } from '../../core/modes/address-service.ts';
-import { formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
+import { getServiceClients, listServices } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { parseAddress } from '../../core/net/cidr.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 
 /** Where `lab port-forward` listens, and where it connects to. */
@@ -22,12 +20,9 @@ export interface ForwardTarget {
 
 const MAX_PORT = 65_535;
 
-/** Returns what a lab offers to forward: its TCP services, and the VRRP addresses that its scenario probes. */
-export function listForwardTargets({ services, scenario }: Lab): readonly string[] {
-  return [
-    ...services.filter(({ protocol }) => protocol === 'tcp').map(({ name }) => name),
-    ...listAddressServices(scenario).map(({ vip, port }) => formatEndpoint(vip, port)),
-  ];
+/** Returns what a lab offers to forward: its TCP services. */
+export function listForwardTargets(lab: Lab): readonly string[] {
+  return listServices(lab).flatMap(({ name, protocol }) => (protocol === 'tcp' ? name : []));
 }
 
 /**
@@ -37,7 +32,7 @@ export function listForwardTargets({ services, scenario }: Lab): readonly string
 export function parseForwardTarget(lab: Lab, spec: string): ForwardTarget {
   const fail = (reason: string) => new Failure('invalid-forward', { spec, reason, targets: listForwardTargets(lab) });
   const [, localPort = '0', name = ''] = /^(?:(\d+):)?(.*)$/s.exec(spec) ?? [];
-  const service = lab.services.find((s) => s.name === name) ?? parseEndpoint(name);
+  const service = listServices(lab).find((s) => s.name === name) ?? parseEndpoint(name);
   if (!service) throw fail(`lab "${lab.name}" has no service "${name}"`);
   if (Math.max(Number(localPort), service.port) > MAX_PORT) throw fail(`ports end at ${MAX_PORT}`);
   if (service.protocol !== 'tcp') throw fail(`${name} uses ${service.protocol}, and only TCP can be forwarded`);
@@ -54,8 +49,8 @@ export function parseForwardTarget(lab: Lab, spec: string): ForwardTarget {
   };
 }
 
-function parseEndpoint(text: string): VirtualService | undefined {
+function parseEndpoint(text: string): Service | undefined {
   const [, host = '', port] = /^\[?(.+?)\]?:([1-9]\d*)$/.exec(text) ?? [];
   const address = parseAddress(host);
-  return address && createAddressService(address.text, Number(port));
+  return address && { name: text, vip: address.text, port: Number(port), protocol: 'tcp', app: 'http' };
 }

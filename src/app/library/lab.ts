@@ -22,14 +22,13 @@ import { createDockerEngine } from '../../runtime/engine/docker.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
 import { findUntestedFailure } from '../../verify/results/history.ts';
-import { summarizeOutages } from '../../verify/results/outage-statistics.ts';
 import type { Report } from '../../verify/results/report-types.ts';
 import { testLab } from '../../verify/scenario/test-lab.ts';
 import { waitForCaptureStart } from './capture.ts';
 import { buildTcpdumpCommand } from './capture-command.ts';
 import { EventChannel } from './channel.ts';
 import { applyBuildOverrides, loadLab } from './load-lab.ts';
-import { buildMeasurementStep, validateMeasurement } from './measurement.ts';
+import { buildMeasurementStep, summarizeMeasurement, validateMeasurement } from './measurement.ts';
 import {
   type Capture,
   type CaptureOptions,
@@ -165,7 +164,7 @@ export class Lab implements AsyncDisposable {
     const { lab } = await this.#getRunningLab();
     const step = buildMeasurementStep(lab, spec);
     const report = await this.#runTest({ ...lab, scenario: [step] }, options);
-    const { measured, budgetMs, uncertaintyMs } = summarizeOutages(report.results);
+    const { measured, budgetMs, uncertaintyMs } = summarizeMeasurement(lab, step, report);
     return {
       report,
       budgetMs,

@@ -1,9 +1,13 @@
 import { Failure } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getPrimaryClient } from '../../core/model/lookup.ts';
-import type { VirtualService } from '../../core/model/service.ts';
-import { type FaultStep, listAddressServices, MAX_FLOWS } from '../../core/model/step.ts';
+import { getPrimaryClient, listServices } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { type FaultStep, MAX_FLOWS } from '../../core/model/step.ts';
 import { parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
+import { describeSeries } from '../../verify/analysis/samples.ts';
+import type { OutageStatistics } from '../../verify/results/outage-statistics.ts';
+import { summarizeOutages } from '../../verify/results/outage-statistics.ts';
+import type { Report } from '../../verify/results/report-types.ts';
 
 export interface MeasurementSpec {
   readonly fault: string;
@@ -16,6 +20,18 @@ export interface MeasurementSpec {
   readonly clients?: readonly string[];
 }
 
+type MeasurementStep = FaultStep & { readonly services: readonly [string]; readonly clients: readonly string[] };
+
+/** Summarizes the outages that the measured clients and service saw. The others are checked, but not measured. */
+export function summarizeMeasurement(
+  lab: Lab,
+  { services: [name], clients }: MeasurementStep,
+  { results }: Report,
+): OutageStatistics {
+  const subjects = clients.map((client) => describeSeries(lab, { service: selectService(lab, name), client }));
+  return summarizeOutages(results.filter(({ id, subject }) => id.endsWith('.master') || subjects.includes(subject)));
+}
+
 /** @throws Failure if `runs` or `flows` is out of range. */
 export function validateMeasurement({ runs, flows }: MeasurementSpec): void {
   if (runs < 1 || !Number.isInteger(runs)) throw new Failure('too-few-runs', {});
@@ -23,16 +39,15 @@ export function validateMeasurement({ runs, flows }: MeasurementSpec): void {
 }
 
 /** @throws Failure if the service or a client does not exist. */
-export function buildMeasurementStep(lab: Lab, options: MeasurementSpec): FaultStep {
+export function buildMeasurementStep(lab: Lab, options: MeasurementSpec): MeasurementStep {
   const service = selectService(lab, options.service);
   return {
     kind: 'fault',
-    fault: parseFaultOrThrow(lab, options.fault),
-    ...toStepTarget(lab, service),
+    faults: [parseFaultOrThrow(lab, options.fault)],
+    services: [service.name],
     clients: selectClients(lab, service, options.clients),
     flows: options.flows,
     expectsSameServer: false,
-    outage: 'budget',
     during: [],
     healed: [],
     repeat: options.runs,
@@ -40,24 +55,19 @@ export function buildMeasurementStep(lab: Lab, options: MeasurementSpec): FaultS
 }
 
 /**
- * Returns the requested service or VRRP address, or else the first. The scenario says on which addresses directors respond.
+ * Returns the service with this name, or the first one of this VIP, or else the lab's first.
  * @throws Failure if there is none.
  */
-export function selectService(lab: Lab, requested: string | undefined): VirtualService {
-  const services = [...lab.services, ...listAddressServices(lab.scenario)];
-  const service = services.find(({ name }) => name === (requested ?? name));
+export function selectService(lab: Lab, requested: string | undefined): Service {
+  const services = listServices(lab);
+  const service = services.find(({ name, vip }) => [name, vip].includes(requested ?? name));
   if (!service)
     throw new Failure('no-service', { lab: lab.name, service: requested, names: services.map((s) => s.name) });
   return service;
 }
 
-/** Returns the properties with which a step refers to a result of `selectService`. */
-export function toStepTarget(lab: Lab, service: VirtualService): Pick<FaultStep, 'service' | 'addressService'> {
-  return { service: service.name, ...(lab.services.includes(service) ? {} : { addressService: service }) };
-}
-
 /** @throws Failure if a requested client does not exist. */
-function selectClients(lab: Lab, service: VirtualService, requested: readonly string[] | undefined): readonly string[] {
+function selectClients(lab: Lab, service: Service, requested: readonly string[] | undefined): readonly string[] {
   const clients = lab.nodes.filter((n) => n.kind === 'client').map((n) => n.name);
   const unknownClient = requested?.find((name) => !clients.includes(name));
   if (unknownClient !== undefined) throw new Failure('no-client', { lab: lab.name, client: unknownClient, clients });

@@ -1,11 +1,13 @@
-import { getServiceClients } from '../../core/model/lookup.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getServiceClients, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { Service } from '../../core/model/service.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { forEachLine } from '../../runtime/engine/line-reader.ts';
 import { isFullCaptureCommand } from '../../runtime/fabric/capture.ts';
-import { buildProbeCommands } from '../../verify/actions/probe.ts';
+import { discoverServices } from '../../verify/actions/discover-services.ts';
+import { buildProbeCommand, formatRateCommand } from '../../verify/collect/probes.ts';
 import { type ProbeSample, parseProbeSample } from '../../verify/recording/probe-sample.ts';
 
 /**
@@ -20,10 +22,11 @@ const LATE_THRESHOLD_MS = 300;
 interface RunningProbe {
   readonly executor: LabExecutor;
   readonly client: string;
-  readonly service: VirtualService;
+  readonly service: Service;
   readonly controller: AbortController;
-  /** Stops the fast probe process. Absent while it is not running. */
-  fastController?: AbortController;
+  isFast: boolean;
+  /** Sends a command to the probe, once it has started. */
+  write?: (line: string) => void;
 }
 
 export interface ProbeCallbacks {
@@ -32,12 +35,10 @@ export interface ProbeCallbacks {
   readonly onLate: () => void;
 }
 
-/**
- * Probes the first service of a running lab once a second. Fast mode adds a second process, so that the first keeps its
- * long-lived connection.
- */
+/** Probes the first service of a running lab once a second, and holds one connection open. */
 export class LiveProbe {
   readonly #callbacks: ProbeCallbacks;
+  #discovery: { readonly id: string; readonly lab: Promise<Lab> } | undefined;
   #state: RunningProbe | { readonly reason: string } = { reason: 'probing has not started' };
 
   constructor(callbacks: ProbeCallbacks) {
@@ -52,7 +53,7 @@ export class LiveProbe {
   /** Describes the running probe, or why it is not running. */
   get status(): string {
     if ('reason' in this.#state) return this.#state.reason;
-    return `${this.#state.client} sends a request ${this.#state.fastController ? `every ${FAST_INTERVAL_MS} ms` : 'once a second'}`;
+    return `${this.#state.client} sends a request ${this.#state.isFast ? `every ${FAST_INTERVAL_MS} ms` : 'once a second'}`;
   }
 
   /**
@@ -66,10 +67,17 @@ export class LiveProbe {
       return;
     }
     if ('client' in this.#state) return;
-    const [service] = executor.lab.services;
+    const [service] = listServices(await this.#discover(executor));
+    if ('client' in this.#state) return;
     const client = service && findRunningClient(executor, service);
     if (!client) return;
-    const probe: RunningProbe = { executor, client: client.name, service, controller: new AbortController() };
+    const probe: RunningProbe = {
+      executor,
+      client: client.name,
+      service,
+      controller: new AbortController(),
+      isFast: false,
+    };
     this.#state = probe;
     let sampleCount = 0;
     const lateTimer = setTimeout(() => {
@@ -80,9 +88,18 @@ export class LiveProbe {
       sampleCount++;
       lateTimer.refresh();
     };
-    const programs = buildProbeCommands(service, 1, IDLE_INTERVAL_MS).map((command) =>
-      this.#run(probe, command, probe.controller.signal, onConnection),
-    );
+    const app = getServiceApp(service);
+    const session = app.buildPersistentCommand?.(service, 'held', 0);
+    const onStart = (write: (line: string) => void) => {
+      probe.write = write;
+      write(
+        `${formatRateCommand(0, service, probe.isFast ? FAST_INTERVAL_MS : IDLE_INTERVAL_MS)}hold 0 ${app.countPersistentFlows(1)} 0\n`,
+      );
+    };
+    const programs = [
+      this.#run(probe, buildProbeCommand([service]), onConnection, onStart),
+      ...(session ? [this.#run(probe, session, onConnection)] : []),
+    ];
     void Promise.race(programs).then(() => {
       clearTimeout(lateTimer);
       if (this.#state === probe) this.stop('the probe has exited');
@@ -91,16 +108,16 @@ export class LiveProbe {
 
   setFastMode(enabled: boolean): void {
     const probe = this.#state;
-    if ('reason' in probe || enabled === (probe.fastController !== undefined)) return;
-    probe.fastController?.abort();
-    delete probe.fastController;
-    const [command] = buildProbeCommands(probe.service, 0, FAST_INTERVAL_MS);
-    if (!enabled || !command) return;
-    const controller = new AbortController();
-    probe.fastController = controller;
-    void this.#run(probe, command, AbortSignal.any([controller.signal, probe.controller.signal])).then(() => {
-      if (probe.fastController === controller) delete probe.fastController;
-    });
+    if ('reason' in probe || enabled === probe.isFast) return;
+    probe.isFast = enabled;
+    probe.write?.(formatRateCommand(0, probe.service, enabled ? FAST_INTERVAL_MS : IDLE_INTERVAL_MS));
+  }
+
+  /** Observes the protocols of the services once for each definition of the lab. */
+  #discover(executor: LabExecutor): Promise<Lab> {
+    const id = executor.running.revision?.id ?? executor.running.fabric.id;
+    if (this.#discovery?.id !== id) this.#discovery = { id, lab: discoverServices(executor) };
+    return this.#discovery.lab;
   }
 
   /** Stops the probe. `reason` becomes its status. */
@@ -109,17 +126,24 @@ export class LiveProbe {
     this.#state = { reason };
   }
 
-  /** Runs a probe process until it exits or `signal` is aborted. Calls `onNew` after each new connection. */
-  async #run({ executor, client }: RunningProbe, command: readonly string[], signal: AbortSignal, onNew?: () => void) {
-    const run = await executor.spawn(client, command).catch(() => undefined); // the client has just exited; the next poll will notice
+  /** Runs a process of a probe until it exits or the probe stops. Calls `onNew` after each new connection. */
+  async #run(
+    { executor, client, controller: { signal } }: RunningProbe,
+    command: readonly string[],
+    onNew: () => void,
+    onStart?: (write: (line: string) => void) => void,
+  ) {
+    const run = await executor.spawn(client, command, { readsInput: true }).catch(() => undefined); // the client has just exited; the next poll will notice
     if (!run) return;
+    run.stdin.on('error', () => undefined); // its exit ends the probe
+    onStart?.((line) => run.stdin.write(line));
     const end = () => run.stdin.end();
     signal.addEventListener('abort', end, { once: true });
     if (signal.aborted) end();
     forEachLine(run.stdout, (line) => {
       const sample = parseProbeSample(line);
       if (!sample) return;
-      if (sample.kind === 'new') onNew?.();
+      if (sample.kind === 'new') onNew();
       this.#callbacks.onSample(sample);
     });
     run.stderr.resume();
@@ -127,14 +151,14 @@ export class LiveProbe {
   }
 }
 
-function findRunningClient({ lab, running }: LabExecutor, service: VirtualService): LabNode | undefined {
+function findRunningClient({ lab, running }: LabExecutor, service: Service): LabNode | undefined {
   return getServiceClients(lab, service).find((n) => running.nodes.get(n.name)?.running);
 }
 
 /** Returns why the lab's first service cannot be probed now, or undefined if it can. */
 async function findProbeBlocker(executor: LabExecutor): Promise<string | undefined> {
   const { engine, running, lab } = executor;
-  const [service] = lab.services;
+  const [service] = listServices(lab);
   if (!service) return 'the lab has no service';
   if (getServiceApp(service).oneWay) return `${service.name} does not respond to datagrams by design`;
   if (!findRunningClient(executor, service)) return `no client of ${service.name} is running`;

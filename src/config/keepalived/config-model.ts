@@ -157,6 +157,8 @@ export interface TrackerConfig {
   readonly weight: number;
   readonly rise: number;
   readonly fall: number;
+  /** How long keepalived waits before it reacts to the start or end of a process. */
+  readonly delayMs: number;
   /** How many instances of a process must run. */
   readonly quorum: number;
   readonly location: ConfigLocation;

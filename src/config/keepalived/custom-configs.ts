@@ -2,6 +2,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
+import { listStepFaults } from '../../core/model/step.ts';
 import type { DirectorConfig, VirtualServerConfig } from './config-model.ts';
 import { createNodeFileSource } from './files.ts';
 import { ImportNotes } from './notes.ts';
@@ -20,7 +21,7 @@ export interface CustomConfigs {
  * Parses each director's custom keepalived.conf with its includes, and the files that `reload` faults install.
  * `folder` is the lab file's folder. Invalid content is skipped, because keepalived reports it.
  */
-export function readCustomConfigs(lab: Lab, folder: string): CustomConfigs {
+export function readCustomConfigs(lab: Pick<Lab, 'nodes' | 'scenario'>, folder: string): CustomConfigs {
   const files: LoadedConfigFile[] = [];
   const rejectedKeywords: ImportNotes['rejectedKeywords'][number][] = [];
   const read = (node: LabNode, keepalived: UserFile | undefined): DirectorConfig | undefined => {
@@ -40,8 +41,7 @@ export function readCustomConfigs(lab: Lab, folder: string): CustomConfigs {
     const conf = read(node, node.keepalived);
     return conf ? [[node.name, conf] as const] : [];
   });
-  for (const step of lab.scenario)
-    if (step.kind === 'fault') read(getNode(lab, step.fault.node), step.fault.configFile);
+  for (const { node, configFile } of lab.scenario.flatMap(listStepFaults)) read(getNode(lab, node), configFile);
   return { directors: new Map(directors), files, rejectedKeywords };
 }
 

@@ -12,6 +12,8 @@ const DEFINITIONS = {
   file: { blocks: ['track_file', 'vrrp_track_file'], target: 'file', weight: 1 },
 } as const;
 
+const PROCESS_DELAYS = ['delay', 'terminate_delay', 'fork_delay'];
+
 /** Returns the key of a tracker in `DirectorConfig.trackers`, which is also its name in messages. */
 export function getTrackerKey({ kind, name }: Pick<TrackedItemConfig, 'kind' | 'name'>): string {
   return `${kind} "${name}"`;
@@ -39,6 +41,7 @@ export function readTrackers(tree: readonly ConfigStatement[], notes: ImportNote
         weight: readNumberArg(block, notes, 'weight') ?? DEFINITIONS[kind].weight,
         rise: readNumberArg(block, notes, 'rise') ?? 1,
         fall: readNumberArg(block, notes, 'fall') ?? 1,
+        delayMs: Math.max(...PROCESS_DELAYS.map((keyword) => readDurationArgMs(block, notes, keyword) ?? 0)),
         quorum: readNumberArg(block, notes, 'quorum') ?? 1,
         location: statement.location,
       });

@@ -3,7 +3,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import { includesRealServerNode, parseRealServerKey } from '../../core/model/real-server-key.ts';
 import type { RealServer } from '../../core/model/service.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import type { RawLab } from '../schema/lab.ts';
+import type { RawLab } from '../schema/raw-service.ts';
 import type { Resolver } from './resolver.ts';
 
 type RawService = NonNullable<RawLab['services']>[string];

@@ -3,7 +3,7 @@ import { getAddressFamily } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { durationToMs } from '../../core/net/duration.ts';
-import type { RawLab } from '../schema/lab.ts';
+import type { RawLab } from '../schema/raw-service.ts';
 import type { YamlPath } from '../source.ts';
 import type { Resolver } from './resolver.ts';
 import {

@@ -1,7 +1,7 @@
 import { KERNEL_VERSION_PATTERN, type KernelChoice, STOCK_KERNELS } from '../../core/model/keywords.ts';
 import type { CustomBuilds } from '../../core/model/lab.ts';
 import { CUSTOMIZABLE_KERNEL } from '../../nodes/kernels/index.ts';
-import type { RawLab } from '../schema/lab.ts';
+import type { RawLab } from '../schema/raw-service.ts';
 import type { Resolver } from './resolver.ts';
 
 /** Returns the lab-wide kernel choice. */

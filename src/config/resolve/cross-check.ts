@@ -38,11 +38,12 @@ export function crossCheck(
     if (
       failoverGroups.length === 0 &&
       directorNodes.length > 1 &&
+      !directorNodes.some((d) => d.programs) &&
       !['vrrp', 'ospf', 'bgp'].some((section) => resolver.isIncomplete(section))
     ) {
       resolver.reportError(
         [...path, 'vip'],
-        `no director announces VIP ${service.vip}: the lab has ${directorNodes.length} directors, but no vrrp, ospf or bgp entry lists service "${service.name}"`,
+        `no director announces VIP ${service.vip}: the lab has ${directorNodes.length} directors, but no vrrp, ospf or bgp entry lists service "${service.name}", and no director has programs that could move it`,
       );
     }
     const related = { message: `service "${service.name}" is declared here`, path };

@@ -2,7 +2,7 @@ import { posix } from 'node:path';
 import type { UserFile } from '../../core/model/node.ts';
 import { NODE_SCRIPTS_FOLDER } from '../../core/util/shell.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
-import type { RawLab } from '../schema/lab.ts';
+import type { RawLab } from '../schema/raw-service.ts';
 import type { Resolver } from './resolver.ts';
 
 /** Folders reserved for lvslab and the kernel. */

@@ -1,6 +1,6 @@
 import type { HealthCheck, HealthCheckPage, HealthMonitoring, HealthProbe, Quorum } from '../../core/model/health.ts';
 import { durationToMs } from '../../core/net/duration.ts';
-import type { RawLab } from '../schema/lab.ts';
+import type { RawLab } from '../schema/raw-service.ts';
 import type { YamlPath } from '../source.ts';
 import type { Resolver } from './resolver.ts';
 

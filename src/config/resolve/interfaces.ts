@@ -1,7 +1,8 @@
 import type { Interface } from '../../core/model/node.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { getInterfaceNameConflict } from '../../nodes/kernels/device-names.ts';
-import { NODE_KEYS, type RawLab } from '../schema/lab.ts';
+import { NODE_KEYS } from '../schema/lab.ts';
+import type { RawLab } from '../schema/raw-service.ts';
 import type { YamlPath } from '../source.ts';
 import { resolveSegmentAddress } from './address.ts';
 import { resolveInterfaceMtu } from './mtu.ts';

@@ -1,6 +1,6 @@
 import type { VrrpMember } from '../../core/model/vrrp.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
-import type { RawLab } from '../schema/lab.ts';
+import type { RawLab } from '../schema/raw-service.ts';
 import type { Resolver } from './resolver.ts';
 
 /** Adds each member's IPvlan address, if the instance uses IPvlan. */

@@ -1,20 +1,25 @@
 import { fail, ok, type Result } from '../../core/errors/result.ts';
+import { withDerivedServices } from '../../core/model/derived-services.ts';
 import type { DriverName, PortBackend } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors } from '../../core/model/lookup.ts';
 import type { VirtualService } from '../../core/model/service.ts';
+import { listStepFaults } from '../../core/model/step.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { formatTableEntryKey, getTableEntryKey, parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
 import { KERNEL_PROGRAM } from '../../nodes/faults/targets.ts';
-import { explainIrreplaceableNode, markCustomContainers } from '../containers.ts';
+import { explainIrreplaceableNode, markCustomServers } from '../containers.ts';
 import { type Diagnostic, DiagnosticCollector } from '../diagnostic.ts';
 import { validateSchema } from '../load.ts';
-import type { RawLab } from '../schema/lab.ts';
+import type { RawLab } from '../schema/raw-service.ts';
 import type { LabSource } from '../source.ts';
 import { resolveBgp } from './bgp.ts';
+import { resolveBlackBoxService } from './black-box.ts';
 import { resolveBuilds } from './builds.ts';
 import { crossCheck, reportUnusedSettings } from './cross-check.ts';
+import { addCustomSettings } from './custom-vrrp.ts';
 import { inheritDpvsOptions, validateClientAccess } from './dpvs-options.ts';
 import { validateSegmentMtus } from './mtu.ts';
 import { resolveNode } from './node.ts';
@@ -60,9 +65,13 @@ export function resolveLab(
   const nodes = Object.keys(raw.nodes).map((n) => resolveNode(resolver, n));
   const services = Object.keys(raw.services ?? {}).flatMap((s) => resolveService(resolver, s, nodes) ?? []);
   for (const node of nodes) validateNodePorts(resolver, node, services);
-  const vrrp = addSyncGroupContenders(
-    Object.keys(raw.vrrp ?? {}).map((v) => resolveVrrp(resolver, v, nodes, services)),
+  const blackBoxServices = Object.keys(raw.blackBoxServices).flatMap(
+    (s) => resolveBlackBoxService(resolver, s, nodes) ?? [],
   );
+  const instances = Object.keys(raw.vrrp ?? {}).map((v) =>
+    resolveVrrp(resolver, v, nodes, [...services, ...blackBoxServices]),
+  );
+  const vrrp = addCustomSettings(addSyncGroupContenders(instances), nodes);
   const snat = Object.keys(raw.snat ?? {}).flatMap((s) => resolveSnat(resolver, s, nodes, vrrp) ?? []);
   const ospf = Object.keys(raw.ospf ?? {}).map((o) => resolveOspf(resolver, o, nodes, services));
   const bgp = Object.keys(raw.bgp ?? {}).map((b) => resolveBgp(resolver, b, nodes, services));
@@ -70,10 +79,10 @@ export function resolveLab(
   reportUnusedSettings(resolver, nodes, services);
   const untested = resolveUntested(resolver, services);
   const builds = resolveBuilds(resolver);
-  const scenario = resolveSteps(resolver, { nodes, services, snat, vrrp, ospf, bgp });
+  const scenario = resolveSteps(resolver, { nodes, services, blackBoxServices, snat, vrrp, ospf, bgp });
   if (diagnostics.count > 0) return fail(diagnostics.list());
   const { timeouts } = raw;
-  const lab: Lab = {
+  const lab = withDerivedServices<Lab>({
     name: name ?? raw.lab,
     lab: raw.lab,
     source: raw.source ?? '',
@@ -83,7 +92,9 @@ export function resolveLab(
       ...(resolver.mtus.has(segment) ? { mtu: resolver.mtus.get(segment) as number } : {}),
     })),
     nodes,
-    services: services.map((s) => markCustomContainers(applySharedHealthPort(services, s), nodes)),
+    services: services.map((s) => markCustomServers(applySharedHealthPort(services, s), nodes)),
+    ...(blackBoxServices.length > 0 && { blackBoxServices }),
+    ...((raw.unconfigured ?? isLeftToUser(nodes)) && { startsUnconfigured: true }),
     snat,
     vrrp,
     ospf,
@@ -102,12 +113,17 @@ export function resolveLab(
           },
         }
       : {}),
-  };
+  });
   validateImages(resolver, lab);
   validateProgramNames(resolver, lab);
   validateFaultPrograms(resolver, lab);
   validateClientAccess(resolver, lab);
   return diagnostics.count > 0 ? fail(diagnostics.list()) : ok({ ...lab, services: inheritDpvsOptions(resolver, lab) });
+}
+
+/** Returns whether nothing configures a director: it is manual, and has no script or program either. */
+function isLeftToUser(nodes: Lab['nodes']): boolean {
+  return getDirectors({ nodes }).some(({ manual, setup, programs }) => manual && !setup && !programs);
 }
 
 /** Adds the settings that drivers override to the caveats of the lab file. */
@@ -150,11 +166,11 @@ function validateProgramNames(resolver: Resolver, lab: Lab): void {
 
 /** Reports faults that target a program that does not run on the node. This needs the complete model. */
 function validateFaultPrograms(resolver: Resolver, lab: Lab): void {
-  for (const [i, step] of lab.scenario.entries()) {
-    const error = step.kind === 'fault' ? validateFaultProgram(lab, step.fault) : undefined;
-    const subPath = typeof resolver.raw.scenario?.[i]?.fault === 'string' ? [] : ['inject'];
-    if (error !== undefined) resolver.reportError(['scenario', i, 'fault', ...subPath], error);
-  }
+  for (const [i, step] of lab.scenario.entries())
+    for (const error of listStepFaults(step).flatMap((fault) => validateFaultProgram(lab, fault) ?? [])) {
+      const subPath = typeof resolver.raw.scenario?.[i]?.fault === 'string' ? [] : ['inject'];
+      resolver.reportError(['scenario', i, 'fault', ...subPath], error);
+    }
 }
 
 /** Resolves the `untested` list to IPVS table notation. */

@@ -5,7 +5,7 @@ import { getFabricPortName } from '../../core/model/port-name.ts';
 import { parseAddress, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
 import { DEFAULT_DRIVER, drivers } from '../../nodes/drivers/index.ts';
 import { HOST_KERNEL } from '../../nodes/kernels/index.ts';
-import type { RawLab } from '../schema/lab.ts';
+import type { RawLab } from '../schema/raw-service.ts';
 import { validateAssignableAddress } from './address.ts';
 import { getLabKernelChoice } from './builds.ts';
 import { resolveDevices } from './device.ts';

@@ -12,7 +12,7 @@ import {
   type Subnet,
   toNetwork,
 } from '../../core/net/cidr.ts';
-import type { RawLab } from '../schema/lab.ts';
+import type { RawLab } from '../schema/raw-service.ts';
 import type { YamlPath } from '../source.ts';
 import type { Resolver } from './resolver.ts';
 

@@ -4,7 +4,7 @@ import type { Bfd } from '../../core/model/ospf.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import type { RawLab } from '../schema/lab.ts';
+import type { RawLab } from '../schema/raw-service.ts';
 import type { YamlPath } from '../source.ts';
 import type { Resolver } from './resolver.ts';
 

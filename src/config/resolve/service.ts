@@ -21,6 +21,7 @@ import type { RawRealServer, RawService } from '../schema/raw-service.ts';
 import type { YamlPath } from '../source.ts';
 import { validateAssignableAddress } from './address.ts';
 import { resolveApp, toServedProtocol, validateApp } from './app.ts';
+import { resolveExchange } from './black-box.ts';
 import { resolveDpvsOptions } from './dpvs-options.ts';
 import { resolveHealthMonitoring, validateHealthOptions } from './health.ts';
 import type { Resolver } from './resolver.ts';
@@ -101,7 +102,10 @@ export function resolveService(
   const bits = vip.family === 4 ? 32 : 128;
   if (persistence && persistence.mask > bits)
     resolver.reportError([...path, 'persistence', 'mask'], `an IPv${vip.family} address has ${bits} bits`);
+  if (raw.servers)
+    resolver.reportError([...path, 'servers'], '"servers" applies only to a service without a mode; use reals', 'key');
   return {
+    ...resolveExchange(resolver, { name, vip: vip.text, port, protocol, app }, raw),
     name,
     vip: vip.text,
     port,

@@ -1,6 +1,7 @@
 import { STEP_KEYWORDS } from '../../core/model/keywords.ts';
+import { listServices } from '../../core/model/lookup.ts';
 import type { Step } from '../../core/model/step.ts';
-import type { RawLab } from '../schema/lab.ts';
+import type { RawLab } from '../schema/raw-service.ts';
 import type { YamlPath } from '../source.ts';
 import { stepDefinitions } from '../steps/index.ts';
 import { type StepResolveContext, usesDriver } from '../steps/step-definition.ts';
@@ -10,7 +11,7 @@ type RawStep = NonNullable<RawLab['scenario']>[number];
 
 /** Resolves the scenario. The default is one contract step for each service and SNAT rule, or else VRRP instance. */
 export function resolveSteps(resolver: Resolver, context: StepResolveContext): readonly Step[] {
-  const forwarding = [...context.services, ...context.snat];
+  const forwarding = [...listServices(context), ...context.snat];
   const defaultSteps = (forwarding.length > 0 ? forwarding : context.vrrp).map((s): RawStep => ({ contract: s.name }));
   return (resolver.raw.scenario ?? defaultSteps).flatMap(
     (step, i) => resolveStep(resolver, context, step, ['scenario', i]) ?? [],
@@ -32,6 +33,12 @@ function resolveStep(
     path: YamlPath,
   ) => Step | undefined;
   const resolved = resolve(resolver, context, step[keyword], [...stepPath, keyword]);
+  if (step.probe === false && keyword !== 'run' && keyword !== 'check')
+    resolver.reportError(
+      [...stepPath, 'probe'],
+      `"probe" applies only to run and check steps${resolved?.kind === 'fault' ? '; use outage to say what a fault may interrupt' : ''}`,
+      'key',
+    );
   if (!usesDriver(context, step.driver)) return undefined;
   return (
     resolved && {

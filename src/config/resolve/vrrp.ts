@@ -6,12 +6,12 @@ import {
   type Link,
 } from '../../core/model/lookup.ts';
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { Service } from '../../core/model/service.ts';
 import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../../core/model/vrrp.ts';
 import { isLinkLocal, macToLinkLocal, parseAddress, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import type { RawLab } from '../schema/lab.ts';
+import type { RawLab } from '../schema/raw-service.ts';
 import type { YamlPath } from '../source.ts';
 import { validateAssignableAddress } from './address.ts';
 import { resolveIpvlan } from './ipvlan.ts';
@@ -27,7 +27,7 @@ export function resolveVrrp(
   resolver: Resolver,
   name: string,
   nodes: readonly LabNode[],
-  services: readonly VirtualService[],
+  services: readonly Service[],
 ): VrrpInstance {
   const raw = resolver.raw.vrrp?.[name] as RawVrrp;
   const path = ['vrrp', name];
@@ -92,7 +92,7 @@ export function resolveVrrp(
     addresses: [...addresses].sort(
       (a, b) => Number(getAddressFamily(a.address) !== family) - Number(getAddressFamily(b.address) !== family),
     ),
-    services: serviceNames,
+    services: serviceNames.filter((service) => !(service in resolver.raw.blackBoxServices)),
     unicast: raw.unicast ?? false,
     preempt: raw.preempt !== false,
     preemptDelayMs: typeof raw.preempt === 'string' ? durationToMs(raw.preempt) : 0,
@@ -112,7 +112,7 @@ export function resolveVrrp(
 }
 
 /** Returns the address family of adverts: IPv6 if all addresses are IPv6, or in version 3 if the first one is. */
-function inferAdvertFamily({ addresses, version }: RawVrrp, services: readonly VirtualService[]): 4 | 6 {
+function inferAdvertFamily({ addresses, version }: RawVrrp, services: readonly Service[]): 4 | 6 {
   const families = addresses.map(
     (text) =>
       parseAddress(text.split('/')[0] ?? '')?.family ??
@@ -228,7 +228,7 @@ function resolveAddresses(
   resolver: Resolver,
   name: string,
   raw: RawVrrp,
-  services: readonly VirtualService[],
+  services: readonly Service[],
   path: YamlPath,
 ): { addresses: readonly HostAddress[]; serviceNames: readonly string[] } {
   const vips = new Map<string, HostAddress>();
@@ -272,7 +272,7 @@ function reportDuplicateVip(
   resolver: Resolver,
   name: string,
   vip: string,
-  services: readonly VirtualService[],
+  services: readonly Service[],
   addressPath: YamlPath,
 ): void {
   const entries = Object.entries(resolver.raw.vrrp ?? {});

@@ -6,6 +6,7 @@ import { buildsSchema } from './builds.ts';
 import { kernelRequirementsSchema, nodeSchema } from './node.ts';
 import { ospfSchema } from './ospf.ts';
 import {
+  booleanSchema,
   enumSchema,
   expecting,
   identifierSchema,
@@ -119,7 +120,7 @@ export const labFileSchema = z
       }),
       services: z
         .record(identifierSchema('A service'), serviceSchema, expecting('services by name'))
-        .meta({ description: 'The virtual services' })
+        .meta({ description: "The services (default: the ports that the directors' programs serve on each VIP)" })
         .optional(),
       snat: z
         .record(identifierSchema('A rule'), snatSchema, expecting('SNAT rules by name'))
@@ -138,7 +139,7 @@ export const labFileSchema = z
         .min(1, { error: 'expected at least one service' })
         .meta({
           description:
-            'Additional virtual services in your custom configuration. They may be in the table, but are not tested',
+            "Additional virtual services in your custom configuration, or ports of the directors' programs. They may exist, but are not tested",
         })
         .optional(),
       vrrp: z
@@ -167,6 +168,9 @@ export const labFileSchema = z
         )
         .meta({ description: 'Printed after every verdict. `lab import` writes them' })
         .optional(),
+      unconfigured: booleanSchema(
+        'The services do not work until you or the scenario set them up, so `lab up` and `lab test` do not require responses at the start',
+      ).optional(),
       scenario: z
         .array(stepSchema, expecting('a list of steps'))
         .meta({
@@ -183,7 +187,7 @@ export const labFileSchema = z
   });
 
 /** A lab file that matches the schema. Its names and addresses have not been cross-checked yet. */
-export type RawLab = z.infer<typeof labFileSchema>;
+export type LabFileContent = z.infer<typeof labFileSchema>;
 
 /** Returns the lab file's JSON Schema (draft 2020-12), for editors. */
 export function buildJsonSchema(): Record<string, unknown> {

@@ -96,6 +96,38 @@ const tunnelSchema = z
     description: `Encapsulation for tun mode: ${TUNNEL_KINDS.join(', ')} (UDP port ${GUE_PORT}), or \`{ kind, checksum }\` (default ipip)`,
   });
 
+const requestSchema = z
+  .strictObject(
+    {
+      host: stringSchema('a host name', 'The Host header and TLS server name (default: the VIP)', (v) =>
+        /^[\w.-]{1,253}$/.test(v),
+      ).optional(),
+      path: stringSchema('a path that starts with / and has no spaces', 'The path and query (default /)', (v) =>
+        /^\/[!-~]{0,1000}$/.test(v),
+      ).optional(),
+      data: stringSchema('up to 1000 characters', 'The message for the app `raw`', (v) =>
+        /^[^\0]{1,1000}$/.test(v),
+      ).optional(),
+    },
+    expecting('{ host: NAME, path: PATH } or { data: TEXT }'),
+  )
+  .meta({ description: 'What clients send', examples: [{ host: 'shop.example.com', path: '/health' }] });
+
+const responseSchema = z
+  .strictObject(
+    {
+      status: integerSchema('The HTTP status (default: any below 500)', 200, 599).optional(),
+      contains: stringSchema('up to 1000 characters', 'Text that the content must include', (v) =>
+        /^[^\0]{1,1000}$/.test(v),
+      ).optional(),
+    },
+    expecting('{ status: STATUS, contains: TEXT }'),
+  )
+  .meta({
+    description: 'The expected response (default: the status and content that the service has at the start)',
+    examples: [{ status: 301 }],
+  });
+
 /** An entry of the `services` section. */
 export const serviceSchema = z
   .strictObject(
@@ -112,7 +144,20 @@ export const serviceSchema = z
         4294967295,
       ).optional(),
       protocol: enumSchema('Transport (default tcp)', PROTOCOLS).optional(),
-      mode: enumSchema('Forwarding mode', MODES),
+      request: requestSchema.optional(),
+      response: responseSchema.optional(),
+      servers: z
+        .array(nodeNameSchema('A node'), expecting('a list of nodes'))
+        .min(1, { error: 'expected at least one node' })
+        .meta({
+          description:
+            'For a service without `mode`: the nodes that must serve its requests, recognized by the `X-Server` header that `serve` adds (default: those that do at the start)',
+        })
+        .optional(),
+      mode: enumSchema(
+        'Forwarding mode. Without it, the service is a black box that a proxy, NAT rules or a daemon on the directors serves',
+        MODES,
+      ).optional(),
       tunnel: tunnelSchema.optional(),
       scheduler: enumSchema('Scheduler of the service (default rr)', SCHEDULERS).optional(),
       hash: enumSchema("For sh and mh: what is hashed in addition to the client's address (sh-port, mh-port)", [
@@ -132,8 +177,9 @@ export const serviceSchema = z
         )
         .meta({
           description:
-            'The real servers and their weights. Use keys like `rs1:8002` for several servers on one node (nat and fnat)',
-        }),
+            'The real servers and their weights; required with `mode`. Use keys like `rs1:8002` for several servers on one node (nat and fnat)',
+        })
+        .optional(),
       lips: z
         .array(addressSchema('A LIP of a director'), expecting('a list of LIPs'))
         .min(1, { error: 'expected at least one LIP' })
@@ -166,7 +212,7 @@ export const serviceSchema = z
         (v) => LOOPBACK_ADDRESSES.includes(v) || nodeNameSchema('').safeParse(v).success,
       ).optional(),
       app: enumSchema(
-        "Application on the real servers: http (default), https or dns (default if the real servers serve the port as tls or dns, or the health check uses that protocol), toa (HTTP that reads the client address from TOA or UOA), websocket or download (HTTP with long-lived connections, to show how faults affect them), syslog (one-way datagrams), mysql (MariaDB), smtp (a mail sink), banner (a custom server that sends a greeting, such as sshd or an FTP server, started by the real servers' `setup`)",
+        "Application on the real servers: http (default), https or dns (default if the real servers serve the port as tls or dns, or the health check uses that protocol), toa (HTTP that reads the client address from TOA or UOA), websocket or download (HTTP with long-lived connections, to show how faults affect them), syslog (one-way datagrams), mysql (MariaDB), smtp (a mail sink), banner (a custom server that sends a greeting, such as sshd or an FTP server, started by the real servers' `setup`), raw (a custom server that replies to `request.data`), connect (a custom server that only has to accept connections). Without `mode`, the default is detected when a test begins",
         APPS,
       ).optional(),
       ...dpvsServiceKeys,
@@ -174,7 +220,8 @@ export const serviceSchema = z
     expecting('a service: { vip: ..., port: ..., mode: ..., reals: ... }'),
   )
   .meta({
-    description: 'A virtual service: its VIP, mode, scheduler and real servers',
+    description:
+      'A service: its VIP, port and expected response, and the mode, scheduler and real servers if LVS balances it',
     examples: [
       {
         vip: '10.0.0.100',

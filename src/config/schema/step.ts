@@ -13,7 +13,7 @@ export const stepSchema = z
         STEP_KEYWORDS.map((keyword) => [keyword, stepDefinitions[keyword].shape.optional()]),
       ) as unknown as StepSchemas),
       probe: booleanSchema(
-        'Set to false to pause the background probe, in a step that interrupts a service on purpose or counts its connections',
+        'Set to false in a `run` or `check` step that interrupts a service on purpose or counts its connections. The probe pauses, and masters, weights and routes may change',
       ).optional(),
       driver: enumSchema('Run the step only if a director uses this driver', DRIVERS).optional(),
       covers: oneOrMore(

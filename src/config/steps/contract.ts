@@ -1,3 +1,4 @@
+import { listServices } from '../../core/model/lookup.ts';
 import type { Step } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import type { YamlPath } from '../source.ts';
@@ -11,10 +12,10 @@ const shape = serviceNameSchema(
 function resolve(resolver: StepResolver, context: StepResolveContext, name: string, path: YamlPath): Step | undefined {
   if (context.snat.some((s) => s.name === name) || resolver.isInvalidEntry(`snat.${name}`))
     return { kind: 'snat', rule: name };
-  const isService = context.services.some((s) => s.name === name);
+  const isService = listServices(context).some((s) => s.name === name);
   if (!isService && (context.vrrp.some((v) => v.name === name) || resolver.isInvalidEntry(`vrrp.${name}`)))
     return { kind: 'vrrp', instance: name };
-  const names = [...context.services, ...context.snat, ...context.vrrp].map((s) => s.name);
+  const names = [...listServices(context), ...context.snat, ...context.vrrp].map((s) => s.name);
   if (!isService && !resolver.isInvalidEntry(`services.${name}`))
     resolver.reportError(path, `there is no service "${name}"${didYouMean(name, names)}`);
   return isService ? { kind: 'contract', service: name } : undefined;

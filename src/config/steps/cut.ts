@@ -2,13 +2,14 @@ import * as z from 'zod';
 import type { Step } from '../../core/model/step.ts';
 import { enumSchema, expecting, nodeNameSchema } from '../schema/primitives.ts';
 import type { YamlPath } from '../source.ts';
-import { resolveServiceName, type StepResolveContext, serviceNameSchema } from './step-definition.ts';
+import { faultStepDefinition } from './fault.ts';
+import { type StepResolveContext, serviceNameSchema } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
 const shape = z
   .strictObject(
     {
-      service: serviceNameSchema('The service to probe while the links are down'),
+      service: serviceNameSchema('The service that `expect` applies to'),
       node: nodeNameSchema('The node whose links are cut'),
       links: z
         .array(nodeNameSchema('A segment'), expecting('a list of segments'))
@@ -18,7 +19,10 @@ const shape = z
     },
     expecting('{ service: ..., node: ..., links: [SEGMENT], expect: responds }'),
   )
-  .meta({ description: "Cuts a node's links, checks the service, and restores the links" });
+  .meta({
+    description:
+      'Shorthand for the fault `cut:NODE@SEGMENT`, with `outage: until-healed` if the service becomes unreachable',
+  });
 
 function resolve(
   resolver: StepResolver,
@@ -26,22 +30,15 @@ function resolve(
   raw: z.infer<typeof shape>,
   path: YamlPath,
 ): Step | undefined {
-  const service = resolveServiceName(resolver, context, raw.service, [...path, 'service']);
   const node = resolver.resolveNodeName(context.nodes, raw.node, undefined, [...path, 'node']);
   for (const [i, link] of raw.links.entries()) {
     if (node && !node.interfaces.some((f) => f.segment === link))
       resolver.reportError([...path, 'links', i], `"${node.name}" has no interface on segment "${link}"`);
   }
-  return (
-    service &&
-    node && {
-      kind: 'cut',
-      service: service.name,
-      node: node.name,
-      links: raw.links,
-      expectsResponse: raw.expect === 'responds',
-    }
-  );
+  if (!raw.links.every((link) => node?.interfaces.some((f) => f.segment === link))) return undefined;
+  const inject = `cut:${raw.node}@${raw.links.join('+')}`;
+  const outage = raw.expect === 'responds' ? undefined : 'until-healed';
+  return faultStepDefinition.resolve(resolver, context, { inject, service: raw.service, outage }, path);
 }
 
 export const cutStepDefinition = { shape, resolve };

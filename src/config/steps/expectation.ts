@@ -23,6 +23,7 @@ import {
 import type { YamlPath } from '../source.ts';
 import { documentedOutputSchema, resolveDocumentedOutput } from './documented-output.ts';
 import {
+  resolveAnyServiceName,
   resolveServiceName,
   type StepResolveContext,
   serviceNameSchema,
@@ -138,7 +139,7 @@ export function resolveExpectation(
   if (raw.responds !== undefined) {
     const by = [raw.by ?? []].flat();
     for (const name of by) resolver.resolveNodeName(context.nodes, name, undefined, [...path, 'by']);
-    const service = resolveServiceName(resolver, context, raw.responds, [...path, 'responds']);
+    const service = resolveAnyServiceName(resolver, context, raw.responds, [...path, 'responds']);
     const { from } = raw;
     if (service && from === 'one-port' && service.protocol !== 'udp')
       resolver.reportError(
@@ -158,7 +159,7 @@ export function resolveExpectation(
     );
   }
   if (raw.unreachable !== undefined) {
-    const service = resolveServiceName(resolver, context, raw.unreachable, [...path, 'unreachable']);
+    const service = resolveAnyServiceName(resolver, context, raw.unreachable, [...path, 'unreachable']);
     return service && { kind: 'unreachable', service: service.name, ...resolveTiming(DEFAULT_TIMEOUT_MS) };
   }
   if (raw.weight !== undefined) {
@@ -204,13 +205,10 @@ export function resolveExpectation(
  * Returns the worst-case time for a change of master, including track script detection and the slowest member's timers.
  */
 function maxMasterChangeMs(vrrp: VrrpInstance): number {
-  // The last run can take until its timeout, which defaults to the interval (vrrp_script in keepalived.conf(5)).
-  const detectionMs = Math.max(
-    0,
-    ...vrrp.track.map((t) => ('script' in t ? t.intervalMs * (Math.max(t.rise, t.fall) + 1) : 0)),
-  );
   const electionMs = Math.max(...vrrp.members.map((m) => masterDownIntervalMs(vrrp, m.priority)));
-  return detectionMs + vrrp.startupDelayMs + vrrp.preemptDelayMs + electionMs + soleMasterConfirmationMs(vrrp);
+  return (
+    (vrrp.trackerDelayMs ?? 0) + vrrp.startupDelayMs + vrrp.preemptDelayMs + electionMs + soleMasterConfirmationMs(vrrp)
+  );
 }
 
 function resolveMasterExpectation(

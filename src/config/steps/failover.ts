@@ -1,23 +1,23 @@
 import * as z from 'zod';
-import { getPreferredMasters } from '../../core/model/lookup.ts';
+import { findVrrpInstanceByAddress, getPreferredMasters } from '../../core/model/lookup.ts';
 import type { Step } from '../../core/model/step.ts';
 import { expecting, nodeNameSchema } from '../schema/primitives.ts';
 import type { YamlPath } from '../source.ts';
 import { faultStepDefinition } from './fault.ts';
-import { resolveServiceName, type StepResolveContext, serviceNameSchema } from './step-definition.ts';
+import { resolveAnyServiceName, type StepResolveContext, serviceNameSchema } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
 const shape = z
   .strictObject(
     {
-      service: serviceNameSchema('The service that is probed'),
+      service: serviceNameSchema('The service whose VIP moves'),
       kill: nodeNameSchema('The director that is killed and started again'),
       to: nodeNameSchema('The director that must take over'),
     },
     expecting('{ service: ..., kill: DIRECTOR, to: DIRECTOR }'),
   )
   .meta({
-    description: 'Kills the master, checks the outage against the VRRP timers, then restarts it and checks preemption',
+    description: 'Shorthand for the fault `kill:DIRECTOR`, which also validates the expected successor',
   });
 
 /** A failover is a fault that kills the master. */
@@ -28,9 +28,9 @@ function resolve(
   path: YamlPath,
 ): Step | undefined {
   const { service, kill, to } = raw;
-  const resolvedService = resolveServiceName(resolver, context, service, [...path, 'service']);
+  const resolvedService = resolveAnyServiceName(resolver, context, service, [...path, 'service']);
   let namesAreValid = resolvedService !== undefined;
-  const vrrp = context.vrrp.find((v) => v.services.includes(service));
+  const vrrp = resolvedService && findVrrpInstanceByAddress(context, resolvedService.vip);
   for (const [key, name] of [
     ['kill', kill],
     ['to', to],

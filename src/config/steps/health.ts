@@ -3,8 +3,10 @@ import type { Step } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { findSeparateHealthProgram } from '../../nodes/apps/health-check-program.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
+import { findServerProgram } from '../../nodes/faults/server-effects.ts';
 import { expecting, nodeNameSchema } from '../schema/primitives.ts';
 import type { YamlPath } from '../source.ts';
+import { faultStepDefinition } from './fault.ts';
 import { resolveServiceName, type StepResolveContext, serviceNameSchema } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
@@ -18,7 +20,7 @@ const shape = z
   )
   .meta({
     description:
-      "Stops and restarts a real server's application. The health check must remove the server within the time that its timers allow, then add it again",
+      "Shorthand for a fault that stops a real server's application. The health check must remove the server within the time that its timers allow, then add it again",
   });
 
 function resolve(
@@ -49,7 +51,20 @@ function resolve(
       [...path, 'stop'],
       `the health check of "${service.name}" probes port ${service.health?.port}, where ${otherProgram} keeps responding on ${raw.stop} after ${getServiceApp(service).program} stops; use fault: kill:${raw.stop}, or check the service port`,
     );
-  return service && { kind: 'health', ...raw };
+  if (!service || !server) return undefined;
+  const program = findServerProgram(context, service, raw.stop);
+  if (program !== undefined && !server.container)
+    return faultStepDefinition.resolve(
+      resolver,
+      context,
+      { inject: `stop:${raw.stop}/${program}`, service: service.name },
+      path,
+    );
+  resolver.reportError(
+    [...path, 'stop'],
+    `lvslab does not run the server of "${service.name}" on ${raw.stop}; use fault: kill:${raw.stop}`,
+  );
+  return undefined;
 }
 
 export const healthStepDefinition = { shape, resolve };

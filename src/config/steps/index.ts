@@ -7,6 +7,7 @@ import { cutStepDefinition } from './cut.ts';
 import { failoverStepDefinition } from './failover.ts';
 import { faultStepDefinition } from './fault.ts';
 import { healthStepDefinition } from './health.ts';
+import { idleStepDefinition } from './idle.ts';
 import { loadStepDefinition } from './load.ts';
 import { persistenceStepDefinition } from './persistence.ts';
 import { runStepDefinition } from './run.ts';
@@ -25,6 +26,7 @@ export const stepDefinitions = {
   arp: arpStepDefinition,
   cut: cutStepDefinition,
   load: loadStepDefinition,
+  idle: idleStepDefinition,
   upgrade: upgradeStepDefinition,
 } satisfies {
   readonly [K in StepKeyword]: StepDefinition<z.ZodType>;

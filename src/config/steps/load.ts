@@ -6,14 +6,13 @@ import {
   MAX_LOAD,
   MIN_LOAD_DURATION_MS,
 } from '../../core/model/load.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { Service } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { findLoadProblem } from '../../nodes/apps/load.ts';
 import { addressSchema, durationSchema, expecting, integerSchema } from '../schema/primitives.ts';
 import type { YamlPath } from '../source.ts';
-import { resolveAddressService } from './address-service.ts';
-import { resolveServiceName, type StepResolveContext, serviceNameSchema } from './step-definition.ts';
+import { resolveSelection, type StepResolveContext, serviceNameSchema } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
 const loadKeys = {
@@ -32,11 +31,13 @@ const loadKeys = {
 /** The load that runs throughout another step. */
 export const backgroundLoadSchema = z
   .union([z.literal(true), z.strictObject(loadKeys)], expecting('true, or { rate: N, connections: N }'))
-  .meta({ description: 'Send HTTP load to the service throughout the step: `true`, or `{ rate, connections }`' });
+  .meta({
+    description: 'Send HTTP load to the first selected service throughout the step: `true`, or `{ rate, connections }`',
+  });
 
 export function resolveLoad(
   resolver: StepResolver,
-  service: VirtualService,
+  service: Service | undefined,
   raw: z.infer<typeof backgroundLoadSchema>,
   path: YamlPath,
   durationMs?: number,
@@ -44,7 +45,7 @@ export function resolveLoad(
   const { rate = DEFAULT_LOAD.requestsPerSecond, connections = Math.min(rate, DEFAULT_LOAD.connections) } =
     raw === true ? {} : raw;
   const load = { requestsPerSecond: rate, connections };
-  const problem = findLoadProblem(service, load, durationMs);
+  const problem = service && findLoadProblem(service, load, durationMs);
   if (problem !== undefined) resolver.reportError(path, problem);
   return load;
 }
@@ -55,7 +56,7 @@ const shape = z
       serviceNameSchema('The service'),
       z.strictObject({
         service: serviceNameSchema('The service (default: the first)').optional(),
-        vip: addressSchema('A VRRP address on which the directors respond themselves, instead of a service').optional(),
+        vip: addressSchema('Selects the first service of this address instead').optional(),
         duration: durationSchema(
           `How long to send requests (default ${DEFAULT_LOAD_DURATION_MS / 1000}s)`,
           `${MIN_LOAD_DURATION_MS / 1000}s`,
@@ -78,16 +79,12 @@ function resolve(
   path: YamlPath,
 ): Step | undefined {
   const options = typeof raw === 'string' ? { service: raw } : raw;
-  const { vip, service: name = context.services[0]?.name ?? '' } = options;
-  if (vip !== undefined && options.service !== undefined)
-    resolver.reportError([...path, 'vip'], 'vip and service are mutually exclusive; remove one of them', 'key');
-  const addressService =
-    vip === undefined ? undefined : resolveAddressService(resolver, context, vip, [...path, 'vip']);
-  const service = vip === undefined ? resolveServiceName(resolver, context, name, path) : addressService;
-  if (!service) return undefined;
+  const { selection, selected } = resolveSelection(resolver, context, options, path);
+  if (selected.length + Object.keys(selection).length === 0 && !resolver.isIncomplete('services'))
+    resolver.reportError(path, 'the lab has no service to send requests to');
   const durationMs = options.duration === undefined ? DEFAULT_LOAD_DURATION_MS : durationToMs(options.duration);
-  const load = resolveLoad(resolver, service, options, path, durationMs);
-  return { kind: 'load', service: service.name, ...(addressService && { addressService }), load, durationMs };
+  const load = resolveLoad(resolver, selected[0], options, path, durationMs);
+  return { kind: 'load', ...selection, load, durationMs };
 }
 
 export const loadStepDefinition = { shape, resolve };

@@ -13,7 +13,15 @@ const shape = z
     {
       node: nodeNameSchema('The director'),
       keepalived: keepalivedBuildSchema('The keepalived to install'),
-      ...faultOptionsSchema.pick({ service: true, vip: true, outage: true, flows: true, flow: true, load: true }).shape,
+      ...faultOptionsSchema.pick({
+        service: true,
+        vip: true,
+        outage: true,
+        flows: true,
+        flow: true,
+        failback: true,
+        load: true,
+      }).shape,
     },
     expecting('{ node: DIRECTOR, keepalived: VERSION }'),
   )

@@ -1,8 +1,17 @@
 import { describeReservedAddress, formatAddress, isInNetwork, parseSubnet, toNetwork } from '../net/cidr.ts';
 import type { Lab } from './lab.ts';
-import { getAddressFamily, getEgressLinkOrFirst, getNodeAddresses, getPrimaryClient } from './lookup.ts';
-import type { HostAddress } from './node.ts';
-import type { VirtualService } from './service.ts';
+import {
+  findUnusedClients,
+  getAddressFamily,
+  getEgressLinkOrFirst,
+  getNodeAddresses,
+  getPrimaryClient,
+  getServiceClients,
+  listServices,
+} from './lookup.ts';
+import type { HostAddress, LabNode } from './node.ts';
+import type { DpvsServiceOptions, Service } from './service.ts';
+import { isVirtualService } from './service.ts';
 
 /** Number of client addresses used when scheduling depends on the source address. */
 export const SOURCE_ADDRESS_COUNT = 32;
@@ -11,10 +20,10 @@ export const SOURCE_ADDRESS_COUNT = 32;
 export const ACCESS_SEARCH_SIZE = 256;
 
 /** The parts of a lab that allocate addresses. */
-type LabAddresses = Pick<Lab, 'nodes' | 'services' | 'vrrp'>;
+type LabAddresses = Pick<Lab, 'nodes' | 'services' | 'blackBoxServices' | 'vrrp'>;
 
 /** Returns the address from which the client reaches a service, if there is one of the service's family. */
-export function findClientAddress({ nodes }: LabAddresses, service: VirtualService): HostAddress | undefined {
+export function findClientAddress({ nodes }: LabAddresses, service: Service): HostAddress | undefined {
   const client = getPrimaryClient({ nodes }, service);
   return getEgressLinkOrFirst(client, service.vip).addresses.find(
     (a) => getAddressFamily(a.address) === getAddressFamily(service.vip),
@@ -25,29 +34,36 @@ export function findClientAddress({ nodes }: LabAddresses, service: VirtualServi
  * Returns how many extra addresses the client can get, up to `wanted`. Undefined if it has no address in the service's
  * family.
  */
-export function countExtraClientAddresses(
-  lab: LabAddresses,
-  service: VirtualService,
-  wanted: number,
-): number | undefined {
+export function countExtraClientAddresses(lab: LabAddresses, service: Service, wanted: number): number | undefined {
   return findClientAddress(lab, service) && findExtraClientAddresses(lab, service, wanted).length;
 }
 
 /** Returns up to `count` unused addresses in the client's subnet that the service admits. */
-export function findExtraClientAddresses(lab: LabAddresses, service: VirtualService, count: number): readonly string[] {
+export function findExtraClientAddresses(lab: LabAddresses, service: Service, count: number): readonly string[] {
   const clientAddress = findClientAddress(lab, service);
-  const candidateCount = service.allow || service.deny ? count + ACCESS_SEARCH_SIZE : count;
+  const candidateCount =
+    isVirtualService(service) && (service.allow || service.deny) ? count + ACCESS_SEARCH_SIZE : count;
   const candidates = clientAddress ? findFreeAddresses(lab, clientAddress, candidateCount) : [];
   return candidates.filter((address) => isClientAdmitted(service, address)).slice(0, count);
 }
 
 /** Returns whether a client address passes the allow and deny lists of a service. */
-export function isClientAdmitted(
-  { allow, deny = [] }: Pick<VirtualService, 'allow' | 'deny'>,
-  address: string,
-): boolean {
+export function isClientAdmitted(service: Service | DpvsServiceOptions, address: string): boolean {
+  const { allow, deny = [] } = service as DpvsServiceOptions;
   const matches = (entry: string) => entry === address || isInNetwork(address, entry);
   return (allow?.some(matches) ?? true) && !deny.some(matches);
+}
+
+/** Returns the clients that must get responses from a service, including any that has no path to any VIP. */
+export function listExpectedClients(lab: LabAddresses, service: Service): readonly LabNode[] {
+  const getAddresses = (node: LabNode) =>
+    getNodeAddresses(node).filter((address) => getAddressFamily(address) === getAddressFamily(service.vip));
+  const [first, ...others] = getServiceClients(lab, service);
+  const unconnected = findUnusedClients(lab).filter((node) => getAddresses(node).length > 0);
+  const admitted = [...others, ...unconnected].filter((node) =>
+    getAddresses(node).every((address) => isClientAdmitted(service, address)),
+  );
+  return first ? [first, ...admitted] : [];
 }
 
 /** Returns up to `count` unused addresses that follow `clientAddress` in its subnet. */
@@ -57,7 +73,7 @@ export function findFreeAddresses(lab: LabAddresses, clientAddress: HostAddress,
   const { family, value } = subnet.address;
   const taken = new Set([
     ...lab.nodes.flatMap((node) => [...getNodeAddresses(node), ...node.lips.map((l) => l.address)]),
-    ...lab.services.map((s) => s.vip),
+    ...listServices(lab).map((s) => s.vip),
     ...lab.vrrp.flatMap((v) => [...v.addresses.map((a) => a.address), ...v.members.flatMap((m) => m.ipvlan ?? [])]),
   ]);
   const size = 1n << BigInt((family === 4 ? 32 : 128) - subnet.prefix);

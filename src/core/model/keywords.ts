@@ -95,7 +95,8 @@ export type Scheduler = (typeof SCHEDULERS)[number];
 /**
  * The applications that real servers can run. `banner` is any server that sends a greeting first (only the banner is
  * read). `toa` reads the client address from TOA, or from UOA over UDP. `websocket` and `download` are HTTP with
- * long-lived connections of that type. `syslog` receives datagrams and never responds.
+ * long-lived connections of that type. `syslog` receives datagrams and never responds. `raw` is any server that replies to
+ * a message, and `connect` one that only has to accept connections.
  */
 export const APPS = [
   'http',
@@ -108,6 +109,8 @@ export const APPS = [
   'websocket',
   'download',
   'syslog',
+  'raw',
+  'connect',
 ] as const;
 export type App = (typeof APPS)[number];
 
@@ -213,6 +216,7 @@ export const STEP_KEYWORDS = [
   'arp',
   'cut',
   'load',
+  'idle',
   'upgrade',
 ] as const;
 export type StepKeyword = (typeof STEP_KEYWORDS)[number];

@@ -1,12 +1,13 @@
 import { Redactor } from '../text/secrets.ts';
 import type { Lab } from './lab.ts';
 import type { UserFile } from './node.ts';
+import { listStepFaults } from './step.ts';
 
 /** Returns the user's files that a lab contains. */
 export function listUserFiles(lab: Lab): readonly UserFile[] {
   return [
     ...lab.nodes.flatMap((node) => [node.setup, node.keepalived, ...Object.values(node.files)]),
-    ...lab.scenario.map((step) => (step.kind === 'fault' ? step.fault.configFile : undefined)),
+    ...lab.scenario.flatMap(listStepFaults).map(({ configFile }) => configFile),
   ].filter((file) => file !== undefined);
 }
 

@@ -3,7 +3,7 @@ import type { Caveats } from './caveats.ts';
 import type { DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
 import type { LabNode } from './node.ts';
 import type { OspfDomain } from './ospf.ts';
-import type { IpvsTimeouts, VirtualService } from './service.ts';
+import type { BlackBoxService, IpvsTimeouts, VirtualService } from './service.ts';
 import type { SnatRule } from './snat.ts';
 import type { Step } from './step.ts';
 import type { VrrpInstance } from './vrrp.ts';
@@ -24,7 +24,11 @@ export interface Lab {
   readonly source: string;
   readonly segments: readonly Segment[];
   readonly nodes: readonly LabNode[];
+  /** The services in the directors' tables. `listServices` adds the others. */
   readonly services: readonly VirtualService[];
+  readonly blackBoxServices?: readonly BlackBoxService[];
+  /** Set if the services do not work until the user or the scenario sets them up. */
+  readonly startsUnconfigured?: true;
   readonly snat: readonly SnatRule[];
   readonly vrrp: readonly VrrpInstance[];
   readonly ospf: readonly OspfDomain[];

@@ -4,7 +4,8 @@ import type { HealthCheck } from './health.ts';
 import type { Mode } from './keywords.ts';
 import type { Lab } from './lab.ts';
 import type { Device, Interface, LabNode, Lip, Route } from './node.ts';
-import type { RealServer, VirtualService } from './service.ts';
+import type { RealServer, Service, VirtualService } from './service.ts';
+import { isVirtualService } from './service.ts';
 import type { VrrpInstance, VrrpMember } from './vrrp.ts';
 
 /** A network interface or virtual device of a node. */
@@ -152,8 +153,8 @@ export function isIpvsSysctlEnabled({ sysctls }: Pick<LabNode, 'sysctls'>, name:
 }
 
 /** Returns the service ports that clients send requests to. */
-export function getRequestPorts({ port, entry }: VirtualService): readonly number[] {
-  return entry?.kind === 'ports' ? entry.requestPorts : [port];
+export function getRequestPorts(service: Service): readonly number[] {
+  return isVirtualService(service) && service.entry?.kind === 'ports' ? service.entry.requestPorts : [service.port];
 }
 
 /**
@@ -212,7 +213,7 @@ export function getServiceLips(node: LabNode, service: VirtualService): readonly
 }
 
 /** Returns a node by name. The resolver has already verified that it exists. */
-export function getNode(lab: Lab, name: string): LabNode {
+export function getNode(lab: Pick<Lab, 'nodes'>, name: string): LabNode {
   return requireDefined(
     lab.nodes.find((n) => n.name === name),
     `node ${name}`,
@@ -224,7 +225,7 @@ export function getNode(lab: Lab, name: string): LabNode {
  * or routing that the lab file does not show (setup script, manual setup, custom container). If none qualifies, falls
  * back to the other clients, so that checks can report what is missing.
  */
-export function getServiceClients(lab: Pick<Lab, 'nodes'>, { vip }: Pick<VirtualService, 'vip'>): readonly LabNode[] {
+export function getServiceClients(lab: Pick<Lab, 'nodes'>, { vip }: Pick<Service, 'vip'>): readonly LabNode[] {
   const all = lab.nodes.filter((n) => n.kind === 'client');
   const sameFamily = all.filter(
     (n) => n.container !== undefined || getNodeAddresses(n).some((a) => getAddressFamily(a) === getAddressFamily(vip)),
@@ -237,17 +238,34 @@ export function getServiceClients(lab: Pick<Lab, 'nodes'>, { vip }: Pick<Virtual
 }
 
 /** Returns the clients that cannot reach any VIP, which indicates a configuration error. */
-export function findUnusedClients(lab: Pick<Lab, 'nodes' | 'services'>): readonly LabNode[] {
-  const isUsed = (client: LabNode) => lab.services.some((service) => getServiceClients(lab, service).includes(client));
+export function findUnusedClients(lab: Pick<Lab, 'nodes' | 'services' | 'blackBoxServices'>): readonly LabNode[] {
+  const isUsed = (client: LabNode) =>
+    listServices(lab).some((service) => getServiceClients(lab, service).includes(client));
   return lab.nodes.filter((n) => n.kind === 'client' && !isUsed(n));
 }
 
 /** Returns the first client of a service, which sends the test requests. */
-export function getPrimaryClient(lab: Pick<Lab, 'nodes'>, service: Pick<VirtualService, 'vip'>): LabNode {
+export function getPrimaryClient(lab: Pick<Lab, 'nodes'>, service: Pick<Service, 'vip'>): LabNode {
   return requireDefined(getServiceClients(lab, service)[0], 'client');
 }
 
-/** Returns a service by name. The resolver has already verified that it exists. */
+/** Returns all services of a lab, the virtual ones first. */
+export function listServices({
+  services,
+  blackBoxServices = [],
+}: Pick<Lab, 'services' | 'blackBoxServices'>): readonly Service[] {
+  return [...services, ...blackBoxServices];
+}
+
+/** Returns a service of any kind by name. The resolver has already verified that it exists. */
+export function getAnyService(lab: Lab, name: string): Service {
+  return requireDefined(
+    listServices(lab).find((s) => s.name === name),
+    `service ${name}`,
+  );
+}
+
+/** Returns a virtual service by name. The resolver has already verified that it exists. */
 export function getService(lab: Lab, name: string): VirtualService {
   return requireDefined(
     lab.services.find((s) => s.name === name),
@@ -274,10 +292,12 @@ export function findRoutingDomain(lab: Pick<Lab, 'ospf' | 'bgp'>, service: strin
  * Returns the VRRP instances that a service depends on: the one that manages its VIP, the rest of that sync group, and
  * those that manage only a gateway address.
  */
-export function getServiceVrrpInstances(lab: Lab, { vip }: Pick<VirtualService, 'vip'>): readonly VrrpInstance[] {
+export function getServiceVrrpInstances(lab: Lab, { vip }: Pick<Service, 'vip'>): readonly VrrpInstance[] {
   const vipInstance = findVrrpInstanceByAddress(lab, vip);
   const isInSyncGroup = (v: VrrpInstance) => v.sync !== undefined && v.sync === vipInstance?.sync;
-  return vipInstance ? lab.vrrp.filter((v) => v === vipInstance || v.services.length === 0 || isInSyncGroup(v)) : [];
+  const isGateway = (v: VrrpInstance) =>
+    v.services.length === 0 && !lab.blackBoxServices?.some((s) => v.addresses.some((a) => a.address === s.vip));
+  return vipInstance ? lab.vrrp.filter((v) => v === vipInstance || isGateway(v) || isInSyncGroup(v)) : [];
 }
 
 /**
@@ -353,4 +373,12 @@ export function getHealthCheckPort(health: HealthCheck, realServer: RealServer):
 
 export function getVrrpMemberNames({ members }: VrrpInstance): readonly string[] {
   return members.map((m) => m.node);
+}
+
+export type Bond = Extract<Device, { kind: 'bond' }>;
+
+/** Returns a node's bonds that have a member on one of these segments. */
+export function findBonds(node: LabNode, segments: readonly string[]): readonly Bond[] {
+  const interfaces = node.interfaces.filter((i) => segments.includes(i.segment)).map((i) => i.name);
+  return node.devices.filter((d): d is Bond => d.kind === 'bond' && d.over.some((o) => interfaces.includes(o)));
 }

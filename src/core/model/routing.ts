@@ -10,7 +10,7 @@ import {
   hasAddress,
 } from './lookup.ts';
 import type { LabNode } from './node.ts';
-import type { VirtualService } from './service.ts';
+import type { Service } from './service.ts';
 
 /** Maximum number of routers to follow when tracing a path. */
 const MAX_HOPS = 16;
@@ -45,7 +45,7 @@ export function findAddressOwners({ nodes, vrrp }: Pick<Lab, 'nodes' | 'vrrp'>, 
  * Returns a client's source address for a service. Prefers the link towards the VIP, then the first link, then any
  * address in the VIP's family.
  */
-export function getClientSourceAddress(client: LabNode, { vip }: Pick<VirtualService, 'vip'>): string | undefined {
+export function getClientSourceAddress(client: LabNode, { vip }: Pick<Service, 'vip'>): string | undefined {
   const linkAddresses = (findEgressLink(client, vip) ?? getLinks(client)[0])?.addresses ?? [];
   return [...linkAddresses.map((a) => a.address), ...getNodeAddresses(client)].find(
     (a) => getAddressFamily(a) === getAddressFamily(vip),
@@ -58,7 +58,7 @@ export function getClientSourceAddress(client: LabNode, { vip }: Pick<VirtualSer
  */
 export function findReturnPathDirectors(
   lab: Pick<Lab, 'nodes' | 'vrrp'>,
-  service: Pick<VirtualService, 'vip'>,
+  service: Pick<Service, 'vip'>,
   realServer: string,
 ): readonly string[] {
   const [client] = getServiceClients(lab, service);

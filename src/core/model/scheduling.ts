@@ -1,5 +1,6 @@
 import { getRealServerName } from './lookup.ts';
-import type { RealServer, VirtualService } from './service.ts';
+import type { RealServer, Service, VirtualService } from './service.ts';
+import { isVirtualService } from './service.ts';
 
 /** Returns the real servers that a scheduler may choose. */
 export function getSchedulableServers(service: VirtualService): readonly RealServer[] {
@@ -37,4 +38,9 @@ export function getRoundLength(service: VirtualService): number {
 /** Returns the greatest common divisor. */
 export function gcd(a: number, b: number): number {
   return b === 0 ? a : gcd(b, a % b);
+}
+
+/** Returns whether a service sends a client to the same real server each time, by persistence or hashing. */
+export function keepsClients(service: Service): service is VirtualService {
+  return isVirtualService(service) && (service.persistence !== undefined || ['sh', 'mh'].includes(service.scheduler));
 }

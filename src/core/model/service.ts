@@ -19,12 +19,37 @@ export interface DpvsServiceOptions {
   readonly passiveHealth?: true;
 }
 
-export interface VirtualService extends HealthMonitoring, DpvsServiceOptions {
+/** What clients see of a service: where it is, what they send, and what they must get back. */
+export interface Service {
   readonly name: string;
   readonly vip: string;
   /** The port that clients connect to. For a wildcard-port `entry`, the first of the tested ports. */
   readonly port: number;
   readonly protocol: Protocol;
+  /** The application protocol. lvslab runs a server for it on real servers that have none of their own. */
+  readonly app: App;
+  /** Whether the user provides the servers, so that the content of responses is unknown. */
+  readonly hasCustomServers?: true;
+  /** `host` and `path` apply to HTTP, and `data` to the app `raw`. */
+  readonly request?: { readonly host?: string; readonly path?: string; readonly data?: string };
+  /** The expected response. Custom servers must otherwise respond as they did when the test began. */
+  readonly response?: { readonly status?: number; readonly contains?: string };
+  /** How long custom servers took to respond when the test began. */
+  readonly latencyMs?: number;
+}
+
+/** A service without a forwarding mode: a proxy, NAT rules or a daemon on the directors serves its VIP. */
+export interface BlackBoxService extends Service {
+  /** The nodes that must serve its requests. By default, those that do when the test begins. */
+  readonly servers?: readonly string[];
+  /** Set if it is not declared, but a port of the directors' programs. */
+  readonly isDerived?: true;
+  /** Set until the application protocol has been observed. `app` is a guess until then. */
+  readonly needsDetection?: true;
+}
+
+/** A service that the directors' tables balance over real servers. */
+export interface VirtualService extends Service, HealthMonitoring, DpvsServiceOptions {
   readonly mode: Mode;
   readonly scheduler: Scheduler;
   /** For sh and mh: whether the client's port is hashed in addition to its address. */
@@ -53,12 +78,15 @@ export interface VirtualService extends HealthMonitoring, DpvsServiceOptions {
   readonly suspends?: 'checks' | 'table';
   /** The sorry server, which responds when no real server is available. */
   readonly sorry?: { readonly node: string; readonly address: string; readonly port: number };
-  /** The application that the real servers run. */
-  readonly app: App;
-  /** Whether the director that has the address responds itself, with no IPVS entry. */
-  readonly unbalanced?: true;
-  /** Whether user-provided containers serve the requests, so the content of responses is unknown. */
-  readonly usesCustomContainers?: true;
+}
+
+export function isVirtualService(service: Service): service is VirtualService {
+  return 'mode' in service;
+}
+
+/** Returns the real servers of a virtual service. Any other service has none. */
+export function getRealServers(service: Service): readonly RealServer[] {
+  return isVirtualService(service) ? service.realServers : [];
 }
 
 /**

@@ -1,20 +1,17 @@
 import type { Fault } from './fault.ts';
 import type { ExpectationKind, FlowOutcome } from './keywords.ts';
 import type { Load } from './load.ts';
-import type { VirtualService } from './service.ts';
+import type { Service } from './service.ts';
 
 /** A scenario step. `covers` holds the author's labels for what the step demonstrates. */
 export type Step = { readonly covers?: readonly string[]; readonly pausesProbe?: true } & (
   | { readonly kind: 'contract'; readonly service: string }
   | { readonly kind: 'snat'; readonly rule: string }
   | { readonly kind: 'vrrp'; readonly instance: string }
-  | { readonly kind: 'health'; readonly service: string; readonly stop: string }
   | FaultStep
   | { readonly kind: 'check'; readonly expect: Expectation }
-  | ({ readonly kind: 'load'; readonly load: Load; readonly durationMs: number } & Pick<
-      FaultStep,
-      'service' | 'addressService'
-    >)
+  | ({ readonly kind: 'load'; readonly load: Load; readonly durationMs: number } & ServiceSelection)
+  | ({ readonly kind: 'idle'; readonly durationMs: number; readonly flow: FlowOutcome } & ServiceSelection)
   | { readonly kind: 'persistence'; readonly service: string }
   | {
       readonly kind: 'arp';
@@ -23,49 +20,61 @@ export type Step = { readonly covers?: readonly string[]; readonly pausesProbe?:
       /** The number of replies to one request. */
       readonly replies: number;
     }
-  | {
-      readonly kind: 'cut';
-      readonly service: string;
-      readonly node: string;
-      readonly links: readonly string[];
-      /** Whether the service must still respond while the links are down. */
-      readonly expectsResponse: boolean;
-    }
 );
 
-/** A fault, with the expectations that apply while it is active and after it is healed. */
-export interface FaultStep {
-  readonly kind: 'fault';
-  readonly fault: Fault;
-  /** The service to probe throughout the step, or the address described by `addressService`. */
-  readonly service: string;
-  /** A pseudo-service for probing a VRRP address directly. The directors respond to it themselves. */
-  readonly addressService?: VirtualService;
-  /** The clients that probe it. */
-  readonly clients: readonly string[];
-  readonly outage: AllowedOutage;
-  /** Number of connections that each client holds open. */
-  readonly flows: number;
-  /** Whether all established connections are expected to survive the fault. */
+/** The services that a step's options apply to: those with these names, those of a VIP, or else all. */
+export interface ServiceSelection {
+  readonly services?: readonly string[];
+  readonly vip?: string;
+}
+
+export function isSelected({ services, vip }: ServiceSelection, service: Service): boolean {
+  return (services?.includes(service.name) ?? true) && (vip ?? service.vip) === service.vip;
+}
+
+/** The damage that the selected clients and services may suffer. Without a value, the prediction applies. */
+export interface DamageLimits {
+  /** One limit for all of them, or a limit for each service by name. */
+  readonly outage?: AllowedOutage | Readonly<Record<string, AllowedOutage>>;
+  /** Whether all held connections survive, or some break. */
   readonly flow?: FlowOutcome;
+}
+
+/** Faults, with the expectations that apply while they are active and after they are healed. */
+export interface FaultStep extends ServiceSelection, DamageLimits {
+  readonly kind: 'fault';
+  /** Each is injected once the lab has settled after the previous one. They are healed in reverse order. */
+  readonly faults: readonly [Fault, ...Fault[]];
+  /** Another fault, which strikes this long after the first is healed. */
+  readonly interruption?: { readonly fault: Fault; readonly afterMs: number };
+  /** The clients that the options apply to. Defaults to all. */
+  readonly clients?: readonly string[];
+  /** Replaces the step's limits once a fault is healed. */
+  readonly failback?: DamageLimits;
+  /** Number of active connections that each client holds open to each service. */
+  readonly flows: number;
   /** Whether clients must still reach the same real servers while the fault is active. */
   readonly expectsSameServer: boolean;
+  /** Whether two directors are expected to hold a VIP while the fault is active. */
+  readonly expectsSplitBrain?: true;
   readonly during: readonly Expectation[];
   readonly healed: readonly Expectation[];
   readonly repeat: number;
-  /** Runs from before the fault until the service has recovered. */
+  /** Runs on the first selected service, from before the fault until it has recovered. */
   readonly load?: Load;
   /** The build of keepalived that replaces the one that the fault stops. See `LabNode.builds`. */
   readonly upgrade?: string;
 }
 
-/**
- * The outage that clients may see: a budget derived from the fault and the lab's timers, an outage that lasts until the
- * fault is healed (for all requests, or `partial` for some), or a maximum in milliseconds.
- */
-export type AllowedOutage = 'budget' | 'until-healed' | 'partial' | number;
+/** Returns all faults that a step injects. */
+export function listStepFaults(step: Step): readonly Fault[] {
+  return step.kind === 'fault' ? [...step.faults, ...(step.interruption ? [step.interruption.fault] : [])] : [];
+}
 
-/** Maximum number of connections that a client holds open (images/node/src/probe/probe.c). */
+/** An outage that lasts until the fault is healed (for all requests, or `partial` for some), or a maximum in milliseconds. */
+export type AllowedOutage = 'until-healed' | 'partial' | number;
+
+/** Maximum number of connections that a client holds open to one service. */
 export const MAX_FLOWS = 256;
 
 /**
@@ -114,12 +123,6 @@ export interface DocumentedOutput {
   readonly lines: readonly string[];
 }
 
-/** Returns the VRRP addresses that steps probe, on which directors respond themselves. Each is listed once. */
-export function listAddressServices(steps: readonly Step[]): readonly VirtualService[] {
-  const services = steps.flatMap((step) => ('addressService' in step && step.addressService) || []);
-  return [...new Map(services.map((service) => [service.vip, service])).values()];
-}
-
 /** Returns whether any of the steps runs a custom command in the node. */
 export function runsCustomCommand(node: { readonly name: string }, steps: readonly Step[]): boolean {
   return steps.some((step) => getExpectations(step).some((e) => e.kind === 'run' && e.run.node === node.name));
@@ -129,3 +132,6 @@ export function getExpectations(step: Step): readonly Expectation[] {
   if (step.kind === 'check') return [step.expect];
   return step.kind === 'fault' ? [...step.during, ...step.healed] : [];
 }
+
+/** A step of one kind. */
+export type StepOf<K extends Step['kind']> = Extract<Step, { readonly kind: K }>;

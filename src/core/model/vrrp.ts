@@ -44,6 +44,11 @@ export interface VrrpInstance {
   /** Whether the master synchronizes its connection table to the backups over the instance's interface. */
   readonly syncDaemon: boolean;
   readonly track: readonly VrrpTrack[];
+  /**
+   * How long the slowest tracked script, process or file can take to change state, including those that only a custom
+   * keepalived.conf has. Absent if there is none, and no interface is tracked with a weight.
+   */
+  readonly trackerDelayMs?: number;
 }
 
 export interface VrrpMember {
@@ -56,6 +61,8 @@ export interface VrrpMember {
   readonly configuredPriority: number;
   /** The interface or device that runs VRRP. */
   readonly device: string;
+  /** What the member's custom keepalived.conf calls the instance, if that differs. */
+  readonly instanceName?: string;
   /** The member's address on the IPvlan device that carries the virtual addresses. */
   readonly ipvlan?: string;
 }

@@ -68,7 +68,7 @@ export function getLabImages(lab: Lab): readonly Image[] {
 /** Returns the images from which the scenario takes new versions of keepalived. */
 function getUpgradeImages(lab: Lab): readonly Image[] {
   return lab.scenario.flatMap((step) =>
-    step.kind === 'fault' && step.upgrade ? getKeepalivedImage(getNode(lab, step.fault.node), step.upgrade) : [],
+    step.kind === 'fault' && step.upgrade ? getKeepalivedImage(getNode(lab, step.faults[0].node), step.upgrade) : [],
   );
 }
 

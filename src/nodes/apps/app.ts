@@ -1,6 +1,6 @@
 import type { App as AppName, Protocol, ServedProtocol } from '../../core/model/keywords.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { Service } from '../../core/model/service.ts';
 import { EMPTY_NODE_CONFIG, type NodeConfig } from '../base/node-config.ts';
 import type { Image } from '../images/images.ts';
 
@@ -48,12 +48,11 @@ export interface AppClientOptions {
   readonly probeMode:
     | 'http'
     | 'https'
-    | 'any-http'
-    | 'any-https'
     | 'websocket'
     | 'download'
     | 'sctp'
-    | 'banner'
+    | 'raw'
+    | 'connect'
     | 'udp'
     | 'syslog'
     | 'dns-udp'
@@ -81,16 +80,15 @@ export interface AppDefinition extends ServerDefinition {
    * Returns a client command that prints one response as a user would see it, retrying until it succeeds. Defaults to
    * the `request` tool.
    */
-  buildDemoCommand?(service: VirtualService): readonly string[];
+  buildDemoCommand?(service: Service): readonly string[];
   /** Size of the `/big` response, if there is one. It spans many packets to exercise the path MTU. */
   readonly largeResponseBytes?: number;
-  /** Returns how many of `flows` connections can be held open and queried repeatedly. */
+  /** Returns a command that sends large requests like `request -b`, for protocols that `request` does not speak. */
+  buildLargeCommand?(service: Service, count: number, timeoutMs: number, bytes: number): readonly string[];
+  /** Returns how many of `flows` connections can be held open and queried repeatedly. A UDP flow counts as one. */
   countPersistentFlows(flows: number): number;
-  /**
-   * Returns a command that keeps connections open and reports responses in `probe` format, for protocols that `probe`
-   * does not support.
-   */
-  buildPersistentCommand?(service: VirtualService): readonly string[];
+  /** Returns a command that holds connection number `n` open like `probe`, for protocols that `probe` does not speak. */
+  buildPersistentCommand?(service: Service, kind: 'held' | 'idle', n: number): readonly string[];
 }
 
 /** Builds the node configuration that runs one of lvslab's built-in servers. */

@@ -1,28 +1,25 @@
-import type { AppClientOptions, AppDefinition } from './app.ts';
-
-/** Probe modes for servers that may not have the URL paths of the built-in ones. */
-const LENIENT_PROBE_MODES: Readonly<Partial<Record<AppClientOptions['probeMode'], AppClientOptions['probeMode']>>> = {
-  http: 'any-http',
-  https: 'any-https',
-  websocket: 'any-http',
-  download: 'any-http',
-};
+import type { AppDefinition } from './app.ts';
 
 /**
- * Adapts an app for user-supplied servers. They do not identify themselves, any HTTP response counts as a success, and
- * clients neither read it all nor keep the connection open. For one-way apps, the capture still identifies the
- * receiver. Built-in real servers of the same service are unchanged.
+ * Adapts an app for user-supplied servers. They need not identify themselves or have the pages of the built-in ones. For
+ * one-way apps, the capture still identifies the receiver. Built-in real servers of the same service are unchanged.
  */
 export function adaptForCustomServer(builtIn: AppDefinition): AppDefinition {
-  const { buildDemoCommand: _demo, largeResponseBytes: _large, buildPersistentCommand: _persistent, ...app } = builtIn;
-  const probeMode = LENIENT_PROBE_MODES[app.client.probeMode];
-  const client = probeMode ? { ...app.client, probeMode } : app.client;
+  const {
+    buildDemoCommand: _demo,
+    largeResponseBytes: _bytes,
+    buildLargeCommand: _large,
+    buildPersistentCommand: _persistent,
+    ...app
+  } = builtIn;
+  const probeMode = ['websocket', 'download'].includes(app.client.probeMode) ? 'http' : app.client.probeMode;
   return {
     ...app,
     sharedServer: builtIn.sharedServer ?? builtIn,
-    client,
+    client: { ...app.client, probeMode },
     identifiesServer: app.oneWay === true,
     clientClosesEarly: true,
-    countPersistentFlows: () => 0,
+    // The others need a reply that only the built-in server gives.
+    countPersistentFlows: ['http', 'https', 'dns-udp'].includes(probeMode) ? app.countPersistentFlows : () => 0,
   };
 }

@@ -4,6 +4,11 @@ import { type AppDefinition, getListenCondition } from './app.ts';
 const PROGRAM = 'dnsmasq';
 
 /**
+ * The text of large.lab. With its length bytes and the 50 bytes around it, the response fills an IPv6 packet at MTU 1500.
+ */
+const LARGE_TEXT = 'x'.repeat(1396);
+
+/**
  * A DNS server that resolves every name to one A and one AAAA record, so that production health checks pass. Names
  * under .invalid do not exist (RFC 2606). The TXT record of server.lab identifies the node
  * (images/node/src/common/dns.h).
@@ -23,6 +28,8 @@ const server: Omit<AppDefinition, 'client'> = {
       '--address=/#/2001:db8::1',
       '--local=/#/',
       '--address=/invalid/',
+      '--edns-packet-max=4096',
+      `--txt-record=large.lab,${LARGE_TEXT}`,
       `--txt-record=server.lab,${JSON.stringify({ server: node.name })}`,
     ];
     return {
@@ -59,4 +66,5 @@ export const dnsOverUdpApp: AppDefinition = {
   ...server,
   sharedServer: dnsApp,
   client: { requestArgs: ['-u', '-d'], probeMode: 'dns-udp' },
+  countPersistentFlows: () => 1,
 };

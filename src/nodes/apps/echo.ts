@@ -15,6 +15,5 @@ export const echoApp: AppDefinition & { readonly program: string } = {
   client: { requestArgs: ['-u'], probeMode: 'udp' },
   identifiesServer: true,
   clientClosesEarly: false,
-  // UDP has no connections to keep open.
-  countPersistentFlows: () => 0,
+  countPersistentFlows: () => 1,
 };

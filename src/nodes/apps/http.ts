@@ -5,7 +5,7 @@ import { type AppDefinition, getListenCondition, type PortKind, type ServerPort 
 
 const PROGRAM = 'nginx';
 /** A lab file can replace the generated configuration by providing a file at this path. */
-const CONF_PATH = '/etc/nginx/nginx.conf';
+export const NGINX_CONF = '/etc/nginx/nginx.conf';
 /** Maximum number of ports: nginx uses two sockets per port, and a program in a guest may open 1024. */
 const MAX_PORTS = 400;
 /** Size of the /big response. */
@@ -24,9 +24,9 @@ export const httpApp: AppDefinition = {
       // nginx drops root, and its folders belong to the user that it switches to.
       // Faults need KILL to signal processes that have dropped root.
       capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID', 'NET_BIND_SERVICE'],
-      checks: [{ program: PROGRAM, file: CONF_PATH, command: ['nginx', '-t', '-q'] }],
+      checks: [{ program: PROGRAM, file: NGINX_CONF, command: ['nginx', '-t', '-q'] }],
       files: {
-        [CONF_PATH]: renderNginxConf(node.name, ports),
+        [NGINX_CONF]: renderNginxConf(node.name, ports),
         '/lab/www/big': `${'x'.repeat(LARGE_RESPONSE_BYTES - 1)}\n`,
       },
       programs: {
@@ -34,9 +34,9 @@ export const httpApp: AppDefinition = {
           // Tracked scripts look for the full path, which systemd would put in the command line.
           command: ['/usr/sbin/nginx', '-g', 'daemon off;'],
           // The ports of a configuration supplied by the user are unknown.
-          ready: node.files[CONF_PATH] ? [] : ports.map(({ port }) => getListenCondition(httpApp, port)),
+          ready: node.files[NGINX_CONF] ? [] : ports.map(({ port }) => getListenCondition(httpApp, port)),
           after: [],
-          configPaths: [CONF_PATH],
+          configPaths: [NGINX_CONF],
         },
       },
     };

@@ -1,7 +1,8 @@
 import type { App as AppName, Protocol, ServedProtocol } from '../../core/model/keywords.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { Service, VirtualService } from '../../core/model/service.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { AppDefinition, ServerDefinition } from './app.ts';
-import { bannerApp } from './banner.ts';
+import { bannerApp, connectApp, rawApp, rawOverUdpApp } from './banner.ts';
 import { adaptForCustomServer } from './custom-server.ts';
 import { dnsApp, dnsOverUdpApp } from './dns.ts';
 import { downloadApp } from './download.ts';
@@ -27,11 +28,13 @@ const APPS_BY_NAME: Readonly<Record<AppName, AppDefinition>> = {
   websocket: websocketApp,
   download: downloadApp,
   syslog: syslogApp,
+  raw: rawApp,
+  connect: connectApp,
 };
 /** Variants of the apps for transports other than TCP. */
 const APPS_BY_TRANSPORT: Readonly<Record<Exclude<Protocol, 'tcp'>, Readonly<Partial<Record<AppName, AppDefinition>>>>> =
   {
-    udp: { http: echoApp, dns: dnsOverUdpApp, toa: uoaApp },
+    udp: { http: echoApp, dns: dnsOverUdpApp, toa: uoaApp, raw: rawOverUdpApp },
     sctp: { http: sctpApp },
   };
 
@@ -63,15 +66,34 @@ export function getServiceApp({
   app,
   protocol,
   proxyProtocol,
-  usesCustomContainers: isCustom,
-}: Pick<VirtualService, 'app' | 'protocol' | 'proxyProtocol' | 'usesCustomContainers'>): AppDefinition {
+  hasCustomServers: isCustom,
+}: Pick<VirtualService, 'app' | 'protocol' | 'proxyProtocol' | 'hasCustomServers'>): AppDefinition {
   const builtIn = (protocol === 'tcp' ? undefined : APPS_BY_TRANSPORT[protocol][app]) ?? APPS_BY_NAME[app];
   if (isCustom) return adaptForCustomServer(builtIn);
   return proxyProtocol ? withProxyProtocol(builtIn) : builtIn;
 }
 
 /** Returns whether a service serves HTTP or HTTPS over TCP, so that curl can be its client. */
-export function speaksHttp(service: VirtualService): boolean {
+export function speaksHttp(service: Service): boolean {
   const { probeMode } = getServiceApp(service).client;
-  return ['http', 'https', 'any-http', 'any-https', 'websocket', 'download'].includes(probeMode);
+  return ['http', 'https', 'websocket', 'download'].includes(probeMode);
+}
+
+/** What clients send to a service of the app `raw`, unless the lab file says otherwise. */
+const DEFAULT_MESSAGE = 'lvslab\n';
+
+/** Returns what clients send: a Host header and path for HTTP, and for other protocols any message. */
+export function getServiceRequest(service: Service): { host: string; path: string; message: string } {
+  const { vip, port, protocol, app, hasCustomServers, request = {} } = service;
+  const authority = request.host ? `${request.host}:${port}` : formatEndpoint(vip, port);
+  const defaultMessage = app === 'raw' || (protocol === 'udp' && app !== 'dns') ? DEFAULT_MESSAGE : '';
+  return {
+    host: port === (app === 'https' ? 443 : 80) ? authority.replace(/:\d+$/, '') : authority,
+    path: request.path ?? (hasCustomServers ? '/' : '/json'),
+    message: request.data ?? defaultMessage,
+  };
+}
+
+export function canHoldIdleConnections(service: Service): boolean {
+  return service.protocol !== 'udp' && getServiceApp(service).countPersistentFlows(1) > 0;
 }

@@ -1,12 +1,12 @@
 import { type Load, MAX_LOAD, MIN_LOAD_DURATION_MS } from '../../core/model/load.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { NODE_SCRIPTS_FOLDER } from '../../core/util/shell.ts';
-import { getServiceApp } from './index.ts';
+import { getServiceApp, getServiceRequest } from './index.ts';
 
 /** Returns why a load cannot be sent to a service, if it cannot. */
 export function findLoadProblem(
-  service: VirtualService,
+  service: Service,
   { requestsPerSecond, connections }: Load,
   durationMs = MIN_LOAD_DURATION_MS,
 ) {
@@ -23,9 +23,15 @@ export function findLoadProblem(
 }
 
 /** Builds a wrk command that runs until it is terminated. See images/node/lib/load.lua. */
-export function buildLoadCommand(service: VirtualService, { requestsPerSecond, connections }: Load): readonly string[] {
-  const url = `${getServiceApp(service).client.probeMode}://${formatEndpoint(service.vip, service.port)}/`;
+export function buildLoadCommand(service: Service, { requestsPerSecond, connections }: Load): readonly string[] {
+  const scheme = getServiceApp(service).client.probeMode;
+  const url = `${scheme}://${formatEndpoint(service.vip, service.port)}${service.request?.path ?? '/'}`;
   const intervalUs = Math.round((1e6 * connections) / requestsPerSecond);
-  const options = [`--threads=${connections}`, `--connections=${connections}`, '--duration=24h'];
+  const options = [
+    `--threads=${connections}`,
+    `--connections=${connections}`,
+    '--duration=24h',
+    `--header=Host: ${getServiceRequest(service).host}`,
+  ];
   return ['wrk', ...options, `--script=${NODE_SCRIPTS_FOLDER}/load.lua`, url, '--', String(intervalUs)];
 }

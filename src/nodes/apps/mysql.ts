@@ -30,10 +30,12 @@ export const mysqlApp: AppDefinition = {
   portLimits: [{ singlePortKind: 'mysql', label: 'one database, on one port' }],
   startTimeoutMs: 30_000,
   // On a new connection, only the banner is read.
-  client: { requestArgs: ['-l'], probeMode: 'banner' },
+  client: { requestArgs: ['-l'], probeMode: 'raw' },
   identifiesServer: false,
   clientClosesEarly: true,
   // A single MariaDB client session.
   countPersistentFlows: () => 1,
-  buildPersistentCommand: ({ vip, port }) => scriptCommand('hold-mysql', vip, String(port)),
+  buildPersistentCommand: ({ vip, port }, kind, n) => scriptCommand('hold-mysql', vip, String(port), kind, String(n)),
+  buildLargeCommand: ({ vip, port }, ...options) =>
+    scriptCommand('query-mysql', vip, ...[port, ...options].map(String)),
 };

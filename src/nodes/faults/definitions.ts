@@ -43,9 +43,10 @@ function define(definition: Omit<FaultDefinition, keyof typeof DEFAULTS> & Parti
 function defineShapingFault({
   effectTemplate,
   ...definition
-}: Required<Pick<FaultDefinition, 'summary' | 'amount' | 'netem'>> & {
-  readonly effectTemplate: string;
-}): FaultDefinition {
+}: Required<Pick<FaultDefinition, 'summary' | 'amount' | 'netem'>> &
+  Partial<FaultDefinition> & {
+    readonly effectTemplate: string;
+  }): FaultDefinition {
   return define({
     ...definition,
     targetKind: 'links',
@@ -132,6 +133,7 @@ export const faultDefinitions = {
     getNodeEffect: () => 'stalled',
   }),
   starve: define({
+    isErratic: true,
     targetKind: 'node',
     // The smallest CPU quota is 1 ms in each period of 100 ms.
     amount: defineRange('percentage', { defaultValue: '5%', min: '1%', max: '100%' }),
@@ -180,6 +182,7 @@ export const faultDefinitions = {
     maySkipGarpOnRecovery: () => true,
   }),
   flap: define({
+    isErratic: true,
     targetKind: 'links',
     amount: defineRange('duration', { defaultValue: '500ms', min: '1ms', max: '1440m' }),
     summary: 'toggle the link down and up at the given interval',
@@ -201,6 +204,7 @@ export const faultDefinitions = {
     maySkipGarpOnRecovery: () => true,
   }),
   loss: define({
+    isErratic: true,
     targetKind: 'links',
     amount: defineRange('percentage', { defaultValue: '10%', min: '0%', max: '100%' }),
     summary: 'drop a percentage of the frames to and from the node',
@@ -216,6 +220,8 @@ export const faultDefinitions = {
     netem: (percentage) => `duplicate ${percentage}`,
   }),
   delay: defineShapingFault({
+    // A request takes two round trips, and each can pass the node twice.
+    getAddedLatencyMs: ({ amount = '' }) => 4 * PARSERS.duration(amount),
     summary: 'delay traffic from the node',
     // Older versions of tc pass the delay as 32-bit ticks, which overflow at 274 s.
     amount: defineRange('duration', { defaultValue: '50ms', min: '1ms', max: '4m' }),
@@ -223,6 +229,7 @@ export const faultDefinitions = {
     netem: (time) => `delay ${parseDuration(time)}ms`,
   }),
   rate: defineShapingFault({
+    isErratic: true,
     summary: "limit the node's outgoing bandwidth",
     // netem counts bytes per second, and treats 0 as unlimited.
     amount: defineRange('rate', { defaultValue: '1mbit', min: '8bit', max: '1000gbit' }),
@@ -230,6 +237,7 @@ export const faultDefinitions = {
     netem: (rate) => `rate ${rate}`,
   }),
   poison: define({
+    isErratic: true,
     targetKind: 'node',
     amount: {
       placeholder: 'ADDRESS',
@@ -288,6 +296,7 @@ export const faultDefinitions = {
     isHarmlessOnBackup: true,
   }),
   slow: define({
+    getAddedLatencyMs: ({ amount = '' }) => PARSERS.duration(amount),
     targetKind: 'server',
     amount: defineRange('duration', { defaultValue: '200ms', min: '1ms', max: '1440m' }),
     summary: "delay the real server's responses by up to this long, by repeatedly suspending its programs",

@@ -3,6 +3,7 @@ import type { Budget } from '../../core/model/check-summary.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findVrrpInstanceByAddress, getNode, getServiceVrrpInstances } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { describeSkewTime, skewTimeMs } from '../../core/model/vrrp-timers.ts';
 import { getDriver } from '../drivers/index.ts';

@@ -2,7 +2,7 @@ import type { RoutingDomain } from '../../core/model/bgp.ts';
 import type { Budget } from '../../core/model/check-summary.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { Service } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 
 /**
@@ -75,10 +75,14 @@ export interface FaultDefinition {
   readonly getRoutingEffect: (fault: Fault, domain: RoutingDomain, lab: Lab) => RoutingEffect;
   /** Returns its effect on its node as a real server. */
   readonly getServerEffect: (fault: Fault) => ServerEffect;
+  /** Set if requests can fail and daemons can time out at any moment, so that the lab never settles. */
+  readonly isErratic?: true;
+  /** Returns by how much the fault can delay a response. */
+  readonly getAddedLatencyMs?: (fault: Fault) => number;
   /** If set, injecting or healing the fault must not lose any request, for this reason. */
   readonly losslessReason?: string;
   /** Returns how long a service may be down if the director repairs the damage by itself, without a failover. */
-  readonly getRepairBudget?: (fault: Fault, service: VirtualService, lab: Lab) => Budget | undefined;
+  readonly getRepairBudget?: (fault: Fault, service: Service, lab: Lab) => Budget | undefined;
   /** Whether healing restarts the load balancer, so that a master briefly hands over to its backup. */
   readonly healsByRestart?: (fault: Fault, lab: Lab) => boolean;
   /** Whether injecting the fault on a backup director leaves it a backup, so that clients are unaffected. */

@@ -30,7 +30,8 @@ function formatAmountSyntax(amount: FaultDefinition['amount']): string {
   return `[=${amount.defaultValue}]`;
 }
 
-const FAULT_PATTERN = /^([a-z]+):([a-z0-9-]+)(?:\+([a-z0-9-]+))?(?:\/([\w.-]+))?(?:@([a-z0-9-]+))?(?:=(\S+))?$/;
+const FAULT_PATTERN =
+  /^([a-z]+):([a-z0-9-]+)(?:\+([a-z0-9-]+))?(?:\/([\w.-]+))?(?:@([a-z0-9-]+(?:\+[a-z0-9-]+)*))?(?:=(\S+))?$/;
 
 /**
  * Parses a fault such as `kill:lb1` or `loss:lb1@lan=10%` and validates it against the lab. Returns an error message on
@@ -75,8 +76,10 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
       `${faultKind} only applies to ${programs.join(' and ')} on a director; use ${faultKind}:DIRECTOR/${programs[0]}`,
     );
   const nodeSegments = [...new Set(node.interfaces.map((i) => i.segment))];
-  if (segment !== undefined && !nodeSegments.includes(segment))
-    return fail(`"${name}" has no interface on segment "${segment}"${didYouMean(segment, nodeSegments)}`);
+  const targetSegments = segment?.split('+') ?? nodeSegments;
+  const unattached = targetSegments.find((s) => !nodeSegments.includes(s));
+  if (unattached !== undefined)
+    return fail(`"${name}" has no interface on segment "${unattached}"${didYouMean(unattached, nodeSegments)}`);
   if (definition.targetKind === 'director' && node.kind !== 'director') return fail(`"${name}" is not a director`);
   const announces = getAnnouncingDomains(lab, name).length > 0;
   if (definition.targetKind === 'routing director' && !announces)
@@ -91,7 +94,6 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
   const effectiveAmount = amount ?? definition.amount?.defaultValue;
   if (definition.amount && (effectiveAmount === undefined || !definition.amount.isValid(effectiveAmount)))
     return fail(`${faultKind} needs ${definition.amount.expects} after "="; ${usageHint}`);
-  const targetSegments = segment === undefined ? nodeSegments : [segment];
   const fault: Fault = {
     text,
     kind: faultKind,

@@ -1,32 +1,55 @@
 import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode } from '../../core/model/lookup.ts';
-import { getSchedulableServers } from '../../core/model/scheduling.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import { getEgressLinkOrFirst, getLinkSegment, getNode } from '../../core/model/lookup.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { getServiceApp } from '../apps/index.ts';
 import { faultDefinitions } from './definitions.ts';
 import { KERNEL_PROGRAM } from './targets.ts';
 
-/** Returns whether a fault targets a program that is not involved in serving the service. */
-export function leavesServerUnaffected(service: VirtualService, { program }: Fault): boolean {
-  return program !== undefined && program !== KERNEL_PROGRAM && program !== getServiceApp(service).program;
+/** Returns the program that serves a service on one of its real servers, if the node's supervisor runs it. */
+export function findServerProgram(lab: Pick<Lab, 'nodes'>, service: VirtualService, node: string): string | undefined {
+  const conditions = service.realServers.flatMap((r) => (r.node === node ? `${service.protocol}:${r.port}` : []));
+  const own = getNode(lab, node).programs?.find(({ ready }) =>
+    ready.some((condition) => conditions.includes(condition)),
+  );
+  return own?.name ?? getServiceApp(service).program;
+}
+
+/** Returns whether a fault targets a program other than the one that serves the service. */
+export function leavesServerUnaffected(lab: Lab, service: VirtualService, { node, program }: Fault): boolean {
+  return program !== undefined && program !== KERNEL_PROGRAM && program !== findServerProgram(lab, service, node);
 }
 
 /** Returns whether a fault affects a real server, but not the load balancer if that runs on the same node. */
 export function affectsOnlyRealServer(lab: Lab, service: VirtualService, { kind, node, program }: Fault): boolean {
   if (!service.realServers.some((r) => r.node === node)) return false;
   if (getNode(lab, node).kind !== 'director' || faultDefinitions[kind].targetKind === 'server') return true;
-  return program !== undefined && program === getServiceApp(service).program;
+  return program !== undefined && program === findServerProgram(lab, service, node);
 }
 
-/** Returns whether a fault disables the only active real server of a service that has no sorry server. */
-export function disablesLastServer(service: VirtualService, fault: Fault): boolean {
-  const servers = getSchedulableServers(service);
-  const isOnly = servers.length > 0 && servers.every((r) => r.node === fault.node);
-  return (
-    isOnly &&
-    !service.sorry &&
-    !leavesServerUnaffected(service, fault) &&
-    faultDefinitions[fault.kind].getServerEffect(fault) !== 'unbounded'
+/** Returns the real servers of a service that cannot serve new connections while a fault is active. */
+export function listDisabledServers(lab: Lab, service: VirtualService, fault: Fault): readonly RealServer[] {
+  const { getServerEffect, targetKind } = faultDefinitions[fault.kind];
+  const effect = getServerEffect(fault);
+  const node = getNode(lab, fault.node);
+  const isCutOff = ({ address }: RealServer) =>
+    fault.segments.includes(getLinkSegment(node, getEgressLinkOrFirst(node, address)));
+  const isHarmless =
+    effect === 'unbounded' ||
+    leavesServerUnaffected(lab, service, fault) ||
+    (targetKind === 'server' && service.protocol !== 'tcp');
+  return service.realServers.filter(
+    (r) => r.node === node.name && !isHarmless && (targetKind !== 'links' || isCutOff(r)),
   );
+}
+
+/** Returns whether the real servers other than those on a node weigh less than the service's quorum. */
+export function losesQuorum({ realServers, quorum }: VirtualService, node: string): boolean {
+  const others = realServers.filter((r) => r.node !== node);
+  return others.length < realServers.length && others.reduce((sum, r) => sum + r.weight, 0) < (quorum?.weight ?? 1);
+}
+
+/** Returns whether commands can run in a node while a fault is active on it. */
+export function isNodeResponsive(fault: Fault): boolean {
+  return faultDefinitions[fault.kind].getNodeEffect(fault) === 'running';
 }

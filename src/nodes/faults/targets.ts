@@ -12,11 +12,6 @@ export function createStopFault(node: string, program: string): Fault {
   return { text: `stop:${node}/${program}`, kind: 'stop', node, program, segments: [] };
 }
 
-/** Creates a fault that cuts one link of a node. */
-export function createCutFault(node: string, segment: string): Fault {
-  return { text: `cut:${node}@${segment}`, kind: 'cut', node, segments: [segment] };
-}
-
 export function describeFaultTarget({ node, program }: Fault): string {
   if (program === undefined) return node;
   return program === KERNEL_PROGRAM ? `the kernel of ${node}` : `${program} on ${node}`;

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getLinks, getNodeAddresses } from '../../core/model/lookup.ts';
 import type { LabNode, Route, UserFile } from '../../core/model/node.ts';
+import { listStepFaults } from '../../core/model/step.ts';
 import { buildDevicesConfig, buildMtuCommands } from '../base/devices.ts';
 import { buildAddressCommand, EMPTY_NODE_CONFIG, LATE_SETUP_FILES, type NodeFile } from '../base/node-config.ts';
 import { getFullKernelScope, type KernelNetworkScope } from '../drivers/driver.ts';
@@ -122,9 +123,7 @@ function buildLinkSetupFiles(
 
 /** Returns the files that the scenario's faults need on a node. */
 export function getFaultFiles(lab: Lab, node: LabNode): readonly UserFile[] {
-  return lab.scenario.flatMap((step) =>
-    step.kind === 'fault' && step.fault.node === node.name ? (step.fault.configFile ?? []) : [],
-  );
+  return lab.scenario.flatMap(listStepFaults).flatMap((fault) => (fault.node === node.name && fault.configFile) || []);
 }
 
 /** Returns the in-node path of a file supplied with a fault. */

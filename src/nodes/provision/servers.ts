@@ -1,3 +1,4 @@
+import { hasOwnServer } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getForwardingMode, getRealServerPorts } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -28,9 +29,9 @@ function getListeners(lab: Lab, node: LabNode): Readonly<Record<'balanced' | 'al
     return s.realServers
       .filter((r) => r.node === node.name)
       .flatMap((r) =>
-        getRealServerPorts(s, r).map(
-          (port): ServerPort => ({ port, portKind: app.portKind, addresses: [getDestinationAddress(s, r)] }),
-        ),
+        getRealServerPorts(s, r)
+          .filter((port) => !hasOwnServer(node, s.protocol, port))
+          .map((port): ServerPort => ({ port, portKind: app.portKind, addresses: [getDestinationAddress(s, r)] })),
       )
       .map((port) => ({ server: getAppServer(app), port }));
   });

@@ -4,11 +4,12 @@ import {
   getDirectors,
   getPrimaryClient,
   getRealServerName,
+  listServices,
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { findReturnPathDirectors } from '../../core/model/routing.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { BlackBoxService, VirtualService } from '../../core/model/service.ts';
 import { getForwardingPath } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { getVipDevice } from '../../nodes/base/realserver.ts';
@@ -55,6 +56,7 @@ export function buildGraph(lab: Lab): Graph {
     })),
     paths: [
       ...lab.services.flatMap(splitServiceByMode).map((s) => describeServicePath(lab, s)),
+      ...(lab.blackBoxServices ?? []).map((s) => describeBlackBoxPath(lab, s)),
       ...lab.snat.map(describeSnatPath),
     ],
   };
@@ -75,7 +77,11 @@ function getSegmentLabels(lab: Lab, node: LabNode, segment: string): readonly st
 function getLinkVips(lab: Lab, node: LabNode, link: string): readonly string[] {
   if (node.kind !== 'director') return [];
   return [
-    ...new Set(lab.services.filter((s) => (findSubnetLink(node, s.vip)?.name ?? 'lo') === link).map((s) => s.vip)),
+    ...new Set(
+      listServices(lab)
+        .filter((s) => (findSubnetLink(node, s.vip)?.name ?? 'lo') === link)
+        .map((s) => s.vip),
+    ),
   ];
 }
 
@@ -143,5 +149,20 @@ function describeSnatPath(rule: Lab['snat'][number]): GraphPath {
     title: `${rule.name}  ${rule.protocols.join(', ')} from ${rule.from}  snat`,
     request: `${rule.inside} → ${rule.director} → ${rule.outside}, from ${rule.to}`,
     reply: `${rule.outside} → ${rule.director} → ${rule.inside}`,
+  };
+}
+
+function describeBlackBoxPath(lab: Lab, service: BlackBoxService): GraphPath {
+  const hops = [
+    getPrimaryClient(lab, service).name,
+    getDirectors(lab)
+      .map((d) => d.name)
+      .join(' or '),
+  ];
+  const path = [...hops, ...(service.servers ? [service.servers.join(', ')] : [])];
+  return {
+    title: `${service.name}  ${service.protocol} ${formatEndpoint(service.vip, service.port)}  ${service.app}`,
+    request: path.join(' → '),
+    reply: `from ${service.vip} → ${hops[0]}`,
   };
 }

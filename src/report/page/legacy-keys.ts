@@ -4,7 +4,7 @@
 const RENAMED_KEYS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   root: { untested: 'untestedServices', advice: 'lintSuppressions' },
   timeouts: { tcp: 'tcpMs', fin: 'finMs', udp: 'udpMs' },
-  services: { reals: 'realServers', foreign: 'usesCustomContainers' },
+  services: { reals: 'realServers', foreign: 'hasCustomServers' },
   realServers: { listed: 'tablePort' },
   entry: { asked: 'requestPorts' },
   persistence: { time: 'timeoutMs' },

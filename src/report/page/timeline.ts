@@ -2,9 +2,12 @@ import type { CheckResult } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { Packet, VrrpPacket } from '../../core/net/packet.ts';
-import { isAdvertForInstance, isAdvertSentBy } from '../../verify/analysis/vrrp-sender.ts';
-import { findMasterIntervals } from '../../verify/checks/redundancy/adverts.ts';
-import { findAddressAnnouncements } from '../../verify/checks/redundancy/announcements.ts';
+import {
+  findAddressAnnouncements,
+  findMasterIntervals,
+  isAdvertForInstance,
+  isAdvertSentBy,
+} from '../../verify/analysis/vrrp-sender.ts';
 import type { ProbeSample } from '../../verify/recording/probe-sample.ts';
 import type { LaneData, OutageViewModel, ProbeLine, Timeline, TimelineMarker } from './data.ts';
 import type { RecordedFaultRun } from './fault-runs.ts';

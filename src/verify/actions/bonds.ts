@@ -1,30 +1,17 @@
 import type { Lab } from '../../core/model/lab.ts';
-import type { Device, LabNode } from '../../core/model/node.ts';
+import type { Bond } from '../../core/model/lookup.ts';
+import { findBonds } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import type { Testbed } from '../collect/testbed.ts';
-import type { Action } from './action.ts';
 
-type Bond = Extract<Device, { kind: 'bond' }>;
-
-export function findLacpBonds(node: LabNode, segments: readonly string[]): readonly Bond[] {
-  const interfaces = node.interfaces.filter((i) => segments.includes(i.segment)).map((i) => i.name);
-  return node.devices.filter(
-    (d): d is Bond => d.kind === 'bond' && d.mode === 4 && d.over.some((o) => interfaces.includes(o)),
-  );
-}
-
-/** Waits until the node's LACP bonds on these segments use all their members. Returns the names of those that do not. */
-export function createBondWaitAction(node: LabNode, segments: readonly string[], timeoutMs: number): Action<string[]> {
-  const bonds = findLacpBonds(node, segments);
-  return {
-    name: `wait for the bonds of ${node.name}`,
-    run: async (testbed) => {
-      const degraded: string[] = [];
-      for (const bond of bonds)
-        if (!(await testbed.poll(() => isBondComplete(testbed, node, bond), timeoutMs, 200))) degraded.push(bond.name);
-      return degraded;
-    },
-  };
+/** Waits until the node's LACP bonds use all their members. Returns the names of those that do not. */
+export async function waitForBonds(testbed: Testbed, node: LabNode, timeoutMs: number): Promise<readonly string[]> {
+  const segments = node.interfaces.map((i) => i.segment);
+  const degraded: string[] = [];
+  for (const bond of findBonds(node, segments).filter(({ mode }) => mode === 4))
+    if (!(await testbed.poll(() => isBondComplete(testbed, node, bond), timeoutMs, 200))) degraded.push(bond.name);
+  return degraded;
 }
 
 /**

@@ -1,7 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { ok } from '../../core/errors/result.ts';
 import { findRoutingDomain, getNode, getRealServerName } from '../../core/model/lookup.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { Service } from '../../core/model/service.ts';
+import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import type { DocumentedOutput, Expectation, RequestSources, RunCommand } from '../../core/model/step.ts';
 import { diffOutputLines, normalizeOutputLines } from '../../core/text/output-diff.ts';
 import { matchWithTimeout } from '../../core/text/safe-regex.ts';
@@ -59,7 +60,7 @@ export interface ServiceSample {
 /** Sends requests until one fails, or every real server has responded or has been passed over by the scheduler. */
 export async function sampleService(
   testbed: Testbed,
-  service: VirtualService,
+  service: Service,
   from: RequestSources | undefined,
 ): Promise<ServiceSample> {
   const paths = findRoutingDomain(testbed.lab, service.name)?.members.length ?? 1;
@@ -72,7 +73,7 @@ export async function sampleService(
       : sendBatch(testbed, service, { ...options, count });
   const batches = [await send(typeof from === 'number' ? from : REQUESTS_PER_DIRECTOR * paths)];
   const directors = batches.flatMap((batch) => batch.directors.map((name) => getNode(testbed.lab, name)));
-  const isBalanced = !service.unbalanced && !schedulesBySource(service) && (!options.onePort || service.ops);
+  const isBalanced = isVirtualService(service) && !schedulesBySource(service) && (!options.onePort || service.ops);
   while (isBalanced && batches.every(isBatchSuccessful)) {
     const responders = batches.flatMap((batch) => batch.requests.map((r) => r.server));
     const servers = service.realServers.map(getRealServerName).map((name) => ({
@@ -96,15 +97,17 @@ export async function sampleService(
 }
 
 /** Sends requests until one gets a response, or the scheduler has had time to try every real server. */
-export async function sampleUnreachableService(testbed: Testbed, service: VirtualService): Promise<ServiceSample> {
-  const weights = service.realServers.map((r) => r.weight).filter((weight) => weight > 0);
+export async function sampleUnreachableService(testbed: Testbed, service: Service): Promise<ServiceSample> {
+  const weights = getRealServers(service)
+    .map((r) => r.weight)
+    .filter((weight) => weight > 0);
   const rotation = weights.reduce((sum, weight) => sum + weight, 0) / Math.min(...weights);
   const deadlineUs = testbed.recording.nowUs + 1000 * MAX_ROTATION_MS;
   const batches: RequestBatch[] = [];
   for (;;) {
     batches.push(await sendBatch(testbed, service, { timeoutMs: REQUEST_TIMEOUT_MS, count: REQUESTS_PER_DIRECTOR }));
     const requests = batches.flatMap((batch) => batch.requests);
-    if (requests.length >= rotation || requests.some((r) => r.status > 0) || testbed.recording.nowUs > deadlineUs)
+    if (requests.length >= rotation || requests.some((r) => r.ok) || testbed.recording.nowUs > deadlineUs)
       return { batches, untested: [] };
   }
 }

@@ -1,8 +1,17 @@
 import type { Fault } from '../../core/model/fault.ts';
+import { getNode, getVrrpMemberNames } from '../../core/model/lookup.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { JITTER_MS } from '../../core/model/vrrp-timers.ts';
+import type { VrrpPacket } from '../../core/net/packet.ts';
 import { healFault, injectFault } from '../../deploy/faults/active.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
+import { restartsKeepalived } from '../../nodes/faults/failovers.ts';
+import { findKeepalivedReadyUs, findTimerStartUs } from '../analysis/keepalived-startup.ts';
+import { findAdverts, isMuting } from '../analysis/vrrp-sender.ts';
 import type { Testbed } from '../collect/testbed.ts';
-import type { TimeRange } from '../recording/recording.ts';
+import { getPreemptionBudget, getRejoinBudget } from '../prediction/budget.ts';
+import type { Phase } from '../prediction/phases.ts';
+import type { Recording, TimeRange } from '../recording/recording.ts';
 import type { Action } from './action.ts';
 
 /** Injects a fault. The result is the interval within which it took effect. */
@@ -31,7 +40,48 @@ export function createHealAction(fault: Fault): Action<TimeRange> {
 
 async function recordChange(testbed: Testbed, fault: Fault, timeUs: number, healed: boolean): Promise<TimeRange> {
   const text = faultDefinitions[fault.kind].describe(fault)[healed ? 1 : 0];
-  testbed.record({ kind: 'fault', timeUs, text, healed });
+  testbed.record({ kind: 'fault', timeUs, spec: fault.text, text, healed });
   testbed.emit({ type: 'fault', lab: testbed.lab.name, text, timeUs, ...(healed ? { healed } : {}) });
   return { startUs: timeUs, endUs: Math.max(timeUs, await testbed.sync()) };
+}
+
+export function createChangeAction({ fault, heals }: Pick<Phase, 'fault' | 'heals'>): Action<TimeRange> {
+  return (heals ? createHealAction : createInjectAction)(fault);
+}
+
+/** Returns when a healed director's election timers started, and whether its log shows that. */
+export function findElectionStart(recording: Recording, fault: Fault, instances: readonly VrrpInstance[]) {
+  const heal = recording.result(createHealAction(fault));
+  const timesUs = instances.flatMap((vrrp) => findTimerStartUs(recording, vrrp, fault.node, heal.startUs) ?? []);
+  if (timesUs.length > 0) return { startUs: Math.max(...timesUs), errorMs: 0, isLogged: true };
+  const startUs = Math.max(heal.value.startUs, findKeepalivedReadyUs(recording, fault.node));
+  return { startUs, errorMs: Math.max(0, heal.value.endUs - startUs) / 1000, isLogged: false };
+}
+
+/** Returns the first advert of a healed director. A restarted node may send it before it is reported ready. */
+export function findFailbackAdvert(recording: Recording, fault: Fault, vrrp: VrrpInstance): VrrpPacket | undefined {
+  const heal = recording.result(createHealAction(fault));
+  const startUs = isMuting(fault) ? heal.value.endUs : heal.startUs;
+  return findAdverts(recording, vrrp, [getNode(recording.lab, fault.node)], startUs).find((p) => p.priority > 0);
+}
+
+/** Returns until when the healed node's VRRP timers can move a VIP: Infinity while keepalived starts, 0 without VRRP. */
+export function findVrrpSettleTimeUs(recording: Recording, { lab, fault, failovers }: Phase): number {
+  const definition = faultDefinitions[fault.kind];
+  const mayRejoin = (vrrp: VrrpInstance) =>
+    definition.getAdvertEffect(fault, vrrp, lab) !== 'continue' ||
+    !definition.isHarmlessOnBackup ||
+    fault.configFile ||
+    definition.healsByRestart?.(fault, lab);
+  const timesUs = lab.vrrp
+    .filter((vrrp) => getVrrpMemberNames(vrrp).includes(fault.node) && mayRejoin(vrrp))
+    .map((vrrp) => {
+      const failover = failovers.find((m) => m.vrrp === vrrp && m.failsBack);
+      const advert = failover && findFailbackAdvert(recording, fault, vrrp);
+      const budget = failover
+        ? getPreemptionBudget(failover)
+        : getRejoinBudget([vrrp], fault.node, restartsKeepalived(lab, fault, vrrp));
+      return advert?.timeUs ?? findElectionStart(recording, fault, [vrrp]).startUs + 1000 * (budget.ms + JITTER_MS);
+    });
+  return Math.max(0, ...timesUs);
 }

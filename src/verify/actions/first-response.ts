@@ -1,26 +1,22 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import {
-  findRoutingDomain,
-  findVrrpInstanceByAddress,
-  getPreferredMasters,
-  getPrimaryClient,
-  requireDefined,
-} from '../../core/model/lookup.ts';
-import type { VirtualService } from '../../core/model/service.ts';
-import { listAddressServices } from '../../core/model/step.ts';
+import { getPreferredMasters, getPrimaryClient, listServices, requireDefined } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
 import { JITTER_MS, masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { pollUntil } from '../../core/util/poll.ts';
-import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
+import { scriptCommand } from '../../core/util/shell.ts';
+import { LabExecutor } from '../../deploy/executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
-import { getServiceApp } from '../../nodes/apps/index.ts';
+import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
 import { findStartupEndIndex } from '../../nodes/keepalived/log.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
-import { getAdjacencyBudget, maxElectionMs, SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
+import { getExpectedStatus, getRequestTimeoutMs, parseRequests } from '../analysis/requests.ts';
+import { maxStartupMs } from '../prediction/budget.ts';
+import { discoverServices } from './discover-services.ts';
 import { KEEPALIVED_START_TIMEOUT_MS } from './readiness.ts';
 import { buildRequestCommand } from './requests.ts';
 
@@ -30,13 +26,10 @@ import { buildRequestCommand } from './requests.ts';
  */
 const MAX_CONCURRENT_BEFORE_ELECTION = 8;
 
-/** Time allowed for a service to respond once a director has its VIP. */
-const RESPONSE_TIMEOUT_MS = 2000;
-
 /**
  * Waits for every service of a newly started lab to respond, and reports each response. A VIP is only up after its
- * directors have started and elected a master. A timeout is reported rather than thrown, so the lab stays up for
- * debugging.
+ * directors have started and elected a master. Returns the names of those that did not respond as expected; the lab
+ * stays up for debugging.
  * @param hasElection Whether the directors have just started.
  */
 export async function waitForFirstResponses(
@@ -45,11 +38,12 @@ export async function waitForFirstResponses(
   emit: EventSink,
   signal: AbortSignal,
   hasElection = true,
-): Promise<void> {
-  const { lab } = running;
-  const services = [...lab.services, ...listAddressServices(lab.scenario)].filter((s) => !getServiceApp(s).oneWay);
-  if (services.length === 0) return;
+): Promise<readonly string[]> {
   const startMs = performance.now();
+  const lab = await discoverServices(new LabExecutor(engine, running, signal));
+  const failed: string[] = [];
+  const services = listServices(lab).filter((s) => !getServiceApp(s).oneWay);
+  if (services.length === 0 || lab.startsUnconfigured) return [];
   const members = hasElection ? lab.vrrp.flatMap((vrrp) => vrrp.members.map((m) => m.node)) : [];
   for (const { id } of [...new Set(members)].flatMap((name) => running.nodes.get(name) ?? [])) {
     const findStartupEnd = async () =>
@@ -57,12 +51,25 @@ export async function waitForFirstResponses(
     await pollUntil(findStartupEnd, { timeoutMs: KEEPALIVED_START_TIMEOUT_MS, intervalMs: 100, signal });
   }
   const electedMs = performance.now() + (hasElection ? maxStartupPreemptionMs(lab) : 0);
-  const report = (service: VirtualService, code: number, output: string) => {
-    const successText = `responded at ${formatEndpoint(service.vip, service.port)} after ${formatMs(performance.now() - startMs)}: ${output.trim().replaceAll('\r', ' / ')}`;
-    const timeoutText = `did not respond at ${formatEndpoint(service.vip, service.port)} within ${startupTimeoutSeconds(lab, service)} s; run \`lab inspect ${lab.name}\` or \`lab logs ${lab.name}\` for details`;
-    emit({ type: 'note', text: `${service.name} ${code === 0 ? successText : timeoutText}` });
+  const report = (service: Service, code: number, output: string) => {
+    const endpoint = formatEndpoint(service.vip, service.port);
+    const [response] = parseRequests(output, service);
+    const content =
+      response && speaksHttp(service)
+        ? `status ${response.status}${response.server && ` from ${response.server}`}`
+        : output.trim().replaceAll('\r', ' / ');
+    const problem = response?.status
+      ? `responded at ${endpoint} with ${content}`
+      : `did not respond at ${endpoint} within ${formatMs(maxStartupMs(lab, service))}`;
+    // A working server of an unknown protocol may ignore the request. `lab test` looks at the packets.
+    if (code !== 0 && !('needsDetection' in service && service.app === 'raw')) failed.push(service.name);
+    const text =
+      code === 0
+        ? `responded at ${endpoint} after ${formatMs(performance.now() - startMs)}: ${content}`
+        : `${problem}; run \`lab inspect ${lab.name}\` or \`lab logs ${lab.name}\` for details`;
+    emit({ type: 'note', text: `${service.name} ${text}` });
   };
-  const pollFromClient = async (client: string, targets: readonly VirtualService[]) => {
+  const pollFromClient = async (client: string, targets: readonly Service[]) => {
     const polls = targets.map((service) => buildPollCommand(lab, service).join('\n'));
     const pending = new Set(targets);
     const onLine = (line: string) => {
@@ -74,7 +81,7 @@ export async function waitForFirstResponses(
     await engine.exec(requireDefined(running.nodes.get(client), client).id, command, { signal, onLine });
     for (const service of pending) report(service, 1, ''); // the client exited
   };
-  const pollServices = async (targets: readonly VirtualService[]) => {
+  const pollServices = async (targets: readonly Service[]) => {
     for (const service of targets)
       emit({
         type: 'wait',
@@ -90,6 +97,7 @@ export async function waitForFirstResponses(
   await pollServices(services.slice(0, firstBatchSize));
   await pollServices(services.slice(firstBatchSize));
   await delay(Math.max(0, electedMs - performance.now()), undefined, { signal });
+  return failed;
 }
 
 /**
@@ -104,23 +112,18 @@ function maxStartupPreemptionMs({ vrrp: instances }: Lab): number {
   return Math.max(0, ...timersMs.map((ms) => ms + JITTER_MS));
 }
 
-/** Returns how long a service may take to respond after its directors have started. */
-function startupTimeoutSeconds(lab: Lab, service: VirtualService): number {
-  const vrrp = findVrrpInstanceByAddress(lab, service.vip);
-  const electionMs = vrrp ? maxElectionMs(vrrp) : SCHEDULING_MARGIN_MS;
-  const domain = findRoutingDomain(lab, service.name);
-  const announcementMs = domain ? getAdjacencyBudget(domain).ms : 0;
-  const responseMs = getServiceApp(service).startTimeoutMs ?? RESPONSE_TIMEOUT_MS;
-  return Math.ceil((electionMs + announcementMs + responseMs) / 1000);
+/** Builds a command that polls a service until it responds as expected, and prints the last response. */
+function buildPollCommand(lab: Lab, service: Service): readonly string[] {
+  const seconds = String(Math.ceil(maxStartupMs(lab, service) / 1000));
+  const demo = getServiceApp(service).buildDemoCommand?.(service);
+  // `timeout` stops it even if this process exits.
+  if (demo) return ['timeout', seconds, ...demo];
+  const pattern = `"status":${getExpectedStatus(service) ?? '[1-4]..'},${service.response?.contains ? '.*"hasText":true' : ''}`;
+  const request = buildRequestCommand(service, { count: 1, timeoutMs: Math.ceil(getRequestTimeoutMs(service, 1000)) });
+  return scriptCommand('poll-service', seconds, pattern, ...request.map(encodeArgument));
 }
 
-/** Builds a command that polls a service until it responds. `timeout` stops it even if this process exits. */
-function buildPollCommand(lab: Lab, service: VirtualService): readonly string[] {
-  const loop =
-    getServiceApp(service).buildDemoCommand?.(service) ??
-    shellCommand(
-      `until "$@" | grep '"status":[1-9]'; do sleep 0.05; done`,
-      ...buildRequestCommand(service, { count: 1, timeoutMs: 1000 }),
-    );
-  return ['timeout', String(startupTimeoutSeconds(lab, service)), ...loop];
+/** run-parallel.sh separates arguments by line breaks. */
+function encodeArgument(text: string): string {
+  return text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n');
 }

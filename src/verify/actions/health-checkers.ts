@@ -40,17 +40,16 @@ export function maxFirstResultMs(timers: HealthTimers): number {
 }
 
 /**
- * Waits until all health checkers of a service pass, or one has run out of time, and returns their states. The deadlines
+ * Waits until all health checkers of these services pass, or one has run out of time, and returns their states. The deadlines
  * come from the timers that keepalived reports, which may differ from the lab file. Without `bail`, a failure does not end
  * the wait for the first results of the others.
  */
 export async function waitForHealthResults(
   testbed: Testbed,
-  service: VirtualService,
+  services: readonly VirtualService[],
   { bail = false } = {},
 ): Promise<readonly DirectorCheckers[]> {
-  // Without a virtual server, keepalived starts no checker process to wait for.
-  if (service.unbalanced) return [];
+  const healthChecks = services.flatMap(({ health }) => health ?? []);
   const startUs = await testbed.sync();
   const downSinceMs = new Map<string, number>();
   const getElapsedMs = () => (testbed.recording.nowUs - startUs) / 1000;
@@ -58,14 +57,13 @@ export async function waitForHealthResults(
     testbed.recording.entries('log').filter(({ text }) => /^keepalived: (?!.*Printing)/.test(text)).length;
   for (let elapsedMs = 0; ; elapsedMs = getElapsedMs()) {
     const logLines = countLogLines();
-    const directors = getHealthCheckingDirectors(testbed.recording, service).filter(
-      (d) => service.health || d.keepalived,
-    );
-    const states = await Promise.all(directors.map(({ name }) => readServiceCheckers(testbed, service, name)));
+    const states = await readServiceCheckers(testbed, services);
     const isAnyActive = states.some(({ checkers }) => checkers?.some((c) => c.state !== 'suspended'));
     const deadlinesMs = states.flatMap(({ director, uptimeMs, checkers }) => {
       if (uptimeMs === undefined) return PROCESS_START_TIMEOUT_MS;
-      const firstResultMs = service.health ? maxFirstResultMs(service.health) : PROCESS_START_TIMEOUT_MS;
+      const firstResultMs = healthChecks[0]
+        ? Math.max(...healthChecks.map(maxFirstResultMs))
+        : PROCESS_START_TIMEOUT_MS;
       if (!checkers) return PROCESS_START_TIMEOUT_MS + (uptimeMs < firstResultMs ? firstResultMs : 0);
       return checkers.flatMap((checker, i) => {
         const key = `${director} ${i}`;
@@ -93,14 +91,25 @@ function getDeadlineMs(checker: CheckerStatus, downSinceMs: number | undefined):
   return downSinceMs === 0 ? roundMs : downSinceMs + Math.min(roundMs, STARTUP_RECOVERY_MS);
 }
 
-async function readServiceCheckers(
+/** Reads the checkers of these services on the directors that run them, other than the `excluded` ones. */
+export function readServiceCheckers(
   testbed: Testbed,
-  service: VirtualService,
-  director: string,
-): Promise<DirectorCheckers> {
-  const state = await readCheckerStates(testbed, director);
-  if (!state.checkers) return state;
-  await testbed.refresh();
-  const key = findTableEntry(testbed.recording.table(director), service)?.entry ?? getTableEntryKey(service);
-  return { ...state, checkers: selectEntryCheckers(state.checkers, key, service.realServers) };
+  services: readonly VirtualService[],
+  excluded: readonly string[] = [],
+): Promise<readonly DirectorCheckers[]> {
+  const directors = services.flatMap((s) =>
+    getHealthCheckingDirectors(testbed.recording, s).filter((d) => s.health || d.keepalived),
+  );
+  const read = async (director: string) => {
+    const { checkers, ...state } = await readCheckerStates(testbed, director);
+    if (!checkers) return state;
+    await testbed.refresh();
+    const table = testbed.recording.table(director);
+    const select = (s: VirtualService) =>
+      selectEntryCheckers(checkers, findTableEntry(table, s)?.entry ?? getTableEntryKey(s), s.realServers);
+    return { ...state, checkers: [...new Set(services.flatMap(select))] };
+  };
+  return Promise.all(
+    [...new Set(directors.map(({ name }) => name))].filter((name) => !excluded.includes(name)).map(read),
+  );
 }

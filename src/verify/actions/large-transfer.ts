@@ -1,62 +1,135 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { findRoutingDomain } from '../../core/model/lookup.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import {
+  findRoutingDomain,
+  getAddressFamily,
+  getNode,
+  getPrimaryClient,
+  splitServiceByMode,
+} from '../../core/model/lookup.ts';
+import { getInterfaceMtu, getSegmentMtu } from '../../core/model/mtu.ts';
+import type { Service, VirtualService } from '../../core/model/service.ts';
+import { getRealServers, isVirtualService } from '../../core/model/service.ts';
+import { getForwardingPath } from '../../core/modes/index.ts';
+import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
 import { dependsOnClientAddress } from '../analysis/client-addresses.ts';
+import { getEgressSegment } from '../analysis/directors.ts';
 import type { RequestBatch, RequestOptions } from '../analysis/requests.ts';
+import { limitRequestCount } from '../analysis/requests.ts';
+import { findBaseline } from '../analysis/responses.ts';
 import { findTransfers, isUploadAcknowledged } from '../analysis/transfers.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
+import { forEachMissedServer } from './reach-servers.ts';
 import { sendBatch, withExtraClientAddresses } from './requests.ts';
 
 /** Limit per direction. Enough for four requests to each real server of a small service. */
 const MAX_LARGE_REQUESTS = 16;
 /** ECMP then misses a director with a probability below e^-8. */
 const REQUESTS_PER_DIRECTOR = 8;
+/** Two full-size TCP segments, and less than the header limit of common HTTP servers. */
+const PADDING_BYTES = 3000;
 
+/** Large requests in each direction. If one request tests both, `downloads` is empty. */
 export interface LargeTransfer {
   readonly payloadBytes: number;
-  readonly downloads: RequestBatch;
-  readonly uploads: RequestBatch;
+  readonly downloads: readonly RequestBatch[];
+  readonly uploads: readonly RequestBatch[];
 }
 
 /** Returns how many requests to send in each direction, so that every real server and ECMP director gets some. */
-function countLargeRequests(lab: Lab, service: VirtualService): number {
+function countLargeRequests(lab: Lab, service: Service): number {
   const directorCount = findRoutingDomain(lab, service.name)?.members.length ?? 0;
-  return Math.max(Math.min(4 * service.realServers.length, MAX_LARGE_REQUESTS), REQUESTS_PER_DIRECTOR * directorCount);
+  const serverCount = isVirtualService(service) ? service.realServers.length : 2;
+  const count = Math.max(Math.min(4 * serverCount, MAX_LARGE_REQUESTS), REQUESTS_PER_DIRECTOR * directorCount);
+  return limitRequestCount(service, count);
+}
+
+/** Returns the size of a large request. Undefined if the server would not understand one. */
+export function getLargeRequestBytes(
+  lab: Lab,
+  service: Service,
+  client = getPrimaryClient(lab, service),
+): number | undefined {
+  const { largeResponseBytes, oneWay } = getServiceApp(service);
+  if (service.protocol !== 'udp') return largeResponseBytes ?? (service.protocol === 'tcp' ? PADDING_BYTES : undefined);
+  if (service.request?.data !== undefined) return undefined;
+  const mtu = getSegmentMtu(lab, getEgressSegment(client, service.vip));
+  const headerBytes = getAddressFamily(service.vip) === 4 ? 28 : 48;
+  // The capture cannot match the fragments of a datagram to its receipt, so it must fit into any tunnel.
+  const isTunnelled =
+    isVirtualService(service) && splitServiceByMode(service).some((s) => getForwardingPath(s).outer !== 'none');
+  return (
+    Math.min(mtu, ...client.interfaces.map((i) => getInterfaceMtu(client, i))) -
+    headerBytes -
+    (oneWay && isTunnelled ? 64 : 0)
+  );
 }
 
 /** Downloads and uploads large payloads. curl can exit while an upload is still in its socket, so this waits for it. */
+async function transfer(testbed: Testbed, service: Service, options: RequestOptions): Promise<LargeTransfer> {
+  const { lab } = testbed;
+  const payloadBytes =
+    getLargeRequestBytes(lab, service, options.client ? getNode(lab, options.client) : undefined) ?? 0;
+  const send = (more: RequestOptions) =>
+    sendBatch(testbed, service, { count: countLargeRequests(lab, service), ...options, ...more });
+  if (getServiceApp(service).largeResponseBytes === undefined) {
+    // Behind a proxy, the built-in servers still have their large page.
+    const hasLargePage =
+      speaksHttp(service) && !service.request?.path && !!findBaseline(testbed.recording, service)?.servers[0];
+    const downloads = hasLargePage
+      ? [
+          await sendBatch(
+            testbed,
+            { ...service, response: {} },
+            { count: countLargeRequests(lab, service), ...options, path: '/big' },
+          ),
+        ]
+      : [];
+    return {
+      payloadBytes,
+      downloads,
+      uploads: [await send(speaksHttp(service) ? { headerBytes: payloadBytes } : { postBytes: payloadBytes })],
+    };
+  }
+  const downloads = await send({ path: '/big' });
+  const uploads = await send({ postBytes: payloadBytes });
+  const isFinished = (recording: Recording) =>
+    findTransfers(lab, uploads, recording.packets({ startUs: uploads.startUs })).every(
+      (upload) => !upload.request.ok || isUploadAcknowledged(upload, payloadBytes),
+    );
+  await testbed.waitUntil(isFinished, uploads.timeoutMs);
+  return { payloadBytes, downloads: [downloads], uploads: [uploads] };
+}
+
+/** Sends large requests from a service's first client. */
 export function createTransferAction(
   id: string,
   service: VirtualService,
-  payloadBytes: number,
   options: RequestOptions = {},
 ): Action<LargeTransfer> {
-  const run = async (testbed: Testbed) => {
-    const count = countLargeRequests(testbed.lab, service);
-    const downloads = await sendBatch(testbed, service, { count, ...options, path: '/big' });
-    const uploads = await sendBatch(testbed, service, { count, ...options, postBytes: payloadBytes });
-    const isFinished = (recording: Recording) =>
-      findTransfers(testbed.lab, uploads, recording.packets({ startUs: uploads.startUs })).every(
-        (upload) => upload.request.status !== 200 || isUploadAcknowledged(upload, payloadBytes),
-      );
-    await testbed.waitUntil(isFinished, uploads.timeoutMs);
-    return { payloadBytes, downloads, uploads };
-  };
-  return { name: `test ${id} in mode ${service.mode}`, run };
+  return { name: `test ${id} in mode ${service.mode}`, run: (testbed) => transfer(testbed, service, options) };
 }
 
-/** Like `createTransferAction`, but from many addresses if one would always get the same director or real server. */
+/** Sends large requests from each of these clients, and through every director to every real server in service. */
 export function createAllPathsTransferAction(
-  id: string,
-  service: VirtualService,
-  payloadBytes: number,
+  service: Service,
+  [first, ...others]: readonly string[],
 ): Action<LargeTransfer> {
-  const createAction = (sources: readonly string[]) => createTransferAction(id, service, payloadBytes, { sources });
-  const run = (testbed: Testbed) => {
-    const clientCount = dependsOnClientAddress(testbed.lab, service) ? countLargeRequests(testbed.lab, service) : 0;
-    return withExtraClientAddresses(testbed, service, clientCount, (sources) => createAction(sources).run(testbed));
+  const run = async (testbed: Testbed) => {
+    const { lab } = testbed;
+    const addressCount = dependsOnClientAddress(lab, service) ? countLargeRequests(lab, service) : 0;
+    const main = await withExtraClientAddresses(testbed, service, addressCount, (sources) =>
+      transfer(testbed, service, { sources, ...(first && { client: first }) }),
+    );
+    const all = [main];
+    if (isVirtualService(service))
+      await forEachMissedServer(testbed, service, main.uploads, async (description) => {
+        all.push(await transfer(testbed, service, { count: 1, description }));
+      });
+    for (const client of others)
+      all.push(await transfer(testbed, service, { client, count: Math.max(2, getRealServers(service).length) }));
+    return { ...main, downloads: all.flatMap((t) => t.downloads), uploads: all.flatMap((t) => t.uploads) };
   };
-  return { ...createAction([]), run };
+  return { name: 'send large requests', repeatMs: 0, run };
 }

@@ -1,5 +1,5 @@
 import { LOAD_DISCLAIMER, type Load } from '../../core/model/load.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { Service } from '../../core/model/service.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { buildLoadCommand } from '../../nodes/apps/load.ts';
 import { LOAD_BATCH_SCHEMA } from '../recording/load-batch.ts';
@@ -10,7 +10,7 @@ const COLLECTOR = 'load';
 const START_TIMEOUT_MS = 3000;
 
 /** Starts wrk on a client, and records its requests. */
-export function createLoadStartAction(service: VirtualService, client: string, load: Load): Action {
+export function createLoadStartAction(service: Service, client: string, load: Load): Action {
   return {
     name: 'start the load',
     run: async (testbed) => {

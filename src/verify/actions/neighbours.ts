@@ -2,7 +2,7 @@ import { getEgressLinkOrFirst } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { pollUntil } from '../../core/util/poll.ts';
-import { scriptCommand } from '../../core/util/shell.ts';
+import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { includesAddress } from '../../nodes/base/addresses.ts';
 import { getMaster } from '../analysis/directors.ts';
 import type { Action } from './action.ts';
@@ -42,5 +42,16 @@ export function createAddressWaitAction(vrrp: VrrpInstance, address: string): Ac
       const poll = async () => includesAddress(await admin.listAddresses(), address) || undefined;
       return pollUntil(poll, { timeoutMs: ADDRESS_TIMEOUT_MS, intervalMs: 50, signal: testbed.signal });
     },
+  };
+}
+
+/** Empties the neighbour and path MTU caches of nodes, which can hide that an address or an ICMP error no longer arrives. */
+export function createCacheFlushAction(nodes: readonly string[]): Action {
+  const command = shellCommand(
+    'printf "%s\\n" "neigh flush all" "route flush cache" | ip -force -batch -; ip -6 route flush cache',
+  );
+  return {
+    name: 'flush caches',
+    run: async (testbed) => void (await Promise.all(nodes.map((node) => testbed.run(node, command)))),
   };
 }

@@ -6,7 +6,6 @@ import type { VrrpFailover } from '../../nodes/faults/failovers.ts';
 import { getActiveDirector } from '../analysis/directors.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { waitForBackupConnections } from './connection-sync.ts';
-import { waitForServiceResponse } from './readiness.ts';
 import { sendBatch, sendFromClients } from './requests.ts';
 
 const POLL_INTERVAL_MS = 100;
@@ -27,7 +26,6 @@ export function createTemplateCountAction(service: VirtualService) {
  */
 export function createNewTemplateAction(service: VirtualService, persistenceMs: number, count: number) {
   const run = async (testbed: Testbed) => {
-    await waitForServiceResponse(testbed, service);
     const drivers = getLabDrivers(testbed.lab);
     const lifetimeMs = persistenceMs + Math.max(...drivers.map((d) => d.templateExtensionMs));
     const timeoutMs = lifetimeMs + 2 * Math.max(...drivers.map((d) => d.maxExpiryDelayMs(lifetimeMs)));
@@ -51,5 +49,8 @@ export function createAffinityActions(service: VirtualService, clients: number, 
   // In this order, a fresh round-robin scheduler moves half of the clients, wherever it starts.
   const evensThenOdds = (sources: readonly string[]) => [0, 1].flatMap((n) => sources.filter((_, i) => i % 2 === n));
   const revisit = (testbed: Testbed) => sendFromClients(testbed, service, clients, 1, evensThenOdds);
-  return { before: { name: 'assign clients', run: assign }, after: { name: 'reconnect clients', run: revisit } };
+  return {
+    before: { name: `assign the clients of ${service.name}`, run: assign },
+    after: { name: 'reconnect clients', run: revisit },
+  };
 }

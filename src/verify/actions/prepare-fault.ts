@@ -1,62 +1,85 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Fault } from '../../core/model/fault.ts';
-import { getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getNode, getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
+import type { FaultStep } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatList } from '../../core/text/list.ts';
 import { healFault, injectFault } from '../../deploy/faults/active.ts';
-import { predictWithdrawals } from '../../nodes/faults/failovers.ts';
+import { restartsKeepalived } from '../../nodes/faults/failovers.ts';
 import { createStopFault } from '../../nodes/faults/targets.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { getCurrentMasters } from '../analysis/directors.ts';
 import { findKeepalivedReadyUs } from '../analysis/keepalived-startup.ts';
 import { readAdverts } from '../analysis/vrrp-sender.ts';
-import type { FaultCase } from '../checks/fault-case.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { maxStartupElectionMs } from '../prediction/budget.ts';
+import type { Phase } from '../prediction/phases.ts';
 import type { Action } from './action.ts';
 import { waitForConnectionSync } from './connection-sync.ts';
-import { waitForHealthResults } from './health-checkers.ts';
-import {
-  waitForConvergence,
-  waitForKeepalivedStartup,
-  waitForRoutes,
-  waitForServersListening,
-  waitForServiceResponse,
-  waitForSoleMaster,
-  waitForTables,
-} from './readiness.ts';
+import { waitForKeepalivedStartup, waitForServersListening, waitForSoleMaster } from './readiness.ts';
 
-/**
- * Puts the lab in a known state so that a fault has the same effect in every run: servers in service, the expected
- * master (on a priority tie, the fault's target), routes to all directors, and a responding service.
- */
-export function createPrepareAction({ lab, step: { fault }, service }: FaultCase): Action {
-  const affected = lab.vrrp.filter((vrrp) => getVrrpMemberNames(vrrp).includes(fault.node));
+/** Returns whether a director may have to be made master before a step, which loses requests. */
+export function mayNeedHandOver(lab: Lab, { faults: [fault] }: FaultStep): boolean {
+  return listMemberInstances(lab, fault).some((vrrp) => getRequiredMaster(vrrp, fault) !== undefined);
+}
+
+function listMemberInstances(lab: Lab, { node }: Fault): readonly VrrpInstance[] {
+  return lab.vrrp.filter((vrrp) => getVrrpMemberNames(vrrp).includes(node));
+}
+
+/** Makes a fault have the same effect in every run, by choosing the master where the election does not. */
+export function createHandOverAction({ faults: [fault] }: FaultStep): Action {
   return {
-    name: `prepare ${fault.text}`,
-    run: async (testbed) => {
-      await waitForServersListening(testbed, service);
-      await Promise.all([waitForConvergence(testbed, service), ...affected.map((v) => waitForSoleMaster(testbed, v))]);
-      for (const { domain } of predictWithdrawals(lab, fault))
-        if (!domain.services.includes(service.name)) await waitForRoutes(testbed, domain);
-      await handOver(testbed, service, affected, fault);
-      for (const vrrp of affected) await waitForBackups(testbed, vrrp);
-      // A first health check can still add or remove a server on any director, and keepalived does not retry it.
-      await waitForHealthResults(testbed, service);
-      // Held connections are not retried, so the service must be up first.
-      await waitForServiceResponse(testbed, service);
-    },
+    name: 'choose the master',
+    run: (testbed) => handOver(testbed, listMemberInstances(testbed.lab, fault), fault),
   };
 }
 
-/** Waits until the backups know the held connections, and confirms that the fault will hit the master. */
-export function createSyncAction({ step, failovers }: FaultCase): Action {
+/** Waits until the backups know the held connections and the master's timers, and confirms that the fault will hit it. */
+export function createSyncAction({ lab, step, fault, failovers }: Phase): Action {
   return {
     name: 'synchronize the directors',
     run: async (testbed) => {
       if (step.flow === 'survives') await waitForConnectionSync(testbed, failovers);
-      await Promise.all(failovers.map(({ vrrp, from }) => waitForSoleMaster(testbed, vrrp, from.name)));
+      for (const vrrp of listMemberInstances(lab, fault)) await waitForBackups(testbed, vrrp);
+      for (const { vrrp, from } of failovers) {
+        const masters = getCurrentMasters(testbed.recording, vrrp);
+        if (!masters.includes(from.name))
+          throw new ObservationError(
+            `${fault.text} would cause no failover: the master of ${vrrp.name} is ${formatList(masters) || 'unknown'}`,
+          );
+      }
+    },
+  };
+}
+
+/**
+ * Waits for the master's next advert before a backup restarts. This is the worst moment: the backup hears no advert for
+ * longest, so one whose timers are too short takes the VIP in every run rather than by chance.
+ */
+export function createAdvertWaitAction({ lab, fault, failovers }: Phase): Action {
+  const vrrp = listMemberInstances(lab, fault).find((v) => !failovers[0] && restartsKeepalived(lab, fault, v));
+  return {
+    name: 'wait for an advert',
+    run: async (testbed) => {
+      const startUs = testbed.recording.nowUs;
+      if (vrrp)
+        await testbed.waitUntil((recording) => readAdverts(recording, vrrp, startUs).length > 0, vrrp.advertIntervalMs);
+    },
+  };
+}
+
+/** Waits until the programs of a healed node have started. */
+export function createRestartWaitAction({ lab, fault }: Phase): Action {
+  return {
+    name: 'wait for programs',
+    run: async (testbed) => {
+      await waitForServersListening(
+        testbed,
+        lab.services.filter((s) => s.realServers.some((r) => r.node === fault.node)),
+      );
+      if (getNode(lab, fault.node).kind === 'director') await waitForKeepalivedStartup(testbed, [fault.node]);
     },
   };
 }
@@ -73,10 +96,7 @@ async function waitForBackups(testbed: Testbed, vrrp: VrrpInstance): Promise<voi
  * Returns the director that must be made master before a fault, if the election does not guarantee it: the fault's
  * target or peer on a priority tie, or the highest-priority director if preemption is off.
  */
-export function getRequiredMaster(
-  vrrp: VrrpInstance,
-  { node, other }: Pick<Fault, 'node' | 'other'>,
-): string | undefined {
+function getRequiredMaster(vrrp: VrrpInstance, { node, other }: Pick<Fault, 'node' | 'other'>): string | undefined {
   const best = getPreferredMasters(vrrp).map((m) => m.node);
   if (best.length > 1) return [node, other].find((name) => name !== undefined && best.includes(name));
   return vrrp.preempt ? undefined : best[0];
@@ -86,7 +106,7 @@ export function getRequiredMaster(
  * Makes the required directors master by stopping keepalived on their rivals until they take over.
  * @throws ObservationError if that fails, because the fault would then not cause a failover.
  */
-async function handOver(testbed: Testbed, service: VirtualService, instances: readonly VrrpInstance[], fault: Fault) {
+async function handOver(testbed: Testbed, instances: readonly VrrpInstance[], fault: Fault) {
   const findPending = () =>
     instances.flatMap((vrrp) => {
       const to = getRequiredMaster(vrrp, fault);
@@ -103,7 +123,6 @@ async function handOver(testbed: Testbed, service: VirtualService, instances: re
   await Promise.all(handovers.map(({ vrrp, to }) => waitForSoleMaster(testbed, vrrp, to)));
   await Promise.all(stops.map((stop) => healFault(testbed, stop, testbed.bootTimeoutMs)));
   await waitForKeepalivedStartup(testbed, rivals);
-  await waitForTables(testbed, service);
   const [failed] = findPending();
   if (failed)
     throw new ObservationError(

@@ -1,19 +1,15 @@
-import { SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
+import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import { getRealServerName, getRequestPorts } from '../../core/model/lookup.ts';
-import { getRoundLength, getSchedulableServers } from '../../core/model/scheduling.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { RealServer, Service, VirtualService } from '../../core/model/service.ts';
+import { isVirtualService } from '../../core/model/service.ts';
 import { formatList } from '../../core/text/list.ts';
-import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
-import {
-  clientsToReachAllServers,
-  countAvailableClients,
-  hasCustomEcmpHash,
-  schedulesBySource,
-} from '../analysis/client-addresses.ts';
-import { findUnreachedServers, findUnusedServers } from '../analysis/connection-attribution.ts';
+import { clientsToReachAllServers, countAvailableClients, schedulesBySource } from '../analysis/client-addresses.ts';
+import { findUnreachedServers } from '../analysis/connection-attribution.ts';
 import type { RequestBatch } from '../analysis/requests.ts';
-import { isBatchSuccessful } from '../analysis/requests.ts';
-import { REQUESTS_PER_BATCH, readTraffic } from '../analysis/traffic.ts';
+import { getRespondingServers, isBatchSuccessful, limitRequestCount } from '../analysis/requests.ts';
+import { computeBaseline, findBaseline } from '../analysis/responses.ts';
+import { findServerWeight } from '../analysis/tables.ts';
+import { readTraffic } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
@@ -26,13 +22,8 @@ type Batches = readonly RequestBatch[];
 const SOLE_SERVER_REQUESTS = 4;
 /** Number of connections to each additional port of a wildcard-port service. */
 const EXTRA_PORT_REQUESTS = 6;
-/** Scheduling cycles with more connections than this are not sent in full. */
-export const MAX_CYCLE_REQUESTS = 250;
-/** A probe can take a server's only turn in a cycle, and ECMP splits the cycles between directors. */
-const CYCLES_PER_BATCH = [2, 4, 8];
-
 /** Sends a batch to each port of a service. */
-export async function sendToEveryPort(testbed: Testbed, service: VirtualService): Promise<Batches> {
+export async function sendToEveryPort(testbed: Testbed, service: Service): Promise<Batches> {
   const batches = [await sendBatch(testbed, service)];
   for (const port of getRequestPorts(service).filter((other) => other !== service.port))
     batches.push(
@@ -43,56 +34,86 @@ export async function sendToEveryPort(testbed: Testbed, service: VirtualService)
 
 /**
  * Sends requests to the real servers that `earlier` batches missed, until one fails. Hashing or persistence can pin a
- * client to one server, so temporary client addresses are added. A server that is still not reached is briefly made the
- * only one in the table.
+ * client to one server, so temporary client addresses are added.
  */
 export async function sendToMissedServers(
   testbed: Testbed,
   service: VirtualService,
   earlier: Batches,
 ): Promise<Batches> {
-  const { lab } = testbed;
   const batches = [...earlier];
-  const findMissed = () =>
-    batches.every(isBatchSuccessful)
-      ? findUnreachedServers(lab, service, readTraffic(testbed.recording, service, batches))
-      : [];
-  if (schedulesBySource(service) && findMissed().length > 0)
+  if (schedulesBySource(service) && findMissedServers(testbed, service, batches).length > 0)
     batches.push(await sendFromNewClients(testbed, service, clientsToReachAllServers(service)));
-  const directors = earlier[0]?.directors ?? [];
-  for (const server of findMissed()) {
-    // The recorded tables may not show yet that the previous exclusion was undone.
-    const tables = await Promise.all(directors.map((name) => testbed.getAdmin(name).readServers()));
-    const entries = tables.map((table) => findTableEntry(table, service)?.entry);
-    const listed = getSchedulableServers(service).filter((r) => entries.every((e) => e && findRealServerRow(e, r)));
-    if (!listed.includes(server)) continue;
-    const description = `with only ${getRealServerName(server)} in the table on ${formatList(directors)}`;
-    const send = () => sendBatch(testbed, service, { count: SOLE_SERVER_REQUESTS, description });
-    const others = listed.filter((r) => r !== server);
-    batches.push(await withServersExcluded(testbed, service, others, 'removed', send));
-  }
+  await forEachMissedServer(testbed, service, batches, async (description) => {
+    batches.push(await sendBatch(testbed, service, { count: SOLE_SERVER_REQUESTS, description }));
+  });
   return batches.slice(earlier.length);
 }
 
-/** Sends requests until each real server in the table has served one. Leaves the table alone, as probes are running. */
-export async function sendToListedServers(testbed: Testbed, service: VirtualService): Promise<Batches> {
-  const batches = [...(await sendToEveryPort(testbed, service))];
-  if (hasCustomEcmpHash(testbed.lab, service) && batches.every(isBatchSuccessful))
-    batches.push(await sendFromNewClients(testbed, service, SOURCE_ADDRESS_COUNT));
-  const cycleLength = Math.min(Math.max(getRoundLength(service), REQUESTS_PER_BATCH), MAX_CYCLE_REQUESTS);
-  const senders = schedulesBySource(service)
-    ? [clientsToReachAllServers(service), SOURCE_ADDRESS_COUNT].map(
-        (n) => () => sendFromNewClients(testbed, service, n),
-      )
-    : CYCLES_PER_BATCH.map((n) => () => sendBatch(testbed, service, { count: n * cycleLength }));
-  for (const send of senders) {
-    if (!batches.every(isBatchSuccessful) || findUnusedServers(testbed.recording, service, batches).length === 0) break;
-    batches.push(await send());
-  }
-  return batches;
+function findMissedServers(
+  { lab, recording }: Testbed,
+  service: VirtualService,
+  batches: Batches,
+): readonly RealServer[] {
+  return batches.every(isBatchSuccessful)
+    ? findUnreachedServers(lab, service, readTraffic(recording, service, batches))
+    : [];
 }
 
-function sendFromNewClients(testbed: Testbed, service: VirtualService, wanted: number): Promise<RequestBatch> {
+/** Calls `send` for each real server that successful batches missed, while it is the only one that can be scheduled. */
+export async function forEachMissedServer(
+  testbed: Testbed,
+  service: VirtualService,
+  batches: Batches,
+  send: (description: string) => Promise<void>,
+): Promise<void> {
+  const directors = batches[0]?.directors ?? [];
+  // Weight 0 spares open connections, but does not move a client that a template or a hash ties to its server.
+  const exclusion =
+    ['rr', 'wrr', 'lc', 'wlc', 'sed', 'nq', 'fo', 'ovf'].includes(service.scheduler) &&
+    !service.persistence &&
+    !service.expiresQuiescent
+      ? 'drained'
+      : 'removed';
+  for (const server of findMissedServers(testbed, service, batches)) {
+    // The recorded tables may not show yet that the previous exclusion was undone.
+    const tables = await Promise.all(directors.map((name) => testbed.getAdmin(name).readServers()));
+    const listed = service.realServers.filter((r) =>
+      tables.every((table) => Number(findServerWeight(table, service, r)) > 0),
+    );
+    if (!listed.includes(server)) continue;
+    const description = `with only ${getRealServerName(server)} in service on ${formatList(directors)}`;
+    await withServersExcluded(
+      testbed,
+      service,
+      listed.filter((r) => r !== server),
+      exclusion,
+      () => send(description),
+    );
+  }
+}
+
+/** Enough for a proxy to use a server with 2% of the weight, with a probability of 98%. */
+const BASELINE_REQUESTS = 200;
+
+/** Records how a service with custom servers responds, unless that is known or no request succeeds. */
+export async function recordBaseline(testbed: Testbed, service: Service): Promise<void> {
+  if (!service.hasCustomServers || findBaseline(testbed.recording, service)) return;
+  const { lab } = testbed;
+  const batches: RequestBatch[] = [];
+  for (const { name: client } of listExpectedClients(lab, service))
+    batches.push(await sendBatch(testbed, service, { client }));
+  const responders = batches.flatMap((batch) => getRespondingServers(batch.requests));
+  const hasUnusedServer = lab.nodes.some((n) => n.kind !== 'director' && n.serve[0] && !responders.includes(n.name));
+  if (isVirtualService(service)) batches.push(...(await sendToMissedServers(testbed, service, batches)));
+  else if (hasUnusedServer && responders.some(Boolean))
+    batches.push(await sendBatch(testbed, service, { count: limitRequestCount(service, BASELINE_REQUESTS) }));
+  const responses = batches.flatMap((batch) => batch.requests.filter((r) => r.ok));
+  if (responses[0])
+    testbed.record({ kind: 'baseline', timeUs: testbed.recording.nowUs, ...computeBaseline(service, responses) });
+}
+
+export function sendFromNewClients(testbed: Testbed, service: Service, wanted: number): Promise<RequestBatch> {
   return sendFromClients(testbed, service, countAvailableClients(testbed.lab, service, wanted), 1);
 }
 

@@ -1,109 +1,71 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { RoutingDomain } from '../../core/model/bgp.ts';
-import {
-  findRoutingDomain,
-  getNode,
-  getRealServerPorts,
-  getServiceVrrpInstances,
-  getVrrpMemberNames,
-} from '../../core/model/lookup.ts';
+import { getNode, getRealServerPorts, getRoutingDomains, getVrrpMemberNames } from '../../core/model/lookup.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { getListenCondition, type ServerDefinition } from '../../nodes/apps/app.ts';
 import { getServiceApp, serversByProtocol } from '../../nodes/apps/index.ts';
-import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import { getEligibleMasters, isSoleMaster } from '../analysis/directors.ts';
 import { findKeepalivedReadyUs, isStartupElectionOver } from '../analysis/keepalived-startup.ts';
-import { isBatchSuccessful } from '../analysis/requests.ts';
-import { buildTableChecks } from '../checks/configuration/table.ts';
-import { evaluateCheck } from '../checks/verdict.ts';
+import { readSeries } from '../analysis/samples.ts';
 import type { Testbed } from '../collect/testbed.ts';
-import {
-  getAdjacencyBudget,
-  getPropagationBudget,
-  maxStartupElectionMs,
-  SCHEDULING_MARGIN_MS,
-} from '../prediction/budget.ts';
-import { maxHealthSettleMs } from '../prediction/health-budget.ts';
+import { getAdjacencyBudget, getPropagationBudget, maxStartupElectionMs } from '../prediction/budget.ts';
+import { listProbeSeries } from '../prediction/probe-series.ts';
+import { PROBE_INTERVAL_MS } from '../recording/probe-sample.ts';
 import type { Recording } from '../recording/recording.ts';
-import type { Action } from './action.ts';
-import { sendBatch } from './requests.ts';
+import { waitForBonds } from './bonds.ts';
+import { waitForHealthResults } from './health-checkers.ts';
 import { waitForRoutingSessions } from './routing.ts';
 
 /** Time allowed for the programs of a new lab to start listening. */
-const LISTEN_TIMEOUT_SECONDS = 5;
-const RESPONSE_TIMEOUT_MS = 500;
-
+const LISTEN_TIMEOUT_MS = 5000;
+/** Time allowed for a custom server to start serving. */
+const CUSTOM_STARTUP_MS = 25_000;
+/** Time allowed for the bonds of a new lab to negotiate. */
+const LACP_STARTUP_MS = 10_000;
 /**
- * Waits until a service's real servers are listening. A node is ready as soon as its programs start, which can be
- * earlier. Returns silently on timeout; the checks report the problem.
+ * Waits until the real servers of these services are listening. A node is ready as soon as its programs start, which can
+ * be earlier. Returns silently on timeout; the checks report the problem.
  */
-export async function waitForServersListening(testbed: Testbed, service: VirtualService): Promise<void> {
-  const app = getServiceApp(service);
-  if (app.program === undefined) return;
+export async function waitForServersListening(testbed: Testbed, services: readonly VirtualService[]): Promise<void> {
+  const listeners = services.flatMap((service) => {
+    const server = getServiceApp(service);
+    const servers = server.program === undefined ? [] : service.realServers;
+    return servers.flatMap((r) => getRealServerPorts(service, r).map((port) => ({ node: r.node, server, port })));
+  });
+  const nodes = [...new Set(listeners.map(({ node }) => node))];
   await Promise.all(
-    service.realServers.flatMap((r) =>
-      getRealServerPorts(service, r).map((port) => waitForPort(testbed, r.node, app, port)),
+    nodes.map((node) =>
+      waitForPorts(
+        testbed,
+        node,
+        listeners.filter((l) => l.node === node),
+      ),
     ),
   );
 }
 
 /** Waits until the outside host of an SNAT rule is listening. */
-export async function waitForOutsideListening(testbed: Testbed, rule: SnatRule): Promise<void> {
-  await Promise.all(
-    getNode(testbed.lab, rule.outside).serve.map(({ port, protocol }) =>
-      waitForPort(testbed, rule.outside, serversByProtocol[protocol], port),
-    ),
-  );
+export function waitForOutsideListening(testbed: Testbed, { outside }: SnatRule): Promise<void> {
+  const listeners = getNode(testbed.lab, outside).serve.map(({ port, protocol }) => ({
+    server: serversByProtocol[protocol],
+    port,
+  }));
+  return waitForPorts(testbed, outside, listeners);
 }
 
-/** Waits until every director's table matches the lab's definition of a service. Returns false on timeout. */
-export function waitForTables(testbed: Testbed, service: VirtualService): Promise<boolean> {
-  const checks = buildTableChecks(testbed.lab, service, 0);
-  const timeoutMs = (service.health ? maxHealthSettleMs(service.health) : 0) + SCHEDULING_MARGIN_MS;
-  return testbed.waitUntil((r) => checks.every((check) => evaluateCheck(check, r).verdict === 'passed'), timeoutMs);
-}
-
-/**
- * Waits for the real servers that an earlier step restarted to return to a director's table, in every service. Each
- * service has its own health check timers, so one can lag behind the service that the earlier step waited for.
- */
-export function createRecoveryWaitAction(director: string): Action {
-  const lacksServer = (recording: Recording, service: VirtualService) => {
-    const entry = findTableEntry(recording.table(director), service)?.entry;
-    return entry && service.realServers.some((r) => r.weight > 0 && !findRealServerRow(entry, r)?.weight);
-  };
-  return {
-    name: `wait for the real servers on ${director}`,
-    run: async (testbed) => {
-      await testbed.refresh();
-      const { recording } = testbed;
-      const services = recording.lab.services.filter((service) => service.health && lacksServer(recording, service));
-      const settleMs = Math.max(0, ...services.flatMap(({ health }) => (health ? maxHealthSettleMs(health) : [])));
-      // The restart came before this step. A server that is still out after that time is meant to be, or broken.
-      const remainingMs = settleMs - (recording.nowUs - recording.stepStartUs) / 1000;
-      if (remainingMs > 0) await testbed.waitUntil((r) => !services.some((s) => lacksServer(r, s)), remainingMs);
-    },
-  };
-}
-
-/** Waits until a service responds, which also means that its director has added the real servers. */
-export async function waitForServiceResponse(testbed: Testbed, service: VirtualService): Promise<void> {
-  const send = () => sendBatch(testbed, service, { count: 1, timeoutMs: RESPONSE_TIMEOUT_MS });
-  await testbed.poll(async () => isBatchSuccessful(await send()), LISTEN_TIMEOUT_SECONDS * 1000, 100);
-}
-
-async function waitForPort(testbed: Testbed, node: string, server: ServerDefinition, port: number): Promise<void> {
-  const timeoutSeconds = server.startTimeoutMs === undefined ? LISTEN_TIMEOUT_SECONDS : server.startTimeoutMs / 1000;
-  const loop = shellCommand('until "$@"; do sleep 0.02; done', 'nodectl', 'await', getListenCondition(server, port));
+async function waitForPorts(
+  testbed: Testbed,
+  node: string,
+  listeners: readonly { server: ServerDefinition; port: number }[],
+): Promise<void> {
+  const timeoutMs = Math.max(LISTEN_TIMEOUT_MS, ...listeners.map(({ server }) => server.startTimeoutMs ?? 0));
+  const conditions = new Set(listeners.map(({ server, port }) => getListenCondition(server, port)));
+  const loop = shellCommand('for port; do until nodectl await "$port"; do sleep 0.02; done; done', ...conditions);
   // The checks report missing nodes.
-  await testbed.tryRun(node, ['timeout', String(timeoutSeconds), ...loop]).catch(() => undefined);
-}
-
-export function createServerWaitAction(service: VirtualService): Action {
-  return { name: 'wait for the servers', run: (testbed) => waitForServersListening(testbed, service) };
+  await testbed.tryRun(node, ['timeout', String(timeoutMs / 1000), ...loop]).catch(() => undefined);
 }
 
 /** Matches START_DEADLINE_MS in init.c. Creating VMAC devices takes seconds on an emulated CPU. */
@@ -136,13 +98,32 @@ export async function waitForRoutes(testbed: Testbed, domain: RoutingDomain): Pr
   });
 }
 
-/** Waits until a service has its masters and routes. */
-export async function waitForConvergence(testbed: Testbed, service: VirtualService): Promise<void> {
-  const domain = findRoutingDomain(testbed.lab, service.name);
-  await Promise.all(getServiceVrrpInstances(testbed.lab, service).map((vrrp) => waitForSoleMaster(testbed, vrrp)));
-  if (domain) await waitForRoutes(testbed, domain);
-}
-
-export function createConvergenceAction(service: VirtualService): Action {
-  return { name: 'wait for convergence', run: (testbed) => waitForConvergence(testbed, service) };
+/**
+ * Waits until the lab has come up, or has settled after a change that it is not tested for: servers, bonds, masters,
+ * routes and health checks. The probes then start, and what they see counts from their first responses on.
+ */
+export async function waitForLab(testbed: Testbed): Promise<void> {
+  const { lab } = testbed;
+  const ignoreUnreadable = (error: unknown) => {
+    if (!(error instanceof ObservationError)) throw error;
+  };
+  const waits = [
+    waitForServersListening(testbed, lab.services),
+    ...lab.nodes.map((node) => waitForBonds(testbed, node, LACP_STARTUP_MS)),
+    ...lab.vrrp.map((vrrp) => waitForSoleMaster(testbed, vrrp)),
+    ...getRoutingDomains(lab).map((domain) => waitForRoutes(testbed, domain)),
+  ];
+  await Promise.all(waits.map((wait) => wait.catch(ignoreUnreadable)));
+  await waitForHealthResults(testbed, lab.services, { bail: true }).catch(ignoreUnreadable);
+  const series = listProbeSeries(lab);
+  const startUs = await testbed.sync();
+  await testbed.probes.setRates({ series, urgent: series });
+  const hasResponded = (recording: Recording) =>
+    series.every((s) => readSeries(recording, s, { startUs, endUs: Infinity }).samples.some(({ ok }) => ok));
+  const mayStartSlowly = lab.services.some((s) => s.hasCustomServers);
+  await testbed.waitUntil(
+    hasResponded,
+    (mayStartSlowly ? CUSTOM_STARTUP_MS : LISTEN_TIMEOUT_MS) + PROBE_INTERVAL_MS * series.length,
+  );
+  await testbed.probes.setRates({ series });
 }

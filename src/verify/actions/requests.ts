@@ -8,13 +8,14 @@ import {
   getPrimaryClient,
   hasAddress,
 } from '../../core/model/lookup.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { Service } from '../../core/model/service.ts';
+import { getRealServers } from '../../core/model/service.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
-import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
+import { getServiceApp, getServiceRequest, speaksHttp } from '../../nodes/apps/index.ts';
 import { getActiveDirectors } from '../analysis/directors.ts';
 import type { RequestBatch, RequestOptions, RequestResult } from '../analysis/requests.ts';
-import { parseRequests } from '../analysis/requests.ts';
+import { getRequestTimeoutMs, limitRequestCount, parseRequests } from '../analysis/requests.ts';
 import { REQUEST_TIMEOUT_MS, REQUESTS_PER_BATCH, readRequests } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Recording } from '../recording/recording.ts';
@@ -27,18 +28,25 @@ type BatchOptions = RequestOptions & Pick<RequestBatch, 'client' | 'count' | 'ti
 const MAX_FAILURES = 3;
 
 /** Builds the command line for requests that curl cannot send (images/node/src/request/request.c). */
-export function buildRequestCommand(service: VirtualService, options: RequestOptions): readonly string[] {
+export function buildRequestCommand(service: Service, options: RequestOptions): readonly string[] {
+  const { count = REQUESTS_PER_BATCH, timeoutMs = REQUEST_TIMEOUT_MS, postBytes } = options;
+  const { client, buildLargeCommand } = getServiceApp(service);
+  if (postBytes && buildLargeCommand) return buildLargeCommand(service, count, timeoutMs, postBytes);
+  const { host, path, message } = getServiceRequest(service);
+  const isHttp = speaksHttp(service) || service.protocol === 'sctp';
   return [
     'request',
-    ...getServiceApp(service).client.requestArgs,
+    ...client.requestArgs,
     ...(options.hold ? ['-k'] : []),
     ...(options.onePort ? ['-o'] : []),
     '-n',
-    String(options.count ?? REQUESTS_PER_BATCH),
+    String(count),
     '-t',
-    String(options.timeoutMs ?? REQUEST_TIMEOUT_MS),
+    String(timeoutMs),
     ...(options.sources ?? []).flatMap((s) => ['-s', s]),
-    ...(options.path === undefined ? [] : ['-g', options.path]),
+    ...(isHttp ? ['-g', options.path ?? path, '-H', host] : []),
+    ...(message && service.hasCustomServers ? ['-m', message] : []),
+    ...(service.response?.contains ? ['-x', service.response.contains] : []),
     ...(options.postBytes === undefined ? [] : ['-b', String(options.postBytes)]),
     service.vip,
     String(options.port ?? service.port),
@@ -48,12 +56,13 @@ export function buildRequestCommand(service: VirtualService, options: RequestOpt
 /** Sends sequential requests, each on a new connection. HTTP and HTTPS requests are sent by curl. */
 export async function sendBatch(
   testbed: Testbed,
-  service: VirtualService,
+  service: Service,
   overrides: RequestOptions = {},
   runClient = (node: string, command: readonly string[]) => testbed.run(node, command),
 ): Promise<RequestBatch> {
   const { client = getPrimaryClient(testbed.lab, service).name, description = 'directly' } = overrides;
-  const { count = REQUESTS_PER_BATCH, timeoutMs = REQUEST_TIMEOUT_MS, sources = [] } = overrides;
+  const { count = limitRequestCount(service, REQUESTS_PER_BATCH), sources = [] } = overrides;
+  const timeoutMs = Math.ceil(getRequestTimeoutMs(service, overrides.timeoutMs ?? REQUEST_TIMEOUT_MS));
   const options = { ...overrides, client, count, timeoutMs };
   const startUs = await testbed.sync();
   const sent =
@@ -62,34 +71,24 @@ export async function sendBatch(
       : parseRequests(await runClient(client, buildRequestCommand(service, options)), service);
   const resolve = (recording: Recording) => readRequests(recording, service, { client, startUs, requests: sent });
   if (getServiceApp(service).oneWay)
-    await testbed.waitUntil((recording) => resolve(recording).every((r) => r.status === 200), timeoutMs);
+    await testbed.waitUntil((recording) => resolve(recording).every((r) => r.ok), timeoutMs);
   const endUs = await testbed.sync();
   const requests = resolve(testbed.recording).map((r, i) =>
-    r.status === 200
-      ? r
-      : { ...r, command: formatReproduction(testbed.lab, service, options, sources[i % sources.length]) },
+    r.ok ? r : { ...r, command: formatReproduction(testbed.lab, service, options, sources[i % sources.length]) },
   );
   const directors = findActiveDirectorNames(testbed.recording, service);
   return { service: service.name, description, client, count, timeoutMs, startUs, endUs, directors, requests };
 }
 
-export function createBatchAction(
-  name: string,
-  service: VirtualService,
-  options?: RequestOptions,
-): Action<RequestBatch> {
+export function createBatchAction(name: string, service: Service, options?: RequestOptions): Action<RequestBatch> {
   return { name, run: (testbed) => sendBatch(testbed, service, options) };
 }
 
 /** Runs curl. After a failure, a new process sends the remaining requests; none is sent twice. */
-async function runCurl(
-  testbed: Testbed,
-  service: VirtualService,
-  options: BatchOptions,
-): Promise<readonly RequestResult[]> {
+async function runCurl(testbed: Testbed, service: Service, options: BatchOptions): Promise<readonly RequestResult[]> {
   const { client, sources = [] } = options;
   // curl leaves its last few POST connections open, which would count towards a connection limit.
-  const isOneAtATime = options.postBytes && service.realServers.some((r) => r.limit);
+  const isOneAtATime = options.postBytes && getRealServers(service).some((r) => r.limit);
   const requests: RequestResult[] = [];
   while (requests.length < options.count && requests.filter((r) => r.status === 0).length < MAX_FAILURES) {
     const next = requests.length % sources.length;
@@ -107,24 +106,20 @@ async function runCurl(
 }
 
 /** Returns the shell command that sends one request again, after adding its source address if that was temporary. */
-function formatReproduction(
-  lab: Lab,
-  service: VirtualService,
-  options: BatchOptions,
-  source: string | undefined,
-): string {
+function formatReproduction(lab: Lab, service: Service, options: BatchOptions, source: string | undefined): string {
   const client = getNode(lab, options.client);
   const exec = `lab exec ${lab.name} ${client.name} --`;
   const single = { ...options, count: 1, sources: source ? [source] : [] };
   const device = `${getEgressLinkOrFirst(client, service.vip).name}${getAddressFamily(service.vip) === 6 ? ' nodad' : ''}`;
   const setup = source && !hasAddress(client, source) ? `${exec} ip addr replace ${source} dev ${device} && ` : '';
-  if (!speaksHttp(service)) return `${setup}${exec} ${buildRequestCommand(service, single).join(' ')}`;
+  if (!speaksHttp(service))
+    return `${setup}${exec} ${buildRequestCommand(service, single).map(quoteArgument).join(' ')}`;
   const body = options.postBytes ? `head -c ${options.postBytes} /dev/zero | ` : '';
   return `${setup}${body}${exec} ${formatCurlCommand(service, single)}`;
 }
 
 /** Returns no names if there is no master, because the requests must be recorded all the same. */
-function findActiveDirectorNames(recording: Recording, service: VirtualService): readonly string[] {
+function findActiveDirectorNames(recording: Recording, service: Service): readonly string[] {
   try {
     return getActiveDirectors(recording, service).map((d) => d.name);
   } catch (error) {
@@ -141,7 +136,7 @@ const REMOVE_ADDRESSES_SCRIPT =
 /** Runs `work` with `count` extra addresses on the client's interface towards the service, then removes them. */
 export function withExtraClientAddresses<T>(
   testbed: Testbed,
-  service: VirtualService,
+  service: Service,
   count: number,
   work: (sources: readonly string[]) => Promise<T>,
 ): Promise<T> {
@@ -151,7 +146,7 @@ export function withExtraClientAddresses<T>(
 /** Like `withExtraClientAddresses`, with these addresses. */
 export async function withClientAddresses<T>(
   testbed: Testbed,
-  service: VirtualService,
+  service: Service,
   sources: readonly string[],
   work: (sources: readonly string[]) => Promise<T>,
 ): Promise<T> {
@@ -172,7 +167,7 @@ export async function withClientAddresses<T>(
 /** Sends requests from several client addresses. `order` sets the order in which they are used. */
 export async function sendFromClients(
   testbed: Testbed,
-  service: VirtualService,
+  service: Service,
   clients: number,
   requestsPerClient: number,
   order: (sources: readonly string[]) => readonly string[] = (sources) => sources,
@@ -195,7 +190,7 @@ const OPEN_TIMEOUT_MS = 15_000;
  */
 export function holdConnections(
   testbed: Testbed,
-  service: VirtualService,
+  service: Service,
   options: RequestOptions,
   whileOpen?: (close: () => void) => Promise<void>,
 ): Promise<RequestBatch> {
@@ -218,4 +213,10 @@ export function holdConnections(
     }
     return output;
   });
+}
+
+function quoteArgument(text: string): string {
+  return /^[\w./:@%=-]+$/.test(text)
+    ? text
+    : `$'${text.replaceAll(/['\\]/g, '\\$&').replaceAll('\n', '\\n').replaceAll('\r', '\\r')}'`;
 }

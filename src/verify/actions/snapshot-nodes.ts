@@ -1,10 +1,10 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { shellCommand } from '../../core/util/shell.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
+import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { compareConfigFiles } from '../diagnosis/config-differences.ts';
-import { findActiveFault, SNAPSHOT_ACTION_NAME } from '../diagnosis/incident.ts';
+import { SNAPSHOT_ACTION_NAME } from '../diagnosis/incident.ts';
 import type { NodeSnapshot, OfflineSnapshot } from '../diagnosis/node-settings.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
@@ -33,10 +33,9 @@ const COMMANDS: NodeSnapshot['output'] & Record<'keepalived' | 'frr', string> = 
 export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapshot)[]> = {
   name: SNAPSHOT_ACTION_NAME,
   run: async (testbed) => {
-    const fault = findActiveFault(testbed.recording);
-    const downNode = fault && faultDefinitions[fault.kind].getNodeEffect(fault) !== 'running' ? fault.node : undefined;
+    const downNodes = testbed.recording.faultsAt().flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));
     const snapshots = testbed.lab.nodes.map(async (node): Promise<OfflineSnapshot | never[]> => {
-      if (node.name !== downNode) return snapshotNode(testbed, node).catch(ignoreUnreadable);
+      if (!downNodes.includes(node.name)) return snapshotNode(testbed, node).catch(ignoreUnreadable);
       const keepalived = Buffer.from(node.keepalived?.base64 ?? '', 'base64').toString();
       return { node: node.name, differences: compareConfigFiles(testbed.lab, node, { keepalived, frr: '' }) };
     });

@@ -50,7 +50,7 @@ export function createSnatTrafficAction(rule: SnatRule) {
       const options = [...(protocol === 'udp' ? ['-u'] : []), '-s', source, '-n', String(SNAT_REQUEST_COUNT)];
       const command = ['request', ...options, destination, String(rule.ports[protocol])];
       const results = parseRequests(await testbed.run(rule.inside, command));
-      responses[protocol] = results.filter((r) => r.status === 200).length;
+      responses[protocol] = results.filter((r) => r.ok).length;
       requests.push(...results);
     }
     return { startUs, endUs: await testbed.sync(), source, destination, requests, responses };

@@ -2,12 +2,13 @@ import { countExtraClientAddresses, SOURCE_ADDRESS_COUNT } from '../../core/mode
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, getNode } from '../../core/model/lookup.ts';
 import { getRoundLength, getSchedulableServers } from '../../core/model/scheduling.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { Service, VirtualService } from '../../core/model/service.ts';
+import { isVirtualService } from '../../core/model/service.ts';
 import type { RequestResult } from './requests.ts';
 import { getRespondingServers } from './requests.ts';
 
 /** Returns how many clients can be simulated, up to `wanted`: one per free address in the subnet, and at least one. */
-export function countAvailableClients(lab: Lab, service: VirtualService, wanted: number): number {
+export function countAvailableClients(lab: Lab, service: Service, wanted: number): number {
   return Math.max(1, countExtraClientAddresses(lab, service, wanted) ?? 0);
 }
 
@@ -24,12 +25,13 @@ export function describeEachClient(clients: number): string {
 /**
  * Returns whether the client's address decides where a connection goes, so that other clients may reach other servers.
  */
-export function schedulesBySource(service: VirtualService): boolean {
+export function schedulesBySource(service: Service): boolean {
+  if (!isVirtualService(service)) return false;
   return service.persistence !== undefined || (['sh', 'mh'].includes(service.scheduler) && !service.hashesPort);
 }
 
 /** Returns whether a router has its own ECMP hash settings, which may ignore ports as Linux does by default. */
-export function hasCustomEcmpHash(lab: Lab, service: VirtualService): boolean {
+export function hasCustomEcmpHash(lab: Lab, service: Service): boolean {
   const routers = findRoutingDomain(lab, service.name)?.routers ?? [];
   return routers.some((name) =>
     Object.keys(getNode(lab, name).sysctls).some((key) => key.includes('fib_multipath_hash')),
@@ -37,7 +39,7 @@ export function hasCustomEcmpHash(lab: Lab, service: VirtualService): boolean {
 }
 
 /** Returns whether one client address may always take the same path, so that a probe cannot see the others. */
-export function dependsOnClientAddress(lab: Lab, service: VirtualService): boolean {
+export function dependsOnClientAddress(lab: Lab, service: Service): boolean {
   return schedulesBySource(service) || hasCustomEcmpHash(lab, service);
 }
 

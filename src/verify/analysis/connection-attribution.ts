@@ -1,10 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getNodeMacs, getRealServerName, getRequestPorts } from '../../core/model/lookup.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
-import { getServiceApp } from '../../nodes/apps/index.ts';
-import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
-import type { Recording } from '../recording/recording.ts';
-import type { RequestBatch } from './requests.ts';
 import {
   findServerArrivals,
   findServerDepartures,
@@ -14,7 +10,6 @@ import {
   getRequestEndpoint,
   getSourceEndpoint,
   isSentByDirector,
-  readTraffic,
   startsFlow,
   type Traffic,
   type TransportPacket,
@@ -95,34 +90,11 @@ export function wasServerReached(
   );
 }
 
-/** Returns the real servers that must get connections and got none. */
-export function findUnreachedServers(
-  lab: Lab,
-  service: VirtualService,
-  traffic: ObservedTraffic,
-): readonly RealServer[] {
-  return service.realServers.filter((r) => r.weight > 0 && !wasServerReached(lab, service, traffic, r));
-}
-
-/** Returns the real servers that served no request, although every active director could schedule them throughout. */
-export function findUnusedServers(
-  recording: Recording,
-  service: VirtualService,
-  batches: readonly RequestBatch[],
-): RealServer[] {
-  const traffic = readTraffic(recording, service, batches);
-  const wasUsed = (server: RealServer) =>
-    getServiceApp(service).identifiesServer
-      ? traffic.requests.some((r) => r.server === getRealServerName(server))
-      : wasServerReached(recording.lab, service, traffic, server);
-  if (service.realServers.every(wasUsed)) return [];
-  const entries = traffic.directors.flatMap(({ name }) => {
-    const history = recording.entries('table').filter(({ node }) => node === name);
-    const initial = history.findLastIndex(({ timeUs }) => timeUs <= traffic.batches[0].startUs);
-    const tables = [...history.slice(Math.max(0, initial), -1).map(({ table }) => table), recording.table(name)];
-    return tables.map((table) => findTableEntry(table, service)?.entry);
-  });
-  return service.realServers.filter((r) => !wasUsed(r) && entries.every((e) => e && findRealServerRow(e, r)?.weight));
+/** Returns the real servers in service that got no connection. `service` may be the part that uses one mode. */
+export function findUnreachedServers(lab: Lab, service: VirtualService, traffic: Traffic): readonly RealServer[] {
+  const isInService = (server: RealServer) =>
+    traffic.servers.some((r) => getRealServerName(r) === getRealServerName(server));
+  return service.realServers.filter((r) => isInService(r) && !wasServerReached(lab, service, traffic, r));
 }
 
 /**

@@ -1,3 +1,4 @@
+import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { RoutingDomain } from '../../core/model/bgp.ts';
 import {
   findNodeByAddress,
@@ -7,11 +8,12 @@ import {
   getEgressLinkOrFirst,
   getLinkSegment,
   getNode,
+  getNodeMacs,
   getPreferredMasters,
   requireDefined,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { Service, VirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { JITTER_MS } from '../../core/model/vrrp-timers.ts';
 import type { Packet } from '../../core/net/packet.ts';
@@ -54,6 +56,7 @@ export function findMasterPeriods(recording: Recording, vrrp: VrrpInstance, sinc
         .map((packet) => ({ packet, durationUs: packet.priority > 0 ? lifetimeUs : 0 })),
       ...blocked.filter((b) => b.node === node).map(({ packet }) => ({ packet, durationUs: blockedLifetimeUs })),
     ]
+      .filter(({ packet }) => !isMuted(recording, node, packet))
       .sort((a, b) => a.packet.timeUs - b.packet.timeUs)
       .flatMap(({ packet, durationUs }, i, sent) => {
         const endUs = Math.min(packet.timeUs + durationUs, sent[i + 1]?.packet.timeUs ?? Number.POSITIVE_INFINITY);
@@ -88,14 +91,22 @@ export function getMaster(recording: Recording, vrrp: VrrpInstance): LabNode {
   return getNode(recording.lab, name);
 }
 
-/** Returns the master of a service's VRRP instance, or the only director if there is no VRRP. */
-export function getActiveDirector(recording: Recording, service: VirtualService): LabNode {
-  const vrrp = findVrrpInstanceByAddress(recording.lab, service.vip);
-  return vrrp ? getMaster(recording, vrrp) : requireDefined(getDirectors(recording.lab)[0], 'director');
+/** Returns the master of a service's VRRP instance. Without VRRP, it is the director that last claimed the VIP. */
+export function getActiveDirector(recording: Recording, { vip }: Pick<Service, 'vip'>): LabNode {
+  const vrrp = findVrrpInstanceByAddress(recording.lab, vip);
+  if (vrrp) return getMaster(recording, vrrp);
+  const directors = getDirectors(recording.lab);
+  const claims = directors.length > 1 ? findAddressClaims(recording.packets({}, 'control'), [vip]) : [];
+  const owners = claims.flatMap((p) =>
+    directors.filter((d) => getNodeMacs(d).includes(p.srcMac) && !isMuted(recording, d.name, p)),
+  );
+  const owner = owners.at(-1) ?? directors[0];
+  if (!owner) throw new ObservationError('the lab has no director');
+  return owner;
 }
 
 /** Returns the active director of a service, or the next hops for its VIP (all members if there is no route). */
-export function getActiveDirectors(recording: Recording, service: VirtualService): readonly LabNode[] {
+export function getActiveDirectors(recording: Recording, service: Service): readonly LabNode[] {
   const domain = findRoutingDomain(recording.lab, service.name);
   if (!domain) return [getActiveDirector(recording, service)];
   const routes = getVipRoutes(recording, domain).filter(({ vip }) => vip === service.vip);
@@ -142,4 +153,17 @@ export function getHealthCheckingDirectors(recording: Recording, service: Virtua
   if (!vrrp) return getDirectors(recording.lab);
   const masters = getCurrentMasters(recording, vrrp);
   return getDirectors(recording.lab).filter((d) => masters.includes(d.name));
+}
+
+/** Returns whether a fault dropped a frame that a node sent. The capture has it all the same. */
+export function isMuted(recording: Recording, node: string, { segment, timeUs }: Packet): boolean {
+  return recording.faultsAt(timeUs).some((f) => f.kind === 'mute' && f.node === node && f.segments.includes(segment));
+}
+
+/** Returns the frames with which nodes claimed one of these addresses: ARP packets and neighbour advertisements. */
+export function findAddressClaims(packets: readonly Packet[], addresses: readonly string[]) {
+  return packets.flatMap((p) => {
+    const address = p.kind === 'arp' ? p.sender : p.kind === 'neighbour' && p.op === 'advertisement' && p.target;
+    return address && addresses.includes(address) ? { ...p, address } : [];
+  });
 }

@@ -1,7 +1,8 @@
 import * as z from 'zod';
 import type { Lab } from '../../core/model/lab.ts';
-import type { VirtualService } from '../../core/model/service.ts';
-import { createAddressService } from '../../core/modes/address-service.ts';
+import { getAnyService } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { getRealServers } from '../../core/model/service.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { TimeRange } from '../recording/recording.ts';
@@ -21,6 +22,8 @@ export interface RequestOptions {
   /** Path of an HTTP request. */
   readonly path?: string;
   readonly postBytes?: number;
+  /** Adds a header of this size to an HTTP request. */
+  readonly headerBytes?: number;
   /** Keep every connection open until stdin ends. */
   readonly hold?: boolean;
   /** Send all datagrams from one source port instead of a new port each time. */
@@ -31,7 +34,11 @@ export interface RequestOptions {
 
 /** One request, as reported by the client and the real server. */
 export interface RequestResult {
-  /** The HTTP status, 200 for a datagram reply, or 0 if there was no complete response. */
+  /** Whether a complete response arrived, with an acceptable status and any text that the lab file expects. */
+  readonly ok: boolean;
+  /** See `ResponseSummary`. */
+  readonly digest?: number;
+  /** The HTTP status, 200 for a response in another protocol, or 0 if there was no complete response. */
   readonly status: number;
   /** Why curl got no response. */
   readonly error?: string;
@@ -71,6 +78,9 @@ export interface RequestBatch extends TimeRange {
   readonly requests: readonly RequestResult[];
 }
 
+const MAX_TIMEOUT_MS = 30_000;
+const MAX_BATCH_MS = 4000;
+
 const REQUEST_SCHEMA = z.strictObject({
   status: z.int().nonnegative(),
   port: z.int().nonnegative(),
@@ -78,6 +88,9 @@ const REQUEST_SCHEMA = z.strictObject({
   ms: z.number(),
   bytes: z.int().nonnegative(),
   unsent: z.int().nonnegative(),
+  server: z.string(),
+  digest: z.int(),
+  hasText: z.boolean(),
   answer: z.string(),
 });
 
@@ -92,17 +105,20 @@ const RESPONSE_BODY_SCHEMA = z
   })
   .partial();
 
-/** Adds what the response says about the connection. Any status from a custom server counts as 200. */
+/** Adds what the response says about the connection, and whether the service may give it. */
 export function toRequestResult(
-  { answer, ...request }: z.infer<typeof REQUEST_SCHEMA>,
-  service?: VirtualService,
+  { answer, hasText, digest, ...request }: z.infer<typeof REQUEST_SCHEMA>,
+  service?: Service,
 ): RequestResult {
   // The body is untrusted and may not be the built-in server's JSON.
   const body = parseJsonWithSchema(RESPONSE_BODY_SCHEMA, answer) ?? {};
-  const { server = '', client = '', asked = '', toa = '', uoa = toa, proxy = uoa } = body;
+  const { server = request.server, client = '', asked = '', toa = '', uoa = toa, proxy = uoa } = body;
+  const status = service ? getExpectedStatus(service) : 200;
+  const hasStatus = status === undefined ? request.status > 0 && request.status < 500 : request.status === status;
   return {
     ...request,
-    status: service?.usesCustomContainers && request.status !== 0 ? 200 : request.status,
+    ok: hasStatus && (hasText || !service?.response?.contains),
+    ...(service?.hasCustomServers && server === '' && { digest }),
     server: service ? getServerNameByPort(service, server, Number(asked.split(':').at(-1))) : server,
     peerEndpoint: client,
     serverEndpoint: asked,
@@ -110,20 +126,36 @@ export function toRequestResult(
   };
 }
 
+/** Returns the status that a response must have. Undefined for any below 500. */
+export function getExpectedStatus({ response, hasCustomServers }: Service): number | undefined {
+  return response?.status ?? (hasCustomServers ? undefined : 200);
+}
+
+/** Returns the timeout for a service that may be slow, given the one for a service that responds at once. */
+export function getRequestTimeoutMs({ latencyMs = 0 }: Pick<Service, 'latencyMs'>, usualMs: number): number {
+  return Math.min(MAX_TIMEOUT_MS, usualMs + 3 * latencyMs);
+}
+
+/** Returns how many of `count` sequential requests to send, so that a slow service is not kept busy for minutes. */
+export function limitRequestCount(service: Service, count: number): number {
+  const affordable = 2 * Math.floor(MAX_BATCH_MS / (service.latencyMs ?? 0) / 2);
+  return Math.min(count, Math.max(affordable, 4, 2 * getRealServers(service).length));
+}
+
 /** Returns the name of the real server at a node and port. */
-export function getServerNameByPort({ realServers }: VirtualService, node: string, port: number): string {
-  return realServers.find((r) => r.node === node && r.port === port)?.name ?? node;
+export function getServerNameByPort(service: Service, node: string, port: number): string {
+  return getRealServers(service).find((r) => r.node === node && r.port === port)?.name ?? node;
 }
 
 /** Parses the output of the `request` program, ignoring any other lines. */
-export function parseRequests(output: string, service?: VirtualService): RequestResult[] {
+export function parseRequests(output: string, service?: Service): RequestResult[] {
   const lines = output.split('\n').flatMap((line) => parseJsonWithSchema(REQUEST_SCHEMA, line) ?? []);
   return lines.map((line) => toRequestResult(line, service));
 }
 
 /** Returns the server of each successful request, in order. */
 export function getRespondingServers(requests: readonly RequestResult[]): string[] {
-  return requests.filter((r) => r.status === 200).map((r) => r.server);
+  return requests.filter((r) => r.ok).map((r) => r.server);
 }
 
 export function tallyResponses({ requests }: RequestBatch): string {
@@ -131,7 +163,7 @@ export function tallyResponses({ requests }: RequestBatch): string {
 }
 
 export function isBatchSuccessful({ count, requests }: Pick<RequestBatch, 'count' | 'requests'>): boolean {
-  return count > 0 && requests.filter((r) => r.status === 200).length === count;
+  return count > 0 && requests.filter((r) => r.ok).length === count;
 }
 
 /** For example, `1 of 2 requests succeeded (rs1 ×1)`. */
@@ -141,27 +173,22 @@ export function describeResponses(requests: readonly RequestResult[], label: str
   return `${responders.length} of ${requests.length} ${label} succeeded${named.length === 0 ? '' : ` (${formatTally(named)})`}`;
 }
 
-/** Returns the service that a batch was sent to. A batch for a VRRP address without a service is named after the address. */
-export function getBatchService(lab: Lab, batch: RequestBatch): VirtualService {
-  return lab.services.find(({ name }) => name === batch.service) ?? createAddressService(batch.service);
-}
-
 /** Returns the command that reproduces the first failed request and, if its batch had only timeouts, their timing. */
 export function explainFailedRequests(
   lab: Lab,
   batches: readonly RequestBatch[],
 ): { readonly timing?: TimingFailure; readonly reproduce?: string } {
   const batch = batches.find((b) => !isBatchSuccessful(b));
-  const failed = batch?.requests.filter((r) => r.status !== 200) ?? [];
+  const failed = batch?.requests.filter((r) => !r.ok) ?? [];
   const reproduce = failed[0]?.command;
   if (!batch || !reproduce) return {};
   const { startUs, endUs, timeoutMs } = batch;
-  const service = getBatchService(lab, batch);
+  const service = getAnyService(lab, batch.service);
   // curl's timer has a resolution of 1 ms. A one-way datagram has no duration.
   if (!getServiceApp(service).oneWay && failed.some((r) => r.status !== 0 || r.ms < timeoutMs - 1))
     return { reproduce };
   const routers = lab.nodes.filter((n) => n.kind === 'switch' || n.kind === 'host').map((n) => n.name);
-  const nodes = [batch.client, ...routers, ...batch.directors, ...service.realServers.map((r) => r.node)];
+  const nodes = [batch.client, ...routers, ...batch.directors, ...getRealServers(service).map((r) => r.node)];
   const timeouts = getServiceApp(service).oneWay ? 1 : failed.length;
   return { reproduce, timing: { startUs, endUs, nodes, delayMs: timeouts * timeoutMs } };
 }

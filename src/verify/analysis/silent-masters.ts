@@ -9,21 +9,28 @@ import { findKeepalivedLaunchUs } from './keepalived-startup.ts';
 /** Linux repeats a request for an unresolved address once a second (retrans_time_ms in arp(7)). */
 export const ADDRESS_RESOLUTION_RETRY_MS = 1000;
 
-/** Returns whether the running keepalived had logged by `timeUs` that it became master, and no change since. */
-function hasLoggedMasterState(recording: Recording, vrrp: VrrpInstance, node: string, timeUs: number): boolean {
+/**
+ * Returns the state of an instance according to what the running keepalived had logged by `timeUs`: MASTER, BACKUP or
+ * FAULT. Undefined if keepalived does not run, or has logged none.
+ */
+export function findLoggedState(
+  recording: Recording,
+  vrrp: VrrpInstance,
+  node: string,
+  timeUs: number,
+): string | undefined {
   const lines = recording.logs(node, findKeepalivedLaunchUs(recording, node, 0)).filter((l) => l.timeUs <= timeUs);
-  // A custom configuration may name the instance differently, but announces the same addresses.
-  const aliases = lines.flatMap(({ text }) => {
-    const [, name, address] = /\((\S+)\) Sending\/queueing .* for (\S+)$/.exec(text) ?? [];
-    return name && vrrp.addresses.some((a) => a.address === address) ? name : [];
-  });
-  const name = aliases.at(-1) ?? vrrp.name;
+  const name = vrrp.members.find((m) => m.node === node)?.instanceName ?? vrrp.name;
   const latest = lines.findLast(
     ({ text }) =>
       text.startsWith('keepalived: ended ') ||
-      (text.includes(`(${name}) `) && /Entering \w+ STATE|removing VIPs/.test(text)),
+      (text.includes(`(${name})`) && /[Ee]ntering \w+ (STATE|state)|removing VIPs/.test(text)),
   );
-  return latest?.text.includes('Entering MASTER') ?? false;
+  // keepalived logs the removal after it has left the MASTER state, and does not always name the new one.
+  const state = lines.findLast(({ text }) => text.includes(`(${name})`) && /[Ee]ntering \w+ (STATE|state)/.test(text));
+  const logged = /[Ee]ntering (\w+)/.exec(state?.text ?? '')?.[1];
+  if (!latest || latest.text.startsWith('keepalived: ended ')) return undefined;
+  return logged === 'MASTER' && latest !== state ? 'BACKUP' : logged;
 }
 
 /**
@@ -37,7 +44,9 @@ export function describeSilentMasters(
   senders: readonly string[],
 ): readonly string[] {
   return vrrp.members
-    .filter(({ node }) => !senders.includes(node) && hasLoggedMasterState(recording, vrrp, node, recording.nowUs))
+    .filter(
+      ({ node }) => !senders.includes(node) && findLoggedState(recording, vrrp, node, recording.nowUs) === 'MASTER',
+    )
     .map(({ node }) => `${node} is in the MASTER state according to its log`);
 }
 
@@ -61,6 +70,6 @@ export function findBlockedAdverts(recording: Recording, vrrp: VrrpInstance, sta
     if (!address || !sender || !members.some((peer) => peer !== sender && hasAddress(peer, address))) return [];
     // keepalived sends its first advert just before it logs the new state.
     const loggedUs = Math.min(packet.timeUs + 1000 * JITTER_MS, recording.nowUs);
-    return hasLoggedMasterState(recording, vrrp, sender.name, loggedUs) ? { node: sender.name, packet } : [];
+    return findLoggedState(recording, vrrp, sender.name, loggedUs) === 'MASTER' ? { node: sender.name, packet } : [];
   });
 }

@@ -1,6 +1,8 @@
+import type { Service } from '../../core/model/service.ts';
+import { getRealServers } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
-import type { TimeRange } from '../recording/recording.ts';
+import type { Recording, TimeRange } from '../recording/recording.ts';
 
 type Stall = RecordingEntry<'stall'>;
 
@@ -47,4 +49,10 @@ function sumOverlapUs(stalls: readonly Stall[], period: TimeRange): number {
     countedUntilUs = endUs;
   }
   return stalledUs;
+}
+
+/** Returns the nodes that a client's requests to a service depend on. */
+export function getProbedNodes({ lab }: Recording, service: Service, client: string): readonly string[] {
+  const forwarders = lab.nodes.filter(({ kind }) => kind !== 'client' && kind !== 'realserver');
+  return [client, ...forwarders.map((n) => n.name), ...getRealServers(service).map((r) => r.node)];
 }

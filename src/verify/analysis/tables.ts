@@ -84,3 +84,21 @@ export function getServerWeights(
         .map(({ weight, timeUs, earliestUs }) => ({ director: name, weight, sinceUs: timeUs, earliestUs })),
     );
 }
+
+/** Returns the last table that was recorded for a director by a time. */
+export function findTableAt(recording: Recording, director: string, timeUs: number): ServiceTable | undefined {
+  return recording.entries('table').findLast((entry) => entry.node === director && entry.timeUs <= timeUs)?.table;
+}
+
+/** Returns the real servers that had a weight on all of these directors at a time. */
+export function listServersInService(
+  recording: Recording,
+  service: VirtualService,
+  directors: readonly string[],
+  timeUs: number,
+): readonly RealServer[] {
+  const tables = directors.map((director) => findTableAt(recording, director, timeUs));
+  const getWeight = (server: RealServer, table: ServiceTable | undefined) =>
+    table ? Number(findServerWeight(table, service, server)) : server.weight;
+  return service.realServers.filter((server) => tables.every((table) => getWeight(server, table) > 0));
+}

@@ -11,13 +11,15 @@ import {
   getRequestPorts,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { RealServer, Service, VirtualService } from '../../core/model/service.ts';
+import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
+import type { IcmpPacket, Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import { getServerNameByPort, type RequestBatch, type RequestResult } from './requests.ts';
+import { listServersInService } from './tables.ts';
 
 /** One or more request batches and the packets captured during them. */
 export interface Traffic {
@@ -26,6 +28,8 @@ export interface Traffic {
   readonly batches: readonly [RequestBatch, ...RequestBatch[]];
   readonly packets: readonly Packet[];
   readonly directors: readonly LabNode[];
+  /** The real servers that these directors could schedule when the first batch began. */
+  readonly servers: readonly RealServer[];
   readonly client: LabNode;
   /** The addresses from which the client sent requests. */
   readonly sources: readonly string[];
@@ -54,6 +58,7 @@ export function readTraffic(recording: Recording, service: VirtualService, batch
     batches: [first, ...others],
     packets: batches.flatMap((batch) => readBatchPackets(recording, batch)),
     directors: first.directors.map((name) => getNode(recording.lab, name)),
+    servers: listServersInService(recording, service, first.directors, first.startUs),
     client: getNode(recording.lab, first.client),
     sources: [...new Set(requests.map((r) => r.source))].filter((s) => s !== ''),
   };
@@ -115,8 +120,11 @@ export function getConnectionKey(p: TransportPacket): string {
   return source < destination ? `${source} ${destination}` : `${destination} ${source}`;
 }
 
-function getServicePorts(service: VirtualService): readonly number[] {
-  return [...getRequestPorts(service), ...service.realServers.flatMap((r) => getRealServerPorts(service, r))];
+function getServicePorts(service: Service): readonly number[] {
+  const serverPorts = isVirtualService(service)
+    ? service.realServers.flatMap((r) => getRealServerPorts(service, r))
+    : [];
+  return [...getRequestPorts(service), ...serverPorts];
 }
 
 export function getRealServerNodes(lab: Lab, service: VirtualService): readonly LabNode[] {
@@ -150,7 +158,12 @@ export function getVirtualSourceAddresses(lab: Lab): readonly string[] {
  * proxy.
  */
 export function getCorrelationKey(p: TransportPacket): string {
-  return p.kind === 'tcp' ? String(p.seq) : p.payload.toString('base64');
+  return p.kind === 'tcp' ? String(p.seq) : getPayloadKey(p.payload);
+}
+
+/** A receipt has only the start of a full-size datagram. */
+function getPayloadKey(payload: Buffer): string {
+  return payload.toString('base64', 0, 256);
 }
 
 /**
@@ -183,16 +196,16 @@ function findServerByMac(lab: Lab, service: VirtualService, p: Packet, mac: stri
 }
 
 /** Returns whether a packet uses the service's protocol and either opens a connection or is a datagram. */
-export function startsFlow(service: VirtualService, p: Packet): p is TransportPacket {
+export function startsFlow(service: Service, p: Packet): p is TransportPacket {
   return p.kind === service.protocol && (p.kind === 'udp' || opensConnection(p));
 }
 
 /** Returns whether a packet opens a connection to a service, or is a datagram to it. */
-export function isServiceRequest(service: VirtualService, p: Packet): p is TransportPacket {
+export function isServiceRequest(service: Service, p: Packet): p is TransportPacket {
   return (
     startsFlow(service, p) &&
     getServicePorts(service).includes(p.dstPort) &&
-    [service.vip, ...service.realServers.map((r) => r.address)].includes(p.dst)
+    [service.vip, ...getRealServers(service).map((r) => r.address)].includes(p.dst)
   );
 }
 
@@ -268,7 +281,7 @@ export function findClientReplies(
 }
 
 /** For example, `10.0.0.100:80 and 10.0.0.100:8080`. */
-export function describeServiceEndpoints(service: VirtualService): string {
+export function describeServiceEndpoints(service: Service): string {
   return getRequestPorts(service)
     .map((port) => formatEndpoint(service.vip, port))
     .join(' and ');
@@ -287,9 +300,9 @@ function findReceivedDatagrams(
   service: VirtualService,
   packets: readonly Packet[],
 ): ReadonlyMap<string, Packet> {
-  if (service.usesCustomContainers)
+  if (service.hasCustomServers)
     return new Map(findServerArrivals(lab, service, packets).map((p) => [getCorrelationKey(p), p]));
-  return new Map(packets.flatMap((p) => (p.kind === 'receipt' ? [[p.payload.toString('base64'), p] as const] : [])));
+  return new Map(packets.flatMap((p) => (p.kind === 'receipt' ? [[getPayloadKey(p.payload), p] as const] : [])));
 }
 
 /**
@@ -298,9 +311,10 @@ function findReceivedDatagrams(
  */
 export function readRequests(
   recording: Recording,
-  service: VirtualService,
+  service: Service,
   batch: Pick<RequestBatch, 'client' | 'startUs' | 'requests'>,
 ): readonly RequestResult[] {
+  if (!isVirtualService(service)) return batch.requests;
   const { lab } = recording;
   const { oneWay, identifiesServer } = getServiceApp(service);
   const packets = recording.packets(batch);
@@ -314,7 +328,7 @@ export function readRequests(
     const [packet] = i < 0 ? [] : sent.splice(i, 1);
     const source = request.source || (packet?.src ?? '');
     const arrival = packet && arrivalsByKey.get(getCorrelationKey(packet));
-    if (oneWay && !(arrival && received.has(getCorrelationKey(arrival)))) return { ...request, status: 0 };
+    if (oneWay && !(arrival && received.has(getCorrelationKey(arrival)))) return { ...request, ok: false, status: 0 };
     if (!arrival) return { ...request, source };
     const node = findServerByMac(lab, service, arrival, arrival.dstMac)?.name ?? '';
     return {
@@ -329,4 +343,11 @@ export function readRequests(
 
 export function isOnSegment(node: LabNode, segment: string): boolean {
   return node.interfaces.some((i) => i.segment === segment);
+}
+
+/** ICMP "fragmentation needed" (RFC 1191) or ICMPv6 "packet too big" (RFC 8201). */
+export type TooBigPacket = IcmpPacket & { readonly mtu: number };
+
+export function isTooBig(p: Packet): p is TooBigPacket {
+  return p.kind === 'icmp' && p.mtu !== undefined;
 }

@@ -1,7 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode, getNodeMacs } from '../../core/model/lookup.ts';
+import { getAnyService, getNode, getNodeMacs } from '../../core/model/lookup.ts';
 import type { Packet, SctpPacket, TcpPacket } from '../../core/net/packet.ts';
-import { getBatchService, type RequestBatch, type RequestResult } from './requests.ts';
+import type { RequestBatch, RequestResult } from './requests.ts';
 
 /** A request and its packets on the client's link. */
 interface TransferOf<P extends TcpPacket | SctpPacket> {
@@ -24,7 +24,7 @@ export function findTransfers(lab: Lab, batch: RequestBatch, packets: readonly P
     sent: all.filter((p) => p.srcPort === request.port && macs.includes(p.srcMac)),
     received: all.filter((p) => p.dstPort === request.port && macs.includes(p.dstMac)),
   });
-  if (getBatchService(lab, batch).protocol === 'sctp') {
+  if (getAnyService(lab, batch.service).protocol === 'sctp') {
     const sctp = recent.filter((p) => p.kind === 'sctp');
     return batch.requests.map((request) => ({ protocol: 'sctp', ...split(request, sctp) }));
   }

@@ -1,3 +1,4 @@
+import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getAddressFamily,
@@ -11,7 +12,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { macToLinkLocal } from '../../core/net/cidr.ts';
 import type { Packet, VrrpPacket } from '../../core/net/packet.ts';
-import type { Recording } from '../recording/recording.ts';
+import type { Recording, TimeRange } from '../recording/recording.ts';
 
 /**
  * Returns whether a packet is an advert for an instance, including priority 0. Compares the family because IPv4 and
@@ -81,4 +82,81 @@ export function findLatestAdverts(vrrp: VrrpInstance, packets: readonly Packet[]
 /** Returns an instance's adverts since `startUs`, including resignations. */
 export function readAdverts(recording: Recording, vrrp: VrrpInstance, startUs: number): readonly VrrpPacket[] {
   return recording.packets({ startUs }, 'control').filter((p) => isAdvertForInstance(vrrp, p));
+}
+
+/** Returns the adverts that any of these directors sent for an instance, including resignations. */
+export function findAdverts(recording: Recording, vrrp: VrrpInstance, nodes: readonly LabNode[], startUs = 0) {
+  return readAdverts(recording, vrrp, startUs).filter((p) => nodes.some((node) => isAdvertSentBy(node, p)));
+}
+
+/** The bridge drops frames after capturing them, so this fault leaves adverts in the capture that nobody received. */
+export function isMuting({ kind }: Fault): boolean {
+  return kind === 'mute';
+}
+
+/** A period in which a director sent adverts, in microseconds. */
+export interface MasterInterval extends TimeRange {
+  readonly node: string;
+}
+
+/** Returns the intervals in which each director was master, sorted by start time. */
+export function findMasterIntervals(
+  lab: Lab,
+  vrrp: VrrpInstance,
+  packets: readonly Packet[],
+): readonly MasterInterval[] {
+  const intervals: { node: string; startUs: number; endUs: number }[] = [];
+  for (const p of packets) {
+    if (!isAdvertForInstance(vrrp, p) || p.priority === 0) continue;
+    const node = vrrp.members.find((m) => isAdvertSentBy(getNode(lab, m.node), p))?.node;
+    const current = intervals.findLast((interval) => interval.node === node);
+    // A gap of more than 2.5 advert intervals starts a new master interval.
+    if (current && p.timeUs - current.endUs <= vrrp.advertIntervalMs * 2500) current.endUs = p.timeUs;
+    else if (node) intervals.push({ node, startUs: p.timeUs, endUs: p.timeUs });
+  }
+  return intervals;
+}
+
+/** Returns for how many milliseconds more than one director sent adverts. */
+export function splitBrainDurationMs(intervals: readonly MasterInterval[]): number {
+  let overlapUs = 0;
+  for (const [i, a] of intervals.entries())
+    for (const b of intervals.slice(i + 1))
+      overlapUs += Math.max(0, Math.min(a.endUs, b.endUs) - Math.max(a.startUs, b.startUs));
+  return overlapUs / 1000;
+}
+
+/** Returns a node's gratuitous ARPs and unsolicited neighbour advertisements for an instance's addresses. */
+export function findAddressAnnouncements(vrrp: VrrpInstance, node: LabNode, packets: readonly Packet[]) {
+  // Instances on different segments can use the same link-local address.
+  const isInstanceAddress = (target: string, segment: string) =>
+    vrrp.addresses.some((a) => a.address === target) && (segment === vrrp.segment || !target.startsWith('fe80:'));
+  return packets
+    .filter((p) => p.kind === 'arp' || p.kind === 'neighbour')
+    .filter((p) =>
+      p.kind === 'arp' ? p.sender === p.target : p.op === 'advertisement' && p.dstMac.startsWith('33:33'),
+    )
+    .filter((p) => isInstanceAddress(p.target, p.segment) && isFrameFromMember(vrrp, node, p, packets))
+    .map((p) => ({ ...p, address: p.target }));
+}
+
+/**
+ * Returns whether the yielding director announced an address after the preferred one did, with no correction within an
+ * advert interval. Clients use the last announcement they receive.
+ */
+export function hasAnnouncementRace(
+  vrrp: VrrpInstance,
+  yielding: LabNode,
+  preferred: LabNode,
+  packets: readonly Packet[],
+): boolean {
+  const announced = findAddressAnnouncements(vrrp, preferred, packets);
+  return findAddressAnnouncements(vrrp, yielding, packets).some((stale) => {
+    const sameAddress = announced.filter((a) => a.address === stale.address);
+    const correction = sameAddress.find((a) => a.timeUs > stale.timeUs);
+    return (
+      sameAddress.some((a) => a.timeUs < stale.timeUs) &&
+      !(correction && correction.timeUs - stale.timeUs <= vrrp.advertIntervalMs * 1000)
+    );
+  });
 }

@@ -6,7 +6,9 @@ import type { Recording } from '../recording/recording.ts';
 
 /** What the recording shows about one check. */
 export interface Evaluation
-  extends Partial<Pick<CheckResult, 'value' | 'reproduce' | 'evidence' | 'metrics' | 'series' | 'frames' | 'stalled'>> {
+  extends Partial<
+    Pick<CheckResult, 'value' | 'reproduce' | 'evidence' | 'metrics' | 'series' | 'frames' | 'stalled' | 'untested'>
+  > {
   /** The verdict if the recording ended here. `passed` needs positive evidence that covers the whole time window. */
   readonly verdict: 'passed' | 'failed' | 'inconclusive' | 'measured';
   readonly actual: string;
@@ -47,6 +49,10 @@ export interface Stage {
   readonly waitingFor?: string;
   /** If one of these failed, the actions do not run and the checks are blocked. */
   readonly requires?: readonly Prerequisite[];
+  /** Set if the checks count packets, connections or turns of a scheduler, which the probes would disturb. */
+  readonly pausesProbes?: boolean;
+  /** Set if a step that is repeated needs the stage only once. */
+  readonly isFirstRunOnly?: boolean;
   readonly actions?: readonly Action[];
   readonly checks?: readonly Check[];
 }
@@ -61,4 +67,9 @@ export function withPrerequisites<T extends Stage | Check>(
   items: readonly T[],
 ): T[] {
   return items.map((item) => ({ ...item, requires: [...required, ...(item.requires ?? [])] }));
+}
+
+/** Pauses the probes during these stages. */
+export function withProbesPaused(stages: readonly Stage[]): readonly Stage[] {
+  return stages.map((stage) => ({ ...stage, pausesProbes: true }));
 }

@@ -1,6 +1,11 @@
+import type { Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
+import type { TimingFailure } from '../analysis/stalls.ts';
+import { getProbedNodes } from '../analysis/stalls.ts';
+import { minFailureDetectionMs, SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
 import { HEARTBEAT_TICK_MS } from '../recording/entries.ts';
+import type { ProbeSample } from '../recording/probe-sample.ts';
+import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS } from '../recording/probe-sample.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import { type Evaluation, passIf } from './check.ts';
 
@@ -88,4 +93,23 @@ export function evaluateTimer(
   return timing
     ? { ...timed, verdict, timing, actual: `${actual}: it should have waited ${formatMs(minDelay.ms)}` }
     : timed;
+}
+
+/** Returns the delay that it takes to lose these requests: their timeout, or a failover that nobody asked for. */
+export function getLossTiming(
+  recording: Recording,
+  service: Service,
+  client: string,
+  lost: readonly ProbeSample[],
+): TimingFailure | undefined {
+  const [first, last] = [lost[0], lost.at(-1)];
+  if (!first || !last) return undefined;
+  const nodes = getProbedNodes(recording, service, client);
+  const period = { startUs: first.at, endUs: last.end, nodes };
+  // The requests that start during a stall wait for its end, so they fail only if that is a timeout away.
+  const delayMs = (last.at - first.at) / 1000 + PROBE_TIMEOUT_MS - PROBE_INTERVAL_MS;
+  if (lost.every((s) => s.why === 'timeout')) return { ...period, delayMs };
+  const detectionMs = minFailureDetectionMs(recording.lab, service);
+  if (!Number.isFinite(detectionMs)) return undefined;
+  return { ...period, startUs: first.at - 1000 * detectionMs, delayMs: detectionMs, needsSingleStall: true };
 }

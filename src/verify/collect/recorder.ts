@@ -3,9 +3,10 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
 import { Notifier } from '../../core/util/notifier.ts';
 import { pollUntil } from '../../core/util/poll.ts';
+import type { SpawnOptions } from '../../deploy/executor.ts';
 import { LabExecutor, type LabExecutorOptions } from '../../deploy/executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
-import type { Engine } from '../../runtime/engine/engine.ts';
+import type { Engine, ExecStream } from '../../runtime/engine/engine.ts';
 import { EngineError } from '../../runtime/engine/engine-error.ts';
 import { forEachLine } from '../../runtime/engine/line-reader.ts';
 import type { PacketCapture } from '../../runtime/fabric/capture.ts';
@@ -36,7 +37,7 @@ export class Recorder extends LabExecutor {
   readonly #log = new EntryLog();
   readonly #stage = { startUs: 0, timeUs: 0 };
   readonly #collectors = new Map<string, AbortController>();
-  readonly #outputs = new Map<string, Readable>();
+  readonly #streams = new Map<string, ExecStream>();
   #entryCount = 0;
 
   /** @param running Its lab has the scenario to run. */
@@ -108,10 +109,21 @@ export class Recorder extends LabExecutor {
     });
   }
 
-  /** Streams a program's output from a node, unless that collector is running. Its start and end are recorded. */
-  startCollector(name: string, node: string, command: readonly string[], onLine: (line: string) => void) {
+  /**
+   * Streams a program's output from a node, unless that collector is running. Its start and end are recorded. A program
+   * that `readsInput` must exit by itself when its stdin ends.
+   */
+  startCollector(
+    name: string,
+    node: string,
+    command: readonly string[],
+    onLine: (line: string) => void,
+    options: SpawnOptions = {},
+  ) {
     return this.openCollector(name, node, async (ended, onExit) => {
-      const { stdin, stdout, stderr } = await this.spawn(node, command);
+      const stream = await this.spawn(node, command, options);
+      const { stdin, stdout, stderr } = stream;
+      stdin.on('error', onExit);
       this.recordCollector(name, node, 'started');
       ended.addEventListener('abort', () => stdin.end());
       let bytes = 0;
@@ -121,8 +133,14 @@ export class Recorder extends LabExecutor {
         else onLine(line);
       });
       stderr.resume();
-      this.#outputs.set(`${name} ${node}`, stdout);
+      this.#streams.set(`${name} ${node}`, stream);
     });
+  }
+
+  /** Writes to the stdin of a collector, if it is running. */
+  writeToCollector(name: string, node: string, text: string): void {
+    if (this.#collectors.get(`${name} ${node}`)?.signal.aborted === false)
+      this.#streams.get(`${name} ${node}`)?.stdin.write(text);
   }
 
   /** Calls `onLine` for each line of a collector's output, and lets `waitForCollector` see the effects. */
@@ -136,7 +154,7 @@ export class Recorder extends LabExecutor {
     const controller = this.#collectors.get(`${name} ${node}`);
     if (controller?.signal.aborted === false) this.recordCollector(name, node, 'stopped');
     controller?.abort();
-    const output = this.#outputs.get(`${name} ${node}`);
+    const output = this.#streams.get(`${name} ${node}`)?.stdout;
     if (output) await this.waitForCollector(() => output.closed).catch(() => undefined);
   }
 

@@ -9,6 +9,7 @@ import type { Recording } from '../recording/recording.ts';
 import { createHeartbeatCollector } from './heartbeat.ts';
 import { createLogCollector } from './logs.ts';
 import { createMonitors } from './monitors.ts';
+import { Probes } from './probes.ts';
 import { Recorder, type RecorderOptions } from './recorder.ts';
 
 /** Above this number of services, reading the whole table for each one would dominate the run time. */
@@ -24,6 +25,7 @@ interface TestbedOptions extends RecorderOptions {
 export class Testbed extends Recorder {
   readonly emit: EventSink;
   readonly bootTimeoutMs: number;
+  readonly probes = new Probes(this);
   readonly #logs = this.lab.nodes.map(({ name }) => createLogCollector(this, name));
   readonly #heartbeats = this.lab.nodes.map(({ name }) => createHeartbeatCollector(this, name));
   readonly #monitors = createMonitors(this);
@@ -81,7 +83,7 @@ export class Testbed extends Recorder {
 
   /** Stops the collectors that run inside a node that is about to be killed, paused or starved on purpose. */
   unwatchNode(node: string): void {
-    for (const name of ['heartbeat', 'table', 'route']) void this.stopCollector(name, node);
+    for (const name of ['heartbeat', 'table', 'route', 'probe']) void this.stopCollector(name, node);
   }
 
   /** Waits until every stall and all jitter up to the last `sync` is in the recording. */

@@ -43,6 +43,13 @@ export const USUAL_FIXES = {
   'vrrp-sync': 'Put the instances in one vrrp_sync_group, so that the VIP and the gateway fail over together.',
   'vrrp-log': 'Correct the setting or tracked item that keepalived reports.',
   'connection-sync': 'Run lvs_sync_daemon on every director.',
+  'early-failback':
+    'Set preempt to false, or expect the failback to break connections. The sync daemon sends a connection again only after 50 of its packets, and an idle one never.',
+  'idle-timeout': 'Raise the timeout, or have clients or servers send TCP keepalives more often than that.',
+  'reply-source':
+    'Bind the socket to the VIP, or have the server reply from the address that a request was sent to (IP_PKTINFO).',
+  unannounced:
+    'Send a gratuitous ARP or an unsolicited neighbour advertisement after adding the address, as `arping -U` does.',
   configuration: 'Correct or remove these statements. They have no effect, or not the intended one.',
   'script-mode': 'Make the script executable with `chmod +x`.',
   hook: 'Add the script to keepalived.conf.',

@@ -13,7 +13,7 @@ import { traceFailedRequest } from './trace-request.ts';
 
 /** The checks that fail when a request gets no response. */
 const REQUEST_CHECKS =
-  /^service\.(?!integrity|affinity)|\.(responds|outage|impact|clients|requests|replies|retransmissions|spread)$|^snat\.|^cut\.restored/;
+  /^service\.(?!integrity|affinity|idle)|\.(responds|outage|impact|clients|requests|replies|retransmissions|spread)$|^snat\./;
 
 /**
  * Names the causes of a run's failures: one for the first step that failed, and one for each later step that failed

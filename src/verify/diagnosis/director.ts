@@ -21,7 +21,7 @@ import { isListening } from './node-settings.ts';
 /** Explains why a service or its real servers are not in a director's table. Returns nothing if they all are. */
 export function explainTable(incident: Incident, directors = incident.directors): readonly Suspect[] {
   const { recording, service } = incident;
-  if (!service || service.unbalanced) return [];
+  if (!service) return [];
   return directors.flatMap((node): readonly Suspect[] => {
     const configured = incident.findSuspects([node], 'service', 'program');
     const table = recording.entries('table').findLast((entry) => entry.node === node)?.table;

@@ -1,9 +1,19 @@
-import { describeMacOwner, findRoutingDomain, getRoutingDomains } from '../../core/model/lookup.ts';
+import {
+  describeMacOwner,
+  findRoutingDomain,
+  getAnyService,
+  getNode,
+  getRoutingDomains,
+} from '../../core/model/lookup.ts';
 import type { HostAddress } from '../../core/model/node.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
+import { getEffectiveTimeouts } from '../../nodes/drivers/timeouts.ts';
 import { predictFailovers } from '../../nodes/faults/failovers.ts';
-import { getOutageBudget } from '../prediction/service-budget.ts';
+import { getDestinationEndpoint, getSourceEndpoint, isServiceRequest } from '../analysis/traffic.ts';
+import { getOutageBudget } from '../prediction/damage.ts';
+import { listPhases } from '../prediction/phases.ts';
 import type { Cause, Suspect, Symptom } from './causes.ts';
 import {
   explainElection,
@@ -14,7 +24,7 @@ import {
 } from './director.ts';
 import type { Incident } from './incident.ts';
 import { findAddressDevices } from './node-settings.ts';
-import { explainMissingVip } from './trace-request.ts';
+import { explainMissingMark, explainMissingVip } from './trace-request.ts';
 
 /** Lists the settings that could have caused a failed check. `mentionedNodes` are the nodes that the check names. */
 type Explainer = (incident: Incident, mentionedNodes: readonly string[]) => readonly Suspect[];
@@ -36,9 +46,12 @@ const explainTables: Explainer = (incident) => {
 
 /** What can make each check fail, apart from a lost request. Every row whose pattern matches the ID applies, in order. */
 const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
+  [/^service\.|\.(outage|impact)$/, explainWrongResponder, explainHaproxyBackend],
+  [/^(service\.idle|run)$/, explainIdleTimeout],
+  [/^cluster\./, explainTables, explainTableChange, explainElection],
   [/^vrrp\.(id|adverts)/, onDirectors('vrrp-advert')],
   [/^(failover|expect)\.master/, explainMissingResignation],
-  [/^vrrp\.|\.(master|garp|nopreempt)$/, explainElection],
+  [/^vrrp\.|\.(master|garp)$/, explainElection],
   [/^vip\.arp|^arp\./, explainArpReplies],
   [/\.lip$/, onDirectors('address', 'dpvs-network', 'link'), onAnyNode('duplicate-address')],
   [
@@ -67,7 +80,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
       incident.service ? incident.findBadRoutes(mentionedNodes, incident.service.vip) : [],
   ],
   [/^expect\.output/, explainWeights],
-  [/^(cut|fault)\.unreachable/, explainMissingOutage],
+  [/^fault\.unreachable/, explainMissingOutage],
   [/\.localnode$/, explainSecondBalancing],
   [/^tun\.mtu/, onDirectors('path-mtu')],
   [
@@ -82,7 +95,6 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^(fault|failover)\.outage/, explainSlowTimers],
   [/\.(outage|impact|sticky)$/, explainBrokenConnections],
   [/\.table$/, explainTableChange],
-  [/^cut\./, onDirectors('link'), explainTables],
   [
     /^nodes\.config/,
     (incident, mentionedNodes) =>
@@ -113,8 +125,9 @@ export function explainFailedCheck(incident: Incident): Symptom {
 
 /** Explains a failed request to a VIP by a backend of HAProxy that has lost all its servers (messages of HAProxy 3.0). */
 function explainHaproxyBackend(incident: Incident): readonly Suspect[] {
-  const { lab, step } = incident;
+  const { lab, step, target, service } = incident;
   const words = step?.kind === 'check' && step.expect.kind === 'run' ? step.expect.run.command.split(/[^\w.:]+/) : [];
+  if (target && !service) words.push(target.vip);
   const isRequested = ({ address }: HostAddress) => words.some((w) => w === address || w.startsWith(`${address}:`));
   const members = lab.vrrp.flatMap((vrrp) => (vrrp.addresses.some(isRequested) ? vrrp.members : []));
   return members.flatMap(({ node }): Suspect[] => {
@@ -194,23 +207,18 @@ function explainMisroutedReply(incident: Incident): readonly Suspect[] {
   return incident.findBadRoutes([describeMacOwner(incident.lab, reply.srcMac)], reply.dst, () => true);
 }
 
-function explainMissingOutage({ step }: Incident): readonly Suspect[] {
-  if (step?.kind === 'fault') {
-    const text = `${step.fault.text} does not keep ${step.service} down, but the step has "outage: until-healed"`;
-    return [{ cause: 'expectation', node: step.fault.node, text }];
-  }
-  if (step?.kind !== 'cut') return [];
-  const text = `${step.service} does not depend on ${step.links.join(' or ')}, but the step has "expect: unreachable"`;
-  return [{ cause: 'expectation', node: step.node, text }];
+function explainMissingOutage({ fault, target }: Incident): readonly Suspect[] {
+  const text = `${fault?.text} does not keep ${target?.name} down, but the step expects that`;
+  return fault ? [{ cause: 'expectation', node: fault.node, text }] : [];
 }
 
 /** Explains an outage that is over the step's limit, but no longer than the lab file's timers allow. */
-function explainSlowTimers({ lab, step, service, directors, failure }: Incident): readonly Suspect[] {
-  const outageMs = failure.metrics?.['outageMs'];
-  if (step?.kind !== 'fault' || typeof step.outage !== 'number' || !service || outageMs === undefined) return [];
-  const budget = getOutageBudget(lab, service, step.fault, predictFailovers(lab, step.fault));
-  if (!budget || outageMs <= step.outage || outageMs > budget.ms + (failure.metrics?.['errorMs'] ?? 0)) return [];
-  const text = `the timers allow an outage of ${formatMs(budget.ms)} (${budget.description}), but the step's limit is ${formatMs(step.outage)}`;
+function explainSlowTimers({ lab, step, fault, target, directors, failure }: Incident): readonly Suspect[] {
+  const { outageMs = 0, budgetMs = Infinity, errorMs = 0 } = failure.metrics ?? {};
+  const phase = step?.kind === 'fault' ? listPhases(lab, step).find((p) => p.fault === fault) : undefined;
+  const budget = phase && target && getOutageBudget(phase, getAnyService(phase.lab, target.name));
+  if (!budget || budget.ms === budgetMs || outageMs <= budgetMs || outageMs > budget.ms + errorMs) return [];
+  const text = `the timers allow an outage of ${formatMs(budget.ms)} (${budget.description}), but the step's limit is ${formatMs(budgetMs)}`;
   return directors.map((node) => ({ cause: 'timers', node, text }));
 }
 
@@ -256,26 +264,71 @@ function explainArpReplies(incident: Incident, mentionedNodes: readonly string[]
 
 /** Explains why established connections, or the assignment of clients to real servers, did not survive a fault. */
 function explainBrokenConnections(incident: Incident): readonly Suspect[] {
-  const { lab, step, service, directors, instances, recording, failure } = incident;
+  const { lab, step, service, directors, instances, failure } = incident;
   if (step?.kind !== 'fault' || !service) return [];
-  // A `held` sample is a request on a connection that the probe keeps open.
-  const hasBroken = recording
-    .entries('sample')
-    .some(({ sample }) => sample.kind === 'held' && !sample.ok && sample.end > recording.stepStartUs);
-  if (
-    !failure.id.endsWith('.sticky') &&
-    !(step.flow === 'survives' && (hasBroken || failure.actual.includes('no response')))
-  )
-    return [];
-  const { node, text } = step.fault;
+  // Only a service that has recovered has the duration of an outage.
+  const {
+    flowsBroken = 0,
+    outageMs = step.outage === 'partial' ? 0 : Infinity,
+    budgetMs = 0,
+    toleranceMs = 0,
+  } = failure.metrics ?? {};
+  const isOnlyFailure = flowsBroken > 0 && outageMs <= budgetMs + toleranceMs;
+  if (!failure.id.endsWith('.sticky') && !(step.flow === 'survives' && isOnlyFailure)) return [];
+  const { node, text } = incident.fault ?? step.faults[0];
   if (!directors.includes(node))
     return [{ cause: 'expectation', node, text: `${text} ends its connections, but the step has "flow: survives"` }];
   if (findRoutingDomain(lab, service.name)) return incident.findSuspects(directors, 'sloppy-tcp', 'scheduling');
-  const unsynced = lab.vrrp.some(({ syncDaemon }) => syncDaemon) || instances.length === 0 ? [] : directors;
+  const hasSync = lab.vrrp.some(({ syncDaemon }) => syncDaemon);
+  const early = 'the director takes the VIP back before it has learned the older connections from the sync daemon';
   return [
     ...incident.findSuspects(directors, 'connection-sync', 'scheduling'),
-    ...unsynced.map(
+    ...(hasSync || instances.length === 0 ? [] : directors).map(
       (node): Suspect => ({ cause: 'connection-sync', node, text: 'the lab file sets up no lvs_sync_daemon' }),
     ),
+    ...(hasSync && failure.id === 'return.outage' ? [{ cause: 'early-failback', node, text: early } as const] : []),
   ];
+}
+
+/** Finds a connection that a director reset after it had been idle for longer than the timeout of its entry. */
+function explainIdleTimeout({ lab, recording, directors }: Incident): readonly Suspect[] {
+  const segments = recording.packets({ startUs: recording.stepStartUs }).filter((p) => p.kind === 'tcp');
+  return lab.services.flatMap((service) =>
+    directors.flatMap((node): Suspect[] => {
+      const timeoutMs =
+        service.establishedTimeoutMs ?? 1000 * getEffectiveTimeouts(lab, getDriver(getNode(lab, node))).tcp;
+      const lastUs = new Map<string, number>();
+      const hasExpired = segments.some((p) => {
+        const previousUs = p.dst === service.vip && !p.syn ? lastUs.get(getSourceEndpoint(p)) : undefined;
+        if (p.dst === service.vip) lastUs.set(getSourceEndpoint(p), p.timeUs);
+        return previousUs !== undefined && p.timeUs - previousUs > 1000 * timeoutMs;
+      });
+      return hasExpired
+        ? [
+            {
+              cause: 'idle-timeout',
+              node,
+              text: `IPVS forgets a connection that is idle for ${formatMs(timeoutMs)} (timeouts.tcp)`,
+            },
+          ]
+        : [];
+    }),
+  );
+}
+
+/** Explains a response that came from a director instead of the servers, or that a director sent from another address. */
+function explainWrongResponder(incident: Incident): readonly Suspect[] {
+  const { lab, recording, target, service, failure, directors } = incident;
+  if (!target) return [];
+  const responder = directors.find((name) => failure.actual.includes(`from ${name}, which`));
+  if (responder && service?.entry?.kind === 'mark') return explainMissingMark(incident, responder, service.entry.mark);
+  const packets = recording.packets({ startUs: recording.stepStartUs }).filter((p) => p.kind === 'udp');
+  const clients = new Set(packets.filter((p) => isServiceRequest(target, p)).map(getSourceEndpoint));
+  const stray =
+    !service &&
+    packets.findLast(
+      (p) => p.srcPort === target.port && p.src !== target.vip && clients.has(getDestinationEndpoint(p)),
+    );
+  const text = stray && `the server on port ${target.port} replies from ${stray.src} instead of VIP ${target.vip}`;
+  return text ? [{ cause: 'reply-source', node: describeMacOwner(lab, stray.srcMac), text }] : [];
 }

@@ -7,9 +7,12 @@ import {
   getNode,
   getRoutingDomains,
   getServiceVrrpInstances,
+  listServices,
 } from '../../core/model/lookup.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import type { Service, VirtualService } from '../../core/model/service.ts';
+import { isVirtualService } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
+import { isSelected } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { createStopFault } from '../../nodes/faults/targets.ts';
 import { getNetworkStack } from '../../nodes/provision/files.ts';
@@ -18,19 +21,6 @@ import type { Cause, Suspect } from './causes.ts';
 import { findMatchingRoutes, listNodeSuspects, type NodeSnapshot, type OfflineSnapshot } from './node-settings.ts';
 
 export const SNAPSHOT_ACTION_NAME = 'snapshot nodes';
-
-function findCurrentStep(recording: Recording): Step | undefined {
-  return recording.lab.scenario[recording.entries('step').at(-1)?.step ?? -1];
-}
-
-/** Returns the fault of the current step, if it has been injected and not yet healed. */
-export function findActiveFault(recording: Recording): Fault | undefined {
-  const step = findCurrentStep(recording);
-  const change = recording.entries('fault').at(-1);
-  if (!change || change.healed || change.timeUs < recording.stepStartUs) return undefined;
-  if (step?.kind === 'health') return { kind: 'stop', node: step.stop, text: `stop:${step.stop}`, segments: [] };
-  return step?.kind === 'fault' ? step.fault : undefined;
-}
 
 /**
  * Returns the programs that a step expects to be down, because an earlier command left them stopped. An SNAT step
@@ -61,7 +51,10 @@ export class Incident {
   readonly recording: Recording;
   readonly failure: CheckResult;
   readonly step: Step | undefined;
+  /** The latest of the active faults. */
   readonly fault: Fault | undefined;
+  /** The service that failed, and the same as `service` if it is a virtual one. */
+  readonly target: Service | undefined;
   readonly service: VirtualService | undefined;
   readonly instances: readonly VrrpInstance[];
   readonly directors: readonly string[];
@@ -71,12 +64,12 @@ export class Incident {
 
   constructor(recording: Recording, failure: CheckResult, snapshots: readonly (NodeSnapshot | OfflineSnapshot)[]) {
     const { lab } = recording;
-    const step = findCurrentStep(recording);
+    const step = recording.step;
     this.lab = lab;
     this.recording = recording;
     this.failure = failure;
     this.step = step;
-    this.fault = findActiveFault(recording);
+    this.fault = recording.faultsAt().at(-1);
     this.#stoppedPrograms = findStoppedPrograms(lab, step);
     this.directors = getDirectors(lab).map((director) => director.name);
     this.snapshots = new Map(snapshots.filter((s) => 'output' in s).map((snapshot) => [snapshot.node, snapshot]));
@@ -84,20 +77,23 @@ export class Incident {
     const target = step?.kind === 'check' ? step.expect : step;
     // A check of several services starts its message with the one that failed.
     const names = [
-      failure.subject,
-      ...(failure.subject === lab.name ? failure.actual.split(':', 1) : []),
+      ...failure.subject.split(', ', 1),
+      ...(failure.subject === lab.lab
+        ? [failure.actual.split(': ', 1), / in (\S+) from /.exec(failure.actual)?.[1] ?? []].flat()
+        : []),
       target && 'service' in target ? target.service : '',
     ];
-    const [declared] = names.flatMap((name) => lab.services.filter((service) => service.name === name));
-    const service = declared ?? (step && 'addressService' in step ? step.addressService : undefined);
+    const selected = step?.kind === 'fault' ? listServices(lab).filter((s) => isSelected(step, s)) : [];
+    const [service] = [...names.flatMap((name) => listServices(lab).filter((s) => s.name === name)), ...selected];
     const subjectInstances = lab.vrrp.filter((instance) => instance.name === failure.subject);
     const related = service ? getServiceVrrpInstances(lab, service) : lab.vrrp;
-    this.service = service;
+    this.target = service;
+    this.service = service && isVirtualService(service) ? service : undefined;
     this.instances = subjectInstances.length > 0 ? subjectInstances : related;
 
     const scopes = [
       ...this.instances.map((instance) => instance.name),
-      ...(service ? [service] : lab.services).flatMap((s) => [s.name, s.vip]),
+      ...(service ? [service] : listServices(lab)).flatMap((s) => [s.name, s.vip]),
       `IPv${getAddressFamily(service?.vip ?? lab.snat.find((rule) => rule.name === failure.subject)?.to ?? '')}`,
     ];
     this.#suspects = snapshots
@@ -108,17 +104,16 @@ export class Incident {
 
   /** Returns whether a setting is an expected effect of the step's fault, or of an earlier command. */
   #isIntended({ node, cause, scope, text }: Suspect): boolean {
-    const { step, fault, lab } = this;
+    const { fault, lab } = this;
     if (this.#stoppedPrograms.some((p) => p.node === node && text === `${p.program} is stopped`)) return true;
-    if (step?.kind === 'cut') return node === step.node && text.endsWith(' is down');
     // A director withdraws its route by removing the VIP.
     if (fault && cause === 'address' && scope) return getRoutingDomains(lab).some((d) => d.members.includes(node));
-    return node === fault?.node && FAULT_EFFECTS.includes(cause);
+    return this.recording.faultsAt().some((f) => f.node === node) && FAULT_EFFECTS.includes(cause);
   }
 
   /** Returns whether the scenario has broken something on a node on purpose. */
   isFaulty(node: string): boolean {
-    return [this.fault, ...this.#stoppedPrograms].some((fault) => fault?.node === node);
+    return [...this.recording.faultsAt(), ...this.#stoppedPrograms].some((fault) => fault.node === node);
   }
 
   /** Returns the suspects on some nodes, in the order of `causes`. */

@@ -19,6 +19,7 @@ import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/pa
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { getDeletedVip } from '../../nodes/faults/targets.ts';
+import { findAddressClaims } from '../analysis/directors.ts';
 import { findAdvertSenders } from '../analysis/vrrp-sender.ts';
 import { isUnreachableError } from '../checks/forwarding/network-errors.ts';
 
@@ -50,7 +51,7 @@ const MAX_TRANSIT_US = 100_000;
 
 /** Follows the latest request that got no response, and explains its last hop. */
 export function traceFailedRequest(incident: Incident): Symptom | undefined {
-  const { lab, service, recording, failure, fault, directors } = incident;
+  const { lab, target: service, recording, failure, fault, directors } = incident;
   const rule = lab.snat.find(({ name }) => name === failure.subject);
   const target = service?.vip ?? (rule && findOutsideAddress(lab, rule));
   if (!target) return undefined;
@@ -220,21 +221,22 @@ function explainLostRequest(incident: Incident, hop: RequestHop, balancer: strin
   const { frame, to } = hop;
   const hasFault = incident.isFaulty(to) && !['reload', 'flush', 'delvip'].includes(fault?.kind ?? '');
   const servers = service?.realServers ?? [];
-  if (service && !balancer && directors.includes(to)) {
+  if (incident.target && !balancer && directors.includes(to)) {
     const stale = explainStaleNeighbour(incident, hop);
     if (hasFault || stale.length > 0)
       return [
+        ...explainUnannouncedVip(incident, hop),
         ...explainMissingResignation(incident),
         ...incident.findSuspects([to], 'duplicate-address'),
         ...explainElection(incident),
         ...stale,
       ];
-    const { entry } = service;
+    const entry = service?.entry;
     const tableProblems = explainTable(incident, [to]);
     return [
       ...explainDeletedVip(incident, hop),
       ...incident.findSuspects([to], 'vip-dropped', 'dpvs-network', 'link', 'address', 'duplicate-address'),
-      ...(service.unbalanced ? explainSilentServer(incident, hop) : []),
+      ...(service ? [] : explainSilentServer(incident, hop)),
       ...incident
         .findSuspects([to], 'failure-handling')
         .filter(({ text }) => tableProblems.length > 0 && text.includes('sorry_server')),
@@ -262,7 +264,7 @@ function explainDeletedVip({ fault, snapshots }: Incident, { frame, to }: Reques
   return [{ cause: 'address', node: to, text: `nothing has restored the deleted VIP ${frame.dst}` }];
 }
 
-function explainMissingMark({ snapshots }: Incident, node: string, mark: number): readonly Suspect[] {
+export function explainMissingMark({ snapshots }: Incident, node: string, mark: number): readonly Suspect[] {
   const output = snapshots.get(node)?.output;
   const setsMark = new RegExp(`mark (set )?(${mark}|0x0*${mark.toString(16)})\\b`);
   if (!output || setsMark.test(output.filters + output.iptables + output.nftables)) return [];
@@ -333,4 +335,25 @@ function explainLostReply(incident: Incident, hop: RequestHop, balancer: string 
     ...incident.findSuspects(incident.directors, 'vrrp-address'),
     ...incident.findBadRoutes([from, ...listServerNodes(incident)], frame.dst, () => true),
   ];
+}
+
+/** Finds a director that has a VIP without VRRP, but never told its neighbours. */
+function explainUnannouncedVip(
+  { lab, recording, snapshots, directors }: Incident,
+  { frame, to }: RequestHop,
+): readonly Suspect[] {
+  if (findVrrpInstanceByAddress(lab, frame.dst)) return [];
+  const claims = findAddressClaims(
+    recording.packets({ startUs: recording.entries('fault').at(-1)?.timeUs ?? 0 }, 'control'),
+    [frame.dst],
+  );
+  return directors.flatMap((node): Suspect[] => {
+    const snapshot = snapshots.get(node);
+    const isSilent = node !== to && !claims.some((p) => getNodeMacs(getNode(lab, node)).includes(p.srcMac));
+    const method = getAddressFamily(frame.dst) === 4 ? 'gratuitous ARP' : 'neighbour advertisement';
+    const text = `${frame.dst} was added without a ${method}, so its neighbours still send to ${to}`;
+    return isSilent && snapshot && findAddressDevices(snapshot, frame.dst)[0]
+      ? [{ cause: 'unannounced', node, text }]
+      : [];
+  });
 }

@@ -1,11 +1,18 @@
 // Budgets for the timers of one protocol: VRRP, OSPF, BGP and BFD. service-budget.ts combines them for a service.
+
 import { isBgp, type RoutingDomain } from '../../core/model/bgp.ts';
 import type { Budget } from '../../core/model/check-summary.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import type { HealthCheck } from '../../core/model/health.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { findRoutingDomain, getServiceVrrpInstances, getVrrpMember } from '../../core/model/lookup.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import {
+  findRoutingDomain,
+  findVrrpInstanceByAddress,
+  getServiceVrrpInstances,
+  getVrrpMember,
+} from '../../core/model/lookup.ts';
+import type { Service, VirtualService } from '../../core/model/service.ts';
+import { isVirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import {
   describeMasterDownInterval,
@@ -14,6 +21,7 @@ import {
   skewTimeMs,
 } from '../../core/model/vrrp-timers.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { getPossibleSuccessors, type VrrpFailover, type Withdrawal } from '../../nodes/faults/failovers.ts';
 import { getSilentServerBudget } from '../../nodes/faults/health-budget.ts';
@@ -24,7 +32,8 @@ import { extraWarmupMs, getServerRecoveryBudget, maxRecoveryAfterPartitionMs } f
 /**
  * Returns how long real servers stay down in `alpha` mode until their first health check. Undefined without `alpha`.
  */
-export function getFirstHealthCheckBudget({ alpha, health }: VirtualService): Budget | undefined {
+export function getFirstHealthCheckBudget(service: Service): Budget | undefined {
+  const { alpha, health } = isVirtualService(service) ? service : {};
   if (!alpha || !health) return undefined;
   return createBudget('first health check (alpha)', extraWarmupMs(health) + getServerRecoveryBudget(health).ms);
 }
@@ -141,7 +150,7 @@ function getQuorumRecoveryBudget(health: HealthCheck): Budget {
 /**
  * Returns the shortest silence after which a peer or router declares a director dead. Infinity if nothing monitors it.
  */
-export function minFailureDetectionMs(lab: Lab, service: VirtualService): number {
+export function minFailureDetectionMs(lab: Lab, service: Service): number {
   const domain = findRoutingDomain(lab, service.name);
   return Math.min(
     ...getServiceVrrpInstances(lab, service).flatMap((v) => v.members.map((m) => masterDownIntervalMs(v, m.priority))),
@@ -153,10 +162,7 @@ export function minFailureDetectionMs(lab: Lab, service: VirtualService): number
 
 /** Returns how long a lab's slowest health check, VRRP tracker or routing timer can take to react to a failure. */
 export function maxFailureDetectionMs({ services, vrrp, ospf, bgp = [] }: Lab): number {
-  const electionsMs = vrrp.map((v) => {
-    const scriptsMs = v.track.map((track) => ('script' in track ? track.fall * track.intervalMs : 0));
-    return Math.max(0, ...scriptsMs) + masterDownIntervalMs(v, 1);
-  });
+  const electionsMs = vrrp.map((v) => (v.trackerDelayMs ?? 0) + masterDownIntervalMs(v, 1));
   return Math.max(
     getSlowestBudget(services, getSilentServerBudget)?.ms ?? 0,
     ...electionsMs,
@@ -267,4 +273,31 @@ export function maxElectionMs(vrrp: VrrpInstance): number {
  */
 export function maxStartupElectionMs(vrrp: VrrpInstance): number {
   return 2 * maxElectionMs(vrrp) + vrrp.startupDelayMs + vrrp.preemptDelayMs;
+}
+
+/** Returns how long a tracker can take to move an instance: its own timers, then the backup's master down interval. */
+export function getTrackerBudget(vrrp: VrrpInstance, preempts: boolean): Budget {
+  const elections = vrrp.members.map(({ node, priority }) =>
+    preempts ? getRejoinBudget([vrrp], node, false) : getElectionBudget(vrrp, priority, false),
+  );
+  return addBudgets(createBudget('tracker', vrrp.trackerDelayMs ?? 0), elections.reduce(getLongerBudget));
+}
+
+/** Time allowed for a service to respond once a director has its VIP. */
+const RESPONSE_TIMEOUT_MS = 2000;
+const CUSTOM_RESPONSE_TIMEOUT_MS = 10_000;
+
+/** Returns how long a service may take to respond after its directors have started. */
+export function maxStartupMs(lab: Lab, service: Service): number {
+  const vrrp = findVrrpInstanceByAddress(lab, service.vip);
+  const electionMs = vrrp
+    ? maxElectionMs(vrrp) + vrrp.startupDelayMs + (vrrp.trackerDelayMs ?? 0)
+    : SCHEDULING_MARGIN_MS;
+  const domain = findRoutingDomain(lab, service.name);
+  const announcementMs = domain ? getAdjacencyBudget(domain).ms : 0;
+  const startMs =
+    getServiceApp(service).startTimeoutMs ??
+    (service.hasCustomServers ? CUSTOM_RESPONSE_TIMEOUT_MS : RESPONSE_TIMEOUT_MS);
+  const responseMs = startMs + (getFirstHealthCheckBudget(service)?.ms ?? 0);
+  return electionMs + announcementMs + responseMs;
 }

@@ -4,7 +4,7 @@ import { formatMs } from '../../core/net/duration.ts';
 import { maxServerRemovalMs } from '../../nodes/faults/health-budget.ts';
 
 /** Returns how many pages a health check (including a custom one) requests. Each page takes one interval. */
-function countCheckedPages({ probe }: HealthCheck): number {
+export function countCheckedPages({ probe }: HealthCheck): number {
   if (probe.kind === 'custom') return probe.pages;
   return probe.kind === 'http' || probe.kind === 'ssl' ? probe.pages.length : 0;
 }

@@ -18,11 +18,25 @@ interface EntryFields {
    * packet capture was incomplete.
    */
   checkpoint: { checks: readonly string[]; startUs: number; error?: string };
-  fault: { text: string; healed: boolean };
+  /** A fault was injected or healed. `spec` is the fault as the step writes it, and `text` describes the change. */
+  fault: { spec: string; text: string; healed: boolean };
   /** A collector started, was stopped on purpose, exited unexpectedly, or was given up because of too much output. */
   collector: { name: string; node: string; state: 'started' | 'stopped' | 'exited' | 'overflowed' };
-  /** A probe request finished. `probe` is the name of its collector. */
-  sample: { probe: string; service: string; node: string; sample: ProbeSample };
+  /** A request of a client's probe finished. */
+  sample: { service: string; node: string; sample: ProbeSample };
+  /**
+   * The probes have reported every request that started from `startUs` to `timeUs`, except on the `silent` clients.
+   * Each window begins where the previous one ended. `isUnwatched` marks one in which lvslab waited for the lab to
+   * come up, or moved a master itself.
+   */
+  window: { startUs: number; silent: readonly string[]; isUnwatched?: true };
+  /** The probes were paused from `startUs` to `timeUs`, while checks sent their own requests and changed tables. */
+  pause: { startUs: number };
+  /**
+   * How a service with custom servers responded in the healthy lab: its status, the servers that named themselves, and
+   * the digests of the other responses. Without `digests`, their content varies.
+   */
+  baseline: { service: string; status: number; servers: readonly string[]; digests?: readonly number[] };
   /** Requests of a load have finished, the last one at `timeUs`. */
   load: LoadBatch;
   /** A director's table, when first read and after each change other than its counters, which happened after `sinceUs`. */

@@ -1,5 +1,8 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import type { Step } from '../../core/model/step.ts';
+import { listStepFaults } from '../../core/model/step.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import type { PacketSelection, PacketStore } from '../../core/net/packet-store.ts';
@@ -42,15 +45,12 @@ export class EntryLog {
   readonly #byKind = new Map<EntryKind, RecordingEntry[]>();
   /** For each sample entry, the latest start of a request up to it. Unlike the entries' own times, these are sorted. */
   readonly #latestSampleStartsUs: number[] = [];
-  /** The number of samples that preceded each checkpoint. */
-  readonly #sampleCounts = new Map<RecordingEntry<'checkpoint'>, number>();
   /** The action entries of the current step. */
   stepActions: RecordingEntry<'action'>[] = [];
 
   append(entry: RecordingEntry): void {
     if (entry.kind === 'step') this.stepActions = [];
     if (entry.kind === 'action') this.stepActions.push(entry);
-    if (entry.kind === 'checkpoint') this.#sampleCounts.set(entry, this.get('sample').length);
     if (entry.kind === 'sample')
       this.#latestSampleStartsUs.push(Math.max(entry.sample.at, this.#latestSampleStartsUs.at(-1) ?? 0));
     const entries = this.#byKind.get(entry.kind);
@@ -67,10 +67,6 @@ export class EntryLog {
     return this.get('sample')
       .slice(first)
       .filter(({ sample }) => sample.at >= sinceUs);
-  }
-
-  getSamplesAfter(checkpoint: RecordingEntry<'checkpoint'>): readonly RecordingEntry<'sample'>[] {
-    return this.get('sample').slice(this.#sampleCounts.get(checkpoint));
   }
 }
 
@@ -112,9 +108,16 @@ export class Recording {
     return this.#log.getSamplesSince(sinceUs);
   }
 
-  /** Returns the samples that arrived after a checkpoint. Some of these requests may have finished before it. */
-  samplesAfter(checkpoint: RecordingEntry<'checkpoint'>): readonly RecordingEntry<'sample'>[] {
-    return this.#log.getSamplesAfter(checkpoint);
+  /** The step that is running. */
+  get step(): Step | undefined {
+    return this.lab.scenario[this.entries('step').at(-1)?.step ?? -1];
+  }
+
+  /** Returns the faults of the current step that were active at a time, the oldest first. */
+  faultsAt(timeUs = Number.POSITIVE_INFINITY): readonly Fault[] {
+    const changes = this.entries('fault').filter((f) => f.timeUs >= this.stepStartUs && f.timeUs <= timeUs);
+    const faults = this.step ? listStepFaults(this.step) : [];
+    return faults.filter((fault) => changes.findLast(({ spec }) => spec === fault.text)?.healed === false);
   }
 
   /**

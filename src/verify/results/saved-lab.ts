@@ -1,4 +1,5 @@
 import { basename } from 'node:path';
+import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import type { UserFile } from '../../core/model/node.ts';
@@ -13,6 +14,8 @@ export const SAVED_LAB_FILE = 'lab.json';
  */
 export function redactLab(lab: Lab): Lab {
   const withoutContent = ({ path, mode }: UserFile): UserFile => ({ path, base64: '', mode });
+  const redactFault = (fault: Fault): Fault =>
+    fault.configFile ? { ...fault, configFile: withoutContent(fault.configFile) } : fault;
   const { builds: _, from: __, origin: ___, ...rest } = lab;
   const stripped: Lab = {
     ...rest,
@@ -25,10 +28,15 @@ export function redactLab(lab: Lab): Lab {
     vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance),
     scenario: lab.scenario.map((step) => {
       if (step.kind !== 'fault') return step;
-      const { fault, upgrade } = step;
+      const {
+        faults: [first, ...others],
+        interruption,
+        upgrade,
+      } = step;
       return {
         ...step,
-        ...(fault.configFile && { fault: { ...fault, configFile: withoutContent(fault.configFile) } }),
+        faults: [redactFault(first), ...others.map(redactFault)],
+        ...(interruption && { interruption: { ...interruption, fault: redactFault(interruption.fault) } }),
         ...(upgrade && { upgrade: basename(upgrade) }),
       };
     }),

@@ -23,7 +23,7 @@ export async function runScenario(testbed: Testbed, bail: boolean, results: Chec
     emit({ type: 'step', lab: lab.name, title });
     for (let repetition = 0; repetition < repetitions; repetition++) {
       await testbed.beginStep(index);
-      for (const stage of stages)
+      for (const stage of stages.filter(({ isFirstRunOnly }) => repetition === 0 || !isFirstRunOnly))
         for (const result of await runStage(testbed, stage, title, results)) {
           results.push(result);
           emit({ type: 'check', lab: lab.name, result });
@@ -37,11 +37,13 @@ export async function runScenario(testbed: Testbed, bail: boolean, results: Chec
 
 async function runStage(
   testbed: Testbed,
-  { waitingFor, requires = [], actions = [], checks }: PlannedStage,
+  { waitingFor, requires = [], actions = [], checks, pausesProbes = false }: PlannedStage,
   title: string,
   prior: readonly CheckResult[],
 ): Promise<readonly CheckResult[]> {
   const { lab, emit, signal } = testbed;
+  if (testbed.probes.isPaused && !pausesProbes) await testbed.refresh({ afterAction: true });
+  await testbed.probes.setPaused(pausesProbes);
   const startUs = testbed.beginStage();
   if (!describeBlocker(requires, prior)) {
     if (waitingFor) emit({ type: 'wait', lab: lab.name, text: waitingFor });

@@ -11,6 +11,7 @@ import { createRedactingSink } from '../../core/net/pcap.ts';
 import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
 import { pollUntil } from '../../core/util/poll.ts';
 import { ABORT_GRACE_MS, createUndoFailure, UNDO_TIMEOUT_MS } from '../../deploy/changes.ts';
+import { LabExecutor } from '../../deploy/executor.ts';
 import { describeJournalEntry, readJournal } from '../../deploy/journal.ts';
 import { UnsupportedLabError } from '../../deploy/kernels/choose-kernels.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
@@ -23,6 +24,7 @@ import { EngineError } from '../../runtime/engine/engine-error.ts';
 import { retryWhileEngineDown } from '../../runtime/engine/retry.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { startPacketCapture } from '../../runtime/fabric/capture.ts';
+import { discoverServices } from '../actions/discover-services.ts';
 import { Testbed } from '../collect/testbed.ts';
 import { diagnoseRun } from '../diagnosis/diagnose-run.ts';
 import { RECORDING_FILE } from '../recording/entries.ts';
@@ -85,7 +87,8 @@ export async function testLab(
   signal: AbortSignal,
   earlierAttempts: readonly Report[] = [],
 ): Promise<TestOutcome> {
-  const { lab, alreadyRunning, skipReason } = run;
+  const { alreadyRunning, skipReason } = run;
+  let { lab } = run;
   const redactor = collectLabSecrets(lab);
   const evidence = new Evidence(run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-')), redactor, getReportModes(lab));
   let failure: unknown;
@@ -145,15 +148,21 @@ export async function testLab(
     const keepsRunning = createdFabricId === undefined || run.keep;
     const session = { evidence, emit: record, labRemoved: labRemoved.signal, results, leftoverChanges };
     const tested = running;
+    lab = await discoverServices(new LabExecutor(engine, tested, signal), lab);
+    evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(lab)));
     await setLabCpuWeight(engine, tested, TESTED_LAB_CPU_WEIGHT);
     await withCombinedSignal([signal, labRemoved.signal], (signal) =>
-      runTest(engine, tested, { ...session, signal }, { ...run, keepsRunning }),
+      runTest(engine, tested, { ...session, signal }, { ...run, lab, keepsRunning }),
     ).finally(() => keepsRunning && setLabCpuWeight(engine, tested, 1));
   });
   if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === run.cellFailure))
     results.push(...skipScenario(lab, record, (failure as Failure).message));
   else if (skipReason !== undefined) results.push(...skipScenario(lab, record, skipReason));
   const interrupted = signal.aborted;
+  const untested = [
+    ...new Set([...(lab.caveats?.untested ?? []), ...results.flatMap((result) => result.untested ?? [])]),
+  ];
+  const caveats = untested[0] ? { ...lab.caveats, untested } : lab.caveats;
   let report: Report = {
     lab: lab.name,
     file: run.argument,
@@ -168,7 +177,7 @@ export async function testLab(
     counts: countResults(results),
     results: results.map((result) => redactResult(result, redactor)),
     diagnoses: [],
-    ...(lab.caveats ? { caveats: mapStrings(lab.caveats, redactor.redact) } : {}),
+    ...(caveats ? { caveats: mapStrings(caveats, redactor.redact) } : {}),
     retryReasons: earlierAttempts.map(describeStalledChecks),
     ...(earlierAttempts.length > 0 ? { attempts: earlierAttempts } : {}),
     cleanupFailures: leftoverChanges,

@@ -1,7 +1,8 @@
 import { getNode } from '../../core/model/lookup.ts';
+import type { StepOf } from '../../core/model/step.ts';
 import { createAddressWaitAction } from '../actions/neighbours.ts';
 import { planArpRepliesCheck } from '../checks/redundancy/neighbour.ts';
-import type { StepHandler, StepOf } from './step-handler.ts';
+import type { StepHandler } from './step-handler.ts';
 
 /** Checks the number of replies to an ARP request. */
 export const arpStepHandler: StepHandler<StepOf<'arp'>> = {

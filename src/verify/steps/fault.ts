@@ -1,163 +1,356 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode } from '../../core/model/lookup.ts';
-import type { VirtualService } from '../../core/model/service.ts';
-import type { FaultStep } from '../../core/model/step.ts';
+import { getNode, listServices, requireDefined } from '../../core/model/lookup.ts';
+import { keepsClients } from '../../core/model/scheduling.ts';
+import { isVirtualService } from '../../core/model/service.ts';
+import type { FaultStep, StepOf } from '../../core/model/step.ts';
+import { isSelected } from '../../core/model/step.ts';
+import { formatList } from '../../core/text/list.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import { predictFailovers, predictWithdrawals } from '../../nodes/faults/failovers.ts';
 import { formatBuild } from '../../nodes/images/custom-build.ts';
 import type { Action } from '../actions/action.ts';
-import { createAdvertWaitAction, createHealthWaitAction, createRestartWaitAction } from '../actions/fault-waits.ts';
-import { createHealAction, createInjectAction } from '../actions/faults.ts';
-import { createPrepareAction, createSyncAction } from '../actions/prepare-fault.ts';
-import { dependsOnClientAddress } from '../analysis/client-addresses.ts';
+import { createChangeAction } from '../actions/faults.ts';
+import {
+  createAdvertWaitAction,
+  createHandOverAction,
+  createRestartWaitAction,
+  createSyncAction,
+  mayNeedHandOver,
+} from '../actions/prepare-fault.ts';
+import { createBfdAction } from '../actions/routing.ts';
+import {
+  countHeldConnections,
+  createSettleAction,
+  findUnrestored,
+  holdConnectionsOpen,
+  readChange,
+} from '../actions/settle.ts';
+import type { ProbeSeries } from '../analysis/samples.ts';
+import { formatFirstItems } from '../analysis/tally.ts';
+import type { Transition } from '../analysis/transitions.ts';
+import { matchesAny } from '../analysis/transitions.ts';
 import { planExpectation } from '../checks/availability/expectations.ts';
+import type { WindowRules } from '../checks/availability/invariants.ts';
 import { planLoad } from '../checks/availability/load.ts';
-import { planRequestsCheck } from '../checks/availability/reachability.ts';
-import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
+import type { OutageEnd } from '../checks/availability/outage.ts';
+import {
+  buildOutageCheck,
+  createOutageEndAction,
+  findDamagePeriod,
+  getDamageStartUs,
+  getOutageCheckKey,
+  hasOutageCheck,
+  isLostWhileMoving,
+} from '../checks/availability/outage.ts';
+import type { Check, Evaluation, Prerequisite, Stage } from '../checks/check.ts';
+import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
 import { planReloadChecks } from '../checks/configuration/reload.ts';
 import { buildTableChecks } from '../checks/configuration/table.ts';
 import { planUpgrade } from '../checks/configuration/upgrade.ts';
-import {
-  buildFailoverChecks,
-  buildFailoverReplyChecks,
-  buildReturnChecks,
-  buildSoleMasterChecks,
-  createReturnActions,
-  describeSuccessors,
-} from '../checks/failover.ts';
-import { createFaultCase, type FaultCase, listAffectedServices } from '../checks/fault-case.ts';
-import {
-  allowsLastingLoss,
-  allowsRecurringLoss,
-  buildFaultOutageCheck,
-  buildHealOutageCheck,
-} from '../checks/fault-outage.ts';
-import { planFailoverTransferCheck } from '../checks/forwarding/large-transfer.ts';
-import { WATCH_MS } from '../checks/recovery.ts';
+import { getHealthPrerequisites } from '../checks/health/health-results.ts';
+import { buildHealthTimingCheck } from '../checks/health/health-timing.ts';
+import { buildTrackerChecks, buildTransitionChecks, describeSuccessors } from '../checks/redundancy/transitions.ts';
 import { planAffinityCheck } from '../checks/scheduling/client-affinity.ts';
-import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
-import { maxHealthSettleMs } from '../prediction/health-budget.ts';
-import { createProbeAction, planProbeStart, planSurvey, withHealthBaseline } from './availability.ts';
-import type { StepHandler, StepOf } from './step-handler.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import { getRouteRecoveryBudget, SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
+import type { Damage } from '../prediction/damage.ts';
+import { predictDamage } from '../prediction/damage.ts';
+import { tableTimeoutMs } from '../prediction/health-budget.ts';
+import type { Phase } from '../prediction/phases.ts';
+import { getAddedLatencyMs, listPhases } from '../prediction/phases.ts';
+import { isSameSeries, listProbeSeries } from '../prediction/probe-series.ts';
+import type { State } from '../prediction/state.ts';
+import { createHealthyState, predictState } from '../prediction/state.ts';
+import { listLastingTransitions, listPermittedTransitions, predictServerRemovals } from '../prediction/transitions.ts';
+import type { Recording } from '../recording/recording.ts';
+import { planSteadyState } from './steady-state.ts';
+import type { StepHandler } from './step-handler.ts';
+import { isAsDeclared, listUntested, planWindowEnd, releaseAction } from './watch.ts';
 
-/** Injects a fault, observes its effect on the service, heals it, and observes the recovery. */
+/** Injects faults and heals them. After each change, the same checks cover every client and service. */
 function planFaultStep(lab: Lab, step: FaultStep): readonly Stage[] {
-  const faultCase = createFaultCase(lab, step);
-  const start = planProbeStart({ ...step, service: faultCase.service });
-  const outages = step.clients.map((client) => buildFaultOutageCheck(faultCase, client));
-  const [client] = step.clients;
-  const load =
-    step.load && client !== undefined
-      ? planLoad(faultCase.service, client, step.load, createHealAction(step.fault))
-      : undefined;
-  const upgrade = step.upgrade === undefined ? undefined : planUpgrade(lab, step.fault, step.upgrade);
+  const phases = listPhases(lab, step).map((phase) => {
+    const damages = predictDamage(phase);
+    return { phase, damages, end: createOutageEndAction(phase, damages.filter(hasOutageCheck)) };
+  });
+  const selected = listProbeSeries(lab, step).filter(
+    (series) => isSelected(step, series.service) && (step.clients?.includes(series.client) ?? true),
+  );
+  const [loaded] = selected;
+  const listOutages = (recording: Recording) =>
+    phases.flatMap(({ phase, damages, end }) =>
+      damages.flatMap((d) => (loaded && isSameSeries(d, loaded) && findDamagePeriod(recording, phase, d, end)) || []),
+    );
+  const load = step.load && loaded && planLoad(loaded.service, loaded.client, step.load, listOutages);
+  const upgrade = step.upgrade === undefined ? undefined : planUpgrade(lab, step.faults[0], step.upgrade);
+  const ready = planReadyCheck(lab, step, selected);
   const stages = [
     load?.start,
-    ...planInjection(faultCase, outages),
-    upgrade?.install,
-    ...planRecovery(faultCase, outages),
+    ...phases.flatMap((plan, i) => [
+      ...(plan.phase.heals ? [upgrade?.install] : []),
+      ...planPhase(lab, plan, phases.slice(0, i)),
+    ]),
     upgrade?.confirm,
     load?.stop,
   ].filter((stage) => stage !== undefined);
-  return withHealthBaseline(lab, step, faultCase.service, [
+  return [
     ...(upgrade ? [upgrade.copy] : []),
-    { requires: start.requires ?? [], actions: [createPrepareAction(faultCase)] },
-    start,
-    ...withPrerequisites(start.checks ?? [], stages),
-  ]);
+    ready,
+    ...withPrerequisites(ready.checks ?? [], stages),
+    { actions: [releaseAction] },
+  ];
 }
 
-function planInjection(faultCase: FaultCase, outages: readonly Check[]): readonly Stage[] {
-  const { lab, step, service, failovers } = faultCase;
-  const reload = planReloadChecks(lab, step, 'fault');
-  const affinity = step.expectsSameServer ? [planAffinityCheck(faultCase)] : [];
-  const inject = createInjectAction(step.fault);
-  const injectIfPrepared: Action = {
-    ...inject,
-    run: (testbed) => {
-      testbed.recording.result(createPrepareAction(faultCase)); // throws if the fault would miss the master
-      return inject.run(testbed);
-    },
+/** Checks that the step has something to measure, and that it works. Otherwise the fault would prove nothing. */
+function planReadyCheck(lab: Lab, step: FaultStep, selected: readonly ProbeSeries[]): Stage {
+  const services = [...new Set(selected.map(({ service }) => service))];
+  const evaluate = (recording: Recording): Evaluation => {
+    if (mayNeedHandOver(lab, step)) recording.result(createHandOverAction(step)); // throws if the fault would miss the master
+    const actual = `no service of ${step.vip ?? formatList(step.services ?? [])} can be probed`;
+    if (!services[0] && (step.vip ?? step.services)) return { verdict: 'inconclusive', actual };
+    return {
+      verdict: 'passed',
+      actual: `probing ${
+        formatFirstItems(
+          services.map(({ name }) => name),
+          5,
+        ) || 'no service'
+      }`,
+    };
   };
-  const isUnlisted = (other: VirtualService) =>
-    other !== service && !step.during.some((e) => e.kind === 'unreachable' && e.service === other.name);
-  const recovers = !allowsLastingLoss(faultCase);
-  const failsOver = failovers.length + predictWithdrawals(lab, step.fault).length > 0;
-  const requests = [
-    ...(failsOver || dependsOnClientAddress(lab, service)
-      ? [planRequestsCheck(lab, service, 'failover.requests')]
-      : []),
-    ...planFailoverTransferCheck(lab, service, failovers),
-    ...planSurvey(lab, step, listAffectedServices(lab, step.fault).filter(isUnlisted), 'failover.requests', failovers),
-  ];
-  return [
-    ...reload.before,
-    {
-      ...(failovers.length > 0 && { waitingFor: `${describeSuccessors(failovers)} to take over` }),
-      actions: [...affinity.map(({ before }) => before), createSyncAction(faultCase), injectIfPrepared],
-      checks: buildFailoverChecks(faultCase),
-    },
-    ...step.during.map((expectation, i) => planExpectation(lab, expectation, `during-${i + 1}`)),
-    {
-      waitingFor: `the effect of the fault on ${service.name}`,
-      actions: [createHealthWaitAction(faultCase, 'fault')],
-      checks: outages,
-    },
-    // From here on, losses belong to the outage check of the recovery.
-    { actions: [createProbeAction({ ...step, service }, 'heal', recovers ? WATCH_MS : 0)] },
-    { checks: recovers ? buildFailoverReplyChecks(faultCase) : [] },
-    ...(recovers && !allowsRecurringLoss(faultCase) ? withPrerequisites(outages, requests) : []),
-    ...affinity.map(({ after }) => after),
-    ...reload.after,
-    { checks: buildSoleMasterChecks(faultCase, 'fault') },
-  ];
+  const requires = services.flatMap((s) => [
+    { id: 'service.responds', subject: s.name },
+    ...(isVirtualService(s) ? getHealthPrerequisites(lab, s) : []),
+  ]);
+  return {
+    requires,
+    checks: [
+      {
+        id: 'fault.ready',
+        subject: lab.lab,
+        expected: 'the selected services work before the fault, and it hits the intended master',
+        evaluate,
+      },
+    ],
+  };
 }
 
-function planRecovery(faultCase: FaultCase, faultOutages: readonly Check[]): readonly Stage[] {
-  const { lab, step, service, failovers } = faultCase;
-  const reload = planReloadChecks(lab, step, 'heal');
-  const tableWaitMs = SCHEDULING_MARGIN_MS + (service.health ? maxHealthSettleMs(service.health) : 1000);
-  const outages = step.clients.map((client) => buildHealOutageCheck(faultCase, client));
+interface PhasePlan {
+  readonly phase: Phase;
+  readonly damages: readonly Damage[];
+  readonly end: Action<OutageEnd>;
+}
+
+function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): readonly Stage[] {
+  const { phase, damages, end } = plan;
+  const { step, fault, heals, failovers, withdrawals, interrupted } = phase;
+  const state = predictState(createHealthyState(lab, isAsDeclared(lab, step)), phase, damages);
+  const reload = planReloadChecks(phase);
+  const isDeepest = !heals && phase.active.length === step.faults.length && !interrupted;
+  const sticky =
+    step.expectsSameServer && isDeepest ? lab.services.filter((s) => isSelected(step, s) && keepsClients(s)) : [];
+  const affinity = sticky.map((service) => planAffinityCheck(phase, service));
+  const listOutageKeys = (plans: readonly PhasePlan[], matches: (damage: Damage) => boolean) =>
+    plans.flatMap((p) =>
+      p.damages.filter((d) => hasOutageCheck(d) && matches(d)).map((d) => getOutageCheckKey(p.phase, d)),
+    );
+  const outages = damages.filter(hasOutageCheck).map((damage): Check => {
+    const check = buildOutageCheck(phase, damage, end);
+    // If the service never recovered, this would only measure the same outage again.
+    const explainedBy = listOutageKeys(earlier.slice(-1), (d) => isSameSeries(d, damage));
+    return { ...check, evaluate: (recording) => explainIfFailed(check.evaluate(recording), explainedBy) };
+  });
   const restartsDirector =
-    getNode(lab, step.fault.node).kind === 'director' && ['kill', 'stop'].includes(step.fault.kind);
-  const mayBeDown = allowsLastingLoss(faultCase);
+    heals &&
+    !phase.active[0] &&
+    getNode(lab, fault.node).kind === 'director' &&
+    (failovers[0] || ['kill', 'stop'].includes(fault.kind));
+  const bfd = withdrawals.flatMap((w) =>
+    heals && w.domain.bfd ? createBfdAction(w.domain, getRouteRecoveryBudget(w).ms) : [],
+  );
   return [
     ...reload.before,
+    ...(affinity[0] ? withProbesPaused([{ actions: affinity.map(({ before }) => before) }]) : []),
     {
-      waitingFor: `recovery: ${faultDefinitions[step.fault.kind].describe(step.fault)[1]}`,
-      actions: [
-        createAdvertWaitAction(faultCase),
-        createHealAction(step.fault),
-        ...(mayBeDown ? [createRestartWaitAction(faultCase)] : []),
-        ...createReturnActions(faultCase),
-      ],
-      checks: buildReturnChecks(faultCase),
+      waitingFor: describeWait(phase),
+      actions: [createProbeStartAction(lab, plan), ...planChange(phase), ...bfd],
+      checks: buildTransitionChecks(phase),
     },
-    { checks: failovers.length > 0 || restartsDirector ? buildTableChecks(lab, service, tableWaitMs) : [] },
-    ...step.healed.map((expectation, i) => planExpectation(lab, expectation, `healed-${i + 1}`)),
+    ...phase.expectations.map((expectation, i) => planExpectation(lab, expectation, `${phase.key} ${i + 1}`)),
     {
-      waitingFor: `${service.name} to settle`,
-      // If the service never recovered, this would only measure the same outage again.
-      requires: mayBeDown ? [] : faultOutages,
-      actions: [createHealthWaitAction(faultCase, 'heal')],
-      checks: outages,
+      waitingFor: 'the health checks',
+      checks: interrupted ? [] : predictServerRemovals(phase).map((removal) => buildHealthTimingCheck(phase, removal)),
     },
-    ...withPrerequisites(outages, [planRequestsCheck(lab, service, 'return.requests')]),
+    {
+      waitingFor: 'the lab to settle',
+      actions: [createSettleAction(phase), end, createSlowDownAction(lab, plan)],
+      checks: [...buildTrackerChecks(phase), ...outages],
+    },
     ...reload.after,
-    { requires: outages, checks: buildSoleMasterChecks(faultCase, 'heal') },
+    { checks: restartsDirector && state.isAsDeclared ? buildRestartedTableChecks(lab, step) : [] },
+    ...withProbesPaused(affinity.map(({ after }) => after)),
+    ...planSteadyState(lab, listServices(lab), state, {
+      requires: (service) => (heals ? [] : listOutageKeys([plan], (d) => d.service.name === service.name)),
+    }),
+    planWindowEnd(
+      lab,
+      getPhaseRules(lab, plan, state, (series) =>
+        listOutageKeys([...earlier.slice(-1), plan], (d) => isSameSeries(d, series)),
+      ),
+      phase.active.flatMap(listLastingTransitions),
+    ),
   ];
 }
 
-function describeFaultStep(lab: Lab, { service, fault, outage, repeat, load, upgrade }: FaultStep): string {
-  const [injected] = faultDefinitions[fault.kind].describe(fault);
-  const change = upgrade === undefined ? injected : `${fault.node} is upgraded to keepalived ${formatBuild(upgrade)}`;
-  const description = load ? `${change} under load` : change;
-  const suffix = repeat > 1 ? ` (${repeat} runs)` : '';
-  if (outage === 'until-healed') return `${service} goes down when ${description}, then recovers${suffix}`;
-  if (outage === 'partial') return `${service} is degraded when ${description}, then recovers${suffix}`;
-  const failovers = predictFailovers(lab, fault);
-  return `${service} stays available when ${description}${failovers.length > 0 ? `: ${describeSuccessors(failovers)} takes over` : ''}${suffix}`;
+function explainIfFailed(result: Evaluation, explainedBy: readonly Prerequisite[]): Evaluation {
+  return result.verdict === 'failed' && result.metrics?.['firstLossMs'] === 0 ? { ...result, explainedBy } : result;
 }
 
-/** Injects a fault and checks its impact on clients. */
+/** A restart reads the configuration again, which may not be the one that ran before. */
+function buildRestartedTableChecks(lab: Lab, step: FaultStep): readonly Check[] {
+  const service = lab.services.find((s) => isSelected(step, s));
+  return service ? buildTableChecks(lab, service, SCHEDULING_MARGIN_MS + tableTimeoutMs(service.health)) : [];
+}
+
+function describeWait({ fault, heals, failovers }: Phase): string {
+  if (heals) return `recovery: ${faultDefinitions[fault.kind].describe(fault)[1]}`;
+  return failovers[0] ? `${describeSuccessors(failovers)} to take over` : `the effect of ${fault.text}`;
+}
+
+function planChange(phase: Phase): readonly Action[] {
+  const { heals, interrupted, step } = phase;
+  const change = createChangeAction(phase);
+  if (heals) return [createAdvertWaitAction(phase), change, createRestartWaitAction(phase)];
+  const pause: Action = {
+    name: 'wait to interrupt the recovery',
+    run: ({ signal }) => delay(step.interruption?.afterMs, undefined, { signal }),
+  };
+  if (interrupted) return [createChangeAction(interrupted), pause, change];
+  const sync = createSyncAction(phase);
+  const run: typeof change.run = (testbed) => {
+    testbed.recording.result(sync); // throws if the fault would miss the master
+    return change.run(testbed);
+  };
+  return [sync, { ...change, run }];
+}
+
+/** More series than this hold connections only if the step says what must happen to them. */
+const MAX_HOLDING_SERIES = 16;
+
+/** Speeds up the probes of the series that may see damage, and replaces the held connections that have broken. */
+function createProbeStartAction(lab: Lab, { phase, damages }: PhasePlan): Action {
+  const { step, active, heals } = phase;
+  const run = async (testbed: Testbed) => {
+    const urgent = [
+      ...damages.filter((d) => d.isSelected),
+      ...damages.filter((d) => !d.isSelected && hasOutageCheck(d)),
+    ];
+    const addedLatencyMs = getAddedLatencyMs(heals ? [phase, ...active] : active);
+    await testbed.probes.setRates({ series: listProbeSeries(lab, step), urgent, addedLatencyMs });
+    const holding = damages
+      .filter((d) => d.isSelected && !d.continues)
+      .slice(0, step.flow ? undefined : MAX_HOLDING_SERIES);
+    await holdConnectionsOpen(
+      testbed,
+      holding.map(({ service, client }) => ({
+        service,
+        client,
+        ...countHeldConnections(lab, step, { service, client }),
+      })),
+    );
+  };
+  return { name: 'start the fast probes', run };
+}
+
+/** Also restarts the probe of a client that a fault had stopped. */
+function createSlowDownAction(lab: Lab, { phase: { step, active } }: PhasePlan): Action {
+  const rates = { series: listProbeSeries(lab, step), addedLatencyMs: getAddedLatencyMs(active) };
+  return { name: 'slow down the probes', run: (testbed) => testbed.probes.setRates(rates) };
+}
+
+function getPhaseRules(
+  lab: Lab,
+  { phase, damages, end }: PhasePlan,
+  state: State,
+  explainedBy: (series: ProbeSeries) => readonly Prerequisite[],
+): WindowRules {
+  const getExcuse: WindowRules['getExcuse'] = (recording, series) => {
+    const damage = requireDefined(
+      damages.find((d) => isSameSeries(d, series)),
+      'damage',
+    );
+    const startUs = getDamageStartUs(recording, phase, damage);
+    const endUs = recording.result(end).value.timeUs;
+    return (sample) => {
+      if (sample.at < endUs) return hasOutageCheck(damage) && sample.end >= startUs;
+      if (damage.lasting !== 'moving') return damage.lasting !== undefined;
+      return sample.kind !== 'new' || isLostWhileMoving(recording, series.service, sample);
+    };
+  };
+  const lasting = phase.active.flatMap(listLastingTransitions);
+  // The transitions of a fault that is being healed may continue up to that moment.
+  const earlier = [
+    ...(phase.heals ? [phase] : []),
+    ...(phase.interrupted ? [phase.interrupted] : []),
+    ...phase.active.filter((p) => p !== phase),
+  ].flatMap(listLastingTransitions);
+  const findUnexpected: WindowRules['findUnexpected'] = (recording, transitions) => {
+    const { startUs } = readChange(recording, phase);
+    const endUs = recording.result(end).value.timeUs;
+    const settling = [...lasting, ...listPermittedTransitions(phase)];
+    const getPermitted = ({ timeUs }: Transition) =>
+      timeUs < startUs ? earlier : timeUs <= endUs ? settling : lasting;
+    return [
+      ...transitions.filter((t) => !matchesAny(t, getPermitted(t))),
+      ...findUnrestored(recording, phase).map(({ text }) => `since before the fault, ${text}`),
+      ...recording.result(createSettleAction(phase)).value.map((bond) => `${bond} still has inactive members`),
+    ];
+  };
+  const degraded = [
+    ...new Set(
+      state.degraded
+        .filter((s) => !damages.some((d) => isSameSeries(d, s) && d.lasting === 'down'))
+        .map((s) => s.service.name),
+    ),
+  ];
+  const untested = [
+    ...(degraded[0]
+      ? [
+          `the packet path and full-size packets of ${formatFirstItems(degraded, 5)}${state.description}: requests may fail`,
+        ]
+      : []),
+    ...(state.hasSplitBrain
+      ? [`clients that resolve a VIP again${state.description}: two directors hold it (split_brain)`]
+      : []),
+    ...(phase.heals && !phase.active[0] ? listUntested(lab, phase.step) : []),
+  ];
+  return { series: damages, getExcuse, explainedBy, findUnexpected, description: state.description, untested };
+}
+
+function describeFaultStep(lab: Lab, step: FaultStep): string {
+  const { faults, interruption, repeat, load, upgrade } = step;
+  const describe = (fault: Fault) => faultDefinitions[fault.kind].describe(fault)[0];
+  const change =
+    upgrade === undefined
+      ? formatList(faults.map(describe))
+      : `${faults[0].node} is upgraded to keepalived ${formatBuild(upgrade)}`;
+  const description = `${change}${load ? ' under load' : ''}${interruption ? `, and ${describe(interruption.fault)} during the recovery` : ''}`;
+  const deepest = requireDefined(listPhases(lab, step)[faults.length - 1], 'phase');
+  const damages = predictDamage(deepest).filter((d) => d.isSelected);
+  const [first, second] = new Set(damages.map(({ service }) => service.name));
+  const subject = second
+    ? (step.vip ?? (step.services ? formatList(step.services) : 'the cluster'))
+    : (first ?? 'the cluster');
+  const suffix = repeat > 1 ? ` (${repeat} runs)` : '';
+  const isPlural = second && step.services;
+  if (damages[0] && damages.every(({ lasting }) => lasting === 'down'))
+    return `${subject} ${isPlural ? 'go' : 'goes'} down when ${description}, then ${isPlural ? 'recover' : 'recovers'}${suffix}`;
+  if (damages.some(({ lasting }) => lasting && ['down', 'some', 'pinned'].includes(lasting)))
+    return `${subject} ${isPlural ? 'are' : 'is'} degraded when ${description}, then ${isPlural ? 'recover' : 'recovers'}${suffix}`;
+  const takeover = deepest.failovers[0] ? `: ${describeSuccessors(deepest.failovers)} takes over` : '';
+  return `${subject} ${isPlural ? 'stay' : 'stays'} available when ${description}${takeover}${suffix}`;
+}
+
+/** Injects faults and checks their impact on the whole lab. */
 export const faultStepHandler: StepHandler<StepOf<'fault'>> = { title: describeFaultStep, plan: planFaultStep };

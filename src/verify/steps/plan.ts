@@ -1,20 +1,18 @@
 import type { CheckExpectation } from '../../core/model/check-summary.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import type { Step } from '../../core/model/step.ts';
+import type { Step, StepOf } from '../../core/model/step.ts';
+import { describeExpectation, planExpectation } from '../checks/availability/expectations.ts';
 import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
 import { buildConfigurationChecks } from '../checks/configuration/configuration.ts';
 import { arpStepHandler } from './arp.ts';
-import { withAvailabilityStages } from './availability.ts';
-import { checkStepHandler } from './check.ts';
 import { contractStepHandler } from './contract.ts';
-import { cutStepHandler } from './cut.ts';
 import { faultStepHandler } from './fault.ts';
-import { healthStepHandler } from './health.ts';
-import { loadStepHandler } from './load.ts';
 import { persistenceStepHandler } from './persistence.ts';
 import { snatStepHandler } from './snat.ts';
-import type { StepHandler, StepOf } from './step-handler.ts';
+import type { StepHandler } from './step-handler.ts';
+import { idleStepHandler, loadStepHandler } from './traffic.ts';
 import { vrrpStepHandler } from './vrrp.ts';
+import { withClusterChecks } from './watch.ts';
 
 /** A stage whose checks have keys. A key identifies a check within its step in the recording. */
 export interface PlannedStage extends Stage {
@@ -39,12 +37,12 @@ export function planStep(lab: Lab, step: Step): StepPlan {
   return {
     title: handler.title(lab, step),
     repetitions: step.kind === 'fault' ? step.repeat : 1,
-    stages: withAvailabilityStages(lab, step, [...planConfigurationCheck(lab, step), ...handler.plan(lab, step)]).map(
-      (stage) => ({
+    stages: [...planConfigurationCheck(lab, step), ...withClusterChecks(lab, step, handler.plan(lab, step))]
+      .filter(({ actions, checks }) => actions?.[0] ?? checks?.[0])
+      .map((stage) => ({
         ...stage,
         checks: withPrerequisites(stage.requires ?? [], stage.checks ?? []).map(addKey),
-      }),
-    ),
+      })),
   };
 }
 
@@ -58,23 +56,25 @@ function planConfigurationCheck(lab: Lab, step: Step): readonly Stage[] {
 /** Lists the checks that a step reports, in order. */
 export function declareStepChecks(lab: Lab, step: Step): readonly CheckExpectation[] {
   const { stages, repetitions } = planStep(lab, step);
-  const checks = stages.flatMap((stage) =>
-    stage.checks.map(({ id, subject, expected }) => ({ id, subject, expected })),
+  const runs = Array.from({ length: repetitions }, (_, i) =>
+    stages.filter(({ isFirstRunOnly }) => i === 0 || !isFirstRunOnly),
   );
-  return Array.from({ length: repetitions }, () => checks).flat();
+  return runs.flat().flatMap((stage) => stage.checks.map(({ id, subject, expected }) => ({ id, subject, expected })));
 }
 
 const STEP_HANDLERS: { readonly [K in Step['kind']]: StepHandler<StepOf<K>> } = {
   contract: contractStepHandler,
   snat: snatStepHandler,
   vrrp: vrrpStepHandler,
-  health: healthStepHandler,
   fault: faultStepHandler,
-  check: checkStepHandler,
+  check: {
+    title: (lab, { expect }) => describeExpectation(lab, expect),
+    plan: (lab, { expect }) => [planExpectation(lab, expect, 'check')],
+  },
   persistence: persistenceStepHandler,
   arp: arpStepHandler,
-  cut: cutStepHandler,
   load: loadStepHandler,
+  idle: idleStepHandler,
 };
 
 export function getStepHandler(step: Step): StepHandler {

@@ -1,11 +1,12 @@
 import { requireDefined } from '../../core/model/lookup.ts';
+import type { StepOf } from '../../core/model/step.ts';
 import { createSnatReadyAction, createSnatTrafficAction } from '../actions/snat.ts';
 import { planNodeStateCheck } from '../checks/configuration/node-state.ts';
 import { buildSnatTableChecks } from '../checks/configuration/snat-table.ts';
 import { buildErrorPacketsCheck, planRetransmissionCheck } from '../checks/forwarding/network-errors.ts';
 import { buildSnatChecks } from '../checks/forwarding/snat.ts';
 import { tableTimeoutMs } from '../prediction/health-budget.ts';
-import type { StepHandler, StepOf } from './step-handler.ts';
+import type { StepHandler } from './step-handler.ts';
 
 export const snatStepHandler: StepHandler<StepOf<'snat'>> = {
   title: (_lab, { rule }) => `${rule} translates the source address of outbound traffic`,

@@ -2,9 +2,6 @@ import type { Lab } from '../../core/model/lab.ts';
 import type { Step } from '../../core/model/step.ts';
 import type { Stage } from '../checks/check.ts';
 
-/** A step of one kind. */
-export type StepOf<K extends Step['kind']> = Extract<Step, { readonly kind: K }>;
-
 /** Implements one kind of scenario step. */
 export interface StepHandler<S extends Step = Step> {
   /** Returns a title that states the expected behaviour. */

@@ -1,27 +1,27 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
-import { createAddressService } from '../../core/modes/address-service.ts';
-import { waitForSoleMaster } from '../actions/readiness.ts';
+import type { StepOf } from '../../core/model/step.ts';
 import { type Stage, withPrerequisites } from '../checks/check.ts';
 import { buildConfigurationChecks } from '../checks/configuration/configuration.ts';
-import { buildVrrpChecks } from '../checks/redundancy/adverts.ts';
+import { buildStandbyCheck, buildVrrpChecks } from '../checks/redundancy/adverts.ts';
 import { planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
-import type { StepHandler, StepOf } from './step-handler.ts';
+import { createHealthyState } from '../prediction/state.ts';
+import type { StepHandler } from './step-handler.ts';
 
 function planVrrpStep(lab: Lab, { instance }: StepOf<'vrrp'>): readonly Stage[] {
   const vrrp = requireDefined(
     lab.vrrp.find((v) => v.name === instance),
     `instance ${instance}`,
   );
-  const owners = vrrp.addresses.map(({ address }) => planVipOwnerCheck(lab, createAddressService(address)));
+  const state = createHealthyState(lab);
+  const owners = vrrp.addresses.map(({ address }) => planVipOwnerCheck(lab, { name: address, vip: address }, state));
   return [
     { checks: buildConfigurationChecks(lab, instance) },
-    {
-      waitingFor: 'a master',
-      actions: [{ name: 'wait for the master', run: (testbed) => waitForSoleMaster(testbed, vrrp) }],
-      checks: buildVrrpChecks(lab, vrrp),
-    },
-    ...withPrerequisites([{ id: 'vrrp.master', subject: instance }], owners),
+    { waitingFor: 'a master', checks: buildVrrpChecks(lab, vrrp) },
+    ...withPrerequisites(
+      [{ id: 'vrrp.master', subject: instance }],
+      [...owners, { checks: [buildStandbyCheck(vrrp, state)] }],
+    ),
   ];
 }
 

@@ -12,12 +12,14 @@ import { buildNetemArgs } from '../../../src/deploy/faults/shape.ts';
 import { FAULT_KINDS, faultDefinitions } from '../../../src/nodes/faults/definitions.ts';
 import { findSplitBrainInstances, predictFailovers, predictWithdrawals } from '../../../src/nodes/faults/failovers.ts';
 import { formatFaultSyntax, parseFault } from '../../../src/nodes/faults/parse.ts';
-import { createFaultCase } from '../../../src/verify/checks/fault-case.ts';
-import { maxHealOutageMs } from '../../../src/verify/checks/fault-outage.ts';
-import { findMasterIntervals, splitBrainDurationMs } from '../../../src/verify/checks/redundancy/adverts.ts';
-import { hasAnnouncementRace } from '../../../src/verify/checks/redundancy/announcements.ts';
+import {
+  findMasterIntervals,
+  hasAnnouncementRace,
+  splitBrainDurationMs,
+} from '../../../src/verify/analysis/vrrp-sender.ts';
 import { extendForAnnouncementRace } from '../../../src/verify/prediction/budget.ts';
-import { getOutageBudget, getUdpFlowBudget } from '../../../src/verify/prediction/service-budget.ts';
+import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
+import { getUdpFlowBudget } from '../../../src/verify/prediction/service-budget.ts';
 import { buildHistogram, computeDistribution } from '../../../src/verify/results/distribution.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 

@@ -5,7 +5,6 @@ import type { ServiceTable } from '../../../src/nodes/drivers/service-table.ts';
 import type { RequestBatch, RequestResult } from '../../../src/verify/analysis/requests.ts';
 import { toRequestResult } from '../../../src/verify/analysis/requests.ts';
 import { readBatchPackets } from '../../../src/verify/analysis/traffic.ts';
-import { planRequestsCheck } from '../../../src/verify/checks/availability/reachability.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { planStep } from '../../../src/verify/steps/plan.ts';

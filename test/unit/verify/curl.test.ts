@@ -24,7 +24,7 @@ it.each([
 );
 
 it('accepts any status from a custom server', () =>
-  expect(parse('0 404 1 0.001 0 10.0.0.9 ', { ...web, usesCustomContainers: true })[1]?.status).toBe(200));
+  expect(parse('0 404 1 0.001 0 10.0.0.9 ', { ...web, hasCustomServers: true })[1]?.status).toBe(200));
 
 it('formats a request for the shell', () =>
   expect(

@@ -2,8 +2,6 @@ import { expect, it } from 'vitest';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import type { FaultStep } from '../../../src/core/model/step.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
-import { createFaultCase } from '../../../src/verify/checks/fault-case.ts';
-import { buildFaultOutageCheck, buildHealOutageCheck } from '../../../src/verify/checks/fault-outage.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { planStep } from '../../../src/verify/steps/plan.ts';

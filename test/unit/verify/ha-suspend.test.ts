@@ -13,7 +13,7 @@ import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
 import { getServerWeights } from '../../../src/verify/analysis/tables.ts';
 import { buildTableChecks } from '../../../src/verify/checks/configuration/table.ts';
 import { buildHealthTrafficChecks } from '../../../src/verify/checks/health/health.ts';
-import { getOutageBudget } from '../../../src/verify/prediction/service-budget.ts';
+import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
 import { planStep } from '../../../src/verify/steps/plan.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
 import { buildRecording, tableEntry } from '../../support/recording.ts';

@@ -5,7 +5,7 @@ import type { Packet } from '../../../src/core/net/packet.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import type { RequestResult } from '../../../src/verify/analysis/requests.ts';
 import { readRequests } from '../../../src/verify/analysis/traffic.ts';
-import { getOutageBudget } from '../../../src/verify/prediction/service-budget.ts';
+import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
 import { buildRecording } from '../../support/recording.ts';
 

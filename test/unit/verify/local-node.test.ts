@@ -18,7 +18,7 @@ import { buildModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
 import { isFrameFromAny } from '../../../src/verify/checks/forwarding/request-path.ts';
 import { buildReturnPathChecks } from '../../../src/verify/checks/forwarding/return-path.ts';
 import { buildHealthTrafficChecks } from '../../../src/verify/checks/health/health.ts';
-import { getOutageBudget } from '../../../src/verify/prediction/service-budget.ts';
+import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
 import { collectLabErrors } from '../../support/lab-fixtures.ts';
 import { buildRecording } from '../../support/recording.ts';
 

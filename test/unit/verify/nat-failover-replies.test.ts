@@ -1,8 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lookup.ts';
 import { createInjectAction } from '../../../src/verify/actions/faults.ts';
-import { buildFailoverReplyChecks } from '../../../src/verify/checks/failover.ts';
-import { createFaultCase } from '../../../src/verify/checks/fault-case.ts';
 import { getCatalogueLab } from '../../support/loaded-once.ts';
 import { actionEntry, buildRecording, tcpPacket } from '../../support/recording.ts';
 

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { CheckResult } from '../../../src/core/events.ts';
 import { getService, requireDefined } from '../../../src/core/model/lookup.ts';
 import { explainByStall } from '../../../src/verify/analysis/stalls.ts';
-import { buildOutageCheck, buildUnreachableCheck } from '../../../src/verify/checks/availability/outage.ts';
+import { buildOutageCheck } from '../../../src/verify/checks/availability/outage.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { parseProbeSample } from '../../../src/verify/recording/probe-sample.ts';
 import { summarizeOutages } from '../../../src/verify/results/outage-statistics.ts';

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
-import type { FaultCase } from '../../../src/verify/checks/fault-case.ts';
 import { planAffinityCheck } from '../../../src/verify/checks/scheduling/client-affinity.ts';
 import { planPersistenceChecks } from '../../../src/verify/checks/scheduling/persistence.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Packet } from '../../../src/core/net/packet.ts';
-import { ReceiptTracker } from '../../../src/verify/actions/probe.ts';
+import { ReceiptTracker } from '../../../src/verify/collect/probes.ts';
 import type { ProbeSample } from '../../../src/verify/recording/probe-sample.ts';
 import { oneServerLab } from '../../support/lab-fixtures.ts';
 import { buildRecording, udpPacket } from '../../support/recording.ts';

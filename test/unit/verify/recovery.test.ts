@@ -3,14 +3,9 @@ import { loadLab } from '../../../src/app/library/load-lab.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getService } from '../../../src/core/model/lookup.ts';
 import type { VirtualService } from '../../../src/core/model/service.ts';
-import { buildAvailabilityCheck, type WatchedService } from '../../../src/verify/checks/availability.ts';
-import {
-  findProbePause,
-  getFaultProbe,
-  getLossTiming,
-  hasRecovered,
-  readProbe,
-} from '../../../src/verify/checks/recovery.ts';
+import { hasRecovered } from '../../../src/verify/analysis/samples.ts';
+import { findProbePause } from '../../../src/verify/checks/availability/outage.ts';
+import { getLossTiming } from '../../../src/verify/checks/tolerance.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import type { ProbeSample } from '../../../src/verify/recording/probe-sample.ts';
 import { expectVerdicts } from '../../support/check-cases.ts';

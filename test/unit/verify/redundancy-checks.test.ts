@@ -11,14 +11,6 @@ import type { Packet } from '../../../src/core/net/packet.ts';
 import { predictFailovers, predictWithdrawals, type Withdrawal } from '../../../src/nodes/faults/failovers.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { createHealAction, createInjectAction } from '../../../src/verify/actions/faults.ts';
-import { planCutChecks } from '../../../src/verify/checks/cut.ts';
-import {
-  adjustRecoveryBudget,
-  buildFailoverReplyChecks,
-  buildReturnChecks,
-  buildSoleMasterChecks,
-} from '../../../src/verify/checks/failover.ts';
-import { createFaultCase, listAffectedServices } from '../../../src/verify/checks/fault-case.ts';
 import {
   planArpRepliesCheck,
   planLipOwnerCheck,
@@ -36,11 +28,8 @@ import {
   getWithdrawalBudget,
   maxFailureDetectionMs,
 } from '../../../src/verify/prediction/budget.ts';
-import {
-  getOutageBudget,
-  getServiceRecoveryBudget,
-  getUdpFlowBudget,
-} from '../../../src/verify/prediction/service-budget.ts';
+import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
+import { getServiceRecoveryBudget, getUdpFlowBudget } from '../../../src/verify/prediction/service-budget.ts';
 import {
   describePlannedCheck,
   evaluateFirstCheck,

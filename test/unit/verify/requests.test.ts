@@ -7,7 +7,6 @@ import {
   buildReachabilityCheck,
   buildResponseCheck,
   planClientsCheck,
-  planRequestsCheck,
 } from '../../../src/verify/checks/availability/reachability.ts';
 import { evaluateFirstCheck, expectVerdicts, withNode } from '../../support/check-cases.ts';
 import { tcpPacket } from '../../support/recording.ts';
@@ -56,7 +55,7 @@ it.each([
   [0, 0],
 ])('status %i from a custom server counts as %i', (status, expected) => {
   const line = JSON.stringify({ status, port: 1, source: '', ms: 1, bytes: 1, unsent: 0, answer: '' });
-  expect(parseRequests(line, { ...web, usesCustomContainers: true })[0]?.status).toBe(expected);
+  expect(parseRequests(line, { ...web, hasCustomServers: true })[0]?.status).toBe(expected);
 });
 
 it('explains failed requests to a VRRP address that has no service', () => {

@@ -39,7 +39,7 @@ describe('completing requests from the capture', () => {
     ['one is not confirmed', syslog, [...sent, datagram('lb', 'b', '2'), receipt('2')], ['lost', 'b']],
     ['one is not forwarded', syslog, [...sent, receipt('1'), receipt('2')], ['a', 'lost']],
     ['none is captured', syslog, [receipt('1')], ['lost', 'lost']],
-    ['custom containers send no receipts', { ...syslog, usesCustomContainers: true as const }, sent, ['a', 'lost']],
+    ['custom containers send no receipts', { ...syslog, hasCustomServers: true as const }, sent, ['a', 'lost']],
   ])('follows one-way datagrams if %s', (_, service, packets, servers) =>
     expect(read(service, packets).map((r) => (r.status === 200 ? r.server : 'lost'))).toEqual(servers),
   );

@@ -5,15 +5,14 @@ import type { VrrpInstance } from '../../../src/core/model/vrrp.ts';
 import type { Packet, VrrpPacket } from '../../../src/core/net/packet.ts';
 import type { Action } from '../../../src/verify/actions/action.ts';
 import { getActiveDirectors, getCurrentMasters } from '../../../src/verify/analysis/directors.ts';
+import { findMasterIntervals, hasAnnouncementRace } from '../../../src/verify/analysis/vrrp-sender.ts';
 import type { Check } from '../../../src/verify/checks/check.ts';
 import {
-  buildSoleMasterCheck,
   buildVrrpAdvertsCheck,
   buildVrrpIdCheck,
   buildVrrpMasterCheck,
-  findMasterIntervals,
 } from '../../../src/verify/checks/redundancy/adverts.ts';
-import { buildAnnouncementChecks, hasAnnouncementRace } from '../../../src/verify/checks/redundancy/announcements.ts';
+import { buildAnnouncementChecks } from '../../../src/verify/checks/redundancy/announcements.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import type { TimeRange } from '../../../src/verify/recording/recording.ts';
 import {

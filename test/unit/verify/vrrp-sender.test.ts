@@ -12,14 +12,15 @@ import type { Packet, VrrpPacket } from '../../../src/core/net/packet.ts';
 import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
 import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
 import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
-import { findAdvertSenders, isAdvertSentBy, isFrameFromMember } from '../../../src/verify/analysis/vrrp-sender.ts';
 import {
-  buildVrrpAdvertsCheck,
-  findForeignAdverts,
+  findAddressAnnouncements,
+  findAdvertSenders,
   findMasterIntervals,
+  isAdvertSentBy,
+  isFrameFromMember,
   splitBrainDurationMs,
-} from '../../../src/verify/checks/redundancy/adverts.ts';
-import { findAddressAnnouncements } from '../../../src/verify/checks/redundancy/announcements.ts';
+} from '../../../src/verify/analysis/vrrp-sender.ts';
+import { buildVrrpAdvertsCheck, findForeignAdverts } from '../../../src/verify/checks/redundancy/adverts.ts';
 import { collectLabErrors, fnatLab, labFromYaml } from '../../support/lab-fixtures.ts';
 import { buildRecording } from '../../support/recording.ts';
 

@@ -21,6 +21,17 @@ size_t dns_query(char out[DNS_QUERY_MAX], unsigned short id, int tcp) {
   return offset + len;
 }
 
+void dns_large_query(char *out, size_t size, int tcp) {
+  /* A header with one question and one additional record; the question; and OPT for responses of 4096 bytes. */
+  static const char START[] = "\0\1\1\0\0\1\0\0\0\0\0\1" "\5large\3lab\0\0\20\0\1" "\0\0\51\20\0\0\0\0\0";
+  memset(out, 0, size);
+  if (tcp) size -= 2, *out++ = (char)(size >> 8), *out++ = (char)size;
+  size_t options = size - (sizeof START - 1) - 2, padding = options - 4;
+  const char lengths[] = {(char)(options >> 8), (char)options, 0, 12 /* padding */, (char)(padding >> 8), (char)padding};
+  memcpy(out, START, sizeof START - 1);
+  memcpy(out + sizeof START - 1, lengths, sizeof lengths);
+}
+
 int dns_answer(const char *data, size_t len, int tcp, unsigned short *id, const char **text, size_t *text_len) {
   const unsigned char *byte = (const unsigned char *)data;
   if (tcp) {

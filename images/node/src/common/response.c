@@ -67,3 +67,80 @@ long long parse_sequence_number(const char *data, size_t len) {
   if (digits) parse_leading_number(digits, (size_t)(data + len - digits), LLONG_MAX, &number);
   return number;
 }
+
+#define FNV_OFFSET 2166136261u
+#define FNV_PRIME 16777619u
+
+/* Adds letters to an FNV-1a hash. Bytes outside ASCII count as letters. */
+static unsigned digest_letters(unsigned digest, const char *data, size_t len) {
+  for (const unsigned char *c = (const unsigned char *)data; len > 0; c++, len--)
+    if (*c > 127 || ((*c | 32) >= 'a' && (*c | 32) <= 'z')) digest = (digest ^ *c) * FNV_PRIME;
+  return digest;
+}
+
+/* `name` begins with a line break and ends with a colon. */
+static int header_includes(const char *head, size_t len, const char *name, const char *token) {
+  const char *value = find_after(head, len, name);
+  return value && find_after(value, line_length(value, (size_t)(head + len - value)), token);
+}
+
+static int parse_hex_digit(char c) {
+  if (c >= '0' && c <= '9') return c - '0';
+  return (c | 32) >= 'a' && (c | 32) <= 'f' ? (c | 32) - 'a' + 10 : -1;
+}
+
+/*
+ * Measures a chunked body (RFC 9112 section 7.1), and with `decode` moves its content to the start. Returns like
+ * summarize_http_response.
+ */
+static int read_chunks(char *body, size_t len, int decode, size_t *content_len) {
+  *content_len = 0;
+  for (size_t offset = 0;;) {
+    const char *line_end = memmem(body + offset, len - offset, "\r\n", 2);
+    if (!line_end) return 0;
+    size_t size = 0, data = (size_t)(line_end - body) + 2;
+    if (parse_hex_digit(body[offset]) < 0) return -1;
+    for (int digit; (digit = parse_hex_digit(body[offset])) >= 0; offset++)
+      if ((size = size * 16 + (size_t)digit) > INT_MAX) return -1;
+    if (size == 0) return memmem(line_end, len - data + 2, "\r\n\r\n", 4) != NULL;
+    if (len - data < size + 2) return 0;
+    if (decode) memmove(body + *content_len, body + data, size);
+    *content_len += size;
+    offset = data + size + 2;
+  }
+}
+
+int summarize_http_response(char *data, size_t len, int ended, const char *text, struct response_summary *out) {
+  struct http_response header;
+  int parsed;
+  while ((parsed = parse_http_response(data, len, &header)) == 1 && header.status < 200 && header.status != 101)
+    data += header.head, len -= header.head;
+  if (parsed != 1) return ended ? -1 : parsed;
+  char *body = data + header.head;
+  size_t body_len = len - header.head;
+  int keeps_alive = data[7] == '0' ? header_includes(data, header.head, "\r\nconnection:", "keep-alive")
+                                   : !header_includes(data, header.head, "\r\nconnection:", "close");
+  if (header.status == 101 || header.status == 204 || header.status == 304) {
+    body_len = 0;
+  } else if (header_includes(data, header.head, "\r\ntransfer-encoding:", "chunked")) {
+    if ((parsed = read_chunks(body, len - header.head, 0, &body_len)) == 1) read_chunks(body, len - header.head, 1, &body_len);
+  } else if (header.length >= 0) {
+    if ((parsed = body_len >= (unsigned long long)header.length)) body_len = (size_t)header.length;
+  } else {
+    parsed = ended, keeps_alive = 0;
+  }
+  if (parsed != 1) return ended ? -1 : parsed;
+  const char *location = find_after(data, header.head, "\r\nlocation:");
+  unsigned digest = digest_letters(FNV_OFFSET, location, location ? line_length(location, (size_t)(body - location)) : 0);
+  *out = (struct response_summary){header.status, !keeps_alive, memmem(body, body_len, text, strlen(text)) != NULL, digest_letters(digest, body, body_len), ""};
+  parse_server_name(data, header.head + body_len, out->server);
+  return 1;
+}
+
+void summarize_raw_response(const char *data, size_t len, const char *text, struct response_summary *out) {
+  const char *line = data;
+  size_t line_len = line_length(data, len);
+  parse_banner(data, len, &line, &line_len);
+  *out = (struct response_summary){200, 1, memmem(data, len, text, strlen(text)) != NULL, digest_letters(FNV_OFFSET, line, line_len), ""};
+  parse_server_name(data, len, out->server);
+}

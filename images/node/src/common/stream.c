@@ -8,7 +8,10 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <psa/crypto.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -34,11 +37,9 @@ static const mbedtls_ssl_config *get_tls_config(void) {
   mbedtls_entropy_init(&entropy);
   mbedtls_ctr_drbg_init(&random);
   mbedtls_ssl_config_init(&config);
-  if (mbedtls_ctr_drbg_seed(&random, mbedtls_entropy_func, &entropy, NULL, 0) != 0 ||
+  if (psa_crypto_init() != PSA_SUCCESS || mbedtls_ctr_drbg_seed(&random, mbedtls_entropy_func, &entropy, NULL, 0) != 0 ||
       mbedtls_ssl_config_defaults(&config, MBEDTLS_SSL_IS_CLIENT, MBEDTLS_SSL_TRANSPORT_STREAM, MBEDTLS_SSL_PRESET_DEFAULT) != 0)
     return NULL;
-  /* TLS 1.3 servers send tickets after the handshake. Closing without reading them would cause a reset. */
-  mbedtls_ssl_conf_max_tls_version(&config, MBEDTLS_SSL_VERSION_TLS1_2);
   mbedtls_ssl_conf_authmode(&config, MBEDTLS_SSL_VERIFY_NONE);
   mbedtls_ssl_conf_rng(&config, mbedtls_ctr_drbg_random, &random);
   ready = 1;
@@ -50,7 +51,7 @@ int sctp_connect_with_data(int fd, const struct sockaddr_storage *to, socklen_t 
   return -1;
 }
 
-int stream_open(struct stream *s, int fd, int tls) {
+int stream_open(struct stream *s, int fd, int tls, const char *authority) {
   int on = 1;
   *s = (struct stream){.fd = fd, .poll_events = POLLIN};
   if (!tls) return 0;
@@ -59,7 +60,10 @@ int stream_open(struct stream *s, int fd, int tls) {
   s->tls = config ? malloc(sizeof *s->tls) : NULL;
   if (!s->tls) return -1;
   mbedtls_ssl_init(s->tls);
-  if (mbedtls_ssl_setup(s->tls, config) != 0) {
+  char name[256];
+  snprintf(name, sizeof name, "%.*s", (int)strcspn(authority, ":"), authority);
+  int is_address = name[0] == '[' || name[strspn(name, "0123456789.")] == 0;
+  if (mbedtls_ssl_setup(s->tls, config) != 0 || mbedtls_ssl_set_hostname(s->tls, is_address ? NULL : name) != 0) {
     mbedtls_ssl_free(s->tls);
     free(s->tls);
     s->tls = NULL;

@@ -25,8 +25,11 @@ struct stream {
  */
 int sctp_connect_with_data(int fd, const struct sockaddr_storage *to, socklen_t to_len, const void *data, size_t len);
 
-/* Wraps a socket in a stream. Returns 0, or -1 if memory or entropy is unavailable. */
-int stream_open(struct stream *s, int fd, int tls);
+/*
+ * Wraps a socket in a stream. With TLS, a name in `authority` (HOST or HOST:PORT) is sent as the server name (RFC 6066
+ * section 3). Returns 0, or -1 if memory or entropy is unavailable.
+ */
+int stream_open(struct stream *s, int fd, int tls, const char *authority);
 
 /* Like send(2) and recv(2), without SIGPIPE. The first call starts the TLS handshake. TLS errors set EPROTO. */
 ssize_t stream_send(struct stream *s, const void *data, size_t len);

@@ -1,27 +1,29 @@
 /*
- * Usage: probe MODE ADDRESS PORT INTERVAL_MS TIMEOUT_MS HELD [MODE ADDRESS PORT]...
+ * Usage: probe (MODE ADDRESS PORT HOST REQUEST STATUS TEXT)...
  *
- * Sends requests to a service continuously. See `modes` below for the values of MODE. With several services, new
- * connections go to each in turn, and only the first gets held connections.
+ * Sends requests to services continuously, as directed by lines on stdin, until stdin ends. See `modes` for MODE. HOST is
+ * the Host header. REQUEST is the path for HTTP, and otherwise the message to send, if any. A response must have this
+ * STATUS, or any below 500 for 0, and must include TEXT.
  *
- * Opens a new connection for one request every INTERVAL_MS. In addition, HELD long-lived connections take turns sending
- * requests. Each attempt is printed as a JSON line, with wall-clock times in microseconds to match packet captures:
- *   {"kind":"new","n":1,"at":..,"end":..,"lag":..,"port":..,"ok":true,"server":"rs1"}
- *   {"kind":"held","n":0,"at":..,"end":..,"lag":0,"port":..,"ok":false,"why":"timeout"}
- * "n" is the sequence number of a new connection (they may finish out of order) or the index of a held one. "lag" is
- * how far behind schedule the attempt started, that is, the measurement error. A broken held connection is not
- * reopened, because its survival is what is being measured. "port" is the source port.
+ * TARGET is the index of a service among the arguments:
+ *   rate TARGET INTERVAL_MS CONNECT_MS TIMEOUT_MS   opens a connection for one request at this interval; 0 pauses the
+ *                                                   target. The timeouts are for the handshake and the whole request
+ *   hold TARGET ACTIVE IDLE   opens long-lived connections until there are this many. Active ones keep sending
+ *                             requests. Idle ones send only one
+ *   wake TARGET               sends a request on each held connection that has none open
+ *   expire TARGET MS          ends the stream, and the held connections that have waited this long for a response
+ *   release TARGET            closes all held connections
+ *   sync N                    prints {"synced":N} once the new connections and datagrams so far have been reported
  *
- * Over UDP, including DNS, each new request uses a new source port. Held connections are replaced by a stream of
- * numbered datagrams from one port, one every INTERVAL_MS. Duplicate responses are reported as "again":
- *   {"kind":"stream","n":17,...}
- *   {"kind":"again","n":17,...}
+ * Each request is printed as a JSON line, with wall-clock times in microseconds to match packet captures:
+ *   {"target":0,"kind":"new","n":1,"at":..,"end":..,"lag":..,"port":..,"ok":true,"status":200,"server":"rs1","digest":1}
+ *   {"target":0,"kind":"held","n":0,"at":..,"end":..,"lag":0,"port":..,"ok":false,"why":"timeout"}
+ * "n" numbers a target's new connections, which may finish out of order, or its held ones. "lag" is how far behind
+ * schedule the request started. A held connection is never reopened. Its last response has "why":"finished" if the
+ * server announced that it would close the connection.
  *
- * - banner: the server's first bytes are the response. No connections are held.
- * - any-http, any-https: any HTTP status is a success, because a custom server may not serve the path.
- * - websocket: held connections are WebSockets that take turns sending messages.
- * - download: each held connection receives an endless response and reports every HELD_INTERVAL_US.
- * - syslog: sends one-way messages that end with their "kind" and "at". Each is printed with "why":"unconfirmed".
+ * Over UDP, each new request uses a new source port. Instead of held connections there is a stream of numbered datagrams
+ * from one port, of kind "stream". Duplicate responses to them are reported as "again".
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -33,110 +35,110 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "../common/address.h"
-#include "../common/response.h"
+#include "../common/buf.h"
+#include "../common/die.h"
 #include "../common/dns.h"
 #include "../common/numbers.h"
 #include "../common/ports.h"
+#include "../common/response.h"
 #include "../common/stream.h"
 #include "../common/websocket.h"
 
-#define MAX_ATTEMPTS 512
-#define MAX_HELD 256
-#define MAX_STREAM 4096
-#define RESPONSE_MAX 2048
-/* Interval of requests on each held connection, in microseconds, unless new connections have a longer one. */
+#define TARGET_ARGS 7
+#define MAX_CONNECTIONS 8192
+#define MAX_STREAM 1024
+#define MAX_RESPONSE (64 << 20)
+/* The interval of requests on an active held connection, unless new connections have a longer one. */
 #define HELD_INTERVAL_US 200000
+/* The example key from RFC 6455 section 1.3 and its accept value. */
+#define KEY "dGhlIHNhbXBsZSBub25jZQ=="
+#define ACCEPTED "\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n"
+#define WEBSOCKET_MESSAGE "\x81\x81\0\0\0\0?"
 
-enum kind { NEW, HELD, STREAM, DUPLICATE };
-static const char *const kinds[] = {"new", "held", "stream", "again"};
+enum kind { NEW, HELD, IDLE, STREAM, DUPLICATE };
+static const char *const kinds[] = {"new", "held", "idle", "stream", "again"};
 
-struct attempt {
-  struct stream conn; /* fd is -1 if the slot is free */
-  const struct target *target;
-  enum kind kind;
-  int port, sent;
-  int upgraded; /* a held connection has upgraded to WebSocket or started its download */
-  long long n, start_us, lag_us;
-  size_t len;
-  char response[RESPONSE_MAX];
+static const struct mode {
+  const char *name;
+  enum { HTTP, RAW, DNS, CONNECT } protocol;
+  enum { HOLD_REQUESTS, HOLD_WEBSOCKET, HOLD_DOWNLOAD } holding;
+  int udp, encrypted, sctp, one_way;
+} modes[] = {
+    {.name = "http"},
+    {.name = "https", .encrypted = 1},
+    {.name = "websocket", .holding = HOLD_WEBSOCKET},
+    {.name = "download", .holding = HOLD_DOWNLOAD}, /* an active connection receives an endless response */
+    {.name = "sctp", .sctp = 1},
+    {.name = "raw", .protocol = RAW}, /* the server's first bytes are the response */
+    {.name = "connect", .protocol = CONNECT},
+    {.name = "udp", .protocol = RAW, .udp = 1},
+    {.name = "syslog", .protocol = RAW, .udp = 1, .one_way = 1}, /* printed with "why":"unconfirmed" */
+    {.name = "dns-udp", .protocol = DNS, .udp = 1},
+    {.name = "dns-tcp", .protocol = DNS},
 };
 
-/* A datagram of the stream, indexed by its number modulo MAX_STREAM. */
+/* A datagram of a stream, indexed by its number modulo MAX_STREAM. */
 struct datagram {
   enum { FREE, SENT, RECEIVED, LOST } state;
   long long n, start_us, lag_us;
 };
 
-static struct attempt attempts[MAX_ATTEMPTS], held[MAX_HELD];
-static struct datagram stream[MAX_STREAM];
-static int stream_fd = -1, stream_port;
-
-/* The application protocol, and the behaviour of held connections. */
-enum protocol { HTTP, BANNER, UDP };
-enum holding { HOLD_REQUESTS, HOLD_WEBSOCKET, HOLD_DOWNLOAD };
-static const struct mode {
-  const char *name;
-  enum protocol protocol;
-  enum holding holding;
-  int dns, encrypted, sctp, any_status, one_way;
-} modes[] = {
-    {.name = "http"},
-    {.name = "https", .encrypted = 1},
-    {.name = "any-http", .any_status = 1},
-    {.name = "any-https", .encrypted = 1, .any_status = 1},
-    {.name = "websocket", .holding = HOLD_WEBSOCKET},
-    {.name = "download", .holding = HOLD_DOWNLOAD},
-    {.name = "sctp", .sctp = 1},
-    {.name = "banner", .protocol = BANNER},
-    {.name = "udp", .protocol = UDP},
-    {.name = "syslog", .protocol = UDP, .one_way = 1},
-    {.name = "dns-udp", .protocol = UDP, .dns = 1},
-    {.name = "dns-tcp", .protocol = BANNER, .dns = 1},
-};
-
-/* The requests for held and WebSocket connections. */
-static struct request {
-  char data[320];
-  size_t len;
-} held_request, message = {"\x81\x81\0\0\0\0?", 7};
-/* The example key from RFC 6455 §1.3 and its accept value. */
-#define KEY "dGhlIHNhbXBsZSBub25jZQ=="
-#define ACCEPTED "\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n"
-
 static struct target {
   const struct mode *mode;
   struct sockaddr_storage address;
   socklen_t address_len;
-  struct request request; /* for new connections */
+  const char *host, *text;
+  int status;
+  struct buf request, keep_alive_request, held_request;
+  long long interval_us, connect_us, timeout_us, next_us;
+  long long new_count, held_count, stream_count;
+  struct datagram *stream; /* NULL until the first stream */
+  int stream_fd, stream_port, is_streaming;
 } *targets;
+static int target_count;
 
-static long long wall_us(void) {
+static struct connection {
+  struct stream conn; /* fd is -1 if the slot is free */
+  struct target *target;
+  enum kind kind;
+  /* RESTING: a held connection between requests. CLOSING: a new one that was reported, until the server closes it. */
+  enum { CONNECTING, SENDING, RECEIVING, RESTING, CLOSING } state;
+  int port;
+  int upgraded; /* it has become a WebSocket or started its download */
+  long long n, start_us, lag_us;
+  struct buf response;
+} connections[MAX_CONNECTIONS];
+static int used_slots; /* connections beyond these have never been opened */
+
+static long long read_clock_us(clockid_t clock) {
   struct timespec t;
-  clock_gettime(CLOCK_REALTIME, &t);
+  clock_gettime(clock, &t);
   return t.tv_sec * 1000000LL + t.tv_nsec / 1000;
 }
 
-static long long mono_us(void) {
-  struct timespec t;
-  clock_gettime(CLOCK_MONOTONIC, &t);
-  return t.tv_sec * 1000000LL + t.tv_nsec / 1000;
+static long long wall_us(void) { return read_clock_us(CLOCK_REALTIME); }
+static long long mono_us(void) { return read_clock_us(CLOCK_MONOTONIC); }
+
+/* Prints a request. It has failed if there is a `reason` or an unacceptable `response`. Returns whether it succeeded. */
+static int print_sample(const struct target *t, enum kind kind, long long n, long long start_us, long long lag_us, int port, const char *reason, const struct response_summary *response) {
+  if (response && (t->status ? response->status != t->status : response->status >= 500)) reason = "status";
+  else if (response && !response->has_text) reason = "content";
+  printf("{\"target\":%td,\"kind\":\"%s\",\"n\":%lld,\"at\":%lld,\"end\":%lld,\"lag\":%lld,\"port\":%d,\"ok\":%s", t - targets, kinds[kind], n, start_us, wall_us(), lag_us, port, reason ? "false" : "true");
+  if (response) printf(",\"status\":%d,\"server\":\"%s\",\"digest\":%u", response->status, response->server, response->digest);
+  if (reason) printf(",\"why\":\"%s\"", reason);
+  else if ((kind == HELD || kind == IDLE) && response && response->closes) fputs(",\"why\":\"finished\"", stdout);
+  puts("}");
+  return !reason;
 }
 
-static void print_sample(enum kind kind, long long n, long long start_us, long long lag_us, int port, const char *reason, const char *server) {
-  printf("{\"kind\":\"%s\",\"n\":%lld,\"at\":%lld,\"end\":%lld,\"lag\":%lld,\"port\":%d,", kinds[kind], n, start_us, wall_us(), lag_us, port);
-  if (reason) printf("\"ok\":false,\"why\":\"%s\"}\n", reason);
-  else printf("\"ok\":true,\"server\":\"%s\"}\n", server);
-}
-
-static void report(const struct attempt *a, const char *reason) {
-  char server[SERVER_NAME_MAX + 1];
-  parse_server_name(a->response, a->len, server);
-  print_sample(a->kind, a->n, a->start_us, a->lag_us, a->port, reason, server);
+static int report(const struct connection *c, const char *reason, const struct response_summary *response) {
+  return print_sample(c->target, c->kind, c->n, c->start_us, c->lag_us, c->port, reason, response);
 }
 
 static const char *describe_errno(int error) {
@@ -145,35 +147,40 @@ static const char *describe_errno(int error) {
     case ECONNRESET: case EPIPE: return "reset";
     case EHOSTUNREACH: case ENETUNREACH: return "unreachable";
     case ETIMEDOUT: return "timeout";
+    case EPROTO: return "TLS error";
     default: return "error";
   }
 }
 
-static void end_attempt(struct attempt *a, const char *reason) {
-  report(a, reason);
-  stream_close(&a->conn);
+static void close_connection(struct connection *c) {
+  stream_close(&c->conn);
+  buf_free(&c->response);
 }
 
-static int open_socket(const struct target *target, int *port) {
-  const struct mode *mode = target->mode;
-  int one = 1, type = mode->protocol == UDP ? SOCK_DGRAM : SOCK_STREAM;
-  int fd = socket(target->address.ss_family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, mode->sctp ? IPPROTO_SCTP : 0);
-  struct sockaddr_storage local = {.ss_family = target->address.ss_family};
-  if (fd >= 0 && bind_next_port(fd, &local, target->address_len) < 0) {
-    close(fd);
-    return -1;
-  }
-  if (fd >= 0 && mode->protocol != UDP && !mode->sctp) setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
+static void end_connection(struct connection *c, const char *reason) {
+  /* A connection that breaks between requests does so now, not at the time of its last request. */
+  if (c->state == RESTING) c->start_us = wall_us();
+  if (c->state != CLOSING) report(c, reason, NULL);
+  close_connection(c);
+}
+
+static int open_socket(const struct target *t, int *port) {
+  int one = 1, fd = socket(t->address.ss_family, (t->mode->udp ? SOCK_DGRAM : SOCK_STREAM) | SOCK_NONBLOCK | SOCK_CLOEXEC, t->mode->sctp ? IPPROTO_SCTP : 0);
+  struct sockaddr_storage local = {.ss_family = t->address.ss_family};
+  if (fd < 0 || bind_next_port(fd, &local, t->address_len) < 0) die("cannot open a socket: %s", strerror(errno));
+  if (!t->mode->udp && !t->mode->sctp) setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
   *port = ntohs(((struct sockaddr_in *)&local)->sin_port);
   return fd;
 }
 
-static int connect_target(int fd, const struct target *target) {
-  return connect(fd, (const struct sockaddr *)&target->address, target->address_len);
-}
+static int connect_target(int fd, const struct target *t) { return connect(fd, (const struct sockaddr *)&t->address, t->address_len); }
 
-static const struct request *get_first_request(const struct attempt *a) {
-  return a->kind == HELD ? &held_request : &a->target->request;
+static const struct buf *get_request(const struct connection *c) {
+  static const struct buf message = {WEBSOCKET_MESSAGE, sizeof WEBSOCKET_MESSAGE - 1, 0};
+  if (c->kind == NEW) return &c->target->request;
+  if (c->upgraded) return &message;
+  /* A download is never idle. */
+  return c->kind == IDLE && c->target->mode->holding == HOLD_DOWNLOAD ? &c->target->keep_alive_request : &c->target->held_request;
 }
 
 /* Sends a one-way syslog message (RFC 5424). */
@@ -183,177 +190,216 @@ static void send_line(int fd, enum kind kind, long long start_us) {
   send(fd, text, (size_t)size, MSG_NOSIGNAL);
 }
 
-static void open_attempt(struct attempt *a, const struct target *target, enum kind kind, long long n, long long lag_us) {
-  a->target = target;
-  a->kind = kind;
-  a->n = n;
-  a->start_us = wall_us();
-  a->lag_us = lag_us;
-  a->sent = 0;
-  a->upgraded = 0;
-  a->len = 0;
-  int fd = open_socket(target, &a->port);
-  if (fd < 0 || stream_open(&a->conn, fd, target->mode->encrypted) < 0) {
-    if (fd >= 0) close(fd);
-    a->conn.fd = -1;
-    report(a, "error");
-    return;
-  }
-  a->conn.poll_events = POLLOUT;
-  const struct request *request = get_first_request(a);
-  int result = target->mode->sctp ? sctp_connect_with_data(fd, &target->address, target->address_len, request->data, request->len) : connect_target(fd, target);
+static void open_connection(struct target *t, enum kind kind, long long lag_us) {
+  struct connection *c = connections;
+  while (c < connections + used_slots && c->conn.fd >= 0) c++;
+  if (c == connections + used_slots && ++used_slots > MAX_CONNECTIONS) die("more than %d connections are open", MAX_CONNECTIONS);
+  *c = (struct connection){.target = t, .kind = kind, .n = kind == NEW ? ++t->new_count : t->held_count++, .start_us = wall_us(), .lag_us = lag_us};
+  int fd = open_socket(t, &c->port);
+  if (stream_open(&c->conn, fd, t->mode->encrypted, t->host) < 0) die("cannot initialize TLS: out of memory or entropy");
+  c->conn.poll_events = POLLOUT;
+  int result = t->mode->sctp ? sctp_connect_with_data(fd, &t->address, t->address_len, get_request(c)->data, get_request(c)->len) : connect_target(fd, t);
   if (result < 0 && errno != EINPROGRESS) {
-    end_attempt(a, describe_errno(errno));
-  } else if (target->mode->one_way) {
-    send_line(fd, kind, a->start_us);
-    end_attempt(a, "unconfirmed");
+    end_connection(c, describe_errno(errno));
+  } else if (t->mode->one_way) {
+    send_line(fd, kind, c->start_us);
+    end_connection(c, "unconfirmed");
   }
 }
 
-/* State of the response on a held connection. */
-enum response_state { INCOMPLETE, VALID, INVALID };
-
-static enum response_state parse_held_response(struct attempt *a) {
-  const struct mode *mode = a->target->mode;
-  struct ws_frame f;
-  int parsed = a->upgraded ? ws_frame(a->response, a->len, &f) : 0;
-  if (a->upgraded) return parsed == 0 ? INCOMPLETE : parsed > 0 && f.kind == WS_TEXT ? VALID : INVALID;
-  struct http_response header = {0};
-  parsed = parse_http_response(a->response, a->len, &header);
-  if (parsed == 0) return INCOMPLETE;
-  if (parsed < 0) return INVALID;
-  if (mode->holding == HOLD_WEBSOCKET) return (a->upgraded = find_after(a->response, header.head, ACCEPTED) != NULL) ? VALID : INVALID;
-  if (mode->holding == HOLD_DOWNLOAD) return (a->upgraded = header.status == 200) ? VALID : INVALID;
-  /* Only Content-Length delimits the response. */
-  if (header.length < 0 || a->len - header.head < (unsigned long long)header.length) return INCOMPLETE;
-  return header.status == 200 ? VALID : INVALID;
+static void send_request(struct connection *c) {
+  const struct buf *request = get_request(c);
+  if (c->state == RESTING) c->start_us = wall_us();
+  c->state = SENDING;
+  if (request->len == 0 || stream_send(&c->conn, request->data, request->len) >= 0) c->state = RECEIVING;
+  else if (errno != EAGAIN) end_connection(c, describe_errno(errno));
 }
 
-/* Reads available download data and reports progress periodically. */
-static void continue_download(struct attempt *a) {
-  static char part[65536];
-  ssize_t n = stream_recv(&a->conn, part, sizeof part);
-  if (n < 0 && (errno == EAGAIN || errno == EINTR)) return;
-  if (n <= 0) {
-    end_attempt(a, n < 0 ? describe_errno(errno) : "closed");
-  } else if (wall_us() - a->start_us >= HELD_INTERVAL_US) {
-    report(a, NULL);
-    a->start_us = wall_us();
+/* Parses what a connection has received. Returns 1 for a complete response, 0 if more is needed, -1 if it is invalid. */
+static int parse_response(struct connection *c, int ended, struct response_summary *out) {
+  const struct target *t = c->target;
+  char *data = c->response.data;
+  size_t len = c->response.len, text_len;
+  *out = (struct response_summary){.status = t->status ? t->status : 200, .has_text = 1};
+  if (t->mode->protocol == RAW) {
+    summarize_raw_response(data, len, t->text, out);
+    return 1;
   }
-}
-
-static void advance_attempt(struct attempt *a, short events) {
-  const struct mode *mode = a->target->mode;
-  if (!a->sent) {
-    int error = 0;
-    socklen_t size = sizeof error;
-    if (!(events & (a->conn.poll_events | POLLERR | POLLHUP))) return;
-    getsockopt(a->conn.fd, SOL_SOCKET, SO_ERROR, &error, &size);
-    if (error) {
-      end_attempt(a, describe_errno(error));
-      return;
-    }
-    const struct request *request = get_first_request(a);
-    if (!mode->sctp && (mode->protocol != BANNER || mode->dns) && stream_send(&a->conn, request->data, request->len) < 0) {
-      if (errno != EAGAIN) end_attempt(a, describe_errno(errno));
-      return;
-    }
-    a->sent = 1;
-    return;
-  }
-  if (mode->holding == HOLD_DOWNLOAD && a->upgraded) {
-    continue_download(a);
-    return;
-  }
-  ssize_t n = stream_recv(&a->conn, a->response + a->len, RESPONSE_MAX - a->len);
-  if (n < 0) {
-    if (errno != EAGAIN && errno != EINTR) end_attempt(a, describe_errno(errno));
-    return;
-  }
-  a->len += (size_t)n;
-  if (mode->dns) {
+  if (t->mode->protocol == DNS) {
     unsigned short id;
     const char *text;
-    size_t len;
-    int parsed = n > 0 ? dns_answer(a->response, a->len, mode->protocol != UDP, &id, &text, &len) : -1;
-    if (parsed != 0) end_attempt(a, parsed > 0 ? NULL : n > 0 ? "status" : "closed");
-    return;
+    parse_server_name(data, len, out->server);
+    return dns_answer(data, len, !t->mode->udp, &id, &text, &text_len);
   }
-  if (mode->protocol != HTTP) {
-    end_attempt(a, n > 0 ? NULL : "closed");
-    return;
-  }
-  if (a->kind == HELD && n > 0) {
-    enum response_state outcome = parse_held_response(a);
-    if (outcome == INCOMPLETE) return;
-    report(a, outcome == VALID ? NULL : "status");
-    a->sent = 2; /* answered: idle until its next turn */
-    return;
-  }
-  struct http_response header = {0};
-  int good = parse_http_response(a->response, a->len, &header) == 1 && (mode->any_status || header.status == 200);
-  if (n == 0 || a->len == RESPONSE_MAX) end_attempt(a, a->kind == HELD || a->len == 0 ? "closed" : good ? NULL : "status");
+  if (get_request(c) == &t->request || get_request(c) == &t->keep_alive_request || t->mode->holding == HOLD_REQUESTS)
+    return summarize_http_response(data, len, ended, t->text, out);
+  struct ws_frame frame;
+  struct http_response header;
+  int parsed = c->upgraded ? ws_frame(data, len, &frame) : parse_http_response(data, len, &header);
+  if (parsed <= 0) return parsed;
+  if (c->upgraded) return frame.kind == WS_TEXT ? 1 : -1;
+  c->upgraded = t->mode->holding == HOLD_DOWNLOAD ? header.status == 200 : find_after(data, header.head, ACCEPTED) != NULL;
+  return c->upgraded ? 1 : -1;
 }
 
-static void send_held_request(struct attempt *a) {
-  const struct request *request = a->upgraded ? &message : &held_request;
-  a->start_us = wall_us();
-  a->len = 0;
-  a->sent = 1;
-  if (stream_send(&a->conn, request->data, request->len) < 0) end_attempt(a, describe_errno(errno));
+static int is_downloading(const struct connection *c) { return c->upgraded && c->target->mode->holding == HOLD_DOWNLOAD; }
+
+/* Reads once. Returns whether there may be more, which TLS can have buffered. */
+static int receive(struct connection *c) {
+  static char part[65536];
+  struct response_summary summary;
+  ssize_t n = stream_recv(&c->conn, part, sizeof part);
+  if (n < 0 && (errno == EAGAIN || errno == EINTR)) return 0;
+  if (n < 0 || (n == 0 && (c->state != RECEIVING || c->response.len == 0))) {
+    end_connection(c, n < 0 ? describe_errno(errno) : "closed");
+    return 0;
+  }
+  if (is_downloading(c) && wall_us() - c->start_us >= HELD_INTERVAL_US) {
+    report(c, NULL, NULL);
+    c->start_us = wall_us();
+  }
+  if (c->state != RECEIVING || is_downloading(c)) return 0;
+  buf_add(&c->response, part, (size_t)n);
+  int parsed = c->response.len > MAX_RESPONSE ? -1 : parse_response(c, n == 0, &summary);
+  if (parsed == 0 && n > 0) return c->conn.tls != NULL;
+  if (parsed <= 0) {
+    end_connection(c, n == 0 ? "closed" : "invalid response");
+    return 0;
+  }
+  int is_accepted = report(c, NULL, &summary);
+  buf_free(&c->response);
+  /* The server closes first, so that the client sends no reset and keeps no port in TIME-WAIT. */
+  if (c->kind == NEW && c->target->mode->protocol == HTTP && n > 0) c->state = CLOSING;
+  else if (c->kind == NEW || !is_accepted || summary.closes) close_connection(c);
+  else c->state = is_downloading(c) ? RECEIVING : RESTING;
+  return 0;
 }
 
-/* Sends requests on the held connections that are due and have received their last response. */
-static void send_held_requests(int count, long long interval_us) {
-  const struct mode *mode = targets[0].mode;
-  static int turn;
-  int turns = (int)((count * interval_us + HELD_INTERVAL_US - 1) / HELD_INTERVAL_US);
-  for (int i = 0; i < turns; i++, turn = (turn + 1) % count)
-    if (held[turn].conn.fd >= 0 && held[turn].sent == 2 && !(mode->holding == HOLD_DOWNLOAD && held[turn].upgraded)) send_held_request(&held[turn]);
+static void advance_connection(struct connection *c) {
+  int error = 0;
+  socklen_t size = sizeof error;
+  if (c->state == CONNECTING) getsockopt(c->conn.fd, SOL_SOCKET, SO_ERROR, &error, &size);
+  if (error) end_connection(c, describe_errno(error));
+  else if (c->target->mode->protocol == CONNECT) end_connection(c, NULL);
+  else if (c->state == CONNECTING && c->target->mode->sctp) c->state = RECEIVING;
+  else if (c->state <= SENDING) send_request(c);
+  else while (receive(c)) {}
 }
 
-static void send_stream_datagram(long long lag_us) {
-  const struct mode *mode = targets[0].mode;
-  static long long sent;
+static void send_stream_datagram(struct target *t, long long lag_us) {
   char text[DNS_QUERY_MAX];
-  if (mode->one_way) {
-    long long start_us = wall_us();
-    send_line(stream_fd, STREAM, start_us);
-    print_sample(STREAM, ++sent, start_us, lag_us, stream_port, "unconfirmed", "");
+  long long n = ++t->stream_count, start_us = wall_us();
+  if (t->mode->one_way) {
+    send_line(t->stream_fd, STREAM, start_us);
+    print_sample(t, STREAM, n, start_us, lag_us, t->stream_port, "unconfirmed", NULL);
     return;
   }
-  struct datagram *d = &stream[++sent % MAX_STREAM];
-  *d = (struct datagram){SENT, sent, wall_us(), lag_us};
+  t->stream[n % MAX_STREAM] = (struct datagram){SENT, n, start_us, lag_us};
+  size_t len = t->mode->protocol == DNS ? dns_query(text, (unsigned short)(n & 0xffff), 0) : (size_t)snprintf(text, sizeof text, "%lld", n);
   /* An error belongs to an earlier datagram: this one is lost if no response arrives. */
-  size_t len = mode->dns ? dns_query(text, (unsigned short)(sent & 0xffff), 0) : (size_t)snprintf(text, sizeof text, "%lld", sent);
-  send(stream_fd, text, len, MSG_NOSIGNAL);
+  send(t->stream_fd, text, len, MSG_NOSIGNAL);
 }
 
-static void receive_stream_response(void) {
-  const struct mode *mode = targets[0].mode;
-  char text[RESPONSE_MAX], server[SERVER_NAME_MAX + 1];
-  ssize_t size = recv(stream_fd, text, sizeof text, 0);
-  if (size <= 0) return;
+static void receive_stream_response(struct target *t) {
+  char text[2048];
+  struct response_summary summary = {.status = 200, .has_text = 1};
+  ssize_t size = recv(t->stream_fd, text, sizeof text, 0);
+  int is_dns = t->mode->protocol == DNS;
   unsigned short id = 0;
   const char *content;
   size_t content_len;
-  if (mode->dns && dns_answer(text, (size_t)size, 0, &id, &content, &content_len) < 0) return;
-  /* An id has the last 16 bits of the number. */
-  long long n = mode->dns ? stream[id % MAX_STREAM].n : parse_sequence_number(text, (size_t)size);
-  if (mode->dns && (n & 0xffff) != id) return;
-  struct datagram *d = &stream[n % MAX_STREAM];
-  if (n == 0 || d->n != n || d->state == LOST) return;
-  parse_server_name(text, (size_t)size, server);
-  print_sample(d->state == SENT ? STREAM : DUPLICATE, n, d->start_us, d->lag_us, stream_port, NULL, server);
+  if (size <= 0 || (is_dns && dns_answer(text, (size_t)size, 0, &id, &content, &content_len) < 0)) return;
+  /* An ID has the last 16 bits of the number. */
+  long long n = is_dns ? t->stream[id % MAX_STREAM].n : parse_sequence_number(text, (size_t)size);
+  struct datagram *d = &t->stream[n % MAX_STREAM];
+  if (n == 0 || d->n != n || d->state == LOST || (is_dns && (n & 0xffff) != id)) return;
+  parse_server_name(text, (size_t)size, summary.server);
+  print_sample(t, d->state == SENT ? STREAM : DUPLICATE, n, d->start_us, d->lag_us, t->stream_port, NULL, &summary);
   d->state = RECEIVED;
 }
 
-static void expire_stream_datagrams(long long now_us, long long timeout_us) {
-  for (int i = 0; i < MAX_STREAM; i++)
-    if (stream[i].state == SENT && now_us - stream[i].start_us > timeout_us) {
-      stream[i].state = LOST;
-      print_sample(STREAM, stream[i].n, stream[i].start_us, stream[i].lag_us, stream_port, "timeout", "");
+/* Reports the datagrams that have timed out. Returns when the oldest of the others was sent, or LLONG_MAX. */
+static long long expire_stream_datagrams(struct target *t, long long now_us) {
+  long long oldest_us = LLONG_MAX;
+  for (struct datagram *d = t->stream; d && d < t->stream + MAX_STREAM; d++) {
+    if (d->state == SENT && now_us - d->start_us > t->timeout_us) {
+      d->state = LOST;
+      print_sample(t, STREAM, d->n, d->start_us, d->lag_us, t->stream_port, "timeout", NULL);
     }
+    if (d->state == SENT && d->start_us < oldest_us) oldest_us = d->start_us;
+  }
+  return oldest_us;
+}
+
+#define FOR_EACH_HELD(c, t) \
+  for (struct connection *c = connections; c < connections + used_slots; c++) \
+    if (c->conn.fd >= 0 && c->target == (t) && c->kind != NEW)
+
+static void send_due_requests(struct target *t) {
+  long long lag_us = mono_us() - t->next_us;
+  if (t->interval_us == 0 || lag_us < 0) return;
+  open_connection(t, NEW, lag_us);
+  if (t->is_streaming) send_stream_datagram(t, lag_us);
+  /* The connections take turns, so that their requests are spread over the interval. */
+  long long turns = HELD_INTERVAL_US > t->interval_us ? HELD_INTERVAL_US / t->interval_us : 1;
+  FOR_EACH_HELD(c, t) if (c->kind == HELD && c->state == RESTING && (c->n + t->new_count) % turns == 0) send_request(c);
+  t->next_us = (lag_us > t->interval_us ? mono_us() : t->next_us) + t->interval_us;
+}
+
+static void hold_connections(struct target *t, long long active, long long idle) {
+  if (t->mode->udp && active > 0 && !t->is_streaming) {
+    if (!t->stream && !(t->stream = calloc(MAX_STREAM, sizeof *t->stream))) die("out of memory");
+    if (t->stream_fd >= 0) close(t->stream_fd);
+    connect_target(t->stream_fd = open_socket(t, &t->stream_port), t);
+    t->is_streaming = 1;
+  }
+  if (t->mode->protocol != HTTP) return;
+  FOR_EACH_HELD(c, t) *(c->kind == HELD ? &active : &idle) -= 1;
+  while (active-- > 0) open_connection(t, HELD, 0);
+  while (idle-- > 0) open_connection(t, IDLE, 0);
+}
+
+/* The number of the pending `sync` command, or -1, and when it arrived. */
+static long long sync_number = -1, sync_us;
+
+static void run_command(const char *line) {
+  char name[16];
+  long long index, a = 0, b = 0, c = 0;
+  if (sscanf(line, "%15s %9lld %9lld %9lld %9lld", name, &index, &a, &b, &c) < 2 || (index | a | b | c) < 0) die("invalid command \"%s\"", line);
+  if (strcmp(name, "sync") == 0) {
+    sync_number = index, sync_us = wall_us();
+    return;
+  }
+  if (index >= target_count) die("there is no target %lld", index);
+  struct target *t = &targets[index];
+  if (strcmp(name, "rate") == 0) {
+    /* Targets start one after the other. */
+    if (t->interval_us != 1000 * a) t->next_us = mono_us() + 1000 * a * index / target_count;
+    t->interval_us = 1000 * a, t->connect_us = 1000 * b, t->timeout_us = 1000 * c;
+  } else if (strcmp(name, "hold") == 0) {
+    hold_connections(t, a, b);
+  } else if (strcmp(name, "wake") == 0) {
+    FOR_EACH_HELD(held, t) if (held->state == RESTING) send_request(held);
+  } else if (strcmp(name, "expire") == 0) {
+    t->is_streaming = 0;
+    FOR_EACH_HELD(held, t) if (held->state != RESTING && wall_us() - held->start_us > 1000 * a) end_connection(held, "timeout");
+  } else if (strcmp(name, "release") == 0) {
+    t->is_streaming = 0;
+    FOR_EACH_HELD(held, t) close_connection(held);
+  } else {
+    die("invalid command \"%s\"", line);
+  }
+}
+
+static void read_commands(void) {
+  static struct buf input;
+  char part[16384], *end;
+  ssize_t n = read(0, part, sizeof part);
+  if (n <= 0) exit(0);
+  for (buf_add(&input, part, (size_t)n); (end = memchr(input.data, '\n', input.len)); buf_drop(&input, (size_t)(end - input.data) + 1)) {
+    *end = 0;
+    run_command(input.data);
+  }
 }
 
 /* Looks up a mode by name. If there is none, lists the valid names and exits. */
@@ -367,84 +413,80 @@ static const struct mode *find_mode(const char *name) {
   exit(2);
 }
 
-static void write_held_request(const struct mode *mode, const char *host) {
-  static const char *const extra_headers[] = {
-      [HOLD_REQUESTS] = "", [HOLD_DOWNLOAD] = "", [HOLD_WEBSOCKET] = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: " KEY "\r\n"};
-  const char *path = mode->holding == HOLD_DOWNLOAD ? "/download" : "/json";
-  held_request.len = (size_t)snprintf(held_request.data, sizeof held_request.data, "GET %s HTTP/1.1\r\nHost: %s\r\n%s\r\n", path, host, extra_headers[mode->holding]);
+static void write_http_request(struct buf *out, const char *path, const char *host, const char *headers) {
+  buf_print(out, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: lvslab\r\nAccept: */*\r\n%s\r\n", path, host, headers);
 }
 
-/* Parses the arguments MODE ADDRESS PORT. Exits if they are invalid. */
-static void parse_target(char **args, struct target *target) {
-  const struct mode *mode = target->mode = find_mode(args[0]);
-  if (parse_address(args[1], (unsigned short)require_int_argument("PORT", args[2], 1, 65535), &target->address, &target->address_len) < 0) {
+/* Parses the arguments of one target. Exits if they are invalid. */
+static void parse_target(char **args, struct target *t) {
+  const struct mode *mode = find_mode(args[0]);
+  const char *request = args[4];
+  *t = (struct target){.mode = mode, .host = args[3], .status = (int)require_int_argument("STATUS", args[5], 0, 599), .text = args[6], .stream_fd = -1};
+  if (parse_address(args[1], (unsigned short)require_int_argument("PORT", args[2], 1, 65535), &t->address, &t->address_len) < 0) {
     fprintf(stderr, "probe: ADDRESS: expected an IPv4 or IPv6 address, not \"%s\"\n", args[1]);
     exit(2);
   }
-  struct request *request = &target->request;
-  if (mode->dns) request->len = dns_query(request->data, 1, mode->protocol != UDP);
-  else if (mode->protocol == UDP) *request = (struct request){"?", 1};
-  else request->len = (size_t)snprintf(request->data, sizeof request->data, "GET /json HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n", args[1]);
+  char query[DNS_QUERY_MAX];
+  if (mode->protocol == DNS) buf_add(&t->request, query, dns_query(query, 1, !mode->udp));
+  if (mode->protocol == RAW && *request) buf_add(&t->request, request, strlen(request));
+  if (mode->protocol != HTTP) return;
+  write_http_request(&t->request, request, t->host, "Connection: close\r\n");
+  write_http_request(&t->keep_alive_request, request, t->host, "");
+  write_http_request(&t->held_request, mode->holding == HOLD_DOWNLOAD ? "/download" : request, t->host,
+                     mode->holding == HOLD_WEBSOCKET ? "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: " KEY "\r\n" : "");
+}
+
+static long long get_deadline_us(const struct connection *c) {
+  return c->kind != NEW ? LLONG_MAX : c->start_us + (c->state == CONNECTING ? c->target->connect_us : c->target->timeout_us);
 }
 
 int main(int argc, char **argv) {
-  if (argc < 7 || (argc - 7) % 3 != 0) {
-    fputs("usage: probe MODE ADDRESS PORT INTERVAL_MS TIMEOUT_MS HELD [MODE ADDRESS PORT]...\n", stderr);
+  if (argc == 1 || (argc - 1) % TARGET_ARGS != 0) {
+    fputs("usage: probe (MODE ADDRESS PORT HOST REQUEST STATUS TEXT)...\n", stderr);
     return 2;
   }
-  int target_count = 1 + (argc - 7) / 3;
-  if (!(targets = calloc((size_t)target_count, sizeof *targets))) {
-    perror("probe");
-    return 1;
-  }
-  for (int i = 0; i < target_count; i++) parse_target(i == 0 ? &argv[1] : &argv[4 + 3 * i], &targets[i]);
-  const struct mode *mode = targets[0].mode;
-  long long interval_us = require_int_argument("INTERVAL_MS", argv[4], 1, INT_MAX) * 1000, timeout_us = require_int_argument("TIMEOUT_MS", argv[5], 1, INT_MAX) * 1000, n_started = 0;
-  int used_slots = 0; /* attempts beyond these have never been opened */
-  int count = (int)require_int_argument("HELD", argv[6], 0, MAX_HELD);
-  write_held_request(mode, argv[2]);
-  for (int i = 0; i < MAX_ATTEMPTS; i++) attempts[i].conn.fd = -1;
-  for (int i = 0; i < MAX_HELD; i++) held[i].conn.fd = -1;
-  setvbuf(stdout, NULL, _IOLBF, 0);
+  target_count = (argc - 1) / TARGET_ARGS;
+  targets = calloc((size_t)target_count, sizeof *targets);
+  /* One for each connection and stream, and stdin. */
+  static struct pollfd *polls;
+  if (!targets || !(polls = calloc(MAX_CONNECTIONS + (size_t)target_count + 1, sizeof *polls))) die("out of memory");
+  for (int i = 0; i < target_count; i++) parse_target(&argv[1 + TARGET_ARGS * i], &targets[i]);
+  struct rlimit files;
+  if (getrlimit(RLIMIT_NOFILE, &files) == 0) setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
   signal(SIGPIPE, SIG_DFL);
-  if (mode->protocol == HTTP)
-    for (int i = 0; i < count; i++) open_attempt(&held[i], targets, HELD, i, 0);
-  if (mode->protocol == UDP && count > 0 && (stream_fd = open_socket(targets, &stream_port)) >= 0) connect_target(stream_fd, targets);
-  for (long long next_us = mono_us();;) {
-    long long lag_us = mono_us() - next_us;
-    if (lag_us >= 0) {
-      for (int i = 0; i < MAX_ATTEMPTS; i++)
-        if (attempts[i].conn.fd < 0) {
-          const struct target *target = &targets[n_started % target_count];
-          open_attempt(&attempts[i], target, NEW, ++n_started, lag_us);
-          if (i == used_slots) used_slots++;
-          break;
-        }
-      if (mode->protocol == HTTP && count > 0) send_held_requests(count, interval_us);
-      if (stream_fd >= 0) send_stream_datagram(lag_us);
-      next_us += interval_us;
-      if (lag_us > interval_us) next_us = mono_us() + interval_us; /* the probe was stalled; the lag is recorded */
+
+  for (long long oldest_us = LLONG_MAX;;) {
+    /* Without a request that can time out, only the schedule or a command ends the wait. */
+    long long wait_us = oldest_us == LLONG_MAX ? 3600000000LL : 25000;
+    for (struct target *t = targets; t < targets + target_count; t++) {
+      send_due_requests(t);
+      if (t->interval_us > 0 && t->next_us - mono_us() < wait_us) wait_us = t->next_us - mono_us();
     }
-    struct pollfd polls[MAX_HELD + MAX_ATTEMPTS + 1];
-    struct attempt *polled[MAX_HELD + MAX_ATTEMPTS];
-    nfds_t n = 0;
+    int slots = used_slots;
+    for (int i = 0; i < slots; i++) polls[i] = (struct pollfd){connections[i].conn.fd, connections[i].state <= SENDING ? connections[i].conn.poll_events : POLLIN, 0};
+    for (int i = 0; i < target_count; i++) polls[slots + i] = (struct pollfd){targets[i].stream_fd, POLLIN, 0};
+    polls[slots + target_count] = (struct pollfd){0, POLLIN, 0};
+    fflush(stdout);
     long long now_us = wall_us();
-    for (int i = -count; i < used_slots; i++) {
-      struct attempt *a = i < 0 ? &held[i + count] : &attempts[i];
-      if (a->conn.fd < 0) continue;
-      polled[n] = a;
-      polls[n++] = (struct pollfd){a->conn.fd, a->sent ? POLLIN : a->conn.poll_events, 0};
-    }
-    nfds_t connections = n;
-    if (stream_fd >= 0) polls[n++] = (struct pollfd){stream_fd, POLLIN, 0};
-    long long wait_us = next_us - mono_us();
     struct timespec pause = {wait_us > 0 ? wait_us / 1000000 : 0, wait_us > 0 ? wait_us % 1000000 * 1000 : 0};
-    if (ppoll(polls, n, &pause, NULL) < 0) continue;
-    /* Process received data before timeouts, because the probe itself may have stalled. */
-    for (nfds_t i = 0; i < connections; i++)
-      if (polls[i].revents) advance_attempt(polled[i], polls[i].revents);
-      else if (polled[i]->kind == NEW && now_us - polled[i]->start_us > timeout_us) end_attempt(polled[i], "timeout");
-    if (stream_fd >= 0 && polls[n - 1].revents) receive_stream_response();
-    else if (stream_fd >= 0) expire_stream_datagrams(now_us, timeout_us);
+    if (ppoll(polls, (nfds_t)(slots + target_count + 1), &pause, NULL) < 0) continue;
+
+    /* Received data comes before timeouts, because the probe itself may have stalled. */
+    oldest_us = LLONG_MAX;
+    for (struct connection *c = connections; c < connections + slots; c++) {
+      if (polls[c - connections].revents) advance_connection(c);
+      else if (c->conn.fd >= 0 && now_us > get_deadline_us(c)) end_connection(c, "timeout");
+      if (c->conn.fd >= 0 && c->kind == NEW && c->state != CLOSING && c->start_us < oldest_us) oldest_us = c->start_us;
+    }
+    for (int i = 0; i < target_count; i++) {
+      if (polls[slots + i].revents) receive_stream_response(&targets[i]);
+      long long sent_us = expire_stream_datagrams(&targets[i], polls[slots + i].revents ? 0 : now_us);
+      if (sent_us < oldest_us) oldest_us = sent_us;
+    }
+    if (polls[slots + target_count].revents) read_commands();
+    if (sync_number >= 0 && oldest_us > sync_us) {
+      printf("{\"synced\":%lld}\n", sync_number);
+      sync_number = -1;
+    }
   }
 }

@@ -1,9 +1,11 @@
 /*
  * Sends the requests that curl cannot: datagrams, DNS, banners, SCTP, and connections that stay open. Prints a JSON line
  * for each: the status (HTTP status, 200 for any other response, 0 for none), source port and address, duration,
- * response size, unacknowledged SCTP chunks and the response. Stops after three failures to avoid further timeouts.
+ * response size, unacknowledged SCTP chunks, its summary (common/response.h) and the response.
+ * Stops after three failures to avoid further timeouts.
  *
- *   request [-u [-o] [-w]] [-p] [-d] [-e] [-r] [-n COUNT] [-k] [-t MS] [-s SOURCE]... [-g PATH] [-b BYTES] ADDRESS PORT
+ *   request [-u [-o] [-w]] [-p] [-d] [-e] [-r] [-l] [-c] [-n COUNT] [-k] [-t MS] [-s SOURCE]... [-g PATH] [-H HOST]
+ *           [-m MESSAGE] [-x TEXT] [-b BYTES] ADDRESS PORT
  *
  *   -u  use UDP, with a new source port for each datagram
  *   -o  send all datagrams from one port
@@ -14,7 +16,11 @@
  *   -r  send nothing; print the source ports to use (ports.h), one per line
  *   -k  keep all connections open until stdin closes
  *   -s  source address; repeat to rotate through several
- *   -b  POST this many bytes
+ *   -b  send this many bytes: as a POST, a padded datagram or query, or after the response to -l or -m
+ *   -H  the Host header and TLS server name
+ *   -m  send this message instead of an HTTP request; any bytes are a response
+ *   -x  report whether the response has this text
+ *   -c  only connect
  *   -l  read the server's banner line instead of sending an HTTP request
  */
 #define _GNU_SOURCE
@@ -22,11 +28,13 @@
 #include <errno.h>
 #include <limits.h>
 #include <linux/sctp.h>
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
@@ -40,7 +48,7 @@
 #include "../common/ports.h"
 #include "../common/stream.h"
 
-#define MAX_RESPONSE 262144
+#define MAX_RESPONSE (64 << 20)
 #define MAX_FAILURES 3
 
 struct result {
@@ -48,12 +56,13 @@ struct result {
   size_t bytes;
   const char *content; /* the part of the response that is printed, with its length */
   size_t content_len;
+  struct response_summary summary;
 };
 
 static char data[MAX_RESPONSE];
-static int datagram, sctp, one_port, one_way, dns, encrypted, reserve_ports, keep_open, read_banner;
+static int datagram, sctp, one_port, one_way, dns, encrypted, reserve_ports, keep_open, read_banner, connect_only;
 static long long timeout_ms = 3000, post_bytes = -1;
-static const char *path = "/json", *host;
+static const char *path = "/json", *host, *message, *wanted_text = "";
 static struct sockaddr_storage target;
 static socklen_t target_len;
 static struct buf head;
@@ -95,31 +104,30 @@ static int read_dns(size_t received, struct result *r) {
   return parsed;
 }
 
-/* Reads a complete response: an HTTP header and Content-Length bytes, a banner line or a DNS message. */
+/* Reads a complete response: an HTTP message, a banner line, a DNS message, or the first bytes in reply to -m. */
 static void read_response(struct stream *from, struct result *r, double deadline_ms) {
-  size_t received = 0;
-  while (received < sizeof data) {
+  for (size_t received = 0; received < sizeof data;) {
     struct http_response response;
     ssize_t n = stream_recv(from, data + received, sizeof data - received);
     if (n < 0 && errno == EAGAIN && wait_for(from->fd, from->poll_events, deadline_ms)) continue;
-    if (n <= 0) return;
+    if (n < 0 || (n == 0 && (dns || read_banner || message))) return;
     received += (size_t)n;
     if (dns) {
       if (read_dns(received, r) == 0) continue;
       return;
     }
-    if (read_banner) {
-      if (!parse_banner(data, received, &r->content, &r->content_len)) continue;
+    if (read_banner || message) {
+      if (!parse_banner(data, received, &r->content, &r->content_len) && read_banner) continue;
+      summarize_raw_response(data, received, wanted_text, &r->summary);
       r->status = 200;
-      r->bytes = r->content_len;
+      r->bytes = read_banner ? r->content_len : received;
       return;
     }
-    int parsed = parse_http_response(data, received, &response);
+    if (parse_http_response(data, received, &response) == 1) r->bytes = received - response.head;
+    int parsed = summarize_http_response(data, received, n == 0, wanted_text, &r->summary);
     if (parsed < 0) return;
     if (parsed == 0) continue;
-    r->bytes = received - response.head;
-    if (response.length > 0 && r->bytes < (unsigned long long)response.length && received < sizeof data) continue;
-    r->status = response.status;
+    r->status = r->summary.status;
     r->content = data + response.head;
     r->content_len = line_length(r->content, r->bytes);
     return;
@@ -139,7 +147,7 @@ static void build_http_head(void) {
 }
 
 static int send_body(struct stream *s, double deadline_ms) {
-  static char part[MAX_RESPONSE];
+  static char part[65536];
   int sent = 1;
   for (long long left = post_bytes; sent && left > 0; left -= (long long)sizeof part) {
     size_t size = left < (long long)sizeof part ? (size_t)left : sizeof part;
@@ -162,21 +170,46 @@ static void request_sctp(struct stream *s, struct result *r, double deadline_ms)
     if ((r->unsent = chunks) == 0 || now_ms() > deadline_ms) break;
 }
 
+/*
+ * The server need not understand the bytes of -b, so they have arrived once it acknowledges them or resets the
+ * connection. A segment that is too large for the path causes neither.
+ */
+static void request_raw(struct stream *s, struct result *r, double deadline_ms) {
+  if (connect_only) r->status = 200;
+  else if (!message || send_all(s, message, strlen(message), deadline_ms)) read_response(s, r, deadline_ms);
+  if (r->status == 0 || post_bytes <= 0) return;
+  send_body(s, deadline_ms);
+  struct pollfd reset = {s->fd, 0, 0};
+  for (int queued; ioctl(s->fd, SIOCOUTQ, &queued) == 0 && queued > 0 && poll(&reset, 1, 2) == 0;)
+    if (now_ms() > deadline_ms) {
+      r->status = 0;
+      return;
+    }
+}
+
+/* Writes the DNS query or datagram to `data`. Returns its length. */
+static size_t write_message(const char *text) {
+  size_t size = post_bytes < DNS_QUERY_MAX ? 0 : post_bytes < MAX_RESPONSE ? (size_t)post_bytes : MAX_RESPONSE;
+  if (dns && size == 0) return dns_query(data, 1, !datagram);
+  if (dns) dns_large_query(data, size, !datagram);
+  else memcpy(memset(data, ' ', size), text, strlen(text));
+  return size > strlen(text) ? size : strlen(text);
+}
+
 static void request_dns(struct stream *s, struct result *r, double deadline_ms) {
-  char query[DNS_QUERY_MAX];
-  if (send_all(s, query, dns_query(query, 1, 1), deadline_ms)) read_response(s, r, deadline_ms);
+  if (send_all(s, data, write_message(""), deadline_ms)) read_response(s, r, deadline_ms);
 }
 
 /* Sends a unique syslog message. */
 static void send_syslog(int fd, struct result *r) {
   static int number;
-  int size = snprintf(data, sizeof data, "<134>1 - - lvslab %d - - ask %d", getpid(), ++number);
-  if (send(fd, data, (size_t)size, 0) == size) *r = (struct result){.status = 200, .content = data, .content_len = (size_t)size};
+  static char text[64];
+  snprintf(text, sizeof text, "<134>1 - - lvslab %d - - ask %d", getpid(), ++number);
+  if (send(fd, data, write_message(text), 0) > 0) *r = (struct result){.status = 200, .content = text, .content_len = strlen(text)};
 }
 
 static void request_udp(int fd, struct result *r, double deadline_ms) {
-  char query[DNS_QUERY_MAX] = "ask";
-  if (send(fd, query, dns ? dns_query(query, 1, 0) : 3, 0) < 0) return;
+  if (send(fd, data, write_message(message ? message : "ask"), 0) < 0) return;
   while (wait_for(fd, POLLIN, deadline_ms)) {
     ssize_t n = recv(fd, data, sizeof data, 0);
     if (n < 0 && errno == EAGAIN) continue;
@@ -186,6 +219,7 @@ static void request_udp(int fd, struct result *r, double deadline_ms) {
       return;
     }
     *r = (struct result){.status = 200, .bytes = (size_t)n, .content = data, .content_len = line_length(data, (size_t)n)};
+    summarize_raw_response(data, (size_t)n, wanted_text, &r->summary);
     return;
   }
 }
@@ -206,7 +240,7 @@ int main(int argc, char **argv) {
   long long count = 1;
   int n_sources = 0, failed = 0, option, fd = -1;
   if (!sources) die("out of memory");
-  while ((option = getopt(argc, argv, "+uowpderkln:t:s:g:b:")) != -1) {
+  while ((option = getopt(argc, argv, "+uowpderklcn:t:s:g:b:H:m:x:")) != -1) {
     if (option == 'u') datagram = 1;
     else if (option == 'o') one_port = 1;
     else if (option == 'w') one_way = 1;
@@ -216,6 +250,10 @@ int main(int argc, char **argv) {
     else if (option == 'r') reserve_ports = 1;
     else if (option == 'k') keep_open = 1;
     else if (option == 'l') read_banner = 1;
+    else if (option == 'c') connect_only = 1;
+    else if (option == 'H') host = optarg;
+    else if (option == 'm') message = optarg;
+    else if (option == 'x') wanted_text = optarg;
     else if (option == 'n') count = require_int_argument("-n", optarg, 1, INT_MAX);
     else if (option == 't') timeout_ms = require_int_argument("-t", optarg, 1, INT_MAX);
     else if (option == 's') sources[n_sources++] = optarg;
@@ -224,7 +262,7 @@ int main(int argc, char **argv) {
     else return 2;
   }
   if (argc - optind != 2) {
-    fputs("usage: request [-uowpderkl] [-n COUNT] [-t MS] [-s SOURCE]... [-g PATH] [-b BYTES] ADDRESS PORT\n", stderr);
+    fputs("usage: request [-uowpderklc] [-n COUNT] [-t MS] [-s SOURCE]... [-g PATH] [-H HOST] [-m MESSAGE] [-x TEXT] [-b BYTES] ADDRESS PORT\n", stderr);
     return 2;
   }
   if (sctp && (datagram || one_way || dns || encrypted || read_banner)) {
@@ -235,7 +273,7 @@ int main(int argc, char **argv) {
     fprintf(stderr, "request: ADDRESS: expected an IPv4 or IPv6 address, not \"%s\"\n", argv[optind]);
     return 2;
   }
-  host = argv[optind];
+  if (!host) host = argv[optind];
   build_http_head();
   setvbuf(stdout, NULL, _IOLBF, 0);
   for (long long i = 0; i < count && failed < MAX_FAILURES; i++) {
@@ -279,16 +317,16 @@ int main(int argc, char **argv) {
     if (local.ss_family == AF_INET) inet_ntop(AF_INET, &((struct sockaddr_in *)&local)->sin_addr, text, sizeof text);
     else inet_ntop(AF_INET6, &((struct sockaddr_in6 *)&local)->sin6_addr, text, sizeof text);
     struct stream s;
-    if (stream_open(&s, fd, encrypted) < 0) die("cannot initialize TLS: out of memory or entropy");
+    if (stream_open(&s, fd, encrypted, host) < 0) die("cannot initialize TLS: out of memory or entropy");
     if (connected && one_way) send_syslog(fd, &r);
     else if (connected && datagram) request_udp(fd, &r, deadline_ms);
     else if (connected && dns) request_dns(&s, &r, deadline_ms);
-    else if (connected && read_banner) read_response(&s, &r, deadline_ms);
+    else if (connected && (read_banner || message || connect_only)) request_raw(&s, &r, deadline_ms);
     else if (connected && sctp) request_sctp(&s, &r, deadline_ms);
     else if (connected) request_http(&s, &r, deadline_ms);
     if (r.status == 0) failed++;
-    printf("{\"status\":%d,\"port\":%u,\"source\":\"%s\",\"ms\":%.2f,\"bytes\":%zu,\"unsent\":%d,\"answer\":", r.status, port, text,
-           now_ms() - start_ms, r.bytes, r.unsent);
+    printf("{\"status\":%d,\"port\":%u,\"source\":\"%s\",\"ms\":%.2f,\"bytes\":%zu,\"unsent\":%d,", r.status, port, text, now_ms() - start_ms, r.bytes, r.unsent);
+    printf("\"server\":\"%s\",\"digest\":%u,\"hasText\":%s,\"answer\":", r.summary.server, r.summary.digest, r.summary.has_text ? "true" : "false");
     print_text(r.content, r.content_len);
     fputs("}\n", stdout);
     if (!keep_open && !one_port) stream_close(&s);

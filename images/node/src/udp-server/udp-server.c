@@ -3,7 +3,7 @@
  *
  * Responds to each datagram with its source and destination addresses. The response is sent from that destination
  * address, as a VIP on lo or tunl0 requires. A leading sequence number is echoed so that clients can match responses to
- * requests. A PROXY protocol header before it is skipped.
+ * requests. A PROXY protocol header before it is skipped. The response is padded to the size of a larger request.
  *
  *   -w  do not respond; copy each datagram into a frame for an unused MAC address, so that captures show its receipt
  *   -u  also report the UOA client address from this or an earlier datagram of the flow, or `none`; UOA may be an
@@ -30,6 +30,7 @@
 #include "../common/numbers.h"
 
 #define NAME_MAX_BYTES 255
+#define DATAGRAM_MAX 16384
 /* Maximum size of the options of an IPv4 header. */
 #define OPTIONS_MAX 40
 
@@ -43,7 +44,7 @@
 struct datagram {
   struct endpoints endpoints;
   uint32_t scope_id;
-  unsigned char buffer[2048];
+  unsigned char buffer[DATAGRAM_MAX];
   const unsigned char *data;
   size_t size;
   int has_uoa;
@@ -100,7 +101,7 @@ static int unwrap_opp(struct datagram *d) {
 }
 
 static void respond(int fd, const char *name, struct datagram *d, int reads_uoa) {
-  char text[640], from[ENDPOINT_MAX], destination[ENDPOINT_MAX], uoa_client[ENDPOINT_MAX] = "none";
+  char text[DATAGRAM_MAX], from[ENDPOINT_MAX], destination[ENDPOINT_MAX], uoa_client[ENDPOINT_MAX] = "none";
   char number[32] = "", uoa[ENDPOINT_MAX + 16] = "";
   const struct endpoints *e = &d->endpoints;
   if (reads_uoa) {
@@ -117,6 +118,7 @@ static void respond(int fd, const char *name, struct datagram *d, int reads_uoa)
   int n = snprintf(text, sizeof text, "{\"server\":\"%s\",\"client\":\"%s\",\"asked\":\"%s\"%s%s}\n", name,
                    format_endpoint(&e->peer, e->peer_port, from), format_endpoint(&e->local, e->local_port, destination), uoa, number);
   if (n < 0 || (size_t)n >= sizeof text) return; /* main limits the length of a name */
+  while ((size_t)n < d->size) text[n++] = ' ';
   /* Without an interface, routing chooses the return path. The request may have arrived through a tunnel. */
   struct in6_pktinfo info = {.ipi6_addr = e->local};
   _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof info)] = {0};

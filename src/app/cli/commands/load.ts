@@ -6,7 +6,7 @@ import { formatLatencyMs } from '../../../core/net/duration.ts';
 import { formatColumns } from '../../../core/text/columns.ts';
 import { findLoadProblem } from '../../../nodes/apps/load.ts';
 import type { Report } from '../../../verify/results/report-types.ts';
-import { buildMeasurementStep, selectService, toStepTarget } from '../../library/measurement.ts';
+import { buildMeasurementStep, selectService } from '../../library/measurement.ts';
 import { type MeasurementOptions, runMeasurement } from './run-measurement.ts';
 
 export interface LoadOptions extends MeasurementOptions {
@@ -42,7 +42,7 @@ function buildLoadScenario(lab: Lab, options: LoadOptions): readonly Step[] {
   const reason = findLoadProblem(service, load, durationMs);
   if (reason !== undefined) throw new Failure('invalid-load', { reason });
   if (fault !== undefined) return [{ ...buildMeasurementStep(lab, { ...options, fault, flows: 1 }), load }];
-  return Array.from({ length: runs }, () => ({ kind: 'load', ...toStepTarget(lab, service), load, durationMs }));
+  return Array.from({ length: runs }, () => ({ kind: 'load', services: [service.name], load, durationMs }));
 }
 
 function summarize({ lab, counts, results }: Report) {

@@ -3,9 +3,14 @@ import { formatColumns } from '../../../core/text/columns.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
 import { PROBE_INTERVAL_MS } from '../../../verify/recording/probe-sample.ts';
 import { buildHistogram, type Distribution } from '../../../verify/results/distribution.ts';
-import { type MetricDistribution, summarizeOutages } from '../../../verify/results/outage-statistics.ts';
+import type { MetricDistribution } from '../../../verify/results/outage-statistics.ts';
 import type { Report } from '../../../verify/results/report-types.ts';
-import { buildMeasurementStep, type MeasurementSpec, validateMeasurement } from '../../library/measurement.ts';
+import {
+  buildMeasurementStep,
+  type MeasurementSpec,
+  summarizeMeasurement,
+  validateMeasurement,
+} from '../../library/measurement.ts';
 import { type MeasurementOptions, runMeasurement } from './run-measurement.ts';
 
 export interface MeasureOptions extends MeasurementOptions, MeasurementSpec {}
@@ -18,11 +23,15 @@ export async function runMeasure(argument: string, options: MeasureOptions): Pro
   validateMeasurement(options);
   return runMeasurement(argument, options, (lab) => {
     const step = buildMeasurementStep(lab, options);
-    const summarize = ({ results, counts }: Report) => {
-      const { measured, ...rest } = summarizeOutages(results);
+    const summarize = (report: Report) => {
+      const { measured, ...rest } = summarizeMeasurement(lab, step, report);
       const metrics = Object.fromEntries(measured.map((m) => [m.name, m.distribution]));
-      const { fault, service, clients } = step;
-      const json = { lab: lab.name, fault: fault.text, service, clients, ...rest, counts, metrics };
+      const {
+        faults: [fault],
+        services: [service],
+        clients,
+      } = step;
+      const json = { lab: lab.name, fault: fault.text, service, clients, ...rest, counts: report.counts, metrics };
       return { json, text: formatMeasurement(json, measured) };
     };
     return { scenario: [step], summarize };

@@ -1,3 +1,4 @@
+import type { EventSink } from '../../../core/events.ts';
 import { describeNodeEdit } from '../../../deploy/edit/plan-edit.ts';
 import { LabExecutor } from '../../../deploy/executor.ts';
 import { describeJournalEntry, readJournal } from '../../../deploy/journal.ts';
@@ -22,6 +23,7 @@ export interface UpCommandOptions extends LabOptions {
 export async function runUp(argument: string, options: UpCommandOptions): Promise<number> {
   const loaded = loadLab(argument, options, { printWarnings: true });
   const load = (overrides: LabOptions) => loadLab(argument, { ...overrides, ...options });
+  let silent: readonly string[] = [];
   await withSession({}, async ({ engine, emit, signal }) => {
     const lab = options.recreate ? loaded : await withRunningOverrides(engine, loaded, load);
     const upOptions = { emit, signal, recreate: options.recreate ?? false, bootTimeoutMs: options.timeout };
@@ -36,11 +38,14 @@ export async function runUp(argument: string, options: UpCommandOptions): Promis
       const changes = (await readJournal(new LabExecutor(engine, running, signal))).map(describeJournalEntry);
       if (changes.length > 0)
         emit({ type: 'note', text: `still in effect: ${changes.join(', ')}; to undo that, run: lab heal ${lab.name}` });
-      return;
+      if (changes.length > 0) return;
     }
     if (!options.wait) return;
     try {
-      await waitForFirstResponses(engine, running, emit, signal, hasElection);
+      // A lab that was already running has nothing new to show, unless it is broken.
+      const notes: EventSink = (event) =>
+        (outcome !== 'unchanged' || (event.type === 'note' && event.text.includes('lab inspect'))) && emit(event);
+      silent = await waitForFirstResponses(engine, running, notes, signal, hasElection);
     } catch (error) {
       const fabric = running.fabric.id;
       if (signal.aborted && outcome === 'created') await takeDown(engine, lab.name, emit, fabric);
@@ -50,11 +55,11 @@ export async function runUp(argument: string, options: UpCommandOptions): Promis
       throw error;
     }
     const [service] = listForwardTargets(lab);
-    if (service && outcome === 'created')
+    if (service && outcome === 'created' && !silent[0])
       emit({
         type: 'note',
         text: `to reach ${service} from this machine, run: lab port-forward ${lab.name} ${service}`,
       });
   });
-  return 0;
+  return silent[0] ? 1 : 0;
 }

@@ -2,6 +2,7 @@ import { formatDiagnostic } from '../../../config/diagnostic.ts';
 import { findDeprecations, lintLab } from '../../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../../config/read.ts';
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
+import { listServices } from '../../../core/model/lookup.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
 import { warnDeprecatedInFile } from '../../../report/terminal/deprecation-warnings.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
@@ -23,7 +24,7 @@ export async function runValidate(
       ok: result.ok,
       errors: result.ok ? [] : result.error,
       warnings: result.ok ? lintLab(result.value) : [],
-      summary: lab ? `${pluralize(lab.nodes.length, 'node')}, ${pluralize(lab.services.length, 'service')}` : '',
+      summary: lab ? `${pluralize(lab.nodes.length, 'node')}, ${pluralize(listServices(lab).length, 'service')}` : '',
     };
   });
   if (options.json) printJson(results);

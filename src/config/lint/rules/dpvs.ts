@@ -44,7 +44,7 @@ export const proxyServerFirstRule: LintRule = {
   fix: 'Pass the client address with TOA instead.',
   find: ({ lab }) =>
     lab.services
-      .filter((s) => s.proxyProtocol && getServiceApp(s).client.probeMode === 'banner')
+      .filter((s) => s.proxyProtocol && getServiceApp(s).client.probeMode === 'raw')
       .map(({ name, app }) => ({
         location: locateKey('services', name, 'proxy_protocol'),
         message: `the ${app} clients of ${name} wait for a greeting, so its real servers get no PROXY header`,

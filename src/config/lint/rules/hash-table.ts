@@ -11,6 +11,7 @@ import {
   remapsOthersWhenDrained,
 } from '../../../core/model/scheduling.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
+import { listStepFaults } from '../../../core/model/step.ts';
 import { matchesLabService } from '../../keepalived/custom-configs.ts';
 import { type LintRule, type LintSubject, locateKey } from '../rule.ts';
 import { getUpstreamDirectors } from '../upstream-keepalived.ts';
@@ -25,7 +26,7 @@ export const hashDrainedRule: LintRule = {
     'The sh and dh hash tables include every real server, even those with weight 0. Traffic that hashes to such a server gets no response, because the kernel does not try another one (ip_vs_sh.c and ip_vs_dh.c). The mh table omits servers that are added with weight 0, but keeps those whose weight later drops to 0 (`last_weight` in ip_vs_ctl.c). It makes no difference whether an operator or inhibit_on_failure sets the weight.',
   fix: 'Add `fallback: true` for sh and mh, or remove the server from the table instead of draining or inhibiting it.',
   find: ({ lab }) => {
-    const drained = lab.scenario.flatMap((s) => (s.kind === 'fault' && s.fault.kind === 'drain' ? [s.fault.node] : []));
+    const drained = lab.scenario.flatMap(listStepFaults).flatMap(({ kind, node }) => (kind === 'drain' ? node : []));
     return lab.services
       .filter((s) => dropsClientsWhenDrained(s) && getSchedulableServers(s).length > 0)
       .flatMap((s) => {

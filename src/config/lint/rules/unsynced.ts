@@ -1,6 +1,7 @@
 import { isIpvsSysctlEnabled } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
+import { isSelected } from '../../../core/model/step.ts';
 import { getPossibleSuccessors, predictFailovers } from '../../../nodes/faults/failovers.ts';
 import { type LintFinding, type LintRule, locateKey } from '../rule.ts';
 
@@ -26,11 +27,12 @@ export const unsyncedRule: LintRule = {
       ? []
       : lab.scenario.flatMap((step, i): readonly LintFinding[] => {
           if (step.kind !== 'fault') return [];
-          const service = lab.services.find((s) => s.name === step.service);
+          const service = lab.services.find((s) => isSelected(step, s));
+          const [fault] = step.faults;
           const expectsPersistence = step.expectsSameServer && service?.persistence !== undefined;
           if (!service || (step.flow !== 'survives' && !expectsPersistence)) return [];
           const expectationKey = step.flow === 'survives' ? 'flow' : 'sticky';
-          const successors = predictFailovers(lab, step.fault)
+          const successors = predictFailovers(lab, fault)
             .filter((m) => m.vrrp.addresses.some((a) => a.address === service.vip))
             .flatMap(getPossibleSuccessors)
             .filter((d) => !canAdoptConnections(d, service));
@@ -40,7 +42,7 @@ export const unsyncedRule: LintRule = {
           return [
             {
               location: locateKey('scenario', i, 'fault', expectationKey),
-              message: `${expectation} ${step.fault.text} only if connection state is replicated to ${successors.map((d) => d.name).join(' and ')}, but no sync daemon runs`,
+              message: `${expectation} ${fault.text} only if connection state is replicated to ${successors.map((d) => d.name).join(' and ')}, but no sync daemon runs`,
             },
           ];
         }),

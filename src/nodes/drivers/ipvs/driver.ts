@@ -2,8 +2,10 @@ import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Protocol } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
+  findRoutingDomain,
   findSubnetLink,
   findVrrpInstanceByAddress,
+  getDirectors,
   getForwardingMode,
   getLocalServices,
   getNodeVrrpInstances,
@@ -325,7 +327,9 @@ export const ipvs: Driver = {
 
   configureDirector(lab: Lab, node: LabNode): NodeConfig {
     if (node.manual) return { ...EMPTY_NODE_CONFIG, modules: [IP_VS, TC_NAT_MODULE] };
+    // Among several directors, a routing protocol announces the VIP, or else one of the user's programs moves it.
     const staticVipCommands = lab.services
+      .filter((s) => getDirectors(lab).length === 1 || findRoutingDomain(lab, s.name))
       .filter((s) => !findVrrpInstanceByAddress(lab, s.vip) && !hasAddress(node, s.vip))
       .map((s) => buildHostAddressCommand(s.vip, findSubnetLink(node, s.vip)?.name ?? 'lo'));
     const options = node.configId === undefined ? [] : [`--config-id=${node.configId}`];

@@ -1,5 +1,6 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import type { LabNode } from '../../../core/model/node.ts';
+import { listStepFaults } from '../../../core/model/step.ts';
 import type { KernelModule } from '../../base/modules.ts';
 
 /** The kernel module of IPVS. */
@@ -14,7 +15,7 @@ export const TC_NAT_MODULE: KernelModule = { name: 'act_ct', companions: ['cls_f
  */
 export function usesIpvs(lab: Lab, node: LabNode): boolean {
   if (lab.services.length > 0 || lab.vrrp.some(({ syncDaemon }) => syncDaemon)) return true;
-  const reloaded = lab.scenario.flatMap((step) => (step.kind === 'fault' && step.fault.configFile) || []);
+  const reloaded = lab.scenario.flatMap(listStepFaults).flatMap(({ configFile }) => configFile ?? []);
   return [node.keepalived, node.setup, ...Object.values(node.files), ...reloaded].some(
     (file) => file && /\b(?:virtual_server|lvs_|ipvsadm)/.test(Buffer.from(file.base64, 'base64').toString('latin1')),
   );

@@ -4,6 +4,7 @@ import type { Lab } from '../../../core/model/lab.ts';
 import {
   findDirectLink,
   findRoute,
+  getAnyService,
   getDirectors,
   getNodeMacs,
   getPrimaryClient,
@@ -11,6 +12,7 @@ import {
   getService,
 } from '../../../core/model/lookup.ts';
 import { parseRealServerKey } from '../../../core/model/real-server-key.ts';
+import { getRealServers, isVirtualService } from '../../../core/model/service.ts';
 import type { Expectation } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/list.ts';
@@ -25,7 +27,8 @@ import {
 import { advertLifetimeMs, findMasterPeriods } from '../../analysis/directors.ts';
 import { describeFrames } from '../../analysis/frames.ts';
 import type { RequestBatch } from '../../analysis/requests.ts';
-import { explainFailedRequests, isBatchSuccessful } from '../../analysis/requests.ts';
+import { explainFailedRequests, getRespondingServers, isBatchSuccessful } from '../../analysis/requests.ts';
+import { describeRequestFailure } from '../../analysis/responses.ts';
 import { findRealServer, getServerWeights, getWeightHistory } from '../../analysis/tables.ts';
 import { formatTally } from '../../analysis/tally.ts';
 import { readAdverts } from '../../analysis/vrrp-sender.ts';
@@ -73,7 +76,7 @@ export function describeExpectation(lab: Lab, expectation: Expectation): string 
 function describeRequestSources(lab: Lab, expectation: ExpectationOf<'responds'>): string {
   if (expectation.from === undefined) return '';
   if (expectation.from !== 'one-port') return ` to ${expectation.from} client addresses`;
-  return ` to datagrams from one port${getService(lab, expectation.service).ops ? '' : ' using a single real server'}`;
+  return ` to datagrams from one port${lab.services.find((s) => s.name === expectation.service)?.ops ? '' : ' using a single real server'}`;
 }
 
 function getInstances(lab: Lab, { instance }: ExpectationOf<'master'>) {
@@ -119,7 +122,7 @@ function createObserver(lab: Lab, expectation: Expectation, key: string): Observ
       return { subject: expectation.service, observe: (r) => observeWeight(r, expectation) };
     case 'responds':
     case 'unreachable': {
-      const service = getService(lab, expectation.service);
+      const service = getAnyService(lab, expectation.service);
       const action = createPollAction(key, expectation, (testbed) =>
         expectation.kind === 'responds'
           ? sampleService(testbed, service, expectation.from)
@@ -211,7 +214,7 @@ function observeService(
   action: Action<ServiceSample>,
 ): ConditionHistory {
   const { lab } = recording;
-  const service = getService(lab, expectation.service);
+  const service = getAnyService(lab, expectation.service);
   const { endUs } = recording.result(action);
   const client = getPrimaryClient(lab, service);
   const macs = getNodeMacs(client);
@@ -228,20 +231,30 @@ function observeService(
     const requests = batches.flatMap((batch) => batch.requests);
     if (!batches[0]?.requests.length) throw new ObservationError(`${client.name} made no requests`);
     const { startUs } = batches[0];
-    const responders = requests.filter((r) => r.status === 200).map((r) => r.server);
-    const failures = batches.flatMap(describeFailures);
+    const responders = getRespondingServers(requests);
+    // With `by`, the user says who must respond.
+    const unexpected = requests.flatMap(
+      (r) =>
+        (r.ok &&
+          expectation.kind === 'responds' &&
+          !expectation.by[0] &&
+          describeRequestFailure(recording, service, r, endUs)) ||
+        [],
+    );
+    const failures = [...batches.flatMap(describeFailures), ...unexpected];
     const actual = `${responders.length} of ${requests.length} requests succeeded${responders.length > 0 ? ` (${formatTally(responders)})` : ''}${failures.length > 0 ? `, ${formatTally(failures)}` : ''}`;
     const timeUs =
       sent.find((p) => p.timeUs >= startUs && 'srcPort' in p && p.srcPort === requests[0]?.port)?.timeUs ?? startUs;
-    if (expectation.kind === 'unreachable') return { timeUs, actual, isMet: requests.every((r) => r.status === 0) };
+    if (expectation.kind === 'unreachable') return { timeUs, actual, isMet: !requests.some((r) => r.ok) };
     const { by, from } = expectation;
     const isListed = (server: string) => by.includes(server) || by.includes(parseRealServerKey(server).node);
     // IPVS treats all datagrams from one port as one connection unless one-packet scheduling is on.
-    const isSplit = from === 'one-port' && !service.ops && new Set(responders).size > 1;
-    const isMet = batches.every(isBatchSuccessful) && (by.length === 0 || responders.every(isListed)) && !isSplit;
+    const isSplit = from === 'one-port' && !(isVirtualService(service) && service.ops) && new Set(responders).size > 1;
+    const isMet =
+      batches.every(isBatchSuccessful) && !unexpected[0] && (by.length === 0 || responders.every(isListed)) && !isSplit;
     if (isMet && untested.length > 0)
       throw new ObservationError(`${actual}, but none was sent to ${untested.join(', ')}`);
-    const hints = service.realServers
+    const hints = getRealServers(service)
       .filter((r) => !isMet && r.weight === 0 && isListed(getRealServerName(r)))
       .map(
         (r) =>
@@ -253,13 +266,13 @@ function observeService(
     observations,
     endUs,
     isPolled: true,
-    nodes: [client.name, ...getDirectors(lab).map((d) => d.name), ...service.realServers.map((r) => r.node)],
+    nodes: [client.name, ...getDirectors(lab).map((d) => d.name), ...getRealServers(service).map((r) => r.node)],
   };
 }
 
 function describeFailures({ requests, timeoutMs }: RequestBatch): readonly string[] {
   return requests
-    .filter((r) => r.status !== 200)
+    .filter((r) => !r.ok)
     .map(({ status, ms }) => {
       if (status > 0) return `status ${status}`;
       return ms < timeoutMs ? 'refused or reset' : `no response within ${formatMs(timeoutMs)}`;

@@ -1,16 +1,16 @@
 import type { Load, LoadSecond } from '../../../core/model/load.ts';
-import type { VirtualService } from '../../../core/model/service.ts';
+import type { Service } from '../../../core/model/service.ts';
 import { formatLatencyMs } from '../../../core/net/duration.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
-import type { Action } from '../../actions/action.ts';
 import { createLoadStartAction, createLoadStopAction } from '../../actions/load.ts';
+import { findBaseline } from '../../analysis/responses.ts';
+import { getProbedNodes } from '../../analysis/stalls.ts';
 import { formatTally } from '../../analysis/tally.ts';
 import type { RecordingEntry } from '../../recording/entries.ts';
 import { RECORDING_FILE } from '../../recording/entries.ts';
 import type { Recording, TimeRange } from '../../recording/recording.ts';
 import { getPercentile } from '../../results/distribution.ts';
 import type { Evaluation, Stage } from '../check.ts';
-import { getProbedNodes } from '../recovery.ts';
 
 /** A connection that reports nothing for this long is waiting for a response. It sends at least one request a second. */
 const SILENCE_MS = 2500;
@@ -27,13 +27,20 @@ interface LoadRequest {
 }
 
 /** Lists the requests of a run, including the last one of each connection that was still waiting at the end. */
-function listRequests(batches: readonly RecordingEntry<'load'>[], connections: number, { startUs, endUs }: TimeRange) {
+function listRequests(
+  batches: readonly RecordingEntry<'load'>[],
+  connections: number,
+  { startUs, endUs }: TimeRange,
+  expectedStatus?: number,
+) {
   const finished = batches
     .flatMap(({ requests }) => requests)
     .map(([atUs, latencyUs, status]): LoadRequest => {
       // wrk notices a failed connection only after it has opened the next one.
       if (status === 0) return { timeUs: atUs, latencyMs: 0, error: 'connection failed' };
-      const error = status >= MIN_ERROR_STATUS ? `status ${status}` : undefined;
+      const error = (expectedStatus ? status !== expectedStatus : status >= MIN_ERROR_STATUS)
+        ? `status ${status}`
+        : undefined;
       return { timeUs: atUs + latencyUs, latencyMs: latencyUs / 1000, error };
     });
   const waiting = Array.from({ length: connections }, (_, i) => batches.findLast((b) => b.connection === i + 1))
@@ -59,27 +66,14 @@ function buildSeries(requests: readonly LoadRequest[], { startUs, endUs }: TimeR
 }
 
 /**
- * Returns how many connections ended on an error status although the probe, which requests another path, had recovered.
- * A connection without a response does not count: a failover can leave it hanging, and wrk never gives up on it.
- */
-function countLastingErrors(recording: Recording, batches: readonly RecordingEntry<'load'>[], heal: Action): number {
-  const lastRequests = new Map(batches.map(({ connection, requests }) => [connection, requests.at(-1)]));
-  const errorsUs = [...lastRequests.values()].flatMap((r) => (r && r[2] >= MIN_ERROR_STATUS ? r[0] : []));
-  if (errorsUs.length === 0) return 0;
-  const healedUs = recording.result(heal).endUs;
-  const lastLoss = recording.samples(healedUs).findLast(({ sample }) => sample.kind === 'new' && !sample.ok);
-  return errorsUs.filter((timeUs) => timeUs > (lastLoss?.sample.end ?? healedUs)).length;
-}
-
-/**
  * Returns the stages that start a load, and that stop it and report its figures.
- * @param heal The action that ends a fault under load. Until the recovery, the fault's own checks decide which losses are acceptable.
+ * @param listOutages Returns the periods in which a fault permits errors.
  */
 export function planLoad(
-  service: VirtualService,
+  service: Service,
   client: string,
   load: Load,
-  heal?: Action,
+  listOutages?: (recording: Recording) => readonly TimeRange[],
 ): Record<'start' | 'stop', Stage> {
   const [start, stop] = [createLoadStartAction(service, client, load), createLoadStopAction(client)];
   const evaluate = (recording: Recording): Evaluation => {
@@ -96,7 +90,12 @@ export function planLoad(
       delayMs: SILENCE_MS,
       needsSingleStall: true,
     };
-    const requests = listRequests(batches, load.connections, period);
+    const requests = listRequests(
+      batches,
+      load.connections,
+      period,
+      service.response?.status ?? findBaseline(recording, service)?.status,
+    );
     const { counts, getLatencyMs } = summarize(requests);
     const errors = requests.flatMap(({ error }) => error ?? []);
     const errorText = `${pluralize(counts.errors, 'error')}${errors[0] ? ` (${formatTally(errors)})` : ''}`;
@@ -122,16 +121,20 @@ export function planLoad(
       series: buildSeries(requests, period),
       evidence: [RECORDING_FILE],
     };
-    if (!heal) return counts.errors === 0 ? { ...result, verdict: 'passed' } : { ...result, ...failure };
-    const lasting = countLastingErrors(recording, batches, heal);
-    if (lasting === 0) return { ...result, verdict: 'measured' };
+    const outages = listOutages?.(recording) ?? [];
+    const unexplained = requests.flatMap(({ error, timeUs }) =>
+      outages.some((o) => o.startUs <= timeUs && timeUs <= o.endUs) ? [] : (error ?? []),
+    );
+    if (unexplained.length === 0) return { ...result, verdict: 'passed' };
     return {
       ...result,
-      verdict: 'failed',
-      actual: `the errors continue on ${pluralize(lasting, 'connection')}: ${actual}`,
+      ...failure,
+      ...(listOutages && {
+        actual: `${pluralize(unexplained.length, 'error')} outside the outage (${formatTally(unexplained)}): ${actual}`,
+      }),
     };
   };
-  const expected = `${heal ? 'some' : 'all'} of up to ${load.requestsPerSecond} requests per second on ${pluralize(load.connections, 'connection')} succeed${heal ? ', and error statuses end with the recovery' : ''}`;
+  const expected = `all of up to ${load.requestsPerSecond} requests per second on ${pluralize(load.connections, 'connection')} succeed${listOutages ? ', except during a permitted outage' : ''}`;
   return {
     start: { actions: [start] },
     stop: { actions: [stop], checks: [{ id: 'load.requests', subject: service.name, expected, evaluate }] },

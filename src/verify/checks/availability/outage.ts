@@ -1,127 +1,133 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Budget } from '../../../core/model/check-summary.ts';
-import type { VirtualService } from '../../../core/model/service.ts';
-import type { FaultStep } from '../../../core/model/step.ts';
-import { formatMs } from '../../../core/net/duration.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import {
+  getAnyService,
+  getNode,
+  getNodeMacs,
+  getRealServerName,
+  getServiceVrrpInstances,
+} from '../../../core/model/lookup.ts';
+import type { Service } from '../../../core/model/service.ts';
+import { isVirtualService } from '../../../core/model/service.ts';
+import type { StepOf } from '../../../core/model/step.ts';
+import { JITTER_MS } from '../../../core/model/vrrp-timers.ts';
+import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
+import { pluralize } from '../../../core/text/pluralize.ts';
+import { canHoldIdleConnections, getServiceApp } from '../../../nodes/apps/index.ts';
+import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
+import { pinsClientsToDeadServers } from '../../../nodes/faults/health-budget.ts';
+import { listDisabledServers } from '../../../nodes/faults/server-effects.ts';
+import type { Action } from '../../actions/action.ts';
+import { findFailbackAdvert } from '../../actions/faults.ts';
+import { createRestartWaitAction } from '../../actions/prepare-fault.ts';
+import { createSettleAction, readChange, testHeldConnections } from '../../actions/settle.ts';
+import { schedulesBySource } from '../../analysis/client-addresses.ts';
+import { findAddressClaims, getActiveDirectors } from '../../analysis/directors.ts';
 import { describeFrames } from '../../analysis/frames.ts';
-import { measureHeldConnections, measureOutage, measureStream } from '../../analysis/outage-measurement.ts';
+import { getRequestTimeoutMs } from '../../analysis/requests.ts';
+import type { ProbeSeries } from '../../analysis/samples.ts';
+import {
+  describeSeries,
+  hasRecovered,
+  measureHeldConnections,
+  measureLatency,
+  measureOutage,
+  measureStream,
+  readSeries,
+} from '../../analysis/samples.ts';
+import type { TimingFailure } from '../../analysis/stalls.ts';
+import { getProbedNodes } from '../../analysis/stalls.ts';
+import { getServerWeights, listServersInService } from '../../analysis/tables.ts';
+import { formatTally } from '../../analysis/tally.ts';
 import { isServiceRequest } from '../../analysis/traffic.ts';
-import { minFailureDetectionMs } from '../../prediction/budget.ts';
+import { readTransitions } from '../../analysis/transitions.ts';
+import {
+  findAdverts,
+  findMasterIntervals,
+  hasAnnouncementRace,
+  splitBrainDurationMs,
+} from '../../analysis/vrrp-sender.ts';
+import type { Probes } from '../../collect/probes.ts';
+import type { Testbed } from '../../collect/testbed.ts';
+import { extendForAnnouncementRace, minFailureDetectionMs } from '../../prediction/budget.ts';
+import type { Damage } from '../../prediction/damage.ts';
+import { dependsOnUserPrograms, getOutageBudget } from '../../prediction/damage.ts';
+import type { Phase } from '../../prediction/phases.ts';
+import { describePhase, getAddedLatencyMs } from '../../prediction/phases.ts';
+import { WATCH_MS } from '../../prediction/transitions.ts';
 import { RECORDING_FILE } from '../../recording/entries.ts';
 import type { ProbeSample } from '../../recording/probe-sample.ts';
-import { PROBE_TIMEOUT_MS } from '../../recording/probe-sample.ts';
-import type { Recording } from '../../recording/recording.ts';
-import type { Check, Evaluation } from '../check.ts';
-import {
-  findProbePause,
-  getFaultProbe,
-  getLossTiming,
-  getProbedNodes,
-  hasRecovered,
-  hasServerInService,
-  maxRecoveryConfirmationMs,
-  OVERTIME_MS,
-  probeIntervalMs,
-  readProbe,
-  STEADY_SAMPLE_COUNT,
-  WATCH_MS,
-} from '../recovery.ts';
-import { evaluateDuration } from '../tolerance.ts';
+import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS } from '../../recording/probe-sample.ts';
+import type { ActionRef, Recording, TimeRange } from '../../recording/recording.ts';
+import type { Check, Evaluation, Prerequisite } from '../check.ts';
+import { passIf } from '../check.ts';
+import { evaluateDuration, getLossTiming } from '../tolerance.ts';
 
+/** How long to keep recording past a budget, in order to report the size of the overrun. */
+const OVERTIME_MS = 5000;
+/** How long to wait for a recovery that depends on the timers of the user's programs. */
+const UNKNOWN_RECOVERY_MS = 20_000;
 /** How long an open connection may stay silent after a short outage, due to retransmission backoff. */
 const HELD_SILENCE_MS = 6000;
-
 /** The longest wait for a UDP flow to be rescheduled. By default, its connection entry lasts for five minutes. */
 const MAX_STREAM_WAIT_MS = 30_000;
+/** Requests that fail for this long in a row show that a service is down. */
+const MIN_DOWN_US = 225_000;
 
-/** What the recording shows about the change whose effect is measured. */
-interface OutageWindow {
-  readonly startUs: number;
-  /** Until when timers can change the outcome. */
-  readonly settledUs: number;
-  /** How long the change itself took. */
-  readonly changeMs?: number;
-  /** Replaces the budget of the check. */
-  readonly budget?: Budget;
-  /** Describes a path that does not work, even if the probe's requests do not take it. */
-  readonly deadPath?: string | undefined;
-  /** Until when a dead real server was in a table. Hashing or a small weight can hide that from the probe. */
-  readonly deadUntilUs?: number;
+/** The end of the period in which a phase permits damage. All requests up to it have been reported. */
+export type OutageEnd = Awaited<ReturnType<Probes['sync']>>;
+
+/** Returns whether the outage of a series has a check of its own. Otherwise it may lose nothing. */
+export function hasOutageCheck({ isSelected, budget, lasting, continues, flow }: Damage): boolean {
+  return isSelected || budget?.ms !== 0 || lasting !== undefined || continues || flow === undefined;
 }
 
-interface ProbeCheckOptions extends Pick<Check, 'id' | 'subject'> {
-  readonly service: VirtualService;
-  readonly client: string;
-  readonly phase?: 'fault' | 'heal';
-  readonly getWindow: (recording: Recording) => OutageWindow;
-  /** How long after its start the window can settle. */
-  readonly settleMs: number;
+/** Returns the time from which a phase accounts for a series' requests. */
+export function getDamageStartUs(recording: Recording, phase: Phase, { continues }: Damage): number {
+  return continues ? 0 : readChange(recording, phase).startUs;
 }
 
-interface OutageOptions extends ProbeCheckOptions, Partial<Pick<FaultStep, 'flow' | 'flows'>> {
-  /** Without a budget, the service must recover but the duration is only measured. */
-  readonly budget?: Budget | undefined;
-  /** The budget for a single UDP flow, if it is longer. */
-  readonly streamBudget?: Budget | undefined;
-  /** If set, the service need not recover as long as this many of the requests succeed. */
-  readonly mustSucceed?: 'most' | 'some' | 'none' | undefined;
-}
-
-type Observation = OutageWindow & ReturnType<typeof readProbe> & { readonly outage: ReturnType<typeof measureOutage> };
-
-/** Returns whether the check waits for a UDP flow to resume. */
-function awaitsStream({ budget, streamBudget }: OutageOptions): boolean {
-  return streamBudget ? streamBudget.ms <= MAX_STREAM_WAIT_MS : budget !== undefined;
-}
-
-/** Defines a check of a fault probe's samples, which cannot pass if the probe ended or hung. */
-export function defineProbeCheck(
-  { id, subject, service, client, phase, getWindow, settleMs, budget }: OutageOptions,
-  expected: string,
-  evaluate: (recording: Recording, observation: Observation, isOverdue: boolean) => Evaluation,
-): Check {
-  const probe = getFaultProbe(service, client, phase);
-  const maxPauseMs = Math.min(PROBE_TIMEOUT_MS, budget?.exact ? budget.ms + probe.intervalMs : Infinity);
-  const evaluateProbe = (recording: Recording): Evaluation => {
-    const window = getWindow(recording);
-    const { samples, requests: all } = readProbe(recording, probe);
-    const rerouted = budget?.lossless ? [] : findResetsByRouteChange(recording, service, all);
-    const requests = all.filter((s) => !rerouted.includes(s));
-    const outage = measureOutage(requests, window.startUs, rerouted);
-    const deadlineUs = window.startUs + 1000 * (settleMs + ((window.budget ?? budget)?.ms ?? 0) + OVERTIME_MS);
-    const isOverdue = recording.nowUs > Math.max(deadlineUs, recording.stageStartUs + 1000 * OVERTIME_MS);
-    const result = evaluate(recording, { ...window, samples, requests, outage }, isOverdue);
-    const pause = findProbePause(recording, probe, outage.attempts, maxPauseMs);
-    if (pause && !pause.final) return { ...pause, final: isOverdue };
-    // A pause in the past can hide losses, but does not disprove those that were seen.
-    if (result.verdict === 'failed' ? !result.final : result.verdict === 'inconclusive') return result;
-    if (pause && result.verdict !== 'failed') return pause;
-    const lostPorts = new Set(outage.lost.map((s) => s.port));
-    const packets = outage.lost[0] ? recording.packets({ startUs: outage.lost[0].at }) : [];
-    const frames = packets.filter((p) => isServiceRequest(service, p) && lostPorts.delete(p.srcPort));
-    return { ...result, evidence: [RECORDING_FILE, ...describeFrames(frames)] };
-  };
+/** Reads what a series saw from a phase's change up to `endUs`. */
+function observe(recording: Recording, phase: Phase, damage: Damage, endUs: number) {
+  const change = readChange(recording, phase);
+  const { samples, requests: all } = readSeries(recording, damage, { startUs: recording.stepStartUs, endUs });
+  const failbackUs = phase.failovers.map(
+    ({ vrrp, failsBack }) =>
+      (phase.heals && failsBack && findFailbackAdvert(recording, phase.fault, vrrp)?.timeUs) || 0,
+  );
+  // The losses of a service that was allowed to be down belong to the fault until its node is back.
+  const startUs =
+    damage.continues && phase.heals
+      ? Math.max(recording.result(createRestartWaitAction(phase)).endUs, ...failbackUs)
+      : Math.min(change.value.startUs, phase.heals ? change.startUs : Infinity);
+  const rerouted = findResetsByRouteChange(recording, damage.service, all);
+  const requests = all.filter((s) => !rerouted.includes(s));
+  // The timers of the backups start at the last advert, however long the command takes to return.
+  const lastAdvertUs = phase.failovers.map(
+    ({ vrrp, from }) =>
+      findAdverts(recording, vrrp, [from], startUs).findLast((p) => p.timeUs <= change.value.endUs)?.timeUs ?? startUs,
+  );
+  const changedUs = lastAdvertUs[0] ? Math.max(...lastAdvertUs) : change.value.endUs;
   return {
-    id,
-    subject,
-    expected,
-    waitMs: settleMs + 2 * (budget?.ms ?? 0) + OVERTIME_MS + maxRecoveryConfirmationMs(probe.intervalMs),
-    evaluate: (recording) => {
-      try {
-        return evaluateProbe(recording);
-      } catch (error) {
-        if (!(error instanceof ObservationError)) throw error;
-        return { verdict: 'inconclusive', actual: `could not be checked: ${error.message}`, final: true };
-      }
-    },
+    startUs,
+    changeMs: phase.heals ? 0 : (changedUs - startUs) / 1000,
+    settledUs: recording.result(createSettleAction(phase)).endUs,
+    requests,
+    outage: measureOutage(requests, startUs, rerouted),
+    stream: measureStream(samples, startUs),
+    held: measureHeldConnections(samples, change.startUs),
+    deadServers: readDeadServers(recording, phase, damage.service),
   };
 }
+
+type Observation = ReturnType<typeof observe>;
 
 /**
  * Returns the requests that were reset because a router moved them to another director, like any open connection. That says
  * nothing about whether new connections work. The probe has one request in flight, so a route change explains one reset.
  */
-function findResetsByRouteChange(recording: Recording, { vip }: VirtualService, requests: readonly ProbeSample[]) {
+function findResetsByRouteChange(recording: Recording, { vip }: Service, requests: readonly ProbeSample[]) {
   const resets = requests.filter((s) => s.why === 'reset');
   return recording
     .entries('route')
@@ -129,146 +135,474 @@ function findResetsByRouteChange(recording: Recording, { vip }: VirtualService, 
     .flatMap(({ sinceUs = Infinity, timeUs }) => resets.find((s) => sinceUs <= s.end && s.at <= timeUs) ?? []);
 }
 
-/** Checks that a service goes down, and stays down until the timers that could bring it back have expired. */
-export function buildUnreachableCheck(options: ProbeCheckOptions & Pick<Check, 'expected'>): Check {
-  return defineProbeCheck(options, options.expected, (_, { outage, startUs, changeMs = 0, settledUs }, isOverdue) => {
-    const { attempts, description, metrics } = outage;
-    // Links are cut one at a time, so a bond can fail over and recover before the change is complete.
-    const lastEarlySuccess = attempts.findLast((s) => s.ok && s.at < startUs + 1000 * changeMs);
-    const lost = outage.lost.filter((s) => s.n > (lastEarlySuccess?.n ?? -1));
-    const down = lost.find((s, i) => lost[i + STEADY_SAMPLE_COUNT - 1]?.n === s.n + STEADY_SAMPLE_COUNT - 1);
-    if (!down || attempts.some((s) => s.ok && s.n > down.n))
-      return { verdict: 'failed', actual: `connections still succeed: ${description}`, final: !!down || isOverdue };
-    if (outage.endUs < settledUs)
-      return { verdict: 'inconclusive', actual: `the observation ended before the timers expired: ${description}` };
-    const value = `down for ${formatMs((outage.endUs - down.at) / 1000)}`;
-    return { verdict: 'passed', actual: `${value}, ${description}`, value, metrics };
-  });
+/**
+ * Returns whether and until when the active directors used the real servers that a fault disables. Hashing or a small
+ * weight can hide them from the probe.
+ */
+function readDeadServers(recording: Recording, { lab, fault, heals }: Phase, { name }: Service) {
+  const service = lab.services.find((s) => s.name === name);
+  const isDrained = faultDefinitions[fault.kind].getServerEffect(fault) === 'draining';
+  // These schedulers keep servers in reserve, so a weight does not imply traffic.
+  if (!service || heals || isDrained || ['fo', 'ovf'].includes(service.scheduler)) return { untilUs: 0 };
+  const directors = getActiveDirectors(recording, service).filter((d) => d.name !== fault.node);
+  const weights = listDisabledServers(lab, service, fault).flatMap((r) =>
+    getServerWeights(recording, service, getRealServerName(r), directors),
+  );
+  const stale = weights.find(
+    ({ weight }) => weight !== 'none' && (weight > 0 || pinsClientsToDeadServers(lab, service)),
+  );
+  return {
+    untilUs: Math.max(0, ...weights.map((w) => w.earliestUs)),
+    problem: stale && `${stale.director} still sends connections to ${fault.node}`,
+  };
 }
 
-/** Checks that a service recovers from a change within its budget, and what happens to held connections. */
-export function buildOutageCheck(options: OutageOptions): Check {
-  const { service, client, flow, flows = 0, streamBudget } = options;
-  const settleMs = options.settleMs + (streamBudget && awaitsStream(options) ? streamBudget.ms : 0);
-  return defineProbeCheck(
-    { ...options, settleMs },
-    describeExpectedOutage(options),
-    (recording, observation, isOverdue) => {
-      const { samples, outage, startUs, settledUs } = observation;
-      const stream = measureStream(samples, startUs);
-      const recovery = evaluateRecovery(recording, options, observation, stream, isOverdue);
-      const recoveredUs = Math.max(settledUs, options.mustSucceed ? 0 : outage.endUs);
-      const held = measureHeldConnections(samples, startUs, recoveredUs);
-      const result = {
-        ...recovery,
-        actual: [recovery.actual, ...[outage, held, stream].flatMap((part) => part?.description ?? [])].join(', '),
-        metrics: { ...recovery.metrics, ...outage.metrics, ...held?.metrics, ...stream?.metrics },
-      };
-      if (result.verdict === 'failed' || result.verdict === 'inconclusive') return result;
-      // The retransmission timeout doubles, so the next attempt can be as far away as the outage was long.
-      const backoffUs = flow === 'survives' ? recoveredUs - startUs : 0;
-      if ((flow || flows > 1) && held?.silent && recording.nowUs < recoveredUs + backoffUs + 1000 * HELD_SILENCE_MS)
-        return { ...result, verdict: 'inconclusive', final: false };
-      if (!flow) return result;
-      if (held && (held.metrics.flowsBroken === 0) === (flow === 'survives')) return { ...result, verdict: 'passed' };
-      // A stall breaks a connection only if it is long enough for a peer to declare the node dead.
-      const delayMs = minFailureDetectionMs(recording.lab, service);
-      const timing = { startUs, endUs: recording.nowUs, nodes: getProbedNodes(recording, service, client), delayMs };
-      return {
-        ...result,
-        verdict: 'failed',
-        final: true,
-        timing: flow === 'survives' ? { ...timing, needsSingleStall: true } : undefined,
-      };
-    },
+function mustRecover({ lasting, budget }: Damage): boolean {
+  return lasting === undefined || lasting === 'erratic' || (lasting === 'moving' && budget !== undefined);
+}
+
+/** Returns whether the check waits for a UDP flow to resume. */
+function awaitsStream({ budget, streamBudget }: Damage): boolean {
+  return streamBudget ? streamBudget.ms <= MAX_STREAM_WAIT_MS : budget !== undefined;
+}
+
+/** Describes why a service does not count as recovered although requests may succeed. */
+function findObstacle(damage: Damage, { deadServers, stream, settledUs }: Observation): string | undefined {
+  const isStreamStuck = stream && stream.metrics.streamLost > 0 && (stream.flowingAtUs ?? 0) < settledUs;
+  return (
+    deadServers.problem ??
+    (isStreamStuck && awaitsStream(damage) ? 'the existing UDP flow gets no responses' : undefined)
   );
 }
 
-function evaluateRecovery(
-  recording: Recording,
-  options: OutageOptions,
-  observation: Observation,
-  stream: ReturnType<typeof measureStream>,
-  isOverdue: boolean,
-): Evaluation {
-  const { service, client, streamBudget, mustSucceed } = options;
-  const { outage, startUs, settledUs, deadPath, deadUntilUs = 0, changeMs = 0, budget = options.budget } = observation;
-  const isStreamPending = stream && (stream.flowingAtUs ?? 0) < settledUs;
-  const isStreamStuck = isStreamPending && stream.metrics.streamLost > 0;
-  const needsStream = isStreamPending && awaitsStream(options);
-  const obstacle = deadPath ?? (needsStream && isStreamStuck ? 'the existing UDP flow gets no responses' : undefined);
-  const nodes = getProbedNodes(recording, service, client);
-  if (obstacle || needsStream || !hasRecovered(recording, service, outage.attempts, settledUs)) {
-    if (!obstacle && outage.lost.length === 0)
-      return { verdict: 'inconclusive', actual: 'the service was not observed for long enough' };
-    const latestUs = outage.attempts.at(-1)?.at ?? 0;
-    const recent = outage.attempts.filter((s) => s.at > latestUs - 1000 * WATCH_MS);
-    const successCount = recent.filter((s) => s.ok).length;
-    const value = `${Math.round((100 * outage.lost.length) / outage.attempts.length)}% lost`;
-    const isLosing = obstacle !== undefined || recent.slice(-STEADY_SAMPLE_COUNT).some((s) => !s.ok);
-    const isEnough = {
-      most: !obstacle && 2 * successCount > recent.length,
-      some: successCount > 0,
-      none: hasServerInService(recording, service),
+/** Returns when to stop waiting for a series: for its recovery, or to see that its damage lasts. */
+function getDeadlineUs(phase: Phase, damage: Damage, { startUs, settledUs }: Observation): number {
+  const { budget, streamBudget, lasting, service } = damage;
+  const predictedMs =
+    lasting === 'down' ? (getOutageBudget(phase, getAnyService(phase.lab, service.name))?.ms ?? 0) : 0;
+  if (!mustRecover(damage)) return Math.max(settledUs, startUs + 1000 * (predictedMs + WATCH_MS));
+  const limitMs = Math.max(budget?.ms ?? 0, streamBudget && awaitsStream(damage) ? streamBudget.ms : 0);
+  const overtimeMs = !budget && dependsOnUserPrograms(phase.lab, service) ? UNKNOWN_RECOVERY_MS : OVERTIME_MS;
+  return (
+    Math.max(settledUs, startUs + 1000 * limitMs) +
+    1000 * (overtimeMs + getRequestTimeoutMs(service, getAddedLatencyMs(phase.active)))
+  );
+}
+
+/** Waits until every series has recovered or run out of time, tests the held connections, and ends the outage. */
+export function createOutageEndAction(phase: Phase, damages: readonly Damage[]): Action<OutageEnd> {
+  const run = async (testbed: Testbed) => {
+    const isOver = (recording: Recording, damage: Damage) => {
+      const seen = observe(recording, phase, damage, Infinity);
+      const lastUs = seen.requests.at(-1)?.at ?? 0;
+      const deadlineUs = getDeadlineUs(phase, damage, seen);
+      if (!mustRecover(damage)) return lastUs >= deadlineUs || recording.nowUs > deadlineUs + 1000 * OVERTIME_MS;
+      return (
+        recording.nowUs >= deadlineUs ||
+        (hasRecovered(seen.outage.attempts, seen.settledUs) && !findObstacle(damage, seen))
+      );
     };
-    if (mustSucceed && isEnough[mustSucceed] && isLosing && latestUs >= settledUs)
-      return { verdict: 'measured', actual: 'the service is degraded', value };
-    const actual = `the service did not ${successCount > 0 ? 'fully ' : ''}recover${obstacle ? ` (${obstacle})` : ''}`;
-    const timing = { startUs, endUs: recording.nowUs, nodes, delayMs: OVERTIME_MS };
-    return { verdict: 'failed', actual, value, timing, final: isOverdue && isLosing };
+    const deadlinesUs = damages.map((damage) =>
+      getDeadlineUs(phase, damage, observe(testbed.recording, phase, damage, Infinity)),
+    );
+    const timeoutMs = (Math.max(0, ...deadlinesUs) - testbed.recording.nowUs) / 1000 + OVERTIME_MS;
+    await testbed.waitUntil((recording) => damages.every((damage) => isOver(recording, damage)), timeoutMs);
+    const { startUs } = readChange(testbed.recording, phase);
+    const getTimeoutMs = ({ flow, service }: Damage) => {
+      const usualMs = getRequestTimeoutMs(
+        { latencyMs: (service.latencyMs ?? 0) + getAddedLatencyMs(phase.active) },
+        PROBE_TIMEOUT_MS,
+      );
+      // The retransmission timeout doubles, so the next attempt can be as far away as the outage was long.
+      if (flow === 'survives') return usualMs + HELD_SILENCE_MS + (testbed.recording.nowUs - startUs) / 1000;
+      return usualMs + (flow || phase.step.flows > 1 ? HELD_SILENCE_MS : 0);
+    };
+    await testHeldConnections(
+      testbed,
+      damages.filter((d) => d.isSelected).map((damage) => ({ ...damage, timeoutMs: getTimeoutMs(damage) })),
+    );
+    return testbed.probes.sync();
+  };
+  return { name: `wait for the end of the outage (${phase.key})`, run };
+}
+
+/** Returns the ID and subject of the check of a series' outage. */
+export function getOutageCheckKey({ lab, heals, failovers }: Phase, damage: Damage): Prerequisite {
+  const { budget, lasting } = damage;
+  const subject = describeSeries(lab, damage);
+  if (lasting === 'down') return { id: 'fault.unreachable', subject };
+  if (heals) return { id: failovers[0] ? 'return.outage' : 'heal.outage', subject };
+  return {
+    id: budget && (!lasting || budget.exact) ? `${failovers[0] ? 'failover' : 'fault'}.outage` : 'fault.impact',
+    subject,
+  };
+}
+
+/** Checks that a series suffers no more than the permitted damage between a phase's change and `end`. */
+export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<OutageEnd>): Check {
+  const { service, client, budget } = damage;
+  const evaluate = (recording: Recording): Evaluation => {
+    const { timeUs: endUs, silent } = recording.result(end).value;
+    if (silent.includes(client)) throw new ObservationError(`the probe on ${client} ended or hung`);
+    const seen = observe(recording, phase, damage, endUs);
+    const { outage, held, stream } = seen;
+    if (outage.attempts.length === 0) throw new ObservationError(`the probe on ${client} sent no request`);
+    const outcome = evaluateOutage(recording, phase, damage, seen);
+    const extras = measureSideEffects(recording, phase, seen);
+    const lostPorts = new Set(outage.lost.map((s) => s.port));
+    const packets = outage.lost[0] ? recording.packets({ startUs: outage.lost[0].at }) : [];
+    const result = {
+      ...outcome,
+      actual: [outcome.actual, ...[outage, held, stream, ...extras].flatMap((part) => part?.description ?? [])].join(
+        ', ',
+      ),
+      metrics: Object.assign({}, ...[outcome, outage, held, stream, ...extras].map((part) => part?.metrics)),
+      evidence: [
+        RECORDING_FILE,
+        ...describeFrames(packets.filter((p) => isServiceRequest(service, p) && lostPorts.delete(p.srcPort))),
+      ],
+    };
+    const latency = extras.find(({ metrics }) => 'latencyMs' in metrics);
+    if (latency) result.value = [outcome.value ?? [], latency.description].flat().join(', ');
+    // A pause can hide losses, but does not disprove those that were seen.
+    if (result.verdict === 'failed') return result;
+    const maxPauseMs = Math.min(PROBE_TIMEOUT_MS, budget?.exact ? budget.ms + PROBE_INTERVAL_MS : Infinity);
+    return findProbePause(client, outage.attempts, maxPauseMs) ?? evaluateFlows(recording, damage, seen, result);
+  };
+  return { ...getOutageCheckKey(phase, damage), expected: describeDamage(phase, damage), evaluate };
+}
+
+/** Returns an inconclusive result if a probe once sent no request for longer than `maxPauseMs`. */
+export function findProbePause(
+  client: string,
+  requests: readonly ProbeSample[],
+  maxPauseMs = PROBE_TIMEOUT_MS,
+): Evaluation | undefined {
+  const late = requests.find((s) => s.lag > 1000 * maxPauseMs);
+  if (!late) return undefined;
+  const timing = {
+    startUs: late.at - late.lag,
+    endUs: late.at,
+    nodes: [client],
+    delayMs: late.lag / 1000 - maxPauseMs,
+  };
+  return { verdict: 'inconclusive', actual: `the probe on ${client} hung for ${formatMs(late.lag / 1000)}`, timing };
+}
+
+/** Measures the latency that a fault adds, and for how long a failover left two masters. */
+function measureSideEffects(recording: Recording, phase: Phase, { requests, startUs }: Observation) {
+  const { netem, getAddedLatencyMs } = faultDefinitions[phase.fault.kind];
+  if (phase.heals) return [];
+  const latency = (netem ?? getAddedLatencyMs) && measureLatency(requests, readChange(recording, phase).value);
+  const packets = recording.packets({ startUs }, 'control');
+  const overlapsMs = phase.failovers.map(({ vrrp }) =>
+    splitBrainDurationMs(findMasterIntervals(recording.lab, vrrp, packets)),
+  );
+  const splitBrainMs = Math.max(...overlapsMs);
+  return [
+    ...(latency
+      ? [
+          {
+            description: `median latency ${formatLatencyMs(latency.latencyMs)} (${formatLatencyMs(latency.latencyBeforeMs)} before)`,
+            metrics: latency,
+          },
+        ]
+      : []),
+    ...(overlapsMs.length > 0
+      ? [
+          {
+            description: splitBrainMs > 0 ? `two masters for ${formatMs(splitBrainMs)}` : undefined,
+            metrics: { splitBrainMs },
+          },
+        ]
+      : []),
+  ];
+}
+
+function evaluateFlows(
+  recording: Recording,
+  damage: Damage,
+  { held, startUs }: Observation,
+  result: Evaluation,
+): Evaluation {
+  const { flow, service, client, budget } = damage;
+  const isStated = flow !== undefined && (flow === 'breaks' || budget?.ms !== 0);
+  if (!held)
+    return isStated && damage.isSelected && service.protocol !== 'udp'
+      ? { verdict: 'inconclusive', actual: `${result.actual}, but no connection to ${service.name} could be held open` }
+      : result;
+  if (!flow) return result;
+  if ((held.metrics.flowsBroken === 0) === (flow === 'survives')) return { ...result, verdict: 'passed' };
+  // A stall breaks a connection only if it is long enough for a peer to declare the node dead.
+  const delayMs = minFailureDetectionMs(recording.lab, service);
+  const timing = {
+    startUs,
+    endUs: recording.nowUs,
+    nodes: getProbedNodes(recording, service, client),
+    delayMs,
+    needsSingleStall: true,
+  };
+  return { ...result, verdict: 'failed', timing: flow === 'survives' ? timing : undefined };
+}
+
+function evaluateOutage(recording: Recording, phase: Phase, damage: Damage, seen: Observation): Evaluation {
+  const { service, client, lasting } = damage;
+  const { outage, startUs, settledUs } = seen;
+  if (lasting === 'down') return evaluateDown(seen);
+  const obstacle =
+    lasting === 'most' ? describeSilencedServer(recording, phase, service, seen) : findObstacle(damage, seen);
+  const value = `${Math.round((100 * outage.lost.length) / outage.attempts.length)}% lost`;
+  const recent = outage.attempts.filter((s) => s.at > (outage.attempts.at(-1)?.at ?? 0) - 1000 * WATCH_MS);
+  const successCount = recent.filter((s) => s.ok).length;
+  if (lasting === 'moving' && !mustRecover(damage)) {
+    const unexplained = outage.lost.filter((s) => !isLostWhileMoving(recording, service, s));
+    if (unexplained[0])
+      return {
+        verdict: 'failed',
+        value,
+        actual: `${pluralize(unexplained.length, 'request')} failed while the VIP did not move (${tallyFailures(unexplained)})`,
+        timing: getLossTiming(recording, service, client, unexplained),
+      };
+    return { verdict: 'passed', value, actual: 'requests were lost only as the VIP moved' };
   }
+  if (!obstacle && hasRecovered(outage.attempts, settledUs))
+    return evaluateRecoveredOutage(recording, phase, damage, seen);
+  const isEnough =
+    (lasting === 'most' && !obstacle && 2 * successCount > recent.length) ||
+    (lasting === 'some' && successCount > 0) ||
+    (lasting === 'pinned' &&
+      isVirtualService(service) &&
+      listServersInService(
+        recording,
+        service,
+        getActiveDirectors(recording, service).map((d) => d.name),
+        Infinity,
+      ).length > 0);
+  if (isEnough) return { verdict: 'measured', actual: 'the service is degraded', value };
+  if (!obstacle && outage.lost.length === 0)
+    return { verdict: 'inconclusive', actual: 'the service was not observed for long enough' };
+  const reason = obstacle ?? tallyFailures(recent.filter((s) => !s.ok));
+  const timing = {
+    startUs,
+    endUs: recording.nowUs,
+    nodes: getProbedNodes(recording, service, client),
+    delayMs: OVERTIME_MS,
+  };
+  return {
+    verdict: 'failed',
+    actual: `the service did not ${successCount > 0 ? 'fully ' : ''}recover (${reason})`,
+    value,
+    timing,
+  };
+}
+
+export function tallyFailures(lost: readonly ProbeSample[]): string {
+  return formatTally(lost.map((s) => s.why ?? 'error'));
+}
+
+/** Checks that a service went down, and stayed down until the timers that could bring it back had expired. */
+function evaluateDown({ outage: { attempts, lost, endUs }, startUs, changeMs }: Observation): Evaluation {
+  // Links are cut one at a time, so a bond can fail over and recover before the change is complete.
+  const earlyUs = attempts.findLast((s) => s.ok && s.at < startUs + 1000 * changeMs)?.at ?? 0;
+  const down = lost.find(
+    (s) => s.at > earlyUs && !attempts.some((next) => next.ok && next.at > s.at && next.at <= s.at + MIN_DOWN_US),
+  );
+  if (!down || attempts.some((s) => s.ok && s.at > down.at))
+    return { verdict: 'failed', actual: 'connections still succeed' };
+  const value = `down for ${formatMs((endUs - down.at) / 1000)}`;
+  return { verdict: 'passed', actual: value, value };
+}
+
+/** Describes a real server that packet loss has silenced while it still gets requests. The others can outweigh that. */
+function describeSilencedServer(
+  recording: Recording,
+  { fault }: Phase,
+  service: Service,
+  { requests, startUs, changeMs }: Observation,
+) {
+  if (!isVirtualService(service) || !service.realServers.some((r) => r.node === fault.node)) return undefined;
+  const changedUs = startUs + 1000 * changeMs;
+  const lastResponse = requests.findLast((s) => s.ok && s.server === fault.node);
+  const isSilent =
+    !(lastResponse && lastResponse.at >= changedUs) &&
+    getServiceApp(service).identifiesServer &&
+    !schedulesBySource(service);
+  const weights = getServerWeights(recording, service, fault.node, getActiveDirectors(recording, service));
+  const hasLoss = requests.some((s) => !s.ok && s.at >= changedUs);
+  return isSilent && hasLoss && weights.some((w) => Number(w.weight) > 0)
+    ? `${fault.node} serves no requests`
+    : undefined;
+}
+
+/**
+ * Returns whether a request was open while two masters took an address of its service from each other, or while they had
+ * one address each, such as the VIP and the gateway of the real servers.
+ */
+export function isLostWhileMoving(recording: Recording, service: Service, { at, end }: ProbeSample): boolean {
+  const { lab } = recording;
+  const packets = recording.packets({ endUs: end }, 'control');
+  const claimsByInstance = getServiceVrrpInstances(lab, service).map((vrrp) =>
+    vrrp.members
+      .flatMap(({ node }) => {
+        // Frames to a virtual MAC address follow the latest advert.
+        const frames = vrrp.vmac
+          ? findAdverts(recording, vrrp, [getNode(lab, node)])
+          : findAddressClaims(
+              packets,
+              vrrp.addresses.map((a) => a.address),
+            ).filter((p) => getNodeMacs(getNode(lab, node)).includes(p.srcMac));
+        return frames.map(({ timeUs }) => ({ node, timeUs }));
+      })
+      .sort((a, b) => a.timeUs - b.timeUs),
+  );
+  const owners = claimsByInstance.flatMap((claims) => claims.findLast(({ timeUs }) => timeUs <= at)?.node ?? []);
+  // A request that timed out was lost long before that.
+  const isDuring = ({ timeUs }: { timeUs: number }) =>
+    timeUs >= at - 1000 * PROBE_INTERVAL_MS && timeUs <= Math.min(end, at + 1000 * JITTER_MS);
+  return (
+    new Set(owners).size > 1 ||
+    claimsByInstance.some((claims) => claims.some((claim, i) => isDuring(claim) && claim.node !== claims[i - 1]?.node))
+  );
+}
+
+/** Compares the outage of a service that has recovered with its budget. */
+function evaluateRecoveredOutage(recording: Recording, phase: Phase, damage: Damage, seen: Observation): Evaluation {
+  const { service, client, streamBudget } = damage;
+  const { outage, stream, startUs, changeMs, deadServers, settledUs } = seen;
   const outageMs = (outage.endUs - outage.startUs) / 1000;
-  const errorMs = probeIntervalMs(service) + outage.lagMs;
+  const errorMs = outage.intervalMs + outage.lagMs;
   const recoveryMs = (outage.endUs - startUs) / 1000;
   const value = `outage ${formatMs(outageMs)}`;
   const actual = `${value} ± ${formatMs(errorMs)}${outage.lost[0] ? `, recovered after ${formatMs(recoveryMs)}` : ''}`;
   const metrics = { outageMs, errorMs, ...(outage.lost[0] && { recoveryMs }) };
+  const budget = mustRecover(damage) && damage.budget && extendAfterRace(recording, phase, service, damage.budget);
   if (!budget) return { verdict: 'measured', actual, value, metrics };
-
-  const exact = budget.exact ?? budget.lossless ?? false;
   // Requests can be lost before the change is complete and the timers start.
   const earlyLossMs = Math.max(0, changeMs - (outage.metrics.firstLossMs ?? changeMs));
-  const limit = { nodes, maxMs: budget.ms, errorMs: errorMs + earlyLossMs, exact };
+  const nodes = getProbedNodes(recording, service, client);
+  const limit = { nodes, maxMs: budget.ms, errorMs: errorMs + earlyLossMs, exact: budget.exact ?? budget.ms === 0 };
   const duration = evaluateDuration(recording, { ...outage, ...limit });
-  const gap = stream && evaluateDuration(recording, { ...stream.gap, ...limit, maxMs: (streamBudget ?? budget).ms });
-  const result = { actual, value, final: true, metrics: { ...duration.metrics, ...metrics } };
-  const dead = evaluateDuration(recording, { ...limit, startUs: startUs + 1000 * changeMs, endUs: deadUntilUs });
-  if (duration.verdict === 'passed' && dead.verdict === 'failed')
+  const result = { actual, value, metrics: { ...duration.metrics, ...metrics } };
+  if (duration.verdict === 'failed' || (budget.ms === 0 && outage.lost[0])) {
+    const timing = findLateLossTiming(recording, damage, outage, budget) ?? duration.timing;
+    return { ...result, verdict: 'failed', actual: `${actual} (${tallyFailures(outage.lost)})`, timing };
+  }
+  const dead = evaluateDuration(recording, {
+    ...limit,
+    startUs: startUs + 1000 * changeMs,
+    endUs: deadServers.untilUs,
+  });
+  if (dead.verdict === 'failed')
     return {
       ...result,
       ...dead,
       actual: `the dead real server stayed in service for ${dead.value}; ${client} saw ${actual}`,
     };
-  if (duration.verdict === 'passed' && !(budget.lossless && outage.lost[0]))
-    return isStreamStuck
-      ? { ...result, verdict: 'measured', actual: `${actual}, but the UDP flow has not resumed yet` }
-      : { ...result, verdict: gap?.verdict ?? 'passed', timing: gap?.timing };
-  const relapse = findRelapse(outage.lost, outage.startUs + 1000 * budget.ms);
-  if (!relapse?.[0]) return { ...result, verdict: 'failed', timing: duration.timing };
+  if (!stream) return { ...result, verdict: 'passed' };
+  if (stream.metrics.streamLost > 0 && (stream.flowingAtUs ?? 0) < settledUs)
+    return { ...result, verdict: 'measured', actual: `${actual}, but the UDP flow has not resumed yet` };
+  const { verdict, timing } = evaluateDuration(recording, {
+    ...stream.gap,
+    ...limit,
+    maxMs: (streamBudget ?? budget).ms,
+  });
+  return { ...result, verdict, timing };
+}
+
+/** Extends a derived budget if the capture shows that the yielding director announced the addresses last. */
+function extendAfterRace(recording: Recording, phase: Phase, service: Service, budget: Budget): Budget {
+  if (!phase.heals || budget.exact) return budget;
+  const packets = recording.packets({ startUs: readChange(recording, phase).startUs }, 'control');
+  const race = phase.failovers
+    .filter((failover) => failover.failsBack && getServiceVrrpInstances(phase.lab, service).includes(failover.vrrp))
+    .find(({ vrrp, from, to }) => hasAnnouncementRace(vrrp, to, from, packets));
+  return race ? extendForAnnouncementRace(budget, race.to.name) : budget;
+}
+
+/** Returns what it takes to cause the losses that began after the budget, if they do not continue an earlier outage. */
+function findLateLossTiming(
+  recording: Recording,
+  { service, client }: Damage,
+  outage: Observation['outage'],
+  budget: Budget,
+): TimingFailure | undefined {
+  const late = outage.lost.filter((s) => s.at >= outage.startUs + 1000 * budget.ms);
+  const previousUs = outage.lost.at(-late.length - 1)?.end ?? -Infinity;
+  if (!late[0] || late[0].at - previousUs <= 1000 * PROBE_TIMEOUT_MS) return undefined;
   // If the later losses fit the budget, they may be the expected outage, and the earlier ones the unexpected.
-  const fitsBudget = outage.endUs - relapse[0].at <= 1000 * budget.ms;
-  const earlier = fitsBudget ? outage.lost.slice(0, -relapse.length) : [];
-  const [timing, alternative] = [relapse, earlier].map((lost) => getLossTiming(recording, service, client, lost));
-  return { ...result, verdict: 'failed', timing: timing ? { ...timing, alternative } : alternative };
+  const earlier = outage.endUs - late[0].at <= 1000 * budget.ms ? outage.lost.slice(0, -late.length) : [];
+  const [timing, alternative] = [late, earlier].map((lost) => getLossTiming(recording, service, client, lost));
+  return timing ? { ...timing, alternative } : alternative;
 }
 
-/** Returns the losses after `dueUs`, unless they continue an outage that began earlier. */
-function findRelapse(lost: readonly ProbeSample[], dueUs: number): readonly ProbeSample[] | undefined {
-  const late = lost.filter((s) => s.at >= dueUs);
-  const previousUs = lost.at(-late.length - 1)?.end ?? -Infinity;
-  return late[0] && late[0].at - previousUs > 1000 * PROBE_TIMEOUT_MS ? late : undefined;
-}
+const LASTING_DESCRIPTIONS = {
+  down: 'no responses',
+  most: 'most requests succeed',
+  some: 'some requests succeed',
+  pinned: 'this client may get no response',
+  moving: 'requests are lost only as the VIP moves between the masters',
+  erratic: '',
+};
 
-function describeExpectedOutage({ budget, streamBudget, mustSucceed, flow, flows }: OutageOptions): string {
+function describeDamage(phase: Phase, damage: Damage): string {
+  const { budget, streamBudget, lasting, flow, isSelected, service } = damage;
   const describeLimit = ({ ms, description }: Budget) =>
     `${Number.isFinite(ms) ? `at most ${formatMs(ms)}` : 'no limit'} (${description})`;
   let text = 'the service recovers (the outage has no limit)';
-  if (mustSucceed)
-    text = mustSucceed === 'none' ? 'this client may get no response' : `${mustSucceed} requests succeed`;
   if (budget)
-    text = budget.lossless ? `no requests are lost (${budget.description})` : `outage ${describeLimit(budget)}`;
-  if (flow && flows === 1) text += `, and an open connection ${flow}`;
-  else if (flow === 'survives') text += `, and all ${flows} open connections survive`;
-  else if (flow) text += `, and some of ${flows} open connections break`;
+    text = budget.ms === 0 ? `no requests are lost (${budget.description})` : `outage ${describeLimit(budget)}`;
+  if (lasting && !mustRecover(damage)) text = `${LASTING_DESCRIPTIONS[lasting]} ${describePhase(phase)}`;
+  if (flow && isSelected && canHoldIdleConnections(service))
+    text += flow === 'survives' ? ', and all held connections survive' : ', and some held connections break';
   return streamBudget ? `${text}; for a single UDP flow, ${describeLimit(streamBudget)}` : text;
+}
+
+/**
+ * Returns the period in which a phase can disturb other requests of a series: from its change until the probe's last loss
+ * and the last transition. Undefined if it permits no damage.
+ */
+export function findDamagePeriod(
+  recording: Recording,
+  phase: Phase,
+  damage: Damage,
+  end: ActionRef<OutageEnd>,
+): TimeRange | undefined {
+  const { budget, lasting, continues, flow } = damage;
+  if (budget?.ms === 0 && flow === 'survives' && !lasting && !continues) return undefined;
+  const change = readChange(recording, phase);
+  const endUs = recording.result(end).value.timeUs;
+  const { lost } = observe(recording, phase, damage, endUs).outage;
+  const transitions = readTransitions(recording, change.startUs).filter(({ timeUs }) => timeUs <= endUs);
+  const lastUs = Math.max(change.endUs, lost.at(-1)?.end ?? 0, transitions.at(-1)?.timeUs ?? 0);
+  const nextChangeUs = recording.entries('fault').find(({ timeUs }) => timeUs > endUs)?.timeUs ?? Infinity;
+  const marginUs = 1000 * PROBE_TIMEOUT_MS;
+  return { startUs: change.startUs - marginUs, endUs: (lasting ? nextChangeUs : lastUs) + marginUs };
+}
+
+/** Checks what has happened to connections that were idle for the time of a step. */
+export function buildIdleCheck(
+  lab: Lab,
+  { flow, durationMs }: StepOf<'idle'>,
+  series: ProbeSeries,
+  idle: ActionRef<OutageEnd>,
+): Check {
+  const { service, client } = series;
+  const evaluate = (recording: Recording): Evaluation => {
+    const { startUs, value } = recording.result(idle);
+    if (value.silent.includes(client)) throw new ObservationError(`the probe on ${client} ended or hung`);
+    const held = measureHeldConnections(
+      readSeries(recording, series, { startUs, endUs: value.timeUs }).samples,
+      startUs,
+    );
+    if (!held) return { verdict: 'inconclusive', actual: `no connection to ${service.name} could be held open` };
+    const { description: actual, metrics } = held;
+    return {
+      verdict: passIf((metrics.flowsBroken === 0) === (flow === 'survives')),
+      actual,
+      metrics,
+      evidence: [RECORDING_FILE],
+    };
+  };
+  const expected = `${flow === 'survives' ? 'all connections work' : 'some connections have broken'} after ${formatMs(durationMs)} without traffic`;
+  return { id: 'service.idle', subject: describeSeries(lab, series), expected, evaluate };
 }

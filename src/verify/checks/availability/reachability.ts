@@ -1,143 +1,199 @@
-import { isClientAdmitted } from '../../../core/model/client-addresses.ts';
-import type { Lab } from '../../../core/model/lab.ts';
-import {
-  findUnusedClients,
-  getAddressFamily,
-  getNodeAddresses,
-  getRealServerName,
-  getServiceClients,
-} from '../../../core/model/lookup.ts';
-import type { LabNode } from '../../../core/model/node.ts';
-import { getRoundLength } from '../../../core/model/scheduling.ts';
-import type { VirtualService } from '../../../core/model/service.ts';
+import { SOURCE_ADDRESS_COUNT } from '../../../core/model/client-addresses.ts';
+import { getNode, getRealServerName } from '../../../core/model/lookup.ts';
+import { getSchedulableServers } from '../../../core/model/scheduling.ts';
+import type { BlackBoxService, Service, VirtualService } from '../../../core/model/service.ts';
+import { isVirtualService } from '../../../core/model/service.ts';
 import { formatList } from '../../../core/text/list.ts';
-import { getServiceApp } from '../../../nodes/apps/index.ts';
+import { getServiceApp, speaksHttp } from '../../../nodes/apps/index.ts';
+import { losesQuorum } from '../../../nodes/faults/server-effects.ts';
 import type { Action } from '../../actions/action.ts';
-import { MAX_CYCLE_REQUESTS, sendToListedServers } from '../../actions/reach-servers.ts';
-import { createBatchAction } from '../../actions/requests.ts';
-import { findUnreachedServers, findUnusedServers, wasServerReached } from '../../analysis/connection-attribution.ts';
+import { sendFromNewClients } from '../../actions/reach-servers.ts';
+import { createBatchAction, sendBatch } from '../../actions/requests.ts';
+import { findUnreachedServers, wasServerReached } from '../../analysis/connection-attribution.ts';
 import type { RequestBatch } from '../../analysis/requests.ts';
 import {
   describeResponses,
   explainFailedRequests,
   getRespondingServers,
   isBatchSuccessful,
+  limitRequestCount,
 } from '../../analysis/requests.ts';
+import { describeRequestFailure, findBaseline, listExpectedServers } from '../../analysis/responses.ts';
 import { formatTally } from '../../analysis/tally.ts';
-import { describeServiceEndpoints, REQUESTS_PER_BATCH } from '../../analysis/traffic.ts';
+import { describeServiceEndpoints, isServiceRequest, REQUESTS_PER_BATCH } from '../../analysis/traffic.ts';
+import { listFaultNodes } from '../../prediction/phases.ts';
+import type { State } from '../../prediction/state.ts';
 import type { ActionRef, Recording } from '../../recording/recording.ts';
 import type { Check, Evaluation, Stage } from '../check.ts';
 import { passIf } from '../check.ts';
 import type { GetTraffic } from '../forwarding/request-path.ts';
-import { defineTrafficCheck } from '../forwarding/request-path.ts';
-import { getSchedulableNames } from '../scheduling/scheduler-test.ts';
+
+type Batches = readonly RequestBatch[];
 
 /** Enough for a round-robin scheduler to reach every real server of a small service. */
 const MAX_REQUESTS_PER_CLIENT = 8;
+/** How long a proxy may take to use a server again. nginx leaves a failed one out for 10 s (fail_timeout). */
+const PROXY_RECOVERY_MS = 15_000;
 
-/** Passes if every request was served, and by one of `servers` if responses name their server. */
-function evaluateResponses(
-  lab: Lab,
-  service: VirtualService,
-  batches: readonly RequestBatch[],
-  servers = service.realServers.map(getRealServerName),
-): Evaluation {
-  const { identifiesServer, oneWay } = getServiceApp(service);
-  const requests = batches.flatMap((batch) => batch.requests);
-  const failed = requests.filter((r) => r.status !== 200 || (identifiesServer && !servers.includes(r.server)));
-  const failures = failed.map(({ status, server, bytes }) => {
-    if (status !== 0) return `status ${status} from ${server || 'an unknown server'}`;
-    if (oneWay) return 'lost';
-    return bytes > 0 ? 'incomplete response' : 'no response';
-  });
-  const evaluated = requests.map((r) => (failed.includes(r) ? { ...r, status: 0 } : r));
-  const error = failed.find((r) => r.error)?.error;
+/** Passes if every request got the expected response. */
+function evaluateResponses(recording: Recording, service: Service, batches: Batches): Evaluation {
+  const results = batches.flatMap((batch) =>
+    batch.requests.map((request) => ({
+      request,
+      failure: describeRequestFailure(recording, service, request, batch.endUs),
+    })),
+  );
+  const failures = results.flatMap(({ failure }) => failure ?? []);
+  const evaluated = results.map(({ request, failure }) => ({ ...request, ok: !failure }));
+  const error = evaluated.find((r) => r.error)?.error;
   return {
-    verdict: passIf(requests.length > 0 && failed.length === 0 && batches.every(isBatchSuccessful)),
-    actual: `${describeResponses(evaluated, 'requests')}${failed.length > 0 ? `, ${formatTally(failures)}` : ''}${error ? `; ${error}` : ''}`,
-    value: `${requests.length - failed.length} of ${requests.length} requests`,
-    ...explainFailedRequests(lab, batches),
+    verdict: passIf(results.length > 0 && failures.length === 0 && batches.every(isBatchSuccessful)),
+    actual: `${describeResponses(evaluated, 'requests')}${failures[0] ? `, ${formatTally(failures)}` : ''}${error ? `; ${error}` : ''}`,
+    value: `${results.length - failures.length} of ${results.length} requests`,
+    ...explainFailedRequests(recording.lab, batches),
   };
 }
 
-/** Checks that every request gets a response from one of the service's real servers. */
-export function buildResponseCheck(service: VirtualService, send: ActionRef<readonly RequestBatch[]>): Check {
-  return {
-    id: 'service.responds',
-    subject: service.name,
-    expected: `${REQUESTS_PER_BATCH} ${service.protocol === 'udp' ? 'datagrams' : 'connections'} to ${describeServiceEndpoints(service)} are ${getServiceApp(service).oneWay ? 'received' : 'served'} by ${formatList(service.realServers.map(getRealServerName))}`,
-    evaluate: (recording) => evaluateResponses(recording.lab, service, recording.result(send).value),
-  };
+function describeExpectedResponse(service: Service): string {
+  const { status, contains } = service.response ?? {};
+  const servers = isVirtualService(service)
+    ? service.realServers.map(getRealServerName)
+    : (service as BlackBoxService).servers;
+  const content = [...(status ? [`status ${status}`] : []), ...(contains ? [`"${contains}"`] : [])].join(' and ');
+  const response =
+    content || (service.hasCustomServers && speaksHttp(service) ? 'the same response, with a status below 500' : '');
+  if (!servers) return `get ${response || 'a response'}`;
+  return `are ${getServiceApp(service).oneWay ? 'received' : 'served'} by ${formatList(servers)}${response && `, with ${response}`}`;
 }
 
-/** Checks that every real server with a non-zero weight serves connections, and that those with weight 0 get none. */
-export function buildReachabilityCheck(lab: Lab, service: VirtualService, traffic: GetTraffic): Check {
-  const idle = service.realServers.filter((r) => r.weight === 0);
-  const sorry = service.realServers.some((r) => r.node === service.sorry?.node) ? undefined : service.sorry;
-  const expected = [
-    `connections reach ${formatList(getSchedulableNames(service)) || 'no real server'}`,
-    ...idle.map((r) => `${getRealServerName(r)} has weight 0 and gets none`),
-    ...(sorry ? [`sorry server ${sorry.node} gets none while the service has quorum`] : []),
-  ].join('; ');
-  return defineTrafficCheck('service.servers', service, expected, traffic, (sent) => {
-    const responses = evaluateResponses(lab, service, sent.batches);
-    const problems = [
-      ...findUnreachedServers(lab, service, sent).map((r) => `no request reached ${getRealServerName(r)}`),
-      ...idle
-        .filter((r) => wasServerReached(lab, service, sent, r))
-        .map((r) => `${getRealServerName(r)} received connections`),
-    ];
-    const batches = sent.batches.map((b) => `${b.description}: ${evaluateResponses(lab, service, [b]).actual}`);
-    const verdict = problems.length > 0 ? 'failed' : responses.verdict;
-    return { ...responses, verdict, actual: [...batches, ...problems].join('; ') };
-  });
-}
-
-/** Plans requests through the VIP after a failover or recovery. They must reach the real servers still in the table. */
-export function planRequestsCheck(lab: Lab, service: VirtualService, id: string, checksScheduling = true): Stage {
-  const send: Action<readonly RequestBatch[]> = { name: id, run: (testbed) => sendToListedServers(testbed, service) };
-  // Other schedulers can leave a working server without connections.
-  const usesEveryServer =
-    checksScheduling &&
-    (service.scheduler === 'rr' || (service.scheduler === 'wrr' && getRoundLength(service) <= MAX_CYCLE_REQUESTS)) &&
-    !service.persistence &&
-    !service.realServers.some((r) => r.limit);
+/** Checks that every request of the first client gets the expected response. */
+export function buildResponseCheck(service: Service, send: ActionRef<Batches>, { description }: State): Check {
   const evaluate = (recording: Recording): Evaluation => {
     const batches = recording.result(send).value;
-    // A reload can add servers and the sorry server can take over, so any server may respond.
-    const responders = batches.flatMap((b) => getRespondingServers(b.requests));
-    const responses = evaluateResponses(lab, service, batches, responders);
-    const unused = responses.verdict === 'passed' ? findUnusedServers(recording, service, batches) : [];
-    if (unused.length === 0) return responses;
-    const actual = `${responses.actual}; none was scheduled to ${formatList(unused.map(getRealServerName))}`;
-    return { ...responses, verdict: passIf(!usesEveryServer), actual };
+    const result = evaluateResponses(recording, service, batches);
+    if (result.verdict === 'failed' && ignoresRequests(recording, service, batches))
+      return {
+        verdict: 'inconclusive',
+        actual: `${service.name} accepts requests, but replies in none of the protocols that lvslab tried; declare the service with request.data, or with app: connect`,
+        final: true,
+      };
+    const baseline = findBaseline(recording, service);
+    const untested = [
+      ...(baseline && !baseline.digests && !service.response
+        ? [`the content of ${service.name}, which varies; set response.contains`]
+        : []),
+      ...(service.app === 'connect' ? [`the responses of ${service.name}: clients only connect`] : []),
+    ];
+    return { ...result, ...(untested[0] && { untested }) };
   };
-  const expected = `every new request to ${describeServiceEndpoints(service)} succeeds${usesEveryServer ? ', and each real server in the table serves some' : ''}`;
-  return { waitingFor: 'responses', actions: [send], checks: [{ id, subject: service.name, expected, evaluate }] };
+  const requests = service.protocol === 'udp' ? 'datagrams' : 'connections';
+  const expected = `${limitRequestCount(service, REQUESTS_PER_BATCH)} ${requests} to ${describeServiceEndpoints(service)} ${describeExpectedResponse(service)}${description}`;
+  return { id: 'service.responds', subject: service.name, expected, evaluate };
+}
+
+/** Returns whether a server of an unknown protocol took every request in silence, which a working one may do. */
+function ignoresRequests(recording: Recording, service: Service, [batch]: Batches): boolean {
+  if (!batch || !(service as BlackBoxService).needsDetection || findBaseline(recording, service)) return false;
+  const ports = batch.requests.map(({ port }) => port);
+  const packets = recording.packets(batch);
+  const replies = packets.filter((p) => 'dstPort' in p && ports.includes(p.dstPort));
+  const isRejected = packets.some((p) => p.kind === 'icmp' && ports.includes(p.quotedPacket?.srcPort ?? 0));
+  const isAccepted =
+    service.protocol === 'udp'
+      ? replies.length === 0 && packets.some((p) => isServiceRequest(service, p))
+      : replies.some((p) => p.kind === 'tcp' && p.syn);
+  return isAccepted && !isRejected && batch.requests.every(({ status }) => status === 0);
 }
 
 /**
- * Plans requests from a service's other clients, including any that cannot reach a VIP. The rest of the contract only
- * uses the first client.
+ * Checks that every real server in service gets connections, and that those with weight 0 get none. The servers of the
+ * lab file must be in service, unless a fault or a command may have taken them out.
  */
-export function planClientsCheck(lab: Lab, service: VirtualService): readonly Stage[] {
-  const [first, ...more] = getServiceClients(lab, service);
-  const unconnected = findUnusedClients(lab).filter((n) =>
-    getNodeAddresses(n).some((a) => getAddressFamily(a) === getAddressFamily(service.vip)),
-  );
-  const isAdmitted = (n: LabNode) =>
-    getNodeAddresses(n).every(
-      (a) => getAddressFamily(a) !== getAddressFamily(service.vip) || isClientAdmitted(service, a),
+export function buildReachabilityCheck(service: VirtualService, traffic: GetTraffic, state: State): Check {
+  const idle = service.realServers.filter((r) => r.weight === 0);
+  const sorry = service.realServers.some((r) => r.node === service.sorry?.node) ? undefined : service.sorry;
+  const affected = state.faults.flatMap(listFaultNodes);
+  const mayBeOut = (node: string) =>
+    affected.some(
+      (name) =>
+        name === node || losesQuorum(service, name) || ['switch', 'host'].includes(getNode(state.lab, name).kind),
     );
-  const others = [...more, ...unconnected].filter(isAdmitted).map((n) => n.name);
-  if (!first || others.length === 0 || getServiceApp(service).oneWay) return [];
-  const count = Math.min(2 * service.realServers.length, MAX_REQUESTS_PER_CLIENT);
+  const required = getSchedulableServers(service).filter((r) => state.isAsDeclared && !mayBeOut(r.node));
+  const expected = [
+    `connections reach ${formatList(required.map(getRealServerName)) || 'every real server in service'}`,
+    ...idle.map((r) => `${getRealServerName(r)} has weight 0 and gets none`),
+    ...(sorry ? [`sorry server ${sorry.node} gets none while the service has quorum`] : []),
+  ].join('; ');
+  const evaluate = (recording: Recording): Evaluation => {
+    const { lab } = recording;
+    const sent = traffic(recording);
+    const responses = evaluateResponses(recording, service, sent.batches);
+    const problems = [
+      ...required.filter((r) => !sent.servers.includes(r)).map((r) => `${getRealServerName(r)} is out of service`),
+      ...findUnreachedServers(lab, service, sent).map((r) => `no request reached ${getRealServerName(r)}`),
+      ...idle
+        .filter((r) => !sent.servers.includes(r) && wasServerReached(lab, service, sent, r))
+        .map((r) => `${getRealServerName(r)} received connections`),
+    ];
+    const batches = sent.batches.map((b) => `${b.description}: ${evaluateResponses(recording, service, [b]).actual}`);
+    return {
+      ...responses,
+      verdict: problems[0] ? 'failed' : responses.verdict,
+      actual: [...batches, ...problems].join('; '),
+    };
+  };
+  return { id: 'service.servers', subject: service.name, expected, evaluate };
+}
+
+/** Checks that a black-box service uses each of its servers that no fault affects. */
+export function planProxiedServersCheck(service: BlackBoxService, { faults, isAsDeclared }: State): Stage {
+  const affected = faults.flatMap(listFaultNodes);
+  const send: Action<RequestBatch> = {
+    name: 'send requests to each server',
+    repeatMs: 250,
+    // A proxy may choose a server by the client's address.
+    run: (testbed) =>
+      service.servers ? sendFromNewClients(testbed, service, SOURCE_ADDRESS_COUNT) : sendBatch(testbed, service),
+  };
+  const evaluate = (recording: Recording): Evaluation => {
+    const expected = listExpectedServers(recording, service);
+    recording.result(send); // throws if it failed
+    const batches = recording
+      .results(send)
+      .flatMap(({ startUs, value }) => (startUs >= recording.stageStartUs ? value : []));
+    const responses = evaluateResponses(recording, service, batches);
+    if (responses.verdict === 'failed') return { ...responses, final: true };
+    const responders = batches.flatMap((batch) => getRespondingServers(batch.requests));
+    const missed = expected.filter((name) => isAsDeclared && !affected.includes(name) && !responders.includes(name));
+    if (missed[0])
+      return { verdict: 'failed', actual: `${responses.actual}; no request reached ${formatList(missed)}` };
+    if (responders.some(Boolean)) return responses;
+    const actual = 'the responses do not name a server';
+    return {
+      verdict: 'measured',
+      actual,
+      untested: [`which servers respond for ${service.name}: ${actual} (X-Server)`],
+    };
+  };
+  const expected = `connections reach ${service.servers ? formatList(service.servers) : 'every server that responded at the start'}`;
+  return {
+    actions: [send],
+    checks: [{ id: 'service.servers', subject: service.name, expected, waitMs: PROXY_RECOVERY_MS, evaluate }],
+  };
+}
+
+/** Checks that a service responds to its other clients as it does to the first. */
+export function planClientsCheck(service: Service, [first, ...others]: readonly string[]): readonly Stage[] {
+  if (others.length === 0) return [];
+  const count = isVirtualService(service)
+    ? Math.min(2 * service.realServers.length, MAX_REQUESTS_PER_CLIENT)
+    : MAX_REQUESTS_PER_CLIENT;
   const actions = others.map((client) => createBatchAction(`send requests from ${client}`, service, { client, count }));
   const evaluate = (recording: Recording): Evaluation => {
     const batches = actions.map((action) => recording.result(action).value);
-    const actual = batches.map((b) => describeResponses(b.requests, `requests from ${b.client}`)).join(', ');
-    return { ...evaluateResponses(lab, service, batches), actual };
+    const actual = batches.map((b) => `${b.client}: ${evaluateResponses(recording, service, [b]).actual}`).join('; ');
+    return { ...evaluateResponses(recording, service, batches), actual };
   };
-  const expected = `the service responds to every request from ${formatList(others)} as well as ${first.name}`;
+  const expected = `the service responds to every request from ${formatList(others)} as well as ${first}`;
   return [{ actions, checks: [{ id: 'service.clients', subject: service.name, expected, evaluate }] }];
 }

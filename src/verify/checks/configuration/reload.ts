@@ -1,14 +1,11 @@
-import type { Lab } from '../../../core/model/lab.ts';
-import type { FaultStep } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatTableEntryKey } from '../../../nodes/drivers/table-entry.ts';
 import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import type { Action } from '../../actions/action.ts';
-import { createHealAction, createInjectAction } from '../../actions/faults.ts';
+import { createChangeAction } from '../../actions/faults.ts';
 import type { DirectorCheckers } from '../../actions/health-checkers.ts';
 import { readCheckerStates } from '../../actions/health-checkers.ts';
 import { createReadConfigurationAction } from '../../actions/read-configuration.ts';
-import { createRecoveryWaitAction } from '../../actions/readiness.ts';
 import {
   describeNewHealthFailures,
   findByKey,
@@ -17,6 +14,7 @@ import {
 } from '../../analysis/table-changes.ts';
 import { getTableHistory } from '../../analysis/tables.ts';
 import { maxHealthSettleMs } from '../../prediction/health-budget.ts';
+import type { Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Evaluation, Stage } from '../check.ts';
 
@@ -24,12 +22,9 @@ import type { Evaluation, Stage } from '../check.ts';
 const SETTLED_MS = 1000;
 
 /** Checks that a reload applies the configuration and disturbs nothing else. The stages surround the reload. */
-export function planReloadChecks(
-  lab: Lab,
-  { fault }: FaultStep,
-  phase: 'fault' | 'heal',
-): Record<'before' | 'after', readonly Stage[]> {
+export function planReloadChecks({ lab, fault, heals }: Phase): Record<'before' | 'after', readonly Stage[]> {
   if (faultDefinitions[fault.kind].losslessReason === undefined) return { before: [], after: [] };
+  const phase = heals ? 'heal' : 'fault';
   const { node } = fault;
   const { untestedServices = [] } = lab;
   const readOld = createReadConfigurationAction(`configuration before ${phase}`, node);
@@ -40,7 +35,7 @@ export function planReloadChecks(
     run: (testbed) => readCheckerStates(testbed, node),
   };
   const evaluate = (recording: Recording): Evaluation => {
-    const reload = recording.result((phase === 'fault' ? createInjectAction : createHealAction)(fault));
+    const reload = recording.result(createChangeAction({ fault, heals }));
     const [oldConfig, config] = [recording.result(readOld).value, recording.result(readNew).value];
     const history = getTableHistory(recording, node, reload.startUs);
     const { checkers = [] } = recording.result(readCheckers).value;
@@ -78,6 +73,5 @@ export function planReloadChecks(
     waitMs: 2 * SETTLED_MS + Math.max(0, ...lab.services.map((s) => (s.health ? maxHealthSettleMs(s.health) : 0))),
     evaluate,
   };
-  const prepare = phase === 'fault' ? [createRecoveryWaitAction(node), readOld] : [readOld];
-  return { before: [{ actions: prepare }], after: [{ actions: [readNew, readCheckers], checks: [check] }] };
+  return { before: [{ actions: [readOld] }], after: [{ actions: [readNew, readCheckers], checks: [check] }] };
 }

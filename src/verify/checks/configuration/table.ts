@@ -4,7 +4,6 @@ import type { LabNode } from '../../../core/model/node.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import type { SnatRule } from '../../../core/model/snat.ts';
 import { getDirectorSnatRules } from '../../../core/model/snat.ts';
-import { runsCustomCommand } from '../../../core/model/step.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatList } from '../../../core/text/list.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
@@ -197,12 +196,8 @@ export function buildPropertyCheck(
   };
 }
 
-/**
- * Builds one check per table property of a service, plus one for unexpected services. Skips unbalanced services, which
- * directors serve directly.
- */
+/** Builds one check per table property of a service, plus one for unexpected services. */
 export function buildTableChecks(lab: Lab, service: VirtualService, waitMs: number): readonly Check[] {
-  if (service.unbalanced) return [];
   return [
     ...getTableProperties(lab, service).map((property) =>
       buildPropertyCheck(service.name, getDirectors(lab), waitMs, property, (table) => {
@@ -214,20 +209,13 @@ export function buildTableChecks(lab: Lab, service: VirtualService, waitMs: numb
   ];
 }
 
-/**
- * Returns the services that may not be in the table yet during the contract of `subject`, because a command runs on a
- * director with a custom configuration before their own first contract.
- */
-function findServicesAddedLater(lab: Lab, subject: string): readonly VirtualService[] {
-  const findContractIndex = (name: string) =>
-    lab.scenario.findIndex((s) => s.kind === 'contract' && s.service === name);
-  const customDirectors = getDirectors(lab).filter((d) => d.keepalived !== undefined);
-  if (customDirectors.length === 0) return [];
-  const contractIndex = findContractIndex(subject);
-  return lab.services.filter((service) => {
-    const between = lab.scenario.slice(contractIndex, Math.max(contractIndex, findContractIndex(service.name)));
-    return customDirectors.some((d) => runsCustomCommand(d, between));
-  });
+/** Returns the services that the scenario of an unconfigured lab may set up after the contract of `subject`. */
+function findServicesAddedLater(
+  { scenario, services, startsUnconfigured }: Lab,
+  subject: string,
+): readonly VirtualService[] {
+  const findContractIndex = (name: string) => scenario.findIndex((s) => s.kind === 'contract' && s.service === name);
+  return startsUnconfigured ? services.filter(({ name }) => findContractIndex(name) > findContractIndex(subject)) : [];
 }
 
 /** Returns the check that the tables of these directors hold the lab's services and SNAT rules, and nothing else. */

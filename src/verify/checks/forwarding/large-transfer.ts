@@ -1,21 +1,26 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { getServiceVrrpInstances } from '../../../core/model/lookup.ts';
-import type { VirtualService } from '../../../core/model/service.ts';
+import { getAnyService } from '../../../core/model/lookup.ts';
+import type { Service } from '../../../core/model/service.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
-import type { VrrpFailover } from '../../../nodes/faults/failovers.ts';
+import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import type { LargeTransfer } from '../../actions/large-transfer.ts';
-import { createAllPathsTransferAction } from '../../actions/large-transfer.ts';
+import { createAllPathsTransferAction, getLargeRequestBytes } from '../../actions/large-transfer.ts';
 import { describeFrames } from '../../analysis/frames.ts';
 import { explainFailedRequests } from '../../analysis/requests.ts';
+import { formatTally } from '../../analysis/tally.ts';
+import { isTooBig } from '../../analysis/traffic.ts';
 import { findLossyTransfers, findTransfers, isUploadAcknowledged } from '../../analysis/transfers.ts';
+import type { State } from '../../prediction/state.ts';
 import type { ActionResult, Recording } from '../../recording/recording.ts';
 import type { Evaluation, Stage } from '../check.ts';
-import { passIf, withPrerequisites } from '../check.ts';
+import { passIf } from '../check.ts';
 
 /** One round in this many may lose a packet, as can happen on an overloaded machine. */
 const ROUNDS = 4;
-const EXTRA_ROUNDS_WAIT_MS = 10_000;
+const EXTRA_ROUNDS_WAIT_MS = 30_000;
+/** With its headers, a response of this size needs a full packet at MTU 1500. */
+const MIN_LARGE_RESPONSE_BYTES = 1400;
 
 /**
  * Evaluates whether the payloads of one round arrived intact.
@@ -24,60 +29,86 @@ const EXTRA_ROUNDS_WAIT_MS = 10_000;
 export function evaluateTransfer(recording: Recording, result: ActionResult<LargeTransfer>) {
   const { lab } = recording;
   const { payloadBytes, downloads, uploads } = result.value;
+  const service = getAnyService(lab, uploads[0]?.service ?? '');
   const packets = recording.packets(result);
   if (packets.length === 0) throw new ObservationError('no packets were captured');
-  const posts = findTransfers(lab, uploads, packets);
-  const downloaded = downloads.requests.filter((r) => r.status === 200 && r.bytes === payloadBytes).length;
-  const uploaded = posts.filter((t) => t.request.status === 200 && isUploadAcknowledged(t, payloadBytes)).length;
+  // Only the built-in HTTP servers have a page of a known size, and respond before an upload is complete.
+  const hasPage = getServiceApp(service).largeResponseBytes !== undefined;
+  const posts = hasPage ? uploads.flatMap((batch) => findTransfers(lab, batch, packets)) : [];
+  const downloaded = downloads
+    .flatMap((b) => b.requests)
+    .filter((r) => r.ok && (!hasPage || r.bytes === payloadBytes)).length;
+  const uploaded = hasPage
+    ? posts.filter((t) => t.request.ok && isUploadAcknowledged(t, payloadBytes)).length
+    : uploads.flatMap((b) => b.requests).filter((r) => r.ok).length;
+  const [downloadCount = 0, uploadCount] = [downloads, uploads].map((list) =>
+    list.reduce((sum, b) => sum + b.count, 0),
+  );
+  const statuses = [...downloads, ...uploads].flatMap((b) =>
+    b.requests.flatMap((r) => (!r.ok && r.status > 0 ? `status ${r.status}` : [])),
+  );
+  const parts = [
+    ...(downloadCount > 0 ? [`${downloaded} of ${downloadCount} responses intact`] : []),
+    `${uploaded} of ${uploadCount} ${hasPage ? 'POSTs intact' : 'large requests succeeded'}`,
+    ...(statuses[0] ? [formatTally(statuses)] : []),
+  ];
   return {
-    ok: downloaded === downloads.count && uploaded === uploads.count,
-    description: `${downloaded} of ${downloads.count} responses intact; ${uploaded} of ${uploads.count} POSTs intact`,
-    failure: explainFailedRequests(lab, [downloads, uploads]),
-    transfers: [...findTransfers(lab, downloads, packets), ...posts],
+    ok: downloaded === downloadCount && uploaded === uploadCount,
+    description: parts.join('; '),
+    failure: explainFailedRequests(lab, [...downloads, ...uploads]),
+    transfers: hasPage ? [...downloads.flatMap((batch) => findTransfers(lab, batch, packets)), ...posts] : [],
     packets,
   };
 }
 
 /**
- * Checks that multi-packet requests and responses arrive intact and without loss. Small requests would miss
- * size-dependent or rare drops. A round sends about 170 packets over each path, which detects 1% loss in four runs out
- * of five.
+ * Checks that full-size packets pass in both directions. Small requests would miss size-dependent or rare drops. With the
+ * built-in HTTP servers, a round sends about 170 packets over each path, which detects 1% loss in four runs out of five.
  */
-export function planLargeTransferCheck(lab: Lab, service: VirtualService): readonly Stage[] {
-  const id = 'service.integrity';
-  const payloadBytes = getServiceApp(service).largeResponseBytes;
-  if (payloadBytes === undefined) return [];
-  // The reordering of a round-robin bond looks like packet loss.
-  const detectsLoss = !lab.nodes.some((n) => n.devices.some((d) => d.kind === 'bond' && d.mode === 0));
-  const action = { ...createAllPathsTransferAction(id, service, payloadBytes), repeatMs: 0 };
+export function planLargeTransferCheck(lab: Lab, service: Service, clients: readonly string[], state: State): Stage {
+  const { largeResponseBytes, oneWay } = getServiceApp(service);
+  const payloadBytes = getLargeRequestBytes(lab, service);
+  // The reordering of a round-robin bond or of netem looks like packet loss.
+  const detectsLoss =
+    largeResponseBytes !== undefined &&
+    !lab.nodes.some((n) => n.devices.some((d) => d.kind === 'bond' && d.mode === 0)) &&
+    !state.faults.some(({ kind }) => faultDefinitions[kind].netem);
+  const action = createAllPathsTransferAction(service, clients);
   const evaluate = (recording: Recording): Evaluation => {
-    const { ok, failure } = evaluateTransfer(recording, recording.result(action));
-    const rounds = recording.results(action).map((result) => {
-      const { description, transfers } = evaluateTransfer(recording, result);
-      if (!detectsLoss) return { description, lossy: [] };
-      const lossy = findLossyTransfers(transfers);
-      const loss =
-        lossy.length > 0 ? `packet loss in ${lossy.length} of ${transfers.length} requests` : 'no packet loss';
-      return { description: `${description}; ${loss}`, lossy };
-    });
+    if (payloadBytes === undefined) {
+      const actual = 'the server may not understand a padded request';
+      return { verdict: 'measured', actual, untested: [`full-size packets of ${service.name}: ${actual}`] };
+    }
+    const latest = recording.result(action);
+    const { ok, failure, packets } = evaluateTransfer(recording, latest);
+    const rounds = recording
+      .results(action)
+      .filter(({ startUs }) => startUs >= recording.stageStartUs)
+      .map((result) => {
+        const { description, transfers, packets } = evaluateTransfer(recording, result);
+        const lossy = detectsLoss ? findLossyTransfers(transfers) : [];
+        const loss = lossy[0] ? `packet loss in ${lossy.length} of ${transfers.length} requests` : 'no packet loss';
+        // Path MTU discovery loses the packets that are too big.
+        return {
+          description: detectsLoss ? `${description}; ${loss}` : description,
+          lossy: packets.some(isTooBig) ? [] : lossy,
+        };
+      });
     const actual = rounds.map((round) => round.description).join('; then ');
     const lossyRounds = rounds.filter((round) => round.lossy.length > 0).length;
-    if (ok && lossyRounds === 1 && rounds.length < ROUNDS) return { verdict: 'inconclusive', actual };
+    const needsAnother = ok ? lossyRounds === 1 : packets.some(isTooBig);
+    if (needsAnother && rounds.length < ROUNDS) return { verdict: 'inconclusive', actual };
     const evidence = describeFrames(rounds.flatMap((round) => round.lossy).flatMap((t) => [...t.sent, ...t.received]));
-    return { verdict: passIf(ok && lossyRounds < 2), final: true, actual, evidence, ...failure };
+    const { downloads, uploads } = latest.value;
+    const hasLargeResponse =
+      oneWay || [...downloads, ...uploads].some((b) => b.requests.some((r) => r.bytes >= MIN_LARGE_RESPONSE_BYTES));
+    const untested = ok &&
+      !hasLargeResponse && {
+        untested: [`full-size packets from ${service.name} to its clients: it has no large response`],
+      };
+    return { verdict: passIf(ok && lossyRounds < 2), final: true, actual, evidence, ...failure, ...untested };
   };
-  const expected = `${payloadBytes}-byte POSTs and responses arrive intact${detectsLoss ? `, with packet loss in at most one of ${ROUNDS} rounds` : ''}`;
-  const check = { id, subject: service.name, expected, waitMs: EXTRA_ROUNDS_WAIT_MS, evaluate };
-  return [{ actions: [action], checks: [check] }];
-}
-
-/** Checks large transfers if a backup has taken the service over, because contracts only test the master. */
-export function planFailoverTransferCheck(
-  lab: Lab,
-  service: VirtualService,
-  failovers: readonly VrrpFailover[],
-): readonly Stage[] {
-  const hasMoved = failovers.some(({ vrrp }) => getServiceVrrpInstances(lab, service).includes(vrrp));
-  if (!hasMoved || service.unbalanced) return [];
-  return withPrerequisites([{ id: 'failover.requests', subject: service.name }], planLargeTransferCheck(lab, service));
+  const expected = `${payloadBytes ? `${payloadBytes}-byte` : 'full-size'} requests and their responses arrive intact${detectsLoss ? `, with packet loss in at most one of ${ROUNDS} rounds` : ''}`;
+  const check = { id: 'service.integrity', subject: service.name, expected, waitMs: EXTRA_ROUNDS_WAIT_MS, evaluate };
+  return { actions: payloadBytes === undefined ? [] : [action], checks: [check] };
 }

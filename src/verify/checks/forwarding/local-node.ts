@@ -48,8 +48,7 @@ export function buildLocalNodeChecks(lab: Lab, service: VirtualService, traffic:
     const servedLocally = findLocalConnections(lab, service, batch);
     // The response came from the director even though it forwarded the request.
     const bounced = batch.requests.filter(
-      (r) =>
-        r.status === 200 && active.includes(r.server) && hopsByClient.has(getRequestEndpoint(r)) && active.length === 1,
+      (r) => r.ok && active.includes(r.server) && hopsByClient.has(getRequestEndpoint(r)) && active.length === 1,
     );
     const first = rebalanced[0];
     return {

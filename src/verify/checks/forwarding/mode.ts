@@ -13,7 +13,6 @@ import type { Recording } from '../../recording/recording.ts';
 import type { Check, Evaluation, Stage } from '../check.ts';
 import { passIf } from '../check.ts';
 import { buildClientOptionCheck, getClientOption } from './client-option.ts';
-import { planLargeTransferCheck } from './large-transfer.ts';
 import { buildLocalNodeChecks } from './local-node.ts';
 import { planPathMtuCheck } from './mtu.ts';
 import { buildSourceAddressCheck, type GetTraffic } from './request-path.ts';
@@ -66,8 +65,6 @@ function planPayloadChecks(lab: Lab, service: VirtualService): readonly Stage[] 
   return [
     ...(usesTunnel ? [planTunnelMtuCheck(lab, service, payloadBytes)] : []),
     ...(hasCustomMtu(lab) ? [planPathMtuCheck(lab, service, payloadBytes)] : []),
-    // Runs last, when every sender has learned the path MTU.
-    ...planLargeTransferCheck(lab, service),
   ];
 }
 

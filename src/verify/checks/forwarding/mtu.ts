@@ -4,18 +4,19 @@ import { getDirectors, getNodeMacs, getPrimaryClient } from '../../../core/model
 import { getInterfaceMtu, getSegmentMtu } from '../../../core/model/mtu.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
-import type { IcmpPacket, Packet } from '../../../core/net/packet.ts';
+import type { Packet } from '../../../core/net/packet.ts';
 import type { Action } from '../../actions/action.ts';
 import type { LargeTransfer } from '../../actions/large-transfer.ts';
 import { createTransferAction } from '../../actions/large-transfer.ts';
 import { describeFrames } from '../../analysis/frames.ts';
 import { formatTally } from '../../analysis/tally.ts';
-import type { TransportPacket } from '../../analysis/traffic.ts';
+import type { TooBigPacket, TransportPacket } from '../../analysis/traffic.ts';
 import {
   findClientReplies,
   findServerDepartures,
   getDestinationEndpoint,
   getRealServerNodes,
+  isTooBig,
 } from '../../analysis/traffic.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Evaluation, Stage } from '../check.ts';
@@ -25,20 +26,13 @@ import { evaluateTransfer } from './large-transfer.ts';
 /** How far below the MTU a full-size packet may be, since TCP options vary in length. */
 export const MTU_TOLERANCE_BYTES = 100;
 
-/** ICMP "fragmentation needed" (RFC 1191) or ICMPv6 "packet too big" (RFC 8201). */
-type TooBigPacket = IcmpPacket & { readonly mtu: number };
-
-export function isTooBig(p: Packet): p is TooBigPacket {
-  return p.kind === 'icmp' && p.mtu !== undefined;
-}
-
 /**
  * Checks path MTU discovery in a lab with custom MTUs. When a router sends "too big" to the VIP, the director must
  * forward it to the real server that sent the packet, or that server never reduces its packet size.
  */
 export function planPathMtuCheck(lab: Lab, service: VirtualService, payloadBytes: number): Stage {
   const expected = `${payloadBytes}-byte POSTs and responses arrive intact; packets use the full path MTU and never exceed a link's MTU; ICMP "too big" messages for ${service.vip} reach the real server that sent the packet`;
-  const action = createTransferAction('path.mtu', service, payloadBytes);
+  const action = createTransferAction('path.mtu', service);
   return planMtuCheck({ id: 'path.mtu', subject: service.name, expected }, action, (packets) => [
     evaluateLargestPacket(lab, service, packets),
     evaluateTooBigForwarding(lab, service, packets),

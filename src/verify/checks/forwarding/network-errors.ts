@@ -16,13 +16,13 @@ import {
   getDirectorAddresses,
   getSourceEndpoint,
   isConnectionPacket,
+  isTooBig,
   opensConnection,
 } from '../../analysis/traffic.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Check, Evaluation, Stage } from '../check.ts';
 import { passIf } from '../check.ts';
 import { getStepsBeforeContract } from '../configuration/node-state.ts';
-import { isTooBig } from './mtu.ts';
 
 /**
  * One of this many batches must be free of retransmissions. A guest kernel occasionally receives a packet late without

@@ -34,7 +34,11 @@ export function defineTrafficCheck(
   traffic: GetTraffic,
   evaluate: (traffic: Traffic) => Evaluation,
 ): Check {
-  return { id, subject: service.name, expected, evaluate: (recording) => evaluate(traffic(recording)) };
+  const evaluateServed = (sent: Traffic): Evaluation =>
+    sent.servers.some((server) => service.realServers.some((r) => r.node === server.node))
+      ? evaluate(sent)
+      : { verdict: 'measured', actual: 'none of the real servers is in service' };
+  return { id, subject: service.name, expected, evaluate: (recording) => evaluateServed(traffic(recording)) };
 }
 
 /** Passes if no packet is wrong and none is missing. Only missing packets can be the result of a timeout. */

@@ -7,10 +7,10 @@ import { createTransferAction } from '../../actions/large-transfer.ts';
 import { findLocalConnections } from '../../analysis/connection-attribution.ts';
 import { citeFrames } from '../../analysis/frames.ts';
 import { formatTally } from '../../analysis/tally.ts';
-import { findServerArrivals, getDirectorAddresses, isServiceRequest } from '../../analysis/traffic.ts';
+import { findServerArrivals, getDirectorAddresses, isServiceRequest, isTooBig } from '../../analysis/traffic.ts';
 import type { Check, Stage } from '../check.ts';
 import { passIf } from '../check.ts';
-import { isTooBig, MTU_TOLERANCE_BYTES, planMtuCheck } from './mtu.ts';
+import { MTU_TOLERANCE_BYTES, planMtuCheck } from './mtu.ts';
 import { defineTrafficCheck, type GetTraffic } from './request-path.ts';
 
 /** Checks the TTLs of tunnelled packets. Whether the director decrements the inner TTL depends on its driver. */
@@ -51,7 +51,7 @@ const LARGE_REQUEST_TIMEOUT_MS = 9000;
 export function planTunnelMtuCheck(lab: Lab, service: VirtualService, payloadBytes: number): Stage {
   const id = `${service.mode}.mtu`;
   const expected = `a ${payloadBytes}-byte POST and response arrive intact; the director reports the path MTU to the client, and no packet exceeds its link's MTU`;
-  const action = createTransferAction(id, service, payloadBytes, { count: 1, timeoutMs: LARGE_REQUEST_TIMEOUT_MS });
+  const action = createTransferAction(id, service, { count: 1, timeoutMs: LARGE_REQUEST_TIMEOUT_MS });
   const directorAddresses = getDirectorAddresses(lab);
   const client = getPrimaryClient(lab, service);
   return planMtuCheck({ id, subject: service.name, expected }, action, (packets) => {

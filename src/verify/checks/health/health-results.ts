@@ -23,7 +23,7 @@ export function getHealthPrerequisites(lab: Lab, service: VirtualService): reado
 }
 
 function canHaveHealthChecks(lab: Lab, service: VirtualService): boolean {
-  return !service.unbalanced && getDirectors(lab).some((d) => service.health || d.keepalived);
+  return getDirectors(lab).some((d) => service.health || d.keepalived);
 }
 
 /** Checks that the health checks pass. Until each has run, a working service may be about to lose its real servers. */
@@ -31,7 +31,7 @@ export function planHealthResults(lab: Lab, service: VirtualService): readonly S
   if (!canHaveHealthChecks(lab, service)) return [];
   const action: Action<readonly DirectorCheckers[]> = {
     name: `health checkers ${service.name}`,
-    run: (testbed) => waitForHealthResults(testbed, service, { bail: true }),
+    run: (testbed) => waitForHealthResults(testbed, [service], { bail: true }),
   };
   const check = {
     id: 'health.result',

@@ -12,30 +12,22 @@ import {
   requireDefined,
 } from '../../../core/model/lookup.ts';
 import type { VrrpInstance } from '../../../core/model/vrrp.ts';
+import { soleMasterConfirmationMs } from '../../../core/model/vrrp-timers.ts';
 import { describeSpecialAddress, parseAddress } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import type { Packet, VrrpPacket } from '../../../core/net/packet.ts';
 import { formatList } from '../../../core/text/list.ts';
-import {
-  advertLifetimeMs,
-  findRecentSenders,
-  getCurrentMasters,
-  getEligibleMasters,
-  isSoleMaster,
-} from '../../analysis/directors.ts';
+import { findRecentSenders, getCurrentMasters, getEligibleMasters, isSoleMaster } from '../../analysis/directors.ts';
 import { citeFrames } from '../../analysis/frames.ts';
 import { findElectionJoinUs } from '../../analysis/keepalived-startup.ts';
-import { describeSilentMasters } from '../../analysis/silent-masters.ts';
+import { describeSilentMasters, findLoggedState } from '../../analysis/silent-masters.ts';
 import type { TimingFailure } from '../../analysis/stalls.ts';
 import type { AdvertSender } from '../../analysis/vrrp-sender.ts';
-import {
-  findAdvertSenders,
-  findLatestAdverts,
-  isAdvertForInstance,
-  isAdvertSentBy,
-} from '../../analysis/vrrp-sender.ts';
+import { findAdvertSenders, findLatestAdverts, isAdvertSentBy } from '../../analysis/vrrp-sender.ts';
 import { maxElectionMs, maxStartupElectionMs } from '../../prediction/budget.ts';
-import type { ActionRef, Recording, TimeRange } from '../../recording/recording.ts';
+import { listFaultNodes } from '../../prediction/phases.ts';
+import type { State } from '../../prediction/state.ts';
+import type { Recording } from '../../recording/recording.ts';
 import type { Check, Evaluation } from '../check.ts';
 import { passIf } from '../check.ts';
 
@@ -164,46 +156,6 @@ export function buildVrrpIdCheck(lab: Lab, vrrp: VrrpInstance): Check {
   };
 }
 
-/**
- * Checks that an instance has one master after keepalived has read its configuration again. That may have changed the
- * priorities and the virtual router ID, so any member may win, and adverts are also matched by their addresses.
- */
-export function buildSoleMasterCheck(vrrp: VrrpInstance, change: ActionRef<TimeRange>): Check {
-  const addresses = vrrp.addresses.map(({ address }) => address);
-  return {
-    id: 'vrrp.master',
-    subject: vrrp.name,
-    expected: `exactly one director advertises the addresses of ${vrrp.name}`,
-    waitMs: maxElectionMs(vrrp) + maxStartupElectionMs(vrrp),
-    evaluate: (recording) => {
-      const timing = getMissedAdvertsTiming(recording, vrrp);
-      const adverts = recording
-        .packets(timing, 'control')
-        .filter((p): p is VrrpPacket => p.kind === 'vrrp' && p.priority > 0)
-        .filter((p) => p.addresses.some((address) => addresses.includes(address)) || isAdvertForInstance(vrrp, p));
-      const senders = vrrp.members.flatMap(({ node }) => {
-        const newest = adverts.findLast((p) => isAdvertSentBy(getNode(recording.lab, node), p));
-        return newest ? { node, newest } : [];
-      });
-      const names = formatList(senders.map((s) => `${s.node} (ID ${s.newest.id}, priority ${s.newest.priority})`));
-      const isObserved = timing.startUs >= recording.result(change).endUs;
-      const silent = describeSilentMasters(
-        recording,
-        vrrp,
-        senders.map((s) => s.node),
-      );
-      const verdict = senders.length === 1 && silent.length === 0 ? passAfterElection(recording, vrrp) : 'failed';
-      return {
-        verdict: isObserved ? verdict : 'inconclusive',
-        actual: [`${names || 'no adverts'} in the last ${formatMs(maxElectionMs(vrrp))}`, ...silent].join('; '),
-        value: names,
-        timing,
-        ...citeFrames(senders.map((s) => s.newest)),
-      };
-    },
-  };
-}
-
 /** Describes the advert settings that master and backups must agree on. */
 function describeAdvertSettings(version: number, intervalMs: number, destination: string): string {
   return `version ${version}, every ${formatMs(intervalMs)}, to ${destination}`;
@@ -240,45 +192,49 @@ export function buildVrrpAdvertsCheck(vrrp: VrrpInstance): Check {
   };
 }
 
-/** Evaluates whether exactly these directors are sending adverts: one master, or two in a split brain. */
-export function evaluateMasters(recording: Recording, vrrp: VrrpInstance, nodes: readonly string[]): Evaluation {
-  const masters = getCurrentMasters(recording, vrrp);
-  return {
-    verdict: passIf(masters.toSorted().join() === nodes.toSorted().join()),
-    actual: `${vrrp.name}: ${formatList(masters) || 'no adverts'} in the last ${formatMs(advertLifetimeMs(vrrp))}`,
-    timing: getMissedAdvertsTiming(recording, vrrp),
-    ...citeFrames(findRecentSenders(recording, vrrp, advertLifetimeMs(vrrp)).map((s) => s.newest)),
+/**
+ * Checks that an instance has one master, and that every other member is a BACKUP that could replace it.
+ * @param isAsDeclared Whether nothing has changed the priorities, so that the master must be a preferred one.
+ */
+export function buildStandbyCheck(vrrp: VrrpInstance, { faults, isAsDeclared, description }: State): Check {
+  const affected = faults.flatMap(listFaultNodes);
+  const members = getVrrpMemberNames(vrrp).filter((node) => !affected.includes(node));
+  const eligible = isAsDeclared && faults.length === 0 ? getEligibleMasters(vrrp) : getVrrpMemberNames(vrrp);
+  const evaluate = (recording: Recording): Evaluation => {
+    for (const node of members) recording.requireCollector('log', node);
+    const masters = getCurrentMasters(recording, vrrp);
+    const states = members
+      .filter((node) => !masters.includes(node))
+      .map((node) => ({ node, state: findLoggedState(recording, vrrp, node, recording.nowUs) }));
+    const descriptions = states.map(({ node, state }) =>
+      state ? `${node} is in the ${state} state` : `keepalived on ${node} does not run ${vrrp.name}`,
+    );
+    return {
+      verdict: passIf(
+        masters.length === 1 && eligible.includes(masters.join()) && states.every(({ state }) => state === 'BACKUP'),
+      ),
+      actual: [
+        `${formatList(masters) || 'no director'} ${masters.length > 1 ? 'are masters' : 'is master'}`,
+        ...descriptions,
+      ].join('; '),
+      timing: masters.length === 1 ? undefined : getMissedAdvertsTiming(recording, vrrp),
+      ...(masters.length === 1 && eligible.includes(masters.join())
+        ? {}
+        : {
+            explainedBy: [
+              { id: 'vrrp.master', subject: vrrp.name },
+              { id: 'failover.master', subject: vrrp.name },
+            ],
+          }),
+    };
   };
-}
-
-/** A period in which a director sent adverts, in microseconds. */
-export interface MasterInterval extends TimeRange {
-  readonly node: string;
-}
-
-/** Returns the intervals in which each director was master, sorted by start time. */
-export function findMasterIntervals(
-  lab: Lab,
-  vrrp: VrrpInstance,
-  packets: readonly Packet[],
-): readonly MasterInterval[] {
-  const intervals: { node: string; startUs: number; endUs: number }[] = [];
-  for (const p of packets) {
-    if (!isAdvertForInstance(vrrp, p) || p.priority === 0) continue;
-    const node = vrrp.members.find((m) => isAdvertSentBy(getNode(lab, m.node), p))?.node;
-    const current = intervals.findLast((interval) => interval.node === node);
-    // A gap of more than 2.5 advert intervals starts a new master interval.
-    if (current && p.timeUs - current.endUs <= vrrp.advertIntervalMs * 2500) current.endUs = p.timeUs;
-    else if (node) intervals.push({ node, startUs: p.timeUs, endUs: p.timeUs });
-  }
-  return intervals;
-}
-
-/** Returns for how many milliseconds more than one director sent adverts. */
-export function splitBrainDurationMs(intervals: readonly MasterInterval[]): number {
-  let overlapUs = 0;
-  for (const [i, a] of intervals.entries())
-    for (const b of intervals.slice(i + 1))
-      overlapUs += Math.max(0, Math.min(a.endUs, b.endUs) - Math.max(a.startUs, b.startUs));
-  return overlapUs / 1000;
+  const master = eligible.length === 1 ? eligible.join() : 'one director';
+  const expected = `${master} is master of ${vrrp.name}, and every other member that no fault affects can take over${description}`;
+  return {
+    id: 'vrrp.standby',
+    subject: vrrp.name,
+    expected,
+    waitMs: (vrrp.trackerDelayMs ?? 0) + soleMasterConfirmationMs(vrrp),
+    evaluate,
+  };
 }

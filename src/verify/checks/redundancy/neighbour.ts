@@ -1,4 +1,5 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
+import type { Fault } from '../../../core/model/fault.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   describeMacOwner,
@@ -16,13 +17,15 @@ import {
   getVrrpAddressDevice,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { VirtualService } from '../../../core/model/service.ts';
+import type { Service, VirtualService } from '../../../core/model/service.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import { formatList } from '../../../core/text/list.ts';
 import { ARP_REPLY_TIMEOUT_MS, createArpRequestAction, createNeighbourQueryAction } from '../../actions/neighbours.ts';
-import { getActiveDirector, getEgressSegment } from '../../analysis/directors.ts';
+import { getActiveDirector, getEgressSegment, isMuted } from '../../analysis/directors.ts';
 import { citeFrames } from '../../analysis/frames.ts';
 import { getRealServerNodes } from '../../analysis/traffic.ts';
+import { listFaultNodes } from '../../prediction/phases.ts';
+import type { State } from '../../prediction/state.ts';
 import type { Check, Stage } from '../check.ts';
 import { passIf } from '../check.ts';
 
@@ -88,13 +91,14 @@ export function planLipOwnerCheck(lab: Lab, service: VirtualService): Stage {
   return { actions: [query], checks: [check] };
 }
 
-/**
- * Returns a node that shares the VIP's segment with the directors and does not hold the VIP itself: the client if
- * possible.
- */
-function findQueryNode(lab: Lab, service: VirtualService): LabNode | undefined {
-  const holders = new Set([...getDirectors(lab).map((d) => d.name), ...service.realServers.map((r) => r.node)]);
-  const neighbours = lab.nodes.filter((n) => !holders.has(n.name) && findSubnetLink(n, service.vip) !== undefined);
+/** Returns a node that reaches an address without a router and does not hold it itself: a client if possible. */
+function findQueryNode(lab: Lab, vip: string, faults: readonly Fault[]): LabNode | undefined {
+  const excluded = [
+    ...getDirectors(lab).map((d) => d.name),
+    ...lab.services.flatMap((s) => (s.vip === vip ? s.realServers.map((r) => r.node) : [])),
+    ...faults.flatMap(listFaultNodes),
+  ];
+  const neighbours = lab.nodes.filter((n) => !excluded.includes(n.name) && findDirectLink(n, vip) !== undefined);
   return neighbours.find((n) => n.kind === 'client') ?? neighbours[0];
 }
 
@@ -102,44 +106,51 @@ function findQueryNode(lab: Lab, service: VirtualService): LabNode | undefined {
  * Returns the MAC addresses that the VIP may resolve to: the interface's or the VRRP virtual MAC. The lab file
  * determines which, but a custom configuration may use either.
  */
-function getAllowedVipMacs(lab: Lab, service: VirtualService, director: LabNode, segment: string): readonly string[] {
-  const vrrp = findVrrpInstanceByAddress(lab, service.vip);
+function getAllowedVipMacs(lab: Lab, vip: string, director: LabNode, segment: string): readonly string[] {
+  const vrrp = findVrrpInstanceByAddress(lab, vip);
   const member = vrrp?.members.find((m) => m.node === director.name);
-  const device = member && getVrrpAddressDevice(director, member, service.vip);
+  const device = member && getVrrpAddressDevice(director, member, vip);
   const links = getLinks(director);
   const interfaceMac = (
     links.find((l) => l.name === device) ??
-    findDirectLink(director, service.vip) ??
+    findDirectLink(director, vip) ??
     // A segment can have several subnets, and the director needs no address of its own in that of the VIP.
     links.find((l) => getLinkSegment(director, l) === segment)
   )?.mac;
   if (interfaceMac === undefined) return [];
   if (!vrrp || !member) return [interfaceMac];
-  const virtualMac = getVirtualMacs(vrrp)[getAddressFamily(service.vip) === 4 ? 0 : 1] ?? interfaceMac;
+  const virtualMac = getVirtualMacs(vrrp)[getAddressFamily(vip) === 4 ? 0 : 1] ?? interfaceMac;
   // A VIP outside the instance's segment is on that segment's interface, not on the virtual MAC device.
   if (vrrp.vmac !== undefined && device === member.device) return [virtualMac];
   return director.keepalived || director.setup || director.manual ? [interfaceMac, virtualMac] : [interfaceMac];
 }
 
-/** Checks that only the active director replies to ARP or NDP for the VIP, if any node is on the VIP's segment. */
-export function planVipOwnerCheck(lab: Lab, service: VirtualService): Stage {
-  const { vip } = service;
-  const querier = findQueryNode(lab, service);
+/** Checks that only the active director replies to ARP or NDP for an address, if any node is on its segment. */
+export function planVipOwnerCheck(
+  lab: Lab,
+  { name, vip }: Pick<Service, 'name' | 'vip'>,
+  { faults, description }: State,
+): Stage {
+  const querier = findQueryNode(lab, vip, faults);
   if (!querier) return {};
   const query = createNeighbourQueryAction([{ querier, address: vip }]);
   const check: Check = {
     id: 'vip.arp',
-    subject: service.name,
-    expected: `only the active director replies to ${getAddressFamily(vip) === 4 ? 'ARP' : 'neighbour discovery'} for ${vip}`,
+    subject: name,
+    expected: `only the active director replies to ${getAddressFamily(vip) === 4 ? 'ARP' : 'neighbour discovery'} for ${vip}${description}`,
     waitMs: RESOLVE_TIMEOUT_MS,
     evaluate: (recording) => {
-      const director = getActiveDirector(recording, service);
-      const packets = recording.packets(recording.result(query));
-      const allowedMacs = getAllowedVipMacs(lab, service, director, getEgressSegment(querier, vip));
+      const director = getActiveDirector(recording, { vip });
+      const packets = recording
+        .packets(recording.result(query))
+        .filter((p) => !isMuted(recording, describeMacOwner(lab, p.srcMac), p));
+      const allowedMacs = getAllowedVipMacs(lab, vip, director, getEgressSegment(querier, vip));
       const result = resolveOwner(lab, packets, querier, vip, allowedMacs);
       return {
         verdict: passIf(result.isCorrect),
         actual: `${result.owners || 'no node'} replied; the active director is ${director.name}`,
+        // A second owner may reply too late for one query, so it must not get another chance to.
+        final: result.wrong.length > 0,
         ...citeFrames(result.replies, result.wrong),
       };
     },

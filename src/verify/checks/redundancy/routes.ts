@@ -222,7 +222,7 @@ export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: VirtualS
         ...findLocalConnections(lab, service, traffic).map(({ node }) => node),
       ];
       const actual = formatTally(forwarders, 'no connections were forwarded');
-      const reachedAll = domain.members.every((name) => forwarders.includes(name));
+      const reachedAll = batch.directors.every((name) => forwarders.includes(name));
       if (!reachedAll && hasCustomEcmpHash(lab, service) && clients < count && isBatchSuccessful(batch))
         return {
           verdict: 'inconclusive',

@@ -8,9 +8,9 @@ import { createAffinityActions } from '../../actions/persistence.ts';
 import { countAvailableClients, describeEachClient } from '../../analysis/client-addresses.ts';
 import type { RequestBatch } from '../../analysis/requests.ts';
 import { explainFailedRequests, getRespondingServers, isBatchSuccessful } from '../../analysis/requests.ts';
+import type { Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Evaluation, Stage } from '../check.ts';
-import type { FaultCase } from '../fault-case.ts';
 
 /** Decides a check that clients keep their server. By default, all requests must have gone to the same one. */
 export function evaluateAffinity(
@@ -35,19 +35,22 @@ export function evaluateAffinity(
 }
 
 /** Checks that clients keep their real servers across a fault. `before` runs ahead of the injection. */
-export function planAffinityCheck({ lab, step, service, failovers }: FaultCase): { before: Action; after: Stage } {
+export function planAffinityCheck(
+  { lab, fault, failovers }: Phase,
+  service: VirtualService,
+): { before: Action; after: Stage } {
   const clients = countAvailableClients(lab, service, SOURCE_ADDRESS_COUNT);
   const { before, after } = createAffinityActions(service, clients, failovers);
   const evaluate = (recording: Recording) => {
     const first = recording.result(before).value;
     const second = recording.result(after).value;
     const assigned = new Map(first.requests.map((r) => [r.source, r.server]));
-    const moved = second.requests.filter((r) => r.status === 200 && r.server !== assigned.get(r.source)).length;
+    const moved = second.requests.filter((r) => r.ok && r.server !== assigned.get(r.source)).length;
     const actual = `${moved} of ${clients} clients moved to another real server`;
     return evaluateAffinity(lab, service, [first, second], actual, moved > 0);
   };
-  const [fault] = faultDefinitions[step.fault.kind].describe(step.fault);
-  const expected = `${describeEachClient(clients)} keeps its real server after ${fault}`;
+  const [change] = faultDefinitions[fault.kind].describe(fault);
+  const expected = `${describeEachClient(clients)} keeps its real server after ${change}`;
   return {
     before,
     after: { actions: [after], checks: [{ id: 'fault.sticky', subject: service.name, expected, evaluate }] },

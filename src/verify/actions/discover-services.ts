@@ -1,0 +1,130 @@
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { ListeningPort } from '../../core/model/derived-services.ts';
+import {
+  listDeclaredPorts,
+  listUndeclaredVips,
+  listVipDirectors,
+  withDerivedServices,
+} from '../../core/model/derived-services.ts';
+import type { App, Protocol } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getAddressFamily, getPrimaryClient } from '../../core/model/lookup.ts';
+import type { BlackBoxService, Service } from '../../core/model/service.ts';
+import { pollUntil } from '../../core/util/poll.ts';
+import type { LabExecutor } from '../../deploy/executor.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
+import { parseRequests } from '../analysis/requests.ts';
+import { maxStartupMs } from '../prediction/budget.ts';
+import { buildRequestCommand } from './requests.ts';
+
+/** The programs on a director whose ports belong to the lab rather than to a service. */
+const INFRASTRUCTURE = /"(keepalived|zebra|mgmtd|staticd|ospf6?d|bgpd|bfdd|nodectl|guest-init)"/;
+/** Linux gives ports from here on to sockets that only send (ip_local_port_range in ip(7)). */
+const FIRST_EPHEMERAL_PORT = 32_768;
+/** How long a server may take over its first response. */
+const SLOW_RESPONSE_MS = 10_000;
+/** A shorter latency changes no timeout or number of requests that matters. */
+const MIN_LATENCY_MS = 100;
+
+/** The apps to try, each with its timeout. TLS comes before HTTP, because servers answer HTTP on a TLS port with an error page. */
+const CANDIDATES: Readonly<Record<Protocol, readonly (readonly [App, number])[]>> = {
+  tcp: [
+    ['banner', 300],
+    ['https', SLOW_RESPONSE_MS],
+    ['http', SLOW_RESPONSE_MS],
+    ['raw', 1000],
+  ],
+  udp: [
+    ['dns', 500],
+    ['raw', 1000],
+  ],
+  sctp: [],
+};
+
+/**
+ * Completes a running lab's services from what can only be observed: the ports on which the directors' programs listen,
+ * their application protocols, and how long custom servers take to respond. What cannot be observed stays as it is.
+ */
+export async function discoverServices(executor: LabExecutor, lab = executor.lab): Promise<Lab> {
+  const vips = listUndeclaredVips(lab);
+  const ports = await Promise.all(vips.map((vip) => listServedPorts(executor, lab, vip)));
+  const { services, blackBoxServices, ...rest } = withDerivedServices(lab, (vip) => ports[vips.indexOf(vip)] ?? []);
+  const observe = <S extends Service>(all: readonly S[]) =>
+    Promise.all(all.map((s) => observeService(executor, lab, s).catch((error) => ignoreUnreadable(error, s))));
+  const [virtual, others] = await Promise.all([observe(services), blackBoxServices && observe(blackBoxServices)]);
+  return { ...rest, services: virtual, ...(others && { blackBoxServices: others }) };
+}
+
+function ignoreUnreadable<T>(error: unknown, fallback: T): T {
+  if (error instanceof ObservationError) return fallback;
+  throw error;
+}
+
+/** Returns the ports on which any director of a VIP accepts requests for it, and those that the lab file declares. */
+async function listServedPorts(executor: LabExecutor, lab: Lab, vip: string): Promise<readonly ListeningPort[]> {
+  const declared = listDeclaredPorts(lab, vip);
+  const directors = listVipDirectors(lab, vip).filter((d) => d.programs ?? d.setup);
+  const outputs = await Promise.all(
+    directors.map(({ name }) => executor.run(name, ['ss', '-Hlntup']).catch((error) => ignoreUnreadable(error, ''))),
+  );
+  const sockets = outputs.flatMap((output) => parseListeners(output, vip));
+  const isSame = (a: ListeningPort, b: ListeningPort) => a.port === b.port && a.protocol === b.protocol;
+  // A port that is bound only to other addresses, such as loopback, is no service of this VIP.
+  const isElsewhere = (port: ListeningPort) =>
+    sockets.some((s) => isSame(s, port)) && !sockets.some((s) => isSame(s, port) && s.servesVip);
+  const found = sockets.filter((s) => s.servesVip && (s.protocol === 'tcp' || s.port < FIRST_EPHEMERAL_PORT));
+  return [...declared.filter((port) => !isElsewhere(port)), ...found.sort((a, b) => a.port - b.port)];
+}
+
+/** Parses the output of `ss -Hlntup`. `*` is an IPv6 socket that also accepts IPv4. */
+export function parseListeners(
+  output: string,
+  vip: string,
+): readonly (ListeningPort & { readonly servesVip: boolean })[] {
+  const wildcard = getAddressFamily(vip) === 4 ? '0.0.0.0' : '::';
+  return output.split('\n').flatMap((line) => {
+    const [, protocol, address = '', port] = /^(tcp|udp) +\S+ +\d+ +\d+ +\[?(\S+?)\]?(?:%\S+)?:(\d+) /.exec(line) ?? [];
+    if (!protocol || INFRASTRUCTURE.test(line)) return [];
+    return { protocol: protocol as Protocol, port: Number(port), servesVip: ['*', wildcard, vip].includes(address) };
+  });
+}
+
+async function observeService<S extends Service>(executor: LabExecutor, lab: Lab, service: S): Promise<S> {
+  const { needsDetection, ...detected } = service as BlackBoxService;
+  if (!service.hasCustomServers || lab.startsUnconfigured || getServiceApp(service).oneWay) return service;
+  const client = getPrimaryClient(lab, service).name;
+  const send = async (app: App, timeoutMs: number) => {
+    const candidate = { ...service, app };
+    return parseRequests(
+      await executor.run(client, buildRequestCommand(candidate, { count: 1, timeoutMs })),
+      candidate,
+    )[0];
+  };
+  const wait = { timeoutMs: maxStartupMs(lab, service), intervalMs: 100, signal: executor.signal };
+  if (
+    service.protocol === 'tcp' &&
+    !(await pollUntil(async () => (await send('connect', 500))?.status || undefined, wait))
+  )
+    return service;
+  const candidates = needsDetection
+    ? CANDIDATES[service.protocol].filter(([app]) => fitsDeclaration(service, app))
+    : [[service.app, SLOW_RESPONSE_MS] as const];
+  const detect = async () => {
+    for (const [app, timeoutMs] of candidates) {
+      const response = await send(app, timeoutMs);
+      if (response?.status)
+        return { ...detected, app, ...(response.ms >= MIN_LATENCY_MS && { latencyMs: Math.round(response.ms) }) } as S;
+    }
+    return undefined;
+  };
+  // The first attempt can meet an election. Over UDP, nothing else shows that the VIP is up.
+  const result = (await detect()) ?? (await (service.protocol === 'udp' ? pollUntil(detect, wait) : detect()));
+  return (
+    result ?? (needsDetection && !service.request && !service.response?.status ? { ...service, app: 'raw' } : service)
+  );
+}
+
+/** A Host, path or status implies HTTP. */
+function fitsDeclaration({ request, response }: Service, app: App): boolean {
+  return app.startsWith('http') || !(request?.host ?? request?.path ?? response?.status);
+}

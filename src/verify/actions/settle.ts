@@ -1,0 +1,226 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Fault } from '../../core/model/fault.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getNode, getNodeAddresses, getRoutingDomains } from '../../core/model/lookup.ts';
+import type { VirtualService } from '../../core/model/service.ts';
+import { isVirtualService } from '../../core/model/service.ts';
+import type { FaultStep } from '../../core/model/step.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { JITTER_MS, soleMasterConfirmationMs } from '../../core/model/vrrp-timers.ts';
+import { canHoldIdleConnections, getServiceApp } from '../../nodes/apps/index.ts';
+import type { CheckerStatus } from '../../nodes/keepalived/checker-dump.ts';
+import { getRequestTimeoutMs } from '../analysis/requests.ts';
+import type { ProbeSeries } from '../analysis/samples.ts';
+import { isHeld, listHeldConnections, readSeries } from '../analysis/samples.ts';
+import type { Transition, TransitionPattern } from '../analysis/transitions.ts';
+import {
+  findLastingChanges,
+  findTrackerEventUs,
+  matchesAny,
+  readMasterTransitions,
+  readTransitions,
+} from '../analysis/transitions.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import {
+  getAdjacencyBudget,
+  getPropagationBudget,
+  getTrackerBudget,
+  maxElectionMs,
+  SCHEDULING_MARGIN_MS,
+} from '../prediction/budget.ts';
+import { BOND_RECOVERY, NEIGHBOUR_RETRY } from '../prediction/damage.ts';
+import { maxHealthSettleMs } from '../prediction/health-budget.ts';
+import type { Phase } from '../prediction/phases.ts';
+import { listFaultNodes, listTrackedInstances } from '../prediction/phases.ts';
+import {
+  getObservationMs,
+  getTimerCycleMs,
+  listExpectedTransitions,
+  listLastingTransitions,
+  WATCH_MS,
+} from '../prediction/transitions.ts';
+import type { ActionResult, Recording, TimeRange } from '../recording/recording.ts';
+import type { Action } from './action.ts';
+import { waitForBonds } from './bonds.ts';
+import { createChangeAction, createInjectAction, findVrrpSettleTimeUs } from './faults.ts';
+import { maxFirstResultMs, readServiceCheckers } from './health-checkers.ts';
+import { waitForRoutes } from './readiness.ts';
+
+/** Ends the current window of the probes, and begins the next. */
+export async function closeWindow(testbed: Testbed, isUnwatched = false): Promise<void> {
+  const { timeUs, silent } = await testbed.probes.sync();
+  await testbed.refresh();
+  const startUs = testbed.recording.entries('window').at(-1)?.timeUs ?? timeUs;
+  testbed.record({ kind: 'window', startUs, timeUs, silent, ...(isUnwatched && { isUnwatched }) });
+}
+
+/** Returns how many active and idle connections a step holds for a series. */
+export function countHeldConnections(lab: Lab, step: FaultStep, { service }: ProbeSeries) {
+  const active = getServiceApp(service).countPersistentFlows(step.flows);
+  // A server or a director may close an idle connection for reasons of its own.
+  const mayTimeOut =
+    service.hasCustomServers || lab.timeouts || (isVirtualService(service) && service.establishedTimeoutMs);
+  const hasIdle =
+    canHoldIdleConnections(service) && (step.flow !== undefined || step.failback?.flow !== undefined || !mayTimeOut);
+  return { active, idle: hasIdle ? Math.ceil(active / 4) : 0 };
+}
+
+/** Opens held connections until each series has its number, and waits for their first responses. */
+export async function holdConnectionsOpen(
+  testbed: Testbed,
+  wanted: readonly (ProbeSeries & { readonly active: number; readonly idle: number })[],
+): Promise<void> {
+  const startUs = await testbed.sync();
+  await Promise.all(wanted.map(({ active, idle, ...series }) => testbed.probes.hold(series, active, idle)));
+  const isOpen = (recording: Recording, series: (typeof wanted)[number]) => {
+    const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
+    if (series.service.protocol === 'udp') return true;
+    const ended = samples.filter((s) => isHeld(s) && s.at >= startUs && (!s.ok || s.why === 'finished'));
+    return listHeldConnections(samples).filter(({ ok }) => ok).length + ended.length >= series.active + series.idle;
+  };
+  const timeoutMs = Math.max(0, ...wanted.map(({ service }) => getRequestTimeoutMs(service, WATCH_MS)));
+  await testbed.waitUntil((recording) => wanted.every((series) => isOpen(recording, series)), timeoutMs);
+}
+
+/** Sends a request on every held connection, and gives up on those that do not respond within their `timeoutMs`. */
+export async function testHeldConnections(
+  testbed: Testbed,
+  held: readonly (ProbeSeries & { readonly timeoutMs: number })[],
+): Promise<void> {
+  const wakeUs = await testbed.sync();
+  for (const series of held) testbed.probes.wake(series);
+  const hasSilent = (recording: Recording, series: ProbeSeries) =>
+    listHeldConnections(
+      readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity }).samples,
+    ).some((s) => s.ok && s.end < wakeUs);
+  const isDecided = (recording: Recording) =>
+    held.every((s) => !hasSilent(recording, s) || recording.nowUs > wakeUs + 1000 * s.timeoutMs);
+  await testbed.waitUntil(isDecided, Math.max(0, ...held.map(({ timeoutMs }) => timeoutMs)) + SCHEDULING_MARGIN_MS);
+  for (const series of held) testbed.probes.expire(series, series.timeoutMs - SILENCE_MARGIN_MS);
+}
+
+/** A request can follow the command that asks for it by this much. */
+const SILENCE_MARGIN_MS = 200;
+
+/** Returns when a phase's change began, and the period in which its timers started. */
+export function readChange(recording: Recording, phase: Phase): ActionResult<TimeRange> {
+  const change = recording.result(createChangeAction(phase));
+  if (!phase.interrupted) return change;
+  const { startUs } = recording.result(createChangeAction(phase.interrupted));
+  return { ...change, startUs, value: { ...change.value, startUs } };
+}
+
+/** Returns the weights and next hops that a recovery has not put back as they were before the fault. */
+export function findUnrestored(recording: Recording, phase: Phase): readonly Transition[] {
+  const { step, fault, lab, active } = phase;
+  const [injection] = recording.results(
+    createInjectAction(fault === step.interruption?.fault ? step.faults[0] : fault),
+  );
+  const excused: readonly TransitionPattern[] = [
+    ...active.flatMap(listLastingTransitions),
+    ...listExpectedTransitions(
+      lab,
+      step.healed.filter((e) => e.kind === 'weight' && e.node !== fault.node),
+    ),
+    ...lab.services.flatMap((s) => (s.suspends ? ({ signal: 'weight', subject: s.name } as const) : [])),
+  ];
+  return phase.heals && injection
+    ? findLastingChanges(recording, injection.startUs).filter((t) => !matchesAny(t, excused))
+    : [];
+}
+
+/**
+ * Waits until every transition that a phase permits has happened, or its timers have expired. The result lists the bonds
+ * that have not taken a healed link back.
+ */
+export function createSettleAction(phase: Phase): Action<readonly string[]> {
+  const { lab, fault, heals } = phase;
+  const run = async (testbed: Testbed) => {
+    const { startUs, endUs } = readChange(testbed.recording, phase);
+    const tracked = listTrackedInstances(phase);
+    const getTrackerDeadlineUs = (recording: Recording, vrrp: VrrpInstance) => {
+      const takeover = readMasterTransitions(recording, vrrp, startUs).findLast(({ isUp }) => isUp);
+      if (takeover) return takeover.timeUs + 1000 * soleMasterConfirmationMs(vrrp);
+      const delayMs = vrrp.trackerDelayMs ?? 0;
+      const eventUs = findTrackerEventUs(recording, vrrp, startUs);
+      const electionUs = 1000 * (getTrackerBudget(vrrp, true).ms - delayMs + SCHEDULING_MARGIN_MS);
+      return Math.max(endUs + 1000 * (delayMs + JITTER_MS), eventUs === undefined ? 0 : eventUs + electionUs);
+    };
+    const isSettled = (recording: Recording) =>
+      recording.nowUs >=
+        Math.max(
+          endUs + 1000 * getObservationMs(phase),
+          heals ? findVrrpSettleTimeUs(recording, phase) : 0,
+          ...tracked.map((vrrp) => getTrackerDeadlineUs(recording, vrrp)),
+        ) && findUnrestored(recording, phase).length === 0;
+    const timeoutsMs = [
+      getObservationMs(phase),
+      ...lab.vrrp.map((vrrp) => getTrackerBudget(vrrp, true).ms + vrrp.startupDelayMs),
+      ...lab.services.flatMap(({ health }) => (health ? maxHealthSettleMs(health) + NEIGHBOUR_RETRY.ms : [])),
+      ...getRoutingDomains(lab).map((domain) => getAdjacencyBudget(domain).ms + getPropagationBudget(domain).ms),
+    ];
+    await testbed.waitUntil(isSettled, Math.max(...timeoutsMs) + 2 * SCHEDULING_MARGIN_MS);
+    // A new master's first health checks can still change where traffic goes.
+    const suspended = lab.services.filter((s) => s.suspends && phase.failovers[0]);
+    if (suspended[0])
+      await waitForCheckers(
+        testbed,
+        suspended,
+        phase.active.map((p) => p.fault),
+      );
+    if (!heals || phase.active[0]) return [];
+    for (const domain of getRoutingDomains(lab)) await waitForRoutes(testbed, domain);
+    return waitForBonds(testbed, getNode(lab, fault.node), BOND_RECOVERY.ms + SCHEDULING_MARGIN_MS);
+  };
+  return { name: `wait for transitions (${phase.key})`, run };
+}
+
+/** How often health checkers are read while one of them has no final result. */
+const CHECKER_POLL_MS = 500;
+
+/** Waits until no health checker is pending or being retried, other than those that these faults disturb. */
+async function waitForCheckers(
+  testbed: Testbed,
+  services: readonly VirtualService[],
+  faults: readonly Fault[],
+): Promise<readonly CheckerStatus[]> {
+  const nodes = faults.flatMap(listFaultNodes);
+  const addresses = nodes.flatMap((node) => getNodeAddresses(getNode(testbed.lab, node)));
+  const startUs = testbed.recording.nowUs;
+  for (;;) {
+    const states = await readServiceCheckers(testbed, services, nodes);
+    const checkers = states.flatMap((state) => state.checkers ?? []).filter((c) => !addresses.includes(c.realServer));
+    const open = checkers.filter(({ state }) => state === 'pending' || state === 'retrying');
+    if ((await testbed.sync()) >= startUs + 1000 * Math.max(0, ...open.map(maxFirstResultMs))) return checkers;
+    await delay(CHECKER_POLL_MS, undefined, { signal: testbed.signal });
+  }
+}
+
+/**
+ * Watches the lab until every health check and tracker has run once since its last change, and has a final result.
+ * Transitions that match `ignored` do not count as changes.
+ */
+export async function waitForTimerCycle(testbed: Testbed, ignored: readonly TransitionPattern[] = []): Promise<void> {
+  const { lab, recording } = testbed;
+  const faults = recording.faultsAt();
+  const changeUs = Math.max(
+    recording.entries('fault').at(-1)?.timeUs ?? 0,
+    recording.entries('window').findLast(({ isUnwatched }) => isUnwatched)?.timeUs ?? 0,
+  );
+  const windowUs = recording.entries('window').at(-1)?.timeUs ?? 0;
+  const transitions = readTransitions(recording, Math.max(changeUs, windowUs)).filter((t) => !matchesAny(t, ignored));
+  const sinceUs = Math.max(changeUs, ...transitions.map(({ timeUs }) => timeUs));
+  const getRemainingMs = (checkers: readonly CheckerStatus[]) =>
+    getTimerCycleMs(lab, checkers) - (testbed.recording.nowUs - sinceUs) / 1000;
+  // A custom configuration may have slower checks than the lab file says.
+  let checkers: readonly CheckerStatus[] = [];
+  do {
+    await delay(Math.max(0, getRemainingMs(checkers)), undefined, { signal: testbed.signal });
+    checkers = await waitForCheckers(testbed, lab.services, faults);
+  } while (getRemainingMs(checkers) > 0);
+  for (const vrrp of lab.vrrp.filter((v) => v.trackerDelayMs !== undefined)) {
+    // A tracker that has just changed a priority takes effect with the next election.
+    const eventUs = findTrackerEventUs(testbed.recording, vrrp, sinceUs + 1000 * SCHEDULING_MARGIN_MS) ?? 0;
+    await testbed.waitUntil(({ nowUs }) => nowUs >= eventUs + 1000 * maxElectionMs(vrrp), maxElectionMs(vrrp));
+  }
+}

@@ -1,0 +1,120 @@
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, hasAddress } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { parseRealServerKey } from '../../core/model/real-server-key.ts';
+import type { BlackBoxService, Service, VirtualService } from '../../core/model/service.ts';
+import { getRealServers, isVirtualService } from '../../core/model/service.ts';
+import { listStepFaults } from '../../core/model/step.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
+import { findTableEntry } from '../../nodes/drivers/table-entry.ts';
+import type { RecordingEntry } from '../recording/entries.ts';
+import type { Recording } from '../recording/recording.ts';
+import type { RequestResult } from './requests.ts';
+import { getExpectedStatus } from './requests.ts';
+import { findTableAt } from './tables.ts';
+
+/** What distinguishes one response from another. See images/node/src/common/response.h. */
+export interface ResponseSummary {
+  readonly status?: number;
+  /** The server that the response names, if any. */
+  readonly server?: string;
+  /** A hash of the letters in the content and the Location header. Numbers such as dates and counters do not change it. */
+  readonly digest?: number;
+}
+
+export function findBaseline(recording: Recording, { name }: Service): RecordingEntry<'baseline'> | undefined {
+  return recording.entries('baseline').find(({ service }) => service === name);
+}
+
+/** Summarizes the successful requests to a healthy service. */
+export function computeBaseline(service: Service, requests: readonly RequestResult[]) {
+  const count = <T>(values: readonly T[], value: T) => values.filter((other) => other === value).length;
+  const statuses = requests.map((r) => r.status);
+  const status = statuses.reduce((a, b) => (count(statuses, b) > count(statuses, a) ? b : a));
+  const allDigests = requests.flatMap(({ digest }) => digest ?? []);
+  const digests = [...new Set(allDigests)];
+  // Each server may have a page of its own.
+  const isStable = digests.length <= getRealServers(service).length || digests.every((d) => count(allDigests, d) > 1);
+  const servers = [...new Set(requests.flatMap((r) => (r.digest === undefined ? r.server : [])))];
+  return { service: service.name, status, servers, ...(isStable && { digests }) };
+}
+
+/** Returns the nodes that must serve a black-box service. Which director responds depends on the master. */
+export function listExpectedServers(recording: Recording, service: BlackBoxService): readonly string[] {
+  const servers = service.servers ?? findBaseline(recording, service)?.servers ?? [];
+  return servers.filter((name) => !isDirector(recording.lab, name));
+}
+
+function isDirector(lab: Lab, name: string): boolean {
+  return getDirectors(lab).some((d) => d.name === name);
+}
+
+/**
+ * Describes a response that its client accepted, but that the service should not have given at that time: it comes from
+ * the wrong server, or differs from the baseline. Returns undefined for an expected one.
+ */
+export function describeUnexpectedResponse(
+  recording: Recording,
+  service: Service,
+  { status, server = '', digest }: ResponseSummary,
+  timeUs: number,
+): string | undefined {
+  if (status === undefined) return undefined;
+  const baseline = service.hasCustomServers && findBaseline(recording, service);
+  if (baseline && status !== (service.response?.status ?? baseline.status))
+    return `status ${status} instead of ${baseline.status}`;
+  if (server !== '' && !isExpectedServer(recording, service, parseRealServerKey(server).node, timeUs))
+    return `status ${status} from ${server}, which is not one of its servers`;
+  const mustBeNamed = getServiceApp(service).identifiesServer || 'servers' in service;
+  if (server === '' && mustBeNamed && !getServiceApp(service).oneWay) return `status ${status} from an unknown server`;
+  const digests = baseline && !service.response ? baseline.digests : undefined;
+  return digest === undefined || (digests?.includes(digest) ?? true)
+    ? undefined
+    : `status ${status} with other content than at the start`;
+}
+
+function isExpectedServer(recording: Recording, service: Service, name: string, timeUs: number): boolean {
+  const { lab } = recording;
+  const node = lab.nodes.find((n) => n.name === name);
+  if (isVirtualService(service))
+    return !node
+      ? !!service.hasCustomServers
+      : service.realServers.some((r) => r.node === name) || isInTable(recording, service, node, timeUs);
+  const servers = (service as BlackBoxService).servers ?? findBaseline(recording, service)?.servers;
+  if (!servers || servers.includes(name)) return true;
+  if (isDirector(lab, name)) return servers.some((other) => isDirector(lab, other));
+  // A proxy may have a spare server, and keep using it until it notices that the usual one is back.
+  const faults = recording.step ? listStepFaults(recording.step) : [];
+  return !('servers' in service) && faults.some((fault) => servers.includes(fault.node));
+}
+
+/** A table is read a moment after it changes. */
+const TABLE_DELAY_US = 1_000_000;
+
+/** Returns whether a director forwarded to a node that is no real server of the lab file, such as a sorry server. */
+function isInTable(recording: Recording, service: VirtualService, node: LabNode, timeUs: number): boolean {
+  return getDirectors(recording.lab).some(({ name }) =>
+    [timeUs, timeUs + TABLE_DELAY_US].some((atUs) => {
+      const table = findTableAt(recording, name, atUs);
+      const rows = (table && findTableEntry(table, service)?.entry.realServers) ?? [];
+      return rows.some(
+        ({ address }) => hasAddress(node, address) || (name === node.name && /^(127\.|::1$)/.test(address)),
+      );
+    }),
+  );
+}
+
+/** Describes why a request failed, always with any status that it got. Returns undefined if it succeeded. */
+export function describeRequestFailure(
+  recording: Recording,
+  service: Service,
+  request: RequestResult,
+  timeUs: number,
+): string | undefined {
+  const { ok, status, server, bytes } = request;
+  if (ok) return describeUnexpectedResponse(recording, service, request, timeUs);
+  if (status === 0 && getServiceApp(service).oneWay) return 'lost';
+  if (status === 0) return bytes > 0 ? 'incomplete response' : 'no response';
+  const lacksText = status === (getExpectedStatus(service) ?? Math.min(status, 499));
+  return `status ${status}${server && ` from ${server}`}${lacksText ? ` without "${service.response?.contains}"` : ''}`;
+}

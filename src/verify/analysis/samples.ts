@@ -1,0 +1,190 @@
+import { listExpectedClients } from '../../core/model/client-addresses.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import type { Service } from '../../core/model/service.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { pluralize } from '../../core/text/pluralize.ts';
+import type { ProbeSample } from '../recording/probe-sample.ts';
+import { PROBE_INTERVAL_MS } from '../recording/probe-sample.ts';
+import type { Recording, TimeRange } from '../recording/recording.ts';
+import { computeDistribution } from '../results/distribution.ts';
+import { describeUnexpectedResponse } from './responses.ts';
+
+/** What one client's probe reported about one service. */
+export interface ProbeSeries {
+  readonly service: Service;
+  readonly client: string;
+}
+
+/**
+ * Returns a series' samples that started in a period. An unexpected response counts as a failure. `requests` has the new
+ * connections in order, up to the first that is still open: a loss is reported only after its timeout, so later successes
+ * prove nothing yet.
+ */
+export function readSeries(recording: Recording, { service, client }: ProbeSeries, { startUs, endUs }: TimeRange) {
+  const samples =
+    groupSamples(recording, startUs)
+      .get(`${client} ${service.name}`)
+      ?.filter(({ at }) => at < endUs)
+      .map((sample) => evaluateSample(recording, service, sample)) ?? [];
+  const ordered = samples.filter((s) => s.kind === 'new').sort((a, b) => a.at - b.at);
+  // The numbers start again if a client is restarted.
+  const gap = ordered.findIndex((s, i) => s.n > (ordered[i - 1]?.n ?? s.n) + 1);
+  return { samples, requests: gap < 0 ? ordered : ordered.slice(0, gap) };
+}
+
+const groupedSamples = new WeakMap<Recording, Map<number, ReadonlyMap<string, ProbeSample[]>>>();
+
+/** Groups the samples by series once, because a lab can have hundreds. */
+function groupSamples(recording: Recording, startUs: number): ReadonlyMap<string, readonly ProbeSample[]> {
+  const cache = groupedSamples.get(recording) ?? new Map<number, ReadonlyMap<string, ProbeSample[]>>();
+  groupedSamples.set(recording, cache);
+  const cached = cache.get(startUs);
+  if (cached) return cached;
+  const groups = new Map<string, ProbeSample[]>();
+  for (const { node, service, sample } of recording.samples(startUs)) {
+    const key = `${node} ${service}`;
+    if (!groups.get(key)?.push(sample)) groups.set(key, [sample]);
+  }
+  cache.set(startUs, groups);
+  return groups;
+}
+
+function evaluateSample(recording: Recording, service: Service, sample: ProbeSample): ProbeSample {
+  const { ok, why, status, server, digest, kind, at } = sample;
+  if (why === 'status') return { ...sample, why: `status ${status}` };
+  if (why === 'content') return { ...sample, why: `status ${status} without "${service.response?.contains}"` };
+  // Frames of a WebSocket and datagrams of a stream are not whole responses.
+  if (!ok || (kind !== 'new' && !server && !(service.hasCustomServers && isHeld(sample)))) return sample;
+  const response = { ...(status && { status }), ...(server ? { server } : digest !== undefined && { digest }) };
+  const problem = describeUnexpectedResponse(recording, service, response, at);
+  return problem ? { ...sample, ok: false, why: problem } : sample;
+}
+
+export function isHeld({ kind }: ProbeSample): boolean {
+  return kind === 'held' || kind === 'idle';
+}
+
+/** Returns the last sample of each held connection, or the one with which it broke. */
+export function listHeldConnections(samples: readonly ProbeSample[]): readonly ProbeSample[] {
+  const outcomes = new Map<string, ProbeSample>();
+  for (const sample of samples.filter(isHeld)) {
+    const key = `${sample.n} ${sample.port}`;
+    if (outcomes.get(key)?.ok !== false) outcomes.set(key, sample);
+  }
+  return [...outcomes.values()].filter(({ why }) => why !== 'finished');
+}
+
+/** How long a service must be up after a loss, so that the outage counts as over. */
+const RECOVERY_MS = { min: 250, max: 3000 };
+
+/** Returns whether requests have succeeded since both the last loss and `settledUs`, for long enough to trust that. */
+export function hasRecovered(requests: readonly ProbeSample[], settledUs: number): boolean {
+  const last = requests.at(-1);
+  const lossesUs = requests.filter((s) => !s.ok).map((s) => s.at);
+  // If losses come and go, the service must stay up for clearly longer than it did between them.
+  const longestLullUs = lossesUs.reduce((maxUs, timeUs, i) => Math.max(maxUs, timeUs - (lossesUs[i - 1] ?? timeUs)), 0);
+  const minUpUs = Math.min(Math.max(3 * longestLullUs, 1000 * RECOVERY_MS.min), 1000 * RECOVERY_MS.max);
+  return last?.ok === true && last.at >= settledUs && last.at - (lossesUs.at(-1) ?? -Infinity) >= minUpUs;
+}
+
+/**
+ * Measures an outage from the start of the first lost connection to the start of the first success after the last loss.
+ * @param requests New connections in order. Those that finished before `sinceUs` are ignored.
+ * @param rerouted Other requests, which a route change reset. They are reported, but are no part of the outage.
+ */
+export function measureOutage(
+  requests: readonly ProbeSample[],
+  sinceUs: number,
+  rerouted: readonly ProbeSample[] = [],
+) {
+  const attempts = requests.filter((s) => s.end >= sinceUs);
+  const lost = attempts.filter((s) => !s.ok);
+  const recovery = lost[0] && attempts[attempts.findLastIndex((s) => !s.ok) + 1];
+  const startUs = Math.max(sinceUs, lost[0]?.at ?? 0);
+  const endUs = Math.max(startUs, (recovery ?? lost.at(-1))?.at ?? 0);
+  const flaps = attempts.filter((s, i) => !s.ok && attempts[i - 1]?.ok && s !== lost[0]).length;
+  // Only a late request at either end blurs an outage, but any late request could hide one.
+  const lagUs = (lost[0] ? [lost[0], recovery] : attempts).reduce((maxUs, s) => Math.max(maxUs, s?.lag ?? 0), 0);
+  const firstLossMs = (startUs - sinceUs) / 1000;
+  const routeResets = new Set(rerouted.filter((s) => s.end >= sinceUs)).size;
+  const descriptions = [
+    `${lost.length} of ${attempts.length} connections lost`,
+    ...(lost[0] ? [`first loss after ${formatMs(firstLossMs)}`] : []),
+    ...(flaps > 0 ? [pluralize(flaps, 'flap')] : []),
+    ...(routeResets > 0 ? [`${routeResets} more reset by a route change`] : []),
+  ];
+  const metrics = { lost: lost.length, attempts: attempts.length, flaps, ...(lost[0] && { firstLossMs }) };
+  // The probe's rate depends on how many services it has.
+  const [before, after] = recovery ? [attempts[attempts.indexOf(recovery) - 1], recovery] : attempts.slice(-2);
+  const intervalMs =
+    before && after
+      ? Math.max(1, Math.round((after.at - after.lag - before.at + before.lag) / 1000))
+      : PROBE_INTERVAL_MS;
+  return {
+    attempts,
+    lost,
+    startUs,
+    endUs,
+    intervalMs,
+    lagMs: lagUs / 1000,
+    description: descriptions.join(', '),
+    metrics,
+  };
+}
+
+/** Returns the median time from a connection attempt to its response, before and after a change. */
+export function measureLatency(requests: readonly ProbeSample[], { startUs, endUs }: TimeRange) {
+  const getMedianMs = (samples: readonly ProbeSample[]) =>
+    computeDistribution(samples.filter((s) => s.ok).map((s) => (s.end - s.at) / 1000))?.median;
+  const latencyBeforeMs = getMedianMs(requests.filter((s) => s.end < startUs));
+  const latencyMs = getMedianMs(requests.filter((s) => s.at >= endUs));
+  return latencyBeforeMs === undefined || latencyMs === undefined ? undefined : { latencyBeforeMs, latencyMs };
+}
+
+/** Counts the held connections that were open at `changeUs`, and those that broke. Undefined if there was none. */
+export function measureHeldConnections(samples: readonly ProbeSample[], changeUs: number) {
+  const open = listHeldConnections(samples).filter((s) => s.ok || s.end >= changeUs);
+  if (open.length === 0) return undefined;
+  const breaks = open.filter((s) => !s.ok).sort((a, b) => a.end - b.end);
+  const describe = (kind: 'held' | 'idle') => {
+    const [count, broken] = [open, breaks].map((list) => list.filter((s) => s.kind === kind).length) as [
+      number,
+      number,
+    ];
+    return count > 0 ? `${count - broken} of ${count} ${kind} connections survived` : [];
+  };
+  const firstBreak = breaks[0]
+    ? ` (first break: ${breaks[0].why} after ${formatMs((breaks[0].end - changeUs) / 1000)})`
+    : '';
+  return {
+    description: `${(['held', 'idle'] as const).flatMap(describe).join(', ')}${firstBreak}`,
+    metrics: { flows: open.length, flowsBroken: breaks.length },
+  };
+}
+
+/** Measures the stream of numbered datagrams from one port. Returns undefined if there was none. */
+export function measureStream(samples: readonly ProbeSample[], faultUs: number) {
+  const sent = samples.filter((s) => s.kind === 'stream' && s.at >= faultUs).sort((a, b) => a.at - b.at);
+  if (sent.length === 0) return undefined;
+  let gap = { startUs: faultUs, endUs: faultUs };
+  let startUs: number | undefined;
+  for (const { at, ok } of sent) {
+    if (startUs !== undefined && at - startUs > gap.endUs - gap.startUs) gap = { startUs, endUs: at };
+    startUs = ok ? undefined : (startUs ?? at);
+  }
+  const streamLost = sent.filter((s) => !s.ok).length;
+  const streamDuplicates = samples.filter((s) => s.kind === 'again' && s.at >= faultUs).length;
+  const streamGapMs = (gap.endUs - gap.startUs) / 1000;
+  return {
+    gap,
+    /** Set if the latest datagram arrived, and no earlier one is still under way. */
+    flowingAtUs: sent.every((s, i) => s.n - i === sent[0]?.n) && startUs === undefined ? sent.at(-1)?.at : undefined,
+    description: `${streamLost} of ${sent.length} streamed datagrams lost, ${streamDuplicates} duplicate responses, longest gap ${formatMs(streamGapMs)}`,
+    metrics: { streamLost, streamDuplicates, streamGapMs },
+  };
+}
+
+/** Returns the subject of a result: the service, and the client if there are several. */
+export function describeSeries(lab: Lab, { service, client }: ProbeSeries): string {
+  return listExpectedClients(lab, service).length > 1 ? `${service.name}, ${client}` : service.name;
+}

@@ -1,0 +1,189 @@
+// The timelines of a lab: which directors are master, which weights they give, and which of them routers use.
+
+import type { RoutingDomain } from '../../core/model/bgp.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, getRealServerName, getRoutingDomains } from '../../core/model/lookup.ts';
+import type { VirtualService } from '../../core/model/service.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { JITTER_MS } from '../../core/model/vrrp-timers.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import type { ServiceTable } from '../../nodes/drivers/service-table.ts';
+import type { Recording } from '../recording/recording.ts';
+import type { MasterPeriod } from './directors.ts';
+import { advertLifetimeMs, findMasterPeriods, getVipRoutes } from './directors.ts';
+import { findResolvedEntry, findTableAt } from './tables.ts';
+
+/** A change in one of the timelines. */
+export interface Transition {
+  readonly signal: 'master' | 'weight' | 'nexthop';
+  /** The VRRP instance, service or routing domain. */
+  readonly subject: string;
+  readonly director: string;
+  /** For a weight: the node of the real server, or the address of one that the lab file does not have. */
+  readonly server?: string;
+  /** Whether the director became master or a next hop, or the weight rose. */
+  readonly isUp: boolean;
+  readonly timeUs: number;
+  /** A clause, such as "lb2 became master of VI". */
+  readonly text: string;
+}
+
+/** Matches the transitions that have all of these properties. */
+export type TransitionPattern = Partial<Omit<Transition, 'timeUs' | 'text'>>;
+
+export function matchesAny(transition: Transition, patterns: readonly TransitionPattern[]): boolean {
+  return patterns.some((pattern) =>
+    Object.entries(pattern).every(([key, value]) => transition[key as keyof Transition] === value),
+  );
+}
+
+/** Returns all transitions after `startUs`, in time order. */
+export function readTransitions(recording: Recording, startUs: number): readonly Transition[] {
+  const { lab } = recording;
+  return [
+    ...lab.vrrp.flatMap((vrrp) => readMasterTransitions(recording, vrrp, startUs)),
+    ...getDirectors(lab).flatMap(({ name }) => readWeightTransitions(recording, name, startUs)),
+    ...getRoutingDomains(lab).flatMap((domain) => readRouteTransitions(recording, domain, startUs)),
+  ].sort((a, b) => a.timeUs - b.timeUs);
+}
+
+/** A master's term ends when its last advert expires, or earlier if another director then advertises alone. */
+export function readMasterTransitions(
+  recording: Recording,
+  vrrp: VrrpInstance,
+  startUs: number,
+): readonly Transition[] {
+  const periods = findMasterPeriods(recording, vrrp, startUs - 1000 * advertLifetimeMs(vrrp));
+  const rivalWindowUs = 1000 * (1.5 * vrrp.advertIntervalMs + JITTER_MS);
+  const transitions = vrrp.members.flatMap(({ node }) => {
+    const own = periods.filter((p) => p.node === node);
+    const getEndUs = (period: MasterPeriod, next: MasterPeriod | undefined) => {
+      const nextUs = next?.startUs ?? recording.nowUs;
+      const rival = periods.find((p) => p.node !== node && p.startUs > period.startUs && p.startUs < nextUs);
+      if (rival && nextUs - period.startUs > rivalWindowUs) return Math.min(rival.startUs, period.endUs);
+      return period.endUs < nextUs ? period.endUs : undefined;
+    };
+    const create = (isUp: boolean, timeUs: number): Transition => {
+      const text = `${node} ${isUp ? 'became' : 'stopped being'} master of ${vrrp.name}`;
+      return { signal: 'master', subject: vrrp.name, director: node, isUp, timeUs, text };
+    };
+    return own.flatMap((period, i) => {
+      const previous = own[i - 1];
+      const endUs = getEndUs(period, own[i + 1]);
+      return [
+        ...(!previous || getEndUs(previous, period) !== undefined ? [create(true, period.startUs)] : []),
+        ...(endUs === undefined ? [] : [create(false, endUs)]),
+      ];
+    });
+  });
+  return transitions.filter(({ timeUs }) => timeUs > startUs).sort((a, b) => a.timeUs - b.timeUs);
+}
+
+interface WeightRow {
+  readonly subject: string;
+  readonly server: string;
+  readonly weight: number;
+}
+
+const rowsByTable = new WeakMap<ServiceTable, ReadonlyMap<string, WeightRow>>();
+
+/** Returns the rows that a table has for the lab's services, by a description such as `rs1 in web`. */
+function listWeightRows(lab: Lab, table: ServiceTable): ReadonlyMap<string, WeightRow> {
+  const toRows = (service: VirtualService) =>
+    (findResolvedEntry(table, service)?.realServers ?? []).map(({ address, port, weight }) => {
+      const server = service.realServers.find((r) => r.address === address && r.port === port);
+      const row = { subject: service.name, server: server?.node ?? address, weight };
+      return [`${server ? getRealServerName(server) : formatEndpoint(address, port)} in ${service.name}`, row] as const;
+    });
+  const rows = rowsByTable.get(table) ?? new Map(lab.services.flatMap(toRows));
+  rowsByTable.set(table, rows);
+  return rows;
+}
+
+/** Returns how a director's weights differ between two of its tables. */
+export function diffWeights(
+  lab: Lab,
+  director: string,
+  before: ServiceTable,
+  after: ServiceTable,
+  timeUs: number,
+): readonly Transition[] {
+  const [oldRows, newRows] = [listWeightRows(lab, before), listWeightRows(lab, after)];
+  return [...new Map([...oldRows, ...newRows])].flatMap(([name, { subject, server }]) => {
+    const [from, to] = [oldRows.get(name)?.weight, newRows.get(name)?.weight];
+    const text = `${director} changed the weight of ${name} from ${from ?? 'none'} to ${to ?? 'none'}`;
+    return from === to
+      ? []
+      : { signal: 'weight', subject, director, server, isUp: (to ?? -1) > (from ?? -1), timeUs, text };
+  });
+}
+
+/** While the probes pause, checks change weights themselves. Only the state that they leave behind counts. */
+function readWeightTransitions(recording: Recording, director: string, startUs: number): readonly Transition[] {
+  const all = recording.entries('table').filter(({ node }) => node === director);
+  const pauses = recording.entries('pause').filter(({ timeUs }) => timeUs > startUs);
+  const tables = all
+    .slice(
+      Math.max(
+        0,
+        all.findLastIndex(({ timeUs }) => timeUs <= startUs),
+      ),
+    )
+    .filter(
+      ({ timeUs }, i, list) =>
+        !pauses.some((p) => p.startUs <= timeUs && timeUs > startUs && (list[i + 1]?.timeUs ?? Infinity) <= p.timeUs),
+    );
+  return tables.flatMap(({ table, timeUs }, i) => {
+    const previous = tables[i - 1];
+    return previous ? diffWeights(recording.lab, director, previous.table, table, timeUs) : [];
+  });
+}
+
+/** Returns how the next hops of a domain differ between two times. */
+export function diffNextHops(
+  recording: Recording,
+  domain: RoutingDomain,
+  beforeUs: number,
+  timeUs: number,
+): readonly Transition[] {
+  const before = getVipRoutes(recording, domain, beforeUs);
+  return getVipRoutes(recording, domain, timeUs).flatMap(({ router, vip, directors }, i) => {
+    const previous = before[i]?.directors ?? [];
+    return [...new Set([...previous, ...directors])].flatMap((director) => {
+      const isUp = directors.includes(director);
+      const text = `${router} ${isUp ? 'added' : 'removed'} ${director} as a next hop for ${vip}`;
+      return isUp === previous.includes(director)
+        ? []
+        : { signal: 'nexthop', subject: domain.name, director, isUp, timeUs, text };
+    });
+  });
+}
+
+function readRouteTransitions(recording: Recording, domain: RoutingDomain, startUs: number): readonly Transition[] {
+  const timesUs = new Set(recording.entries('route').flatMap(({ timeUs }) => (timeUs > startUs ? timeUs : [])));
+  return [...timesUs].flatMap((timeUs) => diffNextHops(recording, domain, timeUs - 1, timeUs));
+}
+
+/** Returns the weights and next hops that are not as they were at an earlier time. */
+export function findLastingChanges(recording: Recording, sinceUs: number): readonly Transition[] {
+  const { lab, nowUs } = recording;
+  return [
+    ...getDirectors(lab).flatMap(({ name }) => {
+      const [before, after] = [sinceUs, Infinity].map((timeUs) => findTableAt(recording, name, timeUs));
+      return before && after ? diffWeights(lab, name, before, after, nowUs) : [];
+    }),
+    ...getRoutingDomains(lab).flatMap((domain) => diffNextHops(recording, domain, sinceUs, Infinity)),
+  ];
+}
+
+/** Returns when keepalived last logged, after `sinceUs`, that a tracker changed a priority or caused or ended a FAULT. */
+export function findTrackerEventUs(
+  recording: Recording,
+  { members }: VrrpInstance,
+  sinceUs: number,
+): number | undefined {
+  const events = members
+    .flatMap(({ node }) => recording.logs(node, sinceUs))
+    .filter(({ text }) => /Changing effective priority|[Ee]ntering (FAULT|BACKUP) (STATE|state)/.test(text));
+  return events.length > 0 ? Math.max(...events.map(({ timeUs }) => timeUs)) : undefined;
+}

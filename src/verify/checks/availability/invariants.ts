@@ -1,0 +1,156 @@
+// The two invariants of a whole run. Each is checked window by window, and the windows leave no gaps.
+
+import { ObservationError } from '../../../core/errors/observation-error.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import { findRoutingDomain, getDirectors, listServices } from '../../../core/model/lookup.ts';
+import { formatMs } from '../../../core/net/duration.ts';
+import { pluralize } from '../../../core/text/pluralize.ts';
+import { getSilentServerBudget } from '../../../nodes/faults/health-budget.ts';
+import type { ProbeSeries } from '../../analysis/samples.ts';
+import { isHeld, readSeries } from '../../analysis/samples.ts';
+import type { TimingFailure } from '../../analysis/stalls.ts';
+import { formatFirstItems, formatTally } from '../../analysis/tally.ts';
+import type { Transition } from '../../analysis/transitions.ts';
+import { readTransitions } from '../../analysis/transitions.ts';
+import { minFailureDetectionMs, SCHEDULING_MARGIN_MS } from '../../prediction/budget.ts';
+import { listFaultNodes } from '../../prediction/phases.ts';
+import type { RecordingEntry } from '../../recording/entries.ts';
+import { RECORDING_FILE } from '../../recording/entries.ts';
+import type { ProbeSample } from '../../recording/probe-sample.ts';
+import type { Recording } from '../../recording/recording.ts';
+import type { Check, Evaluation, Prerequisite } from '../check.ts';
+import { passIf } from '../check.ts';
+import { getLossTiming } from '../tolerance.ts';
+import { findProbePause } from './outage.ts';
+
+/** What one window of the run permits. Anything else that was recorded in it is a failure. */
+export interface WindowRules {
+  readonly series: readonly ProbeSeries[];
+  /** Returns a test for the failed samples of a series that another check accounts for, or that the step intends. */
+  readonly getExcuse: (recording: Recording, series: ProbeSeries) => (sample: ProbeSample) => boolean;
+  /** The checks whose failure would explain a series' losses. */
+  readonly explainedBy?: (series: ProbeSeries) => readonly Prerequisite[];
+  /** Describes the transitions that the window does not permit, and anything else that should not have changed. */
+  readonly findUnexpected: (
+    recording: Recording,
+    transitions: readonly Transition[],
+  ) => readonly (Transition | string)[];
+  /** Ends the sentence of an expectation, such as " while lb1 is killed". */
+  readonly description: string;
+  readonly untested: readonly string[];
+}
+
+/** @throws ObservationError if this stage did not close a window. */
+function readWindow(recording: Recording): RecordingEntry<'window'> {
+  const window = recording.entries('window').at(-1);
+  if (!window || window.timeUs < recording.stageStartUs) throw new ObservationError('the probes did not report');
+  return window;
+}
+
+/** Checks that every lost request, unexpected response and broken connection belongs to a transition that permits it. */
+function buildAvailabilityCheck(subject: string, { series, getExcuse, explainedBy, description }: WindowRules): Check {
+  const evaluate = (recording: Recording): Evaluation => {
+    const { startUs, timeUs: endUs, silent } = readWindow(recording);
+    const results = series.map((one) => {
+      const isExcused = getExcuse(recording, one);
+      // A request on a held connection can fail long after it was sent.
+      const { samples } = readSeries(recording, one, { startUs: Math.min(startUs, recording.stepStartUs), endUs });
+      const inWindow = samples.filter((s) => (isHeld(s) ? s.end : s.at) >= startUs);
+      return { ...one, samples: inWindow, lost: inWindow.filter((s) => !s.ok && !isExcused(s)) };
+    });
+    const failed = results.filter(({ lost }) => lost.length > 0);
+    const metrics = { lost: failed.flatMap((r) => r.lost).length, attempts: results.flatMap((r) => r.samples).length };
+    const value = `${metrics.lost} of ${metrics.attempts} requests lost`;
+    if (failed[0]) {
+      const descriptions = failed.map(({ service, client, samples, lost }) => {
+        const failures = formatTally(lost.map((s) => `${isHeld(s) ? 'held connection: ' : ''}${s.why ?? 'error'}`));
+        const offset = formatMs(Math.max(0, (lost[0]?.at ?? 0) - recording.stepStartUs) / 1000);
+        return `${service.name}: ${lost.length} of ${samples.length} requests lost on ${client} (${failures}), starting ${offset} into the step`;
+      });
+      const timings = failed.map(({ service, client, lost }) => getLossTiming(recording, service, client, lost));
+      const causes = failed.flatMap((one) => [
+        { id: 'service.responds', subject: one.service.name },
+        ...(explainedBy?.(one) ?? []),
+      ]);
+      const actual = formatFirstItems(descriptions, MAX_LISTED);
+      return {
+        verdict: 'failed',
+        actual,
+        value,
+        metrics,
+        timing: timings.every(Boolean) ? timings[0] : undefined,
+        explainedBy: causes,
+        evidence: [RECORDING_FILE],
+      };
+    }
+    const hung = series.find(({ client }) => silent.includes(client));
+    if (hung) throw new ObservationError(`the probe on ${hung.client} ended or hung`);
+    const [pause] = results.flatMap(({ client, samples }) => findProbePause(client, samples) ?? []);
+    return pause ?? { verdict: metrics.attempts > 0 ? 'passed' : 'measured', actual: value, value, metrics };
+  };
+  const expected = `every request gets the expected response and every connection stays open, outside a permitted outage${description}`;
+  return { id: 'service.available', subject, expected, evaluate };
+}
+
+const MAX_LISTED = 6;
+
+/** Checks that no master, weight or next hop changes, except as predicted. */
+function buildStabilityCheck(lab: Lab, { findUnexpected, description, untested }: WindowRules): Check {
+  const evaluate = (recording: Recording): Evaluation => {
+    const { startUs } = readWindow(recording);
+    const stopped = recording.faultsAt().flatMap(listFaultNodes);
+    for (const { name } of lab.services[0] ? getDirectors(lab) : [])
+      if (!stopped.includes(name)) recording.requireCollector('table', name);
+    const transitions = readTransitions(recording, startUs);
+    const unexpected = findUnexpected(recording, transitions);
+    const describe = (t: Transition | string) =>
+      typeof t === 'string'
+        ? t
+        : `${t.text}, ${formatMs(Math.max(0, t.timeUs - recording.stepStartUs) / 1000)} into the step`;
+    const [first] = unexpected;
+    return {
+      verdict: passIf(!first),
+      actual: first
+        ? formatFirstItems(unexpected.map(describe), MAX_LISTED)
+        : `${pluralize(transitions.length, 'transition')}, none unexpected`,
+      timing: typeof first === 'object' ? getTransitionTiming(lab, first) : undefined,
+      ...(untested[0] && { untested }),
+    };
+  };
+  return {
+    id: 'cluster.stable',
+    subject: lab.lab,
+    expected: `no master, weight or next hop changes, except as predicted${description}`,
+    evaluate,
+  };
+}
+
+/** Returns the stall that it takes to cause a transition: one that outlasts the timer behind it. */
+function getTransitionTiming(lab: Lab, { signal, subject, timeUs }: Transition): TimingFailure {
+  const vrrp = lab.vrrp.find(({ name }) => signal === 'master' && name === subject);
+  const health = lab.services.find(({ name }) => signal === 'weight' && name === subject)?.health;
+  const routed = lab.services.find(
+    ({ name }) => signal === 'nexthop' && findRoutingDomain(lab, name)?.name === subject,
+  );
+  // A message is due after one interval and times out after three, so it takes a delay of two.
+  const delayMs =
+    (vrrp && 2 * vrrp.advertIntervalMs) ??
+    health?.timeoutMs ??
+    (routed ? (2 / 3) * minFailureDetectionMs(lab, routed) : Infinity);
+  const periodMs = health ? getSilentServerBudget(health).ms : 2 * delayMs;
+  return {
+    startUs: timeUs - 1000 * periodMs,
+    endUs: timeUs + 1000 * SCHEDULING_MARGIN_MS,
+    nodes: lab.nodes.map(({ name }) => name),
+    delayMs,
+  };
+}
+
+/** Builds the checks of the window that their stage closes. */
+export function buildInvariantChecks(lab: Lab, rules: WindowRules): readonly Check[] {
+  const [first, ...others] = new Set(rules.series.map(({ service }) => service.name));
+  return [
+    ...(listServices(lab).length + lab.vrrp.length > 0 ? [buildStabilityCheck(lab, rules)] : []),
+    ...(first ? [buildAvailabilityCheck(others[0] ? lab.lab : first, rules)] : []),
+  ];
+}

@@ -1,0 +1,265 @@
+import type { Service } from '../../core/model/service.ts';
+import { getServiceApp, getServiceRequest, speaksHttp } from '../../nodes/apps/index.ts';
+import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
+import { getExpectedStatus, getRequestTimeoutMs } from '../analysis/requests.ts';
+import type { ProbeSeries } from '../analysis/samples.ts';
+import { getProbeIntervalMs, isSameSeries, listAllSeries } from '../prediction/probe-series.ts';
+import type { ProbeSample } from '../recording/probe-sample.ts';
+import { PROBE_TIMEOUT_MS, parseProbeSample } from '../recording/probe-sample.ts';
+import type { Recording } from '../recording/recording.ts';
+import type { Recorder } from './recorder.ts';
+
+/** The name of the collector that a client runs for all of its services. */
+const COLLECTOR = 'probe';
+/** How long a probe may take to confirm a `sync`, beyond the timeouts of its requests. */
+const SYNC_MARGIN_MS = 3000;
+
+/** Builds the command of a probe for these services. See images/node/src/probe/probe.c. */
+export function buildProbeCommand(services: readonly Service[]): readonly string[] {
+  const toArgs = (service: Service) => {
+    const { host, path, message } = getServiceRequest(service);
+    const { probeMode } = getServiceApp(service).client;
+    const request = speaksHttp(service) || probeMode === 'sctp' ? path : message;
+    return [
+      probeMode,
+      service.vip,
+      service.port,
+      host,
+      request,
+      getExpectedStatus(service) ?? 0,
+      service.response?.contains ?? '',
+    ];
+  };
+  return ['probe', ...services.flatMap(toArgs).map(String)];
+}
+
+/** Returns the line that sets the rate of a probe's target. `addedMs` is the latency that faults add. */
+export function formatRateCommand(target: number, service: Service, intervalMs: number, addedMs = 0): string {
+  const timeoutsMs = [addedMs, addedMs + (service.latencyMs ?? 0)].map((latencyMs) =>
+    getRequestTimeoutMs({ latencyMs }, PROBE_TIMEOUT_MS),
+  );
+  return `rate ${target} ${[intervalMs, ...timeoutsMs].map(Math.ceil).join(' ')}\n`;
+}
+
+interface ProbeRates {
+  /** The series that are probed. */
+  readonly series: readonly ProbeSeries[];
+  /** Those for which a transition is pending. */
+  readonly urgent?: readonly ProbeSeries[];
+  readonly addedLatencyMs?: number;
+}
+
+/** A connection that a program other than the probe holds, because the probe does not speak its protocol. */
+interface Session extends ProbeSeries {
+  readonly collector: string;
+  readonly kind: 'held' | 'idle';
+  readonly n: number;
+  last?: ProbeSample;
+}
+
+/** Runs one probe on each client, from the first call of `setRates` to the end of the test. */
+export class Probes {
+  readonly #recorder: Recorder;
+  readonly #receipts = new ReceiptTracker();
+  readonly #synced = new Map<string, number>();
+  #rates: ProbeRates | undefined;
+  #pausedSinceUs: number | undefined;
+  #syncCount = 0;
+  #sessions: Session[] = [];
+  #sessionCount = 0;
+
+  constructor(recorder: Recorder) {
+    this.#recorder = recorder;
+  }
+
+  /** Starts the probes that are not running, and sets how often they send requests. */
+  async setRates(rates: ProbeRates): Promise<void> {
+    this.#rates = rates;
+    const down = this.#recorder.recording.faultsAt().flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));
+    await Promise.all(
+      [...new Set(rates.series.map(({ client }) => client))]
+        .filter((c) => !down.includes(c))
+        .map((client) => this.#start(client)),
+    );
+    this.#sendRates();
+  }
+
+  /** Stops or resumes the requests. Once paused, no request on a new connection is under way. */
+  async setPaused(isPaused: boolean): Promise<void> {
+    const startUs = this.#pausedSinceUs;
+    if (isPaused === (startUs !== undefined)) return;
+    const timeUs = await this.#recorder.sync();
+    this.#pausedSinceUs = isPaused ? timeUs : undefined;
+    this.#sendRates();
+    if (startUs !== undefined) this.#recorder.record({ kind: 'pause', startUs, timeUs });
+    else await this.sync();
+  }
+
+  get isPaused(): boolean {
+    return this.#pausedSinceUs !== undefined;
+  }
+
+  /** Waits until every request that has started so far is recorded. Returns that time, and the clients that failed to report. */
+  async sync(): Promise<{ readonly timeUs: number; readonly silent: readonly string[] }> {
+    const recorder = this.#recorder;
+    const timeUs = await recorder.sync();
+    const count = ++this.#syncCount;
+    const { series = [], addedLatencyMs = 0 } = this.#rates ?? {};
+    const clients = [...new Set(series.map(({ client }) => client))];
+    for (const client of clients) recorder.writeToCollector(COLLECTOR, client, `sync ${count}\n`);
+    const latencyMs = addedLatencyMs + Math.max(0, ...series.map(({ service }) => service.latencyMs ?? 0));
+    const timeoutMs = getRequestTimeoutMs({ latencyMs }, PROBE_TIMEOUT_MS) + SYNC_MARGIN_MS;
+    const isSilent = (client: string) => this.#synced.get(client) !== count;
+    await recorder.waitForCollector(
+      () => clients.every((c) => !isSilent(c) || !recorder.recording.isCollecting(COLLECTOR, c)),
+      timeoutMs,
+    );
+    const isResolved = async () => {
+      await recorder.sync();
+      this.#recordReceipts();
+      return !this.#receipts.hasPendingBefore(timeUs);
+    };
+    const hasReceipts = !this.#receipts.hasPendingBefore(timeUs) || (await recorder.poll(isResolved, timeoutMs, 20));
+    return { timeUs, silent: hasReceipts ? clients.filter(isSilent) : clients };
+  }
+
+  /** Opens connections until a series has this many active and idle ones. */
+  async hold(series: ProbeSeries, active: number, idle: number): Promise<void> {
+    const { buildPersistentCommand } = getServiceApp(series.service);
+    if (!buildPersistentCommand) return this.#send(series, 'hold', active, idle);
+    for (const kind of (['held', 'idle'] as const).filter((k) => (k === 'held' ? active : idle) > 0)) {
+      if (this.#listSessions(series).some((s) => s.kind === kind && s.last?.ok !== false)) continue;
+      const n = this.#sessionCount++;
+      const session: Session = { ...series, kind, n, collector: `session ${n}` };
+      this.#sessions.push(session);
+      await this.#recorder.startCollector(
+        session.collector,
+        series.client,
+        buildPersistentCommand(series.service, kind, n),
+        (line) => {
+          const sample = parseProbeSample(line);
+          if (sample && session.last?.ok !== false) this.#recordSession(session, sample);
+        },
+        { readsInput: true },
+      );
+    }
+  }
+
+  /** Sends a request on each held connection of a series. */
+  wake(series: ProbeSeries): void {
+    this.#send(series, 'wake');
+    for (const { collector } of this.#listSessions(series))
+      this.#recorder.writeToCollector(collector, series.client, '\n');
+  }
+
+  /** Gives up on the held connections of a series that have waited this long for a response, and ends its UDP flow. */
+  expire(series: ProbeSeries, silenceMs: number): void {
+    this.#send(series, 'expire', Math.ceil(silenceMs));
+    const { nowUs } = this.#recorder.recording;
+    for (const session of this.#listSessions(series)) {
+      const { kind, n, last } = session;
+      if (last?.ok === false || (last && nowUs - last.end <= 1000 * silenceMs)) continue;
+      this.#recordSession(session, { kind, n, at: last?.end ?? nowUs, end: nowUs, lag: 0, ok: false, why: 'timeout' });
+    }
+  }
+
+  /** Closes all held connections. */
+  async release(): Promise<void> {
+    for (const series of this.#rates?.series ?? []) this.#send(series, 'release');
+    await Promise.all(
+      this.#sessions.splice(0).map(({ collector, client }) => this.#recorder.stopCollector(collector, client)),
+    );
+  }
+
+  #listTargets(client: string): readonly ProbeSeries[] {
+    return listAllSeries(this.#recorder.lab).filter((series) => series.client === client);
+  }
+
+  #listSessions(series: ProbeSeries): readonly Session[] {
+    return this.#sessions.filter((session) => isSameSeries(session, series));
+  }
+
+  async #start(client: string): Promise<void> {
+    const targets = this.#listTargets(client);
+    const onLine = (line: string) => {
+      const synced = /^\{"synced":(\d+)\}$/.exec(line)?.[1];
+      if (synced) this.#synced.set(client, Number(synced));
+      const { target = -1, ...sample } = (!synced && parseProbeSample(line)) || {};
+      const series = targets[target];
+      if (!series || !('kind' in sample)) return;
+      if (sample.why !== 'unconfirmed') return this.#record(series, sample);
+      this.#receipts.add(series, sample);
+      this.#recordReceipts();
+    };
+    const command = buildProbeCommand(targets.map(({ service }) => service));
+    await this.#recorder.startCollector(COLLECTOR, client, command, onLine, { readsInput: true });
+  }
+
+  #record({ service, client }: ProbeSeries, sample: ProbeSample): void {
+    this.#recorder.record({ kind: 'sample', timeUs: sample.end, service: service.name, node: client, sample });
+  }
+
+  #recordSession(session: Session, sample: ProbeSample): void {
+    session.last = sample;
+    this.#record(session, sample);
+  }
+
+  #recordReceipts(): void {
+    for (const [series, sample] of this.#receipts.resolve(this.#recorder.recording)) this.#record(series, sample);
+  }
+
+  #send(series: ProbeSeries, command: string, ...args: readonly number[]): void {
+    const target = this.#listTargets(series.client).findIndex((other) => isSameSeries(other, series));
+    this.#recorder.writeToCollector(COLLECTOR, series.client, `${[command, target, ...args].join(' ')}\n`);
+  }
+
+  #sendRates(): void {
+    const { series = [], urgent = [], addedLatencyMs } = this.#rates ?? {};
+    const probed = new Set(this.isPaused ? [] : series.map(({ client, service }) => `${client} ${service.name}`));
+    for (const client of new Set(series.map((s) => s.client))) {
+      const lines = this.#listTargets(client).map((target, i) => {
+        const intervalMs = probed.has(`${client} ${target.service.name}`)
+          ? getProbeIntervalMs(series, urgent, target)
+          : 0;
+        return formatRateCommand(i, target.service, intervalMs, addedLatencyMs);
+      });
+      this.#recorder.writeToCollector(COLLECTOR, client, lines.join(''));
+    }
+  }
+}
+
+/** Holds back the samples of one-way datagrams until the capture shows whether a real server received them in time. */
+export class ReceiptTracker {
+  readonly #pending = new Map<ProbeSample, ProbeSeries>();
+
+  add(series: ProbeSeries, sample: ProbeSample): void {
+    this.#pending.set(sample, series);
+  }
+
+  hasPendingBefore(timeUs: number): boolean {
+    return [...this.#pending.keys()].some(({ at }) => at < timeUs);
+  }
+
+  /** Returns the samples whose results are now known. */
+  resolve(recording: Recording): readonly (readonly [ProbeSeries, ProbeSample])[] {
+    const [oldest] = this.#pending.keys();
+    // If frames were dropped, a missing receipt proves nothing. The missing samples make the checks inconclusive.
+    if (!oldest || recording.entries('gap').some(({ timeUs }) => timeUs >= oldest.at)) return [];
+    const receipts = recording.packets({ startUs: oldest.at }).filter((p) => p.kind === 'receipt');
+    return [...this.#pending].flatMap(([pending, series]) => {
+      const { why: _, ...sample } = pending;
+      const deadlineUs = sample.at + 1000 * PROBE_TIMEOUT_MS;
+      const receipt = receipts.find(
+        (p) => p.timeUs <= deadlineUs && p.payload.includes(` ${sample.kind} ${sample.at}`),
+      );
+      if (!receipt && recording.nowUs < deadlineUs) return [];
+      this.#pending.delete(pending);
+      return [
+        [
+          series,
+          receipt ? { ...sample, end: receipt.timeUs, ok: true } : { ...sample, end: deadlineUs, why: 'timeout' },
+        ] as const,
+      ];
+    });
+  }
+}

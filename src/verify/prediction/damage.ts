@@ -1,0 +1,293 @@
+// The damage that a phase permits for each client and service. Everything else that the probes record is a failure.
+
+import type { Budget } from '../../core/model/check-summary.ts';
+import type { Fault } from '../../core/model/fault.ts';
+import type { FlowOutcome } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findBonds,
+  findRoutingDomain,
+  findVrrpInstanceByAddress,
+  getAnyService,
+  getDirectors,
+  getNode,
+  getServiceVrrpInstances,
+  getVrrpMemberNames,
+} from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { getRealServers, isVirtualService } from '../../core/model/service.ts';
+import type { AllowedOutage, FaultStep } from '../../core/model/step.ts';
+import { isSelected } from '../../core/model/step.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
+import { findMasterlessInstances, findSplitBrainInstances } from '../../nodes/faults/failovers.ts';
+import {
+  affectsOnlyRealServer,
+  isNodeResponsive,
+  leavesServerUnaffected,
+  listDisabledServers,
+  losesQuorum,
+} from '../../nodes/faults/server-effects.ts';
+import { schedulesBySource } from '../analysis/client-addresses.ts';
+import type { ProbeSeries } from '../analysis/samples.ts';
+import {
+  addBudgets,
+  createBudget,
+  getFirstHealthCheckBudget,
+  getHandoverBudget,
+  getLongerBudget,
+  getTakeoverBudget,
+  getTrackerBudget,
+  getWithdrawalBudget,
+} from './budget.ts';
+import type { Phase } from './phases.ts';
+import { isBackup, listFaultNodes, listTrackedInstances } from './phases.ts';
+import { listProbeSeries } from './probe-series.ts';
+import { getServerOutageBudget, getServiceRecoveryBudget, getUdpFlowBudget } from './service-budget.ts';
+import { listExpectedTransitions, predictServerRemovals } from './transitions.ts';
+
+/**
+ * Damage that continues while a fault is active:
+ * - `down`: no request succeeds.
+ * - `most`, `some`: at least that many do. `pinned`: none may, because the client may be tied to the failed server.
+ * - `erratic`: the service recovers, but can lose requests again.
+ * - `moving`: two masters take the VIP from each other, and the requests that are open at that moment are lost.
+ */
+export type LastingDamage = 'down' | 'most' | 'some' | 'pinned' | 'erratic' | 'moving';
+
+export interface Damage extends ProbeSeries {
+  /** The longest outage. Without it, the service must recover but the duration is only measured. */
+  readonly budget?: Budget | undefined;
+  /** The budget for a single UDP flow, if it is longer. */
+  readonly streamBudget?: Budget | undefined;
+  readonly lasting?: LastingDamage | undefined;
+  /** Whether damage lasted until this phase, so that the outage began before it. */
+  readonly continues: boolean;
+  /** What must happen to held connections. Without it, they may break. */
+  readonly flow?: FlowOutcome | undefined;
+  /** Whether the step selects the series, so that it holds connections and its outage is always reported. */
+  readonly isSelected: boolean;
+}
+
+/** A neighbour that stopped responding is asked for again once a second (arp(7), retrans_time_ms). */
+export const NEIGHBOUR_RETRY = createBudget('neighbour discovery', 1000);
+/** A bond stops using a dead link after three missed LACP messages, sent once a second. */
+const BOND_FAILOVER: Budget = { ms: 3000, description: 'LACP timeout 3 × 1.00 s' };
+/** Time allowed for a restored link of a bond to get carrier, negotiate with its peer and carry traffic. */
+export const BOND_RECOVERY: Budget = { ms: 6000, description: 'carrier and link negotiation' };
+
+/** Returns the damage that a phase permits for every series, except those of a client that cannot run its probe. */
+export function predictDamage(phase: Phase): readonly Damage[] {
+  const { lab, step, heals, active, interrupted } = phase;
+  const stopped = [phase, ...active].flatMap(({ fault }) => (isNodeResponsive(fault) ? [] : fault.node));
+  const earlier = heals
+    ? [...active, { ...phase, heals: false, active: [...active, phase] }]
+    : interrupted
+      ? [{ ...interrupted, heals: false, active: [interrupted] }]
+      : active.slice(0, -1);
+  const findLasting = (phases: readonly Phase[], series: ProbeSeries) => {
+    const all = phases.map((p) => predictLastingDamage(p, series));
+    return (['down', 'pinned', 'some', 'most', 'erratic', 'moving'] as const).find((kind) => all.includes(kind));
+  };
+  return listProbeSeries(lab, step)
+    .filter(({ client }) => !stopped.includes(client))
+    .map((series): Damage => {
+      const isSelected = selectsSeries(step, series);
+      const outage =
+        (heals && getOutageLimit({ ...step, outage: undefined, ...step.failback }, series)) ||
+        getOutageLimit(step, series);
+      const continues = findLasting(earlier, series) !== undefined;
+      const lasting = findLasting(active, series);
+      const predicted = predictBudget(phase, series, continues);
+      const budget =
+        typeof outage === 'number'
+          ? { ms: outage, description: 'set in the lab file', exact: true as const }
+          : predicted;
+      // A failback need not break anything, unless the step says so.
+      const stated = heals ? (step.failback?.flow ?? (step.flow === 'survives' ? step.flow : undefined)) : step.flow;
+      const isHarmless = budget?.ms === 0 && !lasting && !continues && !mayBreakConnections(phase, series.service);
+      return {
+        ...series,
+        budget,
+        streamBudget:
+          budget && !budget.exact && !heals ? getUdpFlowBudget(lab, series.service, phase.fault, budget) : undefined,
+        lasting,
+        continues,
+        flow: (isSelected ? stated : undefined) ?? (isHarmless && !step.flow ? 'survives' : undefined),
+        isSelected,
+      };
+    });
+}
+
+function selectsSeries(
+  step: Pick<FaultStep, 'services' | 'vip' | 'clients'>,
+  { service, client }: ProbeSeries,
+): boolean {
+  return isSelected(step, service) && (step.clients?.includes(client) ?? true);
+}
+
+function getOutageLimit(
+  step: Pick<FaultStep, 'services' | 'vip' | 'clients'> & { readonly outage?: FaultStep['outage'] | undefined },
+  series: ProbeSeries,
+): AllowedOutage | undefined {
+  if (!selectsSeries(step, series)) return undefined;
+  return typeof step.outage === 'object' ? step.outage[series.service.name] : step.outage;
+}
+
+/** A connection also ends without an outage if it moves to another director, or its real server leaves the table. */
+function mayBreakConnections({ lab, fault, withdrawals }: Phase, service: Service): boolean {
+  const isDrained =
+    faultDefinitions[fault.kind].getServerEffect(fault) === 'draining' &&
+    !(isVirtualService(service) && service.expiresQuiescent);
+  const isServer =
+    getRealServers(service).some((r) => r.node === fault.node) && getNode(lab, fault.node).kind !== 'director';
+  return withdrawals.some((w) => w.domain.services.includes(service.name)) || (isServer && !isDrained);
+}
+
+/** `phase` is one that injects a fault. `until-healed` applies once all faults of the step are active. */
+function predictLastingDamage(phase: Phase, series: ProbeSeries): LastingDamage | undefined {
+  const { lab, step, fault } = phase;
+  const service = findReducedService(phase, series);
+  const outage = getOutageLimit(step, series);
+  const isDeepest = phase.active.length === step.faults.length;
+  const expectsDown = step.during.some((e) => e.kind === 'unreachable' && e.service === service.name);
+  if (isDeepest && (outage === 'until-healed' || expectsDown)) return 'down';
+  if (outage === 'partial')
+    return isVirtualService(service) && schedulesBySource(service) && affectsOnlyRealServer(lab, service, fault)
+      ? 'pinned'
+      : 'some';
+  if (!isOnPath(lab, fault, { ...series, service })) return undefined;
+  const hasLimit = typeof outage === 'number';
+  if (
+    !hasLimit &&
+    isVirtualService(service) &&
+    !service.sorry &&
+    losesQuorum(service, fault.node) &&
+    listDisabledServers(lab, service, fault)[0]
+  )
+    return 'down';
+  if (getServiceVrrpInstances(lab, service).some((vrrp) => findSplitBrainInstances(lab, fault).includes(vrrp)))
+    return 'moving';
+  if (!faultDefinitions[fault.kind].isErratic || getOutageBudget(phase, service)?.ms === 0) return undefined;
+  return fault.kind === 'loss' && !hasLimit ? 'most' : 'erratic';
+}
+
+function findReducedService({ lab }: Phase, { service }: ProbeSeries): Service {
+  return getAnyService(lab, service.name);
+}
+
+/** Returns whether a client's requests may depend on what a fault acts on. */
+function isOnPath(lab: Lab, fault: Fault, { service, client }: ProbeSeries): boolean {
+  return listFaultNodes(fault).some((name) => {
+    const { kind } = getNode(lab, name);
+    if (fault.kind === 'poison' || kind === 'client') return fault.kind === 'poison' || name === client;
+    if (kind !== 'realserver' || !isVirtualService(service)) return true;
+    // A custom server may depend on other programs.
+    const servesIt = service.hasCustomServers || !leavesServerUnaffected(lab, service, fault);
+    return servesIt && [...service.realServers, service.sorry].some((r) => r?.node === name);
+  });
+}
+
+function predictBudget(phase: Phase, series: ProbeSeries, continues: boolean): Budget | undefined {
+  const { lab, fault, heals, interrupted } = phase;
+  const service = findReducedService(phase, series);
+  const isRelated = continues || isOnPath(lab, fault, { ...series, service });
+  let budget: Budget | undefined = createZeroBudget('the fault is not on its path');
+  if (isRelated) budget = heals ? getRecoveryBudget(phase, service, continues) : getOutageBudget(phase, service);
+  if (!interrupted) return budget;
+  // The two outages can follow each other, with a time between them that neither bounds.
+  const recovery = predictBudget(interrupted, series, continues);
+  return budget?.ms === 0 && recovery?.ms === 0 && !interrupted.failovers[0] ? budget : undefined;
+}
+
+function isBondMember(lab: Lab, { kind, node, segments }: Fault): boolean {
+  return kind === 'cut' && findBonds(getNode(lab, node), segments).length > 0;
+}
+
+/** Returns the allowed outage when a fault is injected. Undefined if no configured timer bounds it. */
+export function getOutageBudget(phase: Phase, service: Service): Budget | undefined {
+  const { lab, fault, failovers, withdrawals } = phase;
+  const { losslessReason, getRepairBudget, isHarmlessOnBackup, isErratic, netem } = faultDefinitions[fault.kind];
+  if (losslessReason) return createZeroBudget(losslessReason);
+  const repair = getRepairBudget?.(fault, service, lab);
+  if (repair) return repair;
+  const instances = getServiceVrrpInstances(lab, service);
+  const firstCheck = isVirtualService(service) && service.suspends ? getFirstHealthCheckBudget(service) : undefined;
+  const tracked = listTrackedInstances(phase).filter(
+    (v) => instances.includes(v) && getVrrpMemberNames(v).includes(fault.node),
+  );
+  const takeovers = [
+    ...failovers.filter(({ vrrp }) => instances.includes(vrrp)).map(getTakeoverBudget),
+    ...(isErratic || netem ? [] : tracked.map((vrrp) => getTrackerBudget(vrrp, true))),
+  ];
+  const budgets = [
+    ...takeovers.map((takeover) => (firstCheck ? addBudgets(takeover, firstCheck) : takeover)),
+    ...withdrawals.filter(({ domain }) => domain.services.includes(service.name)).map(getWithdrawalBudget),
+    ...(isBondMember(lab, fault) ? [BOND_FAILOVER] : []),
+  ];
+  if (
+    isVirtualService(service) &&
+    service.realServers.some((r) => r.node === fault.node) &&
+    !isBondMember(lab, fault)
+  ) {
+    // If a director is also a real server, both failures must be detected.
+    const removal = getServerOutageBudget(lab, service, fault);
+    if (!leavesServerUnaffected(lab, service, fault)) return removal && [...budgets, removal].reduce(getLongerBudget);
+  }
+  if (budgets[0]) return budgets.reduce(getLongerBudget);
+  const isMasterless = instances.some((vrrp) => findMasterlessInstances(lab, fault).includes(vrrp));
+  const isIdle = instances.length > 0 && instances.every((vrrp) => isBackup(vrrp, fault.node));
+  return isIdle && isHarmlessOnBackup && !isMasterless ? createZeroBudget('a backup carries no traffic') : undefined;
+}
+
+/** Returns the allowed outage when a fault is healed. Undefined if it depends on the timers of the user's programs. */
+function getRecoveryBudget(phase: Phase, service: Service, continues: boolean): Budget | undefined {
+  const { lab, fault, failovers, step, active } = phase;
+  const { losslessReason, maySkipGarpOnRecovery, healsByRestart } = faultDefinitions[fault.kind];
+  if (losslessReason && !continues) return createZeroBudget(losslessReason);
+  const instances = getServiceVrrpInstances(lab, service);
+  const isBounded = !continues && getOutageBudget(phase, service) !== undefined;
+  if (!isBounded && dependsOnUserPrograms(lab, service) && (continues || !instances[0])) return undefined;
+  // A director that received no adverts may have become a second master, and now yields.
+  const maySplit = !isBounded && maySkipGarpOnRecovery(fault, lab);
+  const expected = listExpectedTransitions(
+    lab,
+    step.during.filter((e) => e.kind === 'master'),
+  );
+  const changing = instances.filter(
+    (vrrp) =>
+      failovers.some((f) => f.failsBack && f.vrrp === vrrp) ||
+      findSplitBrainInstances(lab, fault).includes(vrrp) ||
+      listTrackedInstances(phase).includes(vrrp) ||
+      (!failovers[0] && expected.some(({ subject }) => subject === vrrp.name)) ||
+      (healsByRestart?.(fault, lab) && !isBackup(vrrp, fault.node)) ||
+      (maySplit && getVrrpMemberNames(vrrp).includes(fault.node)),
+  );
+  const handover = getHandoverBudget(lab, fault, changing);
+  // A restarted director uses the real servers that other faults have disabled until its first health check.
+  const staleServers = getNode(lab, fault.node).kind === 'director' ? active.flatMap(predictServerRemovals) : [];
+  const parts = [
+    isBounded ? [] : (getServiceRecoveryBudget(lab, service, fault) ?? []),
+    continues
+      ? [
+          NEIGHBOUR_RETRY,
+          ...listTrackedInstances(phase)
+            .filter((v) => instances.includes(v))
+            .map((v) => getTrackerBudget(v, true)),
+        ]
+      : [],
+    isBondMember(lab, fault) ? BOND_RECOVERY : [],
+    changing.length > 0 ? [handover, getFirstHealthCheckBudget(service) ?? []] : [],
+    staleServers.filter((r) => r.service.name === service.name).map((r) => r.budget),
+  ].flat(2);
+  return parts.length > 0 ? parts.reduce((sum, part) => addBudgets(sum, part)) : handover;
+}
+
+/** Returns whether programs with unknown timers decide where a service's requests go: a proxy, or whatever moves its VIP. */
+export function dependsOnUserPrograms(lab: Lab, service: Service): boolean {
+  const isManaged = findVrrpInstanceByAddress(lab, service.vip) ?? findRoutingDomain(lab, service.name);
+  return !isVirtualService(service) || (!isManaged && getDirectors(lab).length > 1);
+}
+
+function createZeroBudget(description: string): Budget {
+  return { ms: 0, description };
+}

@@ -1,0 +1,111 @@
+import type { RoutingDomain } from '../../core/model/bgp.ts';
+import type { Fault } from '../../core/model/fault.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
+import type { Expectation, FaultStep } from '../../core/model/step.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { formatList } from '../../core/text/list.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
+import type { VrrpFailover, Withdrawal } from '../../nodes/faults/failovers.ts';
+import { predictFailovers, predictWithdrawals } from '../../nodes/faults/failovers.ts';
+import { listDisabledServers } from '../../nodes/faults/server-effects.ts';
+
+/** One change that a fault step makes, and the state in which the lab then settles. */
+export interface Phase {
+  /** Unique within the step. */
+  readonly key: string;
+  readonly step: FaultStep;
+  readonly fault: Fault;
+  readonly heals: boolean;
+  /** The lab without what the other active faults have disabled. Predictions for this fault start from it. */
+  readonly lab: Lab;
+  readonly failovers: readonly VrrpFailover[];
+  readonly withdrawals: readonly Withdrawal[];
+  /** The phases that injected the faults which are active afterwards. */
+  readonly active: readonly Phase[];
+  /** The recovery that this fault interrupts. The order of their transitions cannot be predicted. */
+  readonly interrupted?: Phase;
+  readonly expectations: readonly Expectation[];
+}
+
+/** Returns a step's phases in order. */
+export function listPhases(fullLab: Lab, step: FaultStep): readonly Phase[] {
+  const inject = (key: string, fault: Fault, earlier: readonly Phase[], more: Partial<Phase>): Phase => {
+    const lab = earlier.reduce(withoutDisabledParts, fullLab);
+    const active = [...earlier];
+    const effects = { failovers: predictFailovers(lab, fault), withdrawals: predictWithdrawals(lab, fault) };
+    const phase = { key, step, fault, heals: false, lab, ...effects, active, expectations: [], ...more };
+    active.push(phase);
+    return phase;
+  };
+  const heal = ({ interrupted: _, ...injection }: Phase): Phase => {
+    const active = injection.active.slice(0, -1);
+    return {
+      ...injection,
+      key: `heal ${injection.key}`,
+      heals: true,
+      active,
+      expectations: active[0] ? [] : step.healed,
+    };
+  };
+  const injections: Phase[] = [];
+  for (const [i, fault] of step.faults.entries())
+    injections.push(
+      inject(`fault ${i + 1}`, fault, injections, i === step.faults.length - 1 ? { expectations: step.during } : {}),
+    );
+  const recoveries = injections.map(heal).reverse();
+  if (!step.interruption || !recoveries[0]) return [...injections, ...recoveries];
+  const interruption = inject('interruption', step.interruption.fault, [], { interrupted: recoveries[0] });
+  return [...injections, interruption, heal(interruption)];
+}
+
+/** Returns the lab without the VRRP members, next hops and real servers that a phase's fault disables. */
+export function withoutDisabledParts(lab: Lab, { fault, withdrawals }: Phase): Lab {
+  const { getAdvertEffect } = faultDefinitions[fault.kind];
+  const vrrp = lab.vrrp.flatMap((instance) => {
+    const isOut = ['stop', 'resign'].includes(getAdvertEffect(fault, instance, lab));
+    const members = instance.members.filter(({ node }) => !isOut || node !== fault.node);
+    return members.length > 0 ? { ...instance, members } : [];
+  });
+  const reduce = <D extends RoutingDomain>(domain: D): D =>
+    withdrawals.some((w) => w.domain.name === domain.name)
+      ? { ...domain, members: domain.members.filter((node) => node !== fault.node) }
+      : domain;
+  const services = lab.services.map((service) => {
+    const disabled = listDisabledServers(lab, service, fault);
+    return { ...service, realServers: service.realServers.filter((r) => !disabled.includes(r)) };
+  });
+  return { ...lab, vrrp, ospf: lab.ospf.map(reduce), bgp: (lab.bgp ?? []).map(reduce), services };
+}
+
+/** Returns the nodes that a fault acts on. */
+export function listFaultNodes({ node, other }: Fault): readonly string[] {
+  return other === undefined ? [node] : [node, other];
+}
+
+/** Completes a sentence about the state after a phase: "while lb1 is killed", "after lb1 is restarted". */
+export function describePhase({ fault, heals, active }: Phase): string {
+  const describe = (f: Fault, index: 0 | 1) => faultDefinitions[f.kind].describe(f)[index];
+  const state = active[0] ? [`while ${formatList(active.map((p) => describe(p.fault, 0)))}`] : [];
+  return [...(heals ? [`after ${describe(fault, 1)}`] : []), ...state].join(', ');
+}
+
+/** Returns the instances that a tracker may move because of a fault. What a tracker depends on is unknown. */
+export function listTrackedInstances({ lab, fault, failovers }: Phase): readonly VrrpInstance[] {
+  return lab.vrrp.filter(
+    (vrrp) =>
+      vrrp.trackerDelayMs !== undefined &&
+      !faultDefinitions[fault.kind].losslessReason &&
+      !failovers.some((f) => f.vrrp === vrrp) &&
+      !isBackup(vrrp, fault.node),
+  );
+}
+
+export function isBackup(vrrp: VrrpInstance, node: string): boolean {
+  return getVrrpMemberNames(vrrp).includes(node) && !getPreferredMasters(vrrp).some((m) => m.node === node);
+}
+
+/** Returns by how much the active faults can delay a response. */
+export function getAddedLatencyMs(phases: readonly Phase[]): number {
+  return phases.reduce((sumMs, { fault }) => sumMs + (faultDefinitions[fault.kind].getAddedLatencyMs?.(fault) ?? 0), 0);
+}

@@ -1,0 +1,59 @@
+import type { Fault } from '../../core/model/fault.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { listStepFaults } from '../../core/model/step.ts';
+import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
+import type { ProbeSeries } from '../analysis/samples.ts';
+import type { Damage } from './damage.ts';
+import type { Phase } from './phases.ts';
+import { describePhase, getAddedLatencyMs, withoutDisabledParts } from './phases.ts';
+import { isSameSeries, listAllSeries } from './probe-series.ts';
+
+/** A state in which a lab has settled, as far as the scenario shows it. */
+export interface State {
+  /** The lab without what the faults have disabled. */
+  readonly lab: Lab;
+  readonly faults: readonly Fault[];
+  /** Whether the lab file still describes the weights and priorities, because no command or reload has changed them. */
+  readonly isAsDeclared: boolean;
+  /** Ends the sentence of an expectation, such as " while lb1 is killed". Empty for the healthy lab. */
+  readonly description: string;
+  readonly addedLatencyMs: number;
+  /** The series that may lose requests in this state. */
+  readonly degraded: readonly ProbeSeries[];
+  /** Whether the user accepts that two directors answer for a VIP. */
+  readonly hasSplitBrain: boolean;
+}
+
+export function createHealthyState(lab: Lab, isAsDeclared = true): State {
+  return { lab, faults: [], isAsDeclared, description: '', addedLatencyMs: 0, degraded: [], hasSplitBrain: false };
+}
+
+/** Returns the state after a phase, given the one before its step. */
+export function predictState(initial: State, phase: Phase, damage: readonly Damage[]): State {
+  const faults = phase.active.map(({ fault }) => fault);
+  const isCovered = (series: ProbeSeries) => damage.some((d) => isSameSeries(d, series));
+  const stopped = faults.flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));
+  return {
+    lab: phase.active.reduce(withoutDisabledParts, initial.lab),
+    faults,
+    isAsDeclared: initial.isAsDeclared && !faults.some(({ configFile }) => configFile) && !changesTables(phase),
+    description: ` ${describePhase(phase)}`,
+    addedLatencyMs: getAddedLatencyMs(phase.active),
+    degraded: [
+      ...damage.filter(({ lasting }) => lasting),
+      // A service that is not probed follows the others.
+      ...listAllSeries(initial.lab).filter(
+        (s) => !isCovered(s) && (stopped.includes(s.client) || damage.some((d) => d.lasting)),
+      ),
+    ],
+    hasSplitBrain: faults.length > 0 && phase.step.expectsSplitBrain === true,
+  };
+}
+
+/** Returns whether the step expects a real server other than a fault's to leave the table. */
+function changesTables({ step, active }: Phase): boolean {
+  const nodes = listStepFaults(step).map(({ node }) => node);
+  return (active[0] ? step.during : step.healed).some(
+    (e) => e.kind === 'weight' && (e.weight === 0 || e.weight === 'none') && !nodes.includes(e.node),
+  );
+}

@@ -1,0 +1,191 @@
+import type { Budget } from '../../core/model/check-summary.ts';
+import type { HealthTimers } from '../../core/model/health.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, getNode, getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
+import { parseRealServerKey } from '../../core/model/real-server-key.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
+import type { Expectation } from '../../core/model/step.ts';
+import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
+import {
+  findMasterlessInstances,
+  findSplitBrainInstances,
+  getPossibleSuccessors,
+} from '../../nodes/faults/failovers.ts';
+import { listDisabledServers, losesQuorum } from '../../nodes/faults/server-effects.ts';
+import type { TransitionPattern } from '../analysis/transitions.ts';
+import { getTakeoverBudget, getWithdrawalBudget, maxStartupElectionMs } from './budget.ts';
+import { countCheckedPages } from './health-budget.ts';
+import type { Phase } from './phases.ts';
+import { listFaultNodes, listTrackedInstances } from './phases.ts';
+import { getFailureDetectionBudget } from './service-budget.ts';
+
+/** How long to observe a lab if no timer says when a fault takes effect. */
+export const WATCH_MS = 3000;
+
+/** A real server that its health check must remove because of a fault, and restore afterwards. */
+export interface ServerRemoval {
+  readonly service: VirtualService;
+  readonly server: RealServer;
+  readonly budget: Budget;
+}
+
+export function predictServerRemovals({ lab, fault }: Phase): readonly ServerRemoval[] {
+  return lab.services.flatMap((service) => {
+    const budget = getFailureDetectionBudget(lab, service, fault);
+    const servers = listDisabledServers(lab, service, fault).filter(({ weight }) => weight > 0);
+    return budget && budget.ms > 0 ? servers.map((server) => ({ service, server, budget })) : [];
+  });
+}
+
+/** Returns the transitions that can occur for as long as a fault is active, or until the lab has settled without it. */
+export function listLastingTransitions(phase: Phase): readonly TransitionPattern[] {
+  const { lab, fault } = phase;
+  const removals = predictServerRemovals(phase);
+  const isErratic = faultDefinitions[fault.kind].isErratic === true;
+  return listFaultNodes(fault).flatMap((node): readonly TransitionPattern[] => {
+    // A router or another host may be on any path, and a stolen address may be anyone's.
+    const isOnAnyPath = ['switch', 'host'].includes(getNode(lab, node).kind) || fault.kind === 'poison';
+    const unstable = lab.vrrp.filter(
+      (vrrp) =>
+        findSplitBrainInstances(lab, fault).includes(vrrp) || (isErratic && getVrrpMemberNames(vrrp).includes(node)),
+    );
+    const flapping = lab.services.filter((service) => !removals.some((r) => r.service === service));
+    return [
+      ...(isOnAnyPath ? ([{ signal: 'weight' }, { signal: 'nexthop' }] as const) : []),
+      { signal: 'weight', director: node },
+      ...(phase.withdrawals[0] ? [] : [{ signal: 'nexthop', director: node } as const]),
+      ...flapping.map(
+        (s) => ({ signal: 'weight', subject: s.name, ...(!losesQuorum(s, node) && { server: node }) }) as const,
+      ),
+      ...unstable.map(({ name }) => ({ signal: 'master', subject: name }) as const),
+    ];
+  });
+}
+
+/** Returns the transitions that a phase permits until the lab has settled. Those that it requires have checks of their own. */
+export function listPermittedTransitions(phase: Phase): readonly TransitionPattern[] {
+  const { lab, fault, heals, withdrawals, interrupted, step } = phase;
+  const masters = listMasterTransitions(phase);
+  const affected = lab.services.filter((s) => (s.suspends && masters[0]) || losesQuorum(s, fault.node));
+  const patterns: readonly TransitionPattern[] = [
+    ...listLastingTransitions(phase),
+    ...masters,
+    { signal: 'weight', server: fault.node, isUp: heals },
+    ...affected.map(({ name }) => ({ signal: 'weight', subject: name }) as const),
+    // Quorum commands can withdraw a VIP on every director.
+    ...(affected.some((s) => s.quorum) ? [{ signal: 'nexthop' } as const] : []),
+    // A route can return on the LSA from before a restart, and vanish once more.
+    ...withdrawals.map(({ from }) => ({ signal: 'nexthop', director: from, ...(!heals && { isUp: false }) }) as const),
+    ...listExpectedTransitions(
+      lab,
+      [...step.during, ...step.healed].filter((e) => !isPredicted(phase, e)),
+    ),
+  ];
+  if (!interrupted) return patterns;
+  return [...patterns, ...listPermittedTransitions(interrupted)].map(({ isUp: _, ...pattern }) => pattern);
+}
+
+/** An expectation that only repeats a prediction must not permit more than it. */
+function isPredicted(phase: Phase, expectation: Expectation): boolean {
+  if (expectation.kind === 'weight') return expectation.node === phase.fault.node;
+  return (
+    expectation.kind !== 'master' ||
+    phase.lab.vrrp.every((vrrp) => {
+      const isNamed = (expectation.instance ?? vrrp.name) === vrrp.name;
+      const failover = phase.failovers.find((f) => f.vrrp === vrrp);
+      const masters = [...getPreferredMasters(vrrp).map((m) => m.node), ...(failover ? [failover.to.name] : [])];
+      return !isNamed || (expectation.nodes.length === 1 && masters.includes(expectation.nodes.join()));
+    })
+  );
+}
+
+function listMasterTransitions(phase: Phase): readonly TransitionPattern[] {
+  const { lab, fault, heals, failovers } = phase;
+  const definition = faultDefinitions[fault.kind];
+  const tracked = listTrackedInstances(phase);
+  return lab.vrrp.flatMap((vrrp): readonly TransitionPattern[] => {
+    const all = { signal: 'master', subject: vrrp.name } as const;
+    const failover = failovers.find((f) => f.vrrp === vrrp);
+    if (failover && heals && !failover.failsBack) return failover.yields ? [{ ...all, director: fault.node }] : [];
+    if (failover)
+      return [
+        { ...all, director: fault.node, isUp: heals },
+        ...getPossibleSuccessors(failover).map(({ name }) => ({
+          ...all,
+          director: name,
+          ...(!failover.alternatives[0] && { isUp: !heals }),
+        })),
+      ];
+    if (tracked.includes(vrrp) || findMasterlessInstances(lab, fault).includes(vrrp)) return [all];
+    if (!getVrrpMemberNames(vrrp).includes(fault.node)) return [];
+    if (!definition.isHarmlessOnBackup || fault.configFile || (heals && definition.healsByRestart?.(fault, lab)))
+      return [all];
+    // A backup that heard no adverts has become a second master, and yields once it hears one.
+    const wasIsolated =
+      definition.staysMaster(fault, lab) && definition.getAdvertEffect(fault, vrrp, lab) !== 'continue';
+    return wasIsolated ? [{ ...all, director: fault.node }] : [];
+  });
+}
+
+/** Returns the transitions that the user has announced by expecting their outcome. */
+export function listExpectedTransitions(lab: Lab, expectations: readonly Expectation[]): readonly TransitionPattern[] {
+  return expectations.flatMap((e): readonly TransitionPattern[] => {
+    if (e.kind === 'unreachable') return [{}];
+    if (e.kind === 'weight')
+      return [{ signal: 'weight', server: parseRealServerKey(e.node).node }, ...listQuorumTransitions(lab, e.node)];
+    if (e.kind !== 'master') return [];
+    const sync = lab.vrrp.find(({ name }) => name === e.instance)?.sync;
+    return [
+      ...lab.vrrp
+        .filter((v) => (e.instance ?? v.name) === v.name || (sync !== undefined && v.sync === sync))
+        .map(({ name }) => ({ signal: 'master', subject: name }) as const),
+      ...lab.services.filter((s) => s.suspends).map(({ name }) => ({ signal: 'weight', subject: name }) as const),
+    ];
+  });
+}
+
+function listQuorumTransitions({ services }: Lab, server: string): readonly TransitionPattern[] {
+  return services.filter((s) => losesQuorum(s, server)).map(({ name }) => ({ signal: 'weight', subject: name }));
+}
+
+/** Returns how long after a phase's change a transition can occur that no check waits for, trackers aside. */
+export function getObservationMs(phase: Phase): number {
+  const { lab, fault, heals, failovers, withdrawals, interrupted } = phase;
+  const { isHarmlessOnBackup, isErratic, losslessReason } = faultDefinitions[fault.kind];
+  const removals = predictServerRemovals(phase);
+  if (interrupted) {
+    const budgets = [
+      ...failovers.map(getTakeoverBudget),
+      ...withdrawals.map(getWithdrawalBudget),
+      ...removals.map((r) => r.budget),
+      ...lab.vrrp.map((v) => ({ ms: maxStartupElectionMs(v) })),
+    ];
+    return Math.max(WATCH_MS, ...budgets.map(({ ms }) => ms));
+  }
+  if (losslessReason) return heals ? 0 : WATCH_MS;
+  const elections = lab.vrrp
+    .filter((v) => (!isHarmlessOnBackup || isErratic) && getVrrpMemberNames(v).includes(fault.node))
+    .filter((v) => !failovers.some((f) => f.vrrp === v))
+    .map((v) => masterDownIntervalMs(v, 1));
+  const isPredicted = failovers.length + withdrawals.length + removals.length > 0;
+  return Math.max(isPredicted || heals ? 0 : WATCH_MS, ...elections);
+}
+
+/** The health checks of a proxy on the directors are unknown. HAProxy's defaults take this long: inter 2s, fall 3. */
+export const PROGRAM_CYCLE_MS = 6000;
+
+/**
+ * Returns how long a state must last until every health check and tracker has run once in it. A health check that has
+ * then begun to fail extends the wait by its retries.
+ */
+export function getTimerCycleMs(lab: Lab, checks: readonly (HealthTimers & { readonly pages: number })[] = []): number {
+  const declared = lab.services.flatMap(({ health }) =>
+    health ? { ...health, pages: countCheckedPages(health) } : [],
+  );
+  return Math.max(
+    lab.blackBoxServices?.length && getDirectors(lab).some((d) => d.programs) ? PROGRAM_CYCLE_MS : 0,
+    ...[...declared, ...checks].map(({ intervalMs, timeoutMs, pages }) => Math.max(1, pages) * intervalMs + timeoutMs),
+    ...lab.vrrp.map(({ trackerDelayMs = 0 }) => trackerDelayMs),
+  );
+}

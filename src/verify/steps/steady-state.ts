@@ -1,0 +1,150 @@
+import { listExpectedClients } from '../../core/model/client-addresses.ts';
+import type { Fault } from '../../core/model/fault.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { findRoutingDomain, getPrimaryClient, getServiceVrrpInstances, listServices } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { isVirtualService } from '../../core/model/service.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
+import { findSplitBrainInstances } from '../../nodes/faults/failovers.ts';
+import type { Action } from '../actions/action.ts';
+import { createCacheFlushAction } from '../actions/neighbours.ts';
+import { recordBaseline, sendToEveryPort, sendToMissedServers } from '../actions/reach-servers.ts';
+import type { RequestBatch } from '../analysis/requests.ts';
+import { readTraffic } from '../analysis/traffic.ts';
+import {
+  buildReachabilityCheck,
+  buildResponseCheck,
+  planClientsCheck,
+  planProxiedServersCheck,
+} from '../checks/availability/reachability.ts';
+import type { Check, Prerequisite, Stage } from '../checks/check.ts';
+import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
+import { planLargeTransferCheck } from '../checks/forwarding/large-transfer.ts';
+import { buildModeChecks } from '../checks/forwarding/mode.ts';
+import type { GetTraffic } from '../checks/forwarding/request-path.ts';
+import { buildStandbyCheck } from '../checks/redundancy/adverts.ts';
+import { planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
+import { planEcmpCheck } from '../checks/redundancy/routes.ts';
+import { listFaultNodes } from '../prediction/phases.ts';
+import { isSameSeries } from '../prediction/probe-series.ts';
+import type { State } from '../prediction/state.ts';
+import type { Recording } from '../recording/recording.ts';
+
+/** Adds checks of its own to those of a virtual service: before the requests that change the table, and after them. */
+type ServiceExtension = (traffic: ServiceTraffic) => {
+  readonly early: readonly Stage[];
+  readonly late: readonly Stage[];
+};
+
+export interface ServiceTraffic {
+  readonly send: Action<readonly RequestBatch[]>;
+  readonly batches: (recording: Recording) => readonly RequestBatch[];
+  readonly traffic: GetTraffic;
+  readonly responds: Check;
+}
+
+/**
+ * Checks that a lab works in a settled state: at the start, while a fault is active, and after a recovery. The checks are
+ * the same in each. The state says only what cannot work, such as a real server that was killed.
+ */
+export function planSteadyState(
+  lab: Lab,
+  services: readonly Service[],
+  state: State,
+  {
+    requires = () => [],
+    extend,
+  }: { requires?: (service: Service) => readonly Prerequisite[]; extend?: ServiceExtension } = {},
+): readonly Stage[] {
+  const getClients = (service: Service) =>
+    listExpectedClients(lab, service)
+      .map(({ name }) => name)
+      .filter((client) => !state.degraded.some((s) => isSameSeries(s, { service, client })));
+  // Batches come from the first client, unless they say otherwise.
+  const working = services.filter((service) => getClients(service)[0] === getPrimaryClient(lab, service).name);
+  // A lab without services still has the addresses of its instances.
+  const instances = state.lab.vrrp.filter((vrrp) => {
+    const users = listServices(lab).filter((s) => getServiceVrrpInstances(state.lab, s).includes(vrrp));
+    return users[0]
+      ? users.some((s) => working.some(({ name }) => name === s.name))
+      : state.faults.every(settlesVrrp(state.lab, vrrp));
+  });
+  return [
+    ...(state.hasSplitBrain ? [] : planAddressChecks(lab, working, instances, state)),
+    ...working.flatMap((service) => {
+      const slowed =
+        state.addedLatencyMs > 0 ? { ...service, latencyMs: (service.latencyMs ?? 0) + state.addedLatencyMs } : service;
+      return withPrerequisites(
+        requires(service),
+        withProbesPaused(planServiceChecks(lab, slowed, getClients(service), state, extend)),
+      );
+    }),
+    { checks: instances.map((vrrp) => buildStandbyCheck(vrrp, state)) },
+  ];
+}
+
+function settlesVrrp(lab: Lab, vrrp: VrrpInstance): (fault: Fault) => boolean {
+  return (fault) => !faultDefinitions[fault.kind].isErratic && !findSplitBrainInstances(lab, fault).includes(vrrp);
+}
+
+/** Flushes the caches, and checks who answers for the VIPs and the other VRRP addresses, such as gateways. */
+function planAddressChecks(
+  lab: Lab,
+  services: readonly Service[],
+  instances: readonly VrrpInstance[],
+  state: State,
+): readonly Stage[] {
+  const others = instances
+    .flatMap(({ addresses }) => addresses.map(({ address }) => ({ name: address, vip: address })))
+    .filter(({ vip }) => !listServices(lab).some((s) => s.vip === vip));
+  const addresses = [...services, ...others].filter((one, _, all) => one === all.find(({ vip }) => vip === one.vip));
+  const affected = state.faults.flatMap(listFaultNodes);
+  const nodes = lab.nodes.map(({ name }) => name).filter((name) => !affected.includes(name));
+  if (addresses.length === 0) return [];
+  return withProbesPaused([
+    { actions: [createCacheFlushAction(nodes)] },
+    ...addresses.map((one) => planVipOwnerCheck(lab, one, state)),
+  ]);
+}
+
+function planServiceChecks(
+  lab: Lab,
+  service: Service,
+  clients: readonly string[],
+  state: State,
+  extend: ServiceExtension | undefined,
+): readonly Stage[] {
+  const send: Action<readonly RequestBatch[]> = {
+    name: 'send requests',
+    run: async (testbed) => {
+      if (state.faults.length === 0) await recordBaseline(testbed, service);
+      return sendToEveryPort(testbed, service);
+    },
+  };
+  const responds = buildResponseCheck(service, send, state);
+  const first = { waitingFor: 'responses', actions: [send], checks: [responds] };
+  const otherClients = planClientsCheck(service, clients);
+  const large = { ...planLargeTransferCheck(lab, service, clients, state), requires: [responds] };
+  if (!isVirtualService(service))
+    return [first, ...withPrerequisites([responds], [...otherClients, planProxiedServersCheck(service, state)]), large];
+  const sendToMissed: typeof send = {
+    name: 'send requests to missed servers',
+    run: (testbed) => sendToMissedServers(testbed, service, testbed.recording.result(send).value),
+  };
+  const batches = (recording: Recording) => [send, sendToMissed].flatMap((action) => recording.result(action).value);
+  const traffic = (recording: Recording) => readTraffic(recording, service, batches(recording));
+  const domain = findRoutingDomain(state.lab, service.name);
+  const { early = [], late = [] } = extend?.({ send, batches, traffic, responds }) ?? {};
+  return [
+    first,
+    ...early,
+    ...withPrerequisites([responds], [...otherClients, ...(domain ? [planEcmpCheck(lab, domain, service)] : [])]),
+    {
+      actions: [sendToMissed],
+      checks: [...buildModeChecks(lab, service, traffic), buildReachabilityCheck(service, traffic, state)],
+    },
+    large,
+    ...late,
+  ];
+}

@@ -1,0 +1,92 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Lab } from '../../core/model/lab.ts';
+import { getRealServers } from '../../core/model/service.ts';
+import type { ServiceSelection, StepOf } from '../../core/model/step.ts';
+import { isSelected } from '../../core/model/step.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { formatList } from '../../core/text/list.ts';
+import { canHoldIdleConnections, getServiceApp } from '../../nodes/apps/index.ts';
+import { findLoadProblem } from '../../nodes/apps/load.ts';
+import type { Action } from '../actions/action.ts';
+import { holdConnectionsOpen, testHeldConnections } from '../actions/settle.ts';
+import { getRequestTimeoutMs } from '../analysis/requests.ts';
+import type { ProbeSeries } from '../analysis/samples.ts';
+import { planLoad } from '../checks/availability/load.ts';
+import type { OutageEnd } from '../checks/availability/outage.ts';
+import { buildIdleCheck } from '../checks/availability/outage.ts';
+import type { Evaluation, Stage } from '../checks/check.ts';
+import { withPrerequisites } from '../checks/check.ts';
+import { listAllSeries, listProbeSeries } from '../prediction/probe-series.ts';
+import { WATCH_MS } from '../prediction/transitions.ts';
+import type { StepHandler } from './step-handler.ts';
+import { releaseAction } from './watch.ts';
+
+/** Returns the first series that a step selects. */
+function findSeries(lab: Lab, step: ServiceSelection): ProbeSeries | undefined {
+  return listAllSeries(lab).find(({ service }) => isSelected(step, service));
+}
+
+function planNothingSelected(id: string, { vip = '' }: ServiceSelection): readonly Stage[] {
+  const evaluate = (): Evaluation => ({
+    verdict: 'inconclusive',
+    actual: `no suitable service responds on ${vip || 'any VIP'}`,
+  });
+  return [{ checks: [{ id, subject: vip, expected: 'the step has a service to send requests to', evaluate }] }];
+}
+
+/** Sends load to a service. The probe opens new connections meanwhile, because wrk's own can hide an outage. */
+export const loadStepHandler: StepHandler<StepOf<'load'>> = {
+  title: (lab, step) =>
+    `${findSeries(lab, step)?.service.name ?? step.vip} loses no request under a load of up to ${step.load.requestsPerSecond} requests per second for ${formatMs(step.durationMs)}`,
+  plan: (lab, step) => {
+    const series = findSeries(lab, step);
+    if (!series || findLoadProblem(series.service, step.load)) return planNothingSelected('load.requests', step);
+    const { start, stop } = planLoad(series.service, series.client, step.load);
+    const wait: Action = {
+      name: 'wait for the end of the load',
+      run: async ({ probes, signal }) => {
+        await probes.setRates({ series: listProbeSeries(lab, step), urgent: [series] });
+        await delay(step.durationMs, undefined, { signal });
+      },
+    };
+    const stages = [start, { waitingFor: 'the end of the load', actions: [wait] }, stop, { actions: [releaseAction] }];
+    return withPrerequisites<Stage>([{ id: 'service.responds', subject: series.service.name }], stages);
+  },
+};
+
+/** Uses connections again after they have been idle. */
+export const idleStepHandler: StepHandler<StepOf<'idle'>> = {
+  title: (_, { flow, durationMs, services, vip }) =>
+    `connections${services || vip ? ` to ${vip ?? formatList(services ?? [])}` : ''} ${flow === 'survives' ? 'survive' : 'break'} when they are idle for ${formatMs(durationMs)}`,
+  plan: (lab, step) => {
+    const selected = listProbeSeries(lab, step).filter(
+      ({ service }) => isSelected(step, service) && canHoldIdleConnections(service),
+    );
+    if (!selected[0]) return planNothingSelected('service.idle', step);
+    const idle: Action<OutageEnd> = {
+      name: 'leave connections idle',
+      run: async (testbed) => {
+        await testbed.probes.setRates({ series: listProbeSeries(lab, step) });
+        // Two for each real server, so that most schedulers give each of them one.
+        const count = ({ service }: ProbeSeries) =>
+          getServiceApp(service).countPersistentFlows(Math.max(4, 2 * getRealServers(service).length));
+        await holdConnectionsOpen(
+          testbed,
+          selected.map((series) => ({ ...series, active: 0, idle: count(series) })),
+        );
+        await delay(step.durationMs, undefined, { signal: testbed.signal });
+        await testHeldConnections(
+          testbed,
+          selected.map((series) => ({ ...series, timeoutMs: getRequestTimeoutMs(series.service, WATCH_MS) })),
+        );
+        return testbed.probes.sync();
+      },
+    };
+    const checks = selected.map((series) => buildIdleCheck(lab, step, series, idle));
+    const requires = selected.map(({ service }) => ({ id: 'service.responds', subject: service.name }));
+    return [
+      { waitingFor: 'the end of the idle time', requires, actions: [idle], checks },
+      { actions: [releaseAction] },
+    ];
+  },
+};

@@ -1,0 +1,279 @@
+// Adds what every step shares: the wait for the lab, the steady state of services that no step has checked, and the
+// invariants. Fault steps close their own windows, one for each phase.
+
+import { setTimeout as delay } from 'node:timers/promises';
+import { listUndeclaredVips } from '../../core/model/derived-services.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, listServices } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { getRealServers, isVirtualService } from '../../core/model/service.ts';
+import type { Step } from '../../core/model/step.ts';
+import { getExpectations } from '../../core/model/step.ts';
+import type { Action } from '../actions/action.ts';
+import { createHandOverAction, mayNeedHandOver } from '../actions/prepare-fault.ts';
+import { waitForLab } from '../actions/readiness.ts';
+import { closeWindow, waitForTimerCycle } from '../actions/settle.ts';
+import type { ProbeSeries } from '../analysis/samples.ts';
+import { readSeries } from '../analysis/samples.ts';
+import { formatFirstItems } from '../analysis/tally.ts';
+import type { TransitionPattern } from '../analysis/transitions.ts';
+import { matchesAny } from '../analysis/transitions.ts';
+import type { WindowRules } from '../checks/availability/invariants.ts';
+import { buildInvariantChecks } from '../checks/availability/invariants.ts';
+import type { Stage } from '../checks/check.ts';
+import { withProbesPaused } from '../checks/check.ts';
+import { getHealthPrerequisites, planHealthResults } from '../checks/health/health-results.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import { maxFailureDetectionMs } from '../prediction/budget.ts';
+import { explainUnprobedService, listProbeSeries } from '../prediction/probe-series.ts';
+import { createHealthyState } from '../prediction/state.ts';
+import { listExpectedTransitions } from '../prediction/transitions.ts';
+import type { Recording } from '../recording/recording.ts';
+import { planSteadyState } from './steady-state.ts';
+
+/** Closes the held connections, and returns the probes to their usual services and rate. */
+export const releaseAction: Action = {
+  name: 'release the connections',
+  run: async (testbed) => {
+    await testbed.probes.release();
+    await testbed.probes.setRates({ series: listProbeSeries(testbed.lab) });
+  },
+};
+
+/** Closes a window and checks the invariants in it. With `ignored`, the state must first last for a cycle of its timers. */
+export function planWindowEnd(lab: Lab, rules: WindowRules, ignored?: readonly TransitionPattern[]): Stage {
+  const cycle: Action = {
+    name: 'wait for one cycle of the timers',
+    run: (testbed) => waitForTimerCycle(testbed, ignored),
+  };
+  const checks = buildInvariantChecks(lab, rules).map((check) => ({
+    ...check,
+    evaluate: (recording: Recording) => {
+      const result = check.evaluate(recording);
+      if (ignored && result.verdict !== 'failed') recording.result(cycle); // throws if the wait was cut short
+      return result;
+    },
+  }));
+  const close: Action = { name: 'close the window', run: (testbed) => closeWindow(testbed) };
+  return {
+    ...(ignored && { waitingFor: 'one cycle of the health checks and trackers' }),
+    actions: [...(ignored ? [cycle] : []), close],
+    checks,
+  };
+}
+
+function listEarlierSteps(lab: Lab, step: Step): readonly Step[] {
+  return lab.scenario.slice(0, Math.max(0, lab.scenario.indexOf(step)));
+}
+
+function isCommand(step: Step): boolean {
+  return step.kind === 'check' && step.expect.kind === 'run';
+}
+
+function isContract({ kind }: Step): boolean {
+  return ['contract', 'vrrp', 'snat'].includes(kind);
+}
+
+/** Returns the run of `run` and `check` steps that ends with the step at `index`, or with `forward` begins there. */
+function getCheckGroup({ scenario }: Lab, index: number, forward = false): readonly Step[] {
+  const steps = forward ? scenario.slice(index) : scenario.slice(0, index + 1).reverse();
+  const end = steps.findIndex(({ kind }) => kind !== 'check');
+  return end < 0 ? steps : steps.slice(0, end);
+}
+
+/** Returns whether `probe: false` applies to a step. On a `run` step, it extends to the checks that await its effect. */
+function optsOut(lab: Lab, step: Step): boolean {
+  if (step.pausesProbe) return true;
+  const previous = step.kind === 'check' && !isCommand(step) && listEarlierSteps(lab, step).at(-1);
+  return previous ? previous.kind === 'check' && optsOut(lab, previous) : false;
+}
+
+/** Returns the transitions that the commands around a step may cause: those that its checks expect, or any after an opt-out. */
+function listAnnouncedTransitions(lab: Lab, index: number): readonly TransitionPattern[] {
+  const earlier = getCheckGroup(lab, index);
+  const isSettingUp = lab.startsUnconfigured && earlier.length === index + 1;
+  if (earlier[0] && (isSettingUp || earlier.some((step) => step.pausesProbe))) return [{}];
+  return earlier.some(isCommand)
+    ? listExpectedTransitions(lab, [...earlier, ...getCheckGroup(lab, index, true)].flatMap(getExpectations))
+    : [];
+}
+
+/** Returns whether the lab file still describes the weights and priorities when a step begins. */
+export function isAsDeclared(lab: Lab, step: Step, includesStep = false): boolean {
+  const count = listEarlierSteps(lab, step).length + Number(includesStep);
+  return lab.scenario.slice(0, count).every((_, i) => listAnnouncedTransitions(lab, i).length === 0);
+}
+
+/** Returns whether a step expects a service, or one of its real servers, to be down. */
+function expectsDown(step: Step | undefined, service: Service): boolean {
+  const expectation = step?.kind === 'check' ? step.expect : undefined;
+  if (expectation?.kind === 'unreachable') return expectation.service === service.name;
+  if (expectation?.kind !== 'weight' || (expectation.weight !== 'none' && expectation.weight !== 0)) return false;
+  return getRealServers(service).some((r) => [r.node, r.name].includes(expectation.node));
+}
+
+function requiresResponse(step: Step, { name }: Service): boolean {
+  if (step.kind === 'check') return step.expect.kind === 'responds' && step.expect.service === name;
+  return step.kind === 'contract' ? step.service === name : step.kind === 'fault';
+}
+
+/**
+ * Returns the index of the step from which a service may still be down on purpose, at the end of the step at `index`.
+ * Undefined if it must work.
+ */
+function findIntendedOutage(lab: Lab, index: number, service: Service): number | undefined {
+  const steps = lab.scenario.slice(0, index + 1);
+  const last = steps.findLastIndex((step) => optsOut(lab, step) || expectsDown(step, service));
+  const isBack = steps.slice(last + 1).some((step) => requiresResponse(step, service));
+  return isBack || (last < 0 && !lab.startsUnconfigured) ? undefined : last + 1;
+}
+
+/** Lists what the scenario leaves untested, once it has reached its last step. */
+export function listUntested(lab: Lab, step: Step): readonly string[] {
+  if (step !== lab.scenario.at(-1)) return [];
+  const services = listServices(lab);
+  const hasRedundancy = getDirectors(lab).length > 1 || lab.services.some((s) => s.health);
+  const leftOut = services.filter((s) => findIntendedOutage(lab, lab.scenario.length - 1, s) !== undefined);
+  return [
+    ...(hasRedundancy && !lab.scenario.some(({ kind }) => kind === 'fault')
+      ? ['failovers: the scenario injects no fault']
+      : []),
+    ...(lab.untestedServices ?? []).map((entry) => `${entry}: it is listed as untested`),
+    ...listUndeclaredVips(lab)
+      .filter((vip) => !services.some((s) => s.vip === vip))
+      .map((vip) => `requests to ${vip}: no program on the directors listens there`),
+    ...services.flatMap((s) =>
+      [explainUnprobedService(lab, s) ?? []].flat().map((reason) => `${s.name} between its checks: ${reason}`),
+    ),
+    ...(leftOut[0]
+      ? [
+          `the final state of ${formatFirstItems(
+            leftOut.map((s) => s.name),
+            5,
+          )}: the scenario may have interrupted it on purpose`,
+        ]
+      : []),
+  ];
+}
+
+/** Returns the rules for a step without faults, which permits only what it announces. */
+function getStepRules(lab: Lab, step: Step, index: number): WindowRules {
+  const findDecisiveStep = (service: Service) =>
+    getCheckGroup(lab, index, true).find((s) => expectsDown(s, service) || requiresResponse(s, service));
+  const isWatched = ({ service }: ProbeSeries) => {
+    const next = findDecisiveStep(service);
+    // A service that comes back from an intended outage may do so one real server at a time.
+    return (
+      !optsOut(lab, step) &&
+      !expectsDown(next, service) &&
+      !(next && findIntendedOutage(lab, index - 1, service) !== undefined)
+    );
+  };
+  const getExcuse: WindowRules['getExcuse'] = (recording, series) => {
+    const sinceStep = findIntendedOutage(lab, index - 1, series.service);
+    // An `idle` step has its own check of its connections.
+    if (sinceStep === undefined) return ({ kind }) => kind === 'idle' && step.kind === 'idle';
+    const startUs = recording.entries('step').find((entry) => entry.step >= sinceStep)?.timeUs ?? 0;
+    const first = readSeries(recording, series, { startUs, endUs: Infinity }).samples.find(({ ok }) => ok);
+    return ({ at }) => !first || at < first.at;
+  };
+  const announced = listAnnouncedTransitions(lab, index);
+  return {
+    series: listProbeSeries(lab, step).filter(isWatched),
+    getExcuse,
+    findUnexpected: (_, transitions) => transitions.filter((t) => !matchesAny(t, announced)),
+    description: '',
+    untested: listUntested(lab, step),
+  };
+}
+
+/** Returns the services whose steady state has not been checked before the step at `index`. */
+function listUncheckedServices(lab: Lab, index: number): readonly Service[] {
+  const earlier = lab.scenario.slice(0, index);
+  if (earlier.some((step) => !isContract(step) && !(lab.startsUnconfigured && step.kind === 'check'))) return [];
+  return listServices(lab).filter(
+    (service) => !earlier.some((step) => step.kind === 'contract' && step.service === service.name),
+  );
+}
+
+/** Checks services that have no contract. Their health checks come first, as in one. */
+function planFirstSteadyState(lab: Lab, services: readonly Service[], isDeclared: boolean): readonly Stage[] {
+  const virtual = isDeclared ? services.filter(isVirtualService) : [];
+  const requires = (service: Service) => (isVirtualService(service) ? getHealthPrerequisites(lab, service) : []);
+  return [
+    ...virtual.flatMap((s) => planHealthResults(lab, s)),
+    ...planSteadyState(lab, services, createHealthyState(lab, isDeclared), { requires }),
+  ];
+}
+
+/** Waits for the lab to come up or to settle. What happens meanwhile is not judged. */
+function planUnwatchedWait(lab: Lab, step: Step, index: number): readonly Stage[] {
+  const run = async (testbed: Testbed) => {
+    if (lab.startsUnconfigured && step.kind === 'check')
+      await testbed.probes.setRates({ series: listProbeSeries(lab) });
+    else await waitForLab(testbed);
+    await closeWindow(testbed, true);
+  };
+  const wait = { waitingFor: 'the lab to come up', actions: [{ name: 'wait for the lab', run }] };
+  const isUnsettled = index === 0 || (step.kind !== 'check' && listAnnouncedTransitions(lab, index - 1).length > 0);
+  const handOver =
+    step.kind === 'fault' && mayNeedHandOver(lab, step) ? [{ actions: [createHandOverAction(step)] }, wait] : [];
+  return [...(isUnsettled ? [{ ...wait, isFirstRunOnly: true }] : []), ...handOver];
+}
+
+/** Waits until the timers that react to a command have expired. A fault is not delayed: the command may have started traffic for it. */
+function planCommandWait(lab: Lab, index: number): readonly Stage[] {
+  const distance = getCheckGroup(lab, index).findIndex(isCommand);
+  const next = lab.scenario[index + 1];
+  if (distance < 0 || (next && !isContract(next))) return [];
+  const run: Action['run'] = async ({ recording, signal }) => {
+    const endUs = recording.entries('step').find((entry) => entry.step > index - distance)?.timeUs ?? recording.nowUs;
+    await delay(Math.max(0, maxFailureDetectionMs(lab) - (recording.nowUs - endUs) / 1000), undefined, { signal });
+  };
+  return [{ waitingFor: 'delayed effects of the command', actions: [{ name: 'wait for timers', run }] }];
+}
+
+/** Surrounds a step's own stages with those that watch the whole lab. */
+export function withClusterChecks(lab: Lab, step: Step, ownStages: readonly Stage[]): readonly Stage[] {
+  const index = Math.max(0, lab.scenario.indexOf(step));
+  const next = lab.scenario[index + 1];
+  const startsEmpty = isContract(step) || (lab.startsUnconfigured && step.kind === 'check');
+  // A master that lvslab has just chosen may not be the one that was checked.
+  const unchecked =
+    step.kind === 'fault' && mayNeedHandOver(lab, step) ? listServices(lab) : listUncheckedServices(lab, index);
+  const cycle = {
+    waitingFor: 'one cycle of the health checks and trackers',
+    actions: [{ name: 'wait for the first cycle', run: (testbed: Testbed) => waitForTimerCycle(testbed) }],
+  };
+  const baseline =
+    startsEmpty || !unchecked[0] ? [] : [...planFirstSteadyState(lab, unchecked, isAsDeclared(lab, step)), cycle];
+  const before = [
+    ...planUnwatchedWait(lab, step, index),
+    ...baseline.map((stage) => ({ ...stage, isFirstRunOnly: true })),
+  ];
+  if (step.kind === 'fault') return [...before, ...ownStages];
+  const lastCommand = lab.scenario.findLastIndex(isCommand);
+  const mayHaveChanged = (service: Service) =>
+    lastCommand >= 0 &&
+    !lab.scenario.slice(lastCommand).some((s) => s.kind !== 'check' && requiresResponse(s, service));
+  const remaining = listServices(lab).filter(
+    (s) =>
+      !next &&
+      (listUncheckedServices(lab, index + 1).includes(s) || mayHaveChanged(s)) &&
+      findIntendedOutage(lab, index, s) === undefined,
+  );
+  const end = planWindowEnd(
+    lab,
+    getStepRules(lab, step, index),
+    isContract(step) && !(next && isContract(next)) ? [] : undefined,
+  );
+  const countsTraffic =
+    ['persistence', 'arp', 'snat'].includes(step.kind) || (step.kind === 'check' && step.expect.kind === 'output');
+  const stages = [
+    ...(countsTraffic ? withProbesPaused(ownStages) : ownStages),
+    ...planCommandWait(lab, index),
+    ...(remaining[0] ? planFirstSteadyState(lab, remaining, isAsDeclared(lab, step, true)) : []),
+    end,
+  ];
+  return [...before, ...(optsOut(lab, step) ? withProbesPaused(stages) : stages)];
+}
