@@ -197,9 +197,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
   /** Starts a background program in a node. It is terminated by `release` or when this process exits. */
   async spawn(node: string, command: readonly string[], { readsInput }: SpawnOptions = {}): Promise<ExecStream> {
     const wrapped = readsInput ? ['nodectl', 'exec', '--', ...command] : this.#wrapCommand(command);
-    const starting = this.engine.execStream(this.getContainerId(node), wrapped, {
-      lane: this.#lane,
-    });
+    const starting = this.engine.execStream(this.getContainerId(node), wrapped, readsInput ? {} : { lane: this.#lane });
     const stream = await raceWithAbort(starting, this.signal).catch((error: unknown) => {
       starting.then((started) => started.stdin.end()).catch(() => undefined);
       throw error;
