@@ -31,7 +31,7 @@ import {
 import { BOND_RECOVERY, NEIGHBOUR_RETRY } from '../prediction/damage.ts';
 import { maxHealthSettleMs } from '../prediction/health-budget.ts';
 import type { Phase } from '../prediction/phases.ts';
-import { listFaultNodes, listTrackedInstances } from '../prediction/phases.ts';
+import { listFaultNodes, listTrackedInstances, reconnectsDirector } from '../prediction/phases.ts';
 import {
   getObservationMs,
   getTimerCycleMs,
@@ -159,15 +159,18 @@ export function createSettleAction(phase: Phase): Action<readonly string[]> {
       ...lab.services.flatMap(({ health }) => (health ? maxHealthSettleMs(health) + NEIGHBOUR_RETRY.ms : [])),
       ...getRoutingDomains(lab).map((domain) => getAdjacencyBudget(domain).ms + getPropagationBudget(domain).ms),
     ];
-    await testbed.waitUntil(isSettled, Math.max(...timeoutsMs) + 2 * SCHEDULING_MARGIN_MS);
-    // A new master's first health checks can still change where traffic goes.
-    const suspended = lab.services.filter((s) => s.suspends && phase.failovers[0]);
-    if (suspended[0])
+    const timeoutMs = Math.max(...timeoutsMs) + 2 * SCHEDULING_MARGIN_MS;
+    await testbed.waitUntil(isSettled, timeoutMs);
+    // The first health checks of a new master, or the last ones of an isolated one, can still change where traffic goes.
+    const checked = lab.services.filter((s) => reconnectsDirector(phase) || (s.suspends && phase.failovers[0]));
+    if (checked[0]) {
       await waitForCheckers(
         testbed,
-        suspended,
+        checked,
         phase.active.map((p) => p.fault),
       );
+      await testbed.waitUntil(isSettled, timeoutMs);
+    }
     if (!heals || phase.active[0]) return [];
     for (const domain of getRoutingDomains(lab)) await waitForRoutes(testbed, domain);
     return waitForBonds(testbed, getNode(lab, fault.node), BOND_RECOVERY.ms + SCHEDULING_MARGIN_MS);

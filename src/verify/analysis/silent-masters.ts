@@ -30,6 +30,8 @@ export function findLoggedState(
   const state = lines.findLast(({ text }) => text.includes(`(${name})`) && /[Ee]ntering \w+ (STATE|state)/.test(text));
   const logged = /[Ee]ntering (\w+)/.exec(state?.text ?? '')?.[1];
   if (!latest || latest.text.startsWith('keepalived: ended ')) return undefined;
+  // An instance whose script fails from the start is in FAULT, which keepalived 2.3.3 does not log.
+  if (!logged) return lines.some(({ text }) => /VRRP_Script\(.*\) failed/.test(text)) ? 'FAULT' : undefined;
   return logged === 'MASTER' && latest !== state ? 'BACKUP' : logged;
 }
 

@@ -40,9 +40,14 @@ import {
   getWithdrawalBudget,
 } from './budget.ts';
 import type { Phase } from './phases.ts';
-import { isBackup, listFaultNodes, listTrackedInstances } from './phases.ts';
+import { isBackup, listFaultNodes, listTrackedInstances, reconnectsDirector } from './phases.ts';
 import { listProbeSeries } from './probe-series.ts';
-import { getServerOutageBudget, getServiceRecoveryBudget, getUdpFlowBudget } from './service-budget.ts';
+import {
+  getHealthRecoveryBudget,
+  getServerOutageBudget,
+  getServiceRecoveryBudget,
+  getUdpFlowBudget,
+} from './service-budget.ts';
 import { listExpectedTransitions, predictServerRemovals } from './transitions.ts';
 
 /**
@@ -266,7 +271,9 @@ function getRecoveryBudget(phase: Phase, service: Service, continues: boolean): 
   // A restarted director uses the real servers that other faults have disabled until its first health check.
   const staleServers = getNode(lab, fault.node).kind === 'director' ? active.flatMap(predictServerRemovals) : [];
   const parts = [
-    isBounded ? [] : (getServiceRecoveryBudget(lab, service, fault) ?? []),
+    isBounded
+      ? (changing[0] && reconnectsDirector(phase) && getHealthRecoveryBudget(service)) || []
+      : (getServiceRecoveryBudget(lab, service, fault) ?? []),
     continues
       ? [
           NEIGHBOUR_RETRY,

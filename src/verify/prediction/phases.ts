@@ -1,7 +1,7 @@
 import type { RoutingDomain } from '../../core/model/bgp.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
+import { getNode, getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
 import type { Expectation, FaultStep } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatList } from '../../core/text/list.ts';
@@ -108,4 +108,13 @@ export function isBackup(vrrp: VrrpInstance, node: string): boolean {
 /** Returns by how much the active faults can delay a response. */
 export function getAddedLatencyMs(phases: readonly Phase[]): number {
   return phases.reduce((sumMs, { fault }) => sumMs + (faultDefinitions[fault.kind].getAddedLatencyMs?.(fault) ?? 0), 0);
+}
+
+/** Returns whether a phase reconnects a director that kept running, so that its health checks may have failed or be failing. */
+export function reconnectsDirector({ lab, fault, heals }: Phase): boolean {
+  return (
+    heals &&
+    getNode(lab, fault.node).kind === 'director' &&
+    faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab)
+  );
 }

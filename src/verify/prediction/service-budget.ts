@@ -43,13 +43,13 @@ function getReelectionBudget(lab: Lab, service: Service, fault: Fault): Budget |
  * checks and routing adjacencies.
  */
 export function getServiceRecoveryBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
-  const { health } = isVirtualService(service) ? service : {};
   const domain = findRoutingDomain(lab, service.name);
   const needsAdjacency =
     domain !== undefined && !lab.nodes.some((n) => n.name === fault.node && n.kind === 'realserver');
   const routes = needsAdjacency ? addBudgets(getAdjacencyBudget(domain), getPropagationBudget(domain)) : undefined;
-  const healthRecovery = health && createBudget('real server recovery', maxRecoveryAfterPartitionMs(health));
-  const budgets = [getReelectionBudget(lab, service, fault), healthRecovery, routes].flatMap((budget) => budget ?? []);
+  const budgets = [getReelectionBudget(lab, service, fault), getHealthRecoveryBudget(service), routes].flatMap(
+    (budget) => budget ?? [],
+  );
   return budgets.length === 0 ? undefined : budgets.reduce((sum: Budget, next) => addBudgets(sum, next));
 }
 
@@ -107,4 +107,10 @@ export function getUdpFlowBudget(lab: Lab, service: Service, fault: Fault, budge
   );
   const description = `connection entry expiry ${formatMs(expiryMs)} (expire_nodest_conn is 0)`;
   return addBudgets(budget, { ms: expiryMs, description });
+}
+
+/** Returns how long a director that could not reach its real servers may take to use them again. */
+export function getHealthRecoveryBudget(service: Service): Budget | undefined {
+  const { health } = isVirtualService(service) ? service : {};
+  return health && createBudget('real server recovery', maxRecoveryAfterPartitionMs(health));
 }

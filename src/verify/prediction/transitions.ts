@@ -17,7 +17,7 @@ import type { TransitionPattern } from '../analysis/transitions.ts';
 import { getTakeoverBudget, getWithdrawalBudget, maxStartupElectionMs } from './budget.ts';
 import { countCheckedPages } from './health-budget.ts';
 import type { Phase } from './phases.ts';
-import { listFaultNodes, listTrackedInstances } from './phases.ts';
+import { listFaultNodes, listTrackedInstances, reconnectsDirector } from './phases.ts';
 import { getFailureDetectionBudget } from './service-budget.ts';
 
 /** How long to observe a lab if no timer says when a fault takes effect. */
@@ -169,7 +169,11 @@ export function getObservationMs(phase: Phase): number {
     .filter((v) => !failovers.some((f) => f.vrrp === v))
     .map((v) => masterDownIntervalMs(v, 1));
   const isPredicted = failovers.length + withdrawals.length + removals.length > 0;
-  return Math.max(isPredicted || heals ? 0 : WATCH_MS, ...elections);
+  // Without retries, the check that is under way can still remove its server.
+  const lastChecks = lab.services.flatMap(({ health }) =>
+    reconnectsDirector(phase) && health?.retry === 0 ? health.timeoutMs : [],
+  );
+  return Math.max(isPredicted || heals ? 0 : WATCH_MS, ...elections, ...lastChecks);
 }
 
 /** The health checks of a proxy on the directors are unknown. HAProxy's defaults take this long: inter 2s, fall 3. */

@@ -63,6 +63,7 @@ import { isSameSeries, listProbeSeries } from '../prediction/probe-series.ts';
 import type { State } from '../prediction/state.ts';
 import { createHealthyState, predictState } from '../prediction/state.ts';
 import { listLastingTransitions, listPermittedTransitions, predictServerRemovals } from '../prediction/transitions.ts';
+import { PROBE_INTERVAL_MS } from '../recording/probe-sample.ts';
 import type { Recording } from '../recording/recording.ts';
 import { planSteadyState } from './steady-state.ts';
 import type { StepHandler } from './step-handler.ts';
@@ -158,7 +159,10 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
   const outages = damages.filter(hasOutageCheck).map((damage): Check => {
     const check = buildOutageCheck(phase, damage, end);
     // If the service never recovered, this would only measure the same outage again.
-    const explainedBy = listOutageKeys(earlier.slice(-1), (d) => isSameSeries(d, damage));
+    const explainedBy = [
+      ...listOutageKeys(earlier.slice(-1), (d) => isSameSeries(d, damage)),
+      { id: 'service.responds', subject: damage.service.name },
+    ];
     return { ...check, evaluate: (recording) => explainIfFailed(check.evaluate(recording), explainedBy) };
   });
   const restartsDirector =
@@ -204,7 +208,8 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
 }
 
 function explainIfFailed(result: Evaluation, explainedBy: readonly Prerequisite[]): Evaluation {
-  return result.verdict === 'failed' && result.metrics?.['firstLossMs'] === 0 ? { ...result, explainedBy } : result;
+  const { firstLossMs = Infinity, errorMs = PROBE_INTERVAL_MS } = result.metrics ?? {};
+  return result.verdict === 'failed' && firstLossMs <= errorMs ? { ...result, explainedBy } : result;
 }
 
 /** A restart reads the configuration again, which may not be the one that ran before. */

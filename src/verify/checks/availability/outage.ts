@@ -75,6 +75,8 @@ const MAX_STREAM_WAIT_MS = 30_000;
 /** Requests that fail for this long in a row show that a service is down. */
 const MIN_DOWN_US = 225_000;
 
+const MAX_CITED_REQUESTS = 20;
+
 /** The end of the period in which a phase permits damage. All requests up to it have been reported. */
 export type OutageEnd = Awaited<ReturnType<Probes['sync']>>;
 
@@ -249,7 +251,7 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
     if (outage.attempts.length === 0) throw new ObservationError(`the probe on ${client} sent no request`);
     const outcome = evaluateOutage(recording, phase, damage, seen);
     const extras = measureSideEffects(recording, phase, seen);
-    const lostPorts = new Set(outage.lost.map((s) => s.port));
+    const lostPorts = new Set(outage.lost.slice(0, MAX_CITED_REQUESTS).map((s) => s.port));
     const packets = outage.lost[0] ? recording.packets({ startUs: outage.lost[0].at }) : [];
     const result = {
       ...outcome,
