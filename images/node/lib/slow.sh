@@ -6,20 +6,15 @@
 set -eu
 flag_file=/run/fault-slow
 
-# Sends a signal to every process of the programs; fails if there is none.
-signal_all() {
-  signal=$1
-  shift
-  pids=$(pidof "$@")
-  read -ra pid_list <<< "$pids"
-  kill -s "$signal" "${pid_list[@]}"
+# Usage: list_pids PROGRAM...
+list_pids() {
+  read -d '' -ra pids < <("${0%/*}/program-pids.sh" "$@") || true
 }
 
 command=$1
 shift
 case $command in
   on)
-    pidof "${@:2}" > /dev/null
     touch "$flag_file"
     (setsid "$0" loop "$@" > /dev/null 2>&1 &)
     ;;
@@ -30,9 +25,10 @@ case $command in
     flock -n 9 || exit 0
     echo $$ > "$flag_file.runs"
     while [ -e "$flag_file" ]; do
-      signal_all STOP "$@" || true
+      list_pids "$@"
+      kill -s STOP "${pids[@]}" || true
       sleep "$pause_seconds"
-      signal_all CONT "$@" || true
+      kill -s CONT "${pids[@]}" || true
       sleep 0.01
     done
     ;;
@@ -41,6 +37,7 @@ case $command in
     # The loop may be in a long sleep. Its process group holds the lock for as long as it runs.
     flock -n "$flag_file.runs" true || kill -s TERM -- "-$(cat "$flag_file.runs")" || true
     flock -w 10 "$flag_file.runs" rm -f "$flag_file.runs"
-    signal_all CONT "$@" || true
+    list_pids "$@"
+    kill -s CONT "${pids[@]}" || true
     ;;
 esac

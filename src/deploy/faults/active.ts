@@ -1,4 +1,5 @@
 import type { Fault } from '../../core/model/fault.ts';
+import { formatList } from '../../core/text/list.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
@@ -12,6 +13,42 @@ import { faultInjectors } from './injectors.ts';
  * @throws ObservationError if it has no effect.
  */
 export async function injectFault(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+  // This comes first, because undoing a failed injection would, for example, start a program that was not running.
+  const activeFaults = await listActiveFaults(executor);
+  const obstacle =
+    describeRedundancy(fault, activeFaults) ??
+    (await describeExitedTarget(executor, fault)) ??
+    (await faultInjectors[fault.kind].findObstacle?.(executor, fault, activeFaults));
+  if (obstacle !== undefined) throw new ObservationError(`${fault.text} would have no effect: ${obstacle}`);
+  return applyFault(executor, fault);
+}
+
+/** Returns why the active faults leave nothing for another one to do. */
+export function describeRedundancy(fault: Fault, activeFaults: readonly Fault[]): string | undefined {
+  if (faultDefinitions[fault.kind].isOneShot) return undefined;
+  const getTarget = ({ node, other = '', program }: Fault) => [[node, other].sort(), program].join();
+  const covering = activeFaults.filter(
+    (active) =>
+      getTarget(active) === getTarget(fault) &&
+      (active.kind === fault.kind
+        ? active.amount === fault.amount
+        : active.kind === 'cut' && fault.segments.length > 0),
+  );
+  const isCovered = (segment: string) => covering.some(({ segments }) => segments.includes(segment));
+  return covering.length > 0 && fault.segments.every(isCovered)
+    ? `${formatList(covering.map(({ text }) => text))} ${covering.length > 1 ? 'are' : 'is'} already active`
+    : undefined;
+}
+
+async function describeExitedTarget(executor: LabExecutor, { kind, node, other }: Fault) {
+  // A real server is drained on the directors.
+  if (kind === 'drain') return undefined;
+  for (const name of other === undefined ? [node] : [node, other])
+    if (!(await executor.engine.isRunning(executor.getContainerId(name)))) return `${name} is not running`;
+  return undefined;
+}
+
+function applyFault(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
   return executor.changes.apply([toUndoableChange(fault, UNDO_TIMEOUT_MS)], (changeExecutor, others) =>
     faultInjectors[fault.kind].inject(changeExecutor, fault, withDefinitions(parseJournalFaults(executor, others))),
   );
@@ -45,8 +82,10 @@ export async function undoJournalEntry(
 
 /** Re-injects the active faults of a restarted node and returns them. */
 export async function reinjectFaults(executor: LabExecutor, node: string): Promise<readonly Fault[]> {
-  const nodeFaults = (await listActiveFaults(executor)).filter((f) => f.node === node);
-  for (const fault of nodeFaults) await injectFault(executor, fault);
+  const nodeFaults = (await listActiveFaults(executor)).filter(
+    (f) => f.node === node && !faultDefinitions[f.kind].isOneShot,
+  );
+  for (const fault of nodeFaults) await applyFault(executor, fault);
   return nodeFaults;
 }
 

@@ -17,7 +17,7 @@ export async function addServerFilter(
   const ports = [
     ...new Set(
       findServerMemberships(executor.lab, node).flatMap(({ service, realServer }) =>
-        getRealServerPorts(service, realServer).map(String),
+        service.protocol === 'tcp' ? getRealServerPorts(service, realServer).map(String) : [],
       ),
     ),
   ];

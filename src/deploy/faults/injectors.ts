@@ -30,13 +30,15 @@ import { type LabExecutor, ObservationError } from '../executor.ts';
 import { addServerFilter, removeServerFilter } from './filter.ts';
 import { addBridgeRules, getFabricPorts, getFaultTableName, removeBridgeRules, setLinkState } from './links.ts';
 import { killNode, runEngineFault, stopNode } from './node.ts';
-import { restartFaultTarget, resumeProgram, signalProgram } from './program.ts';
-import { buildPreferenceCommands, buildVipCommands, configureFrr } from './routing.ts';
-import { listServerPrograms, updateServerWeight } from './server.ts';
+import { findProgramObstacle, restartFaultTarget, resumeProgram, signalProgram } from './program.ts';
+import { buildPreferenceCommands, buildVipCommands, configureFrr, findRoutingObstacle } from './routing.ts';
+import { findDrainObstacle, listServerPrograms, updateServerWeight } from './server.ts';
 import { applyShaping } from './shape.ts';
 
 /** Injects and heals one kind of fault in a running lab. */
 interface FaultInjector {
+  /** Returns why the fault would have no effect on the lab as it is now. Changes nothing. */
+  findObstacle?(executor: LabExecutor, fault: Fault, activeFaults: readonly Fault[]): Promise<string | undefined>;
   /**
    * Injects the fault alongside the other active faults.
    * @throws ObservationError if it has no effect.
@@ -61,21 +63,22 @@ const netemInjector: FaultInjector = {
 /** The injector for each kind of fault. */
 export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   kill: {
+    findObstacle: findProgramObstacle,
     inject: (executor, f) =>
       f.program === undefined || f.program === KERNEL_PROGRAM
         ? killNode(executor, f.node)
-        : signalProgram(executor, f, 'KILL', ''),
+        : signalProgram(executor, f, 'kill'),
     heal: restartFaultTarget,
   },
   stop: {
-    inject: async (executor, f) =>
-      f.program === undefined
-        ? stopNode(executor, f.node)
-        : (await executor.runTimed(f.node, ['svc', 'stop', f.program])).startedAtUs,
+    findObstacle: findProgramObstacle,
+    inject: (executor, f) =>
+      f.program === undefined ? stopNode(executor, f.node) : signalProgram(executor, f, 'stop'),
     heal: restartFaultTarget,
   },
   hang: {
-    inject: (executor, f) => signalProgram(executor, f, 'STOP', 'T'),
+    findObstacle: findProgramObstacle,
+    inject: (executor, f) => signalProgram(executor, f, 'hang'),
     heal: resumeProgram,
   },
   pause: {
@@ -196,6 +199,11 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   delay: netemInjector,
   rate: netemInjector,
   poison: {
+    async findObstacle(executor, { node, amount = '' }) {
+      const device = getNode(executor.lab, node).interfaces[0]?.name ?? '';
+      const addresses = await executor.run(node, ['ip', 'addr', 'show', 'dev', device, 'to', amount]);
+      return addresses.trim() === '' ? undefined : `${node} already has ${amount}`;
+    },
     async inject(executor, { node, amount = '' }) {
       const device = getNode(executor.lab, node).interfaces[0]?.name ?? '';
       const { startedAtUs } = await executor.runTimed(
@@ -217,6 +225,10 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     },
   },
   drain: {
+    findObstacle: (executor, fault, activeFaults) =>
+      getAnnouncingDomains(executor.lab, fault.node).length > 0
+        ? findRoutingObstacle(executor, fault, activeFaults)
+        : findDrainObstacle(executor, fault.node),
     inject: (executor, { node }) =>
       getAnnouncingDomains(executor.lab, node).length > 0
         ? configureFrr(executor, node, buildPreferenceCommands(executor.lab, node, 'last'))
@@ -229,6 +241,7 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
           ),
   },
   withdraw: {
+    findObstacle: findRoutingObstacle,
     inject: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, 'no ')),
     heal: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, '')),
   },
@@ -273,6 +286,12 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     heal: (executor, { node }) => runAdminCommand(executor, node, (admin) => admin.changeTable('restore')),
   },
   slow: {
+    async findObstacle(executor, { node }, activeFaults) {
+      const other = activeFaults.find((f) => f.kind === 'slow' && f.node === node);
+      if (other) return `${other.text} is already active`;
+      const pids = await executor.run(node, scriptCommand('program-pids', ...listServerPrograms(executor.lab, node)));
+      return pids.trim() === '' ? `no server that the lab starts is running on ${node}` : undefined;
+    },
     async inject(executor, { node, amount = '' }) {
       const pauseSeconds = String((parseDuration(amount) ?? 0) / 1000);
       return (

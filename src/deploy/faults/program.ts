@@ -1,87 +1,112 @@
 import type { Fault } from '../../core/model/fault.ts';
+import { getNode } from '../../core/model/lookup.ts';
 import { pollUntil } from '../../core/util/poll.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
 import { describeFaultTarget, KERNEL_PROGRAM, targetsEntireNode } from '../../nodes/faults/targets.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
-import { type LabExecutor, ObservationError, type TimedExecResult } from '../executor.ts';
+import { type LabExecutor, ObservationError } from '../executor.ts';
 import { getRunningKernels } from '../reconcile.ts';
 import { restartExitedNodes } from './node.ts';
 
 const SIGNAL_TIMEOUT_MS = 5000;
 
-/** Returns a function that runs commands where the program runs, and the program's process name. */
-function locateProgram(
-  executor: LabExecutor,
-  node: string,
-  name: string,
-): [run: (command: readonly string[]) => Promise<TimedExecResult>, processName: string] {
-  return name === KERNEL_PROGRAM
-    ? [(command) => executor.runTimedInContainer(node, command), requireKernelProcess(executor, node)]
-    : [(command) => executor.runTimed(node, command), name];
+/** The signals of each action, in order. */
+const SIGNALS = {
+  // A parent such as keepalived could otherwise respawn a child and leave it orphaned.
+  kill: 'STOP KILL',
+  stop: 'TERM CONT',
+  hang: 'STOP',
+  resume: 'CONT',
+} as const;
+
+/** Runs a command where the fault's program runs. */
+function runBesideProgram(executor: LabExecutor, { node, program }: Fault, command: readonly string[]) {
+  return program === KERNEL_PROGRAM ? executor.runTimedInContainer(node, command) : executor.runTimed(node, command);
+}
+
+/** Returns the IDs of the processes of a fault's program. */
+async function listProcesses(executor: LabExecutor, fault: Fault): Promise<readonly string[]> {
+  const kernel = kernels[getRunningKernels(executor.running).get(fault.node) ?? HOST_KERNEL];
+  const name = fault.program === KERNEL_PROGRAM ? kernel.processName : fault.program;
+  if (name === undefined) return [];
+  return (await runBesideProgram(executor, fault, scriptCommand('program-pids', name))).stdout.match(/\d+/g) ?? [];
+}
+
+/** Also signals the groups that the processes lead, which have any child that was forked after they were listed. */
+async function sendSignals(executor: LabExecutor, fault: Fault, signals: string, pids: readonly string[]) {
+  const groups = fault.program === KERNEL_PROGRAM ? [] : pids.map((pid) => `-${pid}`);
+  const command = shellCommand(
+    'signals=$1; shift; for signal in $signals; do kill -s $signal -- "$@" 2> /dev/null || true; done',
+    signals,
+    ...groups,
+    ...pids,
+  );
+  return (await runBesideProgram(executor, fault, command)).startedAtUs;
 }
 
 /** Sends SIGCONT to all processes of a program. */
-export async function resumeProgram(executor: LabExecutor, { node, program: name = '' }: Fault): Promise<TimestampUs> {
-  if (name === KERNEL_PROGRAM && findKernelProcess(executor, node) === undefined) return executor.nowUs();
-  const [run, processName] = locateProgram(executor, node, name);
-  return (await run(shellCommand('pids=$(pidof $1 || true); [ -z "$pids" ] || kill -s CONT $pids', processName)))
-    .startedAtUs;
+export async function resumeProgram(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+  return sendSignals(executor, fault, SIGNALS.resume, await listProcesses(executor, fault));
 }
 
-function createNoGuestKernelError(node: string): ObservationError {
-  return new ObservationError(`${node} does not run a guest kernel`);
-}
-
-function findKernelProcess(executor: LabExecutor, node: string): string | undefined {
-  return kernels[getRunningKernels(executor.running).get(node) ?? HOST_KERNEL].processName;
-}
-
-/**
- * Returns the process name of a node's guest kernel.
- * @throws ObservationError if it has none.
- */
-function requireKernelProcess(executor: LabExecutor, node: string): string {
-  const process = findKernelProcess(executor, node);
-  if (process === undefined) throw createNoGuestKernelError(node);
-  return process;
+/** Returns why a fault cannot affect its program. */
+export async function findProgramObstacle(executor: LabExecutor, fault: Fault): Promise<string | undefined> {
+  if (fault.program === undefined) return undefined;
+  const pids = await listProcesses(executor, fault);
+  if (pids.length === 0)
+    return fault.program === KERNEL_PROGRAM
+      ? `${fault.node} does not run a guest kernel`
+      : `${describeFaultTarget(fault)} is not running`;
+  // On SIGTERM, a start script may still stop the daemon that it started.
+  return fault.kind === 'stop' ? undefined : describeOtherListeners(executor, fault, pids);
 }
 
 /**
- * Signals all processes of a program. They are suspended before SIGKILL, because a parent such as keepalived could
- * otherwise respawn a child and leave it orphaned.
+ * Kills, stops or suspends every process of a program, and waits until that has happened.
+ * @throws ObservationError if it does not, or if the program's ports are still served.
  */
-const SIGNAL_SCRIPT = '[ $1 != KILL ] || kill -s STOP $(pidof $2); kill -s $1 $(pidof $2)';
-
-/** Sends a signal to every process of a program, and waits until /proc shows the expected state. */
 export async function signalProgram(
   executor: LabExecutor,
-  { node, program: name = '' }: Fault,
-  signal: string,
-  expectedState: string,
+  fault: Fault,
+  action: 'kill' | 'stop' | 'hang',
 ): Promise<TimestampUs> {
-  const [run, processName] = locateProgram(executor, node, name);
-  if (name === KERNEL_PROGRAM && (await run(shellCommand('pidof $1 || true', processName))).stdout.trim() === '')
-    throw createNoGuestKernelError(node);
-  const { startedAtUs } = await run(shellCommand(SIGNAL_SCRIPT, signal, processName));
-  const statesCommand = shellCommand(
-    `for p in $(pidof $1 || true); do sed -n 's/^State:\\t\\(.\\).*/\\1/p' /proc/$p/status 2>/dev/null || true; done`,
-    processName,
-  );
-  const reachedState = await pollUntil(
-    async () => {
-      const actualStates = (await run(statesCommand)).stdout
-        .trim()
-        .split('\n')
-        .filter((s) => s !== '' && s !== 'Z');
-      return (expectedState === '' ? actualStates.length === 0 : actualStates.every((s) => expectedState.includes(s)))
-        ? true
-        : undefined;
-    },
-    { timeoutMs: SIGNAL_TIMEOUT_MS, intervalMs: 20, signal: executor.signal },
-  );
-  if (!reachedState) throw new ObservationError(`${name} on ${node} did not react to SIG${signal}`);
-  return startedAtUs;
+  const pids = await listProcesses(executor, fault);
+  // The supervisor signals only the main process, so that this can end its children in order.
+  const stopped =
+    action === 'stop' ? await executor.runTimed(fault.node, ['svc', 'stop', fault.program ?? '']) : undefined;
+  const readStates = shellCommand('ps -o state= -p "$1" || true', pids.join());
+  const haveReacted = async () =>
+    !(action === 'hang' ? /[^TZ\s]/ : /[^Z\s]/).test((await runBesideProgram(executor, fault, readStates)).stdout);
+  const signalledAtUs = await sendSignals(executor, fault, SIGNALS[action], pids);
+  let problem: string | undefined;
+  const hasTakenEffect = async () => {
+    if (!(await haveReacted())) problem = `${describeFaultTarget(fault)} did not react to its signal`;
+    else problem = action === 'hang' ? undefined : await describeOtherListeners(executor, fault, []);
+    return problem === undefined || undefined;
+  };
+  if (!(await pollUntil(hasTakenEffect, { timeoutMs: SIGNAL_TIMEOUT_MS, intervalMs: 20, signal: executor.signal })))
+    throw new ObservationError(`${fault.text} had no effect: ${problem}`);
+  return stopped?.startedAtUs ?? signalledAtUs;
+}
+
+/** Describes the `ready` ports of a user's program on which a process other than these listens. */
+async function describeOtherListeners(executor: LabExecutor, fault: Fault, pids: readonly string[]) {
+  const ready = getNode(executor.lab, fault.node).programs?.find(({ name }) => name === fault.program)?.ready ?? [];
+  for (const condition of ready) {
+    const [, protocol, port = ''] = /^(tcp|udp):(\d+)$/.exec(condition) ?? [];
+    if (protocol === undefined) continue;
+    const sockets = await executor.run(fault.node, ['ss', '-Hlnp', `--${protocol}`, 'sport', '=', `:${port}`]);
+    const owners = [...sockets.matchAll(/\("(.*?)",pid=(\d+)/g)];
+    const [, name, pid] = owners.find(([, , owner = '']) => !pids.includes(owner)) ?? [];
+    // Without CAP_SYS_PTRACE, ss cannot name another user's process. That may be one of the program's own.
+    const isHiddenOwnerOther = async () =>
+      (await executor.tryRun(fault.node, shellCommand('for pid; do readlink /proc/$pid/exe; done', ...pids))).code ===
+      0;
+    if (pid !== undefined || (owners.length === 0 && sockets.trim() !== '' && (await isHiddenOwnerOther())))
+      return `${pid === undefined ? 'another process' : `${name} (process ${pid})`} still listens on ${condition}, and is not part of ${describeFaultTarget(fault)}; keep the program's command in the foreground`;
+  }
+  return undefined;
 }
 
 /** What `svc start` prints when a program exits during start-up. */

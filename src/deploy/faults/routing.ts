@@ -1,8 +1,10 @@
+import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import type { TimestampUs } from '../../nodes/faults/fault.ts';
-import type { VipAnnouncement } from '../../nodes/frr/domain.ts';
+import { getAnnouncingDomains } from '../../nodes/faults/targets.ts';
+import { getRoutingDaemon, type VipAnnouncement } from '../../nodes/frr/domain.ts';
 import { getVipAnnouncements } from '../../nodes/frr/frr-conf.ts';
 import type { LabExecutor } from '../executor.ts';
 
@@ -14,6 +16,16 @@ export async function configureFrr(
 ): Promise<TimestampUs> {
   const args = ['configure terminal', ...lines].flatMap((line) => ['-c', line]);
   return (await executor.runTimed(node, ['vtysh', ...args])).startedAtUs;
+}
+
+/** Returns why a director has no routes to withdraw or drain. */
+export async function findRoutingObstacle(executor: LabExecutor, { node }: Fault, activeFaults: readonly Fault[]) {
+  if (activeFaults.some((f) => f.kind === 'withdraw' && f.node === node)) return `${node} has withdrawn its VIPs`;
+  const status = await executor.run(node, ['svc', 'status']);
+  const daemons = getAnnouncingDomains(executor.lab, node).map(getRoutingDaemon);
+  return daemons.some((daemon) => status.includes(`${daemon} running`))
+    ? undefined
+    : `no routing daemon is running on ${node}`;
 }
 
 function getNodeAnnouncements(lab: Lab, name: string): readonly VipAnnouncement[] {

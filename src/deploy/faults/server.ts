@@ -4,7 +4,7 @@ import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { BalancerAdmin } from '../../nodes/drivers/driver.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
-import { findTableEntry } from '../../nodes/drivers/table-entry.ts';
+import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import type { TimestampUs } from '../../nodes/faults/fault.ts';
 import type { LabExecutor } from '../executor.ts';
 
@@ -18,16 +18,36 @@ export function findServerMemberships(
   );
 }
 
+function listRunningAdmins(executor: LabExecutor) {
+  return getDirectors(executor.lab)
+    .filter(({ name }) => executor.running.nodes.get(name)?.running)
+    .map((director) => ({
+      director,
+      admin: getDriver(director).createAdmin((command) => executor.run(director.name, command), director),
+    }));
+}
+
+/** Returns why draining a real server would change nothing. */
+export async function findDrainObstacle(executor: LabExecutor, node: string): Promise<string | undefined> {
+  const tables = await Promise.all(listRunningAdmins(executor).map(({ admin }) => admin.readTable()));
+  const rows = tables.flatMap((table) =>
+    findServerMemberships(executor.lab, node).flatMap(({ service, realServer }) => {
+      const entry = findTableEntry(table, service)?.entry;
+      return (entry && findRealServerRow(entry, realServer)) ?? [];
+    }),
+  );
+  if (rows.length === 0) return `${node} is not in the table of any director`;
+  return rows.every(({ weight }) => weight === 0) ? `${node} already has weight 0` : undefined;
+}
+
 /** Changes a real server in the table of every running director. */
 export async function updateServerWeight(
   executor: LabExecutor,
   node: string,
   command: (admin: BalancerAdmin, service: VirtualService, realServer: RealServer) => readonly string[],
 ): Promise<TimestampUs> {
-  const balancers = getDirectors(executor.lab).filter((d) => executor.running.nodes.get(d.name)?.running);
   const timestampsUs = await Promise.all(
-    balancers.map(async (director) => {
-      const admin = getDriver(director).createAdmin((command) => executor.run(director.name, command), director);
+    listRunningAdmins(executor).map(async ({ director, admin }) => {
       const directorTimesUs: TimestampUs[] = [];
       const table = await admin.readTable();
       for (const membership of findServerMemberships(executor.lab, node)) {

@@ -82,6 +82,11 @@ function defineRange(
   };
 }
 
+const validateTcpServer: NonNullable<FaultDefinition['validate']> = ({ kind, node }, { services }) =>
+  services.some((s) => s.protocol === 'tcp' && s.realServers.some((r) => r.node === node))
+    ? undefined
+    : `${kind} only affects TCP, and "${node}" is not a real server of a TCP service`;
+
 /** The definition of every kind of fault. Each also needs an injector in `deploy/faults/injectors.ts`. */
 export const faultDefinitions = {
   kill: define({
@@ -194,6 +199,13 @@ export const faultDefinitions = {
   }),
   partition: define({
     targetKind: 'pair',
+    validate({ node, other = '' }, lab) {
+      const segments = getNode(lab, node).interfaces.map((i) => i.segment);
+      const mayBeBridged = lab.nodes.some((n) => n.devices.some((d) => d.kind === 'bridge'));
+      return mayBeBridged || getNode(lab, other).interfaces.some((i) => segments.includes(i.segment))
+        ? undefined
+        : `"${node}" and "${other}" share no segment, and partition does not block routed traffic`;
+    },
     summary: 'block traffic between two nodes; all other nodes can still reach both',
     describe: (f) => [`${f.node} and ${f.other} are partitioned`, `${f.node} and ${f.other} are reconnected`],
     getAdvertEffect: (f, vrrp) => {
@@ -206,7 +218,7 @@ export const faultDefinitions = {
   loss: define({
     isErratic: true,
     targetKind: 'links',
-    amount: defineRange('percentage', { defaultValue: '10%', min: '0%', max: '100%' }),
+    amount: defineRange('percentage', { defaultValue: '10%', min: '0.0001%', max: '100%' }),
     summary: 'drop a percentage of the frames to and from the node',
     describe: (f) => [
       `${describeFaultLinks(f)} has ${f.amount} packet loss`,
@@ -264,6 +276,7 @@ export const faultDefinitions = {
   reload: define({
     targetKind: 'program',
     programs: [KEEPALIVED],
+    isOneShot: true,
     summary: 'reload keepalived; in a scenario, `with: FILE` supplies a different configuration',
     describe: ({ node, configFile }) =>
       configFile
@@ -304,12 +317,14 @@ export const faultDefinitions = {
   }),
   reset: define({
     targetKind: 'server',
+    validate: validateTcpServer,
     summary: 'make the real server refuse new connections and reset open ones',
     describe: ({ node }) => [`${node} resets connections`, `${node} accepts connections again`],
     getServerEffect: () => 'refusing',
   }),
   halfopen: define({
     targetKind: 'server',
+    validate: validateTcpServer,
     summary: 'let connections to the real server open, but drop their data',
     describe: ({ node }) => [`${node} accepts connections but receives no data`, `${node} receives data again`],
     getServerEffect: () => 'unresponsive',

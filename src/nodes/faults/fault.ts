@@ -59,6 +59,10 @@ export interface FaultDefinition {
   readonly amount?: FaultParameter;
   /** Restricts the fault to these programs on directors. By default it can target any program on any node. */
   readonly programs?: readonly string[];
+  /** Returns why the fault cannot work on its target in this lab. */
+  readonly validate?: (fault: Fault, lab: Pick<Lab, 'nodes' | 'services'>) => string | undefined;
+  /** Set for an event, as opposed to a lasting state. It can be repeated, and is not repeated after a node restarts. */
+  readonly isOneShot?: true;
   /** A line for `lab fault --help`. */
   readonly summary: string;
   /**

@@ -107,5 +107,6 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
     return fail(
       `${faultKind} cannot affect the programs of "${name}" because it is a custom container; act on the container directly`,
     );
-  return ok(fault);
+  const problem = definition.validate?.(fault, lab);
+  return problem === undefined ? ok(fault) : fail(problem);
 }

@@ -42,7 +42,7 @@ it('injects and heals every fault at both ends of its range', { timeout: 400_000
   for (const fault of FAULT_RANGES.flatMap(([kind, min, max]) => [`${kind}:rs1=${min}`, `${kind}:rs1=${max}`])) {
     await runLabOk(['fault', name, fault]);
     if (blocking.includes(fault)) expect(await responds(1), fault).toBe(false);
-    if (fault === 'loss:rs1=0%') expect(await responds(10), fault).toBe(true);
+    if (fault === 'loss:rs1=0.0001%') expect(await responds(10), fault).toBe(true);
     await runLabOk(['heal', name]);
     expect(await responds(10), `after ${fault}`).toBe(true);
   }

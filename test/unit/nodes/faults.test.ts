@@ -8,6 +8,7 @@ import { getNode, getService } from '../../../src/core/model/lookup.ts';
 import type { LabNode } from '../../../src/core/model/node.ts';
 import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
+import { describeRedundancy } from '../../../src/deploy/faults/active.ts';
 import { buildNetemArgs } from '../../../src/deploy/faults/shape.ts';
 import { FAULT_KINDS, faultDefinitions } from '../../../src/nodes/faults/definitions.ts';
 import { findSplitBrainInstances, predictFailovers, predictWithdrawals } from '../../../src/nodes/faults/failovers.ts';
@@ -85,6 +86,32 @@ describe('fault syntax', () => {
   it('has a usage string for every fault kind', () => {
     for (const kind of FAULT_KINDS) expect(formatFaultSyntax(kind)).toMatch(new RegExp(`^${kind}:[A-Z]`));
   });
+});
+
+describe('a fault without effect', () => {
+  const twoSegments = loadBundledLab('nat-keepalived');
+  it.each([
+    [['cut:lb1'], 'cut:lb1@wan', 'cut:lb1 is already active'],
+    [['cut:lb1@wan'], 'cut:lb1', undefined],
+    [['cut:lb1@wan', 'mute:lb1@lan'], 'mute:lb1', 'cut:lb1@wan and mute:lb1@lan are already active'],
+    [['cut:lb1'], 'kill:lb1', undefined],
+    [['loss:lb1'], 'loss:lb1=10%', 'loss:lb1 is already active'],
+    [['loss:lb1'], 'loss:lb1=20%', undefined],
+    [['partition:lb1+lb2'], 'partition:lb2+lb1', 'partition:lb1+lb2 is already active'],
+    [['kill:lb1/keepalived'], 'kill:lb1', undefined],
+    [['reload:lb1/keepalived'], 'reload:lb1/keepalived', undefined],
+  ])('with %s active, %s: %s', (active, text, expected) => {
+    const activeFaults = active.map((other) => fault(other, twoSegments));
+    expect(describeRedundancy(fault(text, twoSegments), activeFaults)).toBe(expected);
+  });
+
+  it.each([
+    ['udp-flow', 'reset:rs1', /only affects TCP/],
+    ['udp-flow', 'halfopen:rs1', /only affects TCP/],
+    ['nat-keepalived', 'partition:client+rs1', /share no segment/],
+  ])('in %s, %s is invalid', (name, text, expected) =>
+    expect(() => fault(text, loadBundledLab(name))).toThrow(expected),
+  );
 });
 
 describe('failovers and route withdrawals caused by a fault', () => {
