@@ -117,12 +117,19 @@ it.each([
 
 it('a real server that stays in the table fails only if it is dead and gets traffic', () => {
   const keep = (fault: string, service = '') => run('fault', createLab(`${fault}, outage: 1s`, service), INTACT, 5000);
+  // A lab may only reset a server that also has a TCP service.
+  const resetSteps = createLab('reset:rs1, outage: 1s').scenario;
   expectVerdicts({
     passed: {
       drained: keep('drain:rs1'),
       'in reserve with fo': keep('kill:rs1', 'scheduler: fo'),
       'in reserve with ovf': keep('kill:rs1', 'scheduler: ovf'),
-      'TCP resets on a UDP service': keep('reset:rs1', 'protocol: udp'),
+      'TCP resets on a UDP service': run(
+        'fault',
+        { ...createLab('kill:rs1', 'protocol: udp'), scenario: resetSteps },
+        INTACT,
+        5000,
+      ),
     },
     failed: {
       'TCP resets': keep('reset:rs1'),
