@@ -10,6 +10,7 @@ import { type NodeFile, type NodeProgram, readFileText } from '../../nodes/base/
 import { getImageTag } from '../../nodes/images/images.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { hasStartupScript } from '../../nodes/keepalived/custom-conf.ts';
+import { collectHooks } from '../../nodes/keepalived/hooks.ts';
 import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
 import { buildNodeConfig } from '../../nodes/provision/build-node-config.ts';
@@ -143,6 +144,8 @@ function planNodeUpdate(before: RenderedNode, after: RenderedNode): NodeUpdate |
   }
   if (reloaded.has(KEEPALIVED) && [before.node, node].some(hasStartupScript))
     return 'a reload does not run its startup_script';
+  if (reloaded.has(KEEPALIVED) && !isDeepStrictEqual(collectHooks(before.files), collectHooks(after.files)))
+    return 'its notify or quorum scripts have changed, and a reload does not undo their effects';
   // The files are validated before the network changes.
   if (node.kind !== 'director' && network['ip.batch'] && paths.some((path) => path in node.files))
     return 'its files may need its new addresses';

@@ -245,6 +245,23 @@ describe('lab up on a running lab', () => {
     expect((await runLab(['test', LAB, '--bail'])).stdout).toMatch(/FAIL +configuration\.clean[\s\S]*\/etc\/hostname/);
   });
 
+  it('does not keep the effect of a quorum command that has changed', async () => {
+    const withHook = (address: string) =>
+      edit({
+        web: {
+          alpha: true,
+          health: { tcp: '1s', interval: '1s' },
+          quorum: { weight: 1, up: `ip address add ${address} dev lo` },
+        },
+      });
+    const readAddresses = () => runIn('lb', 'ip address show dev lo');
+    await up(withHook('192.0.2.1/32'));
+    await expect.poll(readAddresses, { timeout: 30_000 }).toContain('192.0.2.1');
+    expect(await up(withHook('192.0.2.2/32'))).toContain('lb: recreate');
+    await expect.poll(readAddresses, { timeout: 30_000 }).toContain('192.0.2.2');
+    expect(await readAddresses()).not.toContain('192.0.2.1');
+  });
+
   it('rolls back an edit that a restart of keepalived does not apply either', async () => {
     await up(edit());
     const conf = await runIn('lb', 'cat /etc/keepalived/keepalived.conf');

@@ -63,6 +63,24 @@ describe('planEdit', () => {
     ['nothing', {}, {}, undefined],
     ['the scenario', {}, { scenario: [{ run: { on: 'client', command: 'true' } }] }, []],
     ['a weight', {}, { web: { reals: { rs1: 5, rs2: 1 } } }, ['lb: reload keepalived']],
+    [
+      'a quorum command',
+      { web: { health: { tcp: '1s', interval: '1s' }, quorum: { weight: 1, up: 'logger a' } } },
+      { web: { health: { tcp: '1s', interval: '1s' }, quorum: { weight: 1, up: 'logger b' } } },
+      ['lb: recreate, because its notify or quorum scripts have changed, and a reload does not undo their effects'],
+    ],
+    [
+      'a weight beside a quorum command',
+      { web: { health: { tcp: '1s', interval: '1s' }, quorum: { weight: 1, up: 'logger a' } } },
+      {
+        web: {
+          health: { tcp: '1s', interval: '1s' },
+          quorum: { weight: 1, up: 'logger a' },
+          reals: { rs1: 5, rs2: 1 },
+        },
+      },
+      ['lb: reload keepalived'],
+    ],
     ['a VIP', {}, { web: { vip: '10.0.0.102' } }, [UPDATE_LB]],
     ['a new real server', {}, withRs3, [UPDATE_LB, 'rs3: add']],
     ['a removed real server', withRs3, {}, [UPDATE_LB, 'rs3: remove']],
