@@ -2,6 +2,7 @@
 export const NETWORK_FILES: Readonly<Record<string, string>> = {
   '/lab/modules': 'modules',
   '/lab/sysctl.conf': 'sysctl.conf',
+  '/lab/sysctl-links.conf': 'sysctl.conf',
   '/lab/ip.batch': 'ip.batch',
   '/lab/tc.batch': 'tc.batch',
 };

@@ -51,7 +51,7 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
   const deviceConfig = stack.devices ? buildDevicesConfig(node) : EMPTY_NODE_CONFIG;
   const interfaces = stack.interfaces ? kernel.buildInterfaces(node) : { ip: [], tc: [], offload: [] };
   const tc = [...interfaces.tc, ...config.tc];
-  const sysctls = getNodeSysctls(lab, node);
+  const sysctls = applyDefaultsToLinks(getNodeSysctls(lab, node), stack.links);
   const names = getLinks(node).map((l) => l.name.replaceAll('.', '\\.'));
   const perLinkSysctl = new RegExp(`^net[./]ipv[46][./](conf|neigh)[./](${names.join('|')})[./]`);
   const renderSysctls = (predicate: (name: string) => boolean) =>
@@ -97,6 +97,24 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
     ...Object.fromEntries(getFaultFiles(lab, node).map((file) => [getFaultFilePath(file), file])),
     ...Object.fromEntries(Object.entries(node.files).map(([path, file]) => [`${STAGING_FOLDER}${path}`, file])),
   };
+}
+
+/**
+ * Repeats each `net.ipv4.conf.default` sysctl for the links that have no value of their own. An existing link does not
+ * follow `default` if it has an address, or if that sysctl had been written before the link was created, even on the
+ * host (devinet_copy_dflt_conf in net/ipv4/devinet.c).
+ */
+function applyDefaultsToLinks(
+  sysctls: Readonly<Record<string, string>>,
+  links: KernelNetworkScope['links'],
+): Readonly<Record<string, string>> {
+  const normalize = (name: string) => name.replaceAll('/', '.');
+  const names = Object.keys(sysctls).map(normalize);
+  const inherited = Object.entries(sysctls).flatMap(([name, value]) => {
+    const setting = /^net\.ipv4\.conf\.default\.(\w+)$/.exec(normalize(name))?.[1];
+    return setting === undefined ? [] : links.map((link) => [`net/ipv4/conf/${link.name}/${setting}`, value] as const);
+  });
+  return { ...Object.fromEntries(inherited.filter(([name]) => !names.includes(normalize(name)))), ...sysctls };
 }
 
 /** Like `buildNodeFiles`, but with the user's files at their final paths, where they replace generated ones. */
